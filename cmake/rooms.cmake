@@ -49,10 +49,8 @@ function(queen_room name)
     queen_compile(${name}_tests)
     target_sources(${name}_tests PRIVATE $<TARGET_OBJECTS:queen_source_dir>)
     target_include_directories(${name}_tests PRIVATE ${CMAKE_SOURCE_DIR}/tests/support)
-    if(QUEEN_SANITIZE)
-      # Checks in test code are not what the sanitizers are for, and optimising them is half of the build.
-      target_compile_options(${name}_tests PRIVATE -O0)
-    endif()
+    # Optimising test code is half of the build, and saves less than that when it runs.
+    target_compile_options(${name}_tests PRIVATE -O0)
     target_link_libraries(${name}_tests PRIVATE queen_${name} GTest::gtest_main GTest::gmock ${QUEEN_RAPIDCHECK})
     add_test(NAME ${name}_tests COMMAND ${name}_tests)
     set_tests_properties(${name}_tests PROPERTIES TIMEOUT 900
