@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "lake/detail/object_room.h"
+
 namespace queen::lake {
 
 void ChunkPages::add_data(Encoding encoding, std::uint32_t values, BytesView plain) {
@@ -19,6 +21,7 @@ void ChunkPages::append(Bytes& to, PageFacts page, BytesView plain) {
   const std::size_t before = to.size();
   page.plain_bytes = static_cast<std::uint32_t>(plain.size());
   page.stored_bytes = static_cast<std::uint32_t>(compressed->size());
+  reserve_for(to, compressed->size());
   append_page_header(to, page);
   facts_.plain_bytes += to.size() - before + plain.size();
   to += *compressed;
@@ -32,8 +35,9 @@ Result<ChunkFacts> ChunkPages::finish(Bytes& object, BytesView dictionary, std::
     facts_.dictionary_page_bytes = object.size() - at;
   }
   if (failed_) return *failed_;
+  reserve_for(object, pages_.size());
   object += pages_;
-  pages_.clear();
+  Bytes().swap(pages_);
   facts_.at = at;
   return std::exchange(facts_, {});
 }

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/invariant.h"
+#include "lake/detail/object_room.h"
 #include "lake/detail/zstd_parameters.h"
 
 namespace queen::lake {
@@ -17,8 +18,6 @@ namespace {
 // What a codec may write in one call. It can move a byte: near its end a frame is compressed straight into
 // this room when that is large enough.
 constexpr std::size_t kOutputStepBytes = 1 << 20;
-// Room for the object of a long text, so that it seldom moves: what is not written to costs no memory.
-constexpr std::size_t kObjectReserveBytes = 32 << 20;
 constexpr std::size_t kZlibInputBytesMax = 1 << 30;  // its counters have 32 bits
 
 Error codec_failed(std::string_view codec, std::string_view why) {
@@ -33,7 +32,6 @@ class ZstdEncoder final : public TextEncoder {
  public:
   Status add(Bytes& piece) override {
     if (!context_) {
-      out_.reserve(kObjectReserveBytes);
       out_.assign(kSize4Bytes, '\0');  // the header grows by so much
       if (auto opened = open(); !opened) return opened;
     }
@@ -66,17 +64,17 @@ class ZstdEncoder final : public TextEncoder {
     auto made = make_zstd_context();
     if (!made) return std::move(made).error();
     context_ = *std::move(made);
-    step_.resize(kOutputStepBytes);
     return {};
   }
 
   Status feed(Bytes& piece, ZSTD_EndDirective how) {
     ZSTD_inBuffer in{piece.data(), piece.size(), 0};
     for (bool done = false; !done;) {
-      ZSTD_outBuffer to{step_.data(), step_.size(), 0};
+      ZSTD_outBuffer to{step_.get(), kOutputStepBytes, 0};
       const std::size_t left = ZSTD_compressStream2(context_.get(), &to, &in, how);
       if (ZSTD_isError(left)) return codec_failed("zstd", ZSTD_getErrorName(left));
-      out_.append(step_.data(), to.pos);
+      reserve_for(out_, to.pos);
+      out_.append(step_.get(), to.pos);
       done = how == ZSTD_e_end ? left == 0 : in.pos == in.size;
     }
     text_bytes_ += piece.size();
@@ -101,7 +99,7 @@ class ZstdEncoder final : public TextEncoder {
   }
 
   ZstdContext context_{nullptr, ZSTD_freeCCtx};
-  Bytes step_;
+  const std::unique_ptr<char[]> step_ = std::make_unique_for_overwrite<char[]>(kOutputStepBytes);
   Bytes out_;
   std::uint64_t text_bytes_ = 0;
 };
@@ -147,7 +145,6 @@ class GzipEncoder final : public TextEncoder {
     header_.time = 0;
     header_.os = 255;
     deflateSetHeader(&stream_, &header_);
-    step_.resize(kOutputStepBytes);
     return {};
   }
 
@@ -155,10 +152,12 @@ class GzipEncoder final : public TextEncoder {
     stream_.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(in.data()));
     stream_.avail_in = static_cast<uInt>(in.size());
     for (;;) {
-      stream_.next_out = reinterpret_cast<Bytef*>(step_.data());
-      stream_.avail_out = static_cast<uInt>(step_.size());
+      stream_.next_out = reinterpret_cast<Bytef*>(step_.get());
+      stream_.avail_out = static_cast<uInt>(kOutputStepBytes);
       const int code = deflate(&stream_, flush);
-      out_.append(step_.data(), step_.size() - stream_.avail_out);
+      const std::size_t written = kOutputStepBytes - stream_.avail_out;
+      reserve_for(out_, written);
+      out_.append(step_.get(), written);
       if (code == Z_STREAM_END) return {};
       if (code != Z_OK && code != Z_BUF_ERROR) return codec_failed("gzip", zError(code));
       if (flush == Z_NO_FLUSH && stream_.avail_out != 0) return {};
@@ -168,7 +167,7 @@ class GzipEncoder final : public TextEncoder {
   z_stream stream_{};
   gz_header header_{};
   bool open_ = false;
-  Bytes step_;
+  const std::unique_ptr<char[]> step_ = std::make_unique_for_overwrite<char[]>(kOutputStepBytes);
   Bytes out_;
 };
 
