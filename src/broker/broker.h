@@ -90,11 +90,13 @@ struct FetchEntry {
   std::string queue, partition;
   std::uint64_t offset = 0;
   std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB
+  bool whole_appends = false;            // the append that reaches `bytes_max` is not cut there
 };
 struct FetchEntryAnswer {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE
   Messages messages;
   std::uint64_t high_watermark = 0, log_start = 0;
+  std::optional<Uuid> partition_id = {};  // as changed() names it; nothing: there is no such partition
 };
 
 struct OffsetEntry {

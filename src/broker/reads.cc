@@ -206,7 +206,7 @@ std::optional<Reads::Place> Reads::place(const std::string& tenant, const std::s
   if (!bytes) return std::nullopt;
   const auto row = decode<store::PartitionRow>(*bytes);
   return Place{*pid, qlog::Layout::queue_id(tenant, queue).value, static_cast<std::uint64_t>(row.log_start),
-               static_cast<std::uint64_t>(row.last_offset + 1)};
+               static_cast<std::uint64_t>(row.last_offset + 1), row.uuid};
 }
 
 Answer<void> Reads::fetch_one(const FetchEntry& entry, const std::optional<Place>& at,
@@ -214,6 +214,7 @@ Answer<void> Reads::fetch_one(const FetchEntry& entry, const std::optional<Place
   if (at) {
     answer.high_watermark = at->end;
     answer.log_start = at->log_start;
+    answer.partition_id = at->id;
   }
   if (entry.offset < answer.log_start || entry.offset > answer.high_watermark) {
     answer.error = "OFFSET_OUT_OF_RANGE";
@@ -221,7 +222,8 @@ Answer<void> Reads::fetch_one(const FetchEntry& entry, const std::optional<Place
   }
   if (entry.offset == answer.high_watermark) return {};
   const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
-  auto batch = logs_.read(log, at->pid, entry.offset, {at->end, kFetchRecordsMax, entry.bytes_max});
+  auto batch = logs_.read(log, at->pid, entry.offset,
+                          {at->end, kFetchRecordsMax, entry.bytes_max, entry.whole_appends});
   if (!batch) return tl::unexpected(Refusal{"internal", batch.error().what});
   append_messages(answer.messages, std::move(*batch));
   return {};

@@ -59,6 +59,7 @@ class Reads {
     Pid pid;
     std::uint64_t queue_id = 0;
     std::uint64_t log_start = 0, end = 0;  // end exclusive
+    Uuid id;
   };
   bool queue_exists(const std::string& tenant, const std::string& queue) const;
   // Offsets of a partition among which a nack names messages, both inclusive.

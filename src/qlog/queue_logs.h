@@ -136,6 +136,9 @@ struct ReadLimits {
   std::uint32_t messages_max = 0;
   std::uint64_t payload_bytes_max =
       0;  // an empty payload counts 1; a message that would cross is left out, unless first
+  // The byte limit ends a read between two appends only: an append is unpacked whole, however little of it is
+  // asked for.
+  bool whole_appends = false;
 };
 
 // Where an append of a partition stands, as its index record says.

@@ -45,6 +45,7 @@ class Batch {
     if (!frames) return damaged(file, at.position, frames.error().what);
     messages_.buffers.push_back(std::move(buffer));
     for (std::uint32_t i = 0; i < at.count && !full(); ++i) add_message(at, i, (*frames)[i]);
+    if (!empty() && bytes_ >= limits_.payload_bytes_max) full_ = true;
     return {};
   }
 
@@ -53,8 +54,8 @@ class Batch {
     const std::uint64_t offset = at.base_offset + i;
     if (offset < from_) return;
     const std::uint64_t cost = std::max<std::uint64_t>(frame.payload.size(), 1);
-    const bool too_much =
-        !empty() && cost > limits_.payload_bytes_max - std::min(bytes_, limits_.payload_bytes_max);
+    const bool too_much = !limits_.whole_appends && !empty() &&
+                          cost > limits_.payload_bytes_max - std::min(bytes_, limits_.payload_bytes_max);
     if (offset >= limits_.end_offset || too_much) {
       full_ = true;
       return;

@@ -193,6 +193,16 @@ TEST(ReadAhead, StaysWithinTheLimitsOfTheRead) {
   EXPECT_EQ(node.watch.fetched.size(), 3u);
 }
 
+TEST(Walks, EndBetweenTwoAppendsWhenAskedTo) {
+  WatchedNode node;
+  node.must_open();
+  node.must_write({push(1, 5, 1, 0, {"aa", "bb", "cc"}), push(2, 5, 1, 3, {"dd"})});
+  ReadLimits limits{.end_offset = 4, .messages_max = 100, .payload_bytes_max = 3};
+  EXPECT_EQ(node.logs->read({5}, {1}, 0, limits)->messages.size(), 1u);
+  limits.whole_appends = true;
+  EXPECT_EQ(node.logs->read({5}, {1}, 0, limits)->messages.size(), 3u);
+}
+
 // storage.md 20.1 step 3: one search for a walk through one file.
 TEST(Walks, SearchOnceForConsecutiveRecords) {
   WatchedNode node;
