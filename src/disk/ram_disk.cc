@@ -131,6 +131,10 @@ struct RamDisk::State {
   void crash(const Names& names, const Settle& settle) {
     const std::lock_guard held(mutex);
     back_to_durable(*root, names, settle);
+    end_process();
+  }
+  // With the mutex held.
+  void end_process() {
     ++epoch;
     changes_left.reset();
     failures.clear();
@@ -382,6 +386,11 @@ void RamDisk::crash_any(Random& random) {
       file.tear_at_a_byte(random);
     }
   });
+}
+
+void RamDisk::end_process() {
+  const std::lock_guard held(state_->mutex);
+  state_->end_process();
 }
 
 std::unique_ptr<RamDisk> RamDisk::copy() const {

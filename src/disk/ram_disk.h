@@ -56,6 +56,9 @@ class RamDisk final : public Disk {
   // or lost by the toss of a coin (a rename within a directory as one), and each file either loses sectors or
   // all that was written behind some byte.
   void crash_any(Random& random);
+  // The process dies and the machine does not (kill -9): open files and locks are dead, and what was not
+  // synced can be read but is still lost by the next crash().
+  void end_process();
 
   // Another disk with the same contents, synced as far as this one, with nothing open and no failure asked
   // for.

@@ -188,6 +188,18 @@ TEST(RamDisk, CrashKeepsOnlyWhatWasSynced) {
   EXPECT_FALSE(kept->pwrite(0, "x"));
 }
 
+TEST(RamDisk, WhatAKilledProcessWroteIsThereUntilThePowerGoes) {
+  RamDisk disk;
+  ASSERT_TRUE(replace_file(disk, "/a", "1"));
+  auto file = *disk.open("/a", Open::create);
+  ASSERT_TRUE(file->pwrite(1, "2"));
+  disk.end_process();
+  EXPECT_FALSE(file->sync());
+  EXPECT_EQ(disk.files().at("/a"), "12");
+  disk.crash();
+  EXPECT_EQ(disk.files().at("/a"), "1");
+}
+
 TEST(RamDisk, RemovalIsUndoneByACrashBeforeTheDirectoryIsSynced) {
   RamDisk disk;
   ASSERT_TRUE(replace_file(disk, "/a", "1"));
