@@ -63,7 +63,7 @@ struct Settling {
       settled = message.offset - 1;
       if (message.status == AckStatus::retry) return settled;
       if (message.status == AckStatus::failed && !budget_spent) return settled;
-      if (is_signal(message)) file(out, message);
+      if (is_signal(message) && !planted(PlantedBug::machine_drops_a_dead_letter)) file(out, message);
       settled = message.offset;
     }
     return settled;

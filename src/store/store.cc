@@ -19,6 +19,7 @@ namespace {
 // Rows taken under one gate while a cut is collected: some 100 µs for which apply may have to wait.
 constexpr std::size_t kRowsPerSlice = 256;
 
+constexpr auto kMeta = static_cast<std::size_t>(Keyspace::meta);
 constexpr auto kKv = static_cast<std::size_t>(Keyspace::kv);
 constexpr auto kTimersDue = static_cast<std::size_t>(Keyspace::timers_due);
 
@@ -173,6 +174,11 @@ void Store::State::take(std::size_t table, std::span<const BytesView> keys, std:
     if (!then) continue;
     row.value = Bytes(then->value);
     row.checksum = then->checksum;
+    if (!planted(PlantedBug::store_cut_takes_newer_rows) || table == kMeta) continue;
+    if (const auto now = tables[table].find(key)) {
+      row.value = Bytes(now->value);
+      row.checksum = now->checksum;
+    }
   }
 }
 
