@@ -7,6 +7,7 @@
 #include <mutex>
 
 #include "app/version.h"
+#include "base/background.h"
 #include "ops/ops.h"
 #include "s3/object_store.h"
 #include "sink/broker_adapter.h"
@@ -34,6 +35,7 @@ class Event {
   bool set_ = false;
 };
 
+constexpr int kFeedersMax = 16;
 constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the longest deadline that a call can have
 
 }  // namespace
@@ -86,10 +88,19 @@ void Node::start_sink() {
   sink::SinkParts parts;
   for (int i = 0; i < node.threads; ++i) {
     builders_.push_back(std::make_unique<ThreadExecutor>(fmt::format("queen-s3-b{}", i), clock_));
+    builders_.back()->post([] { run_in_background(); });
     parts.builders.push_back(builders_.back().get());
   }
-  parts.broker = [this](const std::string& tenant) {
-    return sink::make_broker_port(*broker_, tenant, clock_, random_);
+  // Not the readers of pops: unpacking a backlog would stand in their way.
+  feeders_ = std::make_unique<ThreadPool>("queen-feed", std::min(node.fetch_concurrency, kFeedersMax));
+  const auto feed = [this](UniqueFunction<void()> fetch) {
+    feeders_->post([fetch = std::move(fetch)]() mutable {
+      run_in_background();
+      fetch();
+    });
+  };
+  parts.broker = [this, feed](const std::string& tenant) {
+    return sink::make_broker_port(*broker_, tenant, clock_, random_, feed);
   };
   const auto cap = std::make_shared<s3::RequestCap>(s3::kNodeRequestsMax);
   parts.store = [this, log, cap](s3::ClientSettings client) {
@@ -144,6 +155,7 @@ void Node::stop() {
                               clock_.mono_us());
     sink_executor_->stop();
     for (auto& builder : builders_) builder->stop();
+    feeders_->stop();
   }
   server_->stop();  // before what its handlers use
   broker_->stop();

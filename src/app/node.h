@@ -47,6 +47,7 @@ class Node {
   std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, keeper_;  // keeper_: the heap
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;                // encode the sink's objects
   std::unique_ptr<broker::Broker> broker_;
+  std::unique_ptr<ThreadPool> feeders_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
   std::unique_ptr<http::Server> server_;
   std::function<void()> release_ephemeral_;  // parked pops of in-memory queues answer

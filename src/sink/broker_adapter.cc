@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <functional>
 #include <span>
 #include <utility>
 
@@ -26,67 +25,11 @@ constexpr std::array<CodeStatus, 10> kStatuses = {{{"retry", 503},
                                                    {"name_too_long", 413}}};
 constexpr std::size_t kBodyCharactersMax = 2000;
 
-using Buffer = std::shared_ptr<const Bytes>;
-
-// Finds the buffers that views point into. Messages come in the order of their buffers, so the search goes on
-// where the last one ended: from the front each time it would cost the square of the answer.
-class BufferFinder {
- public:
-  explicit BufferFinder(const std::vector<Buffer>& buffers) : buffers_(buffers) {}
-
-  const Buffer* find(std::string_view view) {
-    for (std::size_t step = 0; step < buffers_.size(); ++step) {
-      const std::size_t at = (last_ + step) % buffers_.size();
-      if (!holds(buffers_[at], view)) continue;
-      last_ = at;
-      return &buffers_[at];
-    }
-    return nullptr;
-  }
-
- private:
-  static bool holds(const Buffer& buffer, std::string_view view) {
-    const std::less_equal<> not_above;
-    if (!buffer) return false;
-    const char* const begin = buffer->data();
-    return not_above(begin, view.data()) && not_above(view.data() + view.size(), begin + buffer->size());
-  }
-
-  const std::vector<Buffer>& buffers_;
-  std::size_t last_ = 0;
-};
-
-// Copies both texts, for a message whose views no buffer of the answer holds.
-void own_texts(FetchedRecord& record) {
-  auto copy = std::make_shared<std::string>(record.transaction_id);
-  const std::size_t id_size = copy->size();
-  copy->append(record.payload);
-  record.transaction_id = std::string_view(*copy).substr(0, id_size);
-  record.payload = std::string_view(*copy).substr(id_size);
-  record.owner = std::shared_ptr<const void>(std::move(copy));
-}
-
-FetchedRecord record_of(const broker::Message& message, BufferFinder& ids, BufferFinder& payloads) {
-  FetchedRecord out;
-  out.offset = message.offset;
-  out.ts = message.ts_us;
-  out.transaction_id = message.transaction_id;
-  if (message.null_payload) {
-    out.payload_kind = lake::Payload::null;
-  } else {
-    out.payload = message.payload;
-    out.payload_kind = message.encrypted ? lake::Payload::raw_bytes : lake::Payload::json;
-  }
-  const Buffer* id = ids.find(out.transaction_id);
-  const Buffer* payload = out.payload.empty() ? id : payloads.find(out.payload);
-  if (id == nullptr || payload == nullptr) {
-    own_texts(out);
-  } else if (*id == *payload) {
-    out.owner = *id;
-  } else {
-    out.owner = std::make_shared<const std::pair<Buffer, Buffer>>(*id, *payload);
-  }
-  return out;
+RecordView record_of(const broker::Message& message) {
+  if (message.null_payload)
+    return {message.offset, message.ts_us, message.transaction_id, {}, lake::Payload::null};
+  return {message.offset, message.ts_us, message.transaction_id, message.payload,
+          message.encrypted ? lake::Payload::raw_bytes : lake::Payload::json};
 }
 
 // What a call needs on the broker's thread. Shared with the calls, because the port may go before the last of
@@ -95,21 +38,31 @@ class Caller {
  public:
   Caller(broker::Broker& broker, std::string tenant) : broker_(broker), tenant_(std::move(tenant)) {}
 
+  // Entry by entry, and no further than the call's bytes go: each may bring an append of any size.
   CallOutcome<FetchAnswer> fetch_now(const std::string& queue, const std::vector<FetchRequest>& requests) {
-    std::vector<broker::FetchEntry> entries;
-    for (const FetchRequest& request : requests)
-      entries.push_back({.queue = queue,
-                         .partition = request.partition,
-                         .offset = request.offset,
-                         .bytes_max = request.bytes_max});
-    auto answer = broker_.fetch(tenant_, entries);
-    if (!answer) return tl::unexpected(call_error_of(answer.error()));
+    std::uint64_t asked = 0, taken = 0;
+    for (const FetchRequest& request : requests) asked += request.bytes_max;
     FetchAnswer out;
-    for (const broker::FetchEntryAnswer& entry : *answer)
-      out.entries.push_back({.error = entry.error,
-                             .records = whole_appends(records_of(entry.messages), entry.high_watermark),
-                             .high_watermark = entry.high_watermark,
-                             .log_start = entry.log_start});
+    for (const FetchRequest& request : requests) {
+      if (taken > asked) {
+        out.entries.emplace_back().deferred = true;
+        continue;
+      }
+      const broker::FetchEntry entry{.queue = queue,
+                                     .partition = request.partition,
+                                     .offset = request.offset,
+                                     .bytes_max = request.bytes_max,
+                                     .whole_appends = true};
+      const auto answer = broker_.fetch(tenant_, {&entry, 1});
+      if (!answer) return tl::unexpected(call_error_of(answer.error()));
+      const broker::FetchEntryAnswer& read = answer->front();
+      out.entries.push_back({.error = read.error,
+                             .records = records_of(read.messages),
+                             .high_watermark = read.high_watermark,
+                             .log_start = read.log_start,
+                             .id = read.partition_id});
+      taken += out.entries.back().records.weight(request.partition);
+    }
     return out;
   }
 
@@ -168,13 +121,17 @@ class Caller {
 
 class BrokerAdapter final : public BrokerPort {
  public:
-  BrokerAdapter(broker::Broker& broker, std::string tenant, Clock& clock, Random& random)
-      : caller_(std::make_shared<Caller>(broker, std::move(tenant))), clock_(clock), random_(random) {}
+  BrokerAdapter(broker::Broker& broker, std::string tenant, Clock& clock, Random& random,
+                FetchThreads fetch_threads)
+      : caller_(std::make_shared<Caller>(broker, std::move(tenant))),
+        clock_(clock),
+        random_(random),
+        fetch_threads_(std::move(fetch_threads)) {}
 
   void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchAnswer> done) override {
     auto work = [caller = caller_, queue = std::move(queue), requests = std::move(requests),
                  done = std::move(done)]() mutable { done(caller->fetch_now(queue, requests)); };
-    caller_->broker().run(std::move(work));
+    fetch_threads_(std::move(work));
   }
 
   void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {
@@ -203,6 +160,7 @@ class BrokerAdapter final : public BrokerPort {
   std::shared_ptr<Caller> caller_;
   Clock& clock_;
   Random& random_;
+  FetchThreads fetch_threads_;
 };
 
 }  // namespace
@@ -216,27 +174,16 @@ CallError call_error_of(const broker::Refusal& refusal) {
   return make_call_error(CallClass::status, status, std::move(text));
 }
 
-std::vector<FetchedRecord> records_of(const broker::Messages& messages) {
-  std::vector<FetchedRecord> out;
-  out.reserve(messages.messages.size());
-  // Two, because an inflated or opened payload lies in another buffer than its id.
-  BufferFinder ids(messages.buffers);
-  BufferFinder payloads(messages.buffers);
-  for (const broker::Message& message : messages.messages) out.push_back(record_of(message, ids, payloads));
-  return out;
-}
-
-std::vector<FetchedRecord> whole_appends(std::vector<FetchedRecord> records, std::uint64_t high_watermark) {
-  if (records.empty() || records.back().offset + 1 >= high_watermark) return records;
-  const std::int64_t last = records.back().ts;
-  if (records.front().ts == last) return records;
-  while (records.back().ts == last) records.pop_back();
-  return records;
+RecordList records_of(const broker::Messages& messages) {
+  std::vector<RecordView> records;
+  records.reserve(messages.messages.size());
+  for (const broker::Message& message : messages.messages) records.push_back(record_of(message));
+  return RecordList(records);
 }
 
 std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string tenant, Clock& clock,
-                                             Random& random) {
-  return std::make_unique<BrokerAdapter>(broker, std::move(tenant), clock, random);
+                                             Random& random, FetchThreads fetch_threads) {
+  return std::make_unique<BrokerAdapter>(broker, std::move(tenant), clock, random, std::move(fetch_threads));
 }
 
 }  // namespace queen::sink

@@ -13,8 +13,8 @@
 #include "base/bytes.h"
 #include "base/ids.h"
 #include "base/unique_function.h"
-#include "lake/record_writer.h"
 #include "machine/commands.h"
+#include "sink/record_list.h"
 
 namespace queen::sink {
 
@@ -46,28 +46,20 @@ using CallOutcome = tl::expected<T, CallError>;
 template <class T>
 using CallDone = UniqueFunction<void(CallOutcome<T>)>;
 
-// One record of the log. The views point into memory that `owner` keeps alive: the answer's buffers are
-// shared, payload bytes are not copied. `owner` should cover as little as possible: whoever buffers one
-// record holds all of it.
-struct FetchedRecord {
-  std::uint64_t offset = 0;
-  std::int64_t ts = 0;  // µs
-  std::string_view transaction_id;
-  std::string_view payload;  // empty when payload_kind is null
-  lake::Payload payload_kind = lake::Payload::json;
-  std::shared_ptr<const void> owner;
-};
-
 struct FetchRequest {
   std::string partition;
   std::uint64_t offset = 0;
-  std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB; the first record is delivered whatever its size
+  std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB; the append that reaches it is delivered to its end
 };
 struct FetchedEntry {
   std::string error;  // empty, or an entry error (kErrorUnknown, kErrorOutOfRange, …)
-  std::vector<FetchedRecord> records;
+  RecordList records;
   std::uint64_t high_watermark = 0;  // last offset + 1
   std::uint64_t log_start = 0;
+  std::optional<Uuid> id =
+      {};  // of the incarnation that was read; nothing when there is none, or nobody says
+  // Not looked at, because the entries before it took the bytes of the whole call. Never the first.
+  bool deferred = false;
 };
 struct FetchAnswer {
   std::vector<FetchedEntry> entries;  // one per request, in request order

@@ -135,28 +135,30 @@ Task<Result<BuiltObject>> CommitSequence::build(std::shared_ptr<const WindowPlan
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, WindowFormat format) {
-  std::vector<ManifestObject> objects;
+  const SinkWorld& world = context_.world;
+  Manifest manifest = begin_manifest(*action.plan, format, world.unit.sink, context_.path,
+                                     lake::writer_string(format.kind, world.version));
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
     auto built = co_await build(action.plan, index, format);
     if (!built)
       co_return RunStop{QueueState::failed, fmt::format("queue {}: {}", context_.queue, built.error().what)};
+    if (index + 1 == count) {
+      action.plan.reset();
+      context_.report_memory(context_.row.buffered_bytes);
+    }
     const std::string key = built->entry.key;
     auto stop = co_await put_until_done(key, std::move(built->body), std::move(built->content_type));
     if (stop) co_return stop;
-    objects.push_back(std::move(built->entry));
+    add_object(manifest, std::move(built->entry));
     if (index == 0 && crash_here(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
-  co_return co_await put_manifest(std::move(action), format, std::move(objects));
+  co_return co_await put_manifest(std::move(manifest), format);
 }
 
-Task<std::optional<RunStop>> CommitSequence::put_manifest(UploadAction action, WindowFormat format,
-                                                          std::vector<ManifestObject> objects) {
-  const SinkWorld& world = context_.world;
-  const Manifest manifest =
-      make_manifest(*action.plan, std::move(objects), format, world.unit.sink, context_.path,
-                    lake::writer_string(format.kind, world.version), world.executor.clock().wall_us());
+Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, WindowFormat format) {
+  manifest.committed_at_us = context_.world.executor.clock().wall_us();
   const std::string key = manifest_key(context_.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
   const Finished done{.manifest = key,
@@ -189,11 +191,12 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
   context_.set_state(QueueState::upload);
   adopted = false;
   WindowFormat format = running_format();
-  co_await spread_boundary(action);
-  // Waiting for its turn the window stays in the budget, so that a bucket that hangs cannot fill the memory.
+  // The records stay in the budget until the last object is built, so that a bucket that hangs cannot fill
+  // the memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
-  const AsyncPermits::Permit permit = co_await context_.world.shared.windows.take();
-  context_.report_memory(context_.row.buffered_bytes);
+  co_await spread_boundary(action);
+  const AsyncPermits::Permit of_sink = co_await context_.world.windows.take();
+  const AsyncPermits::Permit of_node = co_await context_.world.shared.windows.take();
   if (action.redo) {
     if (auto refusal = refuse_redo(*action.redo)) co_return refusal;
     format = *format_of(*action.redo);

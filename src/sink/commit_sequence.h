@@ -50,8 +50,7 @@ class CommitSequence {
                                                         std::uint64_t expect);
   Task<void> spread_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, WindowFormat format);
-  Task<std::optional<RunStop>> put_manifest(UploadAction action, WindowFormat format,
-                                            std::vector<ManifestObject> objects);
+  Task<std::optional<RunStop>> put_manifest(Manifest manifest, WindowFormat format);
   Task<std::optional<RunStop>> put_until_done(std::string key, std::shared_ptr<const Bytes> body,
                                               std::string content_type);
   Task<Result<BuiltObject>> build(std::shared_ptr<const WindowPlan> plan, std::size_t index,

@@ -13,7 +13,8 @@ void Health::begin(const std::string& queue, std::int64_t now_us) {
 
 void Health::report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us) {
   const auto found = queues_.find(queue);
-  if (found != queues_.end()) found->second = Queue{.since_us = now_us, .lag_us = lag_us};
+  if (found == queues_.end() || now_us < found->second.since_us) return;
+  found->second = Queue{.since_us = now_us, .lag_us = lag_us};
 }
 
 void Health::forget(const std::string& queue) {

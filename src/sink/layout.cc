@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "base/text.h"
+#include "s3/digests.h"
 
 namespace queen::sink {
 namespace {
@@ -83,11 +84,14 @@ std::string data_key(const LakePath& path, Align align, const WindowBounds& boun
   key += fmt::format("/dt={}", start.substr(0, 10));
   if (align != Align::day) key += fmt::format("/hour={}", start.substr(11, 2));
   key += fmt::format("/w-{:010}-{:016}-{:016}", bounds.k, key_time(bounds.t_start), key_time(bounds.t_end));
-  if (run != nullptr)
-    key += fmt::format("-p-{}-{:012}-{:012}", percent_encode_name(run->partition), run->first_offset,
-                       run->last_offset);
-  key += fmt::format(".{}", extension);
-  return key;
+  if (run == nullptr) return fmt::format("{}.{}", key, extension);
+  const std::string end = fmt::format("-{:012}-{:012}.{}", run->first_offset, run->last_offset, extension);
+  key += "-p-";
+  const std::string name = percent_encode_name(run->partition);
+  // No store takes a longer key, and the window could never be written (HD-16). No escaped name has a `~`.
+  constexpr std::size_t kKeyBytesMax = 1024;
+  const bool fits = key.size() + name.size() + end.size() <= kKeyBytesMax;
+  return key + (fits ? name : "~" + s3::sha256_hex(run->partition)) + end;
 }
 
 std::string manifest_key(const LakePath& path, std::uint64_t k) {

@@ -9,7 +9,7 @@ namespace queen::sink {
 namespace {
 
 Status push_all(lake::RecordWriter& writer, const PlannedPartition& partition) {
-  for (const BufferedRecord& record : partition.records) {
+  for (const RecordView record : partition.records) {
     auto status = writer.push({partition.name, record.offset, record.transaction_id, record.ts,
                                record.payload_kind, record.payload});
     if (!status) return status;
@@ -23,14 +23,6 @@ void widen(Manifest& manifest, std::int64_t ts) {
 }
 
 }  // namespace
-
-std::uint64_t weight_of(std::string_view partition, const BufferedRecord& record) {
-  constexpr std::uint64_t kPerRecord = 64;
-  constexpr std::uint64_t kNull = 4;
-  const std::uint64_t payload =
-      record.payload_kind == lake::Payload::null ? kNull : static_cast<std::uint64_t>(record.payload.size());
-  return kPerRecord + record.transaction_id.size() + partition.size() + payload;
-}
 
 std::size_t object_count(const WindowPlan& plan, Layout layout) {
   return layout == Layout::merged ? 1 : plan.partitions.size();
@@ -65,9 +57,8 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
   return object;
 }
 
-Manifest make_manifest(const WindowPlan& plan, std::vector<ManifestObject> objects,
-                       const WindowFormat& format, std::string sink, const LakePath& path, std::string writer,
-                       std::int64_t committed_at_us) {
+Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std::string sink,
+                        const LakePath& path, std::string writer) {
   Manifest manifest;
   manifest.sink = std::move(sink);
   manifest.tenant = path.tenant;
@@ -76,18 +67,20 @@ Manifest make_manifest(const WindowPlan& plan, std::vector<ManifestObject> objec
   manifest.format = std::string(lake::name_of(format.kind.format));
   manifest.compression = std::string(lake::name_of(format.kind.codec));
   manifest.layout = std::string(name_of(format.layout));
-  manifest.objects = std::move(objects);
-  for (const ManifestObject& object : manifest.objects) {
-    manifest.records += object.records;
-    manifest.bytes += object.bytes;
-  }
   manifest.partitions = plan.partitions.size();
-  for (const PlannedPartition& partition : plan.partitions)
-    for (const BufferedRecord& record : partition.records) widen(manifest, record.ts);
+  for (const PlannedPartition& partition : plan.partitions) {
+    widen(manifest, partition.records.front().ts);
+    widen(manifest, partition.records.back().ts);
+  }
   manifest.lost = plan.lost;
   manifest.writer = std::move(writer);
-  manifest.committed_at_us = committed_at_us;
   return manifest;
+}
+
+void add_object(Manifest& manifest, ManifestObject object) {
+  manifest.records += object.records;
+  manifest.bytes += object.bytes;
+  manifest.objects.push_back(std::move(object));
 }
 
 }  // namespace queen::sink

@@ -45,9 +45,10 @@ struct ObjectFrame {
 // Object `index` (below object_count) in key order of the partitions. Errors: invalid, naming partition and
 // offset that the writer refuses. Costs the time of compressing the object; no I/O.
 Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectFrame& frame);
-// The manifest of the plan with `objects` as built, in order.
-Manifest make_manifest(const WindowPlan& plan, std::vector<ManifestObject> objects,
-                       const WindowFormat& format, std::string sink, const LakePath& path, std::string writer,
-                       std::int64_t committed_at_us);
+// What the manifest says of the plan, so that the plan need not outlive its last object's build. Still to
+// come: add_object() for each object in order, and `committed_at_us`.
+Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std::string sink,
+                        const LakePath& path, std::string writer);
+void add_object(Manifest& manifest, ManifestObject object);
 
 }  // namespace queen::sink

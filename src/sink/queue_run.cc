@@ -12,6 +12,7 @@ namespace {
 constexpr std::uint64_t kWorthDrainingBytes = 1ULL << 20;
 constexpr std::int64_t kWorthDrainingUs = 10 * kSecondUs;
 constexpr std::int64_t kMemoryPollUs = 100'000;
+constexpr std::int64_t kWatchEveryUs = kSecondUs;
 constexpr int kProbeTries = 3;
 constexpr std::int64_t kProbeWaitUs = 200'000;
 
@@ -22,12 +23,16 @@ EngineSettings engine_settings(const SinkWorld& world) {
   out.guard_us = world.node.safe_guard_us;
   out.align = world.unit.align;
   out.start = world.unit.start;
-  // Calls in flight come on top of the budget: the default of four may be a quarter of it.
-  constexpr std::uint64_t kCallsOfBudget = 16;
-  constexpr std::uint64_t kCallBytesMin = 1ULL << 20;
-  out.fetch_call_bytes_max =
-      std::min(out.fetch_call_bytes_max, std::max(world.node.memory_bytes / kCallsOfBudget, kCallBytesMin));
+  // Calls in flight come on top of the budget: all of the node together ask for a sixteenth of it.
+  constexpr std::uint64_t kPartsOfBudget = 16;
   out.fetch_calls_max = static_cast<std::size_t>(world.node.fetch_concurrency);
+  out.fetch_call_bytes_max =
+      std::min(out.fetch_call_bytes_max, world.node.memory_bytes / kPartsOfBudget / out.fetch_calls_max);
+  constexpr std::size_t kEntriesMin = 64;
+  out.fetch_entries_max = std::clamp<std::size_t>(out.fetch_call_bytes_max / kFetchEntryBytesMin, kEntriesMin,
+                                                  out.fetch_entries_max);
+  // Their probes take turns like other reads. Each step looks over all partitions that wait.
+  out.seeks_max = out.fetch_entries_max;
   out.checkpoint_every = world.node.checkpoint_every;
   return out;
 }
@@ -76,6 +81,27 @@ Task<RunStop> QueueRun::run() {
     if (!stop && engine_->draining() && !acted_) co_return RunStop{QueueState::drained, ""};
   }
   co_return std::move(*stop);
+}
+
+Task<void> QueueRun::watch(Signal& end) {
+  const NodeSettings& node = context_.world.node;
+  std::optional<std::int64_t> give_up_at_us;
+  while (true) {
+    const bool over = co_await end.wait_for(kWatchEveryUs);
+    if (over) co_return;
+    const std::int64_t now = context_.now_us();
+    if (context_.interrupt.stopping() && !give_up_at_us) give_up_at_us = now + node.shutdown_grace_us;
+    // The intent stays for the next run, which may be that of a tenant's mended settings.
+    if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
+    if (!engine_ || now - safe_time_seen_us_ < node.discovery_interval_us + kWatchEveryUs) continue;
+    ChangedRequest one_row;
+    one_row.limit = 1;
+    const auto page = co_await context_.world.calls.changed(context_.queue, std::move(one_row));
+    if (!page || !page->error.empty()) continue;
+    note_safe_time(page->safe_time);
+    report_lag();
+    context_.publish();
+  }
 }
 
 Task<std::optional<RunStop>> QueueRun::start() {
@@ -217,7 +243,10 @@ Task<void> QueueRun::discover(ChangedRequest request) {
   std::optional<std::int64_t> retry_after_us;
   if (page) {
     engine_->on_discovered(*page);
-    if (page->error.empty()) context_.set_absent(false);
+    if (page->error.empty()) {
+      context_.set_absent(false);
+      note_safe_time(page->safe_time);
+    }
     if (page->error.empty() || page->error == kErrorUnknown) co_return;
     context_.note_error("discovery_failed", "discovery: " + page->error);
   } else {
@@ -232,6 +261,7 @@ Task<void> QueueRun::discover(ChangedRequest request) {
 // One probe with its repeats; nothing when it failed for good or a signal came.
 Task<std::optional<FetchedEntry>> QueueRun::probe(FetchRequest request) {
   for (int attempt = 1; attempt <= kProbeTries; ++attempt) {
+    const AsyncPermits::Permit turn = co_await context_.world.shared.reads.take();
     if (context_.interrupt.any() || lease_.lost()) co_return std::nullopt;
     std::vector<FetchRequest> requests{request};
     auto answer = co_await context_.world.calls.fetch(context_.queue, std::move(requests));
@@ -259,15 +289,26 @@ Task<void> QueueRun::seek(SeekAction action) {
 
 Task<void> QueueRun::read(std::vector<FetchAction> calls) {
   if (calls.empty()) co_return;
-  while (!context_.world.shared.memory.may_read(context_.memory_key) && !context_.interrupt.any() &&
-         !lease_.lost())
-    co_await context_.interrupt.pause(kMemoryPollUs);
   TaskGroup group(context_.world.executor);
   for (FetchAction& action : calls) group.start(fetch(std::move(action)));
   co_await group.all_ended();
 }
 
+// The budget is asked when the turn has come: those before it may have filled it.
+Task<AsyncPermits::Permit> QueueRun::turn_to_read() {
+  SinkNode& node = context_.world.shared;
+  while (true) {
+    {
+      AsyncPermits::Permit turn = co_await node.reads.take();
+      if (node.memory.may_read(context_.memory_key) || context_.interrupt.any() || lease_.lost())
+        co_return turn;
+    }
+    co_await context_.interrupt.pause(kMemoryPollUs);
+  }
+}
+
 Task<void> QueueRun::fetch(FetchAction action) {
+  const AsyncPermits::Permit turn = co_await turn_to_read();
   if (context_.interrupt.any() || lease_.lost()) {
     engine_->on_fetch_failed(action.call);
     co_return;
@@ -279,6 +320,7 @@ Task<void> QueueRun::fetch(FetchAction action) {
   if (answer) {
     const std::string wait = error_to_wait_for(*answer);
     engine_->on_fetched(action.call, std::move(*answer));
+    context_.report_memory(engine_->buffered_weight());
     if (wait.empty()) co_return;
     fetch_wait_us_ = backoff.next_us(context_.world.random, std::nullopt);
     context_.note_error("fetch_failed", "fetch: " + wait);
@@ -289,6 +331,21 @@ Task<void> QueueRun::fetch(FetchAction action) {
   context_.note_error("fetch_failed", sentence("fetch", answer.error()));
 }
 
+void QueueRun::note_safe_time(std::int64_t safe_time) {
+  safe_time_ = std::max(safe_time_.value_or(safe_time), safe_time);
+  safe_time_seen_us_ = context_.now_us();
+}
+
+// A lag is as old as the safeTime that it was computed from, however often it is told.
+void QueueRun::report_lag() {
+  QueueRow& row = context_.row;
+  row.safe_time = safe_time_;
+  row.lag_us.reset();
+  if (!safe_time_ || !row.complete_through) return;
+  row.lag_us = std::max<std::int64_t>(0, *safe_time_ - *row.complete_through);
+  context_.world.board.health_report(context_.queue, *row.lag_us, safe_time_seen_us_);
+}
+
 void QueueRun::publish() {
   const EngineStatus status = engine_->status();
   QueueRow& row = context_.row;
@@ -296,14 +353,12 @@ void QueueRun::publish() {
   row.k = status.k;
   row.t_end = status.t_end;
   row.complete_through = status.complete_through;
-  row.safe_time = status.safe_time;
-  row.lag_us = status.lag_us;
   row.redo = status.redo;
   row.buffered_bytes = status.buffered_weight;
   row.partitions = status.partitions;
   row.swept_partitions = status.swept_partitions;
-  if (status.lag_us) context_.world.board.health_report(context_.queue, *status.lag_us, context_.now_us());
-  context_.report_memory(status.buffered_weight);
+  report_lag();
+  context_.report_memory(status.buffered_weight + status.closed_weight);
   context_.publish();
   const MemoryBudget& memory = context_.world.shared.memory;
   // Over the budget only what blocks the close is read (HD-14).

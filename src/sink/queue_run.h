@@ -19,6 +19,9 @@ class QueueRun {
   QueueRun(QueueContext& context, Lease& lease);
   // Runs until the lease is lost, the queue is gone, a signal has drained it, or a step fails for good.
   Task<RunStop> run();
+  // Beside run(), until `end` is set, for a run that stands in one step for long: keeps its lag true, and
+  // ends it when the grace of a stop is over.
+  Task<void> watch(Signal& end);
 
  private:
   Task<std::optional<RunStop>> start();
@@ -32,15 +35,20 @@ class QueueRun {
   Task<void> seek(SeekAction action);
   Task<std::optional<FetchedEntry>> probe(FetchRequest request);
   Task<void> read(std::vector<FetchAction> calls);
+  Task<AsyncPermits::Permit> turn_to_read();
   Task<void> fetch(FetchAction action);
   Task<void> finish_drain();
   void begin_drain();
   void publish();
+  void note_safe_time(std::int64_t safe_time);
+  void report_lag();
 
   QueueContext& context_;
   Lease& lease_;
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
+  std::optional<std::int64_t> safe_time_;      // the highest that the broker told
+  std::int64_t safe_time_seen_us_ = 0;         // when it last told one, monotonic
   bool acted_ = false;                         // the last step had something to do
   std::optional<std::int64_t> fetch_wait_us_;  // a fetch of this step failed: wait this long
 };

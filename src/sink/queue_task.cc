@@ -214,6 +214,7 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   TaskGroup beside(world.executor);
   beside.start(keep_fresh(context_, lease, end));
   QueueRun run(context_, lease);
+  beside.start(run.watch(end));
   // Whatever a run dies of ends that run alone: it is a failed one, tried again in a minute (7.3).
   RunStop stop;
   try {

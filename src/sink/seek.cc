@@ -50,7 +50,7 @@ void Seek::on_answer(const FetchedEntry& entry) {
     if (probes_ >= probes_max_) give_up("no answer within the probes allowed");
     return;
   }
-  for (const FetchedRecord& record : entry.records) narrow(record);
+  for (const RecordView record : entry.records) narrow(record);
   choose();
 }
 
@@ -59,7 +59,7 @@ void Seek::give_up(std::string why) {
   failure_ = "seek in " + partition_ + ": " + std::move(why);
 }
 
-void Seek::narrow(const FetchedRecord& record) {
+void Seek::narrow(const RecordView& record) {
   const auto offset = static_cast<std::int64_t>(record.offset);
   if (record.ts >= *t_) {
     hi_ = std::min(hi_, offset);

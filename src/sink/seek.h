@@ -37,7 +37,7 @@ class Seek {
  private:
   enum class State : std::uint8_t { probing, found, failed };
   void choose();
-  void narrow(const FetchedRecord& record);
+  void narrow(const RecordView& record);
   void out_of_range(const FetchedEntry& entry);
 
   std::string partition_;

@@ -75,7 +75,7 @@ inline constexpr SettingRow kSettingRows[] = {
     {"QUEEN_S3_MEMORY_MB", "memoryMb", "int", "512", "1..=1048576",
      "How many MiB of records all sinks of the node may buffer.", SettingScope::node, 1, 1'048'576},
     {"QUEEN_S3_FETCH_CONCURRENCY", "fetchConcurrency", "int", "4", "1..=256",
-     "Reads in flight for each queue.", SettingScope::node, 1, 256},
+     "Reads in flight, for a queue and for the node.", SettingScope::node, 1, 256},
     {"QUEEN_S3_DISCOVERY_INTERVAL_MS", "discoveryIntervalMs", "int", "2000", "10..=3600000",
      "The pause between two looks of an idle queue for changed partitions, in milliseconds.",
      SettingScope::node, 10, 3'600'000},

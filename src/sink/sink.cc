@@ -41,7 +41,7 @@ class Manager final : public SinkManager {
       : settings_(std::move(settings)),
         executor_(executor),
         log_(log.with_target("queen-s3")),
-        shared_(executor, settings_.node.memory_bytes),
+        shared_(executor, settings_.node),
         parts_(host_parts(settings_, parts, shared_, executor, random, log_, std::move(version))),
         units_(executor) {
     if (settings_.environment)

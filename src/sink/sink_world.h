@@ -22,18 +22,23 @@
 
 namespace queen::sink {
 
-// Windows that a node encodes or uploads at once. Memory is bounded by the budget plus this many windows
+// Windows that a node encodes or uploads at once. Memory is bounded by the budget plus this many objects
 // (HD-14).
 inline constexpr int kWindowsAtOnce = 4;
+// Of them for one sink: a bucket that hangs leaves a turn to the other tenants.
+inline constexpr int kWindowsOfSink = kWindowsAtOnce - 1;
 inline constexpr std::int64_t kRepeatLogUs = 5 * kSecondUs;
 
 // Shared by all sinks of a node.
 struct SinkNode {
-  SinkNode(Executor& executor, std::uint64_t memory_limit_bytes)
-      : memory(memory_limit_bytes), windows(executor, kWindowsAtOnce) {}
+  SinkNode(Executor& executor, const NodeSettings& settings)
+      : memory(settings.memory_bytes),
+        windows(executor, kWindowsAtOnce),
+        reads(executor, settings.fetch_concurrency) {}
   MemoryBudget memory;
   ClaimLine line;
   AsyncPermits windows;
+  AsyncPermits reads;  // fetch calls in flight, of all queues: their answers come on top of the budget
   MetricRegistry metrics;
 };
 
@@ -58,6 +63,7 @@ struct SinkWorld {
   std::size_t queues = 0;  // that this sink has here, without those that do not exist
   LogLimit limit;
   std::size_t next_builder = 0;
+  AsyncPermits windows{executor, kWindowsOfSink};  // taken before those of the node
 
   std::size_t share() const { return fair_share(queues, nodes); }
   // Of a node that runs one queue more than is known to exist.

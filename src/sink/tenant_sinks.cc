@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/core_scrub.h"
 #include "sink/tenant_document.h"
 
 namespace queen::sink {
@@ -167,6 +168,7 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
   if (!secret)
     return Error{Errc::invalid,
                  "the secret key of the sink was not sealed with the QUEEN_ENCRYPTION_KEY of this node"};
+  keep_out_of_core(*secret);  // also when the document is refused, and no client is ever made with it
   auto settings = read_tenant_document(
       {.tenant = sink.tenant, .config = sink.config, .secret_key = std::string(*secret)});
   auth::wipe(*secret);

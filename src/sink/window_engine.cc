@@ -50,10 +50,9 @@ void WindowEngine::adopt_finished() {
   INVARIANT(s.phase == EngineState::filling || s.phase == EngineState::upload,
             "a finished upload is taken over in phase {}", static_cast<int>(s.phase));
   // What was read of the window already is in its objects.
-  if (s.phase == EngineState::filling) {
-    auto lost = s.begin_closing(s.redo->bounds)->lost;
-    s.table.keep_lost(std::move(lost));
-  }
+  if (s.phase == EngineState::filling) s.begin_closing(s.redo->bounds);
+  // Its manifest knows nothing of what was lost since: the next one tells.
+  s.table.keep_lost(std::exchange(s.closing_lost, {}));
   s.plan.reset();
   s.phase = EngineState::commit;
   s.owed = false;
@@ -77,7 +76,7 @@ void WindowEngine::on_fetched(std::uint64_t call, FetchAnswer answer) {
   for (std::size_t i = 0; i < asked.asked.size(); ++i) {
     const auto& [partition, generation] = asked.asked[i];
     const auto absorbed =
-        s.table.absorb(*partition, generation, std::move(answer.entries[i]), s.filter(), asked.issued_at);
+        s.table.absorb(*partition, generation, std::move(answer.entries[i]), s.wanted(), asked.issued_at);
     if (absorbed == detail::Absorbed::missing) s.missing = true;
   }
   s.note_complete();
@@ -106,7 +105,6 @@ void WindowEngine::on_intent_written() {
 
 void WindowEngine::on_uploaded() {
   state_->advance(EngineState::upload, EngineState::commit);
-  state_->plan.reset();
 }
 
 void WindowEngine::on_committed() {

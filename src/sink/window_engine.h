@@ -26,13 +26,17 @@ namespace queen::sink {
 
 enum class StartFrom : std::uint8_t { latest, earliest };
 
+// The least that an entry of a fetch asks for, however many share the call.
+inline constexpr std::uint64_t kFetchEntryBytesMin = 4096;
+
 struct EngineSettings {
   std::uint64_t target_bytes = 128ULL << 20;  // of record weight
   std::int64_t max_window_us = 300'000'000;   // on the broker's clock
   std::int64_t guard_us = 5'000'000;
   Align align = Align::hour;
   StartFrom start = StartFrom::latest;
-  std::size_t fetch_calls_max = 4;             // in flight; also the limit of concurrent seeks
+  std::size_t fetch_calls_max = 4;             // in flight
+  std::size_t seeks_max = 4;                   // handed out at a time
   std::size_t fetch_entries_max = 1024;        // per call
   std::uint64_t fetch_bytes_max = 1ULL << 20;  // per entry
   // Payload bytes asked for in one call: its entries share them, so that calls in flight stay a fixed part of
@@ -70,8 +74,8 @@ struct IntentAction {  // on_intent_written; never for a redo
   WindowBounds bounds;
 };
 struct UploadAction {  // on_uploaded, or for a redo also adopt_finished() when a finished manifest turned up
-  std::shared_ptr<const WindowPlan> plan;
-  std::optional<Intent> redo;  // set for a redo: look for its manifest first; use its format
+  std::shared_ptr<const WindowPlan> plan;  // the engine keeps no share of it
+  std::optional<Intent> redo;              // set for a redo: look for its manifest first; use its format
 };
 struct CommitAction {  // on_committed
   std::uint64_t k = 0;
@@ -97,7 +101,7 @@ struct EngineStatus {
   std::optional<std::int64_t> lag_us;             // max(0, safe_time - complete_through), when both are known
   bool redo = false;                              // a window of an earlier owner is being finished
   std::uint64_t buffered_weight = 0;              // of records not in a closed window
-  std::uint64_t closed_weight = 0;                // of the window in its commit sequence
+  std::uint64_t closed_weight = 0;                // of a closed window, until its upload is handed out
   std::size_t partitions = 0;                     // tracked
   std::optional<std::uint64_t> swept_partitions;  // rows of the last complete full sweep
   std::uint64_t boundaries_stepped = 0;           // empty aligned stretches passed over
@@ -142,6 +146,8 @@ class WindowEngine {
   void set_read_pace(ReadPace pace);
 
   // The next take_actions() closes the window at the largest legal end, once; nothing when no close is legal.
+  // Where unread partitions hold that end below half of what is buffered, the later half is given back to the
+  // log instead, and the window closes when the reads have reached the rest.
   void force_close();
   // Stops reading. `finish_open`: force the open window closed and commit it if that is legal against the
   // last complete pass. A window in its commit sequence goes on either way. At most one window commits in a

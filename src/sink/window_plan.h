@@ -2,33 +2,18 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "sink/layout.h"
 #include "sink/manifest.h"
+#include "sink/record_list.h"
 
 namespace queen::sink {
 
-// A record waiting in memory. The views point into what `owner` keeps alive; several records share one owner.
-struct BufferedRecord {
-  std::uint64_t offset = 0;
-  std::int64_t ts = 0;  // µs
-  std::string_view transaction_id;
-  std::string_view payload;
-  lake::Payload payload_kind = lake::Payload::json;
-  std::shared_ptr<const void> owner;
-};
-
-// What a record counts against the targets and the memory budget: 64 + transactionId + partition name +
-// payload text (4 for a null payload).
-std::uint64_t weight_of(std::string_view partition, const BufferedRecord& record);
-
 struct PlannedPartition {
   std::string name;
-  std::vector<BufferedRecord> records;  // in offset order, an older incarnation first
+  RecordList records;  // in offset order, an older incarnation first
 };
 
 struct WindowPlan {

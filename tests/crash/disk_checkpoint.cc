@@ -4,6 +4,7 @@
 
 #include <cstring>
 #include <map>
+#include <utility>
 
 #include "base/hash.h"
 #include "store/damage.h"
@@ -110,18 +111,11 @@ class DiskCheckpoint final : public store::CheckpointFile {
   }
 
   Status write(const Cut& cut) override {
-    Tables next = tables_;
-    for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-      for (const CutRow& row : cut.rows[i]) {
-        if (row.value) {
-          next[i].insert_or_assign(row.key, row);
-        } else {
-          next[i].erase(row.key);
-        }
-      }
+    const Cut undo = put_rows(cut);
+    if (auto done = replace(encode(tables_)); !done) {
+      put_rows(undo);
+      return done;
     }
-    if (auto done = replace(encode(next)); !done) return done;
-    tables_ = std::move(next);
     fresh_ = false;
     return {};
   }
@@ -140,6 +134,18 @@ class DiskCheckpoint final : public store::CheckpointFile {
   Usage usage() const override { return {}; }
 
  private:
+  // Gives the rows as they were.
+  Cut put_rows(const Cut& cut) {
+    Cut before;
+    for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
+      for (const CutRow& row : cut.rows[i]) {
+        before.rows[i].emplace_back(std::exchange(tables_[i][row.key], row)).key = row.key;
+        if (!row.value) tables_[i].erase(row.key);
+      }
+    }
+    return before;
+  }
+
   Status replace(const Bytes& bytes) {
     const std::string temporary = path_ + ".new";
     auto file = disk_.open(temporary, disk::Open::create);

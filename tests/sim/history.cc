@@ -1,6 +1,7 @@
 #include "history.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <memory>
 
 #include "base/invariant.h"
@@ -29,6 +30,9 @@ class History {
     scene_.seed = plan_.seed;
     network_.faults = plan_.network;
     bucket_.faults = plan_.bucket;
+    node_.sink_ways().faults = plan_.sink_calls;
+    node_.sink_ways().page_rows_max = plan_.page_rows_max;
+    world_.set_stall_us_max(plan_.stall_us_max);
     std::stable_sort(plan_.faults.begin(), plan_.faults.end(),
                      [](const Fault& one, const Fault& other) { return one.at_us < other.at_us; });
   }
@@ -84,7 +88,7 @@ void History::begin(const Fault& fault) {
       boot_power_off_ = fault.count;
       [[fallthrough]];
     case Fault::Kind::power:
-      loss_ = static_cast<PowerLoss>(fault.flavour % 3);
+      loss_ = static_cast<PowerLoss>(fault.flavour % kPowerLosses);
       disk_.power_off_after(fault.count);
       break;
     case Fault::Kind::stop:
@@ -107,7 +111,11 @@ void History::begin(const Fault& fault) {
       end_of(fault.us, [this] { disk_.set_free_bytes(std::nullopt); });
       break;
     case Fault::Kind::disk_error:
-      disk_.fail(static_cast<disk::RamOp>(fault.flavour), fault.count, Errc::unavailable, 5);
+      disk_.fail(static_cast<disk::RamOp>(fault.flavour), fault.count, Errc::unavailable, EIO);
+      break;
+    case Fault::Kind::short_write:
+      if (fault.flavour % 2 == 0) disk_.fail_half_written(fault.count, Errc::full, ENOSPC);
+      if (fault.flavour % 2 == 1) disk_.fail_half_written(fault.count, Errc::unavailable, EIO);
       break;
     case Fault::Kind::network:
       network_.faults = {50, kSecondUs, 20, 0, 10};
@@ -163,13 +171,14 @@ void History::kill(PowerLoss loss) {
 // As whoever starts it again: it boots when it is down, and is ended when it takes no more writes.
 void History::look_after_node() {
   if (node_.dark()) {
-    kill(loss_);
+    // What a killed process had not synced meets the next loss of power.
+    kill(std::exchange(loss_, loss_ == PowerLoss::none ? PowerLoss::careless : loss_));
     boot_at_us_ = world_.now_us() + world_.dice().between(kMsUs, 300 * kMsUs);
   }
   if (node_.up() && world_.steps() % 32 == 0) {
     if (const auto health = node_.broker().health(); !health.stopped_cause.empty()) {
       story_.note("world", "the node takes no more writes: {}", health.stopped_cause);
-      kill(PowerLoss::clean);
+      kill(world_.dice().pick({PowerLoss::clean, PowerLoss::none}));
       boot_at_us_ = world_.now_us() + world_.dice().between(kMsUs, 300 * kMsUs);
     }
   }
@@ -241,6 +250,8 @@ void History::settle() {
   disk_.forget_failures();
   network_.faults = {};
   bucket_.faults = {};
+  node_.sink_ways().faults = {};
+  world_.set_stall_us_max(0);
   scene_.quiet = true;
   story_.note("world", "quiet");
   const auto all_ended = [this] {
@@ -296,6 +307,7 @@ Verdict History::run(std::size_t story_lines) {
   verdict.messages = ledger_.messages();
   verdict.calls = scene_.calls;
   verdict.answers = scene_.answers;
+  verdict.short_redo = scene_.short_redo;
   verdict.virtual_us = world_.now_us();
   return verdict;
 }

@@ -5,6 +5,8 @@
 #include "base/text.h"
 #include "broker/kv_reads.h"
 #include "checkers/lake_oracle.h"
+#include "checkers/short_redo.h"
+#include "past_lives.h"
 #include "s3/digests.h"
 #include "sink/broker_port.h"
 #include "sink/manifest.h"
@@ -14,7 +16,6 @@ namespace {
 
 constexpr std::int64_t kCallTimeoutUs = 5 * kSecondUs;
 constexpr std::int64_t kLookEveryUs = 700 * kMsUs;
-constexpr std::int64_t kRetentionUsMin = 1'900 * kMsUs;  // before then nothing is lost
 
 // What the status said of a queue at some moment.
 struct StatusSeen {
@@ -33,6 +34,11 @@ std::optional<std::int64_t> time_field(std::string_view json, std::string_view n
 class Lake final : public Workload {
  public:
   Lake(Scene& scene, LakePlan plan) : scene_(scene), plan_(std::move(plan)), tasks_(scene.clients.lane) {}
+  // The node outlives it.
+  ~Lake() override {
+    scene_.story.on_line = nullptr;
+    scene_.node.sink_ways() = {};
+  }
 
   std::string_view name() const override { return "lake"; }
   void start() override;
@@ -50,7 +56,10 @@ class Lake final : public Workload {
   void look_at(const std::string& status);
   void read_pointers();
   void on_put(const std::string& key, const Bytes& body);
-  bool was_rewritten(const std::string& queue) const;
+  void on_restored(std::span<const LogField> fields);
+  void read_logs();
+  void add_uploads(const std::string& queue, LakeQuestion& question);
+  bool is_reborn(const std::string& queue) const { return plan_.reborn && plan_.reborn->queue == queue; }
   std::string data_root(const std::string& queue) const;
   void check_queue(const std::string& queue);
   void check_lag(const std::string& queue);
@@ -65,12 +74,52 @@ class Lake final : public Workload {
   std::unique_ptr<Client> watcher_;
   std::map<std::string, sink::Committed> pointers_;
   std::map<std::string, std::vector<StatusSeen>> seen_;
+  std::map<std::string, std::set<std::uint64_t>> run_starts_, redone_;  // windows, by queue
+  std::map<PartitionName, PartitionRead> logs_;
+  PastLives past_;            // of the queue that is made again
+  std::vector<Uuid> living_;  // its partitions
 };
 
 void Lake::start() {
   scene_.bucket.on_put = [this](const std::string& key, const Bytes& body) { on_put(key, body); };
+  scene_.story.on_line = [this](std::string_view event, std::span<const LogField> fields) {
+    if (event == "queue_restored") on_restored(fields);
+  };
+  scene_.node.sink_ways().on_row = [this](const auto& queue, const auto& row) {
+    if (is_reborn(queue)) past_.named(row);
+  };
+  scene_.node.sink_ways().on_read = [this](const auto& queue, const auto& partition, const auto& entry) {
+    scene_.story.note("sink", "read {}/{}: {} records of [{}, {}) {}", queue, partition, entry.records.size(),
+                      entry.log_start, entry.high_watermark, entry.deferred ? "deferred" : entry.error);
+    if (is_reborn(queue)) past_.read(partition, entry);
+  };
   watcher_ = scene_.new_client();
   tasks_.start(watch(*watcher_));
+}
+
+void Lake::on_restored(std::span<const LogField> fields) {
+  std::map<std::string, std::string> line;
+  for (const LogField& field : fields) line[field.key] = field.text;
+  const std::string& queue = line.at("queue");
+  const std::uint64_t k = std::stoull(line.at("committed_k")) + 1;
+  run_starts_[queue].insert(k);
+  if (line.at("redo") != "true") return;
+  redone_[queue].insert(k);
+  run_starts_[queue].insert(k + 1);  // the manifest of k may be that of the run before
+}
+
+// After a check of the ledger, which knows all queues but the one that is made again.
+void Lake::read_logs() {
+  logs_ = scene_.ledger.logs();
+  if (!plan_.reborn) return;
+  const broker::ChangedEntry all{plan_.reborn->queue, std::nullopt, "", 1000};
+  const auto answer = scene_.node.broker().changed(std::string(kDefaultTenant), {&all, 1});
+  living_.clear();
+  for (const auto& partition : answer.entries.at(0).partitions) {
+    const PartitionName where{all.queue, partition.name};
+    logs_[where] = scene_.ledger.read(scene_.node, where).value_or(PartitionRead{});
+    living_.push_back(partition.id);
+  }
 }
 
 // A window that is written ends below what this node had applied, less the guard.
@@ -127,7 +176,7 @@ Task<std::optional<sink::Committed>> Lake::pointer(Client& client, const std::st
 
 bool Lake::reached(const std::string& queue, const std::optional<sink::Committed>& pointer) const {
   std::int64_t last = INT64_MIN;
-  for (const auto& [where, log] : scene_.ledger.logs())
+  for (const auto& [where, log] : logs_)
     if (where.queue == queue && !log.records.empty()) last = std::max(last, log.records.back().ts_us);
   if (last == INT64_MIN) return true;
   if (unit().start == sink::StartFrom::latest && !pointer)
@@ -141,6 +190,7 @@ bool Lake::reached(const std::string& queue, const std::optional<sink::Committed
 
 void Lake::drain() {
   scene_.ledger.check(scene_.node);
+  read_logs();
   tasks_.start(wait_for_bucket(*watcher_));
 }
 
@@ -158,10 +208,6 @@ Task<void> Lake::wait_for_bucket(Client& client) {
 
 PartitionLife Lake::life_of(const PartitionName& where, const PartitionRead& log) const {
   PartitionLife life{where.partition, {}};
-  // A loss that was found and not committed may not be found again by the life that follows (s3-sink.md 12).
-  const auto& begun = scene_.story.restored_us();
-  const bool one_run = begun.size() == unit().queues.size() && begun.back() < kRetentionUsMin;
-  const Fate fate = one_run ? Fate::lost_maybe : Fate::deleted;
   for (const auto& gone : scene_.ledger.gone(where, log.log_start)) {
     // A sink that starts with what is new need not ship what may be older.
     const bool held = plan_.held_queues.contains(where.queue);
@@ -169,7 +215,7 @@ PartitionLife Lake::life_of(const PartitionName& where, const PartitionRead& log
     life.records.push_back({gone.offset, gone.ts_us, gone.transaction_id, gone.payload,
                             may_be_old ? Fate::deleted
                             : held     ? Fate::kept
-                                       : fate,
+                                       : Fate::lost_maybe,
                             gone.stamp_known});
   }
   for (const auto& record : log.records)
@@ -177,23 +223,20 @@ PartitionLife Lake::life_of(const PartitionName& where, const PartitionRead& log
   return life;
 }
 
-// A redo after retention has less to write than was uploaded before, under the same key. An upload of before
-// that comes late then is what stays: of an object, or of a manifest that tells of other objects.
-bool Lake::was_rewritten(const std::string& queue) const {
-  const std::string example = sink::manifest_key(path(queue), 1);
-  const std::string manifests = example.substr(0, example.rfind('/') + 1);
-  std::map<std::string, Bytes> first;
+void Lake::add_uploads(const std::string& queue, LakeQuestion& question) {
+  const bool loses = !plan_.retained_queues.contains(queue) && !plan_.held_queues.contains(queue);
+  const std::uint64_t committed = question.pointer ? question.pointer->k : 0;
+  const std::string root = data_root(queue), name = "/queue=" + queue + "/";
+  std::vector<Upload> uploads;
   for (const auto& put : scene_.bucket.puts()) {
-    Bytes content = *put.body;
-    if (put.key.starts_with(manifests)) {
-      const auto manifest = sink::parse_manifest(*put.body);
-      content = manifest ? fmt::format("{} {}", manifest->records, manifest->bytes) : content;
-    } else if (!put.key.starts_with(data_root(queue))) {
-      continue;
-    }
-    if (first.emplace(put.key, content).first->second != content) return true;
+    if (put.key.find(name) != std::string::npos) uploads.push_back({put.key, *put.body});
+    // Of a window under way nobody knows yet which attempt counts.
+    if (put.key.starts_with(root) && !(loses && window_of(put.key) > committed))
+      question.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
   }
-  return false;
+  if (!loses) return;
+  for (const std::uint64_t k : redone_[queue])
+    if (excuse_short_redo(question, k, uploads)) scene_.short_redo = true;
 }
 
 std::string Lake::data_root(const std::string& queue) const {
@@ -202,13 +245,13 @@ std::string Lake::data_root(const std::string& queue) const {
 }
 
 void Lake::check_queue(const std::string& queue) {
-  if (!plan_.retained_queues.contains(queue) && was_rewritten(queue)) return;
   LakeQuestion question;
   for (const auto& [key, body] : scene_.bucket.objects()) question.objects[key] = *body;
   question.path = path(queue);
   question.sink = unit().sink;
   question.align = unit().align;
-  for (const auto& [where, log] : scene_.ledger.logs())
+  if (is_reborn(queue)) question.log = past_.without(living_);
+  for (const auto& [where, log] : logs_)
     if (where.queue == queue) question.log.push_back(life_of(where, log));
   const auto pointer = pointers_.find(queue);
   if (pointer != pointers_.end()) question.pointer = pointer->second;
@@ -221,25 +264,18 @@ void Lake::check_queue(const std::string& queue) {
         LakeQuestion::InFlight::allowed;  // without a window yet there was nothing to wait for
   }
   if (!plan_.retained_queues.contains(queue)) {
-    question.names_shipped = LakeQuestion::NamesShipped::allowed;
+    question.run_starts = run_starts_[queue];
     question.in_flight = LakeQuestion::InFlight::allowed;  // the check waits for what is kept
-  } else {
-    for (const auto& put : scene_.bucket.puts())
-      if (put.key.starts_with(data_root(queue)))
-        question.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
   }
+  add_uploads(queue, question);
   const LakeAnswer answer = check_lake(question);
-  for (const auto& complaint : answer.complaints) {
-    // What was uploaded before a redo that retention left less to write, in an object of its own.
-    if (complaint.starts_with("orphan") && !plan_.retained_queues.contains(queue)) continue;
-    return scene_.story.violate("the lake is right", "{}: {}", queue, complaint);
-  }
+  if (!answer.right()) scene_.story.violate("the lake is right", "{}: {}", queue, answer.complaints.front());
 }
 
 // What the status called complete was complete: nothing stamped below was outside the windows committed by
 // then.
 void Lake::check_lag(const std::string& queue) {
-  for (const auto& [where, log] : scene_.ledger.logs()) {
+  for (const auto& [where, log] : logs_) {
     if (where.queue != queue) continue;
     for (const auto& record : log.records)
       for (const auto& seen : seen_[queue])
@@ -266,6 +302,7 @@ void Lake::read_pointers() {
 }
 
 void Lake::check() {
+  read_logs();
   read_pointers();
   for (const auto& queue : unit().queues) {
     if (scene_.story.failed()) return;

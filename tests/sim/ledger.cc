@@ -201,8 +201,9 @@ std::vector<LogRecord> Ledger::gone(const PartitionName& where, std::uint64_t of
     if (at >= offset) break;
     const auto stamp = partition->second.stamps.lower_bound(at);
     const bool none = stamp == partition->second.stamps.end();
-    out.push_back({at, none ? INT64_MAX : stamp->second, transaction_id, payload_of(transaction_id),
-                   !none && stamp->first == at});
+    const std::int64_t answered = partition->second.sent.at(transaction_id).after_us;
+    out.push_back({at, std::min(answered, none ? INT64_MAX : stamp->second), transaction_id,
+                   payload_of(transaction_id), !none && stamp->first == at});
   }
   return out;
 }

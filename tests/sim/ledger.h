@@ -73,7 +73,7 @@ class Ledger {
   // way.
   void check(SimNode& node);
   // What is known of the messages below `offset`, in their order. Of one that nobody ever read the stamp is
-  // that of the next one that somebody did, and `stamp_known` is false.
+  // the least that it is known not to be above, and `stamp_known` is false.
   std::vector<LogRecord> gone(const PartitionName& where, std::uint64_t offset) const;
   // All of a partition. Nothing, and a violation, when it cannot be read.
   std::optional<PartitionRead> read(SimNode& node, const PartitionName& where,

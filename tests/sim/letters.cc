@@ -157,6 +157,9 @@ void Letters::note(const ClaimSeen& claim, const machine::AckCommand& sent,
                       dlq ? fmt::format(", filed as {}", item.dlq_id.str()) : "");
     if (item.status == AckStatus::failed || item.status == AckStatus::dlq) book_.filed(item.dlq_id, dlq);
     if (dlq && !signal) scene_.story.violate("only what failed is filed", "{}", item.transaction_id);
+    if (goes_on && success && signalled && offsets[i] == settled + 1 && item.status == AckStatus::dlq && !dlq)
+      scene_.story.violate("what is given up is filed", "{}, next to one that was filed (A-9)",
+                           item.transaction_id);
     // Up to the head everything named is done, and messages in between too; behind it what is filed without a
     // gap.
     goes_on = goes_on && success && (!signal || dlq) && (!signalled || (dlq && offsets[i] == settled + 1));

@@ -3,6 +3,7 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <charconv>
 #include <cstdio>
 #include <map>
 #include <sstream>
@@ -15,6 +16,7 @@
 namespace queen::sim {
 namespace {
 
+constexpr std::uint64_t kSeedsByDefault = 10'000, kSeedMax = 999'999'999'999;
 constexpr int kShrinkTries = 400;
 constexpr std::size_t kStoryLines = 40;
 
@@ -32,7 +34,7 @@ constexpr std::uint64_t kBugSeedsMax = 1000;    // within which each bug must be
 constexpr std::uint64_t kBugSeedsMedian = 200;  // and half of them
 
 struct Arguments {
-  std::string seeds = "1..10000";
+  std::string seeds;
   double minutes = 0;
   std::int64_t replay = -1;
   std::string cuts;
@@ -40,7 +42,7 @@ struct Arguments {
   Only only = Only::all;
   bool trace = false, no_shrink = false, bugs = false;
   int jobs = 2;
-  std::uint64_t twice_every = 100;
+  std::uint64_t twice_every = 101;  // a prime: histories of every size
 };
 
 std::vector<std::string> split(const std::string& text) {
@@ -86,7 +88,7 @@ int replay(const Arguments& arguments) {
   return verdict.failed() ? 1 : 0;
 }
 
-void explain(const Failure& failure, bool shrinks) {
+void explain(const Failure& failure, const Arguments& arguments) {
   HistoryPlan plan = plan_of(failure.seed);
   std::vector<std::string> cuts;
   // What is left breaks the same rule: a smaller history that breaks another would tell another story.
@@ -94,31 +96,55 @@ void explain(const Failure& failure, bool shrinks) {
     const Verdict verdict = run_apart(smaller, Story::Keep::nothing, 0);
     return verdict.failed() && verdict.rule.starts_with(failure.rule);
   };
-  if (shrinks) cuts = shrink(plan, fails, kShrinkTries);
+  if (!arguments.no_shrink) cuts = shrink(plan, fails, kShrinkTries);
   apply_cuts(plan, cuts);
   tell(plan, run_apart(plan, Story::Keep::events, 100'000), kStoryLines);
-  std::printf("again: scripts/test sim --replay %lu%s%s\n", failure.seed, cuts.empty() ? "" : " --cuts ",
-              join(cuts).c_str());
+  std::printf("again: scripts/test sim --replay %lu%s%s%s%s\n", failure.seed, cuts.empty() ? "" : " --cuts ",
+              join(cuts).c_str(), arguments.bug.empty() ? "" : " --bug ", arguments.bug.c_str());
 }
 
 void print(const RunReport& report) {
   std::printf(
       "%lu histories in %.1f s (%.1f s of CPU: %.0f a second and core), %.0f times real time\n"
-      "  %lu with a sink, %lu lives of nodes, %lu messages, %lu calls, %lu answers, %lu steps; %lu ran "
+      "  %lu with a sink, in %lu of which a redo found less in the log\n"
+      "  %lu lives of nodes, %lu messages, %lu calls, %lu answers, %lu steps; %lu ran "
       "twice\n"
       "  digest of all: %016lx\n",
       report.histories, report.seconds, report.cpu_seconds,
       static_cast<double>(report.histories) / report.cpu_seconds,
-      static_cast<double>(report.virtual_us) / 1e6 / report.cpu_seconds, report.with_sink, report.lives,
-      report.messages, report.calls, report.answers, report.steps, report.twice, report.digest);
+      static_cast<double>(report.virtual_us) / 1e6 / report.cpu_seconds, report.with_sink, report.short_redos,
+      report.lives, report.messages, report.calls, report.answers, report.steps, report.twice, report.digest);
+}
+
+std::optional<std::uint64_t> seed_of(std::string_view text) {
+  std::uint64_t seed = 0;
+  const auto [end, error] = std::from_chars(text.begin(), text.end(), seed);
+  if (error != std::errc() || end != text.end() || seed > kSeedMax) return std::nullopt;
+  return seed;
+}
+
+// `A..B` or `A`; without either, as many as the minutes allow. False: it is no such range.
+bool take_seeds(const Arguments& arguments, RunOptions& options) {
+  const std::string_view text = arguments.seeds;
+  options.last = arguments.minutes > 0 ? kSeedMax : kSeedsByDefault;
+  if (text.empty()) return true;
+  const auto dots = text.find("..");
+  const auto first = seed_of(text.substr(0, dots));
+  const auto last = dots == std::string_view::npos ? first : seed_of(text.substr(dots + 2));
+  if (!first || !last || *first > *last) return false;
+  options.first = *first;
+  options.last = *last;
+  return true;
 }
 
 int run(const Arguments& arguments) {
   RunOptions options;
-  const auto dots = arguments.seeds.find("..");
-  options.first = std::stoull(arguments.seeds);
+  if (!take_seeds(arguments, options)) {
+    std::fprintf(stderr, "sim: --seeds %s is not A..B with A <= B <= %lu\n", arguments.seeds.c_str(),
+                 kSeedMax);
+    return 2;
+  }
   options.only = arguments.only;
-  options.last = dots == std::string::npos ? options.first : std::stoull(arguments.seeds.substr(dots + 2));
   if (arguments.minutes > 0) options.seconds_max = static_cast<std::int64_t>(arguments.minutes * 60);
   options.jobs = arguments.jobs;
   options.twice_every = arguments.twice_every;
@@ -131,7 +157,7 @@ int run(const Arguments& arguments) {
     std::printf("sim: %lu passed, 0 failed\n", report.histories);
     return 0;
   }
-  explain(report.failures.front(), !arguments.no_shrink);
+  explain(report.failures.front(), arguments);
   return 1;
 }
 
@@ -174,7 +200,8 @@ int main(int argc, char** argv) {
   using namespace queen::sim;
   CLI::App app{"Runs seeded histories of a node, its sink and a bucket"};
   Arguments arguments;
-  app.add_option("--seeds", arguments.seeds, "A..B, both inclusive")->capture_default_str();
+  app.add_option("--seeds", arguments.seeds,
+                 "A..B, both inclusive; else 1..10000, or as many as --minutes allow");
   app.add_option("--minutes", arguments.minutes, "Stop after so many minutes; 0: when all seeds have run");
   app.add_option("--replay", arguments.replay, "Run this seed alone and tell its story");
   app.add_option("--cuts", arguments.cuts, "With --replay: what a failing run cut away, as it printed it");

@@ -75,6 +75,7 @@ Task<void> Messages::run() {
                      {"retentionEnabled", queue.retention_seconds + queue.completed_retention_seconds > 0},
                      {"retentionSeconds", queue.retention_seconds},
                      {"completedRetentionSeconds", queue.completed_retention_seconds}};
+    if (plan_.short_dedup) body.integers["dedupWindowSeconds"] = 1;
     body.texts = {{"namespace", "sim"}};
     if (queue.hold) body.texts["retentionSinkHold"] = "default";
     co_await configure(admin, body);
@@ -111,7 +112,7 @@ Task<void> Messages::produce(Client& client) {
       for (std::int64_t items = dice.pick({1, 1, 2, 5, 20}); items > 0; --items) {
         // A repeat names the partition that it went to, in its text.
         const std::string id = fmt::format("{}/{}/{}-{}", where.queue, where.partition, client.end(), ++ids_);
-        const bool repeat = !used.empty() && dice.chance(10);
+        const bool repeat = !plan_.short_dedup && !used.empty() && dice.chance(10);
         const std::string& old = repeat ? used[dice.below(used.size())] : id;
         const bool here = old.starts_with(where.queue + "/" + where.partition + "/");
         ids.push_back(here ? old : id);
@@ -131,8 +132,8 @@ Task<void> Messages::push(Client& client, Batches batches) {
   const bool must_know = std::any_of(batches.begin(), batches.end(), [&](const auto& batch) {
     return queue(batch.first.queue).in_bucket && scene_.ledger.rules(batch.first.queue).retention_us > 0;
   });
-  co_await push_known(scene_, client, std::move(batches),
-                      must_know ? Persist::until_answered : Persist::some_tries);
+  const Persist usual = plan_.short_dedup ? Persist::one_try : Persist::some_tries;
+  co_await push_known(scene_, client, std::move(batches), must_know ? Persist::until_answered : usual);
 }
 
 machine::PopCommand Messages::pop_command(Client& client, const Group& group, bool all) {

@@ -23,6 +23,8 @@ struct MessagesPlan {
   std::int64_t pushes = 20;                 // of each producer
   std::int64_t pause_us_max = 200 * kMsUs;  // between two of its pushes
   std::uint64_t twins_pct = 0;              // of pushes that are sent twice at the same time
+  // Ids are remembered for a second, so that the files of what retention took can go. No push is repeated.
+  bool short_dedup = false;
 };
 
 std::unique_ptr<Workload> make_messages(Scene& scene, MessagesPlan plan);

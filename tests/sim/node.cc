@@ -64,14 +64,17 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
   settings.node.instance = fmt::format("node-{}@sim", number + 1);
   sink::SinkParts parts;
   parts.builders.push_back(made.builder.get());
-  parts.broker = [this](const std::string& tenant) {
-    return sink::make_broker_port(*broker_, tenant, place_.clock, *random_);
+  const auto feed = [this](UniqueFunction<void()> fetch) { broker_->run(std::move(fetch)); };
+  parts.broker = [this, feed](const std::string& tenant) {
+    return make_broker_way(place_.world, sink_ways_, *calls_,
+                           sink::make_broker_port(*broker_, tenant, place_.clock, *random_, feed));
   };
   parts.store = [this](const s3::ClientSettings&) {
     return make_bucket_way(place_.world, place_.bucket, place_.network, alive_);
   };
   if (plan.tenant_sinks) {
-    made.proxy = sink::make_broker_port(*broker_, std::string(sink::kProxyTenant), place_.clock, *random_);
+    made.proxy =
+        sink::make_broker_port(*broker_, std::string(sink::kProxyTenant), place_.clock, *random_, feed);
     made.rows = sink::make_kv_control_plane(*made.proxy, *made.lane, [](const std::string& cluster) {
       return sink::ClusterStanding{cluster, sink::Standing::active, sink::Standing::active};
     });
@@ -108,8 +111,9 @@ void SimNode::stop() {
 
 void SimNode::kill(PowerLoss loss) {
   place_.disk.power_off_after(0);
-  place_.story.note("world", "power loss");
+  place_.story.note("world", "{}", loss == PowerLoss::none ? "kill -9" : "power loss");
   if (up()) take_down();
+  if (loss == PowerLoss::none) place_.disk.end_process();
   if (loss == PowerLoss::clean) place_.disk.crash();
   if (loss == PowerLoss::torn) place_.disk.crash_torn(place_.world.dice().random());
   if (loss == PowerLoss::careless) place_.disk.crash_any(place_.world.dice().random());

@@ -9,6 +9,7 @@
 
 #include "auth/payload_cipher.h"
 #include "broker/broker.h"
+#include "broker_way.h"
 #include "bucket.h"
 #include "disk/ram_disk.h"
 #include "disk_checkpoint.h"
@@ -30,8 +31,10 @@ struct NodePlan {
   bool lmdb = false;          // its store is the LMDB file of the program; else one on the simulated disk
 };
 
-// How a disk looks after the power came back.
-enum class PowerLoss : std::uint8_t { clean, torn, careless };
+// How a disk looks after the power came back. `none`: the process alone died, and what it had not synced is
+// still to lose.
+enum class PowerLoss : std::uint8_t { clean, torn, careless, none };
+inline constexpr std::uint32_t kPowerLosses = 4;
 
 class SimNode {
  public:
@@ -63,6 +66,7 @@ class SimNode {
   // Where calls of clients arrive in this life.
   Executor& calls() { return *calls_; }
   Process& process() { return *process_; }
+  BrokerWays& sink_ways() { return sink_ways_; }
   // Of the newest entry that was applied.
   std::int64_t safe_time_us();
   std::size_t sinks() const { return sinks_.size(); }
@@ -86,6 +90,7 @@ class SimNode {
 
   Place place_;
   StoryLog log_;
+  BrokerWays sink_ways_;
   crash::DiskCheckpoints checkpoints_;
   std::unique_ptr<StoreHome> home_;
   std::uint64_t lives_ = 0;

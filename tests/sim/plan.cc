@@ -8,6 +8,8 @@ namespace {
 
 using Kind = Fault::Kind;
 
+constexpr std::int64_t kIdleTickUs = 2 * kSecondUs;  // of the timers, in a history that sets none
+
 broker::Settings broker_settings(Dice& dice) {
   broker::Settings out;
   out.logs.segment_bytes = dice.pick<std::uint64_t>({2048, 4096, 16384, 65536, 1ULL << 20});
@@ -38,7 +40,7 @@ broker::Settings broker_settings(Dice& dice) {
 }
 
 MessagesPlan messages_plan(Dice& dice, Size size, bool encrypted) {
-  const bool small = size == Size::small;
+  const bool small = size != Size::large;
   MessagesPlan out;
   const std::int64_t queues = small ? dice.pick({1, 1, 2}) : dice.between(1, 4);
   for (std::int64_t i = 0; i < queues; ++i) {
@@ -115,10 +117,16 @@ BucketFaults bucket_faults(Dice& dice, HistoryPlan& plan) {
     return queue.in_bucket && queue.retention_seconds > 0;
   });
   if (!ages || !dice.chance(60)) return out;
-  out.slow_pct = 40;
-  plan.active_us = 8 * kSecondUs;
-  plan.messages.pause_us_max = 500 * kMsUs;
+  plan.active_us = 10 * kSecondUs;
+  plan.messages.pause_us_max = 800 * kMsUs;
   plan.messages.pushes = 25;
+  plan.messages.producers = std::min<std::int64_t>(plan.messages.producers, 2);
+  // From the start, or under a run that has shipped already.
+  if (dice.chance(50)) {
+    out.slow_pct = 40;
+  } else {
+    plan.faults.push_back({Kind::bucket, 3 * kSecondUs, 0, 6 * kSecondUs, 0});
+  }
   return out;
 }
 
@@ -134,14 +142,21 @@ void share_queues(Dice& dice, HistoryPlan& plan) {
                            static_cast<std::uint32_t>(dice.below(2))});
 }
 
+// Within `changes_max` changes of the disk from `at_us` on.
+Fault power_loss(Dice& dice, std::int64_t at_us, std::uint64_t changes_max) {
+  return {Kind::power, at_us, dice.below(changes_max), 0,
+          static_cast<std::uint32_t>(dice.below(kPowerLosses))};
+}
+
 Fault fault(Dice& dice, std::int64_t active_us) {
   Fault out;
-  constexpr std::array kKinds = {Kind::power,   Kind::power,  Kind::power, Kind::power,     Kind::power_twice,
-                                 Kind::stop,    Kind::freeze, Kind::clock, Kind::disk_full, Kind::disk_error,
-                                 Kind::network, Kind::cut,    Kind::bucket};
+  constexpr std::array kKinds = {Kind::power,       Kind::power,      Kind::power,   Kind::power,
+                                 Kind::power_twice, Kind::stop,       Kind::freeze,  Kind::clock,
+                                 Kind::disk_full,   Kind::disk_error, Kind::network, Kind::cut,
+                                 Kind::bucket,      Kind::short_write};
   out.kind = kKinds[dice.below(kKinds.size())];
   out.at_us = dice.between(0, active_us);
-  out.flavour = static_cast<std::uint32_t>(dice.below(3));
+  out.flavour = static_cast<std::uint32_t>(dice.below(kPowerLosses));
   out.us = dice.pick({100 * kMsUs, kSecondUs, 4 * kSecondUs});
   switch (out.kind) {
     case Kind::power:
@@ -157,6 +172,9 @@ Fault fault(Dice& dice, std::int64_t active_us) {
     case Kind::disk_error:
       out.count = 1 + dice.below(20);
       out.flavour = static_cast<std::uint32_t>(dice.pick({0, 1, 1, 2, 3, 3, 5, 8, 9, 11}));
+      break;
+    case Kind::short_write:
+      out.count = 1 + dice.below(20);
       break;
     default:
       break;
@@ -185,20 +203,96 @@ void draw_access(std::uint64_t seed, HistoryPlan& plan) {
   if (dice.chance(25)) plan.sink_mistake = dice.next();
 }
 
+// Entries in every stage at once: many producers without a pause, a slow disk, and the power goes in the
+// thick of it.
+void draw_rush(std::uint64_t seed, HistoryPlan& plan) {
+  Dice dice(seed, "rush");
+  plan.stall_us_max = dice.pick<std::int64_t>({0, 2 * kMsUs, 20 * kMsUs});
+  if (plan.messages.queues.empty() || plan.lake.sink || !dice.chance(25)) return;
+  plan.node.weights = dice.next();
+  plan.stall_us_max = 10 * kMsUs;
+  plan.network = {};
+  plan.messages.producers = 6;
+  plan.messages.pushes = 5;
+  plan.messages.pause_us_max = kMsUs;
+  for (auto& queue : plan.messages.queues) queue.partitions = 4;
+  broker::Settings& broker = plan.node.broker;
+  broker.pipeline = 8;
+  broker.logs.layout_if_new.lanes = 4;
+  broker.logs.segment_bytes = dice.pick<std::uint64_t>({2048, 65536});
+  plan.faults.push_back(power_loss(dice, 10 * kMsUs, 150));
+  plan.faults.push_back(power_loss(dice, dice.between(300 * kMsUs, kSecondUs), 30));
+}
+
+// Files die, are rewritten and unlinked between checkpoints that are far apart, and the power goes meanwhile.
+void draw_reclaim(std::uint64_t seed, HistoryPlan& plan) {
+  Dice dice(seed, "reclaim");
+  if (plan.messages.queues.empty() || plan.lake.sink || !dice.chance(12)) return;
+  plan.messages.short_dedup = true;
+  plan.messages.twins_pct = 0;
+  plan.messages.producers = 1;
+  plan.messages.pushes = 15;
+  plan.messages.pause_us_max = 600 * kMsUs;
+  plan.messages.queues.front().retention_seconds = 1;
+  plan.messages.queues.front().completed_retention_seconds = 0;
+  broker::Settings& broker = plan.node.broker;
+  broker.logs.segment_bytes = 2048;
+  broker.retention.interval_us = kSecondUs;
+  broker.durable_every_us = dice.pick({700 * kMsUs, 2500 * kMsUs});
+  broker.durable_every_bytes = 1ULL << 28;
+  plan.active_us = std::max(plan.active_us, 8 * kSecondUs);
+  plan.faults.push_back(power_loss(dice, dice.between(3 * kSecondUs, 8 * kSecondUs), 10));
+}
+
+// The log moves between what discovery tells and what a read finds.
+void draw_sink_calls(std::uint64_t seed, HistoryPlan& plan) {
+  Dice dice(seed, "sink calls");
+  plan.page_rows_max = dice.pick<std::uint32_t>({2, 1000, 1000});
+  if (dice.chance(40))
+    plan.sink_calls = {dice.pick({5 * kMsUs, 100 * kMsUs}), dice.pick<std::uint64_t>({0, 10})};
+  if (!dice.chance(15)) return;
+  // A queue that is deleted and made again under the sink.
+  RebornPlan& reborn = plan.state.reborn.emplace();
+  reborn.partitions = dice.pick({1, 2, 6});
+  reborn.consumers = 0;
+  reborn.pushes = 40;
+  reborn.deletions = dice.pick({2, 5});
+  reborn.pause_us_max = 200 * kMsUs;
+  reborn.life_us_max = 8 * kSecondUs / reborn.deletions;
+  plan.active_us = std::max(plan.active_us, 4 * kSecondUs);
+  plan.sink_calls.delay_us_max = 150 * kMsUs;
+  plan.lake.reborn = reborn;
+  plan.lake.sink->environment->queues = {reborn.queue};
+  plan.messages.queues.clear();
+}
+
 // Secrets of tenants are sealed, so that the node has a key.
 void draw_tenant_sinks(std::uint64_t seed, Size size, HistoryPlan& plan) {
   Dice dice(seed, "tenants");
-  if (!dice.chance(size == Size::small ? 2 : 8)) return;
-  plan.tenants = draw_tenants(dice, size == Size::small);
+  if (!dice.chance(size != Size::large ? 2 : 8)) return;
+  plan.tenants = draw_tenants(dice, size != Size::large);
   plan.encrypted = true;
   plan.active_us = std::max(plan.active_us, kSecondUs);
+}
+
+// Pushes and pops under any settings, cut short at some change of the disk.
+void make_small(Dice& dice, HistoryPlan& plan) {
+  plan.messages.producers = dice.pick({1, 2, 3});
+  plan.messages.pushes = dice.pick({2, 3});
+  plan.messages.pause_us_max = kMsUs;
+  for (auto& queue : plan.messages.queues) queue.consumers /= 2;
+  plan.active_us = 500 * kMsUs;
+  plan.stall_us_max = dice.pick<std::int64_t>({0, 10 * kMsUs});
+  plan.node.broker.timers.tick_us = kIdleTickUs;
+  plan.faults.push_back({dice.pick({Kind::power, Kind::power_twice}), 0, dice.below(80), 0,
+                         static_cast<std::uint32_t>(dice.below(kPowerLosses))});
 }
 
 }  // namespace
 
 std::string to_string(const Fault& fault) {
-  constexpr std::array kNames = {"power",      "power_twice", "stop", "freeze", "clock",      "disk_full",
-                                 "disk_error", "network",     "cut",  "bucket", "sink_freeze"};
+  constexpr std::array kNames = {"power",      "power_twice", "stop", "freeze", "clock",       "disk_full",
+                                 "disk_error", "network",     "cut",  "bucket", "sink_freeze", "short_write"};
   return fmt::format("{} at {} us (count {}, {} us, flavour {})",
                      kNames.at(static_cast<std::size_t>(fault.kind)), fault.at_us, fault.count, fault.us,
                      fault.flavour);
@@ -208,14 +302,19 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   Dice dice(seed, "plan");
   HistoryPlan out;
   out.seed = seed;
-  const bool small = size == Size::small;
+  const bool small = size != Size::large;
   out.node.broker = broker_settings(dice);
   if (dice.chance(50)) out.node.weights = dice.next();
   out.drift_ppm = dice.pick<std::int64_t>({0, 0, -300, 300});
   out.encrypted = dice.chance(30);
   out.messages = messages_plan(dice, size, out.encrypted);
+  if (size == Size::small) {
+    make_small(dice, out);
+    return out;
+  }
   out.state = draw_state_plans(seed, small, out.encrypted);
-  // A small history has time for one kind of use or two.
+  if (!out.state.timers && !out.state.transactions) out.node.broker.timers.tick_us = kIdleTickUs;
+  // A medium history has time for one kind of use or two.
   if (small && out.state.any() && dice.chance(70)) out.messages.queues.clear();
   if (small && out.state.any_rare() && Dice(seed, "rare").chance(70)) out.messages.queues.clear();
   if (!out.messages.queues.empty() && dice.chance(small ? 35 : 60)) out.lake = lake_plan(dice, out.messages);
@@ -228,6 +327,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
     out.bucket = bucket_faults(dice, out);
     if (dice.chance(25)) share_queues(dice, out);
     draw_access(seed, out);
+    draw_sink_calls(seed, out);
   }
   const std::int64_t faults = small ? dice.pick({1, 1, 2}) : dice.between(0, 8);
   for (std::int64_t i = 0; i < faults; ++i) {
@@ -237,10 +337,10 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
     const Fault& last = out.faults.back();
     const bool pairs = last.kind == Kind::disk_full || last.kind == Kind::clock;
     if (!pairs || !dice.chance(50)) continue;
-    Fault power{Kind::power, last.at_us + dice.between(kMsUs, 500 * kMsUs), dice.below(30), 0,
-                static_cast<std::uint32_t>(dice.below(3))};
-    out.faults.push_back(power);
+    out.faults.push_back(power_loss(dice, last.at_us + dice.between(kMsUs, 500 * kMsUs), 30));
   }
+  draw_rush(seed, out);
+  draw_reclaim(seed, out);
   draw_tenant_sinks(seed, size, out);
   draw_store(seed, out);
   return out;

@@ -31,6 +31,7 @@ struct Fault {
     cut,          // the clients are cut off for `us`
     bucket,       // bad for `us`
     sink_freeze,  // nothing of the `flavour`th sink runs for `us`
+    short_write,  // the `count`th write ends halfway: with ENOSPC, or with EIO when `flavour` is odd
   };
   Kind kind = Kind::power;
   std::int64_t at_us = 0;
@@ -53,13 +54,19 @@ struct HistoryPlan {
   bool encrypted = false;
   LinkFaults network;
   BucketFaults bucket;
+  BrokerFaults sink_calls;
+  std::uint32_t page_rows_max = 1000;  // of the sink's discovery
+  std::int64_t stall_us_max = 0;       // of the node's slow lanes
   std::vector<Fault> faults;
   std::uint64_t sink_mistake = 0;    // in the settings of the sink: which one; 0 = none
   std::optional<DamagePlan> damage;  // done once everything was judged
 };
 
-// Small histories are for many seeds: one queue or two, a few calls, a crash or two.
-enum class Size : std::uint8_t { small, large };
+enum class Size : std::uint8_t {
+  small,   // a few messages, and a crash among them
+  medium,  // one kind of use or two, or a sink; a fault or two
+  large,   // many of both at once
+};
 HistoryPlan make_plan(std::uint64_t seed, Size size);
 
 }  // namespace queen::sim

@@ -128,7 +128,7 @@ void Reborn::note_pushed(const std::string& partition, const std::vector<std::st
 Task<void> Reborn::destroy(Client& client) {
   Dice& dice = client.dice();
   for (std::int64_t i = 0; i < plan_.deletions && !scene_.quiet && !scene_.story.failed(); ++i) {
-    co_await client.sleep(dice.between(kMsUs, 4 * plan_.pause_us_max));
+    co_await client.sleep(dice.between(kMsUs, plan_.life_us_max));
     machine::QueueDeleteCommand body;
     body.queue = plan_.queue;
     book_.deleting();
@@ -246,6 +246,7 @@ RebornPlan draw_reborn(Dice& dice, bool small, bool /*encrypted*/) {
   out.pushes = small ? dice.pick({3, 5, 8}) : dice.pick({10, 30, 60});
   out.deletions = small ? dice.pick({1, 2, 4}) : dice.pick({3, 10});
   out.pause_us_max = dice.pick({kMsUs, 50 * kMsUs, 300 * kMsUs});
+  out.life_us_max = 4 * out.pause_us_max;
   return out;
 }
 

@@ -11,6 +11,7 @@ struct RebornPlan {
   std::int64_t pushes = 8;  // of each producer
   std::int64_t deletions = 3;
   std::int64_t pause_us_max = 200 * kMsUs;
+  std::int64_t life_us_max = 800 * kMsUs;  // between two deletions
 };
 
 RebornPlan draw_reborn(Dice& dice, bool small, bool encrypted);

@@ -31,6 +31,7 @@ namespace {
 
 constexpr std::uint64_t kChunk = 32;              // seeds that a worker takes at a time
 constexpr std::uint64_t kSeedsPerProcess = 4000;  // lives that were cut short leave memory behind
+constexpr double kTellEverySeconds = 60;
 constexpr std::size_t kTextMax = 600;
 constexpr std::size_t kFailuresKept = 64;
 constexpr const char* kEnded = "the process ends";
@@ -43,8 +44,8 @@ struct SharedFailure {
 
 // In memory that all processes share. Counters are added to by the workers, each in its own part.
 struct Part {
-  std::uint64_t histories = 0, with_sink = 0, lives = 0, messages = 0, calls = 0, answers = 0, steps = 0,
-                twice = 0, digest = 0;
+  std::uint64_t histories = 0, with_sink = 0, short_redos = 0, lives = 0, messages = 0, calls = 0,
+                answers = 0, steps = 0, twice = 0, digest = 0;
   std::int64_t virtual_us = 0;
   std::uint64_t seed = 0;  // that runs now; 0 = none
   std::uint64_t chunk_next = 0, chunk_end = 0;
@@ -76,7 +77,6 @@ void add_failure(Shared& shared, std::uint64_t seed, const std::string& rule, co
 void run_one(Shared& shared, Part& part, std::uint64_t seed, const RunOptions& options) {
   if (options.only == Only::small && size_of(seed) != Size::small) return;
   const HistoryPlan plan = plan_of(seed);
-  if (options.only == Only::small && plan.lake.sink) return;
   if (options.only == Only::sink && !plan.lake.sink) return;
   part.seed = seed;
   const Verdict verdict = run_history(plan, Story::Keep::nothing);
@@ -90,6 +90,7 @@ void run_one(Shared& shared, Part& part, std::uint64_t seed, const RunOptions& o
   }
   ++part.histories;
   part.with_sink += plan.lake.sink ? 1 : 0;
+  part.short_redos += verdict.short_redo ? 1 : 0;
   part.lives += verdict.lives;
   part.messages += verdict.messages;
   part.calls += verdict.calls;
@@ -142,6 +143,7 @@ RunReport report_of(const Shared& shared, int jobs) {
     const Part& part = shared.parts[i];
     report.histories += part.histories;
     report.with_sink += part.with_sink;
+    report.short_redos += part.short_redos;
     report.lives += part.lives;
     report.messages += part.messages;
     report.calls += part.calls;
@@ -158,10 +160,20 @@ RunReport report_of(const Shared& shared, int jobs) {
   return report;
 }
 
+// A seed that failed can be replayed while a long run goes on.
+void tell_progress(const Shared& shared, double seconds) {
+  std::printf("  %.0f s: at seed %lu", seconds, shared.next.load());
+  for (std::size_t i = 0; i < std::min<std::size_t>(shared.failures, kFailuresKept); ++i)
+    std::printf("%s %lu", i == 0 ? ", failed:" : "", shared.failed[i].seed);
+  std::printf("\n");
+  std::fflush(stdout);
+}
+
 }  // namespace
 
 Size size_of(std::uint64_t seed) {
-  return seed % 32 == 0 ? Size::large : Size::small;
+  if (seed % 64 == 0) return Size::large;
+  return seed % 4 == 1 ? Size::small : Size::medium;
 }
 
 HistoryPlan plan_of(std::uint64_t seed) {
@@ -179,10 +191,12 @@ RunReport run_seeds(const RunOptions& options, const std::function<void()>& befo
   for (std::size_t i = 0; i < workers.size(); ++i)
     workers[i] = start_worker(shared, shared.parts[i], options, before);
   rusage used{};
+  double told = 0;
   double cpu = 0;
   for (std::size_t alive = workers.size(); alive > 0;) {
     if (options.seconds_max && passed() > static_cast<double>(*options.seconds_max)) shared.stop = true;
     if (shared.failures >= options.failures_max) shared.stop = true;
+    if (passed() > told + kTellEverySeconds) tell_progress(shared, told = passed());
     int status = 0;
     const pid_t ended = wait4(-1, &status, WNOHANG, &used);
     if (ended <= 0) {

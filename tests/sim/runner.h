@@ -11,14 +11,14 @@
 
 namespace queen::sim {
 
-// One seed in thirty-two is a large history.
+// One seed in sixty-four is a large history, one in four a small one.
 Size size_of(std::uint64_t seed);
 HistoryPlan plan_of(std::uint64_t seed);
 
 enum class Only : std::uint8_t {
   all,
-  small,  // small histories of a node and its clients alone
-  sink,   // histories with a sink, large ones too
+  small,
+  sink,  // histories with a sink, large ones too
 };
 
 struct RunOptions {
@@ -34,8 +34,8 @@ struct Failure {
   std::string rule, what;
 };
 struct RunReport {
-  std::uint64_t histories = 0, with_sink = 0, lives = 0, messages = 0, calls = 0, answers = 0, steps = 0,
-                twice = 0;
+  std::uint64_t histories = 0, with_sink = 0, short_redos = 0, lives = 0, messages = 0, calls = 0,
+                answers = 0, steps = 0, twice = 0;
   std::uint64_t digest = 0;  // of all histories that ran; no order in it
   std::int64_t virtual_us = 0;
   double seconds = 0, cpu_seconds = 0;

@@ -24,7 +24,7 @@ std::string Story::tail(std::size_t lines) const {
 
 void StoryLog::write(LogLevel level, std::string_view target, std::string_view event,
                      std::span<const LogField> fields) {
-  if (event == "queue_restored") story_.sink_restored();
+  if (story_.on_line) story_.on_line(event, fields);
   if (!story_.keeps()) return;
   static constexpr std::string_view kLevels[] = {"trace", "debug", "info", "warn", "error"};
   std::string text = fmt::format("{} {}", kLevels[static_cast<int>(level)], event);

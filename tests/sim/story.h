@@ -5,10 +5,10 @@
 #include <fmt/format.h>
 
 #include <deque>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "base/log.h"
 #include "world.h"
@@ -32,9 +32,8 @@ class Story {
   bool failed() const { return !rule_.empty(); }
   const std::string& rule() const { return rule_; }
   const std::string& what() const { return what_; }
-  // When the sink began to work on a queue, by its log.
-  void sink_restored() { restored_us_.push_back(world_.now_us()); }
-  const std::vector<std::int64_t>& restored_us() const { return restored_us_; }
+  // Hears the lines that a sink logs at level info, kept or not.
+  std::function<void(std::string_view event, std::span<const LogField> fields)> on_line;
   bool keeps() const { return keep_ == Keep::events; }
   // The last `lines` events.
   std::string tail(std::size_t lines) const;
@@ -48,7 +47,6 @@ class Story {
   const Keep keep_;
   std::deque<std::string> events_;
   std::string rule_, what_;
-  std::vector<std::int64_t> restored_us_;
 };
 
 // The log lines of a node, into its story.

@@ -25,6 +25,8 @@ struct Scene {
   bool quiet = false;  // no client begins anything new
   std::uint32_t ends_given = kNodeEnd;
   std::uint64_t calls = 0, answers = 0;
+  bool short_redo =
+      false;  // a window was made again from a log that had lost some of it (checkers/short_redo.h)
 
   std::unique_ptr<Client> new_client() { return std::make_unique<Client>(clients, ++ends_given, seed); }
 };

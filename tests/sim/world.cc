@@ -108,6 +108,10 @@ bool World::step() {
     std::erase_if(lanes_, [](const auto& lane) { return lane.use_count() == 1 && lane->depth == 0; });
   take_due();
   if (Lane* lane = pick_ready()) {
+    if (lane->slow && stall_us_max_ > 0 && dice_.chance(50)) {
+      lane->frozen_until = now_us_ + dice_.between(1, stall_us_max_);
+      return true;
+    }
     // Shared: the piece may end the lane's owner.
     const auto held =
         *std::find_if(lanes_.begin(), lanes_.end(), [&](const auto& one) { return one.get() == lane; });
@@ -176,6 +180,8 @@ void weigh_lane(Lane& lane, std::uint64_t weights) {
   random.next();
   const std::uint64_t draw = random.next() % 8;
   lane.weight = draw == 0 ? 1 : draw == 1 ? 64 : 8;
+  const bool syncs = lane.name == "queen-syncer" || lane.name == "queen-ckpt";
+  lane.slow = random.next() % 100 < (syncs ? 80 : 15);
 }
 
 }  // namespace

@@ -73,6 +73,7 @@ struct Lane {
   std::uint32_t number = 0;  // in the order made
   bool any_order = false;    // a pool: not in the order posted
   std::uint32_t weight = 1;  // how likely it is picked among those that are ready
+  bool slow = false;         // stalls before some of its pieces, as in a slow call of the disk
   bool stopped = false;
   std::uint32_t depth = 0;        // pieces of it that run now
   std::int64_t frozen_until = 0;  // world time
@@ -90,6 +91,8 @@ class World {
   // Time passes within a step: a slow call.
   void pass(std::int64_t us) { now_us_ += us; }
   Dice& dice() { return dice_; }
+  // How long a slow lane stalls at most, while the others go on; 0 = never.
+  void set_stall_us_max(std::int64_t us) { stall_us_max_ = us; }
 
   std::shared_ptr<Lane> make_lane(std::string name);
   // Runs one piece that is ready, or moves to the next one that will be. False: there is nothing left to run.
@@ -112,6 +115,7 @@ class World {
   Dice dice_;
   std::int64_t now_us_ = 0;
   std::int64_t step_us_max_;
+  std::int64_t stall_us_max_ = 0;
   std::uint64_t steps_ = 0;
   std::uint64_t digest_ = 0;
   std::uint32_t lanes_made_ = 0;

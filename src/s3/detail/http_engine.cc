@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/background.h"
 #include "base/invariant.h"
 #include "s3/detail/transfer.h"
 
@@ -107,6 +108,7 @@ class HttpEngine::Impl {
 
   void run() {
     pthread_setname_np(pthread_self(), "queen-s3-http");
+    run_in_background();
     ignore_broken_pipes();
     for (;;) {
       const bool stopping = stopping_.load();

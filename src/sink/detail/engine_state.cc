@@ -61,13 +61,27 @@ std::int64_t WindowEngine::State::filter() const {
 }
 
 std::int64_t WindowEngine::State::horizon() const {
+  if (redo) return redo->bounds.t_end;
   const std::int64_t unit = align_unit_us(settings.align).value_or(settings.max_window_us);
   const auto boundary = detail::boundary_of(settings.align, t_prev.value_or(kNever), table.smallest_stamp());
   const std::int64_t end =
       std::min(stamp_minus(pass.last.safe_time, settings.guard_us), boundary.value_or(kForever));
-  // A redo is wanted up to its own end, which lies below the boundary it was cut at.
-  const std::int64_t needed = redo ? std::max(end, redo->bounds.t_end) : end;
-  return pace == ReadPace::full ? stamp_plus(needed, unit) : needed;
+  return std::min(ceiling, pace == ReadPace::full ? stamp_plus(end, unit) : end);
+}
+
+// A backlog fills the budget with what was read ahead of its slowest partition. A close frees nothing of
+// that: windows would get tiny while the buffers grow on.
+bool WindowEngine::State::memory_closes() {
+  const bool pressed = std::exchange(force, false);
+  if (!pressed && ceiling == kForever) return false;
+  const std::int64_t frontier = table.queue_frontier(pass.last).value_or(kForever);
+  if (frontier >= std::min(ceiling, stamp_minus(pass.last.safe_time, settings.guard_us))) return true;
+  const auto middle = pressed ? table.median_stamp() : std::nullopt;
+  if (!middle) return false;
+  if (frontier > *middle) return true;
+  ceiling = std::min(ceiling, *middle + 1);
+  table.give_back(ceiling);
+  return false;
 }
 
 void WindowEngine::State::try_close() {
@@ -76,7 +90,7 @@ void WindowEngine::State::try_close() {
   if (redo) return try_close_redo();
   // A drain closes against the pass there is: it makes no further one.
   if (pass.wanted && !draining) return;
-  const bool forced = std::exchange(force, false) || draining;
+  const bool forced = draining || memory_closes();
   detail::CloseInput input;
   input.t_prev = *t_prev;
   input.safe_time = pass.last.safe_time;
@@ -105,13 +119,15 @@ void WindowEngine::State::try_close_redo() {
 
 std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBounds& window) {
   closing = window;
-  return std::make_shared<WindowPlan>(table.cut(window));
+  auto closed = std::make_shared<WindowPlan>(table.cut(window));
+  closing_lost = closed->lost;
+  return closed;
 }
 
 Action WindowEngine::State::commit_step() {
   owed = true;
   if (phase == EngineState::intent) return IntentAction{closing};
-  if (phase == EngineState::upload) return UploadAction{plan, redo};
+  if (phase == EngineState::upload) return UploadAction{std::move(plan), redo};
   return CommitAction{closing.k, closing.t_end};
 }
 
@@ -128,6 +144,7 @@ void WindowEngine::State::committed() {
   committed_end = closing.t_end;
   t_prev = closing.t_end;
   redo.reset();
+  ceiling = kForever;
   pass.wanted = true;
   if (draining) committed_in_drain = true;
   table.prune(k, settings.prune_after_windows);
@@ -151,8 +168,9 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.safe_time = std::min(pass.safe_time, page.safe_time);
   pass.highest_safe = std::max(pass.highest_safe.value_or(page.safe_time), page.safe_time);
   pass.rows += page.partitions.size();
-  const detail::PageContext context{page.safe_time, pass.attempt, k + 1,
-                                    settings.start == StartFrom::earliest, t_prev};
+  // What the first pass did not name is younger than this run: a seek would end at its first record.
+  const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
+  const detail::PageContext context{page.safe_time, pass.attempt, k + 1, from_log_start, t_prev};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
   // T(0) of `latest`. Only now: the partitions of this very page are read from their heads.
   // Above everything that is skipped: the last record of the page may be stamped at its safeTime, and rows
@@ -171,7 +189,7 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
 
 void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
   for (detail::Partition* partition : table.wanting_seek()) {
-    if (seeks.size() >= settings.fetch_calls_max) return;
+    if (seeks.size() >= settings.seeks_max) return;
     partition->in_flight = true;
     const std::uint64_t id = ++last_call;
     seeks[id] = {{{partition, partition->generation}}, known_safe()};
@@ -201,12 +219,9 @@ void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
 }
 
 FetchAction WindowEngine::State::make_fetch(const std::vector<detail::Partition*>& batch) {
-  constexpr std::uint64_t kNarrowBytes = 4096;
-  constexpr std::uint64_t kEntryBytesMin = 4096;
-  const std::uint64_t share =
-      std::max(kEntryBytesMin, settings.fetch_call_bytes_max / std::max<std::uint64_t>(batch.size(), 1));
+  const std::uint64_t share = std::max(kFetchEntryBytesMin, settings.fetch_call_bytes_max / batch.size());
   const std::uint64_t bytes =
-      pace == ReadPace::narrow ? kNarrowBytes : std::min(settings.fetch_bytes_max, share);
+      pace == ReadPace::narrow ? kFetchEntryBytesMin : std::min(settings.fetch_bytes_max, share);
   FetchAction action{++last_call, {}};
   Call& call = calls[action.call];
   call.issued_at = known_safe();

@@ -52,6 +52,7 @@ struct WindowEngine::State {
   void restore(RestorePoint point);
   void try_close();
   void try_close_redo();
+  bool memory_closes();
   std::shared_ptr<WindowPlan> begin_closing(const WindowBounds& window);
   Action commit_step();
   void advance(EngineState from, EngineState to);
@@ -66,6 +67,7 @@ struct WindowEngine::State {
 
   // Records below this stamp are committed already, or will be by the window in its commit sequence.
   std::int64_t filter() const;
+  detail::Stamps wanted() const { return {filter(), redo ? redo->bounds.t_end : ceiling}; }
   // Partitions known up to here are not read further for now.
   std::int64_t horizon() const;
   std::int64_t known_safe() const { return pass.highest_safe.value_or(detail::kNever); }
@@ -83,9 +85,11 @@ struct WindowEngine::State {
   std::optional<std::int64_t> committed_end;
   std::optional<std::int64_t>
       t_prev;  // kNever = minus infinity; nothing = `latest` before its first safeTime
+  std::int64_t ceiling = detail::kForever;  // memory is short: this window buffers nothing from here on
   std::optional<Intent> redo;
   WindowBounds closing;                    // of the window in its commit sequence
-  std::shared_ptr<const WindowPlan> plan;  // of it, until uploaded
+  std::shared_ptr<const WindowPlan> plan;  // of it, until its upload is handed out
+  std::vector<LostRange> closing_lost;     // that its plan names
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;
   std::uint64_t stepped = 0;

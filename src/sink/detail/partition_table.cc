@@ -16,7 +16,13 @@ std::uint64_t after(std::int64_t last_offset) {
 }
 
 bool other_incarnation(const std::optional<Uuid>& known, const std::optional<Uuid>& named) {
-  return known && named && *known != *named;
+  return known && named && *known != *named && !planted(PlantedBug::sink_misses_new_incarnation);
+}
+
+// The partition was deleted since discovery named it: the answer is of its successor, or of nothing.
+bool is_gone(const Partition& partition, const FetchedEntry& entry) {
+  if (!partition.id || (!entry.error.empty() && entry.error != kErrorOutOfRange)) return false;
+  return entry.id ? other_incarnation(partition.id, entry.id) : entry.high_watermark == 0;
 }
 
 }  // namespace
@@ -53,7 +59,7 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
 // The rules of s3-sink.md 8.5, in their order.
 void PartitionTable::set_position(Partition& partition, const ChangedRow& row, const PageContext& page) {
   if (position_from_checkpoint(partition, row)) return;
-  if (page.from_earliest) {
+  if (page.from_log_start) {
     partition.next = row.log_start;
     return;
   }
@@ -94,7 +100,7 @@ void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& r
   partition.first_seen_attempt = page.attempt;
   partition.position_pending = false;
   partition.parked = false;
-  partition.older = partition.buffer.size();
+  if (!partition.buffer.empty()) partition.own_from = partition.buffer.back().ts + 1;
 }
 
 void PartitionTable::skip_trimmed(Partition& partition) {
@@ -105,16 +111,20 @@ void PartitionTable::skip_trimmed(Partition& partition) {
 }
 
 Absorbed PartitionTable::absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry,
-                                std::int64_t filter, std::int64_t issued_at) {
+                                Stamps wanted, std::int64_t issued_at) {
   partition.in_flight = false;
   if (entry.error == kErrorUnknown) return Absorbed::missing;
-  if (generation != partition.generation) return Absorbed::taken;
-  if (entry.error == kErrorOutOfRange) {
+  if (entry.deferred || generation != partition.generation) return Absorbed::taken;
+  if (is_gone(partition, entry)) {
+    // A successor is left to discovery: all of it is stamped above the last complete pass.
+    partition.log_start = after(partition.last_offset);
+    skip_trimmed(partition);
+  } else if (entry.error == kErrorOutOfRange) {
     out_of_range(partition, entry);
   } else if (!entry.error.empty()) {
     partition.parked = true;
   } else {
-    const bool progress = take_records(partition, std::move(entry.records), filter);
+    const bool progress = take_records(partition, std::move(entry.records), wanted);
     partition.last_offset =
         std::max(partition.last_offset, static_cast<std::int64_t>(entry.high_watermark) - 1);
     partition.log_start = std::max(partition.log_start, entry.log_start);
@@ -150,49 +160,29 @@ void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entr
   partition.parked = true;
 }
 
-bool PartitionTable::take_records(Partition& partition, std::vector<FetchedRecord> records,
-                                  std::int64_t filter) {
-  bool progress = false;
-  for (FetchedRecord& record : records) {
-    if (record.offset < partition.next) continue;
+bool PartitionTable::take_records(Partition& partition, RecordList records, Stamps wanted) {
+  const auto unread = [&](const RecordView& record) { return record.offset >= partition.next; };
+  records = records.split_off(std::find_if(records.begin(), records.end(), unread));
+  if (records.empty()) return false;
+  for (const RecordView record : records) {
     // A gap below the filter was shipped by the window that is closed already.
-    if (record.offset > partition.next && record.ts >= filter)
+    if (record.offset > partition.next && record.ts >= wanted.from)
       lose(partition, partition.next, record.offset - 1);
-    partition.next = record.offset + 1;
     partition.read_up_to = std::max(partition.read_up_to, record.ts);
-    progress = true;
-    if (record.ts >= filter) buffer(partition, std::move(record));
+    partition.next = record.offset;
+    if (record.ts >= wanted.end) break;
+    ++partition.next;
   }
-  return progress;
-}
-
-// A partition made again can be read before discovery names its new id; such records stand among the older
-// ones and come a second time when the new incarnation is read from its start. (offset, ts) tells them apart
-// from the old ones.
-void PartitionTable::drop_older_copy(Partition& partition, const FetchedRecord& record) {
-  const auto end = partition.buffer.begin() + static_cast<std::ptrdiff_t>(partition.older);
-  const auto at = std::find_if(partition.buffer.begin(), end, [&](const BufferedRecord& held) {
-    return held.ts == record.ts && held.offset == record.offset;
-  });
-  if (at == end) return;
-  const std::uint64_t weight = weight_of(partition.name, *at);
-  partition.weight -= weight;
-  weight_ -= weight;
-  partition.buffer.erase(at);
-  --partition.older;
-}
-
-void PartitionTable::buffer(Partition& partition, FetchedRecord record) {
-  if (partition.older > 0) drop_older_copy(partition, record);
-  partition.buffer.push_back({record.offset, record.ts, record.transaction_id, record.payload,
-                              record.payload_kind, std::move(record.owner)});
-  const std::uint64_t weight = weight_of(partition.name, partition.buffer.back());
-  partition.weight += weight;
-  weight_ += weight;
-  buffered_.insert(&partition);
+  records.split_off(records.stamped_from(wanted.end));
+  records = records.split_off(records.stamped_from(wanted.from));
+  if (!records.empty()) buffered_.insert(&partition);
+  weight_ += records.weight(partition.name);
+  partition.buffer.append(std::move(records));
+  return true;
 }
 
 void PartitionTable::lose(const Partition& partition, std::uint64_t from, std::uint64_t to) {
+  if (planted(PlantedBug::sink_hides_lost_range)) return;
   lost_.push_back({partition.name, from, to});
 }
 
@@ -229,7 +219,8 @@ std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& p
   std::int64_t smallest = kForever;
   for (auto at = open_.begin(); at != open_.end();) {
     const std::int64_t own = frontier(**at, pass);
-    smallest = std::min(smallest, own);
+    const bool ignored = planted(PlantedBug::sink_ignores_slow_partition) && (*at)->in_flight;
+    if (!ignored) smallest = std::min(smallest, own);
     const bool settled = (*at)->caught_up() && !(*at)->in_flight && own >= pass.safe_time;
     at = settled ? open_.erase(at) : std::next(at);
   }
@@ -279,12 +270,22 @@ std::optional<std::int64_t> PartitionTable::smallest_stamp() const {
   return smallest;
 }
 
+std::optional<std::int64_t> PartitionTable::median_stamp() const {
+  std::uint64_t sum = 0;
+  for (const auto& [ts, weight] : weights_below(kForever)) {
+    sum += weight;
+    if (2 * sum >= weight_) return ts;
+  }
+  return std::nullopt;
+}
+
 std::vector<std::pair<std::int64_t, std::uint64_t>> PartitionTable::weights_below(std::int64_t cap) const {
   std::vector<std::pair<std::int64_t, std::uint64_t>> out;
   for (const Partition* partition : buffered_) {
-    for (const BufferedRecord& record : partition->buffer) {
+    for (const RecordView record : partition->buffer) {
       if (record.ts >= cap) break;
-      out.emplace_back(record.ts, weight_of(partition->name, record));
+      if (out.empty() || out.back().first != record.ts) out.emplace_back(record.ts, 0);
+      out.back().second += weight_of(partition->name, record);
     }
   }
   std::sort(out.begin(), out.end());
@@ -298,29 +299,39 @@ WindowPlan PartitionTable::cut(const WindowBounds& bounds) {
     Partition& partition = **at;
     auto& buffer = partition.buffer;
     const std::int64_t above = bounds.t_end + (planted(PlantedBug::sink_takes_window_end) ? 1 : 0);
-    const auto end = std::find_if(buffer.begin(), buffer.end(),
-                                  [&](const BufferedRecord& record) { return record.ts >= above; });
-    const auto count = static_cast<std::size_t>(end - buffer.begin());
-    if (count > 0) {
-      PlannedPartition taken{partition.name,
-                             {std::make_move_iterator(buffer.begin()), std::make_move_iterator(end)}};
-      std::vector<BufferedRecord> rest{std::make_move_iterator(end), std::make_move_iterator(buffer.end())};
-      buffer.swap(rest);
-      partition.older -= std::min(partition.older, count);
-      std::uint64_t weight = 0;
-      for (const BufferedRecord& record : taken.records) weight += weight_of(taken.name, record);
-      partition.weight -= weight;
-      weight_ -= weight;
-      plan.weight += weight;
-      plan.records += count;
-      plan.partitions.push_back(std::move(taken));
-    }
+    RecordList rest = buffer.split_off(buffer.stamped_from(above));
+    plan.weight += buffer.weight(partition.name);
+    plan.records += buffer.size();
+    if (!buffer.empty()) plan.partitions.push_back({partition.name, std::move(buffer)});
+    buffer = std::move(rest);
     at = buffer.empty() ? buffered_.erase(at) : std::next(at);
   }
   std::sort(plan.partitions.begin(), plan.partitions.end(),
             [](const auto& a, const auto& b) { return a.name < b.name; });
+  weight_ -= plan.weight;
   plan.lost = std::exchange(lost_, {});
   return plan;
+}
+
+void PartitionTable::give_back(std::int64_t from) {
+  for (Partition* partition : buffered_) {
+    if (partition->in_flight) continue;  // its answer goes on from the position as it is
+    RecordList& buffer = partition->buffer;
+    RecordList later = buffer.split_off(buffer.stamped_from(std::max(from, partition->own_from)));
+    if (later.empty()) continue;
+    const RecordView first = later.front();
+    const bool in_log =
+        first.offset >= partition->log_start && first.offset + later.size() == partition->next;
+    if (!in_log) {
+      buffer.append(std::move(later));
+      continue;
+    }
+    partition->next = first.offset;
+    partition->read_up_to = first.ts;
+    weight_ -= later.weight(partition->name);
+    open_.insert(partition);
+  }
+  std::erase_if(buffered_, [](const Partition* partition) { return partition->buffer.empty(); });
 }
 
 void PartitionTable::keep_lost(std::vector<LostRange> lost) {
@@ -347,9 +358,10 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const 
   for (const auto& [name, partition] : partitions_) {
     // Without a position the next owner seeks again, as this one would have.
     if (partition.position_pending) continue;
+    const auto own = partition.buffer.stamped_from(partition.own_from);
     const bool waiting =
-        partition.buffer.size() > partition.older && !planted(PlantedBug::sink_checkpoint_skips_buffered);
-    const std::uint64_t offset = waiting ? partition.buffer[partition.older].offset : partition.next;
+        own != partition.buffer.end() && !planted(PlantedBug::sink_checkpoint_skips_buffered);
+    const std::uint64_t offset = waiting ? (*own).offset : partition.next;
     checkpoint.positions.push_back({name, offset, partition.id});
   }
   std::sort(checkpoint.positions.begin(), checkpoint.positions.end(),

@@ -28,17 +28,16 @@ struct Partition {
   std::uint64_t next = 0;  // read position
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
-  std::int64_t read_up_to = kNever;    // stamp of the last record read since the position was set
+  std::int64_t read_up_to = kNever;    // no record from `next` on is stamped below
   std::int64_t caught_up_at = kNever;  // safeTime that goes with the observation that nothing was left
   std::uint64_t first_seen_attempt = 0;
   std::uint64_t last_seen_k = 0;
   std::uint32_t generation = 0;  // raised when the partition was deleted and made again
   bool position_pending = false;
-  bool in_flight = false;  // a fetch or a seek
-  bool parked = false;     // its last answer brought nothing: not asked again before an idle wait
-  std::size_t older = 0;   // of `buffer`, records of an earlier incarnation
-  std::uint64_t weight = 0;
-  std::vector<BufferedRecord> buffer;  // in stamp order
+  bool in_flight = false;          // a fetch or a seek
+  bool parked = false;             // its last answer brought nothing: not asked again before an idle wait
+  std::int64_t own_from = kNever;  // buffered records stamped below are of an earlier incarnation
+  RecordList buffer;               // in stamp order
 
   bool caught_up() const { return !position_pending && static_cast<std::int64_t>(next) > last_offset; }
 };
@@ -47,8 +46,8 @@ struct Partition {
 struct PageContext {
   std::int64_t safe_time = 0;
   std::uint64_t attempt = 0;
-  std::uint64_t k = 0;  // the window being filled
-  bool from_earliest = false;
+  std::uint64_t k = 0;                 // the window being filled
+  bool from_log_start = false;         // where a partition without a checkpoint position is read from
   std::optional<std::int64_t> t_prev;  // as known before the page
 };
 
@@ -58,15 +57,20 @@ struct CompletePass {
   std::int64_t safe_time = kNever;
 };
 
+// From one stamp to below another.
+struct Stamps {
+  std::int64_t from = kNever, end = kForever;
+};
+
 enum class Absorbed : std::uint8_t { taken, missing };
 
 class PartitionTable {
  public:
   void restore_positions(const Checkpoint& checkpoint);
   void merge(const ChangedRow& row, const PageContext& page);
-  // One entry of a fetch answer. Records stamped below `filter` are committed already and dropped.
-  // `issued_at` is the safeTime that was known when the call went out.
-  Absorbed absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, std::int64_t filter,
+  // One entry of a fetch answer. Records below `wanted` are committed already and dropped, those above it
+  // stay unread. `issued_at` is the safeTime that was known when the call went out.
+  Absorbed absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
                   std::int64_t issued_at);
   // The call of this partition failed: it may be asked again.
   void release(Partition& partition);
@@ -87,10 +91,14 @@ class PartitionTable {
   std::vector<std::pair<std::int64_t, Partition*>> wanting_fetch(const CompletePass& pass) const;
 
   std::optional<std::int64_t> smallest_stamp() const;  // of what is buffered
-  // (stamp, weight) of each buffered record stamped below `cap`, by stamp.
+  std::optional<std::int64_t> median_stamp() const;    // by weight
+  // (stamp, weight) of each buffered append stamped below `cap`, by stamp.
   std::vector<std::pair<std::int64_t, std::uint64_t>> weights_below(std::int64_t cap) const;
   // Takes every buffered record stamped below `end` and all lost ranges found so far.
   WindowPlan cut(const WindowBounds& bounds);
+  // Buffered records stamped from `from` on become unread again, except where the log is known not to hold
+  // them any more.
+  void give_back(std::int64_t from);
   // Puts lost ranges back that belong to a window still to come.
   void keep_lost(std::vector<LostRange> lost);
   void prune(std::uint64_t committed_k, std::uint64_t after_windows);
@@ -105,9 +113,7 @@ class PartitionTable {
   void begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page);
   void skip_trimmed(Partition& partition);
   void out_of_range(Partition& partition, const FetchedEntry& entry);
-  bool take_records(Partition& partition, std::vector<FetchedRecord> records, std::int64_t filter);
-  void buffer(Partition& partition, FetchedRecord record);
-  void drop_older_copy(Partition& partition, const FetchedRecord& record);
+  bool take_records(Partition& partition, RecordList records, Stamps wanted);
   void lose(const Partition& partition, std::uint64_t from, std::uint64_t to);
 
   std::unordered_map<std::string, Partition> partitions_;

@@ -32,6 +32,7 @@ class FakeBroker final : public BrokerPort {
   std::int64_t latency_us = 0, kv_latency_us = 0;
   std::optional<std::int64_t> pinned_safe;
   std::uint64_t fetch_bytes_most = 0;  // payload bytes that one call asked for
+  std::uint64_t payload_bytes_read = 0;
   std::uint64_t fetch_calls = 0, changed_calls = 0, kv_calls = 0, kv_writes = 0;
 
   // Stamps follow the clock, and go on by one within a tick of it.
@@ -67,6 +68,8 @@ class FakeBroker final : public BrokerPort {
       for (const FetchRequest& request : requests) {
         if (queues.contains(queue)) {
           out.entries.push_back(at(queue).fetch(request));
+          for (const RecordView record : out.entries.back().records)
+            payload_bytes_read += record.payload.size();
         } else {
           out.entries.emplace_back();
           out.entries.back().error = kErrorUnknown;

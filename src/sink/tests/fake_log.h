@@ -107,6 +107,7 @@ class FakeLog {
     const auto found = partitions.find(request.partition);
     if (found == partitions.end()) return entry;
     const LogPartition& partition = found->second;
+    entry.id = partition.id;
     entry.high_watermark = partition.next;
     entry.log_start = partition.log_start;
     if (request.offset < partition.log_start || request.offset > partition.next) {
@@ -114,16 +115,17 @@ class FakeLog {
       return entry;
     }
     std::uint64_t bytes = 0;
+    std::vector<RecordView> records;
     for (const LogRecord& record : partition.records) {
       if (record.offset < request.offset) continue;
       const std::string_view text = *record.text;
       const std::string_view payload = text.substr(record.id_size);
       bytes += std::max<std::size_t>(payload.size(), 1);
-      const bool full = bytes > request.bytes_max || entry.records.size() >= records_per_answer;
-      if (full && !entry.records.empty()) break;
-      entry.records.push_back({record.offset, record.ts, text.substr(0, record.id_size), payload,
-                               lake::Payload::json, record.text});
+      const bool full = bytes > request.bytes_max || records.size() >= records_per_answer;
+      if (full && !records.empty()) break;
+      records.push_back({record.offset, record.ts, text.substr(0, record.id_size), payload});
     }
+    entry.records = RecordList(records);
     return entry;
   }
 
@@ -143,7 +145,7 @@ struct Shipped {
 inline Shipped shipped_of(const WindowPlan& plan) {
   Shipped out{plan.bounds, {}, {}, plan.lost, plan.weight};
   for (const PlannedPartition& partition : plan.partitions)
-    for (const BufferedRecord& record : partition.records) {
+    for (const RecordView record : partition.records) {
       out.records.emplace_back(partition.name, record.offset);
       out.texts.push_back(std::string(record.transaction_id) + std::string(record.payload));
     }

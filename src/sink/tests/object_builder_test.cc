@@ -16,13 +16,12 @@ ObjectFrame frame_of(const WindowFormat& format) {
 }
 
 WindowPlan sample_plan() {
-  static const auto text = std::make_shared<const std::string>("x");
   WindowPlan plan;
   plan.bounds = {3, 3'600'000'000, 7'200'000'000};
   plan.partitions.push_back({"a",
-                             {{5, 3'600'000'001, "t1", "42.00", lake::Payload::json, text},
-                              {6, 3'600'000'002, "t2", "", lake::Payload::null, text}}});
-  plan.partitions.push_back({"b/1", {{0, 3'600'000'003, "t3", "{}", lake::Payload::json, text}}});
+                             {{5, 3'600'000'001, "t1", "42.00", lake::Payload::json},
+                              {6, 3'600'000'002, "t2", "", lake::Payload::null}}});
+  plan.partitions.push_back({"b/1", {{0, 3'600'000'003, "t3", "{}", lake::Payload::json}}});
   plan.lost = {{"c", 1, 2}};
   plan.records = 3;
   return plan;
@@ -83,17 +82,18 @@ TEST(ObjectBuilder, GivesTheSameBytesTwice) {
 
 TEST(ObjectBuilder, PassesOnWhatTheWriterRefuses) {
   WindowPlan plan = sample_plan();
-  plan.partitions[0].records[1].offset = 5;
-  plan.partitions[0].records[1].ts = plan.partitions[0].records[0].ts;
+  plan.partitions[0].records.append({{5, 3'600'000'002, "t1", "1"}});
   const auto built = build_object(plan, 0, frame_of(kPlain));
   ASSERT_FALSE(built);
   EXPECT_EQ(built.error().code, Errc::invalid);
+  EXPECT_NE(built.error().what.find("offset 5"), std::string::npos) << built.error().what;
 }
 
 TEST(ObjectBuilder, TheManifestSumsItsObjects) {
   const WindowPlan plan = sample_plan();
   const auto built = build_object(plan, 0, frame_of(kPlain));
-  const Manifest manifest = make_manifest(plan, {built->entry}, kPlain, "default", kPath, "w", 1'500);
+  Manifest manifest = begin_manifest(plan, kPlain, "default", kPath, "w");
+  add_object(manifest, built->entry);
   EXPECT_EQ(manifest.records, 3U);
   EXPECT_EQ(manifest.bytes, built->body->size());
   EXPECT_EQ(manifest.partitions, 2U);
@@ -104,8 +104,8 @@ TEST(ObjectBuilder, TheManifestSumsItsObjects) {
 }
 
 TEST(ObjectBuilder, WeighsARecord) {
-  EXPECT_EQ(weight_of("part", {0, 0, "id", "12345", lake::Payload::json, nullptr}), 64U + 4 + 2 + 5);
-  EXPECT_EQ(weight_of("part", {0, 0, "id", "", lake::Payload::null, nullptr}), 64U + 4 + 2 + 4);
+  EXPECT_EQ(weight_of("part", {0, 0, "id", "12345", lake::Payload::json}), 64U + 4 + 2 + 5);
+  EXPECT_EQ(weight_of("part", {0, 0, "id", "", lake::Payload::null}), 64U + 4 + 2 + 4);
 }
 
 }  // namespace

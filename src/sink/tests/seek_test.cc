@@ -22,10 +22,7 @@ struct Log {
     if (request.offset < start || request.offset > end) {
       entry.error = kErrorOutOfRange;
     } else if (request.offset < end) {
-      FetchedRecord record;
-      record.offset = request.offset;
-      record.ts = stamp(request.offset);
-      entry.records.push_back(record);
+      entry.records = {{request.offset, stamp(request.offset), "", ""}};
     }
     return entry;
   }

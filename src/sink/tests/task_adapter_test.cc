@@ -26,7 +26,7 @@ TEST(BrokerAdapter, RefusalsCarryTheStatusOfThePublicRoute) {
   }
 }
 
-TEST(BrokerAdapter, RecordHoldsOnlyTheBuffersOfItsViews) {
+TEST(BrokerAdapter, RecordsHoldNoBufferOfTheBroker) {
   auto first = std::make_shared<const Bytes>("id-1{\"a\":1}");
   auto second = std::make_shared<const Bytes>("id-2{\"a\":2}");
   broker::Messages messages;
@@ -37,13 +37,13 @@ TEST(BrokerAdapter, RecordHoldsOnlyTheBuffersOfItsViews) {
   one.transaction_id = std::string_view(*first).substr(0, 4);
   one.payload = std::string_view(*first).substr(4);
   messages.messages.push_back(one);
-  std::vector<FetchedRecord> records = records_of(messages);
+  const RecordList records = records_of(messages);
   messages = {};
   second.reset();
   ASSERT_EQ(records.size(), 1U);
-  EXPECT_EQ(records[0].owner.get(), static_cast<const void*>(first.get()));
-  EXPECT_EQ(records[0].payload, "{\"a\":1}");
-  EXPECT_EQ(records[0].payload_kind, lake::Payload::json);
+  EXPECT_EQ(first.use_count(), 1);
+  EXPECT_EQ(records.front().payload, "{\"a\":1}");
+  EXPECT_EQ(records.front().payload_kind, lake::Payload::json);
 }
 
 TEST(BrokerAdapter, NullEncryptedAndForeignTextsAreTold) {
@@ -57,29 +57,12 @@ TEST(BrokerAdapter, NullEncryptedAndForeignTextsAreTold) {
   sealed.encrypted = true;
   messages.messages = {null, sealed};
   const auto records = records_of(messages);
-  EXPECT_EQ(records[0].payload_kind, lake::Payload::null);
-  EXPECT_EQ(records[0].transaction_id, "outside of any buffer");
-  EXPECT_NE(records[0].transaction_id.data(), null.transaction_id.data())
+  EXPECT_EQ(records.front().payload_kind, lake::Payload::null);
+  EXPECT_EQ(records.front().transaction_id, "outside of any buffer");
+  EXPECT_NE(records.front().transaction_id.data(), null.transaction_id.data())
       << "copied, so that it outlives the answer";
-  EXPECT_EQ(records[1].payload_kind, lake::Payload::raw_bytes);
-  EXPECT_EQ(records[1].payload, "{\"encrypted\":1}");
-}
-
-TEST(BrokerAdapter, AnAnswerEndsBehindAWholeAppend) {
-  const auto left = [](std::vector<std::int64_t> stamps, std::uint64_t high_watermark) {
-    std::vector<FetchedRecord> records;
-    for (const std::int64_t ts : stamps) {
-      FetchedRecord& record = records.emplace_back();
-      record.offset = records.size() - 1;
-      record.ts = ts;
-    }
-    return whole_appends(std::move(records), high_watermark).size();
-  };
-  EXPECT_EQ(left({5, 5, 6, 6}, 5), 2U);
-  EXPECT_EQ(left({5, 6, 7}, 9), 2U);
-  EXPECT_EQ(left({5, 5, 6, 6}, 4), 4U) << "nothing follows";
-  EXPECT_EQ(left({5, 5, 5}, 9), 3U) << "one append alone";
-  EXPECT_EQ(left({}, 9), 0U);
+  EXPECT_EQ(records.back().payload_kind, lake::Payload::raw_bytes);
+  EXPECT_EQ(records.back().payload, "{\"encrypted\":1}");
 }
 
 TEST(Backoff, DoublesToAMinuteAndObeysRetryAfterExactly) {
@@ -123,6 +106,7 @@ TEST(Health, RedIsStrictlyAboveThreeWindowsAndThirtySeconds) {
   EXPECT_EQ(health.verdict(75'000'000).queue, "a") << "starting again does not make it fresh";
   health.forget("a");
   health.report("b", 0, 75'000'000);
+  health.report("b", 90'000'000, 74'000'000);  // older than the last one
   health.report("never-begun", 1'000'000'000, 75'000'000);
   EXPECT_TRUE(health.verdict(75'000'000).ok);
   EXPECT_EQ(health.verdict(75'000'000).queues, 1U);

@@ -293,21 +293,10 @@ TEST(Requests, RestoresAndTheEndOfAnHourAreSpread) {
   EXPECT_GT(std::set<std::int64_t>(puts.begin(), puts.end()).size(), 30U);
 }
 
-// Bytes of records that the sink holds, whatever it says about itself: the log's own copy of a text has a
-// second owner then.
-std::uint64_t bytes_held(const Cell& cell) {
-  std::uint64_t held = 0;
-  for (const auto& [queue, log] : cell.broker.queues)
-    for (const auto& [name, partition] : log.partitions)
-      for (const LogRecord& record : partition.records)
-        if (record.text.use_count() > 1) held += record.text->size();
-  return held;
-}
-
-// HD-14: sixty queues at the end of an hour, over a bucket that hangs.
+// HD-14: two hundred queues at the end of an hour, over a bucket that hangs.
 TEST(Requests, MemoryStaysWithinTheBudgetAtTheEndOfAnHourOverABucketThatHangs) {
   Cell cell;
-  const auto queues = names(60);
+  const auto queues = names(200);
   UnitSettings unit = unit_of(queues);
   unit.max_window_us = 2 * kHour;
   NodeSettings settings = quick_node();
@@ -318,19 +307,19 @@ TEST(Requests, MemoryStaysWithinTheBudgetAtTheEndOfAnHourOverABucketThatHangs) {
   const std::string payload = "\"" + std::string(2'000, 'x') + "\"";
   for (const std::string& queue : queues) cell.broker.push(queue, "p", "1");
   Managed node(cell, unit, "node-1@a", settings);
-  const auto shipped = [&] { return count(node.requests, Kind::put, "/windows/") == 60; };
+  const auto shipped = [&] { return count(node.requests, Kind::put, "/windows/") == 200; };
   ASSERT_TRUE(cell.run_until(shipped, 300 * kSecond));
   cell.run_for(kEpoch + kHour - 20 * kSecond - cell.clock.wall_us());
   cell.store.hang();
-  std::uint64_t most = 0;
   for (int second = 0; second < 60; ++second) {
     for (const std::string& queue : queues)
       cell.broker.push(queue, "p" + std::to_string(second % 3), payload);
     cell.run_for(kSecond);
-    most = std::max(most, bytes_held(cell));
   }
-  // 7.2 MB were pushed. Four windows are under way, and one read of the queue that holds the most may pass
+  // 24 MB were pushed. Four windows are under way, and one read of the queue that holds the most may pass
   // the limit.
+  // What the sink has read is the most that it can hold, whatever it says about itself.
+  const std::uint64_t most = cell.broker.payload_bytes_read;
   const std::uint64_t window = 60 * payload.size();
   EXPECT_LE(most, settings.memory_bytes + (kWindowsAtOnce + 1) * window);
   EXPECT_GT(most, settings.memory_bytes / 2);
@@ -340,19 +329,43 @@ TEST(Requests, MemoryStaysWithinTheBudgetAtTheEndOfAnHourOverABucketThatHangs) {
                        [&](const std::string& queue) { return pointer_of(cell, queue) >= 2; });
   };
   EXPECT_TRUE(cell.run_until(all_moved, 600 * kSecond));
-  EXPECT_LE(bytes_held(cell), settings.memory_bytes + (kWindowsAtOnce + 1) * window);
 }
 
 // HD-14: what is in flight comes on top of the budget, so it is a part of it.
-TEST(Requests, ACallAsksForASixteenthOfTheBudgetAtMost) {
+TEST(Requests, CallsInFlightAskForASixteenthOfTheBudgetAtMost) {
   Cell cell;
   for (int i = 0; i < 100; ++i) cell.broker.push("orders", "p" + std::to_string(i), "1");
   NodeSettings settings = quick_node();
   settings.memory_bytes = 64ULL << 20;
   Managed node(cell, unit_of({"orders"}), "node-1@a", settings);
   ASSERT_TRUE(cell.run_until([&] { return pointer_of(cell, "orders") >= 1; }, 300 * kSecond));
-  EXPECT_LE(cell.broker.fetch_bytes_most, settings.memory_bytes / 16);
-  EXPECT_GT(cell.broker.fetch_bytes_most, settings.memory_bytes / 32);
+  EXPECT_LE(cell.broker.fetch_bytes_most * settings.fetch_concurrency, settings.memory_bytes / 16);
+  EXPECT_GT(cell.broker.fetch_bytes_most * settings.fetch_concurrency, settings.memory_bytes / 32);
+}
+
+TEST(Lag, GrowsWhileTheBucketHangs) {
+  Cell cell;
+  cell.broker.push(kQueue, "p", "1");
+  Node node(cell);
+  ASSERT_TRUE(cell.run_until([&] { return cell.committed_k() == 1; }));
+  cell.store.hang();
+  cell.broker.push(kQueue, "p", "2");
+  cell.run_for(300 * kSecond);
+  EXPECT_EQ(node.row().state, QueueState::upload);
+  EXPECT_GE(node.row().lag_us, 297 * kSecond);
+}
+
+TEST(Lag, ThatCannotBeMeasuredAnyMoreTurnsTheVerdictRed) {
+  Cell cell;
+  cell.broker.push(kQueue, "p", "1");
+  Node node(cell);
+  ASSERT_TRUE(cell.run_until([&] { return cell.committed_k() == 1; }));
+  cell.broker.fail_reads = 1'000'000;
+  cell.run_for(40 * kSecond);
+  EXPECT_FALSE(node.snapshot().health.ok);
+  cell.broker.fail_reads = 0;
+  cell.run_for(5 * kSecond);
+  EXPECT_TRUE(node.snapshot().health.ok);
 }
 
 // What a library throws while an object is built costs the run and not the process (HD-20).

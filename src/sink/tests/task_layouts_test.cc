@@ -219,8 +219,7 @@ TEST(QueueTaskLayouts, ChangingToOrFromDaysWarnsOnceAndNamesANewPrefix) {
 
 // HD-16
 TEST(QueueTaskLayouts, EveryWriterWritesWhatAPushAccepts) {
-  const auto owner = std::make_shared<const std::string>("x");
-  const std::string long_name(300, 'n');
+  const std::string long_name(400, '%');
   const std::string names[] = {"", std::string("\0\x01\x1f\x7f", 4), "a\"\\\n/b", "caffè ☕", long_name};
   const std::string payloads[] = {"{}",
                                   "null",
@@ -236,20 +235,19 @@ TEST(QueueTaskLayouts, EveryWriterWritesWhatAPushAccepts) {
   WindowPlan plan;
   plan.bounds = {1, 0, kHour};
   for (const std::string& name : sorted) {
-    PlannedPartition partition{.name = name, .records = {}};
-    for (const std::string& payload : payloads)
-      partition.records.push_back({partition.records.size(), 1, name, payload, lake::Payload::json, owner});
-    partition.records.push_back({partition.records.size(), 1, "", "", lake::Payload::null, owner});
-    partition.records.push_back(
-        {partition.records.size(), 1, "t", "\xff\xfe{", lake::Payload::raw_bytes, owner});
-    partition.records.push_back({0, 2, "again", "1", lake::Payload::json, owner});  // made again
-    plan.partitions.push_back(std::move(partition));
+    std::vector<RecordView> records;
+    for (const std::string& payload : payloads) records.push_back({records.size(), 1, name, payload});
+    records.push_back({records.size(), 1, "", "", lake::Payload::null});
+    records.push_back({records.size(), 1, "t", "\xff\xfe{", lake::Payload::raw_bytes});
+    records.push_back({0, 2, "again", "1"});  // made again
+    plan.partitions.push_back({name, RecordList(records)});
   }
   for (const lake::Kind kind : {kText, kParquetZstd, kParquetSnappy}) {
     for (const Layout layout : {Layout::merged, Layout::per_partition}) {
       for (std::size_t i = 0; i < object_count(plan, layout); ++i) {
         const auto built = build_object(plan, i, {{kind, layout}, {"queen", "t", "q"}, Align::hour, "0.1.0"});
-        EXPECT_TRUE(built) << built.error().what;
+        ASSERT_TRUE(built) << built.error().what;
+        EXPECT_LE(built->entry.key.size(), 1024U);
       }
     }
   }

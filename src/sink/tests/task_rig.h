@@ -76,7 +76,7 @@ class Node {
         log_(log),
         unit_(std::move(unit)),
         node_(std::move(settings)),
-        shared_(cell.executor, node_.memory_bytes) {
+        shared_(cell.executor, node_) {
     task_ = std::make_unique<QueueTask>(world_, kQueue);
     spawn(cell.executor, task_->run(), [this] { ended_ = true; });
   }

@@ -127,6 +127,37 @@ TEST(TenantSinks, ARowThatMovedBuildsTheSinkAnewWithItsCountersAndItsPointer) {
   EXPECT_EQ(records, 2U) << "no window twice";
 }
 
+TEST(TenantSinks, ASinkWhoseBucketHangsGivesWayToItsMendedRowAfterTheGrace) {
+  Cluster cluster;
+  cluster.broker(kTenantA).push(kQueue, "p", "1");
+  cluster.set_row("1", kTenantA, 7, "lake-a");
+  TenantNode node(cluster, std::nullopt);
+  ASSERT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 1; }));
+  cluster.bucket("lake-a").hang();
+  cluster.broker(kTenantA).push(kQueue, "p", "2");
+  cluster.executor.run_for(30 * kSecond);
+  cluster.set_row("1", kTenantA, 8, "lake-b");
+  EXPECT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 2; }, 60 * kSecond));
+  cluster.bucket("lake-a").release();
+}
+
+TEST(TenantSinks, ABucketThatHangsLeavesATurnToTheOthers) {
+  Cluster cluster;
+  UnitSettings unit = quick_unit();
+  unit.queues = {"a", "b", "c", "d", "e"};
+  for (const auto& queue : unit.queues) cluster.broker(kDefault).at(queue);
+  cluster.set_row("1", kTenantA, 7, "lake-a");
+  TenantNode node(cluster, unit);
+  cluster.executor.run_for(30 * kSecond);
+  cluster.bucket("lake").hang();
+  for (const auto& queue : unit.queues) cluster.broker(kDefault).push(queue, "p", "1");
+  cluster.executor.run_for(30 * kSecond);
+  EXPECT_EQ(count_of(node.status(), R"("state":"upload")"), 5U);
+  cluster.broker(kTenantA).push(kQueue, "p", "1");
+  EXPECT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 1; }, 60 * kSecond));
+  cluster.bucket("lake").release();
+}
+
 TEST(TenantSinks, AFailedReadOfTheRowsChangesNothingAndIsTold) {
   Cluster cluster;
   cluster.broker(kTenantA).push(kQueue, "p", "1");

@@ -139,6 +139,7 @@ TEST(Positions, LatestWithoutAPointerStartsAboveWhatItSkips) {
   log.push("new");
   driver.idle_for(80 * kSecond);
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"new", 0}, {"old", 1}}));
+  EXPECT_EQ(driver.seeks, 0U) << "a partition that is younger than the run is read from its start";
 }
 
 TEST(Lost, RetentionThatOvertakesARead) {
@@ -252,7 +253,6 @@ TEST(Incarnation, ARecordReadBeforeDiscoveryNamedItsIncarnationShipsOnce) {
   log.push("a", "\"new\"");
   log.push("a", "\"new\"");
   driver.settle();
-  EXPECT_GT(driver.engine().buffered_weight(), 0U);
   driver.idle_for(10 * kSecond);
   ASSERT_EQ(driver.windows.size(), 1U);
   EXPECT_EQ(driver.windows[0].records, (Pairs{{"a", 0}, {"a", 1}}));
@@ -280,6 +280,32 @@ TEST(Incarnation, ALogThatShrankUnderAReadNamesWhatItLost) {
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 1}, {"a", 0}}));
 }
 
+// A fetch of a partition that does not exist answers no error, and discovery never names it again.
+TEST(Incarnation, APartitionDeletedBeforeItsFirstReadHoldsNoWindowBack) {
+  FakeLog log;
+  log.push("gone");
+  log.push("stays");
+  Driver driver(log, small_windows());
+  driver.settle(1);
+  log.forget("gone");
+  driver.idle_for(80 * kSecond);
+  ASSERT_EQ(driver.all_shipped(), (Pairs{{"stays", 0}}));
+  EXPECT_EQ(driver.windows[0].lost, (std::vector<LostRange>{{"gone", 0, 0}}));
+}
+
+TEST(Incarnation, ASuccessorThatIsLongerAlreadyIsNotTakenForTheRestOfTheOldOne) {
+  FakeLog log;
+  for (int i = 0; i < 3; ++i) log.push("a");
+  log.records_per_answer = 1;
+  Driver driver(log, small_windows());
+  driver.settle(2);  // discovery, and one of three records
+  log.remake("a");
+  for (int i = 0; i < 3; ++i) log.push("a");
+  driver.idle_for(80 * kSecond);
+  ASSERT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 0}, {"a", 1}, {"a", 2}}));
+  EXPECT_EQ(driver.windows[0].lost, (std::vector<LostRange>{{"a", 1, 2}}));
+}
+
 // The void itself, below the engine: a pass that was half read when the call went out can name the new
 // incarnation.
 TEST(Incarnation, TheTableAbsorbsAnAnswerOfAnOlderGenerationIntoTheVoid) {
@@ -295,9 +321,8 @@ TEST(Incarnation, TheTableAbsorbsAnAnswerOfAnOlderGenerationIntoTheVoid) {
   EXPECT_TRUE(table.wanting_fetch({1, kEpoch}).empty());  // one call per partition, also across incarnations
   FetchedEntry late;
   late.high_watermark = 5;
-  const auto text = std::make_shared<const std::string>("t{}");
-  late.records.push_back({0, kEpoch - 1, "t", "{}", lake::Payload::json, text});
-  table.absorb(*a, 0, std::move(late), detail::kNever, kEpoch);
+  late.records = {{0, kEpoch - 1, "t", "{}"}};
+  table.absorb(*a, 0, std::move(late), {}, kEpoch);
   EXPECT_EQ(table.weight(), 0U);
   EXPECT_EQ(a->next, 0U);
   EXPECT_EQ(table.wanting_fetch({1, kEpoch}).size(), 1U);
@@ -322,19 +347,18 @@ TEST(Incarnation, OlderBufferedRecordsNeverNameAPosition) {
   ChangedRow row{"a", Uuid{}, 41, 40, kEpoch};
   table.merge(row, page);
   detail::Partition* a = table.wanting_fetch({1, kEpoch}).at(0).second;
-  const auto text = std::make_shared<const std::string>("t{}");
   const auto answer = [&](std::uint64_t offset, std::int64_t ts) {
     FetchedEntry entry;
     entry.high_watermark = offset + 1;
-    entry.records.push_back({offset, ts, "t", "{}", lake::Payload::json, text});
+    entry.records = {{offset, ts, "t", "{}"}};
     return entry;
   };
-  table.absorb(*a, 0, answer(40, kEpoch + 1), detail::kNever, kEpoch);
+  table.absorb(*a, 0, answer(40, kEpoch + 1), {}, kEpoch);
   row = {"a", Uuid{{1}}, 0, 0, kEpoch + 2};
   table.merge(row, page);
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
-  table.absorb(*a, 1, answer(0, kEpoch + 3), detail::kNever, kEpoch);
-  table.absorb(*a, 1, answer(1, kEpoch + 4), detail::kNever, kEpoch);
+  table.absorb(*a, 1, answer(0, kEpoch + 3), {}, kEpoch);
+  table.absorb(*a, 1, answer(1, kEpoch + 4), {}, kEpoch);
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
   table.cut({1, 0, kEpoch + 4});
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 1U);

@@ -196,6 +196,24 @@ TEST(Redo, AManifestThatLandsBeforeTheFirstPutIsTaken) {
   EXPECT_EQ(driver.all_shipped().size(), 2U);
 }
 
+TEST(Redo, WhatItFoundLostIsToldByTheWindowBehindAManifestThatIsTaken) {
+  FakeLog log;
+  log.push("a");
+  Driver driver(log, small_windows());
+  driver.uploaded[1] = run_to_upload(driver);
+  log.push("b");
+  driver.restart();
+  driver.settle(1);
+  log.trim("b", 1);
+  run_to_upload(driver);
+  driver.pending.clear();
+  driver.engine().adopt_finished();
+  log.push("a");
+  driver.idle_for(80 * kSecond);
+  ASSERT_EQ(driver.windows.size(), 2U);
+  EXPECT_EQ(driver.windows[1].lost, (std::vector<LostRange>{{"b", 0, 0}}));
+}
+
 // [B24]
 TEST(Redo, AStaleIntentIsIgnored) {
   FakeLog log;

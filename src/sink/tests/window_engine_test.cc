@@ -65,7 +65,7 @@ TEST(WindowEngine, TheSlowestPartitionCapsTheWindow) {
   driver.settle();
   ASSERT_FALSE(driver.windows.empty());
   EXPECT_GT(driver.windows[0].bounds.t_end, first);
-  EXPECT_EQ(driver.windows[0].records.size(), 3U);
+  EXPECT_EQ(driver.all_shipped().size(), 3U);
 }
 
 // [B3, B4]

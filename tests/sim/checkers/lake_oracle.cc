@@ -34,20 +34,11 @@ std::string line_of(std::string_view partition, const LakeRecord& record) {
                      iso_micros(record.ts), payload);
 }
 
-// The number of the window that a data object belongs to; nothing for a name of another form.
-std::optional<std::uint64_t> window_of(std::string_view key) {
-  const std::size_t at = key.rfind("/w-");
-  if (at == std::string_view::npos) return std::nullopt;
-  std::uint64_t k = 0;
-  const auto [end, error] = std::from_chars(key.data() + at + 3, key.data() + key.size(), k);
-  if (error != std::errc() || end == key.data() + key.size() || *end != '-') return std::nullopt;
-  return k;
-}
-
 struct Known {
   const LakeRecord* record = nullptr;
   std::string_view partition;
   std::uint64_t shipped = 0;  // lines that are it
+  std::uint64_t window = 0;   // of the last of them
 };
 
 class Oracle {
@@ -114,6 +105,7 @@ class Oracle {
         manifest.max_ts != summary_.max_ts)
       say("summary", k, "partitions, minTs or maxTs are not those of the lines");
     for (const LostRange& range : manifest.lost) lost_.emplace_back(k, range);
+    windows_by_end_[manifest.bounds.t_end] = k;
     previous_end_ = manifest.bounds.t_end;
     last_ = std::move(manifest);
     ++answer_.windows;
@@ -202,6 +194,7 @@ class Oracle {
     if (at == last) return say("foreign", k, line.text);
     Known& known = at->second;
     if (++known.shipped > 1) say("duplicate", k, line.text);
+    known.window = k;
     LakeRecord expected = *known.record;
     expected.ts = line.ts;
     if (line.text != line_of(line.partition, expected)) say("payload", k, line.text);
@@ -241,11 +234,24 @@ class Oracle {
       right = right || (at->second.shipped == 0 && at->second.record->fate != Fate::kept);
       shipped = shipped || at->second.shipped > 0;
     }
-    gone_.insert({range.partition, lives.first->first});
-    if (right) return;
     const std::string what = fmt::format("{} offset {}", range.partition, lives.first->first);
+    const std::uint64_t before = std::exchange(gone_[{range.partition, lives.first->first}], k);
+    const bool one_life = std::next(lives.first) == lives.second;
+    if (before != 0 && one_life && one_run(before, k)) say("lost_twice", k, what);
+    if (right) return;
     if (!shipped) return say("lost_kept", k, what);
-    if (question_.names_shipped == LakeQuestion::NamesShipped::refused) say("lost_shipped", k, what);
+    if (!question_.run_starts.contains(k)) say("lost_shipped", k, what);
+  }
+
+  // Whether the run that wrote window `first` wrote those up to `last` as well.
+  bool one_run(std::uint64_t first, std::uint64_t last) const {
+    const auto next = question_.run_starts.upper_bound(first);
+    return next == question_.run_starts.end() || *next > last;
+  }
+
+  std::uint64_t window_at(std::int64_t ts) const {
+    const auto found = windows_by_end_.upper_bound(ts);
+    return found == windows_by_end_.end() ? committed() : found->second;
   }
 
   void check_records() {
@@ -253,14 +259,16 @@ class Oracle {
     const std::int64_t end = question_.pointer ? question_.pointer->t_end : kNever;
     const std::int64_t from = question_.ships_from.value_or(kNever);
     for (const auto& [name, places] : log_) {
-      bool tracked = false;  // the sink surely knew the partition when it met the next offset
+      std::uint64_t tracked = 0;  // the window that shows that its run had a position below this offset
       for (const auto& [offset, known] : places) {
         const LakeRecord& record = *known.record;
-        const bool named = gone_.contains({name, offset});
-        tracked = tracked || known.shipped > 0 || named;
+        const auto gone = gone_.find({name, offset});
+        const bool named = gone != gone_.end();
+        if (known.shipped > 0 || named) tracked = named ? gone->second : known.window;
         if (record.ts < from || record.ts >= end || known.shipped > 0) continue;
         if (record.fate == Fate::deleted || (named && record.fate != Fate::kept)) continue;
-        if (record.fate == Fate::lost_maybe && !tracked) continue;
+        if (record.fate == Fate::lost_maybe && (tracked == 0 || !one_run(tracked, window_at(record.ts))))
+          continue;
         say("missing", fmt::format("{} offset {} stamped {}", name, offset, iso_micros(record.ts)));
       }
     }
@@ -307,8 +315,9 @@ class Oracle {
   const LakeQuestion& question_;
   LakeAnswer answer_;
   std::map<std::string, std::multimap<std::uint64_t, Known>, std::less<>> log_;
-  std::set<std::string> named_;                           // data objects of committed windows
-  std::set<std::pair<std::string, std::uint64_t>> gone_;  // named as lost
+  std::set<std::string> named_;                                          // data objects of committed windows
+  std::map<std::pair<std::string, std::uint64_t>, std::uint64_t> gone_;  // named as lost, last by that window
+  std::map<std::int64_t, std::uint64_t> windows_by_end_;
   std::vector<std::pair<std::uint64_t, LostRange>> lost_;
   Summary summary_;  // of the window being looked at
   std::optional<std::int64_t> previous_end_;
@@ -316,6 +325,15 @@ class Oracle {
 };
 
 }  // namespace
+
+std::optional<std::uint64_t> window_of(std::string_view key) {
+  const std::size_t at = key.rfind("/w-");
+  if (at == std::string_view::npos) return std::nullopt;
+  std::uint64_t k = 0;
+  const auto [end, error] = std::from_chars(key.data() + at + 3, key.data() + key.size(), k);
+  if (error != std::errc() || end == key.data() + key.size() || *end != '-') return std::nullopt;
+  return k;
+}
 
 std::string LakeAnswer::text() const {
   std::string out;

@@ -5,7 +5,9 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -53,9 +55,10 @@ struct LakeQuestion {
   // The window behind the pointer's, whose upload may be under way: its objects and its manifest may be
   // there.
   enum class InFlight : bool { none, allowed } in_flight = InFlight::none;
-  // A sink that went on from a checkpoint of positions names as lost what retention took behind it, also
-  // what windows after the checkpoint had shipped (s3-sink.md 12).
-  enum class NamesShipped : bool { refused, allowed } names_shipped = NamesShipped::refused;
+  // Windows that may be the first of a run of the queue. Such a one names as lost what retention took behind
+  // the checkpoint of positions, shipped or not, and need not name what a run before it had found (s3-sink.md
+  // 12). Within a run lost ranges are exact.
+  std::set<std::uint64_t> run_starts;
   // Every PUT that the bucket took: key, and sha256 of the content in lower-case hex.
   std::vector<std::pair<std::string, std::string>> puts;
 };
@@ -68,8 +71,11 @@ struct LakeAnswer {
 };
 
 // Reasons: pointer, numbering, manifest, names, sums, tiling, key, object, bytes, format, line, order,
-// summary, foreign, payload, ts, duplicate, missing, lost_kept, lost_shipped, lost_unknown, shipped_lost,
-// orphan, rewritten.
+// summary, foreign, payload, ts, duplicate, missing, lost_kept, lost_shipped, lost_twice, lost_unknown,
+// shipped_lost, orphan, rewritten.
 LakeAnswer check_lake(const LakeQuestion& question);
+
+// The number of the window that a data object belongs to; nothing for a name of another form.
+std::optional<std::uint64_t> window_of(std::string_view key);
 
 }  // namespace queen::sim

@@ -7,6 +7,7 @@
 
 #include "lake/record_writer.h"
 #include "s3/digests.h"
+#include "short_redo.h"
 #include "sink/manifest.h"
 
 namespace queen::sim {
@@ -146,6 +147,37 @@ TEST(LakeOracle, NamesAPayloadOrATransactionThatIsAnother) {
   EXPECT_EQ(reasons(lake.question), (Reasons{"payload", "payload"}));
 }
 
+TEST(LakeOracle, WantsALossNamedOnceByTheRunThatMetIt) {
+  Lake lake;
+  lake.write_objects(kBike0 + "\n" + kCar0 + "\n", kCar2 + "\n");
+  lake.car(1).fate = Fate::lost_maybe;
+  lake.car(1).ts = kHour + 120;
+  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.question.run_starts = {2};
+  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.first.lost = lake.second.lost = {{"car", 1, 1}};
+  lake.seal();
+  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.question.run_starts = {};
+  EXPECT_EQ(reasons(lake.question), Reasons{"lost_twice"});
+}
+
+// The first attempt held one record more, and arrived last.
+TEST(ShortRedo, IsExcusedOnlyByRecordsThatLeftTheLog) {
+  Lake lake;
+  const Bytes late = lake.question.objects[kFirst], redone = kBike0 + "\n" + kCar1 + "\n";
+  lake.first.min_ts = kHour + 20;
+  lake.write_objects(redone, kCar2 + "\n");
+  lake.question.objects[kFirst] = late;
+  const std::string key = kWindows + "0000000001.json", manifest = sink::encode(lake.first);
+  const std::vector<Upload> uploads{{kFirst, redone}, {key, manifest}, {kFirst, late}};
+  EXPECT_FALSE(excuse_short_redo(lake.question, 1, uploads));
+  EXPECT_EQ(reasons(lake.question).at(0), "bytes");
+  lake.car(0).fate = Fate::lost_maybe;
+  EXPECT_TRUE(excuse_short_redo(lake.question, 1, uploads));
+  EXPECT_EQ(reasons(lake.question), Reasons{});
+}
+
 TEST(LakeOracle, NamesLinesOutOfOrder) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n" + kCar0 + "\n", kCar2 + "\n");
@@ -269,7 +301,7 @@ TEST(LakeOracle, WantsEachLostRecordNamedAndNoOther) {
   lake.second.lost = {{"car", 0, 1}};
   lake.seal();
   EXPECT_EQ(reasons(lake.question), Reasons{"lost_shipped"});
-  lake.question.names_shipped = LakeQuestion::NamesShipped::allowed;
+  lake.question.run_starts = {2};
   EXPECT_EQ(reasons(lake.question), Reasons{});
   lake.second.lost = {{"car", 0, 0}, {"car", 4, 4}};
   lake.seal();
