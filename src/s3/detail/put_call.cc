@@ -94,7 +94,9 @@ class PutCall final : public CallFor<PutDone> {
     request.content_type = options_.content_type;
     request.body_owner = body_;
     request.body = *body_;
-    const auto judge = [md5 = hex_lower(md5_raw(*body_))](const ErrorScene& scene, const HttpAnswer& answer) {
+    const auto digest = md5_raw(*body_);
+    request.content_md5 = base64(digest);
+    const auto judge = [md5 = hex_lower(digest)](const ErrorScene& scene, const HttpAnswer& answer) {
       auto error = judge_status(scene, answer);
       if (error) return error;
       const std::string etag = lower_ascii(without_quotes(answer.header("etag")));

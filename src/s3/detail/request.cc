@@ -54,7 +54,7 @@ std::string_view name_of(Operation operation) {
 void finish_request(S3Request& request) {
   request.body_sha256_hex = sha256_hex(request.body);
   const bool stores = request.operation == Operation::put || request.operation == Operation::multipart_part;
-  if (stores) request.content_md5 = base64(md5_raw(request.body));
+  if (stores && request.content_md5.empty()) request.content_md5 = base64(md5_raw(request.body));
 }
 
 RequestBuilder::RequestBuilder(const ClientSettings& settings) : settings_(settings) {

@@ -34,7 +34,7 @@ struct S3Request {
   BytesView body;
   std::string content_type;
   std::uint64_t answer_bytes_max = 1 << 20;
-  // Filled by finish_request(): the hashes of the body.
+  // Filled by finish_request(): the hashes of the body. A caller who has the MD5 may give it.
   std::string body_sha256_hex;
   std::string content_md5;
 };
