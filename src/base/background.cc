@@ -1,9 +1,11 @@
 #include "base/background.h"
 
 #include <sched.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdint>
 
 namespace queen {
@@ -14,7 +16,7 @@ void run_in_background() {
     std::uint32_t size = 48;
     std::uint32_t policy = SCHED_BATCH;
     std::uint64_t flags = 0;
-    std::int32_t nice = 5;
+    std::int32_t nice = std::min(::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())) + 5, 19);
     std::uint32_t priority = 0;
     // A thread is preempted by those with a shorter slice than its own; niceness alone moved no p99.
     std::uint64_t slice_ns = 20'000'000;

@@ -301,3 +301,19 @@ def test_a_volume_full_to_the_last_byte_drains_out_of_the_reserve_and_recovers_b
         drain_a_little(broker, pusher, done, 5)
     finally:
         broker.close()
+
+
+def test_a_volume_that_a_retention_hold_filled_says_so(on_volume):
+    """HD-18: the sink that the queue waits for does not run."""
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="60", QUEEN_RAFT_DISK_LOW_PCT="50", RETENTION_INTERVAL="50").start()
+    options = {"retentionEnabled": True, "retentionSeconds": 1, "retentionSinkHold": "default"}
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+    pusher = Pusher(broker)
+    answer, deadline = pusher.fill(), time.monotonic() + 30
+    while "retention hold" not in answer.text:
+        assert time.monotonic() < deadline, answer.text
+        time.sleep(0.2)
+        answer = pusher.push()
+    assert answer.status_code == 507 and "queue q (sink default" in answer.text
+    assert "retention_hold" in [warning["code"] for warning in broker.get("/health").json()["warnings"]]
+    pusher.check()

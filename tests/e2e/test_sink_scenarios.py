@@ -2,6 +2,8 @@
 at the store, a queue deleted under the sink, retention that overtakes it and the hold that keeps it from doing so."""
 
 import json
+import os
+import pathlib
 import re
 import time
 
@@ -217,3 +219,29 @@ def test_per_partition_writes_an_object_for_each_partition_and_one_manifest(make
     objects = bucket.objects()
     assert_lake_right(objects, Place("split", align="none"), pushed.records)
     assert len(data_keys(objects)) == 8
+
+
+@on_both
+def test_a_backlog_of_many_budgets_arrives_exactly_once_in_windows_that_fit_the_budget(make_broker, bucket):
+    """HD-14: one append of each partition is six budgets already, and the names are not in the order of time."""
+    broker = make_broker(**{**bucket.settings("backlog"), **FAST, "QUEEN_S3_MEMORY_MB": "1"}).start(QUEEN_S3_EMBEDDED="false")
+    pushed, payload = Pushed("backlog"), json.dumps("x" * 2000)
+    for number in range(600):
+        pushed.push(broker, [(f"p{number * 7 % 300}", f"{number}.{n}", payload) for n in range(10)])
+    assert broker.terminate() == 0
+    broker.start()
+    row = broker.wait_sink("backlog", lambda row: row["records"] == 6000 and row["state"] == "filling")
+    objects, place = bucket.objects(), Place("backlog", align="none")
+    assert_lake_right(objects, place, pushed.records)
+    assert row["k"] <= 30
+    assert max(json.loads(objects[place.manifest_key(k)])["records"] for k in range(1, row["k"] + 1)) * len(payload) < 2 << 20
+
+
+def test_the_sinks_heavy_threads_give_way_and_no_other_does(make_broker, bucket):
+    broker = make_broker(**{**bucket.settings("polite"), **FAST}).start()
+    Pushed("polite").some(broker, 3)
+    broker.wait_sink("polite", lambda row: row["records"] == 3)
+    tasks = pathlib.Path(f"/proc/{broker.process.pid}/task").iterdir()
+    background = {(task / "comm").read_text().rstrip("-0123456789\n") for task in tasks
+                  if os.sched_getscheduler(int(task.name)) == os.SCHED_BATCH}
+    assert background == {"queen-feed", "queen-s3-b", "queen-s3-http"}
