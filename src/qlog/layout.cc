@@ -6,6 +6,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "qlog/detail/layout_files.h"
+#include "qlog/detail/paths.h"
 #include "qlog/queue_logs.h"
 
 namespace queen::qlog {
@@ -120,6 +121,18 @@ Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory,
   found.lanes = *lanes;
   found.shards = *shards;
   return found;
+}
+
+Status check_removals(disk::Disk& disk, const std::string& directory, const DurableState& durable) {
+  if (!durable.store_missing) return {};
+  const auto removed = disk.exists(removed_note_path(directory));
+  if (!removed) return removed.error();
+  if (!*removed) return {};
+  return Error{Errc::corrupt,
+               fmt::format("store/data.mdb is missing or empty, and {} says that logs were removed since the "
+                           "directory was made, so that those that are left are not complete from entry 1: "
+                           "restore data.mdb, or empty the directory; nothing was changed",
+                           removed_note_path(directory))};
 }
 
 Status write_layout(disk::Disk& disk, const std::string& directory, const Layout& layout) {

@@ -175,6 +175,7 @@ class Verification {
     auto logs = list_directory();
     if (!logs) return std::move(logs).error();
     if (auto done = check_layout(*logs); !done) return std::move(done).error();
+    if (auto done = judge_removals(); !done) return std::move(done).error();
     std::vector<LogImage> images;
     for (const LogId log : *logs) {
       auto image = look_at(log);
@@ -229,6 +230,12 @@ class Verification {
     if (found.error().code != Errc::corrupt) return found.error();
     const bool lanes = found.error().what.find("/LANES") != std::string::npos;
     return judge_.damage({"BR-9", input_.directory + (lanes ? "/LANES" : "/SHARDS"), {}}, found.error());
+  }
+
+  Status judge_removals() {
+    const Status whole = check_removals(input_.disk, input_.directory, input_.durable);
+    if (whole || whole.error().code != Errc::corrupt) return whole;
+    return judge_.damage({"HD-29", removed_note_path(input_.directory), {}}, whole.error());
   }
 
   Result<LogImage> look_at(LogId log) {

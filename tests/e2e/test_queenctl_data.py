@@ -503,6 +503,16 @@ def test_a_store_that_is_gone_is_a_note_while_the_logs_are_complete(copy, base, 
     assert any(finding["rule"] == "HD-29" for finding in notes(report))
 
 
+def test_a_store_that_is_gone_after_a_log_was_removed_would_not_boot(copy):
+    """HD-29: the boot refuses on the note alone, also when the removed log never held an entry."""
+    directory = copy("clean")
+    (directory / "qlog/REMOVED").touch()
+    assert verify(directory)["wouldBoot"] is True
+    (directory / "store/data.mdb").unlink()
+    report = verify(directory)
+    assert [finding["rule"] for finding in damages(report)] == ["HD-29"] and report["wouldBoot"] is False, report
+
+
 # ---- dump ----
 
 def dump(directory: pathlib.Path, *arguments: object) -> list[dict]:

@@ -1,4 +1,4 @@
-// The files LANES and SHARDS.
+// The files LANES, SHARDS and REMOVED.
 #pragma once
 
 #include <optional>
@@ -18,6 +18,9 @@ enum class HasLogs : bool { no, yes };
 // number), unavailable.
 Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory, HasLogs has_logs,
                                  const std::optional<Layout>& known);
+// Without the store the logs must be complete from entry 1, and with one of them removed they are not.
+// Errors: corrupt (HD-29), unavailable.
+Status check_removals(disk::Disk& disk, const std::string& directory, const DurableState& durable);
 // Durable on return.
 Status write_layout(disk::Disk& disk, const std::string& directory, const Layout& layout);
 
