@@ -143,7 +143,8 @@ std::vector<KvCall> KeyBook::history_of(const Key& key) const {
     if (!asked.expires_at) continue;
     constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
     history.back().lifetime = KvLifetime{time_.not_before(*asked.expires_at),
-                                         asked.expires_from ? kNever : time_.surely_by(*asked.expires_at)};
+                                         asked.expires_from ? kNever : time_.surely_by(*asked.expires_at),
+                                         time_.set_back_by(*asked.expires_at)};
   }
   return history;
 }

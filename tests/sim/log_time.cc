@@ -15,8 +15,9 @@ constexpr std::int64_t kLooksUs = 20 * kMsUs;
 void LogTime::note(std::int64_t stamp_us) {
   SimClock& clock = node_.clock();
   const Mark last = marks_.empty() ? Mark{} : marks_.back();
-  marks_.push_back(
-      {world_.now_us(), clock.wall_us(), clock.most_ahead_us(), std::max(last.stamp_us, stamp_us)});
+  marks_.push_back({world_.now_us(), clock.wall_us(), clock.most_ahead_us(),
+                    std::max(last.stamp_us, stamp_us), node_.lives(),
+                    clock.wall_us() < kEpochUs + clock.mono_us() + clock.most_ahead_us()});
 }
 
 std::int64_t LogTime::at_most_us() {
@@ -41,6 +42,13 @@ std::int64_t LogTime::surely_by(std::int64_t log_us) const {
     if (std::max(mark->wall_us, mark->stamp_us) < log_us) break;
     by = mark->at_us;
   }
+  return by;
+}
+
+std::optional<std::int64_t> LogTime::set_back_by(std::int64_t log_us) const {
+  std::optional<std::int64_t> by;
+  for (std::size_t i = 1; i < marks_.size() && marks_[i - 1].stamp_us < log_us; ++i)
+    if (marks_[i].life != marks_[i - 1].life && marks_[i].wall_went_back) by = marks_[i].at_us;
   return by;
 }
 

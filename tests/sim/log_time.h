@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "node.h"
@@ -26,6 +27,9 @@ class LogTime {
   // never have.
   std::int64_t not_before(std::int64_t log_us) const;
   std::int64_t surely_by(std::int64_t log_us) const;
+  // The last world time by which a restart under a wall clock that had gone back may have set it below
+  // `log_us`.
+  std::optional<std::int64_t> set_back_by(std::int64_t log_us) const;
 
  private:
   struct Mark {
@@ -33,6 +37,8 @@ class LogTime {
     std::int64_t wall_us = 0;   // of the node
     std::int64_t ahead_us = 0;  // the most that the wall clock was ahead of a clock that never jumped
     std::int64_t stamp_us = 0;
+    std::uint64_t life = 0;
+    bool wall_went_back = false;
   };
 
   SimNode& node_;

@@ -118,7 +118,17 @@ class Search {
       if (stand.there && stand.lifetime_of == step.ends) remove(stand);
       return true;
     }
+    if (step.answered && finds_it_expired_for_a_while(*step.call, stand)) {
+      Stand none;
+      if (happen_as_answered(i, none)) return true;
+    }
     return step.answered ? happen_as_answered(i, stand) : happen_unanswered(i, stand);
+  }
+
+  bool finds_it_expired_for_a_while(const KvCall& call, const Stand& stand) const {
+    if (!stand.there || stand.lifetime_of == kNobody || (changes(call) && call.answer.applied)) return false;
+    const auto& lifetime = steps_[stand.lifetime_of].call->lifetime;
+    return lifetime && call.returned >= lifetime->earliest && call.called < lifetime->set_back_by;
   }
 
   bool happen_as_answered(std::size_t i, Stand& stand) const {
@@ -218,8 +228,8 @@ std::vector<Step> steps_until(std::span<const KvCall> history, std::int64_t end)
   const std::size_t calls = steps.size();
   for (std::size_t i = 0; i < calls; ++i) {
     if (!steps[i].call->lifetime) continue;
-    const auto [earliest, latest] = *steps[i].call->lifetime;
-    steps.push_back({steps[i].call, i, earliest, latest, false});
+    const KvLifetime& lifetime = *steps[i].call->lifetime;
+    steps.push_back({steps[i].call, i, lifetime.earliest, lifetime.latest, false});
   }
   return steps;
 }

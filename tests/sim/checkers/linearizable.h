@@ -23,6 +23,9 @@ struct KvRow {
 struct KvLifetime {
   std::int64_t earliest = 0;
   std::int64_t latest = 0;  // INT64_MAX where it is not known when the write took effect
+  // By then a restart had set log time back to where the row still lives (storage.md PL-5, with a wall clock
+  // that went back). What found it expired before, and wrote nothing, did not end it.
+  std::optional<std::int64_t> set_back_by = {};
 };
 
 struct KvAnswer {

@@ -194,6 +194,17 @@ TEST(Linearizable, LetsARowGoWithinItsLifetimesEnd) {
   EXPECT_EQ(verdict({leased, get({101, 101}, kNone), get({102, 102}, row("a", 7))}), Explained::no);
 }
 
+TEST(Linearizable, LetsAnExpiredRowComeBackOnlyWithLogTime) {
+  KvCall leased = put({1, 2}, "a", 7);
+  leased.lifetime = KvLifetime{101, 300, 150};
+  const KvCall back = get({160, 161}, row("a", 7));
+  EXPECT_EQ(verdict({leased, get({110, 111}, kNone), back}), Explained::yes);
+  EXPECT_EQ(verdict({leased, get({90, 91}, kNone), back}), Explained::no);
+  EXPECT_EQ(verdict({leased, get({151, 152}, kNone), back}), Explained::no);
+  leased.lifetime->set_back_by.reset();
+  EXPECT_EQ(verdict({leased, get({110, 111}, kNone), back}), Explained::no);
+}
+
 TEST(Linearizable, LetsALifetimeEndOnlyTheRowItBelongsTo) {
   KvCall leased = put({1, 2}, "4", 7);
   leased.lifetime = KvLifetime{101, 102};
