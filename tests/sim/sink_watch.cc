@@ -39,6 +39,7 @@ class SinkWatch final : public Workload {
         scene_.story.violate("health is not overstated", "sink {}: a bucket does not answer", i);
       compare(i, samples_of(scene_.node.sink_metrics(i)));
     }
+    scraped_us_ = scene_.node.clock().mono_us();
   }
 
   // Lines of the text format; what is no sample and no comment is a violation.
@@ -60,11 +61,26 @@ class SinkWatch final : public Workload {
     return out;
   }
 
+  // A tenant's series go with its sink (s3-sink.md 21.3), and one that started since the last look may count
+  // anew.
+  bool is_of_a_new_sink(std::size_t sink, std::string_view series) {
+    constexpr std::string_view kLabel = "{tenant=\"", kUptime = "\"uptimeMs\":";
+    const std::size_t label = series.find(kLabel);
+    if (label == std::string_view::npos) return false;
+    series.remove_prefix(label + kLabel.size());
+    const std::string status = scene_.node.sink_status(sink);
+    const std::size_t uptime = status.find(kUptime, status.find(series.substr(0, series.find('"'))));
+    if (uptime == std::string::npos) return false;
+    return std::stoll(status.substr(uptime + kUptime.size())) * kMsUs <=
+           scene_.node.clock().mono_us() - scraped_us_;
+  }
+
   // What counts never goes back while the node lives.
   void compare(std::size_t sink, Samples samples) {
     for (const auto& [name, value] : last_[sink]) {
       const auto now = samples.find(name);
       if (name.find("_total") == std::string::npos || now == samples.end() || now->second >= value) continue;
+      if (is_of_a_new_sink(sink, name)) continue;
       scene_.story.violate("counters never go back", "sink {}: {} was {}, is {}", sink, name, value,
                            now->second);
     }
@@ -75,6 +91,7 @@ class SinkWatch final : public Workload {
   Tasks tasks_;
   std::unique_ptr<Client> client_;
   std::uint64_t life_ = 0;
+  std::int64_t scraped_us_ = 0;
   std::map<std::size_t, Samples> last_;  // by sink
 };
 
