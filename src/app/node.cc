@@ -35,7 +35,6 @@ class Event {
   bool set_ = false;
 };
 
-constexpr int kFeedersMax = 16;
 constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the longest deadline that a call can have
 
 }  // namespace
@@ -91,8 +90,9 @@ void Node::start_sink() {
     builders_.back()->post([] { run_in_background(); });
     parts.builders.push_back(builders_.back().get());
   }
-  // Not the readers of pops: unpacking a backlog would stand in their way.
-  feeders_ = std::make_unique<ThreadPool>("queen-feed", std::min(node.fetch_concurrency, kFeedersMax));
+  // Not the readers of pops: unpacking a backlog would stand in their way. Few, because each has a heap of
+  // its own, which keeps the most that it ever held.
+  feeders_ = std::make_unique<ThreadPool>("queen-feed", node.threads);
   const auto feed = [this](UniqueFunction<void()> fetch) {
     feeders_->post([fetch = std::move(fetch)]() mutable {
       run_in_background();
