@@ -1,34 +1,19 @@
-# Load generators and probes of scripts/bench. They stand outside the rooms: they measure from outside.
-find_package(fmt REQUIRED)
-foreach(program push_load flow_load state_load disk_probe)
-  if(NOT QUEEN_FUZZ)
-    add_executable(${program} ${program}.cc)
-    queen_compile(${program})
-    target_link_libraries(${program} PRIVATE fmt::fmt)
-    set_target_properties(${program} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  endif()
-endforeach()
+# The programs that scripts/bench runs.
+add_custom_target(benchmarks)
 
-# The storage engine alone: what scripts/bench storage measures beside the node.
-if(NOT QUEEN_FUZZ AND TARGET queen_broker)
-  add_executable(engine_bench engine_bench.cc)
-  queen_compile(engine_bench)
-  target_link_libraries(engine_bench PRIVATE queen_broker)
-  set_target_properties(engine_bench PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-endif()
+function(queen_add_benchmark name)
+  add_executable(${name} ${name}.cc)
+  target_link_libraries(${name} PRIVATE fmt::fmt Threads::Threads ${ARGN})
+  add_dependencies(benchmarks ${name})
+endfunction()
 
-# The lake's encoders alone: what scripts/bench sink measures beside the node.
-if(NOT QUEEN_FUZZ)
-  add_executable(lake_bench lake_bench.cc)
-  queen_compile(lake_bench)
-  target_link_libraries(lake_bench PRIVATE queen_lake)
-  set_target_properties(lake_bench PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-endif()
+# Load generators and probes, which link no part of the broker.
+queen_add_benchmark(disk_probe)
+queen_add_benchmark(flow_load)
+queen_add_benchmark(push_load)
+queen_add_benchmark(state_load)
 
-# What rows cost in the store: this one looks inside.
-if(NOT QUEEN_FUZZ)
-  add_executable(store_rows store_rows.cc)
-  queen_compile(store_rows)
-  target_link_libraries(store_rows PRIVATE queen_store)
-  set_target_properties(store_rows PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-endif()
+# Single modules, measured in process.
+queen_add_benchmark(engine_bench queen_broker)
+queen_add_benchmark(lake_bench queen_lake zstd::libzstd)
+queen_add_benchmark(store_rows queen_store)

@@ -225,7 +225,7 @@ def main() -> int:
     arguments.add_argument("--target-mb", type=int, default=64)
     arguments.add_argument("--idle-seconds", type=float, default=60)
     arguments.add_argument("--rounds", type=int, default=5)
-    arguments.add_argument("--store", choices=("versitygw", "moto"), default="versitygw")
+    arguments.add_argument("--store", choices=("minio", "moto"), default="minio")
     arguments.add_argument("--check", action="store_true", help="exit 1 when a goal is missed")
     options = arguments.parse_args()
     print(__doc__)

@@ -1,18 +1,21 @@
 """An S3 server that checks signatures, for the demo and the tests.
 
-    s3_server.py BUCKET [PORT] [--kind moto|versitygw]
+    s3_server.py BUCKET [PORT] [--kind minio|moto]
 
-`moto` is moto's server with IAM authentication switched on; `versitygw` is the Versity S3 Gateway over a directory, which
-scripts/setup builds. Makes an access key and the bucket, prints one JSON line {"endpoint", "accessKey", "secretKey", "bucket"}
-and serves on 127.0.0.1 until its standard input closes or it is killed. A request signed with another secret is answered 403.
+`minio` (the default) is MinIO on a temporary directory; `moto` is moto's server with IAM authentication switched on.
+Makes an access key and the bucket, prints one JSON line {"endpoint", "accessKey", "secretKey", "bucket"} and serves on
+127.0.0.1 until its standard input closes or it is killed. A request signed with another secret is answered 403.
 """
 
 import argparse
 import contextlib
+import ctypes
+import http.client
 import json
 import os
 import pathlib
 import secrets
+import signal
 import socket
 import subprocess
 import sys
@@ -23,7 +26,9 @@ import boto3
 from botocore.config import Config
 
 SETUP_CALLS = 4  # create_user, create_access_key, put_user_policy, create_bucket: free of authentication
-VERSITYGW = pathlib.Path(__file__).resolve().parent.parent / ".cache/tools/versitygw"
+TOOLS = pathlib.Path(sys.executable).parent
+START_SECONDS = 120
+PR_SET_PDEATHSIG = 1
 REGION = "us-east-1"
 
 
@@ -38,16 +43,13 @@ def client(service: str, endpoint: str, access_key: str, secret_key: str):
     )
 
 
-def wait_for(port: int, process: subprocess.Popen) -> None:
-    deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
-        if process.poll() is not None:
-            raise SystemExit("the S3 server ended at start")
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)) == 0:
-                return
-        time.sleep(0.1)
-    raise SystemExit("the S3 server does not listen")
+def is_ready(port: int, path: str) -> bool:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=5)) as connection:
+        try:
+            connection.request("GET", path)
+            return connection.getresponse().status == 200
+        except (OSError, http.client.HTTPException):
+            return False
 
 
 def free_port() -> int:
@@ -57,54 +59,73 @@ def free_port() -> int:
 
 
 @contextlib.contextmanager
-def running(command: list[str], port: int, environment: dict[str, str]):
-    process = subprocess.Popen(command, env={**os.environ, **environment}, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+def running(command: list, port: int, environment: dict[str, str], ready_path: str):
+    """Yields the server's endpoint once `ready_path` answers 200. The kernel kills the server if the calling thread ends first."""
     try:
-        wait_for(port, process)
-        yield f"http://127.0.0.1:{port}"
-    finally:
-        process.kill()
-        process.wait()
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError as error:
+        raise SystemExit(f"the S3 server cannot listen on port {port}: {os.strerror(error.errno)}") from None
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("MINIO_", "MOTO_"))}
+    prctl = ctypes.CDLL(None).prctl
+    with tempfile.TemporaryFile("a+", errors="replace") as log:
+        # In its own process group, so that Ctrl-C lets the caller stop the server's clients first.
+        process = subprocess.Popen(command, env={**inherited, **environment}, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                                   process_group=0, preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
+        try:
+            deadline = time.monotonic() + START_SECONDS
+            while not is_ready(port, ready_path):
+                if process.poll() is not None or time.monotonic() > deadline:
+                    log.seek(0)
+                    raise SystemExit(f"the S3 server did not start:\n{log.read()[-2000:]}")
+                time.sleep(0.05)
+            yield f"http://127.0.0.1:{port}"
+        finally:
+            process.kill()
+            process.wait()
 
 
 @contextlib.contextmanager
-def moto(bucket: str, port: int):
-    server = os.path.join(os.path.dirname(sys.executable), "moto_server")
-    with running([server, "-H", "127.0.0.1", "-p", str(port)], port, {"INITIAL_NO_AUTH_ACTION_COUNT": str(SETUP_CALLS)}) as endpoint:
+def minio(bucket: str, port: int, directory: os.PathLike | str | None = None, credentials: dict[str, str] | None = None):
+    """`directory` keeps the data between runs (default: temporary). `credentials` is {"accessKey", "secretKey"} (default: random)."""
+    key = credentials or {"accessKey": "queen" + secrets.token_hex(6), "secretKey": secrets.token_hex(20)}
+    with tempfile.TemporaryDirectory(prefix="queen-s3-") as home:
+        data = pathlib.Path(directory or f"{home}/data").resolve()
+        data.mkdir(parents=True, exist_ok=True)
+        command = [TOOLS / "minio", "server", "--quiet", "--address", f"127.0.0.1:{port}", "--certs-dir", f"{home}/certs", data]
+        environment = {"HOME": home, "MINIO_ROOT_USER": key["accessKey"], "MINIO_ROOT_PASSWORD": key["secretKey"],
+                       "MINIO_SITE_REGION": REGION, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off",
+                       "MINIO_CI_CD": "on"}  # the last one: allocate fewer buffers at start
+        with running(command, port, environment, "/minio/health/cluster") as endpoint:
+            s3 = client("s3", endpoint, key["accessKey"], key["secretKey"])
+            with contextlib.suppress(s3.exceptions.BucketAlreadyOwnedByYou):
+                s3.create_bucket(Bucket=bucket)
+            yield {"endpoint": endpoint, "accessKey": key["accessKey"], "secretKey": key["secretKey"]}
+
+
+@contextlib.contextmanager
+def moto(bucket: str, port: int, policy: dict | None = None):
+    """`policy` is the IAM policy of the access key (default: all of S3)."""
+    command = [TOOLS / "moto_server", "-H", "127.0.0.1", "-p", str(port)]
+    with running(command, port, {"INITIAL_NO_AUTH_ACTION_COUNT": str(SETUP_CALLS)}, "/moto-api/") as endpoint:
         iam = client("iam", endpoint, "setup", "setup")
         iam.create_user(UserName="queen")
         key = iam.create_access_key(UserName="queen")["AccessKey"]
         allow = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}]}
-        iam.put_user_policy(UserName="queen", PolicyName="bucket", PolicyDocument=json.dumps(allow))
+        iam.put_user_policy(UserName="queen", PolicyName="bucket", PolicyDocument=json.dumps(policy or allow))
         client("s3", endpoint, "setup", "setup").create_bucket(Bucket=bucket)
         yield {"endpoint": endpoint, "accessKey": key["AccessKeyId"], "secretKey": key["SecretAccessKey"]}
 
 
-@contextlib.contextmanager
-def versitygw(bucket: str, port: int):
-    key = {"accessKey": "queen" + secrets.token_hex(6), "secretKey": secrets.token_urlsafe(30)}
-    with tempfile.TemporaryDirectory(prefix="queen-s3-") as directory:
-        root, sidecar = pathlib.Path(directory, "root"), pathlib.Path(directory, "meta")
-        root.mkdir()
-        sidecar.mkdir()
-        # Metadata beside the files: not every file system of a test machine has extended attributes.
-        command = [str(VERSITYGW), "--port", f"127.0.0.1:{port}", "--region", REGION, "--quiet", "--keep-alive",
-                   "posix", "--sidecar", str(sidecar), str(root)]
-        environment = {"ROOT_ACCESS_KEY": key["accessKey"], "ROOT_SECRET_KEY": key["secretKey"]}
-        with running(command, port, environment) as endpoint:
-            client("s3", endpoint, key["accessKey"], key["secretKey"]).create_bucket(Bucket=bucket)
-            yield {"endpoint": endpoint, **key}
-
-
-KINDS = {"moto": moto, "versitygw": versitygw}
+KINDS = {"minio": minio, "moto": moto}
 
 
 def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("bucket")
     parser.add_argument("port", type=int, nargs="?")
-    parser.add_argument("--kind", choices=KINDS, default="moto")
+    parser.add_argument("--kind", choices=KINDS, default="minio")
     asked = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda number, _frame: sys.exit(128 + number))
     with KINDS[asked.kind](asked.bucket, asked.port or free_port()) as about:
         print(json.dumps({**about, "bucket": asked.bucket}), flush=True)
         sys.stdin.read()

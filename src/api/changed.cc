@@ -9,12 +9,12 @@
 namespace queen::api {
 namespace {
 
-constexpr std::int64_t kPageMax = 1000;
+constexpr std::int64_t kChangedPageMax = 1000;
 // Stands for a cursor that is no string: the broker issued none like it, and says BAD_CURSOR at its place in
 // the order.
 constexpr std::string_view kForeignCursor{"\0", 1};
 
-std::optional<broker::Refusal> read_entry(const JsonFields& fields, broker::ChangedEntry& entry) {
+std::optional<broker::Refusal> read_changed_entry(const JsonFields& fields, broker::ChangedEntry& entry) {
   if (const JsonValue* since = fields.find_set("since")) {
     const auto text = string_of(*since);
     entry.since_us = text ? parse_iso_micros(*text) : std::nullopt;
@@ -23,7 +23,7 @@ std::optional<broker::Refusal> read_entry(const JsonFields& fields, broker::Chan
   if (const JsonValue* limit = fields.find_set("limit")) {
     const auto count = integer_of(*limit);
     if (!count) return bad_body("limit must be an integer");
-    entry.limit = static_cast<std::uint32_t>(std::clamp<std::int64_t>(*count, 1, kPageMax));
+    entry.limit = static_cast<std::uint32_t>(std::clamp<std::int64_t>(*count, 1, kChangedPageMax));
   }
   if (const JsonValue* after = fields.find_set("after"))
     entry.after = string_of(*after).value_or(std::string(kForeignCursor));
@@ -50,7 +50,7 @@ void write_page(JsonWriter& out, const broker::ChangedEntryAnswer& page) {
 broker::Answer<std::vector<broker::ChangedEntry>> parse_changed(std::string_view body) {
   const auto top = body_fields(body);
   if (!top) return tl::unexpected(top.error());
-  return read_entries_of<broker::ChangedEntry>(*top, read_entry);
+  return read_entries_of<broker::ChangedEntry>(*top, read_changed_entry);
 }
 
 std::string render_changed(const std::vector<broker::ChangedEntry>& entries,

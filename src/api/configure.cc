@@ -57,9 +57,10 @@ bool is_sink_name(std::string_view name) {
   return name.size() <= kSinkNameBytesMax && std::all_of(name.begin(), name.end(), allowed);
 }
 
-using Fault = std::optional<broker::Refusal>;
+using OptionError = std::optional<broker::Refusal>;
 
-Fault read_integer(const IntegerOption& option, const JsonValue& value, machine::ConfigureCommand& out) {
+OptionError read_integer(const IntegerOption& option, const JsonValue& value,
+                         machine::ConfigureCommand& out) {
   auto& slot = out.integers[std::string(option.stored_as)];
   slot = std::nullopt;
   if (value.is_null()) return std::nullopt;
@@ -73,7 +74,7 @@ Fault read_integer(const IntegerOption& option, const JsonValue& value, machine:
   return std::nullopt;
 }
 
-Fault read_boolean(std::string_view name, const JsonValue& value, machine::ConfigureCommand& out) {
+OptionError read_boolean(std::string_view name, const JsonValue& value, machine::ConfigureCommand& out) {
   auto& slot = out.integers[std::string(name)];
   slot = std::nullopt;
   if (value.is_null()) return std::nullopt;
@@ -82,7 +83,7 @@ Fault read_boolean(std::string_view name, const JsonValue& value, machine::Confi
   return std::nullopt;
 }
 
-Fault read_text(std::string_view name, const JsonValue& value, machine::ConfigureCommand& out) {
+OptionError read_text(std::string_view name, const JsonValue& value, machine::ConfigureCommand& out) {
   auto& slot = out.texts[std::string(name)];
   slot = std::nullopt;
   if (value.is_null()) return std::nullopt;
@@ -94,7 +95,7 @@ Fault read_text(std::string_view name, const JsonValue& value, machine::Configur
   return std::nullopt;
 }
 
-Fault read_options(const JsonFields& options, machine::ConfigureCommand& out) {
+OptionError read_options(const JsonFields& options, machine::ConfigureCommand& out) {
   for (const IntegerOption& option : kIntegers) {
     const JsonValue* value = options.find(option.name);
     if (value == nullptr) continue;
@@ -114,7 +115,7 @@ Fault read_options(const JsonFields& options, machine::ConfigureCommand& out) {
 }
 
 // Labels beside `queue` count when they are filled; inside `options` they win.
-Fault read_top_label(const JsonFields& top, std::string_view name, machine::ConfigureCommand& out) {
+OptionError read_top_label(const JsonFields& top, std::string_view name, machine::ConfigureCommand& out) {
   const JsonValue* value = top.find_set(name);
   if (value == nullptr) return std::nullopt;
   auto text = string_of(*value);
@@ -123,7 +124,7 @@ Fault read_top_label(const JsonFields& top, std::string_view name, machine::Conf
   return std::nullopt;
 }
 
-Fault read_mode(const JsonFields& top, machine::ConfigureCommand& out) {
+OptionError read_mode(const JsonFields& top, machine::ConfigureCommand& out) {
   const JsonValue* mode = top.find_set("mode");
   if (mode == nullptr) return std::nullopt;
   const auto word = string_of(*mode);
@@ -132,7 +133,7 @@ Fault read_mode(const JsonFields& top, machine::ConfigureCommand& out) {
   return bad_request("mode must be merge or replace");
 }
 
-Fault read_queue(const JsonFields& top, std::string_view tenant, machine::ConfigureCommand& out) {
+OptionError read_queue(const JsonFields& top, std::string_view tenant, machine::ConfigureCommand& out) {
   const JsonValue* queue = top.find("queue");
   auto name = queue != nullptr ? string_of(*queue) : std::nullopt;
   if (!name || name->empty()) return bad_request("queue must be a string that is not empty");
@@ -141,7 +142,7 @@ Fault read_queue(const JsonFields& top, std::string_view tenant, machine::Config
   return std::nullopt;
 }
 
-Fault read_command(const JsonFields& top, std::string_view tenant, machine::ConfigureCommand& out) {
+OptionError read_command(const JsonFields& top, std::string_view tenant, machine::ConfigureCommand& out) {
   if (auto fault = read_queue(top, tenant, out)) return fault;
   if (auto fault = read_mode(top, out)) return fault;
   const JsonValue* options = top.find_set("options");

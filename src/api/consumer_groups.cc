@@ -10,11 +10,11 @@
 #include "api/detail/query.h"
 #include "api/detail/resources.h"
 #include "api/json_writer.h"
+#include "base/time_units.h"
 
 namespace queen::api {
 namespace {
 
-constexpr std::int64_t kSecondUs = 1'000'000;
 constexpr std::int64_t kLaggingSeconds = 300;         // a group that is further behind is `Lagging`
 constexpr std::int64_t kMinLagSecondsDefault = 3600;  // of the list of lagging cursors
 
@@ -129,7 +129,6 @@ std::string render_group(const std::vector<broker::GroupOnQueue>& queues) {
 }
 
 std::string render_lagging(const std::vector<broker::GroupCursor>& cursors) {
-  constexpr double kHourUs = 3600.0 * kSecondUs;
   std::string text;
   JsonWriter out(text);
   out.open('[');

@@ -4,28 +4,26 @@
 
 #include "api/detail/figures.h"
 #include "api/detail/resources.h"
+#include "base/text.h"
 #include "broker/dead_letters.h"
 
 namespace queen::api {
 namespace {
 
-constexpr std::int64_t kLimitDefault = 200, kLimitMax = 1000;
+constexpr std::int64_t kSampleDefault = 200, kSampleMax = 1000;
 constexpr std::size_t kSignaturesMax = 8;
 constexpr std::size_t kSignatureCharactersMax = 120;
 constexpr std::size_t kHexWordMin = 20;
 constexpr std::string_view kUuidShape = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
 constexpr std::string_view kDateShape = "dddd-dd-dd";
 
-bool is_digit(char c) {
-  return c >= '0' && c <= '9';
-}
 bool is_hex(char c) {
   return is_digit(c) || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
 }
 bool is_word(char c) {
   return is_digit(c) || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (c & 0x80) != 0;
 }
-bool is_blank(char c) {
+bool is_space(char c) {
   return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
@@ -80,7 +78,7 @@ std::string first_characters(const std::string& text, std::size_t characters) {
 std::string error_signature(std::string_view error) {
   std::string out;
   for (std::size_t at = 0; at < error.size();) {
-    if (is_blank(error[at])) {
+    if (is_space(error[at])) {
       if (!out.empty() && out.back() != ' ') out += ' ';
       ++at;
       continue;
@@ -140,7 +138,7 @@ void handle_dlq_signatures(const SharedContext& context, Inbound inbound) {
   Query query([&](std::string_view name) { return inbound.request.query_value(name); });
   auto queue = query.filled("queue");
   if (!queue) return inbound.reply->send(json_response(400, R"({"error":"queue required"})"));
-  const auto limit = std::clamp<std::int64_t>(query.integer("limit").value_or(kLimitDefault), 1, kLimitMax);
+  const auto limit = std::clamp<std::int64_t>(query.integer("limit").value_or(kSampleDefault), 1, kSampleMax);
   if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
   answer_from_look(context, std::move(inbound.reply),
                    [context, queue = *std::move(queue), limit, tenant = std::move(inbound.tenant)] {

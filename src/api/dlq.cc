@@ -11,18 +11,10 @@
 namespace queen::api {
 namespace {
 
-void write_text_or_null(JsonWriter& out, const std::optional<std::string>& text) {
-  if (text) {
-    out.text(*text);
-  } else {
-    out.null();
-  }
-}
-
 void write_letter(JsonWriter& out, const broker::DeadLetter& letter) {
   const store::DeadLetterRow& row = letter.row;
   out.open('{').name("id").uuid(letter.id).name("queue").text(letter.queue).name("partition");
-  write_text_or_null(out, letter.partition);
+  out.text_or_null(letter.partition);
   out.name("partitionId").digits(row.pid.value).name("createdAt").instant(row.failed_at);
   out.name("consumerGroup").text(row.group).name("offset").number(row.offset).name("messageId");
   if (row.message_id) {
@@ -45,7 +37,7 @@ std::string render_purged(std::string_view queue, const std::optional<std::strin
   std::string text;
   JsonWriter out(text);
   out.open('{').name("success").boolean(true).name("queue").text(queue).name("consumerGroup");
-  write_text_or_null(out, group);
+  out.text_or_null(group);
   out.name("deleted").number(removed).close('}');
   return text;
 }

@@ -9,7 +9,7 @@
 namespace queen::api {
 namespace {
 
-using Verdict = machine::DeadLetterReplayOutcome::Verdict;
+using ReplayVerdict = machine::DeadLetterReplayOutcome::Verdict;
 
 std::string copy_id(const Uuid& dlq_id) {
   return "dlq:" + dlq_id.str();
@@ -61,7 +61,7 @@ bool was_timer(const broker::DeadLetter& letter) {
   return letter.row.offset < 0;
 }
 
-ReplayEcho echo_of(const broker::DeadLetter& letter, ReplayTarget target) {
+ReplayEcho replay_echo_of(const broker::DeadLetter& letter, ReplayTarget target) {
   ReplayEcho echo;
   echo.queue = std::move(target.queue).value_or(letter.queue);
   echo.partition =
@@ -100,7 +100,7 @@ void replay(const SharedContext& context, Inbound inbound, std::optional<broker:
     return inbound.reply->send(
         replay_conflict("timer_dead_letter", "a dead timer is scheduled again, not replayed"));
   auto job = std::make_shared<ReplayJob>(
-      ReplayJob{std::move(inbound.tenant), *letter, echo_of(*letter, std::move(target))});
+      ReplayJob{std::move(inbound.tenant), *letter, replay_echo_of(*letter, std::move(target))});
   if (!names_fit(job->tenant, job->echo.queue, job->echo.partition))
     return inbound.reply->send(refusal_response(name_too_long()));
   submit_command<machine::DeadLetterReplayOutcome>(
@@ -152,8 +152,8 @@ broker::Answer<ReplayTarget> parse_replay(std::string_view body) {
 }
 
 http::Response render_replay(const ReplayEcho& echo, const machine::DeadLetterReplayOutcome& outcome) {
-  if (outcome.verdict == Verdict::gone) return gone();
-  const bool moved = outcome.verdict == Verdict::moved;
+  if (outcome.verdict == ReplayVerdict::gone) return gone();
+  const bool moved = outcome.verdict == ReplayVerdict::moved;
   std::string text;
   JsonWriter out(text);
   out.open('{').name("success").boolean(true).name("result").text(moved ? "moved" : "duplicate");

@@ -9,7 +9,7 @@
 namespace queen::api {
 namespace {
 
-constexpr std::size_t kNameBytesMax = 512;
+constexpr std::size_t kEphemeralNameBytesMax = 512;
 constexpr std::size_t kItemsMax = 10'000;
 constexpr std::int64_t kBatchMax = 10'000;
 constexpr std::int64_t kTimeoutMsMax = 300'000;
@@ -53,7 +53,7 @@ EphemeralParse<std::vector<JsonValue>> items_of(std::string_view what, const Jso
   return *std::move(items);
 }
 
-ephemeral::Status status_of(const JsonValue* value) {
+ephemeral::Status ephemeral_status_of(const JsonValue* value) {
   if (value == nullptr) return ephemeral::Status::done;
   const std::string text = string_of(*value).value_or("");
   if (text == "completed" || text == "success" || text == "acked" || text == "ok")
@@ -134,7 +134,8 @@ std::string read_options(const JsonValue& value, ephemeral::Declaration& out) {
 
 std::string ephemeral_name_fault(std::string_view what, std::string_view name) {
   if (name.empty()) return std::string(what) + " must not be empty";
-  if (name.size() > kNameBytesMax) return fmt::format("{} may have {} bytes", what, kNameBytesMax);
+  if (name.size() > kEphemeralNameBytesMax)
+    return fmt::format("{} may have {} bytes", what, kEphemeralNameBytesMax);
   const auto control = [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7F; };
   if (std::any_of(name.begin(), name.end(), control))
     return std::string(what) + " must have no control characters";
@@ -200,7 +201,7 @@ EphemeralParse<EphemeralAcks> parse_ephemeral_acks(std::string_view body) {
     const JsonValue* id = ack ? ack->find("id") : nullptr;
     auto text = id != nullptr ? string_of(*id) : std::nullopt;
     if (!text) return wrong("an ack must be an object with an id");
-    out.acks.push_back({*std::move(text), status_of(ack->find_set("status"))});
+    out.acks.push_back({*std::move(text), ephemeral_status_of(ack->find_set("status"))});
   }
   return out;
 }

@@ -23,7 +23,7 @@ std::optional<std::int64_t> integer_or(const JsonFields& fields, std::string_vie
   return value == nullptr ? fallback : integer_of(*value);
 }
 
-std::optional<broker::Refusal> read_entry(const JsonFields& fields, broker::FetchEntry& entry) {
+std::optional<broker::Refusal> read_fetch_entry(const JsonFields& fields, broker::FetchEntry& entry) {
   auto partition = partition_of(fields);
   if (!partition) return bad_body("partition must be a string or a number");
   entry.partition = *std::move(partition);
@@ -165,7 +165,7 @@ broker::Answer<FetchRequest> parse_fetch(std::string_view body) {
   const auto bytes = integer_or(*top, "minBytes", 1);
   if (!bytes) return tl::unexpected(bad_body("minBytes must be an integer"));
   out.bytes_min = std::max<std::int64_t>(*bytes, 0);
-  auto entries = read_entries_of<broker::FetchEntry>(*top, read_entry);
+  auto entries = read_entries_of<broker::FetchEntry>(*top, read_fetch_entry);
   if (!entries) return tl::unexpected(entries.error());
   out.entries = *std::move(entries);
   return out;

@@ -8,12 +8,10 @@
 #include <cmath>
 
 #include "api/detail/instant.h"
+#include "base/time_units.h"
 
 namespace queen::api {
 namespace {
-
-constexpr std::int64_t kMinuteUs = 60'000'000;
-constexpr std::int64_t kHourUs = 60 * kMinuteUs;
 
 struct Width {
   double up_to_minutes;

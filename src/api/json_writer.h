@@ -58,6 +58,7 @@ class JsonWriter {
     append_json_text(out_, text);
     return *this;
   }
+  JsonWriter& text_or_null(const std::optional<std::string>& value) { return value ? text(*value) : null(); }
   template <class T>
   JsonWriter& number(T value) {
     static_assert(std::is_integral_v<T> && !std::is_same_v<T, bool>);

@@ -36,7 +36,7 @@ std::string_view name_of(KvKind kind) {
   return "";
 }
 
-void write_instant(JsonWriter& out, const std::optional<std::int64_t>& us) {
+void write_kv_instant(JsonWriter& out, const std::optional<std::int64_t>& us) {
   if (us) {
     out.text(iso_trimmed_offset(*us));
   } else {
@@ -53,9 +53,9 @@ void write_value_and_version(JsonWriter& out, const std::optional<KvFound>& row)
 void write_found(JsonWriter& out, const KvFound& row, bool with_value) {
   if (with_value) out.name("value").raw(row.value);
   out.name("version").number(row.version).name("expiresAt");
-  write_instant(out, row.expires_at);
+  write_kv_instant(out, row.expires_at);
   out.name("updatedAt");
-  write_instant(out, row.updated_at);
+  write_kv_instant(out, row.updated_at);
 }
 
 void write_get(JsonWriter& out, const KvEcho& echo, const KvOpOutcome& outcome) {
@@ -114,18 +114,18 @@ std::string render_lost(const machine::KvOutcome& outcome) {
   return text;
 }
 
-struct EngineRow {
+struct KvErrorRow {
   std::string_view code;  // of the engine
   int status;
   std::string_view error, reason;
 };
-constexpr std::array kEngineRows = {
-    EngineRow{"timeout", 503, "kv_unavailable", "kv_timeout"},
-    EngineRow{"outcome_unknown", 503, "kv_unavailable", "kv_retry"},
-    EngineRow{"retry", 503, "kv_unavailable", "kv_retry"},
-    EngineRow{"no_leader", 503, "kv_unavailable", "kv_no_leader"},
-    EngineRow{"too_large", 413, "payload_too_large", "too_large"},
-    EngineRow{"internal", 500, "kv_error", ""},
+constexpr std::array kKvErrorRows = {
+    KvErrorRow{"timeout", 503, "kv_unavailable", "kv_timeout"},
+    KvErrorRow{"outcome_unknown", 503, "kv_unavailable", "kv_retry"},
+    KvErrorRow{"retry", 503, "kv_unavailable", "kv_retry"},
+    KvErrorRow{"no_leader", 503, "kv_unavailable", "kv_no_leader"},
+    KvErrorRow{"too_large", 413, "payload_too_large", "too_large"},
+    KvErrorRow{"internal", 500, "kv_error", ""},
 };
 
 }  // namespace
@@ -148,7 +148,7 @@ KvFault kv_denied(const Denied& denied) {
 }
 
 http::Response kv_refusal_response(const broker::Refusal& refusal) {
-  for (const EngineRow& row : kEngineRows)
+  for (const KvErrorRow& row : kKvErrorRows)
     if (row.code == refusal.code)
       return kv_fault_response({row.status, std::string(row.error), std::string(row.reason), refusal.error});
   return refusal_response(refusal);

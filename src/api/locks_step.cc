@@ -17,7 +17,6 @@ using machine::KvOpOutcome;
 constexpr std::string_view kLocksNamespace = "queen-locks";
 constexpr std::uint32_t kAcquireTries = 4;
 constexpr std::uint32_t kRenewTries = 2;
-constexpr std::uint32_t kSlotsMax = 1024;
 constexpr std::uint32_t kPageRows = 1000;
 
 // The slot that a row's key names after the `#`: a number as we write it. Others are not ours.
@@ -25,7 +24,7 @@ std::optional<std::uint32_t> slot_of(std::string_view key) {
   const std::string_view digits = key.substr(key.find('#') + 1);
   std::uint32_t slot = 0;
   const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), slot);
-  if (read.ec != std::errc{} || read.ptr != digits.data() + digits.size() || slot >= kSlotsMax)
+  if (read.ec != std::errc{} || read.ptr != digits.data() + digits.size() || slot >= kLockSlotsMax)
     return std::nullopt;
   if (digits.size() > 1 && digits[0] == '0') return std::nullopt;
   return slot;

@@ -9,14 +9,13 @@
 #include "api/detail/queue_json.h"
 #include "api/detail/resources.h"
 #include "api/json_writer.h"
+#include "base/time_units.h"
 
 namespace queen::api {
 namespace {
 
-constexpr std::int64_t kMinuteUs = 60'000'000;
-constexpr std::int64_t kHourUs = 60 * kMinuteUs;
-constexpr std::int64_t kLimitDefault = 200;
-constexpr std::int64_t kLimitMax = 1000;
+constexpr std::int64_t kBrowseLimitDefault = 200;
+constexpr std::int64_t kBrowseLimitMax = 1000;
 
 struct StatusName {
   broker::MessageStatus status;
@@ -145,7 +144,7 @@ broker::Answer<broker::MessageQuery> parse_browse(Query& query, std::int64_t now
   out.from_us = instant_of(query, "from").value_or(now_us - kHourUs);
   out.to_us = floor_minute(instant_of(query, "to").value_or(now_us)) + kMinuteUs;
   out.limit = static_cast<std::uint64_t>(
-      std::clamp<std::int64_t>(query.integer("limit").value_or(kLimitDefault), 1, kLimitMax));
+      std::clamp<std::int64_t>(query.integer("limit").value_or(kBrowseLimitDefault), 1, kBrowseLimitMax));
   out.offset = static_cast<std::uint64_t>(std::max<std::int64_t>(query.integer("offset").value_or(0), 0));
   if (out.offset > broker::Resources::kBrowseOffsetMax)
     return tl::unexpected(

@@ -12,7 +12,7 @@ namespace {
 using broker::Gauge;
 using broker::Op;
 
-constexpr std::int64_t kWorkerSeenUs = 5LL * 60 * 1'000'000;
+constexpr std::int64_t kWorkerListedUs = 5LL * 60 * 1'000'000;
 constexpr std::string_view kWorker = "worker-0";
 
 struct Leaf {
@@ -161,7 +161,7 @@ WorkerFacts worker_facts(const SharedContext& context, const std::string& tenant
   }
   if (!this_node) return out;
   out.buckets = buckets_of(meter.node_rows(range.from_us, range.to_us), range);
-  out.worker = seen_since(meter, now - kWorkerSeenUs);
+  out.worker = seen_since(meter, now - kWorkerListedUs);
   std::map<std::string, broker::LagSum> queues;
   for (const auto& row : living(meter.queue_rows(tenant, range.from_us, range.to_us), ages))
     if (row.ops.lag.count > 0) queues[row.queue] += row.ops.lag;

@@ -6,28 +6,28 @@
 #include "api/detail/fetch.h"
 #include "api/detail/read_entries.h"
 #include "api/json_writer.h"
+#include "base/time_units.h"
 
 namespace queen::api {
 namespace {
 
-constexpr std::int64_t kMicrosPerMilli = 1000;
-constexpr std::int64_t kMillisMax = std::numeric_limits<std::int64_t>::max() / kMicrosPerMilli;
+constexpr std::int64_t kMillisMax = std::numeric_limits<std::int64_t>::max() / kMsUs;
 
 // Epoch milliseconds, or ISO-8601 read to the millisecond; nothing for anything else.
 std::optional<std::int64_t> instant_of(const JsonValue& value) {
   if (value.kind == JsonKind::number) {
     const auto millis = integer_of(value);
     if (!millis || *millis < 0 || *millis > kMillisMax) return std::nullopt;
-    return *millis * kMicrosPerMilli;
+    return *millis * kMsUs;
   }
   const auto text = string_of(value);
   const auto micros = text ? parse_iso_micros(*text) : std::nullopt;
   if (!micros) return std::nullopt;
   // The remainder is taken so that instants before 1970 are rounded down, too.
-  return *micros - (*micros % kMicrosPerMilli + kMicrosPerMilli) % kMicrosPerMilli;
+  return *micros - (*micros % kMsUs + kMsUs) % kMsUs;
 }
 
-std::optional<broker::Refusal> read_entry(const JsonFields& fields, broker::OffsetEntry& entry) {
+std::optional<broker::Refusal> read_offset_entry(const JsonFields& fields, broker::OffsetEntry& entry) {
   auto partition = partition_of(fields);
   if (!partition) return bad_body("partition must be a string or a number");
   entry.partition = *std::move(partition);
@@ -55,7 +55,7 @@ void write_entry(JsonWriter& out, const broker::OffsetEntry& entry, const broker
 broker::Answer<std::vector<broker::OffsetEntry>> parse_offsets(std::string_view body) {
   const auto top = body_fields(body);
   if (!top) return tl::unexpected(top.error());
-  return read_entries_of<broker::OffsetEntry>(*top, read_entry);
+  return read_entries_of<broker::OffsetEntry>(*top, read_offset_entry);
 }
 
 std::string render_offsets(const std::vector<broker::OffsetEntry>& entries,

@@ -5,13 +5,13 @@
 #include "api/detail/query.h"
 #include "api/detail/resources.h"
 #include "api/json_writer.h"
+#include "base/time_units.h"
 
 namespace queen::api {
 namespace {
 
-constexpr std::int64_t kSecondUs = 1'000'000;
 constexpr std::int64_t kPartitionsDefault = 610;
-constexpr std::int64_t kPartitionsMax = 5000;
+constexpr std::int64_t kOverviewPartitionsMax = 5000;
 
 void write_lag(JsonWriter& out, std::string_view name, std::int64_t average, std::int64_t most) {
   out.name(name).open('{').name("avg").number(average).name("median").number(0).name("min").number(0);
@@ -94,8 +94,8 @@ std::string render_busiest(const broker::BusyView& busy) {
 
 void handle_partitions(const SharedContext& context, Inbound inbound) {
   Query query([&](std::string_view name) { return inbound.request.query_value(name); });
-  const auto limit = static_cast<std::size_t>(
-      std::clamp<std::int64_t>(query.integer("limit").value_or(kPartitionsDefault), 1, kPartitionsMax));
+  const auto limit = static_cast<std::size_t>(std::clamp<std::int64_t>(
+      query.integer("limit").value_or(kPartitionsDefault), 1, kOverviewPartitionsMax));
   if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
   answer_from_look(context, std::move(inbound.reply),
                    [context, limit, tenant = std::move(inbound.tenant), queue = query.filled("queue")] {

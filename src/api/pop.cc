@@ -8,6 +8,7 @@
 #include "api/detail/message_json.h"
 #include "api/detail/names.h"
 #include "api/json_writer.h"
+#include "base/time_units.h"
 
 namespace queen::api {
 namespace {
@@ -16,7 +17,6 @@ using Mode = machine::Subscription::Mode;
 
 constexpr std::int64_t kPartitionsMax = 64;
 constexpr std::int64_t kBatchDefault = 200;
-constexpr std::int64_t kMicrosPerMilli = 1000;
 // A parked pop is answered by the broker before its timeout. This much later the request gives up by itself.
 constexpr std::int64_t kParkedGraceMs = 250;
 
@@ -41,7 +41,7 @@ machine::Subscription subscription_of(const Query& query, Mode fallback) {
     out.from_now = true;
   } else if (const auto instant = parse_iso_micros(text)) {
     // Read to the millisecond; the remainder is taken so that instants before 1970 are rounded down, too.
-    const std::int64_t rest = (*instant % kMicrosPerMilli + kMicrosPerMilli) % kMicrosPerMilli;
+    const std::int64_t rest = (*instant % kMsUs + kMsUs) % kMsUs;
     out.mode = Mode::timestamp;
     out.from_us = *instant - rest;
   }
@@ -54,8 +54,8 @@ std::uint32_t clamp_batch(std::int64_t batch) {
 }
 
 // `batch`, `partitions` and the autopilot, which picks what the request did not send.
-enum class Kind : std::uint8_t { queue, pinned, discovery };
-void read_sizes(Query& query, Kind kind, PopRequest& out) {
+enum class PopKind : std::uint8_t { queue, pinned, discovery };
+void read_sizes(Query& query, PopKind kind, PopRequest& out) {
   machine::PopCommand& command = out.command;
   const auto batch = query.integer("batch");
   const auto partitions = query.integer("partitions");
@@ -64,14 +64,14 @@ void read_sizes(Query& query, Kind kind, PopRequest& out) {
   const std::int64_t partitions_default = conflating ? command.batch : 1;
   command.partitions_max = static_cast<std::uint32_t>(
       std::clamp<std::int64_t>(partitions.value_or(partitions_default), 1, kPartitionsMax));
-  if (kind == Kind::pinned) command.partitions_max = 1;
+  if (kind == PopKind::pinned) command.partitions_max = 1;
   const bool asked = query.boolean("autopilot").value_or(false);
-  const bool autopilot = asked && kind == Kind::queue && !conflating;
+  const bool autopilot = asked && kind == PopKind::queue && !conflating;
   command.autopilot_batch = autopilot && !batch;
   command.autopilot_partitions = autopilot && !partitions;
 }
 
-void read_common(Query& query, Kind kind, const ApiSettings& settings, PopRequest& out) {
+void read_common(Query& query, PopKind kind, const ApiSettings& settings, PopRequest& out) {
   machine::PopCommand& command = out.command;
   command.group = query.filled("consumerGroup").value_or(std::string(machine::kQueueMode));
   command.conflation = query.boolean("conflation");
@@ -120,7 +120,7 @@ std::string part_tail(const PopEcho& echo, const machine::PopClaim& claim) {
   return text;
 }
 
-void render_message(std::string& text, const broker::Message& message, std::string_view tail) {
+void render_popped_message(std::string& text, const broker::Message& message, std::string_view tail) {
   text += R"({"id":")";
   message.id.append_to(text);
   text += R"(","transactionId":)";
@@ -146,14 +146,14 @@ void render_message(std::string& text, const broker::Message& message, std::stri
   text += '}';
 }
 
-void render_messages(std::string& text, const PopEcho& echo, const broker::PopAnswer& answer) {
+void render_popped_messages(std::string& text, const PopEcho& echo, const broker::PopAnswer& answer) {
   bool first = true;
   for (const broker::PopPart& part : answer.parts) {
     const std::string tail = part_tail(echo, part.claim);
     for (const broker::Message& message : part.messages.messages) {
       if (!first) text += ',';
       first = false;
-      render_message(text, message, tail);
+      render_popped_message(text, message, tail);
     }
   }
 }
@@ -224,7 +224,7 @@ void start_pop(const SharedContext& context, Inbound& inbound, PopRequest reques
   job->echo = echo_of(request);
   job->tenant = inbound.tenant;
   const std::int64_t deadline = context->deadline_us(request.timeout_ms);
-  const std::int64_t grace = request.wait ? kParkedGraceMs * kMicrosPerMilli : 0;
+  const std::int64_t grace = request.wait ? kParkedGraceMs * kMsUs : 0;
   job->pending.set_deadline(deadline + grace, [context, job] {
     if (job->pending.answer(timeout_response())) abandon(context, job);
   });
@@ -254,7 +254,7 @@ PopParse parse_pop(Query query, std::string queue, std::optional<std::string> pa
   machine::PopCommand& command = out.command;
   command.queue = std::move(queue);
   command.partition = std::move(partition);
-  read_common(query, command.partition ? Kind::pinned : Kind::queue, settings, out);
+  read_common(query, command.partition ? PopKind::pinned : PopKind::queue, settings, out);
   out.wait = query.boolean("wait").value_or(false);
   if (!query.fault().empty()) return tl::unexpected(query_fault_response(query.fault()));
   if (command.queue.empty()) return tl::unexpected(refusal_response(bad_request("queue must not be empty")));
@@ -266,7 +266,7 @@ PopParse parse_discovery(Query query, std::string_view tenant, const ApiSettings
   PopRequest out;
   machine::PopCommand& command = out.command;
   command.labels = machine::PopLabels{query.filled("namespace"), query.filled("task")};
-  read_common(query, Kind::discovery, settings, out);
+  read_common(query, PopKind::discovery, settings, out);
   query.boolean("wait");  // must parse, and is ignored
   if (!query.fault().empty()) return tl::unexpected(query_fault_response(query.fault()));
   if (!command.labels->namespace_name && !command.labels->task)
@@ -305,7 +305,7 @@ http::Response render_pop(const PopEcho& echo, const broker::PopAnswer& answer) 
     out.uuid(echo.lease_id);
   }
   out.name("consumerGroup").text(echo.group).name("messages").open('[');
-  render_messages(text, echo, answer);
+  render_popped_messages(text, echo, answer);
   out.close(']').name("partitionsClaimed").number(empty ? 0 : answer.parts.size());
   if (answer.conflation) out.name("conflation").boolean(true);
   if (answer.conflation_conflict) out.name("conflationConflict").boolean(true);

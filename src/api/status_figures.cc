@@ -6,6 +6,7 @@
 #include "api/detail/queue_json.h"
 #include "api/detail/queues.h"
 #include "api/detail/resources.h"
+#include "base/time_units.h"
 
 namespace queen::api {
 namespace {
@@ -13,10 +14,7 @@ namespace {
 using broker::Gauge;
 using broker::Op;
 
-constexpr std::int64_t kSecondUs = 1'000'000;
-constexpr std::int64_t kMinuteUs = 60 * kSecondUs;
 constexpr std::int64_t kWorkerSeenUs = 2 * kMinuteUs;
-constexpr std::int64_t kDayUs = 24 * 60 * kMinuteUs;
 constexpr std::size_t kTopErrors = 5;
 
 // What one answer of GET /api/v1/status is made from.

@@ -12,19 +12,19 @@ namespace {
 
 using Status = machine::TimerOpOutcome::Status;
 
-struct EngineRow {
+struct TimerErrorRow {
   std::string_view code;  // of the engine
   int status;
   std::string_view error, reason;
 };
-constexpr std::array kEngineRows = {
-    EngineRow{"timeout", 503, "timers_unavailable", "timers_timeout"},
-    EngineRow{"outcome_unknown", 503, "timers_unavailable", "timers_retry"},
-    EngineRow{"retry", 503, "timers_unavailable", "timers_retry"},
-    EngineRow{"no_leader", 503, "timers_unavailable", "timers_no_leader"},
+constexpr std::array kTimerErrorRows = {
+    TimerErrorRow{"timeout", 503, "timers_unavailable", "timers_timeout"},
+    TimerErrorRow{"outcome_unknown", 503, "timers_unavailable", "timers_retry"},
+    TimerErrorRow{"retry", 503, "timers_unavailable", "timers_retry"},
+    TimerErrorRow{"no_leader", 503, "timers_unavailable", "timers_no_leader"},
     // The one thing that the engine finds wrong with a command that was parsed.
-    EngineRow{"bad_request", 413, "payload_too_large", "too_large"},
-    EngineRow{"internal", 500, "timers_error", ""},
+    TimerErrorRow{"bad_request", 413, "payload_too_large", "too_large"},
+    TimerErrorRow{"internal", 500, "timers_error", ""},
 };
 
 std::string_view name_of(Status status) {
@@ -120,7 +120,7 @@ http::Response timer_fault_response(const TimerFault& fault) {
 }
 
 http::Response timer_refusal_response(const broker::Refusal& refusal) {
-  for (const EngineRow& row : kEngineRows) {
+  for (const TimerErrorRow& row : kTimerErrorRows) {
     if (row.code != refusal.code) continue;
     return timer_fault_response({TimerFault::Kind::value, row.status, std::string(row.error),
                                  std::string(row.reason), refusal.error});

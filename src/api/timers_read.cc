@@ -10,7 +10,7 @@ namespace {
 constexpr std::int64_t kPageDefault = 100, kPageMax = 1000;
 constexpr std::size_t kPrefixBytesMax = 128;
 
-TimerFault bad(std::string reason, std::string detail) {
+TimerFault bad_timer_query(std::string reason, std::string detail) {
   return {TimerFault::Kind::shape, 400, "timers_bad_request", std::move(reason), std::move(detail)};
 }
 
@@ -32,14 +32,6 @@ void answer_after_barrier(const SharedContext& context, std::unique_ptr<Reply> r
   });
 }
 
-void write_text_or_null(JsonWriter& out, const std::optional<std::string>& text) {
-  if (text) {
-    out.text(*text);
-  } else {
-    out.null();
-  }
-}
-
 enum class Payload : bool { left_out, shown };
 void write_timer(JsonWriter& out, std::string_view queue, const broker::TimerView& timer, Payload payload) {
   const store::TimerRow& row = timer.row;
@@ -49,16 +41,16 @@ void write_timer(JsonWriter& out, std::string_view queue, const broker::TimerVie
   out.name("messageId").uuid(row.message_id);
   if (payload == Payload::shown) out.name("payload").text(base64(row.payload));
   out.name("payloadZstd").boolean(false).name("encrypted").boolean(row.encrypted).name("producerSub");
-  write_text_or_null(out, row.producer_sub);
+  out.text_or_null(row.producer_sub);
   out.name("attempts").number(row.attempts).name("lastError");
-  write_text_or_null(out, row.last_error);
+  out.text_or_null(row.last_error);
   out.name("claimed").boolean(false).name("createdAt").instant(row.created);
   out.name("updatedAt").instant(row.updated);
 }
 
 void count(const SharedContext& context, Inbound inbound, std::string queue) {
   const auto refuse = [&inbound](std::string reason, std::string detail) {
-    inbound.reply->send(timer_fault_response(bad(std::move(reason), std::move(detail))));
+    inbound.reply->send(timer_fault_response(bad_timer_query(std::move(reason), std::move(detail))));
   };
   const http::Request& request = inbound.request;
   if (request.query_value("after") || request.query_value("limit"))
@@ -95,9 +87,9 @@ std::size_t page_limit(const std::optional<std::string>& text) {
 
 std::optional<TimerFault> check_timer_path(std::string_view tenant, std::string_view queue,
                                            std::string_view key) {
-  if (queue.empty()) return bad("timers_queue_required", "queue must not be empty");
-  if (key.empty()) return bad("timerKey must not be empty", {});
-  if (!is_utf8(queue) || !is_utf8(key)) return bad("queue and timerKey must be UTF-8", {});
+  if (queue.empty()) return bad_timer_query("timers_queue_required", "queue must not be empty");
+  if (key.empty()) return bad_timer_query("timerKey must not be empty", {});
+  if (!is_utf8(queue) || !is_utf8(key)) return bad_timer_query("queue and timerKey must be UTF-8", {});
   return check_timer_name(tenant, queue, key);
 }
 
@@ -125,7 +117,7 @@ std::string render_timer_page(std::string_view queue, const broker::TimerPage& p
     out.close('}');
   }
   out.close(']').name("truncated").boolean(page.truncated).name("nextAfter");
-  write_text_or_null(out, page.truncated ? std::optional(page.timers.back().key) : std::nullopt);
+  out.text_or_null(page.truncated ? std::optional(page.timers.back().key) : std::nullopt);
   out.close('}');
   return text;
 }
@@ -149,7 +141,8 @@ void handle_timer_list(const SharedContext& context, Inbound inbound) {
   const auto mode = inbound.request.query_value("mode");
   if (mode == "count") return count(context, std::move(inbound), std::move(queue));
   if (mode)
-    return inbound.reply->send(timer_fault_response(bad("timers_read_mode_unknown", "mode must be count")));
+    return inbound.reply->send(
+        timer_fault_response(bad_timer_query("timers_read_mode_unknown", "mode must be count")));
   const std::size_t limit = page_limit(inbound.request.query_value("limit"));
   answer_after_barrier(context, std::move(inbound.reply), Walk::bounded,
                        [tenant = std::move(inbound.tenant), queue = std::move(queue),

@@ -13,13 +13,13 @@
 namespace queen::api {
 namespace {
 
-constexpr std::size_t kPositionsMax = 16'384;
+constexpr std::size_t kTransactionPositionsMax = 16'384;
 constexpr std::size_t kMetadataBytesMax = 4096;
 constexpr KvLimits kKvLimits{64, 256, 0, false};
 
-using Fault = std::optional<TransactionRefusal>;
+using TransactionError = std::optional<TransactionRefusal>;
 
-Fault broken(std::string error) {
+TransactionError broken(std::string error) {
   return RolledBack{400, "bad_request", std::move(error)};
 }
 
@@ -42,7 +42,7 @@ class TransactionParser {
   }
 
  private:
-  Fault read(const JsonFields& top) {
+  TransactionError read(const JsonFields& top) {
     constexpr std::array<std::string_view, 5> kArrays = {"operations", "requiredLeases", "kv", "timers",
                                                          "positions"};
     std::array<std::vector<JsonValue>, kArrays.size()> lists;
@@ -62,8 +62,8 @@ class TransactionParser {
     if (auto refusal = check_push_names(out_.push, tenant_)) return *std::move(refusal);
     if (operations.empty() && kv.empty() && timers.empty() && positions.empty())
       roll_back("bad_request", "a transaction needs operations, kv, timers or positions");
-    if (positions.size() > kPositionsMax)
-      roll_back("bad_request", fmt::format("at most {} positions per transaction", kPositionsMax));
+    if (positions.size() > kTransactionPositionsMax)
+      roll_back("bad_request", fmt::format("at most {} positions per transaction", kTransactionPositionsMax));
     return std::move(rolled_back_);
   }
 
@@ -72,7 +72,7 @@ class TransactionParser {
     if (!rolled_back_) rolled_back_ = RolledBack{200, std::string(reason), std::move(error)};
   }
 
-  Fault read_operation(const JsonValue& operation) {
+  TransactionError read_operation(const JsonValue& operation) {
     const auto fields = JsonFields::of(operation);
     if (!fields) return broken("an operation must be an object");
     const JsonValue* type = fields->find("type");
@@ -84,7 +84,7 @@ class TransactionParser {
     return broken("the type of an operation must be push or ack");
   }
 
-  Fault read_push(const JsonFields& fields) {
+  TransactionError read_push(const JsonFields& fields) {
     const JsonValue* items = fields.find_set("items");
     if (items == nullptr) return read_inline_item(fields);
     const auto elements = elements_of(*items);
@@ -99,13 +99,13 @@ class TransactionParser {
     return std::nullopt;
   }
 
-  Fault read_inline_item(const JsonFields& fields) {
+  TransactionError read_inline_item(const JsonFields& fields) {
     if (fields.find_set("queue") != nullptr && fields.find("payload") != nullptr) return read_item(fields);
     roll_back("bad_request", "a push needs items, or a queue and a payload");
     return std::nullopt;
   }
 
-  Fault read_item(const JsonFields& fields) {
+  TransactionError read_item(const JsonFields& fields) {
     PushItem item;
     const auto queue = view_of(*fields.find("queue"), out_.push.arena);
     if (!queue) return broken("queue must be a string");
@@ -139,7 +139,7 @@ class TransactionParser {
   }
 
   // One command per group: the acks of one partition and lease in it are one target (T-3).
-  Fault read_ack(const JsonFields& fields) {
+  TransactionError read_ack(const JsonFields& fields) {
     auto item = parse_ack_item(fields);
     if (!item) return broken(item.error().error);
     std::string group(machine::kQueueMode);
@@ -163,7 +163,7 @@ class TransactionParser {
   }
 
   // 7.3: an ack without a lease takes the one that the whole call agrees on.
-  Fault lend_lease(const std::vector<JsonValue>& required) {
+  TransactionError lend_lease(const std::vector<JsonValue>& required) {
     for (const JsonValue& element : required) {
       auto lease = string_of(element, LoneSurrogate::replace);
       if (!lease) return broken("requiredLeases must hold strings");
@@ -175,7 +175,7 @@ class TransactionParser {
     return std::nullopt;
   }
 
-  Fault read_kv(const std::vector<JsonValue>& elements) {
+  TransactionError read_kv(const std::vector<JsonValue>& elements) {
     KvLimits limits = kKvLimits;
     limits.value_bytes_max = settings_.kv_value_bytes_max;
     auto parsed = parse_kv_ops(elements, tenant_, limits);
@@ -188,7 +188,7 @@ class TransactionParser {
   }
 
   // A value that no timer may have rolls back (D3); the shape of an operation is the shape of the body.
-  Fault read_timers(const std::vector<JsonValue>& elements) {
+  TransactionError read_timers(const std::vector<JsonValue>& elements) {
     auto parsed = parse_timer_ops(elements, tenant_, timer_limits_);
     if (parsed) {
       out_.command.timers = *std::move(parsed);
@@ -247,7 +247,7 @@ class TransactionParser {
   const ApiSettings& settings_;
   const TimerLimits& timer_limits_;
   TransactionBody out_;
-  Fault rolled_back_;
+  TransactionError rolled_back_;
   std::map<std::string, std::size_t> groups_;
   std::set<std::string> leases_;
 };

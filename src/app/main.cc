@@ -4,10 +4,13 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
+#include <map>
 #include <thread>
 
 #include "app/descriptors.h"
@@ -16,6 +19,7 @@
 #include "app/version.h"
 #include "base/core_scrub.h"
 #include "base/crash_points.h"
+#include "base/text.h"
 #include "disk/mapped_reads.h"
 
 extern char** environ;
@@ -55,8 +59,41 @@ int fatal(Logger log, const std::string& text, int status = kRefused) {
   return status;
 }
 
-int run() {
-  const auto lookup = [](std::string_view name) -> std::optional<std::string> {
+// Settings given on the command line, by the name of the environment variable that they override.
+using Overrides = std::map<std::string, std::string, std::less<>>;
+
+CLI::Option* add_override(CLI::App& app, Overrides& overrides, const char* option, const char* variable) {
+  const auto rows = config::engine_rows();
+  const auto row = std::ranges::find(rows, std::string_view(variable), &config::Row::name);
+  const auto set = [&overrides, variable](const std::string& value) { overrides[variable] = value; };
+  return app
+      .add_option_function<std::string>(option, set, fmt::format("{} Overrides {}.", row->help, variable))
+      ->default_str(row->fallback)
+      ->check([](const std::string& value) { return trim(value).empty() ? "must not be empty" : ""; });
+}
+
+// A CLI11 validator. CLI::Range would accept "0x50", which the setting does not.
+std::string check_port(const std::string& text) {
+  std::uint16_t port = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), port);
+  const bool valid = error == std::errc{} && end == text.data() + text.size();
+  return valid ? "" : fmt::format("{} is not a number from 0 to 65535", text);
+}
+
+// The settings that --help lists: what a first deployment needs.
+std::vector<config::Row> common_rows() {
+  constexpr auto kCommon = std::to_array<std::string_view>(
+      {"LOG_LEVEL", "QUEEN_LOG_JSON", "QUEEN_RAFT_DISK_HIGH_PCT", "QUEEN_ENCRYPTION_KEY", "QUEEN_S3_EMBEDDED",
+       "QUEEN_S3_QUEUES", "QUEEN_S3_ENDPOINT", "QUEEN_S3_REGION", "QUEEN_S3_BUCKET", "QUEEN_S3_ACCESS_KEY",
+       "QUEEN_S3_SECRET_KEY", "QUEEN_S3_FORMAT"});
+  std::vector<config::Row> rows = all_rows();
+  std::erase_if(rows, [&](const config::Row& row) { return std::ranges::count(kCommon, row.name) == 0; });
+  return rows;
+}
+
+int run(const Overrides& overrides) {
+  const auto lookup = [&overrides](std::string_view name) -> std::optional<std::string> {
+    if (const auto given = overrides.find(name); given != overrides.end()) return given->second;
     const char* value = std::getenv(std::string(name).c_str());
     return value == nullptr ? std::nullopt : std::optional<std::string>(value);
   };
@@ -113,22 +150,28 @@ int run() {
 }  // namespace queen::app
 
 int main(int argc, char** argv) {
-  CLI::App app{"queen: a durable message broker over HTTP, with an exactly-once S3 sink"};
-  bool version = false;
-  bool markdown = false;
-  app.add_flag("--version", version, "Print the version and end");
-  app.add_flag("--settings-markdown", markdown, "Print docs/configuration.md and end");
-  app.footer([] { return queen::config::as_help(queen::app::all_rows()); });
-  CLI11_PARSE(app, argc, argv);
-  if (version) {
-    fmt::print("queen {}\n", queen::app::kVersion);
+  using namespace queen;
+  CLI::App cli{"queen: a durable message broker over HTTP, with an exactly-once S3 sink", "queen"};
+  app::Overrides overrides;
+  app::add_override(cli, overrides, "--data-dir", "QUEEN_RAFT_DIR")->type_name("DIR");
+  app::add_override(cli, overrides, "--port", "PORT")->type_name("PORT")->check(app::check_port);
+  app::add_override(cli, overrides, "--bind", "QUEEN_BIND_ADDR")->type_name("ADDRESS");
+  // CLI11 would reflow the settings if they were its footer, so they are printed here.
+  cli.set_help_flag();
+  const auto* help = cli.add_flag("-h,--help", "Show the options and the most used settings.");
+  const auto* help_all = cli.add_flag("--help-all", "Show the options and every setting.");
+  const auto* markdown = cli.add_flag("--settings-markdown", "Print every setting as Markdown.");
+  cli.set_version_flag("--version", fmt::format("queen {}", app::kVersion), "Print the version.");
+  CLI11_PARSE(cli, argc, argv);
+  if (*help || *help_all) {
+    fmt::print("{}\n{}", cli.help(), config::as_help(*help_all ? app::all_rows() : app::common_rows()));
     return 0;
   }
-  if (markdown) {
-    fmt::print("{}", queen::config::as_markdown(queen::app::all_rows()));
+  if (*markdown) {
+    fmt::print("{}", config::as_markdown(app::all_rows()));
     return 0;
   }
-  const int status = queen::app::run();
+  const int status = app::run(overrides);
   std::fflush(stdout);
   return status;
 }

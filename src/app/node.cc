@@ -8,6 +8,7 @@
 
 #include "app/version.h"
 #include "base/background.h"
+#include "broker/settings.h"
 #include "ops/ops.h"
 #include "s3/object_store.h"
 #include "sink/broker_adapter.h"

@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "base/text.h"
+#include "base/time_units.h"
 #include "sink/settings_table.h"
 
 namespace queen::app {
@@ -82,7 +83,6 @@ std::uint64_t admission_bytes(const Values& values) {
 }
 
 broker::RetentionSettings retention_settings(const Values& values) {
-  constexpr std::int64_t kSecondUs = 1'000'000;
   broker::RetentionSettings out;
   out.interval_us = values.integer("RETENTION_INTERVAL") * 1000;
   out.partitions_per_s = values.integer("QUEEN_RAFT_RETENTION_SCAN_PER_S");

@@ -10,6 +10,7 @@
 #include "auth/payload_cipher.h"
 #include "base/result.h"
 #include "broker/broker.h"
+#include "broker/settings.h"
 #include "config/settings.h"
 #include "http/server.h"
 #include "sink/settings.h"

@@ -11,7 +11,7 @@
 namespace queen {
 
 void run_in_background() {
-  // The first version of `struct sched_attr`, which the C library of Debian 12 does not declare.
+  // The first version of `struct sched_attr`, which glibc before 2.41 does not declare.
   struct {
     std::uint32_t size = 48;
     std::uint32_t policy = SCHED_BATCH;

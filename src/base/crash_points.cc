@@ -1,6 +1,7 @@
 #include "base/crash_points.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <charconv>

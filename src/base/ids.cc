@@ -5,17 +5,12 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "base/text.h"
+
 namespace queen {
 namespace {
 
-constexpr char kHex[] = "0123456789abcdef";
-
-int hex_value(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
+constexpr char kUuidDigits[] = "0123456789abcdef";
 
 std::uint64_t split_mix(std::uint64_t& state) {
   state += 0x9E3779B97F4A7C15ULL;
@@ -32,8 +27,8 @@ void Uuid::append_to(std::string& out) const {
   std::size_t at = 0;
   for (std::size_t i = 0; i < bytes.size(); ++i) {
     if (i == 4 || i == 6 || i == 8 || i == 10) text[at++] = '-';
-    text[at++] = kHex[bytes[i] >> 4];
-    text[at++] = kHex[bytes[i] & 15];
+    text[at++] = kUuidDigits[bytes[i] >> 4];
+    text[at++] = kUuidDigits[bytes[i] & 15];
   }
   out.append(text, sizeof text);
 }

@@ -5,7 +5,7 @@
 namespace queen {
 namespace {
 
-constexpr std::array<std::string_view, kPlantedBugs> kNames = {
+constexpr std::array<std::string_view, kPlantedBugs> kBugNames = {
     "qlog_skips_a_sync",
     "qlog_syncs_no_directory",
     "qlog_rolls_unsynced",
@@ -63,13 +63,13 @@ std::optional<PlantedBug> the_bug;
 }  // namespace
 
 std::string_view name_of(PlantedBug bug) {
-  return kNames[static_cast<std::size_t>(bug)];
+  return kBugNames[static_cast<std::size_t>(bug)];
 }
 
 std::optional<PlantedBug> planted_bug_named(std::string_view name) {
-  const auto found = std::ranges::find(kNames, name);
-  if (found == kNames.end()) return std::nullopt;
-  return kAllPlantedBugs[static_cast<std::size_t>(found - kNames.begin())];
+  const auto found = std::ranges::find(kBugNames, name);
+  if (found == kBugNames.end()) return std::nullopt;
+  return kAllPlantedBugs[static_cast<std::size_t>(found - kBugNames.begin())];
 }
 
 #ifdef QUEEN_PLANTED_BUGS

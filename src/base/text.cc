@@ -48,13 +48,6 @@ std::int64_t floor_div(std::int64_t a, std::int64_t b) {
   return a / b - (a % b < 0 ? 1 : 0);
 }
 
-int hex_value(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
-
 // Takes `count` digits off the front; -1 when they are not there.
 std::int64_t take_digits(std::string_view& text, std::size_t count) {
   if (text.size() < count) return -1;

@@ -22,6 +22,16 @@ std::optional<std::int64_t> parse_iso_micros_strict(std::string_view text);
 // dropped), or a `+hh:mm` / `-hh:mm` offset, or a blank instead of `T`, or a bare date.
 std::optional<std::int64_t> parse_iso_micros(std::string_view text);
 
+constexpr bool is_digit(char c) {
+  return c >= '0' && c <= '9';
+}
+// 0..15, or -1 if `c` is not a hexadecimal digit.
+constexpr int hex_value(char c) {
+  if (is_digit(c)) return c - '0';
+  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
+  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
+  return -1;
+}
 std::string hex_lower(std::string_view bytes);
 std::optional<std::string> hex_decode(std::string_view text);
 std::string base64(std::string_view bytes);

@@ -8,7 +8,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kLookUs = 100'000;
+constexpr std::int64_t kAdmissionPollUs = 100'000;
 constexpr std::uint64_t kRefusalsPerLine = 1000;
 
 }  // namespace
@@ -66,7 +66,7 @@ void Admission::State::give_back(std::uint64_t bytes) {
 void Admission::State::arm() {
   if (armed) return;
   armed = true;
-  timers.post_after(kLookUs, [weak = weak_from_this()] {
+  timers.post_after(kAdmissionPollUs, [weak = weak_from_this()] {
     if (const auto state = weak.lock()) state->look();
   });
 }

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "broker/broker.h"
+#include "broker/settings.h"
 #include "store/checkpoint_file.h"
 #include "store/store.h"
 

@@ -18,6 +18,7 @@
 #include "machine/apply.h"
 #include "machine/planner.h"
 #include "qlog/compressor_pool.h"
+#include "replica/replicator.h"
 
 namespace queen::broker {
 

@@ -5,10 +5,11 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/time_units.h"
+
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kHourUs = 3'600'000'000;
 constexpr std::uint64_t kFileBytesMax = 256ULL << 20;  // no file of ours comes near it
 constexpr std::uint64_t kFilesOfRows = 8;  // at least so many when rows are at their most: whole files go
 constexpr std::string_view kNames[] = {"node", "queue"};

@@ -3,9 +3,9 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kTickUs = 1'000'000;
+constexpr std::int64_t kGarbageTickUs = 1'000'000;
 // Between chunks while there are more: most of the node's time stays with its clients.
-constexpr std::int64_t kPauseUs = 5'000;
+constexpr std::int64_t kGarbagePauseUs = 5'000;
 
 }  // namespace
 
@@ -27,7 +27,7 @@ GarbageTick::GarbageTick(Submit submit, Executor& timers, Clock& clock, Random& 
     : submit_(std::move(submit)), timers_(timers), clock_(clock), random_(random) {}
 
 void GarbageTick::start() {
-  timers_.post_after(kTickUs, [this] { tick(); });
+  timers_.post_after(kGarbageTickUs, [this] { tick(); });
 }
 
 void GarbageTick::tick() {
@@ -35,7 +35,8 @@ void GarbageTick::tick() {
                          machine::GarbageCommand{}};
   submit_(std::move(chunk), [this](const Answer<machine::Outcome>& answer) {
     const auto* outcome = answer ? std::get_if<machine::GarbageOutcome>(&answer->body) : nullptr;
-    timers_.post_after(outcome != nullptr && outcome->more ? kPauseUs : kTickUs, [this] { tick(); });
+    timers_.post_after(outcome != nullptr && outcome->more ? kGarbagePauseUs : kGarbageTickUs,
+                       [this] { tick(); });
   });
 }
 

@@ -6,7 +6,7 @@ namespace queen::broker {
 namespace {
 
 // Of one step: rows may leave RAM while the log is read; then there is more to ask.
-constexpr int kColdRoundsMax = 8;
+constexpr int kSeekColdRoundsMax = 8;
 
 std::optional<Refusal> refusal_of(const Answer<machine::Outcome>& answer) {
   if (!answer) return answer.error();
@@ -44,7 +44,7 @@ void GroupFlow::on_sought(const std::shared_ptr<Seek>& call, Answer<machine::Out
   auto& outcome = std::get<machine::SeekOutcome>(answer->body);
   call->body().pid_end = outcome.pid_end;
   if (!outcome.cold_asks.empty()) {
-    if (++call->cold_rounds > kColdRoundsMax)
+    if (++call->cold_rounds > kSeekColdRoundsMax)
       return call->done(tl::unexpected(Refusal{"retry", "the partitions' rows keep moving"}));
     return parts_.readers.post([this, call, asks = std::move(outcome.cold_asks)] {
       if (const Status status = parts_.cold.read(asks, call->body().cold); !status)

@@ -9,7 +9,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kPauseUs = 5'000;  // between steps while there are more
+constexpr std::int64_t kKvSweepPauseUs = 5'000;  // between steps while there are more
 
 }  // namespace
 
@@ -34,7 +34,8 @@ void KvSweep::tick() {
   machine::Command step{std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
                         machine::KvSweepCommand{step_rows_}};
   submit_(std::move(step), [this](const Answer<machine::Outcome>& answer) {
-    timers_.post_after(answer && more() ? std::min(kPauseUs, every_us_) : every_us_, [this] { tick(); });
+    timers_.post_after(answer && more() ? std::min(kKvSweepPauseUs, every_us_) : every_us_,
+                       [this] { tick(); });
   });
 }
 

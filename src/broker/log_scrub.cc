@@ -2,10 +2,11 @@
 
 #include <algorithm>
 
+#include "base/time_units.h"
+
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kSecondUs = 1'000'000;
 // Short steps: a disk that serves clients is never asked for much at once.
 constexpr std::int64_t kStepUs = 100'000;
 // A small directory is read in a moment; it need not be read all the time.

@@ -11,7 +11,7 @@ namespace {
 using store::Keyspace;
 
 constexpr std::size_t kAppendRowsPerStep = 256;
-constexpr std::size_t kPlacesPerLookUp = 64;
+constexpr std::size_t kDetailLookupBatch = 64;
 
 std::optional<std::size_t> find_hash(BytesView hashes, const Hash128& hash) {
   for (std::size_t at = 0; at + 16 <= hashes.size(); at += 16)
@@ -58,7 +58,8 @@ Answer<std::optional<std::int64_t>> MessageReads::offset_of(const Partition& par
   while (next < now->row.rows_start) {
     if (clock_.mono_us() >= deadline_mono_us)
       return tl::unexpected(Refusal{"timeout", "the partition's log is too long to be searched in time"});
-    const auto places = logs_.locate(log, partition.pid, static_cast<std::uint64_t>(next), kPlacesPerLookUp);
+    const auto places =
+        logs_.locate(log, partition.pid, static_cast<std::uint64_t>(next), kDetailLookupBatch);
     if (!places) return tl::unexpected(Refusal{"internal", places.error().what});
     if (places->empty()) break;
     for (const qlog::AppendPlace& place : *places) {

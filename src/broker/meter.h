@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "base/time_units.h"
+
 namespace queen::broker {
 
 // What is counted where a call is answered. Kept in files (docs/formats/metrics.md): new ones go to the end.
@@ -150,7 +152,6 @@ class Meter {
 
 // The minute of a stamp, as rows are found and merged by it.
 constexpr std::int64_t minute_of(std::int64_t us) {
-  constexpr std::int64_t kMinuteUs = 60'000'000;
   return us - ((us % kMinuteUs) + kMinuteUs) % kMinuteUs;
 }
 

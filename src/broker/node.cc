@@ -26,6 +26,7 @@
 #include "broker/reads.h"
 #include "broker/resource_reads.h"
 #include "broker/retention_scanner.h"
+#include "broker/settings.h"
 #include "broker/state_reads.h"
 #include "broker/store_scrub.h"
 #include "broker/timer_fire.h"

@@ -9,7 +9,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kLookUs = 5'000'000;
+constexpr std::int64_t kGaugePollUs = 5'000'000;
 constexpr std::int64_t kLoopUs = 100'000;
 
 FigureFiles::Limits limits_of(const MeterSettings& settings) {
@@ -46,7 +46,7 @@ void NodeMeter::start() {
     written_until_us_ = std::max(written_until_us_, files_.newest_us());
     files_.prune(parts_.clock.wall_us());
   });
-  parts_.files.post_after(std::min(kLookUs, settings_.flush_us), [this] { tick_look(); });
+  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_look(); });
   parts_.files.post_after(next_flush_in_us(), [this] { tick_flush(); });
   const std::int64_t due = parts_.clock.mono_us() + kLoopUs;
   parts_.timers.post_at(due, [this, due] { tick_loop(due); });
@@ -86,7 +86,7 @@ LagSum NodeMeter::loop_lag() const {
 
 void NodeMeter::tick_look() {
   look();
-  parts_.files.post_after(std::min(kLookUs, settings_.flush_us), [this] { tick_look(); });
+  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_look(); });
 }
 
 void NodeMeter::tick_loop(std::int64_t due_us) {

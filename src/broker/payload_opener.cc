@@ -14,7 +14,7 @@ bool is_json(BytesView text) {
   return parser.parse(text.data(), text.size()).error() == simdjson::SUCCESS;
 }
 
-struct Opened {
+struct Decrypted {
   std::size_t message = 0, begin = 0, size = 0;
 };
 
@@ -30,7 +30,7 @@ std::optional<Bytes> PayloadOpener::open_text(BytesView stored) const {
 void PayloadOpener::open(Messages& messages, std::size_t first) const {
   if (cipher_ == nullptr) return;
   Bytes texts;  // of all of them: readers look for a view's buffer among the buffers
-  std::vector<Opened> opened;
+  std::vector<Decrypted> opened;
   for (std::size_t i = first; i < messages.messages.size(); ++i) {
     const Message& message = messages.messages[i];
     if (message.null_payload) continue;
@@ -41,7 +41,7 @@ void PayloadOpener::open(Messages& messages, std::size_t first) const {
   }
   if (opened.empty()) return;
   const auto buffer = std::make_shared<const Bytes>(std::move(texts));
-  for (const Opened& one : opened) {
+  for (const Decrypted& one : opened) {
     Message& message = messages.messages[one.message];
     message.encrypted = false;
     message.payload = BytesView(*buffer).substr(one.begin, one.size);

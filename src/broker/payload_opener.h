@@ -7,6 +7,10 @@
 
 #include "broker/broker.h"
 
+namespace queen::auth {
+class PayloadCipher;
+}
+
 namespace queen::broker {
 
 // Thread-safe.

@@ -15,6 +15,7 @@
 #include "base/log.h"
 #include "broker/broker.h"
 #include "broker/retention_holds.h"
+#include "broker/settings.h"
 #include "machine/commands.h"
 #include "machine/retention.h"
 #include "qlog/queue_logs.h"

@@ -3,13 +3,13 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "base/time_units.h"
 
 namespace queen::broker {
 namespace {
 
 // A step holds the read gate, or the checkpoint thread, for some 50 µs.
 constexpr std::uint64_t kRowsPerStepMax = 256;
-constexpr std::int64_t kSecondUs = 1'000'000;
 // Ten steps a second at a low rate are smoother than one.
 constexpr std::uint64_t kStepsPerSecond = 10;
 constexpr std::size_t kRowsAtOnce = 4096;

@@ -7,6 +7,7 @@
 
 #include "broker/broker.h"
 #include "broker/payload_opener.h"
+#include "broker/settings.h"
 #include "store/store.h"
 
 namespace queen::broker {

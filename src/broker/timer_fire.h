@@ -12,6 +12,7 @@
 #include "base/executor.h"
 #include "broker/garbage.h"
 #include "broker/payload_opener.h"
+#include "broker/settings.h"
 #include "broker/state_reads.h"
 
 namespace queen::broker {

@@ -7,7 +7,7 @@ namespace {
 
 using store::Keyspace;
 
-constexpr std::size_t kPageBytesMax = 8ULL << 20;  // of names, ids and errors
+constexpr std::size_t kTimerPageBytesMax = 8ULL << 20;  // of names, ids and errors
 // Rows hold payloads of up to a megabyte: few of them at a time.
 constexpr std::size_t kTimersPerStep = 64;
 
@@ -36,7 +36,7 @@ TimerPage TimerReads::page(std::string_view tenant, std::string_view queue, std:
   if (!after.empty()) walk.start_at(passed);
   const auto take = [&](BytesView key, BytesView value) {
     if (!after.empty() && key == passed) return true;
-    out.truncated = out.timers.size() >= limit || bytes > kPageBytesMax;
+    out.truncated = out.timers.size() >= limit || bytes > kTimerPageBytesMax;
     if (out.truncated) return false;
     TimerView& timer = out.timers.emplace_back(key_of(key), decode_row<store::TimerRow>(value));
     timer.row.payload = Bytes();

@@ -3,13 +3,13 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kTickUs = 1'000'000;
-constexpr std::int64_t kPauseUs = 5'000;  // between steps while there are more
+constexpr std::int64_t kTraceSweepTickUs = 1'000'000;
+constexpr std::int64_t kTraceSweepPauseUs = 5'000;  // between steps while there are more
 
 }  // namespace
 
 void TraceSweep::start() {
-  timers_.post_after(kTickUs, [this] { tick(); });
+  timers_.post_after(kTraceSweepTickUs, [this] { tick(); });
 }
 
 void TraceSweep::tick() {
@@ -17,7 +17,8 @@ void TraceSweep::tick() {
                         machine::TraceExpireCommand{settings_.retention_us, settings_.trim_limit}};
   submit_(std::move(step), [this](const Answer<machine::Outcome>& answer) {
     const auto* outcome = answer ? std::get_if<machine::TraceExpireOutcome>(&answer->body) : nullptr;
-    timers_.post_after(outcome != nullptr && outcome->more ? kPauseUs : kTickUs, [this] { tick(); });
+    timers_.post_after(outcome != nullptr && outcome->more ? kTraceSweepPauseUs : kTraceSweepTickUs,
+                       [this] { tick(); });
   });
 }
 

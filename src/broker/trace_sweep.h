@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/executor.h"
 #include "broker/garbage.h"
+#include "broker/settings.h"
 
 namespace queen::broker {
 

@@ -41,9 +41,9 @@ class ReportFindings final : public Findings {
   VerifyReport& report_;
 };
 
-class Verification {
+class DataVerification {
  public:
-  Verification(disk::Disk& disk, const std::string& directory, Clock& clock, Logger log)
+  DataVerification(disk::Disk& disk, const std::string& directory, Clock& clock, Logger log)
       : disk_(disk), directory_(directory), clock_(clock), log_(std::move(log)), findings_(report_) {
     report_.directory = directory;
   }
@@ -159,7 +159,7 @@ Result<VerifyReport> verify_directory(disk::Disk& disk, const std::string& direc
                                       Logger log) {
   const auto hold = hold_directory(directory);
   if (!hold) return hold.error();
-  return Verification(disk, directory, clock, std::move(log)).run();
+  return DataVerification(disk, directory, clock, std::move(log)).run();
 }
 
 }  // namespace queen::cli

@@ -12,9 +12,9 @@
 namespace queen::cli {
 namespace {
 
-class Verification {
+class LakeVerification {
  public:
-  Verification(LakeBucket& bucket, const LakeVerifyWhat& what)
+  LakeVerification(LakeBucket& bucket, const LakeVerifyWhat& what)
       : bucket_(bucket),
         what_(what),
         objects_(bucket, what.align, report_.findings),
@@ -187,7 +187,7 @@ class Verification {
 }  // namespace
 
 Result<LakeReport> verify_lake(LakeBucket& bucket, const LakeVerifyWhat& what) {
-  return Verification(bucket, what).run();
+  return LakeVerification(bucket, what).run();
 }
 
 }  // namespace queen::cli

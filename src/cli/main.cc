@@ -1,6 +1,7 @@
 // queenctl: looks after a Queen installation. Exit status: 0 all is well, 1 damage was found, 2 wrong usage
 // or something that cannot be read.
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>

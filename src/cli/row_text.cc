@@ -1,5 +1,7 @@
 #include "cli/row_text.h"
 
+#include <fmt/ranges.h>
+
 #include "cli/json_line.h"
 #include "store/keys.h"
 #include "store/rows.h"

@@ -269,16 +269,18 @@ class PosixDisk final : public Disk {
   }
 
   std::string doubtful_file_system(const std::string& path) override {
+    // From statfs(2). <linux/magic.h> has these only since Linux 5.17.
+    constexpr std::uint32_t kSmb2 = 0xfe534d42, kCifs = 0xff534d42, kFuse = 0x65735546;
     struct statfs about{};
     if (::statfs(path.c_str(), &about) != 0) return {};
     switch (static_cast<std::uint32_t>(about.f_type)) {
       case NFS_SUPER_MAGIC:
         return "nfs";
       case SMB_SUPER_MAGIC:
-      case SMB2_SUPER_MAGIC:
-      case CIFS_SUPER_MAGIC:
+      case kSmb2:
+      case kCifs:
         return "smb";
-      case FUSE_SUPER_MAGIC:
+      case kFuse:
         return "fuse";
       case OVERLAYFS_SUPER_MAGIC:
         return "overlay";

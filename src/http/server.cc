@@ -92,7 +92,9 @@ ErrorCode BeastServer::bind() {
   acceptor_->open(endpoint.protocol(), error);
   if (!error) acceptor_->set_option(tcp::acceptor::reuse_address(true), error);
   if (!error) acceptor_->bind(endpoint, error);
-  if (!error) acceptor_->listen(boost::asio::socket_base::max_listen_connections, error);
+  // The kernel lowers this to net.core.somaxconn. SOMAXCONN is 128 in the headers of older C libraries.
+  constexpr int kBacklog = 65'535;
+  if (!error) acceptor_->listen(kBacklog, error);
   if (!error) port_ = acceptor_->local_endpoint(error).port();
   return error;
 }

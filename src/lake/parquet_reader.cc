@@ -10,7 +10,6 @@
 namespace queen::lake {
 namespace {
 
-constexpr BytesView kMagic = "PAR1";
 constexpr std::size_t kTailBytes = sizeof(std::uint32_t) + kMagic.size();
 
 // The columns of one row group.

@@ -7,13 +7,12 @@
 
 #include "base/invariant.h"
 #include "lake/detail/columns.h"
+#include "lake/detail/parquet_meta.h"
 #include "lake/detail/record_rules.h"
 #include "lake/detail/writers.h"
 
 namespace queen::lake {
 namespace {
-
-constexpr BytesView kMagic = "PAR1";
 
 // The rows since the last row group was closed.
 class OpenRowGroup {

@@ -14,7 +14,7 @@ namespace queen::lake {
 
 // Raised by whoever changes a byte that any writer produces; a golden-bytes test guards it (rulings, S3 sink
 // 5).
-inline constexpr int kWriterGeneration = 1;
+inline constexpr int kWriterGeneration = 2;
 
 enum class Format : std::uint8_t { jsonl, parquet };
 enum class Codec : std::uint8_t { zstd, gzip, none, snappy };

@@ -7,6 +7,7 @@
 #include <cstdint>
 
 #include "base/invariant.h"
+#include "base/text.h"
 
 namespace queen::machine {
 namespace {
@@ -20,10 +21,6 @@ Int128 power_of_ten(int exponent) {
   Int128 out = 1;
   for (int i = 0; i < exponent; ++i) out *= 10;
   return out;
-}
-
-bool is_digit(char c) {
-  return c >= '0' && c <= '9';
 }
 
 using Parts = Decimal::Parts;

@@ -7,6 +7,7 @@
 #include "base/invariant.h"
 #include "base/planted_bugs.h"
 #include "machine/detail/lookup.h"
+#include "machine/effects.h"
 
 namespace queen::machine {
 namespace {
@@ -16,7 +17,6 @@ using namespace detail;
 // Below this a partition's rows are read instead of indexed: a table would cost more than it saves.
 constexpr std::int64_t kScanMessagesMax = 16;
 constexpr std::size_t kSlotsMin = 64;
-constexpr std::size_t kHashBytes = 16;
 // How far ahead of a probe its slot is asked for: a table beyond the CPU's caches costs a miss per message
 // otherwise.
 constexpr std::size_t kPrefetchAhead = 8;

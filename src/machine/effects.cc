@@ -18,7 +18,7 @@ using namespace detail;
 constexpr std::uint16_t kFormat = 1;
 constexpr std::size_t kBodyBytesMax = 256ULL << 20;
 constexpr std::size_t kFrameBytes = 4 + 8;
-constexpr std::size_t kCommandBytes = 16 + 4 + 4 + 2 + 2 + 4;
+constexpr std::size_t kEncodedCommandBytes = 16 + 4 + 4 + 2 + 2 + 4;
 constexpr std::size_t kEffectHeadBytes = 2 + 2 + 4;
 
 Error broken(std::string_view what) {
@@ -33,7 +33,7 @@ std::uint32_t catalogue_of(const Entry& entry) {
 }
 
 std::size_t expected_bytes(const Entry& entry) {
-  std::size_t bytes = 64 + entry.commands.size() * kCommandBytes + entry.effects.size() * 192;
+  std::size_t bytes = 64 + entry.commands.size() * kEncodedCommandBytes + entry.effects.size() * 192;
   for (const Effect& effect : entry.effects)
     if (const auto* append = std::get_if<Append>(&effect)) bytes += append->hashes.size();
   return bytes;
@@ -105,7 +105,7 @@ Result<Head> take_head(ByteReader& reader, Entry& entry) {
   entry.pid_base = reader.le<std::uint64_t>();
   entry.kv_version_base = reader.le<std::uint64_t>();
   const auto commands = reader.le<std::uint32_t>();
-  if (commands > reader.left() / kCommandBytes) return broken("more commands than bytes");
+  if (commands > reader.left() / kEncodedCommandBytes) return broken("more commands than bytes");
   entry.commands.reserve(commands);
   for (std::uint32_t i = 0; i < commands; ++i) {
     EntryCommand command{take_uuid(reader), reader.le<std::uint32_t>(), reader.le<std::uint32_t>()};

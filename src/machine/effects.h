@@ -17,6 +17,8 @@
 
 namespace queen::machine {
 
+inline constexpr std::size_t kHashBytes = 16;  // of the hash of a transaction id
+
 // The payload section of one append, as it goes to the log.
 struct StoredPayload {
   Bytes bytes;  // message frames, or their zstd form

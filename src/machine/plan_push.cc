@@ -3,14 +3,14 @@
 #include <algorithm>
 
 #include "machine/detail/cycle.h"
+#include "machine/effects.h"
 
 namespace queen::machine::detail {
 namespace {
 
-constexpr std::size_t kHashBytes = 16;
 constexpr std::uint32_t kBuckets = 256;
 
-using Status = PushItemOutcome::Status;
+using ItemStatus = PushItemOutcome::Status;
 
 // One batch with what it meets.
 struct Target {
@@ -44,10 +44,10 @@ std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome
   for (std::size_t i = 0; i < batch.items(); ++i) {
     PushItemOutcome& item = out.items[i];
     if (stored[i]) {
-      item.status = Status::duplicate;
+      item.status = ItemStatus::duplicate;
       item.offset = *stored[i];
     } else if (firsts[i]) {
-      item.status = Status::duplicate;
+      item.status = ItemStatus::duplicate;
       item.first_in_batch = firsts[i];
     } else {
       ++kept;
@@ -64,7 +64,7 @@ std::shared_ptr<const StoredPayload> payload_of(const PushBatch& batch, const Pu
   std::uint32_t begin = 0;
   for (std::size_t i = 0; i < batch.items(); ++i) {
     const std::uint32_t end = batch.frame_ends[i];
-    if (out.items[i].status == Status::queued) payload->bytes.append(batch.frames, begin, end - begin);
+    if (out.items[i].status == ItemStatus::queued) payload->bytes.append(batch.frames, begin, end - begin);
     begin = end;
   }
   payload->raw_bytes = static_cast<std::uint32_t>(payload->bytes.size());
@@ -76,7 +76,7 @@ Bytes hashes_of(const PushBatch& batch, const PushBatchOutcome& out, std::size_t
   Bytes hashes;
   hashes.reserve(kept * kHashBytes);
   for (std::size_t i = 0; i < batch.items(); ++i)
-    if (out.items[i].status == Status::queued) hashes.append(batch.hashes, i * kHashBytes, kHashBytes);
+    if (out.items[i].status == ItemStatus::queued) hashes.append(batch.hashes, i * kHashBytes, kHashBytes);
   return hashes;
 }
 
@@ -119,7 +119,7 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
   append.queue_id = out.queue_id;
   std::uint64_t offset = append.base_offset;
   for (PushItemOutcome& item : out.items)
-    if (item.status == Status::queued) item.offset = offset++;
+    if (item.status == ItemStatus::queued) item.offset = offset++;
   cycle.emit(std::move(append));
 }
 
@@ -136,7 +136,7 @@ PushBatchOutcome plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max
   target.pid = must(pid_of(cycle.view, target.command.tenant, batch.queue, batch.partition));
   if (target.pid) target.partition = must(partition_row(cycle.view, *target.pid));
   if (batch.weight() > bytes_max) {
-    for (PushItemOutcome& item : out.items) item.status = Status::too_large;
+    for (PushItemOutcome& item : out.items) item.status = ItemStatus::too_large;
   } else if (const std::size_t kept = mark_duplicates(cycle, target, out); kept > 0) {
     store_items(cycle, target, kept, out);
   }

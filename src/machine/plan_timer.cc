@@ -4,6 +4,7 @@
 
 #include "base/planted_bugs.h"
 #include "machine/detail/cycle.h"
+#include "machine/effects.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -106,7 +107,6 @@ class Firing {
 
   // Adds the items of `from` that stay, and gives their new places.
   std::vector<std::uint32_t> keep(const PushBatch& from, const std::vector<bool>& stays) {
-    constexpr std::size_t kHashBytes = 16;
     std::vector<std::uint32_t> places(stays.size());
     if (std::find(stays.begin(), stays.end(), true) == stays.end()) return places;
     PushBatch& batch = push_.batches.emplace_back();

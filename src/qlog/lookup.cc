@@ -8,7 +8,7 @@ namespace queen::qlog::detail {
 namespace {
 
 // Records copied under a log's lock at a time.
-constexpr std::size_t kRunRecordsMax = 256;
+constexpr std::size_t kLookupRecordsMax = 256;
 
 AppendPlace place_of(const IndexRecord& at) {
   const std::size_t around = kRecordFixedBytes + std::size_t{16} * at.count;
@@ -48,7 +48,7 @@ Result<std::vector<AppendPlace>> QueueLogsImpl::locate(LogId log, Pid pid, std::
   if (found == nullptr) return places;
   RecordRun last;
   for (std::uint64_t next = from_offset; places.size() < appends_max;) {
-    const std::size_t most = std::min(appends_max - places.size(), kRunRecordsMax);
+    const std::size_t most = std::min(appends_max - places.size(), kLookupRecordsMax);
     auto run = asking_again(*found,
                             [&] { return found->find_next(last, {.pid = pid.value, .offset = next}, most); });
     if (!run) return std::move(run).error();

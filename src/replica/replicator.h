@@ -14,11 +14,9 @@
 #include "base/result.h"
 #include "base/unique_function.h"
 #include "qlog/queue_logs.h"
+#include "replica/role.h"
 
 namespace queen::replica {
-
-enum class Role : std::uint8_t { leader, follower, learner, candidate, stopped };
-std::string_view name_of(Role role);
 
 // An entry on its way, with the bytes of its messages. Shared: the log reads it while apply waits for it.
 struct Proposal {

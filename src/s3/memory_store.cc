@@ -14,7 +14,7 @@
 namespace queen::s3 {
 namespace {
 
-constexpr std::uint64_t kPartBytes = 16 << 20;
+constexpr std::uint64_t kSimulatedPartBytes = 16 << 20;
 
 S3Error cancelled() {
   S3Error error;
@@ -185,7 +185,7 @@ void MemoryStore::put(std::string key, std::shared_ptr<const Bytes> body, PutOpt
   std::uint64_t gaps = 0;
   {
     const std::lock_guard lock(state_->mutex);
-    if (body->size() > state_->threshold_bytes) gaps = (body->size() - 1) / kPartBytes;
+    if (body->size() > state_->threshold_bytes) gaps = (body->size() - 1) / kSimulatedPartBytes;
   }
   auto pending = std::make_shared<State::PendingFor<PutDone>>(
       Kind::put, key,

@@ -6,12 +6,11 @@
 #include <charconv>
 
 #include "base/text.h"
+#include "base/time_units.h"
 #include "s3/digests.h"
 
 namespace queen::sink {
 namespace {
-
-constexpr std::int64_t kSecondUs = 1'000'000;
 
 // `<prefix>/[_queen/]tenant=…/queue=…`.
 std::string root_of(const LakePath& path, std::string_view sidecar) {

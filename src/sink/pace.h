@@ -9,10 +9,9 @@
 
 #include "base/ids.h"
 #include "base/task.h"
+#include "base/time_units.h"
 
 namespace queen::sink {
-
-inline constexpr std::int64_t kSecondUs = 1'000'000;
 
 // Uniform in [low, high).
 double uniform(Random& random, double low, double high);

@@ -9,8 +9,8 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::uint32_t kPage = 1000;
-constexpr std::int64_t kWarnEveryUs = 30 * kSecondUs;
+constexpr std::uint32_t kPresencePageRows = 1000;
+constexpr std::int64_t kPresenceWarnEveryUs = 30 * kSecondUs;
 
 machine::KvOp page_op(const std::string& sink, std::string after) {
   machine::KvOp op;
@@ -18,7 +18,7 @@ machine::KvOp page_op(const std::string& sink, std::string after) {
   op.ns = kKvNamespace;
   op.prefix = presence_prefix(sink);
   op.after = std::move(after);
-  op.limit = kPage;
+  op.limit = kPresencePageRows;
   op.keys_only = true;
   return op;
 }
@@ -92,7 +92,7 @@ Task<void> Presence::run(Interrupt& interrupt) {
       continue;
     }
     const std::int64_t now = calls_.executor().clock().mono_us();
-    if (const auto suppressed = limit_.pass("presence", now, kWarnEveryUs))
+    if (const auto suppressed = limit_.pass("presence", now, kPresenceWarnEveryUs))
       log_.warn("presence_not_written",
                 {{"error", sentence("presence", counted.error())}, {"suppressed", *suppressed}});
     const std::int64_t wait = backoff.next_us(random_, counted.error().retry_after_us);

@@ -16,7 +16,6 @@ namespace {
 
 using detail::SettingReader;
 
-constexpr std::uint64_t kMiB = 1ULL << 20;
 constexpr std::string_view kLead = "QUEEN_S3_EMBEDDED=true: ";
 
 constexpr std::array<std::pair<std::string_view, CrashPoint>, 5> kCrashPoints = {{

@@ -16,6 +16,8 @@
 
 namespace queen::sink {
 
+inline constexpr std::uint64_t kMiB = 1ULL << 20;
+
 // The places where a crash test ends the process (s3-sink.md 10.1).
 enum class CrashPoint : std::uint8_t {
   never,

@@ -27,7 +27,6 @@ std::string sse_text(const UnitSettings& unit) {
 
 std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::string_view tenant,
                        std::string_view version) {
-  constexpr std::uint64_t kMiB = 1ULL << 20;
   std::string out = fmt::format(
       "queen-s3 {} tenant={} sink={} instance={}{} queues={} partitions=discovery s3={} bucket={} prefix={} "
       "region={} "

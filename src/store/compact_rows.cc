@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/invariant.h"
+#include "store/detail/row_codec.h"
 #include "store/detail/varint.h"
 #include "store/rows.h"
 
@@ -25,10 +26,6 @@ constexpr std::uint8_t kTimerNamed = 1, kTimerVisible = 2, kTimerRaw = 4, kTimer
 constexpr std::uint8_t kTimerRefused = 16, kTimerSubject = 32, kTimerUuid = 64;
 constexpr std::uint8_t kTimerFlags = 127;
 constexpr std::string_view kUsualPartition = "Default";
-
-Error broken(std::string_view row) {
-  return {Errc::corrupt, fmt::format("a row of the store does not decode as {}", row)};
-}
 
 bool take_version(ByteReader& reader) {
   return reader.le<std::uint8_t>() == static_cast<std::uint8_t>(kVersion);
@@ -92,9 +89,9 @@ Bytes PartitionRow::encode() const {
 
 Result<PartitionRow> PartitionRow::decode(BytesView bytes) {
   ByteReader reader(bytes);
-  if (!take_version(reader)) return broken("partition");
+  if (!take_version(reader)) return detail::undecodable_row("partition");
   const auto flags = reader.le<std::uint8_t>();
-  if (flags > kFlagsMax) return broken("partition");
+  if (flags > kFlagsMax) return detail::undecodable_row("partition");
   const auto as = static_cast<std::uint8_t>(flags & kTenantMask);
   PartitionRow row;
   row.uuid.bytes = reader.array<16>();
@@ -110,7 +107,8 @@ Result<PartitionRow> PartitionRow::decode(BytesView bytes) {
   row.last_created_at = take_distance(reader, row.last_write_at);
   if ((flags & kOldestLiveBit) != 0) row.oldest_live_at = take_distance(reader, row.last_write_at);
   // A tenant has one spelling: as text only what is no UUID, as UUID only what is not the default tenant.
-  if (!reader.done() || tenant_of(row.tenant).as != static_cast<TenantAs>(as)) return broken("partition");
+  if (!reader.done() || tenant_of(row.tenant).as != static_cast<TenantAs>(as))
+    return detail::undecodable_row("partition");
   return row;
 }
 
@@ -164,7 +162,7 @@ Result<AppendRowView> AppendRowView::decode(BytesView bytes) {
   const std::uint64_t retained = take_varint(reader);
   if (retained != 0) row.retained_bytes = static_cast<std::uint32_t>(retained - 1);
   if (!known || !reader.done() || row.end < 0 || retained > std::uint64_t{1} << 32)
-    return broken("append row");
+    return detail::undecodable_row("append row");
   return row;
 }
 
@@ -227,7 +225,8 @@ Result<TimerRow> TimerRow::decode(BytesView bytes) {
                             ((flags & kTimerUuid) != 0) == uuid_of(row.transaction_id).has_value() &&
                             ((flags & kTimerRefused) != 0) == (attempts != 0 || error != 0) &&
                             attempts <= UINT32_MAX;
-  if (!known || !reader.done() || flags > kTimerFlags || !one_spelling) return broken("timer");
+  if (!known || !reader.done() || flags > kTimerFlags || !one_spelling)
+    return detail::undecodable_row("timer");
   return row;
 }
 
@@ -240,7 +239,7 @@ Result<std::int64_t> decode_i64_row(BytesView bytes) {
   ByteReader reader(bytes);
   const bool known = take_version(reader);
   const std::int64_t value = unfold(take_varint(reader));
-  if (!known || !reader.done()) return broken("a number");
+  if (!known || !reader.done()) return detail::undecodable_row("a number");
   return value;
 }
 Bytes encode_pid_row(Pid pid) {
@@ -252,7 +251,7 @@ Result<Pid> decode_pid_row(BytesView bytes) {
   ByteReader reader(bytes);
   const bool known = take_version(reader);
   const Pid pid{take_varint(reader)};
-  if (!known || !reader.done()) return broken("a pid");
+  if (!known || !reader.done()) return detail::undecodable_row("a pid");
   return pid;
 }
 

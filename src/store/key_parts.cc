@@ -7,8 +7,6 @@
 namespace queen::store {
 namespace {
 
-constexpr std::uint64_t kSignBit = 1ULL << 63;
-
 Bytes numbered(std::string_view prefix, std::uint64_t number) {
   Bytes out(prefix);
   out += std::to_string(number);

@@ -5,8 +5,6 @@
 namespace queen::store {
 namespace {
 
-constexpr std::uint64_t kSignBit = 1ULL << 63;
-
 // Builds a key part by part: `key().name(tenant).pid(pid).bytes()`.
 class KeyWriter {
  public:

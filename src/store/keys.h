@@ -20,6 +20,9 @@
 
 namespace queen::store {
 
+// Flipped in the signed numbers of a key, so that byte order is numeric order.
+inline constexpr std::uint64_t kSignBit = 1ULL << 63;
+
 void append_key_name(Bytes& key, std::string_view name);
 void append_key_i64(Bytes& key, std::int64_t value);
 // How many bytes the number needs, then these, big-endian: small numbers are short and order stays.

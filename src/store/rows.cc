@@ -12,10 +12,6 @@ namespace {
 using detail::RowReader;
 using detail::RowWriter;
 
-Error broken(std::string_view row) {
-  return {Errc::corrupt, fmt::format("a row of the store does not decode as {}", row)};
-}
-
 // Enumerations travel as one byte. Decoding checks the range before the value becomes an enumerator.
 template <class Enum>
 void read_enum(RowReader& reader, Enum& value, Enum last) {
@@ -93,10 +89,10 @@ Bytes encode_v1(const Row& row, Fields fields) {
 template <class Row, class Fields>
 Result<Row> decode_v1(BytesView bytes, Fields fields, std::string_view name) {
   RowReader reader(bytes);
-  if (reader.version() != 1) return broken(name);
+  if (reader.version() != 1) return detail::undecodable_row(name);
   Row row;
   fields(row, reader);
-  if (!reader.done()) return broken(name);
+  if (!reader.done()) return detail::undecodable_row(name);
   return row;
 }
 
@@ -119,12 +115,12 @@ Bytes QueueRow::encode() const {
 }
 Result<QueueRow> QueueRow::decode(BytesView bytes) {
   RowReader reader(bytes);
-  if (reader.version() < 1 || reader.version() > 2) return broken("queue config");
+  if (reader.version() < 1 || reader.version() > 2) return detail::undecodable_row("queue config");
   QueueRow row;
   queue_fields(row, reader);
   if (reader.version() >= 2) reader.fields(row.window_buffer_max_seconds);
   // A version that the row does not need would give one queue two encodings.
-  if (!reader.done() || row.version() != reader.version()) return broken("queue config");
+  if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("queue config");
   return row;
 }
 
@@ -137,12 +133,12 @@ Bytes GroupRow::encode() const {
 Result<GroupRow> GroupRow::decode(BytesView bytes) {
   RowReader reader(bytes);
   GroupRow row;
-  if (reader.version() != 1) return broken("group");
+  if (reader.version() != 1) return detail::undecodable_row("group");
   reader.fields(row.uuid, row.partition_name, row.namespace_name, row.task);
   read_enum(reader, row.mode, GroupMode::timestamp);
   reader.fields(row.subscription_ts, row.conflation, row.seeded, row.registered_at, row.reg_index,
                 row.reg_effect);
-  if (!reader.done()) return broken("group");
+  if (!reader.done()) return detail::undecodable_row("group");
   return row;
 }
 
@@ -162,7 +158,7 @@ Bytes CursorRow::encode() const {
 }
 Result<CursorRow> CursorRow::decode(BytesView bytes) {
   RowReader reader(bytes);
-  if (reader.version() < 1 || reader.version() > 4) return broken("cursor");
+  if (reader.version() < 1 || reader.version() > 4) return detail::undecodable_row("cursor");
   CursorRow row;
   cursor_fields(row, reader);
   if (reader.version() >= 2) reader.fields(row.metadata);
@@ -174,7 +170,7 @@ Result<CursorRow> CursorRow::decode(BytesView bytes) {
   }
   if (reader.version() == 4) reader.fields(row.batch_start.emplace());
   // A version that the row does not need would give one cursor two encodings.
-  if (!reader.done() || row.version() != reader.version()) return broken("cursor");
+  if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("cursor");
   return row;
 }
 
@@ -188,7 +184,7 @@ Result<DeadLetterRow> DeadLetterRow::decode(BytesView bytes) {
 
 Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
   ByteReader reader(bytes);
-  if (reader.le<std::uint8_t>() != 1) return broken("dead letter");
+  if (reader.le<std::uint8_t>() != 1) return detail::undecodable_row("dead letter");
   DeadLetterHead head;
   head.pid = Pid{reader.le<std::uint64_t>()};
   head.group = reader.sized32();
@@ -199,7 +195,7 @@ Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
   reader.sized32();  // error
   reader.le<std::uint32_t>();
   head.failed_at = reader.le<std::int64_t>();
-  if (!reader.done()) return broken("dead letter");
+  if (!reader.done()) return detail::undecodable_row("dead letter");
   return head;
 }
 
@@ -235,12 +231,12 @@ Bytes EphemeralRow::encode() const {
 Result<EphemeralRow> EphemeralRow::decode(BytesView bytes) {
   RowReader reader(bytes);
   EphemeralRow row;
-  if (reader.version() != 1) return broken("ephemeral queue");
+  if (reader.version() != 1) return detail::undecodable_row("ephemeral queue");
   reader.fields(row.max_bytes, row.max_length);
   read_enum(reader, row.policy, EphemeralPolicy::drop_oldest);
   reader.fields(row.ttl_seconds, row.lease_seconds, row.retry_limit, row.window_ms, row.window_count,
                 row.created);
-  if (!reader.done()) return broken("ephemeral queue");
+  if (!reader.done()) return detail::undecodable_row("ephemeral queue");
   return row;
 }
 
@@ -266,11 +262,11 @@ Bytes GarbageRow::encode() const {
 Result<GarbageRow> GarbageRow::decode(BytesView bytes) {
   RowReader reader(bytes);
   GarbageRow row;
-  if (reader.version() != 1) return broken("garbage");
+  if (reader.version() != 1) return detail::undecodable_row("garbage");
   reader.fields(row.deleted_at);
   read_enum(reader, row.scope, GarbageScope::group);
   reader.fields(row.name, row.queue_uuid, row.resume);
-  if (!reader.done()) return broken("garbage");
+  if (!reader.done()) return detail::undecodable_row("garbage");
   return row;
 }
 
@@ -295,15 +291,15 @@ template <class T>
 Result<T> decode_one(BytesView bytes, std::string_view name) {
   RowReader reader(bytes);
   T value{};
-  if (reader.version() != 1) return broken(name);
+  if (reader.version() != 1) return detail::undecodable_row(name);
   reader.fields(value);
-  if (!reader.done()) return broken(name);
+  if (!reader.done()) return detail::undecodable_row(name);
   return value;
 }
 
 template <class T>
 Result<T> decode_bare(BytesView bytes, std::string_view name) {
-  if (bytes.size() != sizeof(T)) return broken(name);
+  if (bytes.size() != sizeof(T)) return detail::undecodable_row(name);
   return load_le<T>(bytes.data());
 }
 
@@ -345,7 +341,8 @@ Bytes encode_meta_u32_list(const std::vector<std::uint32_t>& values) {
 Result<std::vector<std::uint32_t>> decode_meta_u32_list(BytesView bytes) {
   ByteReader reader(bytes);
   const std::size_t count = reader.le<std::uint32_t>();
-  if (!reader.ok() || reader.left() != count * sizeof(std::uint32_t)) return broken("a list of file ids");
+  if (!reader.ok() || reader.left() != count * sizeof(std::uint32_t))
+    return detail::undecodable_row("a list of file ids");
   std::vector<std::uint32_t> out(count);
   for (std::uint32_t& value : out) value = reader.le<std::uint32_t>();
   return out;

@@ -1,7 +1,20 @@
-# Crash and damage tests of a whole node on a disk in memory; run by `scripts/test crash`.
-file(GLOB crash_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
-add_executable(crash_tests EXCLUDE_FROM_ALL ${crash_sources})
-queen_compile(crash_tests)
-target_include_directories(crash_tests PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(crash_tests PRIVATE queen_broker GTest::gtest)
-set_target_properties(crash_tests PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+# A node on an in-memory disk. The history tests and the simulator use it too.
+add_library(crash_support STATIC disk_checkpoint.cc mini_node.cc model.cc)
+target_include_directories(crash_support PUBLIC .)
+target_link_libraries(crash_support PUBLIC queen_broker GTest::gtest)
+
+# Crashes and damages that node at every step: `scripts/test crash`.
+add_executable(crash_tests
+  crash_points_test.cc
+  damage_test.cc
+  fault_test.cc
+  main.cc
+  pipeline_test.cc
+  replay_test.cc
+  workload.cc
+  workload_cold.cc
+  workload_timers.cc
+  workload_transact.cc)
+target_link_libraries(crash_tests PRIVATE crash_support)
+add_test(NAME crash_tests COMMAND crash_tests)
+set_tests_properties(crash_tests PROPERTIES LABELS crash)

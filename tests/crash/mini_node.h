@@ -12,6 +12,7 @@
 #include "broker/boot.h"
 #include "broker/checkpointer.h"
 #include "broker/log_clock.h"
+#include "broker/settings.h"
 #include "broker/upkeep.h"
 #include "disk_checkpoint.h"
 #include "machine/commands.h"

@@ -8,6 +8,7 @@
 #include <cstring>
 #include <mutex>
 
+#include "broker/settings.h"
 #include "disk/gated_disk.h"
 #include "machine/apply.h"
 #include "qlog/record.h"

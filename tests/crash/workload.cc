@@ -132,10 +132,10 @@ Workload::Ask Workload::push(std::vector<std::pair<std::string, std::string>> pl
 // One key is put, counted up or deleted; beside it a check that holds, or one that is lost and told so.
 Workload::Ask Workload::put_kv() {
   using machine::KvKind;
-  constexpr std::array kKinds = {KvKind::put, KvKind::put, KvKind::incr, KvKind::incr, KvKind::del};
+  constexpr std::array kKvKinds = {KvKind::put, KvKind::put, KvKind::incr, KvKind::incr, KvKind::del};
   machine::KvCommand command;
   machine::KvOp& op = command.ops.emplace_back();
-  op.kind = kKinds.at(pick(kKinds.size()));
+  op.kind = kKvKinds.at(pick(kKvKinds.size()));
   op.ns = kNamespace;
   op.key = "k" + std::to_string(pick(5));
   if (op.kind == KvKind::put) op.value = std::to_string(++numbers_);

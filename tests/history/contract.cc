@@ -4,13 +4,11 @@
 
 #include <algorithm>
 
+#include "base/time_units.h"
+
 namespace queen::history {
 
 using machine::AckStatus;
-
-namespace {
-constexpr std::int64_t kSecond = 1'000'000;
-}
 
 std::string Contract::pushed(const machine::PushCommand& push,
                              const std::vector<std::vector<std::uint32_t>>& ids,
@@ -24,7 +22,7 @@ std::string Contract::pushed(const machine::PushCommand& push,
     PartitionLog& log = known == pids_.end() ? fresh : partitions_.at(known->second);
     const std::int64_t stamp =
         log.messages.empty() ? now : std::max(now, log.messages.back().stamp + 1);  // P-3
-    const std::int64_t window = rules(batch.queue).dedup_window * kSecond;
+    const std::int64_t window = rules(batch.queue).dedup_window * kSecondUs;
     const std::size_t before = log.messages.size();
     for (std::size_t i = 0; i < ids[b].size(); ++i) {
       std::set<std::uint64_t> originals;  // P-8, P-9
@@ -59,9 +57,10 @@ std::int64_t Contract::deliverable_to(const PartitionLog& partition, std::int64_
   const auto found = queues_.find(partition.queue);
   const QueueRules rules = found == queues_.end() ? QueueRules() : found->second;
   if (partition.messages.empty()) return -1;
-  if (rules.window > 0 && now - partition.messages.back().stamp < rules.window * kSecond) return -1;
+  if (rules.window > 0 && now - partition.messages.back().stamp < rules.window * kSecondUs) return -1;
   auto last = std::ssize(partition.messages) - 1;
-  while (last >= 0 && now - partition.messages[static_cast<std::size_t>(last)].stamp < rules.delay * kSecond)
+  while (last >= 0 &&
+         now - partition.messages[static_cast<std::size_t>(last)].stamp < rules.delay * kSecondUs)
     --last;
   return last;
 }
@@ -135,7 +134,7 @@ std::string Contract::check_claim(const machine::PopCommand& pop, const machine:
   cursor.attempts_known = true;
   const std::int64_t seconds = pop.lease_seconds > 0 ? pop.lease_seconds : rules(pop.queue).lease_time;
   cursor.lease =
-      HeldLease{pop.lease_id.str(), first, last, now + std::max<std::int64_t>(seconds, 1) * kSecond};
+      HeldLease{pop.lease_id.str(), first, last, now + std::max<std::int64_t>(seconds, 1) * kSecondUs};
   return {};
 }
 
@@ -201,7 +200,7 @@ std::string Contract::renewed(const machine::RenewCommand& renew, const machine:
   std::optional<std::int64_t> earliest;
   for (auto& [key, cursor] : cursors_) {
     if (!cursor.lease || cursor.lease->id != renew.lease_id || !cursor.lease->live_at(now)) continue;
-    cursor.lease->expires = std::max(cursor.lease->expires, now + renew.seconds * kSecond);
+    cursor.lease->expires = std::max(cursor.lease->expires, now + renew.seconds * kSecondUs);
     earliest = std::min(earliest.value_or(cursor.lease->expires), cursor.lease->expires);
     ++count;
   }

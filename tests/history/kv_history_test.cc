@@ -9,6 +9,7 @@
 #include <map>
 
 #include "api/detail/locks.h"
+#include "base/time_units.h"
 #include "disk/ram_disk.h"
 #include "mini_node.h"
 
@@ -20,13 +21,12 @@ using machine::KvOp;
 using machine::KvOpOutcome;
 using machine::KvOutcome;
 
-constexpr std::int64_t kSecond = 1'000'000;
 // No lifetime is a multiple of it, so that nothing hangs on the microsecond.
-constexpr std::int64_t kWaitUs = 370'001;
+constexpr std::int64_t kKvWaitUs = 370'001;
 
 using Numbers = std::array<int, 4>;
 
-crash::NodeOptions small_files() {
+crash::NodeOptions small_kv_files() {
   crash::NodeOptions options;
   options.logs.segment_bytes = 2048;
   options.logs.prealloc_bytes = 0;
@@ -37,7 +37,7 @@ crash::NodeOptions small_files() {
 // A node that answers one call after the other, and forgets nothing it answered.
 class Server {
  public:
-  Server() : node_(disk_, clock_, small_files()) { clock_.advance(1'000'000'000'000); }
+  Server() : node_(disk_, clock_, small_kv_files()) { clock_.advance(1'000'000'000'000); }
 
   std::string open() {
     if (auto done = node_.open(); !done) return done.error().what;
@@ -52,7 +52,7 @@ class Server {
     std::int64_t now = 0;
     submit(machine::KvSweepCommand{2}, now);
   }
-  void wait(int times) { clock_.advance(kWaitUs * times); }
+  void wait(int times) { clock_.advance(kKvWaitUs * times); }
   // Kills or ends the node and starts it again, at times behind a checkpoint.
   std::string restart(int how) {
     if (how % 2 == 0) node_.checkpoint();
@@ -112,7 +112,7 @@ std::string apply(Rows& rows, const KvOp& op, std::int64_t now, std::uint64_t ve
     return {};
   }
   Row next{0, version, std::nullopt};
-  if (op.ttl_seconds) next.expires = now + *op.ttl_seconds * kSecond;
+  if (op.ttl_seconds) next.expires = now + *op.ttl_seconds * kSecondUs;
   if (op.kind == KvKind::incr) {
     next.number = (there ? at->second.number : 0) + std::stoll(op.delta);
     if (!op.max.empty() && next.number > std::stoll(op.max)) return "limit";
@@ -311,7 +311,7 @@ class LocksHistory {
     if (live) RC_ASSERT(before->second.client == number);
     RC_ASSERT(told.row->version > tokens_[slot]);  // a fencing token only rises
     tokens_[slot] = told.row->version;
-    permits_[slot] = {number, told.row->version, now + *ask.ttl_seconds * kSecond};
+    permits_[slot] = {number, told.row->version, now + *ask.ttl_seconds * kSecondUs};
   }
 
   // What the client is told agrees with who has the permit.

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/time_units.h"
 #include "lake/detail/writers.h"
 #include "lake/record_writer.h"
 #include "sink/layout.h"
@@ -20,7 +21,6 @@ namespace {
 using namespace queen;
 
 constexpr std::int64_t kFirstHourUs = 1'794'038'400'000'000;  // 2026-11-07T08:00:00Z
-constexpr std::int64_t kHourUs = 3'600'000'000;
 constexpr std::uint64_t kRowsOfHour = 1250;
 constexpr std::uint64_t kSteadyRows = 25'000;
 constexpr lake::RowGroupLimits kSmall{500, 1 << 30};

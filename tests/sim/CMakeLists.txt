@@ -1,13 +1,59 @@
-# A whole node, its sink and a bucket in one thread from one seed; run by `scripts/test sim`.
-file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.cc)
-set(crash_dir ${CMAKE_SOURCE_DIR}/tests/crash)
-add_executable(sim EXCLUDE_FROM_ALL ${sim_sources} ${crash_dir}/disk_checkpoint.cc)
-queen_compile(sim)
-target_include_directories(sim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${crash_dir})
-target_link_libraries(sim PRIVATE sim_checkers queen_cli queen_sink queen_api queen_broker)
+# The deterministic simulator (docs/simulation.md): `scripts/test sim`.
+add_subdirectory(checkers)
+
+add_executable(sim
+  attic.cc
+  broker_way.cc
+  bucket.cc
+  cursors.cc
+  damage.cc
+  desk.cc
+  history.cc
+  key_book.cc
+  keys.cc
+  lake.cc
+  ledger.cc
+  letter_book.cc
+  letters.cc
+  lock_book.cc
+  locks.cc
+  log_time.cc
+  main.cc
+  messages.cc
+  network.cc
+  node.cc
+  offline.cc
+  past_lives.cc
+  place_book.cc
+  plan.cc
+  reborn.cc
+  reborn_book.cc
+  runner.cc
+  shrink.cc
+  sink_text.cc
+  sink_watch.cc
+  state_plans.cc
+  store_home.cc
+  story.cc
+  streams.cc
+  tenants.cc
+  timer_book.cc
+  timers.cc
+  traffic.cc
+  transactions.cc
+  workload.cc
+  world.cc)
+target_link_libraries(sim PRIVATE crash_support sim_checkers queen_api queen_cli CLI11::CLI11)
 if(NOT QUEEN_SANITIZE)
-  # A history builds and drops several whole nodes: with the C library's heap that is a fifth of its time.
+  # A history creates and destroys several nodes; glibc's allocator would take a fifth of its time.
   target_link_libraries(sim PRIVATE mimalloc)
 endif()
-set_target_properties(sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-add_subdirectory(checkers)
+set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS $<$<BOOL:${QUEEN_COVERAGE}>:QUEEN_COVERAGE>)
+
+add_test(NAME sim COMMAND sim)
+set_tests_properties(sim PROPERTIES LABELS sim RUN_SERIAL ON)
+# Seeds that once failed. They reproduce those histories as long as plan.cc draws the same random numbers.
+foreach(seed 357811 371136 675520)
+  add_test(NAME sim_seed_${seed} COMMAND sim --replay ${seed})
+  set_tests_properties(sim_seed_${seed} PROPERTIES LABELS sim)
+endforeach()

@@ -56,8 +56,8 @@ class Client {
     auto waiting = std::make_shared<Waiting<T>>();
     send<T>(std::move(start), waiting);
     const std::uint64_t number = ++shared_.calls;
-    shared_.waiting[number] = [waiting] { waiting->end({}); };
-    shared_.lane.post_after(timeout_us, [waiting] { waiting->end({}); });
+    shared_.waiting[number] = [waiting] { waiting->end(); };
+    shared_.lane.post_after(timeout_us, [waiting] { waiting->end(); });
     // Named: GCC 12 destroys aggregate temporaries of a co_await twice.
     Awaiter<T> answered(waiting);
     auto reply = co_await answered;
@@ -77,10 +77,13 @@ class Client {
     bool over = false;
     std::optional<Reply<T>> reply;
     std::coroutine_handle<> caller;
-    void end(std::optional<Reply<T>> given) {
+    void end(Reply<T> given) {
+      if (!over) reply.emplace(std::move(given));
+      end();
+    }
+    void end() {
       if (over) return;
       over = true;
-      reply = std::move(given);
       if (caller) caller.resume();
     }
   };

@@ -11,7 +11,7 @@
 namespace queen::sim {
 namespace {
 
-constexpr std::uint64_t kFetchBytes = 1ULL << 20;
+constexpr std::uint64_t kReadBackBytes = 1ULL << 20;
 constexpr std::int64_t kScrubUs = 2 * kSecondUs;  // more than a round of the scrub of a small disk takes
 constexpr std::size_t kSector = 512;
 constexpr std::string_view kLogs = "/data/qlog/";
@@ -121,7 +121,7 @@ class Damaging {
     std::uint64_t next = log.log_start;
     std::size_t read = 0;
     while (next < log.end) {
-      const std::array<broker::FetchEntry, 1> ask = {{{where.queue, where.partition, next, kFetchBytes}}};
+      const std::array<broker::FetchEntry, 1> ask = {{{where.queue, where.partition, next, kReadBackBytes}}};
       const auto answer = copy_.broker().fetch(std::string(kDefaultTenant), ask);
       if (!answer || !answer->at(0).error.empty()) {
         ++next;  // what lies behind may be good

@@ -8,7 +8,8 @@ namespace {
 
 using Kind = machine::KvKind;
 
-constexpr std::size_t kStepsMax = 100'000;  // of a search; an answer that takes longer to explain is let pass
+constexpr std::size_t kSearchStepsMax =
+    100'000;  // of a search; an answer that takes longer to explain is let pass
 
 std::optional<KvKind> kind_of(Kind kind) {
   switch (kind) {
@@ -151,7 +152,7 @@ std::vector<KvCall> KeyBook::history_of(const Key& key) const {
 
 void KeyBook::check(const std::map<std::string, machine::KvFound>& rows, std::int64_t stamp_us) {
   for (const auto& [name, key] : keys_) {
-    const auto explanation = check_linearizable(history_of(key), kStepsMax);
+    const auto explanation = check_linearizable(history_of(key), kSearchStepsMax);
     if (explanation.explained == Explained::no)
       story_.violate("keys are linearizable", "{}:\n{}", name, explanation.text);
     check_row(name, key, rows, stamp_us);

@@ -14,8 +14,8 @@
 namespace queen::sim {
 namespace {
 
-constexpr std::int64_t kCallTimeoutUs = 5 * kSecondUs;
-constexpr std::int64_t kLookEveryUs = 700 * kMsUs;
+constexpr std::int64_t kLakeCallTimeoutUs = 5 * kSecondUs;
+constexpr std::int64_t kLakePollUs = 700 * kMsUs;
 
 // What the status said of a queue at some moment.
 struct StatusSeen {
@@ -138,7 +138,7 @@ void Lake::on_put(const std::string& key, const Bytes& body) {
 Task<void> Lake::watch(Client& client) {
   while (!scene_.quiet && !scene_.story.failed()) {
     look_at_status();
-    co_await client.sleep(kLookEveryUs);
+    co_await client.sleep(kLakePollUs);
   }
 }
 
@@ -163,7 +163,7 @@ Task<std::optional<sink::Committed>> Lake::pointer(Client& client, const std::st
   get.ns = "queen-s3";
   get.key = sink::committed_key(unit().sink, queue);
   body.ops.push_back(std::move(get));
-  const auto said = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
+  const auto said = co_await submit<machine::KvOutcome>(client, std::move(body), kLakeCallTimeoutUs);
   if (!said || !said->code.empty() || said->outcome.ops.empty() || !said->outcome.ops[0].row)
     co_return std::nullopt;
   const auto committed = sink::parse_committed(said->outcome.ops[0].row->value);
@@ -201,7 +201,7 @@ Task<void> Lake::wait_for_bucket(Client& client) {
       if (committed) pointers_[queue] = *committed;
       if (reached(queue, committed)) break;
       look_at_status();
-      co_await client.sleep(kLookEveryUs);
+      co_await client.sleep(kLakePollUs);
     }
   }
 }

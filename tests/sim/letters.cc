@@ -9,7 +9,7 @@ namespace queen::sim {
 namespace {
 
 using machine::AckStatus;
-using Verdict = machine::DeadLetterReplayOutcome::Verdict;
+using ReplayVerdict = machine::DeadLetterReplayOutcome::Verdict;
 
 class Letters final : public Workload {
  public:
@@ -203,11 +203,11 @@ Task<void> Letters::send_back(Client& client, Uuid id) {
   const auto& outcome = said->outcome;
   client.story().note("client", "{} sends {} back: {}", client.end(), id.str(),
                       static_cast<int>(outcome.verdict));
-  if (outcome.verdict == Verdict::gone) book_.gone(id, known);
-  if (outcome.verdict == Verdict::moved) book_.sent_back(id);
-  if (outcome.verdict == Verdict::duplicate)  // the copy and the letter are never both there
+  if (outcome.verdict == ReplayVerdict::gone) book_.gone(id, known);
+  if (outcome.verdict == ReplayVerdict::moved) book_.sent_back(id);
+  if (outcome.verdict == ReplayVerdict::duplicate)  // the copy and the letter are never both there
     scene_.story.violate("sent back or kept", "dead letter {} repeats its copy", id.str());
-  if (outcome.verdict == Verdict::moved)
+  if (outcome.verdict == ReplayVerdict::moved)
     scene_.ledger.stored(where, copy, outcome.offset, said->before_us, said->after_us);
 }
 

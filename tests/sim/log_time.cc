@@ -6,7 +6,7 @@
 namespace queen::sim {
 namespace {
 
-constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
+constexpr std::int64_t kEndOfTime = std::numeric_limits<std::int64_t>::max();
 // Each look at log time moves it on by a microsecond at least, whatever the clock says.
 constexpr std::int64_t kLooksUs = 20 * kMsUs;
 
@@ -32,12 +32,12 @@ std::int64_t LogTime::not_before(std::int64_t log_us) const {
     if (at <= mark.at_us) return std::max(at, from);
     from = mark.at_us;
   }
-  return kNever;
+  return kEndOfTime;
 }
 
 // The wall clock may go back behind it, and log time need not have been looked at meanwhile.
 std::int64_t LogTime::surely_by(std::int64_t log_us) const {
-  std::int64_t by = kNever;
+  std::int64_t by = kEndOfTime;
   for (auto mark = marks_.rbegin(); mark != marks_.rend(); ++mark) {
     if (std::max(mark->wall_us, mark->stamp_us) < log_us) break;
     by = mark->at_us;

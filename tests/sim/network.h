@@ -23,7 +23,7 @@ struct LinkFaults {
 // Ends are numbers that whoever uses it gives out. A message is what happens when it arrives.
 class Network {
  public:
-  Network(World& world, Executor& lane) : world_(world), lane_(lane), dice_(world.dice().next(), "network") {}
+  Network(World& world, Executor& lane) : lane_(lane), dice_(world.dice().next(), "network") {}
 
   // Of every link that has no faults of its own.
   LinkFaults faults;
@@ -44,7 +44,6 @@ class Network {
   bool gets_through(std::uint32_t from, std::uint32_t to);
   void deliver(std::uint32_t from, std::uint32_t to, std::function<void()> arrive);
 
-  World& world_;
   Executor& lane_;
   Dice dice_;
   std::map<std::pair<std::uint32_t, std::uint32_t>, LinkFaults> links_;

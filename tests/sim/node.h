@@ -9,6 +9,7 @@
 
 #include "auth/payload_cipher.h"
 #include "broker/broker.h"
+#include "broker/settings.h"
 #include "broker_way.h"
 #include "bucket.h"
 #include "disk/ram_disk.h"

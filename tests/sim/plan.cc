@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <array>
 
+#include "broker/settings.h"
+
 namespace queen::sim {
 namespace {
 
-using Kind = Fault::Kind;
+using FaultKind = Fault::Kind;
 
 constexpr std::int64_t kIdleTickUs = 2 * kSecondUs;  // of the timers, in a history that sets none
 
@@ -125,7 +127,7 @@ BucketFaults bucket_faults(Dice& dice, HistoryPlan& plan) {
   if (dice.chance(50)) {
     out.slow_pct = 40;
   } else {
-    plan.faults.push_back({Kind::bucket, 3 * kSecondUs, 0, 6 * kSecondUs, 0});
+    plan.faults.push_back({FaultKind::bucket, 3 * kSecondUs, 0, 6 * kSecondUs, 0});
   }
   return out;
 }
@@ -144,36 +146,36 @@ void share_queues(Dice& dice, HistoryPlan& plan) {
 
 // Within `changes_max` changes of the disk from `at_us` on.
 Fault power_loss(Dice& dice, std::int64_t at_us, std::uint64_t changes_max) {
-  return {Kind::power, at_us, dice.below(changes_max), 0,
+  return {FaultKind::power, at_us, dice.below(changes_max), 0,
           static_cast<std::uint32_t>(dice.below(kPowerLosses))};
 }
 
 Fault fault(Dice& dice, std::int64_t active_us) {
   Fault out;
-  constexpr std::array kKinds = {Kind::power,       Kind::power,      Kind::power,   Kind::power,
-                                 Kind::power_twice, Kind::stop,       Kind::freeze,  Kind::clock,
-                                 Kind::disk_full,   Kind::disk_error, Kind::network, Kind::cut,
-                                 Kind::bucket,      Kind::short_write};
+  constexpr std::array kKinds = {
+      FaultKind::power,   FaultKind::power,  FaultKind::power,  FaultKind::power,      FaultKind::power_twice,
+      FaultKind::stop,    FaultKind::freeze, FaultKind::clock,  FaultKind::disk_full,  FaultKind::disk_error,
+      FaultKind::network, FaultKind::cut,    FaultKind::bucket, FaultKind::short_write};
   out.kind = kKinds[dice.below(kKinds.size())];
   out.at_us = dice.between(0, active_us);
   out.flavour = static_cast<std::uint32_t>(dice.below(kPowerLosses));
   out.us = dice.pick({100 * kMsUs, kSecondUs, 4 * kSecondUs});
   switch (out.kind) {
-    case Kind::power:
-    case Kind::power_twice:
+    case FaultKind::power:
+    case FaultKind::power_twice:
       out.count = dice.below(dice.pick<std::uint64_t>({1, 10, 40, 150}));
       break;
-    case Kind::clock:
+    case FaultKind::clock:
       out.us = dice.pick({-3 * kSecondUs, -50 * kMsUs, 50 * kMsUs, 3 * kSecondUs, 600 * kSecondUs});
       break;
-    case Kind::disk_full:
+    case FaultKind::disk_full:
       out.count = dice.below(dice.pick<std::uint64_t>({1, 300, 5000}));
       break;
-    case Kind::disk_error:
+    case FaultKind::disk_error:
       out.count = 1 + dice.below(20);
       out.flavour = static_cast<std::uint32_t>(dice.pick({0, 1, 1, 2, 3, 3, 5, 8, 9, 11}));
       break;
-    case Kind::short_write:
+    case FaultKind::short_write:
       out.count = 1 + dice.below(20);
       break;
     default:
@@ -284,7 +286,7 @@ void make_small(Dice& dice, HistoryPlan& plan) {
   plan.active_us = 500 * kMsUs;
   plan.stall_us_max = dice.pick<std::int64_t>({0, 10 * kMsUs});
   plan.node.broker.timers.tick_us = kIdleTickUs;
-  plan.faults.push_back({dice.pick({Kind::power, Kind::power_twice}), 0, dice.below(80), 0,
+  plan.faults.push_back({dice.pick({FaultKind::power, FaultKind::power_twice}), 0, dice.below(80), 0,
                          static_cast<std::uint32_t>(dice.below(kPowerLosses))});
 }
 
@@ -335,7 +337,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
     // What comes together makes the most of it: a full disk or a jumped clock, and a loss of power soon
     // behind.
     const Fault& last = out.faults.back();
-    const bool pairs = last.kind == Kind::disk_full || last.kind == Kind::clock;
+    const bool pairs = last.kind == FaultKind::disk_full || last.kind == FaultKind::clock;
     if (!pairs || !dice.chance(50)) continue;
     out.faults.push_back(power_loss(dice, last.at_us + dice.between(kMsUs, 500 * kMsUs), 30));
   }

@@ -13,7 +13,7 @@ using ItemStatus = broker::PushItemAnswer::Status;
 using machine::AckStatus;
 
 constexpr const char* kGroups[] = {"old", "__QUEUE_MODE__"};
-constexpr int kTriesMax = 4;
+constexpr int kRecreateTriesMax = 4;
 
 struct Claimed {
   std::string partition, group, lease_id;
@@ -87,7 +87,7 @@ Task<void> Reborn::produce(Client& client) {
 
 Task<void> Reborn::push(Client& client, std::string partition, std::vector<std::string> ids) {
   const PartitionName where{plan_.queue, partition};
-  for (int tries = 0; tries < kTriesMax; ++tries) {
+  for (int tries = 0; tries < kRecreateTriesMax; ++tries) {
     for (const auto& id : ids) book_.sending(partition, id);
     machine::PushCommand body;
     body.batches.push_back(batch_of(client, where, ids, nullptr));

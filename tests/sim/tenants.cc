@@ -18,7 +18,7 @@ constexpr const char* kTenant = "aaaaaaaa-0000-4000-8000-000000000001";
 constexpr const char* kOther = "bbbbbbbb-0000-4000-8000-000000000002";
 constexpr const char* kSink = "default";
 constexpr const char* kPrefix = "lakes";
-constexpr std::int64_t kLookEveryUs = 700 * kMsUs;
+constexpr std::int64_t kTenantPollUs = 700 * kMsUs;
 
 class Tenants final : public Workload {
  public:
@@ -190,7 +190,7 @@ Task<void> Tenants::wait_for_bucket(Client& client) {
       const std::int64_t last = last_stamp();
       if (last == INT64_MIN || (committed && committed->t_end > last)) co_return;
     }
-    co_await client.sleep(kLookEveryUs);
+    co_await client.sleep(kTenantPollUs);
   }
 }
 

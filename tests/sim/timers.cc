@@ -11,7 +11,7 @@ namespace {
 
 using Status = machine::TimerOpOutcome::Status;
 
-constexpr std::int64_t kLookEveryUs = 200 * kMsUs;
+constexpr std::int64_t kTimerPollUs = 200 * kMsUs;
 constexpr std::int64_t kSettleUs =
     10 * kSecondUs;  // a node that was frozen or held its fires back is over it
 constexpr std::int64_t kLateUsMax = 2 * kSecondUs;  // of a fire of a node that does nothing else
@@ -165,7 +165,7 @@ Task<void> Timers::wait_for_all(Client& client) {
   for (;;) {
     const bool settled = scene_.world.now_us() - from > kSettleUs;
     if (scene_.story.failed() || (scene_.node.up() && pending(settled) == 0)) co_return;
-    co_await client.sleep(kLookEveryUs);
+    co_await client.sleep(kTimerPollUs);
   }
 }
 

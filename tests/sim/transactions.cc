@@ -12,9 +12,9 @@ namespace {
 
 constexpr std::string_view kMarkers = "tx-done", kCounters = "tx-count", kGhosts = "tx-ghost";
 constexpr std::string_view kGroup = "workers";
-constexpr std::int64_t kLookEveryUs = 300 * kMsUs;
-constexpr int kTriesMax = 3;
-constexpr std::uint32_t kRowsMax = 100'000;
+constexpr std::int64_t kTransactionPollUs = 300 * kMsUs;
+constexpr int kTransactionTriesMax = 3;
+constexpr std::uint32_t kListedRowsMax = 100'000;
 
 // What a transaction is made to fail by.
 enum class Poison : std::uint8_t { none, lost_check, repeated_push };
@@ -137,7 +137,7 @@ Task<void> Transactions::work(Client& client, bool drains) {
     if (claims && !claims->empty()) {
       co_await work_on(client, std::move(*claims), drains);
     } else {
-      co_await client.sleep(client.dice().between(10 * kMsUs, kLookEveryUs));
+      co_await client.sleep(client.dice().between(10 * kMsUs, kTransactionPollUs));
     }
   }
 }
@@ -258,7 +258,7 @@ Task<void> Transactions::commit(Client& client, Legs& legs) {
     scene_.ledger.sending({legs.timer_queue, legs.timer_partition}, legs.timer_message);
   for (const Part& part : legs.parts) scene_.cursors.acking(part.claim, part.to, part.ends());
   bool unsure = false;
-  for (int tries = 0; tries < kTriesMax; ++tries) {
+  for (int tries = 0; tries < kTransactionTriesMax; ++tries) {
     machine::TransactionCommand body = command_for(client, legs);
     ++scene_.calls;
     const auto said =
@@ -321,7 +321,7 @@ std::size_t Transactions::pending() const {
 std::map<std::string, std::string> Transactions::rows(std::string_view ns) const {
   broker::KvListQuery query;
   query.ns = ns;
-  query.limit = kRowsMax;
+  query.limit = kListedRowsMax;
   const broker::KvReads reads(scene_.node.broker().state());
   std::map<std::string, std::string> out;
   for (auto& one : reads.list(std::string(kDefaultTenant), query, 0).rows)

@@ -14,11 +14,10 @@
 
 #include "base/executor.h"
 #include "base/ids.h"
+#include "base/time_units.h"
 
 namespace queen::sim {
 
-inline constexpr std::int64_t kMsUs = 1'000;
-inline constexpr std::int64_t kSecondUs = 1'000'000;
 inline constexpr std::int64_t kEpochUs = 1'794'041'997'000'000;  // 2026-11-07T08:59:57Z: an hour ends soon
 
 // Draws of one stream. Streams of other names are independent: what one part draws moves no other part.

@@ -11,20 +11,13 @@
 #endif
 
 #include "api/json_writer.h"
+#include "base/text.h"
 
 namespace queen::api {
 namespace {
 
 bool is_blank(char c) {
   return c == ' ' || c == '\n' || c == '\r' || c == '\t';
-}
-bool is_digit(char c) {
-  return c >= '0' && c <= '9';
-}
-int hex_value(char c) {
-  if (is_digit(c)) return c - '0';
-  const char lower = static_cast<char>(c | 0x20);
-  return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
 }
 
 // First byte at or after `at` that ends a plain run inside a string: a quote, a backslash, a control

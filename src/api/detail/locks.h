@@ -15,6 +15,8 @@
 
 namespace queen::api {
 
+inline constexpr std::uint32_t kLockSlotsMax = 1024;  // holders of one lock
+
 enum class LockKind : std::uint8_t { acquire, renew, release, get };
 struct LockOp {
   LockKind kind = LockKind::get;

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace dead_letter_routes {
 
 using http::Method;
 
@@ -138,10 +138,10 @@ constexpr std::array kDocs = {
              {}},
 };
 
-}  // namespace
+}  // namespace dead_letter_routes
 
 std::span<const RouteDoc> dead_letter_docs() {
-  return kDocs;
+  return dead_letter_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace ephemeral_routes {
 
 using http::Method;
 
@@ -155,10 +155,10 @@ constexpr std::array kDocs = {
              {}},
 };
 
-}  // namespace
+}  // namespace ephemeral_routes
 
 std::span<const RouteDoc> ephemeral_docs() {
-  return kDocs;
+  return ephemeral_routes::kDocs;
 }
 
 }  // namespace queen::api

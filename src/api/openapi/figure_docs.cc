@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace figure_routes {
 
 using http::Method;
 
@@ -101,10 +101,10 @@ constexpr std::array kDocs = {
           kQueueQuery, kParkedAnswers),
 };
 
-}  // namespace
+}  // namespace figure_routes
 
 std::span<const RouteDoc> figure_docs() {
-  return kDocs;
+  return figure_routes::kDocs;
 }
 
 }  // namespace queen::api

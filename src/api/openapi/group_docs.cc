@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace group_routes {
 
 using http::Method;
 
@@ -127,10 +127,10 @@ constexpr std::array kDocs = {
              {}},
 };
 
-}  // namespace
+}  // namespace group_routes
 
 std::span<const RouteDoc> group_docs() {
-  return kDocs;
+  return group_routes::kDocs;
 }
 
 }  // namespace queen::api

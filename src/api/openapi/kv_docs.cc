@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace kv_routes {
 
 using http::Method;
 
@@ -86,10 +86,10 @@ constexpr std::array kDocs = {
              kGrowing},
 };
 
-}  // namespace
+}  // namespace kv_routes
 
 std::span<const RouteDoc> kv_docs() {
-  return kDocs;
+  return kv_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace message_routes {
 
 using http::Method;
 
@@ -143,10 +143,10 @@ constexpr std::array kDocs = {
              kGrowing},
 };
 
-}  // namespace
+}  // namespace message_routes
 
 std::span<const RouteDoc> message_docs() {
-  return kDocs;
+  return message_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace operator_routes {
 
 using http::Method;
 
@@ -90,10 +90,10 @@ constexpr std::array kDocs = {
              {}},
 };
 
-}  // namespace
+}  // namespace operator_routes
 
 std::span<const RouteDoc> operator_docs() {
-  return kDocs;
+  return operator_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace queue_routes {
 
 using http::Method;
 
@@ -145,10 +145,10 @@ constexpr std::array kDocs = {
              {}},
 };
 
-}  // namespace
+}  // namespace queue_routes
 
 std::span<const RouteDoc> queue_docs() {
-  return kDocs;
+  return queue_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace read_routes {
 
 using http::Method;
 
@@ -91,10 +91,10 @@ constexpr std::array kDocs = {
              {}},
 };
 
-}  // namespace
+}  // namespace read_routes
 
 std::span<const RouteDoc> read_docs() {
-  return kDocs;
+  return read_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace state_routes {
 
 using http::Method;
 
@@ -33,10 +33,10 @@ constexpr std::array kDocs = {
              kGrowing},
 };
 
-}  // namespace
+}  // namespace state_routes
 
 std::span<const RouteDoc> state_docs() {
-  return kDocs;
+  return state_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace streams_routes {
 
 using http::Method;
 
@@ -57,10 +57,10 @@ constexpr std::array kDocs = {
              kGrowing},
 };
 
-}  // namespace
+}  // namespace streams_routes
 
 std::span<const RouteDoc> streams_docs() {
-  return kDocs;
+  return streams_routes::kDocs;
 }
 
 }  // namespace queen::api

@@ -4,7 +4,7 @@
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {
-namespace {
+namespace timer_routes {
 
 using http::Method;
 
@@ -79,10 +79,10 @@ constexpr std::array kDocs = {
              {}},
 };
 
-}  // namespace
+}  // namespace timer_routes
 
 std::span<const RouteDoc> timer_docs() {
-  return kDocs;
+  return timer_routes::kDocs;
 }
 
 }  // namespace queen::api

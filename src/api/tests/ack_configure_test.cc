@@ -6,7 +6,7 @@
 #include "api/tests/fake_broker.h"
 #include "base/hash.h"
 
-namespace queen::api {
+namespace queen::api::ack_configure_test {
 namespace {
 
 using Status = machine::AckStatus;
@@ -197,4 +197,4 @@ TEST(ConfigureAnswer, HasTheDocumentedShape) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::ack_configure_test

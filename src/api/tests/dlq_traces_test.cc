@@ -7,7 +7,7 @@
 #include "api/tests/fake_broker.h"
 #include "machine/planner.h"
 
-namespace queen::api {
+namespace queen::api::dlq_traces_test {
 namespace {
 
 using Verdict = machine::DeadLetterReplayOutcome::Verdict;
@@ -175,4 +175,4 @@ TEST(TraceBodyTest, AKeyOfExactlyTheLimitIsTaken) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::dlq_traces_test

@@ -5,7 +5,7 @@
 
 #include "api/tests/fake_broker.h"
 
-namespace queen::api {
+namespace queen::api::ephemeral_test {
 namespace {
 
 std::shared_ptr<Sent> pop(Rig& rig, std::string query) {
@@ -123,4 +123,4 @@ TEST(EphemeralRoutes, AnEmptyGroupIsAnAbsentOne) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::ephemeral_test

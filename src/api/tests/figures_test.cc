@@ -5,7 +5,7 @@
 
 #include "api/tests/fake_broker.h"
 
-namespace queen::api {
+namespace queen::api::figures_test {
 namespace {
 
 using broker::Op;
@@ -370,4 +370,4 @@ TEST(DeadLetterSignatures, SumUpTheNewestLetters) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::figures_test

@@ -7,7 +7,7 @@
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
-namespace queen::api {
+namespace queen::api::groups_test {
 namespace {
 
 std::shared_ptr<Sent> call(Rig& rig, RouteHandler handler, std::vector<std::string> params,
@@ -329,4 +329,4 @@ TEST(Positions, AnswerARefusedBarrierAndADeadline) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::groups_test

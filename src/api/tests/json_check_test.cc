@@ -6,7 +6,7 @@
 
 #include "base/text.h"
 
-namespace queen::api {
+namespace queen::api::json_check_test {
 namespace {
 
 const std::vector<std::string> kGood = {
@@ -279,4 +279,4 @@ TEST(JsonProperty, GeneratedDocumentsPassAndTheirProperPrefixesDoNot) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::json_check_test

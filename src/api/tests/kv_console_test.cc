@@ -8,7 +8,7 @@
 #include "machine/effects.h"
 #include "machine/planner.h"
 
-namespace queen::api {
+namespace queen::api::kv_console_test {
 namespace {
 
 class KvConsole : public ::testing::Test {
@@ -83,4 +83,4 @@ TEST_F(KvConsole, RefusesQueryStrings) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::kv_console_test

@@ -7,7 +7,7 @@
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
-namespace queen::api {
+namespace queen::api::kv_test {
 namespace {
 
 using machine::KvKind;
@@ -419,4 +419,4 @@ TEST(KvPathRoutes, AnswerTheElementAlone) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::kv_test

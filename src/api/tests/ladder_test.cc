@@ -7,7 +7,7 @@
 
 #include "api/detail/allowance.h"
 
-namespace queen::api {
+namespace queen::api::ladder_test {
 namespace {
 
 using store::QuotaKind;
@@ -285,4 +285,4 @@ TEST(Allowance, CountsWhatIsInFlightThroughACount) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::ladder_test

@@ -6,7 +6,7 @@
 
 #include "api/tests/fake_broker.h"
 
-namespace queen::api {
+namespace queen::api::locks_test {
 namespace {
 
 using machine::KvFound;
@@ -355,4 +355,4 @@ TEST_F(Locks, ADeadlineThatPassesIsATimeout) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::locks_test

@@ -9,7 +9,7 @@
 
 #include "api/openapi/document.h"
 
-namespace queen::api {
+namespace queen::api::openapi_test {
 namespace {
 
 using simdjson::dom::element;
@@ -76,4 +76,4 @@ TEST(OpenApi, SaysTheAccessLevelAndTheVersion) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::openapi_test

@@ -8,7 +8,7 @@
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
-namespace queen::api {
+namespace queen::api::pop_test {
 namespace {
 
 using Params = std::map<std::string, std::string, std::less<>>;
@@ -306,4 +306,4 @@ TEST(PopRoute, PassesTheBrokersRefusalOn) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::pop_test

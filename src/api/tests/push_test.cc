@@ -8,7 +8,7 @@
 #include "base/hash.h"
 #include "qlog/record.h"
 
-namespace queen::api {
+namespace queen::api::push_test {
 namespace {
 
 std::string code_of(std::string_view body) {
@@ -265,4 +265,4 @@ TEST(PushRoute, AnswersTimeoutAtItsDeadlineAndNothingAfter) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::push_test

@@ -8,7 +8,7 @@
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
-namespace queen::api {
+namespace queen::api::reads_test {
 namespace {
 
 std::string many_entries(std::size_t count, const std::string& entry) {
@@ -313,4 +313,4 @@ TEST(QueuesAnswer, HasBothShapes) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::reads_test

@@ -7,7 +7,7 @@
 #include "api/detail/queues.h"
 #include "api/tests/fake_broker.h"
 
-namespace queen::api {
+namespace queen::api::resources_test {
 namespace {
 
 const Uuid kId = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
@@ -306,4 +306,4 @@ TEST(MessageRoute, HasTheDocumentedShape) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::resources_test

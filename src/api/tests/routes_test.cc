@@ -12,7 +12,7 @@
 #include "api/detail/push.h"
 #include "api/tests/fake_broker.h"
 
-namespace queen::api {
+namespace queen::api::routes_test {
 namespace {
 
 constexpr std::string_view kTenant = "01b7c0de-0001-7aaa-8bbb-00000000000a";
@@ -154,4 +154,4 @@ TEST(RouteTable, ServesEveryRouteAndAnswers404Elsewhere) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::routes_test

@@ -11,7 +11,7 @@
 #include "machine/planner.h"
 #include "qlog/record.h"
 
-namespace queen::api {
+namespace queen::api::seal_test {
 namespace {
 
 constexpr const char* kPush =
@@ -115,4 +115,4 @@ TEST(Sealing, OnePayloadForItsQueue) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::seal_test

@@ -7,7 +7,7 @@
 #include "machine/planner.h"
 #include "qlog/record.h"
 
-namespace queen::api {
+namespace queen::api::streams_test {
 namespace {
 
 constexpr const char* kQuery = "01b7c0df-1111-7222-8333-444455556666";
@@ -285,4 +285,4 @@ TEST(StreamsCycle, SealsWhatItPushesIntoAFlaggedQueueOnceAsked) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::streams_test

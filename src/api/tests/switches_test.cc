@@ -6,7 +6,7 @@
 #include "api/detail/kv.h"
 #include "api/tests/fake_broker.h"
 
-namespace queen::api {
+namespace queen::api::switches_test {
 namespace {
 
 std::string get(Rig& rig, RouteHandler handler) {
@@ -189,4 +189,4 @@ TEST(KeepCounting, EndsWithItsContext) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::switches_test

@@ -8,7 +8,7 @@
 #include "api/tests/fake_broker.h"
 #include "machine/planner.h"
 
-namespace queen::api {
+namespace queen::api::timers_test {
 namespace {
 
 using machine::TimerOp;
@@ -416,4 +416,4 @@ TEST(TransactionTimers, HaveNoCountOfTheirOwn) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::timers_test

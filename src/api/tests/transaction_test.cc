@@ -5,7 +5,7 @@
 
 #include "api/tests/fake_broker.h"
 
-namespace queen::api {
+namespace queen::api::transaction_test {
 namespace {
 
 using machine::TransactionCommand;
@@ -144,4 +144,4 @@ TEST(TransactionRoute, AnswersTheEnvelopeWhenTheEngineRefuses) {
 }
 
 }  // namespace
-}  // namespace queen::api
+}  // namespace queen::api::transaction_test

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace queen::app {
+namespace queen::app::heap_trim_test {
 namespace {
 
 constexpr std::uint64_t kMiB = 1ULL << 20;
@@ -59,4 +59,4 @@ TEST(HeapTrim, KnowsTheProcess) {
 }
 
 }  // namespace
-}  // namespace queen::app
+}  // namespace queen::app::heap_trim_test

@@ -8,7 +8,7 @@
 
 #include "source_dir.h"
 
-namespace queen::app {
+namespace queen::app::settings_test {
 namespace {
 
 Result<NodeSettings> read(const std::map<std::string, std::string>& environment) {
@@ -131,4 +131,4 @@ TEST(NodeSettings, UnknownVariablesAreToldWithTheNearestName) {
 }
 
 }  // namespace
-}  // namespace queen::app
+}  // namespace queen::app::settings_test

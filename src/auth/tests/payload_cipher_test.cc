@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 
-namespace queen::auth {
+namespace queen::auth::payload_cipher_test {
 namespace {
 
 // 00 01 .. 1f, and the iv a0 a1 .. af.
@@ -147,4 +147,4 @@ TEST(Envelope, RejectsEveryTruncation) {
 }
 
 }  // namespace
-}  // namespace queen::auth
+}  // namespace queen::auth::payload_cipher_test

@@ -9,7 +9,7 @@
 #include "base/ids.h"
 #include "base/task.h"
 
-namespace queen {
+namespace queen::base_test {
 namespace {
 
 TEST(ByteReader, StopsAtTheFirstFieldThatDoesNotFit) {
@@ -152,4 +152,4 @@ TEST(Signal, WakesWaitersOnceByEitherWay) {
 }
 
 }  // namespace
-}  // namespace queen
+}  // namespace queen::base_test

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-namespace queen {
+namespace queen::core_scrub_test {
 namespace {
 
 // Made at run time, so that the program's own text does not hold it.
@@ -55,4 +55,4 @@ TEST(CoreScrub, IgnoresWhatIsTooShortToBeFoundSafely) {
 }
 
 }  // namespace
-}  // namespace queen
+}  // namespace queen::core_scrub_test

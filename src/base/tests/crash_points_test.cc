@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-namespace queen {
+namespace queen::crash_points_test {
 namespace {
 
 struct Rig {
@@ -55,4 +55,4 @@ TEST(CrashPointsDeathTest, TheProcessSaysSoAndIsKilled) {
 }
 
 }  // namespace
-}  // namespace queen
+}  // namespace queen::crash_points_test

@@ -4,7 +4,7 @@
 
 #include <set>
 
-namespace queen {
+namespace queen::planted_bugs_test {
 namespace {
 
 TEST(PlantedBugs, EachHasANameOfItsOwnByWhichItIsFound) {
@@ -40,4 +40,4 @@ TEST(PlantedBugs, AreNotInAnOrdinaryBuild) {
 #endif
 
 }  // namespace
-}  // namespace queen
+}  // namespace queen::planted_bugs_test

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace queen {
+namespace queen::text_test {
 namespace {
 
 TEST(IsoMicros, RendersSixDigitsAndZ) {
@@ -87,4 +87,4 @@ TEST(Utf8, RefusesOverlongSurrogatesAndTooLarge) {
 }
 
 }  // namespace
-}  // namespace queen
+}  // namespace queen::text_test

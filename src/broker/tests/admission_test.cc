@@ -4,7 +4,7 @@
 
 #include <vector>
 
-namespace queen::broker {
+namespace queen::broker::admission_test {
 namespace {
 
 struct Rig {
@@ -104,4 +104,4 @@ TEST(Admission, ClosingRefusesWhoeverWaits) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::admission_test

@@ -10,9 +10,10 @@
 #include <map>
 #include <thread>
 
+#include "broker/settings.h"
 #include "broker/tests/waiting.h"
 
-namespace queen::broker {
+namespace queen::broker::broker_test {
 namespace {
 
 class BrokerTest : public ::testing::Test {
@@ -410,4 +411,4 @@ TEST_F(BrokerTest, ManyThreadsPushingKeepEveryPartitionGapless) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::broker_test

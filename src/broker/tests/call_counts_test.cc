@@ -4,7 +4,7 @@
 #include "broker/meter.h"
 #include "broker/tests/resources_rig.h"
 
-namespace queen::broker::testing {
+namespace queen::broker::testing::call_counts_test {
 namespace {
 
 class CallCountsTest : public ::testing::Test {
@@ -125,4 +125,4 @@ TEST_F(CallCountsTest, GaugesAreOfThisMoment) {
 }
 
 }  // namespace
-}  // namespace queen::broker::testing
+}  // namespace queen::broker::testing::call_counts_test

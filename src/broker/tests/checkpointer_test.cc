@@ -11,7 +11,7 @@
 #include "store/keys.h"
 #include "store/rows.h"
 
-namespace queen::broker {
+namespace queen::broker::checkpointer_test {
 namespace {
 
 using store::Keyspace;
@@ -209,4 +209,4 @@ TEST_F(CheckpointerTest, AStopWritesNothingAfterAFailureThatNobodyHasHeardOfYet)
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::checkpointer_test

@@ -9,9 +9,10 @@
 
 #include "broker/broker.h"
 #include "broker/groups.h"
+#include "broker/settings.h"
 #include "broker/tests/waiting.h"
 
-namespace queen::broker {
+namespace queen::broker::cold_rows_test {
 namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
@@ -350,4 +351,4 @@ TEST(ColdRows, DedupRefusesAMessageWhosePayloadRetentionRemoved) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::cold_rows_test

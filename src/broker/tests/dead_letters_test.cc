@@ -9,7 +9,7 @@
 #include "machine/planner.h"
 #include "store/keys.h"
 
-namespace queen::broker {
+namespace queen::broker::dead_letters_test {
 namespace {
 
 const std::string kOwner{kDefaultTenant};
@@ -200,4 +200,4 @@ TEST(DeleteDeadLetters, GoesInStepsUntilItsEndOrTheFirstRefusal) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::dead_letters_test

@@ -5,7 +5,7 @@
 
 #include "disk/ram_disk.h"
 
-namespace queen::broker {
+namespace queen::broker::disk_gate_test {
 namespace {
 
 constexpr std::uint64_t kMiB = 1ULL << 20;
@@ -126,4 +126,4 @@ TEST(DiskGate, ARefusalNamesWhatHoldsTheVolume) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::disk_gate_test

@@ -11,7 +11,7 @@
 #include "disk/ram_disk.h"
 #include "source_dir.h"
 
-namespace queen::broker {
+namespace queen::broker::figure_files_test {
 namespace {
 
 constexpr std::int64_t kHour = 3'600'000'000;
@@ -214,4 +214,4 @@ TEST_F(FigureFilesTest, GoOnAfterAnyCallFails) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::figure_files_test

@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace queen::broker {
+namespace queen::broker::growth_test {
 namespace {
 
 machine::Command of(machine::TransactionCommand body) {
@@ -46,4 +46,4 @@ TEST(Growth, AStreamsCycleGrowsByWhatItStores) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::growth_test

@@ -6,7 +6,7 @@
 #include "machine/effects.h"
 #include "machine/planner.h"
 
-namespace queen::broker {
+namespace queen::broker::kv_reads_test {
 namespace {
 
 const std::string kOwner{kDefaultTenant};
@@ -119,4 +119,4 @@ TEST_F(KvReadsTest, CountsTheBytesOfItsPageAndEndsAtFourMebibytes) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::kv_reads_test

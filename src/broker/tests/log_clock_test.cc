@@ -2,11 +2,12 @@
 
 #include <gtest/gtest.h>
 
-namespace queen::broker {
+#include "base/time_units.h"
+
+namespace queen::broker::log_clock_test {
 namespace {
 
 using Follow = LogClock::Follow;
-constexpr std::int64_t kHourUs = 3'600'000'000;
 
 // HD-27
 TEST(LogClock, GoesOnAtRealSpeedWhenTheWallClockGoesBack) {
@@ -56,4 +57,4 @@ TEST(LogClock, FollowingTheWallClockStandsNearlyStillUntilItCatchesUp) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::log_clock_test

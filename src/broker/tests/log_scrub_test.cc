@@ -5,7 +5,7 @@
 
 #include "disk/ram_disk.h"
 
-namespace queen::broker {
+namespace queen::broker::log_scrub_test {
 namespace {
 
 class NoLog final : public LogSink {
@@ -87,4 +87,4 @@ TEST(LogScrubPace, IsOffAtZeroAndEndsWhenStopped) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::log_scrub_test

@@ -3,7 +3,7 @@
 
 #include "broker/tests/resources_rig.h"
 
-namespace queen::broker {
+namespace queen::broker::message_reads_test {
 namespace {
 
 using machine::AckStatus;
@@ -236,4 +236,4 @@ TEST(MessageReads, DetailGivesUpAtItsDeadline) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::message_reads_test

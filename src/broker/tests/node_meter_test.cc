@@ -7,7 +7,7 @@
 #include "store/keys.h"
 #include "store/rows.h"
 
-namespace queen::broker {
+namespace queen::broker::node_meter_test {
 namespace {
 
 constexpr std::int64_t kMinute = 60'000'000;
@@ -214,4 +214,4 @@ TEST(QueueCells, AreBounded) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::node_meter_test

@@ -4,7 +4,7 @@
 
 #include "auth/payload_cipher.h"
 
-namespace queen::broker {
+namespace queen::broker::payload_opener_test {
 namespace {
 
 struct OpenerTest : ::testing::Test {
@@ -60,4 +60,4 @@ TEST_F(OpenerTest, LeavesWhatIsBeforeAndEverythingWithoutAKey) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::payload_opener_test

@@ -9,7 +9,7 @@
 #include "store/rows.h"
 #include "store/store.h"
 
-namespace queen::broker {
+namespace queen::broker::placement_test {
 namespace {
 
 constexpr std::string_view kTenant = kDefaultTenant;
@@ -97,4 +97,4 @@ TEST_F(Placement, APartitionThatIsOnlyPlannedHasItsLog) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::placement_test

@@ -9,9 +9,10 @@
 #include <thread>
 
 #include "broker/broker.h"
+#include "broker/settings.h"
 #include "disk/gated_disk.h"
 
-namespace queen::broker {
+namespace queen::broker::planning_test {
 namespace {
 
 class PlanningTest : public ::testing::Test {
@@ -211,4 +212,4 @@ TEST_F(PlanningTest, APopNearItsDeadlineIsAnsweredEmptyAndClaimsNothing) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::planning_test

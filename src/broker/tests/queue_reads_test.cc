@@ -3,7 +3,7 @@
 
 #include "broker/tests/resources_rig.h"
 
-namespace queen::broker {
+namespace queen::broker::queue_reads_test {
 namespace {
 
 using machine::AckStatus;
@@ -231,4 +231,4 @@ TEST(QueueReads, ABarrierPassesAndAStoppedNodeRefusesIt) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::queue_reads_test

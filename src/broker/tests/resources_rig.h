@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "broker/resources.h"
+#include "broker/settings.h"
 #include "broker/tests/waiting.h"
 
 namespace queen::broker::testing {

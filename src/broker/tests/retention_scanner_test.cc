@@ -4,13 +4,14 @@
 #include <gtest/gtest.h>
 
 #include "base/text.h"
+#include "broker/settings.h"
 #include "disk/ram_disk.h"
 #include "machine/apply.h"
 #include "machine/planner.h"
 #include "store/keys.h"
 #include "store/rows.h"
 
-namespace queen::broker {
+namespace queen::broker::retention_scanner_test {
 namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
@@ -341,4 +342,4 @@ TEST_F(RetentionScan, TellsWhatOnlyTheHoldOfASinkKeeps) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::retention_scanner_test

@@ -12,11 +12,12 @@
 #include <mutex>
 
 #include "broker/broker.h"
+#include "broker/settings.h"
 #include "store/checkpoint_file.h"
 #include "store/keys.h"
 #include "store/rows.h"
 
-namespace queen::broker {
+namespace queen::broker::store_refusal_test {
 namespace {
 
 using ::testing::AllOf;
@@ -247,4 +248,4 @@ TEST_F(StoreRefusalTest, OlderOfTwoCheckpointsRecoversToTheSameState) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::store_refusal_test

@@ -4,15 +4,15 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/time_units.h"
 #include "store/checkpoint_file.h"
 #include "store/keys.h"
 
-namespace queen::broker {
+namespace queen::broker::store_scrub_test {
 namespace {
 
 using store::Keyspace;
 
-constexpr std::int64_t kSecondUs = 1'000'000;
 constexpr std::size_t kRows = 5'000;
 
 class FixedRandom final : public Random {
@@ -114,4 +114,4 @@ TEST_F(StoreScrubTest, WholeStoreIsVerifiedAtOnce) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::store_scrub_test

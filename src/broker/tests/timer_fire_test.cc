@@ -5,12 +5,13 @@
 
 #include <deque>
 
+#include "broker/settings.h"
 #include "broker/timer_due.h"
 #include "broker/timer_reads.h"
 #include "machine/planner.h"
 #include "qlog/record.h"
 
-namespace queen::broker {
+namespace queen::broker::timer_fire_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -368,4 +369,4 @@ TEST_F(TimerReadsTest, CountIsExactOverMoreThanAStep) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::timer_fire_test

@@ -8,7 +8,7 @@
 #include "machine/effects.h"
 #include "machine/planner.h"
 
-namespace queen::broker {
+namespace queen::broker::traces_test {
 namespace {
 
 const std::string kOwner{kDefaultTenant};
@@ -148,4 +148,4 @@ TEST(TraceSweepTest, GoesOnAtOnceWhileThereAreMore) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::traces_test

@@ -10,7 +10,7 @@
 #include "store/keys.h"
 #include "store/rows.h"
 
-namespace queen::broker {
+namespace queen::broker::upkeep_test {
 namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
@@ -293,4 +293,4 @@ TEST_F(UpkeepTest, ASealThatFailsStopsTheNode) {
 }
 
 }  // namespace
-}  // namespace queen::broker
+}  // namespace queen::broker::upkeep_test

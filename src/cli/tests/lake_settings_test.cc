@@ -7,7 +7,7 @@
 
 #include "cli/broker_log.h"
 
-namespace queen::cli {
+namespace queen::cli::lake_settings_test {
 namespace {
 
 using testing::HasSubstr;
@@ -115,4 +115,4 @@ TEST(ConnectBroker, SaysWhenNobodyAnswers) {
 }
 
 }  // namespace
-}  // namespace queen::cli
+}  // namespace queen::cli::lake_settings_test

@@ -5,7 +5,7 @@
 
 #include "sample_lake.h"
 
-namespace queen::cli {
+namespace queen::cli::lake_show_test {
 namespace {
 
 using testing::ElementsAre;
@@ -139,4 +139,4 @@ TEST(LakeList, SaysBoundsInIsoAndKeysAsJson) {
 }
 
 }  // namespace
-}  // namespace queen::cli
+}  // namespace queen::cli::lake_show_test

@@ -5,7 +5,7 @@
 
 #include "sample_lake.h"
 
-namespace queen::cli {
+namespace queen::cli::lake_verify_test {
 namespace {
 
 using Reasons = std::set<std::string>;
@@ -351,4 +351,4 @@ TEST(LakeReport, SaysReasonAndPlaceOfEachFinding) {
 }
 
 }  // namespace
-}  // namespace queen::cli
+}  // namespace queen::cli::lake_verify_test

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace queen::config {
+namespace queen::config::settings_test {
 namespace {
 
 Result<Values> read(std::map<std::string, std::string> environment) {
@@ -78,4 +78,4 @@ TEST(Settings, EveryRowHasAHelpSentenceAndASection) {
 }
 
 }  // namespace
-}  // namespace queen::config
+}  // namespace queen::config::settings_test

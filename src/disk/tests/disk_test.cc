@@ -11,7 +11,7 @@
 
 #include "disk/ram_disk.h"
 
-namespace queen::disk {
+namespace queen::disk::disk_test {
 namespace {
 
 class AnyDisk : public testing::TestWithParam<const char*> {
@@ -372,4 +372,4 @@ TEST(RamDisk, SaysWhenItIsAboutToChange) {
 }
 
 }  // namespace
-}  // namespace queen::disk
+}  // namespace queen::disk::disk_test

@@ -12,7 +12,7 @@
 #include "disk/disk.h"
 #include "disk/ram_disk.h"
 
-namespace queen::disk {
+namespace queen::disk::mapped_reads_test {
 namespace {
 
 constexpr std::size_t kPage = 4096;
@@ -146,4 +146,4 @@ TEST(BusErrors, SixtyFourReadersAtATimeHaveTheirOwnSlot) {
 }
 
 }  // namespace
-}  // namespace queen::disk
+}  // namespace queen::disk::mapped_reads_test

@@ -9,7 +9,7 @@
 
 #include "ephemeral/tests/rig.h"
 
-namespace queen::ephemeral {
+namespace queen::ephemeral::engine_random_test {
 namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
@@ -369,4 +369,4 @@ TEST(EphemeralRandom, ParkedPopsLoseNothingAndRepeatNothing) {
 }
 
 }  // namespace
-}  // namespace queen::ephemeral
+}  // namespace queen::ephemeral::engine_random_test

@@ -4,7 +4,7 @@
 #include "ephemeral/message_id.h"
 #include "ephemeral/tests/rig.h"
 
-namespace queen::ephemeral {
+namespace queen::ephemeral::engine_test {
 namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
@@ -461,10 +461,10 @@ TEST(Ephemeral, ReturnsEveryByteItTook) {
 
 TEST(Ephemeral, KeepsTenantsApart) {
   Rig rig;
-  rig.engine.push({"00000000-0000-0000-0000-00000000000a", "q"}, "p", {"1"}, {});
+  ASSERT_TRUE(rig.engine.push({"00000000-0000-0000-0000-00000000000a", "q"}, "p", {"1"}, {}));
   EXPECT_EQ(rig.pop("q")->text(), "");
   EXPECT_EQ(rig.engine.queues("00000000-0000-0000-0000-00000000000a").size(), 1U);
 }
 
 }  // namespace
-}  // namespace queen::ephemeral
+}  // namespace queen::ephemeral::engine_test

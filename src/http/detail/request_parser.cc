@@ -60,8 +60,6 @@ void HeadParser::on_response_impl(int, text, int, error_code& error) {
 }
 
 void HeadParser::on_field_impl(field name, text name_text, text value, error_code& error) {
-  // Trailers come through here too; nothing in them may change the request.
-  if (head_done_) return;
   switch (name) {
     case field::transfer_encoding:
       if (version_ == 10) error = beast::http::error::bad_transfer_encoding;
@@ -81,9 +79,7 @@ void HeadParser::on_field_impl(field name, text name_text, text value, error_cod
   }
 }
 
-void HeadParser::on_header_impl(error_code&) {
-  head_done_ = true;
-}
+void HeadParser::on_header_impl(error_code&) {}
 void HeadParser::on_body_init_impl(const boost::optional<std::uint64_t>&, error_code&) {}
 void HeadParser::on_chunk_header_impl(std::uint64_t, text, error_code&) {}
 void HeadParser::on_finish_impl(error_code&) {}

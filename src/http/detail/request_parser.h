@@ -51,6 +51,8 @@ class HeadParser final : public beast::http::basic_parser<true> {
   void on_request_impl(verb method, text method_text, text target, int version, error_code& error) override;
   void on_response_impl(int code, text reason, int version, error_code& error) override;
   void on_field_impl(field name, text name_text, text value, error_code& error) override;
+  // Nothing in a trailer may change the request.
+  void on_trailer_field_impl(field, text, text, error_code&) override {}
   void on_header_impl(error_code& error) override;
   void on_body_init_impl(const boost::optional<std::uint64_t>& length, error_code& error) override;
   std::size_t on_body_impl(text body, error_code& error) override;
@@ -63,7 +65,6 @@ class HeadParser final : public beast::http::basic_parser<true> {
   int refused_status_ = 0;
   bool expects_continue_ = false;
   bool is_head_method_ = false;
-  bool head_done_ = false;
 };
 
 // One request after the other from one connection. One thread at a time.

@@ -6,7 +6,7 @@
 
 #include "http/tests/test_client.h"
 
-namespace queen::http::test {
+namespace queen::http::test::gate_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -139,4 +139,4 @@ TEST_F(HttpGate, MayOpenAfterTheServerIsGone) {
 }
 
 }  // namespace
-}  // namespace queen::http::test
+}  // namespace queen::http::test::gate_test

@@ -7,7 +7,7 @@
 
 #include "http/tests/test_client.h"
 
-namespace queen::http::test {
+namespace queen::http::test::life_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -17,7 +17,7 @@ using HttpLife = ServerTest;
 constexpr std::int64_t kLongGraceUs = 600'000'000;
 
 // A sanitizer's shadow memory multiplies what a connection costs.
-#if defined(__SANITIZE_THREAD__) || defined(__SANITIZE_ADDRESS__)
+#if __has_feature(thread_sanitizer) || __has_feature(address_sanitizer)
 constexpr std::size_t kBytesPerIdleConnection = 64U << 10;
 #else
 constexpr std::size_t kBytesPerIdleConnection = 4U << 10;
@@ -167,7 +167,7 @@ TEST_F(HttpLife, ManyIdleConnectionsCostLittleAndStayUsable) {
 
 // The limit is the whole process's, so the test takes all descriptors and gives one back.
 TEST_F(HttpLife, ShortageOfDescriptorsIsWaitedOut) {
-#ifdef __SANITIZE_ADDRESS__
+#if __has_feature(address_sanitizer)
   GTEST_SKIP()
       << "UBSan's vptr check opens a pipe to look at an address, and this test leaves it no descriptor";
 #endif
@@ -198,4 +198,4 @@ TEST_F(HttpLife, ShortageOfDescriptorsIsWaitedOut) {
 }
 
 }  // namespace
-}  // namespace queen::http::test
+}  // namespace queen::http::test::life_test

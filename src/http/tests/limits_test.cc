@@ -6,7 +6,7 @@
 
 #include "http/tests/test_client.h"
 
-namespace queen::http::test {
+namespace queen::http::test::limits_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -181,4 +181,4 @@ TEST_F(HttpLimits, PeerThatReadsSlowlyButReadsIsKept) {
 }
 
 }  // namespace
-}  // namespace queen::http::test
+}  // namespace queen::http::test::limits_test

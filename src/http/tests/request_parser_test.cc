@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-namespace queen::http::detail {
+namespace queen::http::detail::request_parser_test {
 namespace {
 
 constexpr ParserLimits kLimits{.body_bytes_max = 1 << 20, .header_bytes_max = 4096};
@@ -163,4 +163,4 @@ TEST(RequestParser, KeepAliveFollowsVersionAndHeader) {
 }
 
 }  // namespace
-}  // namespace queen::http::detail
+}  // namespace queen::http::detail::request_parser_test

@@ -5,7 +5,7 @@
 #include "base/text.h"
 #include "http/server.h"
 
-namespace queen::http {
+namespace queen::http::routes_test {
 namespace {
 
 // Handlers are told apart by the status that they would answer; this one only needs to exist.
@@ -154,4 +154,4 @@ RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedCatchAllsComeBack,
 }
 
 }  // namespace
-}  // namespace queen::http
+}  // namespace queen::http::routes_test

@@ -5,7 +5,7 @@
 
 #include "http/tests/test_client.h"
 
-namespace queen::http::test {
+namespace queen::http::test::server_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -239,4 +239,4 @@ TEST_F(HttpServer, ClientThatOnlyFinishedSendingIsAnswered) {
 }
 
 }  // namespace
-}  // namespace queen::http::test
+}  // namespace queen::http::test::server_test

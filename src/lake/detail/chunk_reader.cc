@@ -12,7 +12,7 @@ namespace queen::lake {
 namespace {
 
 // Levels stand in front of the values, and a page of one value may have any size that a value may have.
-constexpr std::size_t kLevelBytesMax = 4096;
+constexpr std::size_t kLevelBytesAccepted = 4096;
 
 Error damaged(std::string_view why) {
   return {Errc::corrupt, fmt::format("a column of the Parquet object is damaged: {}", why)};
@@ -21,7 +21,7 @@ Error damaged(std::string_view why) {
 bool is_reasonable(const PageFacts& page) {
   if (page.type == PageType::dictionary) return page.plain_bytes <= kPageBytesMax;
   const std::size_t values_max = page.values == 1 ? kValueBytesMax : kPageBytesMax;
-  return page.values <= kPageRowsMax && page.plain_bytes <= values_max + kLevelBytesMax;
+  return page.values <= kPageRowsMax && page.plain_bytes <= values_max + kLevelBytesAccepted;
 }
 
 }  // namespace

@@ -38,7 +38,7 @@ void append_block(Bytes& to, Deltas& deltas, std::size_t count) {
     append_packed(to, std::span(deltas).subspan(i * kMiniblockDeltas, kMiniblockDeltas), widths[i]);
 }
 
-Error damaged() {
+Error damaged_deltas() {
   return {Errc::corrupt, "a page of packed deltas is damaged"};
 }
 
@@ -76,7 +76,7 @@ void append_delta_binary(Bytes& to, std::span<const std::int64_t> values) {
 Result<std::vector<std::int64_t>> read_delta_binary(BytesView bytes, std::uint32_t count) {
   ByteReader from(bytes);
   const bool shape = read_varint(from) == kBlockDeltas && read_varint(from) == kMiniblocks;
-  if (!shape || count == 0 || read_varint(from) != count) return damaged();
+  if (!shape || count == 0 || read_varint(from) != count) return damaged_deltas();
   std::vector<std::int64_t> values;
   values.reserve(count);
   std::uint64_t value = unzigzag(read_varint(from));
@@ -84,13 +84,13 @@ Result<std::vector<std::int64_t>> read_delta_binary(BytesView bytes, std::uint32
   Deltas deltas{};
   while (values.size() < count) {
     const std::size_t block = std::min<std::size_t>(kBlockDeltas, count - values.size());
-    if (!read_block(from, block, deltas)) return damaged();
+    if (!read_block(from, block, deltas)) return damaged_deltas();
     for (std::size_t i = 0; i < block; ++i) {
       value += deltas[i];
       values.push_back(static_cast<std::int64_t>(value));
     }
   }
-  if (!from.done()) return damaged();
+  if (!from.done()) return damaged_deltas();
   return values;
 }
 

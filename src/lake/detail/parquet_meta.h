@@ -16,6 +16,8 @@
 
 namespace queen::lake {
 
+inline constexpr BytesView kMagic = "PAR1";  // at both ends of a file
+
 // In the order of the schema.
 enum class Column : std::uint8_t { partition, offset, transaction_id, ts, payload };
 inline constexpr std::size_t kColumns = 5;

@@ -28,7 +28,7 @@ void append_groups(Bytes& to, std::vector<std::uint64_t>& values, unsigned width
   values.clear();
 }
 
-Error damaged() {
+Error damaged_runs() {
   return {Errc::corrupt, "a page of runs is damaged"};
 }
 
@@ -89,13 +89,13 @@ Result<std::vector<std::uint32_t>> read_hybrid(BytesView bytes, unsigned width, 
   values.reserve(count);
   while (values.size() < count) {
     const std::uint64_t header = read_varint(from);
-    if (!from.ok()) return damaged();
+    if (!from.ok()) return damaged_runs();
     const auto wanted = static_cast<std::uint32_t>(count - values.size());
     const bool read = (header & 1) == 0 ? read_run(from, header >> 1, width, wanted, values)
                                         : read_groups(from, header >> 1, width, wanted, values);
-    if (!read) return damaged();
+    if (!read) return damaged_runs();
   }
-  if (!from.done()) return damaged();
+  if (!from.done()) return damaged_runs();
   return values;
 }
 

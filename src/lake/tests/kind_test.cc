@@ -2,7 +2,7 @@
 
 #include "lake_test_support.h"
 
-namespace queen::lake {
+namespace queen::lake::kind_test {
 namespace {
 
 constexpr Codec kCodecs[] = {Codec::zstd, Codec::gzip, Codec::none, Codec::snappy};
@@ -33,11 +33,11 @@ TEST(Kind, ExtensionsAndContentTypes) {
 }
 
 TEST(Kind, WriterStringsNameFormatCodecAndGeneration) {
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 jsonl+zstd/1");
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::gzip}, "1.2.3"), "queen-s3/1.2.3 jsonl+gzip/1");
-  EXPECT_EQ(writer_string({Format::jsonl, Codec::none}, "1.2.3"), "queen-s3/1.2.3 jsonl/1");
-  EXPECT_EQ(writer_string({Format::parquet, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 parquet+zstd/1");
-  EXPECT_EQ(writer_string({Format::parquet, Codec::snappy}, "1.2.3"), "queen-s3/1.2.3 parquet+snappy/1");
+  EXPECT_EQ(writer_string({Format::jsonl, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 jsonl+zstd/2");
+  EXPECT_EQ(writer_string({Format::jsonl, Codec::gzip}, "1.2.3"), "queen-s3/1.2.3 jsonl+gzip/2");
+  EXPECT_EQ(writer_string({Format::jsonl, Codec::none}, "1.2.3"), "queen-s3/1.2.3 jsonl/2");
+  EXPECT_EQ(writer_string({Format::parquet, Codec::zstd}, "1.2.3"), "queen-s3/1.2.3 parquet+zstd/2");
+  EXPECT_EQ(writer_string({Format::parquet, Codec::snappy}, "1.2.3"), "queen-s3/1.2.3 parquet+snappy/2");
 }
 
 // What holds of every writer.
@@ -100,4 +100,4 @@ TEST(EveryWriter, ARefusedRecordLeavesNoTrace) {
 }
 
 }  // namespace
-}  // namespace queen::lake
+}  // namespace queen::lake::kind_test

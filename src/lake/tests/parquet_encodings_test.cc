@@ -12,7 +12,7 @@
 #include "lake/detail/delta_binary.h"
 #include "lake/detail/rle_hybrid.h"
 
-namespace queen::lake {
+namespace queen::lake::parquet_encodings_test {
 namespace {
 
 Bytes packed(const std::vector<std::int64_t>& values) {
@@ -187,4 +187,4 @@ TEST(Int64Bounds, AreExactAndLittleEndian) {
 }
 
 }  // namespace
-}  // namespace queen::lake
+}  // namespace queen::lake::parquet_encodings_test

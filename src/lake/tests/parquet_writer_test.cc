@@ -2,7 +2,7 @@
 
 #include "parquet_test_support.h"
 
-namespace queen::lake {
+namespace queen::lake::parquet_writer_test {
 namespace {
 
 constexpr Codec kCodecs[] = {Codec::zstd, Codec::snappy};
@@ -33,9 +33,9 @@ std::vector<std::int64_t> rows_of_groups(const wire::Footer& footer) {
 
 // The bytes themselves: a change here needs a higher kWriterGeneration and new files.
 TEST(ParquetWriter, EncodesExactlyAsGolden) {
-  ASSERT_EQ(kWriterGeneration, 1);
-  EXPECT_EQ(hex_lower(sample_object(Codec::zstd)), hex_lower(golden("parquet-zstd-v1.hex")));
-  EXPECT_EQ(hex_lower(sample_object(Codec::snappy)), hex_lower(golden("parquet-snappy-v1.hex")));
+  ASSERT_EQ(kWriterGeneration, 2);
+  EXPECT_EQ(hex_lower(sample_object(Codec::zstd)), hex_lower(golden("parquet-zstd-v2.hex")));
+  EXPECT_EQ(hex_lower(sample_object(Codec::snappy)), hex_lower(golden("parquet-snappy-v2.hex")));
 }
 
 TEST(ParquetFooter, SchemaIsOurs) {
@@ -69,7 +69,7 @@ TEST(ParquetFooter, SaysVersionWriterOrderAndOrigin) {
   const wire::Footer footer = footer_of(sample_object(Codec::snappy));
   EXPECT_EQ(footer.version, 1);
   EXPECT_EQ(footer.rows, 4);
-  EXPECT_EQ(footer.created_by, "queen-s3 version 1.2.3 (build 1)");
+  EXPECT_EQ(footer.created_by, "queen-s3 version 1.2.3 (build 2)");
   ASSERT_EQ(footer.column_orders.size(), 5U);
   for (const wire::ColumnOrder& order : footer.column_orders) EXPECT_TRUE(order.__isset.by_type);
   ASSERT_EQ(footer.key_values.size(), 3U);
@@ -293,4 +293,4 @@ TEST(ParquetWriter, JsonOf200BytesCompressesBelowHalf) {
 }
 
 }  // namespace
-}  // namespace queen::lake
+}  // namespace queen::lake::parquet_writer_test

@@ -9,7 +9,7 @@
 #include "lake/detail/writers.h"
 #include "lake_test_support.h"
 
-namespace queen::lake {
+namespace queen::lake::record_reader_test {
 namespace {
 
 std::string key_of(Kind kind) {
@@ -43,6 +43,16 @@ std::vector<std::string> shown(const std::vector<ReadRecord>& records) {
   std::vector<std::string> lines;
   for (const ReadRecord& record : records) lines.push_back(shown(record));
   return lines;
+}
+
+TEST(RecordReader, ReadsParquetOfTheFirstWriterGeneration) {
+  for (const std::string codec : {"zstd", "snappy"}) {
+    const Read old = read_all("w.parquet", golden("parquet-" + codec + "-v1.hex"));
+    EXPECT_FALSE(old.error);
+    EXPECT_EQ(old.records.size(), sample_records().size());
+    EXPECT_EQ(shown(old.records),
+              shown(read_all("w.parquet", golden("parquet-" + codec + "-v2.hex")).records));
+  }
 }
 
 TEST(RecordReader, KnowsFormatsByTheirExtension) {
@@ -216,4 +226,4 @@ TEST(RecordReader, TakesNoLineThatOurWriterDoesNotWrite) {
 }
 
 }  // namespace
-}  // namespace queen::lake
+}  // namespace queen::lake::record_reader_test

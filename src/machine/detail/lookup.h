@@ -10,6 +10,7 @@
 #include "base/invariant.h"
 #include "base/planted_bugs.h"
 #include "base/result.h"
+#include "base/time_units.h"
 #include "machine/subscription.h"
 #include "store/keys.h"
 #include "store/rows.h"
@@ -19,8 +20,6 @@ namespace queen::machine::detail {
 
 using store::Keyspace;
 using store::View;
-
-constexpr std::int64_t kSecondUs = 1'000'000;
 
 // A row, or nothing when there is none. Errors: corrupt.
 template <class Row>

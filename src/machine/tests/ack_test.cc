@@ -2,7 +2,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::ack_test {
 namespace {
 
 using namespace testing;
@@ -316,4 +316,4 @@ TEST_F(Ack, RepeatedIdsOfOneBatchStandForTheirMessagesInOrder) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::ack_test

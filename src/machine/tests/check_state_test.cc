@@ -3,7 +3,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::check_state_test {
 namespace {
 
 using store::Keyspace;
@@ -85,4 +85,4 @@ TEST(CheckState, NamesKeyspaceAndKey) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::check_state_test

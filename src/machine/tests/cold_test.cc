@@ -8,7 +8,7 @@
 #include "machine/detail/lookup.h"
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::cold_test {
 namespace {
 
 using namespace testing;
@@ -423,4 +423,4 @@ TEST(ColdEquivalence, ARandomScriptGetsTheSameAnswersWithAndWithoutRows) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::cold_test

@@ -3,7 +3,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::cut_claim_test {
 namespace {
 
 using namespace testing;
@@ -84,4 +84,4 @@ TEST_F(CutClaim, ALeaseEndsWithWhatWasHandedOutSoThatItsAckReleasesIt) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::cut_claim_test

@@ -7,7 +7,7 @@
 #include <boost/multiprecision/cpp_int.hpp>
 #include <cstdlib>
 
-namespace queen::machine {
+namespace queen::machine::decimal_test {
 namespace {
 
 using Big = boost::multiprecision::cpp_int;
@@ -175,4 +175,4 @@ TEST(Decimal, ComparesAcrossTheEndOfItsRange) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::decimal_test

@@ -3,7 +3,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::delete_test {
 namespace {
 
 using namespace testing;
@@ -199,4 +199,4 @@ TEST(Deletions, OfWhatIsNotThereChangeNothing) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::delete_test

@@ -5,7 +5,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::discovery_test {
 namespace {
 
 using namespace testing;
@@ -135,4 +135,4 @@ TEST_F(Discovery, OtherTenantsQueuesAreNotSeen) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::discovery_test

@@ -3,7 +3,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::dlq_test {
 namespace {
 
 using namespace testing;
@@ -173,4 +173,4 @@ TEST(DeadLetterReplay, TakesOneOfTwoDeadLettersAtOnePosition) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::dlq_test

@@ -10,7 +10,7 @@
 #include "machine/tests/samples.h"
 #include "source_dir.h"
 
-namespace queen::machine {
+namespace queen::machine::effects_test {
 namespace {
 
 using namespace testing;
@@ -218,4 +218,4 @@ INSTANTIATE_TEST_SUITE_P(Rules, EntryValidity, ::testing::ValuesIn(kBroken),
                          [](const auto& each) { return each.param.name; });
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::effects_test

@@ -11,7 +11,7 @@
 #include "machine/tests/harness.h"
 #include "store/overlay.h"
 
-namespace queen::machine {
+namespace queen::machine::everything_test {
 namespace {
 
 using namespace testing;
@@ -308,4 +308,4 @@ TEST(DigestChain, TellsApartNodesThatWentThroughDifferentStates) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::everything_test

@@ -6,7 +6,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::kv_incr_test {
 namespace {
 
 using namespace testing;
@@ -290,4 +290,4 @@ RC_GTEST_PROP(KvCalls, AreWholeInOrderOfKeysAndVersionsAscend, ()) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::kv_incr_test

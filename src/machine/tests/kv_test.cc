@@ -5,7 +5,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::kv_test {
 namespace {
 
 using namespace testing;
@@ -275,4 +275,4 @@ INSTANTIATE_TEST_SUITE_P(
     [](const auto& each) { return each.param.name; });
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::kv_test

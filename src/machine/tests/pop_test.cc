@@ -4,7 +4,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::pop_test {
 namespace {
 
 using namespace testing;
@@ -416,4 +416,4 @@ TEST_F(Pop, RetentionMovesTheStartAndAnEmptiedPartitionMovesTheCursor) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::pop_test

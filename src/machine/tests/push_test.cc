@@ -8,7 +8,7 @@
 #include "machine/tests/harness.h"
 #include "store/overlay.h"
 
-namespace queen::machine {
+namespace queen::machine::push_test {
 namespace {
 
 using namespace testing;
@@ -267,4 +267,4 @@ TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::push_test

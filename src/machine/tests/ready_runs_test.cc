@@ -8,7 +8,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::ready_runs_test {
 namespace {
 
 using namespace testing;
@@ -144,4 +144,4 @@ TEST(ReadyRuns, AShorterWindowLetsGoAtOnce) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::ready_runs_test

@@ -8,7 +8,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::replay_test {
 namespace {
 
 using namespace testing;
@@ -280,4 +280,4 @@ TEST(Apply, NamesWhenSomethingOfAQueueIsReadyLater) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::replay_test

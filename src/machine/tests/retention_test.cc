@@ -5,7 +5,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::retention_test {
 namespace {
 
 using namespace testing;
@@ -321,4 +321,4 @@ TEST_F(Retention, APartitionWithADeadLetterIsNotRemoved) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::retention_test

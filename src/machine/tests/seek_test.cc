@@ -3,7 +3,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::seek_test {
 namespace {
 
 using namespace testing;
@@ -318,4 +318,4 @@ TEST(Barrier, ChangesNothing) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::seek_test

@@ -6,7 +6,7 @@
 #include "machine/retention.h"
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::streams_test {
 namespace {
 
 using namespace testing;
@@ -398,4 +398,4 @@ TEST(StreamsState, IsCheckedAgainstQueriesAndPartitions) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::streams_test

@@ -7,7 +7,7 @@
 #include "machine/check_state.h"
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::timer_test {
 namespace {
 
 using namespace testing;
@@ -434,4 +434,4 @@ TEST_F(Timers, AppliedTellsWhenTheFirstScheduledOneIsDue) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::timer_test

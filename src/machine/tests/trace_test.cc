@@ -4,7 +4,7 @@
 #include "machine/check_state.h"
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::trace_test {
 namespace {
 
 using namespace testing;
@@ -119,4 +119,4 @@ TEST(CheckState, TellsATraceThatItsIndexesDoNotName) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::trace_test

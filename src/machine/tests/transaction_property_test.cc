@@ -9,7 +9,7 @@
 #include "machine/check_state.h"
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::transaction_property_test {
 namespace {
 
 using namespace testing;
@@ -219,4 +219,4 @@ RC_GTEST_PROP(TransactionProperty, OneThatTakesPlaceDoesWhatItsPartsDo, ()) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::transaction_property_test

@@ -3,7 +3,7 @@
 
 #include "machine/tests/harness.h"
 
-namespace queen::machine {
+namespace queen::machine::transaction_test {
 namespace {
 
 using namespace testing;
@@ -352,4 +352,4 @@ TEST_F(Transaction, WithoutAnEffectItIsNotLogged) {
 }
 
 }  // namespace
-}  // namespace queen::machine
+}  // namespace queen::machine::transaction_test

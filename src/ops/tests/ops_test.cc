@@ -3,7 +3,7 @@
 
 #include <gtest/gtest.h>
 
-namespace queen::ops {
+namespace queen::ops::ops_test {
 namespace {
 
 broker::Health ready() {
@@ -117,4 +117,4 @@ TEST(StartingRoutes, AnswerEveryPathAndMethod) {
 }
 
 }  // namespace
-}  // namespace queen::ops
+}  // namespace queen::ops::ops_test

@@ -5,7 +5,7 @@
 
 #include "ops/ops.h"
 
-namespace queen::ops {
+namespace queen::ops::prometheus_test {
 namespace {
 
 using Type = PrometheusText::Type;
@@ -74,4 +74,4 @@ TEST(MetricsAnswer, SumsUpTheProcess) {
 }
 
 }  // namespace
-}  // namespace queen::ops
+}  // namespace queen::ops::prometheus_test

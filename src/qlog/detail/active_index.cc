@@ -18,11 +18,11 @@ constexpr std::size_t kFirstTable = 8;
 // Slots read ahead while the table grows: each names a record somewhere in memory.
 constexpr std::size_t kPrefetch = 16;
 
-struct Place {
+struct ChunkSlot {
   std::size_t chunk = 0, at = 0;
 };
 
-Place place_of(std::size_t i) {
+ChunkSlot place_of(std::size_t i) {
   if (i >= kInDoubling) return {kDoublings + (i - kInDoubling) / kLastChunk, (i - kInDoubling) % kLastChunk};
   const std::size_t chunk = static_cast<std::size_t>(std::bit_width(i / kFirstChunk + 1)) - 1;
   return {chunk, i - kFirstChunk * ((std::size_t{1} << chunk) - 1)};
@@ -51,12 +51,12 @@ IndexRecord ActiveIndex::record_of(const Node& node) {
 }
 
 ActiveIndex::Node& ActiveIndex::at(std::size_t i) const {
-  const Place place = place_of(i);
+  const ChunkSlot place = place_of(i);
   return chunks_[place.chunk][place.at];
 }
 
 ActiveIndex::Node& ActiveIndex::push() {
-  const Place place = place_of(size_++);
+  const ChunkSlot place = place_of(size_++);
   if (place.chunk == chunks_.size())
     chunks_.push_back(std::make_unique_for_overwrite<Node[]>(chunk_records(place.chunk)));
   return chunks_[place.chunk][place.at];

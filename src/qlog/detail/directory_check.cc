@@ -11,8 +11,8 @@ namespace queen::qlog::detail {
 namespace {
 
 constexpr std::size_t kSectorBytes = 512;
-// In the header: the number of rows, then that of the files; and the check of all before it.
-constexpr std::size_t kRowsAt = 16, kHeaderCheckAt = 48;
+// In the header: the number of rows, then that of the files.
+constexpr std::size_t kRowsAt = 16;
 // As many uncovered files make a node build one: detail/directory_builder.cc.
 constexpr std::size_t kFilesWithoutOne = 16;
 
@@ -31,7 +31,8 @@ bool cut_short_by_a_crash(BytesView bytes) {
   const auto rows = reader.le<std::uint64_t>();
   const auto files = reader.le<std::uint32_t>();
   // A header that is damaged itself says nothing about the length.
-  if (xxh3_64(bytes.substr(0, kHeaderCheckAt)) != load_le<std::uint64_t>(bytes.data() + kHeaderCheckAt))
+  if (xxh3_64(bytes.substr(0, kDirectoryChecksumAt)) !=
+      load_le<std::uint64_t>(bytes.data() + kDirectoryChecksumAt))
     return false;
   const std::uint64_t content = bytes.size() - kDirectoryHeaderBytes;
   const std::uint64_t files_bytes = std::uint64_t{files} * sizeof(std::uint32_t);

@@ -8,10 +8,9 @@
 namespace queen::qlog::detail {
 namespace {
 
-constexpr std::string_view kMagic{"QDIRX1\0\0", 8};
-constexpr std::size_t kHeaderCheckAt = 48;
+constexpr std::string_view kDirectoryMagic{"QDIRX1\0\0", 8};
 
-Error damaged(const char* field) {
+Error damaged_directory(const char* field) {
   return {Errc::corrupt, std::string("directory file: ") + field};
 }
 
@@ -37,9 +36,9 @@ Status verify_rows(BytesView rows, const std::vector<std::uint32_t>& files) {
   DirectoryRow before;
   for (std::size_t at = 0; at < rows.size(); at += kDirectoryRowBytes) {
     const DirectoryRow row = decode_row(rows.substr(at, kDirectoryRowBytes));
-    if (row.end < row.first_offset) return damaged("offsets of a row");
-    if (at > 0 && !follows(before, row)) return damaged("order of the rows");
-    if (!std::ranges::binary_search(files, row.file_id)) return damaged("file of a row");
+    if (row.end < row.first_offset) return damaged_directory("offsets of a row");
+    if (at > 0 && !follows(before, row)) return damaged_directory("order of the rows");
+    if (!std::ranges::binary_search(files, row.file_id)) return damaged_directory("file of a row");
     before = row;
   }
   return {};
@@ -62,7 +61,7 @@ Bytes encode_directory_files(const std::vector<std::uint32_t>& files) {
 }
 
 Bytes encode_directory_header(const DirectoryHeader& header, std::uint64_t content_check) {
-  Bytes bytes(kMagic);
+  Bytes bytes(kDirectoryMagic);
   append_le(bytes, header.log.value);
   append_le(bytes, header.rows);
   append_le(bytes, static_cast<std::uint32_t>(header.files.size()));
@@ -74,29 +73,29 @@ Bytes encode_directory_header(const DirectoryHeader& header, std::uint64_t conte
 }
 
 Result<DirectoryHeader> verify_directory_file(BytesView bytes) {
-  if (bytes.size() < kDirectoryHeaderBytes) return damaged("too short");
+  if (bytes.size() < kDirectoryHeaderBytes) return damaged_directory("too short");
   ByteReader reader(bytes);
-  if (reader.take(kMagic.size()) != kMagic) return damaged("magic");
+  if (reader.take(kDirectoryMagic.size()) != kDirectoryMagic) return damaged_directory("magic");
   DirectoryHeader header;
   header.log.value = reader.le<std::uint64_t>();
   header.rows = reader.le<std::uint64_t>();
   const auto files = reader.le<std::uint32_t>();
-  if (reader.le<std::uint32_t>() != kDirectoryRowBytes) return damaged("row size");
-  if (reader.le<std::uint64_t>() != 0) return damaged("reserved");
+  if (reader.le<std::uint32_t>() != kDirectoryRowBytes) return damaged_directory("row size");
+  if (reader.le<std::uint64_t>() != 0) return damaged_directory("reserved");
   const auto content_check = reader.le<std::uint64_t>();
-  if (reader.le<std::uint64_t>() != xxh3_64(bytes.substr(0, kHeaderCheckAt)))
-    return damaged("header checksum");
+  if (reader.le<std::uint64_t>() != xxh3_64(bytes.substr(0, kDirectoryChecksumAt)))
+    return damaged_directory("header checksum");
   const std::uint64_t left = reader.left();
   const std::uint64_t files_bytes = std::uint64_t{files} * sizeof(std::uint32_t);
   if (files == 0 || files_bytes > left || header.rows > (left - files_bytes) / kDirectoryRowBytes ||
       header.rows * kDirectoryRowBytes != left - files_bytes)
-    return damaged("length");
-  if (content_check != xxh3_64(reader.rest())) return damaged("content checksum");
+    return damaged_directory("length");
+  if (content_check != xxh3_64(reader.rest())) return damaged_directory("content checksum");
   header.files.reserve(files);
   for (std::uint32_t i = 0; i < files; ++i) header.files.push_back(reader.le<std::uint32_t>());
   if (header.files.front() == 0 ||
       std::ranges::adjacent_find(header.files, std::greater_equal{}) != header.files.end())
-    return damaged("order of the files");
+    return damaged_directory("order of the files");
   if (auto done = verify_rows(reader.rest(), header.files); !done) return std::move(done).error();
   return header;
 }
@@ -111,7 +110,7 @@ Result<std::shared_ptr<const SealedDirectory>> SealedDirectory::over(std::unique
   if (!header) return std::move(header).error();
   directory->header_ = std::move(*header);
   if (directory->header_.log != log || directory->first() != first || directory->last() != last)
-    return damaged("name");
+    return damaged_directory("name");
   directory->let_go();
   return std::shared_ptr<const SealedDirectory>(std::move(directory));
 }

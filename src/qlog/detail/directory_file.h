@@ -14,6 +14,9 @@
 
 namespace queen::qlog::detail {
 
+// Position of the header's checksum, which covers the bytes before it.
+inline constexpr std::size_t kDirectoryChecksumAt = 48;
+
 inline constexpr std::size_t kDirectoryHeaderBytes = 56;
 inline constexpr std::size_t kDirectoryRowBytes = 36;
 

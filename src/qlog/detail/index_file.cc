@@ -9,10 +9,10 @@
 namespace queen::qlog::detail {
 namespace {
 
-constexpr std::string_view kMagic{"QQIDX1\0\0", 8};
-constexpr std::size_t kHeaderCheckAt = 40;
+constexpr std::string_view kIndexMagic{"QQIDX1\0\0", 8};
+constexpr std::size_t kIndexChecksumAt = 40;
 
-Error damaged(const char* field) {
+Error damaged_index(const char* field) {
   return {Errc::corrupt, std::string("index file: ") + field};
 }
 
@@ -41,7 +41,7 @@ void IndexEncoder::add(const IndexRecord& record) {
 
 Bytes IndexEncoder::finish(std::uint64_t file_id, std::uint64_t file_bytes) && {
   const BytesView records = BytesView(bytes_).substr(kIndexHeaderBytes);
-  Bytes header(kMagic);
+  Bytes header(kIndexMagic);
   append_le(header, file_id);
   append_le(header, static_cast<std::uint32_t>(records.size() / kIndexRecordBytes));
   append_le(header, static_cast<std::uint32_t>(kIndexRecordBytes));
@@ -72,24 +72,24 @@ IndexRecord index_record_at(BytesView bytes, std::size_t i) {
 }
 
 Result<IndexHeader> verify_index_file(BytesView bytes) {
-  if (bytes.size() < kIndexHeaderBytes) return damaged("too short");
+  if (bytes.size() < kIndexHeaderBytes) return damaged_index("too short");
   ByteReader reader(bytes);
-  if (reader.take(kMagic.size()) != kMagic) return damaged("magic");
+  if (reader.take(kIndexMagic.size()) != kIndexMagic) return damaged_index("magic");
   IndexHeader header;
   header.file_id = reader.le<std::uint64_t>();
   header.count = reader.le<std::uint32_t>();
-  if (reader.le<std::uint32_t>() != kIndexRecordBytes) return damaged("record size");
+  if (reader.le<std::uint32_t>() != kIndexRecordBytes) return damaged_index("record size");
   header.file_bytes = reader.le<std::uint64_t>();
   const auto records_check = reader.le<std::uint64_t>();
-  if (reader.le<std::uint64_t>() != xxh3_64(bytes.substr(0, kHeaderCheckAt)))
-    return damaged("header checksum");
-  if (reader.left() != header.count * kIndexRecordBytes) return damaged("length");
-  if (records_check != xxh3_64(reader.rest())) return damaged("record checksum");
+  if (reader.le<std::uint64_t>() != xxh3_64(bytes.substr(0, kIndexChecksumAt)))
+    return damaged_index("header checksum");
+  if (reader.left() != header.count * kIndexRecordBytes) return damaged_index("length");
+  if (records_check != xxh3_64(reader.rest())) return damaged_index("record checksum");
   IndexRecord last;
   for (std::size_t i = 0; i < header.count; ++i) {
     const IndexRecord record = index_record_at(bytes, i);
-    if (!holds(record, header.file_bytes)) return damaged("record outside the file");
-    if (i > 0 && !before(last, record)) return damaged("order");
+    if (!holds(record, header.file_bytes)) return damaged_index("record outside the file");
+    if (i > 0 && !before(last, record)) return damaged_index("order");
     last = record;
   }
   return header;

@@ -2,6 +2,7 @@
 // syncer, readers).
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <memory>
 #include <mutex>
@@ -18,6 +19,10 @@
 #include "qlog/queue_logs.h"
 
 namespace queen::qlog::detail {
+
+inline bool lists_file(const std::vector<std::uint32_t>& ids, std::uint32_t id) {
+  return std::ranges::find(ids, id) != ids.end();
+}
 
 // An error of the process or the system: it may be gone in a moment.
 bool out_of_descriptors(const Error& error);

@@ -5,19 +5,12 @@
 #include "qlog/detail/log.h"
 
 namespace queen::qlog::detail {
-namespace {
-
-bool holds(const std::vector<std::uint32_t>& ids, std::uint32_t id) {
-  return std::ranges::find(ids, id) != ids.end();
-}
-
-}  // namespace
 
 std::vector<std::uint32_t> Log::listed_files() const {
   const std::lock_guard held(mutex_);
   std::vector<std::uint32_t> ids;
   for (const auto& file : *sealed_)
-    if (!holds(doomed_, file.id)) ids.push_back(file.id);
+    if (!lists_file(doomed_, file.id)) ids.push_back(file.id);
   if (active_.id != 0) ids.push_back(active_.id);
   return ids;
 }
@@ -43,7 +36,7 @@ std::vector<std::uint32_t> Log::doomed() const {
 
 void Log::doom(std::uint32_t file_id) {
   const std::lock_guard held(mutex_);
-  if (!holds(doomed_, file_id)) doomed_.push_back(file_id);
+  if (!lists_file(doomed_, file_id)) doomed_.push_back(file_id);
 }
 
 void Log::spare(std::uint32_t file_id) {
@@ -53,10 +46,10 @@ void Log::spare(std::uint32_t file_id) {
 
 void Log::forget(const std::vector<std::uint32_t>& file_ids) {
   auto sealed = std::make_shared<SealedFiles>(*sealed_files());
-  std::erase_if(*sealed, [&](const SealedFile& file) { return holds(file_ids, file.id); });
+  std::erase_if(*sealed, [&](const SealedFile& file) { return lists_file(file_ids, file.id); });
   const std::lock_guard held(mutex_);
   sealed_ = std::move(sealed);
-  std::erase_if(doomed_, [&](std::uint32_t id) { return holds(file_ids, id); });
+  std::erase_if(doomed_, [&](std::uint32_t id) { return lists_file(file_ids, id); });
   swaps_.fetch_add(1, std::memory_order_release);
 }
 

@@ -1,5 +1,7 @@
 #include "qlog/detail/merge.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <span>
 #include <tuple>

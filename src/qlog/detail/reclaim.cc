@@ -21,10 +21,6 @@ constexpr std::int64_t kLookAgainAfterFailureUs = 60'000'000;
 constexpr std::int64_t kCopyBytesPerSecond = 16LL << 20;
 constexpr double kSharedLogDeadPct = 50;
 
-bool holds(const std::vector<std::uint32_t>& ids, std::uint32_t id) {
-  return std::ranges::find(ids, id) != ids.end();
-}
-
 const SealedFile* file_of(const SealedFiles& files, std::uint32_t id) {
   const auto found = std::ranges::find(files, id, &SealedFile::id);
   return found == files.end() ? nullptr : &*found;
@@ -73,7 +69,7 @@ void Reclaimer::forget_doomed() {
       log->forget(files);
     }
     for (auto& doomed : doomed_)
-      if (doomed.log == id && holds(files, doomed.file.id)) doomed.forgotten = true;
+      if (doomed.log == id && lists_file(files, doomed.file.id)) doomed.forgotten = true;
   }
 }
 
@@ -149,7 +145,7 @@ void Reclaimer::judge_unlisted() {
     }
     log->spare(file_id);
     const bool within_budget = look_at(*log, *file);
-    if (!holds(log->doomed(), file_id)) logs_.mark_changed(id);
+    if (!lists_file(log->doomed(), file_id)) logs_.mark_changed(id);
     if (!within_budget) return;
   }
 }
@@ -173,7 +169,7 @@ bool Reclaimer::walk_log(Log& log) {
   const auto files = log.sealed_files();
   const auto doomed = log.doomed();
   for (const auto& file : *files) {
-    if (file.id <= walk_.behind_file || holds(doomed, file.id)) continue;
+    if (file.id <= walk_.behind_file || lists_file(doomed, file.id)) continue;
     if (!worth_a_look(log.key_of(file), file)) continue;
     if (report_.looked_at >= kFilesMax || budget_.spent()) return false;
     walk_.behind_file = file.id;

@@ -3,7 +3,7 @@
 // or not, but only as a prefix of what was written.
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::crash_test {
 namespace {
 
 enum class Loss : bool { all_unsynced, by_sector };
@@ -130,4 +130,4 @@ TEST(Crash, DuringRecoveryAtEveryStep) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::crash_test

@@ -3,7 +3,7 @@
 #include "directory_support.h"
 #include "qlog/detail/directory_file.h"
 
-namespace queen::qlog {
+namespace queen::qlog::directory_test {
 namespace {
 
 using detail::DirectoryHeader;
@@ -272,4 +272,4 @@ TEST(Directories, AFullVolumeOnlyLeavesThemAway) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::directory_test

@@ -4,7 +4,7 @@
 #include "qlog/detail/directory_file.h"
 #include "verify_support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::directory_verify_test {
 namespace {
 
 using detail::DirectoryRow;
@@ -168,4 +168,4 @@ TEST(VerifyDirectories, RewritesAndUnlinksLeaveThemRight) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::directory_verify_test

@@ -5,7 +5,7 @@
 #include "qlog/detail/queue_logs_impl.h"
 #include "upkeep_support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::idle_test {
 namespace {
 
 using Ids = std::vector<std::uint32_t>;
@@ -478,4 +478,4 @@ TEST(IdlePass, AnIdleNodeWantsNoCheckpoint) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::idle_test

@@ -7,7 +7,7 @@
 #include "qlog/detail/sealed_index.h"
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::index_test {
 namespace {
 
 using detail::ActiveIndex;
@@ -148,4 +148,4 @@ TEST(ActiveIndex, FindsAnyPlaceInALongPartition) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::index_test

@@ -1,7 +1,7 @@
 #include "qlog/detail/lru.h"
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::layout_test {
 namespace {
 
 constexpr std::string_view kTenant = kDefaultTenant;
@@ -134,4 +134,4 @@ TEST(LruCache, DropsTheLeastRecentlyUsed) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::layout_test

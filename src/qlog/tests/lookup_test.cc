@@ -1,7 +1,7 @@
 // The questions that the index answers without a scan: where appends stand, from when on, and with which ids.
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::lookup_test {
 namespace {
 
 // Entry n writes message n-1 of pid 1 at stamp 1'000'000 + n, over many small files, pid 2 between them.
@@ -127,4 +127,4 @@ TEST(HashesAt, IsAnErrorWhenAnyByteOfTheRecordIsDamaged) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::lookup_test

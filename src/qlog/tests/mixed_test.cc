@@ -5,7 +5,7 @@
 
 #include "qlog/tests/support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::mixed_test {
 namespace {
 
 using Indexes = std::vector<std::uint64_t>;
@@ -70,4 +70,4 @@ TEST(SharedLog, ShardsBoundTheSyncsOfAGroupOverManyQueues) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::mixed_test

@@ -5,7 +5,7 @@
 
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::property_test {
 namespace {
 
 struct Model {
@@ -88,4 +88,4 @@ RC_GTEST_PROP(QueueLogsProperty, ADamagedByteIsNeverASilentlyWrongMessage, ()) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::property_test

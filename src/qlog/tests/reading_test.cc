@@ -4,7 +4,7 @@
 #include "support.h"
 #include "watched_disk.h"
 
-namespace queen::qlog {
+namespace queen::qlog::reading_test {
 namespace {
 
 using Texts = std::vector<std::string>;
@@ -359,4 +359,4 @@ TEST(Descriptors, ThatNeverComeForAFileThatWasClosedRefuseTheWriteAndTheNextOneG
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::reading_test

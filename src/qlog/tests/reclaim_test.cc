@@ -4,7 +4,7 @@
 #include "qlog/detail/queue_logs_impl.h"
 #include "upkeep_support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::reclaim_test {
 namespace {
 
 using Ids = std::vector<std::uint32_t>;
@@ -369,4 +369,4 @@ TEST(Reclaim, AnUnlinkThatFailsIsTriedAgain) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::reclaim_test

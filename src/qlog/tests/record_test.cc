@@ -7,7 +7,7 @@
 #include "qlog/detail/index_file.h"
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::record_test {
 namespace {
 
 Bytes frames_of(const std::vector<std::string>& texts) {
@@ -327,4 +327,4 @@ RC_GTEST_PROP(RecordScan, AnyBytesGiveACleanAnswer, (const std::string& bytes)) 
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::record_test

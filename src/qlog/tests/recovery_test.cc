@@ -2,7 +2,7 @@
 #include "qlog/detail/index_file.h"
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::recovery_test {
 namespace {
 
 using Indexes = std::vector<std::uint64_t>;
@@ -296,4 +296,4 @@ TEST(Recovery, TellsItsProgressEvery5Seconds) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::recovery_test

@@ -2,7 +2,7 @@
 // directory is as it was.
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::refusal_test {
 namespace {
 
 constexpr const char* kRepair = "restore a backup";
@@ -236,4 +236,4 @@ TEST_F(Contradiction, AnEntryThatCannotBeReadIsRefused) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::refusal_test

@@ -8,7 +8,7 @@
 #include "qlog/detail/record_read.h"
 #include "upkeep_support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::rewrite_test {
 namespace {
 
 using Texts = std::vector<std::string>;
@@ -206,4 +206,4 @@ TEST(Rewrite, ReadersNeverMissALiveMessageMeanwhile) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::rewrite_test

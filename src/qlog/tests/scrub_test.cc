@@ -4,7 +4,7 @@
 #include "upkeep_support.h"
 #include "watched_disk.h"
 
-namespace queen::qlog {
+namespace queen::qlog::scrub_test {
 namespace {
 
 // Two logs of four sealed files each, entries in turn.
@@ -168,4 +168,4 @@ TEST(LogScrub, MakesAnIndexAgainThatIsNotWhatTheRecordsSay) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::scrub_test

@@ -3,7 +3,7 @@
 // the end.
 #include "upkeep_support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::upkeep_crash_test {
 namespace {
 
 enum class Loss : bool { all_unsynced, by_sector };
@@ -145,4 +145,4 @@ TEST(UpkeepCrash, AtEveryChangeTearingWhatWasNotSynced) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::upkeep_crash_test

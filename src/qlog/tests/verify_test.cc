@@ -4,7 +4,7 @@
 #include "verify_support.h"
 #include "watched_disk.h"
 
-namespace queen::qlog {
+namespace queen::qlog::verify_test {
 namespace {
 
 // Entries over three logs, each in a file of its own.
@@ -151,4 +151,4 @@ TEST(CheckContent, FindsAPayloadThatIsNoZstdFrame) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::verify_test

@@ -3,7 +3,7 @@
 
 #include "support.h"
 
-namespace queen::qlog {
+namespace queen::qlog::write_read_test {
 namespace {
 
 using Texts = std::vector<std::string>;
@@ -450,4 +450,4 @@ TEST(Threads, SyncOnAnotherThreadWhileTheNextGroupIsWritten) {
 }
 
 }  // namespace
-}  // namespace queen::qlog
+}  // namespace queen::qlog::write_read_test

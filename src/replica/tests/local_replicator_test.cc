@@ -7,7 +7,7 @@
 #include "disk/ram_disk.h"
 #include "replica/replicator.h"
 
-namespace queen::replica {
+namespace queen::replica::local_replicator_test {
 namespace {
 
 class LocalReplicatorTest : public ::testing::Test {
@@ -210,4 +210,4 @@ TEST_F(LocalReplicatorTest, WhileItStopsDescriptorsThatComeBackAreStillUsed) {
 }
 
 }  // namespace
-}  // namespace queen::replica
+}  // namespace queen::replica::local_replicator_test

@@ -6,7 +6,7 @@
 
 #include "client_test_support.h"
 
-namespace queen::s3 {
+namespace queen::s3::client_fault_test {
 namespace {
 
 using testing::HasSubstr;
@@ -350,4 +350,4 @@ TEST(ClientFaults, NoSentenceHoldsTheSecret) {
 }
 
 }  // namespace
-}  // namespace queen::s3
+}  // namespace queen::s3::client_fault_test

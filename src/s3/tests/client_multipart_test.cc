@@ -4,7 +4,7 @@
 
 #include "client_test_support.h"
 
-namespace queen::s3 {
+namespace queen::s3::client_multipart_test {
 namespace {
 
 using testing::ElementsAre;
@@ -264,4 +264,4 @@ TEST(Multipart, CancelSendsNoAbort) {
 }
 
 }  // namespace
-}  // namespace queen::s3
+}  // namespace queen::s3::client_multipart_test

@@ -4,7 +4,7 @@
 
 #include "client_test_support.h"
 
-namespace queen::s3 {
+namespace queen::s3::client_wire_test {
 namespace {
 
 using testing::ElementsAre;
@@ -201,4 +201,4 @@ TEST(ClientWire, CountsEveryAttemptByOperationAndStatus) {
 }
 
 }  // namespace
-}  // namespace queen::s3
+}  // namespace queen::s3::client_wire_test

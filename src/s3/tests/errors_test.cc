@@ -7,7 +7,7 @@
 
 #include "s3/detail/retry.h"
 
-namespace queen::s3 {
+namespace queen::s3::errors_test {
 namespace {
 
 using testing::AllOf;
@@ -165,4 +165,4 @@ TEST(RetryWait, RetryAfterIsAFloorAndCapped) {
 }
 
 }  // namespace
-}  // namespace queen::s3
+}  // namespace queen::s3::errors_test

@@ -5,7 +5,7 @@
 
 #include "s3/digests.h"
 
-namespace queen::s3 {
+namespace queen::s3::memory_store_test {
 namespace {
 
 using testing::ElementsAre;
@@ -197,4 +197,4 @@ TEST_F(MemoryStoreTest, WorkLeftOnTheExecutorOutlivesTheStore) {
 }
 
 }  // namespace
-}  // namespace queen::s3
+}  // namespace queen::s3::memory_store_test

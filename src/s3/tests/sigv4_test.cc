@@ -4,7 +4,7 @@
 
 #include "s3/digests.h"
 
-namespace queen::s3 {
+namespace queen::s3::sigv4_test {
 namespace {
 
 const SigningKey kKey{"AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY", "us-east-1"};
@@ -95,4 +95,4 @@ TEST(Digests, MatchPublishedVectors) {
 }
 
 }  // namespace
-}  // namespace queen::s3
+}  // namespace queen::s3::sigv4_test

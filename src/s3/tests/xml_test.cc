@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
-namespace queen::s3 {
+namespace queen::s3::xml_test {
 namespace {
 
 TEST(Xml, DecodesReferencesInOnePass) {
@@ -44,4 +44,4 @@ RC_GTEST_PROP(Xml, EncodedTextComesBack, (const std::string& text)) {
 }
 
 }  // namespace
-}  // namespace queen::s3
+}  // namespace queen::s3::xml_test

@@ -4,10 +4,10 @@
 #include <charconv>
 #include <utility>
 
+#include "sink/settings.h"
+
 namespace queen::sink::detail {
 namespace {
-
-constexpr std::uint64_t kMiB = 1ULL << 20;
 
 void add_queue(UnitSettings& unit, std::string name) {
   const bool known = std::find(unit.queues.begin(), unit.queues.end(), name) != unit.queues.end();

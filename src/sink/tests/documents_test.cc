@@ -12,7 +12,7 @@
 #include "sink/manifest.h"
 #include "source_dir.h"
 
-namespace queen::sink {
+namespace queen::sink::documents_test {
 namespace {
 
 // A file of tests/golden/sink without its last line end.
@@ -261,4 +261,4 @@ TEST(Checkpoint, HoldsAMillionPositionsInThirtyMegabytes) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::documents_test

@@ -8,7 +8,7 @@
 
 #include "base/text.h"
 
-namespace queen::sink {
+namespace queen::sink::layout_test {
 namespace {
 
 const LakePath kRides{"queen", "00000000-0000-0000-0000-000000000001", "rides"};
@@ -109,4 +109,4 @@ TEST(Names, AreReadBack) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::layout_test

@@ -9,7 +9,7 @@
 #include "sink/presence.h"
 #include "sink/tests/fake_broker.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::lease_test {
 namespace {
 
 constexpr std::int64_t kTtl = 9 * kSecond;
@@ -363,4 +363,4 @@ TEST(Presence, CountsOverSeveralPages) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::lease_test

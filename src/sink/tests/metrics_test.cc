@@ -6,7 +6,7 @@
 
 #include "base/ids.h"
 
-namespace queen::sink {
+namespace queen::sink::metrics_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -109,4 +109,4 @@ TEST(SinkMetrics, HistogramsAreCumulative) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::metrics_test

@@ -5,7 +5,7 @@
 
 #include "s3/digests.h"
 
-namespace queen::sink {
+namespace queen::sink::object_builder_test {
 namespace {
 
 const LakePath kPath{"queen", "t", "q"};
@@ -70,7 +70,7 @@ TEST(ObjectBuilder, AParquetObjectNamesItsQueueItsTenantAndTheProduct) {
   EXPECT_EQ(built->content_type, "application/vnd.apache.parquet");
   // Thrift's compact strings: their length in front.
   for (const std::string_view told :
-       {"\x0Bqueen.queue\x18\x01q", "\x0Cqueen.tenant\x18\x01t", "queen-s3 version 1.2.3 (build 1)"})
+       {"\x0Bqueen.queue\x18\x01q", "\x0Cqueen.tenant\x18\x01t", "queen-s3 version 1.2.3 (build 2)"})
     EXPECT_NE(built->body->find(told), Bytes::npos) << told;
 }
 
@@ -109,4 +109,4 @@ TEST(ObjectBuilder, WeighsARecord) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::object_builder_test

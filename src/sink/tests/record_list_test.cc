@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-namespace queen::sink {
+namespace queen::sink::record_list_test {
 namespace {
 
 void expect_same(const RecordList& list, std::span<const RecordView> model) {
@@ -43,4 +43,4 @@ TEST(RecordList, SplitsAtEveryStampAndJoinsAgain) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::record_list_test

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-namespace queen::sink {
+namespace queen::sink::seek_test {
 namespace {
 
 // Offsets from log_start; the stamp of an offset is a function, so a million records cost nothing.
@@ -119,4 +119,4 @@ TEST(Seek, GivesUpWhenTheCallerDoes) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::seek_test

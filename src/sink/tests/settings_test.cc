@@ -9,7 +9,7 @@
 
 #include "sink/settings_table.h"
 
-namespace queen::sink {
+namespace queen::sink::settings_test {
 namespace {
 
 using ::testing::AllOf;
@@ -317,4 +317,4 @@ TEST(SinkSettings, BlankPartitionsAreUnset) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::settings_test

@@ -6,7 +6,7 @@
 #include "sink/memory_budget.h"
 #include "sink/pace.h"
 
-namespace queen::sink {
+namespace queen::sink::task_adapter_test {
 namespace {
 
 TEST(BrokerAdapter, RefusalsCarryTheStatusOfThePublicRoute) {
@@ -114,4 +114,4 @@ TEST(Health, RedIsStrictlyAboveThreeWindowsAndThirtySeconds) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::task_adapter_test

@@ -6,7 +6,7 @@
 #include "sink/object_builder.h"
 #include "sink/tests/manager_rig.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_bucket_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -376,4 +376,4 @@ TEST(Requests, AThrowWhileAnObjectIsBuiltIsAnErrorOfThatObject) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_bucket_test

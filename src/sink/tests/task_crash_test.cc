@@ -5,7 +5,7 @@
 
 #include "sink/tests/task_rig.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_crash_test {
 namespace {
 
 constexpr CrashPoint kPoints[] = {CrashPoint::after_intent, CrashPoint::mid_upload, CrashPoint::after_upload,
@@ -280,4 +280,4 @@ TEST(QueueTaskCrash, RedoWaitsUntilThisNodeHasAppliedTheWindow) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_crash_test

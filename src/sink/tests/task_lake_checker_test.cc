@@ -6,7 +6,7 @@
 
 #include "sink/tests/lake_checker.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_lake_checker_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -158,4 +158,4 @@ INSTANTIATE_TEST_SUITE_P(
                       Damage{"bytes: ", [](HandWritten& lake) { lake.objects[lake.key_of(1)] += "\n"; }}));
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_lake_checker_test

@@ -10,7 +10,7 @@
 #include "sink/tests/recording_log.h"
 #include "sink/tests/task_rig.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_layouts_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -254,4 +254,4 @@ TEST(QueueTaskLayouts, EveryWriterWritesWhatAPushAccepts) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_layouts_test

@@ -5,7 +5,7 @@
 
 #include "sink/tests/manager_rig.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_manager_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -121,4 +121,4 @@ TEST(SinkManager, ThreeNodesShareSixQueuesAndAStoppedNodesShareMoves) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_manager_test

@@ -7,7 +7,7 @@
 
 #include "sink/tests/manager_rig.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_placement_test {
 namespace {
 
 constexpr std::int64_t kTtl = 9 * kSecond;  // of quick_node()
@@ -246,4 +246,4 @@ TEST(Nodes, QueuesThatDoNotExistAreInNoShare) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_placement_test

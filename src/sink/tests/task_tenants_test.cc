@@ -7,7 +7,7 @@
 
 #include "sink/tests/tenants_rig.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_tenants_test {
 namespace {
 
 using ::testing::AllOf;
@@ -304,4 +304,4 @@ TEST(SinkRows, AreReadFromTheKvOfTheProxyInPages) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_tenants_test

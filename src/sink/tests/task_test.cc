@@ -7,7 +7,7 @@
 
 #include "sink/tests/task_rig.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::task_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -349,4 +349,4 @@ TEST(QueueTaskDrain, HandOffReleasesAndWaitsTwoTtlsBeforeItClaimsAgain) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::task_test

@@ -9,7 +9,7 @@
 
 #include "sink/settings_table.h"
 
-namespace queen::sink {
+namespace queen::sink::tenant_document_test {
 namespace {
 
 using ::testing::AllOf;
@@ -210,4 +210,4 @@ TEST(TenantDocument, TheCheckOfTheControlPlaneIsTheReadingWordForWord) {
 }
 
 }  // namespace
-}  // namespace queen::sink
+}  // namespace queen::sink::tenant_document_test

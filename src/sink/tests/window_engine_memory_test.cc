@@ -4,7 +4,7 @@
 #include "sink/tests/fake_log.h"
 #include "sink/window_engine.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::window_engine_memory_test {
 namespace {
 
 constexpr std::uint64_t kBudget = 200'000, kCallBytes = 16'384;
@@ -47,4 +47,4 @@ TEST(Backlog, OfOneBusyPartitionAmongQuietOnesStaysWithinTheBudget) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::window_engine_memory_test

@@ -6,7 +6,7 @@
 #include "sink/tests/fake_log.h"
 #include "sink/window_engine.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::window_engine_positions_test {
 namespace {
 
 using Pairs = std::vector<std::pair<std::string, std::uint64_t>>;
@@ -365,4 +365,4 @@ TEST(Incarnation, OlderBufferedRecordsNeverNameAPosition) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::window_engine_positions_test

@@ -7,7 +7,7 @@
 #include "sink/tests/fake_log.h"
 #include "sink/window_engine.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::window_engine_random_test {
 namespace {
 
 class Storm {
@@ -145,4 +145,4 @@ TEST_P(Interleavings, ShipEveryRecordOnceInWindowsThatTile) {
 INSTANTIATE_TEST_SUITE_P(Seeds, Interleavings, testing::Range(1U, 41U));
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::window_engine_random_test

@@ -7,7 +7,7 @@
 #include "sink/tests/fake_log.h"
 #include "sink/window_engine.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::window_engine_redo_test {
 namespace {
 
 // Runs until the intent of a window is written, its upload is handed out, and stops there.
@@ -299,4 +299,4 @@ TEST(Drain, FinishesAWindowInItsCommitSequence) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::window_engine_redo_test

@@ -6,7 +6,7 @@
 
 #include "sink/tests/fake_log.h"
 
-namespace queen::sink::test {
+namespace queen::sink::test::window_engine_test {
 namespace {
 
 using Pairs = std::vector<std::pair<std::string, std::uint64_t>>;
@@ -432,4 +432,4 @@ TEST(WindowEngine, ANarrowPaceReadsOnlyWhatBlocksTheClose) {
 }
 
 }  // namespace
-}  // namespace queen::sink::test
+}  // namespace queen::sink::test::window_engine_test

@@ -11,8 +11,13 @@
 #include "base/bytes.h"
 #include "base/hash.h"
 #include "base/ids.h"
+#include "base/result.h"
 
 namespace queen::store::detail {
+
+inline Error undecodable_row(std::string_view row) {
+  return {Errc::corrupt, "a row of the store does not decode as " + std::string(row)};
+}
 
 class RowWriter {
  public:

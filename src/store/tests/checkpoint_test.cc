@@ -14,7 +14,7 @@
 #include "store/tests/lmdb_folder.h"
 #include "store/tests/model.h"
 
-namespace queen::store {
+namespace queen::store::checkpoint_test {
 namespace {
 
 using ::testing::AllOf;
@@ -470,4 +470,4 @@ TEST(Checkpoint, KeysAreNamedInHexAndPrintableUpTo96Bytes) {
 }
 
 }  // namespace
-}  // namespace queen::store
+}  // namespace queen::store::checkpoint_test

@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "store/tests/golden.h"
 
-namespace queen::store {
+namespace queen::store::keys_test {
 namespace {
 
 // Names over a tiny alphabet, so that zeros, prefixes and equal names are common.
@@ -266,4 +266,4 @@ RC_GTEST_PROP(Keys, NameBytesIsWhatTheNameTakes, ()) {
 }
 
 }  // namespace
-}  // namespace queen::store
+}  // namespace queen::store::keys_test

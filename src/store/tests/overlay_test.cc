@@ -6,7 +6,7 @@
 #include "store/store.h"
 #include "store/tests/model.h"
 
-namespace queen::store {
+namespace queen::store::overlay_test {
 namespace {
 
 constexpr Keyspace kSpace = Keyspace::kv;
@@ -128,4 +128,4 @@ TEST(Overlay, ScanStopsWhenTheVisitorSaysSo) {
 }
 
 }  // namespace
-}  // namespace queen::store
+}  // namespace queen::store::overlay_test

@@ -9,7 +9,7 @@
 #include "base/text.h"
 #include "store/tests/golden.h"
 
-namespace queen::store {
+namespace queen::store::rows_test {
 namespace {
 
 Uuid uuid_from(std::uint8_t first) {
@@ -396,4 +396,4 @@ TEST(Rows, MetaNumbersHaveNoVersionByteAndRowsDo) {
 }
 
 }  // namespace
-}  // namespace queen::store
+}  // namespace queen::store::rows_test

@@ -9,7 +9,7 @@
 #include "store/rows.h"
 #include "store/tests/lmdb_folder.h"
 
-namespace queen::store {
+namespace queen::store::scrub_test {
 namespace {
 
 using ::testing::AllOf;
@@ -130,4 +130,4 @@ TEST(VerifyReads, EndsTheProcessAtADamagedRow) {
 }
 
 }  // namespace
-}  // namespace queen::store
+}  // namespace queen::store::scrub_test

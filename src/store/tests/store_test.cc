@@ -13,7 +13,7 @@
 #include "store/rows.h"
 #include "store/tests/model.h"
 
-namespace queen::store {
+namespace queen::store::store_test {
 namespace {
 
 constexpr Keyspace kSpace = Keyspace::kv;
@@ -427,4 +427,4 @@ TEST(Memory, ComesBackWhenTheRowsOfPartitionsGo) {
 }
 
 }  // namespace
-}  // namespace queen::store
+}  // namespace queen::store::store_test

@@ -11,7 +11,7 @@
 #include "store/rows.h"
 #include "store/tests/lmdb_folder.h"
 
-namespace queen::store {
+namespace queen::store::verify_test {
 namespace {
 
 struct Outcome {
@@ -120,4 +120,4 @@ TEST(CheckRow, RefusesKeysAndValuesOfOtherTables) {
 }
 
 }  // namespace
-}  // namespace queen::store
+}  // namespace queen::store::verify_test

@@ -1,13 +1,12 @@
-# The oracles of the simulator, which need nothing of it: a library of their own and its tests.
-add_library(sim_checkers STATIC EXCLUDE_FROM_ALL ${CMAKE_CURRENT_SOURCE_DIR}/linearizable.cc
-            ${CMAKE_CURRENT_SOURCE_DIR}/lake_oracle.cc ${CMAKE_CURRENT_SOURCE_DIR}/lake_text.cc
-            ${CMAKE_CURRENT_SOURCE_DIR}/short_redo.cc)
-queen_compile(sim_checkers)
-target_include_directories(sim_checkers PUBLIC ${CMAKE_CURRENT_SOURCE_DIR})
-target_link_libraries(sim_checkers PUBLIC queen_sink)
+# The simulator's checkers. They do not depend on it and have tests of their own.
+add_library(sim_checkers STATIC lake_oracle.cc lake_text.cc linearizable.cc short_redo.cc)
+target_include_directories(sim_checkers PUBLIC .)
+target_link_libraries(sim_checkers
+  PUBLIC queen_sink
+  PRIVATE OpenSSL::Crypto simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
 
-file(GLOB checker_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cc)
-add_executable(sim_checkers_tests EXCLUDE_FROM_ALL ${checker_tests})
-queen_compile(sim_checkers_tests)
+add_executable(sim_checkers_tests lake_oracle_test.cc linearizable_test.cc)
+target_compile_options(sim_checkers_tests PRIVATE -O0)
 target_link_libraries(sim_checkers_tests PRIVATE sim_checkers GTest::gtest_main)
-set_target_properties(sim_checkers_tests PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_test(NAME sim_checkers_tests COMMAND sim_checkers_tests)
+set_tests_properties(sim_checkers_tests PROPERTIES LABELS unit)

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <functional>
 
 #include "lake/record_writer.h"
@@ -10,7 +11,7 @@
 #include "short_redo.h"
 #include "sink/manifest.h"
 
-namespace queen::sim {
+namespace queen::sim::lake_oracle_test {
 namespace {
 
 constexpr std::int64_t kHour = 1'794'042'000'000'000;  // 2026-11-07T09:00:00Z
@@ -419,4 +420,4 @@ TEST(LakeOracle, NamesACodecThatIsNotTheKeys) {
 }
 
 }  // namespace
-}  // namespace queen::sim
+}  // namespace queen::sim::lake_oracle_test

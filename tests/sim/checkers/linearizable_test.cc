@@ -7,7 +7,7 @@
 #include <random>
 #include <vector>
 
-namespace queen::sim {
+namespace queen::sim::linearizable_test {
 namespace {
 
 using History = std::vector<KvCall>;
@@ -309,4 +309,4 @@ TEST(Linearizable, RefusesTheSameHistoriesWithOneAnswerChanged) {
 }
 
 }  // namespace
-}  // namespace queen::sim
+}  // namespace queen::sim::linearizable_test

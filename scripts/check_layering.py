@@ -42,24 +42,36 @@ def violations(source: pathlib.Path) -> list[str]:
     return found
 
 
+def unbuilt(root: pathlib.Path) -> list[str]:
+    """Sources that their CMakeLists.txt does not name. A test that is left out would otherwise go unnoticed."""
+    found = []
+    for path in sorted(root.rglob("*.cc")):
+        directory = next(parent for parent in path.parents if (parent / "CMakeLists.txt").exists())
+        name = re.escape(str(path.relative_to(directory).with_suffix("")))
+        if not re.search(rf"\s{name}\.cc\b|_(fuzzer|benchmark)\({name}\b", (directory / "CMakeLists.txt").read_text()):
+            found.append(f"{path}: add it to {directory}/CMakeLists.txt")
+    return found
+
+
 def self_test() -> int:
     with tempfile.TemporaryDirectory() as directory:
         source = pathlib.Path(directory)
         (source / "qlog").mkdir()
         (source / "qlog" / "record.cc").write_text('#include "broker/broker.h"\n#include "store/view.h"\n#include "disk/disk.h"\n')
-        found = violations(source)
+        (source / "qlog" / "CMakeLists.txt").write_text("queen_add_module(qlog detail/record.cc)")
+        found = violations(source) + unbuilt(source)
         for line in found:
             print("found as it should be:", line)
-        return 0 if len(found) == 2 else 1
+        return 0 if len(found) == 3 else 1
 
 
 def main() -> int:
     if "--self-test" in sys.argv[1:]:
         return self_test()
-    found = violations(pathlib.Path("src"))
+    found = violations(pathlib.Path("src")) + [line for root in ("src", "tests", "bench") for line in unbuilt(pathlib.Path(root))]
     for line in found:
         print(line, file=sys.stderr)
-    print(f"check-rooms: {'ok' if not found else f'{len(found)} violations'}")
+    print(f"layering: {'ok' if not found else f'{len(found)} violations'}")
     return 1 if found else 0
 
 

@@ -1,0 +1,22 @@
+# Options of every target. Optimisation level, unity builds and -Werror are chosen in CMakePresets.json.
+set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD_REQUIRED ON)
+set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
+
+add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wnon-virtual-dtor -fno-omit-frame-pointer)
+if(CMAKE_UNITY_BUILD)
+  # GCC treats a source that a unity file includes as a header, and warns about its anonymous namespace.
+  add_compile_options($<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+endif()
+
+if(QUEEN_SANITIZE)
+  add_compile_options(-fsanitize=${QUEEN_SANITIZE} -fno-sanitize-recover=all)
+  add_link_options(-fsanitize=${QUEEN_SANITIZE})
+endif()
+if(QUEEN_COVERAGE)
+  add_link_options(--coverage)
+endif()
+if(QUEEN_PLANTED_BUGS)
+  add_compile_definitions(QUEEN_PLANTED_BUGS)
+endif()

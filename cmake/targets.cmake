@@ -1,0 +1,24 @@
+# queen_add_module(<name> <source>...)
+# Adds the static library queen_<name>. Its headers are included as "<name>/...".
+function(queen_add_module name)
+  add_library(queen_${name} STATIC ${ARGN})
+  target_include_directories(queen_${name} PUBLIC ${PROJECT_SOURCE_DIR}/src)
+  if(QUEEN_FUZZ)
+    target_compile_options(queen_${name} PRIVATE -fsanitize=fuzzer-no-link)
+  endif()
+endfunction()
+
+# queen_add_unit_tests(<name> <source>...)
+# Adds the GoogleTest program <name>_tests for the library queen_<name>, and registers it with CTest.
+function(queen_add_unit_tests name)
+  add_executable(${name}_tests ${ARGN})
+  target_link_libraries(${name}_tests PRIVATE queen_${name} test_support GTest::gmock_main rapidcheck)
+  # Optimising test code takes longer than it saves when the tests run.
+  target_compile_options(${name}_tests PRIVATE -O0)
+  add_test(NAME ${name}_tests COMMAND ${name}_tests)
+  set_tests_properties(${name}_tests PROPERTIES
+    LABELS unit
+    TIMEOUT 900
+    ENVIRONMENT LSAN_OPTIONS=suppressions=${PROJECT_SOURCE_DIR}/tests/lsan.supp)
+  add_dependencies(unit_tests ${name}_tests)
+endfunction()

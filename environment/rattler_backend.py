@@ -1,0 +1,68 @@
+"""The operations of scripts/setup that use py-rattler.
+
+    rattler_backend.py install PREFIX SPEC...   make PREFIX hold exactly these conda packages
+    rattler_backend.py lock                     resolve tiers.toml and write lock.json (Python 3.11 or later)
+"""
+
+import asyncio
+import json
+import os
+import pathlib
+import subprocess
+import sys
+import tempfile
+
+import rattler
+
+HERE = pathlib.Path(__file__).resolve().parent
+OLDEST_SYSTEM = {"__glibc": "2.28", "__linux": "4.18", "__unix": "0"}
+
+
+async def solve(specs, constraints=()):
+    system = [rattler.GenericVirtualPackage(rattler.PackageName(name), rattler.Version(version), rattler.package.BuildString("0"))
+              for name, version in OLDEST_SYSTEM.items()]
+    return await rattler.solve(["conda-forge"], [rattler.MatchSpec(spec) for spec in specs],
+                               constraints=[rattler.MatchSpec(spec) for spec in constraints],
+                               platforms=["linux-64", "noarch"], virtual_packages=system)
+
+
+async def install(prefix, specs):
+    await rattler.install(await solve(specs), prefix, show_progress=sys.stderr.isatty())
+
+
+async def resolve_conda(specs, constraints=()):
+    return {f"{record.name.normalized}={record.version}={record.build}" for record in await solve(specs, constraints)}
+
+
+def resolve_pypi(tools, requirements, constraints=()):
+    (tools / "constraints.txt").write_text("\n".join(constraints))
+    command = [tools / "bin/uv", "pip", "compile", "-", "--quiet", "--no-header", "--no-annotate",
+               "--python", tools / "bin/python", "--constraint", tools / "constraints.txt"]
+    return set(subprocess.check_output(command, input="\n".join(requirements), text=True).split())
+
+
+async def lock():
+    """Resolves all tiers together, so that a higher tier only adds packages; lists each in the first tier that needs it."""
+    import tomllib
+
+    tiers = tomllib.loads((HERE / "tiers.toml").read_text())
+    all_conda = await resolve_conda([spec for tier in tiers.values() for spec in tier["conda"]])
+    with tempfile.TemporaryDirectory() as directory:
+        tools = pathlib.Path(directory)
+        await install(tools, [pin for pin in all_conda if pin.startswith(("python=", "uv="))])
+        all_pypi = resolve_pypi(tools, [spec for tier in tiers.values() for spec in tier.get("pypi", [])])
+        locked, listed, conda_specs, pypi_specs = {}, set(), [], []
+        for name, tier in tiers.items():
+            conda_specs += tier["conda"]
+            pypi_specs += tier.get("pypi", [])
+            conda = await resolve_conda(conda_specs, all_conda)
+            pypi = resolve_pypi(tools, pypi_specs, all_pypi)
+            locked[name] = {"conda": sorted(conda - listed), "pypi": sorted(pypi - listed)}
+            listed |= conda | pypi
+    (HERE / "lock.json").write_text(json.dumps(locked, indent=2) + "\n")
+
+
+if __name__ == "__main__":
+    asyncio.run(lock() if sys.argv[1] == "lock" else install(sys.argv[2], sys.argv[3:]))
+    # Skips interpreter shutdown, which can race with rattler's worker threads.
+    os._exit(0)

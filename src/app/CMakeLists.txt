@@ -1,0 +1,19 @@
+queen_add_module(app
+  descriptors.cc
+  heap_trim.cc
+  node.cc
+  process_use.cc
+  settings.cc
+  signals.cc)
+target_link_libraries(queen_app PUBLIC queen_auth queen_config queen_ops queen_sink)
+target_compile_definitions(queen_app PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
+
+add_executable(queen main.cc)
+target_link_libraries(queen PRIVATE queen_app CLI11::CLI11)
+install(TARGETS queen)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(app
+    tests/heap_trim_test.cc
+    tests/settings_test.cc)
+endif()

@@ -1,0 +1,26 @@
+queen_add_module(base
+  background.cc
+  clock.cc
+  core_scrub.cc
+  crash_points.cc
+  executor.cc
+  hash.cc
+  ids.cc
+  invariant.cc
+  log.cc
+  planted_bugs.cc
+  pool.cc
+  prometheus_text.cc
+  text.cc)
+target_link_libraries(queen_base
+  PUBLIC fmt::fmt tl::expected Threads::Threads
+  PRIVATE spdlog::spdlog PkgConfig::xxhash)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(base
+    tests/base_test.cc
+    tests/core_scrub_test.cc
+    tests/crash_points_test.cc
+    tests/planted_bugs_test.cc
+    tests/text_test.cc)
+endif()

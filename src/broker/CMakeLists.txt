@@ -1,0 +1,83 @@
+queen_add_module(broker
+  ack_flow.cc
+  admission.cc
+  append_index.cc
+  boot.cc
+  call_counts.cc
+  checkpointer.cc
+  cold_log.cc
+  core.cc
+  dead_letters.cc
+  disk_gate.cc
+  figure_files.cc
+  figure_rows.cc
+  filing.cc
+  garbage.cc
+  group_flow.cc
+  group_reads.cc
+  kv_reads.cc
+  kv_sweep.cc
+  log_scrub.cc
+  message_browse.cc
+  message_detail.cc
+  message_page.cc
+  message_status.cc
+  meter.cc
+  node.cc
+  node_meter.cc
+  op_cells.cc
+  partition_figures.cc
+  partition_lookup.cc
+  payload_opener.cc
+  placement.cc
+  pop_flow.cc
+  pop_waiters.cc
+  queue_counts.cc
+  queue_depth.cc
+  queue_reads.cc
+  reads.cc
+  reserve.cc
+  retention_holds.cc
+  retention_scanner.cc
+  standing.cc
+  state_reads.cc
+  store_scrub.cc
+  streams_reads.cc
+  tenant_use.cc
+  timer_due.cc
+  timer_fire.cc
+  timer_reads.cc
+  trace_sweep.cc
+  traces.cc
+  upkeep.cc)
+target_link_libraries(queen_broker
+  PUBLIC queen_auth queen_machine queen_qlog queen_replica queen_store
+  PRIVATE simdjson::simdjson)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(broker
+    tests/admission_test.cc
+    tests/broker_test.cc
+    tests/call_counts_test.cc
+    tests/checkpointer_test.cc
+    tests/cold_rows_test.cc
+    tests/dead_letters_test.cc
+    tests/disk_gate_test.cc
+    tests/figure_files_test.cc
+    tests/growth_test.cc
+    tests/kv_reads_test.cc
+    tests/log_clock_test.cc
+    tests/log_scrub_test.cc
+    tests/message_reads_test.cc
+    tests/node_meter_test.cc
+    tests/payload_opener_test.cc
+    tests/placement_test.cc
+    tests/planning_test.cc
+    tests/queue_reads_test.cc
+    tests/retention_scanner_test.cc
+    tests/store_refusal_test.cc
+    tests/store_scrub_test.cc
+    tests/timer_fire_test.cc
+    tests/traces_test.cc
+    tests/upkeep_test.cc)
+endif()

@@ -1,0 +1,28 @@
+queen_add_module(http
+  responder.cc
+  routes.cc
+  server.cc
+  detail/connection.cc
+  detail/request_parser.cc
+  detail/response_head.cc
+  detail/worker.cc)
+target_link_libraries(queen_http
+  PUBLIC queen_base
+  PRIVATE beast)
+
+# Asio and Beast are compiled once, here, instead of in every file that includes them.
+add_library(beast STATIC detail/beast_impl.cc)
+target_link_libraries(beast PUBLIC Boost::headers Threads::Threads)
+target_compile_definitions(beast PUBLIC
+  BOOST_ASIO_NO_DEPRECATED BOOST_ASIO_SEPARATE_COMPILATION BOOST_BEAST_SEPARATE_COMPILATION)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(http
+    tests/gate_test.cc
+    tests/life_test.cc
+    tests/limits_test.cc
+    tests/request_parser_test.cc
+    tests/routes_test.cc
+    tests/server_test.cc)
+  target_link_libraries(http_tests PRIVATE beast)
+endif()

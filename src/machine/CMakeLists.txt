@@ -1,0 +1,71 @@
+queen_add_module(machine
+  ack_resolve.cc
+  ack_settle.cc
+  apply.cc
+  check_state.cc
+  counter_check.cc
+  decimal.cc
+  dedup_index.cc
+  effects.cc
+  plan_ack.cc
+  plan_admin.cc
+  plan_configure.cc
+  plan_delete.cc
+  plan_dlq.cc
+  plan_group.cc
+  plan_hand_back.cc
+  plan_kv.cc
+  plan_pop.cc
+  plan_position.cc
+  plan_push.cc
+  plan_renew.cc
+  plan_retention.cc
+  plan_seek.cc
+  plan_streams.cc
+  plan_timer.cc
+  plan_trace.cc
+  plan_transaction.cc
+  planner.cc
+  pop_claim.cc
+  retention.cc
+  run_delete.cc
+  run_effect.cc
+  run_retention.cc
+  run_state.cc
+  run_timer.cc
+  run_trace.cc
+  streams_rows.cc
+  validate.cc
+  detail/effect_codec.cc
+  detail/lookup.cc)
+target_link_libraries(queen_machine
+  PUBLIC queen_store
+  PRIVATE simdjson::simdjson)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(machine
+    tests/ack_test.cc
+    tests/check_state_test.cc
+    tests/cold_test.cc
+    tests/cut_claim_test.cc
+    tests/decimal_test.cc
+    tests/delete_test.cc
+    tests/discovery_test.cc
+    tests/dlq_test.cc
+    tests/effects_test.cc
+    tests/everything_test.cc
+    tests/kv_incr_test.cc
+    tests/kv_test.cc
+    tests/pop_test.cc
+    tests/push_test.cc
+    tests/ready_runs_test.cc
+    tests/replay_test.cc
+    tests/retention_test.cc
+    tests/seek_test.cc
+    tests/streams_test.cc
+    tests/timer_test.cc
+    tests/trace_test.cc
+    tests/transaction_property_test.cc
+    tests/transaction_test.cc)
+  target_link_libraries(machine_tests PRIVATE Boost::headers)
+endif()

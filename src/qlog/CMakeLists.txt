@@ -1,0 +1,64 @@
+queen_add_module(qlog
+  compression.cc
+  content.cc
+  layout.cc
+  lookup.cc
+  message_frame.cc
+  queue_logs.cc
+  read.cc
+  record.cc
+  recovery.cc
+  stats.cc
+  upkeep.cc
+  verify.cc
+  walk.cc
+  detail/active_index.cc
+  detail/damage.cc
+  detail/directory_builder.cc
+  detail/directory_check.cc
+  detail/directory_file.cc
+  detail/drop_behind.cc
+  detail/file_scan.cc
+  detail/idle_pass.cc
+  detail/index_cache.cc
+  detail/index_file.cc
+  detail/inspect.cc
+  detail/judgement.cc
+  detail/log.cc
+  detail/log_read.cc
+  detail/log_scrub.cc
+  detail/log_upkeep.cc
+  detail/merge.cc
+  detail/part_table.cc
+  detail/paths.cc
+  detail/reclaim.cc
+  detail/record_read.cc
+  detail/rewrite.cc
+  detail/sealed_index.cc
+  detail/settle.cc)
+target_link_libraries(queen_qlog
+  PUBLIC queen_disk
+  PRIVATE zstd::libzstd)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(qlog
+    tests/crash_test.cc
+    tests/directory_test.cc
+    tests/directory_verify_test.cc
+    tests/idle_test.cc
+    tests/index_test.cc
+    tests/layout_test.cc
+    tests/lookup_test.cc
+    tests/mixed_test.cc
+    tests/property_test.cc
+    tests/reading_test.cc
+    tests/reclaim_test.cc
+    tests/record_test.cc
+    tests/recovery_test.cc
+    tests/refusal_test.cc
+    tests/rewrite_test.cc
+    tests/scrub_test.cc
+    tests/upkeep_crash_test.cc
+    tests/verify_test.cc
+    tests/write_read_test.cc)
+endif()
