@@ -1,3 +1,4 @@
+import os
 import pathlib
 import tempfile
 import shutil
@@ -6,11 +7,34 @@ import pytest
 
 from harness import Broker, Bucket
 
+# All servers of the tests are local, whatever proxy the environment names.
+os.environ["no_proxy"] = "127.0.0.1,localhost"
+
+
+def has_room(directory: str) -> bool:
+    """Whether the directory can hold the data of all workers, core files and a shared library included."""
+    return (os.access(directory, os.W_OK) and not os.statvfs(directory).f_flag & os.ST_NOEXEC
+            and shutil.disk_usage(directory).free >= 4 << 30)
+
+
+# A busy disk can delay a sync for longer than the one-second leases and lifetimes that many tests use, so temporary files
+# go to RAM where possible. Tests marked `on_disk` keep the ordinary temporary directory.
+DISK_DIRECTORY = tempfile.gettempdir()
+if has_room("/dev/shm"):
+    tempfile.tempdir = "/dev/shm"
+
+
+def pytest_collection_modifyitems(config, items):
+    """With pytest-xdist, long tests and groups start first, so that no worker is left with one at the end."""
+    if hasattr(config, "workerinput"):
+        items.sort(key=lambda item: (not item.get_closest_marker("xdist_group"), not item.get_closest_marker("long")))
+
 
 @pytest.fixture
-def work():
-    """A directory of the test's own, on a real disk."""
-    path = pathlib.Path(tempfile.mkdtemp(prefix="queen-e2e-"))
+def work(request):
+    """A directory of the test's own."""
+    parent = DISK_DIRECTORY if request.node.get_closest_marker("on_disk") else None
+    path = pathlib.Path(tempfile.mkdtemp(prefix="queen-e2e-", dir=parent))
     yield path
     shutil.rmtree(path, ignore_errors=True)
 
@@ -51,8 +75,7 @@ def bucket_servers():
 
 @pytest.fixture
 def bucket(bucket_servers, request):
-    """The bucket, emptied. Of moto's server, unless the test is run by `s3_servers.on_both` or names another one."""
-    server = bucket_servers(getattr(request, "param", "moto"))
-    for key in server.keys():
-        server.client.delete_object(Bucket=server.name, Key=key)
+    """The bucket, emptied. On MinIO, unless the test is run by `s3_servers.on_both` or names another one."""
+    server = bucket_servers(getattr(request, "param", "minio"))
+    server.clear()
     return server

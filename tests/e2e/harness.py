@@ -1,33 +1,37 @@
 """A real broker process and what tests ask of it."""
 
+import contextlib
 import json
 import os
 import pathlib
+import re
 import signal
 import socket
 import subprocess
-import sys
-import time
 
-import boto3
 import requests
 import zstandard
-from botocore.config import Config
+
+import s3_server
+from ports import free_port
+from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/release/queen"))
+BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/release/queen")).absolute()
+QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl")).absolute()
+LAKE_SAMPLE = BINARY.parent / "lake_sample"
 TENANT = "00000000-0000-0000-0000-000000000001"
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
 
 
 # A test is one tenant that calls as fast as it can; the default rates are for tests of their own.
 FAST = {f"QUEEN_KV_{kind}_{what}": "1000000" for kind in ("READ", "WRITE") for what in ("RATE", "BURST")} | {
     "QUEEN_EPHEMERAL_RATE": "1000000", "QUEEN_EPHEMERAL_BURST": "1000000"}
+
+
+def new_session() -> requests.Session:
+    session = requests.Session()
+    session.trust_env = False  # otherwise every call searches the environment for proxies and credentials
+    return session
 
 
 class Broker:
@@ -39,7 +43,7 @@ class Broker:
         self.port = free_port()
         self.log_path = self.directory.parent / f"{self.directory.name}.log"
         self.process: subprocess.Popen | None = None
-        self.session = requests.Session()
+        self.session = new_session()
 
     def environment(self, extra: dict[str, str]) -> dict[str, str]:
         plain = {k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}
@@ -55,17 +59,15 @@ class Broker:
 
     def start(self, timeout: float = 60, **extra: str) -> "Broker":
         self.spawn(**extra)
-        deadline = time.monotonic() + timeout
-        while time.monotonic() < deadline:
-            if self.process.poll() is not None:
-                raise AssertionError(f"the broker ended at start with {self.process.returncode}:\n{self.log()[-3000:]}")
-            try:
-                if self.session.get(self.url("/health"), timeout=2).status_code == 200:
-                    return self
-            except requests.ConnectionError:
-                pass
-            time.sleep(0.02)
-        raise AssertionError(f"the broker is not ready:\n{self.log()[-3000:]}")
+        wait_until(self.is_ready, seconds=timeout, interval=0.01, explain=self.log_tail)
+        return self
+
+    def is_ready(self) -> bool:
+        assert self.process.poll() is None, f"the broker ended at start with {self.process.returncode}:\n{self.log_tail()}"
+        try:
+            return self.session.get(self.url("/health"), timeout=2).status_code == 200
+        except (requests.ConnectionError, requests.Timeout):
+            return False
 
     def url(self, path: str) -> str:
         return f"http://127.0.0.1:{self.port}{path}"
@@ -73,20 +75,23 @@ class Broker:
     def log(self) -> str:
         return self.log_path.read_text(errors="replace")
 
+    def log_tail(self) -> str:
+        return self.log()[-3000:]
+
     def kill9(self) -> None:
         self.process.kill()
         self.process.wait()
-        self.session = requests.Session()
+        self.session = new_session()
 
     def terminate(self, timeout: float = 60) -> int:
         self.process.send_signal(signal.SIGTERM)
         code = self.process.wait(timeout)
-        self.session = requests.Session()
+        self.session = new_session()
         return code
 
     def wait_exit(self, timeout: float = 60) -> int:
         code = self.process.wait(timeout)
-        self.session = requests.Session()
+        self.session = new_session()
         return code
 
     def close(self) -> None:
@@ -149,32 +154,47 @@ class Broker:
         return None
 
     def wait_sink(self, queue: str, condition, timeout: float = 60) -> dict:
-        deadline = time.monotonic() + timeout
-        row = None
-        while time.monotonic() < deadline:
-            row = self.sink_row(queue)
-            if row is not None and condition(row):
-                return row
-            time.sleep(0.1)
-        raise AssertionError(f"the sink does not get there: {row}\n{self.log()[-2000:]}")
+        return wait_until(lambda: self.sink_row(queue), lambda row: row is not None and condition(row),
+                          seconds=timeout, interval=0.05, explain=self.log_tail)
+
+    def parked_pops(self) -> dict[str, int]:
+        """The number of waiting long polls by queue. In-memory queues and fetches are not counted."""
+        series = re.findall(r'^queen_parked_long_polls\{queue="(.*)"\} (\d+)$', self.get("/metrics/prometheus").text, re.M)
+        return {queue: int(count) for queue, count in series}
+
+    def wait_parked(self, queue: str, count: int = 1) -> None:
+        """The deadline is shorter than the timeouts of the polls, which would also bring the count to 0."""
+        wait_until(self.parked_pops, lambda parked: parked.get(queue, 0) == count, seconds=10)
+
+    def unread_bytes(self, client_port: int) -> int | None:
+        """What a client has sent and the broker has not read; None when the broker has closed the connection."""
+        established_or_close_wait = "(?:01|08)"
+        row = re.search(rf":{self.port:04X} \w+:{client_port:04X} {established_or_close_wait} \w+:(\w+)",
+                        pathlib.Path("/proc/net/tcp").read_text())
+        return int(row[1], 16) if row else None
+
+    def wait_read(self, client: socket.socket) -> None:
+        wait_until(lambda: self.unread_bytes(client.getsockname()[1]), lambda unread: unread == 0, interval=0.1)
 
 
 class Bucket:
     """A real S3 server that checks signatures, and a reader of the bucket."""
 
-    def __init__(self, name: str = "lake", kind: str = "moto"):
-        self.kind = kind
-        self.process = subprocess.Popen([sys.executable, str(ROOT / "scripts/s3_server.py"), name, "--kind", kind],
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
-        self.about = json.loads(self.process.stdout.readline())
+    def __init__(self, name: str = "lake", kind: str = "minio", **options):
         self.name = name
-        self.client = boto3.client("s3", endpoint_url=self.about["endpoint"], region_name="us-east-1",
-                                   aws_access_key_id=self.about["accessKey"], aws_secret_access_key=self.about["secretKey"],
-                                   config=Config(s3={"addressing_style": "path"}))
+        self.server = contextlib.ExitStack()
+        self.about = self.server.enter_context(s3_server.KINDS[kind](name, free_port(), **options))
+        self.client = s3_server.client("s3", self.about["endpoint"], self.about["accessKey"], self.about["secretKey"])
 
     def close(self) -> None:
-        self.process.stdin.close()
-        self.process.wait(30)
+        self.server.close()
+
+    def clear(self) -> None:
+        """Removes all objects and unfinished uploads."""
+        for key in self.keys():
+            self.client.delete_object(Bucket=self.name, Key=key)
+        for upload in self.client.list_multipart_uploads(Bucket=self.name).get("Uploads", []):
+            self.client.abort_multipart_upload(Bucket=self.name, Key=upload["Key"], UploadId=upload["UploadId"])
 
     def settings(self, queues: str, prefix: str = "queen", **more: str) -> dict[str, str]:
         return {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": queues, "QUEEN_S3_ENDPOINT": self.about["endpoint"],

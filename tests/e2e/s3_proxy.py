@@ -12,7 +12,7 @@ import time
 import typing
 from urllib.parse import unquote, urlsplit
 
-from harness import free_port
+from ports import free_port
 
 ERROR = "<?xml version=\"1.0\"?><Error><Code>%s</Code><Message>on order</Message><RequestId>proxy-1</RequestId></Error>"
 

@@ -1,13 +1,14 @@
 """Which S3 server a test of the sink runs against.
 
-Two independent ones: moto checks policies and knows encryption by key, Versity S3 Gateway checks `Content-MD5` and keeps objects as
+Two independent ones: moto checks policies and knows encryption by key, MinIO checks `Content-MD5` and keeps objects as
 files (docs/decisions.md, "A second S3 server for the tests")."""
 
 import pytest
 
-KINDS = ("moto", "versitygw")
+KINDS = ("moto", "minio")
 
 on_both = pytest.mark.parametrize("bucket", KINDS, indirect=True)
+on_moto = pytest.mark.parametrize("bucket", ["moto"], indirect=True)
 
 
 def by_turn(names: str, cases: list):

@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable
 
 from crash_load import RECORD, Caller, Load, payload_of, read_partition, until_answered
+from waiting import wait_until
 
 REPEAT_SECONDS = 5  # how long after its answer a push is made again: far inside every dedup window
 COLD_WINDOW_SECONDS = 150  # the dedup window of the queue "cold", behind which append rows leave RAM; no push waits so long
@@ -251,10 +252,7 @@ class Soak:
         self.aging.stop()
         for owner in self.owners:
             owner.checked()
-        deadline = time.monotonic() + self.AGE_SECONDS + 20
-        while not self.aging.all_gone():
-            assert time.monotonic() < deadline, "messages do not age away"
-            time.sleep(0.2)
+        wait_until(self.aging.all_gone, interval=0.2)
 
     def abandon(self) -> None:
         self.stopping.set()

@@ -60,6 +60,7 @@ HALVES = {
 }
 
 
+@pytest.mark.long
 def test_half_a_request_that_goes_on_no_further_is_closed_and_stores_nothing(broker):
     clients = {name: connect(broker) for name in HALVES}
     for name, client in clients.items():
@@ -186,6 +187,7 @@ def memory_of(broker) -> int:
     return int(re.search(r"VmRSS:\s+(\d+) kB", text)[1]) * 1024
 
 
+@pytest.mark.serial
 def test_ten_thousand_idle_connections_do_not_hold_up_pushes(broker):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     count = min(10_000, hard - 500)  # fewer only where the hard limit forbids them
@@ -214,6 +216,7 @@ def test_ten_thousand_idle_connections_do_not_hold_up_pushes(broker):
     assert broker.get("/health").status_code == 200
 
 
+@pytest.mark.serial
 def test_a_client_that_never_reads_is_closed_and_its_messages_come_again(make_broker):
     """HD-35: the write time-out ends it, a line names peer and queue, and the lease comes back."""
     broker = make_broker(QUEEN_HTTP_WRITE_TIMEOUT_MS="1000").start()

@@ -1,10 +1,10 @@
 """What a start refuses: settings that must not be guessed, a port in use. And what it only warns of."""
 
 import socket
-import time
 
 import pytest
 from harness import Broker
+from waiting import wait_until
 
 SECRET = "hunter2-do-not-show"
 S3 = {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": "orders", "QUEEN_S3_ENDPOINT": "http://127.0.0.1:9", "QUEEN_S3_REGION": "us-east-1",
@@ -118,10 +118,7 @@ def test_secrets_are_in_no_line_of_a_running_sink(make_broker):
     secrets = {"JWT_SECRET": SECRET, "QUEEN_ENCRYPTION_KEY": KEY, "QUEEN_RAFT_TOKEN": SECRET, "QUEEN_PROXY_CP_TOKEN": SECRET}
     broker = make_broker(**S3, **secrets, QUEEN_S3_PATH_STYLE="true", LOG_LEVEL="trace").start()
     broker.push([{"queue": "orders", "payload": 1}])
-    deadline = time.monotonic() + 30
-    while "s3_attempt_failed" not in broker.log():
-        assert time.monotonic() < deadline, "the bucket is not missed"
-        time.sleep(0.05)
+    wait_until(lambda: "s3_attempt_failed" in broker.log(), explain=broker.log_tail)
     assert SECRET not in broker.get("/status").text and KEY not in broker.get("/status").text
     broker.terminate()
     assert SECRET not in broker.log() and KEY not in broker.log()

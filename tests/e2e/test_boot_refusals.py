@@ -7,13 +7,16 @@ import random
 import shutil
 import struct
 import tempfile
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 import pytest
 from harness import Broker
 from qlog_file import (HEADER, UNUSED, Logs, append_record, end_of, flip, header, put_record, records, write_over)
+from waiting import wait_until
+
+# One group, so that the data directories are made once.
+pytestmark = [pytest.mark.on_disk, pytest.mark.xdist_group("boot_refusals")]
 
 Damage = Callable[[pathlib.Path], list[str]]
 QUEUES = ["orders", "rides", "meters"]
@@ -292,13 +295,8 @@ def row_positions(data: bytes) -> list[int]:
 
 def is_ready(broker: Broker) -> bool:
     """Waits until the broker is ready, or has ended."""
-    deadline = time.monotonic() + 30
-    while broker.process.poll() is None:
-        if " boot: ready " in broker.log():
-            return True
-        assert time.monotonic() < deadline, "neither ready nor ended"
-        time.sleep(0.005)
-    return False
+    wait_until(lambda: broker.process.poll() is not None or " boot: ready " in broker.log(), interval=0.005, explain=broker.log_tail)
+    return broker.process.poll() is None
 
 
 def outcome_of_flip(made, work: pathlib.Path, position: int, bit: int) -> str | None:

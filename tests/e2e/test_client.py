@@ -132,6 +132,7 @@ async def test_a_full_buffer_and_an_explicit_flush_send_all_in_order(client):
 
 # ---- pop suite ----
 
+@pytest.mark.serial
 @with_client()
 async def test_an_empty_queue_gives_nothing(client):
     await make(client, "q")
@@ -142,10 +143,10 @@ async def test_an_empty_queue_gives_nothing(client):
 
 
 @with_client()
-async def test_a_long_poll_begun_before_the_push_gets_it(client):
+async def test_a_long_poll_begun_before_the_push_gets_it(client, broker):
     await make(client, "q")
     waiting = asyncio.create_task(client.queue("q").timeout_millis(20_000).pop())
-    await asyncio.sleep(0.5)
+    await asyncio.to_thread(broker.wait_parked, "q")
     assert not waiting.done()
     await push(client, "q", {"data": "late"})
     assert [m["data"] for m in await asyncio.wait_for(waiting, 5)] == ["late"]
@@ -277,12 +278,12 @@ async def test_a_consumer_gets_messages_and_acks_them(client):
 
 
 @pytest.mark.parametrize("batch,workers", [(1, 1), (100, 1), (1, 10), (10, 10)])
-@with_client()
+@with_client(seconds=180)
 async def test_a_partition_is_consumed_in_order_over_the_whole_run(client, batch, workers):
     for n in range(100):
         await push(client, "q", {"data": n}, partition="p")
     got: list = []
-    await client.queue("q").partition("p").batch(batch).concurrency(workers).limit(100 // workers).idle_millis(3000).timeout_millis(
+    await client.queue("q").partition("p").batch(batch).concurrency(workers).limit(100 // workers).idle_millis(30_000).timeout_millis(
         1000).consume(collector(got))
     assert got == list(range(100))
 
@@ -331,7 +332,7 @@ async def test_a_handler_that_fails_twice_is_called_three_times(client):
         if len(calls) < 3:
             raise RuntimeError("not yet")
 
-    await client.queue("q").group("g").subscription_mode("all").batch(100).limit(300).idle_millis(1500).timeout_millis(500).consume(handler)
+    await client.queue("q").group("g").subscription_mode("all").batch(100).limit(300).idle_millis(30_000).timeout_millis(500).consume(handler)
     assert calls == [100, 100, 100]
     other: list = []
     await client.queue("q").group("h").subscription_mode("all").batch(100).limit(100).consume(collector(other))
@@ -352,15 +353,15 @@ async def test_each_hands_over_single_messages_with_their_own_acks(client):
 
 
 @with_client()
-async def test_a_consumer_that_is_stopped_while_it_polls_leaves_no_lease(client):
+async def test_a_consumer_that_is_stopped_while_it_polls_leaves_no_lease(client, broker):
     await make(client, "q")
     stop = asyncio.Event()
     running = asyncio.ensure_future(client.queue("q").timeout_millis(30_000).consume(collector([]), signal=stop))
-    await asyncio.sleep(0.3)
+    await asyncio.to_thread(broker.wait_parked, "q")
     stop.set()
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
-    await asyncio.sleep(0.2)
+    await asyncio.to_thread(broker.wait_parked, "q", 0)
     await push(client, "q", {"data": 1})
     assert len(await pinned(client, "q").pop()) == 1
 

@@ -7,6 +7,8 @@ import time
 
 import pytest
 
+from waiting import wait_until
+
 IDS = "abc"
 NO_LEASE = object()
 
@@ -48,16 +50,6 @@ def ids_of(answer):
 
 def counts(broker):
     return broker.get("/api/v1/resources/queues").json()["queues"][0]["messages"]
-
-
-def until(condition, seconds=10):
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        got = condition()
-        if got:
-            return got
-        time.sleep(0.02)
-    raise AssertionError("the condition does not come")
 
 
 # retryLimit, dead letters on, items, cursor, lease released, dead letters
@@ -264,6 +256,7 @@ def worst_push_beside(broker, call):
     return worst
 
 
+@pytest.mark.serial
 def test_a_call_full_of_unknown_ids_holds_nobody_up(broker):
     """Ack-window suite 1, HD-35: one hostile call does not move the pushes of others."""
     for part in range(20):
@@ -275,6 +268,7 @@ def test_a_call_full_of_unknown_ids_holds_nobody_up(broker):
     assert ack(broker, got, [(got["messages"][-1]["transactionId"], "completed")])[0]["success"] is True
 
 
+@pytest.mark.serial
 @pytest.mark.parametrize("status", ["failed", "dlq"])
 def test_a_large_batch_is_nacked_promptly(broker, status):
     """5.1, 14 (deadline of 30 s): the cost of a nack grows with its items, not with their square."""
@@ -345,17 +339,18 @@ def test_a_lease_excludes_its_group_only(broker):
     assert ids_of(broker.pop("q", consumerGroup="h", subscriptionMode="all")) == list(IDS)
 
 
+@pytest.mark.serial
 def test_lease_seconds_of_the_pop_win(broker):
     """4.1, L-2, semantics suite 13; a lease time below 1 acts as 1 (10.2)."""
     options(broker, leaseTime=60)
     leased(broker, leaseSeconds=1)
     started = time.monotonic()
-    until(lambda: broker.pop("q", "p"), 3)
+    wait_until(lambda: broker.pop("q", "p"), seconds=3)
     assert 0.9 < time.monotonic() - started < 1.3
     options(broker, leaseTime=-5)
     broker.push([item("q", "z")])
     assert broker.pop("q", "z") and broker.pop("q", "z") is None
-    until(lambda: broker.pop("q", "z"), 3)
+    wait_until(lambda: broker.pop("q", "z"), seconds=3)
 
 
 def test_changed_options_leave_running_leases(broker):
@@ -363,7 +358,7 @@ def test_changed_options_leave_running_leases(broker):
     options(broker, leaseTime=1)
     leased(broker)
     options(broker, leaseTime=60)
-    until(lambda: broker.pop("q", "p"), 2.5)
+    wait_until(lambda: broker.pop("q", "p"), seconds=2.5)
 
 
 def test_delivery_attempt(broker):
@@ -459,7 +454,7 @@ def test_every_message_comes_within_lease_and_two_seconds(broker):
     broker.kill9()
     started = time.monotonic()
     broker.start()
-    until(lambda: len(seen) == 20, 6)
+    wait_until(lambda: len(seen) == 20, seconds=6)
     stop.set()
     assert time.monotonic() - started < 4
 
@@ -477,7 +472,7 @@ def test_a_pop_nobody_reads_gives_its_lease_back(make_broker):
     line.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     line.connect(("127.0.0.1", broker.port))
     line.sendall(b"GET /api/v1/pop/queue/q HTTP/1.1\r\nHost: x\r\n\r\n")
-    until(lambda: "/api/v1/pop/queue/q" in broker.log(), 5)
-    got = until(lambda: broker.pop("q"), 3)
+    wait_until(lambda: "/api/v1/pop/queue/q" in broker.log(), seconds=5)
+    got = wait_until(lambda: broker.pop("q"), seconds=3)
     line.close()
     assert got["messages"][0]["deliveryAttempt"] == 1

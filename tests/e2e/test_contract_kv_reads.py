@@ -238,6 +238,7 @@ def test_fetch_bounds_a_partition_never_written(broker):
     assert entry == {"queue": "q", "partition": "no", "records": [], "highWatermark": 0, "logStartOffset": 0}
 
 
+@pytest.mark.serial
 @pytest.mark.parametrize("more,least,most", [({"maxWaitMs": 400}, 0.35, 0.6), ({"maxWaitMs": 5000, "minBytes": 0}, 0, 0.2),
                                              ({"maxWaitMs": 5000, "bad": True}, 0, 0.2), ({}, 0, 0.2), ({"maxWaitMs": 400, "minBytes": -5}, 0, 0.2)])
 def test_fetch_waits_as_told(broker, more, least, most):
@@ -365,6 +366,7 @@ def test_health_shape(broker):
     assert (body["raft"]["role"], body["raft"]["leader"], body["raft"]["lag"], body["raft"]["storageReady"]) == ("leader", True, 0, True)
 
 
+@pytest.mark.long
 def test_the_port_answers_while_the_log_is_replayed(make_broker):
     """HD-32."""
     broker = make_broker(QUEEN_RAFT_DURABLE_EVERY_MS="3600000").start()
@@ -404,6 +406,7 @@ def test_bad_numbers_warn_and_fall_back(make_broker):
     assert "QUEEN_RAFT_PIPELINE" in [w for w in warned if "name=QUEEN_RAFT_PIPELIN " in w][0].split("nearest")[1]
 
 
+@pytest.mark.serial
 def test_default_timeout_wins(make_broker):
     """Configuration 14.13."""
     broker = make_broker(DEFAULT_TIMEOUT="500", POP_DEFAULT_TIMEOUT_MS="9000").start()
@@ -435,6 +438,7 @@ def test_a_body_above_the_limit_is_413_before_it_is_read(make_broker):
             assert line.recv(4096).startswith(b"HTTP/1.1 413"), rest[:40]
 
 
+@pytest.mark.serial
 def test_slow_readers_do_not_move_others(make_broker):
     """HD-35: forty clients ask for 8 MiB each and read nothing."""
     broker = make_broker(QUEEN_HTTP_WRITE_TIMEOUT_MS="3000").start()

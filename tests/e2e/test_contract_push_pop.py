@@ -8,6 +8,8 @@ import time
 
 import pytest
 
+from waiting import wait_until
+
 STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z$")
 UUID7 = re.compile(r"^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$")
 
@@ -37,16 +39,6 @@ def in_background(call):
     thread = threading.Thread(target=lambda: got.append((call(), time.monotonic())))
     thread.start()
     return thread, got
-
-
-def until(condition, seconds=10):
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        got = condition()
-        if got:
-            return got
-        time.sleep(0.02)
-    raise AssertionError("the condition does not come")
 
 
 # ---- shared rules -------------------------------------------------------------------------------------------
@@ -176,7 +168,7 @@ def test_dedup_window_ends(broker):
     broker.post("/api/v1/configure", {"queue": "q", "options": {"dedupWindowSeconds": 1}})
     first = broker.push([item(transactionId="t")])[0]
     assert broker.push([item(transactionId="t")])[0]["status"] == "duplicate"
-    again = until(lambda: [r for r in broker.push([item(transactionId="t")]) if r["status"] == "queued"], 5)
+    again = wait_until(lambda: [r for r in broker.push([item(transactionId="t")]) if r["status"] == "queued"], seconds=5)
     assert again[0]["offset"] == 1 and again[0]["message_id"] != first["message_id"]
 
 
@@ -239,6 +231,7 @@ def test_a_queue_with_encryption_refuses_plaintext(broker):
 # ---- long poll ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.serial
 @pytest.mark.parametrize("timeout", [40, 400, 1500])
 def test_the_204_comes_no_later_than_the_timeout(broker, timeout):
     """W-2."""
@@ -249,16 +242,18 @@ def test_the_204_comes_no_later_than_the_timeout(broker, timeout):
     assert timeout - min(250, timeout / 4) - 5 <= took <= timeout + 30
 
 
+@pytest.mark.serial
 def test_a_pinned_long_poll_waits_for_its_creation(broker):
     """W-3, P-14."""
     thread, got = in_background(lambda: broker.pop("new", "part", wait="true", timeout=20000))
-    time.sleep(0.3)
+    broker.wait_parked("new")
     sent = time.monotonic()
     broker.session.__class__().post(broker.url("/api/v1/push"), json={"items": [item("new", "part")]})
     thread.join(10)
     assert data_of(got[0][0]) == [1] and got[0][1] - sent < 0.5
 
 
+@pytest.mark.serial
 @pytest.mark.parametrize("option,value", [("delayedProcessing", 1), ("windowBuffer", 1)])
 def test_a_running_hold_wakes_the_long_poll(broker, option, value):
     """W-4, 4.6, push suite 13 and 14."""
@@ -270,6 +265,7 @@ def test_a_running_hold_wakes_the_long_poll(broker, option, value):
     assert len(got["messages"]) == 2 and 0.98 <= time.monotonic() - started < 1.5
 
 
+@pytest.mark.serial
 def test_a_lapsed_lease_wakes_the_long_poll(broker):
     """W-4, semantics suite 9."""
     broker.push([item()])
@@ -285,11 +281,11 @@ def test_a_client_that_leaves_takes_no_lease(broker):
     for _ in range(3):
         line = socket.create_connection(("127.0.0.1", broker.port))
         line.sendall(b"GET /api/v1/pop/queue/q?consumerGroup=g&wait=true&timeout=20000 HTTP/1.1\r\nHost: x\r\n\r\n")
-        time.sleep(0.1)
+        broker.wait_parked("q")
         line.close()
-    time.sleep(0.1)
+        broker.wait_parked("q", 0)
     broker.push([item()])
-    assert until(lambda: broker.pop("q", consumerGroup="g"), 2)["messages"][0]["deliveryAttempt"] == 1
+    assert wait_until(lambda: broker.pop("q", consumerGroup="g"), seconds=2)["messages"][0]["deliveryAttempt"] == 1
 
 
 # ---- choice of partitions -----------------------------------------------------------------------------------
@@ -477,7 +473,7 @@ def test_a_parked_pop_answers_at_sigterm(broker):
     thread = threading.Thread(target=lambda: got.append(broker.session.__class__().get(
         broker.url("/api/v1/pop/queue/q?wait=true&timeout=60000"), timeout=70).status_code))
     thread.start()
-    time.sleep(0.3)
+    broker.wait_parked("q")
     started = time.monotonic()
     assert broker.terminate() == 0
     thread.join(5)

@@ -8,6 +8,8 @@ import time
 import pytest
 from crash_load import Caller, Load
 
+pytestmark = pytest.mark.on_disk
+
 POINTS = ["batcher.drained", "planner.planned", "propose.sent", "qlog.record_written", "log.appended", "qlog.record_fsynced",
           "log.flushed", "commit.before_apply", "apply.mid_entry", "apply.store_committed", "durable.files_synced",
           "durable.store_committed", "seg.rolled", "seg.qidx_written"]

@@ -310,11 +310,13 @@ class Replays(threading.Thread):
                 self.moved[dlq_id] = body["replayedAs"]["offset"]
 
 
+@pytest.mark.on_disk
 def test_a_message_is_moved_or_still_dead_whenever_the_broker_dies(make_broker):
     """D-1: append and removal are one entry. kill -9 during replays: each message is at one of both places, once."""
     count = 200
     rng = random.Random(7)
-    broker = make_broker(QUEEN_RAFT_DURABLE_EVERY_MS="50").start()
+    # Slow syncs, so that the replays last for several kills on a fast disk too.
+    broker = make_broker(QUEEN_RAFT_DURABLE_EVERY_MS="50", QUEEN_TEST_FSYNC_DELAY_MS="5").start()
     broker.push([{"queue": "a", "partition": "p", "transactionId": str(n), "payload": n} for n in range(count)])
     broker.ack_all(broker.pop("a", "p", batch=count, consumerGroup="g", subscriptionMode="all"), "g", "dlq")
     dead = {m["id"]: m["transactionId"] for m in letters(broker, limit=1000)["messages"]}

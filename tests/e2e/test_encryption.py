@@ -9,6 +9,7 @@ import pytest
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from harness import data_keys, lines_of
 from sink_settings import FAST
+from waiting import wait_until
 
 KEY = "00112233445566778899aabbccddeeff" * 2
 OTHER = "ff" * 32
@@ -230,6 +231,7 @@ def test_configure_while_pushes_are_on_their_way(make_broker):
     threads = [threading.Thread(target=produce, args=(n,)) for n in range(4)]
     for thread in threads:
         thread.start()
+    wait_until(lambda: len(broker.get("/api/v1/resources/queues/turns").json()["partitions"]) == 4)
     for turn in range(30):
         flag(broker, "turns", turn % 2 == 0)
         time.sleep(0.02)

@@ -15,6 +15,7 @@ import pytest
 import queen as published
 import requests
 from harness import Broker
+from waiting import async_wait_until, wait_until
 
 E = "/api/v1/ephemeral"
 PARKED = 2000
@@ -90,9 +91,9 @@ def in_background(call):
     return thread, out
 
 
-def parked(broker, count, seconds=10):
-    """Waits until so many connections besides the test's own are open: their pops were sent."""
-    time.sleep(0.3)
+def wait_groups(broker, queue, count):
+    """The first pop of a group creates the group, so this waits until those pops have arrived."""
+    wait_until(lambda: broker.get(f"{E}/queues/{queue}/depth").json(), lambda depth: len(depth.get("groups", [])) == count)
 
 
 def test_a_pop_makes_the_queue_and_answers_an_empty_list(shared, queue):
@@ -133,7 +134,7 @@ def test_memory_is_freed_when_every_group_passed(shared, queue):
 
 def test_two_parked_groups_both_get_the_first_message(shared, queue):
     waits = [in_background(lambda g=g: pop(shared, queue, group=g, wait="true", timeout=20000)) for g in ("a", "b")]
-    parked(shared, 2)
+    wait_groups(shared, queue, 2)
     push(shared, queue, "first", partition="anywhere")
     for thread, out in waits:
         thread.join(20)
@@ -163,7 +164,8 @@ def test_a_nack_comes_back_at_once_with_attempts_2_and_is_given_up(shared, queue
     push(shared, queue, "x")
     first = pop(shared, queue)
     thread, out = in_background(lambda: pop(shared, queue, wait="true", timeout=20000))
-    parked(shared, 1)
+    time.sleep(0.3)
+    assert thread.is_alive(), "the message is leased, so the pop waits"
     assert ack(shared, queue, first, "failed") == ["redelivered"]
     thread.join(20)
     second = out["value"]
@@ -219,10 +221,11 @@ def test_ttl_drops_what_nobody_read(shared, queue):
     assert pop(shared, queue) == [] and listed(shared, queue)["drops"]["ttl"] == 1
 
 
+@pytest.mark.serial
 def test_the_window_fattens_a_waiting_pop(shared, queue):
     configure(shared, queue, windowBuffer={"ms": 500, "count": 3})
     thread, out = in_background(lambda: pop(shared, queue, batch=10, wait="true", timeout=20000))
-    parked(shared, 1)
+    wait_groups(shared, queue, 1)
     push(shared, queue, 1)
     time.sleep(0.1)
     push(shared, queue, 2)
@@ -311,7 +314,7 @@ def test_an_unused_implicit_queue_is_collected(make, queue):
     pop(broker, queue)
     push(broker, queue + "-full", 1)
     assert broker.get(f"{E}/queues").json()["count"] == 3
-    time.sleep(1.5)
+    wait_until(lambda: broker.get(f"{E}/queues").json()["count"] < 3, seconds=5)
     assert [row["queue"] for row in broker.get(f"{E}/queues").json()["queues"]] == [queue + "-declared", queue + "-full"]
 
 
@@ -365,8 +368,11 @@ def test_a_tenant_needs_a_grant_when_the_header_counts(make, queue):
 def test_a_client_that_leaves_takes_no_message(shared, queue):
     with socket.create_connection(("127.0.0.1", shared.port)) as gone:
         gone.sendall(f"GET {E}/pop?queue={queue}&wait=true&timeout=60000 HTTP/1.1\r\nHost: q\r\n\r\n".encode())
-        time.sleep(0.3)
-    time.sleep(0.3)
+        wait_groups(shared, queue, 1)
+        gone.shutdown(socket.SHUT_WR)
+        gone.settimeout(30)
+        while gone.recv(4096):  # until the broker has noticed and closed its end
+            pass
     push(shared, queue, "x")
     assert payloads(pop(shared, queue)) == ["x"]
 
@@ -395,7 +401,7 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
         waiting = []
         for start in range(0, PARKED, 100):
             waiting += await asyncio.gather(*(ask(n) for n in range(start, start + 100)))
-        await asyncio.sleep(1)
+        await async_wait_until(lambda: broker.get(f"{E}/queues").json()["count"] == PARKED // 2 + 1, interval=0.2)
         before = ticks(broker.process.pid)
         await asyncio.sleep(3)
         idle = ticks(broker.process.pid) - before

@@ -5,6 +5,8 @@ import time
 
 import pytest
 
+from waiting import wait_until
+
 
 def offsets(broker, *entries: dict) -> list[dict]:
     answer = broker.post("/api/v1/fetch/offsets", {"entries": list(entries)})
@@ -91,13 +93,7 @@ def test_never_below_what_retention_left(make_broker):
     fill(broker, 3)
     time.sleep(1.6)
     broker.push([{"queue": "q", "partition": "p", "transactionId": "late", "payload": 1}])
-    deadline = time.monotonic() + 15
-    while True:
-        got, = offsets(broker, {"queue": "q", "partition": "p", "timestamp": 0})
-        if got["logStartOffset"] > 0 or time.monotonic() > deadline:
-            break
-        time.sleep(0.02)
-    assert got["logStartOffset"] > 0
+    got, = wait_until(lambda: offsets(broker, {"queue": "q", "partition": "p", "timestamp": 0}), lambda rows: rows[0]["logStartOffset"] > 0)
     assert got["offset"] is None or got["offset"] == got["logStartOffset"]
 
 

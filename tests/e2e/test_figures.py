@@ -9,6 +9,7 @@ import pytest
 import requests
 
 from published_client import make, pinned, push, with_client
+from waiting import wait_until
 
 DEFAULT = "00000000-0000-0000-0000-000000000001"
 OTHER = "11111111-2222-4333-8444-555555555555"
@@ -16,6 +17,12 @@ OTHER = "11111111-2222-4333-8444-555555555555"
 
 def now() -> datetime.datetime:
     return datetime.datetime.now(datetime.timezone.utc)
+
+
+@pytest.fixture
+def within_one_minute():
+    """Figures are written at each full minute. A test that expects one unwritten row must not run across it."""
+    wait_until(lambda: now().second < 55)
 
 
 def items(queue: str, count: int, partition: str = "Default", start: int = 0) -> list[dict]:
@@ -55,18 +62,9 @@ def samples(broker) -> dict[str, float]:
     return found
 
 
-def wait_for(what, seconds: float = 20):
-    deadline = time.monotonic() + seconds
-    while True:
-        value = what()
-        if value:
-            return value
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-
-
 # ---- the published client ----
 
+@pytest.mark.usefixtures("within_one_minute")
 @with_client()
 async def test_the_status_counts_what_the_client_did(client):
     await make(client, "orders", retryLimit=0)
@@ -138,7 +136,7 @@ async def test_the_metrics_sum_up_the_process(client):
 @with_client()
 async def test_the_system_metrics_are_gauges_of_this_node(client, make_broker):
     broker = make_broker("second", METRICS_FLUSH_MS="1000", HOSTNAME="node-7").start()
-    wait_for(lambda: broker.get("/api/v1/analytics/system-metrics").json()["replicas"])
+    wait_until(lambda: broker.get("/api/v1/analytics/system-metrics").json()["replicas"])
     own = broker.get("/api/v1/analytics/system-metrics").json()
     assert own["replicaCount"] == 1
     replica = own["replicas"][0]
@@ -211,7 +209,7 @@ def test_a_transaction_counts_where_it_pushes_and_acks(broker):
 def test_rows_outlive_a_restart_and_kill9(make_broker):
     broker = make_broker(METRICS_FLUSH_MS="1000").start()
     use(broker)
-    wait_for(lambda: broker.get("/api/v1/status").json()["statsAge"] >= 0)
+    wait_until(lambda: broker.get("/api/v1/status").json()["statsAge"] >= 0)
     time.sleep(2.1)
     broker.kill9()
     broker.start()
@@ -300,6 +298,7 @@ def test_a_range_that_does_not_parse_is_500_with_an_error(broker):
     assert broker.get("/api/v1/analytics/worker-metrics", workerId="first").status_code == 500
 
 
+@pytest.mark.usefixtures("within_one_minute")
 def test_without_a_range_it_is_the_last_hour_and_both_ends_count(broker):
     use(broker)
     row = broker.get("/api/v1/analytics/queue-ops").json()["series"][0]
@@ -313,6 +312,7 @@ def test_without_a_range_it_is_the_last_hour_and_both_ends_count(broker):
     assert ops(broker, "orders", **{"from": later, "to": later}) == {}
 
 
+@pytest.mark.usefixtures("within_one_minute")
 @pytest.mark.parametrize("minutes, width", [(60, 1), (61, 5), (360, 5), (361, 15), (1440, 15), (1441, 60), (10080, 60), (10081, 360)])
 def test_the_width_of_buckets_follows_the_range(broker, minutes, width):
     use(broker)
@@ -332,7 +332,7 @@ def test_the_width_of_buckets_follows_the_range(broker, minutes, width):
 def test_instants_are_told_to_the_millisecond_in_ranges_and_system_points(make_broker):
     broker = make_broker(METRICS_FLUSH_MS="1000").start()
     use(broker)
-    system = wait_for(lambda: (a := broker.get("/api/v1/analytics/system-metrics").json())["replicas"] and a)
+    system = wait_until(lambda: (a := broker.get("/api/v1/analytics/system-metrics").json())["replicas"] and a)
     millis, seconds = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ"
     assert re.fullmatch(millis, system["timeRange"]["from"])
     assert re.fullmatch(millis, system["replicas"][0]["timeSeries"][0]["timestamp"])
@@ -389,7 +389,7 @@ def test_long_polls_that_wait_are_counted(make_broker):
             pass
     threading.Thread(target=poll, daemon=True).start()
     asked = requests.Session()
-    wait_for(lambda: 'queen_parked_long_polls{queue="orders"} 1\n' in asked.get(broker.url("/metrics/prometheus"), timeout=10).text)
+    wait_until(lambda: 'queen_parked_long_polls{queue="orders"} 1\n' in asked.get(broker.url("/metrics/prometheus"), timeout=10).text)
     series = asked.get(broker.url("/api/v1/analytics/queue-parked-replicas"), timeout=10).json()
     assert [row["parkedCount"] for row in series["series"] if row["queueName"] == "orders"][-1] == 1
     assert len(series["replicas"]) == 1

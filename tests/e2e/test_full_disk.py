@@ -1,16 +1,17 @@
-"""A volume that fills up: answers stay true, and every message that was answered is there afterwards."""
+"""A volume that fills up: answers stay true, and every message that was answered is there afterwards. Needs root."""
 
 import os
 import pathlib
 import random
 import shutil
 import subprocess
-import tempfile
 import time
 
 import pytest
 import requests
 from harness import Broker
+from mounts import mounted, require_root
+from waiting import wait_until
 
 SIZE_MB = 24
 
@@ -18,14 +19,8 @@ SIZE_MB = 24
 @pytest.fixture
 def volume():
     """A small volume of its own, in RAM."""
-    path = pathlib.Path(tempfile.mkdtemp(prefix="queen-volume-"))
-    mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SIZE_MB}m", "tmpfs", str(path)], capture_output=True, text=True)
-    if mounted.returncode != 0:
-        path.rmdir()
-        pytest.skip(f"no volume can be mounted here: {mounted.stderr.strip()}")
-    yield path
-    subprocess.run(["umount", str(path)], check=True)
-    path.rmdir()
+    with mounted("-t", "tmpfs", "-o", f"size={SIZE_MB}m", "tmpfs") as path:
+        yield path
 
 
 RESERVE = 64 << 20
@@ -33,28 +28,20 @@ LARGE_MB = 220
 
 
 @pytest.fixture(params=["ext4", "tmpfs"])
-def large_volume(request):
+def large_volume(request, work):
     """Large enough for the reserve; ext4 has blocks, inodes and a journal that can run out as well."""
-    home = pathlib.Path(tempfile.mkdtemp(prefix="queen-large-"))
-    image, path = home / "image", home / "volume"
-    path.mkdir()
-    commands = [["mount", "-t", "tmpfs", "-o", f"size={LARGE_MB}m", "tmpfs", str(path)]]
+    require_root()
+    source = ["-t", "tmpfs", "-o", f"size={LARGE_MB}m", "tmpfs"]
     if request.param == "ext4":
+        if shutil.which("mkfs.ext4") is None:
+            pytest.skip("needs root and mkfs.ext4")
+        image = work / "image"
         image.touch()
         os.truncate(image, LARGE_MB << 20)
-        commands = [["mkfs.ext4", "-q", "-m", "0", str(image)], ["mount", "-o", "loop", str(image), str(path)]]
-    for command in commands:
-        try:
-            done = subprocess.run(command, capture_output=True, text=True)
-        except FileNotFoundError:
-            shutil.rmtree(home)
-            pytest.skip(f"{command[0]} is not here")
-        if done.returncode != 0:
-            shutil.rmtree(home)
-            pytest.skip(f"no file system can be mounted here: {done.stderr.strip()}")
-    yield path
-    subprocess.run(["umount", str(path)], check=True)
-    shutil.rmtree(home)
+        subprocess.run(["mkfs.ext4", "-q", "-m", "0", image], check=True)
+        source = ["-o", "loop", image]
+    with mounted(*source) as path:
+        yield path
 
 
 @pytest.fixture
@@ -142,9 +129,7 @@ def test_pushes_are_taken_again_when_there_is_space(on_volume, volume):
     pusher = Pusher(broker)
     assert pusher.fill().status_code == 507
     ballast.unlink()
-    deadline = time.monotonic() + 5
-    while pusher.push(10).status_code != 201:
-        assert time.monotonic() < deadline, "still refused"
+    wait_until(lambda: pusher.push(10).status_code == 201, seconds=5)
     pusher.check()
 
 
@@ -186,9 +171,7 @@ def test_a_node_on_a_full_disk_goes_on_and_recovers_without_a_restart(on_volume,
         assert broker.get("/health").status_code == 200, broker.log()[-1500:]
         time.sleep(0.05)
     ballast.unlink()
-    deadline = time.monotonic() + 5
-    while pusher.push(10).status_code != 201:
-        assert time.monotonic() < deadline, "still refused"
+    wait_until(lambda: pusher.push(10).status_code == 201, seconds=5)
     pusher.check()
 
 
@@ -199,7 +182,8 @@ def test_after_a_full_disk_space_is_all_that_is_needed(on_volume, volume):
     pusher = Pusher(broker)
     assert pusher.fill().status_code == 507
     ballast.unlink()
-    assert pusher.push().status_code == 201
+    # If the last byte was taken, the gate has closed and opens at its next check.
+    wait_until(lambda: pusher.push().status_code == 201, seconds=5)
     assert consume(broker, 20) == pusher.stored[:20]
     pusher.check()
 
@@ -218,13 +202,6 @@ def fill_up(ballast: pathlib.Path) -> None:
                     out.write(bytes(size))
             except OSError:
                 continue
-
-
-def wait_for(condition, what: str, seconds: float = 10) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.02)
 
 
 def drain_a_little(broker: Broker, pusher: Pusher, done: list[str], times: int) -> None:
@@ -253,14 +230,14 @@ def test_a_volume_full_to_the_last_byte_drains_out_of_the_reserve_and_recovers_b
             assert pusher.push(20_000).status_code == 201
         puts = [{"op": "put", "ns": "n", "key": f"k{n}", "value": n, "forever": True} for n in range(100)]
         assert broker.post("/api/v1/kv", {"operations": puts}).status_code == 200
-        wait_for(whole, "the reserve is not made")
+        wait_until(whole)
 
         # Full while it runs: what does not grow goes on, also across rolls and checkpoints.
         fill_up(ballast)
         assert free_of(large_volume) == 0
         assert pusher.push(200_000).status_code == 507
         drain_a_little(broker, pusher, done, 10)
-        wait_for(lambda: not reserve.exists(), "the reserve is kept on a full volume")
+        wait_until(lambda: not reserve.exists())
         assert [pusher.push(10).status_code for _ in range(5)] == [507] * 5
         assert broker.post("/api/v1/kv", {"operations": puts[:1]}).status_code == 507
         health = broker.get("/health")
@@ -282,8 +259,8 @@ def test_a_volume_full_to_the_last_byte_drains_out_of_the_reserve_and_recovers_b
 
         # Space comes: no restart, and the reserve is made again.
         ballast.unlink()
-        wait_for(lambda: pusher.push(10).status_code == 201, "pushes are still refused")
-        wait_for(whole, "the reserve is not made again")
+        wait_until(lambda: pusher.push(10).status_code == 201)
+        wait_until(whole)
         drain_a_little(broker, pusher, done, 10)
         pusher.check()
 
@@ -292,7 +269,7 @@ def test_a_volume_full_to_the_last_byte_drains_out_of_the_reserve_and_recovers_b
         fill_up(ballast)
         broker.start()
         # What was freed beside the reserve is free; the reserve is not.
-        wait_for(lambda: pusher.push(20_000).status_code == 507, "pushes eat the reserve")
+        wait_until(lambda: pusher.push(20_000).status_code == 507)
         assert free_of(large_volume) > RESERVE - (1 << 20)
         drain_a_little(broker, pusher, done, 5)
         assert broker.terminate() == 0
@@ -309,11 +286,8 @@ def test_a_volume_that_a_retention_hold_filled_says_so(on_volume):
     options = {"retentionEnabled": True, "retentionSeconds": 1, "retentionSinkHold": "default"}
     assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
     pusher = Pusher(broker)
-    answer, deadline = pusher.fill(), time.monotonic() + 30
-    while "retention hold" not in answer.text:
-        assert time.monotonic() < deadline, answer.text
-        time.sleep(0.2)
-        answer = pusher.push()
+    pusher.fill()
+    answer = wait_until(pusher.push, lambda answer: "retention hold" in answer.text, interval=0.2)
     assert answer.status_code == 507 and "queue q (sink default" in answer.text
     assert "retention_hold" in [warning["code"] for warning in broker.get("/health").json()["warnings"]]
     pusher.check()

@@ -212,7 +212,7 @@ def test_a_seek_wakes_a_parked_pop(broker):
     began = time.monotonic()
     waiting = threading.Thread(target=park)
     waiting.start()
-    time.sleep(0.5)
+    broker.wait_parked("q")
     assert seek(broker, "g", "q", {"timestamp": EPOCH}).status_code == 200
     waiting.join()
     assert got["took"] < 5
@@ -376,7 +376,7 @@ def test_a_subscription_wakes_a_parked_pop(broker):
     waiting = threading.Thread(target=lambda: got.append(requests.get(
         broker.url("/api/v1/pop/queue/q"), params={"consumerGroup": "g", "wait": "true", "timeout": 20000}, timeout=60)))
     waiting.start()
-    time.sleep(0.5)
+    broker.wait_parked("q")
     began = time.monotonic()
     assert subscribe(broker, "g", EPOCH).json()["rowsUpdated"] == 1
     waiting.join()

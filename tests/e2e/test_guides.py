@@ -8,7 +8,8 @@ import subprocess
 
 import pytest
 
-from harness import BINARY, ROOT, free_port
+from harness import BINARY, ROOT
+from ports import free_port
 
 
 def steps(guide: str) -> list[tuple[str, str | None]]:
@@ -106,6 +107,7 @@ def test_the_guide_to_streams_does_what_it_shows(shell, make_broker):
     assert follow(shell, "streams.md") == 6
 
 
+@pytest.mark.serial  # several commands run within a lease of one second
 def test_the_guide_to_consuming_does_what_it_shows(shell, make_broker):
     broker = make_broker().start()
     shell.port = broker.port

@@ -13,6 +13,9 @@ from harness import window_keys
 from lake_check import check_lake
 from soak_load import Soak
 from test_queenctl_data import verify
+from waiting import wait_until
+
+pytestmark = pytest.mark.on_disk
 
 LEASE_SECONDS = 1
 SOAK_SECONDS = float(os.environ.get("QUEEN_KILL9_SECONDS", "15"))
@@ -93,16 +96,11 @@ def run(broker, queues: list[str], kills: int) -> dict[tuple[str, str], list[str
 
 def wait_lake(bucket, total: int) -> None:
     """Until the manifests count every committed record."""
-    deadline = time.monotonic() + 90
-    counted = -1
-    while time.monotonic() < deadline:
-        counted = sum(json.loads(bucket.get(key))["records"] for key in window_keys(bucket.keys()))
-        if counted >= total:
-            return
-        time.sleep(0.3)
-    raise AssertionError(f"the manifests count {counted} of {total} records")
+    wait_until(lambda: sum(json.loads(bucket.get(key))["records"] for key in window_keys(bucket.keys())),
+               lambda counted: counted >= total, seconds=90, interval=0.3)
 
 
+@pytest.mark.long
 def test_answered_is_durable_over_50_kills_and_each_record_is_in_one_object(make_broker, bucket):
     queues = ["orders", "rides", "meters"]
     broker = make_broker(**bucket.settings(",".join([*queues, RESTING]), QUEEN_S3_MAX_WINDOW_MS="1000", QUEEN_S3_SAFE_GUARD_MS="200",
@@ -168,6 +166,7 @@ def kill_for(broker, soak: Soak, rng: random.Random, seconds: float) -> None:
           f"{aged} messages aged away, {[owner.steps for owner in soak.owners]} steps of owners")
 
 
+@pytest.mark.long
 @pytest.mark.timeout(SOAK_SECONDS + 600)
 def test_every_answer_holds_for_as_long_as_the_broker_is_killed(make_broker):
     """A8, DUR-1, DUR-3, RC-1: as long as QUEEN_KILL9_SECONDS says. Tiny segments, checkpoints 20 times a second, retention, deletion

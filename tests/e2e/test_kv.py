@@ -9,6 +9,7 @@ import requests
 
 from harness import TENANT
 from kv_ops import applied_index, call, check, get, incr, kv, one, op, path, put, refusal, send
+from waiting import wait_until
 
 FAST = {"QUEEN_KV_WRITE_RATE": "100000", "QUEEN_KV_WRITE_BURST": "100000", "QUEEN_KV_READ_RATE": "100000", "QUEEN_KV_READ_BURST": "100000"}
 
@@ -290,6 +291,7 @@ def test_answered_writes_survive_kills(make_broker):
         assert {r["key"]: (r["value"], r["version"]) for r in rows} == expected
 
 
+@pytest.mark.on_disk
 def test_counters_that_were_answered_survive_a_kill_under_load(make_broker):
     broker = make_broker(**FAST).start()
     answered = [0] * 4
@@ -300,7 +302,7 @@ def test_counters_that_were_answered_survive_a_kill_under_load(make_broker):
             while True:
                 answer = session.post(broker.url("/api/v1/kv"), json=[incr(f"w{worker}")], timeout=10)
                 answered[worker] = answer.json()["results"][0]["value"]
-        except requests.ConnectionError:
+        except (requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
             return
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         workers = [pool.submit(count, w) for w in range(4)]
@@ -449,7 +451,4 @@ def test_expired_rows_are_swept_as_fast_as_they_expire(make_broker):
     broker = make_broker(QUEEN_RAFT_KV_SWEEP_LIMIT="50", **FAST).start()
     for start in range(0, 2000, 250):
         kv(broker, *[put(f"k{i}", ttlSeconds=1) for i in range(start, start + 250)])
-    deadline = time.monotonic() + 15
-    while broker.get("/api/v1/resources/kv/namespaces").json()["namespaces"]:
-        assert time.monotonic() < deadline, broker.get("/api/v1/resources/kv/namespaces").json()
-        time.sleep(0.1)
+    wait_until(lambda: broker.get("/api/v1/resources/kv/namespaces").json()["namespaces"], lambda left: not left, seconds=15)

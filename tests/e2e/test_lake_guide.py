@@ -5,7 +5,8 @@ import re
 
 import pytest
 
-from harness import BINARY, ROOT, free_port
+from harness import QUEENCTL, ROOT
+from ports import free_port
 from test_guides import Shell, same, values
 
 GUIDE = (ROOT / "docs/guides/verify-a-lake.md").read_text()
@@ -28,7 +29,7 @@ class LakeShell(Shell):
         out = super().own(commands).replace("http://127.0.0.1:9000", about["endpoint"])
         out = out.replace("QUEEN_S3_ACCESS_KEY=...", f"QUEEN_S3_ACCESS_KEY={about['accessKey']}")
         out = out.replace("QUEEN_S3_SECRET_KEY=...", f"QUEEN_S3_SECRET_KEY={about['secretKey']}")
-        return out.replace("build/release/queenctl", str(BINARY.parent / "queenctl"))
+        return out.replace("build/release/queenctl", str(QUEENCTL))
 
 
 @pytest.fixture

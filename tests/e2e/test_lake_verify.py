@@ -4,18 +4,19 @@ test_lake_checker.py knows is found for its own reason."""
 import hashlib
 import json
 import os
-import pathlib
 import subprocess
 
 import pytest
 import zstandard
 
-from harness import BINARY, TENANT, Broker, Bucket, free_port
+from harness import QUEENCTL, TENANT, Broker, Bucket
 from lake import Place, Pushed, inflated, iso, line_of, micros
+from ports import free_port
 from s3_servers import by_turn, on_both
 from sink_settings import FAST
 
-QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl"))
+pytestmark = pytest.mark.xdist_group("lake_verify")  # the lake of `shipped` is made once
+
 QUEUE = "rides, é/1"
 PLACE = Place(QUEUE, align="none")
 PAYLOADS = ['{"n":42.00}', "null", '{\n "k":\r\n 1}', '"x\\u0000 \\"payload\\":"', "[ ]", "1e2"]
@@ -47,9 +48,14 @@ def ship(broker, windows: int = 3) -> Pushed:
     pushed = Pushed(QUEUE)
     for window in range(1, windows + 1):
         items = [(f"p {n % 2}", f"{window}.{n} é", text) for n, text in enumerate(PAYLOADS)]
+        # The sink is off meanwhile: it could close a window between the two pushes.
+        assert broker.terminate() == 0
+        broker.start(QUEEN_S3_EMBEDDED="false")
         pushed.push(broker, items)
         pushed.push(broker, [("p 1", None, '{"last":true}')])
-        broker.wait_sink(QUEUE, lambda row: row["records"] == 7 * window and row["state"] == "filling")
+        assert broker.terminate() == 0
+        broker.start()
+        broker.wait_sink(QUEUE, lambda row: row["k"] == window and row["records"] == 7 and row["state"] == "filling")
     return pushed
 
 
@@ -161,18 +167,17 @@ DAMAGES = [
 
 
 @pytest.fixture(scope="module")
-def shipped(bucket_servers, tmp_path_factory):
-    """A broker that runs, what was pushed, and the objects of its lake."""
-    bucket = bucket_servers("versitygw")
-    for key in bucket.keys():
-        bucket.client.delete_object(Bucket=bucket.name, Key=key)
-    broker = Broker(tmp_path_factory.mktemp("shipped") / "data", **{**bucket.settings("*"), **FAST}).start()
+def shipped(tmp_path_factory):
+    """A broker that runs, what was pushed, and the objects of its lake, on a server that no other test empties."""
+    bucket = Bucket()
+    broker = Broker(tmp_path_factory.mktemp("shipped") / "data", **{**bucket.settings("*"), **FAST})
     try:
-        pushed = ship(broker)
+        pushed = ship(broker.start())
         bucket.client.create_bucket(Bucket="copy")
         yield broker, pushed, bucket, bucket.objects()
     finally:
         broker.close()
+        bucket.close()
 
 
 @pytest.fixture

@@ -259,6 +259,7 @@ def test_nobody_waits_on_the_server(broker):
     assert one(broker, "acquire")["acquired"] is False and time.monotonic() - started < 1
 
 
+@pytest.mark.serial
 def test_the_lifetime_counts_from_the_write(broker):
     """LK-13."""
     one(broker, "acquire", ttlSeconds=1, owner="me")

@@ -1,6 +1,7 @@
 """Long polls: many at once, at rest, at a stop and over a crash (api-messaging.md 4.3; hardening HD-36, HD-37)."""
 
 import asyncio
+import http.client
 import json
 import os
 import resource
@@ -8,6 +9,8 @@ import threading
 import time
 
 import pytest
+
+from waiting import async_wait_until, wait_until
 
 CROWD = 5000
 
@@ -52,6 +55,7 @@ def post(path: str, body: dict) -> bytes:
     return f"POST {path} HTTP/1.1\r\nHost: q\r\nContent-Length: {len(text)}\r\n\r\n".encode() + text
 
 
+@pytest.mark.long
 def test_five_thousand_wait_and_each_gets_its_message(make_broker, many_sockets):
     """No wake-up is lost, and while nothing happens 5,000 waiting clients cost nothing."""
     broker = make_broker().start()
@@ -65,7 +69,7 @@ def test_five_thousand_wait_and_each_gets_its_message(make_broker, many_sockets)
             return get(f"/api/v1/pop/queue/shared?wait=true&timeout=60000&batch=1&consumerGroup=g{n % 20}")
 
         waiting = await asyncio.gather(*(ask(broker.port, request(n), gate) for n in range(CROWD)))
-        await asyncio.sleep(3)
+        await async_wait_until(broker.parked_pops, lambda parked: sum(parked.values()) == CROWD, interval=0.2)
         before = cpu_seconds(broker.process.pid)
         await asyncio.sleep(10)
         idle = cpu_seconds(broker.process.pid) - before
@@ -94,6 +98,7 @@ def test_five_thousand_wait_and_each_gets_its_message(make_broker, many_sockets)
     assert idle < 1.0, f"5,000 waiting clients cost {idle:.2f} s of CPU in 10 s"
 
 
+@pytest.mark.serial
 def test_a_worker_that_waits_gets_what_another_lets_expire(broker):
     """W-4: parked before the lease began; nothing is pushed."""
     broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 1}})
@@ -129,7 +134,7 @@ def test_a_message_that_is_given_back_wakes_who_waits(broker, status):
 
     thread = threading.Thread(target=worker)
     thread.start()
-    time.sleep(0.4)
+    broker.wait_parked("q")
     broker.ack_all(held, status=status)
     started = time.monotonic()
     thread.join()
@@ -139,29 +144,17 @@ def test_a_message_that_is_given_back_wakes_who_waits(broker, status):
 def test_waiting_fetches_and_pops_are_released_at_sigterm(make_broker):
     broker = make_broker().start()
     broker.push([{"queue": "q", "partition": "p", "payload": 1}])
-    answers = {}
-
-    def reader():
-        own = type(broker)(broker.directory)
-        own.port = broker.port
-        answers["fetch"] = own.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 1}], "maxWaitMs": 30000})
-
-    def popper():
-        own = type(broker)(broker.directory)
-        own.port = broker.port
-        answers["pop"] = own.get("/api/v1/pop/queue/other", wait="true", timeout=30000)
-
-    threads = [threading.Thread(target=reader), threading.Thread(target=popper)]
-    for thread in threads:
-        thread.start()
-    time.sleep(0.7)
+    fetch, pop = (http.client.HTTPConnection("127.0.0.1", broker.port, timeout=60) for _ in range(2))
+    fetch.request("POST", "/api/v1/fetch", json.dumps({"entries": [{"queue": "q", "partition": "p", "offset": 1}], "maxWaitMs": 30000}))
+    broker.wait_read(fetch.sock)
+    pop.request("GET", "/api/v1/pop/queue/other?wait=true&timeout=30000")
+    broker.wait_parked("other")
     started = time.monotonic()
     assert broker.terminate() == 0
     assert time.monotonic() - started < 10
-    for thread in threads:
-        thread.join()
-    assert answers["fetch"].status_code == 200 and answers["fetch"].json()["entries"][0]["records"] == []
-    assert answers["pop"].status_code == 204
+    fetched = fetch.getresponse()
+    assert fetched.status == 200 and json.load(fetched)["entries"][0]["records"] == []
+    assert pop.getresponse().status == 204
 
 
 def test_kill9_with_leases_out_and_polls_parked_delivers_everything(make_broker):
@@ -204,9 +197,10 @@ def test_kill9_with_leases_out_and_polls_parked_delivers_everything(make_broker)
         return next(q for q in broker.get("/api/v1/resources/queues").json()["queues"] if q["name"] == "q")["messages"]
 
     # An ack whose answer was lost may or may not have counted: then its batch comes again when the lease ends.
-    while counts()["pending"] + counts()["processing"] > 0 and time.monotonic() < restarted + 60:
-        time.sleep(0.1)
-    stop.set()
+    try:
+        wait_until(counts, lambda now: now["pending"] + now["processing"] == 0, interval=0.1)
+    finally:
+        stop.set()
     for thread in threads:
         thread.join()
     assert len(delivered) == messages

@@ -66,7 +66,7 @@ def test_pop_shape_and_long_poll_wake(broker):
     waiter = threading.Thread(target=lambda: got.append(broker.pop("later", wait="true", timeout=20000, subscriptionMode="all",
                                                                    consumerGroup="g")))
     waiter.start()
-    time.sleep(0.5)
+    broker.wait_parked("later")
     started = time.monotonic()
     broker.push([{"queue": "later", "partition": "a", "transactionId": "t", "payload": {"x": 1}}])
     waiter.join(10)
@@ -80,6 +80,7 @@ def test_pop_shape_and_long_poll_wake(broker):
     assert message["partitionId"].isdigit() and message["producerSub"] is None and message["deliveryAttempt"] == 1
 
 
+@pytest.mark.serial
 def test_empty_long_poll_answers_204_within_its_timeout(broker):
     started = time.monotonic()
     assert broker.pop("nothing", wait="true", timeout=1000) is None
@@ -255,6 +256,7 @@ def test_fetch_waits_for_an_append(broker):
     waiter = threading.Thread(target=lambda: got.append(broker.session.post(broker.url("/api/v1/fetch"), json=body).json()))
     waiter.start()
     time.sleep(0.3)
+    assert waiter.is_alive(), "there is no record yet, so the fetch waits"
     broker.push([{"queue": "q", "partition": "p", "payload": 1}])
     waiter.join(5)
     assert [r["payload"] for r in got[0]["entries"][0]["records"]] == [1]

@@ -10,6 +10,7 @@ import requests
 from queen import Queen
 
 from qlog_file import MESSAGE, Logs, flip, records
+from waiting import wait_until
 
 MILLIS = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$")
 OTHER = "00000000-0000-0000-0000-0000000000aa"
@@ -217,10 +218,7 @@ def test_the_first_retained_message_of_an_id(make_broker):
     time.sleep(1.5)
     broker.push([item(transactionId="t", payload="third")])
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}})
-    deadline = time.monotonic() + 30
-    while (answer := detail(broker, "1", "t")).status_code == 200 and answer.json()["data"] != "third":
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    answer = wait_until(lambda: detail(broker, "1", "t"), lambda answer: answer.status_code != 200 or answer.json()["data"] == "third")
     assert answer.status_code in (200, 404)
 
 

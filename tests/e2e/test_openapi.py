@@ -6,22 +6,15 @@ import pathlib
 import shutil
 import tempfile
 
-import hypothesis
 import pytest
 import requests
-import schemathesis
-from schemathesis.checks import not_a_server_error
-from schemathesis.specs.openapi import checks as of_openapi
 
 from harness import Broker
 
+# The tests share a broker and run in order. Schemathesis is imported inside functions, so that only their worker loads it.
+pytestmark = pytest.mark.xdist_group("openapi")
+
 EXAMPLES = int(os.environ.get("QUEEN_SCHEMATHESIS_EXAMPLES", "25"))
-CHECKS = [
-    not_a_server_error,
-    of_openapi.status_code_conformance,
-    of_openapi.content_type_conformance,
-    of_openapi.response_schema_conformance,
-]
 
 
 @pytest.fixture(scope="module")
@@ -35,6 +28,8 @@ def server():
 
 @pytest.fixture(scope="module")
 def api_schema(server):
+    import schemathesis
+
     return schemathesis.openapi.from_url(server.url("/openapi.json"))
 
 
@@ -61,6 +56,9 @@ def keep_it_open(case):
 
 def check(operation):
     """Generated requests of one operation; raises what the first wrong answer is."""
+    import hypothesis
+    from schemathesis.checks import not_a_server_error
+    from schemathesis.specs.openapi.checks import content_type_conformance, response_schema_conformance, status_code_conformance
 
     @hypothesis.settings(max_examples=EXAMPLES, deadline=None, derandomize=True, database=None,
                          suppress_health_check=list(hypothesis.HealthCheck))
@@ -68,7 +66,7 @@ def check(operation):
     def run(case):
         do_not_wait_long(case)
         keep_it_open(case)
-        case.call_and_validate(checks=CHECKS)
+        case.call_and_validate(checks=[not_a_server_error, status_code_conformance, content_type_conformance, response_schema_conformance])
 
     run()
 

@@ -7,6 +7,8 @@ import time
 
 import pytest
 
+from waiting import wait_until
+
 LEASE = "00000000-0000-7000-8000-000000000000"
 
 
@@ -199,7 +201,8 @@ def test_case_3_a_batch_spans_appends(broker):
     assert [m["offset"] for m in broker.pop("q", batch=4)["messages"]] == [4]
 
 
-def test_case_4_attempts_count_expiries_and_retries_and_no_lost_answer(broker):
+def test_case_4_attempts_count_expiries_and_retries_and_no_lost_answer(make_broker):
+    broker = make_broker(QUEEN_TEST_FSYNC_DELAY_MS="200").start()  # a claim takes longer than closing a connection
     push(broker, "q", "p", "a")
     attempts = []
     for _ in range(3):
@@ -254,14 +257,10 @@ def test_case_8_retention_moves_the_start_and_an_emptied_partition_the_cursor(ma
         return broker.post("/api/v1/fetch/offsets", {"entries": [{"queue": "q", "partition": "p", "timestamp": 0}]}
                            ).json()["entries"][0]["logStartOffset"]
 
-    deadline = time.monotonic() + 10
-    while start() < 2 and time.monotonic() < deadline:
-        time.sleep(0.02)
+    wait_until(lambda: start() >= 2)
     got = broker.pop("q", batch=1, leaseSeconds=1)
     assert [m["offset"] for m in got["messages"]] == [2]
-    deadline = time.monotonic() + 20
-    while start() < 4 and time.monotonic() < deadline:
-        time.sleep(0.05)
+    wait_until(lambda: start() >= 4)
     time.sleep(1.1)
     assert broker.pop("q", "p") is None
     summary = next(q for q in broker.get("/api/v1/resources/queues").json()["queues"] if q["name"] == "q")
@@ -279,7 +278,7 @@ def test_case_9_two_groups_both_get_the_first_message_of_a_new_partition(broker)
     threads = [threading.Thread(target=wait_for, args=(group,)) for group in ("one", "two")]
     for thread in threads:
         thread.start()
-    time.sleep(0.5)
+    broker.wait_parked("q", 2)
     push(broker, "q", "made-now", "a")
     for thread in threads:
         thread.join()
@@ -365,7 +364,8 @@ def test_a_client_that_never_reads_loses_its_connection_and_gives_its_leases_bac
         deaf.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         deaf.connect(("127.0.0.1", broker.port))
         deaf.sendall(b"GET /api/v1/pop/queue/big?leaseSeconds=600 HTTP/1.1\r\nHost: q\r\n\r\n")
-        time.sleep(0.3)
+        deaf.settimeout(60)
+        deaf.recv(1, socket.MSG_PEEK)  # waits for the answer to begin and reads none of it
         assert broker.pop("big") is None  # leased to it
         got = broker.pop("big", wait="true", timeout=15000, batch=1)
         assert got is not None and got["messages"][0]["deliveryAttempt"] == 1
@@ -383,7 +383,7 @@ def test_a_push_that_waits_for_room_is_not_read(make_broker):
     head = f"POST /api/v1/push HTTP/1.1\r\nHost: q\r\nContent-Length: {len(body)}\r\n\r\n".encode()
     with socket.create_connection(("127.0.0.1", broker.port)) as slow:
         slow.sendall(head + body[:20_000])
-        time.sleep(0.3)
+        broker.wait_read(slow)
         refused = broker.post("/api/v1/push", body)
         assert refused.status_code == 429 and refused.json()["code"] == "overloaded" and "Retry-After" in refused.headers
         slow.sendall(body[20_000:])

@@ -8,15 +8,16 @@ import shutil
 import struct
 import subprocess
 import tempfile
-import time
 from dataclasses import replace
 
 import pytest
-from harness import BINARY, Broker
+from harness import QUEENCTL, Broker
 from qlog_file import ENTRY, HEADER, MESSAGE, STUB, Logs, end_of, flip, header, put_record, records, write_over
 from test_boot_refusals import SETTINGS, TAKEN, fatal_line, fill, snapshot
+from waiting import wait_until
 
-QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl"))
+# One group, so that the data directories are made once.
+pytestmark = [pytest.mark.on_disk, pytest.mark.xdist_group("queenctl_data")]
 
 
 def ctl(*arguments: object) -> subprocess.CompletedProcess:
@@ -333,10 +334,7 @@ def with_directory():
     try:
         for n in range(60):
             broker.push([{"queue": "q", "partition": f"p{n % 5}", "transactionId": f"d{n}-{i}", "payload": "x" * 1500} for i in range(3)])
-        deadline = time.monotonic() + 60
-        while not list((root / "data/qlog").glob("q*/dirx-*.qdx")):
-            assert time.monotonic() < deadline, "no directory file was made"
-            time.sleep(0.2)
+        wait_until(lambda: list((root / "data/qlog").glob("q*/dirx-*.qdx")))
         assert broker.terminate() == 0
     finally:
         broker.close()

@@ -8,6 +8,7 @@ import time
 import pytest
 import requests
 from harness import Broker
+from waiting import wait_until
 
 TENANT = "01b7c0de-0001-7aaa-8bbb-00000000000a"
 RATES = ("QUEEN_KV_READ_RATE", "QUEEN_KV_READ_BURST", "QUEEN_KV_WRITE_RATE", "QUEEN_KV_WRITE_BURST")
@@ -37,13 +38,6 @@ def kv(broker, *ops, tenant=None):
     return requests.post(broker.url("/api/v1/kv"), json=list(ops), headers=headers, timeout=10)
 
 
-def wait_for(condition, seconds=10):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end
-        time.sleep(0.05)
-
-
 def test_switches_pause_kv_and_survive_a_restart(make):
     broker = make()
     assert broker.get("/api/v1/system/kv-timers").json() == {
@@ -65,6 +59,7 @@ def test_switches_pause_kv_and_survive_a_restart(make):
     assert broker.get("/api/v1/system/ephemeral").json() == {"ephemeralEnabled": False}
 
 
+@pytest.mark.serial
 def test_the_default_rates_hold_for_everybody(make):
     broker = make(**{name: "" for name in RATES})
     began = time.monotonic()
@@ -86,12 +81,12 @@ def test_rows_and_bytes_stop_at_their_caps(make):
     assert kv(broker, put("a"), put("b")).json()["error"] == "kv_quota_exceeded"
     assert kv(broker, {"op": "get", "ns": "n", "key": "k1"}).json()["results"][0]["found"] is True
     assert kv(broker, *[{"op": "delete", "ns": "n", "key": f"k{i}"} for i in range(4)]).status_code == 200
-    wait_for(lambda: kv(broker, put("a", "x" * 90)).status_code == 200)
+    wait_until(lambda: kv(broker, put("a", "x" * 90)).status_code == 200)
     assert kv(broker, put("b", "x" * 20)).status_code == 403
     broker.kill9()
     broker.start()
     assert kv(broker, put("b", "x" * 20)).status_code in (403, 503)
-    wait_for(lambda: kv(broker, put("b", "x" * 20)).status_code == 403)
+    wait_until(lambda: kv(broker, put("b", "x" * 20)).status_code == 403)
     assert broker.get("/api/v1/system/kv-timers").json()["quotaTenants"] == 1
     assert broker.post("/api/v1/resources/quota", {"kind": "kv"}).status_code == 200
     assert kv(broker, put("b", "x" * 20)).status_code == 200

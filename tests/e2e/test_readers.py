@@ -1,6 +1,6 @@
 """Sample lakes of every format and codec, read by the readers of docs/guides/s3.md: counts, NULLs, types, order, exact stamps.
 
-The lakes are written by build/release/lake_sample (tests/readers/lake_sample.cc) with our writers; `expected` has its formulas again."""
+The lakes are written by lake_sample (tests/readers/lake_sample.cc) with our writers; `expected` has its formulas again."""
 
 import collections
 import hashlib
@@ -9,8 +9,10 @@ import subprocess
 
 import pytest
 
-from harness import ROOT
+from harness import LAKE_SAMPLE
 from lake_readers import KINDS, READERS, READS_ONE_QUEUE_OF_JSONL, SAMPLES, Lake, plain
+
+pytestmark = pytest.mark.xdist_group("readers")  # one worker imports the readers
 
 FIRST_HOUR_US = 1_794_038_400_000_000
 ROWS_OF_HOUR = 1250
@@ -20,7 +22,7 @@ PARTITIONS = ["a/b", "bike 7", "caffè"]
 @pytest.fixture(scope="module")
 def lakes(tmp_path_factory):
     directory = tmp_path_factory.mktemp("lakes")
-    subprocess.run([ROOT / "build/release/lake_sample", directory], check=True, timeout=60)
+    subprocess.run([LAKE_SAMPLE, directory], check=True, timeout=60)
     return directory
 
 
@@ -38,6 +40,11 @@ def reader():
     yield get
     for one in made.values():
         getattr(one, "close", lambda: None)()
+
+
+def reader_case(name: str, *more):
+    """Spark and Java are installed for the full lane only."""
+    return pytest.param(name, *more, marks=[pytest.mark.full] if name == "spark" else [])
 
 
 def expected(queues) -> list[tuple]:
@@ -62,7 +69,7 @@ def digest(rows) -> str:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("name", READERS)
+@pytest.mark.parametrize("name", [reader_case(name) for name in READERS])
 def test_a_reader_reads_the_lake_exactly(lakes, reader, name, kind):
     lake = Lake(lakes, kind)
     queues = ("rides",) if not lake.parquet and name in READS_ONE_QUEUE_OF_JSONL else SAMPLES
@@ -80,7 +87,7 @@ def test_a_reader_reads_the_lake_exactly(lakes, reader, name, kind):
 
 # HD-21: runs of equal deltas, whose miniblocks take no bits.
 @pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("name", READERS)
+@pytest.mark.parametrize("name", [reader_case(name) for name in READERS])
 def test_a_reader_reads_full_pages_of_consecutive_offsets_with_one_stamp(lakes, reader, name, kind):
     rows = [tuple(row) for row in reader(name).steady(Lake(lakes, kind))]
     assert rows == [(1000 + i, FIRST_HOUR_US + 1) for i in range(25_000)]
@@ -110,6 +117,6 @@ def test_the_footer_is_read_by_others_as_we_write_it(lakes, reader):
     assert columns[1][1] == "RLE, DELTA_BINARY_PACKED"
     [(created_by, groups, version)] = duckdb.execute(
         f"SELECT created_by, num_row_groups, format_version FROM parquet_file_metadata('{file}')").fetchall()
-    assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 1)", 3, 1)
+    assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 2)", 3, 1)
     pairs = duckdb.execute(f"SELECT decode(key), decode(value) FROM parquet_kv_metadata('{file}') ORDER BY 1").fetchall()
     assert pairs == [("queen.envelope", "1"), ("queen.queue", "rides"), ("queen.tenant", "00000000-0000-0000-0000-000000000001")]

@@ -9,6 +9,8 @@ import pytest
 import requests
 from queen import Queen
 
+from waiting import wait_until
+
 OTHER = "00000000-0000-0000-0000-0000000000aa"
 
 
@@ -228,10 +230,7 @@ def test_retention_leaves_a_depth_of_zero(make_broker):
     broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}})
     broker.push([item(payload=n) for n in range(6)])
     broker.ack_all(broker.pop("q", batch=2))
-    deadline = time.monotonic() + 30
-    while depth(broker) != (0, 0, 0):
-        assert time.monotonic() < deadline, read(broker, "queues/q")
-        time.sleep(0.1)
+    wait_until(lambda: depth(broker) == (0, 0, 0), explain=lambda: read(broker, "queues/q"))
     detail = read(broker, "queues/q")
     assert detail["totals"]["total"] == detail["retainedBytes"] == 0
     assert detail["partitions"][0]["oldestMessage"] is None and detail["partitions"][0]["newestMessage"] is None

@@ -2,6 +2,8 @@
 
 import time
 
+from waiting import wait_until
+
 QUICK = {"RETENTION_INTERVAL": "50"}
 
 
@@ -22,19 +24,12 @@ def bounds(broker, offset=0, queue="q"):
     return broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": offset}]}).json()["entries"][0]
 
 
-def until(condition, seconds=20):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not happen"
-        time.sleep(0.05)
-
-
 # RT-1, RT-2, B24
 def test_retention_takes_the_payload_and_dedup_keeps_the_id(make_broker):
     broker = make_broker(**QUICK).start()
     configure(broker, retentionEnabled=True, retentionSeconds=1)
     push(broker, "a", "b")
-    until(lambda: bounds(broker)["logStartOffset"] == 2)
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 2)
     entry = bounds(broker)
     assert entry["error"] == "OFFSET_OUT_OF_RANGE" and entry["records"] == []
     assert broker.pop("q", subscriptionMode="all", consumerGroup="g") is None
@@ -62,7 +57,7 @@ def test_completed_retention_waits_for_every_group(make_broker):
     configure(lone, retentionEnabled=True, completedRetentionSeconds=1)
     push(lone, "a", "b", "c")
     lone.ack_all(lone.pop("q", subscriptionMode="all", consumerGroup="one"), group="one")
-    until(lambda: bounds(lone)["logStartOffset"] == 3)
+    wait_until(lambda: bounds(lone)["logStartOffset"] == 3)
 
 
 # 17.2: wait, whatever retentionEnabled says
@@ -70,7 +65,7 @@ def test_max_wait_time_takes_messages_without_retention_enabled(make_broker):
     broker = make_broker(**QUICK).start()
     configure(broker, maxWaitTimeSeconds=1)
     push(broker, "a")
-    until(lambda: bounds(broker)["logStartOffset"] == 1)
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 1)
 
 
 # 8.2: counters of a watermark
@@ -80,7 +75,7 @@ def test_the_queues_figures_fall(make_broker):
     before = row(broker)
     assert before["retainedBytes"] > 0
     configure(broker, retentionEnabled=True, retentionSeconds=1)
-    until(lambda: bounds(broker)["logStartOffset"] == 50)
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 50)
     after = row(broker)
     assert after["retainedBytes"] == 0
     assert after["messages"]["total"] == 0 and after["messages"]["pending"] == 0

@@ -7,9 +7,11 @@ import subprocess
 
 import pytest
 
-from harness import ROOT
+from harness import LAKE_SAMPLE, ROOT
 from lake_readers import READERS, micros
-from test_readers import expected
+from test_readers import expected, reader_case
+
+pytestmark = pytest.mark.xdist_group("readers")  # one worker imports the readers
 
 GUIDE = (ROOT / "docs/guides/s3.md").read_text()
 QUERIES = {(reader, form): text for reader, form, text in re.findall(r"^```(?:sql|python) (\w+) (\w+)\n(.*?)^```$", GUIDE, re.M | re.S)}
@@ -19,7 +21,7 @@ KIND = {"parquet": "parquet-zstd", "jsonl": "jsonl-zstd"}
 @pytest.fixture(scope="module")
 def lakes(tmp_path_factory):
     directory = tmp_path_factory.mktemp("lakes")
-    subprocess.run([ROOT / "build/release/lake_sample", directory], check=True, timeout=60)
+    subprocess.run([LAKE_SAMPLE, directory], check=True, timeout=60)
     return directory
 
 
@@ -64,7 +66,7 @@ def test_every_reader_has_a_query_for_each_format():
     assert set(QUERIES) == {(reader, form) for reader in READERS for form in KIND}
 
 
-@pytest.mark.parametrize("name,form", QUERIES)
+@pytest.mark.parametrize("name,form", [reader_case(*key) for key in QUERIES])
 def test_a_query_of_the_guide_gives_the_history_of_one_partition(lakes, reader, monkeypatch, tmp_path, name, form):
     os.symlink(lakes / KIND[form], tmp_path / "lake")
     monkeypatch.chdir(tmp_path)

@@ -3,11 +3,13 @@
 import pathlib
 import resource
 import subprocess
-import tempfile
 import threading
 
 import pytest
 from harness import Broker
+from mounts import mounted
+
+pytestmark = pytest.mark.on_disk
 
 # Fails fdatasync() and fsync() of log files while a file is there. Test only: the product has no such switch.
 SHIM = r"""
@@ -129,6 +131,7 @@ def test_no_descriptors_are_waited_out_and_answered(make_broker):
     assert ids(broker, "new") == ["new-1"] and ids(broker, "q") == ["q-1", "q-2"]
 
 
+@pytest.mark.long
 def test_a_node_without_descriptors_stops_when_told_to_and_acknowledges_nothing_it_does_not_have(make_broker):
     """HD-28: the wait for descriptors ends with the node."""
     broker = make_broker(QUEEN_RAFT_QLOG_FD_CACHE="0").start()
@@ -149,19 +152,12 @@ def test_a_node_without_descriptors_stops_when_told_to_and_acknowledges_nothing_
 
 
 @pytest.fixture
-def overlay():
-    """A directory on an overlay file system."""
-    home = pathlib.Path(tempfile.mkdtemp(prefix="queen-overlay-"))
-    for name in ("lower", "upper", "work", "merged"):
-        (home / name).mkdir()
-    options = f"lowerdir={home}/lower,upperdir={home}/upper,workdir={home}/work"
-    mounted = subprocess.run(["mount", "-t", "overlay", "overlay", "-o", options, str(home / "merged")], capture_output=True, text=True)
-    if mounted.returncode != 0:
-        subprocess.run(["rm", "-rf", str(home)])
-        pytest.skip(f"no overlay can be mounted here: {mounted.stderr.strip()}")
-    yield home / "merged"
-    subprocess.run(["umount", str(home / "merged")], check=True)
-    subprocess.run(["rm", "-rf", str(home)], check=True)
+def overlay(work):
+    """A directory on an overlay file system. Needs root."""
+    for name in ("lower", "upper", "work"):
+        (work / name).mkdir()
+    with mounted("-t", "overlay", "overlay", "-o", f"lowerdir={work}/lower,upperdir={work}/upper,workdir={work}/work") as path:
+        yield path
 
 
 def test_a_data_directory_on_a_foreign_file_system_gets_one_loud_warning(overlay, work, make_broker):

@@ -3,7 +3,6 @@
 import hashlib
 import json
 import re
-import time
 
 import pytest
 
@@ -11,6 +10,7 @@ from harness import TENANT
 from lake import Place, Pushed, assert_lake_right, inflated, micros
 from s3_servers import by_turn, on_both
 from sink_settings import FAST
+from waiting import wait_until
 
 ORDERS = [("cust-1", "o-1", '{"total":42.00,"items":["tea"]}'), ("cust-2", "o-2", '{"total":7.50}'),
           ("cust-1", "o-3", '{"total":123456789012345678901234567890}')]
@@ -96,19 +96,14 @@ def check_demo_manifest(raw: bytes, manifest) -> None:
     fixed = {name: manifest[name] for name in ("sink", "tenant", "queue", "k", "format", "compression", "layout", "records",
                                                "partitions", "lost", "writer")}
     assert fixed == {"sink": "default", "tenant": TENANT, "queue": "orders", "k": 1, "format": "jsonl", "compression": "zstd",
-                     "layout": "merged", "records": 3, "partitions": 2, "lost": [], "writer": "queen-s3/0.1.0 jsonl+zstd/1"}
+                     "layout": "merged", "records": 3, "partitions": 2, "lost": [], "writer": "queen-s3/0.1.0 jsonl+zstd/2"}
     assert manifest["minTs"] == manifest["maxTs"]
     assert ISO.fullmatch(manifest["committedAt"]) and manifest["committedAt"].endswith("000Z"), "whole milliseconds"
 
 
 def status_once_placed(broker) -> dict:
     """The placement is decided every third of the lease time, so it may be that old."""
-    deadline = time.monotonic() + 10
-    while True:
-        block = broker.get("/status").json()["s3"]
-        if block["sinks"][0]["placement"]["held"] == 1 or time.monotonic() > deadline:
-            return block
-        time.sleep(0.05)
+    return wait_until(lambda: broker.get("/status").json()["s3"], lambda block: block["sinks"][0]["placement"]["held"] == 1)
 
 
 def check_demo_status(broker, bucket, manifest) -> None:

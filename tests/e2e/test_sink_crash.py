@@ -15,6 +15,7 @@ from lake import Place, Pushed, assert_lake_right
 from s3_proxy import Hold, Proxy
 from s3_servers import by_turn, on_both
 from sink_settings import FAST
+from waiting import wait_until
 
 MIB = 1024 * 1024
 UPLOADED = {"after_upload", "before_commit", "after_commit"}
@@ -67,16 +68,9 @@ def lake_records(bucket, place: Place) -> int:
     return sum(json.loads(bucket.get(key))["records"] for key in manifests)
 
 
-def wait_lake(bucket, place: Place, records: int, timeout: float = 40) -> None:
-    deadline = time.monotonic() + timeout
-    while lake_records(bucket, place) != records:
-        assert time.monotonic() < deadline, f"{lake_records(bucket, place)} records of {records} are in the bucket"
-        time.sleep(0.1)
-
-
 def wait_pointer(broker, pushed: Pushed, place: Place, bucket) -> None:
     """Every record is in a manifest and the last manifest is committed."""
-    wait_lake(bucket, place, len(pushed.records))
+    wait_until(lambda: lake_records(bucket, place), lambda records: records == len(pushed.records), interval=0.2)
     last = len([key for key in bucket.keys(place.side) if "/windows/" in key])
     broker.wait_sink(pushed.queue, lambda row: row["k"] == last and row["state"] == "filling")
 
@@ -147,18 +141,20 @@ def test_a_redo_writes_what_the_intent_says_whatever_the_settings_are_now(make_b
     assert compressions[0] == "zstd" and set(compressions[1:]) == {"gzip"}
 
 
-def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, bucket):
+@pytest.mark.serial
+@pytest.mark.parametrize("seconds", [8, pytest.param(40, marks=pytest.mark.full)])
+def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, bucket, seconds):
     settings = {**bucket.settings("crash"), **FAST, "QUEEN_S3_LEASE_TTL_MS": "1000", "QUEEN_S3_MAX_WINDOW_MS": "100"}
     broker = make_broker(**settings).start()
     place, pushed = Place("crash", align="none"), Pushed("crash")
     started = time.monotonic()
-    while time.monotonic() - started < 40:
+    while time.monotonic() - started < seconds:
         pushed.some(broker, 6)
         time.sleep(0.03)
     broker.wait_sink("crash", lambda row: row["records"] == len(pushed.records) and row["state"] == "filling")
     assert_lake_right(bucket.objects(), place, pushed.records)
     row = broker.sink_row("crash")
-    assert row["k"] >= 100 and row["lastError"] is None
+    assert row["k"] >= 2.5 * seconds and row["lastError"] is None
     assert "queue_fenced" not in broker.log() and broker.log().count("queue_owned") == 1
 
 
@@ -269,10 +265,7 @@ def drain_while_a_put_is_held(make_broker, bucket, proxy, pushed: Pushed, hold_s
     proxy.order(hold)
     broker.start(QUEEN_S3_MAX_WINDOW_MS="1000", QUEEN_S3_SHUTDOWN_GRACE_MS=str(grace_ms))
     pushed.some(broker, 6)
-    deadline = time.monotonic() + 20
-    while hold.met == 0:
-        assert time.monotonic() < deadline, broker.sink_row("crash")
-        time.sleep(0.02)
+    wait_until(lambda: hold.met, explain=lambda: broker.sink_row("crash"))
     started = time.monotonic()
     code = broker.terminate()
     return broker, code, time.monotonic() - started
@@ -298,10 +291,7 @@ def test_grace_that_runs_out_leaves_the_intent_and_the_late_put_changes_nothing(
     intent = rows["s3:default:crash:intent"]
     assert (intent["k"], rows["s3:default:crash:committed"]["k"]) == (2, 1)
     key = place.data_key(2, intent["tStart"], intent["tEnd"], "zstd")
-    deadline = time.monotonic() + 20
-    while key not in bucket.keys():
-        assert time.monotonic() < deadline, "the held PUT never landed"
-        time.sleep(0.1)
+    wait_until(bucket.keys, lambda keys: key in keys, interval=0.1)
     late = bucket.get(key)
     broker.start(QUEEN_S3_MAX_WINDOW_MS="1000")
     wait_pointer(broker, pushed, place, bucket)
@@ -311,6 +301,7 @@ def test_grace_that_runs_out_leaves_the_intent_and_the_late_put_changes_nothing(
 
 # ---- kill -9 ----
 
+@pytest.mark.on_disk
 def test_kill9_at_ten_random_moments_keeps_the_lake_right(make_broker, bucket):
     seed = random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}")

@@ -12,6 +12,7 @@ from lake import Place, Pushed, assert_lake_right
 from s3_proxy import Answer, CloseInBody, Hold, LoseAnswer, Proxy
 from s3_servers import on_both
 from sink_settings import FAST
+from waiting import wait_until
 
 DATA, MANIFEST = r"/dt=", r"/windows/"
 
@@ -27,14 +28,8 @@ def sink_of(broker) -> dict:
     return broker.get("/status").json()["s3"]["sinks"][0]
 
 
-def wait_bucket(broker, reachable: bool, timeout: float = 60) -> dict:
-    deadline = time.monotonic() + timeout
-    while True:
-        found = sink_of(broker)
-        if found["bucket"]["reachable"] is reachable:
-            return found
-        assert time.monotonic() < deadline, found["bucket"]
-        time.sleep(0.05)
+def wait_bucket(broker, reachable: bool) -> dict:
+    return wait_until(lambda: sink_of(broker), lambda sink: sink["bucket"]["reachable"] is reachable, interval=0.1)
 
 
 def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
@@ -51,6 +46,7 @@ def kv_rows(broker) -> list[dict]:
     return broker.post("/api/v1/kv", body).json()["results"][0]["rows"]
 
 
+@pytest.mark.long
 @on_both
 def test_bucket_away_at_boot_then_slow_then_broken_drops_nothing(make_broker, bucket, proxy):
     broker = make_broker(**settings_through(bucket, proxy, "away")).start()
@@ -71,8 +67,9 @@ def test_bucket_away_at_boot_then_slow_then_broken_drops_nothing(make_broker, bu
     assert_all_shipped(broker, bucket, pushed)
     assert (slow.left, broken.left) == (0, 0)
     assert sink_of(broker)["ok"] is True and sink_of(broker)["bucket"]["error"] is None
-    puts = counted_requests(broker, "put")
-    assert (puts["503"], puts["500"]) == (4, 2) and puts["200"] == len(bucket.keys())
+    # A checkpoint may still be on its way.
+    puts = wait_until(lambda: counted_requests(broker, "put"), lambda puts: puts["200"] == len(bucket.keys()))
+    assert (puts["503"], puts["500"]) == (4, 2)
     assert counted_requests(broker, "list")["0"] > 0, "no answer while the bucket was away"
 
 
@@ -138,6 +135,7 @@ def test_repeats_of_one_key_are_a_second_apart(make_broker, bucket, proxy):
     assert second - first >= 1
 
 
+@pytest.mark.long
 def test_a_bucket_that_hangs_is_dropped_after_thirty_seconds_and_clients_do_not_notice(make_broker, bucket, proxy):
     hang = Hold("PUT", DATA, 1, 300)
     proxy.order(hang)

@@ -1,24 +1,19 @@
 """docs/guides/s3-sink.md does what it says: its settings, policy, commands, query and script are run as they stand there."""
 
 import json
-import os
 import pathlib
 import re
 import subprocess
-import sys
-import time
 
 import boto3
 import duckdb
 import pytest
 
-from harness import ROOT, Bucket, data_keys, free_port
+from harness import ROOT, Bucket, data_keys
 from lake import Place, Pushed, assert_lake_right
 from s3_proxy import Proxy
 from sink_settings import FAST
-
-sys.path.insert(0, str(ROOT / "scripts"))
-import s3_server  # noqa: E402
+from waiting import wait_until
 
 GUIDE = (ROOT / "docs/guides/s3-sink.md").read_text()
 
@@ -95,9 +90,7 @@ def test_complete_through_reaches_the_end_of_an_hour_without_new_records(shipped
     broker, _, _ = shipped
     ask = next(block for block in blocks("bash") if "completeThrough" in block)
     end = broker.sink_row("orders")["tEnd"]
-    deadline = time.monotonic() + 20
-    while not (found := shell(ask, broker, work).strip()) > end:
-        assert time.monotonic() < deadline, found
+    found = wait_until(lambda: shell(ask, broker, work).strip(), lambda through: through > end, interval=0.2)
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z", found)
 
 
@@ -127,37 +120,11 @@ def test_objects_and_requests_are_as_the_formula_says(make_broker, bucket):
     proxy.stop()
 
 
-class StrictServer:
-    """An S3 server that knows one user with the guide's policy."""
-
-    def __init__(self):
-        port = free_port()
-        server = pathlib.Path(sys.executable).parent / "moto_server"
-        self.process = subprocess.Popen([str(server), "-H", "127.0.0.1", "-p", str(port)], stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL,
-                                        env={**os.environ, "INITIAL_NO_AUTH_ACTION_COUNT": str(s3_server.SETUP_CALLS)})
-        s3_server.wait_for(port, self.process)
-        endpoint = f"http://127.0.0.1:{port}"
-        iam = s3_server.client("iam", endpoint, "setup", "setup")
-        iam.create_user(UserName="queen")
-        key = iam.create_access_key(UserName="queen")["AccessKey"]
-        iam.put_user_policy(UserName="queen", PolicyName="bucket", PolicyDocument=blocks("json")[0])
-        s3_server.client("s3", endpoint, "setup", "setup").create_bucket(Bucket="lake")
-        self.bucket = Bucket.__new__(Bucket)
-        self.bucket.name = "lake"
-        self.bucket.about = {"endpoint": endpoint, "accessKey": key["AccessKeyId"], "secretKey": key["SecretAccessKey"]}
-        self.bucket.client = s3_server.client("s3", endpoint, key["AccessKeyId"], key["SecretAccessKey"])
-
-    def close(self) -> None:
-        self.process.kill()
-        self.process.wait()
-
-
 def test_the_least_policy_is_enough(make_broker):
     """The actions; this server does not look at a policy's resources and conditions."""
-    server = StrictServer()
+    bucket = Bucket(kind="moto", policy=json.loads(blocks("json")[0]))
     try:
-        bucket, pushed = server.bucket, Pushed("orders")
+        pushed = Pushed("orders")
         with pytest.raises(boto3.exceptions.botocore.exceptions.ClientError, match="AccessDenied"):
             bucket.client.delete_object(Bucket="lake", Key="queen/anything")
         settings = {**FAST, **guide_settings(bucket), "QUEEN_S3_COMPRESSION": "none", "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5",
@@ -173,4 +140,4 @@ def test_the_least_policy_is_enough(make_broker):
         assert len(data_keys(bucket.keys())) == 2
         assert_lake_right(bucket.objects(), Place("orders", align="none"), pushed.records)
     finally:
-        server.close()
+        bucket.close()

@@ -18,6 +18,8 @@ from lake import Place, Pushed, assert_lake_right
 from s3_proxy import Answer, Lie, Proxy
 from sink_settings import FAST
 from test_sink_crash import Retried, push_until_the_abort, wait_pointer
+from test_sink_faults import wait_bucket
+from waiting import wait_until
 
 DATA = r"/dt="
 
@@ -47,6 +49,7 @@ def assert_judged(requests) -> None:
             assert request.method in ("PUT", "GET", "HEAD", "POST"), request.method
 
 
+@pytest.mark.long
 def test_lists_only_to_probe_and_to_find_a_checkpoint_and_deletes_nothing(make_broker, bucket, proxy):
     settings = {**settings_through(bucket, proxy, "judged"), "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
     broker = make_broker(**settings).start()
@@ -105,6 +108,7 @@ def p99_of_push_and_pop(broker, pushed: Pushed, rounds: int) -> float:
     return sorted(seconds)[int(len(seconds) * 0.99)]
 
 
+@pytest.mark.serial
 def test_a_bucket_that_lies_moves_no_client_and_ends_no_process(make_broker, bucket, proxy):
     broker = make_broker(**settings_through(bucket, proxy, "lies")).start()
     place, pushed = Place("lies", align="none"), Pushed("lies")
@@ -128,6 +132,7 @@ def test_a_bucket_that_lies_moves_no_client_and_ends_no_process(make_broker, buc
     assert_lake_right(bucket.objects(), place, pushed.records)
 
 
+@pytest.mark.long
 def test_a_lost_fence_reaches_the_sink_and_nothing_is_written(make_broker, bucket):
     """Over the real state machine: another owner's row makes the next batch roll back as a whole."""
     settings = {**bucket.settings("fence"), **FAST, "QUEEN_S3_LEASE_TTL_MS": "60000"}
@@ -195,10 +200,7 @@ def test_the_secret_is_in_no_log_status_metric_object_or_core_file(make_broker, 
         assert broker.wait_exit(30) != 0
     # Refused by the bucket, killed by SIGABRT while it asks again.
     broker.start(QUEEN_S3_SECRET_KEY=wrong)
-    deadline = time.monotonic() + 30
-    while "SignatureDoesNotMatch" not in broker.get("/status").text:
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    wait_until(lambda: "SignatureDoesNotMatch" in broker.get("/status").text)
     said.append(everything_said(broker))
     broker.process.send_signal(signal.SIGABRT)
     assert broker.wait_exit() == -signal.SIGABRT
@@ -313,16 +315,14 @@ def tls(work, bucket):
     tunnel.stop()
 
 
+@pytest.mark.long
 def test_tls_is_checked_against_the_authorities_that_are_named_and_nothing_else(make_broker, bucket, tls):
     tunnel, certificate = tls
     settings = {**bucket.settings("tls"), **FAST, "QUEEN_S3_ENDPOINT": f"https://localhost:{tunnel.port}", "NO_PROXY": "*"}
     broker = make_broker(**settings).start()
     pushed = Pushed("tls")
     pushed.some(broker, 3)
-    deadline = time.monotonic() + 40
-    while (found := broker.get("/status").json()["s3"]["sinks"][0]["bucket"])["reachable"] is not False:
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    found = wait_bucket(broker, False)["bucket"]
     assert "TLS failure" in found["error"] and "SSL_CERT_FILE" in found["error"], found["error"]
     assert bucket.keys() == []
     assert broker.terminate() == 0

@@ -5,14 +5,14 @@ import json
 import os
 import pathlib
 import re
-import time
 
 import pytest
 
 from harness import data_keys
 from lake import Place, Pushed, assert_lake_right, inflated
-from s3_servers import by_turn, on_both
+from s3_servers import by_turn, on_both, on_moto
 from sink_settings import FAST
+from waiting import wait_until
 
 SCALE = {"plain": 1100, "with blank/slash": 200, "q\"uote\\back 🚲": 50}
 
@@ -39,13 +39,6 @@ def metric(broker, name: str, **labels: str) -> float | None:
             found.append(float(series[2]))
     assert len(found) <= 1, found
     return found[0] if found else None
-
-
-def until(condition, seconds: float = 30) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not happen"
-        time.sleep(0.05)
 
 
 def log_start(broker, queue: str, partition: str) -> int:
@@ -96,11 +89,13 @@ def test_six_stops_in_a_row_give_every_lease_back(make_broker, bucket):
     # Lease refreshes move the log's clock for windows that close by age; these leases are hardly refreshed.
     broker.start(QUEEN_S3_INSTANCE="last", QUEEN_S3_LEASE_TTL_MS="3000")
     place = Place("stops", align="none")
-    until(lambda: sum(json.loads(bucket.get(key))["records"] for key in bucket.keys(place.side) if "/windows/" in key) == 60)
+    wait_until(lambda: sum(json.loads(bucket.get(key))["records"] for key in bucket.keys(place.side) if "/windows/" in key) == 60,
+               interval=0.2)
     broker.wait_sink("stops", lambda row: row["state"] == "filling" and row["bufferedBytes"] == 0)
     assert_lake_right(bucket.objects(), place, pushed.records)
 
 
+@on_moto
 @pytest.mark.parametrize("settings,expected", [
     ({"QUEEN_S3_SSE": "AES256"}, {"ServerSideEncryption": "AES256"}),
     ({"QUEEN_S3_SSE": "kms", "QUEEN_S3_SSE_KMS_KEY_ID": "alias/lake"}, {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "alias/lake"}),
@@ -114,6 +109,7 @@ def test_every_object_is_encrypted_as_asked(make_broker, bucket, settings, expec
     broker.wait_sink("sealed", lambda row: row["records"] == 6 and row["state"] == "filling")
     pushed.some(broker, 6, 3, 1_000_000)
     broker.wait_sink("sealed", lambda row: row["records"] == 12 and row["state"] == "filling")
+    wait_until(bucket.keys, lambda keys: len(keys) >= 6)  # the checkpoint is written after the commit
     assert_lake_right(bucket.objects(), Place("sealed", align="none"), pushed.records)
     heads = {key: bucket.client.head_object(Bucket=bucket.name, Key=key) for key in bucket.keys()}
     assert len(heads) == 6 and any(head["ETag"].strip('"').endswith("-1") for head in heads.values()), "one went up in parts"
@@ -151,13 +147,13 @@ def test_retention_that_overtakes_the_sink_is_written_down_and_the_sink_goes_on(
     shipped, place = Pushed("late"), Place("late", align="none")
     shipped.some(broker, 3 * partitions, partitions)
     broker.wait_sink("late", lambda row: row["records"] == 3 * partitions and row["state"] == "filling")
-    until(lambda: place.checkpoint_key(1) in bucket.keys())
+    wait_until(lambda: place.checkpoint_key(1) in bucket.keys())
     assert broker.terminate() == 0
     broker.start(QUEEN_S3_EMBEDDED="false")
     unread = Pushed("late")
     unread.some(broker, 2 * partitions, partitions)
     configure(broker, "late", retentionEnabled=True, retentionSeconds=1)
-    until(lambda: all(log_start(broker, "late", f"p {at}") == 5 for at in range(partitions)))
+    wait_until(lambda: all(log_start(broker, "late", f"p {at}") == 5 for at in range(partitions)))
     configure(broker, "late", retentionEnabled=False)
     assert broker.terminate() == 0
     broker.start()
@@ -178,7 +174,7 @@ def test_the_hold_keeps_what_the_sink_has_not_committed(make_broker, bucket):
     configure(broker, "free", retentionEnabled=True, retentionSeconds=1)
     held.some(broker, 10, 1)
     free.some(broker, 10, 1)
-    until(lambda: log_start(broker, "free", "p 0") == 10)
+    wait_until(lambda: log_start(broker, "free", "p 0") == 10)
     assert log_start(broker, "held", "p 0") == 0
     assert broker.terminate() == 0
     broker.start()

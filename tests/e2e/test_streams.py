@@ -8,6 +8,7 @@ import uuid
 
 import pytest
 from test_encryption import KEY, assert_nowhere, flag
+from waiting import wait_until
 
 UNKNOWN = "01b7c0df-1111-7222-8333-444455556666"
 OTHER = "018f2b3c-0000-7000-8000-0000000000aa"
@@ -345,6 +346,7 @@ def test_state_goes_with_its_queue(broker):
 
 # ---- the fold of what was committed, through kills ----
 
+@pytest.mark.on_disk
 def test_state_is_the_fold_of_the_committed_input_through_kills(make_broker):
     """ST-8 to ST-18: workers that count and forward, each on its own group's lease, retry whatever they do not know; the node is
     killed while they do. In the end the state says what was forwarded, and that is every message once."""
@@ -379,11 +381,11 @@ def test_state_is_the_fold_of_the_committed_input_through_kills(make_broker):
         time.sleep(0.7)
         broker.kill9()
         broker.start()
-    deadline = time.monotonic() + 60
     partition = broker.get("/api/v1/messages", queue="in", limit=1).json()["messages"][0]["partitionId"]
-    while time.monotonic() < deadline and state(broker, query, partition).get("sum", {}).get("n", 0) < 300:
-        time.sleep(0.2)
-    done.set()
+    try:
+        wait_until(lambda: state(broker, query, partition).get("sum", {}).get("n", 0), lambda n: n >= 300, interval=0.2)
+    finally:
+        done.set()
     for worker in workers:
         worker.join()
     assert state(broker, query, partition) == {"sum": {"n": 300, "sum": sum(range(300))}}

@@ -10,6 +10,8 @@ from urllib.parse import quote
 import pytest
 import zstandard
 
+from waiting import wait_until
+
 FAR = 1_800_000
 FIRE_SECONDS = 20  # patience for a fire on a busy machine; on time is what test_timers_are_on_time looks at
 
@@ -72,9 +74,7 @@ def ids(broker, queue="due", partition="Default") -> list[str]:
 
 
 def wait_ids(broker, count, queue="due", partition="Default") -> list[str]:
-    deadline = time.monotonic() + FIRE_SECONDS
-    while len(found := ids(broker, queue, partition)) < count and time.monotonic() < deadline:
-        time.sleep(0.02)
+    found = wait_until(lambda: ids(broker, queue, partition), lambda found: len(found) >= count, seconds=FIRE_SECONDS)
     assert len(found) == count, found
     return found
 
@@ -286,17 +286,14 @@ def dead_letters(broker, queue="due") -> list[dict]:
 
 def give_up_on_a_timer(broker) -> dict:
     """Its dead letter, after another one was cancelled in its backoff."""
-    made = call(broker, schedule_op("big", 500, payload="[" + "1," * 5000 + "1]", partition="p"),
-                schedule_op("rest", 500, payload="[" + "1," * 5000 + "1]"))
+    made = call(broker, schedule_op("big", 3000, payload="[" + "1," * 5000 + "1]", partition="p"),
+                schedule_op("rest", 3000, payload="[" + "1," * 5000 + "1]"))
     broker.terminate()
     broker.start(QUEEN_RAFT_ENTRY_MAX_BYTES="4096")
-    deadline = time.monotonic() + FIRE_SECONDS
-    while (found := peek(broker, "rest"))["attempts"] == 0 and time.monotonic() < deadline:
-        time.sleep(0.02)
+    found = wait_until(lambda: peek(broker, "rest"), lambda timer: timer["attempts"] > 0)
     assert found["lastError"] and found["found"]
     assert cancel(broker, "rest")["status"] == "cancelled"
-    while not dead_letters(broker) and time.monotonic() < deadline:
-        time.sleep(0.02)
+    wait_until(lambda: dead_letters(broker))
     assert peek(broker, "big")["found"] is False
     [letter] = dead_letters(broker)
     shown = {"partition": "p", "consumerGroup": "__timer__", "offset": -1, "messageId": made[0]["messageId"], "transactionId": "txn-big",
@@ -305,7 +302,7 @@ def give_up_on_a_timer(broker) -> dict:
     return letter
 
 
-FAILING = {"QUEEN_SWEEPER_BACKOFF_MIN_MS": "300", "QUEEN_SWEEPER_MAX_ATTEMPTS": "3", "RETENTION_INTERVAL": "50"}
+FAILING = {"QUEEN_SWEEPER_BACKOFF_MIN_MS": "600", "QUEEN_SWEEPER_MAX_ATTEMPTS": "3", "RETENTION_INTERVAL": "50"}
 
 
 def test_a_timer_that_can_not_become_a_message_is_a_dead_letter_in_the_end(make_broker):
@@ -343,10 +340,8 @@ def test_a_full_disk_refuses_schedules_and_no_cancel(make_broker):
     call(broker, schedule_op("a"), schedule_op("due", 1500))
     broker.terminate()
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
-    deadline = time.monotonic() + FIRE_SECONDS
-    while (answer := broker.post("/api/v1/timers", [schedule_op("b"), cancel_op("a")])).status_code != 507 and time.monotonic() < deadline:
-        time.sleep(0.05)
-    assert answer.status_code == 507 and "DELETE /api/v1/timers/" in answer.headers["x-queen-timers-hint"]
+    answer = wait_until(lambda: broker.post("/api/v1/timers", [schedule_op("b"), cancel_op("a")]), lambda answer: answer.status_code == 507)
+    assert "DELETE /api/v1/timers/" in answer.headers["x-queen-timers-hint"]
     assert "x-queen-timers-hint" not in broker.post("/api/v1/timers", [schedule_op("b")]).headers
     assert cancel(broker, "a")["status"] == "cancelled"
     time.sleep(1.5)
@@ -389,6 +384,7 @@ def test_timers_are_on_time(broker):
     assert late[int(len(late) * 0.9)] < 2_000_000, late[-20:]
 
 
+@pytest.mark.on_disk
 @pytest.mark.parametrize("ends", ["kill9", "terminate"])
 def test_at_most_once_and_never_after_a_cancel_over_kills(make_broker, ends):
     """TM-4, TM-11 (cluster.md W10): every timer that was answered fires once or was cancelled, and no other."""
@@ -433,9 +429,7 @@ def test_at_most_once_and_never_after_a_cancel_over_kills(make_broker, ends):
         stop.set()
         for thread in threads:
             thread.join()
-    deadline = time.monotonic() + FIRE_SECONDS
-    while broker.get("/api/v1/timers/due").json()["rows"] and time.monotonic() < deadline:
-        time.sleep(0.1)
+    wait_until(lambda: not broker.get("/api/v1/timers/due").json()["rows"])
     fired = records(broker)
     names = [record["transactionId"] for record in fired]
     assert len(names) == len(set(names)) and len(cancelled) > 0 and len(names) > 20

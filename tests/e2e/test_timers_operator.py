@@ -1,6 +1,5 @@
 """What an operator and an allowance hold back of timers (api-state.md 3.5), and timers by the published client."""
 
-import asyncio
 import base64
 import json
 import time
@@ -9,6 +8,7 @@ from datetime import timedelta
 
 from published_client import with_client
 from test_timers import FAR, call, cancel, cancel_op, peek, refused, schedule_op, wait_ids
+from waiting import async_wait_until
 
 
 def switch(broker, **switches) -> None:
@@ -87,9 +87,5 @@ async def test_client_gets_what_its_builder_scheduled(client):
     assert (await builder.schedule())["status"] == "scheduled"
     assert (await builder.reschedule())["status"] == "rescheduled"
     assert (await builder.cancel())["status"] == "cancelled"
-    for _ in range(100):
-        messages = await client.queue(queue).partition("p").autopilot(False).subscription_mode("all").wait(False).pop()
-        if messages:
-            break
-        await asyncio.sleep(0.05)
+    messages = await async_wait_until(lambda: client.queue(queue).partition("p").autopilot(False).subscription_mode("all").wait(False).pop())
     assert [(m["transactionId"], m["data"], m["id"]) for m in messages] == [("t", {"n": 1}, made["messageId"])]

@@ -1,12 +1,13 @@
 """Traces over HTTP (api-messaging.md 13, storage.md RT-16)."""
 
 import asyncio
-import time
 import uuid
 
 import pytest
 import requests
 from queen import Queen
+
+from waiting import wait_until
 
 NIL = "00000000-0000-0000-0000-000000000000"
 OTHER = "018f2b3c-0000-7000-8000-0000000000aa"
@@ -170,10 +171,7 @@ def test_traces_age_out_in_steps(make_broker):
     for n in range(10):
         trace(broker, transactionId="read-7", partitionId=pid, traceNames=["old"], data=n)
     assert listed(broker, "by-name/old")["total"] == 10
-    deadline = time.monotonic() + 30
-    while listed(broker, "names")["total"] > 0:
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    wait_until(lambda: listed(broker, "names")["total"] == 0, interval=0.1)
     assert listed(broker, f"{pid}/read-7")["total"] == 0
     trace(broker, transactionId="read-7", partitionId=pid, traceNames=["young"])
     assert listed(broker, f"{pid}/read-7")["total"] == 1

@@ -427,7 +427,7 @@ def test_waiting_pops_are_woken(broker):
         got = []
         thread = threading.Thread(target=parked, args=(queue, got))
         thread.start()
-        time.sleep(0.3)
+        broker.wait_parked(queue)
         start = time.monotonic()
         commit(broker, operations=operations)
         thread.join(20)

@@ -6,6 +6,7 @@ import time
 import pytest
 
 import wire
+from waiting import wait_until
 
 SETTINGS = {"RETENTION_INTERVAL": "50", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1"}
 
@@ -26,7 +27,7 @@ def test_a_retained_message_is_acked_after_its_dedup_data_went(broker, queue, st
     wire.configure(broker, queue, dedupWindowSeconds=1, retryLimit=0)
     wire.push(broker, queue, 1, ids=["early"])
     message = broker.pop(queue)["messages"][0]
-    wire.until(lambda: wire.push(broker, queue, "again", ids=["early"], partition="p")[0]["status"] == "queued")
+    wait_until(lambda: wire.push(broker, queue, "again", ids=["early"], partition="p")[0]["status"] == "queued")
     time.sleep(1.2)  # the rows of the id go after their window, in a round of their own
     result = wire.ack(broker, [message], status)[0]
     assert result["success"] is True and result["dlq"] is (status == "failed")
@@ -40,7 +41,7 @@ def test_no_ack_is_silently_successful_once_message_and_id_are_gone(broker, queu
     wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1, dedupWindowSeconds=1, retryLimit=3)
     wire.push(broker, queue, 1, 2, 3)
     messages = broker.pop(queue, batch=10)["messages"]
-    wire.until(lambda: wire.bounds(broker, queue) == (3, 3))
+    wait_until(lambda: wire.bounds(broker, queue) == (3, 3))
     time.sleep(1.5)
     result = wire.ack(broker, messages[2:], status)[0]
     if result["success"]:
@@ -55,7 +56,7 @@ def test_a_pop_passes_what_retention_took(broker, queue):
     wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, queue, *range(6))
     assert wire.acked(wire.ack(broker, broker.pop(queue, batch=2)["messages"]))
-    wire.until(lambda: wire.bounds(broker, queue) == (6, 6))
+    wait_until(lambda: wire.bounds(broker, queue) == (6, 6))
     assert broker.pop(queue, "p", batch=10) is None
     assert wire.next_offset(broker, queue) == 6 and wire.depth(broker, queue)["pending"] == 0
 

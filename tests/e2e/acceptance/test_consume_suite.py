@@ -52,7 +52,7 @@ async def test_a_batch_returns_one_push_in_order(client, queue):
 
 
 @pytest.mark.parametrize("batch,workers", [(1, 1), (100, 1), (1, 10), (10, 10)])
-@with_client()
+@with_client(seconds=180)
 async def test_a_partition_is_in_order_over_the_whole_run(client, queue, batch, workers):
     """Consume 4."""
     await make(client, queue)
@@ -60,7 +60,7 @@ async def test_a_partition_is_in_order_over_the_whole_run(client, queue, batch, 
         await client.queue(queue).partition("p").push({"data": n})
     got: list = []
     builder = client.queue(queue).partition("p").batch(batch).concurrency(workers).limit(100 // workers)
-    await builder.idle_millis(2000).timeout_millis(500).consume(collector(got))
+    await builder.idle_millis(30_000).timeout_millis(500).consume(collector(got))
     assert got == list(range(100))
 
 
@@ -107,7 +107,7 @@ async def test_a_handler_that_fails_twice_gets_the_batch_three_times(client, que
             raise RuntimeError("not yet")
 
     def consumer(name):
-        builder = client.queue(queue).batch(100).idle_millis(1000).timeout_millis(300)
+        builder = client.queue(queue).batch(100).idle_millis(30_000).timeout_millis(300)
         return builder.group(name).subscription_mode("all") if name else builder
 
     await consumer(group).limit(300).consume(handler)
@@ -161,11 +161,11 @@ async def test_a_stopped_consumer_takes_no_message_with_it(client, queue, broker
     await make(client, queue)
     stop = asyncio.Event()
     running = asyncio.ensure_future(client.queue(queue).timeout_millis(20_000).consume(collector([]), signal=stop))
-    await asyncio.sleep(0.3)
+    await asyncio.to_thread(broker.wait_parked, queue)
     stop.set()
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
-    await asyncio.sleep(0.1)
+    await asyncio.to_thread(broker.wait_parked, queue, 0)
     await client.queue(queue).push({"data": 1})
     started = time.monotonic()
     assert wire.data_of(await asyncio.to_thread(broker.pop, queue, wait="true", timeout=5000)) == [1]

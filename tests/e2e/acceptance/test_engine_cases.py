@@ -7,6 +7,7 @@ import pytest
 import requests
 
 import wire
+from waiting import wait_until
 
 ALL = {"subscriptionMode": "all"}
 
@@ -84,10 +85,10 @@ def test_a_pop_begins_where_retention_ended(make_broker):
     wire.push(broker, "q", 0, 1)
     time.sleep(1.2)
     wire.push(broker, "q", 2, 3)
-    wire.until(lambda: wire.bounds(broker, "q") == (2, 4))
+    wait_until(lambda: wire.bounds(broker, "q") == (2, 4))
     assert wire.offsets_of(broker.pop("q", batch=1, leaseSeconds=1)) == [2]
-    wire.until(lambda: wire.bounds(broker, "q") == (4, 4))
-    wire.until(lambda: broker.pop("q", "p") is None and wire.next_offset(broker, "q") == 4)
+    wait_until(lambda: wire.bounds(broker, "q") == (4, 4))
+    wait_until(lambda: broker.pop("q", "p") is None and wire.next_offset(broker, "q") == 4)
     assert wire.depth(broker, "q")["pending"] == 0
 
 
@@ -111,7 +112,7 @@ def test_two_groups_that_look_while_a_partition_is_made_both_get_its_first_messa
     for n in range(20):
         wire.push(broker, queue, n, partition=f"p{n}")
     try:
-        wire.until(lambda: all(len(rows) == 20 for rows in got.values()))
+        wait_until(lambda: all(len(rows) == 20 for rows in got.values()))
     finally:
         stop.set()
         for looker in lookers:
@@ -149,7 +150,7 @@ def test_a_dead_letter_carries_its_payload(make_broker, payload):
     wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, "q", payload, ids=["t"])
     wire.ack(broker, broker.pop("q")["messages"], "dlq")
-    wire.until(lambda: wire.bounds(broker, "q") == (1, 1))
+    wait_until(lambda: wire.bounds(broker, "q") == (1, 1))
     broker.kill9()
     broker.start()
     letters = wire.dead_letters(broker, "q")

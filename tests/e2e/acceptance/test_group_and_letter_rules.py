@@ -8,6 +8,7 @@ import pytest
 import requests
 
 import wire
+from waiting import wait_until
 
 ALL = {"consumerGroup": "g", "subscriptionMode": "all"}
 
@@ -54,7 +55,7 @@ def test_a_seek_never_goes_below_the_log_start(make_broker):
     broker = make_broker(RETENTION_INTERVAL="50").start()
     wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, "q", 0, 1)
-    wire.until(lambda: wire.bounds(broker, "q") == (2, 2))
+    wait_until(lambda: wire.bounds(broker, "q") == (2, 2))
     wire.push(broker, "q", 2)
     wire.seek(broker, "g", "q", timestamp="1970-01-01T00:00:00Z")
     assert wire.next_offset(broker, "q", group="g") == 2
@@ -79,7 +80,7 @@ def test_a_seek_ends_leases_and_wakes(broker, queue):
     waiting = threading.Thread(target=lambda: got.append(requests.get(
         broker.url(f"/api/v1/pop/queue/{queue}"), params={**ALL, "wait": "true", "timeout": 20000}, timeout=60).json()))
     waiting.start()
-    time.sleep(0.3)
+    broker.wait_parked(queue)
     started = time.monotonic()
     wire.seek(broker, "g", queue, timestamp="1970-01-01T00:00:00Z")
     waiting.join()
@@ -225,7 +226,7 @@ def test_dead_letters_outlive_retention_and_a_purge_takes_them(make_broker):
     wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, "q", 1, 2)
     wire.ack(broker, broker.pop("q")["messages"], "dlq")
-    wire.until(lambda: wire.bounds(broker, "q") == (2, 2))
+    wait_until(lambda: wire.bounds(broker, "q") == (2, 2))
     assert sorted(letter["data"] for letter in wire.dead_letters(broker, "q")) == [1, 2]
     assert broker.session.delete(broker.url("/api/v1/dlq")).status_code == 400
     assert broker.session.delete(broker.url("/api/v1/dlq"), params={"queue": "q"}).json() == {

@@ -17,11 +17,11 @@ async def test_an_empty_queue_gives_nothing_and_a_pushed_message_one(client, que
 
 
 @with_client()
-async def test_a_long_poll_begun_before_the_push_gets_the_message(client, queue):
+async def test_a_long_poll_begun_before_the_push_gets_the_message(client, broker, queue):
     """Pop 2."""
     await make(client, queue)
     waiting = asyncio.ensure_future(client.queue(queue).batch(1).timeout_millis(20_000).pop())
-    await asyncio.sleep(0.7)
+    await asyncio.to_thread(broker.wait_parked, queue)
     assert not waiting.done()
     await client.queue(queue).push({"data": "late"})
     pushed = time.monotonic()

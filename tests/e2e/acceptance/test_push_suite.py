@@ -123,8 +123,8 @@ async def test_payloads_come_back_as_they_went(client, queue, payload):
 async def test_a_delayed_message_is_popped_after_its_delay(client, queue):
     """Push 13."""
     await make(client, queue, delayed_processing=1)
-    await client.queue(queue).push({"data": "later"})
     pushed = time.monotonic()
+    await client.queue(queue).push({"data": "later"})
     assert await pinned(client, queue).pop() == []
     assert payloads(await client.queue(queue).timeout_millis(5000).pop()) == ["later"]
     assert 0.9 <= time.monotonic() - pushed < 2.5

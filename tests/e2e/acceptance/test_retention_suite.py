@@ -1,12 +1,13 @@
 """Retention suite, one test per number, with times as short as the options allow."""
 
 import wire
+from waiting import wait_until
 
 SETTINGS = {"RETENTION_INTERVAL": "50"}
 
 
 def gone_within(broker, queue, seconds):
-    wire.until(lambda: all(wire.bounds(broker, queue, f"p{n}") == (10, 10) for n in range(10)), seconds)
+    wait_until(lambda: all(wire.bounds(broker, queue, f"p{n}") == (10, 10) for n in range(10)), seconds=seconds)
     assert wire.nothing_deliverable(broker, queue)
     assert wire.nothing_deliverable(broker, queue, consumerGroup="g", subscriptionMode="all")
 

@@ -3,13 +3,13 @@
 import asyncio
 import contextlib
 import datetime
-import time
 
 import pytest
 from queen import Stream
 from queen.streams.operators.window_cron import WindowCronOperator
 
 from published_client import make, payloads, pinned, push, with_client
+from waiting import async_wait_until
 
 
 @contextlib.asynccontextmanager
@@ -22,19 +22,18 @@ async def running(broker, stream, name, errors=0, **options):
     assert runner.metrics()["errorsTotal"] == errors, runner.metrics()
 
 
-async def sunk(client, queue, enough, seconds=20):
+async def sunk(client, queue, enough):
     """Everything in the queue, once `enough(values)`."""
     values: list = []
-    deadline = time.monotonic() + seconds
-    while not enough(values):
-        assert time.monotonic() < deadline, values
+
+    async def read_more() -> list:
         got = await pinned(client, queue, batch=1000, partitions=10).group("reader").subscription_mode("all").pop()
-        values += payloads(got)
+        values.extend(payloads(got))
         for message in got:
             await client.ack(message, True, {"group": "reader"})
-        if not got:
-            await asyncio.sleep(0.1)
-    return values
+        return values
+
+    return await async_wait_until(read_more, enough, interval=0.1)
 
 
 def totals(values):
@@ -94,12 +93,8 @@ async def test_a_quiet_partition_is_flushed_and_foreach_knows_its_window(client,
               .foreach(lambda value, ctx: seen.append((value, ctx))))
     async with running(broker, stream, queue) as runner:
         await push(client, queue, *[{"data": {"v": v}} for v in (1, 2, 3)], partition="quiet")
-        for _ in range(100):
-            await asyncio.sleep(0.1)
-            if seen:
-                break
-        await asyncio.sleep(0.3)
-        assert runner.metrics()["flushCyclesTotal"] >= 1
+        await async_wait_until(lambda: seen and runner.metrics()["flushCyclesTotal"] >= 1)
+        await asyncio.sleep(0.3)  # no second value follows
     (value, context), = seen
     assert value["count"] == 3
     assert context["partition"] == "quiet" and isinstance(context["partitionId"], str) and context["windowKey"]
@@ -180,10 +175,7 @@ async def test_event_time_has_a_watermark_that_survives_the_runner(client, broke
         assert totals(values) == (2, 2)
     async with running(broker, stream(), queue) as runner:
         await push(client, queue, event(base + 1_000, 100), partition="p")
-        for _ in range(100):
-            await asyncio.sleep(0.05)
-            if runner.metrics()["messagesTotal"] == 1 and runner.metrics()["cyclesTotal"] >= 1:
-                break
+        await async_wait_until(runner.metrics, lambda metrics: metrics["messagesTotal"] == 1 and metrics["cyclesTotal"] >= 1)
         assert runner.metrics()["lateEventsTotal"] == late
 
 
@@ -206,10 +198,7 @@ async def test_pipelines_deliver_exactly_what_they_made(client, broker, queue, o
     await push(client, queue, *[{"data": {"v": v}} for v in range(30)], partition="p")
     for name, (stream, count) in pipelines.items():
         async with running(broker, stream, f"{queue}-{name}") as runner:
-            for _ in range(200):
-                if runner.metrics()["messagesTotal"] == 30:
-                    break
-                await asyncio.sleep(0.05)
+            await async_wait_until(runner.metrics, lambda metrics: metrics["messagesTotal"] == 30)
         if name != "foreach":
             assert len(broker.fetch_all(f"{other}-{name}", "p")) == count
     assert len(seen) == 5
@@ -242,12 +231,9 @@ async def test_a_second_run_goes_on_where_the_first_stopped(client, broker, queu
 
 
 async def sunk_count(broker, queue, count, partition="p"):
-    for _ in range(400):
-        answer = broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": 0}]}).json()["entries"][0]
-        if answer.get("highWatermark", 0) >= count:
-            return
-        await asyncio.sleep(0.05)
-    raise AssertionError(f"{queue} does not get {count} messages: {answer}")
+    body = {"entries": [{"queue": queue, "partition": partition, "offset": 0}]}
+    await async_wait_until(lambda: broker.post("/api/v1/fetch", body).json()["entries"][0],
+                           lambda entry: entry.get("highWatermark", 0) >= count, interval=0.05)
 
 
 @with_client()

@@ -1,7 +1,5 @@
 """Raw calls of the message plane that several suites share."""
 
-import time
-
 
 def configure(broker, queue: str, **options) -> None:
     answer = broker.post("/api/v1/configure", {"queue": queue, "options": options})
@@ -95,12 +93,3 @@ def seek(broker, group: str, queue: str, **body) -> dict:
     answer = broker.post(f"/api/v1/consumer-groups/{group}/queues/{queue}/seek", body)
     assert answer.status_code == 200, answer.text
     return answer.json()
-
-
-def until(condition, seconds: float = 10):
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        if got := condition():
-            return got
-        time.sleep(0.05)
-    raise AssertionError("the condition does not come")

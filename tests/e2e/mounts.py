@@ -1,0 +1,28 @@
+"""File systems that a test mounts. Such a test needs root and is skipped without it."""
+
+import contextlib
+import os
+import pathlib
+import subprocess
+import tempfile
+
+import pytest
+
+
+def require_root() -> None:
+    if os.geteuid() != 0:
+        pytest.skip("needs root to mount a file system")
+
+
+@contextlib.contextmanager
+def mounted(*arguments):
+    """Yields a temporary directory on which `mount ARGUMENTS` was run."""
+    require_root()
+    with tempfile.TemporaryDirectory(prefix="queen-mount-") as path:
+        done = subprocess.run(["mount", *arguments, path], capture_output=True, text=True)
+        if done.returncode != 0:
+            pytest.skip(f"needs root with the privilege to mount this file system: {done.stderr.strip()}")
+        try:
+            yield pathlib.Path(path)
+        finally:
+            subprocess.run(["umount", path], check=True)

@@ -1,0 +1,35 @@
+"""Ports for servers that a test stops and starts again while other tests run."""
+
+import collections
+import pathlib
+import random
+import socket
+
+EPHEMERAL_FIRST, EPHEMERAL_LAST = map(int, pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+# Outside the range that the kernel gives to clients, unless that range leaves too few ports.
+OUTSIDE = [*range(10_000, EPHEMERAL_FIRST), *range(EPHEMERAL_LAST + 1, 65_536)]
+CANDIDATES = OUTSIDE if len(OUTSIDE) >= 4000 else range(10_000, 65_536)
+KEPT_RESERVATIONS = 64
+
+reservations: collections.deque[socket.socket] = collections.deque()
+
+
+def free_port() -> int:
+    """An unused port that no other test process gets until this one has asked for KEPT_RESERVATIONS more.
+
+    The reservation is an abstract Unix socket named after the port: it holds against all users and ends with the process."""
+    for _ in range(1000):
+        port = random.SystemRandom().choice(CANDIDATES)
+        reservation = socket.socket(socket.AF_UNIX)
+        try:
+            reservation.bind(f"\0queen-test-port-{port}")
+            with socket.socket() as probe:
+                probe.bind(("127.0.0.1", port))
+        except OSError:
+            reservation.close()
+            continue
+        reservations.append(reservation)
+        if len(reservations) > KEPT_RESERVATIONS:
+            reservations.popleft().close()
+        return port
+    raise AssertionError("no free port")

@@ -1,0 +1,41 @@
+"""Waits on conditions. The deadline only ends a test that has failed, so it is long enough for a loaded machine."""
+
+import asyncio
+import inspect
+import time
+
+DEADLINE_SECONDS = 60
+
+
+def wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS, interval: float = 0.02, explain=None):
+    """Calls `probe` until `accept` is true of its result, and returns that result.
+
+    Pass a shorter `seconds` only where the time limit is what the test checks. `explain()` adds to the failure message."""
+    __tracebackhide__ = True
+    deadline = time.monotonic() + seconds
+    while not accept(value := probe()):
+        if time.monotonic() > deadline:
+            raise timed_out(probe, accept, seconds, value, explain)
+        time.sleep(interval)
+    return value
+
+
+async def async_wait_until(probe, accept=bool, *, seconds: float = DEADLINE_SECONDS / 2, interval: float = 0.02, explain=None):
+    """`wait_until` that lets other tasks run; `probe` may be async. Its deadline comes before that of `with_client`."""
+    __tracebackhide__ = True
+    deadline = time.monotonic() + seconds
+    while True:
+        value = probe()
+        if inspect.isawaitable(value):
+            value = await value
+        if accept(value):
+            return value
+        if time.monotonic() > deadline:
+            raise timed_out(probe, accept, seconds, value, explain)
+        await asyncio.sleep(interval)
+
+
+def timed_out(probe, accept, seconds: float, value, explain) -> AssertionError:
+    condition = probe if accept is bool else accept
+    text = inspect.getsource(condition).strip() if hasattr(condition, "__code__") else repr(condition)
+    return AssertionError(f"not true after {seconds:g} s: {text}\nlast value: {value!r:.2000}" + (f"\n{explain()}" if explain else ""))
