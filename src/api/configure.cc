@@ -48,6 +48,8 @@ constexpr std::array<std::string_view, 4> kBooleans = {"deadLetterQueue", "dlqAf
                                                        "retentionEnabled", "encryptionEnabled"};
 constexpr std::array<std::string_view, 3> kTexts = {"namespace", "task", "retentionSinkHold"};
 constexpr std::size_t kSinkNameBytesMax = 64;
+// Labels are part of the queue's row, which every push and pop decodes.
+constexpr std::size_t kLabelBytesMax = 512;
 
 bool is_sink_name(std::string_view name) {
   const auto allowed = [](char c) {
@@ -171,6 +173,10 @@ broker::Answer<machine::ConfigureCommand> parse_configure(std::string_view body,
   if (!top) return tl::unexpected(bad_body("the body must be an object"));
   machine::ConfigureCommand out;
   if (auto fault = read_command(*top, tenant, out)) return tl::unexpected(*std::move(fault));
+  for (const auto& [name, text] : out.texts)
+    if (text && text->size() > kLabelBytesMax)
+      return tl::unexpected(bad_request(
+          fmt::format("{} has {} bytes; shorten it to at most {}", name, text->size(), kLabelBytesMax)));
   return out;
 }
 

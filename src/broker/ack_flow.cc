@@ -1,5 +1,7 @@
 #include "broker/ack_flow.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <span>
 
@@ -87,9 +89,15 @@ void AckFlow::fill_and_submit(const CallPtr& call) {
 }
 
 void AckFlow::submit(const CallPtr& call) {
-  // The parts of a transaction have bounds of their own.
-  if (!call->transaction && machine::estimated_bytes(call->command) > entry_bytes_max_)
-    return call->refuse({"bad_request", {}, "the call is larger than an entry may be"});
+  // The other parts of a transaction have bounds of their own.
+  std::uint64_t bytes = 0;
+  for (const AckCommand& ack : acks_of(call->command)) bytes += machine::estimated_bytes(ack);
+  if (bytes > entry_bytes_max_)
+    return call->refuse(
+        {"bad_request", "too_large",
+         fmt::format("the acknowledgments and their dead letters ({} bytes) exceed "
+                     "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); send fewer at a time, or a shorter error",
+                     bytes, entry_bytes_max_)});
   admit_({std::move(call->command),
           [this, call](Answer<machine::Outcome> outcome) { on_outcome(call, std::move(outcome)); },
           call->kept});

@@ -36,6 +36,7 @@ queen_add_module(machine
   run_trace.cc
   streams_rows.cc
   validate.cc
+  detail/effect_check.cc
   detail/effect_codec.cc
   detail/lookup.cc)
 target_link_libraries(queen_machine
@@ -59,6 +60,7 @@ if(BUILD_TESTING)
     tests/pop_test.cc
     tests/push_test.cc
     tests/ready_runs_test.cc
+    tests/rejection_test.cc
     tests/replay_test.cc
     tests/retention_test.cc
     tests/seek_test.cc

@@ -129,12 +129,15 @@ Error at_effect(const Error& error, const Entry& entry, std::uint32_t effect) {
       error.sys_errno};
 }
 
-Status run_effects(View& view, Touched& touched, EntryIndex index, const Entry& entry,
+Status run_effects(FoldingView& view, Touched& touched, EntryIndex index, const Entry& entry,
                    CrashPoints* crash_points) {
   for (std::uint32_t i = 0; i < entry.effects.size(); ++i) {
     if (i > 0) reach_point(crash_points, CrashPoint::apply_mid_entry);
     if (Status status = run_effect(view, entry.effects[i], index, i, entry.now_us); !status)
       return at_effect(status.error(), entry, i);
+    if (const auto key = view.take_invalid_key())
+      return at_effect(
+          poison(index, fmt::format("key of {} bytes in {}", key->bytes, name_of(key->keyspace))), entry, i);
   }
   for (const Effect& effect : entry.effects)
     if (Status status = touched.add(effect); !status) return poison(index, status.error().what);

@@ -336,5 +336,6 @@ struct Outcome {
 
 // Bytes a command adds to an entry, estimated: for batch limits and admission.
 std::uint64_t estimated_bytes(const Command& command);
+std::uint64_t estimated_bytes(const AckCommand& ack);
 
 }  // namespace queen::machine

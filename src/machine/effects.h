@@ -231,6 +231,8 @@ Result<std::vector<AppendRef>> appends_of(BytesView bytes);
 // What must hold of an entry by itself (6.3): spans, request ids, pids, KV versions, each effect's own rules.
 // Format and catalogue are the decoder's. Errors: corrupt, naming the rule.
 Status validate_entry(const Entry& entry);
+// The part of validate_entry() that concerns one effect.
+bool is_well_formed(const Effect& effect);
 // xxh3_64 of the encoding without payload bytes and lengths (EN-3), as 16 hex digits.
 std::string entry_digest(const Entry& entry);
 

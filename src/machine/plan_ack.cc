@@ -25,6 +25,7 @@ struct Acking {
   const AckCommand& ack;
   Repeats repeats;
   AckOutcome& out;
+  std::string_view default_error = common_error(ack);
 
   void fail(const std::vector<std::size_t>& items, std::string_view text) const {
     for (const std::size_t item : items) out.items[item].error = text;
@@ -108,14 +109,7 @@ std::vector<Named> named_messages(const Acking& acking, const AckTarget& target,
   return named;
 }
 
-// What a dead letter says whose own item gives no error: the first error among the call's other nacks.
-std::string common_error(const AckCommand& ack) {
-  for (const AckItem& other : ack.items)
-    if (other.status != AckStatus::completed && other.error && !other.error->empty()) return *other.error;
-  return std::string(kNoError);
-}
-
-void file(const Acking& acking, const AckTarget& target, const Named& message, const std::string& common) {
+void file(const Acking& acking, const AckTarget& target, const Named& message) {
   DlqInsert effect;
   effect.dlq_id = message.item->dlq_id;
   effect.tenant = target.partition.tenant;
@@ -127,7 +121,7 @@ void file(const Acking& acking, const AckTarget& target, const Named& message, c
   effect.row.transaction_id = message.item->transaction_id;
   effect.row.payload = message.item->payload.value_or(Bytes());
   const auto& own = message.item->error;
-  effect.row.error = own && !own->empty() ? *own : common;
+  effect.row.error = own && !own->empty() ? std::string_view(*own) : acking.default_error;
   effect.row.retry_count = target.cursor.batch_retry_count;
   effect.row.failed_at = acking.cycle.now;
   acking.cycle.emit(std::move(effect));
@@ -143,8 +137,7 @@ void sample_drain(const Acking& acking, const AckTarget& target, const Settlemen
 }
 
 void write(const Acking& acking, const AckTarget& target, const Settlement& settlement) {
-  const std::string common = settlement.filed.empty() ? std::string() : common_error(acking.ack);
-  for (const Named* message : settlement.filed) file(acking, target, *message, common);
+  for (const Named* message : settlement.filed) file(acking, target, *message);
   if (settlement.changed)
     acking.cycle.emit(CursorSet{target.pid, acking.ack.group, settlement.cursor, settlement.failed,
                                 queue_id(target.tenant, target.partition.queue)});
@@ -260,6 +253,12 @@ std::vector<std::pair<TargetKey, std::vector<std::size_t>>> group_items(const Ac
 }
 
 }  // namespace
+
+std::string_view common_error(const AckCommand& ack) {
+  for (const AckItem& other : ack.items)
+    if (other.status != AckStatus::completed && other.error && !other.error->empty()) return *other.error;
+  return kNoError;
+}
 
 AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack, Repeats repeats) {
   AckOutcome out;

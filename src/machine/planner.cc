@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <unordered_set>
+#include <utility>
 
 #include "base/planted_bugs.h"
 #include "machine/detail/cycle.h"
+#include "machine/detail/effect_codec.h"
 #include "store/overlay.h"
 
 namespace queen::machine {
@@ -111,8 +113,14 @@ struct Estimate {
   }
   std::uint64_t operator()(const AckCommand& ack) const {
     std::uint64_t bytes = kCommandBytes;
-    for (const AckItem& item : ack.items)
+    const std::size_t common = common_error(ack).size();
+    for (const AckItem& item : ack.items) {
       bytes += kItemBytes + (item.payload ? kCommandBytes + item.payload->size() : 0);
+      // Every dead letter has its own copy of these.
+      if (item.status == AckStatus::failed || item.status == AckStatus::dlq)
+        bytes +=
+            item.transaction_id.size() + (item.error && !item.error->empty() ? item.error->size() : common);
+    }
     return bytes;
   }
   std::uint64_t operator()(const ConfigureCommand&) const { return 2 * kCommandBytes; }
@@ -187,6 +195,25 @@ struct Estimate {
   std::uint64_t operator()(const EphemeralDeleteCommand&) const { return kCommandBytes; }
 };
 
+std::size_t encoded_bytes(std::span<const Effect> effects) {
+  std::size_t bytes = 0;
+  Bytes encoded;
+  for (const Effect& effect : effects) {
+    encoded.clear();
+    append_effect(encoded, effect, PayloadLength::written);
+    bytes += encoded.size();
+  }
+  return bytes;
+}
+
+Rejection does_not_fit(std::size_t bytes, std::size_t bytes_max) {
+  if (bytes <= bytes_max) return {"retry", "the log entry is full; nothing was changed"};
+  return {"too_large",
+          fmt::format(
+              "the request needs a log entry of {} bytes and the limit is {}; split it into smaller requests",
+              bytes, bytes_max)};
+}
+
 std::vector<std::string> groups_of(const View& view, std::string_view tenant, std::string_view queue) {
   std::vector<std::string> out;
   view.scan(Keyspace::groups, store::groups_prefix(tenant, queue), {}, [&](BytesView key, BytesView) {
@@ -249,7 +276,7 @@ void GroupHints::smooth(GroupHint& hint, double per_second) {
 void Cycle::emit(Effect effect) {
   const auto ordinal = static_cast<std::uint32_t>(entry.effects.size());
   const Status status = run_effect(view, effect, index, ordinal, now);
-  INVARIANT(status.has_value(), "planned an effect that cannot be applied: {}", status.error().what);
+  if (auto found = check_effect(effect, status, view); found && !rejection) rejection = std::move(found);
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) {
     // Settings may hold messages back for a shorter time now.
     for (const std::string& group : groups_of(view, queue->tenant, queue->queue))
@@ -290,9 +317,11 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 }  // namespace detail
 
 struct Planner::State {
-  explicit State(const store::Store& from) : store(from), overlay(from) {}
+  State(const store::Store& from, std::size_t bytes_max)
+      : store(from), effect_bytes_max(bytes_max), overlay(from) {}
 
   const store::Store& store;
+  const std::size_t effect_bytes_max;
   store::Overlay overlay;
   DedupIndex dedup;
   GroupHints hints;
@@ -304,9 +333,34 @@ struct Planner::State {
     if (planted(PlantedBug::broker_log_time_goes_back)) return std::max(wall_us, last_now_us + 1);
     return std::max({wall_us, log.last_now_us + 1, log.max_created_at_us + 1, last_now_us + 1});
   }
+
+  // Plans one command, completely or not at all. `room`: bytes of effects that the entry can still take.
+  Outcome plan_command(Cycle& cycle, const Command& command, std::size_t& room) {
+    std::vector<Effect>& effects = cycle.entry.effects;
+    const std::size_t first = effects.size();
+    const LogState log_before = cycle.log;
+    overlay.savepoint();
+    cycle.view.savepoint();
+    Outcome outcome = std::visit(Planned{cycle, command}, command.body);
+    const std::size_t bytes = encoded_bytes(std::span(effects).subspan(first));
+    auto rejection = std::exchange(cycle.rejection, std::nullopt);
+    if (!rejection && bytes > room) rejection = does_not_fit(bytes, effect_bytes_max);
+    if (!rejection) {
+      room -= bytes;
+      return outcome;
+    }
+    for (; effects.size() > first; effects.pop_back())
+      if (const auto* append = std::get_if<Append>(&effects.back())) dedup.forget(append->pid);
+    hints.forget_runs();
+    cycle.view.rollback();
+    overlay.rollback();
+    cycle.log = log_before;
+    return {std::move(rejection->code), std::move(rejection->error), {}};
+  }
 };
 
-Planner::Planner(const store::Store& store) : state_(std::make_unique<State>(store)) {}
+Planner::Planner(const store::Store& store, std::size_t effect_bytes_max)
+    : state_(std::make_unique<State>(store, effect_bytes_max)) {}
 Planner::~Planner() = default;
 
 PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us) {
@@ -324,6 +378,7 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   PlannedCycle out;
   out.outcomes.reserve(commands.size());
   std::unordered_set<Uuid, UuidHash> logged;
+  std::size_t room = state_->effect_bytes_max;
   for (const Command* command : commands) {
     // Request ids of one entry are distinct: a repeat is asked to come again, when the first one's effects
     // are there.
@@ -332,7 +387,7 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
       continue;
     }
     const auto first = static_cast<std::uint32_t>(entry.effects.size());
-    out.outcomes.push_back(std::visit(Planned{cycle, *command}, command->body));
+    out.outcomes.push_back(state_->plan_command(cycle, *command, room));
     const auto count = static_cast<std::uint32_t>(entry.effects.size()) - first;
     if (count == 0) continue;
     entry.commands.push_back({command->request_id, first, count});
@@ -354,6 +409,10 @@ void Planner::reset() {
   state_->overlay.clear();
   state_->dedup.clear();
   state_->hints.forget_runs();
+}
+
+std::uint64_t estimated_bytes(const AckCommand& ack) {
+  return Estimate{}(ack);
 }
 
 std::uint64_t estimated_bytes(const Command& command) {

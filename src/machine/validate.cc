@@ -141,11 +141,15 @@ struct OwnCheck {
 
 }  // namespace
 
+bool is_well_formed(const Effect& effect) {
+  return std::visit(OwnCheck{}, effect);
+}
+
 Status validate_entry(const Entry& entry) {
   for (const auto check : {check_spans, check_request_ids, check_numbers})
     if (Status status = check(entry); !status) return status;
   for (std::size_t i = 0; i < entry.effects.size(); ++i)
-    if (!std::visit(OwnCheck{}, entry.effects[i]))
+    if (!is_well_formed(entry.effects[i]))
       return refuse(
           fmt::format("effect {} of kind {} breaks a rule of its own", i, entry.effects[i].index()));
   return {};

@@ -1,6 +1,7 @@
 #include "store/overlay.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "base/invariant.h"
 #include "store/detail/key_order.h"
@@ -31,8 +32,32 @@ void Overlay::change(Keyspace keyspace, BytesView key, std::optional<Bytes> valu
   if (fresh) found = changes.try_emplace(Bytes(key)).first;
   Change& row = found->second;
   if (fresh || row.epoch != epoch_) made_.push_back({epoch_, keyspace, Bytes(key)});
-  row.value = std::move(value);
-  row.epoch = epoch_;
+  Change before = std::exchange(row, Change{std::move(value), epoch_});
+  if (!made_at_savepoint_) return;
+  undo_.push_back({keyspace, found, std::nullopt});
+  if (!fresh) undo_.back().before = std::move(before);
+}
+
+void Overlay::savepoint() {
+  undo_.clear();
+  made_at_savepoint_ = made_.size();
+}
+
+void Overlay::drop_savepoint() {
+  undo_.clear();
+  made_at_savepoint_.reset();
+}
+
+void Overlay::rollback() {
+  INVARIANT(made_at_savepoint_.has_value(), "rollback without a savepoint");
+  for (; !undo_.empty(); undo_.pop_back()) {
+    Undo& undo = undo_.back();
+    if (undo.before)
+      undo.row->second = std::move(*undo.before);
+    else
+      of(undo.keyspace).erase(undo.row);
+  }
+  made_.resize(*made_at_savepoint_);
 }
 
 // Merges two ordered runs: changes up to and at a base key go first, and a change of the same key replaces
@@ -86,6 +111,7 @@ void Overlay::set_epoch(std::uint64_t epoch) {
 }
 
 void Overlay::prune(std::uint64_t applied) {
+  drop_savepoint();
   while (!made_.empty() && made_.front().epoch <= applied) {
     const Made& made = made_.front();
     Changes& changes = of(made.keyspace);
@@ -96,6 +122,7 @@ void Overlay::prune(std::uint64_t applied) {
 }
 
 void Overlay::clear() {
+  drop_savepoint();
   for (Changes& changes : changes_) changes.clear();
   made_.clear();
 }

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <deque>
 #include <map>
+#include <vector>
 
 #include "store/view.h"
 
@@ -31,6 +32,10 @@ class Overlay final : public View {
   void prune(std::uint64_t applied);
   // Forgets all changes: the entries that were planned will not be applied.
   void clear();
+  // Sets the point that rollback() returns to. It lasts until the next savepoint(), prune() or clear().
+  void savepoint();
+  // Undoes every change made since the savepoint.
+  void rollback();
   // Rows that shadow the base.
   std::size_t changes() const;
 
@@ -47,6 +52,13 @@ class Overlay final : public View {
     Bytes key;
   };
 
+  struct Undo {
+    Keyspace keyspace{};
+    Changes::iterator row;
+    std::optional<Change> before;  // nothing: the overlay did not have the row
+  };
+
+  void drop_savepoint();
   Changes& of(Keyspace keyspace) { return changes_[static_cast<std::size_t>(keyspace)]; }
   const Changes& of(Keyspace keyspace) const { return changes_[static_cast<std::size_t>(keyspace)]; }
   void change(Keyspace keyspace, BytesView key, std::optional<Bytes> value);
@@ -55,6 +67,8 @@ class Overlay final : public View {
   std::array<Changes, kKeyspaceCount> changes_;
   std::deque<Made> made_;
   std::uint64_t epoch_ = 0;
+  std::optional<std::size_t> made_at_savepoint_;
+  std::vector<Undo> undo_;
 };
 
 }  // namespace queen::store

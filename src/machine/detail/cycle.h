@@ -11,6 +11,7 @@
 
 #include "machine/commands.h"
 #include "machine/dedup_index.h"
+#include "machine/detail/effect_check.h"
 #include "machine/detail/folding_view.h"
 #include "machine/detail/lookup.h"
 #include "machine/detail/ready_runs.h"
@@ -90,9 +91,10 @@ struct Cycle {
   Entry& entry;
   std::unordered_map<Bytes, std::size_t> pops_by_group;  // by group key; filled when first asked for
   Standing standing = Standing::final;
+  // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
+  std::optional<Rejection> rejection = {};
 
-  // Runs the effect on the view and adds it to the entry. A refusal means that the planner and the rules of
-  // effects disagree, which must end the process.
+  // Runs the effect on the view and adds it to the entry.
   void emit(Effect effect);
   std::uint64_t mint_kv_version() { return log.kv_version_next++; }
 };
@@ -114,6 +116,8 @@ HandBackOutcome plan_hand_back(Cycle& cycle, const Command& command, const HandB
 enum class Repeats : std::uint8_t { answered, refused };
 AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack,
                     Repeats repeats = Repeats::answered);
+// The error of a dead letter whose own item has none: the first among the other nacks. Borrowed from `ack`.
+std::string_view common_error(const AckCommand& ack);
 Outcome plan_configure(Cycle& cycle, const Command& command, const ConfigureCommand& configure);
 KvOutcome plan_kv(Cycle& cycle, const Command& command, const KvCommand& kv);
 void plan_kv_sweep(Cycle& cycle, const KvSweepCommand& sweep);

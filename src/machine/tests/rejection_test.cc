@@ -1,0 +1,81 @@
+// Commands that apply or the log would reject are undone by the planner.
+#include <gmock/gmock.h>
+
+#include "machine/check_state.h"
+#include "machine/tests/harness.h"
+
+namespace queen::machine::rejection_test {
+namespace {
+
+using namespace testing;
+using ::testing::AllOf;
+using ::testing::HasSubstr;
+
+PushCommand push_of(std::vector<PushBatch> batches) {
+  PushCommand push;
+  push.batches = std::move(batches);
+  return push;
+}
+
+TEST(Rejection, AKeyOneByteOverTheLimitIsNotLogged) {
+  Node node;
+  const auto outcomes = node.run({node.command(EphemeralConfigureCommand{std::string(472, 'a'), {}})});
+  EXPECT_EQ(outcomes[0].code, "name_too_long");
+  EXPECT_THAT(outcomes[0].error, AllOf(HasSubstr("queue"), HasSubstr("512"), HasSubstr("511")));
+  EXPECT_TRUE(node.entries.empty());
+  node.one<EphemeralConfigureOutcome>(EphemeralConfigureCommand{std::string(471, 'a'), {}});
+}
+
+TEST(Rejection, TheOtherCommandsOfTheEntryAreUnaffected) {
+  Node with, without;
+  const Command before = with.command(push_of({batch_of("q", "p", {"a"})}));
+  const Command rejected = with.command(push_of(
+      {batch_of("q", "p", {"b"}), batch_of("new", "p", {"c"}), batch_of("q", std::string(500, 'p'), {"d"})}));
+  const Command after = with.command(push_of({batch_of("q", "p", {"b"}), batch_of("new", "p", {"c"})}));
+  EXPECT_EQ(with.run({before, rejected, after})[1].code, "name_too_long");
+  without.run({before, after});
+  EXPECT_EQ(encode_entry(with.entries.at(0)), encode_entry(without.entries.at(0)));
+  FindingList findings;
+  check_state(with.store, "", findings);
+  EXPECT_TRUE(findings.all.empty());
+}
+
+TEST(Rejection, AGroupIsNotRegisteredIfLaterPushesCouldNotBeApplied) {
+  Node node;
+  PopCommand pop = node.pop_command();
+  pop.group = std::string(465, 'g');
+  ASSERT_LE(store::group_key(kTenant, "q", pop.group).size(), store::kKeyBytesMax);
+  EXPECT_EQ(node.run({node.command(pop)})[0].code, "name_too_long");
+  EXPECT_EQ(node.push("p", {"a"}).items[0].status, PushItemOutcome::Status::queued);
+}
+
+TEST(Rejection, AMalformedEffectIsNotLogged) {
+  Node node;
+  EXPECT_EQ(node.run({node.command(push_of({batch_of("q", "", {"a"})}))})[0].code, "internal");
+  EXPECT_TRUE(node.entries.empty());
+}
+
+TEST(Rejection, AnEntryStaysWithinItsSizeLimit) {
+  Node node;
+  Planner planner(node.store, 1000);
+  const Command large = node.command(FlagCommand{"a", Bytes(1000, 'x')});
+  const Command first = node.command(FlagCommand{"b", Bytes(600, 'x')});
+  const Command second = node.command(FlagCommand{"c", Bytes(600, 'x')});
+  const PlannedCycle cycle = planner.plan(std::vector{&large, &first, &second}, EntryIndex{1}, node.now);
+  EXPECT_EQ(cycle.outcomes[0].code, "too_large");
+  EXPECT_EQ(cycle.outcomes[1].code, "");
+  EXPECT_EQ(cycle.outcomes[2].code, "retry");
+  EXPECT_EQ(cycle.entry->effects.size(), 1U);
+}
+
+TEST(Rejection, ApplyReportsAnOversizedKeyThatAnOlderBuildLogged) {
+  Node node;
+  Entry entry = *node.plan({node.command(EphemeralConfigureCommand{"q", {}})}).entry;
+  std::get<EphemeralConfigSet>(entry.effects[0]).queue = std::string(472, 'a');
+  const auto applied = apply_entry(node.store, EntryIndex{1}, 0, entry);
+  ASSERT_FALSE(applied);
+  EXPECT_THAT(applied.error().what, HasSubstr("key of 512 bytes in eph_config"));
+}
+
+}  // namespace
+}  // namespace queen::machine::rejection_test
