@@ -81,6 +81,7 @@ target_sources(queen_api PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/components.cc)
 if(BUILD_TESTING)
   queen_add_unit_tests(api
     tests/ack_configure_test.cc
+    tests/deadlines_test.cc
     tests/dlq_traces_test.cc
     tests/ephemeral_test.cc
     tests/figures_test.cc

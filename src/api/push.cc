@@ -8,6 +8,7 @@
 #include "api/detail/names.h"
 #include "api/json_writer.h"
 #include "base/hash.h"
+#include "base/table_hash.h"
 #include "qlog/record.h"
 
 namespace queen::api {
@@ -138,7 +139,7 @@ class BatchIndex {
     bool operator==(const Key&) const = default;
   };
   struct KeyHash {
-    std::size_t operator()(const Key& key) const { return xxh3_64(key.partition, xxh3_64(key.queue)); }
+    std::size_t operator()(const Key& key) const { return table_hash(key.queue, key.partition); }
   };
   std::vector<machine::PushBatch>& batches_;
   std::unordered_map<Key, std::uint32_t, KeyHash> by_name_;
@@ -372,9 +373,9 @@ void handle_push(const SharedContext& context, Inbound inbound) {
   };
   submit_sealing<broker::PushAnswer>(
       context, prepare(),
-      [&broker = context->broker,
-       permit = std::static_pointer_cast<broker::WritePermit>(std::move(inbound.request.pass))](
-          machine::Command command, auto then) { broker.push(std::move(command), std::move(then), permit); },
+      [&broker = context->broker](machine::Command command, auto then) {
+        broker.push(std::move(command), std::move(then));
+      },
       prepare, std::move(done));
 }
 

@@ -37,7 +37,7 @@ namespace {
 using http::Method;
 
 constexpr std::array kRoutes = {
-    Route{Method::post, "/api/v1/push", Access::write_only, handle_push, Room::before_body},
+    Route{Method::post, "/api/v1/push", Access::write_only, handle_push},
     Route{Method::get, "/api/v1/pop", Access::read_write, handle_pop_discovery},
     Route{Method::get, "/api/v1/pop/queue/:queue", Access::read_write, handle_pop_queue},
     Route{Method::get, "/api/v1/pop/queue/:queue/partition/:partition", Access::read_write,
@@ -145,15 +145,6 @@ std::span<const Route> api_routes() {
   return kRoutes;
 }
 
-http::Gate room_gate(const SharedContext& context) {
-  return [context](std::uint64_t body_bytes, UniqueFunction<void(http::Admittance)> decided) {
-    context->broker.admit(body_bytes, [decided = std::move(decided)](auto permit) mutable {
-      if (!permit) return decided({nullptr, refusal_response(permit.error())});
-      decided({std::move(*permit), std::nullopt});
-    });
-  };
-}
-
 http::Response json_response(int status, std::string body) {
   http::Response response;
   response.status = status;
@@ -193,12 +184,10 @@ std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, C
   const SharedContext context(new Context{broker, clock, random, timers, settings, std::move(log)});
   keep_counting(context);
   for (const Route& route : kRoutes) {
-    routes.add(
-        route.method, route.pattern,
-        [context, handler = route.handler](http::Request request, http::Responder responder) {
-          serve(context, handler, std::move(request), reply_to(std::move(responder)));
-        },
-        route.room == Room::before_body ? room_gate(context) : nullptr);
+    routes.add(route.method, route.pattern,
+               [context, handler = route.handler](http::Request request, http::Responder responder) {
+                 serve(context, handler, std::move(request), reply_to(std::move(responder)));
+               });
   }
   const auto document =
       std::make_shared<const std::string>(openapi_document(kRoutes, context->settings.version));

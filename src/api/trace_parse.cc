@@ -4,6 +4,7 @@
 #include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/traces.h"
+#include "base/table_hash.h"
 #include "store/keys.h"
 
 namespace queen::api {
@@ -35,7 +36,7 @@ class TraceBody {
       refuse(bad_body("traceNames must be an array of strings"));
       return out;
     }
-    std::unordered_set<std::string> seen;
+    std::unordered_set<std::string, TableHash> seen;
     for (const JsonValue& element : *elements) {
       auto name = string_of(element);
       if (!name)

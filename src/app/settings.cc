@@ -210,6 +210,8 @@ http::ServerSettings http_settings(const Values& values, unsigned cores) {
   out.port = static_cast<std::uint16_t>(values.integer("PORT"));
   out.threads = static_cast<int>(std::clamp(cores, 1U, 8U));
   out.body_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_MAX_BODY_BYTES"));
+  out.body_budget_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_HTTP_BODY_BUDGET_MB")) << 20;
+  out.body_bytes_per_s_min = values.integer("QUEEN_HTTP_BODY_MIN_RATE");
   out.write_timeout_us = values.integer("QUEEN_HTTP_WRITE_TIMEOUT_MS") * 1000;
   return out;
 }

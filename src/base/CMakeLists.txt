@@ -11,6 +11,7 @@ queen_add_module(base
   planted_bugs.cc
   pool.cc
   prometheus_text.cc
+  table_hash.cc
   text.cc)
 target_link_libraries(queen_base
   PUBLIC fmt::fmt tl::expected Threads::Threads

@@ -203,12 +203,6 @@ struct Health {
   std::vector<qlog::DamagedFile> damaged;  // log files with records that do not verify
 };
 
-// Room that a write was given before it was there: its bytes count until the permit is gone.
-class WritePermit {
- public:
-  virtual ~WritePermit() = default;
-};
-
 // Thread-safe. `done` callbacks run on an engine thread: hand heavy work on. A call made after stop() answers
 // `retry`.
 class Broker {
@@ -226,12 +220,7 @@ class Broker {
   // take as many steps as they need, each an entry of its own; the answer is that of all of them, or the
   // first refusal, and the same call again goes on.
   virtual void submit(machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done) = 0;
-  // With a permit the push waits for no other room.
-  virtual void push(machine::Command command, UniqueFunction<void(Answer<PushAnswer>)> done,
-                    std::shared_ptr<WritePermit> permit = nullptr) = 0;
-  // Room for a write of that size, once there is some (storage.md 24). Refusals: overloaded, retry.
-  virtual void admit(std::uint64_t bytes,
-                     UniqueFunction<void(Answer<std::shared_ptr<WritePermit>>)> done) = 0;
+  virtual void push(machine::Command command, UniqueFunction<void(Answer<PushAnswer>)> done) = 0;
 
   // A pop, parked until something can be claimed or `deadline_mono_us` (of the clock) is near when `wait`. An
   // empty answer is a PopAnswer without parts. The id cancels a parked pop. The claimed messages are read

@@ -5,6 +5,7 @@
 #include <charconv>
 #include <unordered_map>
 
+#include "base/table_hash.h"
 #include "broker/store_steps.h"
 
 namespace queen::broker {
@@ -56,9 +57,9 @@ class Places {
   NodeMeter& meter_;
   const store::Store& store_;
   const std::string_view tenant_;
-  std::unordered_map<std::string, std::uint32_t> queues_;
+  std::unordered_map<std::string, std::uint32_t, TableHash> queues_;
   std::vector<Tally> tallies_;
-  std::unordered_map<std::string_view, std::uint32_t> partitions_;
+  std::unordered_map<std::string_view, std::uint32_t, TableHash> partitions_;
   std::string_view last_id_;
   std::uint32_t last_ = 0;
 };

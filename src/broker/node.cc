@@ -50,11 +50,6 @@ LogClock::Follow follow_of(const Settings& settings) {
   return settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic;
 }
 
-struct HeldPermit final : WritePermit {
-  explicit HeldPermit(Admission::Permit given) : permit(std::move(given)) {}
-  Admission::Permit permit;
-};
-
 class Node final : public Broker {
  public:
   Node(Settings settings, disk::Disk& disk, Clock& clock, Random& random, Logger log,
@@ -125,11 +120,6 @@ class Node final : public Broker {
   }
 
   void submit(machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done) override {
-    submit_with(std::move(command), std::move(done), nullptr);
-  }
-
-  void submit_with(machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done,
-                   const std::shared_ptr<WritePermit>& permit) {
     if (std::holds_alternative<machine::DeadLetterDeleteCommand>(command.body))
       return delete_dead_letters(to_core(), std::move(command), clock_, random_, std::move(done));
     if (!std::holds_alternative<machine::PushCommand>(command.body) &&
@@ -142,25 +132,17 @@ class Node final : public Broker {
       return groups_->seek(std::move(command), std::move(done));
     if (std::holds_alternative<machine::SubscribeCommand>(command.body))
       return groups_->subscribe(std::move(command), std::move(done));
-    admit({std::move(command), std::move(done)}, permit);
+    admit({std::move(command), std::move(done)});
   }
 
-  void admit(std::uint64_t bytes, UniqueFunction<void(Answer<std::shared_ptr<WritePermit>>)> done) override {
-    admission_.enter(bytes, [this, done = std::move(done)](auto given) mutable {
-      if (!given) return done(tl::unexpected(no_room()));
-      done(std::shared_ptr<WritePermit>(std::make_shared<HeldPermit>(std::move(*given))));
-    });
-  }
-
-  void push(machine::Command command, UniqueFunction<void(Answer<PushAnswer>)> done,
-            std::shared_ptr<WritePermit> permit) override {
+  void push(machine::Command command, UniqueFunction<void(Answer<PushAnswer>)> done) override {
     auto answer = [this,
                    done = counts_->push(command, std::move(done))](Answer<machine::Outcome> outcome) mutable {
       if (!outcome) return done(tl::unexpected(outcome.error()));
       if (!outcome->code.empty()) return done(tl::unexpected(Refusal{outcome->code, outcome->error}));
       answer_push(std::move(std::get<machine::PushOutcome>(outcome->body)), std::move(done));
     };
-    submit_with(std::move(command), std::move(answer), permit);
+    submit(std::move(command), std::move(answer));
   }
 
   PopId pop(machine::Command command, bool wait, std::int64_t deadline,
@@ -322,15 +304,11 @@ class Node final : public Broker {
   }
 
   // Through the gates of what grows (storage.md 24) to the core.
-  void admit(Pending pending, const std::shared_ptr<WritePermit>& permit = nullptr) {
+  void admit(Pending pending) {
     if (!grows(pending.command)) return core_->submit(std::move(pending));
     if (gate_.closed())
       return pending.done(tl::unexpected(
           Refusal{"storage_full", gate_.refusal("the volume of the data directory is above its high mark")}));
-    if (permit) {
-      pending.permit = std::move(static_cast<HeldPermit&>(*permit).permit);
-      return core_->submit(std::move(pending));
-    }
     const std::uint64_t bytes = machine::estimated_bytes(pending.command);
     admission_.enter(bytes, [this, pending = std::move(pending)](auto given) mutable {
       if (given) {

@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/invariant.h"
+#include "base/table_hash.h"
 #include "broker/partition_lookup.h"
 #include "broker/store_steps.h"
 #include "store/keys.h"
@@ -47,10 +48,6 @@ PageRows last_rows(const store::Store& store, Keyspace keyspace, const Bytes& pr
   std::reverse(out.rows.begin(), out.rows.end());
   return out;
 }
-
-struct HashOfHash {
-  std::size_t operator()(const Hash128& hash) const { return load_le<std::uint64_t>(hash.view().data()); }
-};
 
 }  // namespace
 
@@ -110,7 +107,7 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   constexpr std::size_t kSequenceBytes = 8;
   TraceName out;
   out.name = name;
-  std::unordered_set<Hash128, HashOfHash> messages;
+  std::unordered_set<Hash128, TableHash> messages;
   each_row(store_, Keyspace::trace_names, store::trace_names_prefix(tenant, name),
            [&](BytesView key, BytesView value) {
              const auto at = store::parse_trace_name_key(key);

@@ -26,6 +26,12 @@ constexpr std::array kRows = {
         "Address or host name that the HTTP listener binds, without a port."},
     Row{"QUEEN_MAX_BODY_BYTES", Kind::integer, "67108864", 1, 1LL << 32, "bytes", kServer,
         "Largest request body; a larger one is answered 413."},
+    Row{"QUEEN_HTTP_BODY_BUDGET_MB", Kind::integer, "256", 1, 1 << 20, "MiB", kServer,
+        "Memory for all request bodies over 64 KiB; one body at a time may exceed it. Others wait up to 15 "
+        "s, then get 429."},
+    Row{"QUEEN_HTTP_BODY_MIN_RATE", Kind::integer, "4096", 1, 1 << 30, "bytes/s", kServer,
+        "A request body that falls 30 s behind this rate gets 408. While bodies wait for memory, the limit "
+        "is 2 s behind 1 MiB/s."},
     Row{"QUEEN_HTTP_WRITE_TIMEOUT_MS", Kind::integer, "30000", 100, 3'600'000, "ms", kServer,
         "A connection whose peer reads nothing of an answer for this long is closed."},
     Row{"QUEEN_STMT_TIMEOUT_MS", Kind::integer, "30000", 1, 60'000, "ms", kServer,

@@ -2,6 +2,7 @@ queen_add_module(http
   responder.cc
   routes.cc
   server.cc
+  detail/body_budget.cc
   detail/connection.cc
   detail/request_parser.cc
   detail/response_head.cc
@@ -18,7 +19,7 @@ target_compile_definitions(beast PUBLIC
 
 if(BUILD_TESTING)
   queen_add_unit_tests(http
-    tests/gate_test.cc
+    tests/body_budget_test.cc
     tests/life_test.cc
     tests/limits_test.cc
     tests/request_parser_test.cc

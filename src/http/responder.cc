@@ -43,6 +43,7 @@ void Responder::on_disconnect(UniqueFunction<void()> gone) {
   {
     const std::lock_guard lock(impl_->mutex);
     impl_->on_gone = std::move(gone);
+    impl_->body_charge.reset();
   }
   // Whoever stores second sees the other: the connection sets `gone` before it looks for the function.
   if (impl_->gone.load()) impl_->worker->post_gone(impl_);

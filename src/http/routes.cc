@@ -28,35 +28,31 @@ std::string_view next_segment(std::string_view& rest) {
 struct Routes::Node {
   std::map<std::string, std::unique_ptr<Node>, std::less<>> literals;
   std::unique_ptr<Node> param;
-  struct Leaf {
-    Handler handler;
-    Gate gate;
-  };
-  using Leaves = std::array<Leaf, kMethods>;
+  using Leaves = std::array<Handler, kMethods>;
   Leaves leaves;
   std::unique_ptr<Leaves> catch_all;  // of everything below this node
 
-  static const Leaf* at(const Leaves& leaves, Method method) {
-    const Leaf& leaf = leaves[static_cast<std::size_t>(method)];
-    return leaf.handler ? &leaf : nullptr;
+  static const Handler* at(const Leaves& leaves, Method method) {
+    const Handler& leaf = leaves[static_cast<std::size_t>(method)];
+    return leaf ? &leaf : nullptr;
   }
 
-  const Leaf* find(Method method, std::string_view rest, std::vector<std::string>& params) const {
+  const Handler* find(Method method, std::string_view rest, std::vector<std::string>& params) const {
     if (rest.empty()) return at(leaves, method);
-    if (const Leaf* leaf = find_below(method, rest, params)) return leaf;
-    const Leaf* leaf = catch_all ? at(*catch_all, method) : nullptr;
+    if (const Handler* leaf = find_below(method, rest, params)) return leaf;
+    const Handler* leaf = catch_all ? at(*catch_all, method) : nullptr;
     if (leaf != nullptr) params.push_back(percent_decode(rest.substr(1), PlusIs::plus));
     return leaf;
   }
 
-  const Leaf* find_below(Method method, std::string_view rest, std::vector<std::string>& params) const {
+  const Handler* find_below(Method method, std::string_view rest, std::vector<std::string>& params) const {
     const std::string_view segment = next_segment(rest);
     if (const auto literal = literals.find(segment); literal != literals.end()) {
-      if (const Leaf* leaf = literal->second->find(method, rest, params)) return leaf;
+      if (const Handler* leaf = literal->second->find(method, rest, params)) return leaf;
     }
     if (!param) return nullptr;
     params.push_back(percent_decode(segment, PlusIs::plus));
-    if (const Leaf* leaf = param->find(method, rest, params)) return leaf;
+    if (const Handler* leaf = param->find(method, rest, params)) return leaf;
     params.pop_back();
     return nullptr;
   }
@@ -66,7 +62,7 @@ Routes::Routes() : root_(std::make_unique<Node>()) {}
 Routes::~Routes() = default;
 Routes::Routes(Routes&&) noexcept = default;
 
-void Routes::add(Method method, std::string_view pattern, Handler handler, Gate gate) {
+void Routes::add(Method method, std::string_view pattern, Handler handler) {
   INVARIANT(pattern.starts_with('/'), "route pattern '{}' does not start with /", pattern);
   Node* node = root_.get();
   Node::Leaves* leaves = nullptr;
@@ -85,9 +81,9 @@ void Routes::add(Method method, std::string_view pattern, Handler handler, Gate 
     node = next.get();
   }
   if (leaves == nullptr) leaves = &node->leaves;
-  Node::Leaf& slot = (*leaves)[static_cast<std::size_t>(method)];
-  INVARIANT(!slot.handler, "route pattern '{}' is added twice for one method", pattern);
-  slot = {std::move(handler), std::move(gate)};
+  Handler& slot = (*leaves)[static_cast<std::size_t>(method)];
+  INVARIANT(!slot, "route pattern '{}' is added twice for one method", pattern);
+  slot = std::move(handler);
 }
 
 void Routes::fallback(Handler handler) {
@@ -97,16 +93,9 @@ void Routes::fallback(Handler handler) {
 const Handler* Routes::find(Method method, std::string_view path, std::vector<std::string>& params) const {
   params.clear();
   if (path.starts_with('/')) {
-    if (const Node::Leaf* leaf = root_->find(method, path, params)) return &leaf->handler;
+    if (const Handler* leaf = root_->find(method, path, params)) return leaf;
   }
   return fallback_ ? &fallback_ : nullptr;
-}
-
-const Gate* Routes::find_gate(Method method, std::string_view path) const {
-  if (!path.starts_with('/')) return nullptr;
-  std::vector<std::string> params;
-  const Node::Leaf* leaf = root_->find(method, path, params);
-  return leaf != nullptr && leaf->gate ? &leaf->gate : nullptr;
 }
 
 std::optional<std::string> Request::query_value(std::string_view name) const {

@@ -25,8 +25,7 @@ struct Request {
   std::vector<std::string> params;  // decoded `:name` and `*name` parts of the route, in order
   std::string query;                // as sent, without `?`
   std::string body;  // owned: handlers may move it; 64 spare bytes of capacity follow it (for the parser)
-  std::string tenant_header;   // x-queen-tenant, empty when absent
-  std::shared_ptr<void> pass;  // what the route's gate gave for the body; null without one
+  std::string tenant_header;  // x-queen-tenant, empty when absent
   std::optional<std::string> query_value(
       std::string_view name) const;  // decoded (`+` is a blank); first one wins
 };
@@ -63,6 +62,7 @@ class Responder {
   ~Responder();
   void send(Response response);
   // `gone` runs (on a server thread) if the client disconnects before send(); at most one per request. (W-5)
+  // This marks a long poll, which must not keep the request's body: it stops counting against the budget.
   void on_disconnect(UniqueFunction<void()> gone);
   bool client_gone() const;
 
@@ -72,16 +72,6 @@ class Responder {
 
 // Runs on a server thread; must not block.
 using Handler = std::function<void(Request, Responder)>;
-
-// Whether a body is read: with `pass`, which goes with the request, or not at all and `refusal` is the
-// answer.
-struct Admittance {
-  std::shared_ptr<void> pass;
-  std::optional<Response> refusal;
-};
-// Asked on a server thread, once per request, when its head says that more of a body of `body_bytes` follows
-// than has come. Nothing of it is read until `decided` runs: once, from any thread. Must not block.
-using Gate = std::function<void(std::uint64_t body_bytes, UniqueFunction<void(Admittance)> decided)>;
 
 // Patterns: literal segments, `:name` (one segment, percent-decoded) and, last, `*name`: all that is left of
 // the path, one segment or more, its slashes kept, percent-decoded as a whole. The most literal match wins:
@@ -93,15 +83,12 @@ class Routes {
   Routes();
   ~Routes();
   Routes(Routes&&) noexcept;
-  // `gate` may be null: every body is read.
-  void add(Method method, std::string_view pattern, Handler handler, Gate gate = nullptr);
+  void add(Method method, std::string_view pattern, Handler handler);
   // What answers a path or method that no pattern matches.
   void fallback(Handler handler);
   // The handler of the best match (else the fallback, else null; borrowed from this table) and the decoded
   // `:name` and `*name` parts of that match. Thread-safe.
   const Handler* find(Method method, std::string_view path, std::vector<std::string>& params) const;
-  // The gate of the best match, or null; borrowed. Thread-safe.
-  const Gate* find_gate(Method method, std::string_view path) const;
 
  private:
   struct Node;
@@ -116,7 +103,12 @@ struct ServerSettings {
   std::uint64_t body_bytes_max = 64ULL << 20;   // larger: 413 before any handler, plain text body
   std::uint32_t header_bytes_max = 64U << 10;   // larger: 431
   std::int64_t header_timeout_us = 30'000'000;  // from the first byte of a request to the end of its head
-  std::int64_t body_progress_timeout_us = 30'000'000;  // without a byte of the body
+  // A body that falls `body_progress_timeout_us` behind this rate gets 408.
+  std::int64_t body_bytes_per_s_min = 4 << 10;
+  std::int64_t body_progress_timeout_us = 30'000'000;
+  // Memory for the bodies of all unanswered requests. A body that waits longer for it gets 429.
+  std::uint64_t body_budget_bytes = 256ULL << 20;
+  std::int64_t body_budget_wait_us = 15'000'000;
   std::int64_t write_timeout_us = 30'000'000;  // QUEEN_HTTP_WRITE_TIMEOUT_MS (HD-35): peer does not read
   std::size_t connections_max = SIZE_MAX;  // at it, accepting waits: descriptors stay for the files (HD-28)
   std::int64_t idle_timeout_us = 600'000'000;  // keep-alive connection without a request

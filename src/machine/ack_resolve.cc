@@ -3,6 +3,7 @@
 #include <array>
 #include <unordered_map>
 
+#include "base/table_hash.h"
 #include "machine/detail/ack.h"
 #include "machine/detail/appends.h"
 
@@ -15,10 +16,6 @@ constexpr std::int64_t kRecognisedMessages = 65'536;
 constexpr std::int64_t kLookMessagesMax = 1 << 20;
 // Looking back goes in growing steps: a repeat is nearly always the last ack's.
 constexpr std::array<std::int64_t, 4> kLookBack = {1'024, 16'384, kRecognisedMessages, kLookMessagesMax};
-
-struct HashOf {
-  std::size_t operator()(const Hash128& hash) const { return hash.prefix(); }
-};
 
 // Visits the hashes of the messages in [from, to] in offset order until `visit` gives false.
 template <class Visit>
@@ -53,7 +50,7 @@ std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, con
     std::vector<std::size_t> positions;
     std::size_t next = 0;
   };
-  std::unordered_map<Hash128, Wanted, HashOf> wanted;
+  std::unordered_map<Hash128, Wanted, TableHash> wanted;
   for (std::size_t i = 0; i < target.items.size(); ++i)
     wanted[target.command.items[target.items[i]].hash].positions.push_back(i);
   std::size_t left = out.size();
@@ -84,7 +81,7 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
   const std::int64_t committed = target.cursor.committed;
   std::int64_t to = committed;
   std::vector<bool> finished(target.items.size());
-  std::unordered_multimap<Hash128, std::size_t, HashOf> wanted;
+  std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t position : positions)
     wanted.emplace(target.command.items[target.items[position]].hash, position);
   // One walk for all that the call names: it runs on the planner.
@@ -110,7 +107,7 @@ namespace queen::machine {
 
 void answer_looked_back(const AckCommand& ack, const ColdAsk& range, const ColdFacts& facts,
                         std::vector<std::size_t>& items, AckOutcome& outcome) {
-  std::unordered_multimap<Hash128, std::size_t, detail::HashOf> wanted;
+  std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t item : items) wanted.emplace(ack.items[item].hash, item);
   for (auto at = facts.at(range.pid, range.from); at != facts.appends.end(); ++at) {
     const auto& [key, append] = *at;

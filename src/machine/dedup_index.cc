@@ -6,6 +6,7 @@
 
 #include "base/invariant.h"
 #include "base/planted_bugs.h"
+#include "base/table_hash.h"
 #include "machine/detail/lookup.h"
 #include "machine/effects.h"
 
@@ -22,7 +23,7 @@ constexpr std::size_t kSlotsMin = 64;
 constexpr std::size_t kPrefetchAhead = 8;
 
 std::uint32_t print_of(const char* hash) {
-  return load_le<std::uint32_t>(hash);
+  return static_cast<std::uint32_t>(table_hash({hash, kHashBytes}));
 }
 // The slot comes from the print alone, so that a table can grow without the hashes.
 std::size_t slot_of(std::uint32_t print, std::size_t slots) {

@@ -2,6 +2,7 @@
 // (api-messaging.md 3.4).
 #include <algorithm>
 
+#include "base/table_hash.h"
 #include "machine/detail/cycle.h"
 #include "machine/effects.h"
 
@@ -162,7 +163,7 @@ const std::vector<std::optional<std::uint32_t>>& RepeatFinder::find(BytesView ha
   const std::size_t mask = slots_.size() - 1;
   for (std::uint32_t i = 0; i < count; ++i) {
     const BytesView hash = hashes.substr(i * kHashBytes, kHashBytes);
-    std::size_t at = load_le<std::uint64_t>(hash.data()) & mask;
+    std::size_t at = table_hash(hash) & mask;
     while (slots_[at].round == round_ && hashes.substr(slots_[at].index * kHashBytes, kHashBytes) != hash)
       at = (at + 1) & mask;
     if (slots_[at].round == round_)

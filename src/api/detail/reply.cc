@@ -1,7 +1,8 @@
 #include "api/detail/reply.h"
 
 #include <algorithm>
-#include <limits>
+#include <map>
+#include <set>
 #include <vector>
 
 namespace queen::api {
@@ -18,8 +19,6 @@ class ResponderReply final : public Reply {
   http::Responder responder_;
 };
 
-constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
-
 }  // namespace
 
 std::unique_ptr<Reply> reply_to(http::Responder responder) {
@@ -28,43 +27,42 @@ std::unique_ptr<Reply> reply_to(http::Responder responder) {
 
 struct Deadlines::State : std::enable_shared_from_this<State> {
   struct Call {
-    std::int64_t at = 0;
+    Ticket ticket = 0;
     UniqueFunction<void()> late;
   };
   explicit State(Executor& on) : executor(on) {}
 
   Executor& executor;
   std::mutex mutex;  // guards everything below
-  std::unordered_map<Ticket, Call> calls;
+  using ByTime = std::multimap<std::int64_t, Call>;
+  ByTime by_time;
+  std::unordered_map<Ticket, ByTime::iterator> calls;
   Ticket last = 0;
-  std::int64_t armed_at = kNever;  // when the nearest timer of ours fires
+  std::set<std::int64_t> armed;  // every timer of ours that has not fired: an executor cannot cancel one
 
   // Under the mutex.
   void arm(std::int64_t at) {
-    if (at >= armed_at) return;
-    armed_at = at;
-    executor.post_at(at, [weak = weak_from_this()] {
-      if (const auto self = weak.lock()) self->fire();
+    if (!armed.empty() && *armed.begin() <= at) return;
+    armed.insert(at);
+    executor.post_at(at, [weak = weak_from_this(), at] {
+      if (const auto self = weak.lock()) self->fire(at);
     });
   }
 
-  void fire() {
+  // Under the mutex.
+  UniqueFunction<void()> take(ByTime::iterator call) {
+    calls.erase(call->second.ticket);
+    return std::move(by_time.extract(call).mapped().late);
+  }
+
+  void fire(std::int64_t at) {
     std::vector<UniqueFunction<void()>> late;
     {
       const std::lock_guard lock(mutex);
+      armed.erase(at);
       const std::int64_t now = executor.clock().mono_us();
-      std::int64_t nearest = kNever;
-      for (auto call = calls.begin(); call != calls.end();) {
-        if (call->second.at > now) {
-          nearest = std::min(nearest, call->second.at);
-          ++call;
-          continue;
-        }
-        late.push_back(std::move(call->second.late));
-        call = calls.erase(call);
-      }
-      armed_at = kNever;
-      if (nearest != kNever) arm(nearest);
+      while (!by_time.empty() && by_time.begin()->first <= now) late.push_back(take(by_time.begin()));
+      if (!by_time.empty()) arm(by_time.begin()->first);
     }
     for (auto& call : late) call();
   }
@@ -76,7 +74,7 @@ Deadlines::~Deadlines() = default;
 Deadlines::Ticket Deadlines::add(std::int64_t mono_us, UniqueFunction<void()> late) {
   const std::lock_guard lock(state_->mutex);
   const Ticket ticket = ++state_->last;
-  state_->calls.emplace(ticket, State::Call{mono_us, std::move(late)});
+  state_->calls.emplace(ticket, state_->by_time.emplace(mono_us, State::Call{ticket, std::move(late)}));
   state_->arm(mono_us);
   return ticket;
 }
@@ -86,8 +84,7 @@ bool Deadlines::cancel(Ticket ticket) {
   const std::lock_guard lock(state_->mutex);
   const auto call = state_->calls.find(ticket);
   if (call == state_->calls.end()) return false;
-  dropped = std::move(call->second.late);
-  state_->calls.erase(call);
+  dropped = state_->take(call->second);
   return true;
 }
 

@@ -141,16 +141,9 @@ class FakeBroker final : public broker::Broker {
     commands.push_back(std::move(command));
     outcomes.push_back(std::move(done));
   }
-  void push(machine::Command command, PushDone done, std::shared_ptr<broker::WritePermit> permit) override {
+  void push(machine::Command command, PushDone done) override {
     commands.push_back(std::move(command));
     pushes.push_back(std::move(done));
-    permits.push_back(std::move(permit));
-  }
-  void admit(std::uint64_t bytes,
-             UniqueFunction<void(broker::Answer<std::shared_ptr<broker::WritePermit>>)> done) override {
-    admitted_bytes.push_back(bytes);
-    if (refuse_room) return done(tl::unexpected(broker::Refusal{"overloaded", "full"}));
-    done(std::make_shared<broker::WritePermit>());
   }
   PopId pop(machine::Command command, bool wait, std::int64_t deadline_mono_us, PopDone done) override {
     commands.push_back(std::move(command));
@@ -230,9 +223,6 @@ class FakeBroker final : public broker::Broker {
   std::vector<machine::Command> commands;
   std::deque<OutcomeDone> outcomes;
   std::deque<PushDone> pushes;
-  std::vector<std::shared_ptr<broker::WritePermit>> permits;
-  std::vector<std::uint64_t> admitted_bytes;
-  bool refuse_room = false;
   std::uint64_t entry_bytes = 96ULL << 20;
   std::deque<PopDone> pops;
   std::vector<bool> pop_waits;

@@ -1,5 +1,7 @@
 #include "http/detail/connection.h"
 
+#include <fmt/format.h>
+
 #include <boost/asio/buffer.hpp>
 #include <boost/asio/write.hpp>
 #include <limits>
@@ -22,6 +24,29 @@ constexpr std::int64_t kLingerUs = 3'000'000;
 constexpr std::int64_t kKeepBufferUs = 5'000'000;
 constexpr std::size_t kLoggedPathBytesMax = 256;
 constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
+// A body that holds memory which others are waiting for must arrive this fast.
+constexpr MinimumRate kContendedRate{.bytes_per_s = 1 << 20, .grace_us = 2 * kSecondUs};
+constexpr std::chrono::milliseconds kBudgetPollInterval{10};
+
+Response body_budget_exhausted(const ServerSettings& settings) {
+  Response response;
+  response.status = 429;
+  response.headers.emplace_back("Retry-After", "2");
+  response.body =
+      fmt::format(R"({{"error":"{}","code":"overloaded"}})",
+                  fmt::format("request bodies fill QUEEN_HTTP_BODY_BUDGET_MB ({} bytes); retry later",
+                              settings.body_budget_bytes));
+  return response;
+}
+
+Response body_timed_out(std::int64_t bytes_per_s) {
+  Response response;
+  response.status = 408;
+  response.body = fmt::format(
+      R"({{"error":"the body arrived slower than {} bytes a second; retry","code":"request_timeout"}})",
+      bytes_per_s);
+  return response;
+}
 
 void delivered(const std::shared_ptr<Undelivered>& answer) {
   if (answer) answer->run = nullptr;
@@ -107,6 +132,7 @@ void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
   }
   if (error) return on_read_error(error);
   active_us_ = worker_.now_us();
+  if (state_ == State::receiving && parser_.state() == ParseState::body) note_body_progress(bytes);
   if (was == Reading::into_body) {
     parser_.commit_body(bytes);
   } else {
@@ -123,7 +149,7 @@ void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
     case State::lingering:
       buffer_.consume(buffer_.size());
       return start_read();
-    case State::gated:
+    case State::throttled:
     case State::writing:
     case State::closed:
       return;
@@ -168,69 +194,80 @@ bool Connection::step() {
       return start_read(), false;
     }
     state_ = State::receiving;
-    parser_.reset(RequestParser::PauseAt::body);
-    gate_asked_ = false;
-    pass_ = nullptr;
+    parser_.reset();
     deadline_us_ = worker_.now_us() + worker_.shared().settings.header_timeout_us;
   }
+  const bool in_head = parser_.state() == ParseState::head;
   buffer_.consume(parser_.feed(buffer_.view()));
   if (parser_.state() == ParseState::failed) return refuse(parser_.failure()), false;
   if (parser_.state() == ParseState::done) return dispatch();
-  if (parser_.state() == ParseState::body) {
-    if (!std::exchange(gate_asked_, true)) return ask_gate();
-    deadline_us_ = active_us_ + worker_.shared().settings.body_progress_timeout_us;
-  }
   if (peer_closed_) return close(), false;
+  if (parser_.state() == ParseState::body) {
+    if (in_head) restart_body_deadlines();
+    if (!reserve_body())
+      return retry_body_later(worker_.now_us() + worker_.shared().settings.body_budget_wait_us), false;
+  }
   if (buffer_.size() == 0 && !send_continue()) return close(), false;
   start_read();
   return false;
 }
 
-// True when the body may be read now. One that has come whole costs nothing more.
-bool Connection::ask_gate() {
-  const auto body_bytes = parser_.body_size();
-  const std::shared_ptr<const Routes>& routes = worker_.routes();
-  if (!body_bytes || *body_bytes <= buffer_.size() || !routes) return true;
-  const Gate* gate = routes->find_gate(parser_.method(), parser_.path());
-  if (gate == nullptr) return true;
-  auto impl = std::make_shared<Responder::Impl>();
-  impl->worker = worker_.shared_from_this();
-  impl->routes = routes;
-  impl->connection = this;
-  impl->dispatching = true;
-  owed_ = impl;
-  state_ = State::gated;
+void Connection::restart_body_deadlines() {
+  const std::int64_t now = worker_.now_us();
+  deadline_us_ = now + worker_.shared().settings.body_progress_timeout_us;
+  contended_deadline_us_ = now + kContendedRate.grace_us;
+}
+
+void Connection::note_body_progress(std::size_t bytes) {
+  const ServerSettings& settings = worker_.shared().settings;
+  const MinimumRate rate{settings.body_bytes_per_s_min, settings.body_progress_timeout_us};
+  deadline_us_ = rate.postpone(deadline_us_, active_us_, bytes);
+  contended_deadline_us_ = kContendedRate.postpone(contended_deadline_us_, active_us_, bytes);
+}
+
+// True when there is memory for the next read. Small bodies are not charged, so that uploads never delay
+// them.
+bool Connection::reserve_body() {
+  const std::size_t bytes = parser_.body_storage_needed();
+  if (bytes <= kBodyUnseenBytesMax) return true;
+  if (!body_charge_) body_charge_ = std::make_unique<BodyCharge>(worker_.shared().body_budget);
+  return body_charge_->try_grow(bytes);
+}
+
+// Polls instead of queueing, so that a body which needs little is not held up by one which needs much.
+void Connection::retry_body_later(std::int64_t give_up_us) {
+  state_ = State::throttled;
   deadline_us_ = kNever;
-  (*gate)(*body_bytes, [impl](Admittance admittance) {
-    if (impl->worker->on_own_thread() && impl->dispatching) {
-      impl->inline_admittance = std::move(admittance);
-      return;
+  const auto timer = std::make_shared<asio::steady_timer>(worker_.context(), kBudgetPollInterval);
+  timer->async_wait([this, self = shared_from_this(), timer, give_up_us](const ErrorCode&) {
+    if (state_ != State::throttled) return;
+    if (reserve_body()) {
+      state_ = State::receiving;
+      restart_body_deadlines();
+      return process();
     }
-    impl->worker->post_admittance(impl, std::move(admittance));
+    if (worker_.now_us() < give_up_us) return retry_body_later(give_up_us);
+    parser_.discard_body();
+    reject_body(body_budget_exhausted(worker_.shared().settings));
   });
-  impl->dispatching = false;
-  return impl->inline_admittance && admit(std::move(*impl->inline_admittance));
 }
 
-// True when the body may be read.
-bool Connection::admit(Admittance admittance) {
-  release_owed();
-  if (admittance.refusal) {
-    // What the peer goes on sending is the body, not a request.
-    keep_alive_ = false;
-    path_.assign(parser_.path(), 0, kLoggedPathBytesMax);
-    write(std::move(*admittance.refusal));
+// Responds to a request that was not read to its end. What follows on the connection is not a request.
+void Connection::reject_body(Response response) {
+  keep_alive_ = false;
+  body_charge_.reset();
+  path_.assign(parser_.path(), 0, kLoggedPathBytesMax);
+  write(std::move(response));
+}
+
+bool Connection::body_too_slow(std::int64_t now_us) const {
+  if (state_ != State::receiving || parser_.state() != ParseState::body) return false;
+  if (now_us >= deadline_us_) return true;
+  if (!body_charge_ || now_us < contended_deadline_us_ || !worker_.shared().body_budget->contended())
     return false;
-  }
-  pass_ = std::move(admittance.pass);
-  state_ = State::receiving;
-  active_us_ = worker_.now_us();
-  return true;
-}
-
-void Connection::admit_late(Admittance admittance) {
-  const auto self = shared_from_this();
-  if (state_ == State::gated && admit(std::move(admittance))) process();
+  // Unread bytes mean that this thread was busy, not that the client is slow.
+  ErrorCode error;
+  return socket_.available(error) == 0;
 }
 
 bool Connection::send_continue() {
@@ -248,7 +285,7 @@ bool Connection::dispatch() {
   keep_alive_ = parser_.keep_alive() && !draining;
   path_.assign(parser_.path(), 0, kLoggedPathBytesMax);
   Request request = parser_.take();
-  request.pass = std::move(pass_);
+  std::unique_ptr<BodyCharge> charge = std::move(body_charge_);
   const std::shared_ptr<const Routes>& routes = worker_.routes();
   if (!routes) return write(no_table());
   const Handler* handler = routes->find(request.method, request.path, request.params);
@@ -257,6 +294,7 @@ bool Connection::dispatch() {
   auto impl = std::make_shared<Responder::Impl>();
   impl->worker = worker_.shared_from_this();
   impl->routes = routes;
+  impl->body_charge = std::move(charge);
   impl->connection = this;
   impl->dispatching = true;
   owed_ = impl;
@@ -281,13 +319,11 @@ void Connection::answer_late(Response response) {
 
 // The request cannot be understood, so neither can what follows it: answer and close.
 void Connection::refuse(const ParseFailure& failure) {
-  keep_alive_ = false;
-  path_.assign(parser_.path(), 0, kLoggedPathBytesMax);
   Response response;
   response.status = failure.status;
   response.content_type = "text/plain; charset=utf-8";
   response.body = failure.text;
-  write(std::move(response));
+  reject_body(std::move(response));
 }
 
 // Sends at once what the socket takes. True when all is sent and the connection can go on.
@@ -365,6 +401,11 @@ std::string Connection::peer() const {
 }
 
 void Connection::sweep(std::int64_t now_us) {
+  if (body_too_slow(now_us)) {
+    reject_body(body_timed_out(now_us >= deadline_us_ ? worker_.shared().settings.body_bytes_per_s_min
+                                                      : kContendedRate.bytes_per_s));
+    return close();  // no lingering: the pending read keeps the body's memory in use
+  }
   if (now_us >= deadline_us_) {
     if (state_ == State::writing) worker_.log_write_timeout(peer(), path_, unsent_->left());
     return close();
@@ -387,7 +428,6 @@ void Connection::close() {
   ErrorCode error;
   socket_.close(error);
   unsent_.reset();
-  pass_ = nullptr;
   if (const std::shared_ptr<Responder::Impl> impl = owed_) {
     release_owed();
     impl->gone.store(true);

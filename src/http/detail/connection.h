@@ -27,8 +27,6 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void start(Place place);
   // The answer to the request at hand, not given while its handler ran.
   void answer_late(Response response);
-  // What the gate said of the body at hand, not said while it ran.
-  void admit_late(Admittance admittance);
   // Ends the connection if its time is up; gives back the buffer of one that has been quiet.
   void sweep(std::int64_t now_us);
   void close_if_idle();
@@ -41,7 +39,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   enum class State : std::uint8_t {
     idle,       // no byte of a request yet
     receiving,  // head or body
-    gated,      // head; whether the body is read is not decided
+    throttled,  // the body waits for memory; nothing is read
     parked,     // the handler has not answered
     writing,    // the peer's window is full
     lingering,  // answered for the last time; reads until the peer has seen it
@@ -56,8 +54,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void process();
   bool step();
   bool dispatch();
-  bool ask_gate();
-  bool admit(Admittance admittance);
+  void restart_body_deadlines();
+  void note_body_progress(std::size_t bytes);
+  bool reserve_body();
+  void retry_body_later(std::int64_t give_up_us);
+  void reject_body(Response response);
+  bool body_too_slow(std::int64_t now_us) const;
   bool send_continue();
   void refuse(const ParseFailure& failure);
   bool write(Response response);
@@ -74,8 +76,8 @@ class Connection : public std::enable_shared_from_this<Connection> {
   Reading reading_ = Reading::none;
   bool keep_alive_ = true;
   bool peer_closed_ = false;
-  bool gate_asked_ = false;     // for the request at hand
-  std::shared_ptr<void> pass_;  // what it gave
+  std::unique_ptr<BodyCharge> body_charge_;  // of the body being received; null while it is small
+  std::int64_t contended_deadline_us_ = 0;   // for that body, while others wait for memory
   std::int64_t deadline_us_ = 0;
   std::int64_t active_us_ = 0;  // when bytes last came
   ReadBuffer buffer_;

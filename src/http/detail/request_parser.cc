@@ -97,8 +97,7 @@ std::size_t HeadParser::on_chunk_body_impl(std::uint64_t, text body, error_code&
 
 RequestParser::RequestParser(ParserLimits limits) : limits_(limits) {}
 
-void RequestParser::reset(PauseAt pause) {
-  pause_ = pause;
+void RequestParser::reset() {
   state_ = ParseState::head;
   request_ = Request{};
   head_.reset();
@@ -110,10 +109,7 @@ void RequestParser::reset(PauseAt pause) {
 
 std::size_t RequestParser::feed(std::string_view bytes) {
   std::size_t taken = 0;
-  if (state_ == ParseState::head) {
-    taken = feed_head(bytes);
-    if (pause_ == PauseAt::body && state_ != ParseState::head) return taken;
-  }
+  if (state_ == ParseState::head) taken = feed_head(bytes);
   if (state_ == ParseState::body) taken += feed_body(bytes.substr(taken));
   return taken;
 }
@@ -177,11 +173,17 @@ std::size_t RequestParser::feed_body(std::string_view bytes) {
   return taken;
 }
 
+std::size_t RequestParser::body_storage_needed() const {
+  const std::size_t stored = request_.body.size();
+  if (!body_size_ || body_bytes_ < stored) return stored;
+  return std::min(*body_size_, std::max(kBodyUnseenBytesMax, 2 * body_bytes_));
+}
+
 std::span<char> RequestParser::body_room() {
   if (state_ != ParseState::body || !body_size_) return {};
   std::string& body = request_.body;
   if (body.size() == body_bytes_) {
-    const std::size_t size = std::min(*body_size_, std::max(kBodyUnseenBytesMax, 2 * body_bytes_));
+    const std::size_t size = body_storage_needed();
     body.reserve(size + kBodySpareBytes);
     body.resize(size);
   }
@@ -212,6 +214,7 @@ Request RequestParser::take() {
 
 void RequestParser::fail(int status, std::string text) {
   state_ = ParseState::failed;
+  discard_body();
   failure_ = {status, std::move(text)};
 }
 

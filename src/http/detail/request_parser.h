@@ -18,7 +18,7 @@ namespace beast = boost::beast;
 // The spare bytes that follow a body, for simdjson, which reads past the end.
 constexpr std::size_t kBodySpareBytes = 64;
 // A Content-Length is a claim: no more than this is allocated before bytes of the body have come.
-constexpr std::size_t kBodyUnseenBytesMax = 1U << 20;
+constexpr std::size_t kBodyUnseenBytesMax = 64U << 10;
 
 struct ParserLimits {
   std::uint64_t body_bytes_max = 0;
@@ -74,10 +74,8 @@ class RequestParser {
   RequestParser(const RequestParser&) = delete;
   RequestParser& operator=(const RequestParser&) = delete;
 
-  // Forgets the request at hand; the next feed() starts a new one. With PauseAt::body the feed() that ends
-  // the head takes nothing of the body.
-  enum class PauseAt : bool { nothing, body };
-  void reset(PauseAt pause = PauseAt::nothing);
+  // Forgets the request at hand; the next feed() starts a new one.
+  void reset();
   // Takes bytes off the front of `bytes` (borrowed) and returns how many; the rest must be offered again,
   // with more behind it. Takes nothing once state() is done or failed.
   std::size_t feed(std::string_view bytes);
@@ -96,9 +94,11 @@ class RequestParser {
   bool is_head_method() const { return head_->is_head_method(); }
   bool is_http_10() const { return head_->is_http_10(); }
   const std::string& path() const { return request_.path; }
-  Method method() const { return request_.method; }
-  // Of the body, when the head tells it.
-  std::optional<std::size_t> body_size() const { return body_size_; }
+  // The memory that the body will occupy once more of it is read: at most twice what has arrived, or
+  // kBodyUnseenBytesMax.
+  std::size_t body_storage_needed() const;
+  // Frees the body of a request that will not be completed. No read into body_room() may be pending.
+  void discard_body() { std::string().swap(request_.body); }
   // After `done`: the request, once.
   Request take();
 
@@ -119,7 +119,6 @@ class RequestParser {
   std::size_t body_bytes_ = 0;            // came so far
   std::optional<std::size_t> body_size_;  // known length; none when chunked
   bool continue_taken_ = false;
-  PauseAt pause_ = PauseAt::nothing;
   ParseFailure failure_;
 };
 

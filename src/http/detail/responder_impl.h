@@ -7,6 +7,7 @@
 #include <optional>
 #include <thread>
 
+#include "http/detail/body_budget.h"
 #include "http/server.h"
 
 namespace queen::http::detail {
@@ -28,11 +29,11 @@ struct Responder::Impl {
   // the way through the mailbox.
   bool dispatching = false;
   std::optional<Response> inline_answer;
-  std::optional<Admittance> inline_admittance;  // the same of a gate
 
   std::atomic<bool> gone = false;
-  std::mutex mutex;  // guards on_gone
+  std::mutex mutex;  // guards the next two
   UniqueFunction<void()> on_gone;
+  std::unique_ptr<detail::BodyCharge> body_charge;  // null for a small body
 };
 
 }  // namespace queen::http

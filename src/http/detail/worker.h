@@ -33,6 +33,7 @@ struct Shared {
   const ServerSettings settings;
   Clock& clock;
   Logger log;
+  const std::shared_ptr<BodyBudget> body_budget = std::make_shared<BodyBudget>(settings.body_budget_bytes);
 
   // Bumped after each change of `routes`, so that a request costs one load and no lock.
   std::atomic<std::uint64_t> routes_generation = 0;
@@ -64,7 +65,6 @@ class Worker : public std::enable_shared_from_this<Worker> {
   void start(int number);
   void post_answer(std::shared_ptr<Responder::Impl> impl, Response response);
   void post_gone(std::shared_ptr<Responder::Impl> impl);
-  void post_admittance(std::shared_ptr<Responder::Impl> impl, Admittance admittance);
   // Takes over an accepted socket of this worker's context, counted in Shared::connections already.
   void post_connection(Socket socket);
   void post_drain(std::int64_t deadline_us);
@@ -84,8 +84,7 @@ class Worker : public std::enable_shared_from_this<Worker> {
  private:
   struct Mail {
     std::shared_ptr<Responder::Impl> impl;
-    std::optional<Response> answer;  // neither: run on_gone
-    std::optional<Admittance> admittance;
+    std::optional<Response> answer;  // nothing: run on_gone
   };
   void post(Mail mail);
   void read_mail();

@@ -119,9 +119,11 @@ TEST_F(HttpLimits, BodyWithoutProgressTimesOut) {
   start(settings);
   Client client = this->client();
   ASSERT_TRUE(client.send("POST /echo HTTP/1.1\r\nContent-Length: 10\r\n\r\n12345"));
+  EXPECT_EQ(client.receive().status, 408);
   EXPECT_TRUE(client.closed_by_peer());
   Client chunked = this->client();
   ASSERT_TRUE(chunked.send("POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n123"));
+  EXPECT_EQ(chunked.receive().status, 408);
   EXPECT_TRUE(chunked.closed_by_peer());
 }
 

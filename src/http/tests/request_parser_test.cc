@@ -49,7 +49,7 @@ TEST(RequestParser, SameRequestForEveryCut) {
   }
 }
 
-TEST(RequestParser, ClaimedLengthAllocatesAtMostOneMiBBeforeBytesCome) {
+TEST(RequestParser, ClaimedLengthAllocatesLittleBeforeBytesCome) {
   RequestParser parser({.body_bytes_max = 1ULL << 40, .header_bytes_max = 4096});
   feed_all(parser, "POST / HTTP/1.1\r\nContent-Length: 1000000000000\r\n\r\n", 100);
   ASSERT_EQ(parser.state(), ParseState::body);

@@ -9,6 +9,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "base/table_hash.h"
 #include "machine/commands.h"
 #include "machine/dedup_index.h"
 #include "machine/detail/effect_check.h"
@@ -46,11 +47,7 @@ class GroupHints final : public PendingWatch {
  private:
   GroupHint& at(const Bytes& key);
   static void smooth(GroupHint& hint, double per_second);
-  struct Hash {
-    using is_transparent = void;
-    std::size_t operator()(BytesView key) const { return std::hash<BytesView>{}(key); }
-  };
-  std::unordered_map<Bytes, GroupHint, Hash, std::equal_to<>> hints_;
+  std::unordered_map<Bytes, GroupHint, TableHash, std::equal_to<>> hints_;
 };
 
 // Finds repeats inside one batch without allocating per item. Kept between batches.

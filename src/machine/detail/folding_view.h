@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/table_hash.h"
 #include "store/rows.h"
 #include "store/view.h"
 
@@ -88,7 +89,7 @@ class FoldingView final : public store::View {
 
   store::View& under_;
   PendingWatch* watch_;
-  std::unordered_map<Bytes, Held> counters_;
+  std::unordered_map<Bytes, Held, TableHash> counters_;
   std::vector<std::pair<Held*, Held>> undo_;  // elements of an unordered_map do not move
   std::optional<InvalidKey> invalid_key_;
 };

@@ -1,0 +1,25 @@
+#include <gtest/gtest.h>
+
+#include "api/detail/reply.h"
+#include "base/time_units.h"
+
+namespace queen::api::deadlines_test {
+namespace {
+
+TEST(Deadlines, ShortDeadlinesBesideALongOneDoNotMultiplyTimers) {
+  ManualClock clock;
+  ManualExecutor executor(clock);
+  Deadlines deadlines(executor);
+  int fired = 0;
+  deadlines.add(clock.mono_us() + kMinuteUs, [&] { ++fired; });
+  for (int i = 0; i < 100; ++i) {
+    deadlines.add(clock.mono_us() + kMsUs, [&] { ++fired; });
+    executor.run_for(2 * kMsUs);
+  }
+  clock.advance(kMinuteUs);
+  EXPECT_EQ(executor.run_ready(), 1U);
+  EXPECT_EQ(fired, 101);
+}
+
+}  // namespace
+}  // namespace queen::api::deadlines_test

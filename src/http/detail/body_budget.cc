@@ -1,0 +1,32 @@
+#include "http/detail/body_budget.h"
+
+namespace queen::http::detail {
+
+BodyCharge::~BodyCharge() {
+  set_waiting(false);
+  const std::lock_guard lock(budget_->mutex_);
+  budget_->used_ -= bytes_;
+  if (budget_->overdraft_ == this) budget_->overdraft_ = nullptr;
+}
+
+bool BodyCharge::try_grow(std::uint64_t bytes) {
+  if (bytes <= bytes_) return true;
+  const std::lock_guard lock(budget_->mutex_);
+  if (budget_->overdraft_ == this) return true;
+  const bool fits = bytes - bytes_ <= budget_->bytes_max_ - budget_->used_;
+  if (fits) {
+    budget_->used_ += bytes - bytes_;
+    bytes_ = bytes;
+  } else if (budget_->overdraft_ == nullptr) {
+    budget_->overdraft_ = this;
+    budget_->used_ -= std::exchange(bytes_, 0);
+  }
+  set_waiting(!fits && budget_->overdraft_ != this);
+  return !waiting_;
+}
+
+void BodyCharge::set_waiting(bool waiting) {
+  if (std::exchange(waiting_, waiting) != waiting) budget_->waiting_ += waiting ? 1 : -1;
+}
+
+}  // namespace queen::http::detail

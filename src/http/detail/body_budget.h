@@ -1,0 +1,65 @@
+// Bounds the memory of all request bodies of a server, and how slowly a client may send one.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <utility>
+
+#include "base/time_units.h"
+
+namespace queen::http::detail {
+
+class BodyCharge;
+
+// One body at a time may exceed the budget. Otherwise partly received bodies could fill it and wait for each
+// other, and a body larger than the budget could never be received. Thread-safe.
+class BodyBudget {
+ public:
+  explicit BodyBudget(std::uint64_t bytes_max) : bytes_max_(bytes_max) {}
+  // Whether some body is waiting for memory.
+  bool contended() const { return waiting_.load(std::memory_order_relaxed) > 0; }
+
+ private:
+  friend class BodyCharge;
+  const std::uint64_t bytes_max_;
+  std::atomic<int> waiting_ = 0;
+  std::mutex mutex_;        // guards the next two
+  std::uint64_t used_ = 0;  // at most bytes_max_: the overdraft is not counted
+  const BodyCharge* overdraft_ = nullptr;
+};
+
+// One body's share of the budget, released on destruction. One thread at a time.
+class BodyCharge {
+ public:
+  explicit BodyCharge(std::shared_ptr<BodyBudget> budget) : budget_(std::move(budget)) {}
+  BodyCharge(const BodyCharge&) = delete;
+  BodyCharge& operator=(const BodyCharge&) = delete;
+  ~BodyCharge();
+
+  // Raises the share to `bytes`. If that fails, the body counts as waiting until a later call succeeds.
+  bool try_grow(std::uint64_t bytes);
+
+ private:
+  void set_waiting(bool waiting);
+
+  std::shared_ptr<BodyBudget> budget_;  // shared because a handler may outlive the server
+  std::uint64_t bytes_ = 0;
+  bool waiting_ = false;
+};
+
+// Each byte received postpones a deadline, but never to more than `grace_us` from now, so a fast start does
+// not pay for a later stall.
+struct MinimumRate {
+  std::int64_t bytes_per_s = 1;
+  std::int64_t grace_us = 0;
+
+  std::int64_t postpone(std::int64_t deadline_us, std::int64_t now_us, std::size_t bytes) const {
+    return std::min(now_us + grace_us, std::max(deadline_us, now_us - grace_us) +
+                                           static_cast<std::int64_t>(bytes) * kSecondUs / bytes_per_s);
+  }
+};
+
+}  // namespace queen::http::detail

@@ -1,0 +1,119 @@
+#include "http/detail/body_budget.h"
+
+#include <gmock/gmock.h>
+
+#include <thread>
+
+#include "http/tests/test_client.h"
+
+namespace queen::http::test::body_budget_test {
+namespace {
+
+using detail::BodyCharge;
+using ::testing::HasSubstr;
+
+TEST(BodyBudget, OneBodyAtATimeMayExceedIt) {
+  const auto budget = std::make_shared<detail::BodyBudget>(100);
+  BodyCharge within(budget), waiting(budget);
+  auto over = std::make_unique<BodyCharge>(budget);
+  EXPECT_TRUE(within.try_grow(60));
+  EXPECT_TRUE(over->try_grow(30));
+  EXPECT_TRUE(over->try_grow(1000));
+  EXPECT_TRUE(waiting.try_grow(40));
+  EXPECT_FALSE(budget->contended());
+  EXPECT_FALSE(waiting.try_grow(41));
+  EXPECT_TRUE(budget->contended());
+  over.reset();
+  EXPECT_TRUE(waiting.try_grow(41));
+  EXPECT_FALSE(budget->contended());
+}
+
+TEST(MinimumRate, BytesPostponeTheDeadlineUpToTheGracePeriod) {
+  const detail::MinimumRate rate{.bytes_per_s = 1000, .grace_us = 5 * kSecondUs};
+  EXPECT_EQ(rate.postpone(5 * kSecondUs, 4 * kSecondUs, 1), 5 * kSecondUs + kMsUs);
+  EXPECT_EQ(rate.postpone(5 * kSecondUs, 4 * kSecondUs, 1 << 30), 9 * kSecondUs);
+}
+
+// The budget is so small that one large body fills it.
+class HttpBodyBudget : public ServerTest {
+ protected:
+  void start_waiting(std::int64_t wait_us) {
+    ServerSettings settings;
+    settings.body_budget_bytes = 1;
+    settings.body_budget_wait_us = wait_us;
+    settings.body_progress_timeout_us = kHourUs;
+    start(settings);
+  }
+  Answer echo(const std::string& request) {
+    Client sender = client();
+    sender.send(request);
+    return sender.receive();
+  }
+  Responder park_large_body(Client& holder) {
+    holder.send("GET /park HTTP/1.1\r\nContent-Length: 100000\r\n\r\n" + large_);
+    return parked_.take();
+  }
+
+  const std::string large_ = std::string(100'000, 'x');
+};
+
+TEST_F(HttpBodyBudget, AnAnnouncedLengthIsNotCharged) {
+  start_waiting(0);
+  Client idle = client();
+  ASSERT_TRUE(idle.send("POST /echo HTTP/1.1\r\nContent-Length: 67108864\r\nExpect: 100-continue\r\n\r\n"));
+  ASSERT_EQ(idle.receive().status, 100);
+  EXPECT_EQ(echo(post("/echo", large_)).body, large_);
+}
+
+TEST_F(HttpBodyBudget, ABodyIsChargedUntilItsResponseAndOnlyLargeOnesAreRefused) {
+  start_waiting(0);
+  Client holder = client();
+  const Responder parked = park_large_body(holder);
+  const Answer refused = echo(post("/echo", large_));
+  EXPECT_EQ(refused.status, 429);
+  EXPECT_THAT(refused.body, HasSubstr("QUEEN_HTTP_BODY_BUDGET_MB"));
+  EXPECT_THAT(refused.head, HasSubstr("Connection: close\r\n"));
+  EXPECT_EQ(
+      echo("POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n186a0\r\n" + large_ + "\r\n0\r\n\r\n")
+          .status,
+      429);
+  EXPECT_EQ(echo(post("/echo", std::string(65'536, 'x'))).status, 200);
+}
+
+TEST_F(HttpBodyBudget, ALongPollIsNotCharged) {
+  start_waiting(0);
+  Client holder = client();
+  Responder parked = park_large_body(holder);
+  parked.on_disconnect([] {});
+  EXPECT_EQ(echo(post("/echo", large_)).status, 200);
+}
+
+TEST_F(HttpBodyBudget, ConcurrentBodiesLargerThanTheBudgetAllArrive) {
+  start_waiting(kMinuteUs);
+  std::vector<std::jthread> senders;
+  for (int i = 0; i < 8; ++i)
+    senders.emplace_back([&] { EXPECT_EQ(echo(post("/echo", large_)).body, large_); });
+}
+
+TEST_F(HttpBodyBudget, AStalledBodyGivesWayToOneThatWaits) {
+  start_waiting(kMinuteUs);
+  Client stalled = client();
+  // More than the sockets buffer, so the server has charged it when send() returns.
+  ASSERT_TRUE(
+      stalled.send("POST /echo HTTP/1.1\r\nContent-Length: 67108864\r\n\r\n" + std::string(32U << 20, 'x')));
+  EXPECT_EQ(echo(post("/echo", large_)).status, 200);
+  EXPECT_EQ(stalled.receive().status, 408);
+}
+
+TEST_F(HttpBodyBudget, AChargeMayOutliveTheServer) {
+  start_waiting(kMinuteUs);
+  Client holder = client(), waiting = client();
+  Responder parked = park_large_body(holder);
+  ASSERT_TRUE(waiting.send(post("/echo", large_)));
+  server_.reset();
+  EXPECT_TRUE(parked.client_gone());
+  parked.send(text(200, "late"));
+}
+
+}  // namespace
+}  // namespace queen::http::test::body_budget_test
