@@ -9,15 +9,6 @@
 namespace queen::api {
 namespace {
 
-machine::AckStatus status_of(const JsonValue* value) {
-  if (value == nullptr) return machine::AckStatus::completed;
-  const std::string word = lower_ascii(string_of(*value, LoneSurrogate::replace).value_or(""));
-  if (word == "failed") return machine::AckStatus::failed;
-  if (word == "retry") return machine::AckStatus::retry;
-  if (word == "dlq") return machine::AckStatus::dlq;
-  return machine::AckStatus::completed;
-}
-
 // A string field that may be absent or null; false when it holds something else.
 bool optional_string(const JsonFields& fields, std::string_view name, std::string& out) {
   const JsonValue* value = fields.find_set(name);
@@ -45,6 +36,17 @@ broker::Answer<std::vector<JsonFields>> items_of(const JsonFields& top) {
 
 }  // namespace
 
+broker::Answer<machine::AckStatus> parse_ack_status(std::string_view text) {
+  const std::string word = lower_ascii(text);
+  if (word.empty() || word == "completed" || word == "success" || word == "acked" || word == "ok")
+    return machine::AckStatus::completed;
+  if (word == "failed") return machine::AckStatus::failed;
+  if (word == "retry") return machine::AckStatus::retry;
+  if (word == "dlq") return machine::AckStatus::dlq;
+  return tl::unexpected(bad_body(
+      fmt::format("status {} is unknown; use completed, failed, retry or dlq", quoted_excerpt(text))));
+}
+
 broker::Answer<machine::AckItem> parse_ack_item(const JsonFields& fields) {
   const auto fault = [](std::string_view name) {
     return tl::unexpected(bad_body(std::string(name) + " must be a string"));
@@ -59,9 +61,11 @@ broker::Answer<machine::AckItem> parse_ack_item(const JsonFields& fields) {
   if (!text) return fault("partitionId");
   item.partition_id = *std::move(text);
   if (!optional_string(fields, "leaseId", item.lease_id)) return fault("leaseId");
-  const JsonValue* status = fields.find_set("status");
-  if (status != nullptr && status->kind != JsonKind::string) return fault("status");
-  item.status = status_of(status);
+  std::string word;
+  if (!optional_string(fields, "status", word)) return fault("status");
+  const auto status = parse_ack_status(word);
+  if (!status) return tl::unexpected(status.error());
+  item.status = *status;
   std::string error;
   if (!optional_string(fields, "error", error)) return fault("error");
   if (fields.find_set("error") != nullptr) item.error = std::move(error);

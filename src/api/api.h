@@ -32,6 +32,7 @@ struct ApiSettings {
   // Of one tenant on this node, in calls; a bucket holds the burst (api-state.md 1.6).
   struct Rate {
     std::int64_t per_second = 0, burst = 0;
+    bool limits_default_tenant = true;
   };
   Rate kv_reads{200, 400}, kv_writes{100, 200};
   Rate ephemeral_messages{5000, 10'000};

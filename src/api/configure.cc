@@ -39,6 +39,7 @@ constexpr std::array kIntegers = {
     IntegerOption{"retentionSinkHoldMaxSeconds", "retentionSinkHoldMaxSeconds", 60, 31'536'000},
     IntegerOption{"priority", "priority"},
     IntegerOption{"retryDelay", "retryDelay"},
+    IntegerOption{"maxDeliveries", "maxDeliveries", 0},
     IntegerOption{"ttl", "ttl"},
     IntegerOption{"maxQueueSize", "maxSize"},
     IntegerOption{"maxSize", "maxSize"},
@@ -164,6 +165,41 @@ OptionError read_command(const JsonFields& top, std::string_view tenant, machine
   return read_options(*fields, out);
 }
 
+bool is_option(std::string_view name) {
+  return std::ranges::count(kIntegers, name, &IntegerOption::name) + std::ranges::count(kBooleans, name) +
+             std::ranges::count(kTexts, name) >
+         0;
+}
+
+// What a valid request asks for and does not get. These are not errors, because published clients send them.
+std::vector<std::string> configure_warnings(std::string_view body, const machine::ConfigureCommand& command) {
+  constexpr std::size_t kWarningsMax = 32;
+  constexpr auto kTopFields =
+      std::to_array<std::string_view>({"queue", "mode", "options", "namespace", "task"});
+  std::vector<std::string> warnings;
+  const auto warn = [&](std::string_view name, std::string_view why) {
+    if (warnings.size() < kWarningsMax) warnings.push_back(fmt::format("{} {}", quoted_excerpt(name), why));
+  };
+  const auto top = JsonFields::of(*body_value(body));
+  const JsonValue* nested = top->find_set("options");
+  for (const std::string_view name : top->names()) {
+    if (std::ranges::count(kTopFields, name) > 0) continue;
+    if (!is_option(name))
+      warn(name, "is not a queue option and was ignored");
+    else if (nested != nullptr)
+      warn(name, "was ignored; move it into 'options'");
+  }
+  if (const auto options = nested != nullptr ? JsonFields::of(*nested) : std::nullopt)
+    for (const std::string_view name : options->names())
+      if (!is_option(name)) warn(name, "is not a queue option and was ignored");
+  for (const char* name : {"priority", "ttl", "maxSize", "minPopWaitTime"}) {
+    const auto given = command.integers.find(name);
+    if (given != command.integers.end() && given->second.value_or(0) != 0)
+      warn(name, "is stored for compatibility and has no effect");
+  }
+  return warnings;
+}
+
 }  // namespace
 
 broker::Answer<machine::ConfigureCommand> parse_configure(std::string_view body, std::string_view tenant) {
@@ -198,6 +234,7 @@ void write_queue_options(JsonWriter& out, const store::QueueRow& row) {
   const std::int32_t hold = row.retention_sink_hold_max_seconds;
   out.open('{').name("priority").number(row.priority).name("leaseTime").number(row.lease_time);
   out.name("retryLimit").number(row.retry_limit).name("retryDelay").number(row.retry_delay);
+  out.name("maxDeliveries").number(row.max_deliveries);
   out.name("maxSize").number(row.max_queue_size).name("maxQueueSize").number(row.max_queue_size);
   out.name("ttl").number(row.ttl).name("deadLetterQueue").boolean(row.dead_letter_queue);
   out.name("dlqAfterMaxRetries").boolean(row.dlq_after_max_retries);
@@ -214,7 +251,8 @@ void write_queue_options(JsonWriter& out, const store::QueueRow& row) {
   out.name("retentionSinkHoldMaxSeconds").number(hold == 0 ? kSinkHoldSecondsDefault : hold).close('}');
 }
 
-std::string render_configure(std::string_view queue, const store::QueueRow& row) {
+std::string render_configure(std::string_view queue, const store::QueueRow& row,
+                             std::span<const std::string> warnings) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("configured").boolean(true).name("queueId").uuid(row.uuid);
@@ -222,6 +260,11 @@ std::string render_configure(std::string_view queue, const store::QueueRow& row)
   write_queue_labels(out, row);
   out.name("storage").text("segments").name("options");
   write_queue_options(out, row);
+  if (!warnings.empty()) {
+    out.name("warnings").open('[');
+    for (const std::string& warning : warnings) out.text(warning);
+    out.close(']');
+  }
   out.close('}');
   return text;
 }
@@ -232,14 +275,15 @@ void handle_configure(const SharedContext& context, Inbound inbound) {
   const std::int64_t now = context->clock.wall_us();
   parsed->queue_uuid = make_uuid_v7(now, context->random);
   std::string queue = parsed->queue;
+  auto warnings = configure_warnings(inbound.request.body, *parsed);
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(now, context->random), *std::move(parsed)};
   submit_command<machine::ConfigureOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command configure, auto done) {
         broker.submit(std::move(configure), std::move(done));
       },
-      [queue = std::move(queue)](const machine::ConfigureOutcome& outcome) {
-        return json_response(200, render_configure(queue, outcome.row));
+      [queue = std::move(queue), warnings = std::move(warnings)](const machine::ConfigureOutcome& outcome) {
+        return json_response(200, render_configure(queue, outcome.row, warnings));
       },
       refusal_response);
 }

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 
+#include "api/detail/ack.h"
 #include "api/detail/ephemeral.h"
 #include "api/detail/json_check.h"
 #include "api/detail/names.h"
@@ -53,12 +54,14 @@ EphemeralParse<std::vector<JsonValue>> items_of(std::string_view what, const Jso
   return *std::move(items);
 }
 
-ephemeral::Status ephemeral_status_of(const JsonValue* value) {
+EphemeralParse<ephemeral::Status> ephemeral_status_of(const JsonValue* value) {
   if (value == nullptr) return ephemeral::Status::done;
-  const std::string text = string_of(*value).value_or("");
-  if (text == "completed" || text == "success" || text == "acked" || text == "ok")
-    return ephemeral::Status::done;
-  return text == "retry" ? ephemeral::Status::retry : ephemeral::Status::failed;
+  const auto text = string_of(*value);
+  if (!text || text->empty()) return wrong("status must be completed, failed or retry");
+  const auto status = parse_ack_status(*text);
+  if (!status) return wrong(status.error().error);
+  if (*status == machine::AckStatus::completed) return ephemeral::Status::done;
+  return *status == machine::AckStatus::retry ? ephemeral::Status::retry : ephemeral::Status::failed;
 }
 
 struct OptionName {
@@ -201,7 +204,9 @@ EphemeralParse<EphemeralAcks> parse_ephemeral_acks(std::string_view body) {
     const JsonValue* id = ack ? ack->find("id") : nullptr;
     auto text = id != nullptr ? string_of(*id) : std::nullopt;
     if (!text) return wrong("an ack must be an object with an id");
-    out.acks.push_back({*std::move(text), ephemeral_status_of(ack->find_set("status"))});
+    const auto status = ephemeral_status_of(ack->find_set("status"));
+    if (!status) return wrong(status.error());
+    out.acks.push_back({*std::move(text), *status});
   }
   return out;
 }

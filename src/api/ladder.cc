@@ -162,6 +162,7 @@ std::optional<Denied> Ladder::spend_kv(const std::string& tenant, bool writes, s
   const store::QuotaRow& row = of.quotas.kv ? *of.quotas.kv : none;
   const auto rate = writes ? rate_of(row.max_writes_per_s, settings_.kv_writes)
                            : rate_of(row.max_reads_per_s, settings_.kv_reads);
+  if (!rate.limits_default_tenant && tenant == kDefaultTenant) return std::nullopt;
   auto& bucket = writes ? of.kv_writes : of.kv_reads;
   const auto wait = bucket.take(clock_.mono_us(), 1, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
@@ -259,6 +260,7 @@ std::optional<Denied> Ladder::ephemeral(const std::string& tenant, std::int64_t 
   Tenant& of = state_->tenants.at(tenant);
   const auto rate =
       rate_of(of.quotas.ephemeral ? of.quotas.ephemeral->max_msgs_per_s : 0, settings_.ephemeral_messages);
+  if (!rate.limits_default_tenant && tenant == kDefaultTenant) return std::nullopt;
   const auto wait = of.messages.take(clock_.mono_us(), messages, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
   return Denied{429, "rate_limited",

@@ -25,11 +25,11 @@ http::Response pop_refusal(std::string_view text) {
   response.status = 400;
   JsonWriter out(response.body);
   out.open('{').name("success").boolean(false).name("error").text(text);
-  out.name("messages").raw("[]").close('}');
+  out.name("code").text("bad_request").name("messages").raw("[]").close('}');
   return response;
 }
 
-machine::Subscription subscription_of(const Query& query, Mode fallback) {
+machine::Subscription subscription_of(Query& query, Mode fallback) {
   machine::Subscription out;
   out.mode = fallback;
   if (const auto mode = query.text("subscriptionMode")) out.mode = subscription_mode(*mode);
@@ -44,6 +44,8 @@ machine::Subscription subscription_of(const Query& query, Mode fallback) {
     const std::int64_t rest = (*instant % kMsUs + kMsUs) % kMsUs;
     out.mode = Mode::timestamp;
     out.from_us = *instant - rest;
+  } else if (!text.empty()) {
+    query.fail("subscriptionFrom", "now, or an ISO 8601 time such as 2026-01-31T12:00:00Z");
   }
   return out;
 }

@@ -40,7 +40,9 @@ class PushParser {
       read_items();
       if (refusal_) return tl::unexpected(*std::move(refusal_));
     }
-    if (!scanner_.done()) return tl::unexpected(bad_body("the body is not the JSON of a push"));
+    if (!scanner_.done())
+      return tl::unexpected(
+          bad_body("the body is not the JSON of a push, or is nested deeper than 1024 levels"));
     if (!items_seen) return tl::unexpected(bad_body("items is missing"));
     return std::move(out_);
   }

@@ -3,6 +3,7 @@
 #include <array>
 #include <utility>
 
+#include "api/detail/ack.h"
 #include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/streams.h"
@@ -151,11 +152,11 @@ class CycleParser {
   }
 
   void ack(BodyReader& from) {
-    constexpr std::array<std::string_view, 5> kOk = {"", "completed", "success", "acked", "ok"};
     machine::StreamsCycleCommand::Ack ack;
     ack.lease_id = from.text("leaseId").value_or(std::string());
-    const std::string status = from.text("status").value_or(std::string());
-    ack.completed = std::ranges::find(kOk, status) != kOk.end();
+    const auto status = parse_ack_status(from.text("status").value_or(std::string()));
+    if (!status) from.refuse(status.error().error);
+    ack.completed = status == machine::AckStatus::completed;
     ack.count = from.integer("count").value_or(0);
     out_.command.ack = std::move(ack);
   }

@@ -168,6 +168,11 @@ broker::Settings broker_settings(const Values& values) {
   return out;
 }
 
+// The built-in rates protect tenants from each other. The default tenant is limited only on request.
+api::ApiSettings::Rate rate_limit(const Values& values, const char* rate, const char* burst) {
+  return {values.integer(rate), values.integer(burst), values.is_set(rate) || values.is_set(burst)};
+}
+
 api::ApiSettings api_settings(const Values& values) {
   api::ApiSettings out;
   out.default_timeout_ms =
@@ -180,12 +185,12 @@ api::ApiSettings api_settings(const Values& values) {
   out.kv_value_bytes_max = values.integer("QUEEN_KV_MAX_VALUE_BYTES");
   out.kv_require_grant = values.flag(values.is_set("QUEEN_KV_REQUIRE_GRANT") ? "QUEEN_KV_REQUIRE_GRANT"
                                                                              : "QUEEN_TENANCY_HEADER");
-  out.kv_reads = {values.integer("QUEEN_KV_READ_RATE"), values.integer("QUEEN_KV_READ_BURST")};
-  out.kv_writes = {values.integer("QUEEN_KV_WRITE_RATE"), values.integer("QUEEN_KV_WRITE_BURST")};
+  out.kv_reads = rate_limit(values, "QUEEN_KV_READ_RATE", "QUEEN_KV_READ_BURST");
+  out.kv_writes = rate_limit(values, "QUEEN_KV_WRITE_RATE", "QUEEN_KV_WRITE_BURST");
   out.ephemeral_require_grant =
       values.flag(values.is_set("QUEEN_EPHEMERAL_REQUIRE_GRANT") ? "QUEEN_EPHEMERAL_REQUIRE_GRANT"
                                                                  : "QUEEN_TENANCY_HEADER");
-  out.ephemeral_messages = {values.integer("QUEEN_EPHEMERAL_RATE"), values.integer("QUEEN_EPHEMERAL_BURST")};
+  out.ephemeral_messages = rate_limit(values, "QUEEN_EPHEMERAL_RATE", "QUEEN_EPHEMERAL_BURST");
   out.ephemeral.node_bytes_max = values.integer("QUEEN_EPHEMERAL_MAX_BYTES");
   out.ephemeral.queue_bytes_max = values.integer("QUEEN_EPHEMERAL_QUEUE_MAX_BYTES");
   out.ephemeral.queue_length_max = values.integer("QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH");

@@ -9,6 +9,7 @@ queen_add_module(broker
   core.cc
   dead_letters.cc
   disk_gate.cc
+  expiry_stats.cc
   figure_files.cc
   figure_rows.cc
   filing.cc

@@ -188,6 +188,17 @@ Result<std::unique_ptr<store::CheckpointFile>> open_checkpoint(const Settings& s
              : store::open_lmdb_checkpoint(directory, settings.map_bytes, log);
 }
 
+Error with_remedy(Error error, const std::string& directory) {
+  // An errno means that the file could not be read, not that it is damaged.
+  const bool has_remedy = error.what.find("restore a backup") != std::string::npos;
+  if (error.code != Errc::corrupt || error.sys_errno != 0 || has_remedy) return error;
+  error.what += fmt::format(
+      "; run `queenctl data verify {0}` to list the damage, then restore a backup, or move "
+      "{0}/store/data.mdb away to rebuild it from the logs (refused if they are incomplete)",
+      directory);
+  return error;
+}
+
 Status load_store(const Settings& settings, Opened& opened, Clock& clock, const Logger& log) {
   auto checkpoint = open_checkpoint(settings, log);
   if (!checkpoint) return std::move(checkpoint).error();
@@ -244,7 +255,8 @@ Result<Opened> open_directory(const Settings& settings, disk::Disk& disk, qlog::
   opened.store =
       std::make_unique<Store>(settings.store_verify_reads ? Store::VerifyReads::yes : Store::VerifyReads::no);
   if (*existed) {
-    if (auto loaded = load_store(settings, opened, clock, log); !loaded) return std::move(loaded).error();
+    if (auto loaded = load_store(settings, opened, clock, log); !loaded)
+      return with_remedy(std::move(loaded).error(), settings.directory);
   }
   if (auto agreed = agree_on_version(*opened.store); !agreed) return std::move(agreed).error();
   // Opening makes the file, and a refusal must not: a missing store stays missing until the logs were found

@@ -191,6 +191,7 @@ struct Health {
   struct ExpiredLeases {
     std::string tenant, queue, group;
     std::uint64_t count = 0;
+    std::uint64_t repeated = 0;  // those whose first message had expired before
   };
   std::vector<ExpiredLeases> expired_leases;
   std::vector<RetentionHold> retention_holds;  // as of the last round of retention

@@ -155,7 +155,7 @@ std::optional<PositionAnswer> GroupReads::position_at(Pid pid, const std::string
   const auto bytes = store_.get(Keyspace::cursors, store::cursor_key(pid, group));
   if (!bytes) return std::nullopt;
   auto cursor = decode_row<store::CursorRow>(*bytes);
-  if (cursor.committed < 0) return std::nullopt;
+  if (cursor.committed < 0 && !cursor.set_to_start && cursor.metadata.empty()) return std::nullopt;
   return PositionAnswer{{}, {}, static_cast<std::uint64_t>(cursor.committed + 1), std::move(cursor.metadata)};
 }
 

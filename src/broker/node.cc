@@ -104,7 +104,7 @@ class Node final : public Broker {
                     GroupFlow::Parts{*group_reads_, reads_->cold(), *readers_, *lookers_, clock_, random_});
     acks_.emplace([this](Pending pending) { admit(std::move(pending)); }, *reads_, *readers_,
                   settings_.entry_bytes_max);
-    pops_.emplace(*core_, *reads_, *readers_, *timers_, clock_, random_);
+    pops_.emplace(PopFlow::Parts{*core_, *acks_, *reads_, *readers_, *timers_, clock_, random_}, log_);
     // What is applied tells it what was scheduled.
     timer_fire_.emplace(
         [this](machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done) {

@@ -2,7 +2,7 @@
 
 #include <mutex>
 
-#include "base/hash.h"
+#include "base/table_hash.h"
 
 namespace queen::broker {
 
@@ -33,7 +33,7 @@ OpCounts OpCells::take() {
 }
 
 std::size_t QueueCells::Hash::operator()(const NameView& name) const {
-  return xxh3_64(name.queue) ^ (xxh3_64(name.tenant) << 1);
+  return table_hash(name.tenant, name.queue);
 }
 
 OpCellsPtr QueueCells::of(std::string_view tenant, std::string_view queue) {

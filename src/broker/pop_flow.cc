@@ -13,7 +13,6 @@ namespace {
 constexpr std::int64_t kWakeStepUs = 100'000;
 // Rows may leave RAM, and other pops may claim, while the log is read; then there is more to ask.
 constexpr int kColdRoundsMax = 16;
-constexpr std::size_t kExpiredGroupsMax = 65'536;  // groups counted; beyond it new ones are not
 }  // namespace
 
 std::uint64_t PopFlow::pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
@@ -109,23 +108,9 @@ void PopFlow::park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const P
 void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
   for (const auto& claim : outcome.claims) {
     cold_claims_ += claim.cold ? 1 : 0;
-    if (!claim.after_expiry) continue;
-    const QueueName name{pop.name.tenant, claim.queue.empty() ? pop.name.queue : claim.queue};
-    const std::lock_guard lock(expired_mutex_);
-    const auto found = expired_.find({name, pop.group});
-    if (found != expired_.end()) {
-      ++found->second;
-    } else if (expired_.size() < kExpiredGroupsMax) {
-      expired_.emplace(std::pair{name, pop.group}, 1);
-    }
+    if (claim.after_expiry)
+      expiries_.record(pop.name.tenant, claim.queue.empty() ? pop.name.queue : claim.queue, pop.group, claim);
   }
-}
-
-std::vector<Health::ExpiredLeases> PopFlow::expired_leases() const {
-  std::vector<Health::ExpiredLeases> out;
-  const std::lock_guard lock(expired_mutex_);
-  for (const auto& [of, count] : expired_) out.push_back({of.first.tenant, of.first.queue, of.second, count});
-  return out;
 }
 
 // When that stamp is over: log time may be ahead of the wall clock. A millisecond more, so that it surely is.
@@ -152,10 +137,46 @@ void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
     auto messages = reads_.range(claim.pid, claim.queue_id, claim.deliver_from, claim.last);
     answer.parts.push_back({std::move(claim), std::move(messages)});
   }
+  machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), answer);
+  if (exhausted.items.empty()) return complete(pop, std::move(answer));
+  // If the ack fails, the lease expires and the next pop tries again.
+  acks_.ack({pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(exhausted)},
+            [this, pop, answer = std::move(answer)](const Answer<machine::Outcome>& acked) mutable {
+              if (!answer.parts.empty()) return complete(pop, std::move(answer));
+              if (!acked) return finish(pop, tl::unexpected(acked.error()));
+              if (clock_.mono_us() >= pop->stop_claiming_at) return finish(pop, std::move(answer));
+              attempt(pop);
+            });
+}
+
+// Removes the messages that reached maxDeliveries from `answer`, and returns the ack that dead-letters them.
+machine::AckCommand PopFlow::take_exhausted(const PopCommand& pop, PopAnswer& answer) {
+  const auto is_exhausted = [](const PopPart& part) {
+    return part.claim.exhausted && !part.messages.messages.empty();
+  };
+  machine::AckCommand ack;
+  ack.group = pop.group;
+  for (const PopPart& part : answer.parts) {
+    if (!is_exhausted(part)) continue;
+    machine::AckItem& item = ack.items.emplace_back();
+    item.partition_id = std::to_string(part.claim.pid.value);
+    item.lease_id = pop.lease_id.str();
+    item.transaction_id = part.messages.messages.front().transaction_id;
+    item.hash = xxh3_128(item.transaction_id);
+    item.status = machine::AckStatus::dlq;
+    item.error = fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
+    item.dlq_id = make_uuid_v7(clock_.wall_us(), random_);
+  }
+  std::erase_if(answer.parts, is_exhausted);
+  return ack;
+}
+
+void PopFlow::complete(const PopPtr& pop, PopAnswer answer) {
   const auto& body = std::get<PopCommand>(pop->command.body);
   if (waiters_.cancelled(pop)) {
     hand_back(pop->command.tenant, body.group, body.lease_id, answer);
-    return finish(pop, empty_answer(outcome));
+    answer.parts.clear();
+    return finish(pop, std::move(answer));
   }
   auto ends = ends_of(body, answer);
   if (ends.pids.empty() && ends.cuts.empty() && ends.settled.empty()) return finish(pop, std::move(answer));

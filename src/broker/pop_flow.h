@@ -2,14 +2,14 @@
 #pragma once
 
 #include <atomic>
-#include <map>
 #include <memory>
-#include <mutex>
 #include <utility>
 #include <vector>
 
 #include "base/pool.h"
+#include "broker/ack_flow.h"
 #include "broker/core.h"
+#include "broker/expiry_stats.h"
 #include "broker/pop_waiters.h"
 #include "broker/reads.h"
 
@@ -18,8 +18,25 @@ namespace queen::broker {
 // Thread-safe.
 class PopFlow {
  public:
-  PopFlow(Core& core, Reads& reads, Pool& readers, Executor& timers, Clock& clock, Random& random)
-      : core_(core), reads_(reads), readers_(readers), timers_(timers), clock_(clock), random_(random) {}
+  // All outlive the flow.
+  struct Parts {
+    Core& core;
+    AckFlow& acks;
+    Reads& reads;
+    Pool& readers;
+    Executor& timers;
+    Clock& clock;
+    Random& random;
+  };
+  PopFlow(const Parts& parts, Logger log)
+      : core_(parts.core),
+        acks_(parts.acks),
+        reads_(parts.reads),
+        readers_(parts.readers),
+        timers_(parts.timers),
+        clock_(parts.clock),
+        random_(parts.random),
+        expiries_(std::move(log)) {}
 
   std::uint64_t pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
                     UniqueFunction<void(Answer<PopAnswer>)> done);
@@ -34,7 +51,7 @@ class PopFlow {
   std::vector<ParkedPops> parked() const { return waiters_.parked(); }
   std::size_t waiting() const { return waiters_.waiting(); }
   // Leases that ran out, by group: counted when somebody claims the partition next (HD-38).
-  std::vector<Health::ExpiredLeases> expired_leases() const;
+  std::vector<Health::ExpiredLeases> expired_leases() const { return expiries_.list(); }
 
  private:
   void attempt(const PopPtr& pop);
@@ -42,6 +59,8 @@ class PopFlow {
   void park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const machine::PopOutcome& outcome);
   void ask_log(const PopPtr& pop, machine::PopOutcome outcome);
   void deliver(const PopPtr& pop, machine::PopOutcome outcome);
+  machine::AckCommand take_exhausted(const machine::PopCommand& pop, PopAnswer& answer);
+  void complete(const PopPtr& pop, PopAnswer answer);
   static machine::HandBackCommand ends_of(const machine::PopCommand& pop, const PopAnswer& answer);
   void hand_out(const PopPtr& pop, PopAnswer answer, const Answer<machine::Outcome>& outcome);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
@@ -51,6 +70,7 @@ class PopFlow {
   static PopAnswer empty_answer(const machine::PopOutcome& outcome);
 
   Core& core_;
+  AckFlow& acks_;
   Reads& reads_;
   Pool& readers_;
   Executor& timers_;
@@ -59,8 +79,7 @@ class PopFlow {
   PopWaiters waiters_;
   std::atomic<std::uint64_t> next_id_{1};
   std::atomic<std::uint64_t> cold_claims_{0};
-  mutable std::mutex expired_mutex_;  // guards expired_
-  std::map<std::pair<QueueName, std::string>, std::uint64_t> expired_;
+  ExpiryStats expiries_;
 };
 
 }  // namespace queen::broker

@@ -20,6 +20,7 @@ std::string json_of(const store::QueueRow& row, Payloads) {
       .add("leaseTime", row.lease_time)
       .add("retryLimit", row.retry_limit)
       .add("retryDelay", row.retry_delay)
+      .add("maxDeliveries", row.max_deliveries)
       .add("ttl", row.ttl)
       .add("deadLetterQueue", row.dead_letter_queue)
       .add("dlqAfterMaxRetries", row.dlq_after_max_retries)
@@ -89,6 +90,8 @@ std::string json_of(const store::CursorRow& row, Payloads) {
       .add("createdAt", row.created_at)
       .add("metadata", row.metadata);
   if (row.batch_start) out.add("batchStart", row.batch_start);
+  if (row.retry_at) out.add("retryAt", row.retry_at);
+  if (row.expiries) out.add("expiredOffset", row.expiries->first).add("expiries", row.expiries->count);
   if (row.released)
     out.raw("released", JsonObject()
                             .add("worker", row.released->worker)

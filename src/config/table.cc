@@ -187,11 +187,13 @@ constexpr std::array kRows = {
     Row{"QUEEN_KV_REQUIRE_GRANT", Kind::boolean, "", 0, 0, "", kState,
         "A tenant without a KV grant is refused with 403; unset: the value of QUEEN_TENANCY_HEADER."},
     Row{"QUEEN_KV_READ_RATE", Kind::integer, "200", 1, 1'000'000'000, "calls/s", kState,
-        "KV read calls of one tenant on this node; above it a call is answered 429."},
+        "KV read calls of one tenant on this node; above it a call is answered 429. The default tenant is "
+        "limited only if this or the burst is set."},
     Row{"QUEEN_KV_READ_BURST", Kind::integer, "400", 1, 1'000'000'000, "calls", kState,
         "KV read calls that a tenant may make at once."},
     Row{"QUEEN_KV_WRITE_RATE", Kind::integer, "100", 1, 1'000'000'000, "calls/s", kState,
-        "KV write calls and timer schedules of one tenant on this node; above it a call is answered 429."},
+        "KV write calls and timer schedules of one tenant on this node; above it a call is answered 429. The "
+        "default tenant is limited only if this or the burst is set."},
     Row{"QUEEN_KV_WRITE_BURST", Kind::integer, "200", 1, 1'000'000'000, "calls", kState,
         "KV write calls that a tenant may make at once."},
     Row{"QUEEN_KV_MAX_TENANTS", Kind::integer, "10000", 1, 1'000'000'000, "tenants", kState,
@@ -217,7 +219,7 @@ constexpr std::array kRows = {
         "QUEEN_TENANCY_HEADER."},
     Row{"QUEEN_EPHEMERAL_RATE", Kind::integer, "5000", 1, 1'000'000'000, "messages/s", kEphemeral,
         "Messages that one tenant may push into in-memory queues on this node; above it a call is answered "
-        "429."},
+        "429. The default tenant is limited only if this or the burst is set."},
     Row{"QUEEN_EPHEMERAL_BURST", Kind::integer, "10000", 1, 1'000'000'000, "messages", kEphemeral,
         "Messages that a tenant may push at once."},
     Row{"QUEEN_ENCRYPTION_KEY", Kind::own, "", 0, 0, "", kSecurity,

@@ -60,6 +60,7 @@ if(BUILD_TESTING)
     tests/pop_test.cc
     tests/push_test.cc
     tests/ready_runs_test.cc
+    tests/redelivery_test.cc
     tests/rejection_test.cc
     tests/replay_test.cc
     tests/retention_test.cc

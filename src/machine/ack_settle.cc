@@ -27,6 +27,7 @@ void advance(store::CursorRow& row, std::int64_t to) {
 
 void start_afresh(store::CursorRow& row) {
   row.batch_retry_count = 0;
+  row.retry_at.reset();
   row.attempt_offset.reset();
   row.attempt_count = 0;
 }
@@ -72,7 +73,7 @@ struct Settling {
 
 }  // namespace
 
-Settlement settle_leased(const AckTarget& target, const std::vector<Named>& named) {
+Settlement settle_leased(const AckTarget& target, const std::vector<Named>& named, std::int64_t now_us) {
   Settlement out{target.cursor, {}, false, true, 0};
   const std::int64_t first = target.cursor.committed + 1;
   const std::int64_t limit = std::max(target.queue.retry_limit, 0);
@@ -94,6 +95,8 @@ Settlement settle_leased(const AckTarget& target, const std::vector<Named>& name
   if (redeliver) {
     const bool counted = !planted(PlantedBug::machine_retry_not_counted);
     if (head->status == AckStatus::failed && counted) ++out.cursor.batch_retry_count;
+    if (head->status == AckStatus::failed && target.queue.retry_delay > 0)
+      out.cursor.retry_at = now_us + target.queue.retry_delay * kMsUs;
     release(out, first);
     return out;
   }

@@ -55,8 +55,10 @@ struct PopClaim {
   std::uint64_t first = 0, last = 0;  // offsets leased, inclusive
   std::uint64_t deliver_from = 0;     // first offset to hand out: `first`, or `last` when conflating
   std::uint32_t delivery_attempt = 1;
-  bool cold = false;          // it begins with a message that has no row (CE-8)
-  bool after_expiry = false;  // the lease before it ran out (HD-38)
+  bool cold = false;           // it begins with a message that has no row (CE-8)
+  bool after_expiry = false;   // the lease before it ran out (HD-38)
+  std::uint32_t expiries = 0;  // how often a lease on its first message has expired
+  bool exhausted = false;      // one message that reached maxDeliveries: dead-letter it, do not deliver it
 };
 struct PopOutcome {
   std::vector<PopClaim> claims;

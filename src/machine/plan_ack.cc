@@ -200,7 +200,8 @@ void ack_target(const Acking& acking, AckTarget& target) {
   const auto offsets = resolve_ahead(acking, target, live);
   const std::vector<Named> named = named_messages(acking, target, offsets);
   Settlement settlement{target.cursor, {}, false, false, 0};
-  if (!named.empty()) settlement = live ? settle_leased(target, named) : settle_unleased(target, named);
+  if (!named.empty())
+    settlement = live ? settle_leased(target, named, acking.cycle.now) : settle_unleased(target, named);
   answer(acking, target, offsets, settlement);
   if (live) sample_drain(acking, target, settlement);
   write(acking, target, settlement);

@@ -22,6 +22,7 @@ constexpr std::array kIntegers = {
     IntegerOption{"leaseTime", &store::QueueRow::lease_time},
     IntegerOption{"retryLimit", &store::QueueRow::retry_limit},
     IntegerOption{"retryDelay", &store::QueueRow::retry_delay},
+    IntegerOption{"maxDeliveries", &store::QueueRow::max_deliveries},
     IntegerOption{"maxSize", &store::QueueRow::max_queue_size},
     IntegerOption{"maxQueueSize", &store::QueueRow::max_queue_size},
     IntegerOption{"ttl", &store::QueueRow::ttl},

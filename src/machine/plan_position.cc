@@ -27,6 +27,9 @@ store::CursorRow moved_to(std::optional<store::CursorRow> cursor, std::int64_t c
   row.attempt_offset.reset();
   row.attempt_count = 0;
   row.metadata.clear();
+  row.retry_at.reset();
+  row.expiries.reset();
+  row.set_to_start = false;
   return row;
 }
 
@@ -52,6 +55,7 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   register_group(cycle, command, position, ordinal);
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
   row.metadata = position.metadata;
+  row.set_to_start = *position.offset == 0;
   cycle.emit(CursorSet{*pid, position.group, std::move(row), 0, queue});
   return true;
 }

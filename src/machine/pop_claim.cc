@@ -64,6 +64,7 @@ void count_attempt(store::CursorRow& row, std::int64_t first) {
 void lease(const Collecting& pop, store::CursorRow& row, const Candidate& at, std::int64_t last) {
   const PopCommand& command = pop.target.pop;
   count_attempt(row, at.first);
+  row.retry_at.reset();
   row.batch_end = last;
   row.batch_start.reset();
   row.worker = command.lease_id.str();
@@ -131,9 +132,25 @@ std::optional<std::int64_t> last_to_claim(Collecting& pop, const Candidate& at, 
   return at.starts_cold() ? within_bytes_cold(pop, at, last) : within_bytes(pop, at, last);
 }
 
+// The expiries of the message at `head` and those behind it, including the expired lease that `row` may hold.
+std::optional<store::LeaseExpiries> expiries_from(const store::CursorRow& row, std::int64_t head) {
+  std::optional<store::LeaseExpiries> known = row.expiries;
+  if (known && (head < known->first || head > known->last)) known.reset();
+  if (known && head > known->first) known = store::LeaseExpiries{head, known->last, 1, false};
+  if (!row.batch_end || *row.batch_end < head) return known;
+  const store::LeaseExpiries before = known.value_or(store::LeaseExpiries{});
+  return store::LeaseExpiries{head, std::max(before.last, *row.batch_end), before.count + 1,
+                              *row.batch_end == head};
+}
+
 void claim(Collecting& pop, Candidate& at, std::int64_t newest) {
   const bool conflating = pop.target.conflation;
-  const auto taken = last_to_claim(pop, at, newest);
+  const std::int64_t head = conflating ? newest : at.first;
+  const auto expiries = expiries_from(*at.cursor, head);
+  const std::int64_t max_deliveries = pop.target.queue->max_deliveries;
+  // An expired batch does not show which message stopped its worker, so they are redelivered one at a time.
+  const bool isolating = expiries && max_deliveries > 0;
+  const auto taken = last_to_claim(pop, at, isolating ? head : newest);
   if (!taken || *taken < at.first) return;
   const std::int64_t last = *taken;
   if (!pop.out.cold_asks.empty()) {
@@ -144,6 +161,7 @@ void claim(Collecting& pop, Candidate& at, std::int64_t newest) {
   store::CursorRow& row = *at.cursor;
   const bool after_expiry = row.worker.has_value();
   lease(pop, row, at, last);
+  row.expiries = expiries;
   PopClaim out;
   out.pid = at.pid;
   out.queue_id = pop.target.queue_id;
@@ -155,6 +173,8 @@ void claim(Collecting& pop, Candidate& at, std::int64_t newest) {
   out.delivery_attempt = pop.target.pop.commit_on_delivery ? 1 : row.attempt_count;  // L-8
   out.cold = at.starts_cold();
   out.after_expiry = after_expiry;
+  out.expiries = expiries ? expiries->count : 0;
+  out.exhausted = isolating && expiries->alone && expiries->count >= max_deliveries;
   pop.budget.messages -= conflating ? 1 : out.last - out.first + 1;
   pop.out.claims.push_back(std::move(out));
   pop.cycle.emit(CursorSet{at.pid, pop.target.pop.group, row, 0, pop.target.queue_id});
@@ -183,7 +203,10 @@ void pass_over(Collecting& pop, Candidate& at, bool first_contact) {
 std::int64_t window_limit(const Collecting& pop, const Candidate& at) {
   const auto head = append_at(pop.cycle.view, at.pid, at.first);
   if (!head) return pop.cycle.now;
-  return head->row.created_at + std::int64_t{pop.target.queue->window_buffer_max_seconds} * kSecondUs;
+  const store::QueueRow& queue = *pop.target.queue;
+  const std::int64_t seconds =
+      queue.window_buffer_max_seconds > 0 ? queue.window_buffer_max_seconds : queue.window_buffer;
+  return head->row.created_at + seconds * kSecondUs;
 }
 
 std::optional<std::int64_t> held(Collecting& pop, std::int64_t until) {
@@ -203,11 +226,10 @@ std::optional<std::int64_t> try_claim(Collecting& pop, Pid pid) {
   const std::int64_t quiet_at =
       at.partition.last_created_at + std::int64_t{std::max(queue.window_buffer, 0)} * kSecondUs;
   const bool in_window = queue.window_buffer > 0 && quiet_at > pop.cycle.now;
-  const bool from_here = !at.cursor && starts_at_end(pop);  // noted whatever holds the messages back
-  if (in_window && queue.window_buffer_max_seconds == 0 && !from_here) return held(pop, quiet_at);
   const bool taken = planted(PlantedBug::machine_lease_not_exclusive) && pop.target.pinned;
   if (at.cursor && lease_live(*at.cursor, pop.cycle.now) && !taken)
     return held(pop, *at.cursor->lease_expires);
+  if (at.cursor && at.cursor->retry_at > pop.cycle.now) return held(pop, *at.cursor->retry_at);
   const bool first_contact = !at.cursor;
   if (first_contact) {
     ColdAsk ask;

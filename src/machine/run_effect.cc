@@ -139,6 +139,7 @@ Status arm_group(const Where& at, const store::PartitionRow& partition, std::str
   if (!*cursor && messages.created_at < first_wanted_us(row)) return {};
   std::int64_t ready_at = messages.ready_at;
   if (*cursor && lease_live(**cursor, at.now_us)) ready_at = std::max(ready_at, *(*cursor)->lease_expires);
+  if (*cursor) ready_at = std::max(ready_at, (*cursor)->retry_at.value_or(0));
   if (!*present || **present > ready_at) put_pending(at.view, key, ready_at);
   return {};
 }
@@ -294,7 +295,9 @@ void put_pending(View& view, BytesView key, std::int64_t ready_at) {
 }
 
 std::int64_t ready_after_lease(const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
-  return cursor && lease_live(*cursor, now_us) ? *cursor->lease_expires : now_us;
+  if (!cursor) return now_us;
+  return lease_live(*cursor, now_us) ? *cursor->lease_expires
+                                     : std::max(now_us, cursor->retry_at.value_or(0));
 }
 
 Status arm_partition(const Where& at, const GroupName& group, Pid pid, std::int64_t wanted_us) {

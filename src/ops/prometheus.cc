@@ -95,14 +95,17 @@ void write_queues(PrometheusText& out, broker::Broker& broker, const broker::Hea
       "queen_retention_hold_bytes", Type::gauge,
       "Messages that only the retention hold of a sink keeps, about, as of the last round of retention.");
   for (const auto& hold : health.retention_holds) of_queue(out, hold.tenant, hold.queue, hold.bytes);
-  out.family("queen_expired_leases", Type::gauge, "Leases of a group that ran out since the start.");
-  for (const auto& expired : health.expired_leases) {
-    if (expired.tenant == kDefaultTenant)
-      out.sample({{"queue", expired.queue}, {"group", expired.group}}, expired.count);
+  const auto of_group = [&out](const broker::Health::ExpiredLeases& of, std::uint64_t value) {
+    if (of.tenant == kDefaultTenant)
+      out.sample({{"queue", of.queue}, {"group", of.group}}, value);
     else
-      out.sample({{"tenant", expired.tenant}, {"queue", expired.queue}, {"group", expired.group}},
-                 expired.count);
-  }
+      out.sample({{"tenant", of.tenant}, {"queue", of.queue}, {"group", of.group}}, value);
+  };
+  out.family("queen_expired_leases", Type::gauge, "Leases of a group that ran out since the start.");
+  for (const auto& expired : health.expired_leases) of_group(expired, expired.count);
+  out.family("queen_repeated_lease_expiries_total", Type::counter,
+             "Expired leases whose first message had expired before.");
+  for (const auto& expired : health.expired_leases) of_group(expired, expired.repeated);
 }
 
 }  // namespace

@@ -107,18 +107,24 @@ QueueRow QueueRow::configure_defaults() {
   return row;
 }
 
+std::uint8_t QueueRow::version() const {
+  if (max_deliveries != 0) return 3;
+  return window_buffer_max_seconds == 0 ? 1 : 2;
+}
 Bytes QueueRow::encode() const {
   RowWriter writer(version());
   queue_fields(*this, writer);
   if (version() >= 2) writer.fields(window_buffer_max_seconds);
+  if (version() >= 3) writer.fields(max_deliveries);
   return writer.bytes();
 }
 Result<QueueRow> QueueRow::decode(BytesView bytes) {
   RowReader reader(bytes);
-  if (reader.version() < 1 || reader.version() > 2) return detail::undecodable_row("queue config");
+  if (reader.version() < 1 || reader.version() > 3) return detail::undecodable_row("queue config");
   QueueRow row;
   queue_fields(row, reader);
   if (reader.version() >= 2) reader.fields(row.window_buffer_max_seconds);
+  if (reader.version() >= 3) reader.fields(row.max_deliveries);
   // A version that the row does not need would give one queue two encodings.
   if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("queue config");
   return row;
@@ -143,6 +149,7 @@ Result<GroupRow> GroupRow::decode(BytesView bytes) {
 }
 
 std::uint8_t CursorRow::version() const {
+  if (retry_at || expiries || set_to_start) return 5;
   if (batch_start) return 4;
   if (released) return 3;
   return metadata.empty() ? 1 : 2;
@@ -151,24 +158,32 @@ Bytes CursorRow::encode() const {
   RowWriter writer(version());
   cursor_fields(*this, writer);
   if (version() >= 2) writer.fields(metadata);
-  if (version() == 4) writer.fields(released.has_value());
+  if (version() >= 4) writer.fields(released.has_value());
   if (released) writer.fields(released->worker, released->first, released->last);
   if (version() == 4) writer.fields(*batch_start);
+  if (version() == 5) writer.fields(batch_start, retry_at, set_to_start, expiries.has_value());
+  if (expiries) writer.fields(expiries->first, expiries->last, expiries->count, expiries->alone);
   return writer.bytes();
 }
 Result<CursorRow> CursorRow::decode(BytesView bytes) {
   RowReader reader(bytes);
-  if (reader.version() < 1 || reader.version() > 4) return detail::undecodable_row("cursor");
+  if (reader.version() < 1 || reader.version() > 5) return detail::undecodable_row("cursor");
   CursorRow row;
   cursor_fields(row, reader);
   if (reader.version() >= 2) reader.fields(row.metadata);
   bool released = reader.version() == 3;
-  if (reader.version() == 4) reader.fields(released);
+  if (reader.version() >= 4) reader.fields(released);
   if (released) {
     ReleasedLease& lease = row.released.emplace();
     reader.fields(lease.worker, lease.first, lease.last);
   }
   if (reader.version() == 4) reader.fields(row.batch_start.emplace());
+  bool expired = false;
+  if (reader.version() == 5) reader.fields(row.batch_start, row.retry_at, row.set_to_start, expired);
+  if (expired) {
+    LeaseExpiries& expiries = row.expiries.emplace();
+    reader.fields(expiries.first, expiries.last, expiries.count, expiries.alone);
+  }
   // A version that the row does not need would give one cursor two encodings.
   if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("cursor");
   return row;

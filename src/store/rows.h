@@ -26,7 +26,7 @@ struct QueueRow {
   std::int32_t priority = 0;
   std::int32_t lease_time = 60;  // s
   std::int32_t retry_limit = 3;
-  std::int32_t retry_delay = 1000;  // ms; stored and echoed only
+  std::int32_t retry_delay = 1000;  // ms that a `failed` ack holds its partition for the group
   std::int32_t ttl = 3600;          // s; stored and echoed only
   bool dead_letter_queue = true;
   bool dlq_after_max_retries = true;
@@ -43,9 +43,11 @@ struct QueueRow {
   std::string retention_sink_hold;                   // sink name, empty = off
   std::int32_t retention_sink_hold_max_seconds = 0;  // 0 is read as 604800
   std::int64_t created_at = 0;
-  // Version 2. s: the window holds nobody back longer than this after the first waiting message; 0 = no
-  // limit.
+  // Version 2. s: the window holds nobody back longer than this after the first waiting message; 0 =
+  // window_buffer.
   std::int32_t window_buffer_max_seconds = 0;
+  // Version 3. A message whose lease has expired this often is dead-lettered; 0 = never.
+  std::int32_t max_deliveries = 0;
 
   // How long the window may hold a message that comes when nothing waits.
   std::int32_t window_hold_seconds() const {
@@ -56,8 +58,8 @@ struct QueueRow {
   static QueueRow configure_defaults();
 
   bool operator==(const QueueRow&) const = default;
-  // 2 with a limit of the window, else 1.
-  std::uint8_t version() const { return window_buffer_max_seconds == 0 ? 1 : 2; }
+  // The lowest version that can hold the row.
+  std::uint8_t version() const;
   Bytes encode() const;
   static Result<QueueRow> decode(BytesView bytes);
 };
@@ -109,6 +111,14 @@ struct ReleasedLease {
   bool operator==(const ReleasedLease&) const = default;
 };
 
+// Unsettled messages whose lease has expired: the one at `first` `count` times, the others at least once.
+struct LeaseExpiries {
+  std::int64_t first = 0, last = 0;  // offsets, both inclusive
+  std::uint32_t count = 0;
+  bool alone = false;  // the last lease that expired covered no other unsettled message
+  bool operator==(const LeaseExpiries&) const = default;
+};
+
 struct CursorRow {
   std::int64_t committed = -1;            // last settled offset
   std::optional<std::int64_t> batch_end;  // last leased offset
@@ -126,9 +136,13 @@ struct CursorRow {
   std::optional<ReleasedLease> released;  // version 3
   // Version 4. The first offset of the live lease, once an ack has settled a part of it.
   std::optional<std::int64_t> batch_start;
+  // Version 5.
+  std::optional<std::int64_t> retry_at;  // after a `failed` ack, nothing is delivered before this time
+  std::optional<LeaseExpiries> expiries;
+  bool set_to_start = false;  // a client set the position to offset 0
 
   bool operator==(const CursorRow&) const = default;
-  // 4 with a batch that is settled in part, else 3 with a released lease, else 2 with metadata, else 1.
+  // The lowest version that can hold the row.
   std::uint8_t version() const;
   Bytes encode() const;
   static Result<CursorRow> decode(BytesView bytes);

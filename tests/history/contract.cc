@@ -53,11 +53,13 @@ std::string Contract::pushed(const machine::PushCommand& push,
   return {};
 }
 
-std::int64_t Contract::deliverable_to(const PartitionLog& partition, std::int64_t now) const {
+std::int64_t Contract::deliverable_to(const PartitionLog& partition, const GroupCursor& cursor,
+                                      std::int64_t now) const {
   const auto found = queues_.find(partition.queue);
   const QueueRules rules = found == queues_.end() ? QueueRules() : found->second;
-  if (partition.messages.empty()) return -1;
-  if (rules.window > 0 && now - partition.messages.back().stamp < rules.window * kSecondUs) return -1;
+  const auto oldest = static_cast<std::size_t>(cursor.committed + 1);
+  if (oldest >= partition.messages.size() || now < cursor.retry_at) return -1;
+  if (rules.window > 0 && now - partition.messages[oldest].stamp < rules.window * kSecondUs) return -1;
   auto last = std::ssize(partition.messages) - 1;
   while (last >= 0 &&
          now - partition.messages[static_cast<std::size_t>(last)].stamp < rules.delay * kSecondUs)
@@ -112,7 +114,7 @@ std::string Contract::check_claim(const machine::PopCommand& pop, const machine:
   if (cursor.lease && cursor.lease->live_at(now)) return "claim of a leased partition";  // L-1
   const std::int64_t first = cursor.committed + 1;
   const std::int64_t last =
-      std::min(deliverable_to(partition->second, now), first + static_cast<std::int64_t>(room) - 1);
+      std::min(deliverable_to(partition->second, cursor, now), first + static_cast<std::int64_t>(room) - 1);
   if (last < first) return fmt::format("claim of pid {} where nothing is deliverable", claim.pid.value);
   if (static_cast<std::int64_t>(claim.first) != first || static_cast<std::int64_t>(claim.last) != last)
     return fmt::format("claim of {}..{} instead of {}..{}", claim.first, claim.last, first, last);
@@ -156,7 +158,7 @@ std::string Contract::popped(const machine::PopCommand& pop, const machine::PopO
     if (pop.partition && *pop.partition != partition.name) continue;
     const GroupCursor& cursor = cursor_of(pid, pop, now);
     if (cursor.lease && cursor.lease->live_at(now)) continue;
-    if (deliverable_to(partition, now) > cursor.committed)
+    if (deliverable_to(partition, cursor, now) > cursor.committed)
       return fmt::format("pid {} is ready for {} and was not claimed", pid, pop.group);
   }
   return {};
@@ -185,6 +187,7 @@ std::string Contract::sought(const machine::SeekCommand& seek, const machine::Se
     GroupCursor& cursor = cursors_[{pid, seek.group}];  // G-2
     cursor.committed = wanted - messages.begin() - 1;   // G-1
     cursor.lease.reset();                               // G-3
+    cursor.retry_at = 0;
     cursor.retries_known = cursor.attempts_known = false;
   }
   if (outcome.found != (count > 0) && !(count == 0 && !seek.partition))
@@ -377,10 +380,13 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
   cursor.committed = settled.cursor;
   if (moved && cursor.attempt_offset) cursor.attempt_offset = settled.cursor + 1;
   if (!live && moved) {
+    cursor.retry_at = 0;
     cursor.lease.reset();
     cursor.attempts_known = cursor.retries_known = false;
     return {};
   }
+  if (settled.retries > cursor.retries)
+    cursor.retry_at = now + rules(partitions_.at(target.pid).queue).retry_delay_ms * kMsUs;
   cursor.retries = settled.retries;
   if (moved && settled.released && !settled.fresh_start) cursor.attempts_known = false;
   if (settled.fresh_start) {

@@ -30,6 +30,7 @@ struct GroupCursor {
   std::int64_t committed = -1;
   bool stored = false;             // else the node only knows where it will start
   std::optional<HeldLease> lease;  // may have expired
+  std::int64_t retry_at = 0;       // nothing is delivered before
   std::uint32_t retries = 0;
   bool retries_known = true;  // the contract says what the counter is
   std::optional<std::int64_t> attempt_offset;
@@ -40,6 +41,7 @@ struct GroupCursor {
 
 struct QueueRules {
   std::int32_t lease_time = 60, retry_limit = 3, delay = 0, window = 0, dedup_window = 3600;
+  std::int32_t retry_delay_ms = 1000;
   bool dead_letters = true;
 };
 
@@ -91,7 +93,8 @@ class Contract {
   std::string check_claim(const machine::PopCommand& pop, const machine::PopClaim& claim, std::int64_t now,
                           std::uint32_t& room);
   // The last offset that the group may get now; below its next one when there is nothing.
-  std::int64_t deliverable_to(const PartitionLog& partition, std::int64_t now) const;
+  std::int64_t deliverable_to(const PartitionLog& partition, const GroupCursor& cursor,
+                              std::int64_t now) const;
   GroupCursor& cursor_of(std::uint64_t pid, const machine::PopCommand& pop, std::int64_t now);
   void contact(const machine::PopCommand& pop, std::int64_t now);
   struct Target;

@@ -194,6 +194,7 @@ std::string History::configure(const Step& step) {
   QueueRules rules;
   rules.lease_time = std::array{1, 2, 4, 5}.at(static_cast<std::size_t>(step.b % 4));
   rules.retry_limit = step.c % 3;
+  rules.retry_delay_ms = step.d % 2 == 0 ? 0 : 700;
   rules.delay = step.d % 5 == 4 ? 1 : 0;
   rules.window = step.d % 7 == 6 ? 1 : 0;
   rules.dedup_window = step.b % 3 == 0 ? 0 : step.b % 3 == 1 ? 2 : 3600;
@@ -201,13 +202,10 @@ std::string History::configure(const Step& step) {
   machine::ConfigureCommand body;
   body.queue = queue_name(step.a);
   body.queue_uuid = uuid();
-  body.integers = {{"leaseTime", rules.lease_time},
-                   {"retryLimit", rules.retry_limit},
-                   {"delayedProcessing", rules.delay},
-                   {"windowBuffer", rules.window},
-                   {"dedupWindowSeconds", rules.dedup_window},
-                   {"deadLetterQueue", rules.dead_letters},
-                   {"dlqAfterMaxRetries", rules.dead_letters}};
+  body.integers = {{"leaseTime", rules.lease_time},         {"retryLimit", rules.retry_limit},
+                   {"retryDelay", rules.retry_delay_ms},    {"delayedProcessing", rules.delay},
+                   {"windowBuffer", rules.window},          {"dedupWindowSeconds", rules.dedup_window},
+                   {"deadLetterQueue", rules.dead_letters}, {"dlqAfterMaxRetries", rules.dead_letters}};
   machine::Outcome outcome;
   std::int64_t now = 0;
   if (auto text = submit(command(body), outcome, now); !text.empty()) return text;

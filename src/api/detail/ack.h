@@ -10,6 +10,8 @@
 
 namespace queen::api {
 
+// The status of any kind of ack, in any case. An empty one is `completed`. Errors: bad_body.
+broker::Answer<machine::AckStatus> parse_ack_status(std::string_view text);
 // One acknowledgment, also of a transaction. Errors: bad_body.
 broker::Answer<machine::AckItem> parse_ack_item(const JsonFields& fields);
 void mint_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Random& random);

@@ -31,6 +31,11 @@ broker::Refusal bad_request(std::string what) {
   return {"bad_request", std::move(what)};
 }
 
+std::string quoted_excerpt(std::string_view text) {
+  constexpr std::size_t kExcerptBytes = 64;
+  return "'" + to_valid_utf8(text.substr(0, kExcerptBytes)) + (text.size() > kExcerptBytes ? "...'" : "'");
+}
+
 broker::Answer<JsonValue> body_value(std::string_view body) {
   if (!is_utf8_fast(body)) return tl::unexpected(bad_body("the body is not UTF-8"));
   JsonScanner scanner(body);

@@ -23,6 +23,8 @@ bool names_fit(std::string_view tenant, std::string_view queue, std::string_view
 broker::Refusal name_too_long();
 broker::Refusal bad_body(std::string what);
 broker::Refusal bad_request(std::string what);
+// The start of a client's text, in quotes, for an error message.
+std::string quoted_excerpt(std::string_view text);
 
 // The one value of a request body: UTF-8, one JSON value, nothing after it. Errors: bad_body.
 broker::Answer<JsonValue> body_value(std::string_view body);

@@ -54,7 +54,7 @@ struct Settlement {
   std::uint32_t failed = 0;  // messages named `failed`
 };
 // `named` ascends by offset, each offset once, all behind the cursor's committed offset.
-Settlement settle_leased(const AckTarget& target, const std::vector<Named>& named);
+Settlement settle_leased(const AckTarget& target, const std::vector<Named>& named, std::int64_t now_us);
 Settlement settle_unleased(const AckTarget& target, const std::vector<Named>& named);
 
 }  // namespace queen::machine::detail

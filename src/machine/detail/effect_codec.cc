@@ -1,5 +1,6 @@
 #include "machine/detail/effect_codec.h"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -14,21 +15,19 @@ struct Kind {
   std::uint16_t kind = 0;
   std::uint16_t versions_from = 1, versions_to = 1;
   std::uint32_t catalogue = 1;
-  std::uint32_t catalogue_of_last = 0;  // of its newest version, where that came later
+  std::array<std::uint32_t, 6> later = {};  // by version: the catalogue that added it, if not `catalogue`
 
-  std::uint32_t catalogue_of(std::uint16_t version) const {
-    return catalogue_of_last != 0 && version == versions_to ? catalogue_of_last : catalogue;
-  }
+  std::uint32_t catalogue_of(std::uint16_t version) const { return std::max(catalogue, later.at(version)); }
 };
 constexpr std::array<Kind, 29> kKinds = {{{0},
-                                          {1, 1, 2, 1, 3},
+                                          {1, 1, 3, 1, {0, 0, 3, 5}},
                                           {2, 1, 1, 2},
                                           {3},
                                           {4, 1, 1, 2},
                                           {5},
                                           {6, 1, 1, 2},
                                           {kKindAppend},
-                                          {8, 1, 4, 1, 3},
+                                          {8, 1, 5, 1, {0, 0, 0, 0, 3, 5}},
                                           {9, 1, 1, 2},
                                           {10},
                                           {11, 1, 1, 2},

@@ -204,7 +204,7 @@ TEST_F(Pop, AShorterDelayAppliesToStoredMessages) {
 }
 
 TEST_F(Pop, WindowRestartsWithEveryMessage) {
-  node.configure({{"windowBuffer", 2}});
+  node.configure({{"windowBuffer", 2}, {"windowBufferMaxSeconds", 60}});
   node.pop();
   node.push("p", {"a"});
   node.now += kSecond;

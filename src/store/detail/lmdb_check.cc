@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "store/keyspace.h"
 
 // Layout of LMDB 0.9 on a 64-bit little-endian machine, from mdb.c (MDB_page, MDB_meta, MDB_db, MDB_node).
 namespace queen::store::detail {
@@ -84,7 +85,10 @@ class FileWalk {
 
  private:
   Error damaged(std::string_view cause, int sys_errno = 0) const {
-    return {Errc::corrupt, fmt::format("{} cannot be opened: {}", path_, cause), sys_errno};
+    // A damaged name is not printed.
+    const std::string where =
+        std::ranges::count(kKeyspaceNames, table_) > 0 ? " (in table " + table_ + ")" : "";
+    return {Errc::corrupt, fmt::format("{} cannot be opened: {}{}", path_, cause, where), sys_errno};
   }
   Status open();
   Result<Meta> newest_meta();
@@ -371,6 +375,7 @@ Status FileWalk::walk_table(const Tree& tree) {
   const Status walked = walk(tree, Holds::rows);
   last_key_ = last;
   lower_key_ = lower;
+  table_.clear();
   return walked;
 }
 

@@ -73,6 +73,11 @@ CursorRow sample_cursor() {
   row.created_at = 10;
   return row;
 }
+QueueRow sample_queue_v3() {
+  QueueRow row = sample_queue_v2();
+  row.max_deliveries = 5;
+  return row;
+}
 CursorRow sample_cursor_v2() {
   CursorRow row;
   row.metadata = "note";
@@ -86,6 +91,13 @@ CursorRow sample_cursor_v3() {
 CursorRow sample_cursor_v4() {
   CursorRow row = sample_cursor_v3();
   row.batch_start = 8;
+  return row;
+}
+CursorRow sample_cursor_v5() {
+  CursorRow row = sample_cursor_v4();
+  row.retry_at = 77;
+  row.set_to_start = true;
+  row.expiries = LeaseExpiries{8, 9, 2, true};
   return row;
 }
 AppendRow sample_append() {
@@ -149,6 +161,7 @@ Kind kind(const std::string& name, const Row& row) {
 std::vector<Kind> kinds() {
   return {kind("row-queue", sample_queue()),
           kind("row-queue-v2", sample_queue_v2()),
+          kind("row-queue-v3", sample_queue_v3()),
           kind("row-group", sample_group()),
           kind("row-partition", sample_partition()),
           kind("row-partition-tenant", sample_partition_of_tenant()),
@@ -157,6 +170,7 @@ std::vector<Kind> kinds() {
           kind("row-cursor-v2", sample_cursor_v2()),
           kind("row-cursor-v3", sample_cursor_v3()),
           kind("row-cursor-v4", sample_cursor_v4()),
+          kind("row-cursor-v5", sample_cursor_v5()),
           kind("row-append", sample_append()),
           kind("row-dead-letter", sample_dead_letter()),
           kind("row-kv", sample_kv()),

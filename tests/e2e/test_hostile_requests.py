@@ -1,0 +1,106 @@
+"""Requests that once stopped the node or starved other clients."""
+
+import concurrent.futures
+import contextlib
+import pathlib
+import re
+import socket
+
+import pytest
+import xxhash
+
+MIB = 1 << 20
+
+
+def survives_a_restart(broker):
+    broker.push([{"queue": "probe", "payload": 1}])
+    broker.kill9()
+    return len(broker.start().fetch_all("probe", "Default")) == 1
+
+
+def announce(broker, path, length):
+    client = socket.create_connection(("127.0.0.1", broker.port), timeout=60)
+    client.sendall(f"POST {path} HTTP/1.1\r\nHost: q\r\nContent-Length: {length}\r\n\r\n{{".encode())
+    return client
+
+
+def peak_memory(broker):
+    return int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) * 1024
+
+
+def cpu_ticks(broker):
+    return sum(map(int, pathlib.Path(f"/proc/{broker.process.pid}/stat").read_text().split()[13:15]))
+
+
+def test_an_ephemeral_queue_whose_name_cannot_be_stored_is_refused(broker):
+    assert broker.post("/api/v1/ephemeral/configure", {"queue": "a" * 471}).status_code == 201
+    response = broker.post("/api/v1/ephemeral/configure", {"queue": "a" * 472})
+    assert (response.status_code, response.json()["code"]) == (413, "name_too_long")
+    assert "queue" in response.text and "511" in response.text
+    assert survives_a_restart(broker)
+
+
+@pytest.mark.parametrize("group_bytes", [165, 400])
+def test_a_pop_by_namespace_cannot_combine_a_long_group_with_a_long_queue(broker, group_bytes):
+    queue = "q" * 300
+    broker.post("/api/v1/configure", {"queue": queue, "namespace": "n"})
+    response = broker.get("/api/v1/pop", namespace="n", consumerGroup="g" * group_bytes, wait="false")
+    broker.push([{"queue": queue, "payload": 1}])
+    assert response.status_code == 413 and "consumerGroup" in response.text
+    assert survives_a_restart(broker)
+
+
+@pytest.mark.parametrize("route", ["ack/batch", "transaction"])
+def test_one_error_text_is_not_multiplied_into_an_oversized_entry(broker, route):
+    broker.push([{"queue": "q", "payload": n} for n in range(300)])
+    acks = [{"type": "ack", "status": "dlq", **{key: message[key] for key in ("transactionId", "partitionId", "leaseId")}}
+            for message in broker.pop("q", batch=300)["messages"]]
+    acks[0]["error"] = "e" * MIB
+    response = broker.post(f"/api/v1/{route}", {"operations" if route == "transaction" else "acknowledgments": acks})
+    assert "QUEEN_RAFT_ENTRY_MAX_BYTES" in response.text
+    assert survives_a_restart(broker)
+
+
+def test_a_label_is_bounded(broker):
+    response = broker.post("/api/v1/configure", {"queue": "q", "task": "t" * 513})
+    assert response.status_code == 400 and "task" in response.text and "512" in response.text
+
+
+def test_announced_bodies_do_not_block_other_pushes(make_broker):
+    broker = make_broker(QUEEN_RAFT_ADMIT_HOLD_MS="100").start()
+    with announce(broker, "/api/v1/push", 64 * MIB) as first, announce(broker, "/api/v1/push", 64 * MIB) as second:
+        broker.wait_read(first)
+        broker.wait_read(second)
+        for size in (1, MIB):
+            assert broker.push([{"queue": "q", "payload": "x" * size}])[0]["status"] == "queued"
+
+
+def test_unfinished_bodies_share_one_budget(broker):
+    body = b" " * (59 * MIB)
+
+    def upload(client):
+        with contextlib.suppress(OSError):  # the broker closes those that it refuses
+            client.sendall(body)
+
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(announce(broker, "/api/v1/ack/batch", 60 * MIB)) for _ in range(20)]
+        with concurrent.futures.ThreadPoolExecutor(20) as pool:
+            for _ in concurrent.futures.as_completed([pool.submit(upload, client) for client in clients]):
+                broker.push([{"queue": "q", "payload": 1}])
+        broker.push([{"queue": "q", "payload": "x" * MIB}])
+    assert peak_memory(broker) < 700 * MIB
+
+
+def test_transaction_ids_with_similar_hashes_cost_no_more_than_others(broker):
+    """These ids fall into one sixteenth of a table that is indexed by the low bits of their stored hash."""
+    count, slots = 100_000, 1 << 18
+    candidates = (str(n) for n in range(100 * count))
+    similar = (text for text in candidates if int.from_bytes(xxhash.xxh3_128_digest(text.encode())[:8], "little") % slots < slots // 16)
+
+    def cost(queue, ids):
+        items = [{"queue": queue, "transactionId": text, "payload": 1} for text, _ in zip(ids, range(count))]
+        before = cpu_ticks(broker)
+        broker.push(items)
+        return cpu_ticks(broker) - before
+
+    assert cost("similar", similar) < 10 * (cost("plain", map(str, range(count))) + 10)
