@@ -1,6 +1,11 @@
 # The deterministic simulator (docs/simulation.md): `scripts/test sim`.
 add_subdirectory(checkers)
 
+# Virtual time and executors. The request fuzzer uses them too.
+add_library(sim_world STATIC world.cc)
+target_include_directories(sim_world PUBLIC .)
+target_link_libraries(sim_world PUBLIC queen_base)
+
 add_executable(sim
   attic.cc
   broker_way.cc
@@ -41,9 +46,8 @@ add_executable(sim
   timers.cc
   traffic.cc
   transactions.cc
-  workload.cc
-  world.cc)
-target_link_libraries(sim PRIVATE crash_support sim_checkers queen_api queen_cli CLI11::CLI11)
+  workload.cc)
+target_link_libraries(sim PRIVATE crash_support sim_checkers sim_world queen_api queen_cli CLI11::CLI11)
 if(NOT QUEEN_SANITIZE)
   # A history creates and destroys several nodes; glibc's allocator would take a fifth of its time.
   target_link_libraries(sim PRIVATE mimalloc)

@@ -1,0 +1,184 @@
+// Sequences of requests over every API route, through planner, log, apply, checkpoint and restart. The node
+// runs in virtual time on an in-memory disk. QUEEN_FUZZ_TRACE=1 prints each request and response.
+#include <fmt/ranges.h>
+
+#include <cstdlib>
+
+#include "auth/payload_cipher.h"
+#include "base/invariant.h"
+#include "broker/settings.h"
+#include "disk/ram_disk.h"
+#include "disk_checkpoint.h"
+#include "machine/check_state.h"
+#include "request_generator.h"
+#include "store/store.h"
+#include "world.h"
+
+namespace queen::fuzz {
+namespace {
+
+constexpr int kActionsMax = 48;
+constexpr std::uint64_t kStepsMax = 1'000'000;  // of one wait; more is an endless loop
+
+struct Exchange {
+  std::optional<http::Response> response;
+  UniqueFunction<void()> disconnect;  // set by long polls
+  bool gone = false;
+};
+
+class RecordedReply final : public api::Reply {
+ public:
+  explicit RecordedReply(std::shared_ptr<Exchange> exchange) : exchange_(std::move(exchange)) {}
+  void send(http::Response response) override {
+    INVARIANT(!exchange_->response, "a second response");
+    if (const auto undelivered = std::move(response.undelivered); undelivered && !exchange_->gone)
+      undelivered->run = nullptr;
+    exchange_->response = std::move(response);
+  }
+  void on_disconnect(UniqueFunction<void()> gone) override { exchange_->disconnect = std::move(gone); }
+  bool client_gone() const override { return exchange_->gone; }
+
+ private:
+  std::shared_ptr<Exchange> exchange_;
+};
+
+class FuzzedNode {
+ public:
+  void boot() {
+    static const auto cipher = auth::PayloadCipher::from_hex(std::string(64, '7'));
+    broker::Settings settings;
+    settings.directory = "/data";
+    settings.executors = &process_;
+    settings.checkpoint_home = &checkpoints_;
+    settings.cipher = cipher->get();
+    settings.logs.segment_bytes = 4096;
+    settings.logs.prealloc_bytes = 0;
+    settings.retention.interval_us = kSecondUs;
+    auto opened = broker::Broker::open(settings, disk_, clock_, random_, Logger(null_log(), "broker"), {});
+    INVARIANT(opened.has_value(), "the node does not boot: {}", opened.error().what);
+    broker_ = std::move(*opened);
+    timers_ = process_.thread("calls");
+    api::ApiSettings api;
+    api.tenancy_header = true;
+    api.cipher = cipher->get();
+    context_.reset(new api::Context{*broker_, clock_, random_, *timers_, api, Logger(null_log(), "api")});
+  }
+
+  // Nothing for a long poll that found nothing: its client disconnects.
+  std::optional<http::Response> call(const api::Route& route, http::Request request) {
+    const auto exchange = std::make_shared<Exchange>();
+    api::serve(context_, route.handler, std::move(request), std::make_unique<RecordedReply>(exchange));
+    const std::int64_t patience_us = world_.now_us() + 200 * kMsUs;
+    run_until([&] { return exchange->response || (exchange->disconnect && world_.now_us() > patience_us); });
+    auto disconnect = std::exchange(exchange->disconnect, nullptr);
+    if (exchange->response) return exchange->response;
+    exchange->gone = true;
+    disconnect();
+    return std::nullopt;
+  }
+
+  // Jumps ahead, then runs long enough for timers, retention and a checkpoint.
+  void pass_time(std::int64_t us) {
+    world_.pass(us);
+    const std::int64_t until_us = world_.now_us() + 1'100 * kMsUs;
+    run_until([&] { return world_.now_us() >= until_us; });
+  }
+
+  void stop() {
+    broker_->release_parked();
+    context_->ephemeral.release_parked();
+    broker_->stop();
+    timers_->stop();
+    context_.reset();
+    broker_.reset();
+  }
+
+  void lose_power() {
+    const std::string cause = broker_->health().stopped_cause;
+    INVARIANT(cause.empty(), "the node stopped: {}", cause);
+    disk_.power_off_after(0);
+    stop();
+    disk_.crash();
+  }
+
+  // After stop().
+  void check_checkpoint() {
+    store::Store store;
+    INVARIANT(checkpoints_.open("/data/store").value()->load(store).has_value(),
+              "the checkpoint does not load");
+    FindingList findings;
+    machine::check_state(store, "", findings);
+    for (const Finding& finding : findings.all)
+      INVARIANT(finding.severity != Severity::damage, "{}: {}", finding.keyspace, finding.what);
+  }
+
+ private:
+  void run_until(const std::function<bool()>& done) {
+    INVARIANT(world_.run_until(done, kStepsMax), "no progress");
+  }
+
+  sim::World world_{1};
+  sim::SimClock clock_{world_, 0};
+  sim::Process process_{world_, clock_, 0};
+  SeededRandom random_{1};
+  disk::RamDisk disk_;
+  crash::DiskCheckpoints checkpoints_{disk_};
+  std::unique_ptr<Executor> timers_;
+  std::unique_ptr<broker::Broker> broker_;
+  api::SharedContext context_;
+};
+
+const api::Route& pick_route(FuzzedDataProvider& input) {
+  const auto routes = api::api_routes();
+  if (input.ConsumeIntegralInRange(0, 2) > 0)
+    return routes[input.ConsumeIntegralInRange<std::size_t>(0, routes.size() - 1)];
+  // These create the state that the other routes act on.
+  const auto pattern =
+      input.PickValueInArray<std::string_view>({"/api/v1/push", "/api/v1/pop/queue/:queue", "/api/v1/ack",
+                                                "/api/v1/configure", "/api/v1/transaction"});
+  return *std::ranges::find(routes, pattern, &api::Route::pattern);
+}
+
+void send_request(FuzzedNode& node, RequestGenerator& generator, const api::Route& route) {
+  static const bool trace = std::getenv("QUEEN_FUZZ_TRACE") != nullptr;
+  static simdjson::dom::parser parser;
+  http::Request request = generator.request_for(route);
+  if (trace)
+    fmt::print(stderr, "> {} {} ?{} {}\n", route.pattern, request.params, request.query, request.body);
+  const auto response = node.call(route, std::move(request));
+  if (!response) return;
+  if (trace) fmt::print(stderr, "< {} {}\n", response->status, response->body);
+  INVARIANT(response->status != 500, "{}: {}", route.pattern, response->body);
+  INVARIANT(is_utf8(response->body), "{}: the response is not UTF-8", route.pattern);
+  if (simdjson::dom::element body; parser.parse(response->body).get(body) == simdjson::SUCCESS)
+    generator.learn(body);
+}
+
+void run(FuzzedDataProvider input) {
+  RequestGenerator generator(input);
+  FuzzedNode node;
+  node.boot();
+  for (int i = 0; i < kActionsMax && input.remaining_bytes() > 0; ++i) {
+    const int action = input.ConsumeIntegralInRange(0, 63);
+    if (action < 59) {
+      send_request(node, generator, pick_route(input));
+    } else if (action < 63) {
+      node.pass_time(input.PickValueInArray<std::int64_t>({0, kMinuteUs, 2 * kHourUs, 40 * kDayUs}));
+    } else {
+      node.lose_power();
+      node.boot();
+    }
+  }
+  node.lose_power();
+  node.boot();
+  node.stop();
+  node.check_checkpoint();
+}
+
+}  // namespace
+}  // namespace queen::fuzz
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  queen::fuzz::run(FuzzedDataProvider(data, size));
+  return 0;
+}
