@@ -51,7 +51,7 @@ def rows_of(name: str, query: str, get) -> list[tuple]:
         return get(name).connection.execute(query).fetchall()
     if name == "clickhouse":
         answer = get(name).chdb.query(query, "JSONCompactEachRow")
-        return [(int(offset), ts.replace(" ", "T") + "Z", payload) for offset, ts, payload in map(json.loads, str(answer).splitlines())]
+        return [(int(offset), ts.replace(" ", "T") + "Z", payload) for offset, ts, payload in map(json.loads, answer.bytes().splitlines())]
     if name == "spark":
         history = python_history(query, spark=get(name).session)
         return [(offset, us, payload) for offset, us, payload in history.selectExpr("offset", "unix_micros(ts)", "payload").collect()]
