@@ -1,7 +1,7 @@
 """Checks docs/guarantees.md and docs/contract.md: every rule has a test, and each named test ran and passed.
 
 The arguments are directories of JUnit reports, as scripts/test leaves them in build/test-results. A test that was
-skipped, disabled or not run counts as missing, unless it was skipped because it needs root."""
+skipped, disabled or not run counts as missing, unless it was skipped because it needs root or a setting of the machine."""
 
 import dataclasses
 import pathlib
@@ -92,9 +92,9 @@ def read_results(directories):
     for path in (path for directory in directories for path in directory.glob("pytest.xml")):
         for case in ET.parse(path).iter("testcase"):
             if (skipped := case.find("skipped")) is not None:
-                if not skipped.get("message", "").startswith("needs root"):
+                if not skipped.get("message", "").startswith(("needs root", "this machine ")):
                     continue
-                print(f"not checked, because it needs root: {case.get('name')}")
+                print(f"not checked: {case.get('name')}: {skipped.get('message')}")
             module = case.get("classname").split(".")[-1]
             name = re.sub(r"[\[@].*", "", case.get("name"))
             note(f"{module}.py::{name}", case.find("failure") is None and case.find("error") is None)

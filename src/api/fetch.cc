@@ -98,6 +98,7 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
 
   void begin_wait() {
     std::vector<std::string> queues;
+    queues.reserve(request_.entries.size());
     for (const broker::FetchEntry& entry : request_.entries) queues.push_back(entry.queue);
     std::sort(queues.begin(), queues.end());
     queues.erase(std::unique(queues.begin(), queues.end()), queues.end());

@@ -235,7 +235,7 @@ void start_pop(const SharedContext& context, Inbound& inbound, PopRequest reques
   machine::Command command{inbound.tenant, make_uuid_v7(now, context->random), std::move(request.command)};
   const auto id = context->broker.pop(
       std::move(command), request.wait, deadline,
-      [context, job](broker::Answer<broker::PopAnswer> answer) { finish_pop(context, job, answer); });
+      [context, job](const broker::Answer<broker::PopAnswer>& answer) { finish_pop(context, job, answer); });
   job->id = id;
   if (job->unwanted) context->broker.cancel_pop(id);
 }

@@ -100,11 +100,11 @@ void answer_series(const SharedContext& context, Inbound inbound, Span span, Ren
   const Query query([&](std::string_view name) { return inbound.request.query_value(name); });
   const auto range = figure_range(query, context->clock.wall_us(), span);
   if (!range) return inbound.reply->send(figures_fault("from and to must be timestamps"));
-  answer_from_look(
-      context, std::move(inbound.reply),
-      [context, render, range = *range, queue = query.filled("queue"), tenant = std::move(inbound.tenant)] {
-        return json_response(200, render(range, series_of(context, tenant, queue, range)));
-      });
+  answer_from_look(context, std::move(inbound.reply),
+                   [context, render = std::move(render), range = *range, queue = query.filled("queue"),
+                    tenant = std::move(inbound.tenant)] {
+                     return json_response(200, render(range, series_of(context, tenant, queue, range)));
+                   });
 }
 
 }  // namespace

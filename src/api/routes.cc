@@ -181,7 +181,8 @@ void serve(const SharedContext& context, RouteHandler handler, http::Request req
 
 std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, Clock& clock, Random& random,
                                  Executor& timers, ApiSettings settings, Logger log) {
-  const SharedContext context(new Context{broker, clock, random, timers, settings, std::move(log)});
+  const SharedContext context(
+      new Context{broker, clock, random, timers, std::move(settings), std::move(log)});
   keep_counting(context);
   for (const Route& route : kRoutes) {
     routes.add(route.method, route.pattern,

@@ -216,8 +216,9 @@ class TransactionParser {
       const JsonValue* value = fields->find_set(name);
       if (value == nullptr) return true;
       auto given = string_of(*value);
-      if (given) to = *std::move(given);
-      return given.has_value();
+      if (!given) return false;
+      to = *std::move(given);
+      return true;
     };
     if (!text("queue", position.queue) || position.queue.empty())
       return roll_back("bad_request", "a position needs a queue");

@@ -15,6 +15,7 @@ std::uint64_t count_open() {
   const std::unique_ptr<DIR, int (*)(DIR*)> stream(::opendir("/proc/self/fd"), ::closedir);
   if (!stream) return 0;
   std::uint64_t entries = 0;
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has this stream
   while (::readdir(stream.get()) != nullptr) ++entries;
   return entries > 3 ? entries - 3 : 0;  // without `.`, `..` and the stream itself
 }

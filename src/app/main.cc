@@ -94,6 +94,7 @@ std::vector<config::Row> common_rows() {
 int run(const Overrides& overrides) {
   const auto lookup = [&overrides](std::string_view name) -> std::optional<std::string> {
     if (const auto given = overrides.find(name); given != overrides.end()) return given->second;
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
     const char* value = std::getenv(std::string(name).c_str());
     return value == nullptr ? std::nullopt : std::optional<std::string>(value);
   };
@@ -149,6 +150,7 @@ int run(const Overrides& overrides) {
 }  // namespace
 }  // namespace queen::app
 
+// NOLINTNEXTLINE(bugprone-exception-escape): an unexpected exception should abort with a core dump
 int main(int argc, char** argv) {
   using namespace queen;
   CLI::App cli{"queen: a durable message broker over HTTP, with an exactly-once S3 sink", "queen"};

@@ -157,7 +157,7 @@ std::optional<std::int64_t> parse_iso_micros_strict(std::string_view text) {
 std::optional<std::int64_t> parse_iso_micros(std::string_view text) {
   const auto date = take_date(text);
   if (!date) return std::nullopt;
-  if (text.empty()) return *date;
+  if (text.empty()) return date;
   if (!take_char(text, 'T') && !take_char(text, 't') && !take_char(text, ' ')) return std::nullopt;
   const auto time = take_time(text, 9);
   if (!time) return std::nullopt;

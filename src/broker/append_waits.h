@@ -29,6 +29,7 @@ class AppendWaits {
   std::vector<UniqueFunction<void()>> wake_all() {
     std::vector<UniqueFunction<void()>> out;
     std::lock_guard lock(mutex_);
+    out.reserve(waits_.size());
     for (auto& [id, wait] : waits_) out.push_back(std::move(wait.wake));
     waits_.clear();
     by_queue_.clear();

@@ -214,7 +214,7 @@ class Broker {
   // while it runs. Errors: corrupt or unavailable: the text after `FATAL: ` (storage.md 14). Blocks until
   // ready.
   static Result<std::unique_ptr<Broker>> open(Settings settings, disk::Disk& disk, Clock& clock,
-                                              Random& random, Logger log,
+                                              Random& random, const Logger& log,
                                               const std::function<void(double)>& progress);
 
   // Every command but pushes and pops. Answered once durable and applied. Deletions, seeks and subscriptions

@@ -46,7 +46,7 @@ void Core::start(EntryIndex next) {
   if (!planted(PlantedBug::broker_log_time_goes_back)) clock_.raise(machine::safe_time_us(store_));
   replica::Events events;
   events.on_committed = [this](std::vector<replica::Committed> entries) {
-    threads_.apply.post([this, entries = std::move(entries)]() mutable { on_committed(std::move(entries)); });
+    threads_.apply.post([this, entries = std::move(entries)] { on_committed(entries); });
   };
   events.on_lost = [this](EntryIndex first, const Error& cause) {
     std::lock_guard lock(mutex_);
@@ -72,9 +72,10 @@ void Core::submit(Pending pending) {
       queue_.push_back(std::move(pending));
       wake_planner();
       if (beyond) sweep_late_soon();
+      return;
     }
   }
-  if (refusal) pending.done(tl::unexpected(std::move(*refusal)));
+  pending.done(tl::unexpected(std::move(*refusal)));
 }
 
 // With the lock held.
@@ -388,7 +389,7 @@ void Core::refuse_growth() {
     pending.done(tl::unexpected(Refusal{"storage_full", gate_.refusal("the volume of the logs is full")}));
 }
 
-void Core::on_committed(std::vector<replica::Committed> entries) {
+void Core::on_committed(const std::vector<replica::Committed>& entries) {
   for (const auto& entry : entries) {
     if (!apply_one(entry)) return;
   }

@@ -102,7 +102,7 @@ class Core {
   std::optional<Refusal> refusal_at_the_door(const machine::Command& command) const;
   void sweep_late_soon();
   void sweep_late();
-  void on_committed(std::vector<replica::Committed> entries);
+  void on_committed(const std::vector<replica::Committed>& entries);
   bool apply_one(const replica::Committed& entry);
   void note_apply_failure(const replica::Committed& committed, const machine::Entry& entry,
                           const Error& error);

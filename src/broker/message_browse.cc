@@ -62,7 +62,7 @@ void MessageReads::Readers::add(std::string group) {
 
 MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const MessageQuery& query) const {
   Queues out;
-  const auto take = [&](std::string name, BytesView value) {
+  const auto take = [&](const std::string& name, BytesView value) {
     auto row = decode_row<store::QueueRow>(value);
     if (!label_is(row.namespace_name, query.namespace_name) || !label_is(row.task, query.task)) return;
     out[name] = std::make_shared<const QueueFacts>(QueueFacts{name, std::move(row)});
@@ -76,7 +76,7 @@ MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const Me
   each_row(store_, Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView value) {
     auto name = store::parse_queue_key(key);
     INVARIANT(name.has_value(), "a queue's key does not parse");
-    take(std::move(name->queue), value);
+    take(name->queue, value);
     return true;
   });
   return out;

@@ -109,7 +109,7 @@ Answer<std::optional<MessageDetail>> MessageReads::message(const std::string& te
                                                            std::string_view partition_text,
                                                            std::string_view transaction_id,
                                                            std::int64_t deadline_mono_us) {
-  const std::optional<MessageDetail> none;
+  std::optional<MessageDetail> none;
   const auto partition = partition_named(tenant, partition_text);
   if (!partition) return none;
   const auto offset = offset_of(*partition, xxh3_128(transaction_id), deadline_mono_us);

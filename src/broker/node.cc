@@ -52,7 +52,7 @@ LogClock::Follow follow_of(const Settings& settings) {
 
 class Node final : public Broker {
  public:
-  Node(Settings settings, disk::Disk& disk, Clock& clock, Random& random, Logger log,
+  Node(Settings settings, disk::Disk& disk, Clock& clock, Random& random, const Logger& log,
        std::unique_ptr<Pool> fsync_pool, Executors& executors)
       : settings_(std::move(settings)),
         disk_(disk),
@@ -461,7 +461,7 @@ class Node final : public Broker {
 }  // namespace
 
 Result<std::unique_ptr<Broker>> Broker::open(Settings settings, disk::Disk& disk, Clock& clock,
-                                             Random& random, Logger log,
+                                             Random& random, const Logger& log,
                                              const std::function<void(double)>& progress) {
   std::unique_ptr<Executors> threads;
   if (settings.executors == nullptr) threads = std::make_unique<ThreadExecutors>(clock);

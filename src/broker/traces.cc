@@ -91,6 +91,7 @@ TracePage Traces::of_message(const std::string& tenant, Pid pid, const std::stri
   PageRows found =
       last_rows(store_, Keyspace::traces, store::traces_prefix(tenant, pid, transaction_id), range);
   std::vector<Bytes> keys;
+  keys.reserve(found.rows.size());
   for (auto& row : found.rows) keys.push_back(std::move(row.key));
   return page(keys, found.total);
 }
@@ -99,6 +100,7 @@ TracePage Traces::by_name(const std::string& tenant, const std::string& name, co
   const PageRows found =
       last_rows(store_, Keyspace::trace_names, store::trace_names_prefix(tenant, name), range);
   std::vector<Bytes> keys;
+  keys.reserve(found.rows.size());
   for (const auto& row : found.rows) keys.push_back(named_key(row.value));
   return page(keys, found.total);
 }

@@ -22,7 +22,7 @@ constexpr std::string_view kOutOfRange = "OFFSET_OUT_OF_RANGE";
 // first one is kept.
 class Answer {
  public:
-  Answer(std::string path, std::string body) : path_(std::move(path)), body_(std::move(body)) {}
+  Answer(std::string path, const std::string& body) : path_(std::move(path)), body_(body) {}
 
   // Calls `entry` with the first element of the list `name`.
   template <class Entry>

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <system_error>
 
 namespace queen::cli {
 
@@ -26,11 +27,13 @@ Result<std::unique_ptr<SharedHold>> hold_directory(const std::string& directory)
   const std::string path = directory + "/LOCK";
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0 && errno != ENOENT)
-    return Error{Errc::unavailable, fmt::format("{}: {}", path, std::strerror(errno)), errno};
+    return Error{Errc::unavailable, fmt::format("{}: {}", path, std::generic_category().message(errno)),
+                 errno};
   auto held = std::make_unique<SharedHold>(fd);
   if (fd < 0 || ::flock(fd, LOCK_SH | LOCK_NB) == 0) return held;
   if (errno != EWOULDBLOCK)
-    return Error{Errc::unavailable, fmt::format("locking {}: {}", path, std::strerror(errno)), errno};
+    return Error{Errc::unavailable,
+                 fmt::format("locking {}: {}", path, std::generic_category().message(errno)), errno};
   return Error{Errc::busy,
                fmt::format("{} is in use by a running node: stop the node, or look at a copy that "
                            "was made while it stood still",

@@ -39,7 +39,7 @@ struct HttpPoster::Handle {
   }
 };
 
-HttpPoster::HttpPoster(std::string base, std::string header)
+HttpPoster::HttpPoster(std::string base, const std::string& header)
     : base_(std::move(base)), handle_(std::make_unique<Handle>()) {
   handle_->header("Content-Type: application/json");
   handle_->header("Expect:");  // libcurl would wait for a 100 before a longer body

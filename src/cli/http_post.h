@@ -17,7 +17,7 @@ struct HttpReply {
 class HttpPoster {
  public:
   // `base` is http(s)://host[:port]; `header` is sent along when it is not empty.
-  HttpPoster(std::string base, std::string header);
+  HttpPoster(std::string base, const std::string& header);
   ~HttpPoster();
   HttpPoster(const HttpPoster&) = delete;
   HttpPoster& operator=(const HttpPoster&) = delete;

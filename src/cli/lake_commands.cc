@@ -50,6 +50,7 @@ struct OpenLake {
 };
 
 std::optional<std::string> variable(std::string_view name) {
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
   const char* value = std::getenv(std::string(name).c_str());
   return value == nullptr ? std::nullopt : std::optional<std::string>(value);
 }

@@ -125,6 +125,7 @@ int run(int argc, char** argv) {
 }  // namespace
 }  // namespace queen::cli
 
+// NOLINTNEXTLINE(bugprone-exception-escape): an unexpected exception should abort with a core dump
 int main(int argc, char** argv) {
   queen::disk::end_process_on_bus_errors();
   const int status = queen::cli::run(argc, argv);

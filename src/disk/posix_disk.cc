@@ -203,6 +203,7 @@ class PosixDisk final : public Disk {
     std::vector<DirEntry> entries;
     for (;;) {
       errno = 0;
+      // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has this stream
       const dirent* found = ::readdir(stream.get());
       if (found == nullptr && errno != 0) return failed("readdir", directory);
       if (found == nullptr) break;

@@ -120,7 +120,6 @@ Engine::PopId Engine::pop(PopRequest request, const TenantMax& max, PopDone done
     state.ready.emplace_back(
         [done = std::move(done), messages = std::move(messages)]() mutable { done(std::move(messages)); });
   } else {
-    const std::string group = request.group;
     state.park(queue, std::move(request), std::move(done), ticket);
     const State::Place place = state.places.at(ticket);
     // Whoever waits in the same line goes first.

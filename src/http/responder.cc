@@ -17,6 +17,7 @@ Response unanswered() {
 Responder::Responder(std::shared_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Responder::Responder(Responder&&) noexcept = default;
 
+// NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder& Responder::operator=(Responder&& other) noexcept {
   if (this == &other) return *this;
   if (impl_) send(unanswered());
@@ -24,6 +25,7 @@ Responder& Responder::operator=(Responder&& other) noexcept {
   return *this;
 }
 
+// NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder::~Responder() {
   if (impl_) send(unanswered());
 }

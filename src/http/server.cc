@@ -42,6 +42,7 @@ Error bind_error(const ServerSettings& settings, const ErrorCode& error) {
 class BeastServer final : public Server {
  public:
   BeastServer(ServerSettings settings, Clock& clock, Logger log);
+  // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
   ~BeastServer() override { BeastServer::stop(); }
 
   ErrorCode bind();

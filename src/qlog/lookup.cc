@@ -23,7 +23,7 @@ AppendPlace place_of(const IndexRecord& at) {
 // meanwhile.
 Result<std::optional<AppendHashes>> hashes_in(Shared& shared, Log& log, Pid pid, std::uint64_t offset,
                                               RecordRun& place) {
-  const std::optional<AppendHashes> none;
+  std::optional<AppendHashes> none;
   auto run = log.find({.pid = pid.value, .offset = offset}, 1);
   if (!run) return std::move(run).error();
   place = std::move(*run);

@@ -302,6 +302,7 @@ Status QueueLogsImpl::sync_logs(std::vector<std::shared_ptr<Log>> logs) {
     results[0] = logs[0]->sync();
   } else if (!logs.empty()) {
     std::vector<UniqueFunction<void()>> pieces;
+    pieces.reserve(logs.size());
     for (std::size_t i = 0; i < logs.size(); ++i)
       pieces.emplace_back([&result = results[i], log = logs[i]] { result = log->sync(); });
     runner_.run_all(std::move(pieces));

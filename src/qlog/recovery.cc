@@ -146,6 +146,7 @@ class Recovery {
   Status settle_all(std::vector<LogImage> images, std::uint64_t cut) {
     std::vector<Result<LogState>> results(images.size());
     std::vector<LogId> ids;
+    ids.reserve(images.size());
     for (const auto& image : images) ids.push_back(image.id);
     std::vector<std::uint64_t> cuts(images.size(), cut);
     if (planted(PlantedBug::qlog_forgets_a_cut)) {

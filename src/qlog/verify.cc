@@ -233,7 +233,7 @@ class Verification {
   }
 
   Status judge_removals() {
-    const Status whole = check_removals(input_.disk, input_.directory, input_.durable);
+    Status whole = check_removals(input_.disk, input_.directory, input_.durable);
     if (whole || whole.error().code != Errc::corrupt) return whole;
     return judge_.damage({"HD-29", removed_note_path(input_.directory), {}}, whole.error());
   }

@@ -57,7 +57,7 @@ struct MemoryStore::State {
   struct PendingFor;
 
   explicit State(Executor& on) : executor(on) {}
-  static void begin(const std::shared_ptr<State>& state, std::shared_ptr<Pending> pending);
+  static void begin(const std::shared_ptr<State>& state, const std::shared_ptr<Pending>& pending);
   static void due(const std::shared_ptr<State>& state, const std::shared_ptr<Pending>& pending);
   static void post_cancelled(State& state, const std::shared_ptr<Pending>& pending);
   std::optional<Failing> failure_of(Kind kind);
@@ -102,7 +102,7 @@ void MemoryStore::State::post_cancelled(State& state, const std::shared_ptr<Pend
   state.executor.post([pending] { pending->deliver(cancelled()); });
 }
 
-void MemoryStore::State::begin(const std::shared_ptr<State>& state, std::shared_ptr<Pending> pending) {
+void MemoryStore::State::begin(const std::shared_ptr<State>& state, const std::shared_ptr<Pending>& pending) {
   const std::lock_guard lock(state->mutex);
   ++state->calls[static_cast<std::size_t>(pending->kind)];
   if (!state->open) return post_cancelled(*state, pending);
@@ -257,7 +257,7 @@ void MemoryStore::resume() {
   state_->open = true;
 }
 
-void MemoryStore::fail_next(Kind kind, int count, S3Error error, Effect effect) {
+void MemoryStore::fail_next(Kind kind, int count, const S3Error& error, Effect effect) {
   const std::lock_guard lock(state_->mutex);
   auto& waiting = state_->failures[static_cast<std::size_t>(kind)];
   for (int i = 0; i < count; ++i) waiting.push_back({error, effect});

@@ -43,7 +43,7 @@ class MemoryStore final : public ObjectStore {
 
   // Faults. They are judged when an operation is due, in this order: hang, failure, refusal, lie.
   // The next `count` operations of `kind` end with `error`.
-  void fail_next(Kind kind, int count, S3Error error, Effect effect = Effect::none);
+  void fail_next(Kind kind, int count, const S3Error& error, Effect effect = Effect::none);
   // While set, every PUT ends with this status (503 is retriable, 403 is not); nullopt ends it.
   void refuse_puts(std::optional<int> status);
   // Every operation that begins from now on is due `us` after it began.

@@ -151,7 +151,7 @@ Task<std::optional<LookResult>> QueueTask::look(Lease& lease) {
 Task<bool> QueueTask::claim(Lease& lease) {
   auto claimed = co_await lease.claim();
   if (!claimed) {
-    const CallError error = claimed.error();
+    const CallError& error = claimed.error();
     co_await wait_after_failure(error);
     co_return false;
   }

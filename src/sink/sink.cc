@@ -36,7 +36,7 @@ HostParts host_parts(const SinkSettings& settings, SinkParts& parts, SinkNode& s
 
 class Manager final : public SinkManager {
  public:
-  Manager(SinkSettings settings, SinkParts parts, Executor& executor, Random& random, Logger log,
+  Manager(SinkSettings settings, SinkParts parts, Executor& executor, Random& random, const Logger& log,
           std::string version)
       : settings_(std::move(settings)),
         executor_(executor),

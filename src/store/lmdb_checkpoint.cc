@@ -10,6 +10,7 @@
 #include <atomic>
 #include <cerrno>
 #include <cstring>
+#include <system_error>
 
 #include "base/invariant.h"
 #include "store/detail/lmdb.h"
@@ -271,7 +272,7 @@ Status LmdbCheckpoint::write_row(MDB_txn* txn, MDB_dbi dbi, Keyspace keyspace, c
   if (const int code = mdb_put(txn, dbi, &key, &stored, MDB_RESERVE); code != 0)
     return error(code, "writing to");
   char* into = static_cast<char*>(stored.mv_data);
-  std::memcpy(into, row.value->data(), row.value->size());
+  row.value->copy(into, row.value->size());
   store_le(into + row.value->size(), row.checksum);
   return {};
 }
@@ -417,7 +418,8 @@ void LmdbCheckpoint::note_usage() {
 
 Status sync_directory(const std::string& directory) {
   const auto failed = [&] {
-    return Error{Errc::unavailable, fmt::format("syncing directory {}: {}", directory, std::strerror(errno)),
+    return Error{Errc::unavailable,
+                 fmt::format("syncing directory {}: {}", directory, std::generic_category().message(errno)),
                  errno};
   };
   const int fd = ::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -435,7 +437,8 @@ namespace detail {
 
 Result<std::unique_ptr<CheckpointFile>> open_lmdb(const std::string& directory, MapRule rule, Logger log) {
   if (::mkdir(directory.c_str(), 0750) != 0 && errno != EEXIST)
-    return Error{Errc::unavailable, fmt::format("making {}: {}", directory, std::strerror(errno)), errno};
+    return Error{Errc::unavailable,
+                 fmt::format("making {}: {}", directory, std::generic_category().message(errno)), errno};
   const std::string path = directory + "/data.mdb";
   const auto there = checkpoint_exists(directory);
   if (!there) return there.error();
@@ -465,7 +468,8 @@ Result<bool> checkpoint_exists(const std::string& directory) {
   const std::string path = directory + "/data.mdb";
   if (::stat(path.c_str(), &facts) == 0) return facts.st_size > 0;
   if (errno == ENOENT) return false;
-  return Error{Errc::unavailable, fmt::format("looking at {}: {}", path, std::strerror(errno)), errno};
+  return Error{Errc::unavailable,
+               fmt::format("looking at {}: {}", path, std::generic_category().message(errno)), errno};
 }
 
 Result<std::unique_ptr<CheckpointFile>> open_lmdb_checkpoint(const std::string& directory,

@@ -75,6 +75,7 @@ void append_delta_binary(Bytes& to, std::span<const std::int64_t> values) {
 
 Result<std::vector<std::int64_t>> read_delta_binary(BytesView bytes, std::uint32_t count) {
   ByteReader from(bytes);
+  // NOLINTNEXTLINE(misc-redundant-expression): each call consumes input
   const bool shape = read_varint(from) == kBlockDeltas && read_varint(from) == kMiniblocks;
   if (!shape || count == 0 || read_varint(from) != count) return damaged_deltas();
   std::vector<std::int64_t> values;

@@ -34,6 +34,7 @@ class Judge {
   // A sealed file is through. `damaged`: some of it could not be read.
   virtual void sealed_file(LogId, const FoundFile&, bool /*damaged*/) {}
   // Damage that a boot does not meet, and what is unusual.
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): overriders keep the text
   virtual void mention(Severity, const Place&, std::string) {}
 };
 

@@ -61,6 +61,7 @@ bool Judgement::go_on(UpkeepHost& host, ReclaimBudget& budget) {
     if (budget.spent()) return false;
     const auto runs = next_runs(std::min(kQuestionsMax, budget.look_ups_left));
     std::vector<Pid> pids;
+    pids.reserve(runs.size());
     for (const auto& run : runs) pids.push_back(run.pid);
     const auto partitions = host.look_up(pids);
     budget.look_ups_left -= pids.size();

@@ -138,7 +138,7 @@ std::string transport_advice(const ErrorScene& scene, Breakage breakage) {
   }
 }
 
-std::string with_advice(std::string sentence, const std::string& advice) {
+std::string with_advice(const std::string& sentence, const std::string& advice) {
   return advice.empty() ? sentence : sentence + "; " + advice;
 }
 

@@ -214,7 +214,7 @@ class PutCall final : public CallFor<PutDone> {
     S3Request request = request_for(Operation::multipart_abort);
     request.query = {{"uploadId", upload_id_}};
     send(std::move(request), 1, judge_status,
-         [this, error = std::move(error)](Reply) mutable { fail(std::move(error)); });
+         [this, error = std::move(error)](const Reply&) mutable { fail(std::move(error)); });
   }
 
   const std::string key_;

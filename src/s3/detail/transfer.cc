@@ -55,6 +55,7 @@ Transfer::~Transfer() {
 CURL* Transfer::prepare(const HttpSettings& settings, std::uint64_t id) {
   easy_ = curl_easy_init();
   INVARIANT(easy_ != nullptr, "libcurl gives no handle");
+  // NOLINTNEXTLINE(performance-no-int-to-ptr): libcurl only stores it
   set(easy_, CURLOPT_PRIVATE, reinterpret_cast<void*>(static_cast<std::uintptr_t>(id)));
   set(easy_, CURLOPT_ERRORBUFFER, error_text_);
   set(easy_, CURLOPT_URL, request_.url.c_str());

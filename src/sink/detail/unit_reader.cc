@@ -62,7 +62,7 @@ std::pair<std::string_view, std::optional<std::string_view>> split_port(std::str
 
 std::string read_endpoint(SettingReader& reader) {
   const std::string called = reader.name("QUEEN_S3_ENDPOINT");
-  const std::string raw = reader.required("QUEEN_S3_ENDPOINT");
+  std::string raw = reader.required("QUEEN_S3_ENDPOINT");
   if (raw.empty()) return raw;
   std::string value = raw;
   if (value.ends_with('/')) value.pop_back();

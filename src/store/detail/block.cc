@@ -47,7 +47,7 @@ BytesView external_value(const char* from) {
 }
 char* load_pointer(const char* from) {
   char* out = nullptr;
-  std::memcpy(&out, from, sizeof out);
+  std::memcpy(static_cast<void*>(&out), from, sizeof out);
   return out;
 }
 
@@ -321,7 +321,7 @@ void Block::insert(std::size_t index, BytesView key, BytesView value, std::uint6
   char* stored = append(header, {}, suffix);
   if (header.external) {
     char* outside = make_external(value);
-    std::memcpy(stored, &outside, sizeof outside);
+    std::memcpy(stored, static_cast<const void*>(&outside), sizeof outside);
   } else {
     copy(value, stored);
   }

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -126,9 +127,9 @@ class FileWalk {
 
 Status FileWalk::open() {
   fd_ = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd_ < 0) return damaged(std::strerror(errno), errno);
+  if (fd_ < 0) return damaged(std::generic_category().message(errno), errno);
   struct stat facts{};
-  if (::fstat(fd_, &facts) != 0) return damaged(std::strerror(errno), errno);
+  if (::fstat(fd_, &facts) != 0) return damaged(std::generic_category().message(errno), errno);
   if (!S_ISREG(facts.st_mode)) return damaged("it is not a file");
   file_bytes_ = static_cast<std::uint64_t>(facts.st_size);
   return {};
@@ -140,7 +141,7 @@ Status FileWalk::read_at(std::uint64_t offset, std::size_t bytes, Bytes& into) c
   while (done < bytes) {
     const ssize_t got = ::pread(fd_, into.data() + done, bytes - done, static_cast<off_t>(offset + done));
     if (got < 0 && errno == EINTR) continue;
-    if (got < 0) return damaged(std::strerror(errno), errno);
+    if (got < 0) return damaged(std::generic_category().message(errno), errno);
     if (got == 0) return damaged(fmt::format("it is truncated: it ends at byte {}", offset + done));
     done += static_cast<std::size_t>(got);
   }
