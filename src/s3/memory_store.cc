@@ -196,7 +196,7 @@ void MemoryStore::put(std::string key, std::shared_ptr<const Bytes> body, PutOpt
       for (std::uint64_t i = 0; i < gaps; ++i) hook();
     };
   }
-  State::begin(state_, std::move(pending));
+  State::begin(state_, pending);
 }
 
 void MemoryStore::get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) {
