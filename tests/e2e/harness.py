@@ -23,11 +23,6 @@ LAKE_SAMPLE = BINARY.parent / "lake_sample"
 TENANT = "00000000-0000-0000-0000-000000000001"
 
 
-# A test is one tenant that calls as fast as it can; the default rates are for tests of their own.
-FAST = {f"QUEEN_KV_{kind}_{what}": "1000000" for kind in ("READ", "WRITE") for what in ("RATE", "BURST")} | {
-    "QUEEN_EPHEMERAL_RATE": "1000000", "QUEEN_EPHEMERAL_BURST": "1000000"}
-
-
 def new_session() -> requests.Session:
     session = requests.Session()
     session.trust_env = False  # otherwise every call searches the environment for proxies and credentials
@@ -49,7 +44,7 @@ class Broker:
         plain = {k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}
         # The gate looks at the whole volume of the machine, which a test does not own.
         own = {"PORT": str(self.port), "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(self.directory),
-               "QUEEN_RAFT_DISK_HIGH_PCT": "100", **FAST}
+               "QUEEN_RAFT_DISK_HIGH_PCT": "100"}
         return {**plain, **own, **self.settings, **extra}
 
     def spawn(self, **extra: str) -> "Broker":

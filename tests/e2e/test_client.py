@@ -177,7 +177,7 @@ async def test_an_unacked_message_comes_again_after_its_lease(client):
 
 @with_client()
 async def test_a_nack_brings_the_message_back_at_once_and_the_budget_ends_it(client):
-    await make(client, "q", retry_limit=2)
+    await make(client, "q", retry_limit=2, retry_delay=0)
     await push(client, "q", {"data": 1})
     for attempt in range(1, 4):
         messages = await pinned(client, "q").pop()
@@ -323,7 +323,7 @@ async def test_a_group_in_mode_new_skips_the_backlog(client):
 
 @with_client()
 async def test_a_handler_that_fails_twice_is_called_three_times(client):
-    await make(client, "q", retry_limit=3)
+    await make(client, "q", retry_limit=3, retry_delay=0)
     await push(client, "q", *[{"data": n} for n in range(100)])
     calls: list[int] = []
 

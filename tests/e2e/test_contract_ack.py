@@ -74,7 +74,7 @@ TABLE = [
 @pytest.mark.parametrize("limit,dead,items,cursor,released,filed", TABLE)
 def test_the_worked_table(broker, limit, dead, items, cursor, released, filed):
     """5.2, A-1, A-2, A-5 to A-9."""
-    options(broker, retryLimit=limit, deadLetterQueue=dead, dlqAfterMaxRetries=dead)
+    options(broker, retryDelay=0, retryLimit=limit, deadLetterQueue=dead, dlqAfterMaxRetries=dead)
     got = leased(broker, leaseSeconds=60)
     rows = ack(broker, got, items)
     assert {r["leaseReleased"] for r in rows} == {released}
@@ -114,11 +114,12 @@ def test_b_ok_without_a_lease_id_keeps_the_lease(broker):
 
 
 def test_a_single_body_and_words_of_the_status(broker):
-    """5: both paths accept both bodies; an unknown word is `completed`."""
+    """5: both paths accept both bodies; an unknown status is 400 and an absent one is `completed`."""
     got = leased(broker)
     one = {"partitionId": got["partitionId"], "leaseId": got["leaseId"], "acknowledgments": []}
-    row = broker.post("/api/v1/ack/batch", {**one, "transactionId": "a", "status": "whatever"}).json()[0]
-    assert row["success"] and not row["leaseReleased"]
+    assert broker.post("/api/v1/ack/batch", {**one, "transactionId": "a", "status": "whatever"}).status_code == 400
+    row = broker.post("/api/v1/ack/batch", {**one, "transactionId": "a"}).json()[0]
+    assert row["success"] and not row["noop"] and not row["leaseReleased"]
     row = broker.post("/api/v1/ack", {**one, "transactionId": "b", "status": "DLQ", "error": None, "consumerGroup": None}).json()[0]
     assert row["dlq"] is True and row["leaseReleased"] is True
 
@@ -309,7 +310,7 @@ def test_random_acks_follow_the_rules(broker, limit, files):
     seed = 20260 + limit
     print("seed", seed)
     dice, ids, dead = random.Random(seed), "abcd", 0
-    options(broker, retryLimit=limit, deadLetterQueue=files, dlqAfterMaxRetries=files)
+    options(broker, retryDelay=0, retryLimit=limit, deadLetterQueue=files, dlqAfterMaxRetries=files)
     for case in range(60):
         part, counter = f"case{case}", 0
         broker.push([item(partition=part, transactionId=t) for t in ids])
@@ -377,7 +378,7 @@ def test_delivery_attempt(broker):
 
 def test_expiry_spends_no_budget(broker):
     """L-5, semantics suite 5."""
-    options(broker, retryLimit=2)
+    options(broker, retryDelay=0, retryLimit=2)
     leased(broker, "a", leaseSeconds=1)
     for _ in range(3):
         got = broker.pop("q", "p", leaseSeconds=1, wait="true", timeout=5000)
@@ -395,7 +396,8 @@ def test_retry_spends_no_budget(broker):
     for status in ["retry"] * 6 + ["failed"] * 4:
         row = ack(broker, got, [("a", status)])[0]
         filed.append(row["dlq"])
-        got = broker.pop("q", "p") or got
+        delayed = status == "failed" and not row["dlq"]
+        got = broker.pop("q", "p", wait="true" if delayed else "false") or got
     assert filed == [False] * 9 + [True] and counts(broker)["deadLetter"] == 1
 
 

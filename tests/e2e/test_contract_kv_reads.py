@@ -275,7 +275,8 @@ def test_changed_cursors_and_since(broker):
 def test_configure_shape(broker):
     """10.1: order of fields and of options; Q-3."""
     answer = broker.post("/api/v1/configure", {"queue": "meters", "namespace": "acme", "task": "read", "options": {"leaseTime": 30, "retryLimit": 5}})
-    shown = json.loads('{"priority":0,"leaseTime":30,"retryLimit":5,"retryDelay":1000,"maxSize":0,"maxQueueSize":0,"ttl":3600,"deadLetterQueue":true,'
+    shown = json.loads('{"priority":0,"leaseTime":30,"retryLimit":5,"retryDelay":1000,"maxDeliveries":0,'
+                       '"maxSize":0,"maxQueueSize":0,"ttl":3600,"deadLetterQueue":true,'
                        '"dlqAfterMaxRetries":true,"delayedProcessing":0,"windowBuffer":0,"windowBufferMaxSeconds":0,"retentionSeconds":0,"completedRetentionSeconds":0,'
                        '"retentionEnabled":false,"encryptionEnabled":false,"maxWaitTimeSeconds":0,"minPopWaitTime":0,"dedupWindowSeconds":3600,'
                        '"retentionSinkHold":"","retentionSinkHoldMaxSeconds":604800}')
@@ -352,7 +353,7 @@ def test_all_acked_is_zero_after_expiry_and_nack(broker):
     broker.push([item(), item()])
     broker.pop("q", leaseSeconds=1)
     broker.ack_all(broker.pop("q", wait="true", timeout=5000), status="failed")
-    broker.ack_all(broker.pop("q"))
+    broker.ack_all(broker.pop("q", wait="true", timeout=5000))
     assert counts(broker) == {"total": 2, "pending": 0, "processing": 0, "completed": 2, "deadLetter": 0}
 
 

@@ -376,7 +376,7 @@ def test_from_an_instant(broker):
     later = broker.fetch_all("q", "p")[1]["ts"]
     assert data_of(broker.pop("q", consumerGroup="b", subscriptionFrom=later, subscriptionMode="all")) == [1]
     assert broker.pop("q", consumerGroup="c", subscriptionFrom="NOW", subscriptionMode="all") is None
-    assert data_of(broker.pop("q", consumerGroup="d", subscriptionFrom="never", subscriptionMode="all")) == [0, 1]
+    assert broker.get("/api/v1/pop/queue/q", consumerGroup="d", subscriptionFrom="never", subscriptionMode="all").status_code == 400
     assert broker.pop("q", consumerGroup="e", subscriptionFrom="2099-01-01T00:00:00Z", subscriptionMode="all") is None
 
 
@@ -423,7 +423,7 @@ def test_conflation_refusals(broker):
     """4.1: without a group; with commit at delivery, naming both switches."""
     for query in ({"conflation": "true"}, {"conflation": "true", "consumerGroup": "g", "autoAck": "true"}):
         answer = broker.get("/api/v1/pop/queue/q", **query)
-        assert answer.status_code == 400 and list(answer.json()) == ["success", "error", "messages"]
+        assert answer.status_code == 400 and list(answer.json()) == ["success", "error", "code", "messages"]
     assert "commitOnDelivery" in answer.json()["error"] and "autoAck" in answer.json()["error"]
 
 

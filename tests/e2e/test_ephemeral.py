@@ -170,14 +170,14 @@ def test_a_nack_comes_back_at_once_with_attempts_2_and_is_given_up(shared, queue
     thread.join(20)
     second = out["value"]
     assert second[0]["attempts"] == 2 and second[0]["id"] == first[0]["id"]
-    assert ack(shared, queue, second, "nonsense") == ["acked"]
+    assert ack(shared, queue, second, "failed") == ["acked"]
     assert listed(shared, queue)["drops"] == {"bounds": 0, "ttl": 0, "retry": 1}
 
 
 def test_words_of_an_ack(shared, queue):
     push(shared, queue, *range(6))
     messages = pop(shared, queue, batch=6)
-    words = ["completed", "success", "acked", "ok", "retry", "other"]
+    words = ["completed", "success", "acked", "ok", "retry", "failed"]
     acks = [{"id": m["id"], "status": word, "error": {"any": 1}} for m, word in zip(messages, words)]
     answer = shared.post(f"{E}/ack", {"queue": queue, "acks": acks}).json()["results"]
     assert [r["outcome"] for r in answer] == ["acked"] * 4 + ["redelivered"] * 2

@@ -552,7 +552,7 @@ def test_a_position_of_a_transaction_shows_its_metadata_until_it_is_moved(broker
     # Beyond the end: nothing is behind the cursor.
     assert commit(offset=7)["offset"] == 7
     assert group_row(broker, "g", "q")["totalLag"] == 0
-    assert commit(offset=0) == {**entry, "offset": None}
+    assert commit(offset=0) == {**entry, "offset": 0, "metadata": ""}
     assert group_row(broker, "g", "q")["totalLag"] == 3
     assert commit(offset=None) == {**entry, "offset": None}
     assert group_row(broker, "g", "q") is None

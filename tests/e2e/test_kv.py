@@ -11,20 +11,13 @@ from harness import TENANT
 from kv_ops import applied_index, call, check, get, incr, kv, one, op, path, put, refusal, send
 from waiting import wait_until
 
-FAST = {"QUEEN_KV_WRITE_RATE": "100000", "QUEEN_KV_WRITE_BURST": "100000", "QUEEN_KV_READ_RATE": "100000", "QUEEN_KV_READ_BURST": "100000"}
-
-
-@pytest.fixture
-def broker(make_broker):
-    return make_broker(**FAST).start()
-
 
 # ---- the rules ------------------------------------------------------------------------------------------------
 
 
 def test_an_expired_row_is_nowhere_but_on_the_console(make_broker):
     """KV-1: reads, preconditions and checks; the sweep is off, and the row still stored."""
-    broker = make_broker(QUEEN_RAFT_KV_SWEEP_MS="3600000", **FAST).start()
+    broker = make_broker(QUEEN_RAFT_KV_SWEEP_MS="3600000").start()
     kv(broker, put("a", "old", ttlSeconds=1), put("b", "old", ttlSeconds=1), put("c", "old", ttlSeconds=1))
     assert one(broker, get("a"))["found"] is True
     time.sleep(1.1)
@@ -82,7 +75,7 @@ def test_deletes(broker):
 
 def test_a_delete_of_an_expired_row_takes_the_row_away(make_broker):
     """KV-5."""
-    broker = make_broker(QUEEN_RAFT_KV_SWEEP_MS="3600000", **FAST).start()
+    broker = make_broker(QUEEN_RAFT_KV_SWEEP_MS="3600000").start()
     one(broker, put(ttlSeconds=1))
     time.sleep(1.1)
     assert broker.get("/api/v1/resources/kv/namespaces").json() == {"namespaces": [{"namespace": "n", "keys": 1}]}
@@ -134,7 +127,7 @@ def test_what_is_no_number_is_not_counted(broker):
 
 def test_versions_only_rise_over_deletes_expiry_and_restarts(make_broker):
     """KV-9."""
-    broker = make_broker(**FAST).start()
+    broker = make_broker().start()
     seen = []
 
     def write(row):
@@ -274,7 +267,7 @@ def test_counters_are_exact_under_contention(broker):
 
 def test_answered_writes_survive_kills(make_broker):
     """KV-9, N-1: what was answered is there, whole, with its version."""
-    broker = make_broker(**FAST).start()
+    broker = make_broker().start()
     expected, draw = {}, random.Random(5)
     for _ in range(5):
         for _ in range(40):
@@ -293,7 +286,7 @@ def test_answered_writes_survive_kills(make_broker):
 
 @pytest.mark.on_disk
 def test_counters_that_were_answered_survive_a_kill_under_load(make_broker):
-    broker = make_broker(**FAST).start()
+    broker = make_broker().start()
     answered = [0] * 4
 
     def count(worker):
@@ -344,7 +337,7 @@ def test_the_order_of_refusals(broker):
 
 def test_ceilings_are_settings(make_broker):
     """1.6."""
-    broker = make_broker(QUEEN_KV_MAX_VALUE_BYTES="10", QUEEN_KV_MAX_OPS_PER_CALL="2", QUEEN_KV_MAX_KEYS_PER_CALL="3", **FAST).start()
+    broker = make_broker(QUEEN_KV_MAX_VALUE_BYTES="10", QUEEN_KV_MAX_OPS_PER_CALL="2", QUEEN_KV_MAX_KEYS_PER_CALL="3").start()
     assert one(broker, put(value="12345678"))["applied"] is True
     assert refusal(broker.post("/api/v1/kv", [put(value="123456789")]))[2] == "kv_value_too_large"
     assert refusal(send(broker, "PUT", path(), {"value": "123456789", "forever": True}))[2] == "kv_value_too_large"
@@ -354,7 +347,7 @@ def test_ceilings_are_settings(make_broker):
 
 def test_a_call_larger_than_an_entry_is_refused(make_broker):
     """1.6."""
-    broker = make_broker(QUEEN_RAFT_ENTRY_MAX_BYTES=str(1 << 20), QUEEN_KV_MAX_VALUE_BYTES=str(4 << 20), **FAST).start()
+    broker = make_broker(QUEEN_RAFT_ENTRY_MAX_BYTES=str(1 << 20), QUEEN_KV_MAX_VALUE_BYTES=str(4 << 20)).start()
     answer = broker.post("/api/v1/kv", [put(value="v" * (1 << 20))])
     assert refusal(answer) == (413, "payload_too_large", "too_large") and one(broker, get())["found"] is False
 
@@ -438,7 +431,7 @@ def test_refusals_of_the_console(broker, body, reason):
 
 
 def test_tenants_do_not_see_each_other(make_broker):
-    broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false", **FAST).start()
+    broker = make_broker(QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false").start()
     other = {"x-queen-tenant": "018f2b3c-0000-7000-8000-0000000000aa"}
     one(broker, put(value="mine"))
     assert requests.get(broker.url(path()), headers=other, timeout=10).json()["found"] is False
@@ -448,7 +441,7 @@ def test_tenants_do_not_see_each_other(make_broker):
 
 def test_expired_rows_are_swept_as_fast_as_they_expire(make_broker):
     """1.5: steps follow each other while there are more rows."""
-    broker = make_broker(QUEEN_RAFT_KV_SWEEP_LIMIT="50", **FAST).start()
+    broker = make_broker(QUEEN_RAFT_KV_SWEEP_LIMIT="50").start()
     for start in range(0, 2000, 250):
         kv(broker, *[put(f"k{i}", ttlSeconds=1) for i in range(start, start + 250)])
     wait_until(lambda: broker.get("/api/v1/resources/kv/namespaces").json()["namespaces"], lambda left: not left, seconds=15)

@@ -2,16 +2,7 @@
 
 import time
 
-import pytest
-
 from published_client import with_client
-
-FAST = {"QUEEN_KV_WRITE_RATE": "100000", "QUEEN_KV_WRITE_BURST": "100000", "QUEEN_KV_READ_RATE": "100000", "QUEEN_KV_READ_BURST": "100000"}
-
-
-@pytest.fixture
-def broker(make_broker):
-    return make_broker(**FAST).start()
 
 
 # ---- the acceptance list, with the published client ---------------------------------------------------------------

@@ -10,13 +10,7 @@ import requests
 
 from published_client import with_client
 
-FAST = {"QUEEN_KV_WRITE_RATE": "100000", "QUEEN_KV_WRITE_BURST": "100000", "QUEEN_KV_READ_RATE": "100000", "QUEEN_KV_READ_BURST": "100000"}
 STAMP = re.compile(r"^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{0,5}[1-9])?\+00:00$")
-
-
-@pytest.fixture
-def broker(make_broker):
-    return make_broker(**FAST).start()
 
 
 def call(broker, *ops):
@@ -180,7 +174,7 @@ def test_operations_of_a_call_are_independent_and_one_write(broker):
 
 def test_a_later_holder_has_a_higher_token_also_after_a_kill(make_broker):
     """LK-9."""
-    broker = make_broker(**FAST).start()
+    broker = make_broker().start()
     tokens = []
     for turn in range(4):
         got = one(broker, "acquire", owner=f"o{turn}", ttlSeconds=1 if turn % 2 else 60)
@@ -196,7 +190,7 @@ def test_a_later_holder_has_a_higher_token_also_after_a_kill(make_broker):
 
 
 def test_a_held_lock_survives_a_kill(make_broker):
-    broker = make_broker(**FAST).start()
+    broker = make_broker().start()
     got = one(broker, "acquire", owner="me")
     broker.kill9()
     broker.start()
@@ -270,7 +264,7 @@ def test_the_lifetime_counts_from_the_write(broker):
 
 
 def test_a_closed_disk_gate_takes_no_acquire_and_lets_go(make_broker):
-    broker = make_broker(QUEEN_RAFT_DISK_HIGH_PCT="100", **FAST).start()
+    broker = make_broker(QUEEN_RAFT_DISK_HIGH_PCT="100").start()
     got = one(broker, "acquire", "held")
     broker.kill9()
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")

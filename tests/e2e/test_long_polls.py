@@ -123,6 +123,7 @@ def test_a_worker_that_waits_gets_what_another_lets_expire(broker):
 @pytest.mark.parametrize("status", ["retry", "failed"])
 def test_a_message_that_is_given_back_wakes_who_waits(broker, status):
     """W-4: a released lease."""
+    broker.post("/api/v1/configure", {"queue": "q", "options": {"retryDelay": 0}})
     broker.push([{"queue": "q", "partition": "p", "transactionId": "a", "payload": 1}])
     held = broker.pop("q")
     got = []

@@ -263,7 +263,7 @@ def test_fetch_waits_for_an_append(broker):
 
 
 def test_nack_budget_and_dead_letter(broker):
-    broker.post("/api/v1/configure", {"queue": "q", "options": {"retryLimit": 1}})
+    broker.post("/api/v1/configure", {"queue": "q", "options": {"retryLimit": 1, "retryDelay": 0}})
     broker.push([{"queue": "q", "partition": "p", "transactionId": "t", "payload": 1}])
     first = broker.ack_all(broker.pop("q"), status="failed")[0]
     assert (first["success"], first["dlq"], first["leaseReleased"]) == (True, False, True)

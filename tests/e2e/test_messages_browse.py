@@ -180,7 +180,7 @@ def test_shape_of_the_detail(broker):
     assert (body["status"], body["errorMessage"], body["retryCount"], body["queueConfig"]["leaseTime"]) == ("processing", None, 0, 30)
     group = body["consumerGroups"][0]
     assert (group["name"], group["committed"], group["consumed"]) == ("g", -1, False) and group["leaseExpiresAt"]
-    assert len(body["queueConfig"]) == 21 and body["mode"] == {"hasQueueMode": False, "busGroupsCount": 1, "type": "bus"}
+    assert len(body["queueConfig"]) == 22 and body["mode"] == {"hasQueueMode": False, "busGroupsCount": 1, "type": "bus"}
     assert re.fullmatch("[0-9a-f-]{36}", body["partitionId"])
     assert detail(broker, body["partitionId"], "t/1").json() == body
 
@@ -192,7 +192,7 @@ def test_failures_show_in_the_detail(broker):
     ack = {"transactionId": "t", "partitionId": message["partitionId"], "leaseId": message["leaseId"], "status": "failed", "error": "no meter"}
     broker.post("/api/v1/ack", ack)
     assert detail(broker, message["partitionId"], "t").json()["retryCount"] == 1
-    message = broker.pop("q")["messages"][0]
+    message = broker.pop("q", wait="true", timeout=5000)["messages"][0]
     broker.post("/api/v1/ack", {**ack, "leaseId": message["leaseId"], "status": "dlq"})
     body = detail(broker, message["partitionId"], "t").json()
     assert (body["status"], body["errorMessage"]) == ("dead_letter", "no meter")

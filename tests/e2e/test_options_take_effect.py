@@ -4,7 +4,6 @@ import time
 
 import pytest
 
-from harness import FAST
 from waiting import wait_until
 
 
@@ -80,8 +79,7 @@ def test_repeated_expiry_is_logged_and_counted_without_max_deliveries(broker):
     wait_until(lambda: "lease_expired_repeatedly" in broker.log())
 
 
-def test_the_default_tenant_has_no_rate_limit_by_default(make_broker):
-    broker = make_broker(**dict.fromkeys(FAST, "")).start()
+def test_the_default_tenant_has_no_rate_limit_by_default(broker):
     put = [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]
     assert {broker.post("/api/v1/kv", put).status_code for _ in range(1500)} == {200}
     for n in range(3):

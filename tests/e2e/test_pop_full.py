@@ -376,18 +376,14 @@ def test_a_client_that_never_reads_loses_its_connection_and_gives_its_leases_bac
 # ---- admission before the body (3.3) ----
 
 
-def test_a_push_that_waits_for_room_is_not_read(make_broker):
-    """One slow uploader holds the room; another large push waits without being read and is then refused."""
-    broker = make_broker(QUEEN_RAFT_ADMIT_MAX_MB="1", QUEEN_RAFT_ADMIT_HOLD_MS="1000").start()
+def test_a_stalled_upload_gets_408_when_another_push_needs_its_memory(make_broker):
+    broker = make_broker(QUEEN_HTTP_BODY_BUDGET_MB="1").start()
     body = json.dumps({"items": [{"queue": "q", "payload": "x" * 3_000_000}]}).encode()
     head = f"POST /api/v1/push HTTP/1.1\r\nHost: q\r\nContent-Length: {len(body)}\r\n\r\n".encode()
-    with socket.create_connection(("127.0.0.1", broker.port)) as slow:
-        slow.sendall(head + body[:20_000])
+    with socket.create_connection(("127.0.0.1", broker.port), timeout=20) as slow:
+        slow.sendall(head + body[:2_000_000])
         broker.wait_read(slow)
-        refused = broker.post("/api/v1/push", body)
-        assert refused.status_code == 429 and refused.json()["code"] == "overloaded" and "Retry-After" in refused.headers
-        slow.sendall(body[20_000:])
-        assert slow.recv(4096).startswith(b"HTTP/1.1 201")
-    broker.session.close()
+        assert broker.post("/api/v1/push", body).status_code == 201
+        assert slow.recv(4096).startswith(b"HTTP/1.1 408")
     assert broker.post("/api/v1/push", body).status_code == 201
     assert len(broker.fetch_all("q", "Default")) == 2

@@ -6,7 +6,6 @@ import tempfile
 import time
 
 import pytest
-import requests
 from harness import Broker
 from waiting import wait_until
 
@@ -35,7 +34,7 @@ def put(key, value=1):
 
 def kv(broker, *ops, tenant=None):
     headers = {"x-queen-tenant": tenant} if tenant else {}
-    return requests.post(broker.url("/api/v1/kv"), json=list(ops), headers=headers, timeout=10)
+    return broker.session.post(broker.url("/api/v1/kv"), json=list(ops), headers=headers, timeout=10)
 
 
 def test_switches_pause_kv_and_survive_a_restart(make):
@@ -60,12 +59,15 @@ def test_switches_pause_kv_and_survive_a_restart(make):
 
 
 @pytest.mark.serial
-def test_the_default_rates_hold_for_everybody(make):
-    broker = make(**{name: "" for name in RATES})
+@pytest.mark.parametrize("tenant,rate,settings", [
+    (TENANT, 100, {"QUEEN_TENANCY_HEADER": "true", "QUEEN_KV_TRUSTED_PROXY": "true", "QUEEN_KV_REQUIRE_GRANT": "false"}),
+    (None, 1, {"QUEEN_KV_WRITE_RATE": "1"})], ids=["named", "default"])
+def test_rates_limit_a_named_tenant_always_and_the_default_tenant_when_set(make, tenant, rate, settings):
+    broker = make(**settings)
     began = time.monotonic()
-    answers = [kv(broker, {"op": "delete", "ns": "n", "key": "k"}) for _ in range(400)]
+    answers = [kv(broker, {"op": "delete", "ns": "n", "key": "k"}, tenant=tenant) for _ in range(400)]
     passed = sum(answer.status_code == 200 for answer in answers)
-    assert 200 <= passed <= 200 + 100 * (time.monotonic() - began) + 2
+    assert 200 <= passed <= 200 + rate * (time.monotonic() - began) + 2
     refused = [answer for answer in answers if answer.status_code != 200]
     for answer in refused:
         assert (answer.status_code, answer.json()["error"], answer.headers["Retry-After"]) == (429, "rate_limited", "1")

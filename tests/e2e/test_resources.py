@@ -193,7 +193,7 @@ def nothing_left(broker, group):
 
 def test_all_acked_is_zero_everywhere(broker):
     """HD-37: after expiry, nack, dead letter, and over a restart."""
-    broker.post("/api/v1/configure", {"queue": "q", "options": {"retryLimit": 1}})
+    broker.post("/api/v1/configure", {"queue": "q", "options": {"retryLimit": 1, "retryDelay": 0}})
     broker.push([item(partition=p, payload=n) for p in "ab" for n in range(3)])
     group = {"consumerGroup": "g", "subscriptionMode": "all", "partitions": 2, "batch": 100}
     broker.pop("q", leaseSeconds=1, **group)

@@ -253,7 +253,7 @@ def test_a_nack_brings_the_messages_back_and_keeps_the_rest(broker):
     """ST-11."""
     query = query_of(broker)
     push(broker, 3)
-    for status in ("failed", "retry", "whatever"):
+    for status in ("retry", "dlq", "failed"):
         partition, lease, data = take(broker)
         assert data == [0, 1, 2]
         body = committed(broker, query, partition, state_ops=[upsert(status, 1)], ack=ack(lease, 3, status))

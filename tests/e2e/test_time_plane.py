@@ -32,6 +32,7 @@ def conflating(broker, queue, **more):
 
 
 def test_a_nack_of_a_conflated_message_brings_the_newest_then(broker, queue):
+    configure(broker, queue, retryDelay=0)
     push(broker, queue, 1, 2, 3)
     first = conflating(broker, queue)
     assert data(first) == [3] and first["messages"][0]["deliveryAttempt"] == 1

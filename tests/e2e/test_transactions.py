@@ -306,7 +306,7 @@ def counts(broker, queue):
 
 def test_statuses_keep_their_meaning(broker):
     """T-3, semantics 12, ruling message plane 4: `retry` costs no budget, `dlq` files at once, `failed` counts; `dlq` says what happened."""
-    broker.post("/api/v1/configure", {"queue": "in", "options": {"retryLimit": 1}})
+    broker.post("/api/v1/configure", {"queue": "in", "options": {"retryLimit": 1, "retryDelay": 0}})
     message = leased(broker)[0]
     for _ in range(5):
         assert commit(broker, operations=[ack_of(message, status="retry")])[0]["dlq"] is False

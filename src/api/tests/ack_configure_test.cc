@@ -44,7 +44,7 @@ TEST(AckParse, LetsANonEmptyBatchHideTheSingleFields) {
   const auto parsed = parse_ack(
       R"({"transactionId":9,"consumerGroup":"","acknowledgments":[{"transactionId":"a","partitionId":"x","leaseId":null,"status":null,"error":null},
           {"transactionId":"b","partitionId":"1","status":"Retry"},{"transactionId":"c","partitionId":"1","status":"dlq","consumerGroup":"no"},
-          {"transactionId":"d","partitionId":"1","status":"done"}]})");
+          {"transactionId":"d","partitionId":"1","status":"ok"}]})");
   ASSERT_TRUE(parsed);
   EXPECT_EQ(parsed->group, machine::kQueueMode);
   std::vector<Status> statuses;

@@ -86,8 +86,7 @@ TEST(PopParameters, ReadTheSubscription) {
   EXPECT_EQ(from.mode, Mode::timestamp);
   EXPECT_EQ(iso_micros(from.from_us), "2031-04-05T06:07:08.123000Z");
   EXPECT_TRUE(command({{"subscriptionFrom", "NOW"}}).subscription.from_now);
-  EXPECT_EQ(command({{"subscriptionMode", "all"}, {"subscriptionFrom", "soon"}}).subscription.mode,
-            Mode::all);
+  EXPECT_FALSE(parse({{"subscriptionMode", "all"}, {"subscriptionFrom", "soon"}}));
 }
 
 TEST(PopParameters, LeaveToTheAutopilotWhatWasNotSent) {

@@ -235,7 +235,7 @@ TEST(StreamsCycle, BecomesOneCommand) {
                                                                             {"ok", true},
                                                                             {"", true},
                                                                             {"failed", false},
-                                                                            {"Completed", false}}) {
+                                                                            {"Completed", true}}) {
     rig.post(handle_streams_cycle, body(R"("ack":{"status":")" + status + R"("})"));
     EXPECT_EQ(cycle_of(rig).ack->completed, ok) << status;
   }

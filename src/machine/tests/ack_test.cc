@@ -229,7 +229,7 @@ TEST_F(Ack, ReleaseForRedeliveryIsNotRemembered) {
 }
 
 TEST_F(Ack, FilesAfterTheWholeBudgetAndCountsAttempts) {
-  node.configure({{"retryLimit", 2}});
+  node.configure({{"retryLimit", 2}, {"retryDelay", 0}});
   const Pid pid = node.push("p", {"a"}).pid;
   for (std::uint32_t attempt = 1; attempt <= 3; ++attempt) {
     const auto claims = node.pop().claims;
@@ -242,7 +242,7 @@ TEST_F(Ack, FilesAfterTheWholeBudgetAndCountsAttempts) {
 }
 
 TEST_F(Ack, ExpiryNeverSpendsTheBudget) {
-  node.configure({{"retryLimit", 1}});
+  node.configure({{"retryLimit", 1}, {"retryDelay", 0}});
   const Pid pid = node.push("p", {"a"}).pid;
   for (int i = 0; i < 4; ++i) {
     ASSERT_EQ(node.pop().claims.size(), 1U);

@@ -205,7 +205,7 @@ TEST(Rows, RefuseALeftoverByte) {
 
 TEST(Rows, RefuseUnknownVersions) {
   for (const Kind& one : kinds()) {
-    for (const char version : {'\0', '\5', '\xFF'}) {
+    for (const char version : {'\0', '\6', '\xFF'}) {
       Bytes bytes = one.bytes;
       bytes[0] = version;
       EXPECT_FALSE(one.accepts(bytes)) << one.name;

@@ -77,7 +77,7 @@ def test_a_lease_that_is_gone_is_not_renewed(broker, queue, how):
 
 def test_an_extension_changes_no_cursor_counter_or_attempt(broker, queue):
     """X-4."""
-    wire.configure(broker, queue, retryLimit=1)
+    wire.configure(broker, queue, retryLimit=1, retryDelay=0)
     wire.push(broker, queue, "a", "b")
     wire.ack(broker, broker.pop(queue)["messages"], "failed")
     got = broker.pop(queue, leaseSeconds=1)

@@ -43,12 +43,10 @@ def test_retries_file_nothing_and_failures_do(broker, queue):
     for _ in range(6):
         assert wire.acked(wire.ack(broker, broker.pop(queue)["messages"], "retry"))
     assert wire.dead_letters(broker, queue) == []
-    failures = 0
-    while (got := broker.pop(queue)) is not None:
-        assert wire.acked(wire.ack(broker, got["messages"], "failed"))
-        failures += 1
-        assert failures <= 4
-    assert failures == 4 and [letter["data"] for letter in wire.dead_letters(broker, queue)] == ["m"]
+    for failure in range(1, 5):
+        [result] = wire.ack(broker, broker.pop(queue, wait="true")["messages"], "failed")
+        assert result["success"] is True and result["dlq"] is (failure == 4)
+    assert broker.pop(queue) is None and [letter["data"] for letter in wire.dead_letters(broker, queue)] == ["m"]
 
 
 def test_a_dlq_ack_files_on_the_first_delivery(broker, queue):
@@ -62,7 +60,7 @@ def test_a_dlq_ack_files_on_the_first_delivery(broker, queue):
 
 def test_expiries_spend_nothing_of_the_budget(broker, queue):
     """Semantics 5."""
-    wire.configure(broker, queue, leaseTime=1, retryLimit=2)
+    wire.configure(broker, queue, leaseTime=1, retryLimit=2, retryDelay=0)
     leased(broker, queue, "m")
     for _ in range(4):
         assert redelivered(broker, queue) == ["m"]
