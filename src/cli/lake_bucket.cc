@@ -2,6 +2,7 @@
 
 #include <charconv>
 #include <future>
+#include <utility>
 
 #include "base/text.h"
 
@@ -24,6 +25,14 @@ Error unavailable(const s3::S3Error& error) {
 }
 
 }  // namespace
+
+LakeBucket::LakeBucket(s3::ObjectStore& store, sink::LakePath path) : store_(store), path_(std::move(path)) {
+  const auto full = sink::unshortened(path_);
+  if (!full) return;
+  if (const auto first = window_above(0); !first || *first) return;
+  sink::LakePath shortened = std::exchange(path_, *full);
+  if (const auto first = window_above(0); !first || !*first) path_ = std::move(shortened);
+}
 
 Result<std::optional<Bytes>> LakeBucket::get(const std::string& key, std::uint64_t bytes_max) {
   auto outcome =

@@ -21,7 +21,9 @@ inline constexpr std::uint64_t kObjectBytesMax = 6ULL << 30;
 class LakeBucket {
  public:
   // `store` outlives it; its outcomes must not come from the calling thread's own executor.
-  LakeBucket(s3::ObjectStore& store, sink::LakePath path) : store_(store), path_(std::move(path)) {}
+  // For a queue whose name is shortened in keys, lists the bucket to see whether an earlier version wrote it
+  // in full.
+  LakeBucket(s3::ObjectStore& store, sink::LakePath path);
 
   const sink::LakePath& path() const { return path_; }
   // Nothing: no such key. More errors: corrupt (larger than `bytes_max`).
@@ -35,7 +37,7 @@ class LakeBucket {
 
  private:
   s3::ObjectStore& store_;
-  const sink::LakePath path_;
+  sink::LakePath path_;
 };
 
 // The number in the name of a data object, `…/w-<k>-…`; nothing for any other key.

@@ -46,8 +46,10 @@ bool LakeObjects::right_key(const sink::Manifest& manifest, const sink::Manifest
   const sink::PartitionRun* run = object.run ? &*object.run : nullptr;
   for (const sink::Align align : {sink::Align::hour, sink::Align::day, sink::Align::none}) {
     if (align_ && *align_ != align) continue;
-    if (object.key == sink::data_key(bucket_.path(), align, manifest.bounds, lake::extension(kind), run))
-      return true;
+    for (const auto names : {sink::LongNames::shortened, sink::LongNames::full})
+      if (object.key ==
+          sink::data_key(bucket_.path(), align, manifest.bounds, lake::extension(kind), run, names))
+        return true;
   }
   return false;
 }
@@ -56,7 +58,7 @@ void LakeObjects::check_list(const sink::Manifest& manifest, lake::Kind kind) {
   const bool merged = manifest.layout == sink::name_of(sink::Layout::merged);
   if (!merged && manifest.layout != sink::name_of(sink::Layout::per_partition))
     tell("manifest", manifest, "", fmt::format("the layout {} is none", json_string(manifest.layout)));
-  if (manifest.objects.empty() || (merged && manifest.objects.size() != 1))
+  if ((manifest.objects.empty() && manifest.lost.empty()) || (merged && manifest.objects.size() != 1))
     tell("manifest", manifest, "", fmt::format("it names {} objects", manifest.objects.size()));
   std::uint64_t records = 0, bytes = 0;
   for (const sink::ManifestObject& object : manifest.objects) {

@@ -8,6 +8,7 @@
 #include "base/text.h"
 #include "machine/detail/lookup.h"
 #include "machine/detail/streams_rows.h"
+#include "machine/sink_keys.h"
 
 namespace queen::machine {
 
@@ -90,7 +91,7 @@ Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optio
 std::optional<std::int64_t> sink_end_us(const View& view, std::string_view tenant, std::string_view queue,
                                         const store::QueueRow& row, std::int64_t now_us) {
   if (row.retention_sink_hold.empty()) return std::nullopt;
-  const std::string name = "s3:" + row.retention_sink_hold + ":" + percent_encode_name(queue) + ":committed";
+  const std::string name = sink_document_key(row.retention_sink_hold, queue, "committed");
   const auto bytes = view.get(Keyspace::kv, store::kv_key(tenant, kSinkNamespace, name));
   if (!bytes) return std::nullopt;
   const auto pointer = store::KvRow::decode(*bytes);

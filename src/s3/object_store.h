@@ -99,6 +99,9 @@ struct Attempt {
   std::string_view op;  // `put`, `multipart_create`, `multipart_part`, `multipart_complete`,
                         // `multipart_abort`, `head`, `get`, `list`; a literal
   int status = 0;       // HTTP, 0 = no answer
+  // Both are borrowed until the callback returns.
+  std::string_view key = {};       // empty for a listing
+  const S3Error* error = nullptr;  // null on success
 };
 
 struct ClientSettings {

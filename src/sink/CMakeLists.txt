@@ -14,6 +14,7 @@ queen_add_module(sink
   memory_budget.cc
   metrics.cc
   object_builder.cc
+  offset_range.cc
   pace.cc
   placement.cc
   presence.cc
@@ -28,6 +29,7 @@ queen_add_module(sink
   sink_world.cc
   start_line.cc
   status.cc
+  stored_window.cc
   tenant_document.cc
   tenant_sinks.cc
   window_engine.cc
@@ -57,6 +59,7 @@ if(BUILD_TESTING)
     tests/task_layouts_test.cc
     tests/task_manager_test.cc
     tests/task_placement_test.cc
+    tests/task_recovery_test.cc
     tests/task_tenants_test.cc
     tests/task_test.cc
     tests/tenant_document_test.cc

@@ -50,6 +50,7 @@ class AsyncPermits {
     AsyncPermits& owner_;
   };
   Awaiter take() { return Awaiter(*this); }
+  bool available() const { return free_ > 0; }
 
  private:
   // The permit goes straight to the first waiter, so that nobody who comes later takes it away.

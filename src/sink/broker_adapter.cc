@@ -83,6 +83,7 @@ class Caller {
                                  .last_offset = partition.last_offset,
                                  .log_start = partition.log_start,
                                  .last_write_at = partition.last_write_at});
+    if (request.with_queue_created_at && page.error.empty()) page.queue_created_at = created_at(queue);
     return page;
   }
 
@@ -105,6 +106,13 @@ class Caller {
   const std::string& tenant() const { return tenant_; }
 
  private:
+  std::optional<std::int64_t> created_at(const std::string& name) {
+    for (const auto& queue : broker_.queues(tenant_, broker::QueueDetail::names).queues) {
+      if (queue.name == name) return queue.row.created_at;
+    }
+    return std::nullopt;
+  }
+
   static CallOutcome<machine::KvOutcome> kv_outcome(broker::Answer<machine::Outcome> answer) {
     if (!answer) return tl::unexpected(call_error_of(answer.error()));
     if (!answer->code.empty())

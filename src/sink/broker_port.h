@@ -69,6 +69,7 @@ struct ChangedRequest {
   std::optional<std::int64_t> since_us;  // nothing = every partition
   std::string after;                     // cursor of the page before; empty = the first page
   std::uint32_t limit = 1000;            // 1..1000
+  bool with_queue_created_at = false;    // costs a scan of the tenant's queues
 };
 struct ChangedRow {
   std::string name;
@@ -81,7 +82,8 @@ struct ChangedPage {
   std::string error;           // empty, kErrorUnknown or kErrorBadCursor
   std::int64_t safe_time = 0;  // µs; read before the rows, in the same store read
   std::vector<ChangedRow> partitions;
-  std::optional<std::string> next;  // nothing on the last page
+  std::optional<std::string> next;                    // nothing on the last page
+  std::optional<std::int64_t> queue_created_at = {};  // µs; if requested and the queue exists
 };
 
 // Thread-safe. Every call returns at once and gives exactly one outcome to `done`, on an unspecified thread.

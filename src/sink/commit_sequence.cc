@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "base/invariant.h"
@@ -22,6 +23,27 @@ RunStop crashed(CrashPoint point) {
   return {QueueState::crashed, std::string(name_of(point))};
 }
 
+// Adds the objects kept from an earlier attempt, and leaves in `lost` only the records that are in no object.
+void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
+                         const std::map<std::string, StoredObject>& kept) {
+  OffsetRanges present;
+  for (const auto& [partition, object] : kept) {
+    add_object(manifest, object.entry);
+    append_ranges(present, object.offsets);
+    if (!object.min_ts) continue;
+    manifest.min_ts = std::min(manifest.min_ts.value_or(*object.min_ts), *object.min_ts);
+    manifest.max_ts = std::max(manifest.max_ts, object.max_ts);
+  }
+  manifest.lost = subtract(manifest.lost, present);
+  append_ranges(present, offsets_of(*action.plan));
+  std::set<std::string_view> partitions;
+  for (const OffsetRange& range : present) partitions.insert(range.partition);
+  manifest.partitions = partitions.size();
+  // The log alone does not show what is missing before its start, or from a deleted partition.
+  if (const auto& details = action.redo->details)
+    append_ranges(manifest.lost, subtract(subtract(details->offsets, present), manifest.lost));
+}
+
 }  // namespace
 
 void CommitSequence::restored(const Restored& restored) {
@@ -31,7 +53,7 @@ void CommitSequence::restored(const Restored& restored) {
 }
 
 void CommitSequence::adopt(const Manifest& manifest) {
-  finished_ = Finished{.manifest = manifest_key(context_.path, manifest.bounds.k),
+  finished_ = Finished{.manifest = manifest_key(context_.redo_path, manifest.bounds.k),
                        .format = lake::parse_format(manifest.format).value_or(lake::Format::jsonl),
                        .records = manifest.records,
                        .bytes = manifest.bytes,
@@ -82,12 +104,25 @@ Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char
   }
 }
 
-Task<std::optional<RunStop>> CommitSequence::write_intent(WindowBounds bounds) {
+Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
+  auto version = co_await fenced_put("kv start", start_key(context_.world.unit.sink, context_.queue),
+                                     encode_start(t_start), 0);
+  if (!version) co_return std::move(version.error());
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   context_.set_state(QueueState::intent);
   const WindowFormat format = running_format();
   const std::string writer = lake::writer_string(format.kind, context_.world.version);
   const std::string key = intent_key(context_.world.unit.sink, context_.queue);
-  const std::string value = encode(make_intent(bounds, format, writer));
+  Intent intent = make_intent(action.bounds, format, writer);
+  intent.details = IntentDetails{.bucket = context_.world.unit.bucket,
+                                 .prefix = context_.path.prefix,
+                                 .align = std::string(name_of(context_.world.unit.align)),
+                                 .records = action.records,
+                                 .offsets = std::move(action.offsets)};
+  const std::string value = encode(intent);
   auto version = co_await fenced_put("kv intent", key, value, intent_version_);
   if (!version) co_return std::move(version.error());
   intent_version_ = *version;
@@ -120,11 +155,10 @@ Task<std::optional<RunStop>> CommitSequence::put_until_done(std::string key,
 }
 
 Task<Result<BuiltObject>> CommitSequence::build(std::shared_ptr<const WindowPlan> plan, std::size_t index,
-                                                WindowFormat format) {
+                                                ObjectFrame frame) {
   using Value = Result<BuiltObject>;
   Executor& builder = context_.world.builder();
   auto start = [&](UniqueFunction<void(Value)> done) {
-    ObjectFrame frame{format, context_.path, context_.world.unit.align, context_.world.version};
     auto job = [plan, index, frame = std::move(frame), done = std::move(done)]() mutable {
       done(guarded([&] { return build_object(*plan, index, frame); }));
     };
@@ -134,19 +168,24 @@ Task<Result<BuiltObject>> CommitSequence::build(std::shared_ptr<const WindowPlan
   co_return co_await awaiter;
 }
 
-Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, WindowFormat format) {
+Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
+  const WindowFormat format = upload.frame.format;
   const SinkWorld& world = context_.world;
   Manifest manifest = begin_manifest(*action.plan, format, world.unit.sink, context_.path,
                                      lake::writer_string(format.kind, world.version));
+  if (action.redo) add_earlier_attempt(manifest, action, upload.kept);
+  const bool merged = format.layout == Layout::merged;
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
-    auto built = co_await build(action.plan, index, format);
+    if (upload.kept.contains(merged ? "" : action.plan->partitions[index].name)) continue;
+    auto built = co_await build(action.plan, index, upload.frame);
     if (!built)
       co_return RunStop{QueueState::failed, fmt::format("queue {}: {}", context_.queue, built.error().what)};
     if (index + 1 == count) {
       action.plan.reset();
-      context_.report_memory(context_.row.buffered_bytes);
+      // Only the objects in the slots of the node are outside the budget.
+      context_.report_memory(context_.row.buffered_bytes + (upload.reserved_slot ? built->entry.bytes : 0));
     }
     const std::string key = built->entry.key;
     auto stop = co_await put_until_done(key, std::move(built->body), std::move(built->content_type));
@@ -154,15 +193,18 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Wi
     add_object(manifest, std::move(built->entry));
     if (index == 0 && crash_here(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
-  co_return co_await put_manifest(std::move(manifest), format);
+  if (!merged)
+    std::ranges::sort(manifest.objects, {},
+                      [](const ManifestObject& object) { return std::string_view(object.run->partition); });
+  co_return co_await put_manifest(std::move(manifest), upload.frame);
 }
 
-Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, WindowFormat format) {
+Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectFrame frame) {
   manifest.committed_at_us = context_.world.executor.clock().wall_us();
-  const std::string key = manifest_key(context_.path, manifest.bounds.k);
+  const std::string key = manifest_key(frame.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
   const Finished done{.manifest = key,
-                      .format = format.kind.format,
+                      .format = frame.format.kind.format,
                       .records = manifest.records,
                       .bytes = manifest.bytes,
                       .lost = manifest.lost};
@@ -187,19 +229,57 @@ Task<void> CommitSequence::spread_boundary(const UploadAction& action) {
   co_await context_.interrupt.pause(spread_us(context_.world.random, kBoundarySpreadUs));
 }
 
+Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bounds, Align align,
+                                                                 Upload& upload) {
+  auto keys = co_await list_keys(context_, lease_, window_prefix(upload.frame.path, align, bounds));
+  if (!keys) co_return std::move(keys.error());
+  for (const std::string& key : *keys) {
+    auto object = co_await read_object(context_, lease_, key, upload.frame.format.layout);
+    if (!object) co_return std::move(object.error());
+    upload.frame.align = align;
+    StoredObject& kept = upload.kept[object->entry.run ? object->entry.run->partition : ""];
+    if (object->entry.records >= kept.entry.records) kept = std::move(*object);
+  }
+  co_return std::nullopt;
+}
+
+// A redo overwrites the first attempt's objects only if it produces the same keys and bytes.
+Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& action, Upload& upload) {
+  const Intent& intent = *action.redo;
+  ObjectFrame& frame = upload.frame;
+  frame.format = *format_of(intent);
+  frame.path = context_.redo_path;
+  if (intent.details) {
+    frame.align = *parse_align(intent.details->align);
+    redo_records_ = intent.details->records;
+    const bool same_writer = intent.writer == lake::writer_string(frame.format.kind, frame.product_version);
+    if (same_writer && action.plan->records >= redo_records_) co_return std::nullopt;
+  }
+  auto stop = co_await keep_stored_objects(intent.bounds, frame.align, upload);
+  // An intent of an earlier version does not say whether its keys have `hour=`.
+  const Align other = frame.align == Align::day ? Align::hour : Align::day;
+  if (!stop && !intent.details && upload.kept.empty())
+    stop = co_await keep_stored_objects(intent.bounds, other, upload);
+  if (!stop)
+    context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
+  co_return stop;
+}
+
 Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& adopted) {
   context_.set_state(QueueState::upload);
   adopted = false;
-  WindowFormat format = running_format();
+  Upload upload;
+  upload.frame = {running_format(), context_.path, context_.world.unit.align, context_.world.version};
   // The records stay in the budget until the last object is built, so that a bucket that hangs cannot fill
   // the memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
   co_await spread_boundary(action);
   const AsyncPermits::Permit of_sink = co_await context_.world.windows.take();
-  const AsyncPermits::Permit of_node = co_await context_.world.shared.windows.take();
+  AsyncPermits& slots = context_.world.window_slots();
+  upload.reserved_slot = &slots == &context_.world.reserved_window;
+  const AsyncPermits::Permit of_node = co_await slots.take();
   if (action.redo) {
     if (auto refusal = refuse_redo(*action.redo)) co_return refusal;
-    format = *format_of(*action.redo);
     const Intent intent = *action.redo;
     auto found = co_await find_finished(context_, lease_, intent);
     if (!found) co_return std::move(found.error());
@@ -208,8 +288,10 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
       adopted = true;
       co_return std::nullopt;
     }
+    auto stop = co_await prepare_redo(action, upload);
+    if (stop) co_return stop;
   }
-  co_return co_await put_objects(std::move(action), format);
+  co_return co_await put_objects(std::move(action), std::move(upload));
 }
 
 Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
@@ -234,15 +316,19 @@ void CommitSequence::committed(const EngineStatus& status) {
   INVARIANT(finished_.has_value(), "window {} was committed without an upload", status.k);
   const Finished done = std::move(*finished_);
   finished_.reset();
-  const std::uint64_t lost = count_of(done.lost);
+  // An intent with many partitions does not list all offsets, so a redo may miss more records than it can
+  // name.
+  const std::uint64_t expected = std::max(std::exchange(redo_records_, 0), done.records);
+  const std::uint64_t lost = std::max(count_of(done.lost), expected - done.records);
+  context_.count_lost(lost);
+  context_.lost_counted -= lost;
   QueueRow& row = context_.row;
   row.windows_committed += 1;
   row.records += done.records;
   row.bytes += done.bytes;
-  row.records_lost += lost;
   if (checkpoint_k_) row.checkpoint_age_windows = status.k - std::min(status.k, *checkpoint_k_);
   context_.world.shared.metrics.count_window(context_.world.tenant, context_.queue, done.format,
-                                             {.records = done.records, .bytes = done.bytes, .lost = lost});
+                                             {.records = done.records, .bytes = done.bytes});
   const double lag = static_cast<double>(status.lag_us.value_or(0)) / 1e6;
   context_.log.info("window committed", {{"k", status.k},
                                          {"records", done.records},

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "sink/object_builder.h"
 #include "sink/restore.h"
 #include "sink/sink_world.h"
+#include "sink/stored_window.h"
 #include "sink/window_engine.h"
 
 namespace queen::sink {
@@ -24,7 +26,8 @@ class CommitSequence {
   // A finished upload stands in for the upload step.
   void adopt(const Manifest& manifest);
 
-  Task<std::optional<RunStop>> write_intent(WindowBounds bounds);
+  Task<std::optional<RunStop>> write_start(std::int64_t t_start);
+  Task<std::optional<RunStop>> write_intent(IntentAction action);
   // Builds and uploads the window, or adopts a finished upload that turned up meanwhile: `adopted` says
   // which.
   Task<std::optional<RunStop>> upload(UploadAction action, bool& adopted);
@@ -46,15 +49,25 @@ class CommitSequence {
     std::uint64_t records = 0, bytes = 0;
     std::vector<LostRange> lost;
   };
+  // How one window is written.
+  struct Upload {
+    ObjectFrame frame;
+    // Objects of an earlier attempt that stay as they are, by partition; the key is empty for layout
+    // `merged`.
+    std::map<std::string, StoredObject> kept;
+    bool reserved_slot = false;
+  };
+  Task<std::optional<RunStop>> prepare_redo(const UploadAction& action, Upload& upload);
+  Task<std::optional<RunStop>> keep_stored_objects(WindowBounds bounds, Align align, Upload& upload);
   Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
                                                         std::uint64_t expect);
   Task<void> spread_boundary(const UploadAction& action);
-  Task<std::optional<RunStop>> put_objects(UploadAction action, WindowFormat format);
-  Task<std::optional<RunStop>> put_manifest(Manifest manifest, WindowFormat format);
+  Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
+  Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectFrame frame);
   Task<std::optional<RunStop>> put_until_done(std::string key, std::shared_ptr<const Bytes> body,
                                               std::string content_type);
   Task<Result<BuiltObject>> build(std::shared_ptr<const WindowPlan> plan, std::size_t index,
-                                  WindowFormat format);
+                                  ObjectFrame frame);
   WindowFormat running_format() const {
     return {.kind = context_.world.unit.kind, .layout = context_.world.unit.layout};
   }
@@ -64,6 +77,7 @@ class CommitSequence {
   std::uint64_t committed_version_ = 0;
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
+  std::uint64_t redo_records_ = 0;  // in the first attempt of the window being redone
   std::optional<std::uint64_t> checkpoint_k_;
 };
 

@@ -17,6 +17,35 @@ std::int64_t committed_end(detail::JsonFields& fields) {
   return us.value_or(0);
 }
 
+std::string encode_details(const IntentDetails& details) {
+  constexpr std::size_t kOffsetsBytesMax = 16 << 10;
+  std::string offsets;
+  for (const OffsetRange& range : details.offsets) {
+    const std::string item =
+        fmt::format(R"({}{{"partition": {}, "from": {}, "to": {}}})", offsets.empty() ? "" : ", ",
+                    json_string(range.partition), range.from, range.to);
+    if (offsets.size() + item.size() > kOffsetsBytesMax) break;
+    offsets += item;
+  }
+  return fmt::format(R"(, "bucket": {}, "prefix": {}, "align": {}, "records": {}, "offsets": [{}])",
+                     json_string(details.bucket), json_string(details.prefix), json_string(details.align),
+                     details.records, offsets);
+}
+
+IntentDetails parse_details(detail::JsonFields& fields) {
+  IntentDetails details{
+      fields.text("bucket"), fields.text("prefix"), fields.text("align"), fields.count("records"), {}};
+  const auto offsets = fields.array("offsets");
+  if (!offsets) return details;
+  for (const simdjson::dom::element element : *offsets) {
+    detail::JsonFields item("an offset range", element);
+    OffsetRange range{item.text("partition"), item.count("from"), item.count("to")};
+    if (!item.ok() || range.to < range.from) fields.fail("has an invalid offset range");
+    details.offsets.push_back(std::move(range));
+  }
+  return details;
+}
+
 }  // namespace
 
 Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer) {
@@ -35,6 +64,7 @@ Result<WindowFormat> format_of(const Intent& intent) {
   if (!codec || !lake::can_write({*format, *codec})) return refuse("compression", intent.compression);
   const auto layout = parse_layout(intent.layout);
   if (!layout) return refuse("layout", intent.layout);
+  if (intent.details && !parse_align(intent.details->align)) return refuse("align", intent.details->align);
   return WindowFormat{{*format, *codec}, *layout};
 }
 
@@ -45,9 +75,10 @@ std::string encode(const LeaseRow& row) {
 
 std::string encode(const Intent& intent) {
   return fmt::format(
-      R"({{"k": {}, "tStart": {}, "tEnd": {}, "format": {}, "compression": {}, "layout": {}, "writer": {}}})",
+      R"({{"k": {}, "tStart": {}, "tEnd": {}, "format": {}, "compression": {}, "layout": {}, "writer": {}{}}})",
       intent.bounds.k, intent.bounds.t_start, intent.bounds.t_end, json_string(intent.format),
-      json_string(intent.compression), json_string(intent.layout), json_string(intent.writer));
+      json_string(intent.compression), json_string(intent.layout), json_string(intent.writer),
+      intent.details ? encode_details(*intent.details) : "");
 }
 
 std::string encode(const Committed& committed) {
@@ -78,6 +109,7 @@ Result<Intent> parse_intent(std::string_view json) {
   intent.compression = fields.text("compression");
   intent.layout = fields.text("layout");
   intent.writer = fields.text("writer");
+  if (fields.has("prefix")) intent.details = parse_details(fields);
   if (intent.bounds.k == 0 || intent.bounds.t_start >= intent.bounds.t_end)
     fields.fail("names no window: k starts at 1 and tStart lies below tEnd");
   if (auto status = fields.status(); !status) return std::move(status).error();
@@ -99,6 +131,20 @@ Result<Committed> parse_committed(std::string_view json) {
   if (committed.k == 0) fields.fail("has k 0, but windows are numbered from 1");
   if (auto status = fields.status(); !status) return std::move(status).error();
   return committed;
+}
+
+std::string encode_start(std::int64_t t_start) {
+  return fmt::format(R"({{"tStart": {}}})", t_start);
+}
+
+Result<std::int64_t> parse_start(std::string_view json) {
+  simdjson::dom::parser parser;
+  auto document = detail::parse_json(parser, json, "the start document");
+  if (!document) return std::move(document).error();
+  detail::JsonFields fields("the start document", *document);
+  const std::int64_t t_start = fields.integer("tStart");
+  if (auto status = fields.status(); !status) return std::move(status).error();
+  return t_start;
 }
 
 }  // namespace queen::sink

@@ -3,12 +3,14 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/result.h"
 #include "lake/record_writer.h"
 #include "sink/layout.h"
+#include "sink/offset_range.h"
 
 namespace queen::sink {
 
@@ -20,11 +22,21 @@ struct LeaseRow {
   bool operator==(const LeaseRow&) const = default;
 };
 
+// Where the first attempt writes a window, and what it puts in it.
+struct IntentDetails {
+  std::string bucket, prefix, align;
+  std::uint64_t records = 0;
+  // The window's lost ranges, then the offsets of its records. encode() keeps as many as fit in 16 KiB.
+  OffsetRanges offsets;
+  bool operator==(const IntentDetails&) const = default;
+};
+
 // The window being committed. What it is written as is kept as text: an intent of another build must be
 // readable, so that the queue can say what this build cannot write.
 struct Intent {
   WindowBounds bounds;
   std::string format, compression, layout, writer;
+  std::optional<IntentDetails> details = {};  // absent in intents of earlier versions
   bool operator==(const Intent&) const = default;
 };
 
@@ -61,5 +73,9 @@ std::string encode(const Committed& committed);
 Result<LeaseRow> parse_lease_row(std::string_view json);
 Result<Intent> parse_intent(std::string_view json);
 Result<Committed> parse_committed(std::string_view json);
+
+// The start document of a queue or of a sink: one time, in µs. Errors: corrupt.
+std::string encode_start(std::int64_t t_start);
+Result<std::int64_t> parse_start(std::string_view json);
 
 }  // namespace queen::sink

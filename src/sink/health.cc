@@ -21,6 +21,12 @@ void Health::forget(const std::string& queue) {
   queues_.erase(queue);
 }
 
+std::optional<std::int64_t> Health::stale_us(const std::string& queue, std::int64_t now_us) const {
+  const auto found = queues_.find(queue);
+  if (found == queues_.end()) return std::nullopt;
+  return found->second.lag_us + (now_us - found->second.since_us);
+}
+
 HealthVerdict Health::verdict(std::int64_t now_us) const {
   HealthVerdict out;
   out.queues = queues_.size();

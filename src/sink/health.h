@@ -25,6 +25,8 @@ class Health {
   void report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
   // It is held elsewhere, fenced, drained or missing. A failed queue is not forgotten.
   void forget(const std::string& queue);
+  // The last reported lag plus the time since; nothing for a queue that is not tracked.
+  std::optional<std::int64_t> stale_us(const std::string& queue, std::int64_t now_us) const;
   // Red when a queue is stale by strictly more than three windows, 30 s at least.
   HealthVerdict verdict(std::int64_t now_us) const;
 

@@ -18,6 +18,12 @@ std::string cut(std::string text) {
   return to_valid_utf8(text);
 }
 
+std::string attempt_error(const UnitSettings& settings, const s3::Attempt& attempt) {
+  if (attempt.error == nullptr) return {};
+  if (attempt.key.empty()) return probe_sentence(settings, *attempt.error);
+  return sentence(fmt::format("{} {}", attempt.op, attempt.key), *attempt.error);
+}
+
 Logger scope_of(const Logger& log, const std::string& tenant) {
   return tenant == kDefaultTenant ? log : log.inside({"tenant", tenant});
 }
@@ -29,7 +35,7 @@ struct HostedUnit::Built {
   Built(const HostParts& parts, const UnitOwner& owner, const UnitSettings& settings, StatusBoard& board,
         const Logger& log)
       : broker(parts.broker(owner.tenant)),
-        store(parts.store(with_counter(parts, owner, settings))),
+        store(parts.store(observed_client(parts, owner, settings, board))),
         calls(*broker, parts.executor),
         requests(*store, parts.executor),
         world{.unit = settings,
@@ -50,11 +56,12 @@ struct HostedUnit::Built {
               .limit = {}},
         unit(world) {}
 
-  static s3::ClientSettings with_counter(const HostParts& parts, const UnitOwner& owner,
-                                         const UnitSettings& settings) {
+  static s3::ClientSettings observed_client(const HostParts& parts, const UnitOwner& owner,
+                                            const UnitSettings& settings, StatusBoard& board) {
     s3::ClientSettings out = client_settings(settings, parts.node);
-    out.on_attempt = [&metrics = parts.shared.metrics, tenant = owner.tenant](const s3::Attempt& attempt) {
-      metrics.count_request(tenant, attempt.op, attempt.status);
+    out.on_attempt = [&parts, &settings, &board, tenant = owner.tenant](const s3::Attempt& attempt) {
+      parts.shared.metrics.count_request(tenant, attempt.op, attempt.status);
+      board.record_attempt(attempt, attempt_error(settings, attempt), parts.executor.clock().wall_us());
     };
     return out;
   }

@@ -25,11 +25,16 @@ std::int64_t align_floor(Align align, std::int64_t us);
 // The smallest multiple of the unit strictly above `us`; nothing for none.
 std::optional<std::int64_t> next_boundary(Align align, std::int64_t us);
 
+// Names that would make a key segment longer than 255 bytes are shortened. Earlier versions wrote them in
+// full, which some object stores accept.
+enum class LongNames : bool { shortened, full };
+
 // Where one queue of one tenant lives in the bucket. Names are plain here and percent-encoded in keys.
 struct LakePath {
   std::string prefix;  // without outer slashes, not empty
   std::string tenant;
   std::string queue;
+  LongNames queue_name = LongNames::shortened;
 };
 struct WindowBounds {
   std::uint64_t k = 0;       // from 1
@@ -46,7 +51,16 @@ struct PartitionRun {  // the records of one object under layout per-partition
 // `<prefix>/tenant=…/queue=…/dt=…/hour=…/w-<k>-<tStart>-<tEnd>[-p-<partition>-<first>-<last>].<ext>`. `hour=`
 // is left out under align day only. `extension` without a leading dot.
 std::string data_key(const LakePath& path, Align align, const WindowBounds& bounds,
-                     std::string_view extension, const PartitionRun* run = nullptr);
+                     std::string_view extension, const PartitionRun* run = nullptr,
+                     LongNames partition_name = LongNames::shortened);
+// What the keys of all data objects of one window start with.
+std::string window_prefix(const LakePath& path, Align align, const WindowBounds& bounds);
+// The `queue=…` segment of the queue's keys.
+std::string queue_segment(const LakePath& path);
+// The `queue=…` segment of `key`, borrowed from it; empty if it has none.
+std::string_view queue_segment_of(std::string_view key);
+// `path` with the queue name in full; nothing if that gives the same keys.
+std::optional<LakePath> unshortened(const LakePath& path);
 std::string manifest_key(const LakePath& path, std::uint64_t k);
 std::string checkpoint_key(const LakePath& path, std::uint64_t k);
 // What every checkpoint key of the queue starts with (ends in a slash).
@@ -60,6 +74,8 @@ std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::str
 std::string lease_key(std::string_view sink, std::string_view queue);
 std::string intent_key(std::string_view sink, std::string_view queue);
 std::string committed_key(std::string_view sink, std::string_view queue);
+std::string start_key(std::string_view sink, std::string_view queue);
+std::string first_start_key(std::string_view sink);
 std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`
 std::string presence_key(std::string_view sink, std::string_view instance);
 

@@ -66,12 +66,6 @@ void read_list(detail::JsonFields& fields, std::string_view field, std::vector<T
 
 }  // namespace
 
-std::uint64_t count_of(const std::vector<LostRange>& ranges) {
-  std::uint64_t sum = 0;
-  for (const LostRange& range : ranges) sum += range.count();
-  return sum;
-}
-
 std::string encode(const Manifest& manifest) {
   std::string out = fmt::format(
       R"({{"sink":{},"tenant":{},"queue":{},"k":{},"tStart":{},"tEnd":{},"format":{},"compression":{},"layout":{})",

@@ -14,14 +14,8 @@
 
 namespace queen::sink {
 
-// Records that retention removed before they were read; both ends inclusive (s3-sink.md 12).
-struct LostRange {
-  std::string partition;
-  std::uint64_t from = 0, to = 0;
-  std::uint64_t count() const { return to - from + 1; }
-  bool operator==(const LostRange&) const = default;
-};
-std::uint64_t count_of(const std::vector<LostRange>& ranges);
+// Records that left the log without reaching an object.
+using LostRange = OffsetRange;
 
 struct ManifestObject {
   std::string key;

@@ -9,6 +9,8 @@
 
 namespace queen::sink {
 
+// Half of the budget is reserved for the tenants that run queues, in equal parts; the other half is shared. A
+// tenant whose uploads hang therefore cannot stop the reads of another.
 class MemoryBudget {
  public:
   explicit MemoryBudget(std::uint64_t limit_bytes) : limit_(limit_bytes) {}
@@ -17,20 +19,26 @@ class MemoryBudget {
   // weight.
   void report(const std::string& key, std::uint64_t bytes);
   void leave(const std::string& key);
-  // The node is above its limit and this queue holds the most: it closes its window.
+  // The queue's tenant has used its reservation, and the shared half is full.
+  bool exceeded(const std::string& key) const;
+  // exceeded(), and this queue holds the most of its tenant: it closes its window.
   bool must_close(const std::string& key) const;
-  // Above the limit only the queue that holds the most goes on reading, because it may need the rest of its
-  // partitions before it can close. So the total passes the limit by one queue's reads, not by everybody's.
+  // While exceeded(), only the tenant's largest queue goes on reading, because it may need the rest of its
+  // partitions before it can close. The total passes the limit by the reads of one queue per tenant.
   bool may_read(const std::string& key) const;
   std::uint64_t total() const { return total_; }
   std::uint64_t limit() const { return limit_; }
 
  private:
+  struct Tenant {
+    std::uint64_t bytes = 0;
+    std::map<std::string, std::uint64_t> queues;
+  };
   bool is_largest(const std::string& key) const;
 
   std::uint64_t limit_;
   std::atomic<std::uint64_t> total_ = 0;
-  std::map<std::string, std::uint64_t> held_;  // bounded by the queues of the node
+  std::map<std::string, Tenant> tenants_;  // bounded by the queues of the node
 };
 
 }  // namespace queen::sink

@@ -40,7 +40,7 @@ class Exposition {
   void gauge_of_queues(const SinkQueues& running, const Value& value) {
     each_tenant(running, [&](const std::string& tenant, const auto& queues) {
       for (const auto& [queue, row] : queues) {
-        if (!row.owned_here) continue;
+        if (!row.owned_here && !row.failing) continue;
         if (const auto found = value(row)) out_.sample(labels_of(tenant, {{"queue", queue}}), *found);
       }
     });
@@ -68,6 +68,11 @@ void write_lags(Exposition& out, const SinkQueues& running, std::int64_t wall_us
   out.gauge_of_queues(running, [](const QueueRow& row) {
     return row.lag_us ? std::optional(static_cast<double>(*row.lag_us) / 1e6) : std::nullopt;
   });
+  out.family("queen_s3_healthy", Type::gauge,
+             "0 if a queue has failed or lags beyond the limit, otherwise 1.");
+  out.gauge_of_queues(running, [](const QueueRow& row) {
+    return row.healthy ? std::optional<std::uint64_t>(*row.healthy ? 1 : 0) : std::nullopt;
+  });
   out.family("queen_s3_safe_lag_seconds", Type::gauge,
              "How far the applied log is behind the clock of this node.");
   std::optional<std::int64_t> safe;
@@ -92,7 +97,7 @@ void write_windows(Exposition& out, const Counters& counters) {
     }
   });
   out.family("queen_s3_records_lost_total", Type::counter,
-             "Records that retention removed before they were read.");
+             "Records that retention or a deletion removed before they reached the bucket.");
   out.counter_of_queues(counters, [](const QueueCounters& queue) { return queue.lost; });
   out.family("queen_s3_window_records", Type::histogram, "Records of a committed window.");
   out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
@@ -157,10 +162,14 @@ void MetricRegistry::count_window(const std::string& tenant, const std::string& 
   QueueCounters& counted = of.queues[queue];
   ++counted.windows;
   counted.records += window.records;
-  counted.lost += window.lost;
   counted.bytes[std::string(lake::name_of(format))] += window.bytes;
   of.window_records.observe(kWindowRecordBounds, window.records);
   of.window_bytes.observe(kWindowByteBounds, window.bytes);
+}
+
+void MetricRegistry::count_lost(const std::string& tenant, const std::string& queue, std::uint64_t records) {
+  const std::lock_guard lock(mutex_);
+  tenants_[tenant].queues[queue].lost += records;
 }
 
 void MetricRegistry::count_fetch(const std::string& tenant, const std::string& queue, bool answered) {

@@ -47,7 +47,7 @@ struct TenantCounters {
 };
 
 struct CommittedWindow {
-  std::uint64_t records = 0, bytes = 0, lost = 0;
+  std::uint64_t records = 0, bytes = 0;
 };
 
 // Counters outlive runs, restarts and a sink that is built anew; only forget() drops them. Thread-safe.
@@ -58,6 +58,7 @@ class MetricRegistry {
   void begin_queue(const std::string& tenant, const std::string& queue, lake::Format format);
   void count_window(const std::string& tenant, const std::string& queue, lake::Format format,
                     const CommittedWindow& window);
+  void count_lost(const std::string& tenant, const std::string& queue, std::uint64_t records);
   void count_fetch(const std::string& tenant, const std::string& queue, bool answered);
   void count_request(const std::string& tenant, std::string_view op, int status);
   void count_precondition_lost(const std::string& tenant);

@@ -16,13 +16,13 @@ constexpr std::int64_t kWatchEveryUs = kSecondUs;
 constexpr int kProbeTries = 3;
 constexpr std::int64_t kProbeWaitUs = 200'000;
 
-EngineSettings engine_settings(const SinkWorld& world) {
+EngineSettings engine_settings(const SinkWorld& world, StartFrom start) {
   EngineSettings out;
   out.target_bytes = world.unit.target_bytes;
   out.max_window_us = world.unit.max_window_us;
   out.guard_us = world.node.safe_guard_us;
   out.align = world.unit.align;
-  out.start = world.unit.start;
+  out.start = start;
   // Calls in flight come on top of the budget: all of the node together ask for a sixteenth of it.
   constexpr std::uint64_t kPartsOfBudget = 16;
   out.fetch_calls_max = static_cast<std::size_t>(world.node.fetch_concurrency);
@@ -71,12 +71,19 @@ Task<RunStop> QueueRun::run() {
   while (!stop) {
     if (lease_.lost()) co_return RunStop{QueueState::fenced, "the lease was lost"};
     if (engine_->missing()) co_return RunStop{QueueState::missing, "the queue does not exist"};
-    if (context_.interrupt.any() && !engine_->draining()) begin_drain();
+    // The records of a deleted queue cannot be read again, so they are committed before a stop.
+    if (context_.interrupt.any() && !engine_->draining() && !engine_->deleted()) begin_drain();
     if (engine_->draining() && engine_->committed_in_drain()) {
       co_await finish_drain();
       co_return RunStop{QueueState::drained, ""};
     }
     stop = co_await step();
+    if (!stop) {
+      // Before publish(): the status must not show a starting point that is not stored.
+      stop = co_await record_start();
+      if (stop) break;
+      stop = co_await verify_lost();
+    }
     publish();
     if (!stop && engine_->draining() && !acted_) co_return RunStop{QueueState::drained, ""};
   }
@@ -113,7 +120,10 @@ Task<std::optional<RunStop>> QueueRun::start() {
   const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
   const std::size_t positions = restored->point.checkpoint ? restored->point.checkpoint->positions.size() : 0;
   std::optional<Committed> last = restored->point.committed;
-  engine_ = std::make_unique<WindowEngine>(engine_settings(context_.world), std::move(restored->point));
+  engine_ = std::make_unique<WindowEngine>(engine_settings(context_.world, restored->start),
+                                           std::move(restored->point));
+  next_unread_k_ = (checkpoint_k > 0 ? checkpoint_k : committed_k) + 1;
+  last_inherited_k_ = committed_k + (engine_->redo() ? 1 : 0);
   context_.log.info("queue_restored", {{"committed_k", committed_k},
                                        {"redo", engine_->redo().has_value()},
                                        {"checkpoint_k", checkpoint_k},
@@ -131,6 +141,40 @@ Task<std::optional<RunStop>> QueueRun::start() {
   }
   if (last && !lease_.lost()) co_await compare_paths(context_, std::move(*last));
   publish();
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> QueueRun::record_start() {
+  if (const auto chosen = engine_->take_chosen_start()) {
+    auto stop = co_await sequence_.write_start(*chosen);
+    if (stop) co_return stop;
+  }
+  if (engine_->records_skipped() <= context_.row.records_skipped) co_return std::nullopt;
+  context_.row.records_skipped = engine_->records_skipped();
+  context_.log.warn("records_skipped", {{"records", context_.row.records_skipped},
+                                        {"why", "older than the starting point; see QUEEN_S3_START"}});
+  co_return std::nullopt;
+}
+
+// A checkpoint can be several windows old. What retention removed after its positions is lost only if none of
+// those windows holds it.
+Task<std::optional<RunStop>> QueueRun::verify_lost() {
+  const OffsetRanges gone = engine_->take_unverified_lost();
+  if (gone.empty()) co_return std::nullopt;
+  const std::uint64_t last_k = std::min(last_inherited_k_, engine_->status().k);
+  for (; next_unread_k_ <= last_k; ++next_unread_k_) {
+    if (context_.interrupt.any() && !engine_->deleted()) co_return RunStop{QueueState::drained, ""};
+    auto offsets = co_await read_window_offsets(context_, lease_, next_unread_k_);
+    if (offsets) {
+      append_ranges(committed_offsets_, *offsets);
+    } else if (offsets.error().state == QueueState::failed) {
+      // An expired or archived window must not stop the queue. Its records are reported as lost.
+      context_.log.warn("window_unreadable", {{"k", next_unread_k_}, {"error", offsets.error().why}});
+    } else {
+      co_return std::move(offsets.error());
+    }
+  }
+  engine_->add_lost(subtract(gone, committed_offsets_));
   co_return std::nullopt;
 }
 
@@ -189,7 +233,7 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
     co_await discover(std::move(request));
     co_return std::nullopt;
   }
-  if (auto* due = std::get_if<IntentAction>(&action)) co_return co_await perform_intent(*due);
+  if (auto* due = std::get_if<IntentAction>(&action)) co_return co_await perform_intent(std::move(*due));
   if (auto* due = std::get_if<UploadAction>(&action)) co_return co_await perform_upload(std::move(*due));
   if (auto* due = std::get_if<CommitAction>(&action)) co_return co_await perform_commit(*due);
   if (auto* due = std::get_if<CheckpointAction>(&action))
@@ -200,7 +244,7 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
 }
 
 Task<std::optional<RunStop>> QueueRun::perform_intent(IntentAction action) {
-  auto stop = co_await sequence_.write_intent(action.bounds);
+  auto stop = co_await sequence_.write_intent(std::move(action));
   if (stop) co_return stop;
   engine_->on_intent_written();
   co_return std::nullopt;
@@ -238,7 +282,7 @@ Task<std::optional<RunStop>> QueueRun::perform_checkpoint(Checkpoint checkpoint)
 }
 
 Task<void> QueueRun::discover(ChangedRequest request) {
-  if (context_.interrupt.any()) co_return;
+  if (context_.interrupt.any() && !engine_->deleted()) co_return;
   auto page = co_await context_.world.calls.changed(context_.queue, std::move(request));
   std::optional<std::int64_t> retry_after_us;
   if (page) {
@@ -354,6 +398,8 @@ void QueueRun::publish() {
   row.t_end = status.t_end;
   row.complete_through = status.complete_through;
   row.redo = status.redo;
+  if (!status.redo && status.safe_time) row.failing = false;
+  context_.count_lost(engine_->uncommitted_lost());
   row.buffered_bytes = status.buffered_weight;
   row.partitions = status.partitions;
   row.swept_partitions = status.swept_partitions;
@@ -362,8 +408,8 @@ void QueueRun::publish() {
   context_.publish();
   const MemoryBudget& memory = context_.world.shared.memory;
   // Over the budget only what blocks the close is read (HD-14).
-  engine_->set_read_pace(memory.total() > memory.limit() ? WindowEngine::ReadPace::narrow
-                                                         : WindowEngine::ReadPace::full);
+  engine_->set_read_pace(memory.exceeded(context_.memory_key) ? WindowEngine::ReadPace::narrow
+                                                              : WindowEngine::ReadPace::full);
   if (status.state != EngineState::filling || !memory.must_close(context_.memory_key)) return;
   engine_->force_close();
   if (const auto suppressed = context_.world.limit.pass("memory", context_.now_us(), kRepeatLogUs))

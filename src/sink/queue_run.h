@@ -37,6 +37,8 @@ class QueueRun {
   Task<void> read(std::vector<FetchAction> calls);
   Task<AsyncPermits::Permit> turn_to_read();
   Task<void> fetch(FetchAction action);
+  Task<std::optional<RunStop>> record_start();
+  Task<std::optional<RunStop>> verify_lost();
   Task<void> finish_drain();
   void begin_drain();
   void publish();
@@ -47,10 +49,12 @@ class QueueRun {
   Lease& lease_;
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
-  std::optional<std::int64_t> safe_time_;      // the highest that the broker told
-  std::int64_t safe_time_seen_us_ = 0;         // when it last told one, monotonic
-  bool acted_ = false;                         // the last step had something to do
-  std::optional<std::int64_t> fetch_wait_us_;  // a fetch of this step failed: wait this long
+  std::optional<std::int64_t> safe_time_;                   // the highest that the broker told
+  std::int64_t safe_time_seen_us_ = 0;                      // when it last told one, monotonic
+  std::uint64_t next_unread_k_ = 0, last_inherited_k_ = 0;  // windows of earlier runs since the checkpoint
+  OffsetRanges committed_offsets_;                          // of the windows that verify_lost() has read
+  bool acted_ = false;                                      // the last step had something to do
+  std::optional<std::int64_t> fetch_wait_us_;               // a fetch of this step failed: wait this long
 };
 
 }  // namespace queen::sink

@@ -184,6 +184,8 @@ Task<void> QueueTask::rest_while_held(std::string holder) {
   last_holder_ = holder;
   QueueRow& row = context_.row;
   row.held_by = std::move(holder);
+  row.failing = false;
+  context_.lost_counted = 0;  // the other node commits the loss
   row.complete_through = row.safe_time = row.lag_us = std::nullopt;
   row.buffered_bytes = row.partitions = 0;
   row.redo = false;
@@ -209,7 +211,12 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   world.board.health_begin(context_.queue, context_.now_us());
   world.shared.metrics.begin_queue(world.tenant, context_.queue, world.unit.kind.format);
   // Requests under way for this queue belong to an owner that is none any more (HD-13).
-  lease.on_lost([this] { context_.world.store.store().cancel_keys(queue_prefixes(context_.path)); });
+  lease.on_lost([this] {
+    s3::ObjectStore& store = context_.world.store.store();
+    store.cancel_keys(queue_prefixes(context_.path));
+    if (context_.redo_path.prefix != context_.path.prefix)
+      store.cancel_keys(queue_prefixes(context_.redo_path));
+  });
   Signal end(world.executor);
   TaskGroup beside(world.executor);
   beside.start(keep_fresh(context_, lease, end));
@@ -260,6 +267,7 @@ Task<QueueTask::Next> QueueTask::rest(std::int64_t us) {
 Task<QueueTask::Next> QueueTask::ended(RunStop stop) {
   SinkWorld& world = context_.world;
   context_.set_absent(stop.state == QueueState::missing);
+  context_.row.failing = stop.state == QueueState::failed;
   if (stop.state != QueueState::failed) world.board.health_forget(context_.queue);
   if (stop.state == QueueState::drained && !context_.interrupt.stopping()) {
     context_.interrupt.hand_off_done();
@@ -270,6 +278,8 @@ Task<QueueTask::Next> QueueTask::ended(RunStop stop) {
     context_.set_state(QueueState::released);
     co_return Next::again;
   }
+  if (stop.state == QueueState::failed || stop.state == QueueState::fenced)
+    context_.row.last_error = LastError{.at_us = world.executor.clock().wall_us(), .message = stop.why};
   context_.set_state(stop.state);
   if (stop.state == QueueState::drained) co_return Next::end;
   if (stop.state != QueueState::missing) missing_logged_ = false;
@@ -278,8 +288,6 @@ Task<QueueTask::Next> QueueTask::ended(RunStop stop) {
     missing_logged_ = true;
     co_return co_await rest(kMissingWaitUs);
   }
-  context_.row.last_error = LastError{.at_us = world.executor.clock().wall_us(), .message = stop.why};
-  context_.publish();
   if (stop.state == QueueState::fenced) {
     context_.log.warn("queue_fenced", {{"why", stop.why}});
     co_return co_await rest(world.node.lease_ttl_us);

@@ -5,10 +5,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "sink/stored_window.h"
+
 namespace queen::sink {
 namespace {
 
-constexpr std::uint64_t kManifestBytesMax = 1ULL << 30;
 constexpr int kListPage = 1000;
 
 using Rows = std::vector<machine::KvFound>;
@@ -25,7 +26,8 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
   op.kind = machine::KvKind::get_many;
   op.ns = kKvNamespace;
   op.keys = {intent_key(context.world.unit.sink, context.queue),
-             committed_key(context.world.unit.sink, context.queue)};
+             committed_key(context.world.unit.sink, context.queue),
+             start_key(context.world.unit.sink, context.queue), first_start_key(context.world.unit.sink)};
   Backoff backoff;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
@@ -65,32 +67,97 @@ std::optional<RunStop> take_pointers(QueueContext& context, const Rows& rows, Re
   return std::nullopt;
 }
 
-// A bucket that holds window 1 while the KV knows of none belongs to a life of this queue that the data
-// directory has forgotten; writing on would overwrite it.
-Task<std::optional<RunStop>> refuse_foreign_lake(QueueContext& context, Lease& lease) {
-  if (context.lake_looked_for) co_return std::nullopt;
-  const std::string key = manifest_key(context.path, 1);
+std::optional<RunStop> take_start(const Rows& rows, const std::string& key,
+                                  std::optional<std::int64_t>& out) {
+  const auto row = std::ranges::find(rows, key, &machine::KvFound::key);
+  if (row == rows.end()) return std::nullopt;
+  const auto start = parse_start(row->value);
+  if (!start)
+    return RunStop{QueueState::failed, fmt::format("cannot read the KV row {}: {}", key, start.error().what)};
+  out = *start;
+  return std::nullopt;
+}
+
+// The intent of the window after the committed one; null if there is none.
+const Intent* pending_intent(const RestorePoint& point) {
+  const std::uint64_t committed_k = point.committed ? point.committed->k : 0;
+  return point.intent && point.intent->bounds.k == committed_k + 1 ? &*point.intent : nullptr;
+}
+
+Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, const Rows& rows,
+                                           Restored& out) {
+  const UnitSettings& unit = context.world.unit;
+  if (unit.start == StartFrom::earliest) out.start = StartFrom::earliest;
+  if (unit.start == StartFrom::earliest || out.point.committed || pending_intent(out.point))
+    co_return std::nullopt;
+  if (auto stop = take_start(rows, start_key(unit.sink, context.queue), out.point.start)) co_return stop;
+  if (unit.start == StartFrom::latest || out.point.start) co_return std::nullopt;
+  std::optional<std::int64_t> first_start;
+  if (auto stop = take_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
+  ChangedRequest request;
+  request.limit = 1;
+  request.with_queue_created_at = true;
   Backoff backoff;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return stop;
-    auto found = co_await context.world.store.head(key);
-    if (found.ok()) {
-      context.lake_looked_for = !*found.value;
-      if (!*found.value) co_return std::nullopt;
-      co_return RunStop{
-          QueueState::failed,
-          fmt::format("the bucket holds windows of this queue under the prefix {} ({}) but the KV knows "
-                      "of none: set another QUEEN_S3_PREFIX, or restore the data directory that wrote "
-                      "them",
-                      context.path.prefix, key)};
+    const auto page = co_await context.world.calls.changed(context.queue, request);
+    if (page) {
+      // A queue that does not exist yet can only be created after the first start.
+      const bool old = page->queue_created_at && first_start && *page->queue_created_at < *first_start;
+      out.start = old ? StartFrom::latest : StartFrom::earliest;
+      co_return std::nullopt;
     }
-    const std::string message = sentence("head " + key, *found.error);
-    context.note_error("get_failed", message);
-    if (!found.error->retriable && found.error->failure != s3::Failure::cancelled)
-      co_return RunStop{QueueState::failed, message};
-    const std::int64_t wait = backoff.next_us(context.world.random, found.error->retry_after_us);
-    co_await context.interrupt.pause(std::max(kSecondUs, wait));
+    context.note_error("discovery_failed", sentence("discovery", page.error()));
+    co_await context.interrupt.pause(backoff.next_us(context.world.random, page.error().retry_after_us));
   }
+}
+
+// A queue that an earlier version wrote under a segment of more than 255 bytes stays there.
+Task<std::optional<RunStop>> resolve_paths(QueueContext& context, Lease& lease, const RestorePoint& point) {
+  const Intent* intent = pending_intent(point);
+  const std::optional<LakePath> full = unshortened(context.path);
+  if (full && point.committed) {
+    if (queue_segment_of(point.committed->manifest) == queue_segment(*full)) context.path = *full;
+  } else if (full && intent != nullptr && !intent->details) {
+    const std::string data_prefix = queue_prefixes(*full).front();
+    const auto keys = co_await list_keys(context, lease, data_prefix);
+    // A store that rejects the prefix has nothing under it.
+    if (!keys && keys.error().state != QueueState::failed) co_return keys.error();
+    if (keys && !keys->empty()) context.path = *full;
+  }
+  context.redo_path = context.path;
+  if (intent != nullptr && intent->details && intent->details->bucket == context.world.unit.bucket)
+    context.redo_path.prefix = intent->details->prefix;
+  context.row.key_segment = queue_segment(context.path);
+  context.publish();
+  co_return std::nullopt;
+}
+
+RunStop bucket_ahead(const LakePath& path, std::uint64_t k) {
+  return {QueueState::failed,
+          fmt::format("the bucket is ahead of the data directory: the bucket holds windows of this queue "
+                      "under the prefix {} that the data directory has no record of ({}). Nothing is "
+                      "written. Set another QUEEN_S3_PREFIX, or restore the data directory that wrote them",
+                      path.prefix, manifest_key(path, k))};
+}
+
+// A manifest that neither the pointer nor the intent explains was written from a later state of the data
+// directory, or from another one. Continuing would overwrite it and reuse its offsets.
+Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease& lease, std::uint64_t k) {
+  Backoff backoff;
+  const std::string key = manifest_key(context.path, k);
+  while (true) {
+    if (auto stop = interrupted(context, lease)) co_return stop;
+    auto found = co_await context.world.store.head(key);
+    if (found.ok() && !*found.value) co_return std::nullopt;
+    if (found.ok()) break;
+    auto stop = co_await wait_to_retry(context, lease, backoff, "head " + key, *found.error);
+    if (stop) co_return stop;
+  }
+  // Another node may have taken the lease and written the window since the pointer was read.
+  const auto refreshed = co_await lease.refresh();
+  if (!refreshed) co_return RunStop{QueueState::fenced, sentence("lease refresh", refreshed.error())};
+  co_return bucket_ahead(context.path, k);
 }
 
 void warn_checkpoint(QueueContext& context, const std::string& why) {
@@ -167,24 +234,28 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   Restored out;
   auto rows = co_await read_pointers(context, lease);
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
-  if (auto stop = take_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*stop));
-  const bool intent_of_first = out.point.intent && out.point.intent->bounds.k == 1;
-  const bool asks = out.point.committed || !context.lake_looked_for;
-  if (asks) co_await context.interrupt.pause(spread_us(context.world.random, kRestoreSpreadUs));
-  if (!out.point.committed && !intent_of_first) {
-    auto foreign = co_await refuse_foreign_lake(context, lease);
-    if (foreign) co_return tl::unexpected(std::move(*foreign));
-  }
-  if (out.point.committed) {
-    const std::uint64_t k_max = out.point.committed->k;
-    out.point.checkpoint = co_await read_checkpoint(context, lease, k_max);
-  }
+  if (auto damaged = take_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*damaged));
+  auto stop = co_await resolve_start(context, lease, *rows, out);
+  if (!stop) stop = co_await resolve_paths(context, lease, out.point);
+  if (stop) co_return tl::unexpected(std::move(*stop));
+  const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
+  // A pending intent explains one more manifest, under its own prefix.
+  const bool pending = pending_intent(out.point) != nullptr;
+  const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
+  // A queue that does not exist starts a run every few seconds.
+  const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
+  if (committed_k > 0 || !checked)
+    co_await context.interrupt.pause(spread_us(context.world.random, kRestoreSpreadUs));
+  if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, committed_k);
+  if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k);
+  if (stop) co_return tl::unexpected(std::move(*stop));
+  context.absent_manifest_k = unexplained_k;
   co_return out;
 }
 
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
                                                                    Intent intent) {
-  const std::string key = manifest_key(context.path, intent.bounds.k);
+  const std::string key = manifest_key(context.redo_path, intent.bounds.k);
   Backoff backoff;
   while (true) {
     if (lease.lost()) co_return tl::unexpected(RunStop{QueueState::fenced, "the lease was lost"});
@@ -194,17 +265,14 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
       auto manifest = parse_manifest(**object.value);
       if (!manifest)
         context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
+      if (manifest && manifest->bounds != intent.bounds)
+        co_return tl::unexpected(bucket_ahead(context.redo_path, intent.bounds.k));
       if (!manifest || !matches(*manifest, intent, context.world.unit.sink, context.path))
         co_return std::optional<Manifest>();
       co_return std::optional<Manifest>(std::move(*manifest));
     }
-    const std::string message = sentence("get " + key, *object.error);
-    context.note_error("get_failed", message);
-    if (context.interrupt.any()) co_return tl::unexpected(RunStop{QueueState::drained, ""});
-    if (!object.error->retriable && object.error->failure != s3::Failure::cancelled)
-      co_return tl::unexpected(RunStop{QueueState::failed, message});
-    const std::int64_t wait = backoff.next_us(context.world.random, object.error->retry_after_us);
-    co_await context.interrupt.pause(std::max(kSecondUs, wait));
+    auto stop = co_await wait_to_retry(context, lease, backoff, "get " + key, *object.error);
+    if (stop) co_return tl::unexpected(std::move(*stop));
   }
 }
 

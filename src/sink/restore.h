@@ -14,6 +14,7 @@ namespace queen::sink {
 
 struct Restored {
   RestorePoint point;
+  StartFrom start = StartFrom::latest;  // never `new_queues`
   std::uint64_t committed_version = 0;  // of the pointer's row, 0 = absent
   std::uint64_t intent_version = 0;     // of the intent's row, also when it does not parse
 };
@@ -22,7 +23,8 @@ struct Restored {
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease);
 
 // The manifest of the finished upload of `intent`; nothing when there is none, or one that is not of this
-// intent. A retriable failure is waited out and never read as "not there".
+// intent. A retriable failure is waited out and never read as "not there". A manifest with other bounds
+// fails the queue: the bucket is ahead.
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
                                                                    Intent intent);
 

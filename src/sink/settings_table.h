@@ -63,8 +63,10 @@ inline constexpr SettingRow kSettingRows[] = {
      0},
     {"QUEEN_S3_ALIGN", "align", "one of", "hour", "hour, day, none", "The boundary that no window crosses.",
      SettingScope::queues, 0, 0},
-    {"QUEEN_S3_START", "start", "one of", "latest", "latest, earliest",
-     "Where a queue starts that was never committed.", SettingScope::queues, 0, 0},
+    {"QUEEN_S3_START", "start", "one of", "latest", "latest, earliest, new",
+     "Where a queue starts that was never committed; new is earliest for queues created after the first "
+     "start of the sink and latest for the others.",
+     SettingScope::queues, 0, 0},
     {"QUEEN_S3_TARGET_MB", "targetMb", "int", "128", "1..=5120",
      "How many MiB of uncompressed records close a window.", SettingScope::queues, 1, 5120},
     {"QUEEN_S3_MAX_WINDOW_MS", "maxWindowMs", "int", "300000", "100..=86400000",

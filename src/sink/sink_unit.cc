@@ -12,14 +12,14 @@ constexpr std::int64_t kProbeLogUs = 30 * kSecondUs;
 constexpr std::int64_t kListEveryAtLeastUs = kSecondUs;
 constexpr int kListEveryIntervals = 10;
 
+}  // namespace
+
 std::string probe_sentence(const UnitSettings& unit, const s3::S3Error& error) {
   return fmt::format(
       "the bucket {} at {} does not answer: {}. The sink needs s3:PutObject, s3:GetObject and "
       "s3:ListBucket on {}/*; QUEEN_S3_PATH_STYLE=true is the usual cure for a gateway",
       unit.bucket, unit.endpoint, error.sentence, unit.prefix);
 }
-
-}  // namespace
 
 SinkUnit::SinkUnit(SinkWorld& world)
     : world_(world),
@@ -34,12 +34,14 @@ SinkUnit::SinkUnit(SinkWorld& world)
 }
 
 Task<void> SinkUnit::run() {
+  if (world_.unit.start == StartFrom::new_queues) co_await record_first_start();
   const bool reachable = co_await probe_bucket();
   if (!reachable) co_return;
   TaskGroup beside(world_.executor);
   for (const std::string& queue : world_.unit.queues) add_queue(queue);
   beside.start(watched(presence_.run(interrupt_)));
   beside.start(watched(place()));
+  beside.start(watched(publish_placement()));
   if (world_.unit.all_queues) beside.start(watched(watch_queues()));
   co_await beside.all_ended();
   co_await tasks_.all_ended();
@@ -75,6 +77,21 @@ void SinkUnit::add_queue(const std::string& queue) {
   task = std::make_unique<QueueTask>(world_, queue);
   ++world_.queues;  // until it is found not to exist
   tasks_.start(watched(task->run()));
+}
+
+// Runs before the probe, so that a queue created while the bucket is unreachable counts as new.
+Task<void> SinkUnit::record_first_start() {
+  machine::KvOp op = kv_put(first_start_key(world_.unit.sink),
+                            encode_start(world_.executor.clock().wall_us()), std::nullopt);
+  op.kind = machine::KvKind::put_if_absent;
+  Backoff backoff;
+  while (!interrupt_.stopping()) {
+    std::vector<machine::KvOp> ops{op};
+    const auto written = co_await world_.calls.kv(std::move(ops));
+    if (written) co_return;
+    world_.log.warn("kv_failed", {{"error", sentence("kv first start", written.error())}});
+    co_await interrupt_.pause(backoff.next_us(world_.random, written.error().retry_after_us));
+  }
 }
 
 // True once the bucket answered; false when a stop came first. A listing tells a missing bucket from an empty
@@ -142,11 +159,19 @@ void SinkUnit::decide_placement() {
                                             {"queues", world_.queues}});
     queues_.at(*chosen)->hand_off();
   }
-  world_.board.set_placement({.nodes = world_.nodes,
-                              .queues = world_.queues,
-                              .share = share,
-                              .held = held.size(),
-                              .giving_back = world_.give_back.giving()});
+}
+
+Task<void> SinkUnit::publish_placement() {
+  while (!interrupt_.stopping()) {
+    std::uint64_t held = 0;
+    for (const auto& [name, task] : queues_) held += task->held() ? 1 : 0;
+    world_.board.set_placement({.nodes = world_.nodes,
+                                .queues = world_.queues,
+                                .share = world_.share(),
+                                .held = held,
+                                .giving_back = world_.give_back.giving()});
+    co_await interrupt_.pause(kSecondUs);
+  }
 }
 
 }  // namespace queen::sink

@@ -14,6 +14,9 @@
 
 namespace queen::sink {
 
+// The status text for a failed probe of the bucket.
+std::string probe_sentence(const UnitSettings& unit, const s3::S3Error& error);
+
 // On one executor; outlives its run().
 class SinkUnit {
  public:
@@ -31,10 +34,12 @@ class SinkUnit {
 
  private:
   Task<void> watched(Task<void> part);
+  Task<void> record_first_start();
   Task<bool> probe_bucket();
   Task<void> watch_queues();
   Task<void> place();
   void decide_placement();
+  Task<void> publish_placement();
   void add_queue(const std::string& queue);
 
   SinkWorld& world_;

@@ -26,6 +26,15 @@ void QueueContext::set_absent(bool now) {
   if (row.owned_here) sink_place = world.line.take();
 }
 
+void QueueContext::count_lost(std::uint64_t uncommitted) {
+  if (uncommitted <= lost_counted) return;
+  const std::uint64_t records = uncommitted - std::exchange(lost_counted, uncommitted);
+  row.records_lost += records;
+  world.shared.metrics.count_lost(world.tenant, queue, records);
+  if (const auto suppressed = world.limit.pass("loss", now_us(), kRepeatLogUs))
+    log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
+}
+
 void QueueContext::report_memory(std::uint64_t bytes) {
   world.shared.memory.report(memory_key, bytes);
 }

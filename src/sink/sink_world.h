@@ -64,7 +64,10 @@ struct SinkWorld {
   LogLimit limit;
   std::size_t next_builder = 0;
   AsyncPermits windows{executor, kWindowsOfSink};  // taken before those of the node
+  // Used when the node has no free slot, so that a sink never waits for another tenant's bucket.
+  AsyncPermits reserved_window{executor, 1};
 
+  AsyncPermits& window_slots() { return shared.windows.available() ? shared.windows : reserved_window; }
   std::size_t share() const { return fair_share(queues, nodes); }
   // Of a node that runs one queue more than is known to exist.
   std::size_t share_with_one_more() const { return fair_share(queues + 1, nodes); }
@@ -90,14 +93,16 @@ struct QueueContext {
   SinkWorld& world;
   std::string queue;
   LakePath path;
-  Logger log;  // every line of the queue's task
+  LakePath redo_path = path;  // of the window being redone: its intent may name another prefix
+  Logger log;                 // every line of the queue's task
   std::string memory_key;
   Interrupt interrupt;
   QueueRow row;
-  bool paths_compared = false;   // with the windows that the bucket has already
-  ClaimLine::Place sink_place;   // held from the turn to the release
-  bool absent = false;           // the queue was found not to exist: it is in no share
-  bool lake_looked_for = false;  // HD-12: the bucket was asked for window 1 of a queue without pointers
+  bool paths_compared = false;          // with the windows that the bucket has already
+  ClaimLine::Place sink_place;          // held from the turn to the release
+  bool absent = false;                  // the queue was found not to exist: it is in no share
+  std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
+  std::uint64_t lost_counted = 0;       // records counted as lost that no committed manifest names yet
 
   std::int64_t now_us() const { return world.executor.clock().mono_us(); }
   // Puts the row on the board.
@@ -109,6 +114,9 @@ struct QueueContext {
   void set_absent(bool now);
   // For the status row, and at most one log line per 5 s of each `event` over all queues.
   void note_error(const char* event, const std::string& message);
+  // `uncommitted` records are lost and not yet in a committed manifest. Counts those not counted before, so a
+  // run that detects the same loss again adds nothing.
+  void count_lost(std::uint64_t uncommitted);
   // What this queue holds against the node's budget.
   void report_memory(std::uint64_t bytes);
 

@@ -14,6 +14,11 @@ std::string queues_text(const UnitSettings& unit) {
   return out;
 }
 
+std::string_view start_text(StartFrom start) {
+  if (start == StartFrom::new_queues) return "new";
+  return start == StartFrom::latest ? "latest" : "earliest";
+}
+
 std::string sse_text(const UnitSettings& unit) {
   if (unit.sse == s3::Sse::off) return "off";
   if (unit.sse == s3::Sse::aes256) return "AES256";
@@ -37,7 +42,7 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
   out += fmt::format(" format={} compression={} layout={} align={} target_mb={} max_window_ms={} start={}",
                      lake::name_of(unit.kind.format), lake::name_of(unit.kind.codec), name_of(unit.layout),
                      name_of(unit.align), unit.target_bytes / kMiB, unit.max_window_us / 1000,
-                     unit.start == StartFrom::latest ? "latest" : "earliest");
+                     start_text(unit.start));
   out += fmt::format(
       " checkpoint_every={} memory_mb={} fetch_concurrency={} discovery_interval_ms={} safe_guard_ms={} "
       "lease_ttl_ms={} multipart_threshold_mb={} crash_at={}",

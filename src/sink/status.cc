@@ -48,7 +48,7 @@ std::string queue_json(const std::string& name, const QueueRow& row) {
   out.number("windowsCommitted", row.windows_committed)
       .number("records", row.records)
       .number("bytes", row.bytes);
-  out.number("recordsLost", row.records_lost);
+  out.number("recordsLost", row.records_lost).number("recordsSkipped", row.records_skipped);
   std::string error = "null";
   if (row.last_error) {
     JsonObject last;
@@ -125,6 +125,17 @@ void StatusBoard::set_bucket(BucketState bucket) {
   bucket_ = std::move(bucket);
 }
 
+void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us) {
+  if (attempt.error != nullptr && attempt.error->failure == s3::Failure::cancelled) return;
+  const std::string_view segment = queue_segment_of(attempt.key);
+  const std::lock_guard lock(mutex_);
+  bucket_.error = error;
+  bucket_.checked_at_us = wall_us;
+  // Any response for an object shows that the bucket is reachable. The probe evaluates its listing itself.
+  if (attempt.status == 0 || !segment.empty()) bucket_.reachable = attempt.status != 0;
+  if (!error.empty() && !segment.empty()) attempt_errors_[std::string(segment)] = {wall_us, error};
+}
+
 void StatusBoard::set_placement(PlacementState placement) {
   const std::lock_guard lock(mutex_);
   placement_ = std::move(placement);
@@ -147,7 +158,21 @@ void StatusBoard::health_forget(const std::string& queue) {
 
 StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   const std::lock_guard lock(mutex_);
-  return {.queues = queues_, .bucket = bucket_, .placement = placement_, .health = health_.verdict(now_us)};
+  Snapshot out{
+      .queues = queues_, .bucket = bucket_, .placement = placement_, .health = health_.verdict(now_us)};
+  for (auto& [name, row] : out.queues) {
+    const auto attempt = attempt_errors_.find(row.key_segment);
+    if (attempt != attempt_errors_.end() &&
+        (!row.last_error || row.last_error->at_us < attempt->second.at_us))
+      row.last_error = attempt->second;
+    const auto stale_us = health_.stale_us(name, now_us);
+    if (!stale_us) continue;
+    const bool stale = *stale_us > out.health.limit_us;
+    row.healthy = !row.failing && !stale;
+    // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
+    if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
+  }
+  return out;
 }
 
 std::string unit_json(const UnitState& unit, const UnitSettings* settings, const NodeState& node,

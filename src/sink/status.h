@@ -50,6 +50,10 @@ struct QueueRow {
   std::optional<std::uint64_t> swept_partitions;        // of the last complete full sweep
   std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
   std::optional<LastError> last_error;
+  std::uint64_t records_skipped = 0;  // older than the starting point of `latest`
+  std::string key_segment;            // `queue=…`, to match requests to the queue
+  bool failing = false;               // the last run failed, and no retry has succeeded yet
+  std::optional<bool> healthy;        // in snapshots, for a queue that runs or failed on this node
 };
 
 struct BucketState {
@@ -69,6 +73,9 @@ class StatusBoard {
 
   void set_queue(const std::string& queue, const QueueRow& row);
   void set_bucket(BucketState bucket);
+  // Shows one attempt of a request at once, while the client may still be retrying. `error` is empty on
+  // success.
+  void record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us);
   void set_placement(PlacementState placement);
 
   void health_begin(const std::string& queue, std::int64_t now_us);
@@ -87,6 +94,7 @@ class StatusBoard {
  private:
   mutable std::mutex mutex_;  // guards everything below
   std::map<std::string, QueueRow> queues_;
+  std::map<std::string, LastError> attempt_errors_;  // the latest, by QueueRow::key_segment
   BucketState bucket_;
   PlacementState placement_;
   Health health_;

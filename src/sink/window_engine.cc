@@ -52,7 +52,7 @@ void WindowEngine::adopt_finished() {
   // What was read of the window already is in its objects.
   if (s.phase == EngineState::filling) s.begin_closing(s.redo->bounds);
   // Its manifest knows nothing of what was lost since: the next one tells.
-  s.table.keep_lost(std::exchange(s.closing_lost, {}));
+  s.table.keep_unverified_lost(std::exchange(s.closing_lost, {}));
   s.plan.reset();
   s.phase = EngineState::commit;
   s.owed = false;
@@ -75,9 +75,7 @@ void WindowEngine::on_fetched(std::uint64_t call, FetchAnswer answer) {
   s.calls.erase(found);
   for (std::size_t i = 0; i < asked.asked.size(); ++i) {
     const auto& [partition, generation] = asked.asked[i];
-    const auto absorbed =
-        s.table.absorb(*partition, generation, std::move(answer.entries[i]), s.wanted(), asked.issued_at);
-    if (absorbed == detail::Absorbed::missing) s.missing = true;
+    s.table.absorb(*partition, generation, std::move(answer.entries[i]), s.wanted(), asked.issued_at);
   }
   s.note_complete();
 }
@@ -144,6 +142,26 @@ bool WindowEngine::committed_in_drain() const {
 }
 bool WindowEngine::missing() const {
   return state_->missing;
+}
+bool WindowEngine::deleted() const {
+  return state_->deleted;
+}
+std::optional<std::int64_t> WindowEngine::take_chosen_start() {
+  return std::exchange(state_->chosen_start, std::nullopt);
+}
+std::uint64_t WindowEngine::records_skipped() const {
+  return state_->resumed ? 0 : state_->table.skipped();
+}
+OffsetRanges WindowEngine::take_unverified_lost() {
+  // A window that is being committed may hold some of them.
+  return state_->phase == EngineState::filling ? state_->table.take_unverified_lost() : OffsetRanges();
+}
+void WindowEngine::add_lost(OffsetRanges lost) {
+  state_->table.keep_lost(std::move(lost));
+}
+std::uint64_t WindowEngine::uncommitted_lost() const {
+  // During a redo, the objects of the first attempt may hold what the log no longer has.
+  return state_->redo ? 0 : state_->table.verified_lost() + count_of(state_->closing_lost);
 }
 std::uint64_t WindowEngine::buffered_weight() const {
   return state_->table.weight();

@@ -24,7 +24,8 @@
 
 namespace queen::sink {
 
-enum class StartFrom : std::uint8_t { latest, earliest };
+// The owner of an engine resolves `new_queues` to one of the other two.
+enum class StartFrom : std::uint8_t { latest, earliest, new_queues };
 
 // The least that an entry of a fetch asks for, however many share the call.
 inline constexpr std::uint64_t kFetchEntryBytesMin = 4096;
@@ -52,8 +53,9 @@ struct EngineSettings {
 // What the KV and the bucket said when the lease was taken.
 struct RestorePoint {
   std::optional<Committed> committed;
-  std::optional<Intent> intent;          // counts only as k = committed.k + 1, else it is stale and ignored
-  std::optional<Checkpoint> checkpoint;  // counts only with k <= committed.k
+  std::optional<Intent> intent;            // counts only as k = committed.k + 1, else it is stale and ignored
+  std::optional<Checkpoint> checkpoint;    // counts only with k <= committed.k
+  std::optional<std::int64_t> start = {};  // the stored starting point of `latest`, µs
 };
 
 // Actions, each with the answer it wants.
@@ -72,6 +74,8 @@ struct SeekAction {  // on_sought
 };
 struct IntentAction {  // on_intent_written; never for a redo
   WindowBounds bounds;
+  std::uint64_t records = 0;
+  OffsetRanges offsets = {};  // lost ranges, then those of the records
 };
 struct UploadAction {  // on_uploaded, or for a redo also adopt_finished() when a finished manifest turned up
   std::shared_ptr<const WindowPlan> plan;  // the engine keeps no share of it
@@ -158,6 +162,19 @@ class WindowEngine {
   bool committed_in_drain() const;
   // The queue does not exist here; nothing comes out of the engine any more.
   bool missing() const;
+  // The queue was deleted. What was read of it is committed before it counts as missing.
+  bool deleted() const;
+
+  // The starting point that `latest` has just chosen, once. The owner stores it for RestorePoint::start.
+  std::optional<std::int64_t> take_chosen_start();
+  // Records that `latest` skipped; 0 in a run that began with a committed window.
+  std::uint64_t records_skipped() const;
+  // Offsets that left the log but may be in a window committed since the checkpoint. The owner returns those
+  // that are in none with add_lost(), before the next take_actions().
+  OffsetRanges take_unverified_lost();
+  void add_lost(OffsetRanges lost);
+  // Records known to be lost that no committed manifest names yet.
+  std::uint64_t uncommitted_lost() const;
 
   EngineStatus status() const;
   std::uint64_t buffered_weight() const;  // cheap

@@ -24,4 +24,12 @@ struct WindowPlan {
   std::uint64_t weight = 0;
 };
 
+// The offsets of the plan's records.
+inline OffsetRanges offsets_of(const WindowPlan& plan) {
+  OffsetRanges out;
+  for (const PlannedPartition& partition : plan.partitions)
+    for (const RecordView record : partition.records) append_offset(out, partition.name, record.offset);
+  return out;
+}
+
 }  // namespace queen::sink

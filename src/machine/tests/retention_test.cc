@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "machine/sink_keys.h"
 #include "machine/tests/harness.h"
 
 namespace queen::machine::retention_test {
@@ -76,6 +77,20 @@ TEST(Cutoffs, ASinkHoldKeepsWhatTheSinkHasNotCommittedUpToItsCap) {
   EXPECT_EQ(cutoffs_of(row, now, end, 0).all, now - 7'200 * kSecond);  // older than the hold anyway
   row.retention_sink_hold_max_seconds = 0;
   EXPECT_EQ(cutoffs_of(row, now, {}, 0).completed, now - 604'800 * kSecond);
+}
+
+TEST(SinkEnd, IsReadFromAShortenedKey) {
+  Node node;
+  store::QueueRow row;
+  row.retention_sink_hold = "lake";
+  const std::string queue(200, ' ');
+  store::KvRow kv;
+  kv.value = R"({"tEnd": "2026-11-07T09:04:51.004417Z"})";
+  kv.version = 1;
+  node.store.put(Keyspace::kv,
+                 store::kv_key(kTenant, "queen-s3", sink_document_key("lake", queue, "committed")),
+                 kv.encode());
+  EXPECT_EQ(sink_end_us(node.store, kTenant, queue, row, node.now), 1'794'042'291'004'000);
 }
 
 // RT-7: the key and the document of s3-sink.md 5 and 13.

@@ -52,10 +52,11 @@ void Call::attempt() {
 
 void Call::answered(HttpAnswer answer) {
   active_ = 0;
-  if (context_.settings.on_attempt)
-    context_.settings.on_attempt({name_of(request_.operation), answer.status});
   const ErrorScene scene{context_.settings, request_.operation, request_.key, attempt_wall_us_};
   std::optional<S3Error> error = judge_(scene, answer);
+  if (context_.settings.on_attempt)
+    context_.settings.on_attempt(
+        {name_of(request_.operation), answer.status, request_.key, error ? &*error : nullptr});
   if (error) {
     const int attempts_max =
         error->failure == Failure::integrity ? std::min(attempts_max_, kIntegrityAttemptsMax) : attempts_max_;

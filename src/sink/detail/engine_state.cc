@@ -42,6 +42,7 @@ void DiscoveryPass::complete() {
 
 void WindowEngine::State::restore(RestorePoint point) {
   if (point.committed) {
+    resumed = true;
     k = point.committed->k;
     committed_end = point.committed->t_end;
     t_prev = point.committed->t_end;
@@ -49,7 +50,8 @@ void WindowEngine::State::restore(RestorePoint point) {
   const bool forgotten = planted(PlantedBug::sink_forgets_redo);
   if (point.intent && point.intent->bounds.k == k + 1 && !forgotten) redo = std::move(point.intent);
   if (!point.committed && settings.start == StartFrom::earliest) t_prev = kNever;
-  if (!point.committed && settings.start == StartFrom::latest && redo) t_prev = redo->bounds.t_start;
+  if (!point.committed && settings.start == StartFrom::latest)
+    t_prev = redo ? redo->bounds.t_start : point.start;
   if (point.checkpoint && point.checkpoint->k <= k) table.restore_positions(*point.checkpoint);
 }
 
@@ -90,7 +92,7 @@ void WindowEngine::State::try_close() {
   if (redo) return try_close_redo();
   // A drain closes against the pass there is: it makes no further one.
   if (pass.wanted && !draining) return;
-  const bool forced = draining || memory_closes();
+  const bool forced = draining || deleted || memory_closes();
   detail::CloseInput input;
   input.t_prev = *t_prev;
   input.safe_time = pass.last.safe_time;
@@ -100,8 +102,19 @@ void WindowEngine::State::try_close() {
   const auto decision = detail::decide_close(settings, input, table);
   t_prev = decision.t_prev;
   stepped += decision.stepped;
-  if (!decision.t_end) return;
+  if (!decision.t_end) return try_close_lost_only();
   plan = begin_closing({k + 1, *decision.t_start, *decision.t_end});
+  phase = EngineState::intent;
+}
+
+// A deleted queue gets no further record whose window could name the loss, so an empty window does.
+void WindowEngine::State::try_close_lost_only() {
+  if (!deleted || table.weight() > 0 || !table.has_lost()) return;
+  const std::int64_t known = stamp_minus(pass.last.safe_time, settings.guard_us);
+  const std::int64_t start = *t_prev == kNever ? known - 1 : *t_prev;
+  const std::int64_t end = std::min(known, next_boundary(settings.align, start).value_or(kForever));
+  if (end <= start) return;
+  plan = begin_closing({k + 1, start, end});
   phase = EngineState::intent;
 }
 
@@ -126,7 +139,11 @@ std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBound
 
 Action WindowEngine::State::commit_step() {
   owed = true;
-  if (phase == EngineState::intent) return IntentAction{closing};
+  if (phase == EngineState::intent) {
+    IntentAction intent{closing, plan->records, plan->lost};
+    append_ranges(intent.offsets, offsets_of(*plan));
+    return intent;
+  }
   if (phase == EngineState::upload) return UploadAction{std::move(plan), redo};
   return CommitAction{closing.k, closing.t_end};
 }
@@ -144,6 +161,7 @@ void WindowEngine::State::committed() {
   committed_end = closing.t_end;
   t_prev = closing.t_end;
   redo.reset();
+  closing_lost.clear();
   ceiling = kForever;
   pass.wanted = true;
   if (draining) committed_in_drain = true;
@@ -153,12 +171,22 @@ void WindowEngine::State::committed() {
   if (due && pass.completed > 0) next_checkpoint = table.positions(k, closing.t_end);
 }
 
+// Counts as a complete pass: safeTime was read before the queue was looked up, so a queue that is created
+// again under the same name has no record below it.
+void WindowEngine::State::queue_not_found(std::int64_t safe_time) {
+  deleted = true;
+  table.drop_unread(safe_time);
+  missing = phase == EngineState::filling && !redo && table.weight() == 0 && !table.has_lost();
+  if (missing) return;
+  pass.page_out = false;
+  pass.safe_time = safe_time;
+  pass.highest_safe = std::max(known_safe(), safe_time);
+  pass.complete();
+}
+
 void WindowEngine::State::discovered(const ChangedPage& page) {
   INVARIANT(pass.page_out, "a page of discovery that was not asked for");
-  if (page.error == kErrorUnknown) {
-    missing = true;
-    return;
-  }
+  if (page.error == kErrorUnknown) return queue_not_found(page.safe_time);
   if (!page.error.empty()) {
     pass.restart();
     pass.parked = true;
@@ -167,6 +195,7 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.page_out = false;
   pass.safe_time = std::min(pass.safe_time, page.safe_time);
   pass.highest_safe = std::max(pass.highest_safe.value_or(page.safe_time), page.safe_time);
+  deleted = false;
   pass.rows += page.partitions.size();
   // What the first pass did not name is younger than this run: a seek would end at its first record.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
@@ -178,6 +207,7 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   if (!t_prev) {
     t_prev = page.safe_time;
     for (const ChangedRow& row : page.partitions) t_prev = std::max(*t_prev, row.last_write_at + 1);
+    chosen_start = t_prev;
   }
   if (page.next) {
     pass.after = *page.next;

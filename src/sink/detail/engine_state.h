@@ -52,6 +52,8 @@ struct WindowEngine::State {
   void restore(RestorePoint point);
   void try_close();
   void try_close_redo();
+  void try_close_lost_only();
+  void queue_not_found(std::int64_t safe_time);
   bool memory_closes();
   std::shared_ptr<WindowPlan> begin_closing(const WindowBounds& window);
   Action commit_step();
@@ -76,6 +78,8 @@ struct WindowEngine::State {
   EngineState phase = EngineState::filling;
   bool owed = false;  // an intent, upload, commit or checkpoint is out
   bool missing = false;
+  bool deleted = false;
+  bool resumed = false;  // the run began with a committed window
   bool idle_out = false;
   bool force = false;
   bool draining = false, finish_open = false, committed_in_drain = false;
@@ -86,6 +90,7 @@ struct WindowEngine::State {
   std::optional<std::int64_t>
       t_prev;  // kNever = minus infinity; nothing = `latest` before its first safeTime
   std::int64_t ceiling = detail::kForever;  // memory is short: this window buffers nothing from here on
+  std::optional<std::int64_t> chosen_start;
   std::optional<Intent> redo;
   WindowBounds closing;                    // of the window in its commit sequence
   std::shared_ptr<const WindowPlan> plan;  // of it, until its upload is handed out

@@ -21,6 +21,7 @@ bool other_incarnation(const std::optional<Uuid>& known, const std::optional<Uui
 
 // The partition was deleted since discovery named it: the answer is of its successor, or of nothing.
 bool is_gone(const Partition& partition, const FetchedEntry& entry) {
+  if (entry.error == kErrorUnknown) return true;
   if (!partition.id || (!entry.error.empty() && entry.error != kErrorOutOfRange)) return false;
   return entry.id ? other_incarnation(partition.id, entry.id) : entry.high_watermark == 0;
 }
@@ -43,6 +44,7 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
     partition.log_start = row.log_start;
     partition.first_seen_attempt = page.attempt;
     set_position(partition, row, page);
+    count_skipped(partition);
   } else if (other_incarnation(partition.id, row.id)) {
     begin_incarnation(partition, row, page);
   } else {
@@ -80,17 +82,36 @@ bool PartitionTable::position_from_checkpoint(Partition& partition, const Change
   restored_.erase(found);
   if (other_incarnation(position.id, row.id)) return false;
   partition.next = position.offset;
+  partition.replaying = !partition.caught_up();
   skip_trimmed(partition);
   return true;
 }
 
-void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page) {
+void PartitionTable::count_skipped(const Partition& partition) {
+  if (partition.next > partition.log_start) skipped_ += partition.next - partition.log_start;
+}
+
+void PartitionTable::lose_unread(Partition& partition) {
   // While a seek is owed the position is unknown and any retained record may have been wanted: rather too
   // much is named as lost than too little.
   const std::uint64_t unread = partition.position_pending ? partition.log_start : partition.next;
   if (static_cast<std::int64_t>(unread) <= partition.last_offset)
     lose(partition, unread, static_cast<std::uint64_t>(partition.last_offset));
   ++partition.generation;
+  partition.position_pending = false;
+  partition.replaying = false;
+}
+
+void PartitionTable::drop_unread(std::int64_t safe_time) {
+  for (auto& [name, partition] : partitions_) {
+    lose_unread(partition);
+    partition.next = partition.log_start = after(partition.last_offset);
+    partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
+  }
+}
+
+void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page) {
+  lose_unread(partition);
   partition.id = row.id;
   partition.next = row.log_start;
   partition.last_offset = row.last_offset;
@@ -98,7 +119,6 @@ void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& r
   partition.read_up_to = kNever;
   partition.caught_up_at = kNever;
   partition.first_seen_attempt = page.attempt;
-  partition.position_pending = false;
   partition.parked = false;
   if (!partition.buffer.empty()) partition.own_from = partition.buffer.back().ts + 1;
 }
@@ -110,11 +130,10 @@ void PartitionTable::skip_trimmed(Partition& partition) {
   partition.read_up_to = kNever;
 }
 
-Absorbed PartitionTable::absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry,
-                                Stamps wanted, std::int64_t issued_at) {
+void PartitionTable::absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
+                            std::int64_t issued_at) {
   partition.in_flight = false;
-  if (entry.error == kErrorUnknown) return Absorbed::missing;
-  if (entry.deferred || generation != partition.generation) return Absorbed::taken;
+  if (entry.deferred || generation != partition.generation) return;
   if (is_gone(partition, entry)) {
     // A successor is left to discovery: all of it is stamped above the last complete pass.
     partition.log_start = after(partition.last_offset);
@@ -136,7 +155,6 @@ Absorbed PartitionTable::absorb(Partition& partition, std::uint32_t generation, 
   // end.
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
   open_.insert(&partition);
-  return Absorbed::taken;
 }
 
 void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entry) {
@@ -170,6 +188,7 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Stam
       lose(partition, partition.next, record.offset - 1);
     partition.read_up_to = std::max(partition.read_up_to, record.ts);
     partition.next = record.offset;
+    if (record.ts >= wanted.from) partition.replaying = false;
     if (record.ts >= wanted.end) break;
     ++partition.next;
   }
@@ -183,7 +202,7 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Stam
 
 void PartitionTable::lose(const Partition& partition, std::uint64_t from, std::uint64_t to) {
   if (planted(PlantedBug::sink_hides_lost_range)) return;
-  lost_.push_back({partition.name, from, to});
+  (partition.replaying ? unverified_lost_ : lost_).push_back({partition.name, from, to});
 }
 
 void PartitionTable::release(Partition& partition) {
@@ -196,6 +215,7 @@ void PartitionTable::place(Partition& partition, std::uint32_t generation,
   if (generation != partition.generation) return;
   partition.position_pending = false;
   partition.next = std::max(offset.value_or(partition.log_start), partition.log_start);
+  count_skipped(partition);
   partition.read_up_to = kNever;
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
   open_.insert(&partition);
@@ -309,6 +329,7 @@ WindowPlan PartitionTable::cut(const WindowBounds& bounds) {
   std::sort(plan.partitions.begin(), plan.partitions.end(),
             [](const auto& a, const auto& b) { return a.name < b.name; });
   weight_ -= plan.weight;
+  keep_lost(take_unverified_lost());
   plan.lost = std::exchange(lost_, {});
   return plan;
 }

@@ -34,6 +34,7 @@ struct Partition {
   std::uint64_t last_seen_k = 0;
   std::uint32_t generation = 0;  // raised when the partition was deleted and made again
   bool position_pending = false;
+  bool replaying = false;          // `next` is from a checkpoint and may be below committed records
   bool in_flight = false;          // a fetch or a seek
   bool parked = false;             // its last answer brought nothing: not asked again before an idle wait
   std::int64_t own_from = kNever;  // buffered records stamped below are of an earlier incarnation
@@ -62,22 +63,22 @@ struct Stamps {
   std::int64_t from = kNever, end = kForever;
 };
 
-enum class Absorbed : std::uint8_t { taken, missing };
-
 class PartitionTable {
  public:
   void restore_positions(const Checkpoint& checkpoint);
   void merge(const ChangedRow& row, const PageContext& page);
   // One entry of a fetch answer. Records below `wanted` are committed already and dropped, those above it
   // stay unread. `issued_at` is the safeTime that was known when the call went out.
-  Absorbed absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
-                  std::int64_t issued_at);
+  void absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
+              std::int64_t issued_at);
   // The call of this partition failed: it may be asked again.
   void release(Partition& partition);
   // The answer of a seek; nothing when it failed.
   void place(Partition& partition, std::uint32_t generation, std::optional<std::uint64_t> offset,
              std::int64_t issued_at);
   void unpark_all();
+  // The queue was deleted: every unread record is lost, and reads in flight are ignored.
+  void drop_unread(std::int64_t safe_time);
 
   std::int64_t frontier(const Partition& partition, const CompletePass& pass) const;
   // The smallest frontier; nothing when no partition is tracked. Partitions known up to the pass are left out
@@ -101,6 +102,13 @@ class PartitionTable {
   void give_back(std::int64_t from);
   // Puts lost ranges back that belong to a window still to come.
   void keep_lost(std::vector<LostRange> lost);
+  // Lost ranges that may overlap committed windows. cut() includes those that were not taken.
+  void keep_unverified_lost(const OffsetRanges& lost) { append_ranges(unverified_lost_, lost); }
+  OffsetRanges take_unverified_lost() { return std::exchange(unverified_lost_, {}); }
+  bool has_lost() const { return !lost_.empty() || !unverified_lost_.empty(); }
+  std::uint64_t verified_lost() const { return count_of(lost_); }
+  // Records in the log that were below a partition's first position.
+  std::uint64_t skipped() const { return skipped_; }
   void prune(std::uint64_t committed_k, std::uint64_t after_windows);
   Checkpoint positions(std::uint64_t k, std::int64_t t_end) const;
 
@@ -111,6 +119,8 @@ class PartitionTable {
   void set_position(Partition& partition, const ChangedRow& row, const PageContext& page);
   bool position_from_checkpoint(Partition& partition, const ChangedRow& row);
   void begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page);
+  void lose_unread(Partition& partition);
+  void count_skipped(const Partition& partition);
   void skip_trimmed(Partition& partition);
   void out_of_range(Partition& partition, const FetchedEntry& entry);
   bool take_records(Partition& partition, RecordList records, Stamps wanted);
@@ -121,7 +131,8 @@ class PartitionTable {
       restored_;                             // each consumed when discovery names its partition
   std::unordered_set<Partition*> open_;      // not known up to the last complete pass, or not looked at since
   std::unordered_set<Partition*> buffered_;  // with records in their buffer
-  std::vector<LostRange> lost_;
+  std::vector<LostRange> lost_, unverified_lost_;
+  std::uint64_t skipped_ = 0;
   std::uint64_t weight_ = 0;
 };
 

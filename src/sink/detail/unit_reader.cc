@@ -185,7 +185,8 @@ void read_times(SettingReader& reader, UnitSettings& unit) {
                                          {"now", StartFrom::latest},
                                          {"end", StartFrom::latest},
                                          {"earliest", StartFrom::earliest},
-                                         {"beginning", StartFrom::earliest}});
+                                         {"beginning", StartFrom::earliest},
+                                         {"new", StartFrom::new_queues}});
   unit.target_bytes = static_cast<std::uint64_t>(reader.number("QUEEN_S3_TARGET_MB", 128)) * kMiB;
   unit.max_window_us = reader.number("QUEEN_S3_MAX_WINDOW_MS", 300'000) * 1000;
 }

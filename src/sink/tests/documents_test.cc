@@ -143,6 +143,30 @@ TEST(Intent, SaysWhatThisBuildCannotWrite) {
   EXPECT_FALSE(format_of(other));
 }
 
+TEST(Intent, RecordsItsTargetAndAsManyOffsetsAsFit) {
+  Intent intent = sample_intent();
+  intent.details = IntentDetails{"lake", "queen", "hour", 12, {{"bike-7", 900, 911}}};
+  EXPECT_EQ(encode(intent), golden("intent-v2.json"));
+  EXPECT_EQ(parse_intent(golden("intent-v2.json")).value(), intent);
+  intent.details->offsets.resize(10'000, {"p", 1, 2});
+  EXPECT_LT(encode(intent).size(), 17U << 10);
+  EXPECT_TRUE(parse_intent(encode(intent)));
+  intent.details->align = "week";
+  EXPECT_FALSE(format_of(intent));
+}
+
+TEST(StartDocument, EncodesAsGoldenAndIsReadBack) {
+  EXPECT_EQ(encode_start(kWindow.t_start), golden("start-v1.json"));
+  EXPECT_EQ(parse_start(golden("start-v1.json")).value(), kWindow.t_start);
+  EXPECT_FALSE(parse_start("{}"));
+}
+
+TEST(OffsetRanges, SubtractHandlesUnsortedAndOverlappingRanges) {
+  EXPECT_EQ(subtract({{"a", 2, 20}, {"b", 0, 0}, {"c", 1, 2}},
+                     {{"a", 8, 9}, {"a", 0, 2}, {"a", 6, 12}, {"a", 21, 30}, {"c", 0, 5}}),
+            (OffsetRanges{{"a", 3, 5}, {"a", 13, 20}, {"b", 0, 0}}));
+}
+
 TEST(Intent, RefusesBoundsThatAreNoWindow) {
   Intent intent = sample_intent();
   intent.bounds.t_end = intent.bounds.t_start;

@@ -86,6 +86,7 @@ class FakeBroker final : public BrokerPort {
       if (take(fail_reads)) return done(down());
       ChangedPage page;
       page.error = kErrorUnknown;
+      page.safe_time = executor_.clock().wall_us();
       if (queues.contains(queue)) page = at(queue).changed(request);
       if (pinned_safe) page.safe_time = *pinned_safe;
       done(std::move(page));

@@ -83,11 +83,11 @@ class FakeLog {
 
   ChangedPage changed(const ChangedRequest& request) const {
     ChangedPage page;
+    page.safe_time = pinned_safe.value_or(now);
     if (!exists) {
       page.error = kErrorUnknown;
       return page;
     }
-    page.safe_time = pinned_safe.value_or(now);
     std::size_t at = request.after.empty() ? 0 : std::stoul(request.after);
     for (; at < order.size() && page.partitions.size() < request.limit; ++at) {
       const LogPartition& partition = partitions.at(order[at]);

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/text.h"
+#include "store/keys.h"
 
 namespace queen::sink::layout_test {
 namespace {
@@ -76,6 +77,36 @@ TEST(KvKeys, EncodeTheQueueAsTheRetentionHoldDoes) {
   EXPECT_EQ(committed_key("default", "a b/ü:c"), "s3:default:a%20b%2F%C3%BC%3Ac:committed");
   EXPECT_EQ(intent_key("default", "rides"), "s3:default:rides:intent");
   EXPECT_EQ(lease_key("s.1", "rides"), "s3:s.1:rides:lease");
+}
+
+TEST(KvKeys, AreShortenedOnlyIfTheStoreKeyWouldBeTooLong) {
+  const auto fits = [](const std::string& key) {
+    return store::kv_key(kRides.tenant, "queen-s3", key).size() <= 511;
+  };
+  const std::string sink(64, 's');
+  for (std::string name(370, 'q'); name.size() < 420; name += 'q') {
+    const std::string full = "s3:" + sink + ":" + name + ":committed";
+    EXPECT_EQ(committed_key(sink, name) == full, fits(full)) << name.size();
+    for (const auto key : {committed_key, intent_key, lease_key, start_key, presence_key}) {
+      EXPECT_TRUE(fits(key(sink, name))) << name.size();
+      EXPECT_NE(key(sink, name + "a"), key(sink, name + "b"));
+    }
+  }
+}
+
+TEST(Keys, AreShortenedOnlyIfASegmentWouldExceed255Bytes) {
+  for (std::string name(160, 'n'); name.size() < 260; name += 'n') {
+    const std::string segment = queue_segment({"queen", "t", name});
+    EXPECT_LE(segment.size(), 255U);
+    EXPECT_EQ(segment == "queue=" + name, name.size() <= 249);
+    const PartitionRun run{name, 0, 1};
+    const std::string key = data_key(kRides, Align::hour, kWindow, "jsonl", &run);
+    EXPECT_LE(key.size() - key.rfind('/') - 1, 255U);
+    EXPECT_EQ(key.find(name) != std::string::npos, name.size() <= 174);
+  }
+  const std::string start(47, 'a');
+  EXPECT_TRUE(queue_segment({"queen", "t", start + "名" + std::string(300, 'b')})
+                  .starts_with("queue=" + start + "~"));
 }
 
 TEST(KvKeys, NoQueueFallsUnderThePresencePrefix) {

@@ -28,6 +28,7 @@ TEST(SinkMetrics, DeclaresEachFamilyOnceAlsoWithoutASample) {
   const std::string text = metrics_text({}, {}, 7, 0);
   const std::pair<const char*, const char*> families[] = {
       {"queen_s3_lag_seconds", "gauge"},
+      {"queen_s3_healthy", "gauge"},
       {"queen_s3_safe_lag_seconds", "gauge"},
       {"queen_s3_windows_committed_total", "counter"},
       {"queen_s3_records_written_total", "counter"},
@@ -94,8 +95,8 @@ TEST(SinkMetrics, CountersBeginAtZeroAndKeepTheirLabelsInOrder) {
 TEST(SinkMetrics, HistogramsAreCumulative) {
   MetricRegistry registry;
   for (const std::uint64_t records : {1U, 10U, 11U})
-    registry.count_window(kDefault, "q", lake::Format::jsonl,
-                          {.records = records, .bytes = 2ULL << 20, .lost = 1});
+    registry.count_window(kDefault, "q", lake::Format::jsonl, {.records = records, .bytes = 2ULL << 20});
+  registry.count_lost(kDefault, "q", 3);
   const std::string text = metrics_text(registry.snapshot(), {}, 0, 0);
   EXPECT_THAT(text, HasSubstr("queen_s3_window_records_bucket{le=\"1\"} 1\n"
                               "queen_s3_window_records_bucket{le=\"10\"} 2\n"

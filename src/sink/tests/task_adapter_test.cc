@@ -79,16 +79,31 @@ TEST(Backoff, DoublesToAMinuteAndObeysRetryAfterExactly) {
 TEST(MemoryBudget, OnlyTheLargestClosesAndReadsAboveTheLimit) {
   MemoryBudget budget(100);
   budget.report("t/a", 60);
-  budget.report("u/a", 40);
+  budget.report("t/b", 40);
   EXPECT_FALSE(budget.must_close("t/a"));
-  budget.report("u/a", 61);
-  EXPECT_TRUE(budget.must_close("u/a"));
+  budget.report("t/b", 61);
+  EXPECT_TRUE(budget.must_close("t/b"));
   EXPECT_FALSE(budget.must_close("t/a"));
-  EXPECT_TRUE(budget.may_read("u/a"));
+  EXPECT_TRUE(budget.may_read("t/b"));
   EXPECT_FALSE(budget.may_read("t/a"));
-  budget.leave("u/a");
+  budget.leave("t/b");
   EXPECT_EQ(budget.total(), 60U);
   EXPECT_TRUE(budget.may_read("t/a"));
+}
+
+TEST(MemoryBudget, OneTenantCannotUseTheReservationOfAnother) {
+  MemoryBudget budget(100);
+  budget.report("live/a", 0);
+  budget.report("dead/a", 75);
+  EXPECT_FALSE(budget.exceeded("dead/a"));
+  budget.report("dead/b", 1);
+  EXPECT_FALSE(budget.may_read("dead/b"));
+  budget.report("dead/a", 200);
+  budget.report("live/a", 25);
+  EXPECT_FALSE(budget.exceeded("live/a"));
+  budget.report("live/a", 26);
+  EXPECT_TRUE(budget.must_close("live/a"));
+  EXPECT_TRUE(budget.may_read("live/a"));
 }
 
 TEST(Health, RedIsStrictlyAboveThreeWindowsAndThirtySeconds) {

@@ -130,7 +130,7 @@ TEST(QueueTaskCrash, ForeignManifestIsReplacedByTheRebuiltOne) {
     const std::string key = manifest_key(cell.path(), 1);
     Manifest manifest = *parse_manifest(*cell.store.object(key));
     if (other_writer) manifest.writer += "0";
-    if (!other_writer) manifest.bounds.t_end -= 1;
+    if (!other_writer) manifest.compression = "gzip";
     cell.store.insert(key, encode(manifest));
     const auto puts = cell.store.puts().size();
     Node node(cell, quick_node(), hourly_unit());

@@ -158,6 +158,25 @@ TEST(TenantSinks, ABucketThatHangsLeavesATurnToTheOthers) {
   cluster.bucket("lake").release();
 }
 
+TEST(TenantSinks, TwoBucketsThatHangDoNotBlockTheUploadsOfAThird) {
+  Cluster cluster;
+  UnitSettings unit = quick_unit();
+  unit.queues = {"a", "b", "c"};
+  for (const auto& queue : unit.queues) cluster.broker(kDefault).at(queue);
+  cluster.set_row("1", kTenantA, 7, "lake-a");
+  cluster.set_row("2", kTenantB, 7, "lake");
+  TenantNode node(cluster, unit);
+  cluster.executor.run_for(30 * kSecond);
+  cluster.bucket("lake").hang();
+  for (const auto& queue : unit.queues) cluster.broker(kDefault).push(queue, "p", "1");
+  cluster.broker(kTenantB).push(kQueue, "p", "1");
+  cluster.executor.run_for(30 * kSecond);
+  EXPECT_EQ(cluster.bucket("lake").in_flight(), 4U);
+  cluster.broker(kTenantA).push(kQueue, "p", "1");
+  EXPECT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 1; }, 60 * kSecond));
+  cluster.bucket("lake").release();
+}
+
 TEST(TenantSinks, AFailedReadOfTheRowsChangesNothingAndIsTold) {
   Cluster cluster;
   cluster.broker(kTenantA).push(kQueue, "p", "1");

@@ -305,6 +305,10 @@ TEST(WindowEngine, AnUnknownQueueIsTerminal) {
   Driver by_fetch(log, small_windows());
   log.entry_errors["a"] = kErrorUnknown;
   by_fetch.settle();
+  EXPECT_EQ(by_fetch.engine().uncommitted_lost(), 1U);
+  log.exists = false;
+  by_fetch.idle_for(10 * kSecond);
+  EXPECT_EQ(by_fetch.engine().status().k, 1U) << "a window names the loss first";
   EXPECT_TRUE(by_fetch.engine().missing());
   EXPECT_EQ(by_fetch.take(), 0U);
 }

@@ -1,0 +1,231 @@
+"""Inputs with which the sink once stopped the node, lost or duplicated records, or hid a failure."""
+
+import hashlib
+import json
+import shutil
+import signal
+
+import pytest
+
+from harness import data_keys
+from lake import Place, Pushed, assert_lake_right, encoded
+from s3_proxy import Answer, Proxy
+from s3_servers import on_moto
+from sink_settings import FAST
+from test_lake_verify import ctl
+from test_sink_scenarios import configure, log_start, metric
+from waiting import wait_until
+
+PLACE = Place("q", align="none")
+LONG_WINDOW = {"QUEEN_S3_MAX_WINDOW_MS": "3600000"}
+
+
+@pytest.fixture
+def make_sink(make_broker, bucket):
+    return lambda queues="q", **settings: make_broker(**{**bucket.settings(queues), **FAST, **settings})
+
+
+@pytest.fixture
+def proxy(bucket):
+    made = Proxy(bucket.about["endpoint"]).start()
+    yield made
+    made.stop()
+
+
+def wait_row(broker, queue: str = "q", **fields) -> dict:
+    return broker.wait_sink(queue, lambda row: fields.items() <= row.items(), 20)
+
+
+def sink_status(broker) -> dict:
+    return broker.get("/status").json()["s3"]["sinks"][0]
+
+
+def push_without_sink(broker, count: int, partitions: int = 1) -> Pushed:
+    pushed = Pushed("q")
+    pushed.some(broker.start(QUEEN_S3_EMBEDDED="false"), count, partitions)
+    assert broker.terminate() == 0
+    return pushed
+
+
+def crash_mid_upload(broker) -> None:
+    assert broker.spawn(QUEEN_S3_CRASH_AT="mid_upload").wait_exit() == -signal.SIGABRT
+
+
+def assert_verifies(bucket, queue: str, *arguments: str, **settings: str) -> None:
+    result = ctl(bucket, "verify", queue, *arguments, **settings)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("queue,sink", [("名" * 50, "default"), ("q" * 410, "s" * 64), ("q" * 249, "default")], ids=["cjk", "longest", "unshortened"])
+def test_a_queue_with_a_long_name_is_mirrored(make_sink, bucket, queue, sink):
+    broker = make_sink("*", QUEEN_S3_SINK=sink).start()
+    for k in (1, 2):
+        Pushed(queue).push(broker, [("p", None, "1")])
+        wait_row(broker, queue, k=k)
+        broker.kill9()
+        broker.start()
+    assert {json.loads(bucket.get(key))["queue"] for key in bucket.keys() if "/windows/" in key} == {queue}
+    assert_verifies(bucket, queue, "--url", broker.url(""), QUEEN_S3_SINK=sink)
+
+
+def test_a_long_instance_name_is_accepted(make_sink):
+    broker = make_sink(QUEEN_S3_INSTANCE="名" * 60).start()
+    Pushed("q").some(broker, 1)
+    wait_row(broker, records=1, lastError=None)
+
+
+def test_a_partition_with_a_long_name_is_mirrored(make_sink, bucket):
+    broker = make_sink(QUEEN_S3_LAYOUT="per-partition").start()
+    Pushed("q").push(broker, [("я" * 30, None, "1")])
+    wait_row(broker, records=1)
+    assert json.loads(bucket.get(PLACE.manifest_key(1)))["objects"][0]["partition"] == "я" * 30
+    assert_verifies(bucket, "q")
+
+
+@on_moto
+def test_queenctl_reads_a_lake_with_unshortened_names(make_sink, bucket):
+    """Earlier versions wrote long segments in full, which stores other than MinIO accept."""
+    queue, partition = "q" * 300, "я" * 30
+    broker = make_sink("*", QUEEN_S3_LAYOUT="per-partition").start()
+    Pushed(queue).push(broker, [(partition, None, "1")])
+    wait_row(broker, queue, records=1)
+
+    def unshortened(text: str) -> str:
+        for kept, name in ((queue[:48], queue), ("", partition)):
+            text = text.replace(f"{kept}~{hashlib.sha256(name.encode()).hexdigest()}", encoded(name))
+        assert "~" not in text
+        return text
+
+    objects = bucket.objects()
+    bucket.clear()
+    for key, body in objects.items():
+        bucket.client.put_object(Bucket=bucket.name, Key=unshortened(key), Body=unshortened(body.decode()).encode() if "/windows/" in key else body)
+    assert_verifies(bucket, queue)
+
+
+def test_a_restored_backup_writes_nothing_to_a_bucket_that_is_ahead(make_sink, bucket, work):
+    broker, pushed = make_sink().start(), Pushed("q")
+    pushed.some(broker, 1, 1)
+    wait_row(broker, k=1)
+    assert broker.terminate() == 0
+    shutil.copytree(broker.directory, work / "backup", ignore=shutil.ignore_patterns("reserve.bin"))
+    Pushed("q").some(broker.start(), 2, 1)
+    wait_row(broker, k=2)
+    assert broker.terminate() == 0
+    before = bucket.objects()
+    shutil.rmtree(broker.directory)
+    shutil.move(work / "backup", broker.directory)
+
+    pushed.some(broker.start(), 1, 1)
+    message = wait_row(broker, state="failed")["lastError"]["message"]
+    assert "the bucket is ahead" in message and "QUEEN_S3_PREFIX" in message
+    assert bucket.objects() == before
+
+    assert broker.terminate() == 0
+    wait_row(broker.start(QUEEN_S3_PREFIX="again", QUEEN_S3_SINK="again"), records=2)
+    assert_lake_right(bucket.objects(), Place("q", prefix="again", align="none", sink="again"), pushed.records)
+
+
+def test_deleting_a_queue_commits_its_open_window(make_sink, bucket):
+    broker, pushed = make_sink(**LONG_WINDOW).start(), Pushed("q")
+    pushed.some(broker, 1)
+    wait_row(broker, k=1)
+    pushed.some(broker, 2)
+    broker.wait_sink("q", lambda row: row["bufferedBytes"] > 0)
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/q")).ok
+    row = wait_row(broker, state="missing")
+    assert (row["records"], row["recordsLost"]) == (3, 0)
+    assert_lake_right(bucket.objects(), PLACE, pushed.records)
+
+
+@pytest.mark.parametrize("name,value", [("QUEEN_S3_ALIGN", "day"), ("QUEEN_S3_PREFIX", "other")])
+def test_a_redo_uses_the_keys_of_the_first_attempt(make_sink, bucket, name, value):
+    broker = make_sink(QUEEN_S3_ALIGN="hour")
+    pushed = push_without_sink(broker, 3)
+    crash_mid_upload(broker)
+    wait_row(broker.start(**{name: value}), k=1)
+    assert len(data_keys(bucket.keys())) == 1
+    assert_lake_right(bucket.objects(), Place("q"), pushed.records)
+
+
+@pytest.mark.parametrize("layout,format,lost", [("merged", "jsonl", []), ("per-partition", "parquet", [{"partition": "p 1", "from": 0, "to": 1}])])
+def test_a_redo_after_retention_keeps_the_objects_of_the_first_attempt(make_sink, bucket, layout, format, lost):
+    broker = make_sink(QUEEN_S3_LAYOUT=layout, QUEEN_S3_FORMAT=format, RETENTION_INTERVAL="50")
+    pushed = push_without_sink(broker, 4, 2)
+    crash_mid_upload(broker)
+    before = bucket.objects()
+    configure(broker.start(QUEEN_S3_EMBEDDED="false"), "q", retentionEnabled=True, retentionSeconds=1)
+    wait_until(lambda: log_start(broker, "q", "p 0") == log_start(broker, "q", "p 1") == 2)
+    assert broker.terminate() == 0
+    assert wait_row(broker.start(), k=1)["recordsLost"] == 2 * len(lost)
+    after = bucket.objects()
+    assert {key: after[key] for key in data_keys(after)} == before
+    assert json.loads(after[PLACE.manifest_key(1)])["lost"] == lost
+    assert_lake_right(after, PLACE, pushed.records)
+    assert_verifies(bucket, "q")
+
+
+def test_a_failed_queue_keeps_a_growing_lag_and_is_unhealthy(make_sink, proxy):
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start()
+    Pushed("q").some(broker, 1)
+    wait_row(broker, k=1)
+    healthy_before = metric(broker, "queen_s3_healthy", queue="q")
+    proxy.order(Answer("PUT", "/dt=", 100, 403, "AccessDenied"))
+    Pushed("q").some(broker, 1)
+    lag = wait_row(broker, state="failed")["lagSeconds"]
+    wait_until(lambda: metric(broker, "queen_s3_lag_seconds", queue="q") > lag + 1)
+    assert broker.sink_row("q")["lagSeconds"] > lag + 1
+    assert (healthy_before, metric(broker, "queen_s3_healthy", queue="q")) == (1, 0)
+
+
+def test_throttling_shows_in_the_status_while_the_client_retries(make_sink, proxy):
+    throttled = Answer("PUT", "/dt=", 4, 503, "SlowDown", retry_after=1)
+    proxy.order(throttled)
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start()
+    Pushed("q").some(broker, 1)
+    wait_until(lambda: throttled.left <= 2)
+    status = sink_status(broker)
+    assert "SlowDown" in str(status["queues"][0]["lastError"]) and "SlowDown" in status["bucket"]["error"]
+    wait_row(broker, k=1)
+    assert sink_status(broker)["bucket"]["error"] is None
+
+
+def test_a_bucket_that_goes_away_is_reported_unreachable(make_sink, proxy):
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start()
+    Pushed("q").some(broker, 1)
+    wait_row(broker, k=1)
+    proxy.stop()
+    Pushed("q").some(broker, 1)
+    wait_until(lambda: sink_status(broker)["bucket"]["reachable"] is False, seconds=20)
+    proxy.start()
+    wait_row(broker, k=2)
+    assert sink_status(broker)["bucket"]["reachable"] is True
+
+
+def test_latest_counts_and_logs_the_records_that_it_skips(make_sink):
+    broker = make_sink("*", QUEEN_S3_START="latest").start()
+    Pushed("q").some(broker, 20)
+    wait_row(broker, recordsSkipped=20)
+    wait_until(lambda: "records_skipped" in broker.log())
+
+
+def test_latest_keeps_its_starting_point_across_a_crash(make_sink, bucket):
+    broker, pushed = make_sink(QUEEN_S3_START="latest"), Pushed("q")
+    push_without_sink(broker, 3)
+    broker.start(**LONG_WINDOW).wait_sink("q", lambda row: row["completeThrough"] is not None)
+    pushed.some(broker, 2, 1)
+    broker.kill9()
+    assert wait_row(broker.start(), records=2)["recordsSkipped"] == 3
+    assert_lake_right(bucket.objects(), PLACE, pushed.records, {"p 0": 3})
+
+
+def test_new_ships_all_of_a_queue_created_after_the_first_start(make_sink):
+    broker = make_sink("*", QUEEN_S3_START="new")
+    push_without_sink(broker, 3)
+    Pushed("while running").some(broker.start(), 20)
+    wait_row(broker, "while running", records=20, recordsSkipped=0)
+    wait_row(broker, records=0, recordsSkipped=3)
+    assert broker.terminate() == 0
+    Pushed("while stopped").some(broker.start(QUEEN_S3_EMBEDDED="false"), 5)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), "while stopped", records=5)
