@@ -48,6 +48,7 @@ class History {
   void kill(PowerLoss loss);
   void look_offline(std::string_view when);
   bool boot();
+  void change_sink_settings();
   void begin(const Fault& fault);
   void end_of(std::int64_t us, std::function<void()> undo) {
     undo_.emplace(world_.now_us() + us, std::move(undo));
@@ -140,7 +141,26 @@ void History::undo_due(std::int64_t now) {
   }
 }
 
+// An operator restarts the node with another format, layout and alignment.
+void History::change_sink_settings() {
+  if (!plan_.node.sink || !plan_.node.sink->environment || node_.lives() == 0) return;
+  Dice& dice = world_.dice();
+  if (!dice.chance(30)) return;
+  sink::UnitSettings& unit = *plan_.node.sink->environment;
+  unit.kind = dice.pick<lake::Kind>({{lake::Format::jsonl, lake::Codec::zstd},
+                                     {lake::Format::jsonl, lake::Codec::none},
+                                     {lake::Format::parquet, lake::Codec::snappy}});
+  unit.layout = dice.pick({sink::Layout::merged, sink::Layout::per_partition});
+  if (unit.align != sink::Align::none) {
+    unit.align = unit.align == sink::Align::day ? sink::Align::hour : sink::Align::day;
+    scene_.alignment_changed = true;
+  }
+  story_.note("world", "sink settings: {}, {}, {}", lake::extension(unit.kind), sink::name_of(unit.layout),
+              sink::name_of(unit.align));
+}
+
 bool History::boot() {
+  change_sink_settings();
   const auto changes = std::exchange(boot_power_off_, std::nullopt);
   if (changes) disk_.power_off_after(*changes);
   const std::size_t failures = disk_.failures_left();

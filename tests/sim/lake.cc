@@ -74,7 +74,9 @@ class Lake final : public Workload {
   std::unique_ptr<Client> watcher_;
   std::map<std::string, sink::Committed> pointers_;
   std::map<std::string, std::vector<StatusSeen>> seen_;
-  std::map<std::string, std::set<std::uint64_t>> run_starts_, redone_;  // windows, by queue
+  std::map<std::string, std::set<std::uint64_t>> run_starts_;  // windows, by queue
+  // By queue and window: how many PUTs the bucket had received when the first redo began.
+  std::map<std::string, std::map<std::uint64_t, std::size_t>> redone_;
   std::map<PartitionName, PartitionRead> logs_;
   PastLives past_;            // of the queue that is made again
   std::vector<Uuid> living_;  // its partitions
@@ -104,7 +106,7 @@ void Lake::on_restored(std::span<const LogField> fields) {
   const std::uint64_t k = std::stoull(line.at("committed_k")) + 1;
   run_starts_[queue].insert(k);
   if (line.at("redo") != "true") return;
-  redone_[queue].insert(k);
+  redone_[queue].try_emplace(k, scene_.bucket.puts().size());
   run_starts_[queue].insert(k + 1);  // the manifest of k may be that of the run before
 }
 
@@ -228,14 +230,19 @@ void Lake::add_uploads(const std::string& queue, LakeQuestion& question) {
   const std::uint64_t committed = question.pointer ? question.pointer->k : 0;
   const std::string root = data_root(queue), name = "/queue=" + queue + "/";
   std::vector<Upload> uploads;
+  const auto& redone = redone_[queue];
+  std::size_t received = 0;
   for (const auto& put : scene_.bucket.puts()) {
-    if (put.key.find(name) != std::string::npos) uploads.push_back({put.key, *put.body});
+    ++received;
+    const auto redo = redone.find(window_of(put.key).value_or(0));
+    const bool before_redo = redo != redone.end() && received <= redo->second;
+    if (put.key.find(name) != std::string::npos) uploads.push_back({put.key, *put.body, before_redo});
     // Of a window under way nobody knows yet which attempt counts.
     if (put.key.starts_with(root) && !(loses && window_of(put.key) > committed))
       question.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
   }
   if (!loses) return;
-  for (const std::uint64_t k : redone_[queue])
+  for (const auto& [k, puts] : redone)
     if (excuse_short_redo(question, k, uploads)) scene_.short_redo = true;
 }
 
@@ -250,6 +257,7 @@ void Lake::check_queue(const std::string& queue) {
   question.path = path(queue);
   question.sink = unit().sink;
   question.align = unit().align;
+  question.hour_and_day = scene_.alignment_changed;
   if (is_reborn(queue)) question.log = past_.without(living_);
   for (const auto& [where, log] : logs_)
     if (where.queue == queue) question.log.push_back(life_of(where, log));

@@ -106,7 +106,7 @@ void explain(const Failure& failure, const Arguments& arguments) {
 void print(const RunReport& report) {
   std::printf(
       "%lu histories in %.1f s (%.1f s of CPU: %.0f a second and core), %.0f times real time\n"
-      "  %lu with a sink, in %lu of which a redo found less in the log\n"
+      "  %lu with a sink, in %lu of which a late PUT conflicted with a redo\n"
       "  %lu lives of nodes, %lu messages, %lu calls, %lu answers, %lu steps; %lu ran "
       "twice\n"
       "  digest of all: %016lx\n",

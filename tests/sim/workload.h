@@ -25,6 +25,7 @@ struct Scene {
   bool quiet = false;  // no client begins anything new
   std::uint32_t ends_given = kNodeEnd;
   std::uint64_t calls = 0, answers = 0;
+  bool alignment_changed = false;  // the sink was restarted with `day` instead of `hour`, or the reverse
   bool short_redo =
       false;  // a window was made again from a log that had lost some of it (checkers/short_redo.h)
 

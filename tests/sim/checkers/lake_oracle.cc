@@ -111,14 +111,23 @@ class Oracle {
     ++answer_.windows;
   }
 
+  sink::Align align_of(const Manifest& manifest) const {
+    if (!question_.hour_and_day) return question_.align;
+    const bool hourly =
+        !manifest.objects.empty() && manifest.objects.front().key.find("/hour=") != std::string::npos;
+    return hourly ? sink::Align::hour : sink::Align::day;
+  }
+
   void check_tiling(const Manifest& manifest) {
     const auto& [k, start, end] = manifest.bounds;
     if (start >= end) say("tiling", k, "the window is empty");
-    const auto boundary = sink::next_boundary(question_.align, start);
+    const auto boundary = sink::next_boundary(align_of(manifest), start);
     if (boundary && end > *boundary) say("tiling", k, "the window crosses a boundary");
     if (!previous_end_ || start == *previous_end_) return;
     if (start < *previous_end_) return say("tiling", k, "the window overlaps the one before");
-    if (!sink::align_unit_us(question_.align) || sink::align_floor(question_.align, start) != start)
+    const bool unknown = question_.hour_and_day && manifest.objects.empty();
+    const sink::Align step = unknown ? sink::Align::hour : align_of(manifest);
+    if (!sink::align_unit_us(step) || sink::align_floor(step, start) != start)
       say("tiling", k, "there is a gap before the window");
   }
 
@@ -129,7 +138,7 @@ class Oracle {
     std::size_t dot = name == std::string::npos ? name : object.key.find(".jsonl", name);
     if (dot == std::string::npos && object.key.ends_with(".parquet")) dot = object.key.rfind('.');
     const std::string extension = dot == std::string::npos ? "" : object.key.substr(dot + 1);
-    const std::string derived = sink::data_key(question_.path, question_.align, manifest.bounds, extension,
+    const std::string derived = sink::data_key(question_.path, align_of(manifest), manifest.bounds, extension,
                                                object.run ? &*object.run : nullptr);
     if (object.key != derived) say("key", k, object.key + " is not " + derived);
     if (!agrees(manifest, extension))

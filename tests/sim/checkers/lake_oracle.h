@@ -47,6 +47,7 @@ struct LakeQuestion {
   sink::LakePath path;
   std::string sink;
   sink::Align align = sink::Align::hour;
+  bool hour_and_day = false;       // the setting changed: each window has the alignment that its keys show
   std::vector<PartitionLife> log;  // lives of the queue, those of one partition in order
   // Records stamped below are not for the lake (a sink that starts with what is new); nothing: all are.
   std::optional<std::int64_t> ships_from;

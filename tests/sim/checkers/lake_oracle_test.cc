@@ -175,6 +175,8 @@ TEST(ShortRedo, IsExcusedOnlyByRecordsThatLeftTheLog) {
   EXPECT_FALSE(excuse_short_redo(lake.question, 1, uploads));
   EXPECT_EQ(reasons(lake.question).at(0), "bytes");
   lake.car(0).fate = Fate::lost_maybe;
+  const std::vector<Upload> overwritten{{kFirst, late, true}, {kFirst, redone}, {key, manifest}};
+  EXPECT_FALSE(excuse_short_redo(lake.question, 1, overwritten));
   EXPECT_TRUE(excuse_short_redo(lake.question, 1, uploads));
   EXPECT_EQ(reasons(lake.question), Reasons{});
 }

@@ -84,7 +84,7 @@ bool excuse_short_redo(LakeQuestion& question, std::uint64_t k, std::span<const 
                                     [&](const auto& one) { return has_left(question, one); });
   if (others.empty() && !(other_manifest && any_left)) return false;
   for (const Upload& other : others)
-    if (!differs_by_loss(question, *manifest, committed, other)) return false;
+    if (other.before_redo || !differs_by_loss(question, *manifest, committed, other)) return false;
   for (const Upload& other : others) question.objects.erase(std::string(other.key));
   for (const Upload& upload : named) question.objects[std::string(upload.key)] = upload.body;
   question.objects[key] = sink::encode(*manifest);

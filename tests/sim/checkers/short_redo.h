@@ -1,6 +1,5 @@
-// The one case in which a window has two contents: it is made again after retention or a deletion took some
-// of its records (docs/guides/s3-sink.md). The sink deletes nothing and writes on no condition, so an object
-// of the other attempt may stay, or come late.
+// The one case in which a window has two contents: the log has lost some of its records, and a PUT of an
+// earlier attempt arrives after the redo has listed the bucket (docs/guides/s3-sink.md).
 #pragma once
 
 #include <span>
@@ -12,6 +11,7 @@ namespace queen::sim {
 struct Upload {  // borrowed
   std::string_view key;
   BytesView body;
+  bool before_redo = false;  // it arrived before any redo of its window began, so every redo must keep it
 };
 
 // Takes out of `question` each upload of window `k` that is not the committed one and differs from it in
