@@ -1,5 +1,6 @@
 #include "sink/offset_range.h"
 
+#include <algorithm>
 #include <map>
 
 namespace queen::sink {
@@ -34,6 +35,19 @@ OffsetRanges subtract(const OffsetRanges& ranges, const OffsetRanges& removed) {
       next = to + 1;
     }
     if (next <= range.to) out.push_back({range.partition, next, range.to});
+  }
+  return out;
+}
+
+OffsetRanges offsets_after(const OffsetRanges& ranges, const OffsetRanges& known) {
+  std::map<std::string_view, std::uint64_t> highest;
+  for (const OffsetRange& range : known)
+    highest[range.partition] = std::max(highest[range.partition], range.to);
+  OffsetRanges out;
+  for (const OffsetRange& range : ranges) {
+    const auto found = highest.find(range.partition);
+    if (found == highest.end() || found->second >= range.to) continue;
+    out.push_back({range.partition, std::max(range.from, found->second + 1), range.to});
   }
   return out;
 }

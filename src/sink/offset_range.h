@@ -23,5 +23,7 @@ void append_offset(OffsetRanges& ranges, std::string_view partition, std::uint64
 void append_ranges(OffsetRanges& ranges, const OffsetRanges& more);
 // The offsets of `ranges` that are not in `removed`, in the order of `ranges`. Neither needs to be sorted.
 OffsetRanges subtract(const OffsetRanges& ranges, const OffsetRanges& removed);
+// The offsets of `ranges` above all that `known` has of their partition; none for a partition that it lacks.
+OffsetRanges offsets_after(const OffsetRanges& ranges, const OffsetRanges& known);
 
 }  // namespace queen::sink

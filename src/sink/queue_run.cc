@@ -122,7 +122,8 @@ Task<std::optional<RunStop>> QueueRun::start() {
   std::optional<Committed> last = restored->point.committed;
   engine_ = std::make_unique<WindowEngine>(engine_settings(context_.world, restored->start),
                                            std::move(restored->point));
-  next_unread_k_ = (checkpoint_k > 0 ? checkpoint_k : committed_k) + 1;
+  const std::uint64_t recent = std::min(committed_k, context_.world.node.checkpoint_every);
+  next_unread_k_ = (checkpoint_k > 0 ? checkpoint_k : committed_k - recent) + 1;
   last_inherited_k_ = committed_k + (engine_->redo() ? 1 : 0);
   context_.log.info("queue_restored", {{"committed_k", committed_k},
                                        {"redo", engine_->redo().has_value()},
@@ -160,7 +161,8 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
 // those windows holds it.
 Task<std::optional<RunStop>> QueueRun::verify_lost() {
   const OffsetRanges gone = engine_->take_unverified_lost();
-  if (gone.empty()) co_return std::nullopt;
+  const OffsetRanges trimmed = engine_->take_trimmed_without_position();
+  if (gone.empty() && trimmed.empty()) co_return std::nullopt;
   const std::uint64_t last_k = std::min(last_inherited_k_, engine_->status().k);
   for (; next_unread_k_ <= last_k; ++next_unread_k_) {
     if (context_.interrupt.any() && !engine_->deleted()) co_return RunStop{QueueState::drained, ""};
@@ -174,6 +176,7 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
       co_return std::move(offsets.error());
     }
   }
+  engine_->add_lost(offsets_after(trimmed, committed_offsets_));
   engine_->add_lost(subtract(gone, committed_offsets_));
   co_return std::nullopt;
 }
@@ -182,7 +185,8 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
 void QueueRun::begin_drain() {
   const EngineStatus status = engine_->status();
   const bool aged = status.lag_us.value_or(0) >= kWorthDrainingUs && status.buffered_weight > 0;
-  const bool closing = aged || status.buffered_weight >= kWorthDrainingBytes;
+  const bool closing =
+      aged || status.buffered_weight >= kWorthDrainingBytes || engine_->buffers_removed_records();
   context_.log.info("stopping the reads", {{"buffered", status.buffered_weight},
                                            {"aged", aged},
                                            {"closing", closing},

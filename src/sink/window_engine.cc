@@ -156,6 +156,12 @@ OffsetRanges WindowEngine::take_unverified_lost() {
   // A window that is being committed may hold some of them.
   return state_->phase == EngineState::filling ? state_->table.take_unverified_lost() : OffsetRanges();
 }
+OffsetRanges WindowEngine::take_trimmed_without_position() {
+  return std::exchange(state_->trimmed_without_position, {});
+}
+bool WindowEngine::buffers_removed_records() const {
+  return state_->table.buffers_removed_records();
+}
 void WindowEngine::add_lost(OffsetRanges lost) {
   state_->table.keep_lost(std::move(lost));
 }

@@ -164,6 +164,8 @@ class WindowEngine {
   bool missing() const;
   // The queue was deleted. What was read of it is committed before it counts as missing.
   bool deleted() const;
+  // The open window holds records that a later run could not read from the log.
+  bool buffers_removed_records() const;
 
   // The starting point that `latest` has just chosen, once. The owner stores it for RestorePoint::start.
   std::optional<std::int64_t> take_chosen_start();
@@ -172,6 +174,9 @@ class WindowEngine {
   // Offsets that left the log but may be in a window committed since the checkpoint. The owner returns those
   // that are in none with add_lost(), before the next take_actions().
   OffsetRanges take_unverified_lost();
+  // Likewise everything below the log start of partitions that the checkpoint lacks. Only what follows a
+  // committed offset is known to be lost.
+  OffsetRanges take_trimmed_without_position();
   void add_lost(OffsetRanges lost);
   // Records known to be lost that no committed manifest names yet.
   std::uint64_t uncommitted_lost() const;

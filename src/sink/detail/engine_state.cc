@@ -200,7 +200,12 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   // What the first pass did not name is younger than this run: a seek would end at its first record.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
   const detail::PageContext context{page.safe_time, pass.attempt, k + 1, from_log_start, t_prev};
-  for (const ChangedRow& row : page.partitions) table.merge(row, context);
+  for (const ChangedRow& row : page.partitions) {
+    const bool written_since = pass.completed == 0 && committed_end && row.last_write_at >= *committed_end;
+    if (written_since && row.log_start > 0 && !table.has_position(row.name))
+      trimmed_without_position.push_back({row.name, 0, row.log_start - 1});
+    table.merge(row, context);
+  }
   // T(0) of `latest`. Only now: the partitions of this very page are read from their heads.
   // Above everything that is skipped: the last record of the page may be stamped at its safeTime, and rows
   // are read a moment after it. A redo seeks from here, and must find what the first attempt found.

@@ -95,6 +95,7 @@ struct WindowEngine::State {
   WindowBounds closing;                    // of the window in its commit sequence
   std::shared_ptr<const WindowPlan> plan;  // of it, until its upload is handed out
   std::vector<LostRange> closing_lost;     // that its plan names
+  OffsetRanges trimmed_without_position;
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;
   std::uint64_t stepped = 0;

@@ -355,6 +355,13 @@ void PartitionTable::give_back(std::int64_t from) {
   std::erase_if(buffered_, [](const Partition* partition) { return partition->buffer.empty(); });
 }
 
+bool PartitionTable::buffers_removed_records() const {
+  return std::ranges::any_of(buffered_, [](const Partition* partition) {
+    const RecordView first = partition->buffer.front();
+    return first.offset < partition->log_start || first.ts < partition->own_from;
+  });
+}
+
 void PartitionTable::keep_lost(std::vector<LostRange> lost) {
   lost_.insert(lost_.begin(), std::make_move_iterator(lost.begin()), std::make_move_iterator(lost.end()));
 }

@@ -105,6 +105,12 @@ class PartitionTable {
   // Lost ranges that may overlap committed windows. cut() includes those that were not taken.
   void keep_unverified_lost(const OffsetRanges& lost) { append_ranges(unverified_lost_, lost); }
   OffsetRanges take_unverified_lost() { return std::exchange(unverified_lost_, {}); }
+  // Whether the partition is tracked or has a checkpoint position.
+  bool has_position(const std::string& name) const {
+    return partitions_.contains(name) || restored_.contains(name);
+  }
+  // Whether a buffered record is known to be no longer in the log.
+  bool buffers_removed_records() const;
   bool has_lost() const { return !lost_.empty() || !unverified_lost_.empty(); }
   std::uint64_t verified_lost() const { return count_of(lost_); }
   // Records in the log that were below a partition's first position.

@@ -155,6 +155,30 @@ TEST(Lost, ExcludesWindowsCommittedSinceTheCheckpointAndIsCountedOnceWhenDetecte
   }
 }
 
+TEST(Lost, IsDetectedBeforeTheFirstCheckpoint) {
+  Cell cell;
+  push(cell, "a", 2);
+  crash_at(cell, CrashPoint::after_commit);
+  push(cell, "a", 3);
+  cell.broker.at(kQueue).trim("a", 4);
+  Node node(cell);
+  ASSERT_TRUE(commits(cell, 2));
+  EXPECT_EQ(manifest_of(cell, 2).lost, (OffsetRanges{{"a", 2, 3}}));
+}
+
+TEST(DeletedPartition, HasItsBufferedRecordsCommittedAtAStop) {
+  Cell cell;
+  push(cell, "a", 1);
+  Node node(cell);
+  ASSERT_TRUE(commits(cell, 1));
+  push(cell, "a", 2);
+  cell.run_for(2 * kSecond);
+  cell.broker.at(kQueue).remake("a");
+  cell.run_for(kSecond);
+  EXPECT_TRUE(node.stop());
+  EXPECT_EQ(node.row().records, 3U);
+}
+
 TEST(DeletedQueue, CommitsWhatWasReadAndRecordsTheRestAsLostEvenDuringAStop) {
   for (const int read : {0, 2}) {
     Cell cell;
