@@ -206,6 +206,32 @@ std::size_t encoded_bytes(std::span<const Effect> effects) {
   return bytes;
 }
 
+const PushCommand* client_push_of(const Command& command) {
+  if (const auto* transaction = std::get_if<TransactionCommand>(&command.body)) return &transaction->push;
+  if (const auto* streams = std::get_if<StreamsCycleCommand>(&command.body)) return &streams->push;
+  return std::get_if<PushCommand>(&command.body);
+}
+
+// A few bytes of a request name a partition, which takes kilobytes to plan, or a queue, which takes a file
+// and a sync.
+std::optional<Rejection> check_width(const Command& command) {
+  constexpr std::size_t kPushPartitionsMax = 100'000, kPushQueuesMax = 4'096;
+  const PushCommand* push = client_push_of(command);
+  if (push == nullptr || push->batches.size() <= kPushQueuesMax) return std::nullopt;
+  const auto too_many = [](std::size_t count, std::string_view what, std::size_t limit) {
+    return Rejection{
+        "too_large",
+        fmt::format("the request pushes to {} {} and the limit is {}; split it into smaller requests", count,
+                    what, limit)};
+  };
+  if (push->batches.size() > kPushPartitionsMax)
+    return too_many(push->batches.size(), "partitions", kPushPartitionsMax);
+  std::unordered_set<std::string_view, TableHash> queues;
+  for (const PushBatch& batch : push->batches) queues.insert(batch.queue);
+  if (queues.size() > kPushQueuesMax) return too_many(queues.size(), "queues", kPushQueuesMax);
+  return std::nullopt;
+}
+
 Rejection does_not_fit(std::size_t bytes, std::size_t bytes_max) {
   if (bytes <= bytes_max) return {"retry", "the log entry is full; nothing was changed"};
   return {"too_large",
@@ -336,6 +362,7 @@ struct Planner::State {
 
   // Plans one command, completely or not at all. `room`: bytes of effects that the entry can still take.
   Outcome plan_command(Cycle& cycle, const Command& command, std::size_t& room) {
+    if (auto wide = check_width(command)) return {std::move(wide->code), std::move(wide->error), {}};
     std::vector<Effect>& effects = cycle.entry.effects;
     const std::size_t first = effects.size();
     const LogState log_before = cycle.log;

@@ -61,6 +61,13 @@ def test_one_error_text_is_not_multiplied_into_an_oversized_entry(broker, route)
     assert survives_a_restart(broker)
 
 
+@pytest.mark.parametrize("field,limit", [("partition", 100_000), ("queue", 4096)])
+def test_a_push_to_too_many_partitions_or_queues_is_refused(broker, field, limit):
+    response = broker.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1, field: str(n)} for n in range(limit + 1)]})
+    assert response.status_code == 400 and f"{field}s and the limit is {limit}" in response.text
+    assert broker.get("/api/v1/resources/queues").json()["queues"] == []
+
+
 def test_a_label_is_bounded(broker):
     response = broker.post("/api/v1/configure", {"queue": "q", "task": "t" * 513})
     assert response.status_code == 400 and "task" in response.text and "512" in response.text

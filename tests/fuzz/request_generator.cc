@@ -16,7 +16,8 @@ using simdjson::dom::object;
 element parsed_schema(std::string_view text) {
   static std::map<std::string_view, simdjson::dom::document> documents;
   const auto [at, fresh] = documents.try_emplace(text);
-  if (fresh) simdjson::dom::parser().parse_into_document(at->second, text.data(), text.size()).value();
+  simdjson::dom::parser parser;
+  if (fresh) parser.parse_into_document(at->second, text.data(), text.size()).value();
   return at->second.root();
 }
 

@@ -4,6 +4,7 @@
 
 #include <cstdlib>
 
+#include "api/openapi/document.h"
 #include "auth/payload_cipher.h"
 #include "base/invariant.h"
 #include "broker/settings.h"
@@ -130,12 +131,12 @@ class FuzzedNode {
 
 const api::Route& pick_route(FuzzedDataProvider& input) {
   const auto routes = api::api_routes();
-  if (input.ConsumeIntegralInRange(0, 2) > 0)
+  if (input.ConsumeIntegralInRange(0, 1) > 0)
     return routes[input.ConsumeIntegralInRange<std::size_t>(0, routes.size() - 1)];
   // These create the state that the other routes act on.
-  const auto pattern =
-      input.PickValueInArray<std::string_view>({"/api/v1/push", "/api/v1/pop/queue/:queue", "/api/v1/ack",
-                                                "/api/v1/configure", "/api/v1/transaction"});
+  const auto pattern = input.PickValueInArray<std::string_view>(
+      {"/api/v1/push", "/api/v1/pop/queue/:queue", "/api/v1/ack", "/api/v1/configure", "/api/v1/transaction",
+       "/streams/v1/queries", "/streams/v1/cycle", "/api/v1/dlq"});
   return *std::ranges::find(routes, pattern, &api::Route::pattern);
 }
 
@@ -148,7 +149,9 @@ void send_request(FuzzedNode& node, RequestGenerator& generator, const api::Rout
   const auto response = node.call(route, std::move(request));
   if (!response) return;
   if (trace) fmt::print(stderr, "< {} {}\n", response->status, response->body);
-  INVARIANT(response->status != 500, "{}: {}", route.pattern, response->body);
+  // The analytics routes document 500 as their response to a query that does not parse.
+  const bool documented = std::ranges::count(api::find_doc(route)->answers, 500, &api::AnswerDoc::status) > 0;
+  INVARIANT(response->status != 500 || documented, "{}: {}", route.pattern, response->body);
   INVARIANT(is_utf8(response->body), "{}: the response is not UTF-8", route.pattern);
   if (simdjson::dom::element body; parser.parse(response->body).get(body) == simdjson::SUCCESS)
     generator.learn(body);

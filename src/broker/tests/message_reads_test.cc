@@ -195,6 +195,7 @@ TEST(MessageReads, DetailFindsAMessageByNumberAndByUuid) {
 TEST(MessageReads, DetailTellsOfGroupsAndFailures) {
   Rig rig;
   rig.push("q", "a", {"1", "2"});
+  rig.configure("q", {{"retryDelay", 0}});
   rig.ack("g", rig.pop("q", "g", 1), AckStatus::failed);
   auto found = rig.resources().message(kTenant, "1", "1", rig.soon());
   EXPECT_EQ((*found)->retry_count, 1U);

@@ -53,6 +53,7 @@ TEST(QueueReads, LeasesAreCountedUpToWhatIsUnconsumed) {
 TEST(QueueReads, NothingIsLeftAfterExpiryNackAndDeadLetter) {
   Rig rig;
   rig.push("q", "a", {"1", "2"});
+  rig.configure("q", {{"retryDelay", 0}});
   rig.pop("q", "g");
   EXPECT_EQ(text(rig.resources().queue(kTenant, "q", kMany)->totals), "2 2 0 2 0 0");
   rig.shift(61);

@@ -9,11 +9,13 @@ BodyCharge::~BodyCharge() {
   if (budget_->overdraft_ == this) budget_->overdraft_ = nullptr;
 }
 
-bool BodyCharge::try_grow(std::uint64_t bytes) {
+bool BodyCharge::try_grow(std::uint64_t bytes, std::uint64_t length) {
+  constexpr std::uint64_t kOrdinaryBytesMax = 4U << 20;
   if (bytes <= bytes_) return true;
   const std::lock_guard lock(budget_->mutex_);
   if (budget_->overdraft_ == this) return true;
-  const bool fits = bytes - bytes_ <= budget_->bytes_max_ - budget_->used_;
+  const std::uint64_t reserved = std::max(bytes, length) > kOrdinaryBytesMax ? budget_->bytes_max_ / 4 : 0;
+  const bool fits = budget_->used_ + (bytes - bytes_) + reserved <= budget_->bytes_max_;
   if (fits) {
     budget_->used_ += bytes - bytes_;
     bytes_ = bytes;

@@ -40,7 +40,8 @@ class BodyCharge {
   ~BodyCharge();
 
   // Raises the share to `bytes`. If that fails, the body counts as waiting until a later call succeeds.
-  bool try_grow(std::uint64_t bytes);
+  // `length` is the whole body's, or 0 if unknown: a quarter of the budget is kept for bodies of up to 4 MiB.
+  bool try_grow(std::uint64_t bytes, std::uint64_t length = 0);
 
  private:
   void set_waiting(bool waiting);

@@ -231,7 +231,7 @@ bool Connection::reserve_body() {
   const std::size_t bytes = parser_.body_storage_needed();
   if (bytes <= kBodyUnseenBytesMax) return true;
   if (!body_charge_) body_charge_ = std::make_unique<BodyCharge>(worker_.shared().body_budget);
-  return body_charge_->try_grow(bytes);
+  return body_charge_->try_grow(bytes, parser_.body_size().value_or(0));
 }
 
 // Polls instead of queueing, so that a body which needs little is not held up by one which needs much.

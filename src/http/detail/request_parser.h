@@ -94,6 +94,8 @@ class RequestParser {
   bool is_head_method() const { return head_->is_head_method(); }
   bool is_http_10() const { return head_->is_http_10(); }
   const std::string& path() const { return request_.path; }
+  // Of the body, when the head tells it.
+  std::optional<std::size_t> body_size() const { return body_size_; }
   // The memory that the body will occupy once more of it is read: at most twice what has arrived, or
   // kBodyUnseenBytesMax.
   std::size_t body_storage_needed() const;

@@ -28,6 +28,16 @@ TEST(BodyBudget, OneBodyAtATimeMayExceedIt) {
   EXPECT_FALSE(budget->contended());
 }
 
+TEST(BodyBudget, HugeBodiesLeaveRoomForOrdinaryOnes) {
+  constexpr std::uint64_t kHuge = 60U << 20;
+  const auto budget = std::make_shared<detail::BodyBudget>(100);
+  BodyCharge over(budget), huge(budget), ordinary(budget);
+  EXPECT_TRUE(over.try_grow(1000));
+  EXPECT_TRUE(huge.try_grow(75, kHuge));
+  EXPECT_FALSE(huge.try_grow(76, kHuge));
+  EXPECT_TRUE(ordinary.try_grow(25, 25));
+}
+
 TEST(MinimumRate, BytesPostponeTheDeadlineUpToTheGracePeriod) {
   const detail::MinimumRate rate{.bytes_per_s = 1000, .grace_us = 5 * kSecondUs};
   EXPECT_EQ(rate.postpone(5 * kSecondUs, 4 * kSecondUs, 1), 5 * kSecondUs + kMsUs);
