@@ -41,7 +41,7 @@ bool is_server_owned(std::string_view name) {
 // µs from a number of milliseconds, as near as 64 bits allow.
 std::int64_t micros_of(const JsonValue& number) {
   constexpr std::int64_t kMost = std::numeric_limits<std::int64_t>::max() / 4;
-  if (const auto whole = integral_of(number); whole && std::abs(*whole) <= kMost / kMsUs)
+  if (const auto whole = integral_of(number); whole && *whole >= -kMost / kMsUs && *whole <= kMost / kMsUs)
     return *whole * kMsUs;
   const double us = std::strtod(std::string(number.text).c_str(), nullptr) * kMsUs;
   return static_cast<std::int64_t>(

@@ -62,7 +62,8 @@ IndexCache::Loaded IndexCache::load(const FileKey& key, const std::string& path,
   auto index =
       large ? map(key, path, file_bytes) : SealedIndex::hold(std::move(*bytes), key.file_id, file_bytes);
   if (!index) return index;
-  return keep(key, std::move(*index), kIndexHeaderBytes + (*index)->count() * kIndexRecordBytes);
+  const std::size_t index_bytes = kIndexHeaderBytes + (*index)->count() * kIndexRecordBytes;
+  return keep(key, std::move(*index), index_bytes);
 }
 
 IndexCache::Loaded IndexCache::get(const FileKey& key, const std::string& path, std::uint64_t file_bytes,
