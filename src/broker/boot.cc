@@ -35,7 +35,9 @@ Result<std::unique_ptr<disk::LockHeld>> lock_directory(const std::string& direct
   };
   const auto existed = disk.exists(directory);
   if (!existed) return failed(existed.error());
-  if (auto made = disk.make_dirs(directory + "/store"); !made) return failed(made.error());
+  if (auto made = disk.make_dirs(directory + "/store"); !made)
+    return refuse(failed(made.error()).what +
+                  "; choose a writable directory with --data-dir or QUEEN_RAFT_DIR");
   if (auto synced = disk.sync_dir(directory); !synced) return failed(synced.error());
   if (!*existed) {
     if (auto synced = disk.sync_dir(parent_of(directory)); !synced) return failed(synced.error());

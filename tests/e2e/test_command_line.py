@@ -95,6 +95,16 @@ def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
     assert process.returncode == 0 and not listens(port) and not listens(s3_port)
 
 
+def test_run_locks_its_directory_and_the_broker_does_not_outlive_it(work):
+    command, port = [ROOT / "scripts/run", "--no-build", "--data-dir", work, "--port"], free_port()
+    with running(*command, port) as process:
+        suggested_commands(process)
+        second = subprocess.run([*command, str(free_port()), "--lake"], capture_output=True, text=True, timeout=60)
+        assert "--data-dir" in second.stderr and not (work / "lake.env").exists()
+        process.kill()
+        wait_until(lambda: not listens(port))
+
+
 def test_installed_programs_run(work):
     subprocess.run(["cmake", "--install", ROOT / "build/release", "--prefix", work], check=True, timeout=60)
     for name in ("queen", "queenctl"):
