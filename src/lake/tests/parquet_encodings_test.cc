@@ -171,10 +171,10 @@ RC_GTEST_PROP(TextBoundsProperty, BoundEveryValueAndAreText, ()) {
   const Bound min = bounds.min();
   const Bound max = bounds.max();
   RC_ASSERT(min.value && is_utf8(*min.value) && min.value->size() <= kBoundBytesMax);
-  RC_ASSERT(!max.value || (is_utf8(*max.value) && max.value->size() <= kBoundBytesMax));
+  if (max.value) RC_ASSERT(is_utf8(*max.value) && max.value->size() <= kBoundBytesMax);
   for (const std::string& value : values) {
     RC_ASSERT(*min.value <= value);
-    RC_ASSERT(!max.value || *max.value >= value);
+    if (max.value) RC_ASSERT(*max.value >= value);
   }
 }
 

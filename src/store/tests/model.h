@@ -67,7 +67,7 @@ inline void expect_same(const View& view, Keyspace keyspace, const Model& model,
   const auto last = view.last_at_or_below(keyspace, prefix, at);
   const auto expected = last_of(model, prefix, at);
   RC_ASSERT(last.has_value() == expected.has_value());
-  RC_ASSERT(!last || (last->key == expected->key && last->value == expected->value));
+  if (last) RC_ASSERT(last->key == expected->key && last->value == expected->value);
   const auto found = model.find(Bytes(at));
   RC_ASSERT(view.get(keyspace, at) == (found == model.end() ? std::nullopt : std::optional(found->second)));
 }

@@ -317,7 +317,7 @@ RC_GTEST_PROP(Rows, AppendViewFindsTheFirstPositionOfAHash,
   const auto at = std::find(row.hashes.begin(), row.hashes.end(), hash_from(wanted % 8));
   const auto found = view->find(hash_from(wanted % 8));
   RC_ASSERT(found.has_value() == (at != row.hashes.end()));
-  RC_ASSERT(!found || *found == static_cast<std::size_t>(at - row.hashes.begin()));
+  if (found) RC_ASSERT(*found == static_cast<std::size_t>(at - row.hashes.begin()));
 }
 
 RC_GTEST_PROP(Rows, PartitionsRoundTrip, (std::array<std::int64_t, 8> numbers, std::string text, bool flag)) {
