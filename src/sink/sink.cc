@@ -36,11 +36,11 @@ HostParts host_parts(const SinkSettings& settings, SinkParts& parts, SinkNode& s
 
 class Manager final : public SinkManager {
  public:
-  Manager(SinkSettings settings, SinkParts parts, Executor& executor, Random& random, const Logger& log,
+  Manager(SinkSettings settings, SinkParts parts, Executor& executor, Random& random, Logger log,
           std::string version)
       : settings_(std::move(settings)),
         executor_(executor),
-        log_(log.with_target("queen-s3")),
+        log_(std::move(log)),
         shared_(executor, settings_.node),
         parts_(host_parts(settings_, parts, shared_, executor, random, log_, std::move(version))),
         units_(executor) {
@@ -160,6 +160,7 @@ class Manager final : public SinkManager {
 
 std::unique_ptr<SinkManager> make_sink(SinkSettings settings, SinkParts parts, Executor& executor,
                                        Random& random, Logger log, std::string version) {
+  log = log.with_target("queen-s3");
   return std::make_unique<Manager>(std::move(settings), std::move(parts), executor, random, std::move(log),
                                    std::move(version));
 }
