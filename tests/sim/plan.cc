@@ -244,6 +244,11 @@ void draw_reclaim(std::uint64_t seed, HistoryPlan& plan) {
   broker.durable_every_bytes = 1ULL << 28;
   plan.active_us = std::max(plan.active_us, 8 * kSecondUs);
   plan.faults.push_back(power_loss(dice, dice.between(3 * kSecondUs, 8 * kSecondUs), 10));
+  if (!dice.chance(40)) return;
+  // The only fault comes just before the third checkpoint, when most has been reclaimed since the second.
+  broker.durable_every_us = 5 * kSecondUs;
+  plan.active_us = std::max(plan.active_us, 16 * kSecondUs);
+  plan.faults = {power_loss(dice, dice.between(14 * kSecondUs, 15 * kSecondUs), 2)};
 }
 
 // The log moves between what discovery tells and what a read finds.
