@@ -41,6 +41,10 @@ queen_add_module(sink
 target_link_libraries(queen_sink
   PUBLIC queen_auth queen_broker queen_lake queen_s3
   PRIVATE simdjson::simdjson zstd::libzstd)
+if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
+  # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.
+  set_target_properties(queen_sink PROPERTIES UNITY_BUILD_BATCH_SIZE 5)
+endif()
 
 if(BUILD_TESTING)
   queen_add_unit_tests(sink
