@@ -129,10 +129,21 @@ Error at_effect(const Error& error, const Entry& entry, std::uint32_t effect) {
       error.sys_errno};
 }
 
+// Builds before data version 5 logged these with oversized keys and aborted on them, so none was
+// acknowledged. Skipping them lets such a directory boot again. The planner no longer logs them.
+bool has_oversized_key(const Effect& effect) {
+  if (const auto* put = std::get_if<KvPut>(&effect))
+    return store::kv_key(put->tenant, put->ns, put->key).size() > store::kKeyBytesMax;
+  const auto* config = std::get_if<EphemeralConfigSet>(&effect);
+  return config != nullptr &&
+         store::eph_config_key(config->tenant, config->queue).size() > store::kKeyBytesMax;
+}
+
 Status run_effects(FoldingView& view, Touched& touched, EntryIndex index, const Entry& entry,
                    CrashPoints* crash_points) {
   for (std::uint32_t i = 0; i < entry.effects.size(); ++i) {
     if (i > 0) reach_point(crash_points, CrashPoint::apply_mid_entry);
+    if (has_oversized_key(entry.effects[i])) continue;
     if (Status status = run_effect(view, entry.effects[i], index, i, entry.now_us); !status)
       return at_effect(status.error(), entry, i);
     if (const auto key = view.take_invalid_key())

@@ -68,13 +68,30 @@ TEST(Rejection, AnEntryStaysWithinItsSizeLimit) {
   EXPECT_EQ(cycle.entry->effects.size(), 1U);
 }
 
-TEST(Rejection, ApplyReportsAnOversizedKeyThatAnOlderBuildLogged) {
+TEST(Rejection, ApplySkipsTheOversizedKeysThatOlderBuildsLogged) {
   Node node;
-  Entry entry = *node.plan({node.command(EphemeralConfigureCommand{"q", {}})}).entry;
+  KvOp put;
+  put.kind = KvKind::put;
+  put.ns = put.key = "k";
+  put.value = "1";
+  put.ttl_seconds = 30;
+  Entry entry =
+      *node.plan({node.command(EphemeralConfigureCommand{"q", {}}), node.command(KvCommand{{put}})}).entry;
   std::get<EphemeralConfigSet>(entry.effects[0]).queue = std::string(472, 'a');
+  std::get<KvPut>(entry.effects[1]).key = std::string(500, 'a');
+  ASSERT_TRUE(apply_entry(node.store, EntryIndex{1}, 0, entry));
+  FindingList findings;
+  check_state(node.store, "", findings);
+  EXPECT_TRUE(findings.all.empty());
+}
+
+TEST(Rejection, ApplyReportsAnyOtherOversizedKey) {
+  Node node;
+  Entry entry = *node.plan({node.command(push_of({batch_of("q", "p", {"a"})}))}).entry;
+  std::get<QueueUpsert>(entry.effects[0]).queue = std::string(472, 'a');
   const auto applied = apply_entry(node.store, EntryIndex{1}, 0, entry);
   ASSERT_FALSE(applied);
-  EXPECT_THAT(applied.error().what, HasSubstr("key of 512 bytes in eph_config"));
+  EXPECT_THAT(applied.error().what, HasSubstr("key of 512 bytes in queues"));
 }
 
 }  // namespace
