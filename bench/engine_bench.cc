@@ -21,7 +21,7 @@
 #include "machine/apply.h"
 #include "machine/planner.h"
 #include "qlog/compressor_pool.h"
-#include "replica/replicator.h"
+#include "replica/local/local_replicator.h"
 
 namespace {
 
@@ -90,9 +90,8 @@ class Pump {
     };
     events.on_lost = [](EntryIndex, const Error& cause) { fail(cause.what); };
     events.on_stopped = [](const Error& cause) { fail(cause.what); };
-    replicator_ =
-        replica::make_local_replicator(logs, EntryIndex{logs.recovery().last_index + 1}, {},
-                                       {writer_, syncer_}, std::move(events), Logger(null_log(), "bench"));
+    replicator_ = replica::local_replicator()({logs, EntryIndex{logs.recovery().last_index + 1}, writer_,
+                                               syncer_, std::move(events), Logger(null_log(), "bench")});
   }
   ~Pump() { replicator_->stop(); }
   void put(std::shared_ptr<replica::Proposal> proposal) {

@@ -138,7 +138,7 @@ void handle_ack(const SharedContext& context, Inbound inbound) {
   submit_command<machine::AckOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command ack, auto done) {
-        broker.ack(std::move(ack), std::move(done));
+        broker.writes().ack(std::move(ack), std::move(done));
       },
       [ids = std::move(ids)](const machine::AckOutcome& outcome) {
         return json_response(200, render_ack(ids, outcome));

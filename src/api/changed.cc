@@ -75,7 +75,7 @@ std::string render_changed(const std::vector<broker::ChangedEntry>& entries,
 void handle_changed(const SharedContext& context, Inbound inbound) {
   const auto parsed = parse_changed(inbound.request.body);
   if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
-  const broker::ChangedAnswer answer = context->broker.changed(inbound.tenant, *parsed);
+  const broker::ChangedAnswer answer = context->broker.queries().changed(inbound.tenant, *parsed);
   inbound.reply->send(json_response(200, render_changed(*parsed, answer)));
 }
 

@@ -280,7 +280,7 @@ void handle_configure(const SharedContext& context, Inbound inbound) {
   submit_command<machine::ConfigureOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command configure, auto done) {
-        broker.submit(std::move(configure), std::move(done));
+        broker.writes().submit(std::move(configure), std::move(done));
       },
       [queue = std::move(queue), warnings = std::move(warnings)](const machine::ConfigureOutcome& outcome) {
         return json_response(200, render_configure(queue, outcome.row, warnings));

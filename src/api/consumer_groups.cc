@@ -192,7 +192,7 @@ std::string render_positions(std::string_view group, const std::vector<broker::P
 
 void handle_groups(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
-    return json_response(200, render_groups(context->broker.groups().all(tenant)));
+    return json_response(200, render_groups(context->broker.admin().groups().all(tenant)));
   });
 }
 
@@ -200,7 +200,7 @@ void handle_group(const SharedContext& context, Inbound inbound) {
   answer_from_look(
       context, std::move(inbound.reply),
       [context, tenant = std::move(inbound.tenant), group = std::move(inbound.request.params.at(0))] {
-        const auto queues = context->broker.groups().one(tenant, group);
+        const auto queues = context->broker.admin().groups().one(tenant, group);
         return queues.empty() ? json_response(404, R"({"error":"Consumer group not found"})")
                               : json_response(200, render_group(queues));
       });
@@ -212,10 +212,11 @@ void handle_lagging(const SharedContext& context, Inbound inbound) {
   if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
   constexpr std::int64_t kSecondsMax = std::numeric_limits<std::int64_t>::max() / kSecondUs;
   const std::int64_t longer_than = std::clamp(seconds, -kSecondsMax, kSecondsMax) * kSecondUs;
-  answer_from_look(
-      context, std::move(inbound.reply), [context, longer_than, tenant = std::move(inbound.tenant)] {
-        return json_response(200, render_lagging(context->broker.groups().lagging(tenant, longer_than)));
-      });
+  answer_from_look(context, std::move(inbound.reply),
+                   [context, longer_than, tenant = std::move(inbound.tenant)] {
+                     return json_response(
+                         200, render_lagging(context->broker.admin().groups().lagging(tenant, longer_than)));
+                   });
 }
 
 void handle_positions(const SharedContext& context, Inbound inbound) {
@@ -224,14 +225,14 @@ void handle_positions(const SharedContext& context, Inbound inbound) {
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms),
                         [pending] { pending->answer(timeout_response()); });
-  context->broker.barrier([context, pending, tenant = std::move(inbound.tenant),
-                           asked = *std::move(parsed)](const broker::Answer<void>& passed) mutable {
+  context->broker.queries().barrier([context, pending, tenant = std::move(inbound.tenant),
+                                     asked = *std::move(parsed)](const broker::Answer<void>& passed) mutable {
     if (!passed) {
       pending->answer(refusal_response(passed.error()));
       return;
     }
-    context->broker.look([context, pending, tenant = std::move(tenant), asked = std::move(asked)] {
-      const auto positions = context->broker.groups().positions(tenant, asked.group, asked.entries);
+    context->broker.admin().post([context, pending, tenant = std::move(tenant), asked = std::move(asked)] {
+      const auto positions = context->broker.admin().groups().positions(tenant, asked.group, asked.entries);
       pending->answer(json_response(200, render_positions(asked.group, positions)));
     });
   });

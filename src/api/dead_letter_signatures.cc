@@ -144,7 +144,8 @@ void handle_dlq_signatures(const SharedContext& context, Inbound inbound) {
                    [context, queue = *std::move(queue), limit, tenant = std::move(inbound.tenant)] {
                      broker::PageRange range;
                      range.limit = static_cast<std::size_t>(limit);
-                     const auto page = context->broker.dead_letters().page(tenant, {queue, {}}, range);
+                     const auto page =
+                         context->broker.admin().dead_letters().page(tenant, {queue, {}}, range);
                      return json_response(200, render_signatures(to_valid_utf8(queue), page));
                    });
 }

@@ -69,7 +69,7 @@ void remove_letters(const SharedContext& context, Inbound inbound, machine::Dead
   submit_command<machine::DeadLetterDeleteOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command deletion, auto done) {
-        broker.submit(std::move(deletion), std::move(done));
+        broker.writes().submit(std::move(deletion), std::move(done));
       },
       [render = std::move(render)](const machine::DeadLetterDeleteOutcome& outcome) {
         return render(outcome.removed);
@@ -97,7 +97,7 @@ void handle_dlq_list(const SharedContext& context, Inbound inbound) {
   broker::DeadLetterFilter filter{query.filled("queue"), query.filled("consumerGroup")};
   answer_from_look(context, std::move(inbound.reply),
                    [context, tenant = std::move(inbound.tenant), filter = std::move(filter), range] {
-                     const auto page = context->broker.dead_letters().page(tenant, filter, range);
+                     const auto page = context->broker.admin().dead_letters().page(tenant, filter, range);
                      return json_response(200, render_dlq_page(page, range));
                    });
 }
@@ -109,9 +109,9 @@ void handle_dlq_purge(const SharedContext& context, Inbound inbound) {
   if (!queue) return inbound.reply->send(queue_required());
   if (!is_utf8(*queue) || !is_utf8(group.value_or("")))
     return inbound.reply->send(refusal_response(bad_request("queue and consumerGroup must be UTF-8")));
-  context->broker.look(
+  context->broker.admin().post(
       [context, inbound = std::move(inbound), queue = *std::move(queue), group = std::move(group)]() mutable {
-        auto ids = context->broker.dead_letters().of_queue(inbound.tenant, queue, group);
+        auto ids = context->broker.admin().dead_letters().of_queue(inbound.tenant, queue, group);
         remove_letters(context, std::move(inbound), {queue, std::move(ids)},
                        [queue, group](std::uint64_t removed) {
                          return json_response(200, render_purged(queue, group, removed));
@@ -120,10 +120,10 @@ void handle_dlq_purge(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_message_delete(const SharedContext& context, Inbound inbound) {
-  context->broker.look([context, inbound = std::move(inbound)]() mutable {
+  context->broker.admin().post([context, inbound = std::move(inbound)]() mutable {
     const std::string partition = inbound.request.params.at(0);
     const std::string transaction_id = inbound.request.params.at(1);
-    auto found = context->broker.dead_letters().of_message(inbound.tenant, partition, transaction_id);
+    auto found = context->broker.admin().dead_letters().of_message(inbound.tenant, partition, transaction_id);
     machine::DeadLetterDeleteCommand body;
     if (found) body = {std::move(found->queue), std::move(found->ids)};
     remove_letters(context, std::move(inbound), std::move(body),

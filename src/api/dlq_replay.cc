@@ -83,9 +83,12 @@ machine::Command prepare(Context& context, ReplayJob& job) {
   PushBody body;
   body.items.push_back(item);
   const Sealer sealer(context, job.tenant);
-  const PushMint mint{
-      context.clock.wall_us(),          context.random, context.compressors, context.broker.zstd_level(),
-      context.broker.entry_bytes_max(), &sealer};
+  const PushMint mint{context.clock.wall_us(),
+                      context.random,
+                      context.compressors,
+                      context.broker.writes().options().zstd_level,
+                      context.broker.writes().options().entry_bytes_max,
+                      &sealer};
   PreparedPush push = prepare_push(body, mint);
   job.echo.message_id = push.places.at(0).id;
   return {job.tenant, make_uuid_v7(mint.wall_us, mint.random),
@@ -110,7 +113,7 @@ void replay(const SharedContext& context, Inbound inbound, std::optional<broker:
         submit_sealing<machine::Outcome>(
             context, std::move(move),
             [&broker = context->broker](machine::Command prepared, auto then) {
-              broker.submit(std::move(prepared), std::move(then));
+              broker.writes().submit(std::move(prepared), std::move(then));
             },
             [context, job, deadline] {
               machine::Command command = prepare(*context, *job);
@@ -172,9 +175,9 @@ void handle_dlq_replay(const SharedContext& context, Inbound inbound) {
   if (!target) return inbound.reply->send(target_refused(target.error()));
   const auto id = Uuid::parse(inbound.request.params.at(0));
   if (!id) return inbound.reply->send(gone());
-  context->broker.look(
+  context->broker.admin().post(
       [context, inbound = std::move(inbound), id = *id, target = *std::move(target)]() mutable {
-        auto letter = context->broker.dead_letters().by_id(inbound.tenant, id);
+        auto letter = context->broker.admin().dead_letters().by_id(inbound.tenant, id);
         replay(context, std::move(inbound), std::move(letter), std::move(target));
       });
 }
@@ -184,18 +187,19 @@ void handle_dlq_replay(const SharedContext& context, Inbound inbound) {
 void handle_message_retry(const SharedContext& context, Inbound inbound) {
   auto target = parse_replay(inbound.request.body);
   if (!target) return inbound.reply->send(target_refused(target.error()));
-  context->broker.look([context, inbound = std::move(inbound), target = *std::move(target)]() mutable {
-    const broker::DeadLetters& letters = context->broker.dead_letters();
-    const auto found =
-        letters.of_message(inbound.tenant, inbound.request.params.at(0), inbound.request.params.at(1));
-    std::optional<broker::DeadLetter> letter;
-    for (const Uuid& id : found ? found->ids : std::vector<Uuid>()) {
-      auto one = letters.by_id(inbound.tenant, id);
-      if (one && (!letter || was_timer(*letter))) letter = std::move(one);
-      if (letter && !was_timer(*letter)) break;
-    }
-    replay(context, std::move(inbound), std::move(letter), std::move(target));
-  });
+  context->broker.admin().post(
+      [context, inbound = std::move(inbound), target = *std::move(target)]() mutable {
+        const broker::DeadLetters& letters = context->broker.admin().dead_letters();
+        const auto found =
+            letters.of_message(inbound.tenant, inbound.request.params.at(0), inbound.request.params.at(1));
+        std::optional<broker::DeadLetter> letter;
+        for (const Uuid& id : found ? found->ids : std::vector<Uuid>()) {
+          auto one = letters.by_id(inbound.tenant, id);
+          if (one && (!letter || was_timer(*letter))) letter = std::move(one);
+          if (letter && !was_timer(*letter)) break;
+        }
+        replay(context, std::move(inbound), std::move(letter), std::move(target));
+      });
 }
 
 }  // namespace queen::api

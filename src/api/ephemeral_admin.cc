@@ -28,7 +28,7 @@ void bring(const SharedContext& context, const ephemeral::QueueName& name, const
   // Without bounds it cannot be refused.
   static_cast<void>(context->ephemeral.declare(name, declaration_of(row), {}));
   // Deleted since the row was read: it must not come back.
-  if (!context->broker.state().ephemeral(name.tenant, name.queue)) context->ephemeral.remove(name);
+  if (!context->broker.queries().state().ephemeral(name.tenant, name.queue)) context->ephemeral.remove(name);
 }
 
 }  // namespace
@@ -54,9 +54,9 @@ store::EphemeralRow row_of(const Declaration& declaration) {
   return row;
 }
 
-ephemeral::Engine::Lookup declared_in(const broker::Broker& broker) {
+ephemeral::Engine::Lookup declared_in(broker::Broker& broker) {
   return [&broker](const ephemeral::QueueName& name) -> std::optional<Declaration> {
-    const auto row = broker.state().ephemeral(name.tenant, name.queue);
+    const auto row = broker.queries().state().ephemeral(name.tenant, name.queue);
     if (!row) return std::nullopt;
     return declaration_of(*row);
   };
@@ -122,14 +122,15 @@ void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
   submit_command<machine::EphemeralConfigureOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [context, name](machine::Command configure, auto done) {
-        context->broker.submit(std::move(configure), [context, name, done = std::move(done)](
-                                                         broker::Answer<machine::Outcome> answer) mutable {
-          // Also when nobody waits for the answer any more: the row is there.
-          if (answer)
-            if (const auto* stored = std::get_if<machine::EphemeralConfigureOutcome>(&answer->body))
-              bring(context, name, stored->row);
-          done(std::move(answer));
-        });
+        context->broker.writes().submit(
+            std::move(configure),
+            [context, name, done = std::move(done)](broker::Answer<machine::Outcome> answer) mutable {
+              // Also when nobody waits for the answer any more: the row is there.
+              if (answer)
+                if (const auto* stored = std::get_if<machine::EphemeralConfigureOutcome>(&answer->body))
+                  bring(context, name, stored->row);
+              done(std::move(answer));
+            });
       },
       [name](const machine::EphemeralConfigureOutcome& outcome) {
         return json_response(201, render_ephemeral_declaration(name.queue, declaration_of(outcome.row)));
@@ -160,8 +161,8 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
   submit_command<machine::EphemeralDeleteOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [context, name, removed](machine::Command del, auto done) {
-        context->broker.submit(std::move(del), [context, name, removed, done = std::move(done)](
-                                                   broker::Answer<machine::Outcome> answer) mutable {
+        context->broker.writes().submit(std::move(del), [context, name, removed, done = std::move(done)](
+                                                            broker::Answer<machine::Outcome> answer) mutable {
           if (answer && answer->code.empty()) *removed = context->ephemeral.remove(name);
           done(std::move(answer));
         });
@@ -179,7 +180,7 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
 
 void handle_ephemeral_queues(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
-    for (const auto& [queue, row] : context->broker.state().ephemerals(tenant))
+    for (const auto& [queue, row] : context->broker.queries().state().ephemerals(tenant))
       bring(context, {tenant, queue}, row);
     return json_response(
         200, render_ephemeral_queues(context->ephemeral.queues(tenant), context->ephemeral.bytes()));
@@ -197,7 +198,7 @@ void handle_ephemeral_depth(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply), [context, name, group = std::move(group)] {
     auto depth = context->ephemeral.depth(name, group);
     if (!depth) {
-      const auto row = context->broker.state().ephemeral(name.tenant, name.queue);
+      const auto row = context->broker.queries().state().ephemeral(name.tenant, name.queue);
       if (!row) return ephemeral_fault(404, "ephemeral_queue_not_found", "there is no such queue");
       bring(context, name, *row);
       depth = context->ephemeral.depth(name, group);

@@ -74,9 +74,10 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   void start() {
     if (request_.wait_ms == 0 || request_.bytes_min == 0) return read(Last::yes);
     pending_.on_disconnect([self = shared_from_this()] { self->give_up(); });
-    pending_.set_deadline(
-        context_->deadlines.now_us() + request_.wait_ms * 1000,
-        [self = shared_from_this()] { self->context_->broker.run([self] { self->read(Last::yes); }); });
+    pending_.set_deadline(context_->deadlines.now_us() + request_.wait_ms * 1000,
+                          [self = shared_from_this()] {
+                            self->context_->broker.queries().post([self] { self->read(Last::yes); });
+                          });
     read(Last::no);
   }
 
@@ -88,7 +89,7 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     if (last == Last::no) begin_wait();
     auto answers = read_entries(context_->broker, tenant_, request_, context_->settings.fetch_bytes_max);
     // Asked after the wait began: whoever releases either sees the wait or is seen here.
-    const bool waits = last == Last::no && !context_->broker.released_parked();
+    const bool waits = last == Last::no && !context_->broker.draining();
     if (answers && waits && !fetch_satisfied(request_, *answers)) return;
     if (!pending_.claim()) return;
     end_wait();
@@ -106,8 +107,8 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     // one.
     const std::lock_guard lock(mutex_);
     if (over_) return;
-    wait_ = context_->broker.on_append(tenant_, std::move(queues), [self = shared_from_this()] {
-      self->context_->broker.run([self] { self->read_again(); });
+    wait_ = context_->broker.queries().on_append(tenant_, std::move(queues), [self = shared_from_this()] {
+      self->context_->broker.queries().post([self] { self->read_again(); });
     });
   }
 
@@ -120,13 +121,13 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   }
 
   void end_wait() {
-    std::optional<broker::Broker::WaitId> wait;
+    std::optional<broker::QueryService::WaitId> wait;
     {
       const std::lock_guard lock(mutex_);
       over_ = true;
       wait = std::exchange(wait_, std::nullopt);
     }
-    if (wait) context_->broker.cancel_wait(*wait);
+    if (wait) context_->broker.queries().cancel_wait(*wait);
   }
 
   void give_up() {
@@ -141,7 +142,7 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   FetchRequest request_;
   Pending pending_;
   std::mutex mutex_;  // guards what follows
-  std::optional<broker::Broker::WaitId> wait_;
+  std::optional<broker::QueryService::WaitId> wait_;
   bool over_ = false;
 };
 
@@ -200,7 +201,7 @@ broker::Answer<std::vector<broker::FetchEntryAnswer>> read_entries(broker::Broke
                                                                    std::uint64_t bytes_max) {
   std::uint64_t asked = 0;
   for (const broker::FetchEntry& entry : request.entries) asked += entry.bytes_max;
-  if (asked <= bytes_max) return broker.fetch(tenant, request.entries);
+  if (asked <= bytes_max) return broker.queries().fetch(tenant, request.entries);
 
   // Entries may ask for 8 GiB together. They are read one by one against one budget; past it each answers its
   // first record, as an entry with a small `maxBytes` does.
@@ -208,7 +209,7 @@ broker::Answer<std::vector<broker::FetchEntryAnswer>> read_entries(broker::Broke
   std::uint64_t left = bytes_max;
   for (broker::FetchEntry entry : request.entries) {
     entry.bytes_max = std::clamp<std::uint64_t>(left, 1, entry.bytes_max);
-    auto answer = broker.fetch(tenant, std::span(&entry, 1));
+    auto answer = broker.queries().fetch(tenant, std::span(&entry, 1));
     if (!answer) return answer;
     left -= std::min(left, payload_bytes(answer->front()));
     out.push_back(std::move(answer->front()));

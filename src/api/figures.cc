@@ -91,7 +91,7 @@ std::vector<broker::QueueOpsRow> living(std::vector<broker::QueueOpsRow> rows, c
 
 QueueAges ages_of(broker::Broker& broker, const std::string& tenant) {
   QueueAges out;
-  for (auto& queue : broker.queues(tenant, broker::QueueDetail::names).queues)
+  for (auto& queue : broker.admin().queues(tenant, broker::QueueDetail::names).queues)
     out.emplace(std::move(queue.name), queue.row.created_at);
   return out;
 }

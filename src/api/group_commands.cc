@@ -61,7 +61,7 @@ void seek(const SharedContext& context, Inbound inbound) {
   submit_command<machine::SeekOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command asked, auto done) {
-        broker.submit(std::move(asked), std::move(done));
+        broker.writes().submit(std::move(asked), std::move(done));
       },
       [body = std::move(body)](const machine::SeekOutcome& outcome) {
         return outcome.found ? json_response(200, render_seek(body, outcome)) : nothing_to_seek(body);
@@ -79,7 +79,7 @@ void erase(const SharedContext& context, Inbound inbound) {
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms),
                         [pending] { pending->answer(timeout_response()); });
-  context->broker.delete_group(
+  context->broker.writes().delete_group(
       std::move(inbound.tenant), deletion,
       [context, pending, deletion](const broker::Answer<broker::GroupDeleted>& deleted) {
         pending->answer(deleted ? json_response(200, render_group_deleted(deletion, *deleted))
@@ -174,7 +174,7 @@ void handle_subscription(const SharedContext& context, Inbound inbound) {
   submit_command<machine::SubscribeOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command asked, auto done) {
-        broker.submit(std::move(asked), std::move(done));
+        broker.writes().submit(std::move(asked), std::move(done));
       },
       [group = std::move(path->group),
        as_sent = std::move(body->as_sent)](const machine::SubscribeOutcome& outcome) {

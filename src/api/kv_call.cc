@@ -47,18 +47,20 @@ void run_kv(const SharedContext& context, const KvCaller& caller, machine::KvCom
   machine::Command command{caller.tenant, make_uuid_v7(context->clock.wall_us(), context->random),
                            std::move(body)};
   command.deadline_mono_us = caller.deadline_mono_us;
-  if (machine::estimated_bytes(command) > context->broker.entry_bytes_max()) {
+  if (machine::estimated_bytes(command) > context->broker.writes().options().entry_bytes_max) {
     if (caller.charge) caller.charge->give_back();
     return done(tl::unexpected(
         kv_refusal_response({"too_large", "the call is larger than an entry of the log may be"})));
   }
-  context->broker.submit(std::move(command), [operations, charge = caller.charge, done = std::move(done)](
-                                                 broker::Answer<machine::Outcome> answer) mutable {
-    const auto refusal = refusal_of(answer);
-    Answer outcome = answer_of(std::move(answer), operations);
-    if (charge && (refusal ? is_certain(*refusal) : wrote_nothing(outcome))) charge->give_back();
-    done(std::move(outcome));
-  });
+  context->broker.writes().submit(std::move(command),
+                                  [operations, charge = caller.charge,
+                                   done = std::move(done)](broker::Answer<machine::Outcome> answer) mutable {
+                                    const auto refusal = refusal_of(answer);
+                                    Answer outcome = answer_of(std::move(answer), operations);
+                                    if (charge && (refusal ? is_certain(*refusal) : wrote_nothing(outcome)))
+                                      charge->give_back();
+                                    done(std::move(outcome));
+                                  });
 }
 
 }  // namespace queen::api

@@ -18,13 +18,13 @@ void answer_read(const SharedContext& context, Inbound inbound, Read read) {
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms), [pending] {
     pending->answer(kv_refusal_response({"timeout", "the deadline passed"}));
   });
-  context->broker.barrier([context, pending, tenant = std::move(inbound.tenant),
-                           read = std::move(read)](broker::Answer<void> reached) mutable {
+  context->broker.queries().barrier([context, pending, tenant = std::move(inbound.tenant),
+                                     read = std::move(read)](broker::Answer<void> reached) mutable {
     if (!reached) {
       pending->answer(kv_refusal_response(reached.error()));
       return;
     }
-    context->broker.look([pending, tenant = std::move(tenant), read = std::move(read)] {
+    context->broker.admin().post([pending, tenant = std::move(tenant), read = std::move(read)] {
       pending->answer(json_response(200, read(tenant)));
     });
   });
@@ -96,7 +96,7 @@ void handle_kv_namespaces(const SharedContext& context, Inbound inbound) {
     std::string text;
     JsonWriter out(text);
     out.open('{').name("namespaces").open('[');
-    for (const broker::KvNamespace& found : broker::KvReads(broker.state()).namespaces(tenant))
+    for (const broker::KvNamespace& found : broker::KvReads(broker.queries().state()).namespaces(tenant))
       out.open('{').name("namespace").text(found.name).name("keys").number(found.keys).close('}');
     out.close(']').close('}');
     return text;
@@ -109,7 +109,7 @@ void handle_kv_list(const SharedContext& context, Inbound inbound) {
   auto query = parse_kv_list(inbound.request.body);
   if (!query) return inbound.reply->send(kv_fault_response(query.error()));
   answer_read(context, std::move(inbound), [context, query = *std::move(query)](const std::string& tenant) {
-    const broker::KvReads reads(context->broker.state());
+    const broker::KvReads reads(context->broker.queries().state());
     return render_kv_list(query, reads.list(tenant, query, context->clock.wall_us()));
   });
 }

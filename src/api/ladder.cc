@@ -65,8 +65,8 @@ struct Ladder::State {
   std::uint64_t switches_epoch = 0;
 };
 
-Ladder::Sources Ladder::sources_of(const broker::Broker& broker) {
-  const broker::Broker* from = &broker;
+Ladder::Sources Ladder::sources_of(broker::Broker& broker) {
+  broker::Broker* from = &broker;
   return {
       [from](std::string_view name) { return from->state().on(name); },
       [from](store::QuotaKind kind, const std::string& tenant) { return from->state().quota(kind, tenant); },

@@ -49,7 +49,7 @@ void handle_lease_extend(const SharedContext& context, Inbound inbound) {
   submit_command<machine::RenewOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command renewal, auto done) {
-        broker.submit(std::move(renewal), std::move(done));
+        broker.writes().submit(std::move(renewal), std::move(done));
       },
       [lease_id = std::move(lease_id)](const machine::RenewOutcome& outcome) {
         return json_response(200, render_renewal(lease_id, outcome));

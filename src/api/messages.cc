@@ -205,7 +205,7 @@ void handle_messages(const SharedContext& context, Inbound inbound) {
   if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
   answer_from_look(context, std::move(inbound.reply),
                    [context, tenant = std::move(inbound.tenant), query = *std::move(parsed)] {
-                     const auto view = context->broker.resources().messages(tenant, query);
+                     const auto view = context->broker.admin().resources().messages(tenant, query);
                      return view ? json_response(200, render_messages(query, *view))
                                  : refusal_response(view.error());
                    });
@@ -216,7 +216,8 @@ void handle_message(const SharedContext& context, Inbound inbound) {
   answer_from_look(
       context, std::move(inbound.reply),
       [context, deadline, tenant = std::move(inbound.tenant), params = std::move(inbound.request.params)] {
-        const auto detail = context->broker.resources().message(tenant, params.at(0), params.at(1), deadline);
+        const auto detail =
+            context->broker.admin().resources().message(tenant, params.at(0), params.at(1), deadline);
         if (!detail) return refusal_response(detail.error());
         return *detail ? json_response(200, render_message(**detail))
                        : json_response(404, R"({"error":"Message not found"})");

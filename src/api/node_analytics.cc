@@ -152,10 +152,10 @@ std::string render_workers(const WorkerFacts& facts) {
 
 WorkerFacts worker_facts(const SharedContext& context, const std::string& tenant, const FigureRange& range,
                          std::int64_t now, bool this_node) {
-  const broker::Meter& meter = context->broker.meter();
+  const broker::Meter& meter = context->broker.admin().meter();
   WorkerFacts out{range, {}, {}, {}, 0, context->settings.node_name};
   QueueAges ages;
-  for (const auto& queue : context->broker.resources().standing(tenant, {}).queues) {
+  for (const auto& queue : context->broker.admin().resources().standing(tenant, {}).queues) {
     out.pending += queue.figures.unconsumed;
     ages.emplace(queue.name, queue.row.created_at);
   }
@@ -182,7 +182,8 @@ void handle_system_metrics(const SharedContext& context, Inbound inbound) {
       query.filled("workerId").value_or(std::string(kWorker)) == kWorker;
   answer_from_look(context, std::move(inbound.reply), [context, this_node, range = *range] {
     FigureBuckets buckets;
-    if (this_node) buckets = buckets_of(context->broker.meter().node_rows(range.from_us, range.to_us), range);
+    if (this_node)
+      buckets = buckets_of(context->broker.admin().meter().node_rows(range.from_us, range.to_us), range);
     return json_response(200, render_system(range, buckets, context->settings));
   });
 }

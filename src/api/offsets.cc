@@ -72,9 +72,9 @@ void handle_fetch_offsets(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_offsets(inbound.request.body);
   if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
   // The logs' index may have to be read from the disk.
-  context->broker.run([context, tenant = std::move(inbound.tenant), entries = *std::move(parsed),
-                       reply = std::move(inbound.reply)] {
-    const auto answers = context->broker.offsets(tenant, entries);
+  context->broker.queries().post([context, tenant = std::move(inbound.tenant), entries = *std::move(parsed),
+                                  reply = std::move(inbound.reply)] {
+    const auto answers = context->broker.queries().offsets(tenant, entries);
     reply->send(answers ? json_response(200, render_offsets(entries, *answers))
                         : refusal_response(answers.error()));
   });

@@ -20,7 +20,7 @@ void write_lag(JsonWriter& out, std::string_view name, std::int64_t average, std
 
 void handle_labels(const SharedContext& context, Inbound inbound, Label label) {
   answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant), label] {
-    const auto queues = context->broker.queues(tenant, broker::QueueDetail::figures);
+    const auto queues = context->broker.admin().queues(tenant, broker::QueueDetail::figures);
     return json_response(200, render_labels(label, queues));
   });
 }
@@ -99,7 +99,7 @@ void handle_partitions(const SharedContext& context, Inbound inbound) {
   if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
   answer_from_look(context, std::move(inbound.reply),
                    [context, limit, tenant = std::move(inbound.tenant), queue = query.filled("queue")] {
-                     const auto busy = context->broker.resources().busiest(
+                     const auto busy = context->broker.admin().resources().busiest(
                          tenant, queue, limit, context->settings.partitions_listed_max);
                      if (!busy) return refusal_response(busy.error());
                      return *busy ? json_response(200, render_busiest(**busy)) : queue_not_found();
@@ -115,7 +115,7 @@ void handle_tasks(const SharedContext& context, Inbound inbound) {
 
 void handle_overview(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
-    const auto overview = context->broker.resources().overview(tenant);
+    const auto overview = context->broker.admin().resources().overview(tenant);
     return overview ? json_response(200, render_overview(*overview)) : refusal_response(overview.error());
   });
 }

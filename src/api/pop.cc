@@ -176,8 +176,8 @@ struct PopJob {
   Pending pending;
   PopEcho echo;
   std::string tenant;
-  std::atomic<broker::Broker::PopId> id = 0;  // 0 until the broker has named it
-  std::atomic<bool> unwanted = false;         // nobody waits for the answer any more
+  std::atomic<broker::WriteService::PopId> id = 0;  // 0 until the broker has named it
+  std::atomic<bool> unwanted = false;               // nobody waits for the answer any more
 };
 
 // Nobody will receive what this pop claims. It may run before the broker has named the pop; then the thread
@@ -185,13 +185,13 @@ struct PopJob {
 void abandon(const SharedContext& context, const std::shared_ptr<PopJob>& job) {
   job->unwanted = true;
   const auto id = job->id.load();
-  if (id != 0) context->broker.cancel_pop(id);
+  if (id != 0) context->broker.writes().cancel_pop(id);
 }
 
 void give_back(const SharedContext& context, const PopJob& job, const broker::PopAnswer& answer) {
   // Commit at delivery holds no lease: a lost answer loses the run (L-10).
   if (answer.parts.empty() || job.echo.commit_on_delivery) return;
-  context->broker.hand_back(job.tenant, job.echo.group, job.echo.lease_id, answer);
+  context->broker.writes().hand_back(job.tenant, job.echo.group, job.echo.lease_id, answer);
 }
 
 // The same for later, without the messages: for an answer that was sent and never read (L-9).
@@ -201,7 +201,7 @@ UniqueFunction<void()> take_back(const SharedContext& context, const PopJob& job
   for (const broker::PopPart& part : answer.parts) claims.parts.push_back({part.claim, {}});
   return [context, tenant = job.tenant, group = job.echo.group, lease = job.echo.lease_id,
           commit = job.echo.commit_on_delivery, claims = std::move(claims)] {
-    if (!commit) context->broker.hand_back(tenant, group, lease, claims);
+    if (!commit) context->broker.writes().hand_back(tenant, group, lease, claims);
   };
 }
 
@@ -233,11 +233,11 @@ void start_pop(const SharedContext& context, Inbound& inbound, PopRequest reques
   // Before the broker has the pop: the answer may be sent from another thread while this one is still here.
   job->pending.on_disconnect([context, job] { abandon(context, job); });
   machine::Command command{inbound.tenant, make_uuid_v7(now, context->random), std::move(request.command)};
-  const auto id = context->broker.pop(
+  const auto id = context->broker.writes().pop(
       std::move(command), request.wait, deadline,
       [context, job](const broker::Answer<broker::PopAnswer>& answer) { finish_pop(context, job, answer); });
   job->id = id;
-  if (job->unwanted) context->broker.cancel_pop(id);
+  if (job->unwanted) context->broker.writes().cancel_pop(id);
 }
 
 void handle_pop(const SharedContext& context, Inbound inbound, std::optional<std::string> partition) {

@@ -295,9 +295,12 @@ struct PushJob {
 machine::Command push_command(Context& context, PushJob& job, const std::string& tenant,
                               std::int64_t deadline) {
   const Sealer sealer(context, tenant);
-  const PushMint mint{
-      context.clock.wall_us(),          context.random, context.compressors, context.broker.zstd_level(),
-      context.broker.entry_bytes_max(), &sealer};
+  const PushMint mint{context.clock.wall_us(),
+                      context.random,
+                      context.compressors,
+                      context.broker.writes().options().zstd_level,
+                      context.broker.writes().options().entry_bytes_max,
+                      &sealer};
   PreparedPush prepared = prepare_push(job.push, mint);
   job.places = std::move(prepared.places);
   return {tenant, make_uuid_v7(mint.wall_us, mint.random), std::move(prepared.command), deadline};
@@ -376,7 +379,7 @@ void handle_push(const SharedContext& context, Inbound inbound) {
   submit_sealing<broker::PushAnswer>(
       context, prepare(),
       [&broker = context->broker](machine::Command command, auto then) {
-        broker.push(std::move(command), std::move(then));
+        broker.writes().push(std::move(command), std::move(then));
       },
       prepare, std::move(done));
 }

@@ -22,7 +22,8 @@ QueueSeries series_of(const SharedContext& context, const std::string& tenant,
   QueueAges ages = ages_of(context->broker, tenant);
   if (queue) std::erase_if(ages, [&](const auto& age) { return age.first != *queue; });
   QueueSeries out;
-  for (const auto& row : living(context->broker.meter().queue_rows(tenant, range.from_us, range.to_us), ages))
+  for (const auto& row :
+       living(context->broker.admin().meter().queue_rows(tenant, range.from_us, range.to_us), ages))
     out[{range.bucket_of(row.from_us), row.queue}].add(row);
   return out;
 }

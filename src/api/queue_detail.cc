@@ -122,7 +122,7 @@ std::string render_sizes(std::string_view queue, const broker::SizesView& sizes)
 void handle_queue(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply),
                    [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
-                     const auto queue = context->broker.resources().queue(
+                     const auto queue = context->broker.admin().resources().queue(
                          tenant, name, context->settings.partitions_listed_max);
                      return queue ? json_response(200, render_queue(name, *queue)) : queue_not_found();
                    });
@@ -131,7 +131,7 @@ void handle_queue(const SharedContext& context, Inbound inbound) {
 void handle_sizes(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply),
                    [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
-                     const auto sizes = context->broker.resources().sizes(
+                     const auto sizes = context->broker.admin().resources().sizes(
                          tenant, name, context->settings.partitions_listed_max);
                      return sizes ? json_response(200, render_sizes(name, *sizes)) : queue_not_found();
                    });
@@ -144,15 +144,16 @@ void handle_depth(const SharedContext& context, Inbound inbound) {
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms),
                         [pending] { pending->answer(timeout_response()); });
-  context->broker.barrier([context, pending, group = std::move(group), tenant = std::move(inbound.tenant),
-                           name = inbound.request.params.at(0)](broker::Answer<void> passed) mutable {
+  context->broker.queries().barrier([context, pending, group = std::move(group),
+                                     tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)](
+                                        broker::Answer<void> passed) mutable {
     if (!passed) {
       pending->answer(refusal_response(passed.error()));
       return;
     }
-    context->broker.look([context, pending, group = std::move(group), tenant = std::move(tenant),
-                          name = std::move(name)] {
-      const auto depth = context->broker.resources().depth(tenant, name, group);
+    context->broker.admin().post([context, pending, group = std::move(group), tenant = std::move(tenant),
+                                  name = std::move(name)] {
+      const auto depth = context->broker.admin().resources().depth(tenant, name, group);
       if (!depth)
         pending->answer(refusal_response(depth.error()));
       else

@@ -84,7 +84,7 @@ void handle_queue_delete(const SharedContext& context, Inbound inbound) {
   submit_command<machine::QueueDeleteOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command deletion, auto done) {
-        broker.submit(std::move(deletion), std::move(done));
+        broker.writes().submit(std::move(deletion), std::move(done));
       },
       [queue = std::move(queue)](const machine::QueueDeleteOutcome& outcome) {
         return json_response(200, render_queue_deleted(queue, outcome));
@@ -97,7 +97,7 @@ void handle_queues(const SharedContext& context, Inbound inbound) {
   const auto detail = lanes ? broker::QueueDetail::lanes : broker::QueueDetail::counts;
   answer_from_look(context, std::move(inbound.reply),
                    [context, detail, lanes, tenant = std::move(inbound.tenant)] {
-                     const broker::QueuesAnswer answer = context->broker.queues(tenant, detail);
+                     const broker::QueuesAnswer answer = context->broker.admin().queues(tenant, detail);
                      return json_response(200, lanes ? render_queue_lanes(answer) : render_queues(answer));
                    });
 }

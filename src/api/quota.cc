@@ -116,10 +116,10 @@ void handle_quota(const SharedContext& context, Inbound inbound) {
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       // The tenant's use is counted before the answer, so that its next call is judged by the new limits.
       [context, tenant = parsed->tenant](machine::Command quota, auto done) {
-        context->broker.submit(
+        context->broker.writes().submit(
             std::move(quota), [context, tenant, done = std::move(done)](auto answer) mutable {
               context->ladder.forget();
-              context->broker.look(
+              context->broker.admin().post(
                   [context, tenant, done = std::move(done), answer = std::move(answer)]() mutable {
                     context->ladder.count_now(tenant);
                     done(std::move(answer));
@@ -131,7 +131,7 @@ void handle_quota(const SharedContext& context, Inbound inbound) {
 }
 
 void keep_counting(const SharedContext& context) {
-  context->broker.look([weak = std::weak_ptr(context)] {
+  context->broker.admin().post([weak = std::weak_ptr(context)] {
     const auto held = weak.lock();
     if (!held) return;
     held->ladder.count_due();

@@ -11,7 +11,7 @@ constexpr std::string_view kRequired = "encryption_required";
 }  // namespace
 
 bool Sealer::wants(std::string_view queue) const {
-  return context_.settings.cipher != nullptr && context_.broker.state().encrypts(tenant_, queue);
+  return context_.settings.cipher != nullptr && context_.broker.queries().state().encrypts(tenant_, queue);
 }
 
 std::optional<Bytes> Sealer::seal(std::string_view payload) const {

@@ -166,11 +166,11 @@ FigureBuckets of_queues(const std::vector<broker::QueueOpsRow>& rows, const Figu
 
 StatusFacts gather(const SharedContext& context, const std::string& tenant, const broker::QueueFilter& filter,
                    const FigureRange& range, std::int64_t now) {
-  const broker::Meter& meter = context->broker.meter();
+  const broker::Meter& meter = context->broker.admin().meter();
   StatusFacts out;
   out.range = range;
   out.filtered = filter.queue || filter.namespace_name || filter.task;
-  out.standing = context->broker.resources().standing(tenant, filter);
+  out.standing = context->broker.admin().resources().standing(tenant, filter);
   out.buckets = buckets_of(meter.node_rows(range.from_us, range.to_us), range);
   if (out.filtered) {
     QueueAges ages;
@@ -202,15 +202,15 @@ void handle_status(const SharedContext& context, Inbound inbound) {
 
 void handle_status_queues(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
-    return json_response(200,
-                         render_queue_rows(context->broker.queues(tenant, broker::QueueDetail::figures)));
+    return json_response(
+        200, render_queue_rows(context->broker.admin().queues(tenant, broker::QueueDetail::figures)));
   });
 }
 
 void handle_status_queue(const SharedContext& context, Inbound inbound) {
   answer_from_look(context, std::move(inbound.reply),
                    [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
-                     const auto queue = context->broker.resources().queue(
+                     const auto queue = context->broker.admin().resources().queue(
                          tenant, name, context->settings.partitions_listed_max);
                      return queue ? json_response(200, render_queue_status(name, *queue)) : queue_not_found();
                    });
@@ -220,7 +220,8 @@ void handle_status_analytics(const SharedContext& context, Inbound inbound) {
   const std::int64_t now = context->clock.wall_us();
   answer_from_look(context, std::move(inbound.reply), [context, now, tenant = std::move(inbound.tenant)] {
     broker::Figures totals;
-    for (const auto& queue : context->broker.resources().standing(tenant, {}).queues) totals += queue.figures;
+    for (const auto& queue : context->broker.admin().resources().standing(tenant, {}).queues)
+      totals += queue.figures;
     std::string text;
     JsonWriter out(text);
     out.open('{').name("dataPoints").open('[').open('{').name("timestamp").instant_s(now);
@@ -233,7 +234,7 @@ void handle_status_analytics(const SharedContext& context, Inbound inbound) {
 void handle_status_buffers(const SharedContext& context, Inbound inbound) {
   std::string text;
   JsonWriter out(text);
-  out.open('{').name("pending").number(context->broker.meter().gauges().inflight);
+  out.open('{').name("pending").number(context->broker.admin().meter().gauges().inflight);
   out.name("failed").number(0).name("worker").number(0).name("engine").text("raft");
   out.name("spool").boolean(false).close('}');
   inbound.reply->send(json_response(200, std::move(text)));

@@ -62,9 +62,12 @@ struct CycleJob {
 
 machine::Command cycle_command(Context& context, CycleJob& job) {
   const Sealer sealer(context, job.tenant);
-  const PushMint mint{
-      context.clock.wall_us(),          context.random, context.compressors, context.broker.zstd_level(),
-      context.broker.entry_bytes_max(), &sealer};
+  const PushMint mint{context.clock.wall_us(),
+                      context.random,
+                      context.compressors,
+                      context.broker.writes().options().zstd_level,
+                      context.broker.writes().options().entry_bytes_max,
+                      &sealer};
   machine::StreamsCycleCommand command = job.parsed.command;
   command.pid = job.echo.pid;
   PreparedPush push = prepare_push(job.echo.push, mint);
@@ -85,7 +88,7 @@ void submit_cycle(const SharedContext& context, std::unique_ptr<Reply> reply,
         submit_sealing<machine::Outcome>(
             context, std::move(cycle),
             [&broker = context->broker](machine::Command prepared, auto then) {
-              broker.submit(std::move(prepared), std::move(then));
+              broker.writes().submit(std::move(prepared), std::move(then));
             },
             [context, job, deadline] {
               machine::Command again = cycle_command(*context, *job);
@@ -169,14 +172,14 @@ void handle_streams_query(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_streams_query(inbound.request.body);
   if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
   parsed->query_id = make_uuid_v7(context->clock.wall_us(), context->random);
-  parsed->queries_max = streams_queries_max(context->broker.state(), inbound.tenant);
+  parsed->queries_max = streams_queries_max(context->broker.queries().state(), inbound.tenant);
   StreamsRegisterEcho echo{parsed->name, parsed->config_hash};
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            *std::move(parsed)};
   submit_command<machine::StreamsRegisterOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command registration, auto done) {
-        broker.submit(std::move(registration), std::move(done));
+        broker.writes().submit(std::move(registration), std::move(done));
       },
       [echo = std::move(echo)](const machine::StreamsRegisterOutcome& outcome) {
         return render_streams_query(echo, outcome);
@@ -190,14 +193,14 @@ void handle_streams_state(const SharedContext& context, Inbound inbound) {
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.stmt_timeout_ms),
                         [pending] { pending->answer(timeout_response()); });
-  context->broker.barrier([context, pending, tenant = std::move(inbound.tenant),
-                           ask = *std::move(parsed)](const broker::Answer<void>& passed) mutable {
+  context->broker.queries().barrier([context, pending, tenant = std::move(inbound.tenant),
+                                     ask = *std::move(parsed)](const broker::Answer<void>& passed) mutable {
     if (!passed) {
       pending->answer(refusal_response(passed.error()));
       return;
     }
-    context->broker.look([context, pending, tenant = std::move(tenant), ask = std::move(ask)] {
-      const broker::StreamsReads reads(context->broker.state());
+    context->broker.admin().post([context, pending, tenant = std::move(tenant), ask = std::move(ask)] {
+      const broker::StreamsReads reads(context->broker.queries().state());
       const auto pid = reads.place(tenant, ask.query_id, ask.partition);
       const auto rows = pid ? reads.state(tenant, ask.query_id, *pid, ask.filter) : std::nullopt;
       pending->answer(rows ? json_response(200, render_streams_state(ask, *rows))
@@ -216,8 +219,8 @@ void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
   if (const auto pid = numbered(job->parsed.partition))
     return submit_cycle(context, std::move(inbound.reply), job, *pid);
   // A UUID is looked for among all partitions.
-  context->broker.look([context, reply = std::move(inbound.reply), job]() mutable {
-    const broker::StreamsReads reads(context->broker.state());
+  context->broker.admin().post([context, reply = std::move(inbound.reply), job]() mutable {
+    const broker::StreamsReads reads(context->broker.queries().state());
     const auto pid = reads.place(job->tenant, job->parsed.command.query_id, job->parsed.partition);
     if (!pid) return reply->send(json_response(404, kCycleNotFound));
     submit_cycle(context, std::move(reply), job, *pid);

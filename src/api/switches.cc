@@ -60,13 +60,15 @@ void set_next(const SharedContext& context, std::unique_ptr<Reply> reply, std::v
                            make_uuid_v7(context->clock.wall_us(), context->random), std::move(flag)};
   command.deadline_mono_us = context->deadline_us(context->settings.stmt_timeout_ms);
   pending->set_deadline(command.deadline_mono_us, [pending] { pending->answer(timeout_response()); });
-  context->broker.submit(std::move(command), [context, pending, one, left = std::move(left), render](
-                                                 const broker::Answer<machine::Outcome>& answer) mutable {
-    if (!pending->claim()) return;
-    if (const auto refusal = refusal_of(answer)) return pending->send(refusal_response(*refusal));
-    context->log.warn("switch", {{"name", one.name}, {"on", one.on}});
-    set_next(context, pending->release(), std::move(left), render);
-  });
+  context->broker.writes().submit(std::move(command),
+                                  [context, pending, one, left = std::move(left),
+                                   render](const broker::Answer<machine::Outcome>& answer) mutable {
+                                    if (!pending->claim()) return;
+                                    if (const auto refusal = refusal_of(answer))
+                                      return pending->send(refusal_response(*refusal));
+                                    context->log.warn("switch", {{"name", one.name}, {"on", one.on}});
+                                    set_next(context, pending->release(), std::move(left), render);
+                                  });
 }
 
 std::string render_ephemeral(const Ladder::Shown& shown) {

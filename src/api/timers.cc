@@ -84,7 +84,7 @@ void submit_timers(const SharedContext& context, std::unique_ptr<Reply> reply,
         submit_sealing<machine::Outcome>(
             context, std::move(call),
             [&broker = context->broker](machine::Command prepared, auto then) {
-              broker.submit(std::move(prepared), std::move(then));
+              broker.writes().submit(std::move(prepared), std::move(then));
             },
             [context, job, deadline] { return prepare(*context, *job, deadline); }, std::move(done));
       },
@@ -101,8 +101,8 @@ void submit_timers(const SharedContext& context, std::unique_ptr<Reply> reply,
 TimerLimits timer_limits(const SharedContext& context, const std::string& tenant) {
   const ApiSettings& settings = context->settings;
   return {settings.timers_ops_max, settings.timers_horizon_s, settings.timers_payload_bytes_max,
-          context->broker.entry_bytes_max(), [context, tenant](std::string_view queue) {
-            return context->broker.state().encrypts(tenant, queue);
+          context->broker.writes().options().entry_bytes_max, [context, tenant](std::string_view queue) {
+            return context->broker.queries().state().encrypts(tenant, queue);
           }};
 }
 

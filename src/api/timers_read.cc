@@ -22,13 +22,13 @@ void answer_after_barrier(const SharedContext& context, std::unique_ptr<Reply> r
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms), [pending] {
     pending->answer(timer_refusal_response({"timeout", "the deadline passed"}));
   });
-  context->broker.barrier([context, pending, walk, read = std::move(read)](auto passed) mutable {
+  context->broker.queries().barrier([context, pending, walk, read = std::move(read)](auto passed) mutable {
     if (!passed) return void(pending->answer(timer_refusal_response(passed.error())));
     auto work = [context, pending, read = std::move(read)]() mutable {
-      pending->answer(json_response(200, read(broker::TimerReads(context->broker.state()))));
+      pending->answer(json_response(200, read(broker::TimerReads(context->broker.queries().state()))));
     };
-    if (walk == Walk::whole) return context->broker.look(std::move(work));
-    context->broker.run(std::move(work));
+    if (walk == Walk::whole) return context->broker.admin().post(std::move(work));
+    context->broker.queries().post(std::move(work));
   });
 }
 

@@ -67,7 +67,7 @@ void submit_trace(const SharedContext& context, Inbound inbound, TraceRequest re
   submit_command<machine::TraceOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command trace, auto done) {
-        broker.submit(std::move(trace), std::move(done));
+        broker.writes().submit(std::move(trace), std::move(done));
       },
       [trace_id](const machine::TraceOutcome& outcome) {
         if (!outcome.stored) return partition_not_found();
@@ -131,11 +131,12 @@ void handle_trace_append(const SharedContext& context, Inbound inbound) {
   parsed->row.id = make_uuid_v7(context->clock.wall_us(), context->random);
   parsed->row.trace_id = parsed->trace_id.value_or(parsed->row.id);
   if (!parsed->partition) return submit_trace(context, std::move(inbound), *std::move(parsed), std::nullopt);
-  context->broker.look([context, inbound = std::move(inbound), request = *std::move(parsed)]() mutable {
-    const auto pid = context->broker.traces().partition(inbound.tenant, *request.partition);
-    if (!pid) return inbound.reply->send(partition_not_found());
-    submit_trace(context, std::move(inbound), std::move(request), pid);
-  });
+  context->broker.admin().post(
+      [context, inbound = std::move(inbound), request = *std::move(parsed)]() mutable {
+        const auto pid = context->broker.admin().traces().partition(inbound.tenant, *request.partition);
+        if (!pid) return inbound.reply->send(partition_not_found());
+        submit_trace(context, std::move(inbound), std::move(request), pid);
+      });
 }
 
 void handle_traces_of_message(const SharedContext& context, Inbound inbound) {
@@ -144,7 +145,7 @@ void handle_traces_of_message(const SharedContext& context, Inbound inbound) {
   answer_list(context, std::move(inbound), 200,
               [context, partition = std::move(partition), transaction_id = std::move(transaction_id)](
                   const std::string& tenant, const broker::PageRange& range) {
-                const broker::Traces& traces = context->broker.traces();
+                const broker::Traces& traces = context->broker.admin().traces();
                 const auto pid = traces.partition(tenant, partition);
                 if (!pid) return render_traces({}, range);
                 return render_traces(traces.of_message(tenant, *pid, transaction_id, range), range);
@@ -155,14 +156,14 @@ void handle_traces_by_name(const SharedContext& context, Inbound inbound) {
   std::string name = inbound.request.params.at(0);
   answer_list(context, std::move(inbound), 200,
               [context, name = std::move(name)](const std::string& tenant, const broker::PageRange& range) {
-                return render_traces(context->broker.traces().by_name(tenant, name, range), range);
+                return render_traces(context->broker.admin().traces().by_name(tenant, name, range), range);
               });
 }
 
 void handle_trace_names(const SharedContext& context, Inbound inbound) {
   answer_list(context, std::move(inbound), 100,
               [context](const std::string& tenant, const broker::PageRange& range) {
-                return render_trace_names(context->broker.traces().names(tenant, range), range);
+                return render_trace_names(context->broker.admin().traces().names(tenant, range), range);
               });
 }
 

@@ -173,9 +173,12 @@ http::Response denied_transaction(const Uuid& id, const Denied& denied) {
 machine::TransactionCommand prepare(const SharedContext& context, TransactionBody body, TransactionJob& job,
                                     const Uuid& id) {
   const Sealer sealer(*context, job.tenant);
-  const PushMint mint{
-      context->clock.wall_us(),          context->random, context->compressors, context->broker.zstd_level(),
-      context->broker.entry_bytes_max(), &sealer};
+  const PushMint mint{context->clock.wall_us(),
+                      context->random,
+                      context->compressors,
+                      context->broker.writes().options().zstd_level,
+                      context->broker.writes().options().entry_bytes_max,
+                      &sealer};
   job.echo = take_echo(body, id);
   machine::TransactionCommand command = std::move(body.command);
   for (machine::AckCommand& ack : command.acks) mint_dead_letter_ids(ack, mint.wall_us, mint.random);
@@ -252,7 +255,7 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
         submit_sealing<machine::Outcome>(
             context, std::move(transaction),
             [&broker = context->broker](machine::Command prepared, auto then) {
-              broker.ack(std::move(prepared), std::move(then));
+              broker.writes().ack(std::move(prepared), std::move(then));
             },
             [context, job, id, deadline] { return prepared_again(context, *job, id, deadline); },
             std::move(done));

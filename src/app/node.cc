@@ -169,7 +169,7 @@ void Node::stop() {
 void Node::drain_http() {
   const auto drained = std::make_shared<Event>();  // the server may call back after the wait has ended
   server_->drain(kHttpDrainUs, [drained] { drained->set(); });
-  broker_->release_parked();
+  broker_->drain();
   if (release_ephemeral_) release_ephemeral_();
   drained->wait_for_us(kHttpDrainUs + 1'000'000);
 }

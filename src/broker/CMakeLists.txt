@@ -17,7 +17,6 @@ queen_add_module(broker
   group_flow.cc
   group_reads.cc
   kv_reads.cc
-  kv_sweep.cc
   log_scrub.cc
   message_browse.cc
   message_detail.cc
@@ -25,7 +24,9 @@ queen_add_module(broker
   message_status.cc
   meter.cc
   node.cc
+  node_admin.cc
   node_meter.cc
+  node_writes.cc
   op_cells.cc
   partition_figures.cc
   partition_lookup.cc
@@ -48,9 +49,13 @@ queen_add_module(broker
   timer_due.cc
   timer_fire.cc
   timer_reads.cc
-  trace_sweep.cc
   traces.cc
-  upkeep.cc)
+  upkeep.cc
+  leader/leader_tasks.cc
+  leader/sweeps.cc
+  maintenance/maintenance.cc
+  pipeline/pipeline.cc
+  pipeline/push_flow.cc)
 target_link_libraries(queen_broker
   PUBLIC queen_auth queen_machine queen_qlog queen_replica queen_store
   PRIVATE simdjson::simdjson)
@@ -67,6 +72,7 @@ if(BUILD_TESTING)
     tests/figure_files_test.cc
     tests/growth_test.cc
     tests/kv_reads_test.cc
+    tests/leader_tasks_test.cc
     tests/log_clock_test.cc
     tests/log_scrub_test.cc
     tests/message_reads_test.cc
@@ -74,6 +80,7 @@ if(BUILD_TESTING)
     tests/payload_opener_test.cc
     tests/placement_test.cc
     tests/planning_test.cc
+    tests/push_flow_test.cc
     tests/queue_reads_test.cc
     tests/retention_scanner_test.cc
     tests/store_refusal_test.cc

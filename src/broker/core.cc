@@ -21,21 +21,17 @@ Refusal too_late() {
 
 }  // namespace
 
-Core::Core(store::Store& store, qlog::QueueLogs& logs, Checkpointer& checkpointer, DiskGate& gate,
-           Threads threads, Clock& clock, Limits limits,
-           std::function<void(const machine::Entry&)> before_apply,
-           std::function<void(const machine::Applied&)> on_applied, Logger log)
-    : store_(store),
-      logs_(logs),
+Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskGate& gate, ApplyHooks hooks)
+    : store_(node.store),
+      logs_(node.logs),
       checkpointer_(checkpointer),
       gate_(gate),
-      threads_(threads),
-      limits_(limits),
-      before_apply_(std::move(before_apply)),
-      on_applied_(std::move(on_applied)),
-      log_(std::move(log)),
-      clock_(clock, limits.clock),
-      planner_(store) {}
+      threads_(node.threads),
+      settings_(node.settings),
+      hooks_(std::move(hooks)),
+      log_(node.log),
+      clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
+      planner_(node.store) {}
 
 Core::~Core() {
   stop();
@@ -46,7 +42,7 @@ void Core::start(EntryIndex next) {
   if (!planted(PlantedBug::broker_log_time_goes_back)) clock_.raise(machine::safe_time_us(store_));
   replica::Events events;
   events.on_committed = [this](std::vector<replica::Committed> entries) {
-    threads_.apply.post([this, entries = std::move(entries)] { on_committed(entries); });
+    threads_.apply->post([this, entries = std::move(entries)] { on_committed(entries); });
   };
   events.on_lost = [this](EntryIndex first, const Error& cause) {
     std::lock_guard lock(mutex_);
@@ -55,9 +51,9 @@ void Core::start(EntryIndex next) {
     wake_planner();
   };
   events.on_stopped = [this](const Error& cause) { poison(cause); };
-  replicator_ = replica::make_local_replicator(logs_, next, {}, {threads_.writer, threads_.syncer},
-                                               std::move(events), log_);
-  threads_.apply.post_after(limits_.durable_every_us, [this] { tick_checkpoint(); });
+  replicator_ =
+      settings_.make_replicator({logs_, next, *threads_.writer, *threads_.syncer, std::move(events), log_});
+  threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
 
 void Core::submit(Pending pending) {
@@ -66,9 +62,9 @@ void Core::submit(Pending pending) {
     std::lock_guard lock(mutex_);
     refusal = refusal_at_the_door(pending.command);
     if (!refusal) {
-      const bool beyond = queue_.size() >= limits_.command_queue_depth;
+      const bool beyond = queue_.size() >= settings_.command_queue_depth;
       if (beyond && pending.command.deadline_mono_us == 0)
-        pending.command.deadline_mono_us = threads_.apply.clock().mono_us() + kLongestDeadlineUs;
+        pending.command.deadline_mono_us = threads_.apply->clock().mono_us() + kLongestDeadlineUs;
       queue_.push_back(std::move(pending));
       wake_planner();
       if (beyond) sweep_late_soon();
@@ -86,7 +82,7 @@ std::optional<Refusal> Core::refusal_at_the_door(const machine::Command& command
     return Refusal{"storage_full", gate_.refusal("the volume of the data directory is above its high mark")};
   // As many again as the depth may wait for room, each until its deadline. What this node asks of itself has
   // none; there is little of it, and it may not fail.
-  if (command.deadline_mono_us != 0 && queue_.size() >= 2 * limits_.command_queue_depth)
+  if (command.deadline_mono_us != 0 && queue_.size() >= 2 * settings_.command_queue_depth)
     return Refusal{"overloaded", fmt::format("{} commands wait to be planned", queue_.size())};
   return std::nullopt;
 }
@@ -95,11 +91,11 @@ std::optional<Refusal> Core::refusal_at_the_door(const machine::Command& command
 void Core::sweep_late_soon() {
   if (sweep_comes_) return;
   sweep_comes_ = true;
-  threads_.apply.post_after(kSweepLateUs, [this] { sweep_late(); });
+  threads_.apply->post_after(kSweepLateUs, [this] { sweep_late(); });
 }
 
 void Core::sweep_late() {
-  const std::int64_t now = threads_.apply.clock().mono_us();
+  const std::int64_t now = threads_.apply->clock().mono_us();
   std::vector<Pending> late;
   {
     std::lock_guard lock(mutex_);
@@ -110,7 +106,7 @@ void Core::sweep_late() {
     const auto from = std::stable_partition(queue_.begin(), queue_.end(), in_time);
     late.assign(std::make_move_iterator(from), std::make_move_iterator(queue_.end()));
     queue_.erase(from, queue_.end());
-    if (queue_.size() > limits_.command_queue_depth) sweep_late_soon();
+    if (queue_.size() > settings_.command_queue_depth) sweep_late_soon();
   }
   for (auto& pending : late) pending.done(tl::unexpected(too_late()));
 }
@@ -125,7 +121,7 @@ void Core::stop() {
   replicator_->stop_waiting();
   // What was accepted is answered: the planner empties its queue, apply empties what is in flight and tells
   // the planner.
-  threads_.planner.run_until([this] {
+  threads_.planner->run_until([this] {
     std::lock_guard lock(mutex_);
     return !planning_ && (!cause_.empty() || (queue_.empty() && in_flight_.empty()));
   });
@@ -148,10 +144,10 @@ void Core::poison(const Error& cause) {
     if (!cause_.empty()) return;
     cause_ = cause.what;
   }
-  threads_.planner.post([] {});  // stop() looks again
+  threads_.planner->post([] {});  // stop() looks again
   log_.error("node_stopped", {{"why", cause.what}});
   // On the apply thread, so that entries that did commit are answered as such first.
-  threads_.apply.post([this] {
+  threads_.apply->post([this] {
     refuse_all({"outcome_unknown", "the log of this node failed while the call was on its way"});
   });
 }
@@ -180,10 +176,10 @@ void Core::refuse(std::vector<Waiter> waiters, const Refusal& refusal) {
 void Core::wake_planner() {
   if (planning_ || !cause_.empty()) return;
   const bool ready = lost_from_ ? applied_.load() + 1 >= lost_from_->value
-                                : !queue_.empty() && in_flight_.size() < limits_.pipeline;
+                                : !queue_.empty() && in_flight_.size() < settings_.pipeline;
   if (!ready) return;
   planning_ = true;
-  threads_.planner.post([this] { run_planner(); });
+  threads_.planner->post([this] { run_planner(); });
 }
 
 // One step of the planner; `planning_` is set.
@@ -199,7 +195,7 @@ void Core::run_planner() {
   if (lost) {
     forget_lost();
   } else if (!batch.empty()) {
-    reach_point(limits_.crash_points, CrashPoint::batcher_drained);
+    reach_point(settings_.crash_points, CrashPoint::batcher_drained);
     plan(std::move(batch));
   }
   std::lock_guard lock(mutex_);
@@ -211,18 +207,18 @@ void Core::run_planner() {
 std::vector<Pending> Core::take_batch() {
   std::vector<Pending> batch;
   std::uint64_t bytes = 0;
-  const std::int64_t now = threads_.apply.clock().mono_us();
-  while (!queue_.empty() && batch.size() < limits_.batch_commands_max) {
+  const std::int64_t now = threads_.apply->clock().mono_us();
+  while (!queue_.empty() && batch.size() < settings_.batch_commands_max) {
     const std::int64_t deadline = queue_.front().command.deadline_mono_us;
     if (deadline != 0 && deadline < now) {
       // Its caller has gone. On another thread: the lock is held.
-      threads_.apply.post(
+      threads_.apply->post(
           [late = std::move(queue_.front().done)]() mutable { late(tl::unexpected(too_late())); });
       queue_.pop_front();
       continue;
     }
     const std::uint64_t more = machine::estimated_bytes(queue_.front().command);
-    if (!batch.empty() && bytes + more > limits_.batch_bytes_max) break;
+    if (!batch.empty() && bytes + more > settings_.batch_bytes_max) break;
     bytes += more;
     batch.push_back(std::move(queue_.front()));
     queue_.pop_front();
@@ -252,7 +248,7 @@ void Core::plan(std::vector<Pending> batch) {
       waiters.back().command = std::move(call.command);
   }
   if (cycle.entry) {
-    reach_point(limits_.crash_points, CrashPoint::planner_planned);
+    reach_point(settings_.crash_points, CrashPoint::planner_planned);
     clock_.raise(cycle.entry->now_us);
     propose(std::move(*cycle.entry), std::move(waiters));
   } else {
@@ -262,7 +258,7 @@ void Core::plan(std::vector<Pending> batch) {
 
 void Core::propose(machine::Entry entry, std::vector<Waiter> waiters) {
   auto shared = std::make_shared<const machine::Entry>(std::move(entry));
-  auto compressed = compress_unsettled(*shared, compressors_, limits_.zstd_level);
+  auto compressed = compress_unsettled(*shared, compressors_, settings_.zstd_level);
   std::shared_ptr<replica::Proposal> proposal;
   {
     const auto gate = store_.read_gate();
@@ -278,7 +274,7 @@ void Core::propose(machine::Entry entry, std::vector<Waiter> waiters) {
   const auto given = replicator_->propose(std::move(proposal));
   if (given) {
     INVARIANT(*given == index, "proposed as {}, expected {}", given->value, index.value);
-    reach_point(limits_.crash_points, CrashPoint::propose_sent);
+    reach_point(settings_.crash_points, CrashPoint::propose_sent);
     return;
   }
   std::vector<Waiter> refused;
@@ -393,7 +389,7 @@ void Core::on_committed(const std::vector<replica::Committed>& entries) {
   for (const auto& entry : entries) {
     if (!apply_one(entry)) return;
   }
-  if (checkpointer_.bytes_since() >= limits_.durable_every_bytes && stopped_cause().empty())
+  if (checkpointer_.bytes_since() >= settings_.durable_every_bytes && stopped_cause().empty())
     checkpointer_.begin();
 }
 
@@ -413,9 +409,9 @@ void Core::note_apply_failure(const replica::Committed& committed, const machine
 
 bool Core::apply_one(const replica::Committed& committed) {
   const auto& entry = *static_cast<const machine::Entry*>(committed.proposal->decoded.get());
-  reach_point(limits_.crash_points, CrashPoint::commit_before_apply);
-  before_apply_(entry);
-  auto applied = machine::apply_entry(store_, committed.index, committed.term, entry, limits_.crash_points);
+  reach_point(settings_.crash_points, CrashPoint::commit_before_apply);
+  hooks_.before(entry);
+  auto applied = machine::apply_entry(store_, committed.index, committed.term, entry, settings_.crash_points);
   if (!applied) {
     note_apply_failure(committed, entry, applied.error());
     poison(Error{Errc::corrupt,
@@ -425,8 +421,8 @@ bool Core::apply_one(const replica::Committed& committed) {
     return false;
   }
   checkpointer_.applied(committed.index, committed.proposal->touched, committed.proposal->bytes);
-  reach_point(limits_.crash_points, CrashPoint::apply_store_committed);
-  on_applied_(*applied);
+  reach_point(settings_.crash_points, CrashPoint::apply_store_committed);
+  hooks_.after(*applied);
   std::vector<Waiter> waiters;
   {
     std::lock_guard lock(mutex_);
@@ -437,7 +433,7 @@ bool Core::apply_one(const replica::Committed& committed) {
     }
     wake_planner();
     // stop() looks again, once nothing is in flight.
-    if (stopping_ && in_flight_.empty()) threads_.planner.post([] {});
+    if (stopping_ && in_flight_.empty()) threads_.planner->post([] {});
   }
   answer(std::move(waiters));
   return true;
@@ -447,7 +443,7 @@ void Core::tick_checkpoint() {
   // An entry may have been applied in part, or a sync has failed: the file stays as it is.
   if (!stopped_cause().empty()) return;
   checkpointer_.begin();
-  threads_.apply.post_after(limits_.durable_every_us, [this] { tick_checkpoint(); });
+  threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
 
 }  // namespace queen::broker

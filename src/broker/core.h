@@ -15,6 +15,7 @@
 #include "broker/checkpointer.h"
 #include "broker/disk_gate.h"
 #include "broker/log_clock.h"
+#include "broker/node_context.h"
 #include "machine/apply.h"
 #include "machine/planner.h"
 #include "qlog/compressor_pool.h"
@@ -34,26 +35,12 @@ struct Pending {
 
 class Core {
  public:
-  struct Limits {
-    std::size_t batch_commands_max, pipeline, command_queue_depth;
-    std::uint64_t batch_bytes_max;
-    std::int64_t durable_every_us;
-    std::uint64_t durable_every_bytes;
-    int zstd_level;
-    CrashPoints* crash_points;
-    LogClock::Follow clock;
+  // Run on the apply thread for each entry, before its responses are sent.
+  struct ApplyHooks {
+    std::function<void(const machine::Entry&)> before;
+    std::function<void(const machine::Applied&)> after;
   };
-  // Where it runs; all outlive it, and the planner, writer and syncer are stopped between stop() and its end.
-  struct Threads {
-    Executor& planner;
-    Executor& writer;
-    Executor& syncer;
-    Executor& apply;
-  };
-  // `before_apply` and `on_applied` run on the apply thread around each entry, before its answers leave.
-  Core(store::Store& store, qlog::QueueLogs& logs, Checkpointer& checkpointer, DiskGate& gate,
-       Threads threads, Clock& clock, Limits limits, std::function<void(const machine::Entry&)> before_apply,
-       std::function<void(const machine::Applied&)> on_applied, Logger log);
+  Core(const NodeContext& node, Checkpointer& checkpointer, DiskGate& gate, ApplyHooks hooks);
   ~Core();
 
   // Recovery is over: entries from `next` on are new.
@@ -115,10 +102,9 @@ class Core {
   qlog::QueueLogs& logs_;
   Checkpointer& checkpointer_;
   DiskGate& gate_;
-  const Threads threads_;
-  const Limits limits_;
-  const std::function<void(const machine::Entry&)> before_apply_;
-  const std::function<void(const machine::Applied&)> on_applied_;
+  const NodeThreads& threads_;
+  const Settings& settings_;
+  const ApplyHooks hooks_;
   Logger log_;
   qlog::CompressorPool compressors_;
   LogClock clock_;            // planner thread

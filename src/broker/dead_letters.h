@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "broker/garbage.h"
 #include "broker/page_range.h"
 #include "broker/payload_opener.h"
+#include "broker/pipeline/submit.h"
 #include "store/rows.h"
 #include "store/store.h"
 

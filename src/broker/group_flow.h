@@ -10,8 +10,8 @@
 #include "base/pool.h"
 #include "broker/broker.h"
 #include "broker/cold_log.h"
-#include "broker/garbage.h"
 #include "broker/group_reads.h"
+#include "broker/pipeline/submit.h"
 
 namespace queen::broker {
 

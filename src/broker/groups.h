@@ -41,8 +41,8 @@ struct PositionAnswer {
   std::string metadata;
 };
 // Thread-safe. Calls block on the disk and may walk every partition of a tenant: they belong on
-// Broker::look(). The store is held for at most a few hundred partitions at a time, and never across I/O, so
-// a list is no snapshot of one moment.
+// AdminService::post(). The store is held for at most a few hundred partitions at a time, and never across
+// I/O, so a list is no snapshot of one moment.
 class Groups {
  public:
   virtual ~Groups() = default;

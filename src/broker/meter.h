@@ -129,7 +129,7 @@ struct MeterSettings {
 
 // Thread-safe. Rows are in no order and only of the range, by the minute in which their period began, with
 // those of the period that runs. Calls that give rows read files, and dead_letters() walks over all queues:
-// they belong on Broker::look().
+// they belong on AdminService::post().
 class Meter {
  public:
   virtual ~Meter() = default;

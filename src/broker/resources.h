@@ -173,9 +173,9 @@ struct MessageDetail {
 };
 
 // Thread-safe. Calls block on the disk and may walk every partition of a tenant: they belong on
-// Broker::look(). The store is held for at most a few hundred partitions at a time, and never across I/O, so
-// the figures of one answer are of moments close to each other, not of one. An answer without value: there is
-// no such queue or message. Errors: internal (the logs' index cannot be read).
+// AdminService::post(). The store is held for at most a few hundred partitions at a time, and never across
+// I/O, so the figures of one answer are of moments close to each other, not of one. An answer without value:
+// there is no such queue or message. Errors: internal (the logs' index cannot be read).
 class Resources {
  public:
   virtual ~Resources() = default;

@@ -9,6 +9,7 @@
 #include "broker/meter.h"
 #include "qlog/queue_logs.h"
 #include "qlog/upkeep.h"
+#include "replica/local/local_replicator.h"
 
 namespace queen::store {
 class CheckpointHome;
@@ -76,7 +77,8 @@ struct Settings {
       nullptr;  // outlives the broker; null = payloads stay as they are stored
   std::uint64_t scrub_bytes_per_second = 8ULL << 20;  // of the log scrub; 0 = off
   MeterSettings meter;
-  qlog::UpkeepSettings upkeep;                       // its clock is filled in by open()
+  qlog::UpkeepSettings upkeep;  // its clock is filled in by open()
+  replica::Factory make_replicator = replica::local_replicator();
   Executors* executors = nullptr;                    // outlives the broker; null = threads of its own
   CrashPoints* crash_points = nullptr;               // outlives the broker; null = none
   store::CheckpointHome* checkpoint_home = nullptr;  // outlives the broker; null = the LMDB file

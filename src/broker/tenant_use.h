@@ -15,7 +15,7 @@ struct TenantUse {
 };
 enum class Counted : std::uint8_t { kv, timers, both };
 
-// Walks the tenant's rows in steps: for Broker::look. Thread-safe.
+// Walks the tenant's rows in steps: for AdminService::post. Thread-safe.
 TenantUse count_use(const StateReads& state, const std::string& tenant, Counted what);
 
 }  // namespace queen::broker

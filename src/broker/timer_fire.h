@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "base/executor.h"
-#include "broker/garbage.h"
 #include "broker/payload_opener.h"
+#include "broker/pipeline/submit.h"
 #include "broker/settings.h"
 #include "broker/state_reads.h"
 

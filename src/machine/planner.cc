@@ -212,25 +212,8 @@ const PushCommand* client_push_of(const Command& command) {
   return std::get_if<PushCommand>(&command.body);
 }
 
-// A few bytes of a request name a partition, which takes kilobytes to plan, or a queue, which takes a file
-// and a sync.
-std::optional<Rejection> check_width(const Command& command) {
-  constexpr std::size_t kPushPartitionsMax = 100'000, kPushQueuesMax = 4'096;
-  const PushCommand* push = client_push_of(command);
-  if (push == nullptr || push->batches.size() <= kPushQueuesMax) return std::nullopt;
-  const auto too_many = [](std::size_t count, std::string_view what, std::size_t limit) {
-    return Rejection{
-        "too_large",
-        fmt::format("the request pushes to {} {} and the limit is {}; split it into smaller requests", count,
-                    what, limit)};
-  };
-  if (push->batches.size() > kPushPartitionsMax)
-    return too_many(push->batches.size(), "partitions", kPushPartitionsMax);
-  std::unordered_set<std::string_view, TableHash> queues;
-  for (const PushBatch& batch : push->batches) queues.insert(batch.queue);
-  if (queues.size() > kPushQueuesMax) return too_many(queues.size(), "queues", kPushQueuesMax);
-  return std::nullopt;
-}
+// For one command, since all other clients wait while it is planned and applied.
+constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 
 Rejection does_not_fit(std::size_t bytes, std::size_t bytes_max) {
   if (bytes <= bytes_max) return {"retry", "the log entry is full; nothing was changed"};
@@ -362,7 +345,8 @@ struct Planner::State {
 
   // Plans one command, completely or not at all. `room`: bytes of effects that the entry can still take.
   Outcome plan_command(Cycle& cycle, const Command& command, std::size_t& room) {
-    if (auto wide = check_width(command)) return {std::move(wide->code), std::move(wide->error), {}};
+    if (const PushCommand* pushed = client_push_of(command))
+      if (auto error = check_width(*pushed, kAtomicWidthMax)) return {"too_large", std::move(*error), {}};
     std::vector<Effect>& effects = cycle.entry.effects;
     const std::size_t first = effects.size();
     const LogState log_before = cycle.log;
@@ -436,6 +420,20 @@ void Planner::reset() {
   state_->overlay.clear();
   state_->dedup.clear();
   state_->hints.forget_runs();
+}
+
+std::optional<std::string> check_width(const PushCommand& push, PushWidth limit) {
+  const auto too_many = [](std::size_t count, std::string_view what, std::size_t max) {
+    return fmt::format("the request pushes to {} {} and the limit is {}; split it into smaller requests",
+                       count, what, max);
+  };
+  if (push.batches.size() > limit.partitions)
+    return too_many(push.batches.size(), "partitions", limit.partitions);
+  if (push.batches.size() <= limit.queues) return std::nullopt;
+  std::unordered_set<std::string_view, TableHash> queues;
+  for (const PushBatch& batch : push.batches) queues.insert(batch.queue);
+  if (queues.size() > limit.queues) return too_many(queues.size(), "queues", limit.queues);
+  return std::nullopt;
 }
 
 std::uint64_t estimated_bytes(const AckCommand& ack) {

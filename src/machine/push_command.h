@@ -35,6 +35,15 @@ struct PushCommand {
   std::uint64_t batch_bytes_max = 96ULL
                                   << 20;  // QUEEN_RAFT_ENTRY_MAX_BYTES; a batch above it answers too_large
 };
+
+// A few bytes of a request name a partition, which takes kilobytes to plan, or a queue, which takes a file
+// and a sync. So both are limited, apart from the size of the request.
+struct PushWidth {
+  std::size_t partitions = 0, queues = 0;
+};
+// Returns an error text for the client if `push` exceeds `limit`.
+std::optional<std::string> check_width(const PushCommand& push, PushWidth limit);
+
 struct PushItemOutcome {
   enum class Status : std::uint8_t { queued, duplicate, too_large };
   Status status = Status::queued;

@@ -122,21 +122,22 @@ void add_routes(http::Routes& routes, broker::Broker& broker, std::string versio
   };
   add("/health", [&broker, version = std::move(version), more = std::move(additions.warnings)](
                      const http::Request&, http::Responder responder) {
-    broker::Health health = broker.health();
+    broker::Health health = broker.admin().health();
     if (more) more(health.warnings);
     responder.send(health_response(health, version));
   });
-  add("/status", [&broker, s3_status = std::move(additions.s3_status)](const http::Request&,
-                                                                       http::Responder responder) {
-    responder.send(status_response(s3_status ? s3_status() : std::string(), broker.health().retention_holds));
-  });
+  add("/status",
+      [&broker, s3_status = std::move(additions.s3_status)](const http::Request&, http::Responder responder) {
+        responder.send(status_response(s3_status ? s3_status() : std::string(),
+                                       broker.admin().health().retention_holds));
+      });
   add("/metrics", [&broker](const http::Request&, http::Responder responder) {
-    responder.send(metrics_response(broker.meter(), broker.health()));
+    responder.send(metrics_response(broker.admin().meter(), broker.admin().health()));
   });
   add("/metrics/prometheus",
       [&broker, metrics = std::move(additions.metrics)](const http::Request&, http::Responder responder) {
-        broker.look([&broker, more = metrics ? metrics() : std::string(),
-                     responder = std::move(responder)]() mutable {
+        broker.admin().post([&broker, more = metrics ? metrics() : std::string(),
+                             responder = std::move(responder)]() mutable {
           responder.send(prometheus_response(broker, more));
         });
       });

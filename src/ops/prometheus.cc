@@ -69,7 +69,7 @@ void write_log(PrometheusText& out, const broker::NodeGauges& now, const broker:
 }
 
 void write_queues(PrometheusText& out, broker::Broker& broker, const broker::Health& health) {
-  const auto rows = broker.meter().last_rows();
+  const auto rows = broker.admin().meter().last_rows();
   out.family("queen_queue_pop_lag_milliseconds", Type::gauge,
              "Delivery minus creation, over the last metrics bucket.");
   for (const auto& row : rows) {
@@ -85,7 +85,7 @@ void write_queues(PrometheusText& out, broker::Broker& broker, const broker::Hea
     }
   }
   out.family("queen_dlq_depth_by_queue", Type::gauge, "Dead letters of a queue.");
-  for (const auto& depth : broker.meter().dead_letters())
+  for (const auto& depth : broker.admin().meter().dead_letters())
     of_queue(out, depth.tenant, depth.queue, depth.count);
   out.family("queen_queue_conflated_per_minute", Type::gauge,
              "Messages that conflating groups passed over in the last metrics bucket.");
@@ -111,10 +111,10 @@ void write_queues(PrometheusText& out, broker::Broker& broker, const broker::Hea
 }  // namespace
 
 http::Response prometheus_response(broker::Broker& broker, std::string_view more) {
-  const broker::Health health = broker.health();
+  const broker::Health health = broker.admin().health();
   PrometheusText out;
-  write_process(out, broker.meter());
-  write_log(out, broker.meter().gauges(), health);
+  write_process(out, broker.admin().meter());
+  write_log(out, broker.admin().meter().gauges(), health);
   write_queues(out, broker, health);
   http::Response response;
   response.content_type = "text/plain; version=0.0.4";

@@ -10,7 +10,7 @@
 namespace queen::ops {
 
 // The exposition of this node; `more` is added as it stands: whole families of another room. Walks over all
-// queues: on Broker::look().
+// queues: on AdminService::post().
 http::Response prometheus_response(broker::Broker& broker, std::string_view more);
 
 }  // namespace queen::ops

@@ -1,5 +1,5 @@
 queen_add_module(replica
-  local_replicator.cc)
+  local/local_replicator.cc)
 target_link_libraries(queen_replica PUBLIC queen_qlog queen_store)
 
 if(BUILD_TESTING)

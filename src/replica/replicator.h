@@ -79,19 +79,16 @@ class Replicator {
   virtual void stop() = 0;
 };
 
-struct LocalSettings {
-  std::size_t group_entries_max = 4096;
-  std::uint64_t group_bytes_max = 4ULL << 20;
-};
-// Where the local replicator runs: one group is written while the one before is synced (GC-6). Both outlive
-// it, and are stopped after its stop() and before its end.
-struct LocalThreads {
+// What a node gives its replicator. The references outlive it, and the executors are stopped between its
+// stop() and its destruction.
+struct Host {
+  qlog::QueueLogs& logs;
+  EntryIndex next_index;  // the first index after the recovered log
   Executor& writer;
   Executor& syncer;
+  Events events;
+  Logger log;
 };
-// One node: indexes from `next`, term 0; commit = own fsyncs.
-std::unique_ptr<Replicator> make_local_replicator(qlog::QueueLogs& logs, EntryIndex next,
-                                                  LocalSettings settings, LocalThreads threads, Events events,
-                                                  Logger log);
+using Factory = std::function<std::unique_ptr<Replicator>(Host)>;
 
 }  // namespace queen::replica

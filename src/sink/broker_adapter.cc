@@ -53,7 +53,7 @@ class Caller {
                                      .offset = request.offset,
                                      .bytes_max = request.bytes_max,
                                      .whole_appends = true};
-      const auto answer = broker_.fetch(tenant_, {&entry, 1});
+      const auto answer = broker_.queries().fetch(tenant_, {&entry, 1});
       if (!answer) return tl::unexpected(call_error_of(answer.error()));
       const broker::FetchEntryAnswer& read = answer->front();
       out.entries.push_back({.error = read.error,
@@ -69,7 +69,7 @@ class Caller {
   CallOutcome<ChangedPage> changed_now(const std::string& queue, const ChangedRequest& request) {
     const std::array<broker::ChangedEntry, 1> entries = {
         {{.queue = queue, .since_us = request.since_us, .after = request.after, .limit = request.limit}}};
-    broker::ChangedAnswer answer = broker_.changed(tenant_, entries);
+    broker::ChangedAnswer answer = broker_.queries().changed(tenant_, entries);
     if (answer.entries.size() != 1)
       return tl::unexpected(make_call_error(CallClass::body, 0, "an answer without its entry"));
     broker::ChangedEntryAnswer& entry = answer.entries[0];
@@ -91,12 +91,12 @@ class Caller {
     auto answered = [done = std::move(done)](broker::Answer<machine::Outcome> answer) mutable {
       done(kv_outcome(std::move(answer)));
     };
-    broker_.submit(std::move(command), std::move(answered));
+    broker_.writes().submit(std::move(command), std::move(answered));
   }
 
   std::vector<std::string> queues() {
     std::vector<std::string> names;
-    for (const auto& queue : broker_.queues(tenant_, broker::QueueDetail::names).queues) {
+    for (const auto& queue : broker_.admin().queues(tenant_, broker::QueueDetail::names).queues) {
       if (!queue.name.empty()) names.push_back(queue.name);
     }
     return names;
@@ -107,7 +107,7 @@ class Caller {
 
  private:
   std::optional<std::int64_t> created_at(const std::string& name) {
-    for (const auto& queue : broker_.queues(tenant_, broker::QueueDetail::names).queues) {
+    for (const auto& queue : broker_.admin().queues(tenant_, broker::QueueDetail::names).queues) {
       if (queue.name == name) return queue.row.created_at;
     }
     return std::nullopt;
@@ -145,7 +145,7 @@ class BrokerAdapter final : public BrokerPort {
   void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {
     auto work = [caller = caller_, queue = std::move(queue), request = std::move(request),
                  done = std::move(done)]() mutable { done(caller->changed_now(queue, request)); };
-    caller_->broker().run(std::move(work));
+    caller_->broker().queries().post(std::move(work));
   }
 
   void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
@@ -156,12 +156,12 @@ class BrokerAdapter final : public BrokerPort {
     auto work = [caller = caller_, command = std::move(command), done = std::move(done)]() mutable {
       caller->kv(std::move(command), std::move(done));
     };
-    caller_->broker().run(std::move(work));
+    caller_->broker().queries().post(std::move(work));
   }
 
   void list_queues(CallDone<std::vector<std::string>> done) override {
     auto work = [caller = caller_, done = std::move(done)]() mutable { done(caller->queues()); };
-    caller_->broker().run(std::move(work));
+    caller_->broker().queries().post(std::move(work));
   }
 
  private:

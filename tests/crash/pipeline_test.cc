@@ -60,8 +60,8 @@ class Writing {
     events.on_committed = [this](const std::vector<replica::Committed>& entries) { committed(entries); };
     events.on_lost = [](EntryIndex, const Error& cause) { ADD_FAILURE() << cause.what; };
     events.on_stopped = [](const Error& cause) { ADD_FAILURE() << cause.what; };
-    replicator_ = replica::make_local_replicator(*opened_->logs, EntryIndex{1}, {group_entries_max, 4U << 20},
-                                                 {writer_, syncer_}, std::move(events), log_);
+    replicator_ = replica::local_replicator({group_entries_max, 4U << 20})(
+        {*opened_->logs, EntryIndex{1}, writer_, syncer_, std::move(events), log_});
   }
   ~Writing() {
     gate_.open();

@@ -68,6 +68,15 @@ def test_a_push_to_too_many_partitions_or_queues_is_refused(broker, field, limit
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
 
 
+@pytest.mark.parametrize("field,count", [("partition", 10_001), ("queue", 513)])
+def test_a_wide_push_is_sliced_and_a_wide_transaction_is_refused(broker, field, count):
+    items = [{"queue": "q", "payload": 1, "transactionId": str(n), field: str(n)} for n in range(count)]
+    response = broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]})
+    assert f"{field}s and the limit is {count - 1}" in response.text
+    assert [item["status"] for item in broker.push(items)] == ["queued"] * count
+    assert [item["status"] for item in broker.push(items)] == ["duplicate"] * count
+
+
 def test_a_label_is_bounded(broker):
     response = broker.post("/api/v1/configure", {"queue": "q", "task": "t" * 513})
     assert response.status_code == 400 and "task" in response.text and "512" in response.text

@@ -86,7 +86,7 @@ class FuzzedNode {
   }
 
   void stop() {
-    broker_->release_parked();
+    broker_->drain();
     context_->ephemeral.release_parked();
     broker_->stop();
     timers_->stop();
@@ -95,7 +95,7 @@ class FuzzedNode {
   }
 
   void lose_power() {
-    const std::string cause = broker_->health().stopped_cause;
+    const std::string cause = broker_->admin().health().stopped_cause;
     INVARIANT(cause.empty(), "the node stopped: {}", cause);
     disk_.power_off_after(0);
     stop();

@@ -214,7 +214,7 @@ Task<bool> Attic::pop(Client& client, Reader& reader, std::uint32_t batch) {
   const machine::Command command = command_of(client, body);
   Client::Start<PopAnswered> start = [command](broker::Broker& broker,
                                                UniqueFunction<void(PopAnswered)> done) {
-    broker.pop(command, false, 0, std::move(done));
+    broker.writes().pop(command, false, 0, std::move(done));
   };
   const auto reply = co_await client.call<PopAnswered>(std::move(start), kCallTimeoutUs);
   if (!reply) co_return false;
@@ -333,7 +333,7 @@ Task<bool> Attic::forget(Client& client, Reader& reader) {
   deletion.keep_registration = client.dice().chance(50);
   Client::Start<GroupAnswered> start = [deletion](broker::Broker& broker,
                                                   UniqueFunction<void(GroupAnswered)> done) {
-    broker.delete_group(std::string(kDefaultTenant), deletion, std::move(done));
+    broker.writes().delete_group(std::string(kDefaultTenant), deletion, std::move(done));
   };
   const auto reply = co_await client.call<GroupAnswered>(std::move(start), kCallTimeoutUs);
   if (!reply || !reply->value) co_return false;  // some steps of it may have been taken

@@ -122,7 +122,7 @@ class Damaging {
     std::size_t read = 0;
     while (next < log.end) {
       const std::array<broker::FetchEntry, 1> ask = {{{where.queue, where.partition, next, kReadBackBytes}}};
-      const auto answer = copy_.broker().fetch(std::string(kDefaultTenant), ask);
+      const auto answer = copy_.broker().queries().fetch(std::string(kDefaultTenant), ask);
       if (!answer || !answer->at(0).error.empty()) {
         ++next;  // what lies behind may be good
         continue;
@@ -153,7 +153,7 @@ class Damaging {
     const std::int64_t until = place_.world.now_us() + kScrubUs;
     while (place_.world.now_us() < until && place_.world.step()) {
     }
-    const auto health = copy_.broker().health();
+    const auto health = copy_.broker().admin().health();
     if (!health.damaged.empty() && !report.damaged)
       return violate(what, fmt::format("a scrub found {}, the check nothing", health.damaged.front().what));
     place_.story.note("damage", "the scrub knows {} damaged files", health.damaged.size());

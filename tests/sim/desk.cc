@@ -155,9 +155,9 @@ Task<std::optional<Pid>> Desk::traced_partition(Client& client) {
   if (!pushed || !scene_.node.up() || scene_.node.dark()) co_return std::nullopt;
   const std::array<broker::ChangedEntry, 1> ask = {{{kTraceQueue, std::nullopt, "", 10}}};
   auto& broker = scene_.node.broker();
-  const auto changed = broker.changed(std::string(kDefaultTenant), ask);
+  const auto changed = broker.queries().changed(std::string(kDefaultTenant), ask);
   for (const auto& partition : changed.entries.at(0).partitions)
-    pid_ = broker.traces().partition(std::string(kDefaultTenant), partition.id.str());
+    pid_ = broker.admin().traces().partition(std::string(kDefaultTenant), partition.id.str());
   co_return pid_;
 }
 
@@ -186,7 +186,7 @@ Task<void> Desk::trace(Client& client) {
 }
 
 void Desk::check() {
-  const auto& state = scene_.node.broker().state();
+  const auto& state = scene_.node.broker().queries().state();
   for (const auto& name : flags_.names())
     if (!flags_.explains(name, state.flag(name))) unexplained("flag", name);
   for (const auto& name : quotas_.names()) {
@@ -205,7 +205,7 @@ void Desk::check() {
 
 // What was answered is there under each of its names until it is old enough, and nothing else is.
 void Desk::check_traces() {
-  const auto& traces = scene_.node.broker().traces();
+  const auto& traces = scene_.node.broker().admin().traces();
   const std::string tenant(kDefaultTenant);
   for (const char* name : {"morning", "evening"}) {
     std::map<std::string, TraceSent> missing;

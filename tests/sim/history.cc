@@ -196,7 +196,7 @@ void History::look_after_node() {
     boot_at_us_ = world_.now_us() + world_.dice().between(kMsUs, 300 * kMsUs);
   }
   if (node_.up() && world_.steps() % 32 == 0) {
-    if (const auto health = node_.broker().health(); !health.stopped_cause.empty()) {
+    if (const auto health = node_.broker().admin().health(); !health.stopped_cause.empty()) {
       story_.note("world", "the node takes no more writes: {}", health.stopped_cause);
       kill(world_.dice().pick({PowerLoss::clean, PowerLoss::none}));
       boot_at_us_ = world_.now_us() + world_.dice().between(kMsUs, 300 * kMsUs);

@@ -186,7 +186,7 @@ void Keys::check() {
   query.ns = kNamespace;
   query.limit = kRowsMax;
   query.include_expired = true;
-  const broker::KvReads reads(scene_.node.broker().state());
+  const broker::KvReads reads(scene_.node.broker().queries().state());
   std::map<std::string, machine::KvFound> rows;
   for (const auto& one : reads.list(std::string(kDefaultTenant), query, 0).rows)
     rows[one.key] = {one.key, one.row.value, one.row.version, one.row.expires_at, one.row.updated};

@@ -115,7 +115,7 @@ void Lake::read_logs() {
   logs_ = scene_.ledger.logs();
   if (!plan_.reborn) return;
   const broker::ChangedEntry all{plan_.reborn->queue, std::nullopt, "", 1000};
-  const auto answer = scene_.node.broker().changed(std::string(kDefaultTenant), {&all, 1});
+  const auto answer = scene_.node.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
   living_.clear();
   for (const auto& partition : answer.entries.at(0).partitions) {
     const PartitionName where{all.queue, partition.name};
@@ -297,7 +297,7 @@ void Lake::check_lag(const std::string& queue) {
 
 // As the node has them now: the sink went on meanwhile.
 void Lake::read_pointers() {
-  const broker::KvReads rows(scene_.node.broker().state());
+  const broker::KvReads rows(scene_.node.broker().queries().state());
   for (const auto& queue : unit().queues) {
     broker::KvListQuery query;
     query.ns = sink::kKvNamespace;

@@ -97,7 +97,7 @@ std::optional<PartitionRead> Ledger::read(SimNode& node, const PartitionName& wh
   for (;;) {
     const std::array<broker::FetchEntry, 1> ask = {
         {{where.queue, where.partition, next.value_or(0), kFetchBytes}}};
-    auto answer = node.broker().fetch(std::string(tenant), ask);
+    auto answer = node.broker().queries().fetch(std::string(tenant), ask);
     if (!answer) {
       story_.violate("logs can be read", "{}/{}: {} {}", where.queue, where.partition, answer.error().code,
                      answer.error().error);
@@ -212,7 +212,7 @@ std::vector<LogRecord> Ledger::gone(const PartitionName& where, std::uint64_t of
 void Ledger::check_strangers(SimNode& node) {
   for (const auto& [queue, rules] : rules_) {
     const std::array<broker::ChangedEntry, 1> ask = {{{queue, std::nullopt, "", 1000}}};
-    const auto answer = node.broker().changed(std::string(kDefaultTenant), ask);
+    const auto answer = node.broker().queries().changed(std::string(kDefaultTenant), ask);
     const auto& entry = answer.entries.at(0);
     if (!entry.error.empty()) {
       if (rules.exists) story_.violate("queues stay", "{}: {}", queue, entry.error);

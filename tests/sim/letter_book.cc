@@ -36,7 +36,7 @@ void LetterBook::gone(const Uuid& id, bool known) {
 void LetterBook::check(SimNode& node, const std::string& queue,
                        const std::map<PartitionName, PartitionRead>& logs) {
   const std::string tenant(kDefaultTenant);
-  const auto& reads = node.broker().dead_letters();
+  const auto& reads = node.broker().admin().dead_letters();
   std::set<std::string> present;
   for (const Uuid& id : reads.of_queue(tenant, queue, std::nullopt)) {
     present.insert(id.str());

@@ -64,7 +64,7 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
   settings.node.instance = fmt::format("node-{}@sim", number + 1);
   sink::SinkParts parts;
   parts.builders.push_back(made.builder.get());
-  const auto feed = [this](UniqueFunction<void()> fetch) { broker_->run(std::move(fetch)); };
+  const auto feed = [this](UniqueFunction<void()> fetch) { broker_->queries().post(std::move(fetch)); };
   parts.broker = [this, feed](const std::string& tenant) {
     return make_broker_way(place_.world, sink_ways_, *calls_,
                            sink::make_broker_port(*broker_, tenant, place_.clock, *random_, feed));
@@ -94,7 +94,7 @@ void SimNode::freeze_sink(std::size_t number, std::int64_t us) {
 }
 
 std::int64_t SimNode::safe_time_us() {
-  return broker_->changed(std::string(kDefaultTenant), {}).safe_time_us;
+  return broker_->queries().changed(std::string(kDefaultTenant), {}).safe_time_us;
 }
 
 // In the order of app::Node::stop().
@@ -103,7 +103,7 @@ void SimNode::stop() {
   place_.story.note("world", "graceful stop");
   std::size_t draining = sinks_.size();
   for (auto& sink : sinks_) sink.manager->drain([&draining] { --draining; });
-  broker_->release_parked();
+  broker_->drain();
   INVARIANT(place_.world.run_until([&] { return draining == 0; }, kStopStepsMax), "the sink does not drain");
   take_down();
   place_.story.note("world", "stopped");

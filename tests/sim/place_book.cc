@@ -77,7 +77,7 @@ void PlaceBook::check(const std::map<PartitionName, PartitionRead>& logs, SimNod
     std::vector<broker::PositionAsk> asked;
     for (const auto& [partition, place] : known.places) asked.push_back({queue_, partition});
     for (const auto& answer :
-         node.broker().groups().positions(std::string(kDefaultTenant), group, std::move(asked))) {
+         node.broker().admin().groups().positions(std::string(kDefaultTenant), group, std::move(asked))) {
       const Place& place = known.places.at(answer.partition);
       const auto& records = logs.at({queue_, answer.partition}).records;
       if (answer.offset && !fits(place, static_cast<std::int64_t>(*answer.offset), records))

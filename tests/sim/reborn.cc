@@ -94,7 +94,7 @@ Task<void> Reborn::push(Client& client, std::string partition, std::vector<std::
     const machine::Command command = command_of(client, std::move(body));
     Client::Start<PushAnswered> start = [command](broker::Broker& broker,
                                                   UniqueFunction<void(PushAnswered)> done) {
-      broker.push(command, std::move(done));
+      broker.writes().push(command, std::move(done));
     };
     ++scene_.calls;
     const auto reply = co_await client.call<PushAnswered>(std::move(start), kCallTimeoutUs);
@@ -154,7 +154,7 @@ Task<std::optional<std::vector<Claimed>>> Reborn::pop(Client& client, std::strin
   const bool wait = !scene_.quiet && client.dice().chance(40);
   Client::Start<PopAnswered> start = [command, wait, this](broker::Broker& broker,
                                                            UniqueFunction<void(PopAnswered)> done) {
-    broker.pop(command, wait, scene_.node.calls().clock().mono_us() + kSecondUs, std::move(done));
+    broker.writes().pop(command, wait, scene_.node.calls().clock().mono_us() + kSecondUs, std::move(done));
   };
   ++scene_.calls;
   const auto reply = co_await client.call<PopAnswered>(std::move(start), kCallTimeoutUs);
@@ -230,7 +230,7 @@ void Reborn::check() {
   }
   book_.check(logs, {std::begin(kGroups), std::end(kGroups)});
   const std::string tenant(kDefaultTenant);
-  const auto& letters = scene_.node.broker().dead_letters();
+  const auto& letters = scene_.node.broker().admin().dead_letters();
   for (const Uuid& id : letters.of_queue(tenant, plan_.queue, std::nullopt))
     if (const auto letter = letters.by_id(tenant, id))
       book_.check_letter(letter->row.transaction_id, letter->row.failed_at);

@@ -170,7 +170,7 @@ Task<void> Streams::work(Client& client, bool drains) {
 Task<std::optional<std::int64_t>> Streams::sum(Client& client, Pid pid) {
   Client::Start<Rows> start = [query = *query_, pid](broker::Broker& broker,
                                                      UniqueFunction<void(Rows)> done) {
-    const broker::StreamsReads reads(broker.state());
+    const broker::StreamsReads reads(broker.queries().state());
     done(reads.state(std::string(kDefaultTenant), query, pid, {.keys = {kSum}, .key_prefix = {}}));
   };
   const auto reply = co_await client.call<Rows>(std::move(start), kCallTimeoutUs);
@@ -264,7 +264,7 @@ void Streams::check() {
 
 // Each message went in once: the sum says how many, and what was made of them is there, in their order.
 void Streams::check_partition(const std::string& partition) {
-  const broker::StreamsReads reads(scene_.node.broker().state());
+  const broker::StreamsReads reads(scene_.node.broker().queries().state());
   const auto rows = reads.state(std::string(kDefaultTenant), *query_, Pid{pids_[partition]}, {});
   if (!rows) return scene_.story.violate("a query stays", "partition {}", partition);
   const auto& logs = scene_.ledger.logs();

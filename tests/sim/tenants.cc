@@ -80,7 +80,7 @@ Task<void> Tenants::push(Client& client, PartitionName where, std::vector<std::s
   const machine::Command command{kTenant, client.uuid(), std::move(body)};
   Client::Start<PushAnswered> start = [command](broker::Broker& broker,
                                                 UniqueFunction<void(PushAnswered)> done) {
-    broker.push(command, std::move(done));
+    broker.writes().push(command, std::move(done));
   };
   ++scene_.calls;
   const auto reply = co_await client.call<PushAnswered>(std::move(start), kCallTimeoutUs);
@@ -116,7 +116,7 @@ Task<void> Tenants::put_row(Client& client, std::string key, std::string value) 
     const machine::Command command{std::string(sink::kProxyTenant), client.uuid(), std::move(body)};
     Client::Start<CommandAnswered> start = [command](broker::Broker& broker,
                                                      UniqueFunction<void(CommandAnswered)> done) {
-      broker.submit(command, std::move(done));
+      broker.writes().submit(command, std::move(done));
     };
     ++scene_.calls;
     const auto reply = co_await client.call<CommandAnswered>(std::move(start), kCallTimeoutUs);
@@ -151,7 +151,7 @@ void Tenants::drain() {
 }
 
 std::optional<sink::Committed> Tenants::pointer() {
-  const broker::KvReads rows(scene_.node.broker().state());
+  const broker::KvReads rows(scene_.node.broker().queries().state());
   broker::KvListQuery query;
   query.ns = sink::kKvNamespace;
   query.prefix = sink::committed_key(kSink, plan_.queue);

@@ -170,7 +170,7 @@ Task<void> Timers::wait_for_all(Client& client) {
 }
 
 std::size_t Timers::pending(bool settled) {
-  const broker::TimerReads reads(scene_.node.broker().state());
+  const broker::TimerReads reads(scene_.node.broker().queries().state());
   const std::int64_t wall = scene_.node.calls().clock().wall_us();
   std::size_t count = 0;
   for (const auto& queue : plan_.queues) {

@@ -68,7 +68,7 @@ Task<bool> push_known(Scene& scene, Client& client, Batches batches, Persist per
     const machine::Command command = command_of(client, push_command(scene, client, batches));
     Client::Start<PushAnswered> start = [command](broker::Broker& broker,
                                                   UniqueFunction<void(PushAnswered)> done) {
-      broker.push(command, std::move(done));
+      broker.writes().push(command, std::move(done));
     };
     ++scene.calls;
     const auto reply = co_await client.call<PushAnswered>(std::move(start), kCallTimeoutUs);
@@ -98,7 +98,7 @@ Task<std::optional<std::vector<ClaimSeen>>> pop_known(Scene& scene, Client& clie
   const machine::Command command = command_of(client, body);
   Client::Start<PopAnswered> start = [command, wait, &scene](broker::Broker& broker,
                                                              UniqueFunction<void(PopAnswered)> done) {
-    broker.pop(command, wait, scene.node.calls().clock().mono_us() + kWaitUs, std::move(done));
+    broker.writes().pop(command, wait, scene.node.calls().clock().mono_us() + kWaitUs, std::move(done));
   };
   ++scene.calls;
   const auto reply = co_await client.call<PopAnswered>(std::move(start), kCallTimeoutUs);

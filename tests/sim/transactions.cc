@@ -312,7 +312,7 @@ void Transactions::drain() {
 
 std::size_t Transactions::pending() const {
   if (!scene_.node.up()) return 1;
-  const broker::TimerReads reads(scene_.node.broker().state());
+  const broker::TimerReads reads(scene_.node.broker().queries().state());
   std::size_t count = 0;
   for (const auto& sink : plan_.sinks) count += reads.count(kDefaultTenant, sink.name, {});
   return count;
@@ -322,7 +322,7 @@ std::map<std::string, std::string> Transactions::rows(std::string_view ns) const
   broker::KvListQuery query;
   query.ns = ns;
   query.limit = kListedRowsMax;
-  const broker::KvReads reads(scene_.node.broker().state());
+  const broker::KvReads reads(scene_.node.broker().queries().state());
   std::map<std::string, std::string> out;
   for (auto& one : reads.list(std::string(kDefaultTenant), query, 0).rows)
     out.emplace(std::move(one.key), std::move(one.row.value));

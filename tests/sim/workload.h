@@ -81,8 +81,8 @@ Task<std::optional<Said<Outcome>>> submit(Client& client, decltype(machine::Comm
   const machine::Command command = command_of(client, std::move(body));
   Client::Start<Answered> start = [command, as_ack](broker::Broker& broker,
                                                     UniqueFunction<void(Answered)> done) {
-    if (as_ack) return broker.ack(command, std::move(done));
-    broker.submit(command, std::move(done));
+    if (as_ack) return broker.writes().ack(command, std::move(done));
+    broker.writes().submit(command, std::move(done));
   };
   auto reply = co_await client.call<Answered>(std::move(start), timeout_us);
   if (!reply) co_return std::nullopt;

@@ -17,7 +17,7 @@
 
 namespace queen::api {
 
-ephemeral::Engine::Lookup declared_in(const broker::Broker& broker);
+ephemeral::Engine::Lookup declared_in(broker::Broker& broker);
 
 struct Context {
   broker::Broker& broker;

@@ -51,7 +51,7 @@ class Ladder {
     std::function<std::vector<std::pair<std::string, store::QuotaRow>>()> kv_quotas;
     std::function<broker::TenantUse(const std::string& tenant, broker::Counted what)> use;
   };
-  static Sources sources_of(const broker::Broker& broker);
+  static Sources sources_of(broker::Broker& broker);
 
   // `settings` and `clock` outlive it.
   Ladder(Sources sources, Clock& clock, const ApiSettings& settings);
@@ -105,7 +105,8 @@ class Ladder {
 
   // How often count_due() wants to run.
   static constexpr std::int64_t kTickUs = 1'000'000;
-  // Counts the rows of every limited tenant whose count is due, or of one at once. Walks: for Broker::look.
+  // Counts the rows of every limited tenant whose count is due, or of one at once. Walks: for
+  // AdminService::post.
   void count_due();
   void count_now(const std::string& tenant);
 

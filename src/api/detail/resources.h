@@ -36,7 +36,8 @@ http::Response queue_not_found();
 // Sends what `make()` gives, which walks more than a thread that serves connections has time for.
 template <class Make>
 void answer_from_look(const SharedContext& context, std::unique_ptr<Reply> reply, Make make) {
-  context->broker.look([reply = std::move(reply), make = std::move(make)]() mutable { reply->send(make()); });
+  context->broker.admin().post(
+      [reply = std::move(reply), make = std::move(make)]() mutable { reply->send(make()); });
 }
 
 }  // namespace queen::api

@@ -52,9 +52,8 @@ void submit_sealing(const SharedContext& context, machine::Command command, Call
   auto judge = [context, call, again = std::move(again),
                 done = std::move(done)](broker::Answer<T> answer) mutable {
     if (!asks_to_seal(answer)) return done(std::move(answer));
-    context->broker.run([call = std::move(call), again = std::move(again), done = std::move(done)]() mutable {
-      call(again(), std::move(done));
-    });
+    context->broker.queries().post([call = std::move(call), again = std::move(again),
+                                    done = std::move(done)]() mutable { call(again(), std::move(done)); });
   };
   call(std::move(command), UniqueFunction<void(broker::Answer<T>)>(std::move(judge)));
 }

@@ -60,7 +60,7 @@ TEST(Replay, PreparesACopyOfTheMessageUnderAFixedId) {
   ASSERT_EQ(batch.items(), 1U);
   EXPECT_EQ(batch.hashes, xxh3_128("dlq:" + numbered(1).str()).view());
   EXPECT_NE(batch.frames.find("{\"a\":1.50}"), Bytes::npos);
-  EXPECT_EQ(body.copy.batch_bytes_max, rig.broker.entry_bytes_max());
+  EXPECT_EQ(body.copy.batch_bytes_max, rig.broker.writes().options().entry_bytes_max);
   rig.answer({{}, {}, machine::DeadLetterReplayOutcome{Verdict::moved, 57}});
   EXPECT_NE(answer_of(sent).find(R"("offset":57},"dlqRowRemoved":true})"), std::string::npos)
       << answer_of(sent);

@@ -131,11 +131,18 @@ class FakeMeter final : public broker::Meter {
   std::vector<broker::QueueOpsRow> queues;
 };
 
-class FakeBroker final : public broker::Broker {
+class FakeBroker final : public broker::Broker,
+                         public broker::WriteService,
+                         public broker::QueryService,
+                         public broker::AdminService {
  public:
   using OutcomeDone = UniqueFunction<void(broker::Answer<machine::Outcome>)>;
   using PushDone = UniqueFunction<void(broker::Answer<broker::PushAnswer>)>;
   using PopDone = UniqueFunction<void(broker::Answer<broker::PopAnswer>)>;
+
+  WriteService& writes() override { return *this; }
+  QueryService& queries() override { return *this; }
+  AdminService& admin() override { return *this; }
 
   void submit(machine::Command command, OutcomeDone done) override {
     commands.push_back(std::move(command));
@@ -156,8 +163,8 @@ class FakeBroker final : public broker::Broker {
   void hand_back(const std::string&, const std::string& group, Uuid, const broker::PopAnswer&) override {
     handed_back.push_back(group);
   }
-  void release_parked() override { released = true; }
-  bool released_parked() const override { return released; }
+  void drain() override { released = true; }
+  bool draining() const override { return released; }
   void ack(machine::Command command, OutcomeDone done) override {
     submit(std::move(command), std::move(done));
   }
@@ -204,12 +211,10 @@ class FakeBroker final : public broker::Broker {
   }
   broker::Resources& resources() override { return shown; }
   broker::Groups& groups() override { return group_reads; }
-  void look(UniqueFunction<void()> work) override { work(); }
-  void run(UniqueFunction<void()> work) override { work(); }
+  void post(UniqueFunction<void()> work) override { work(); }
   const broker::Meter& meter() const override { return figures; }
   broker::Health health() override { return {}; }
-  int zstd_level() const override { return 1; }
-  std::uint64_t entry_bytes_max() const override { return entry_bytes; }
+  Options options() const override { return {entry_bytes, 1}; }
   void stop() override {}
 
   FakeResources shown;

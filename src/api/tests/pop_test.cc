@@ -280,7 +280,7 @@ TEST(PopRoute, CancelsWhenTheClientGoesAway) {
   const auto sent = pop(rig);
   sent->client_gone = true;
   sent->gone();
-  EXPECT_EQ(rig.broker.cancelled_pops, (std::vector<broker::Broker::PopId>{1}));
+  EXPECT_EQ(rig.broker.cancelled_pops, (std::vector<broker::WriteService::PopId>{1}));
   rig.broker.pops[0](one_message());
   EXPECT_EQ(rig.broker.handed_back.size(), 1U);
 }

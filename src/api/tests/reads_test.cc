@@ -121,7 +121,7 @@ TEST(FetchRoute, WaitsForAnAppendToAnyOfItsQueues) {
 TEST(FetchRoute, AnswersWhatThereIsWhenTheNodeStops) {
   Rig rig;
   const auto sent = rig.post(handle_fetch, kWaiting);
-  rig.broker.release_parked();
+  rig.broker.drain();
   rig.broker.wakes.at(0)();
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 200);

@@ -70,7 +70,7 @@ class BrokerTest : public ::testing::Test {
   }
   PushAnswer push(const std::string& partition, const std::vector<std::string>& ids) {
     Waiting<Answer<PushAnswer>> waiting;
-    broker_->push(push_command(partition, ids), waiting.callback());
+    broker_->writes().push(push_command(partition, ids), waiting.callback());
     auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().code;
     return std::move(*answer);
@@ -90,8 +90,8 @@ class BrokerTest : public ::testing::Test {
   }
   Answer<PopAnswer> pop(const std::string& group, bool wait = false, std::int32_t lease_seconds = 60) {
     Waiting<Answer<PopAnswer>> waiting;
-    broker_->pop(command(pop_body(group, lease_seconds)), wait, clock_.mono_us() + 10'000'000,
-                 waiting.callback());
+    broker_->writes().pop(command(pop_body(group, lease_seconds)), wait, clock_.mono_us() + 10'000'000,
+                          waiting.callback());
     return waiting.get();
   }
   static std::vector<std::string> ids_of(const PopAnswer& answer) {
@@ -116,7 +116,7 @@ class BrokerTest : public ::testing::Test {
       }
     }
     Waiting<Answer<machine::Outcome>> waiting;
-    broker_->ack(command(std::move(body)), waiting.callback());
+    broker_->writes().ack(command(std::move(body)), waiting.callback());
     return waiting.get();
   }
 
@@ -126,7 +126,7 @@ class BrokerTest : public ::testing::Test {
     body.integers = std::move(options);
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
     Waiting<Answer<machine::Outcome>> waiting;
-    broker_->submit(command(std::move(body)), waiting.callback());
+    broker_->writes().submit(command(std::move(body)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
 
@@ -167,7 +167,7 @@ TEST_F(BrokerTest, AnsweredPushesSurviveARestartAndKeepTheirOffsets) {
   EXPECT_EQ(again.batches[0][1].status, Status::queued);
   EXPECT_EQ(again.batches[0][1].offset, 2U);
   const std::vector<FetchEntry> entries = {{"orders", "a", 0, 1 << 20}};
-  const auto fetched = broker_->fetch(std::string(kDefaultTenant), entries);
+  const auto fetched = broker_->queries().fetch(std::string(kDefaultTenant), entries);
   ASSERT_TRUE(fetched);
   ASSERT_EQ((*fetched)[0].messages.messages.size(), 3U);
   EXPECT_EQ((*fetched)[0].messages.messages[2].payload, R"({"id":"3","total":42.00})");
@@ -180,7 +180,7 @@ TEST_F(BrokerTest, ADuplicateOfADamagedMessageIsAnInternalErrorAndItsNewNeighbou
   push("a", {"2"});
   damage("1");
   Waiting<Answer<PushAnswer>> waiting;
-  broker_->push(push_command("a", {"1", "3"}), waiting.callback());
+  broker_->writes().push(push_command("a", {"1", "3"}), waiting.callback());
   const auto answer = waiting.get();
   ASSERT_FALSE(answer);
   EXPECT_EQ(answer.error().code, "internal");
@@ -199,7 +199,7 @@ TEST_F(BrokerTest, CommitOnDeliverySettlesUpToADamagedMessageAndNoFurther) {
     auto body = pop_body("g");
     body.commit_on_delivery = true;
     Waiting<Answer<PopAnswer>> waiting;
-    broker_->pop(command(std::move(body)), false, clock_.mono_us() + 10'000'000, waiting.callback());
+    broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 10'000'000, waiting.callback());
     return waiting.get();
   };
   EXPECT_EQ(ids_of(*take()), std::vector<std::string>{"1"});
@@ -218,7 +218,7 @@ TEST_F(BrokerTest, CommitOnDeliveryLeavesNoLeaseAndWakesWhoWaits) {
     body.commit_on_delivery = true;
     body.batch = 1;
     Waiting<Answer<PopAnswer>> waiting;
-    broker_->pop(command(std::move(body)), wait, clock_.mono_us() + 10'000'000, waiting.callback());
+    broker_->writes().pop(command(std::move(body)), wait, clock_.mono_us() + 10'000'000, waiting.callback());
     return waiting.get();
   };
   std::vector<std::string> seen;
@@ -248,7 +248,7 @@ TEST_F(BrokerTest, LeasedMessagesStayLeasedOverARestartAndAckedOnesStayAcked) {
 
 TEST_F(BrokerTest, ParkedPopIsWokenByAPush) {
   Waiting<Answer<PopAnswer>> waiting;
-  broker_->pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
+  broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
   std::this_thread::sleep_for(
       std::chrono::milliseconds(50));  // so that it is parked; either way it must be answered
   push("new", {"x"});
@@ -272,9 +272,9 @@ TEST_F(BrokerTest, PopParkedBeforeAClaimIsWokenWhenItsLeaseEnds) {
   push("a", {"x"});
   Waiting<Answer<PopAnswer>> first, second;
   for (Waiting<Answer<PopAnswer>>* each : {&first, &second})
-    broker_->pop(command(pop_body("g", 1)), true, clock_.mono_us() + 10'000'000, each->callback());
+    broker_->writes().pop(command(pop_body("g", 1)), true, clock_.mono_us() + 10'000'000, each->callback());
   EXPECT_EQ(ids_of(*first.get()).size() + ids_of(*second.get()).size(), 2U);
-  const auto expired = broker_->health().expired_leases;
+  const auto expired = broker_->admin().health().expired_leases;
   ASSERT_EQ(expired.size(), 1U);
   EXPECT_EQ(expired[0].queue, "orders");
   EXPECT_EQ(expired[0].group, "g");
@@ -286,7 +286,7 @@ TEST_F(BrokerTest, ParkedPopIsWokenWhenADelayIsLowered) {
   configure({{"delayedProcessing", 3'600}});
   push("a", {"x"});
   Waiting<Answer<PopAnswer>> waiting;
-  broker_->pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
+  broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));  // parked; either way it must be answered
   configure({{"delayedProcessing", 0}});
   EXPECT_EQ(ids_of(*waiting.get()), std::vector<std::string>{"x"});
@@ -299,7 +299,7 @@ TEST_F(BrokerTest, DiscoveryReadsWhatItClaimed) {
   body.queue.clear();
   body.labels = machine::PopLabels{"orders", std::nullopt};
   Waiting<Answer<PopAnswer>> waiting;
-  broker_->pop(command(body), true, clock_.mono_us() + 10'000'000, waiting.callback());
+  broker_->writes().pop(command(body), true, clock_.mono_us() + 10'000'000, waiting.callback());
   EXPECT_EQ(ids_of(*waiting.get()), (std::vector<std::string>{"x", "y"}));
 }
 
@@ -308,13 +308,13 @@ TEST_F(BrokerTest, OffsetsByTimeAreThoseOfTheStamps) {
   push("a", {"x"});
   push("a", {"y", "z"});
   FetchEntry all{"orders", "a", 0, 1 << 20};
-  const auto fetched = broker_->fetch(std::string(kDefaultTenant), {&all, 1});
+  const auto fetched = broker_->queries().fetch(std::string(kDefaultTenant), {&all, 1});
   const auto& messages = fetched->front().messages.messages;
   ASSERT_EQ(messages.size(), 3U);
   const auto at = [&](std::int64_t since, const std::string& queue = "orders",
                       const std::string& partition = "a") {
     OffsetEntry entry{queue, partition, since};
-    return broker_->offsets(std::string(kDefaultTenant), {&entry, 1})->front();
+    return broker_->queries().offsets(std::string(kDefaultTenant), {&entry, 1})->front();
   };
   EXPECT_EQ(at(0).offset, 0U);
   EXPECT_EQ(at(0).ts_us, messages[0].ts_us);
@@ -330,9 +330,9 @@ TEST_F(BrokerTest, OffsetsByTimeAreThoseOfTheStamps) {
 TEST_F(BrokerTest, CancelledPopAnswersEmptyAndLeavesNoLease) {
   Waiting<Answer<PopAnswer>> waiting;
   const auto id =
-      broker_->pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
+      broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
-  broker_->cancel_pop(id);
+  broker_->writes().cancel_pop(id);
   EXPECT_TRUE(ids_of(*waiting.get()).empty());
   push("a", {"x"});
   const auto next = pop("g");
@@ -345,8 +345,8 @@ TEST_F(BrokerTest, HandBackFreesTheMessagesAtOnceAndDoesNotCount) {
   machine::Command first = command(pop_body("g"));
   const Uuid lease = std::get<machine::PopCommand>(first.body).lease_id;
   Waiting<Answer<PopAnswer>> waiting;
-  broker_->pop(std::move(first), false, clock_.mono_us() + 1'000'000, waiting.callback());
-  broker_->hand_back(std::string(kDefaultTenant), "g", lease, *waiting.get());
+  broker_->writes().pop(std::move(first), false, clock_.mono_us() + 1'000'000, waiting.callback());
+  broker_->writes().hand_back(std::string(kDefaultTenant), "g", lease, *waiting.get());
   const auto again = pop("g", true);
   ASSERT_EQ(ids_of(*again), std::vector<std::string>{"x"});
   EXPECT_EQ(again->parts[0].claim.delivery_attempt, 1U);
@@ -358,7 +358,7 @@ TEST_F(BrokerTest, DeadLetterKeepsItsPayload) {
   const auto acked = ack("g", *popped, machine::AckStatus::dlq);
   ASSERT_TRUE(acked);
   EXPECT_TRUE(std::get<machine::AckOutcome>(acked->body).items[0].dlq);
-  const auto queues = broker_->queues(std::string(kDefaultTenant), QueueDetail::counts);
+  const auto queues = broker_->admin().queues(std::string(kDefaultTenant), QueueDetail::counts);
   ASSERT_EQ(queues.queues.size(), 1U);
   EXPECT_EQ(queues.queues[0].dead_letter, 1);
   EXPECT_EQ(queues.queues[0].pending, 0);
@@ -369,18 +369,18 @@ TEST_F(BrokerTest, ChangedPagesInCreationOrderAndSafeTimeCoversThem) {
   std::vector<ChangedEntry> entries(1);
   entries[0].queue = "orders";
   entries[0].limit = 2;
-  auto page = broker_->changed(std::string(kDefaultTenant), entries);
+  auto page = broker_->queries().changed(std::string(kDefaultTenant), entries);
   ASSERT_EQ(page.entries[0].partitions.size(), 2U);
   EXPECT_EQ(page.entries[0].partitions[0].name, "c");
   ASSERT_TRUE(page.entries[0].next);
   EXPECT_GE(page.safe_time_us, page.entries[0].partitions[1].last_write_at);
   entries[0].after = *page.entries[0].next;
-  page = broker_->changed(std::string(kDefaultTenant), entries);
+  page = broker_->queries().changed(std::string(kDefaultTenant), entries);
   ASSERT_EQ(page.entries[0].partitions.size(), 1U);
   EXPECT_EQ(page.entries[0].partitions[0].name, "b");
   EXPECT_FALSE(page.entries[0].next);
   entries[0].after = "junk";
-  EXPECT_EQ(broker_->changed(std::string(kDefaultTenant), entries).entries[0].error, "BAD_CURSOR");
+  EXPECT_EQ(broker_->queries().changed(std::string(kDefaultTenant), entries).entries[0].error, "BAD_CURSOR");
 }
 
 TEST_F(BrokerTest, SecondProcessOnTheDirectoryIsRefusedAndNamesIt) {
@@ -404,7 +404,7 @@ TEST_F(BrokerTest, ManyThreadsPushingKeepEveryPartitionGapless) {
   for (auto& thread : threads) thread.join();
   restart();
   const std::vector<FetchEntry> entries = {{"orders", "shared", 0, 8 << 20}};
-  const auto fetched = broker_->fetch(std::string(kDefaultTenant), entries);
+  const auto fetched = broker_->queries().fetch(std::string(kDefaultTenant), entries);
   ASSERT_EQ((*fetched)[0].messages.messages.size(), static_cast<std::size_t>(kThreads * kPushes));
   std::uint64_t expected = 0;
   for (const auto& message : (*fetched)[0].messages.messages) EXPECT_EQ(message.offset, expected++);

@@ -11,11 +11,11 @@ class CallCountsTest : public ::testing::Test {
  protected:
   OpCounts of(const std::string& queue, const std::string& tenant = kTenant) {
     OpCounts out;
-    for (const auto& row : rig_.broker().meter().queue_rows(tenant, 0, rig_.wall()))
+    for (const auto& row : rig_.broker().admin().meter().queue_rows(tenant, 0, rig_.wall()))
       if (row.queue == queue) out += row.ops;
     return out;
   }
-  OpCounts node() { return rig_.broker().meter().totals(); }
+  OpCounts node() { return rig_.broker().admin().meter().totals(); }
   Rig rig_;
 };
 
@@ -80,7 +80,7 @@ TEST_F(CallCountsTest, AnAckOfNoPartitionIsCountedForTheNodeAlone) {
     body.items.push_back(item);
   }
   Waiting<Answer<machine::Outcome>> waiting;
-  rig_.broker().ack({kTenant, Uuid{}, std::move(body)}, waiting.callback());
+  rig_.broker().writes().ack({kTenant, Uuid{}, std::move(body)}, waiting.callback());
   ASSERT_TRUE(waiting.get());
   EXPECT_EQ(node()[Op::ack_requests], 1U);
   EXPECT_EQ(node()[Op::ack_failed], 3U);
@@ -115,7 +115,7 @@ TEST_F(CallCountsTest, QueuesStandAsTheirCursorsSay) {
 
 TEST_F(CallCountsTest, GaugesAreOfThisMoment) {
   rig_.push("orders", "a", {"1"});
-  const NodeGauges now = rig_.broker().meter().gauges();
+  const NodeGauges now = rig_.broker().admin().meter().gauges();
   EXPECT_GE(now.applied, 1U);
   EXPECT_GE(now.committed, now.applied);
   EXPECT_GE(now.log_index, now.committed);

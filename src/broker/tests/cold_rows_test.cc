@@ -60,11 +60,11 @@ class Under {
   // Time passes, and a whole round of retention does what is due by then.
   void pass(std::int64_t seconds) {
     clock_.shift(seconds * kSecond);
-    const std::uint64_t before = broker_->health().retention_rounds;
+    const std::uint64_t before = broker_->admin().health().retention_rounds;
     const std::int64_t until = clock_.mono_us() + 30 * kSecond;
-    while (broker_->health().retention_rounds < before + 2 && clock_.mono_us() < until)
+    while (broker_->admin().health().retention_rounds < before + 2 && clock_.mono_us() < until)
       std::this_thread::yield();
-    EXPECT_GE(broker_->health().retention_rounds, before + 2);
+    EXPECT_GE(broker_->admin().health().retention_rounds, before + 2);
   }
 
   machine::Command command(auto body) {
@@ -72,7 +72,7 @@ class Under {
   }
   Answer<machine::Outcome> submit(auto body) {
     Waiting<Answer<machine::Outcome>> waiting;
-    broker_->submit(command(std::move(body)), waiting.callback());
+    broker_->writes().submit(command(std::move(body)), waiting.callback());
     return waiting.get();
   }
   void configure(std::map<std::string, std::optional<std::int64_t>> options) {
@@ -101,7 +101,7 @@ class Under {
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
     Waiting<Answer<PushAnswer>> waiting;
-    broker_->push(command(std::move(body)), waiting.callback());
+    broker_->writes().push(command(std::move(body)), waiting.callback());
     const auto answer = waiting.get();
     EXPECT_TRUE(answer);
     return answer->batches[0][0];
@@ -120,7 +120,8 @@ class Under {
   }
   PopAnswer pop(machine::PopCommand body) {
     Waiting<Answer<PopAnswer>> waiting;
-    broker_->pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond, waiting.callback());
+    broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond,
+                          waiting.callback());
     auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().error;
     return answer ? std::move(*answer) : PopAnswer{};
@@ -142,7 +143,7 @@ class Under {
     item.dlq_id = make_uuid_v7(clock_.wall_us(), random_);
     body.items.push_back(std::move(item));
     Waiting<Answer<machine::Outcome>> waiting;
-    broker_->ack(command(std::move(body)), waiting.callback());
+    broker_->writes().ack(command(std::move(body)), waiting.callback());
     const auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().error;
     return std::get<machine::AckOutcome>(answer->body).items.at(0);
@@ -165,7 +166,7 @@ class Under {
     count.value = "1";
     body.kv.ops.push_back(std::move(count));
     Waiting<Answer<machine::Outcome>> waiting;
-    broker_->ack(command(std::move(body)), waiting.callback());
+    broker_->writes().ack(command(std::move(body)), waiting.callback());
     const auto answer = waiting.get();
     if (!answer) return answer.error().code;
     const auto& out = std::get<machine::TransactionOutcome>(answer->body);
@@ -175,23 +176,23 @@ class Under {
     return acked.noop ? "noop" : acked.dlq ? "dlq" : "done";
   }
   std::uint64_t kv_rows() {
-    return broker_->queues(std::string(kDefaultTenant), QueueDetail::counts).kv_rows;
+    return broker_->admin().queues(std::string(kDefaultTenant), QueueDetail::counts).kv_rows;
   }
   FetchEntryAnswer fetch(std::uint64_t offset) {
     const std::vector<FetchEntry> entries = {{"orders", "a", offset, 1 << 20}};
-    return broker_->fetch(std::string(kDefaultTenant), entries)->at(0);
+    return broker_->queries().fetch(std::string(kDefaultTenant), entries)->at(0);
   }
   QueueSummary summary() {
-    return broker_->queues(std::string(kDefaultTenant), QueueDetail::counts).queues.at(0);
+    return broker_->admin().queues(std::string(kDefaultTenant), QueueDetail::counts).queues.at(0);
   }
   std::vector<GroupCursor> lagging(std::int64_t longer_than_us) {
-    return broker_->groups().lagging(std::string(kDefaultTenant), longer_than_us);
+    return broker_->admin().groups().lagging(std::string(kDefaultTenant), longer_than_us);
   }
   std::optional<std::uint64_t> position(const std::string& group) {
     const std::vector<PositionAsk> asked = {{"orders", "a"}};
-    return broker_->groups().positions(std::string(kDefaultTenant), group, asked).at(0).offset;
+    return broker_->admin().groups().positions(std::string(kDefaultTenant), group, asked).at(0).offset;
   }
-  std::uint64_t cold_claims() { return broker_->health().cold_claims; }
+  std::uint64_t cold_claims() { return broker_->admin().health().cold_claims; }
   std::int64_t wall() { return clock_.wall_us(); }
 
  private:

@@ -51,7 +51,7 @@ class PlanningTest : public ::testing::Test {
     op.value = "1";
     machine::Command command{std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
                              machine::KvCommand{{op}}, deadline_mono_us};
-    broker_->submit(std::move(command), [this](const Answer<machine::Outcome>& outcome) {
+    broker_->writes().submit(std::move(command), [this](const Answer<machine::Outcome>& outcome) {
       if (!outcome) {
         const std::lock_guard held(codes_mutex_);
         ++codes_[outcome.error().code];
@@ -110,10 +110,10 @@ TEST_F(PlanningTest, WhatWaitsIsPlannedIntoOneEntry) {
   put("a");
   ASSERT_TRUE(gate_.wait_for_writes(written_ + 1));
   for (int i = 0; i < 20; ++i) put("k" + std::to_string(i));
-  const std::uint64_t before = broker_->health().applied;
+  const std::uint64_t before = broker_->admin().health().applied;
   gate_.open();
   EXPECT_TRUE(eventually([this] { return answered_ == 22; }));
-  EXPECT_EQ(broker_->health().applied, before + 2);
+  EXPECT_EQ(broker_->admin().health().applied, before + 2);
 }
 
 // PL-13, section 24: a full queue makes callers wait and refuses nobody at once.
@@ -179,13 +179,13 @@ TEST_F(PlanningTest, AStopWithoutDescriptorsEndsAndAcknowledgesNothingThatIsNotD
   EXPECT_LT(clock_.mono_us() - began, 15'000'000);
   EXPECT_EQ(answered_, 3);
   EXPECT_EQ(codes_, (std::map<std::string, int>{{"retry", 1}}));
-  EXPECT_EQ(broker_->health().stopped_cause, "");
+  EXPECT_EQ(broker_->admin().health().stopped_cause, "");
   broker_.reset();
   gate_.give_descriptors();
   auto opened = Broker::open(settings_, disk_, clock_, random_, Logger(null_log(), "rsm"), nullptr);
   ASSERT_TRUE(opened) << opened.error().what;
   broker_ = std::move(*opened);
-  EXPECT_EQ(broker_->health().applied, 2U);
+  EXPECT_EQ(broker_->admin().health().applied, 2U);
 }
 
 // CE-5, W-2: near its deadline a pop ends empty, so that it cannot claim for an answer that comes too late.
@@ -201,11 +201,11 @@ TEST_F(PlanningTest, APopNearItsDeadlineIsAnsweredEmptyAndClaimsNothing) {
   std::atomic<std::int64_t> ended_at{0};
   std::atomic<std::size_t> parts{99};
   const std::int64_t deadline = clock_.mono_us() + 800'000;
-  broker_->pop({std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), pop}, true, deadline,
-               [&](const Answer<PopAnswer>& answer) {
-                 parts = answer ? answer->parts.size() : 99;
-                 ended_at = clock_.mono_us();
-               });
+  broker_->writes().pop({std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), pop}, true,
+                        deadline, [&](const Answer<PopAnswer>& answer) {
+                          parts = answer ? answer->parts.size() : 99;
+                          ended_at = clock_.mono_us();
+                        });
   ASSERT_TRUE(eventually([&] { return ended_at != 0; }));
   EXPECT_EQ(parts, 0U);
   EXPECT_LT(ended_at, deadline - 50'000);

@@ -221,11 +221,11 @@ TEST(QueueReads, NothingOfAnotherTenantIsSeen) {
 TEST(QueueReads, ABarrierPassesAndAStoppedNodeRefusesIt) {
   Rig rig;
   Waiting<Answer<void>> first;
-  rig.broker().barrier(first.callback());
+  rig.broker().queries().barrier(first.callback());
   EXPECT_TRUE(first.get());
   rig.broker().stop();
   Waiting<Answer<void>> second;
-  rig.broker().barrier(second.callback());
+  rig.broker().queries().barrier(second.callback());
   const auto refused = second.get();
   ASSERT_FALSE(refused);
   EXPECT_EQ(refused.error().code, "retry");

@@ -49,7 +49,7 @@ class Rig {
     std::filesystem::remove_all(directory_);
   }
   Broker& broker() { return *broker_; }
-  Resources& resources() { return broker_->resources(); }
+  Resources& resources() { return broker_->admin().resources(); }
   std::int64_t wall() { return clock_.wall_us(); }
   std::int64_t soon() { return clock_.mono_us() + 30 * kSecond; }
 
@@ -57,11 +57,11 @@ class Rig {
   // Time passes, and a whole round of retention does what is due by then.
   void pass(std::int64_t seconds) {
     shift(seconds);
-    const std::uint64_t before = broker_->health().retention_rounds;
+    const std::uint64_t before = broker_->admin().health().retention_rounds;
     const std::int64_t until = clock_.mono_us() + 60 * kSecond;
-    while (broker_->health().retention_rounds < before + 2 && clock_.mono_us() < until)
+    while (broker_->admin().health().retention_rounds < before + 2 && clock_.mono_us() < until)
       std::this_thread::yield();
-    EXPECT_GE(broker_->health().retention_rounds, before + 2);
+    EXPECT_GE(broker_->admin().health().retention_rounds, before + 2);
   }
 
   void configure(const std::string& queue, std::map<std::string, std::optional<std::int64_t>> options,
@@ -96,7 +96,7 @@ class Rig {
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
     Waiting<Answer<PushAnswer>> waiting;
-    broker_->push(command(std::move(body), tenant), waiting.callback());
+    broker_->writes().push(command(std::move(body), tenant), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
   PopAnswer pop(const std::string& queue, const std::string& group, std::uint32_t batch = 200,
@@ -112,7 +112,8 @@ class Rig {
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
     body.group_uuid = make_uuid_v7(clock_.wall_us(), random_);
     Waiting<Answer<PopAnswer>> waiting;
-    broker_->pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond, waiting.callback());
+    broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond,
+                          waiting.callback());
     auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().error;
     return answer ? std::move(*answer) : PopAnswer{};
@@ -134,7 +135,7 @@ class Rig {
       }
     }
     Waiting<Answer<machine::Outcome>> waiting;
-    broker_->ack(command(std::move(body)), waiting.callback());
+    broker_->writes().ack(command(std::move(body)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
 
@@ -171,7 +172,7 @@ class Rig {
   }
   void submit(auto body) {
     Waiting<Answer<machine::Outcome>> waiting;
-    broker_->submit(command(std::move(body)), waiting.callback());
+    broker_->writes().submit(command(std::move(body)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
 

@@ -69,12 +69,13 @@ class StoreRefusalTest : public ::testing::Test {
     std::optional<Answer<machine::Outcome>> answer;
     machine::KvCommand body;
     body.ops.push_back(std::move(op));
-    broker_->submit({std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), std::move(body)},
-                    [&](Answer<machine::Outcome> value) {
-                      std::lock_guard lock(mutex);
-                      answer = std::move(value);
-                      ready.notify_all();
-                    });
+    broker_->writes().submit(
+        {std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), std::move(body)},
+        [&](Answer<machine::Outcome> value) {
+          std::lock_guard lock(mutex);
+          answer = std::move(value);
+          ready.notify_all();
+        });
     std::unique_lock lock(mutex);
     EXPECT_TRUE(ready.wait_for(lock, std::chrono::seconds(30), [&] { return answer.has_value(); }));
     return std::get<machine::KvOutcome>((*answer)->body);

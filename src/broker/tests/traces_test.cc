@@ -3,8 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include "broker/leader/sweeps.h"
 #include "broker/store_steps.h"
-#include "broker/trace_sweep.h"
 #include "machine/effects.h"
 #include "machine/planner.h"
 
@@ -129,6 +129,7 @@ TEST(TraceSweepTest, GoesOnAtOnceWhileThereAreMore) {
   std::vector<std::int64_t> at;
   int more = 2;
   const Submit submit = [&](machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done) {
+    if (!std::holds_alternative<machine::TraceExpireCommand>(command.body)) return;
     const auto& step = std::get<machine::TraceExpireCommand>(command.body);
     EXPECT_EQ(step.retention_us, 5);
     EXPECT_EQ(step.limit, 3U);
@@ -136,7 +137,10 @@ TEST(TraceSweepTest, GoesOnAtOnceWhileThereAreMore) {
     if (at.size() == 4) return done(tl::unexpected(Refusal{"retry", "no"}));
     done(machine::Outcome{{}, {}, machine::TraceExpireOutcome{more-- > 0}});
   };
-  TraceSweep sweep(submit, timers, clock, random, {5, 3});
+  const store::Store store;
+  Settings settings;
+  settings.traces = {5, 3};
+  Sweeps sweep(submit, store, settings, timers, random);
   const std::int64_t start = clock.mono_us();
   sweep.start();
   timers.run_for(3'100'000);

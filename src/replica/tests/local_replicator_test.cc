@@ -1,11 +1,12 @@
 // The replicator of one node over real queue logs: what a group is, and what waits for its sync.
+#include "replica/local/local_replicator.h"
+
 #include <gtest/gtest.h>
 
 #include <thread>
 
 #include "disk/gated_disk.h"
 #include "disk/ram_disk.h"
-#include "replica/replicator.h"
 
 namespace queen::replica::local_replicator_test {
 namespace {
@@ -40,8 +41,8 @@ class LocalReplicatorTest : public ::testing::Test {
       stopped_ = true;
       changed_.notify_all();
     };
-    replicator_ = make_local_replicator(*logs_, EntryIndex{1}, {}, {writer_, syncer_}, std::move(events),
-                                        Logger(null_log(), "raft"));
+    replicator_ = local_replicator()(
+        {*logs_, EntryIndex{1}, writer_, syncer_, std::move(events), Logger(null_log(), "raft")});
     put(1);  // makes the log and its first file
     ASSERT_TRUE(wait_until([this] { return committed_.size() == 1; }));
     gate_.shut();

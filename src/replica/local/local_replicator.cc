@@ -1,5 +1,7 @@
 // The replicator of a single node. The writer takes whatever waits (GC-1), writes it, and hands it to the
 // syncer, so that one group is written while the one before it is synced (GC-6).
+#include "replica/local/local_replicator.h"
+
 #include <algorithm>
 #include <atomic>
 #include <deque>
@@ -7,7 +9,6 @@
 
 #include "base/invariant.h"
 #include "base/planted_bugs.h"
-#include "replica/replicator.h"
 
 namespace queen::replica {
 namespace {
@@ -30,16 +31,15 @@ struct Group {
 
 class LocalReplicator final : public Replicator {
  public:
-  LocalReplicator(qlog::QueueLogs& logs, EntryIndex next, LocalSettings settings, LocalThreads threads,
-                  Events events, Logger log)
-      : logs_(logs),
+  LocalReplicator(Host host, LocalSettings settings)
+      : logs_(host.logs),
         settings_(settings),
-        threads_(threads),
-        events_(std::move(events)),
-        log_(std::move(log)),
-        next_(next.value) {
-    committed_ = next.value - 1;
-  }
+        writer_(host.writer),
+        syncer_(host.syncer),
+        events_(std::move(host.events)),
+        log_(std::move(host.log)),
+        next_(host.next_index.value),
+        committed_(next_ - 1) {}
   ~LocalReplicator() override { stop(); }
 
   Result<EntryIndex> propose(std::shared_ptr<Proposal> proposal) override {
@@ -88,11 +88,11 @@ class LocalReplicator final : public Replicator {
       if (stopping_) return;
       stopping_ = true;
     }
-    threads_.writer.run_until([this] {
+    writer_.run_until([this] {
       std::lock_guard lock(mutex_);
       return stopped_ || (waiting_.empty() && !writing_);
     });
-    threads_.syncer.run_until([this] {
+    syncer_.run_until([this] {
       std::lock_guard lock(mutex_);
       return stopped_ || (to_sync_.empty() && !syncing_);
     });
@@ -118,12 +118,12 @@ class LocalReplicator final : public Replicator {
   void wake_writer() {
     if (writing_ || to_sync_.size() == kWrittenMax || waiting_.empty() || stopped_) return;
     writing_ = true;
-    threads_.writer.post([this] { write_group(); });
+    writer_.post([this] { write_group(); });
   }
   void wake_syncer() {
     if (syncing_ || to_sync_.empty() || stopped_) return;
     syncing_ = true;
-    threads_.syncer.post([this] { sync_group(); });
+    syncer_.post([this] { sync_group(); });
   }
 
   // On the writer; `writing_` is set.
@@ -156,7 +156,7 @@ class LocalReplicator final : public Replicator {
     if (stopping_ || (last_tries_ && busy_tries_at_stop_++ >= kBusyTriesAtStop)) return false;
     waiting_.insert(waiting_.begin(), std::make_move_iterator(proposals.begin()),
                     std::make_move_iterator(proposals.end()));
-    threads_.writer.post_after(kBusyWaitUs, [this] { write_group(); });
+    writer_.post_after(kBusyWaitUs, [this] { write_group(); });
     return true;
   }
 
@@ -198,7 +198,7 @@ class LocalReplicator final : public Replicator {
     }
     if (!planted(PlantedBug::replica_commits_before_sync)) return make_durable(std::move(group));
     commit(std::exchange(group.proposals, {}));
-    threads_.syncer.post([this, late = std::move(group)]() mutable { make_durable(std::move(late)); });
+    syncer_.post([this, late = std::move(group)]() mutable { make_durable(std::move(late)); });
   }
 
   void make_durable(Group group) {
@@ -234,15 +234,16 @@ class LocalReplicator final : public Replicator {
       stopped_ = true;
     }
     // Whoever waits for either to come to an end looks again.
-    threads_.writer.post([] {});
-    threads_.syncer.post([] {});
+    writer_.post([] {});
+    syncer_.post([] {});
     log_.error("log_stopped", {{"why", why}});
     events_.on_stopped(Error{Errc::unavailable, std::move(why)});
   }
 
   qlog::QueueLogs& logs_;
   const LocalSettings settings_;
-  const LocalThreads threads_;
+  Executor& writer_;
+  Executor& syncer_;
   const Events events_;
   Logger log_;
   mutable std::mutex mutex_;  // guards everything down to syncing_
@@ -255,7 +256,7 @@ class LocalReplicator final : public Replicator {
   // A step of the writer or the syncer runs, or will.
   bool writing_ = false, syncing_ = false;
   std::uint64_t losses_ = 0, busy_waits_ = 0;  // writer
-  std::atomic<std::uint64_t> committed_{0};
+  std::atomic<std::uint64_t> committed_;
   std::uint64_t groups_ = 0, entries_ = 0, messages_ = 0, syncs_ = 0;  // since start; syncer
 };
 
@@ -277,10 +278,8 @@ std::string_view name_of(Role role) {
   return "stopped";
 }
 
-std::unique_ptr<Replicator> make_local_replicator(qlog::QueueLogs& logs, EntryIndex next,
-                                                  LocalSettings settings, LocalThreads threads, Events events,
-                                                  Logger log) {
-  return std::make_unique<LocalReplicator>(logs, next, settings, threads, std::move(events), std::move(log));
+Factory local_replicator(LocalSettings settings) {
+  return [settings](Host host) { return std::make_unique<LocalReplicator>(std::move(host), settings); };
 }
 
 }  // namespace queen::replica

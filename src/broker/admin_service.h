@@ -1,0 +1,57 @@
+// The broker's interface for inspection: statistics, browsing, metrics and health.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/unique_function.h"
+#include "broker/health.h"
+#include "broker/meter.h"
+#include "store/rows.h"
+
+namespace queen::broker {
+
+class DeadLetters;
+class Groups;
+class Resources;
+class Traces;
+
+struct QueueSummary {
+  std::string name;
+  store::QueueRow row;
+  std::uint64_t partitions = 0, segments = 0;
+  std::int64_t total = 0, pending = 0, processing = 0, completed = 0, dead_letter = 0, retained_bytes = 0;
+};
+enum class QueueDetail : std::uint8_t {
+  names,    // nothing but the names and rows
+  lanes,    // and the number of partitions
+  figures,  // and every figure of the queues
+  counts,   // and of the key/value store and the timers
+};
+struct QueuesAnswer {
+  std::vector<QueueSummary> queues;               // newest first
+  std::uint64_t kv_rows = 0, kv_bytes = 0;        // of keys and values
+  std::uint64_t timer_rows = 0, timer_bytes = 0;  // of pending ones: of keys and what is stored under them
+};
+
+// Thread-safe and read-only. The objects that it returns live as long as the broker.
+class AdminService {
+ public:
+  virtual ~AdminService() = default;
+
+  // These may scan every partition of a tenant: use them through post().
+  virtual QueuesAnswer queues(const std::string& tenant, QueueDetail detail) = 0;
+  virtual Resources& resources() = 0;
+  virtual Groups& groups() = 0;
+  virtual const DeadLetters& dead_letters() const = 0;
+  virtual const Traces& traces() const = 0;
+
+  virtual const Meter& meter() const = 0;
+  virtual Health health() = 0;
+
+  // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.
+  virtual void post(UniqueFunction<void()> work) = 0;
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,41 @@
+#include "broker/maintenance/maintenance.h"
+
+namespace queen::broker {
+
+Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
+                         std::function<std::optional<std::string>()> disk_hint)
+    : node_(node),
+      watermark_(pipeline.watermark()),
+      disk_hint_(std::move(disk_hint)),
+      compaction_(node.logs, node.store, pipeline.checkpointer(), *node.threads.compaction,
+                  node.settings.upkeep,
+                  {[&pipeline] { return pipeline.core().stopped_cause().empty(); },
+                   [&pipeline](const Error& cause) { pipeline.core().poison(cause); }},
+                  node.log),
+      log_scrub_(node.logs, *node.threads.log_scrub, node.settings.scrub_bytes_per_second, node.log),
+      store_scrub_(
+          node.store, node.checkpoint, *node.threads.checkpoint,
+          {node.settings.scrub_every_us, node.settings.scrub_rows_per_s},
+          [&node](const Error& damage) { end_damaged(node.store, damage); }, node.log) {}
+
+void Maintenance::start() {
+  compaction_.start();
+  log_scrub_.start();
+  store_scrub_.start(node_.random);
+  check_disk();
+}
+
+void Maintenance::stop() {
+  log_scrub_.stop();
+  node_.threads.log_scrub->stop();
+  compaction_.stop();
+  node_.threads.compaction->stop();
+}
+
+void Maintenance::check_disk() {
+  watermark_.check();
+  watermark_.set_holder(disk_hint_().value_or(""));
+  node_.threads.timers->post_after(node_.settings.disk_check_us, [this] { check_disk(); });
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,36 @@
+// The background work of every node, leader or not: log compaction, scrubs and the disk watermark check.
+#pragma once
+
+#include "broker/log_scrub.h"
+#include "broker/pipeline/pipeline.h"
+#include "broker/store_scrub.h"
+#include "broker/upkeep.h"
+
+namespace queen::broker {
+
+class Maintenance {
+ public:
+  // `node` and `pipeline` outlive it. `disk_hint` says what is filling the disk, for `storage_full` errors.
+  Maintenance(const NodeContext& node, Pipeline& pipeline,
+              std::function<std::optional<std::string>()> disk_hint);
+
+  void start();
+  // Returns once compaction and the log scrub have stopped; a copy in progress is abandoned. It must precede
+  // the last checkpoint, which lists the log files.
+  void stop();
+
+  // Thread-safe.
+  ScrubFigures store_scrub_stats() const { return store_scrub_.figures(); }
+
+ private:
+  void check_disk();
+
+  const NodeContext& node_;
+  DiskGate& watermark_;
+  const std::function<std::optional<std::string>()> disk_hint_;
+  Upkeep compaction_;
+  LogScrub log_scrub_;
+  StoreScrub store_scrub_;
+};
+
+}  // namespace queen::broker

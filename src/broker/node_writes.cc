@@ -1,0 +1,55 @@
+#include "broker/node_writes.h"
+
+#include "broker/dead_letters.h"
+#include "broker/garbage.h"
+
+namespace queen::broker {
+
+NodeWrites::NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads, CallCounts& counts)
+    : node_(node),
+      pipeline_(pipeline),
+      counts_(counts),
+      group_reads_(node.store, node.logs, node.clock),
+      groups_(pipeline.direct(), {group_reads_, reads.cold(), *node.threads.readers,
+                                  *node.threads.admin_readers, node.clock, node.random}),
+      pushes_(pipeline.admitted(), reads, *node.threads.readers, node.clock, node.random),
+      acks_([&pipeline](Pending pending) { pipeline.admit(std::move(pending)); }, reads,
+            *node.threads.readers, node.settings.entry_bytes_max),
+      pops_({pipeline.core(), acks_, reads, *node.threads.readers, *node.threads.timers, node.clock,
+             node.random},
+            node.log) {}
+
+void NodeWrites::submit(machine::Command command, Callback<machine::Outcome> done) {
+  if (std::holds_alternative<machine::DeadLetterDeleteCommand>(command.body))
+    return delete_dead_letters(pipeline_.direct(), std::move(command), node_.clock, node_.random,
+                               std::move(done));
+  if (!std::holds_alternative<machine::PushCommand>(command.body) &&
+      machine::estimated_bytes(command) > node_.settings.entry_bytes_max) {
+    return done(tl::unexpected(Refusal{"bad_request", "the call is larger than an entry may be"}));
+  }
+  if (std::holds_alternative<machine::QueueDeleteCommand>(command.body))
+    return delete_queue(pipeline_.direct(), std::move(command), node_.clock, node_.random, std::move(done));
+  if (std::holds_alternative<machine::SeekCommand>(command.body))
+    return groups_.seek(std::move(command), std::move(done));
+  if (std::holds_alternative<machine::SubscribeCommand>(command.body))
+    return groups_.subscribe(std::move(command), std::move(done));
+  pipeline_.admit({std::move(command), std::move(done)});
+}
+
+void NodeWrites::push(machine::Command command, Callback<PushAnswer> done) {
+  auto counted = counts_.push(command, std::move(done));
+  pushes_.push(std::move(command), std::move(counted));
+}
+
+void NodeWrites::ack(machine::Command command, Callback<machine::Outcome> done) {
+  auto counted = counts_.ack(command, std::move(done));
+  acks_.ack(std::move(command), std::move(counted));
+}
+
+WriteService::PopId NodeWrites::pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
+                                    Callback<PopAnswer> done) {
+  auto counted = counts_.pop(command, std::move(done));
+  return pops_.pop(std::move(command), wait, deadline_mono_us, std::move(counted));
+}
+
+}  // namespace queen::broker

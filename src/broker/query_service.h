@@ -1,0 +1,94 @@
+// The broker's interface for reading messages and state without a lease.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "broker/response.h"
+
+namespace queen::broker {
+
+class StateReads;
+
+struct FetchEntry {
+  std::string queue, partition;
+  std::uint64_t offset = 0;
+  std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB
+  bool whole_appends = false;            // the append that reaches `bytes_max` is not cut there
+};
+struct FetchEntryAnswer {
+  std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE
+  Messages messages;
+  std::uint64_t high_watermark = 0, log_start = 0;
+  std::optional<Uuid> partition_id = {};  // as changed() names it; nothing: there is no such partition
+};
+
+struct OffsetEntry {
+  std::string queue, partition;
+  std::int64_t since_us = 0;
+};
+struct OffsetEntryAnswer {
+  std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION
+  // The first message stamped at or after since_us and its stamp; nothing when none is so late (O-6).
+  std::optional<std::uint64_t> offset;
+  std::int64_t ts_us = 0;
+  std::uint64_t high_watermark = 0, log_start = 0;
+};
+
+struct ChangedEntry {
+  std::string queue;
+  std::optional<std::int64_t> since_us;
+  std::string after;  // opaque cursor, empty = from the start
+  std::uint32_t limit = 1000;
+};
+struct ChangedPartition {
+  std::string name;
+  Uuid id;
+  std::int64_t last_offset = -1;
+  std::uint64_t log_start = 0;
+  std::int64_t last_write_at = 0;
+};
+struct ChangedEntryAnswer {
+  std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, BAD_CURSOR
+  std::vector<ChangedPartition> partitions;
+  std::optional<std::string> next;
+};
+struct ChangedAnswer {
+  std::int64_t safe_time_us = 0;
+  std::vector<ChangedEntryAnswer> entries;
+};
+
+// Thread-safe. Reads see what this node has applied. Results are in the order of the entries asked for.
+class QueryService {
+ public:
+  virtual ~QueryService() = default;
+
+  // Messages by offset, and offsets by time. Both block on the disk: call them through post(). Errors:
+  // internal (the log cannot be read).
+  virtual Answer<std::vector<FetchEntryAnswer>> fetch(const std::string& tenant,
+                                                      std::span<const FetchEntry> entries) = 0;
+  virtual Answer<std::vector<OffsetEntryAnswer>> offsets(const std::string& tenant,
+                                                         std::span<const OffsetEntry> entries) = 0;
+  // Partitions that were written since a given time, a page per entry. Reads memory only.
+  virtual ChangedAnswer changed(const std::string& tenant, std::span<const ChangedEntry> entries) = 0;
+  // KV rows, timers, streams, switches and quotas.
+  virtual const StateReads& state() const = 0;
+
+  // Calls `wake` once, on any thread, after the next append to one of `queues`, unless cancelled first.
+  using WaitId = std::uint64_t;
+  virtual WaitId on_append(const std::string& tenant, std::vector<std::string> queues,
+                           UniqueFunction<void()> wake) = 0;
+  virtual void cancel_wait(WaitId id) = 0;
+
+  // Calls `done` once reads include every write that was acknowledged before this call. Errors: as
+  // WriteService::submit().
+  virtual void barrier(Callback<void> done) = 0;
+
+  // Runs `work` on the reader threads, which pops also use. It may block on the disk.
+  virtual void post(UniqueFunction<void()> work) = 0;
+};
+
+}  // namespace queen::broker

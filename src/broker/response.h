@@ -1,0 +1,48 @@
+// Types that the responses of all broker interfaces share.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/ids.h"
+#include "base/result.h"
+#include "base/unique_function.h"
+
+namespace queen::broker {
+
+// Why a request failed. api/errors.cc maps the code to an HTTP status.
+struct Refusal {
+  std::string code;  // retry, timeout, storage_full, overloaded, internal, bad_request, name_too_long …
+  std::string error;
+};
+template <class T>
+using Answer = tl::expected<T, Refusal>;
+
+// Runs exactly once, on a broker thread or, for a request that is rejected at once, on the caller's. It must
+// not block.
+template <class T>
+using Callback = UniqueFunction<void(Answer<T>)>;
+
+// One message as readers get it; views borrow from the answer's buffers.
+struct Message {
+  std::uint64_t offset = 0;
+  std::int64_t ts_us = 0;
+  Uuid id;
+  std::string_view transaction_id;
+  std::optional<Uuid> trace_id;
+  std::optional<std::string_view> producer_sub;
+  bool null_payload = false;
+  bool encrypted = false;    // stored encrypted and not decrypted here
+  std::string_view payload;  // JSON text as the producer wrote it; the envelope while `encrypted`
+  bool sealed = false;       // stored encrypted, whether or not it was decrypted here (EN-11)
+};
+struct Messages {
+  std::vector<Message> messages;
+  std::vector<std::shared_ptr<const Bytes>> buffers;
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,51 @@
+// A node's storage and threads, in memory and in virtual time, without the parts that use them.
+#pragma once
+
+#include <gtest/gtest.h>
+
+#include "broker/node_context.h"
+#include "broker/pipeline/submit.h"
+#include "broker/placement.h"
+#include "disk/ram_disk.h"
+
+namespace queen::broker::testing {
+
+class NodeContextFixture : public ::testing::Test, private Executors {
+ protected:
+  struct Submitted {
+    machine::Command command;
+    Callback<machine::Outcome> done;
+  };
+
+  ManualExecutor& timers() { return static_cast<ManualExecutor&>(*threads_.timers); }
+
+  ManualClock clock_;
+  SeededRandom random_{1};
+  Settings settings_;
+  disk::RamDisk disk_;
+  store::Store store_;
+  NodeThreads threads_{*this};
+  std::unique_ptr<store::CheckpointFile> checkpoint_ = store::make_memory_checkpoint();
+  std::unique_ptr<qlog::QueueLogs> logs_ = open_logs();
+  NodeContext node_{
+      settings_, store_, *checkpoint_, *logs_, threads_, disk_, clock_, random_, Logger(null_log(), "test")};
+  std::deque<Submitted> submitted_;
+  Submit submit_ = [this](machine::Command command, Callback<machine::Outcome> done) {
+    submitted_.push_back({std::move(command), std::move(done)});
+  };
+
+ private:
+  std::unique_ptr<Executor> thread(std::string) final { return std::make_unique<ManualExecutor>(clock_); }
+  std::unique_ptr<Pool> pool(std::string name, std::size_t) final {
+    return std::make_unique<ThreadPool>(std::move(name), 1);
+  }
+  std::unique_ptr<qlog::QueueLogs> open_logs() {
+    qlog::Options options;
+    options.directory = "/qlog";
+    return qlog::QueueLogs::open(disk_, *threads_.readers, options, {}, appends_of_entry(),
+                                 Logger(null_log(), "test"))
+        .value();
+  }
+};
+
+}  // namespace queen::broker::testing

@@ -1,0 +1,85 @@
+// The broker's interface for requests that change state.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "broker/response.h"
+#include "machine/commands.h"
+
+namespace queen::broker {
+
+struct PopPart {
+  machine::PopClaim claim;
+  Messages messages;
+};
+struct PopAnswer {
+  std::vector<PopPart> parts;
+  bool conflation = false, conflation_conflict = false;
+  std::uint32_t batch = 0, partitions_max = 0;
+};
+
+struct PushItemAnswer {
+  enum class Status : std::uint8_t { queued, duplicate, error };
+  Status status = Status::queued;
+  std::optional<Uuid>
+      message_id;  // duplicates: the original's, nothing when its frame is gone; else as sent with the item
+  std::uint64_t offset = 0;
+};
+struct PushAnswer {
+  std::vector<std::vector<PushItemAnswer>> batches;  // aligned with the command's batches and items
+};
+
+// Of a group's cursors, on one queue or on all of the tenant's.
+struct GroupDeletion {
+  std::string group;
+  std::optional<std::string> queue;
+  bool keep_registration = false;
+};
+struct GroupDeleted {
+  std::uint64_t cursors = 0;
+  std::vector<std::string> queues;  // where the group had a cursor or a registration
+};
+
+// Thread-safe; no call blocks. A successful response means that the change is durable and visible to reads on
+// this node. After `timeout` or `outcome_unknown` the change may have been made. After Broker::stop() every
+// call fails with `retry`.
+class WriteService {
+ public:
+  virtual ~WriteService() = default;
+
+  // Runs any command that has no method of its own. Deletions, seeks and subscription changes take several
+  // log entries: after an error the completed steps remain, and repeating the request continues it.
+  virtual void submit(machine::Command command, Callback<machine::Outcome> done) = 0;
+
+  // Runs a PushCommand, which is atomic for each partition but not across partitions.
+  virtual void push(machine::Command command, Callback<PushAnswer> done) = 0;
+
+  // Runs an AckCommand or a TransactionCommand, after reading the messages that it may dead-letter.
+  virtual void ack(machine::Command command, Callback<machine::Outcome> done) = 0;
+
+  // Leases messages and reads them. With `wait`, it waits for messages until shortly before the deadline. A
+  // response without parts means that there were none. A lease ends before a message that cannot be read.
+  using PopId = std::uint64_t;
+  virtual PopId pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
+                    Callback<PopAnswer> done) = 0;
+  // Ends a pop whose client has disconnected, and releases what it has leased. Its callback still runs.
+  virtual void cancel_pop(PopId id) = 0;
+  // Releases the leases of a response that was not delivered. The delivery attempt is not counted.
+  virtual void hand_back(const std::string& tenant, const std::string& group, Uuid lease_id,
+                         const PopAnswer& answer) = 0;
+
+  // Deletes a group's cursors in steps, as submit() does. Messages and dead letters remain.
+  virtual void delete_group(std::string tenant, GroupDeletion deletion, Callback<GroupDeleted> done) = 0;
+
+  // The settings that callers need to prepare a command.
+  struct Options {
+    std::uint64_t entry_bytes_max = 0;
+    int zstd_level = 0;
+  };
+  virtual Options options() const = 0;
+};
+
+}  // namespace queen::broker
