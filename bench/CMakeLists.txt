@@ -1,9 +1,12 @@
 # The programs that scripts/bench runs.
 add_custom_target(benchmarks)
 
+add_library(bench_support STATIC command_line.cc driver.cc requests.cc)
+target_link_libraries(bench_support PUBLIC fmt::fmt PRIVATE CLI11::CLI11)
+
 function(queen_add_benchmark name)
   add_executable(${name} ${name}.cc)
-  target_link_libraries(${name} PRIVATE fmt::fmt Threads::Threads ${ARGN})
+  target_link_libraries(${name} PRIVATE bench_support Threads::Threads ${ARGN})
   add_dependencies(benchmarks ${name})
 endfunction()
 

@@ -1,9 +1,7 @@
-// The storage engine alone, without HTTP: append rate, recovery, replay, reads of old offsets.
-//   engine_bench append  DIRECTORY SECONDS     1 KiB records through the replicator, as fast as they become
-//   durable engine_bench recover DIRECTORY MIB         planned pushes; then the logs are opened and replayed
-//   from entry 1 engine_bench read    DIRECTORY MIB         a log of that size; then 100 records at random
-//   offsets
-// One JSON line on stdout. DIRECTORY must be empty; it is left as it is.
+// Measures the storage engine in process, without HTTP:
+//   append   durable 1 KiB records through the replicator
+//   recover  writes a log of pushes, then opens it and replays it from the first entry
+//   read     writes a log, then reads 100 records at a time at random offsets
 #include <fmt/format.h>
 
 #include <chrono>
@@ -18,6 +16,7 @@
 
 #include "base/pool.h"
 #include "broker/placement.h"
+#include "command_line.h"
 #include "machine/apply.h"
 #include "machine/planner.h"
 #include "qlog/compressor_pool.h"
@@ -26,6 +25,7 @@
 namespace {
 
 using namespace queen;
+using namespace queen::bench;
 
 constexpr std::uint64_t kMiB = 1ULL << 20;
 constexpr std::size_t kRecordPayload = 1024;
@@ -35,12 +35,8 @@ double seconds_since(std::chrono::steady_clock::time_point start) {
   return std::chrono::duration<double>(std::chrono::steady_clock::now() - start).count();
 }
 
-[[noreturn]] void fail(const std::string& what) {
-  fmt::print(stderr, "engine_bench: {}\n", what);
-  std::exit(1);
-}
 template <class T>
-T must(Result<T> result) {
+T value_or_exit(Result<T> result) {
   if (!result) fail(result.error().what);
   if constexpr (!std::is_void_v<T>) return std::move(*result);
 }
@@ -56,7 +52,7 @@ std::uint64_t read_calls() {
   return 0;
 }
 
-Bytes noise(std::size_t bytes, std::mt19937_64& random) {
+Bytes random_bytes(std::size_t bytes, std::mt19937_64& random) {
   Bytes out(bytes, '\0');
   for (char& c : out) c = static_cast<char>(random());
   return out;
@@ -70,20 +66,19 @@ qlog::Options options_of(const std::string& directory) {
 
 std::unique_ptr<qlog::QueueLogs> open_logs(disk::Disk& disk, qlog::ParallelRunner& runner,
                                            const std::string& directory) {
-  return must(qlog::QueueLogs::open(disk, runner, options_of(directory), {}, broker::appends_of_entry(),
-                                    Logger(null_log(), "bench")));
+  return value_or_exit(qlog::QueueLogs::open(disk, runner, options_of(directory), {},
+                                             broker::appends_of_entry(), Logger(null_log(), "bench")));
 }
 
-// Keeps a bounded number of bytes on their way through a replicator.
-class Pump {
+// Keeps a bounded number of bytes in flight in a replicator.
+class Proposer {
  public:
-  explicit Pump(qlog::QueueLogs& logs) {
+  explicit Proposer(qlog::QueueLogs& logs) {
     replica::Events events;
     events.on_committed = [this](std::vector<replica::Committed> entries) {
       std::lock_guard lock(mutex_);
       for (const auto& entry : entries) {
         in_flight_ -= entry.proposal->bytes;
-        bytes_ += entry.proposal->bytes;
       }
       committed_ += entries.size();
       wake_.notify_one();
@@ -93,14 +88,14 @@ class Pump {
     replicator_ = replica::local_replicator()({logs, EntryIndex{logs.recovery().last_index + 1}, writer_,
                                                syncer_, std::move(events), Logger(null_log(), "bench")});
   }
-  ~Pump() { replicator_->stop(); }
-  void put(std::shared_ptr<replica::Proposal> proposal) {
+  ~Proposer() { replicator_->stop(); }
+  void propose(std::shared_ptr<replica::Proposal> proposal) {
     {
       std::unique_lock lock(mutex_);
       wake_.wait(lock, [this] { return in_flight_ < kInFlightMax; });
       in_flight_ += proposal->bytes;
     }
-    must(replicator_->propose(std::move(proposal)));
+    value_or_exit(replicator_->propose(std::move(proposal)));
   }
   void drain() {
     std::unique_lock lock(mutex_);
@@ -115,7 +110,7 @@ class Pump {
   static constexpr std::uint64_t kInFlightMax = 16 * kMiB;
   std::mutex mutex_;
   std::condition_variable wake_;
-  std::uint64_t in_flight_ = 0, bytes_ = 0, committed_ = 0;
+  std::uint64_t in_flight_ = 0, committed_ = 0;
   SystemClock clock_;
   ThreadExecutor writer_{"queen-writer", clock_}, syncer_{"queen-syncer", clock_};
   std::unique_ptr<replica::Replicator> replicator_;
@@ -128,21 +123,21 @@ class Source {
       : per_append_(per_append), log_(layout.of_queue(kTenant, "bench")) {
     std::mt19937_64 random(1);
     for (std::size_t i = 0; i < per_append; ++i) {
-      const Bytes payload = noise(kRecordPayload, random);
+      const Bytes payload = random_bytes(kRecordPayload, random);
       qlog::MessageFrame frame;
       frame.transaction_id = "0123456789abcdef";
       frame.payload = payload;
       qlog::append_frame(frames_, frame);
     }
-    hashes_ = noise(16 * per_append, random);
-    entry_ = noise(180, random);
+    hashes_ = random_bytes(16 * per_append, random);
+    entry_ = random_bytes(180, random);
   }
   std::shared_ptr<replica::Proposal> next() {
     auto proposal = std::make_shared<replica::Proposal>();
-    proposal->now_us = static_cast<std::int64_t>(++made_);
+    proposal->now_us = static_cast<std::int64_t>(++proposals_);
     proposal->entry = entry_;
     proposal->messages.push_back({log_, Pid{1}, next_, static_cast<std::uint32_t>(per_append_),
-                                  static_cast<std::int64_t>(made_), hashes_, frames_, false});
+                                  static_cast<std::int64_t>(proposals_), hashes_, frames_, false});
     proposal->touched = {log_};
     proposal->bytes = entry_.size() + hashes_.size() + frames_.size();
     next_ += per_append_;
@@ -155,7 +150,7 @@ class Source {
   std::size_t per_append_;
   LogId log_;
   Bytes frames_, hashes_, entry_;
-  std::uint64_t next_ = 0, made_ = 0;
+  std::uint64_t next_ = 0, proposals_ = 0;
 };
 
 void append(const std::string& directory, double seconds) {
@@ -166,18 +161,18 @@ void append(const std::string& directory, double seconds) {
   const auto start = std::chrono::steady_clock::now();
   std::uint64_t records = 0;
   {
-    Pump pump(*logs);
-    while (seconds_since(start) < seconds) pump.put(source.next());
-    pump.drain();
-    records = pump.committed();
+    Proposer proposer(*logs);
+    while (seconds_since(start) < seconds) proposer.propose(source.next());
+    proposer.drain();
+    records = proposer.committed();
   }
-  const double passed = seconds_since(start);
-  must(logs->close());
-  fmt::print("{{\"records_per_s\":{:.0f},\"mib_per_s\":{:.1f}}}\n", static_cast<double>(records) / passed,
-             static_cast<double>(logs->bytes_on_disk()) / passed / kMiB);
+  const double elapsed = seconds_since(start);
+  value_or_exit(logs->close());
+  fmt::print("{{\"records_per_s\":{:.0f},\"mib_per_s\":{:.1f}}}\n", static_cast<double>(records) / elapsed,
+             static_cast<double>(logs->bytes_on_disk()) / elapsed / kMiB);
 }
 
-// What a client of the benchmark would send: ten JSON messages of a kilobyte for one of 1,000 partitions.
+// A typical push: ten JSON messages of a kilobyte for one of 1,000 partitions.
 machine::Command push_command(std::uint64_t number, std::mt19937_64& random) {
   constexpr std::size_t kItems = 10;
   machine::PushBatch batch;
@@ -212,7 +207,7 @@ std::uint64_t write_planned(disk::Disk& disk, const std::string& directory, std:
   qlog::CompressorPool compressors;
   const broker::LogExists exists = [&](LogId log) { return logs->exists(log); };
   const broker::Placing placing{logs->layout(), store, exists};
-  Pump pump(*logs);
+  Proposer proposer(*logs);
   std::mt19937_64 random(7);
   constexpr std::size_t kPushesPerEntry = 16;
   std::int64_t now = 1'800'000'000'000'000;
@@ -225,12 +220,13 @@ std::uint64_t write_planned(disk::Disk& disk, const std::string& directory, std:
     for (const auto& command : commands) views.push_back(&command);
     auto planned = planner.plan(views, EntryIndex{index}, now += 1000);
     const auto entry = std::make_shared<const machine::Entry>(std::move(*planned.entry));
-    pump.put(broker::make_proposal(entry, broker::compress_unsettled(*entry, compressors, 1), placing));
-    must(machine::apply_entry(store, EntryIndex{index}, 0, *entry));
+    proposer.propose(
+        broker::make_proposal(entry, broker::compress_unsettled(*entry, compressors, 1), placing));
+    value_or_exit(machine::apply_entry(store, EntryIndex{index}, 0, *entry));
     planner.applied(EntryIndex{index});
     messages += kPushesPerEntry * 10;
   }
-  pump.drain();
+  proposer.drain();
   return messages;
 }
 
@@ -243,7 +239,7 @@ void recover(const std::string& directory, std::uint64_t mib) {
   const double scanned = seconds_since(start);
   store::Store store;
   const auto replay_start = std::chrono::steady_clock::now();
-  must(logs->replay([&](const qlog::RecoveredEntry& recovered) -> Status {
+  value_or_exit(logs->replay([&](const qlog::RecoveredEntry& recovered) -> Status {
     auto entry = machine::decode_entry(recovered.entry);
     if (!entry) return std::move(entry).error();
     auto applied = machine::apply_entry(store, recovered.index, recovered.term, *entry);
@@ -268,46 +264,48 @@ void read(const std::string& directory, std::uint64_t mib) {
   const auto logs = open_logs(*disk, pool, directory);
   Source source(kPerAppend, logs->layout());
   {
-    Pump pump(*logs);
+    Proposer proposer(*logs);
     while (logs->bytes_on_disk() < mib * kMiB)
-      for (int i = 0; i < 64; ++i) pump.put(source.next());
-    pump.drain();
+      for (int i = 0; i < 64; ++i) proposer.propose(source.next());
+    proposer.drain();
   }
   std::mt19937_64 random(3);
-  const auto one = [&] {
+  const auto read_once = [&] {
     const std::uint64_t from = random() % (source.messages() - kWanted);
-    const auto batch = must(logs->read(source.log(), Pid{1}, from, {source.messages(), kWanted, 64 * kMiB}));
-    if (batch.messages.size() != kWanted || batch.messages.front().offset != from) fail("a read came short");
+    const auto batch =
+        value_or_exit(logs->read(source.log(), Pid{1}, from, {source.messages(), kWanted, 64 * kMiB}));
+    if (batch.messages.size() != kWanted || batch.messages.front().offset != from)
+      fail("a read returned the wrong records");
   };
-  for (int i = 0; i < kReads; ++i) one();  // files opened, indexes mapped
-  std::vector<double> each;
+  for (int i = 0; i < kReads; ++i) read_once();  // files opened, indexes mapped
+  std::vector<double> latencies;
   const std::uint64_t calls = read_calls();
   for (int i = 0; i < kReads; ++i) {
     const auto start = std::chrono::steady_clock::now();
-    one();
-    each.push_back(seconds_since(start) * 1e6);
+    read_once();
+    latencies.push_back(seconds_since(start) * 1e6);
   }
-  const auto made = static_cast<double>(read_calls() - calls) / kReads;
-  std::sort(each.begin(), each.end());
+  const auto calls_per_read = static_cast<double>(read_calls() - calls) / kReads;
+  std::sort(latencies.begin(), latencies.end());
   const auto files = logs->files().at(source.log()).size();
   fmt::print(
       "{{\"log_mib\":{},\"files\":{},\"records_per_read\":{},\"appends_per_read\":{:.1f},"
       "\"preads_per_read\":{:.2f},\"p50_us\":{:.0f},\"p99_us\":{:.0f}}}\n",
-      logs->bytes_on_disk() / kMiB, files, kWanted, 1.0 * kWanted / kPerAppend + 0.9, made,
-      each[each.size() / 2], each[each.size() * 99 / 100]);
+      logs->bytes_on_disk() / kMiB, files, kWanted, 1.0 * kWanted / kPerAppend + 0.9, calls_per_read,
+      latencies[latencies.size() / 2], latencies[latencies.size() * 99 / 100]);
 }
 
 }  // namespace
 
 int main(int argc, char** argv) {
-  const std::string mode = argc == 4 ? argv[1] : "";
-  if (mode == "append")
-    append(argv[2], std::atof(argv[3]));
-  else if (mode == "recover")
-    recover(argv[2], std::strtoull(argv[3], nullptr, 10));
-  else if (mode == "read")
-    read(argv[2], std::strtoull(argv[3], nullptr, 10));
-  else
-    fail("usage: engine_bench append|recover|read DIRECTORY SECONDS|MIB");
-  return 0;
+  std::string mode, directory;
+  double amount = 0;
+  parse_command_line(argc, argv, "Measures the storage engine and prints one JSON line.",
+                     {{"mode", &mode, "What to measure", 0, {"append", "recover", "read"}},
+                      {"directory", &directory, "An empty directory; it is not cleaned up"},
+                      {"amount", &amount, "Seconds for append, otherwise MiB of log", 0.001}});
+  const auto mib = static_cast<std::uint64_t>(std::ceil(amount));
+  if (mode == "append") append(directory, amount);
+  if (mode == "recover") recover(directory, mib);
+  if (mode == "read") read(directory, mib);
 }

@@ -1,18 +1,14 @@
-"""`scripts/bench messages`: messages end to end over loopback HTTP, beside Redis Streams in the same run.
+"""`scripts/bench messages`: end-to-end throughput over loopback HTTP, compared with Redis Streams in the same run.
 
-Method, printed with the result: one generator (flow_load, one thread, keep-alive, unique transactionIds, 256-byte payloads)
-drives both servers in turn on the same volume. Producers push batches of 100 in a closed loop and rest while more than 50,000
-messages are stored and not acknowledged; consumers pop up to 100 and acknowledge all of them by name in one request. A message
-counts once it is acknowledged. Every answer of both servers is durable: Queen answers after fdatasync and apply, Redis runs with
-`appendfsync always`; there a partition is a stream, and each consumer reads its share of them. One consumer group. The push-only
-rate is of the same run and the same generator, without consumers.
+One generator (flow_load: one thread, keep-alive, unique transactionIds, 256-byte payloads) drives each server on the same volume.
+Producers push batches of 100 in a closed loop and pause while more than 50,000 messages are unacknowledged. The consumers of one
+group pop up to 100 messages and acknowledge each by id in one request. Only acknowledged messages count, except in the push-only run.
+Queen responds after fdatasync and apply. Redis runs with `appendfsync always` and one stream per partition, divided among the consumers.
 """
 
 import argparse
-import json
 import pathlib
 import shutil
-import subprocess
 import sys
 import tempfile
 import threading
@@ -25,19 +21,10 @@ from servers import BUILD
 MANY_POLLS = 1000
 
 
-def flow(server: servers.Server, protocol: str, seconds: float, **options: int) -> dict:
-    words = [word for name, value in options.items() for word in (f"--{name}", str(value))]
-    done = subprocess.run([BUILD / "flow_load", "--protocol", protocol, "--port", str(server.port), "--seconds", str(seconds), *words],
-                          capture_output=True, text=True)
-    if done.returncode != 0:
-        raise SystemExit(f"flow_load failed: {done.stdout} {done.stderr}")
-    return json.loads(done.stdout)
-
-
 def run(server_of, protocol: str, seconds: float, **options: int) -> dict:
     with server_of as server:
         cpu = server.cpu_seconds()
-        result = flow(server, protocol, seconds, **options)
+        result = servers.run_program("flow_load", protocol=protocol, port=server.port, seconds=seconds, **options)
         messages = max(result["consumed"] or result["pushed"], 1)
         result["cpu_us"] = (server.cpu_seconds() - cpu) * 1e6 / messages
         return result
@@ -80,7 +67,7 @@ def main() -> int:
         redis_many = run(servers.redis(work), "redis", seconds, partitions=1000, **both)
         show("Redis Streams, 1,000 streams", redis_many)
         push_only = run(servers.queen(work), "queen", seconds, producers=8, consumers=0, partitions=8, window=2_000_000_000)
-        show("Queen, pushes alone, 8 partitions", push_only)
+        show("Queen, push only, 8 partitions", push_only)
         eight = run(servers.queen(work), "queen", seconds, partitions=8, **both)
         show("Queen, 8 partitions", eight)
         one = run(servers.queen(work), "queen", seconds, partitions=1, **both)
@@ -93,13 +80,13 @@ def main() -> int:
         print(f"  At 1,000 messages/s: {paced['full_pops']} pops of 100 messages, p50 {paced['pop_p50_us'] / 1000:.2f} ms, "
               f"p99 {paced['pop_p99_us'] / 1000:.2f} ms")
         idle = idle_polls(work, 10)
-        print(f"  {MANY_POLLS} long polls that wait: {idle:.2f}% of one core")
+        print(f"  {MANY_POLLS} idle long polls: {idle:.2f}% of one core")
     finally:
         shutil.rmtree(work, ignore_errors=True)
-    missed = servers.judge([
+    missed = servers.check_goals([
         ("end to end over Redis Streams, 8 partitions", eight["consumed_per_s"] / redis_one["consumed_per_s"], ">=", 2.0),
         ("end to end over Redis Streams, 1,000 partitions", thousand["consumed_per_s"] / redis_many["consumed_per_s"], ">=", 2.0),
-        ("end to end over pushes alone", eight["consumed_per_s"] / push_only["pushed_per_s"], ">=", 0.6),
+        ("end to end over push only", eight["consumed_per_s"] / push_only["pushed_per_s"], ">=", 0.6),
         ("1,000 partitions over one", thousand["consumed_per_s"] / one["consumed_per_s"], ">=", 0.7),
         ("100,000 partitions over one", most["consumed_per_s"] / one["consumed_per_s"], ">=", 0.5),
         ("pop of 100 messages, p99 (ms)", paced["pop_p99_us"] / 1000, "<=", 3.0),

@@ -1,9 +1,8 @@
-"""`scripts/bench push`: durable pushes over loopback HTTP, beside the disk's own rates and Redis Streams in the same run.
+"""`scripts/bench push`: durable pushes over loopback HTTP, compared with the raw disk and Redis Streams in the same run.
 
-Method, printed with the result: one generator (push_load, one thread, closed loop, keep-alive, unique transactionIds)
-drives both servers in turn on the same volume. Every answer is durable: Queen answers after fdatasync and apply, Redis
-runs with `appendfsync always`. CPU is user + system time of the broker's process over the run. Disk bytes are the length
-of its queue log files. Messages per fdatasync come from the groups that the broker counts itself (its `log_totals` line).
+One generator (push_load: one thread, closed loop, keep-alive, unique transactionIds) drives each server on the same volume.
+Queen responds after fdatasync and apply; Redis runs with `appendfsync always`. CPU is the server's user and system time.
+Disk bytes are the size of the queue log files. Messages per fdatasync come from the broker's `log_totals` log line.
 """
 
 import argparse
@@ -13,7 +12,6 @@ import pathlib
 import re
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 import urllib.request
@@ -22,16 +20,12 @@ import servers
 from servers import BUILD
 
 PAYLOAD = 256
-ID_BYTES = 16 + 16  # the transactionId that is sent, and the message id that the broker mints
+ID_BYTES = 16 + 16  # the transactionId that is sent, and the message id that the broker generates
 
 
 def load(protocol: str, port: int, connections: int, batch: int, seconds: float) -> dict:
-    done = subprocess.run([BUILD / "push_load", "--protocol", protocol, "--port", str(port), "--connections", str(connections),
-                           "--batch", str(batch), "--payload", str(PAYLOAD), "--seconds", str(seconds)],
-                          capture_output=True, text=True)
-    if done.returncode != 0:
-        raise SystemExit(f"push_load failed: {done.stdout} {done.stderr}")
-    return json.loads(done.stdout)
+    return servers.run_program("push_load", protocol=protocol, port=port, connections=connections, batch=batch,
+                               payload=PAYLOAD, seconds=seconds)
 
 
 def log_bytes(directory: pathlib.Path) -> int:
@@ -40,16 +34,16 @@ def log_bytes(directory: pathlib.Path) -> int:
 
 def run_queen(work: pathlib.Path, connections: int, batch: int, seconds: float) -> dict:
     with open(work / "queen.log", "w+") as log, servers.queen(work, log) as server:
-        load("queen", server.port, connections, batch, 1)  # partitions made, threads started
+        load("queen", server.port, connections, batch, 1)  # warm-up
         bytes_before, cpu_before = log_bytes(server.directory), server.cpu_seconds()
         result = load("queen", server.port, connections, batch, seconds)
         result["cpu_us_per_message"] = (server.cpu_seconds() - cpu_before) * 1e6 / result["messages"]
         result["rss_mib"] = server.rss_mib()
-        with urllib.request.urlopen(f"http://127.0.0.1:{server.port}/api/v1/resources/queues") as answer:
-            result["stored"] = json.load(answer)["queues"][0]["messages"]["total"]
+        with urllib.request.urlopen(f"http://127.0.0.1:{server.port}/api/v1/resources/queues") as response:
+            result["stored"] = json.load(response)["queues"][0]["messages"]["total"]
         server.process.send_signal(signal.SIGTERM)
         server.process.wait(60)
-        # After a clean stop the zeros that were written ahead are cut off.
+        # After a clean stop the preallocated space is truncated.
         result["disk_bytes_per_message"] = (log_bytes(server.directory) - bytes_before) / result["messages"]
         log.seek(0)
         totals = re.search(r"log_totals groups=(\d+) entries=(\d+) messages=(\d+) syncs=(\d+)", log.read())
@@ -83,7 +77,7 @@ def main() -> int:
     print(__doc__)
     work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
     try:
-        disk = json.loads(subprocess.run([BUILD / "disk_probe", work, "2"], capture_output=True, text=True, check=True).stdout)
+        disk = servers.run_program("disk_probe", work, 2)
         print(f"This machine: {os.cpu_count()} cores; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s; "
               f"1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s")
         redis = run_redis(work, 16, 100, options.seconds)
@@ -92,7 +86,7 @@ def main() -> int:
         show("Queen: 16 connections, batches of 100, 256-byte payloads", batches)
         singles = run_queen(work, 64, 1, options.seconds)
         show("Queen: 64 connections, single pushes, 256-byte payloads", singles)
-        disk_after = json.loads(subprocess.run([BUILD / "disk_probe", work, "2"], capture_output=True, text=True, check=True).stdout)
+        disk_after = servers.run_program("disk_probe", work, 2)
         print(f"\nThe disk again, after the runs: fdatasync {disk_after['fdatasync_per_s']:,}/s; {disk_after['write_mib_per_s']:.0f} MiB/s")
     finally:
         shutil.rmtree(work, ignore_errors=True)
@@ -105,8 +99,8 @@ def main() -> int:
     ]
     print("\nAgainst the limits of this machine in this run")
     print(f"  log written at {log_mib_per_s:.0f} MiB/s, {100 * log_mib_per_s / disk['write_mib_per_s']:.0f}% of the disk's durable 1 MiB appends")
-    print(f"  single pushes {singles['messages_per_s'] / disk['fdatasync_per_s']:.1f} per fdatasync that the disk can do alone")
-    missed = servers.judge(goals)
+    print(f"  single pushes {singles['messages_per_s'] / disk['fdatasync_per_s']:.1f} times the raw fdatasync rate")
+    missed = servers.check_goals(goals)
     return 1 if missed and options.check else 0
 
 

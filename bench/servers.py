@@ -1,6 +1,7 @@
-"""What the benchmarks share: servers on free ports, their CPU and memory, and how figures and goals are printed."""
+"""Shared by the benchmarks: starting servers, running load generators and checking goals."""
 
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -12,6 +13,15 @@ import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 BUILD = ROOT / "build/release"
+
+
+def run_program(name: str, *arguments, **options) -> dict:
+    """Runs a benchmark program and returns the JSON that it prints."""
+    flags = [f"--{option.replace('_', '-')}={value}" for option, value in options.items()]
+    done = subprocess.run([BUILD / name, *map(str, arguments), *flags], capture_output=True, text=True)
+    if done.returncode != 0:
+        raise SystemExit(f"{name} failed: {done.stdout} {done.stderr}")
+    return json.loads(done.stdout)
 
 
 def free_port() -> int:
@@ -35,8 +45,8 @@ def wait_until(ready, port: int) -> None:
 
 def healthy(port: int) -> bool:
     try:
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/health", timeout=5) as answer:
-            return answer.status == 200
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/health", timeout=5) as response:
+            return response.status == 200
     except OSError:
         return False
 
@@ -57,7 +67,7 @@ class Server:
 
 
 @contextlib.contextmanager
-def served(command: list, port: int, directory: pathlib.Path, log, ready, **options):
+def running(command: list, port: int, directory: pathlib.Path, log, ready, **options):
     process = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT, **options)
     try:
         wait_until(ready, port)
@@ -69,28 +79,28 @@ def served(command: list, port: int, directory: pathlib.Path, log, ready, **opti
 
 
 def queen(work: pathlib.Path, log=subprocess.DEVNULL, **settings: str):
-    """Queen on an empty directory, as it is set up by default, on this machine alone."""
+    """Queen with default settings and an empty directory, listening on loopback."""
     port, directory = free_port(), work / "queen"
     environment = {**{k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}, "PORT": str(port),
                    "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(directory), "QUEEN_RAFT_DISK_HIGH_PCT": "100", **settings}
-    return served([BUILD / "queen"], port, directory, log, healthy, env=environment)
+    return running([BUILD / "queen"], port, directory, log, healthy, env=environment)
 
 
 def redis(work: pathlib.Path):
-    """Redis whose every answer is durable."""
+    """Redis, syncing every write before it responds."""
     port, directory = free_port(), work / "redis"
     directory.mkdir(exist_ok=True)
-    return served(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", str(directory), "--appendonly", "yes",
+    return running(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", str(directory), "--appendonly", "yes",
                    "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0"],
                   port, directory, subprocess.DEVNULL, listens)
 
 
-def judge(goals: list[tuple[str, float, str, float]]) -> int:
-    """Prints each goal with its figure; how many were missed."""
+def check_goals(goals: list[tuple[str, float, str, float]]) -> int:
+    """Prints each goal with its measurement and returns the number missed."""
     print("\nGoals")
     missed = 0
     for name, value, relation, limit in goals:
-        held = value <= limit if relation == "<=" else value >= limit
-        missed += not held
-        print(f"  {'ok    ' if held else 'MISSED'} {name}: {value:.2f} ({relation} {limit})")
+        met = value <= limit if relation == "<=" else value >= limit
+        missed += not met
+        print(f"  {'ok    ' if met else 'MISSED'} {name}: {value:.2f} ({relation} {limit})")
     return missed

@@ -1,14 +1,13 @@
-"""`scripts/bench sink`: the lake's encoders beside the codec, and the sink of a node between its log and a bucket, in one run.
+"""`scripts/bench sink`: the lake encoders compared with plain zstd, and the S3 sink of a running broker.
 
-Method. Encoders: lake_bench gives 300,000 records of 256 B JSON to each writer on one thread; rates are bytes of the JSONL text over
-CPU time of that thread, the best of --rounds; beside them ZSTD_compress, level 3, of the same text in the same process, in turns, and
-`zstd -b3` of that text in a file (which counts elapsed time). Node: the real program and an S3 server that checks signatures, both on
-127.0.0.1. Backlog: --records messages with the same payloads are pushed without the sink, 500 to a push; the node is started anew with
-the sink, `earliest`, QUEEN_S3_MEMORY_MB=--memory-mb and windows of QUEEN_S3_TARGET_MB=--target-mb; the rate is from that start until
-the last record is committed; CPU is that of the threads named queen-s3 and of the whole process. Memory: how far the resident set rises
-above that of the same node at rest (same log, no sink); one object is the largest in the bucket. Idle partitions: 10,000 with one
-message each, shipped; then the calls that queen_s3_fetch_calls_total counts in --idle-seconds. Latency: closed loop of 8 connections, pushes of 10
-messages, runs with and without the sink in turn, windows of 1 s, medians of the p99. The S3 server takes CPU of the same machine.
+Encoders: lake_bench encodes 300,000 records of 256 bytes. Rates are JSONL bytes per second of thread CPU time, best of --rounds.
+  The baselines are ZSTD_compress at level 3 in the same process, and `zstd -b3`, which measures elapsed time.
+Backlog: --records messages are pushed in batches of 500, and the broker restarts with the sink enabled. The rate covers the time
+  until the last record is committed. CPU is reported for the queen-s3 threads and for the whole process.
+Memory: peak RSS above that of the idle broker without the sink. The goal allows --memory-mb plus the largest object.
+Idle partitions: the increase of queen_s3_fetch_calls_total over --idle-seconds after exporting 10,000 partitions.
+Latency: 8 connections push batches of 10. Runs with the sink (1 s windows) and without alternate, and the median p99 is reported.
+The S3 server verifies signatures and shares this machine's CPU.
 """
 
 import argparse
@@ -30,10 +29,10 @@ import boto3
 from botocore.config import Config
 
 from push import load
-from servers import BUILD, ROOT, judge
-from storage import MIB, Node, push_partitions, run
+from servers import BUILD, ROOT, check_goals, run_program
+from storage import MIB, Node, push_partitions
 
-PUSH = 500  # messages of one push, and so of one stamp
+PUSH = 500  # messages per push; they share a timestamp
 KINDS = (("jsonl", "zstd"), ("jsonl", "gzip"), ("jsonl", "none"), ("parquet", "zstd"), ("parquet", "snappy"))
 
 
@@ -63,8 +62,8 @@ class Store:
 
 
 def get(node: Node, path: str) -> str:
-    with urllib.request.urlopen(f"http://127.0.0.1:{node.port}{path}", timeout=30) as answer:
-        return answer.read().decode()
+    with urllib.request.urlopen(f"http://127.0.0.1:{node.port}{path}", timeout=30) as response:
+        return response.read().decode()
 
 
 def committed(node: Node) -> int:
@@ -78,7 +77,7 @@ def fetch_calls(node: Node) -> int:
 
 
 def cpu_seconds(node: Node) -> tuple[float, float]:
-    """Of the threads named after the sink, and of the process."""
+    """CPU time of the sink's threads and of the whole process."""
     sink = total = 0.0
     for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir():
         name, fields = (task / "stat").read_text().split("(", 1)[1].rsplit(")", 1)
@@ -98,34 +97,34 @@ def wait_for(what: str, ready, timeout: float = 600) -> None:
 
 def encoders(work: pathlib.Path, rounds: int) -> dict:
     text = work / "records.jsonl"
-    results = {kind: run(BUILD / "lake_bench", *kind, 300_000, rounds, text) for kind in KINDS}
+    results = {kind: run_program("lake_bench", *kind, 300_000, rounds, text_file=text) for kind in KINDS}
     peer = subprocess.run(["zstd", "-b3", "-i2", text], capture_output=True, text=True, check=True)
     peer_line = [line for line in re.split(r"[\r\n]", peer.stdout + peer.stderr) if line.count("MB/s") == 2][-1].split(":", 1)[1]
     print(f"\nEncoders: {results[KINDS[0]]['records']:,} records, {results[KINDS[0]]['text_bytes'] / MIB:.0f} MiB of JSONL")
-    for (form, codec), result in results.items():
-        print(f"  {form + ' ' + codec:15} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
-              f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress beside it {result['codec_mb_per_s']:.0f} MB/s")
+    for (file_format, codec), result in results.items():
+        print(f"  {file_format + ' ' + codec:15} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
+              f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s")
     print(f"  zstd -b3 says {peer_line.strip()}")
     return {kind: result["mb_per_s"] / result["codec_mb_per_s"] for kind, result in results.items()}
 
 
 def push_texts(node: Node, text: pathlib.Path, records: int) -> None:
-    """The payloads of the encoders' text, again and again: each pass is far longer than any codec looks back."""
+    """Pushes the payloads in `text` repeatedly. One pass is far longer than any compression window."""
     payloads = [line.split(',"payload":', 1)[1][:-2] for line in open(text)]
     connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=120)
     for begin in range(0, records, PUSH):
         items = ",".join(f'{{"queue":"readings","partition":"device-{begin // PUSH % 50:04}","payload":{payloads[i % len(payloads)]}}}'
                          for i in range(begin, begin + PUSH))
         connection.request("POST", "/api/v1/push", '{"items":[' + items + "]}", {"Content-Type": "application/json"})
-        answer = connection.getresponse()
-        body = answer.read()
-        if answer.status != 201:
-            raise SystemExit(f"a push answered {answer.status}: {body[:200]}")
+        response = connection.getresponse()
+        body = response.read()
+        if response.status != 201:
+            raise SystemExit(f"a push returned {response.status}: {body[:200]}")
     connection.close()
 
 
 def push_backlog(directory: pathlib.Path, text: pathlib.Path, records: int) -> dict:
-    """Fills a log; the memory of a node that has just started on it and is at rest."""
+    """Fills a log and returns the memory use of an idle node restarted on it."""
     node = Node(directory)
     try:
         push_texts(node, text, records)
@@ -137,11 +136,11 @@ def push_backlog(directory: pathlib.Path, text: pathlib.Path, records: int) -> d
         node.stop(signal.SIGTERM)
 
 
-def backlog(store: Store, records: int, form: str, settings: dict[str, str], directory: pathlib.Path, rest: dict) -> dict:
-    prefix = f"backlog-{form}"
-    # Another sink name: the pointers of the run before stay where they are.
-    node = Node(directory, **store.settings(prefix, QUEEN_S3_SINK=form, QUEEN_S3_FORMAT=form, QUEEN_S3_MAX_WINDOW_MS="2000", **settings))
-    peak = {name: 0 for name in rest}
+def backlog(store: Store, records: int, file_format: str, settings: dict[str, str], directory: pathlib.Path, idle_memory: dict) -> dict:
+    prefix = f"backlog-{file_format}"
+    # A new sink name, so that this run does not resume from the previous run's commit pointers.
+    node = Node(directory, **store.settings(prefix, QUEEN_S3_SINK=file_format, QUEEN_S3_FORMAT=file_format, QUEEN_S3_MAX_WINDOW_MS="2000", **settings))
+    peak = {name: 0 for name in idle_memory}
     try:
         started = time.monotonic()
 
@@ -160,16 +159,16 @@ def backlog(store: Store, records: int, form: str, settings: dict[str, str], dir
         node.stop(signal.SIGTERM)
     sizes = store.object_bytes(prefix)
     return {"seconds": seconds, "sink_cpu": sink_cpu, "cpu": cpu, "objects": len(sizes), "largest": max(sizes),
-            "bytes": sum(sizes), **{name: peak[name] - rest[name] for name in rest}}
+            "bytes": sum(sizes), **{name: peak[name] - idle_memory[name] for name in idle_memory}}
 
 
 def idle(work: pathlib.Path, store: Store, seconds: float) -> int:
-    """Reads of the log in a quiet stretch over 10,000 partitions."""
+    """Counts log reads while 10,000 partitions are idle."""
     directory = work / "idle"
     node = Node(directory, **store.settings("idle", QUEEN_S3_MAX_WINDOW_MS="1000"))
     try:
         push_partitions(node, 0, 10_000)
-        wait_for("shipping 10,000 partitions", lambda: committed(node) == 10_000)
+        wait_for("exporting 10,000 partitions", lambda: committed(node) == 10_000)
         before = fetch_calls(node)
         if before == 0:
             raise SystemExit("queen_s3_fetch_calls_total counts nothing")
@@ -180,7 +179,7 @@ def idle(work: pathlib.Path, store: Store, seconds: float) -> int:
         shutil.rmtree(directory)
 
 
-def p99_us(work: pathlib.Path, seconds: float, shipped: list[int], **settings: str) -> float:
+def p99_us(work: pathlib.Path, seconds: float, exported: list[int], **settings: str) -> float:
     directory = work / "latency"
     node = Node(directory, **settings)
     try:
@@ -190,7 +189,7 @@ def p99_us(work: pathlib.Path, seconds: float, shipped: list[int], **settings: s
         before = committed(node) if settings else 0
         result = load("queen", node.port, 8, 10, seconds)["p99_us"]
         if settings:
-            shipped.append(committed(node) - before)
+            exported.append(committed(node) - before)
         return result
     finally:
         node.stop(signal.SIGKILL)
@@ -198,20 +197,20 @@ def p99_us(work: pathlib.Path, seconds: float, shipped: list[int], **settings: s
 
 
 def latency(work: pathlib.Path, store: Store, seconds: float) -> float:
-    on, off, shipped = [], [], []
-    for turn in range(3):
-        off.append(p99_us(work, seconds, shipped))
-        on.append(p99_us(work, seconds, shipped, **store.settings(f"latency-{turn}", QUEEN_S3_MAX_WINDOW_MS="1000")))
+    on, off, exported = [], [], []
+    for repetition in range(3):
+        off.append(p99_us(work, seconds, exported))
+        on.append(p99_us(work, seconds, exported, **store.settings(f"latency-{repetition}", QUEEN_S3_MAX_WINDOW_MS="1000")))
     print(f"\nPush p99: {statistics.median(on) / 1000:.2f} ms with the sink, {statistics.median(off) / 1000:.2f} ms without (runs: "
           f"{', '.join(f'{x / 1000:.2f}' for x in on)} and {', '.join(f'{x / 1000:.2f}' for x in off)}); "
-          f"records shipped meanwhile: {', '.join(f'{count:,}' for count in shipped)}")
-    if min(shipped) == 0:
-        raise SystemExit("the sink shipped nothing while latency was measured")
+          f"records exported meanwhile: {', '.join(f'{count:,}' for count in exported)}")
+    if min(exported) == 0:
+        raise SystemExit("the sink exported nothing while latency was measured")
     return statistics.median(on) / statistics.median(off)
 
 
-def show_backlog(form: str, records: int, result: dict) -> None:
-    print(f"  {form:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, {256 * records / MIB / result['seconds']:.0f} MiB/s of payload; "
+def show_backlog(file_format: str, records: int, result: dict) -> None:
+    print(f"  {file_format:8} {result['seconds']:.1f} s: {records / result['seconds']:,.0f} records/s, {256 * records / MIB / result['seconds']:.0f} MiB/s of payload; "
           f"CPU per record {1e6 * result['sink_cpu'] / records:.2f} µs in the sink's threads, {1e6 * result['cpu'] / records:.2f} µs in the process; "
           f"{result['objects']} objects, the largest {result['largest'] / MIB:.1f} MiB; RSS grew by {result['VmRSS'] / MIB:.0f} MiB "
           f"(anonymous {result['RssAnon'] / MIB:.0f}, mapped files {result['RssFile'] / MIB:.0f})")
@@ -219,8 +218,8 @@ def show_backlog(form: str, records: int, result: dict) -> None:
 
 def main() -> int:
     arguments = argparse.ArgumentParser()
-    arguments.add_argument("--seconds", type=float, default=8, help="of each latency run")
-    arguments.add_argument("--records", type=int, default=2_000_000, help="of the backlog")
+    arguments.add_argument("--seconds", type=float, default=8, help="duration of each latency run")
+    arguments.add_argument("--records", type=int, default=2_000_000, help="size of the backlog")
     arguments.add_argument("--memory-mb", type=int, default=128)
     arguments.add_argument("--target-mb", type=int, default=64)
     arguments.add_argument("--idle-seconds", type=float, default=60)
@@ -236,14 +235,14 @@ def main() -> int:
         ratios = encoders(work, options.rounds)
         directory = work / "backlog"
         records = options.records // PUSH * PUSH
-        rest = push_backlog(directory, work / "records.jsonl", records)
-        print(f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; at rest "
-              f"{rest['VmRSS'] / MIB:.0f} MiB (anonymous {rest['RssAnon'] / MIB:.0f})")
+        idle_memory = push_backlog(directory, work / "records.jsonl", records)
+        print(f"\nBacklog of {records:,} records, QUEEN_S3_MEMORY_MB={options.memory_mb}, QUEEN_S3_TARGET_MB={options.target_mb}; idle "
+              f"{idle_memory['VmRSS'] / MIB:.0f} MiB (anonymous {idle_memory['RssAnon'] / MIB:.0f})")
         limits = {"QUEEN_S3_MEMORY_MB": str(options.memory_mb), "QUEEN_S3_TARGET_MB": str(options.target_mb)}
-        shipped = {}
-        for form in ("jsonl", "parquet"):
-            shipped[form] = backlog(store, records, form, limits, directory, rest)
-            show_backlog(form, records, shipped[form])
+        exported = {}
+        for file_format in ("jsonl", "parquet"):
+            exported[file_format] = backlog(store, records, file_format, limits, directory, idle_memory)
+            show_backlog(file_format, records, exported[file_format])
         reads = idle(work, store, options.idle_seconds)
         print(f"\n10,000 idle partitions: {reads} reads of the log in {options.idle_seconds:.0f} s")
         ratio = latency(work, store, options.seconds)
@@ -253,12 +252,12 @@ def main() -> int:
     goals = [
         ("JSONL zstd over the codec's own rate", ratios[("jsonl", "zstd")], ">=", 0.7),
         ("Parquet zstd over the codec's own rate", ratios[("parquet", "zstd")], ">=", 0.5),
-        *((f"RSS grown, {form}, over budget and one object", result["VmRSS"] / (options.memory_mb * MIB + result["largest"]), "<=", 1.0)
-          for form, result in shipped.items()),
+        *((f"RSS grown, {file_format}, over budget and one object", result["VmRSS"] / (options.memory_mb * MIB + result["largest"]), "<=", 1.0)
+          for file_format, result in exported.items()),
         ("reads of idle partitions", reads, "<=", 0),
         ("p99 with the sink over without", ratio, "<=", 1.3),
     ]
-    missed = judge(goals)
+    missed = check_goals(goals)
     return 1 if missed and options.check else 0
 
 

@@ -1,11 +1,10 @@
-"""`scripts/bench state`: KV, timers and transactions over loopback HTTP, beside pushes in the same run.
+"""`scripts/bench state`: KV, timers and transactions over loopback HTTP, compared with pushes in the same run.
 
-Method, printed with the result: one generator (state_load, one thread, closed loop, keep-alive) drives a server on an empty directory
-for each figure. Every answer is durable. KV: batches of 100 puts from 16 connections, a key of 20 and a value of 80 bytes, forever, over
-100,000 and over 1,000,000 keys; beside it pushes of 100-byte payloads in batches of 100. Transactions: 64 connections, each of one ack,
-one push and one KV put; beside them single pushes from 64 connections. Timers: 1,000,000 are scheduled for an hour later, and what
-the process grew by is divided by their number; then timers come due at 10,000 a second for ten seconds while nothing else runs, and each
-message that they became is fetched: its stamp less the time it was scheduled for is how late it fired.
+One generator (state_load: one thread, closed loop, keep-alive) drives a fresh server for each measurement. All writes are durable.
+KV: 16 connections put batches of 100 (20-byte keys, 80-byte values, no expiry). The baseline pushes batches of 100-byte payloads.
+Transactions: 64 connections; one ack, one push and one KV put each. The baseline is single pushes from 64 connections.
+Timer memory: RSS growth per timer after scheduling 1,000,000 timers an hour ahead.
+Timer lateness: message timestamp minus due time, with 10,000 timers due per second for ten seconds on an otherwise idle server.
 """
 
 import argparse
@@ -13,7 +12,6 @@ import datetime
 import json
 import pathlib
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
@@ -26,20 +24,16 @@ PENDING = 1_000_000
 FIRE_PER_S, FIRE_SECONDS = 10_000, 10
 LEAD_MS = 20_000  # from the scheduling until the first is due
 PARTITIONS = 100  # of state_load's timers
-# A tenant's calls are bounded by default; here the machine is what is measured.
-UNBOUNDED = {"QUEEN_KV_WRITE_RATE": "1000000", "QUEEN_KV_WRITE_BURST": "1000000"}
+# Raises the default rate limits, which would otherwise cap the result.
+HIGH_RATE_LIMITS = {"QUEEN_KV_WRITE_RATE": "1000000", "QUEEN_KV_WRITE_BURST": "1000000"}
 
 
 def load(server: servers.Server, work: str, **options) -> dict:
-    words = [word for name, value in options.items() for word in (f"--{name.replace('_', '-')}", str(value))]
-    done = subprocess.run([BUILD / "state_load", "--work", work, "--port", str(server.port), *words], capture_output=True, text=True)
-    if done.returncode != 0:
-        raise SystemExit(f"state_load failed: {done.stdout} {done.stderr}")
-    return json.loads(done.stdout)
+    return servers.run_program("state_load", work=work, port=server.port, **options)
 
 
 def rate(work: pathlib.Path, kind: str, seconds: float, **options) -> dict:
-    with servers.queen(work, **UNBOUNDED) as server:
+    with servers.queen(work, **HIGH_RATE_LIMITS) as server:
         load(server, kind, seconds=1, queue="warm", **options)
         cpu = server.cpu_seconds()
         result = load(server, kind, seconds=seconds, queue="run", **options)
@@ -54,7 +48,7 @@ def show(title: str, result: dict) -> None:
 
 def pending_bytes(work: pathlib.Path) -> float:
     """What one pending timer costs in RAM."""
-    with servers.queen(work, **UNBOUNDED) as server:
+    with servers.queen(work, **HIGH_RATE_LIMITS) as server:
         load(server, "timers", batch=200, count=1000, delay_ms=3_600_000, seconds=60, queue="warm")
         before = server.rss_mib()
         load(server, "timers", batch=200, count=PENDING, delay_ms=3_600_000, spread_ms=60_000, seconds=600, queue="run")
@@ -62,18 +56,18 @@ def pending_bytes(work: pathlib.Path) -> float:
         return (server.rss_mib() - before) * (1 << 20) / PENDING
 
 
-def ask(server: servers.Server, path: str, body: dict | None = None) -> dict:
+def call_api(server: servers.Server, path: str, body: dict | None = None) -> dict:
     data = json.dumps(body).encode() if body is not None else None
     request = urllib.request.Request(f"http://127.0.0.1:{server.port}{path}", data, {"Content-Type": "application/json"})
-    with urllib.request.urlopen(request) as answer:
-        return json.load(answer)
+    with urllib.request.urlopen(request) as response:
+        return json.load(response)
 
 
 def due_times(server: servers.Server, queue: str) -> dict[str, datetime.datetime]:
     """When each pending timer is due, by the transactionId of its message."""
     out, after = {}, ""
     while after is not None:
-        page = ask(server, f"/api/v1/timers/{queue}?limit=1000&after={after}")
+        page = call_api(server, f"/api/v1/timers/{queue}?limit=1000&after={after}")
         out |= {row["txn"]: datetime.datetime.fromisoformat(row["deliverAt"]) for row in page["rows"]}
         after = page["nextAfter"] if page["truncated"] else None
     return out
@@ -82,7 +76,7 @@ def due_times(server: servers.Server, queue: str) -> dict[str, datetime.datetime
 def messages_of(server: servers.Server, queue: str, partition: str):
     offset = 0
     while True:
-        records = ask(server, "/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": offset, "maxBytes": 8 << 20}]})
+        records = call_api(server, "/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": offset, "maxBytes": 8 << 20}]})
         records = records["entries"][0]["records"]
         if not records:
             return
@@ -93,7 +87,7 @@ def messages_of(server: servers.Server, queue: str, partition: str):
 def lateness_ms(work: pathlib.Path) -> list[float]:
     """How late each timer fired, ascending."""
     count = FIRE_PER_S * FIRE_SECONDS
-    with servers.queen(work, **UNBOUNDED) as server:
+    with servers.queen(work, **HIGH_RATE_LIMITS) as server:
         load(server, "timers", batch=200, count=count, delay_ms=LEAD_MS, spread_ms=FIRE_SECONDS * 1000, seconds=600, queue="run")
         due = due_times(server, "run")
         if len(due) != count:
@@ -132,7 +126,7 @@ def main() -> int:
               f"at most {late[-1]:.1f} ms; earliest {late[0]:.1f} ms")
     finally:
         shutil.rmtree(work, ignore_errors=True)
-    missed = servers.judge([
+    missed = servers.check_goals([
         ("KV puts over pushes", puts["per_s"] / pushes["per_s"], ">=", 0.8),
         ("transactions over single pushes", transactions["per_s"] / singles["per_s"], ">=", 0.5),
         ("RAM of a pending timer (B)", each, "<=", 400.0),

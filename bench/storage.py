@@ -1,12 +1,11 @@
-"""`scripts/bench storage`: the storage engine beside the machine's limits, all in one run.
+"""`scripts/bench storage`: the storage engine, compared with the raw disk in the same run.
 
-Method: the engine's own figures come from engine_bench (the rooms below HTTP, no network); those of the node from the
-real program. Append: records of 1 KiB, one per entry, through the replicator, against the disk's own rate of 1 MiB
-appends each made durable. Recovery: logs of planned pushes (ten JSON messages of 1 KiB each) are opened and scanned on
-one core, then replayed through apply; MiB are those on disk. Reads: a log of --log-gib GiB of 10 messages per append;
-2,000 reads of 100 messages at random offsets; read calls are counted by the kernel. Partitions: one message to each of
---partitions partitions over HTTP; memory is what the node's process grew by, boot is from start to a healthy answer
-after kill -9. Latency: closed loop of 8 connections, runs with and without checkpoints in turn, medians of the p99.
+Append, recovery and reads are measured in process by engine_bench; the idle_memory uses a running broker.
+Append: one 1 KiB record per entry through the replicator. The baseline is 1 MiB appends, each followed by fdatasync.
+Recovery: logs of pushes (ten 1 KiB JSON messages each) are scanned on one core, then replayed. Sizes are bytes on disk.
+Reads: 2,000 reads of 100 messages at random offsets in a --log-gib log with 10 messages per append. The kernel counts the read calls.
+Partitions: RSS growth after one push to each of --partitions partitions, and the time from restart to healthy after kill -9.
+Latency: 8 connections in a closed loop. Runs with and without checkpoints alternate, and the median p99 is reported.
 """
 
 import argparse
@@ -23,23 +22,16 @@ import tempfile
 import time
 
 from push import load
-from servers import BUILD, free_port, judge
+from servers import BUILD, check_goals, free_port, run_program
 
 MIB = 1 << 20
-
-
-def run(*command) -> dict:
-    done = subprocess.run([str(part) for part in command], capture_output=True, text=True)
-    if done.returncode != 0:
-        raise SystemExit(f"{command[0]} failed: {done.stdout} {done.stderr}")
-    return json.loads(done.stdout)
 
 
 def engine(work: pathlib.Path, mode: str, amount) -> dict:
     directory = work / mode
     directory.mkdir()
     try:
-        return run(BUILD / "engine_bench", mode, directory, amount)
+        return run_program("engine_bench", mode, directory, amount)
     finally:
         shutil.rmtree(directory)
 
@@ -83,10 +75,10 @@ def push_partitions(node: Node, first: int, last: int, per_call: int = 5000) -> 
         items = [{"queue": "devices", "partition": f"device-{i:07}", "transactionId": f"{i:016x}", "payload": {"n": i}}
                  for i in range(begin, min(begin + per_call, last))]
         connection.request("POST", "/api/v1/push", json.dumps({"items": items}), {"Content-Type": "application/json"})
-        answer = connection.getresponse()
-        body = answer.read()
-        if answer.status != 201:
-            raise SystemExit(f"a push answered {answer.status}: {body[:200]}")
+        response = connection.getresponse()
+        body = response.read()
+        if response.status != 201:
+            raise SystemExit(f"a push returned {response.status}: {body[:200]}")
     connection.close()
 
 
@@ -100,7 +92,7 @@ def partitions(work: pathlib.Path, count: int) -> dict:
         started = time.monotonic()
         push_partitions(node, 1000, count + 1000)
         seconds = time.monotonic() - started
-        time.sleep(5)  # checkpoints written, overlays forgotten
+        time.sleep(5)  # checkpoints written, overlays released
         after = node.memory()
         node.stop(signal.SIGKILL)
         node = Node(directory)
@@ -135,9 +127,9 @@ def main() -> int:
     print(__doc__)
     work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
     try:
-        disk = run(BUILD / "disk_probe", work, 3)
+        disk = run_program("disk_probe", work, 3)
         append = engine(work, "append", options.seconds)
-        disk_after = run(BUILD / "disk_probe", work, 3)
+        disk_after = run_program("disk_probe", work, 3)
         limit = (disk["write_mib_per_s"] + disk_after["write_mib_per_s"]) / 2
         print(f"This machine: {os.cpu_count()} cores; 1 MiB append + fdatasync {disk['write_mib_per_s']:.0f} MiB/s before and "
               f"{disk_after['write_mib_per_s']:.0f} MiB/s after the append run; 4 KiB append + fdatasync {disk['fdatasync_per_s']:,}/s")
@@ -170,7 +162,7 @@ def main() -> int:
         ("boot with all partitions (s)", many["boot_s"], "<=", 5),
         ("p99 with checkpoints over without", ratio, "<=", 1.2),
     ]
-    missed = judge(goals)
+    missed = check_goals(goals)
     return 1 if missed and options.check else 0
 
 

@@ -1,7 +1,4 @@
-// What the store costs: bytes per partition of one message and per table, time per row of put, get, scan, cut
-// and load. Rows are put as apply puts them.
-//   store_rows [--partitions N] [--queues N] [--dir DIR]     with --dir: also a checkpoint there, and its
-//   load
+// Measures the store: memory per partition, and time per put, get, scan, checkpoint delta and load.
 #include <fmt/format.h>
 #include <malloc.h>
 
@@ -14,6 +11,7 @@
 
 #include "base/hash.h"
 #include "base/ids.h"
+#include "command_line.h"
 #include "store/checkpoint_file.h"
 #include "store/keys.h"
 #include "store/rows.h"
@@ -26,7 +24,7 @@ using namespace queen::store;
 using SteadyClock = std::chrono::steady_clock;
 
 constexpr std::int64_t kStampUs = 1'790'000'000'000'000;
-constexpr std::uint64_t kRowsPerCut = 100'000;
+constexpr std::uint64_t kRowsPerDelta = 100'000;
 
 double seconds_since(SteadyClock::time_point start) {
   return std::chrono::duration<double>(SteadyClock::now() - start).count();
@@ -40,7 +38,7 @@ double anonymous_bytes() {
   return 0;
 }
 
-struct Shape {
+struct Workload {
   std::uint64_t partitions = 1'000'000;
   std::uint64_t queues = 1'000;
   std::string directory;
@@ -50,9 +48,9 @@ struct Names {
   std::string queue;
   std::string partition;
 };
-Names names_of(const Shape& shape, std::uint64_t pid) {
+Names names_of(const Workload& workload, std::uint64_t pid) {
   const std::uint64_t scattered = pid * 0x9E3779B97F4A7C15ULL;
-  return {fmt::format("queue-{}", (scattered >> 40) % shape.queues),
+  return {fmt::format("queue-{}", (scattered >> 40) % workload.queues),
           fmt::format("device-{}", scattered >> 36)};
 }
 
@@ -94,14 +92,14 @@ void append(Store& store, Pid pid, Random& random) {
   add_to_counter(store, CounterScope::partition, counter_id(pid), Counter::retained_bytes, 310);
 }
 
-// What apply waits for, and what the checkpoint's thread does beside it.
-struct CutTimes {
+// How long a checkpoint stalls apply, and how long collecting its delta takes in the background.
+struct DeltaTimes {
   double stall_s = 0;  // the longest
   double collected_s = 0;
   std::uint64_t rows = 0;
 };
 
-Cut timed_cut(Store& store, CutTimes& times) {
+Cut timed_delta(Store& store, DeltaTimes& times) {
   const auto started = SteadyClock::now();
   store.begin_cut();
   times.stall_s = std::max(times.stall_s, seconds_since(started));
@@ -112,32 +110,32 @@ Cut timed_cut(Store& store, CutTimes& times) {
   return changed;
 }
 
-void fill(Store& store, const Shape& shape, CheckpointFile* file, CutTimes& cuts) {
+void fill(Store& store, const Workload& workload, CheckpointFile* file, DeltaTimes& deltas) {
   SeededRandom random(1);
   double put_s = 0;
   auto started = SteadyClock::now();
-  const auto cut = [&] {
+  const auto checkpoint = [&] {
     put_s += seconds_since(started);
-    const Cut changed = timed_cut(store, cuts);
+    const Cut changed = timed_delta(store, deltas);
     if (file != nullptr) {
       const Status written = file->write(changed);
       if (!written) fmt::print("checkpoint: {}\n", written.error().what);
     }
     started = SteadyClock::now();
   };
-  for (std::uint64_t pid = 1; pid <= shape.partitions; ++pid) {
-    create(store, names_of(shape, pid), Pid{pid}, random);
+  for (std::uint64_t pid = 1; pid <= workload.partitions; ++pid) {
+    create(store, names_of(workload, pid), Pid{pid}, random);
     append(store, Pid{pid}, random);
-    if (pid % (kRowsPerCut / 5) == 0) cut();
+    if (pid % (kRowsPerDelta / 5) == 0) checkpoint();
   }
-  cut();
+  checkpoint();
   fmt::print("first push            {:8.0f} ns per partition\n",
-             put_s * 1e9 / static_cast<double>(shape.partitions));
+             put_s * 1e9 / static_cast<double>(workload.partitions));
 }
 
-void print_memory(const Store& store, const Shape& shape, double before) {
+void print_memory(const Store& store, const Workload& workload, double before) {
   ::malloc_trim(0);
-  const auto per = [&](double bytes) { return bytes / static_cast<double>(shape.partitions); };
+  const auto per = [&](double bytes) { return bytes / static_cast<double>(workload.partitions); };
   fmt::print("RssAnon               {:8.1f} bytes per partition\n", per(anonymous_bytes() - before));
   for (const Keyspace keyspace : {Keyspace::partitions, Keyspace::partitions_by_key,
                                   Keyspace::queue_partitions, Keyspace::txns, Keyspace::counters})
@@ -145,17 +143,18 @@ void print_memory(const Store& store, const Shape& shape, double before) {
                per(static_cast<double>(store.bytes(keyspace))));
 }
 
-void time_reads(const Store& store, const Shape& shape) {
+void time_reads(const Store& store, const Workload& workload) {
   SeededRandom random(2);
   constexpr int kReads = 1'000'000;
   std::uint64_t seen = 0;
   auto started = SteadyClock::now();
   for (int i = 0; i < kReads; ++i)
-    seen += store.get(Keyspace::partitions, partition_key(Pid{1 + random.next() % shape.partitions}))->size();
+    seen +=
+        store.get(Keyspace::partitions, partition_key(Pid{1 + random.next() % workload.partitions}))->size();
   fmt::print("get partitions        {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
   started = SteadyClock::now();
   for (int i = 0; i < kReads; ++i) {
-    const Names names = names_of(shape, 1 + random.next() % shape.partitions);
+    const Names names = names_of(workload, 1 + random.next() % workload.partitions);
     seen +=
         store
             .get(Keyspace::partitions_by_key, partition_by_key(kDefaultTenant, names.queue, names.partition))
@@ -164,7 +163,7 @@ void time_reads(const Store& store, const Shape& shape) {
   fmt::print("get partitions_by_key {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
   started = SteadyClock::now();
   for (int i = 0; i < kReads; ++i) {
-    const Pid pid{1 + random.next() % shape.partitions};
+    const Pid pid{1 + random.next() % workload.partitions};
     seen += store.last_at_or_below(Keyspace::txns, txns_prefix(pid), txns_key(pid, 100))->key.size();
   }
   fmt::print("last txns row         {:8.0f} ns\n", seconds_since(started) * 1e9 / kReads);
@@ -180,22 +179,23 @@ void time_reads(const Store& store, const Shape& shape) {
 }
 
 // Appends to partitions at random, as single pushes do.
-void time_appends(Store& store, const Shape& shape, CutTimes& cuts) {
+void time_appends(Store& store, const Workload& workload, DeltaTimes& deltas) {
   SeededRandom random(3);
   constexpr int kAppends = 200'000;
   double took = 0;
   for (int round = 0; round < 10; ++round) {
     const auto started = SteadyClock::now();
-    for (int i = 0; i < kAppends / 10; ++i) append(store, Pid{1 + random.next() % shape.partitions}, random);
+    for (int i = 0; i < kAppends / 10; ++i)
+      append(store, Pid{1 + random.next() % workload.partitions}, random);
     took += seconds_since(started);
-    timed_cut(store, cuts);
+    timed_delta(store, deltas);
   }
   fmt::print("append                {:8.0f} ns\n", took * 1e9 / kAppends);
 }
 
-void print_cuts(const char* when, const CutTimes& cuts) {
-  fmt::print("cut {:<17} {:8.0f} ns per row to collect, apply stopped for at most {:.1f} us\n", when,
-             cuts.collected_s * 1e9 / static_cast<double>(cuts.rows), cuts.stall_s * 1e6);
+void print_deltas(const char* when, const DeltaTimes& deltas) {
+  fmt::print("delta {:<15} {:8.0f} ns per row to collect, apply stopped for at most {:.1f} us\n", when,
+             deltas.collected_s * 1e9 / static_cast<double>(deltas.rows), deltas.stall_s * 1e6);
 }
 
 void time_load(const std::string& directory) {
@@ -220,28 +220,27 @@ void time_load(const std::string& directory) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  Shape shape;
-  for (int i = 1; i + 1 < argc; i += 2) {
-    const std::string name = argv[i];
-    if (name == "--partitions") shape.partitions = std::strtoull(argv[i + 1], nullptr, 10);
-    if (name == "--queues") shape.queues = std::strtoull(argv[i + 1], nullptr, 10);
-    if (name == "--dir") shape.directory = argv[i + 1];
-  }
+  Workload workload;
+  bench::parse_command_line(
+      argc, argv, "Measures the memory use and speed of the store.",
+      {{"--partitions", &workload.partitions, "Partitions, each with one message", 1},
+       {"--queues", &workload.queues, "Queues that share the partitions", 1},
+       {"--dir", &workload.directory, "Also write and load a checkpoint in this directory"}});
   const double before = anonymous_bytes();
   {
     Store store;
     std::unique_ptr<CheckpointFile> file;
-    if (!shape.directory.empty())
-      file = std::move(open_lmdb_checkpoint(shape.directory, 0, Logger(null_log(), "bench")).value());
-    CutTimes filling;
-    fill(store, shape, file.get(), filling);
-    print_cuts("while filling", filling);
-    print_memory(store, shape, before);
-    time_reads(store, shape);
-    CutTimes appending;
-    time_appends(store, shape, appending);
-    print_cuts("while appending", appending);
+    if (!workload.directory.empty())
+      file = std::move(open_lmdb_checkpoint(workload.directory, 0, Logger(null_log(), "bench")).value());
+    DeltaTimes filling;
+    fill(store, workload, file.get(), filling);
+    print_deltas("while filling", filling);
+    print_memory(store, workload, before);
+    time_reads(store, workload);
+    DeltaTimes appending;
+    time_appends(store, workload, appending);
+    print_deltas("while appending", appending);
   }
-  if (!shape.directory.empty()) time_load(shape.directory);
+  if (!workload.directory.empty()) time_load(workload.directory);
   return 0;
 }

@@ -1,0 +1,72 @@
+// The event loop of the load generators: one thread, epoll, at most one request in flight per connection.
+// A socket error, a Redis error reply or ten seconds without a response ends the process with status 1.
+#pragma once
+
+#include <unistd.h>
+
+#include <chrono>
+#include <functional>
+
+#include "command_line.h"
+
+namespace queen::bench {
+
+using SteadyClock = std::chrono::steady_clock;
+
+// The options that all load generators accept.
+struct LoadOptions {
+  std::string protocol = "queen", queue = "bench";
+  int port = 6632, batch = 100;
+  double seconds = 10;
+
+  bool redis() const { return protocol == "redis"; }
+  void parse(int argc, char** argv, const std::string& description, std::vector<Option> extra);
+};
+
+class Driver {
+ public:
+  // `response` is valid until the next send() on its connection.
+  using Handler = std::function<void(std::string_view response, std::uint32_t latency_us)>;
+  using OnIdle = std::function<void(int connection)>;
+
+  // Opens connections to localhost, numbered from 0.
+  Driver(const LoadOptions& options, int connections);
+  Driver(const Driver&) = delete;
+  ~Driver();
+
+  // `replies` is the number of pipelined Redis commands in the request; HTTP ignores it.
+  void send(int connection, std::string request, Handler handler, int replies = 1);
+  // Both call `on_idle` for each connection that has no request in flight. drain() returns when it leaves
+  // all of them idle; run_for() returns on time and abandons the requests in flight.
+  void drain(const OnIdle& on_idle);
+  void run_for(double seconds, const OnIdle& on_idle);
+  // Seconds from the start of the last drain() or run_for() to its last wakeup.
+  double elapsed() const { return std::chrono::duration<double>(now_ - start_).count(); }
+  // Differs between processes, so that the broker does not deduplicate a second run.
+  std::uint64_t next_id() { return next_id_++; }
+
+ private:
+  struct Connection {
+    int fd = -1, replies_left = 0;
+    std::string out, in;
+    std::size_t sent = 0, parsed = 0;
+    Handler handler;  // empty while idle
+    SteadyClock::time_point started;
+  };
+  bool start_requests(const OnIdle& on_idle);  // returns whether any request is in flight
+  void poll(const OnIdle& on_idle);
+  void write(int index);
+  void read(Connection& connection);
+  bool response_complete(Connection& connection) const;
+
+  const bool redis_;
+  const int epoll_;
+  std::vector<Connection> connections_;
+  std::uint64_t next_id_ = static_cast<std::uint64_t>(::getpid()) << 36;
+  SteadyClock::time_point start_, now_;
+};
+
+// Sorts `values`. Returns 0 if there are none.
+std::uint32_t percentile(std::vector<std::uint32_t>& values, double fraction);
+
+}  // namespace queen::bench
