@@ -2,6 +2,7 @@
 add_subdirectory(base)
 add_subdirectory(config)
 add_subdirectory(disk)
+add_subdirectory(json)
 add_subdirectory(auth)
 add_subdirectory(http)
 add_subdirectory(lake)

@@ -47,7 +47,6 @@ queen_add_module(api
   traces.cc
   transaction.cc
   transaction_parse.cc
-  detail/json_check.cc
   detail/names.cc
   detail/reply.cc
   openapi/dead_letter_docs.cc
@@ -64,8 +63,7 @@ queen_add_module(api
   openapi/streams_docs.cc
   openapi/timer_docs.cc)
 target_link_libraries(queen_api
-  PUBLIC queen_auth queen_broker queen_ephemeral queen_http
-  PRIVATE simdjson::simdjson)
+  PUBLIC queen_auth queen_broker queen_ephemeral queen_http queen_json)
 
 # Embeds the OpenAPI schemas, in pieces because a compiler may reject a literal of more than 65,536 bytes.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi/components.json)
@@ -86,7 +84,6 @@ if(BUILD_TESTING)
     tests/ephemeral_test.cc
     tests/figures_test.cc
     tests/groups_test.cc
-    tests/json_check_test.cc
     tests/kv_console_test.cc
     tests/kv_test.cc
     tests/ladder_test.cc

@@ -1,10 +1,10 @@
 // Ack: body to command, item outcomes to the answer.
 #include "api/detail/ack.h"
 
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "api/detail/read_entries.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

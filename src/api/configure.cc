@@ -5,11 +5,11 @@
 #include <array>
 #include <limits>
 
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/queue_json.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -9,8 +9,9 @@
 #include "api/detail/names.h"
 #include "api/detail/query.h"
 #include "api/detail/resources.h"
-#include "api/json_writer.h"
+#include "base/text.h"
 #include "base/time_units.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {
@@ -110,7 +111,7 @@ std::string render_group(const std::vector<broker::GroupOnQueue>& queues) {
   for (const broker::GroupOnQueue& queue : queues) {
     // A field name that is the user's: escaped.
     if (!std::exchange(first, false)) text += ',';
-    append_json_text(text, queue.queue);
+    append_json_string(text, queue.queue);
     text += ":{";
     JsonWriter fields(text);
     fields.name("conflation").boolean(conflates(queue)).name("kind").text("queen");

@@ -4,7 +4,7 @@
 #include "api/detail/names.h"
 #include "api/detail/push.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -3,7 +3,7 @@
 
 #include <atomic>
 
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

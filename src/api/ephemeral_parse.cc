@@ -4,8 +4,9 @@
 
 #include "api/detail/ack.h"
 #include "api/detail/ephemeral.h"
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
+#include "base/text.h"
+#include "json/reader.h"
 
 namespace queen::api {
 namespace {
@@ -142,7 +143,7 @@ std::string ephemeral_name_fault(std::string_view what, std::string_view name) {
   const auto control = [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7F; };
   if (std::any_of(name.begin(), name.end(), control))
     return std::string(what) + " must have no control characters";
-  if (!is_utf8_fast(name)) return std::string(what) + " must be UTF-8";
+  if (!is_utf8(name)) return std::string(what) + " must be UTF-8";
   return "";
 }
 

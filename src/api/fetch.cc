@@ -3,11 +3,11 @@
 
 #include <algorithm>
 
-#include "api/detail/json_check.h"
 #include "api/detail/message_json.h"
 #include "api/detail/names.h"
 #include "api/detail/read_entries.h"
-#include "api/json_writer.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -22,10 +22,6 @@ constexpr std::int64_t kWidest = 360;
 
 }  // namespace
 
-JsonWriter& JsonWriter::decimal(double value) {
-  return raw(fmt::format("{}", std::isfinite(value) ? std::round(value * 100) / 100 : 0.0));
-}
-
 std::int64_t bucket_minutes(std::int64_t from_us, std::int64_t to_us, Span span) {
   double minutes = static_cast<double>(to_us - from_us) / static_cast<double>(kMinuteUs);
   if (span == Span::whole_minutes) minutes = std::round(minutes);

@@ -3,7 +3,7 @@
 
 #include "api/detail/kv_fields.h"
 #include "api/detail/names.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -4,10 +4,11 @@
 #include <array>
 #include <set>
 
-#include "api/detail/json_check.h"
 #include "api/detail/kv.h"
 #include "api/detail/kv_fields.h"
 #include "api/detail/names.h"
+#include "base/text.h"
+#include "json/reader.h"
 #include "machine/decimal.h"
 #include "store/keys.h"
 
@@ -155,7 +156,7 @@ class KvOpReader {
   }
   KvError check_key() { return check_key(op_.key); }
   KvError check_key(std::string& out) {
-    if (key_.empty() || key_.find('\0') != std::string::npos || !is_utf8_fast(key_))
+    if (key_.empty() || key_.find('\0') != std::string::npos || !is_utf8(key_))
       return kv_bad_request("kv_bad_key", "a key must be UTF-8, and not be empty, missing or contain NUL");
     if (!key_fits(key_))
       return too_large("kv_key_too_large", "a key may have 512 bytes, and 511 with tenant and namespace");

@@ -5,7 +5,7 @@
 #include <array>
 
 #include "api/detail/kv.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

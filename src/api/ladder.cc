@@ -6,8 +6,8 @@
 #include <unordered_map>
 
 #include "api/detail/allowance.h"
-#include "api/json_writer.h"
 #include "broker/broker.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

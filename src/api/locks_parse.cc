@@ -5,9 +5,9 @@
 #include <array>
 #include <set>
 
-#include "api/detail/json_check.h"
 #include "api/detail/kv_fields.h"
 #include "api/detail/locks.h"
+#include "json/reader.h"
 
 namespace queen::api {
 namespace {

@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <charconv>
 
-#include "api/detail/json_check.h"
 #include "api/detail/locks.h"
 #include "base/text.h"
+#include "json/reader.h"
 
 namespace queen::api {
 namespace {

@@ -8,8 +8,8 @@
 #include "api/detail/names.h"
 #include "api/detail/queue_json.h"
 #include "api/detail/resources.h"
-#include "api/json_writer.h"
 #include "base/time_units.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

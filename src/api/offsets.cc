@@ -5,8 +5,8 @@
 
 #include "api/detail/fetch.h"
 #include "api/detail/read_entries.h"
-#include "api/json_writer.h"
 #include "base/time_units.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

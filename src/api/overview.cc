@@ -4,8 +4,8 @@
 
 #include "api/detail/query.h"
 #include "api/detail/resources.h"
-#include "api/json_writer.h"
 #include "base/time_units.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -4,11 +4,12 @@
 
 #include <limits>
 
-#include "api/detail/json_check.h"
 #include "api/detail/message_json.h"
 #include "api/detail/names.h"
-#include "api/json_writer.h"
+#include "base/text.h"
 #include "base/time_units.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {
@@ -94,7 +95,7 @@ std::optional<http::Response> pop_fault(const PopRequest& request, std::string_v
   const std::string_view pinned =
       command.partition ? std::string_view(*command.partition) : std::string_view{};
   // A pop may create its queue and group, and no name may break a file.
-  if (!is_utf8_fast(command.queue) || !is_utf8_fast(pinned) || !is_utf8_fast(command.group))
+  if (!is_utf8(command.queue) || !is_utf8(pinned) || !is_utf8(command.group))
     return refusal_response(bad_request("a name is not UTF-8"));
   if (!names_fit(tenant, command.queue, pinned, command.group)) return refusal_response(name_too_long());
   if (command.conflation.value_or(false) && !request.group_named)
@@ -114,10 +115,10 @@ std::size_t message_count(const broker::PopAnswer& answer) {
 std::string part_tail(const PopEcho& echo, const machine::PopClaim& claim) {
   std::string text;
   text += R"(,"partitionId":")" + std::to_string(claim.pid.value) + R"(","partition":)";
-  append_json_text(text, claim.partition);
+  append_json_string(text, claim.partition);
   text += R"(,"leaseId":")" + (echo.commit_on_delivery ? std::string() : echo.lease_id.str());
   text += R"(","consumerGroup":)";
-  append_json_text(text, echo.group);
+  append_json_string(text, echo.group);
   text += R"(,"deliveryAttempt":)" + std::to_string(claim.delivery_attempt) + R"(,"offset":)";
   return text;
 }
@@ -126,7 +127,7 @@ void render_popped_message(std::string& text, const broker::Message& message, st
   text += R"({"id":")";
   message.id.append_to(text);
   text += R"(","transactionId":)";
-  append_json_text(text, message.transaction_id);
+  append_json_string(text, message.transaction_id);
   text += R"(,"traceId":)";
   if (message.trace_id) {
     JsonWriter(text).uuid(*message.trace_id);
@@ -137,7 +138,7 @@ void render_popped_message(std::string& text, const broker::Message& message, st
   append_payload(text, message);
   text += R"(,"producerSub":)";
   if (message.producer_sub) {
-    append_json_text(text, *message.producer_sub);
+    append_json_string(text, *message.producer_sub);
   } else {
     text += "null";
   }

@@ -4,11 +4,12 @@
 #include <algorithm>
 #include <unordered_map>
 
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
-#include "api/json_writer.h"
 #include "base/hash.h"
 #include "base/table_hash.h"
+#include "base/text.h"
+#include "json/reader.h"
+#include "json/writer.h"
 #include "qlog/record.h"
 
 namespace queen::api {
@@ -266,12 +267,12 @@ void render_item(std::string& text, const PushItem& item, std::size_t position, 
     text += R"(","transaction_id":)";
   }
   if (item.transaction_id) {
-    append_json_text(text, *item.transaction_id);
+    append_json_string(text, *item.transaction_id);
   } else {
     JsonWriter(text).uuid(minted);
   }
   text += R"(,"queueName":)";
-  append_json_text(text, item.queue);
+  append_json_string(text, item.queue);
   text += R"(,"status":")";
   text += name_of(answer.status);
   if (answer.status == Status::error) {
@@ -310,7 +311,7 @@ machine::Command push_command(Context& context, PushJob& job, const std::string&
 
 broker::Answer<PushBody> parse_push(std::string_view body) {
   if (body.size() > kPushBodyBytesMax) return tl::unexpected(bad_body("the body is larger than 1 GiB"));
-  if (!is_utf8_fast(body)) return tl::unexpected(bad_body("the body is not UTF-8"));
+  if (!is_utf8(body)) return tl::unexpected(bad_body("the body is not UTF-8"));
   return PushParser(body).run();
 }
 

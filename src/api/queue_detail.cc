@@ -3,7 +3,7 @@
 #include "api/detail/query.h"
 #include "api/detail/queue_json.h"
 #include "api/detail/resources.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -5,7 +5,7 @@
 #include "api/detail/queue_json.h"
 #include "api/detail/resources.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

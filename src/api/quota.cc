@@ -1,12 +1,12 @@
 // Grants and limits of a tenant (operations.md 8).
 #include <array>
 
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/submit.h"
 #include "api/detail/switches.h"
-#include "api/json_writer.h"
 #include "base/text.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

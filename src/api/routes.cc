@@ -28,8 +28,8 @@
 #include "api/detail/timers.h"
 #include "api/detail/traces.h"
 #include "api/detail/transaction.h"
-#include "api/json_writer.h"
 #include "api/openapi/document.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

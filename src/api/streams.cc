@@ -3,9 +3,9 @@
 
 #include <charconv>
 
-#include "api/detail/json_check.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

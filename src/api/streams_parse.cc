@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "api/detail/ack.h"
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/streams.h"
+#include "json/reader.h"
 #include "store/keys.h"
 
 namespace queen::api {

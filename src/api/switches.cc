@@ -3,11 +3,11 @@
 
 #include <array>
 
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/resources.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -164,7 +164,7 @@ class TimerOpReader {
     if (zstd) {
       if (auto fault = decompress()) return fault;
     }
-    op_.raw = !is_utf8_fast(op_.payload) || !is_json(op_.payload);
+    op_.raw = !is_utf8(op_.payload) || !is_json(op_.payload);
     return std::nullopt;
   }
 

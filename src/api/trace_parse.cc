@@ -1,10 +1,10 @@
 // POST /api/v1/traces: body to event.
 #include <unordered_set>
 
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/traces.h"
 #include "base/table_hash.h"
+#include "json/reader.h"
 #include "store/keys.h"
 
 namespace queen::api {

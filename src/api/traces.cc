@@ -4,7 +4,7 @@
 #include "api/detail/page.h"
 #include "api/detail/resources.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -4,8 +4,8 @@
 #include "api/detail/ack.h"
 #include "api/detail/names.h"
 #include "api/detail/submit.h"
-#include "api/json_writer.h"
 #include "base/invariant.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

@@ -6,9 +6,9 @@
 #include <set>
 
 #include "api/detail/ack.h"
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "api/detail/transaction.h"
+#include "json/reader.h"
 
 namespace queen::api {
 namespace {

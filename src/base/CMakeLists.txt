@@ -8,20 +8,21 @@ queen_add_module(base
   ids.cc
   invariant.cc
   log.cc
+  metrics_page.cc
   planted_bugs.cc
   pool.cc
-  prometheus_text.cc
   table_hash.cc
   text.cc)
 target_link_libraries(queen_base
   PUBLIC fmt::fmt tl::expected Threads::Threads
-  PRIVATE spdlog::spdlog PkgConfig::xxhash)
+  PRIVATE Boost::headers OpenSSL::Crypto prometheus-cpp::core simdjson::simdjson spdlog::spdlog PkgConfig::xxhash)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(base
     tests/base_test.cc
     tests/core_scrub_test.cc
     tests/crash_points_test.cc
+    tests/metrics_page_test.cc
     tests/planted_bugs_test.cc
     tests/text_test.cc)
 endif()

@@ -1,51 +1,27 @@
 #include "base/text.h"
 
-#include <fmt/format.h>
+#include <openssl/evp.h>
+#include <simdjson.h>
 
-#include <array>
-#include <cstring>
+#include <algorithm>
+#include <boost/algorithm/hex.hpp>
+#include <boost/locale/utf.hpp>
+#include <chrono>
+#include <iterator>
+#include <utility>
+
+#include "base/json_escape.h"
 
 namespace queen {
 namespace {
 
-constexpr std::int64_t kUsPerDay = 86'400'000'000;
-
-struct Date {
-  std::int64_t year;
-  unsigned month, day;
-};
-
-// Civil date of a day number, proleptic Gregorian: http://howardhinnant.github.io/date_algorithms.html
-Date civil(std::int64_t days) {
-  days += 719468;
-  const std::int64_t era = (days >= 0 ? days : days - 146096) / 146097;
-  const auto doe = static_cast<unsigned>(days - era * 146097);
-  const unsigned yoe = (doe - doe / 1460 + doe / 36524 - doe / 146096) / 365;
-  const unsigned doy = doe - (365 * yoe + yoe / 4 - yoe / 100);
-  const unsigned mp = (5 * doy + 2) / 153;
-  const unsigned month = mp < 10 ? mp + 3 : mp - 9;
-  return {static_cast<std::int64_t>(yoe) + era * 400 + (month <= 2 ? 1 : 0), month,
-          doy - (153 * mp + 2) / 5 + 1};
-}
-
-std::int64_t days_of(std::int64_t year, unsigned month, unsigned day) {
-  year -= month <= 2 ? 1 : 0;
-  const std::int64_t era = (year >= 0 ? year : year - 399) / 400;
-  const auto yoe = static_cast<unsigned>(year - era * 400);
-  const unsigned doy = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1;
-  const unsigned doe = yoe * 365 + yoe / 4 - yoe / 100 + doy;
-  return era * 146097 + static_cast<std::int64_t>(doe) - 719468;
-}
+namespace chrono = std::chrono;
 
 void put_digits(char* at, int count, std::uint64_t value) {
   for (int i = count - 1; i >= 0; --i) {
     at[i] = static_cast<char>('0' + value % 10);
     value /= 10;
   }
-}
-
-std::int64_t floor_div(std::int64_t a, std::int64_t b) {
-  return a / b - (a % b < 0 ? 1 : 0);
 }
 
 // Takes `count` digits off the front; -1 when they are not there.
@@ -73,10 +49,9 @@ std::optional<std::int64_t> take_date(std::string_view& text) {
   if (month < 1 || month > 12 || !take_char(text, '-')) return std::nullopt;
   const auto day = take_digits(text, 2);
   if (day < 1) return std::nullopt;
-  const auto number = days_of(year, static_cast<unsigned>(month), static_cast<unsigned>(day));
-  const Date back = civil(number);
-  if (back.month != month || back.day != day) return std::nullopt;
-  return number * kUsPerDay;
+  const auto date = chrono::year(static_cast<int>(year)) / static_cast<int>(month) / static_cast<int>(day);
+  if (!date.ok()) return std::nullopt;
+  return chrono::microseconds(chrono::sys_days(date).time_since_epoch()).count();
 }
 
 std::optional<std::int64_t> take_time(std::string_view& text, std::size_t fraction_digits_max) {
@@ -104,26 +79,21 @@ std::optional<std::int64_t> take_time(std::string_view& text, std::size_t fracti
 }  // namespace
 
 void append_iso_micros(std::string& out, std::int64_t us) {
-  const std::int64_t days = floor_div(us, kUsPerDay);
-  const std::int64_t in_day = us - days * kUsPerDay;
-  const Date date = civil(days);
-  char text[27];
-  put_digits(text, 4, static_cast<std::uint64_t>(date.year));
-  text[4] = '-';
-  put_digits(text + 5, 2, date.month);
-  text[7] = '-';
-  put_digits(text + 8, 2, date.day);
-  text[10] = 'T';
-  const auto seconds = static_cast<std::uint64_t>(in_day / 1'000'000);
-  put_digits(text + 11, 2, seconds / 3600);
-  text[13] = ':';
-  put_digits(text + 14, 2, seconds / 60 % 60);
-  text[16] = ':';
-  put_digits(text + 17, 2, seconds % 60);
-  text[19] = '.';
-  put_digits(text + 20, 6, static_cast<std::uint64_t>(in_day % 1'000'000));
-  text[26] = 'Z';
-  out.append(text, sizeof text);
+  constexpr std::int64_t kUsPerDay = 86'400'000'000;
+  // chrono::year has 16 bits, too few for `us`. The calendar repeats every 400 years.
+  constexpr std::int64_t kDaysPer400Years = 146'097;
+  const std::int64_t days = us / kUsPerDay - (us % kUsPerDay < 0 ? 1 : 0);
+  const chrono::year_month_day date{chrono::sys_days(chrono::days(days % kDaysPer400Years))};
+  const chrono::hh_mm_ss time(chrono::microseconds((us % kUsPerDay + kUsPerDay) % kUsPerDay));
+  char text[] = "YYYY-MM-DDThh:mm:ss.ffffffZ";
+  put_digits(text, 4, int{date.year()} + days / kDaysPer400Years * 400);
+  put_digits(text + 5, 2, unsigned{date.month()});
+  put_digits(text + 8, 2, unsigned{date.day()});
+  put_digits(text + 11, 2, time.hours().count());
+  put_digits(text + 14, 2, time.minutes().count());
+  put_digits(text + 17, 2, time.seconds().count());
+  put_digits(text + 20, 6, time.subseconds().count());
+  out.append(text, sizeof text - 1);
 }
 
 std::string iso_micros(std::int64_t us) {
@@ -141,9 +111,9 @@ std::string iso_trimmed_offset(std::int64_t us) {
 }
 
 std::string basic_utc_seconds(std::int64_t us) {
-  const std::string iso = iso_micros(us);
-  return fmt::format("{}{}{}T{}{}{}Z", iso.substr(0, 4), iso.substr(5, 2), iso.substr(8, 2),
-                     iso.substr(11, 2), iso.substr(14, 2), iso.substr(17, 2));
+  std::string out = iso_micros(us);
+  std::erase_if(out, [](char c) { return c == '-' || c == ':'; });
+  return out.substr(0, out.find('.')) + 'Z';
 }
 
 std::optional<std::int64_t> parse_iso_micros_strict(std::string_view text) {
@@ -175,54 +145,27 @@ std::optional<std::int64_t> parse_iso_micros(std::string_view text) {
 }
 
 std::string hex_lower(std::string_view bytes) {
-  constexpr char kHex[] = "0123456789abcdef";
-  std::string out;
-  out.reserve(bytes.size() * 2);
-  for (const char c : bytes) {
-    out.push_back(kHex[static_cast<unsigned char>(c) >> 4]);
-    out.push_back(kHex[static_cast<unsigned char>(c) & 15]);
-  }
+  std::string out(bytes.size() * 2, '\0');
+  boost::algorithm::hex_lower(bytes, out.begin());
   return out;
 }
 
 std::optional<std::string> hex_decode(std::string_view text) {
-  if (text.size() % 2 != 0) return std::nullopt;
-  std::string out;
-  out.reserve(text.size() / 2);
-  for (std::size_t i = 0; i < text.size(); i += 2) {
-    const int high = hex_value(text[i]);
-    const int low = hex_value(text[i + 1]);
-    if (high < 0 || low < 0) return std::nullopt;
-    out.push_back(static_cast<char>(high * 16 + low));
-  }
+  if (text.size() % 2 != 0 || std::ranges::any_of(text, [](char c) { return hex_value(c) < 0; }))
+    return std::nullopt;
+  std::string out(text.size() / 2, '\0');
+  boost::algorithm::unhex(text, out.begin());
   return out;
 }
 
-namespace {
-
-constexpr char kBase64Alphabet[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-constexpr std::uint8_t kNotBase64 = 0xFF;
-
-constexpr std::array<std::uint8_t, 256> base64_values() {
-  std::array<std::uint8_t, 256> values{};
-  values.fill(kNotBase64);
-  for (std::uint8_t i = 0; i < 64; ++i) values[static_cast<unsigned char>(kBase64Alphabet[i])] = i;
-  return values;
-}
-
-}  // namespace
-
 void append_base64(std::string& out, std::string_view bytes) {
-  const auto byte = [bytes](std::size_t i) { return std::uint32_t{static_cast<unsigned char>(bytes[i])}; };
-  std::size_t at = out.size();
-  out.resize(at + (bytes.size() + 2) / 3 * 4, '=');
-  const auto put = [&out, &at](std::uint32_t word, std::size_t digits) {
-    for (std::size_t i = 0; i < digits; ++i) out[at++] = kBase64Alphabet[word >> (18 - 6 * i) & 63];
-  };
-  std::size_t i = 0;
-  for (; i + 3 <= bytes.size(); i += 3) put(byte(i) << 16 | byte(i + 1) << 8 | byte(i + 2), 4);
-  if (bytes.size() - i == 1) put(byte(i) << 16, 2);
-  if (bytes.size() - i == 2) put(byte(i) << 16 | byte(i + 1) << 8, 3);
+  constexpr std::size_t kChunkBytes = 3 << 20;  // OpenSSL's lengths are int; a multiple of 3 needs no padding
+  const std::size_t start = out.size();
+  out.resize(start + (bytes.size() + 2) / 3 * 4);  // OpenSSL's trailing NUL overwrites the string's own
+  auto* to = reinterpret_cast<unsigned char*>(out.data() + start);
+  const auto* from = reinterpret_cast<const unsigned char*>(bytes.data());
+  for (std::size_t at = 0; at < bytes.size(); at += kChunkBytes)
+    to += EVP_EncodeBlock(to, from + at, static_cast<int>(std::min(kChunkBytes, bytes.size() - at)));
 }
 
 std::string base64(std::string_view bytes) {
@@ -232,48 +175,28 @@ std::string base64(std::string_view bytes) {
 }
 
 std::optional<std::string> base64_decode(std::string_view text) {
-  constexpr auto kValues = base64_values();
-  if (text.size() % 4 != 0) return std::nullopt;
   if (text.empty()) return std::string();
-  const std::size_t padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
-  const std::size_t digits = text.size() - padding;
-  std::string out;
-  out.resize(text.size() / 4 * 3);
-  std::size_t to = 0;
-  std::uint8_t seen = 0;  // a value that is none has bits that no digit has
-  for (std::size_t at = 0; at < text.size(); at += 4) {
-    std::uint32_t word = 0;
-    for (std::size_t i = at; i < at + 4; ++i) {
-      const std::uint8_t value = i < digits ? kValues[static_cast<unsigned char>(text[i])] : 0;
-      seen |= value;
-      word = word << 6 | value;
-    }
-    out[to++] = static_cast<char>(word >> 16);
-    out[to++] = static_cast<char>(word >> 8);
-    out[to++] = static_cast<char>(word);
-  }
-  if (seen > 63) return std::nullopt;
-  // What the padding cuts off must be zeros, so that bytes have one text.
-  for (std::size_t i = out.size() - padding; i < out.size(); ++i)
-    if (out[i] != 0) return std::nullopt;
+  if (text.size() % 4 != 0 || !std::in_range<int>(text.size())) return std::nullopt;
+  std::string out(text.size() / 4 * 3, '\0');
+  const int size =
+      EVP_DecodeBlock(reinterpret_cast<unsigned char*>(out.data()),
+                      reinterpret_cast<const unsigned char*>(text.data()), static_cast<int>(text.size()));
+  // OpenSSL tolerates surrounding whitespace, misplaced padding and nonzero unused bits. Reject all three.
+  const std::size_t padding = text.size() - std::min(text.find('='), text.size());
+  if (size != std::ssize(out) || padding > 2) return std::nullopt;
   out.resize(out.size() - padding);
+  if (!text.ends_with(base64(out.substr(out.size() / 3 * 3)))) return std::nullopt;
   return out;
 }
 
 std::string percent_encode_name(std::string_view name) {
-  constexpr char kHex[] = "0123456789ABCDEF";
   std::string out;
   out.reserve(name.size());
   for (const char c : name) {
     const bool plain = (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') ||
                        c == '.' || c == '_' || c == '-';
-    if (plain) {
-      out.push_back(c);
-    } else {
-      out.push_back('%');
-      out.push_back(kHex[static_cast<unsigned char>(c) >> 4]);
-      out.push_back(kHex[static_cast<unsigned char>(c) & 15]);
-    }
+    out.push_back(plain ? c : '%');
+    if (!plain) boost::algorithm::hex(&c, &c + 1, std::back_inserter(out));
   }
   return out;
 }
@@ -292,70 +215,17 @@ std::string percent_decode(std::string_view text, PlusIs plus) {
   return out;
 }
 
-namespace {
-// Whether one of eight bytes must be escaped in a JSON string. `below` sets the top bit of each byte under
-// the limit (at most 0x80). A borrow may set it in a byte above such a one too, never in a word that has
-// none.
-bool any_escaped(std::uint64_t word) {
-  constexpr std::uint64_t kOnes = 0x0101010101010101;
-  constexpr std::uint64_t kTops = 0x8080808080808080;
-  const auto below = [](std::uint64_t bytes, std::uint64_t limit) {
-    return (bytes - kOnes * limit) & ~bytes;
-  };
-  return ((below(word, 0x20) | below(word ^ (kOnes * '"'), 1) | below(word ^ (kOnes * '\\'), 1)) & kTops) !=
-         0;
-}
-
-// How many bytes at the front are certain to stand as they are, in whole words.
-std::size_t plain_words(std::string_view text) {
-  std::size_t at = 0;
-  for (std::uint64_t word = 0; at + sizeof word <= text.size(); at += sizeof word) {
-    std::memcpy(&word, text.data() + at, sizeof word);
-    if (any_escaped(word)) break;
-  }
-  return at;
-}
-}  // namespace
-
 void append_json_string(std::string& out, std::string_view text) {
-  constexpr char kHex[] = "0123456789abcdef";
-  out.push_back('"');
-  std::size_t start = 0;
-  for (std::size_t i = plain_words(text); i < text.size(); ++i) {
-    const auto c = static_cast<unsigned char>(text[i]);
-    if (c >= 0x20 && c != '"' && c != '\\') continue;
-    out.append(text.substr(start, i - start));
-    start = i + 1;
-    switch (c) {
-      case '"':
-        out += "\\\"";
-        break;
-      case '\\':
-        out += "\\\\";
-        break;
-      case '\b':
-        out += "\\b";
-        break;
-      case '\f':
-        out += "\\f";
-        break;
-      case '\n':
-        out += "\\n";
-        break;
-      case '\r':
-        out += "\\r";
-        break;
-      case '\t':
-        out += "\\t";
-        break;
-      default:
-        out += "\\u00";
-        out.push_back(kHex[c >> 4]);
-        out.push_back(kHex[c & 15]);
-    }
+  out += '"';
+  const char* end = text.data() + text.size();
+  if (find_json_escape(text.data(), end) == end) {
+    out += text;  // the common case, which avoids the builder's allocation
+  } else {
+    simdjson::builder::string_builder escaped;
+    escaped.escape_and_append(text);
+    out += escaped.view().value();
   }
-  out.append(text.substr(start));
-  out.push_back('"');
+  out += '"';
 }
 
 std::string json_string(std::string_view text) {
@@ -364,48 +234,18 @@ std::string json_string(std::string_view text) {
   return out;
 }
 
-namespace {
-// Length of the valid sequence at the front of `s`, 0 when it is not valid.
-std::size_t utf8_length(std::string_view s) {
-  const auto at = [&](std::size_t i) { return i < s.size() ? static_cast<unsigned char>(s[i]) : 0U; };
-  const auto tail = [&](std::size_t i) { return (at(i) & 0xC0U) == 0x80U; };
-  const unsigned c = at(0);
-  if (c < 0x80) return 1;
-  if (c >= 0xC2 && c <= 0xDF) return tail(1) ? 2 : 0;
-  if (c >= 0xE0 && c <= 0xEF) {
-    if (!tail(1) || !tail(2)) return 0;
-    if ((c == 0xE0 && at(1) < 0xA0) || (c == 0xED && at(1) > 0x9F)) return 0;
-    return 3;
-  }
-  if (c >= 0xF0 && c <= 0xF4) {
-    if (!tail(1) || !tail(2) || !tail(3)) return 0;
-    if ((c == 0xF0 && at(1) < 0x90) || (c == 0xF4 && at(1) > 0x8F)) return 0;
-    return 4;
-  }
-  return 0;
-}
-}  // namespace
-
 bool is_utf8(std::string_view bytes) {
-  while (!bytes.empty()) {
-    const std::size_t length = utf8_length(bytes);
-    if (length == 0) return false;
-    bytes.remove_prefix(length);
-  }
-  return true;
+  return simdjson::validate_utf8(bytes);
 }
 
 std::string to_valid_utf8(std::string_view bytes) {
+  namespace utf = boost::locale::utf;
   std::string out;
-  while (!bytes.empty()) {
-    const std::size_t length = utf8_length(bytes);
-    if (length == 0) {
-      out += "\xEF\xBF\xBD";
-      bytes.remove_prefix(1);
-    } else {
-      out.append(bytes.substr(0, length));
-      bytes.remove_prefix(length);
-    }
+  for (auto at = bytes.begin(); at != bytes.end();) {
+    auto next = at;
+    const bool valid = utf::is_valid_codepoint(utf::utf_traits<char>::decode(next, bytes.end()));
+    out += valid ? std::string_view(at, next) : "\xEF\xBF\xBD";
+    at = valid ? next : at + 1;
   }
   return out;
 }

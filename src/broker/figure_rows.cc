@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/ids.h"
+#include "base/varint.h"
 
 namespace queen::broker {
 namespace {
@@ -13,22 +14,6 @@ constexpr std::uint32_t kVersion = 1;
 constexpr std::uint8_t kNode = 1, kQueue = 2;
 constexpr std::size_t kTenantBytes = 36;
 
-void append_varint(Bytes& to, std::uint64_t value) {
-  for (; value >= 0x80; value >>= 7) to.push_back(static_cast<char>(value | 0x80));
-  to.push_back(static_cast<char>(value));
-}
-
-std::uint64_t read_varint(ByteReader& in) {
-  std::uint64_t value = 0;
-  for (int shift = 0; shift < 70; shift += 7) {
-    const auto byte = in.le<std::uint8_t>();
-    value |= shift < 64 ? static_cast<std::uint64_t>(byte & 0x7F) << shift : 0;
-    if ((byte & 0x80) == 0) return value;
-  }
-  in.fail();
-  return 0;
-}
-
 void append_lag(Bytes& to, const LagSum& lag) {
   append_varint(to, lag.count);
   append_varint(to, lag.sum_us);
@@ -37,9 +22,9 @@ void append_lag(Bytes& to, const LagSum& lag) {
 
 LagSum read_lag(ByteReader& in) {
   LagSum out;
-  out.count = read_varint(in);
-  out.sum_us = read_varint(in);
-  out.max_us = read_varint(in);
+  out.count = take_varint(in);
+  out.sum_us = take_varint(in);
+  out.max_us = take_varint(in);
   return out;
 }
 
@@ -53,7 +38,7 @@ OpCounts read_ops(ByteReader& in) {
   OpCounts out;
   const auto written = in.le<std::uint8_t>();
   for (std::size_t i = 0; i < written; ++i) {
-    const std::uint64_t count = read_varint(in);
+    const std::uint64_t count = take_varint(in);
     if (i < kOps) out.counts[i] = count;
   }
   out.lag = read_lag(in);
@@ -72,14 +57,14 @@ bool read_node(ByteReader& in, const FigureVisitor& visitor) {
   row.until_us = in.le<std::int64_t>();
   row.ops = read_ops(in);
   row.loop = read_lag(in);
-  row.gauges.looks = read_varint(in);
+  row.gauges.looks = take_varint(in);
   const auto gauges = in.le<std::uint8_t>();
   for (std::size_t i = 0; i < gauges; ++i) {
     GaugeRange range;
-    range.sum = read_varint(in);
-    range.min = read_varint(in);
-    range.max = read_varint(in);
-    range.last = read_varint(in);
+    range.sum = take_varint(in);
+    range.min = take_varint(in);
+    range.max = take_varint(in);
+    range.last = take_varint(in);
     if (i < kGauges) row.gauges.gauges[i] = range;
   }
   if (!in.done()) return false;
@@ -93,7 +78,7 @@ bool read_queue(ByteReader& in, const FigureVisitor& visitor) {
   row.tenant = in.take(kTenantBytes);
   row.queue = in.sized16();
   row.ops = read_ops(in);
-  row.parked = read_varint(in);
+  row.parked = take_varint(in);
   if (!in.done()) return false;
   if (visitor.queue) visitor.queue(std::move(row));
   return true;

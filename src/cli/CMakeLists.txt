@@ -5,7 +5,6 @@ queen_add_module(cli
   data_dump.cc
   data_verify.cc
   http_post.cc
-  json_line.cc
   key_text.cc
   lake_bucket.cc
   lake_commands.cc
@@ -19,7 +18,7 @@ queen_add_module(cli
   report.cc
   row_text.cc)
 target_link_libraries(queen_cli
-  PUBLIC queen_broker queen_config queen_lake queen_s3 queen_sink
+  PUBLIC queen_broker queen_config queen_json queen_lake queen_s3 queen_sink
   PRIVATE CLI11::CLI11 CURL::libcurl simdjson::simdjson)
 
 add_executable(queenctl main.cc)

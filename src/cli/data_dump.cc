@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "cli/data_directory.h"
-#include "cli/json_line.h"
+#include "json/writer.h"
 #include "machine/effects.h"
 #include "qlog/walk.h"
 #include "store/checkpoint_file.h"

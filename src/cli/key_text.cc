@@ -1,5 +1,5 @@
-#include "cli/json_line.h"
 #include "cli/row_text.h"
+#include "json/writer.h"
 #include "store/keys.h"
 
 namespace queen::cli {

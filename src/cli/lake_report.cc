@@ -1,7 +1,7 @@
 // The report of `queenctl lake verify` as text and as JSON.
 #include "base/text.h"
-#include "cli/json_line.h"
 #include "cli/lake_verify.h"
+#include "json/writer.h"
 
 namespace queen::cli {
 namespace {
@@ -22,10 +22,6 @@ std::string json_of(const LakeFinding& finding) {
   finding.key.empty() ? out.raw("key", "null") : out.add("key", finding.key);
   out.add("partition", finding.partition).add("offset", finding.offset).add("what", finding.what);
   return out.str();
-}
-
-std::optional<std::string> instant(std::optional<std::int64_t> us) {
-  return us ? std::optional(iso_micros(*us)) : std::nullopt;
 }
 
 }  // namespace
@@ -60,8 +56,8 @@ std::string LakeReport::as_json() const {
       .add("records", records)
       .add("bytes", bytes)
       .add("recordsLost", lost)
-      .add("from", instant(begin))
-      .add("to", instant(end));
+      .time("from", begin)
+      .time("to", end);
   if (!with_broker) return out.raw("broker", "null").str() + "\n";
   JsonObject broker;
   broker.add("committedWindows", windows_committed).add("recordsCompared", compared);

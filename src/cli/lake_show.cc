@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "base/text.h"
-#include "cli/json_line.h"
+#include "json/writer.h"
 #include "lake/record_reader.h"
 #include "s3/digests.h"
 

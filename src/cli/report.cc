@@ -1,6 +1,6 @@
 // The report of `queenctl data verify` as text and as JSON.
 #include "cli/data_verify.h"
-#include "cli/json_line.h"
+#include "json/writer.h"
 #include "store/checkpoint_file.h"
 
 namespace queen::cli {

@@ -2,7 +2,7 @@
 
 #include <fmt/ranges.h>
 
-#include "cli/json_line.h"
+#include "json/writer.h"
 #include "store/keys.h"
 #include "store/rows.h"
 

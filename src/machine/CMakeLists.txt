@@ -41,7 +41,7 @@ queen_add_module(machine
   detail/lookup.cc)
 target_link_libraries(queen_machine
   PUBLIC queen_store
-  PRIVATE simdjson::simdjson)
+  PRIVATE queen_json PkgConfig::mpdecimal simdjson::simdjson)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(machine

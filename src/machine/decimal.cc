@@ -1,213 +1,107 @@
 #include "machine/decimal.h"
 
-#include <algorithm>
-#include <array>
+#include <mpdecimal.h>
+
 #include <charconv>
 #include <cmath>
-#include <cstdint>
+#include <memory>
 
 #include "base/invariant.h"
 #include "base/text.h"
+#include "json/reader.h"
 
 namespace queen::machine {
 namespace {
 
-constexpr int kScaleMax = 38;
-constexpr int kDigitsMax = 39;  // of a 128-bit mantissa
-// Exponents are held within this: no request is so long that its digits make up for more.
-constexpr std::int64_t kExponentMax = 1'000'000'000'000;
-
-Int128 power_of_ten(int exponent) {
-  Int128 out = 1;
-  for (int i = 0; i < exponent; ++i) out *= 10;
-  return out;
-}
-
-using Parts = Decimal::Parts;
-
-// Takes the digits at the front of `rest`.
-std::string_view take_digits(std::string_view& rest) {
-  const auto end = std::find_if_not(rest.begin(), rest.end(), is_digit);
-  const auto count = static_cast<std::size_t>(end - rest.begin());
-  const std::string_view out = rest.substr(0, count);
-  rest.remove_prefix(count);
-  return out;
-}
-
-bool take_exponent(std::string_view& rest, std::int64_t& exponent) {
-  if (rest.empty() || (rest[0] != 'e' && rest[0] != 'E')) return true;
-  rest.remove_prefix(1);
-  const bool negative = rest.starts_with('-');
-  if (negative || rest.starts_with('+')) rest.remove_prefix(1);
-  const std::string_view digits = take_digits(rest);
-  std::int64_t value = 0;
-  for (const char c : digits) value = std::min(value * 10 + (c - '0'), kExponentMax);
-  exponent += negative ? -value : value;
-  return !digits.empty();
-}
-
-std::optional<Parts> take_apart(std::string_view rest) {
-  Parts out;
-  out.negative = rest.starts_with('-');
-  if (out.negative) rest.remove_prefix(1);
-  const std::string_view whole = take_digits(rest);
-  if (whole.empty() || (whole.size() > 1 && whole[0] == '0')) return std::nullopt;
-  out.digits = whole;
-  if (rest.starts_with('.')) {
-    rest.remove_prefix(1);
-    const std::string_view fraction = take_digits(rest);
-    if (fraction.empty()) return std::nullopt;
-    out.digits += fraction;
-    out.exponent = -static_cast<std::int64_t>(fraction.size());
+// An mpdecimal number with enough precision for the sum of any two exact Decimals. The cost of parsing is
+// linear in the length of the text, whatever the exponent.
+class WideDecimal {
+ public:
+  explicit WideDecimal(const std::string& text) {
+    mpd_maxcontext(&context_);
+    context_.prec = kDigitsMax + kScaleMax + 1;
+    mpd_qset_string(&value_, text.c_str(), &context_, &status_);
   }
-  if (!take_exponent(rest, out.exponent) || !rest.empty()) return std::nullopt;
-  while (!out.digits.empty() && out.digits.back() == '0') {
-    out.digits.pop_back();
-    ++out.exponent;
+  WideDecimal(const WideDecimal&) = delete;
+  WideDecimal& operator=(const WideDecimal&) = delete;
+  ~WideDecimal() { mpd_del(&value_); }
+
+  void add(const WideDecimal& other) { mpd_qadd(&value_, &value_, &other.value_, &context_, &status_); }
+  int compare(const WideDecimal& other) { return mpd_qcmp(&value_, &other.value_, &status_); }
+  bool magnitude_below_one() const { return mpd_isfinite(&value_) && mpd_adjexp(&value_) < 0; }
+
+  // Plain digits, or nullopt if the number needs more than a signed 128-bit mantissa or kScaleMax decimals.
+  std::optional<std::string> exact_text() {
+    mpd_qreduce(&value_, &value_, &context_, &status_);
+    INVARIANT((status_ & MPD_Malloc_error) == 0, "mpdecimal is out of memory");
+    if (mpd_iszero(&value_)) return "0";
+    if ((status_ & MPD_Inexact) != 0 || value_.exp < -kScaleMax || mpd_adjexp(&value_) >= kDigitsMax)
+      return std::nullopt;
+    const std::unique_ptr<char, void (*)(void*)> text(mpd_qformat(&value_, "f", &context_, &status_),
+                                                      mpd_free);
+    INVARIANT(text != nullptr, "mpdecimal is out of memory");
+    std::string mantissa = text.get();
+    std::erase_if(mantissa, [](char c) { return c == '-' || c == '.'; });
+    const std::string_view limit = mpd_isnegative(&value_) ? "170141183460469231731687303715884105728"
+                                                           : "170141183460469231731687303715884105727";
+    if (mantissa.size() > limit.size() || (mantissa.size() == limit.size() && mantissa > limit))
+      return std::nullopt;
+    return text.get();
   }
-  out.digits.erase(0, std::min(out.digits.find_first_not_of('0'), out.digits.size()));
-  if (out.digits.empty()) out = {};
-  return out;
-}
 
-// mantissa × 10 + digit, or false when that is too large.
-bool shift_in(Int128& mantissa, int digit) {
-  return !__builtin_mul_overflow(mantissa, Int128{10}, &mantissa) &&
-         !__builtin_add_overflow(mantissa, Int128{digit}, &mantissa);
-}
+ private:
+  static constexpr int kScaleMax = 38;
+  static constexpr int kDigitsMax = 39;
 
-// a × 10^shift + b, or nothing when that is too large. Only the result counts, never what is in between.
-std::optional<Int128> shifted_sum(Int128 a, int shift, Int128 b) {
-  const Int128 power = power_of_ten(shift);
-  Int128 low = b % power;
-  Int128 high = b / power;
-  if (__builtin_add_overflow(high, a, &high)) return std::nullopt;
-  // Both of one sign: then a product that is too large cannot be made up for by what is added.
-  if (high > 0 && low < 0) {
-    --high;
-    low += power;
-  } else if (high < 0 && low > 0) {
-    ++high;
-    low -= power;
-  }
-  Int128 out = 0;
-  if (__builtin_mul_overflow(high, power, &out) || __builtin_add_overflow(out, low, &out))
-    return std::nullopt;
-  return out;
-}
-
-std::string digits_of(Int128 mantissa) {
-  __extension__ using Unsigned = unsigned __int128;
-  Unsigned rest = mantissa < 0 ? -static_cast<Unsigned>(mantissa) : static_cast<Unsigned>(mantissa);
-  std::string out;
-  do {
-    out += static_cast<char>('0' + static_cast<int>(rest % 10));
-    rest /= 10;
-  } while (rest != 0);
-  std::reverse(out.begin(), out.end());
-  return out;
-}
+  mpd_context_t context_;
+  std::uint32_t status_ = 0;
+  mpd_uint_t words_[MPD_MINALLOC_MAX];  // mpdecimal moves to the heap if it needs more
+  mpd_t value_{MPD_STATIC | MPD_STATIC_DATA, 0, 0, 0, MPD_MINALLOC_MAX, words_};
+};
 
 }  // namespace
 
-Decimal Decimal::exactly(Int128 mantissa, int scale) {
-  for (; scale > 0 && mantissa % 10 == 0; --scale) mantissa /= 10;
-  Decimal out;
-  out.mantissa_ = mantissa;
-  out.scale_ = scale;
-  return out;
-}
-
-std::optional<Decimal> Decimal::exactly(const Parts& parts) {
-  const std::int64_t zeros = std::max<std::int64_t>(parts.exponent, 0);  // that follow the digits
-  if (parts.exponent < -kScaleMax || zeros > kDigitsMax) return std::nullopt;
-  const auto count = parts.digits.size() + static_cast<std::size_t>(zeros);
-  if (count > std::size_t{kDigitsMax}) return std::nullopt;
-  Int128 mantissa = 0;
-  for (std::size_t i = 0; i < count; ++i) {
-    const int digit = i < parts.digits.size() ? parts.digits[i] - '0' : 0;
-    if (!shift_in(mantissa, parts.negative ? -digit : digit)) return std::nullopt;
-  }
-  return exactly(mantissa, static_cast<int>(std::max<std::int64_t>(-parts.exponent, 0)));
-}
-
-// A double whose shortest text is within the range of exact numbers is that number, as it is once it was
-// stored.
-std::optional<Decimal> Decimal::nearly(double value) {
+// The result is exact if the double's shortest text is, so that storing and parsing it changes nothing.
+std::optional<Decimal> Decimal::from_double(double value) {
   if (!std::isfinite(value)) return std::nullopt;
-  Decimal out;
-  out.approximate_ = value;
-  const auto parts = take_apart(out.text());
-  INVARIANT(parts.has_value(), "a double became {}", out.text());
-  return exactly(*parts).value_or(out);
+  char buffer[32];
+  const std::string text(buffer,
+                         std::to_chars(buffer, std::end(buffer), value, std::chars_format::scientific).ptr);
+  const auto exact = WideDecimal(text).exact_text();
+  return Decimal(exact.value_or(text), exact.has_value());
+}
+
+double Decimal::to_double() const {
+  double out = 0;
+  const auto read = std::from_chars(text_.data(), text_.data() + text_.size(), out);
+  INVARIANT(read.ec == std::errc{}, "{} is not a double", text_);
+  return out;
 }
 
 std::optional<Decimal> Decimal::parse(std::string_view json) {
-  const auto parts = take_apart(json);
-  if (!parts) return std::nullopt;
-  if (auto exact = exactly(*parts)) return exact;
+  // mpdecimal accepts more than JSON does, and is_json() accepts other types and surrounding whitespace.
+  if (!is_json(json) || !(json.front() == '-' || is_digit(json.front())) || !is_digit(json.back()))
+    return std::nullopt;
+  WideDecimal number{std::string(json)};
+  if (auto exact = number.exact_text()) return Decimal(std::move(*exact), true);
   double value = 0;
-  const auto read = std::from_chars(json.data(), json.data() + json.size(), value);
-  if (read.ec == std::errc{}) return nearly(value);
-  // Out of a double's range: the first digit stands for 10^(exponent + digits - 1).
-  const bool tiny = parts->exponent + static_cast<std::int64_t>(parts->digits.size()) <= 0;
-  return tiny ? std::optional(Decimal()) : std::nullopt;
+  if (std::from_chars(json.data(), json.data() + json.size(), value).ec == std::errc{})
+    return from_double(value);
+  return number.magnitude_below_one() ? std::optional(Decimal()) : std::nullopt;
 }
 
 std::optional<Decimal> Decimal::sum(const Decimal& a, const Decimal& b) {
-  if (a.exact() && b.exact()) {
-    const Decimal& coarse = a.scale_ <= b.scale_ ? a : b;
-    const Decimal& fine = a.scale_ <= b.scale_ ? b : a;
-    const auto mantissa = shifted_sum(coarse.mantissa_, fine.scale_ - coarse.scale_, fine.mantissa_);
-    if (mantissa) return exactly(*mantissa, fine.scale_);
-    if (fine.scale_ > 0 && fine.scale_ == coarse.scale_) {
-      // A sum that ends with a zero fits without it.
-      const Int128 last = a.mantissa_ % 10 + b.mantissa_ % 10;
-      if (last % 10 == 0) return exactly(a.mantissa_ / 10 + b.mantissa_ / 10 + last / 10, fine.scale_ - 1);
-    }
+  if (a.exact_ && b.exact_) {
+    WideDecimal total(a.text_);
+    total.add(WideDecimal(b.text_));
+    if (auto exact = total.exact_text()) return Decimal(std::move(*exact), true);
   }
-  return nearly(a.value() + b.value());
+  return from_double(a.to_double() + b.to_double());
 }
 
 std::strong_ordering Decimal::compare(const Decimal& a, const Decimal& b) {
-  if (!a.exact() || !b.exact()) {
-    const double left = a.value();
-    const double right = b.value();
-    return left < right   ? std::strong_ordering::less
-           : left > right ? std::strong_ordering::greater
-                          : std::strong_ordering::equal;
-  }
-  if (a.scale_ > b.scale_) return 0 <=> compare(b, a);
-  Int128 left = 0;
-  // Too large to be written with the other's digits: it is further from zero than the other can be.
-  if (__builtin_mul_overflow(a.mantissa_, power_of_ten(b.scale_ - a.scale_), &left))
-    return a.mantissa_ < 0 ? std::strong_ordering::less : std::strong_ordering::greater;
-  return left < b.mantissa_   ? std::strong_ordering::less
-         : left > b.mantissa_ ? std::strong_ordering::greater
-                              : std::strong_ordering::equal;
-}
-
-double Decimal::value() const {
-  if (approximate_) return *approximate_;
-  const std::string digits = text();
-  double out = 0;
-  const auto read = std::from_chars(digits.data(), digits.data() + digits.size(), out);
-  INVARIANT(read.ec == std::errc{}, "{} is no double", digits);
-  return out;
-}
-
-std::string Decimal::text() const {
-  if (approximate_) {
-    std::array<char, 32> out{};
-    const auto end =
-        std::to_chars(out.data(), out.data() + out.size(), *approximate_, std::chars_format::scientific).ptr;
-    return {out.data(), static_cast<std::size_t>(end - out.data())};
-  }
-  std::string digits = digits_of(mantissa_);
-  const auto scale = static_cast<std::size_t>(scale_);
-  if (digits.size() <= scale) digits.insert(0, scale - digits.size() + 1, '0');
-  if (scale > 0) digits.insert(digits.size() - scale, ".");
-  return mantissa_ < 0 ? "-" + digits : digits;
+  if (a.exact_ && b.exact_) return WideDecimal(a.text_).compare(WideDecimal(b.text_)) <=> 0;
+  return std::strong_order(a.to_double(), b.to_double());
 }
 
 }  // namespace queen::machine

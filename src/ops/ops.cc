@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "api/json_writer.h"
+#include "json/writer.h"
 #include "machine/effects.h"
 #include "ops/prometheus.h"
 
@@ -27,7 +27,7 @@ replica::Role role_of(const broker::Health& health) {
 
 }  // namespace
 
-void add_failure(api::JsonWriter& out, const broker::Health& health) {
+void add_failure(JsonWriter& out, const broker::Health& health) {
   if (!health.apply_failure) return void(out.null());
   const auto& failure = *health.apply_failure;
   out.open('{').name("index").number(failure.index).name("term").number(failure.term);
@@ -41,7 +41,7 @@ http::Response health_response(const broker::Health& health, std::string_view ve
   const bool healthy = health.ready && role != replica::Role::stopped;
   http::Response response;
   response.status = healthy ? 200 : 503;
-  api::JsonWriter out(response.body);
+  JsonWriter out(response.body);
   out.open('{').name("status").text(healthy ? "healthy" : "settling").name("engine").text("raft");
   out.name("version").text(version).name("raft").open('{').name("role").text(replica::name_of(role));
   out.name("leader").boolean(knows_leader(role)).name("term").number(health.term);
@@ -69,7 +69,7 @@ http::Response health_response(const broker::Health& health, std::string_view ve
 
 http::Response status_response(std::string_view s3_status, const std::vector<broker::RetentionHold>& holds) {
   http::Response response;
-  api::JsonWriter out(response.body);
+  JsonWriter out(response.body);
   out.open('{').name("status").text("ok").name("engine").text("raft");
   if (!holds.empty()) {
     out.name("retentionHolds").open('[');
@@ -89,7 +89,7 @@ http::Response metrics_response(const broker::Meter& meter, const broker::Health
   const broker::OpCounts total = meter.totals();
   const replica::Role role = role_of(health);
   http::Response response;
-  api::JsonWriter out(response.body);
+  JsonWriter out(response.body);
   out.open('{').name("uptime").number(meter.uptime_us() / 1'000'000).name("requests").open('{').name("total");
   out.number(total[Op::push_requests] + total[Op::pop_requests] + total[Op::ack_requests]);
   out.name("rate").number(0).close('}').name("messages").open('{').name("total");

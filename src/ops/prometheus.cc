@@ -1,33 +1,23 @@
 #include "ops/prometheus.h"
 
-#include <fmt/format.h>
-
 #include <map>
 
-#include "base/ids.h"
+#include "base/metrics_page.h"
 
 namespace queen::ops {
 namespace {
 
 using broker::Op;
-using Type = PrometheusText::Type;
+using Type = MetricsPage::Type;
 
-// `tenant` stands in front for every tenant but the default one.
-void of_queue(PrometheusText& out, const std::string& tenant, const std::string& queue, auto value) {
-  if (tenant == kDefaultTenant)
-    out.sample({{"queue", queue}}, value);
-  else
-    out.sample({{"tenant", tenant}, {"queue", queue}}, value);
-}
-
-void write_process(PrometheusText& out, const broker::Meter& meter) {
-  out.family("queen_uptime_seconds", Type::gauge, "Seconds since the process began to serve.");
+void write_process(MetricsPage& out, const broker::Meter& meter) {
+  out.family("queen_uptime_seconds", Type::Gauge, "Seconds since the process began to serve.");
   out.sample({}, static_cast<std::uint64_t>(meter.uptime_us() / 1'000'000));
-  out.family("queen_process_resident_memory_bytes", Type::gauge, "Resident memory of the process.");
+  out.family("queen_process_resident_memory_bytes", Type::Gauge, "Resident memory of the process.");
   out.sample({}, meter.process().rss_bytes);
   const broker::OpCounts total = meter.totals();
   const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
-    out.family(name, Type::counter, help);
+    out.family(name, Type::Counter, help);
     out.sample({}, value);
   };
   counter("queen_process_push_requests_total", "Pushes answered.", total[Op::push_requests]);
@@ -38,72 +28,67 @@ void write_process(PrometheusText& out, const broker::Meter& meter) {
   counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
   std::map<std::string, std::uint64_t> parked;
   for (const auto& pops : meter.parked()) parked[pops.queue] += pops.count;
-  out.family("queen_parked_long_polls", Type::gauge, "Long polls that wait, over all tenants.");
+  out.family("queen_parked_long_polls", Type::Gauge, "Long polls that wait, over all tenants.");
   for (const auto& [queue, count] : parked) out.sample({{"queue", queue}}, count);
   const broker::LagSum loop = meter.loop_lag();
   const double average =
       loop.count == 0 ? 0 : static_cast<double>(loop.sum_us) / static_cast<double>(loop.count) / 1000;
-  out.family("queen_event_loop_lag_avg_milliseconds", Type::gauge,
+  out.family("queen_event_loop_lag_avg_milliseconds", Type::Gauge,
              "How much too late a timer of 100 ms comes, on average since the start.");
   out.sample({}, average);
 }
 
-void write_log(PrometheusText& out, const broker::NodeGauges& now, const broker::Health& health) {
-  out.family("queen_raft_index", Type::gauge, "Entries of the log, by how far they came.");
+void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
+  out.family("queen_raft_index", Type::Gauge, "Entries of the log, by how far they came.");
   out.sample({{"kind", "log"}}, now.log_index);
   out.sample({{"kind", "committed"}}, now.committed);
   out.sample({{"kind", "applied"}}, now.applied);
   out.sample({{"kind", "durable"}}, now.durable);
-  out.family("queen_raft_inflight", Type::gauge, "Entries proposed or committed and not applied.");
+  out.family("queen_raft_inflight", Type::Gauge, "Entries proposed or committed and not applied.");
   out.sample({}, now.inflight);
-  out.family("queen_raft_log_storage", Type::gauge, "Record files of the logs, and what they take on disk.");
+  out.family("queen_raft_log_storage", Type::Gauge, "Record files of the logs, and what they take on disk.");
   out.sample({{"kind", "files"}}, now.log_files);
   out.sample({{"kind", "bytes"}}, now.log_bytes);
-  out.family("queen_raft_storage_full", Type::gauge, "1 while writes that need space are refused.");
+  out.family("queen_raft_storage_full", Type::Gauge, "1 while writes that need space are refused.");
   out.sample({}, std::uint64_t{now.storage_full ? 1U : 0U});
-  out.family("queen_consume_cold_claims_total", Type::counter,
+  out.family("queen_consume_cold_claims_total", Type::Counter,
              "Claims that began with a message whose row had left RAM.");
   out.sample({}, health.cold_claims);
-  out.family("queen_clock_lead_milliseconds", Type::gauge, "Of log time over the clock of this machine.");
+  out.family("queen_clock_lead_milliseconds", Type::Gauge, "Of log time over the clock of this machine.");
   out.sample({}, static_cast<double>(health.clock_lead_us) / 1000);
 }
 
-void write_queues(PrometheusText& out, broker::Broker& broker, const broker::Health& health) {
+void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health& health) {
   const auto rows = broker.admin().meter().last_rows();
-  out.family("queen_queue_pop_lag_milliseconds", Type::gauge,
+  out.family("queen_queue_pop_lag_milliseconds", Type::Gauge,
              "Delivery minus creation, over the last metrics bucket.");
   for (const auto& row : rows) {
     const broker::LagSum& lag = row.ops.lag;
     if (lag.count == 0) continue;
     const double average = static_cast<double>(lag.sum_us) / static_cast<double>(lag.count) / 1000;
     const double most = static_cast<double>(lag.max_us) / 1000;
-    for (const auto& [stat, value] : {std::pair{"avg", average}, std::pair{"max", most}}) {
-      if (row.tenant == kDefaultTenant)
-        out.sample({{"queue", row.queue}, {"stat", stat}}, value);
-      else
-        out.sample({{"tenant", row.tenant}, {"queue", row.queue}, {"stat", stat}}, value);
-    }
+    out.sample(tenant_labels(row.tenant, {{"queue", row.queue}, {"stat", "avg"}}), average);
+    out.sample(tenant_labels(row.tenant, {{"queue", row.queue}, {"stat", "max"}}), most);
   }
-  out.family("queen_dlq_depth_by_queue", Type::gauge, "Dead letters of a queue.");
+  out.family("queen_dlq_depth_by_queue", Type::Gauge, "Dead letters of a queue.");
   for (const auto& depth : broker.admin().meter().dead_letters())
-    of_queue(out, depth.tenant, depth.queue, depth.count);
-  out.family("queen_queue_conflated_per_minute", Type::gauge,
+    out.sample(tenant_labels(depth.tenant, {{"queue", depth.queue}}), depth.count);
+  out.family("queen_queue_conflated_per_minute", Type::Gauge,
              "Messages that conflating groups passed over in the last metrics bucket.");
   for (const auto& row : rows)
-    if (row.ops[Op::conflated] > 0) of_queue(out, row.tenant, row.queue, row.ops[Op::conflated]);
+    if (row.ops[Op::conflated] > 0)
+      out.sample(tenant_labels(row.tenant, {{"queue", row.queue}}), row.ops[Op::conflated]);
   out.family(
-      "queen_retention_hold_bytes", Type::gauge,
+      "queen_retention_hold_bytes", Type::Gauge,
       "Messages that only the retention hold of a sink keeps, about, as of the last round of retention.");
-  for (const auto& hold : health.retention_holds) of_queue(out, hold.tenant, hold.queue, hold.bytes);
+  for (const auto& hold : health.retention_holds)
+    out.sample(tenant_labels(hold.tenant, {{"queue", hold.queue}}), hold.bytes);
   const auto of_group = [&out](const broker::Health::ExpiredLeases& of, std::uint64_t value) {
-    if (of.tenant == kDefaultTenant)
-      out.sample({{"queue", of.queue}, {"group", of.group}}, value);
-    else
-      out.sample({{"tenant", of.tenant}, {"queue", of.queue}, {"group", of.group}}, value);
+    out.sample(tenant_labels(of.tenant, {{"queue", of.queue}, {"group", of.group}}), value);
   };
-  out.family("queen_expired_leases", Type::gauge, "Leases of a group that ran out since the start.");
+  out.family("queen_expired_leases", Type::Gauge, "Leases of a group that ran out since the start.");
   for (const auto& expired : health.expired_leases) of_group(expired, expired.count);
-  out.family("queen_repeated_lease_expiries_total", Type::counter,
+  out.family("queen_repeated_lease_expiries_total", Type::Counter,
              "Expired leases whose first message had expired before.");
   for (const auto& expired : health.expired_leases) of_group(expired, expired.repeated);
 }
@@ -112,13 +97,14 @@ void write_queues(PrometheusText& out, broker::Broker& broker, const broker::Hea
 
 http::Response prometheus_response(broker::Broker& broker, std::string_view more) {
   const broker::Health health = broker.admin().health();
-  PrometheusText out;
+  MetricsPage out;
   write_process(out, broker.admin().meter());
   write_log(out, broker.admin().meter().gauges(), health);
   write_queues(out, broker, health);
+  out.drop_empty_families();
   http::Response response;
   response.content_type = "text/plain; version=0.0.4";
-  response.body = out.take();
+  response.body = out.text();
   response.body += more;
   return response;
 }

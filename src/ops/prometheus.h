@@ -3,7 +3,6 @@
 
 #include <string_view>
 
-#include "base/prometheus_text.h"
 #include "broker/broker.h"
 #include "http/server.h"
 

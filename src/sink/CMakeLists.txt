@@ -39,7 +39,7 @@ queen_add_module(sink
   detail/unit_reader.cc
   detail/window_close.cc)
 target_link_libraries(queen_sink
-  PUBLIC queen_auth queen_broker queen_lake queen_s3
+  PUBLIC queen_auth queen_broker queen_json queen_lake queen_s3
   PRIVATE simdjson::simdjson zstd::libzstd)
 if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
   # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.

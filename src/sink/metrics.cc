@@ -5,20 +5,13 @@
 #include <algorithm>
 
 #include "base/ids.h"
-#include "base/prometheus_text.h"
+#include "base/metrics_page.h"
 
 namespace queen::sink {
 namespace {
 
-using Type = PrometheusText::Type;
-using Labels = PrometheusText::Labels;
+using Type = MetricsPage::Type;
 using Counters = std::map<std::string, TenantCounters>;
-
-// `tenant` stands first, and is left out for the default tenant (23).
-Labels labels_of(const std::string& tenant, Labels more = {}) {
-  if (tenant != kDefaultTenant) more.insert(more.begin(), {"tenant", tenant});
-  return more;
-}
 
 // Tenants in the order of their series: `queue` sorts before `tenant`, so the default tenant is first.
 template <class Map, class Visit>
@@ -30,50 +23,34 @@ void each_tenant(const Map& tenants, const Visit& visit) {
   }
 }
 
-class Exposition {
- public:
-  void family(std::string_view name, Type type, std::string_view help) {
-    out_.family(name, type, help, PrometheusText::Shown::always);
-  }
-  // One sample for each queue for which `value` gives one.
-  template <class Value>
-  void gauge_of_queues(const SinkQueues& running, const Value& value) {
-    each_tenant(running, [&](const std::string& tenant, const auto& queues) {
-      for (const auto& [queue, row] : queues) {
-        if (!row.owned_here && !row.failing) continue;
-        if (const auto found = value(row)) out_.sample(labels_of(tenant, {{"queue", queue}}), *found);
-      }
-    });
-  }
-  template <class Value>
-  void counter_of_queues(const Counters& counters, const Value& value) {
-    each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-      for (const auto& [queue, counted] : of.queues)
-        out_.sample(labels_of(tenant, {{"queue", queue}}), value(counted));
-    });
-  }
-  template <class Write>
-  void each(const Counters& counters, const Write& write) {
-    each_tenant(counters,
-                [&](const std::string& tenant, const TenantCounters& of) { write(out_, tenant, of); });
-  }
-  PrometheusText& out() { return out_; }
+// Adds one sample for each queue for which `value` returns one.
+void gauge_of_queues(MetricsPage& out, const SinkQueues& running, const auto& value) {
+  each_tenant(running, [&](const std::string& tenant, const auto& queues) {
+    for (const auto& [queue, row] : queues) {
+      if (!row.owned_here && !row.failing) continue;
+      if (const auto found = value(row)) out.sample(tenant_labels(tenant, {{"queue", queue}}), *found);
+    }
+  });
+}
 
- private:
-  PrometheusText out_;
-};
+void counter_of_queues(MetricsPage& out, const Counters& counters, const auto& value) {
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    for (const auto& [queue, counted] : of.queues)
+      out.sample(tenant_labels(tenant, {{"queue", queue}}), value(counted));
+  });
+}
 
-void write_lags(Exposition& out, const SinkQueues& running, std::int64_t wall_us) {
-  out.family("queen_s3_lag_seconds", Type::gauge, "How far the lake of a queue is behind the applied log.");
-  out.gauge_of_queues(running, [](const QueueRow& row) {
+void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_us) {
+  out.family("queen_s3_lag_seconds", Type::Gauge, "How far the lake of a queue is behind the applied log.");
+  gauge_of_queues(out, running, [](const QueueRow& row) {
     return row.lag_us ? std::optional(static_cast<double>(*row.lag_us) / 1e6) : std::nullopt;
   });
-  out.family("queen_s3_healthy", Type::gauge,
+  out.family("queen_s3_healthy", Type::Gauge,
              "0 if a queue has failed or lags beyond the limit, otherwise 1.");
-  out.gauge_of_queues(running, [](const QueueRow& row) {
+  gauge_of_queues(out, running, [](const QueueRow& row) {
     return row.healthy ? std::optional<std::uint64_t>(*row.healthy ? 1 : 0) : std::nullopt;
   });
-  out.family("queen_s3_safe_lag_seconds", Type::gauge,
+  out.family("queen_s3_safe_lag_seconds", Type::Gauge,
              "How far the applied log is behind the clock of this node.");
   std::optional<std::int64_t> safe;
   for (const auto& [tenant, queues] : running) {
@@ -81,65 +58,66 @@ void write_lags(Exposition& out, const SinkQueues& running, std::int64_t wall_us
       if (row.owned_here && row.safe_time) safe = std::max(safe.value_or(*row.safe_time), *row.safe_time);
     }
   }
-  if (safe) out.out().sample({}, static_cast<double>(wall_us - *safe) / 1e6);
+  if (safe) out.sample({}, static_cast<double>(wall_us - *safe) / 1e6);
 }
 
-void write_windows(Exposition& out, const Counters& counters) {
-  out.family("queen_s3_windows_committed_total", Type::counter, "Windows committed.");
-  out.counter_of_queues(counters, [](const QueueCounters& queue) { return queue.windows; });
-  out.family("queen_s3_records_written_total", Type::counter, "Records in committed windows.");
-  out.counter_of_queues(counters, [](const QueueCounters& queue) { return queue.records; });
-  out.family("queen_s3_bytes_written_total", Type::counter, "Bytes of the objects of committed windows.");
-  out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
+void write_windows(MetricsPage& out, const Counters& counters) {
+  out.family("queen_s3_windows_committed_total", Type::Counter, "Windows committed.");
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.windows; });
+  out.family("queen_s3_records_written_total", Type::Counter, "Records in committed windows.");
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.records; });
+  out.family("queen_s3_bytes_written_total", Type::Counter, "Bytes of the objects of committed windows.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
     for (const auto& [queue, counted] : of.queues) {
       for (const auto& [format, bytes] : counted.bytes)
-        text.sample(labels_of(tenant, {{"queue", queue}, {"format", format}}), bytes);
+        out.sample(tenant_labels(tenant, {{"queue", queue}, {"format", format}}), bytes);
     }
   });
-  out.family("queen_s3_records_lost_total", Type::counter,
+  out.family("queen_s3_records_lost_total", Type::Counter,
              "Records that retention or a deletion removed before they reached the bucket.");
-  out.counter_of_queues(counters, [](const QueueCounters& queue) { return queue.lost; });
-  out.family("queen_s3_window_records", Type::histogram, "Records of a committed window.");
-  out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
-    text.histogram(labels_of(tenant), kWindowRecordBounds, of.window_records.counts, of.window_records.sum);
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.lost; });
+  out.family("queen_s3_window_records", Type::Histogram, "Records of a committed window.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.histogram(tenant_labels(tenant), kWindowRecordBounds, of.window_records.counts,
+                  of.window_records.sum);
   });
-  out.family("queen_s3_window_bytes", Type::histogram, "Bytes of the objects of a committed window.");
-  out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
-    text.histogram(labels_of(tenant), kWindowByteBounds, of.window_bytes.counts, of.window_bytes.sum);
+  out.family("queen_s3_window_bytes", Type::Histogram, "Bytes of the objects of a committed window.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.histogram(tenant_labels(tenant), kWindowByteBounds, of.window_bytes.counts, of.window_bytes.sum);
   });
 }
 
-void write_reads(Exposition& out, const Counters& counters, const SinkQueues& running) {
-  out.family("queen_s3_fetch_calls_total", Type::counter, "Reads of the log.");
-  out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
+void write_reads(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
+  out.family("queen_s3_fetch_calls_total", Type::Counter, "Reads of the log.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
     for (const auto& [queue, counted] : of.queues) {
-      text.sample(labels_of(tenant, {{"queue", queue}, {"result", "error"}}), counted.fetch_failed);
-      text.sample(labels_of(tenant, {{"queue", queue}, {"result", "ok"}}), counted.fetch_ok);
+      out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "error"}}), counted.fetch_failed);
+      out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "ok"}}), counted.fetch_ok);
     }
   });
-  out.family("queen_s3_discovery_partitions", Type::gauge, "Partitions that the last complete sweep found.");
-  out.gauge_of_queues(running, [](const QueueRow& row) { return row.swept_partitions; });
-  out.family("queen_s3_s3_requests_total", Type::counter,
+  out.family("queen_s3_discovery_partitions", Type::Gauge, "Partitions that the last complete sweep found.");
+  gauge_of_queues(out, running, [](const QueueRow& row) { return row.swept_partitions; });
+  out.family("queen_s3_s3_requests_total", Type::Counter,
              "Attempts of requests to the bucket; code 0 is no answer.");
-  out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
     for (const auto& [request, count] : of.requests) {
       const std::string code = fmt::format("{}", request.second);
-      text.sample(labels_of(tenant, {{"op", request.first}, {"code", code}}), count);
+      out.sample(tenant_labels(tenant, {{"op", request.first}, {"code", code}}), count);
     }
   });
 }
 
-void write_placement(Exposition& out, const Counters& counters, const SinkQueues& running) {
-  out.family("queen_s3_commit_precondition_lost_total", Type::counter,
+void write_placement(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
+  out.family("queen_s3_commit_precondition_lost_total", Type::Counter,
              "Intents and commits that lost a precondition, because another node owns the queue.");
-  out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
-    text.sample(labels_of(tenant), of.precondition_lost);
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.sample(tenant_labels(tenant), of.precondition_lost);
   });
-  out.family("queen_s3_checkpoint_age_windows", Type::gauge, "Windows committed since the last checkpoint.");
-  out.gauge_of_queues(running, [](const QueueRow& row) { return row.checkpoint_age_windows; });
-  out.family("queen_s3_queues_given_back_total", Type::counter, "Queues given back to other nodes.");
-  out.each(counters, [](PrometheusText& text, const std::string& tenant, const TenantCounters& of) {
-    text.sample(labels_of(tenant), of.given_back);
+  out.family("queen_s3_checkpoint_age_windows", Type::Gauge, "Windows committed since the last checkpoint.");
+  gauge_of_queues(out, running, [](const QueueRow& row) { return row.checkpoint_age_windows; });
+  out.family("queen_s3_queues_given_back_total", Type::Counter, "Queues given back to other nodes.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.sample(tenant_labels(tenant), of.given_back);
   });
 }
 
@@ -205,14 +183,14 @@ std::map<std::string, TenantCounters> MetricRegistry::snapshot() const {
 
 std::string metrics_text(const std::map<std::string, TenantCounters>& counters, const SinkQueues& running,
                          std::uint64_t buffered_bytes, std::int64_t wall_us) {
-  Exposition out;
+  MetricsPage out;
   write_lags(out, running, wall_us);
   write_windows(out, counters);
-  out.family("queen_s3_buffer_bytes", Type::gauge, "Weight of the buffered records of all sinks.");
-  out.out().sample({}, buffered_bytes);
+  out.family("queen_s3_buffer_bytes", Type::Gauge, "Weight of the buffered records of all sinks.");
+  out.sample({}, buffered_bytes);
   write_reads(out, counters, running);
   write_placement(out, counters, running);
-  return out.out().take();
+  return out.text();
 }
 
 }  // namespace queen::sink

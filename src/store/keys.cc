@@ -104,9 +104,6 @@ std::optional<Pid> parse_partition_key(BytesView bytes) {
 Bytes partition_by_key(std::string_view tenant, std::string_view queue, std::string_view partition) {
   return key().name(tenant).name(queue).name(partition).bytes();
 }
-Bytes partitions_by_key_prefix(std::string_view tenant, std::string_view queue) {
-  return queue_key(tenant, queue);
-}
 std::optional<std::string> parse_partition_by_key(BytesView bytes) {
   KeyReader reader(bytes);
   reader.skip_name();

@@ -103,7 +103,6 @@ Bytes partition_key(Pid pid);
 std::optional<Pid> parse_partition_key(BytesView key);
 
 Bytes partition_by_key(std::string_view tenant, std::string_view queue, std::string_view partition);
-Bytes partitions_by_key_prefix(std::string_view tenant, std::string_view queue);
 // The partition's name.
 std::optional<std::string> parse_partition_by_key(BytesView key);
 

@@ -9,13 +9,13 @@
 #include "api/detail/configure.h"
 #include "api/detail/ephemeral.h"
 #include "api/detail/fetch.h"
-#include "api/detail/json_check.h"
 #include "api/detail/kv.h"
 #include "api/detail/locks.h"
 #include "api/detail/push.h"
 #include "api/detail/streams.h"
 #include "api/detail/timers.h"
 #include "base/invariant.h"
+#include "json/reader.h"
 #include "qlog/record.h"
 
 namespace {
@@ -23,7 +23,7 @@ namespace {
 void check_push(std::string_view body) {
   const auto parsed = queen::api::parse_push(body);
   if (!parsed) return;
-  INVARIANT(queen::api::is_json(body), "a push that is no JSON was accepted");
+  INVARIANT(queen::is_json(body), "a push that is no JSON was accepted");
   queen::SeededRandom random(1);
   queen::qlog::CompressorPool compressors;
   const auto prepared = queen::api::prepare_push(*parsed, {0, random, compressors, 1, 96ULL << 20});
@@ -32,7 +32,7 @@ void check_push(std::string_view body) {
     const auto frames = queen::qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items()));
     INVARIANT(frames.has_value(), "frames of an accepted push do not decode");
     for (const auto& frame : *frames)
-      INVARIANT(frame.null_payload || queen::api::is_json(frame.payload), "a payload is no JSON");
+      INVARIANT(frame.null_payload || queen::is_json(frame.payload), "a payload is no JSON");
     items += batch.items();
   }
   INVARIANT(items == parsed->items.size(), "{} items became {}", parsed->items.size(), items);
@@ -56,7 +56,7 @@ bool accepts_kv(std::string_view body) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view body(reinterpret_cast<const char*>(data), size);
   check_push(body);
-  const bool json = queen::api::is_json(body);
+  const bool json = queen::is_json(body);
   const bool accepted = queen::api::parse_ack(body).has_value() ||
                         queen::api::parse_configure(body, queen::kDefaultTenant).has_value() ||
                         queen::api::parse_fetch(body).has_value() ||

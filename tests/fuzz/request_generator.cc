@@ -84,7 +84,7 @@ std::string_view RequestGenerator::number() {
        "9223372036854775807", "-9223372036854775808", "0.5", "1e308"});
 }
 
-void RequestGenerator::write_object(api::JsonWriter& out, Schema schema) {
+void RequestGenerator::write_object(JsonWriter& out, Schema schema) {
   std::vector<std::string_view> required;
   if (array names; schema["required"].get(names) == simdjson::SUCCESS)
     for (const element name : names) required.push_back(name.get_string());
@@ -96,7 +96,7 @@ void RequestGenerator::write_object(api::JsonWriter& out, Schema schema) {
   out.close('}');
 }
 
-void RequestGenerator::write(api::JsonWriter& out, Schema schema, std::string_view field) {
+void RequestGenerator::write(JsonWriter& out, Schema schema, std::string_view field) {
   using simdjson::SUCCESS;
   if (std::string_view reference; schema["$ref"].get(reference) == SUCCESS)
     return write(out, referenced_schema(reference), field);
@@ -147,7 +147,7 @@ http::Request RequestGenerator::request_for(const api::Route& route) {
     if (parameter.required || one_in(4))
       request.query +=
           fmt::format("{}={}&", parameter.name, query_value(parsed_schema(parameter.schema), parameter.name));
-  api::JsonWriter out(request.body);
+  JsonWriter out(request.body);
   if (!doc.body.empty()) write(out, parsed_schema(doc.body), {});
   request.body.reserve(request.body.size() + simdjson::SIMDJSON_PADDING);  // as the server does
   return request;

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "api/detail/context.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::fuzz {
 
@@ -34,8 +34,8 @@ class RequestGenerator {
   std::string text_for(std::string_view field);
   std::string_view number();
   std::string query_value(Schema schema, std::string_view field);
-  void write(api::JsonWriter& out, Schema schema, std::string_view field);
-  void write_object(api::JsonWriter& out, Schema schema);
+  void write(JsonWriter& out, Schema schema, std::string_view field);
+  void write_object(JsonWriter& out, Schema schema);
 
   FuzzedDataProvider& input_;
   std::array<std::string, 4> names_;  // few, so that requests meet on the same queues and keys

@@ -332,7 +332,7 @@ class LocksHistory {
   }
   static std::string text_of(const api::LockStep& step) {
     std::string text;
-    api::JsonWriter out(text);
+    JsonWriter out(text);
     out.open('{');
     step.write(out);
     out.close('}');

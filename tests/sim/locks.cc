@@ -97,7 +97,7 @@ Task<std::optional<LockAnswer>> Locks::run(Client& client, api::LockOp op) {
   }
   answer.times.returned_us = scene_.world.now_us();
   std::string text;
-  api::JsonWriter out(text);
+  JsonWriter out(text);
   out.open('{').name("index").number(0);
   step.write(out);
   out.close('}');

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "api/detail/context.h"
-#include "api/detail/json_check.h"
+#include "json/reader.h"
 
 namespace queen::api {
 

@@ -9,10 +9,10 @@
 
 #include "api/detail/context.h"
 #include "api/detail/query.h"
-#include "api/json_writer.h"
 #include "broker/dead_letters.h"
 #include "broker/meter.h"
 #include "broker/resources.h"
+#include "json/writer.h"
 
 namespace queen::api {
 

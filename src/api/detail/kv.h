@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "api/detail/context.h"
-#include "api/detail/json_check.h"
 #include "api/detail/ladder.h"
-#include "api/json_writer.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 

@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "api/detail/json_check.h"
 #include "api/detail/kv.h"
+#include "json/reader.h"
 
 namespace queen::api {
 

@@ -11,7 +11,7 @@
 
 #include "api/detail/context.h"
 #include "api/detail/kv.h"
-#include "api/json_writer.h"
+#include "json/writer.h"
 
 namespace queen::api {
 

@@ -37,7 +37,7 @@ std::string quoted_excerpt(std::string_view text) {
 }
 
 broker::Answer<JsonValue> body_value(std::string_view body) {
-  if (!is_utf8_fast(body)) return tl::unexpected(bad_body("the body is not UTF-8"));
+  if (!is_utf8(body)) return tl::unexpected(bad_body("the body is not UTF-8"));
   JsonScanner scanner(body);
   JsonValue value;
   if (!scanner.value(value) || !scanner.done())

@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
-#include "api/detail/json_check.h"
 #include "broker/broker.h"
+#include "json/reader.h"
 
 namespace queen::api {
 

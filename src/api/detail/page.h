@@ -6,8 +6,8 @@
 #include <limits>
 
 #include "api/detail/query.h"
-#include "api/json_writer.h"
 #include "broker/page_range.h"
+#include "json/writer.h"
 
 namespace queen::api {
 

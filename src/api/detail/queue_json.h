@@ -1,7 +1,7 @@
 // A queue's labels and options as JSON: the same in the answers of configure and of the queue lists.
 #pragma once
 
-#include "api/json_writer.h"
+#include "json/writer.h"
 #include "store/rows.h"
 
 namespace queen::api {

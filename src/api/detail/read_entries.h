@@ -6,9 +6,9 @@
 #include <utility>
 #include <vector>
 
-#include "api/detail/json_check.h"
 #include "api/detail/names.h"
 #include "broker/broker.h"
+#include "json/reader.h"
 
 namespace queen::api {
 

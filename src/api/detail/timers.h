@@ -9,11 +9,11 @@
 #include <vector>
 
 #include "api/detail/context.h"
-#include "api/detail/json_check.h"
 #include "api/detail/ladder.h"
 #include "api/detail/seal.h"
-#include "api/json_writer.h"
 #include "broker/timer_reads.h"
+#include "json/reader.h"
+#include "json/writer.h"
 
 namespace queen::api {
 

@@ -5,9 +5,9 @@
 #include <map>
 #include <vector>
 
-#include "api/json_writer.h"
 #include "api/openapi/components.h"
 #include "base/invariant.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {

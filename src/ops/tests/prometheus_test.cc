@@ -1,4 +1,4 @@
-// The text format, and the process summary.
+// The process summary.
 #include "ops/prometheus.h"
 
 #include <gtest/gtest.h>
@@ -7,35 +7,6 @@
 
 namespace queen::ops::prometheus_test {
 namespace {
-
-using Type = PrometheusText::Type;
-
-TEST(PrometheusText, TellsHelpAndTypeOnceBeforeTheFirstSample) {
-  PrometheusText out;
-  out.family("a_total", Type::counter, "As.");
-  out.sample({}, std::uint64_t{1});
-  out.family("b", Type::gauge, "Bs.");
-  out.sample({{"kind", "x"}}, std::uint64_t{2});
-  out.sample({{"kind", "y"}, {"of", "z"}}, 0.5);
-  EXPECT_EQ(out.take(),
-            "# HELP a_total As.\n# TYPE a_total counter\na_total 1\n"
-            "# HELP b Bs.\n# TYPE b gauge\nb{kind=\"x\"} 2\nb{kind=\"y\",of=\"z\"} 0.5\n");
-}
-
-TEST(PrometheusText, ShowsNoFamilyWithoutSamples) {
-  PrometheusText out;
-  out.family("never", Type::gauge, "Nothing.");
-  out.family("b", Type::gauge, "Bs.");
-  out.sample({}, std::uint64_t{2});
-  EXPECT_EQ(out.take(), "# HELP b Bs.\n# TYPE b gauge\nb 2\n");
-}
-
-TEST(PrometheusText, EscapesLabels) {
-  PrometheusText out;
-  out.family("b", Type::gauge, "Bs.");
-  out.sample({{"queue", "a\"b\\c\nd"}}, std::uint64_t{2});
-  EXPECT_TRUE(out.take().ends_with("b{queue=\"a\\\"b\\\\c\\nd\"} 2\n"));
-}
 
 class FixedMeter final : public broker::Meter {
  public:

@@ -78,11 +78,6 @@ Result<Rewrite> copy_live(Shared& shared, LogId log, const SealedFile& file,
       .log = log, .old = file, .fresh = fresh, .file = std::move(*opened), .index = encode_index_file(index)};
 }
 
-void discard(Shared& shared, const Rewrite& rewrite) {
-  ignore(shared.disk.remove_file(copy_path(shared, rewrite.log, rewrite.old.id)),
-         "a leftover is removed at the next open");
-}
-
 bool show(Shared& shared, Log& log, const Rewrite& rewrite) {
   const std::unique_lock turn(log.turn(), std::try_to_lock);
   if (!turn) return false;

@@ -23,9 +23,6 @@ struct Rewrite {
 Result<Rewrite> copy_live(Shared& shared, LogId log, const SealedFile& file,
                           const std::vector<IndexRecord>& live, const std::function<bool()>& go_on);
 
-// Forgets a copy that did not take its place.
-void discard(Shared& shared, const Rewrite& rewrite);
-
 // Sends readers of `log` to the copy, which is not yet under the name of the file: that comes next, for one
 // that found a place in the new bytes must not open the name while it leads to the old. Whoever has the old
 // file open keeps it. False: another has the log's turn, nothing was done.

@@ -101,9 +101,8 @@ TEST(SinkMetrics, HistogramsAreCumulative) {
   EXPECT_THAT(text, HasSubstr("queen_s3_window_records_bucket{le=\"1\"} 1\n"
                               "queen_s3_window_records_bucket{le=\"10\"} 2\n"
                               "queen_s3_window_records_bucket{le=\"100\"} 3\n"));
-  EXPECT_THAT(text,
-              HasSubstr("queen_s3_window_records_bucket{le=\"+Inf\"} 3\nqueen_s3_window_records_sum 22\n"
-                        "queen_s3_window_records_count 3\n"));
+  EXPECT_THAT(text, HasSubstr("queen_s3_window_records_bucket{le=\"+Inf\"} 3\n"));
+  EXPECT_THAT(text, HasSubstr("queen_s3_window_records_count 3\nqueen_s3_window_records_sum 22\n"));
   EXPECT_THAT(text, HasSubstr("queen_s3_window_bytes_bucket{le=\"1048576\"} 0\n"
                               "queen_s3_window_bytes_bucket{le=\"4194304\"} 3\n"));
   EXPECT_THAT(text, HasSubstr("queen_s3_records_lost_total{queue=\"q\"} 3\n"));

@@ -1,33 +1,9 @@
-// Numbers in as few bytes as they need: 7 bits a byte from the lowest, the top bit says that more follow.
-// Signed ones are folded first (0, -1, 1, -2 …). Each number has one spelling: the last byte is not zero
-// unless it is the only one.
+// Varint encodings for rows: signed numbers (zigzag: 0, -1, 1, -2, ...), deltas and length-prefixed bytes.
 #pragma once
 
-#include <cstdint>
-
-#include "base/bytes.h"
+#include "base/varint.h"
 
 namespace queen::store::detail {
-
-inline constexpr std::size_t kVarintBytesMax = 10;
-
-inline void append_varint(Bytes& to, std::uint64_t value) {
-  for (; value >= 0x80; value >>= 7) to.push_back(static_cast<char>(value | 0x80));
-  to.push_back(static_cast<char>(value));
-}
-inline std::uint64_t take_varint(ByteReader& from) {
-  std::uint64_t value = 0;
-  for (std::size_t i = 0; i < kVarintBytesMax; ++i) {
-    const auto byte = from.le<std::uint8_t>();
-    if (i + 1 == kVarintBytesMax && byte > 1) break;
-    value |= std::uint64_t{byte & 0x7FU} << (7 * i);
-    if ((byte & 0x80) != 0) continue;
-    if (byte == 0 && i != 0) break;
-    return value;
-  }
-  from.fail();
-  return 0;
-}
 
 inline std::uint64_t fold(std::int64_t value) {
   return static_cast<std::uint64_t>(value) << 1 ^ static_cast<std::uint64_t>(value >> 63);

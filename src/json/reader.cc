@@ -1,44 +1,21 @@
-#include "api/detail/json_check.h"
-
-#include <simdjson.h>
+#include "json/reader.h"
 
 #include <array>
+#include <boost/locale/utf.hpp>
 #include <charconv>
 #include <cmath>
 #include <cstring>
-#if defined(__SSE2__)
-#include <emmintrin.h>
-#endif
+#include <iterator>
+#include <utility>
 
-#include "api/json_writer.h"
+#include "base/json_escape.h"
 #include "base/text.h"
 
-namespace queen::api {
+namespace queen {
 namespace {
 
 bool is_blank(char c) {
   return c == ' ' || c == '\n' || c == '\r' || c == '\t';
-}
-
-// First byte at or after `at` that ends a plain run inside a string: a quote, a backslash, a control
-// character.
-const char* plain_run_end(const char* at, const char* end) {
-#if defined(__SSE2__)
-  const __m128i quote = _mm_set1_epi8('"');
-  const __m128i backslash = _mm_set1_epi8('\\');
-  const __m128i control = _mm_set1_epi8(0x1F);
-  while (end - at >= 16) {
-    const __m128i chunk = _mm_loadu_si128(reinterpret_cast<const __m128i*>(at));
-    const __m128i low = _mm_cmpeq_epi8(_mm_max_epu8(chunk, control), control);
-    const __m128i hit =
-        _mm_or_si128(low, _mm_or_si128(_mm_cmpeq_epi8(chunk, quote), _mm_cmpeq_epi8(chunk, backslash)));
-    const int mask = _mm_movemask_epi8(hit);
-    if (mask != 0) return at + __builtin_ctz(static_cast<unsigned>(mask));
-    at += 16;
-  }
-#endif
-  while (at < end && *at != '"' && *at != '\\' && static_cast<unsigned char>(*at) >= 0x20) ++at;
-  return at;
 }
 
 // Walks over one value. Every step gives the place after what it read, or null at a fault or the end of the
@@ -55,7 +32,7 @@ class Walker {
   // `at` stands after the opening quote; the result after the closing one.
   const char* string_rest(const char* at, bool& escaped) const {
     for (;;) {
-      at = plain_run_end(at, end_);
+      at = find_json_escape(at, end_);
       if (at == end_ || static_cast<unsigned char>(*at) < 0x20) return nullptr;
       if (*at == '"') return at + 1;
       escaped = true;
@@ -195,24 +172,6 @@ JsonKind kind_of(char first) {
   }
 }
 
-void append_utf8(std::string& out, std::uint32_t point) {
-  if (point < 0x80) {
-    out.push_back(static_cast<char>(point));
-  } else if (point < 0x800) {
-    out.push_back(static_cast<char>(0xC0 | point >> 6));
-    out.push_back(static_cast<char>(0x80 | (point & 0x3F)));
-  } else if (point < 0x10000) {
-    out.push_back(static_cast<char>(0xE0 | point >> 12));
-    out.push_back(static_cast<char>(0x80 | (point >> 6 & 0x3F)));
-    out.push_back(static_cast<char>(0x80 | (point & 0x3F)));
-  } else {
-    out.push_back(static_cast<char>(0xF0 | point >> 18));
-    out.push_back(static_cast<char>(0x80 | (point >> 12 & 0x3F)));
-    out.push_back(static_cast<char>(0x80 | (point >> 6 & 0x3F)));
-    out.push_back(static_cast<char>(0x80 | (point & 0x3F)));
-  }
-}
-
 // Four hex digits; the caller knows that they are there.
 std::uint32_t unit_at(std::string_view text, std::size_t at) {
   std::uint32_t unit = 0;
@@ -266,20 +225,12 @@ bool unescape(std::string_view text, LoneSurrogate lone, std::string& out) {
     }
     const auto point = code_point(text, at);
     if (!point && lone == LoneSurrogate::refuse) return false;
-    append_utf8(out, point.value_or(kReplacement));
+    boost::locale::utf::utf_traits<char>::encode(point.value_or(kReplacement), std::back_inserter(out));
   }
   return true;
 }
 
 }  // namespace
-
-void append_json_text(std::string& out, std::string_view text) {
-  const char* end = text.data() + text.size();
-  if (plain_run_end(text.data(), end) != end) return append_json_string(out, text);
-  out += '"';
-  out += text;
-  out += '"';
-}
 
 void JsonScanner::skip_blanks() {
   at_ = Walker(end_).blanks(at_);
@@ -350,10 +301,6 @@ bool is_json(std::string_view text) {
   JsonScanner scanner(text);
   JsonValue value;
   return scanner.value(value) && scanner.done();
-}
-
-bool is_utf8_fast(std::string_view text) {
-  return simdjson::validate_utf8(text.data(), text.size());
 }
 
 std::optional<std::string> string_of(const JsonValue& value, LoneSurrogate lone) {
@@ -455,4 +402,4 @@ std::size_t compact_bytes(std::string_view json) {
   return bytes;
 }
 
-}  // namespace queen::api
+}  // namespace queen

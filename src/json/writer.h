@@ -1,6 +1,7 @@
-// JSON out: appends members to one string, with the commas in the right places. Field names are ours and need
-// no escaping; raw text must be JSON already.
+// Writes compact JSON. Neither the nesting nor text passed to raw() is validated.
 #pragma once
+
+#include <fmt/format.h>
 
 #include <charconv>
 #include <cstdint>
@@ -12,11 +13,9 @@
 #include "base/ids.h"
 #include "base/text.h"
 
-namespace queen::api {
+namespace queen {
 
-// append_json_string, quick for the usual text that needs no escapes.
-void append_json_text(std::string& out, std::string_view text);
-
+// Appends to `out`, which must outlive the writer, and inserts the commas.
 class JsonWriter {
  public:
   explicit JsonWriter(std::string& out) : out_(out) {}
@@ -32,7 +31,7 @@ class JsonWriter {
     fresh_ = false;
     return *this;
   }
-  // The next value belongs to field `name`.
+  // Starts a field whose name needs no escaping.
   JsonWriter& name(std::string_view name) {
     comma();
     out_ += '"';
@@ -41,7 +40,7 @@ class JsonWriter {
     fresh_ = true;
     return *this;
   }
-  // The same for a name that is not ours.
+  // Starts a field with an arbitrary name.
   JsonWriter& key(std::string_view name) {
     text(name);
     out_ += ':';
@@ -55,7 +54,7 @@ class JsonWriter {
   }
   JsonWriter& text(std::string_view text) {
     comma();
-    append_json_text(out_, text);
+    append_json_string(out_, text);
     return *this;
   }
   JsonWriter& text_or_null(const std::optional<std::string>& value) { return value ? text(*value) : null(); }
@@ -116,4 +115,33 @@ class JsonWriter {
   bool fresh_ = true;
 };
 
-}  // namespace queen::api
+// A JSON string, or {"hex":"..."} if `bytes` is not valid UTF-8.
+std::string json_bytes(std::string_view bytes);
+
+// A JsonWriter with its own buffer, for building one object in a single expression.
+class JsonObject {
+ public:
+  JsonObject& raw(std::string_view name, std::string_view json);
+  JsonObject& text(std::string_view name, std::string_view value) { return raw(name, json_string(value)); }
+  // Writes null for an empty string.
+  JsonObject& text_or_null(std::string_view name, std::string_view value);
+  JsonObject& time(std::string_view name, std::optional<std::int64_t> us);
+
+  template <class T>
+    requires std::is_arithmetic_v<T>
+  JsonObject& add(std::string_view name, T value) {
+    return raw(name, fmt::format("{}", value));
+  }
+  JsonObject& add(std::string_view name, std::string_view bytes) { return raw(name, json_bytes(bytes)); }
+  JsonObject& add(std::string_view name, const Uuid& value) { return text(name, value.str()); }
+  template <class T>
+  JsonObject& add(std::string_view name, const std::optional<T>& value) {
+    return value ? add(name, *value) : raw(name, "null");
+  }
+  std::string str() const { return '{' + fields_ + '}'; }
+
+ private:
+  std::string fields_;
+};
+
+}  // namespace queen

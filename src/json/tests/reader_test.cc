@@ -1,12 +1,11 @@
-// The judge of request bodies: documents that are JSON, documents that are not, and slices byte for byte.
-#include "api/detail/json_check.h"
+#include "json/reader.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
 
 #include "base/text.h"
 
-namespace queen::api::json_check_test {
+namespace queen::json_reader_test {
 namespace {
 
 const std::vector<std::string> kGood = {
@@ -279,4 +278,4 @@ TEST(JsonProperty, GeneratedDocumentsPassAndTheirProperPrefixesDoNot) {
 }
 
 }  // namespace
-}  // namespace queen::api::json_check_test
+}  // namespace queen::json_reader_test

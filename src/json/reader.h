@@ -1,7 +1,5 @@
-// A strict reader of JSON text (RFC 8259), one pass, no copies: what it accepts is JSON, and what it hands
-// out are slices of the input, so that a payload stays the producer's own text byte for byte. It is the only
-// judge of a request body in this room: a second parser beside it would sooner or later disagree with it.
-// Lone surrogate escapes are accepted; the caller checks beforehand that the text is UTF-8 (is_utf8_fast).
+// A strict, single-pass JSON reader (RFC 8259). Values are slices of the input, so payloads are preserved
+// byte for byte. Lone surrogate escapes and numbers of any size are accepted. The caller validates UTF-8.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-namespace queen::api {
+namespace queen {
 
 // Deepest nesting of one value. A payload may have it whole: the levels of the request around it do not
 // count.
@@ -66,8 +64,6 @@ class JsonScanner {
 
 // True when `text` is exactly one JSON value. UTF-8 is not judged here.
 bool is_json(std::string_view text);
-// RFC 3629, with SIMD.
-bool is_utf8_fast(std::string_view text);
 
 // What to do with an escaped surrogate that has no partner: it has no UTF-8 form.
 enum class LoneSurrogate : bool { refuse, replace };
@@ -108,4 +104,4 @@ std::optional<std::vector<JsonValue>> elements_of(const JsonValue& value);
 // Bytes of the value without insignificant blanks.
 std::size_t compact_bytes(std::string_view json);
 
-}  // namespace queen::api
+}  // namespace queen
