@@ -1,5 +1,6 @@
 queen_add_module(api
   ack.cc
+  binary_body.cc
   changed.cc
   configure.cc
   consumer_groups.cc
@@ -13,6 +14,7 @@ queen_add_module(api
   fetch.cc
   figures.cc
   group_commands.cc
+  ignored_input.cc
   kv.cc
   kv_call.cc
   kv_console.cc
@@ -29,6 +31,7 @@ queen_add_module(api
   offsets.cc
   overview.cc
   pop.cc
+  pop_frames.cc
   push.cc
   queue_analytics.cc
   queue_detail.cc
@@ -84,6 +87,7 @@ if(BUILD_TESTING)
     tests/ephemeral_test.cc
     tests/figures_test.cc
     tests/groups_test.cc
+    tests/ignored_input_test.cc
     tests/kv_console_test.cc
     tests/kv_test.cc
     tests/ladder_test.cc

@@ -34,6 +34,33 @@ broker::Answer<std::vector<JsonFields>> items_of(const JsonFields& top) {
   return out;
 }
 
+IgnoredInput ignored_ack_fields(const JsonFields& top, const std::vector<JsonFields>& batch) {
+  const auto of_item = [](std::string_view name) {
+    return name == "transactionId" || name == "partitionId" || name == "leaseId" || name == "status" ||
+           name == "error";
+  };
+  IgnoredInput out;
+  top.each_name([&](std::string_view name) {
+    const bool of_request = name == "acknowledgments" || name == "consumerGroup" || name == "answer";
+    if (!of_request && !(batch.empty() && of_item(name))) out.add("body", name);
+  });
+  for (const JsonFields& item : batch)
+    item.each_name([&](std::string_view name) {
+      if (!of_item(name)) out.add("body.acknowledgments", name);
+    });
+  return out;
+}
+
+std::string render_ack_counts(const machine::AckOutcome& outcome) {
+  const auto acked = std::ranges::count_if(outcome.items, &machine::AckItemOutcome::success);
+  const auto failed = std::ranges::find(outcome.items, false, &machine::AckItemOutcome::success);
+  JsonObject out;
+  out.add("count", outcome.items.size())
+      .add("success", acked)
+      .add("failed", std::ssize(outcome.items) - acked);
+  return out.text_or_null("error", failed == outcome.items.end() ? "" : failed->error).str();
+}
+
 }  // namespace
 
 broker::Answer<machine::AckStatus> parse_ack_status(std::string_view text) {
@@ -78,7 +105,7 @@ void mint_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Ra
     if (item.status != machine::AckStatus::completed) item.dlq_id = make_uuid_v7(wall_us, random);
 }
 
-broker::Answer<machine::AckCommand> parse_ack(std::string_view body) {
+broker::Answer<AckRequest> parse_ack(std::string_view body) {
   const auto value = body_value(body);
   if (!value) return tl::unexpected(value.error());
   const auto top = JsonFields::of(*value);
@@ -88,6 +115,9 @@ broker::Answer<machine::AckCommand> parse_ack(std::string_view body) {
   if (!optional_string(*top, "consumerGroup", group))
     return tl::unexpected(bad_body("consumerGroup must be a string"));
   if (!group.empty()) command.group = std::move(group);
+  std::string answer;
+  if (!optional_string(*top, "answer", answer) || !(answer.empty() || answer == "counts"))
+    return tl::unexpected(bad_body("answer must be counts, or absent for one result per acknowledgment"));
   const auto batch = items_of(*top);
   if (!batch) return tl::unexpected(batch.error());
   if (batch->empty()) {
@@ -100,7 +130,7 @@ broker::Answer<machine::AckCommand> parse_ack(std::string_view body) {
     if (!item) return tl::unexpected(item.error());
     command.items.push_back(*std::move(item));
   }
-  return command;
+  return AckRequest{std::move(command), answer == "counts", ignored_ack_fields(*top, *batch)};
 }
 
 std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome) {
@@ -127,21 +157,23 @@ std::string render_ack(const std::vector<std::string>& transaction_ids, const ma
 void handle_ack(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_ack(inbound.request.body);
   if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
-  if (!names_fit(inbound.tenant, {}, {}, parsed->group))
+  report_ignored(*context, inbound.request, inbound.reply, parsed->ignored);
+  if (!names_fit(inbound.tenant, {}, {}, parsed->command.group))
     return inbound.reply->send(refusal_response(name_too_long()));
   const std::int64_t now = context->clock.wall_us();
-  mint_dead_letter_ids(*parsed, now, context->random);
+  mint_dead_letter_ids(parsed->command, now, context->random);
   std::vector<std::string> ids;
-  ids.reserve(parsed->items.size());
-  for (const machine::AckItem& item : parsed->items) ids.push_back(item.transaction_id);
-  machine::Command command{std::move(inbound.tenant), make_uuid_v7(now, context->random), *std::move(parsed)};
+  ids.reserve(parsed->command.items.size());
+  for (const machine::AckItem& item : parsed->command.items) ids.push_back(item.transaction_id);
+  machine::Command command{std::move(inbound.tenant), make_uuid_v7(now, context->random),
+                           std::move(parsed->command)};
   submit_command<machine::AckOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command ack, auto done) {
         broker.writes().ack(std::move(ack), std::move(done));
       },
-      [ids = std::move(ids)](const machine::AckOutcome& outcome) {
-        return json_response(200, render_ack(ids, outcome));
+      [ids = std::move(ids), counts_only = parsed->counts_only](const machine::AckOutcome& outcome) {
+        return json_response(200, counts_only ? render_ack_counts(outcome) : render_ack(ids, outcome));
       },
       refusal_response);
 }

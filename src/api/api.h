@@ -49,9 +49,10 @@ struct ApiSettings {
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
   // Payload bytes that one fetch call collects; above it the remaining entries answer one record each.
   std::uint64_t fetch_bytes_max = 64ULL << 20;
-  std::string node_name;      // as the figures of nodes name this one
-  std::uint16_t port = 0;     // that it serves on, for the same
-  std::string version = "0";  // of the product, as /openapi.json names it
+  std::uint64_t body_bytes_max = 64ULL << 20;  // QUEEN_MAX_BODY_BYTES: also the limit after decompression
+  std::string node_name;                       // as the figures of nodes name this one
+  std::uint16_t port = 0;                      // that it serves on, for the same
+  std::string version = "0";                   // of the product, as /openapi.json names it
 };
 
 // Adds every route of the API, its OpenAPI document at /openapi.json, and a fallback that answers 404

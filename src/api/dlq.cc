@@ -93,8 +93,10 @@ std::string render_dlq_page(const broker::DeadLetterPage& page, const broker::Pa
 void handle_dlq_list(const SharedContext& context, Inbound inbound) {
   Query query = query_of(inbound.request);
   const broker::PageRange range = page_of(query, 100);
+  broker::DeadLetterFilter filter{query.filled("queue"), query.filled("consumerGroup"),
+                                  query.filled("partition"), query.instant("from"), query.instant("to")};
+  if (filter.to_us) *filter.to_us += kMsUs - 1;  // includes that whole millisecond
   if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
-  broker::DeadLetterFilter filter{query.filled("queue"), query.filled("consumerGroup")};
   answer_from_look(context, std::move(inbound.reply),
                    [context, tenant = std::move(inbound.tenant), filter = std::move(filter), range] {
                      const auto page = context->broker.admin().dead_letters().page(tenant, filter, range);

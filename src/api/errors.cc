@@ -15,6 +15,7 @@ constexpr std::array kErrors = {
     ErrorRow{"reserved_tenant", 403, 0},
     ErrorRow{"no_such_route", 404, 0},
     ErrorRow{"name_too_long", 413, 0},
+    ErrorRow{"body_too_large", 413, 0},
     ErrorRow{"overloaded", 429, 2},
     ErrorRow{"internal", 500, 0},
     ErrorRow{"retry", 503, 1},

@@ -167,6 +167,12 @@ broker::Answer<FetchRequest> parse_fetch(std::string_view body) {
   const auto bytes = integer_or(*top, "minBytes", 1);
   if (!bytes) return tl::unexpected(bad_body("minBytes must be an integer"));
   out.bytes_min = std::max<std::int64_t>(*bytes, 0);
+  if (const JsonValue* value = top->find_set("maxBytes")) {
+    const std::int64_t most = integer_of(*value).value_or(0);
+    if (most < 1) return tl::unexpected(bad_body("maxBytes must be an integer of at least 1"));
+    out.bytes_max = static_cast<std::uint64_t>(most);
+    out.bytes_min = std::min(out.bytes_min, most);
+  }
   auto entries = read_entries_of<broker::FetchEntry>(*top, read_fetch_entry);
   if (!entries) return tl::unexpected(entries.error());
   out.entries = *std::move(entries);
@@ -199,16 +205,18 @@ broker::Answer<std::vector<broker::FetchEntryAnswer>> read_entries(broker::Broke
                                                                    const std::string& tenant,
                                                                    const FetchRequest& request,
                                                                    std::uint64_t bytes_max) {
+  bytes_max = std::min(bytes_max, request.bytes_max.value_or(bytes_max));
   std::uint64_t asked = 0;
   for (const broker::FetchEntry& entry : request.entries) asked += entry.bytes_max;
-  if (asked <= bytes_max) return broker.queries().fetch(tenant, request.entries);
+  if (asked <= bytes_max && !request.bytes_max) return broker.queries().fetch(tenant, request.entries);
 
   // Entries may ask for 8 GiB together. They are read one by one against one budget; past it each answers its
-  // first record, as an entry with a small `maxBytes` does.
+  // first record, as an entry with a small `maxBytes` does, or none when the client set the budget.
   std::vector<broker::FetchEntryAnswer> out;
   std::uint64_t left = bytes_max;
   for (broker::FetchEntry entry : request.entries) {
     entry.bytes_max = std::clamp<std::uint64_t>(left, 1, entry.bytes_max);
+    entry.bounds_only = left == 0 && request.bytes_max;
     auto answer = broker.queries().fetch(tenant, std::span(&entry, 1));
     if (!answer) return answer;
     left -= std::min(left, payload_bytes(answer->front()));

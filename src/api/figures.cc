@@ -52,9 +52,7 @@ std::optional<FigureRange> figure_range(const Query& query, std::int64_t now_us,
 }
 
 http::Response figures_fault(std::string_view text) {
-  std::string body;
-  JsonWriter(body).open('{').name("error").text(text).close('}');
-  return json_response(500, std::move(body));
+  return error_response("bad_request", text);
 }
 
 void FigureSum::add(const broker::NodeRow& row) {

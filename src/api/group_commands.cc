@@ -3,6 +3,7 @@
 
 #include "api/detail/instant.h"
 #include "api/detail/names.h"
+#include "api/detail/page.h"
 #include "api/detail/submit.h"
 #include "json/writer.h"
 
@@ -75,7 +76,9 @@ void erase(const SharedContext& context, Inbound inbound) {
   broker::GroupDeletion deletion;
   deletion.group = std::move(path->group);
   if (inbound.request.params.size() > 1) deletion.queue = std::move(path->queue);
-  deletion.keep_registration = inbound.request.query_value("deleteMetadata") == "false";
+  Query query = query_of(inbound.request);
+  deletion.keep_registration = !query.boolean("deleteMetadata").value_or(true);
+  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms),
                         [pending] { pending->answer(timeout_response()); });
@@ -95,6 +98,13 @@ broker::Answer<std::optional<std::int64_t>> parse_seek(std::string_view body) {
   if (!value) return tl::unexpected(value.error());
   const auto fields = JsonFields::of(*value);
   if (!fields) return tl::unexpected(bad_body("the body must be an object"));
+  if (const JsonValue* position = fields->find_set("position")) {
+    if (fields->find_set("toEnd") != nullptr || fields->find_set("timestamp") != nullptr)
+      return tl::unexpected(bad_request("position cannot be combined with toEnd or timestamp"));
+    if (string_of(*position) == "earliest") return std::optional<std::int64_t>(0);
+    if (string_of(*position) == "latest") return std::optional<std::int64_t>();
+    return tl::unexpected(bad_request("position must be earliest or latest"));
+  }
   const JsonValue* to_end = fields->find_set("toEnd");
   if (to_end != nullptr && to_end->is_true()) return std::optional<std::int64_t>();
   const JsonValue* timestamp = fields->find_set("timestamp");

@@ -16,11 +16,12 @@ constexpr std::int64_t kSecondsMax = std::numeric_limits<std::int32_t>::max();
 
 }  // namespace
 
-std::int64_t parse_renewal_seconds(std::string_view body) {
+std::int64_t parse_renewal_seconds(std::string_view body, IgnoredInput& ignored) {
   const auto value = body_value(body);
   const auto fields = value ? JsonFields::of(*value) : std::nullopt;
   const JsonValue* seconds = fields ? fields->find_set("seconds") : nullptr;
   const auto number = seconds != nullptr ? integral_of(*seconds) : std::nullopt;
+  if (fields ? seconds != nullptr && !number : !body.empty()) ignored.add("body", "seconds");
   return std::clamp<std::int64_t>(number.value_or(kSecondsDefault), 1, kSecondsMax);
 }
 
@@ -44,8 +45,11 @@ std::string render_renewal(std::string_view lease_id, const machine::RenewOutcom
 
 void handle_lease_extend(const SharedContext& context, Inbound inbound) {
   std::string lease_id = inbound.request.params.at(0);
+  IgnoredInput ignored;
+  const std::int64_t seconds = parse_renewal_seconds(inbound.request.body, ignored);
+  report_ignored(*context, inbound.request, inbound.reply, ignored);
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
-                           machine::RenewCommand{lease_id, parse_renewal_seconds(inbound.request.body)}};
+                           machine::RenewCommand{lease_id, seconds}};
   submit_command<machine::RenewOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command renewal, auto done) {

@@ -115,15 +115,6 @@ void write_row(JsonWriter& out, const broker::MessageView& view) {
       .close('}');
 }
 
-// Fractions of a millisecond are dropped.
-std::optional<std::int64_t> instant_of(Query& query, std::string_view name) {
-  const auto text = query.filled(name);
-  if (!text) return std::nullopt;
-  const auto us = parse_iso_micros(*text);
-  if (!us) return query.fail(name, "an ISO-8601 instant");
-  return *us - ((*us % 1000) + 1000) % 1000;
-}
-
 std::int64_t floor_minute(std::int64_t us) {
   return us - ((us % kMinuteUs) + kMinuteUs) % kMinuteUs;
 }
@@ -141,8 +132,8 @@ broker::Answer<broker::MessageQuery> parse_browse(Query& query, std::int64_t now
       if (one.name == *status) out.status = one.status;
     if (!out.status) query.fail("status", "pending, processing, completed or dead_letter");
   }
-  out.from_us = instant_of(query, "from").value_or(now_us - kHourUs);
-  out.to_us = floor_minute(instant_of(query, "to").value_or(now_us)) + kMinuteUs;
+  out.from_us = query.instant("from").value_or(now_us - kHourUs);
+  out.to_us = floor_minute(query.instant("to").value_or(now_us)) + kMinuteUs;
   out.limit = static_cast<std::uint64_t>(
       std::clamp<std::int64_t>(query.integer("limit").value_or(kBrowseLimitDefault), 1, kBrowseLimitMax));
   out.offset = static_cast<std::uint64_t>(std::max<std::int64_t>(query.integer("offset").value_or(0), 0));

@@ -32,8 +32,9 @@ http::Response pop_refusal(std::string_view text) {
 
 machine::Subscription subscription_of(Query& query, Mode fallback) {
   machine::Subscription out;
-  out.mode = fallback;
-  if (const auto mode = query.text("subscriptionMode")) out.mode = subscription_mode(*mode);
+  const auto mode = subscription_mode(query.text("subscriptionMode").value_or(""), fallback);
+  if (!mode) query.fail("subscriptionMode", "new or all");
+  out.mode = mode.value_or(fallback);
   const auto from = query.text("subscriptionFrom");
   if (!from) return out;
   const std::string text = trim(*from);
@@ -87,6 +88,11 @@ void read_common(Query& query, PopKind kind, const ApiSettings& settings, PopReq
   command.commit_on_delivery = commit || auto_ack;
   command.subscription = subscription_of(query, settings.default_subscription);
   out.group_named = query.filled("consumerGroup").has_value();
+  out.frames = query.boolean("frames").value_or(false);
+  // Without a group, delivery always starts at the oldest message.
+  if (!out.group_named && command.subscription.mode != Mode::all)
+    for (const std::string_view name : {"subscriptionMode", "subscriptionFrom"})
+      if (query.filled(name)) out.ignored.add("query", name);
 }
 
 // What a pop is refused for, whatever it reads from.
@@ -171,6 +177,15 @@ std::size_t rendered_bytes(const PopEcho& echo, const broker::PopAnswer& answer)
   return bytes;
 }
 
+void write_pop_metadata(JsonWriter& out, const PopEcho& echo, const broker::PopAnswer& answer) {
+  if (answer.conflation) out.name("conflation").boolean(true);
+  if (answer.conflation_conflict) out.name("conflationConflict").boolean(true);
+  if (echo.autopilot) {
+    out.name("autopilot").open('{').name("partitions").number(answer.partitions_max);
+    out.name("batch").number(answer.batch).close('}');
+  }
+}
+
 // What a pop keeps from the request until its answer.
 struct PopJob {
   PopJob(Deadlines& deadlines, std::unique_ptr<Reply> reply) : pending(deadlines, std::move(reply)) {}
@@ -219,6 +234,7 @@ void finish_pop(const SharedContext& context, const std::shared_ptr<PopJob>& job
 }
 
 void start_pop(const SharedContext& context, Inbound& inbound, PopRequest request) {
+  report_ignored(*context, inbound.request, inbound.reply, request.ignored);
   auto job = std::make_shared<PopJob>(context->deadlines, std::move(inbound.reply));
   const std::int64_t now = context->clock.wall_us();
   request.command.lease_id = make_uuid_v7(now, context->random);
@@ -270,7 +286,7 @@ PopParse parse_discovery(Query query, std::string_view tenant, const ApiSettings
   machine::PopCommand& command = out.command;
   command.labels = machine::PopLabels{query.filled("namespace"), query.filled("task")};
   read_common(query, PopKind::discovery, settings, out);
-  query.boolean("wait");  // must parse, and is ignored
+  if (query.boolean("wait").value_or(false)) out.ignored.add("query", "wait");
   if (!query.fault().empty()) return tl::unexpected(query_fault_response(query.fault()));
   if (!command.labels->namespace_name && !command.labels->task)
     return tl::unexpected(pop_refusal("a discovery needs a namespace or a task"));
@@ -282,7 +298,8 @@ PopEcho echo_of(const PopRequest& request) {
   const machine::PopCommand& command = request.command;
   return {
       command.queue,    command.partition,          command.group,
-      command.lease_id, command.commit_on_delivery, command.autopilot_batch || command.autopilot_partitions};
+      command.lease_id, command.commit_on_delivery, command.autopilot_batch || command.autopilot_partitions,
+      request.frames};
 }
 
 http::Response render_pop(const PopEcho& echo, const broker::PopAnswer& answer) {
@@ -290,6 +307,15 @@ http::Response render_pop(const PopEcho& echo, const broker::PopAnswer& answer) 
   http::Response response;
   if (empty && !answer.conflation && !answer.conflation_conflict) {
     response.status = 204;
+    return response;
+  }
+  if (echo.frames && !empty) {
+    std::string metadata;
+    JsonWriter out(metadata);
+    write_pop_metadata(out.open('{').name("frames").boolean(true), echo, answer);
+    out.close('}');
+    response.content_type = "application/x-queen-pop";
+    response.body = render_pop_frames(echo, answer, metadata);
     return response;
   }
   std::string& text = response.body;
@@ -310,12 +336,7 @@ http::Response render_pop(const PopEcho& echo, const broker::PopAnswer& answer) 
   out.name("consumerGroup").text(echo.group).name("messages").open('[');
   render_popped_messages(text, echo, answer);
   out.close(']').name("partitionsClaimed").number(empty ? 0 : answer.parts.size());
-  if (answer.conflation) out.name("conflation").boolean(true);
-  if (answer.conflation_conflict) out.name("conflationConflict").boolean(true);
-  if (echo.autopilot) {
-    out.name("autopilot").open('{').name("partitions").number(answer.partitions_max);
-    out.name("batch").number(answer.batch).close('}');
-  }
+  write_pop_metadata(out, echo, answer);
   out.close('}');
   return response;
 }

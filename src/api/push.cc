@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "api/detail/binary_body.h"
 #include "api/detail/names.h"
 #include "base/hash.h"
 #include "base/table_hash.h"
@@ -15,8 +16,6 @@
 namespace queen::api {
 namespace {
 
-// Frames add up to some 60 bytes to an item of 25, and the ends of frames are 32-bit numbers.
-constexpr std::size_t kPushBodyBytesMax = std::size_t{1} << 30;
 constexpr std::size_t kFrameExtraBytes = 128;  // ids and lengths of a frame, generously
 constexpr std::size_t kEnvelopeBytes = 96;     // of a sealed payload, beside a third on top of it
 
@@ -33,6 +32,7 @@ class PushParser {
     for (JsonValue key; scanner_.next_field(key);) {
       if (!is_named(key, "items")) {
         scanner_.value(scratch_);
+        out_.ignored.add("body", key.bare());
         continue;
       }
       // A repeated field replaces the one before, as everywhere in this room.
@@ -87,6 +87,9 @@ class PushParser {
       // Whatever is no UUID is ignored, of whatever type it is.
       const auto text = view_of(scratch_, out_.arena);
       item.trace_id = text ? Uuid::parse(*text) : std::nullopt;
+      if (!item.trace_id && !scratch_.is_null()) out_.ignored.add("body.items", "traceId");
+    } else {
+      out_.ignored.add("body.items", key.bare());
     }
   }
 
@@ -284,11 +287,25 @@ void render_item(std::string& text, const PushItem& item, std::size_t position, 
   text += '}';
 }
 
+std::string render_push_counts(std::size_t count, const broker::PushAnswer& answer) {
+  using Status = broker::PushItemAnswer::Status;
+  std::string text;
+  JsonWriter out(text);
+  out.open('{').name("count").number(count);
+  for (const Status status : {Status::queued, Status::duplicate, Status::error}) {
+    std::int64_t total = 0;
+    for (const auto& batch : answer.batches)
+      total += std::ranges::count(batch, status, &broker::PushItemAnswer::status);
+    out.name(name_of(status)).number(total);
+  }
+  out.close('}');
+  return text;
+}
+
 // What a push keeps from the request until its answer.
 struct PushJob {
-  PushJob(Deadlines& deadlines, std::unique_ptr<Reply> reply) : pending(deadlines, std::move(reply)) {}
-  Pending pending;
-  std::string body;  // the items' views point into it
+  std::optional<Pending> pending;  // set once the body is accepted
+  std::string body;                // the items' views point into it
   PushBody push;
   std::vector<PushPlace> places;
 };
@@ -345,6 +362,7 @@ PreparedPush prepare_push(const PushBody& body, const PushMint& mint) {
 
 std::string render_push(const PushBody& body, const std::vector<PushPlace>& places,
                         const broker::PushAnswer& answer) {
+  if (body.counts_only) return render_push_counts(body.items.size(), answer);
   constexpr std::size_t kItemBytes = 256;
   std::string text;
   text.reserve(2 + kItemBytes * body.items.size());
@@ -358,24 +376,28 @@ std::string render_push(const PushBody& body, const std::vector<PushPlace>& plac
 }
 
 void handle_push(const SharedContext& context, Inbound inbound) {
-  auto job = std::make_shared<PushJob>(context->deadlines, std::move(inbound.reply));
+  auto job = std::make_shared<PushJob>();
   job->body = std::move(inbound.request.body);
-  auto parsed = parse_push(job->body);
-  if (!parsed) return void(job->pending.answer(refusal_response(parsed.error())));
+  auto parsed = is_binary_push(job->body)
+                    ? parse_binary_body(job->body, binary_limits(context->settings, *inbound.reply))
+                    : parse_push(job->body);
+  if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
   job->push = *std::move(parsed);
-  if (job->push.items.empty()) return void(job->pending.answer(json_response(201, "[]")));
+  report_ignored(*context, inbound.request, inbound.reply, job->push.ignored);
+  if (job->push.items.empty()) return inbound.reply->send(json_response(201, render_push(job->push, {}, {})));
   if (auto refusal = check_push_names(job->push, inbound.tenant))
-    return void(job->pending.answer(refusal_response(*refusal)));
+    return inbound.reply->send(refusal_response(*refusal));
 
   const std::int64_t deadline = context->deadline_us(context->settings.default_timeout_ms);
-  job->pending.set_deadline(deadline, [job] { job->pending.answer(timeout_response()); });
+  job->pending.emplace(context->deadlines, std::move(inbound.reply));
+  job->pending->set_deadline(deadline, [job] { job->pending->answer(timeout_response()); });
   const auto prepare = [context, job, tenant = inbound.tenant, deadline] {
     return push_command(*context, *job, tenant, deadline);
   };
   auto done = [context, job](broker::Answer<broker::PushAnswer> answer) {
-    if (!job->pending.claim()) return;
-    job->pending.send(answer ? json_response(201, render_push(job->push, job->places, *answer))
-                             : refusal_response(answer.error()));
+    if (!job->pending->claim()) return;
+    job->pending->send(answer ? json_response(201, render_push(job->push, job->places, *answer))
+                              : refusal_response(answer.error()));
   };
   submit_sealing<broker::PushAnswer>(
       context, prepare(),

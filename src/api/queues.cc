@@ -93,7 +93,11 @@ void handle_queue_delete(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_queues(const SharedContext& context, Inbound inbound) {
-  const bool lanes = inbound.request.query_value("stats") == "lanes";
+  const auto stats = inbound.request.query_value("stats");
+  const bool lanes = stats == "lanes";
+  IgnoredInput ignored;
+  if (stats && !lanes) ignored.add("query", "stats");
+  report_ignored(*context, inbound.request, inbound.reply, ignored);
   const auto detail = lanes ? broker::QueueDetail::lanes : broker::QueueDetail::counts;
   answer_from_look(context, std::move(inbound.reply),
                    [context, detail, lanes, tenant = std::move(inbound.tenant)] {

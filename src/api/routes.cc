@@ -117,6 +117,8 @@ constexpr std::array kRoutes = {
     Route{Method::post, "/api/v1/resources/kv/list", Access::read_only, handle_kv_list},
     Route{Method::post, "/streams/v1/queries", Access::read_write, handle_streams_query},
     Route{Method::post, "/streams/v1/state/get", Access::read_only, handle_streams_state},
+    Route{Method::post, "/streams/v1/state/partitions", Access::read_only, handle_streams_partitions},
+    Route{Method::post, "/streams/v1/claim", Access::read_write, handle_streams_claim},
     Route{Method::post, "/streams/v1/cycle", Access::read_write, handle_streams_cycle},
     Route{Method::get, "/api/v1/dlq", Access::read_only, handle_dlq_list},
     Route{Method::del, "/api/v1/dlq", Access::admin, handle_dlq_purge},
@@ -184,10 +186,18 @@ std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, C
   const SharedContext context(
       new Context{broker, clock, random, timers, std::move(settings), std::move(log)});
   keep_counting(context);
-  for (const Route& route : kRoutes) {
+  std::vector<KnownInput> inputs = KnownInput::of_all_routes();
+  for (std::size_t i = 0; i < kRoutes.size(); ++i) {
+    const Route& route = kRoutes[i];
     routes.add(route.method, route.pattern,
-               [context, handler = route.handler](http::Request request, http::Responder responder) {
-                 serve(context, handler, std::move(request), reply_to(std::move(responder)));
+               [context, handler = route.handler, known = std::move(inputs[i])](http::Request request,
+                                                                                http::Responder responder) {
+                 IgnoredInput ignored = known.unknown_in(request);
+                 if (!context->settings.tenancy_header && !request.tenant_header.empty())
+                   ignored.add("header", "x-queen-tenant");
+                 auto reply = reply_to(std::move(responder));
+                 report_ignored(*context, request, reply, ignored);
+                 serve(context, handler, std::move(request), std::move(reply));
                });
   }
   const auto document =

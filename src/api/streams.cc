@@ -1,9 +1,10 @@
-// Streams: the three routes, and what they answer.
+// Streams: the routes, and what they answer.
 #include "api/detail/streams.h"
 
-#include <charconv>
+#include <array>
 
 #include "api/detail/submit.h"
+#include "base/time_units.h"
 #include "json/reader.h"
 #include "json/writer.h"
 
@@ -11,15 +12,8 @@ namespace queen::api {
 namespace {
 
 constexpr const char* kNotFound = R"({"error":"not found"})";
+constexpr const char* kQueryNotFound = R"({"success":false,"error":"query not found"})";
 constexpr const char* kCycleNotFound = R"({"success":false,"error":"query or partition not found"})";
-
-// A number is a partition of somebody or of nobody: whose it is, is judged where it is used.
-std::optional<Pid> numbered(std::string_view text) {
-  Pid pid;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
-  if (text.empty() || error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return pid;
-}
 
 // ST-6
 bool ripe(const Bytes& value, std::int64_t at_or_before_ms) {
@@ -99,6 +93,53 @@ void submit_cycle(const SharedContext& context, std::unique_ptr<Reply> reply,
       },
       [job](const machine::StreamsCycleOutcome& outcome) { return render_streams_cycle(job->echo, outcome); },
       refusal_response);
+}
+
+// Responds with `read(reads)`, which sees every write that was acknowledged before this call.
+template <class Read>
+void read_streams(const SharedContext& context, std::unique_ptr<Reply> reply, Read read) {
+  auto pending = std::make_shared<Pending>(context->deadlines, std::move(reply));
+  pending->set_deadline(context->deadline_us(context->settings.stmt_timeout_ms),
+                        [pending] { pending->answer(timeout_response()); });
+  context->broker.queries().barrier(
+      [context, pending, read = std::move(read)](const broker::Answer<void>& passed) mutable {
+        if (!passed) return void(pending->answer(refusal_response(passed.error())));
+        context->broker.admin().post([context, pending, read = std::move(read)] {
+          pending->answer(read(broker::StreamsReads(context->broker.queries().state())));
+        });
+      });
+}
+
+std::string render_streams_partitions(const broker::StreamsPartitionPage& page) {
+  std::string text;
+  JsonWriter out(text);
+  out.open('{').name("success").boolean(true).name("partitions").open('[');
+  for (const auto& partition : page.partitions) {
+    out.open('{').name("partition_id").digits(partition.pid.value).name("partition").text(partition.name);
+    out.name("queue").text(partition.queue).name("updated_at").instant(partition.updated_us).close('}');
+  }
+  out.close(']');
+  if (page.more) out.name("next").digits(page.partitions.back().pid.value);
+  out.close('}');
+  return text;
+}
+
+std::string render_streams_claim(const Uuid& lease_id, const machine::StreamsClaimOutcome& outcome) {
+  constexpr std::array kStatusNames = {"claimed", "busy", "backlog", "missing"};
+  std::string text;
+  JsonWriter out(text);
+  out.open('{').name("success").boolean(true).name("lease_id").uuid(lease_id);
+  out.name("lease_seconds").number((outcome.expires_us - outcome.now_us) / kSecondUs);
+  out.name("now_ms").number(outcome.now_us / kMsUs).name("partitions").open('[');
+  for (const auto& partition : outcome.partitions) {
+    out.open('{').name("partition_id").digits(partition.pid.value).name("partition").text(partition.name);
+    out.name("status").text(kStatusNames.at(static_cast<std::size_t>(partition.status)));
+    if (partition.status == machine::StreamsClaimOutcome::Status::claimed)
+      out.name("lease_expires_at").instant(outcome.expires_us);
+    out.close('}');
+  }
+  out.close(']').close('}');
+  return text;
 }
 
 }  // namespace
@@ -190,23 +231,43 @@ void handle_streams_query(const SharedContext& context, Inbound inbound) {
 void handle_streams_state(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_streams_state(inbound.request.body);
   if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
-  auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
-  pending->set_deadline(context->deadline_us(context->settings.stmt_timeout_ms),
-                        [pending] { pending->answer(timeout_response()); });
-  context->broker.queries().barrier([context, pending, tenant = std::move(inbound.tenant),
-                                     ask = *std::move(parsed)](const broker::Answer<void>& passed) mutable {
-    if (!passed) {
-      pending->answer(refusal_response(passed.error()));
-      return;
-    }
-    context->broker.admin().post([context, pending, tenant = std::move(tenant), ask = std::move(ask)] {
-      const broker::StreamsReads reads(context->broker.queries().state());
-      const auto pid = reads.place(tenant, ask.query_id, ask.partition);
-      const auto rows = pid ? reads.state(tenant, ask.query_id, *pid, ask.filter) : std::nullopt;
-      pending->answer(rows ? json_response(200, render_streams_state(ask, *rows))
-                           : json_response(404, kNotFound));
-    });
-  });
+  read_streams(
+      context, std::move(inbound.reply),
+      [tenant = std::move(inbound.tenant), ask = *std::move(parsed)](const broker::StreamsReads& reads) {
+        const auto pid = reads.place(tenant, ask.query_id, ask.partition);
+        const auto rows = pid ? reads.state(tenant, ask.query_id, *pid, ask.filter) : std::nullopt;
+        return rows ? json_response(200, render_streams_state(ask, *rows)) : json_response(404, kNotFound);
+      });
+}
+
+void handle_streams_partitions(const SharedContext& context, Inbound inbound) {
+  const auto parsed = parse_streams_partitions(inbound.request.body, context->clock.wall_us());
+  if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
+  read_streams(context, std::move(inbound.reply),
+               [tenant = std::move(inbound.tenant), request = *parsed](const broker::StreamsReads& reads) {
+                 const auto page = reads.partitions(tenant, request.query_id, request.filter);
+                 return page ? json_response(200, render_streams_partitions(*page))
+                             : json_response(404, kQueryNotFound);
+               });
+}
+
+void handle_streams_claim(const SharedContext& context, Inbound inbound) {
+  auto parsed = parse_streams_claim(inbound.request.body);
+  if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
+  const Uuid lease_id = make_uuid_v7(context->clock.wall_us(), context->random);
+  parsed->lease_id = lease_id;
+  machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
+                           *std::move(parsed)};
+  submit_command<machine::StreamsClaimOutcome>(
+      context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
+      [&broker = context->broker](machine::Command claim, auto done) {
+        broker.writes().submit(std::move(claim), std::move(done));
+      },
+      [lease_id](const machine::StreamsClaimOutcome& outcome) {
+        return outcome.found ? json_response(200, render_streams_claim(lease_id, outcome))
+                             : json_response(404, kQueryNotFound);
+      },
+      refusal_response);
 }
 
 void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
@@ -216,7 +277,8 @@ void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_streams_cycle(job->body, job->tenant);
   if (!parsed) return inbound.reply->send(refusal_response(parsed.error()));
   job->parsed = *std::move(parsed);
-  if (const auto pid = numbered(job->parsed.partition))
+  report_ignored(*context, inbound.request, inbound.reply, job->parsed.push.ignored);
+  if (const auto pid = parse_partition_number(job->parsed.partition))
     return submit_cycle(context, std::move(inbound.reply), job, *pid);
   // A UUID is looked for among all partitions.
   context->broker.admin().post([context, reply = std::move(inbound.reply), job]() mutable {

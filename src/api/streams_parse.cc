@@ -1,11 +1,13 @@
 // Streams: bodies to commands.
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <utility>
 
 #include "api/detail/ack.h"
 #include "api/detail/names.h"
 #include "api/detail/streams.h"
+#include "base/time_units.h"
 #include "json/reader.h"
 #include "store/keys.h"
 
@@ -13,6 +15,8 @@ namespace queen::api {
 namespace {
 
 using broker::Refusal;
+
+constexpr std::int64_t kStreamsPartitionsMax = 1000;  // of one claim or page
 
 // What is wrong stays; everything read after it is dropped.
 class BodyReader {
@@ -50,6 +54,17 @@ class BodyReader {
     const auto number = integral_of(*value);
     if (!number) refuse(fmt::format("{} must be an integer", name));
     return number;
+  }
+  std::optional<std::int64_t> integer_within(std::string_view name, std::int64_t min, std::int64_t max) {
+    const auto number = integer(name);
+    if (!number || (*number >= min && *number <= max)) return number;
+    refuse(fmt::format("{} must be between {} and {}", name, min, max));
+    return std::nullopt;
+  }
+  Pid partition_number(const JsonValue& value, std::string_view name) {
+    const auto pid = parse_partition_number(string_of(value).value_or(""));
+    if (!pid) refuse(fmt::format("{}: a partition id must be a string of decimal digits", name));
+    return pid.value_or(Pid{});
   }
   std::vector<JsonValue> list(std::string_view name) {
     const JsonValue* value = fields_.find_set(name);
@@ -115,7 +130,7 @@ class CycleParser {
     const std::string type = op.text("type").value_or("upsert");
     if (type != "upsert" && type != "delete") return op.refuse("type must be upsert or delete");
     auto key = op.if_text("key");
-    if (!key) return;  // ST-16
+    if (!key) return out_.push.ignored.add("body", "state_ops");
     if (store::streams_state_key(Uuid{}, Pid{}, *key).size() > store::kKeyBytesMax) {
       refusal_ = name_too_long();
       return;
@@ -129,7 +144,7 @@ class CycleParser {
 
   void push_item(BodyReader& from) {
     const auto queue = from.if_text("queue");
-    if (!queue || queue->empty()) return;  // ST-15
+    if (!queue || queue->empty()) return out_.push.ignored.add("body", "push_items");
     PushItem item;
     item.queue = keep(*queue);
     const std::string partition = from.text("partition").value_or(std::string());
@@ -157,6 +172,9 @@ class CycleParser {
     const auto status = parse_ack_status(from.text("status").value_or(std::string()));
     if (!status) from.refuse(status.error().error);
     ack.completed = status == machine::AckStatus::completed;
+    ack.failed = status == machine::AckStatus::failed;
+    if (status == machine::AckStatus::dlq)
+      from.refuse("status dlq needs a single message and a cycle acks a batch; use POST /api/v1/ack");
     ack.count = from.integer("count").value_or(0);
     out_.command.ack = std::move(ack);
   }
@@ -210,6 +228,51 @@ broker::Answer<StreamsCycleBody> parse_streams_cycle(std::string_view body, std:
   if (!fields) return tl::unexpected(fields.error());
   StreamsCycleBody out;
   if (auto refusal = CycleParser(tenant, out).run(*fields)) return tl::unexpected(*std::move(refusal));
+  return out;
+}
+
+std::optional<Pid> parse_partition_number(std::string_view text) {
+  Pid pid;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
+  if (text.empty() || error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
+  return pid;
+}
+
+broker::Answer<machine::StreamsClaimCommand> parse_streams_claim(std::string_view body) {
+  constexpr std::int64_t kClaimSecondsMax = 600;
+  const auto fields = fields_of(body);
+  if (!fields) return tl::unexpected(fields.error());
+  std::optional<Refusal> refusal;
+  BodyReader reader(*fields, refusal);
+  machine::StreamsClaimCommand out;
+  out.query_id = reader.uuid("query_id");
+  out.group = reader.text("consumer_group").value_or(std::string());
+  out.lease_seconds = reader.integer_within("lease_seconds", 1, kClaimSecondsMax).value_or(out.lease_seconds);
+  const std::vector<JsonValue> ids = reader.list("partition_ids");
+  if (ids.empty() || std::ssize(ids) > kStreamsPartitionsMax)
+    reader.refuse(fmt::format("partition_ids must hold 1 to {} ids", kStreamsPartitionsMax));
+  if (!names_fit(kDefaultTenant, {}, {}, out.group)) refusal = name_too_long();
+  for (std::size_t i = 0; i < ids.size() && !refusal; ++i)
+    out.pids.push_back(reader.partition_number(ids[i], "partition_ids"));
+  if (refusal) return tl::unexpected(*std::move(refusal));
+  return out;
+}
+
+broker::Answer<StreamsPartitionsRequest> parse_streams_partitions(std::string_view body,
+                                                                  std::int64_t now_us) {
+  const auto fields = fields_of(body);
+  if (!fields) return tl::unexpected(fields.error());
+  std::optional<Refusal> refusal;
+  BodyReader reader(*fields, refusal);
+  StreamsPartitionsRequest out;
+  out.query_id = reader.uuid("query_id");
+  out.filter.limit = static_cast<std::size_t>(
+      reader.integer_within("limit", 1, kStreamsPartitionsMax).value_or(kStreamsPartitionsMax));
+  if (const auto ms = reader.integer_within("untouched_for_ms", 0, INT64_MAX / kMsUs); ms > 0)
+    out.filter.untouched_since_us = now_us - *ms * kMsUs;
+  if (const JsonValue* after = fields->find_set("after"))
+    out.filter.after = reader.partition_number(*after, "after");
+  if (refusal) return tl::unexpected(*std::move(refusal));
   return out;
 }
 

@@ -1,7 +1,7 @@
 // Timers: peek, list and count. They show what is in the store once everything is that was answered before.
-#include <charconv>
 
 #include "api/detail/names.h"
+#include "api/detail/page.h"
 #include "api/detail/timers.h"
 
 namespace queen::api {
@@ -72,17 +72,6 @@ void count(const SharedContext& context, Inbound inbound, std::string queue) {
                        });
 }
 
-// What is no number counts as not given.
-std::size_t page_limit(const std::optional<std::string>& text) {
-  std::int64_t limit = kPageDefault;
-  if (text) {
-    const char* end = text->data() + text->size();
-    const auto parsed = std::from_chars(text->data(), end, limit);
-    if (parsed.ec != std::errc{} || parsed.ptr != end) limit = kPageDefault;
-  }
-  return static_cast<std::size_t>(std::clamp<std::int64_t>(limit, 1, kPageMax));
-}
-
 }  // namespace
 
 std::optional<TimerFault> check_timer_path(std::string_view tenant, std::string_view queue,
@@ -143,7 +132,13 @@ void handle_timer_list(const SharedContext& context, Inbound inbound) {
   if (mode)
     return inbound.reply->send(
         timer_fault_response(bad_timer_query("timers_read_mode_unknown", "mode must be count")));
-  const std::size_t limit = page_limit(inbound.request.query_value("limit"));
+  Query query = query_of(inbound.request);
+  const auto limit = static_cast<std::size_t>(
+      std::clamp<std::int64_t>(query.integer("limit").value_or(kPageDefault), 1, kPageMax));
+  IgnoredInput ignored;
+  if (!query.fault().empty()) ignored.add("query", "limit");
+  if (query.filled("prefix")) ignored.add("query", "prefix");  // only a count has one
+  report_ignored(*context, inbound.request, inbound.reply, ignored);
   answer_after_barrier(context, std::move(inbound.reply), Walk::bounded,
                        [tenant = std::move(inbound.tenant), queue = std::move(queue),
                         after = std::move(after), limit](const broker::TimerReads& reads) {

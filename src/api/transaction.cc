@@ -2,6 +2,7 @@
 #include "api/detail/transaction.h"
 
 #include "api/detail/ack.h"
+#include "api/detail/binary_body.h"
 #include "api/detail/names.h"
 #include "api/detail/submit.h"
 #include "base/invariant.h"
@@ -46,8 +47,12 @@ class Results {
       : out_(out), echo_(echo), outcome_(outcome), ids_(echo.places, outcome.push) {}
 
   void write() {
+    if (echo_.push.counts_only) write_counts();
+    out_.name("results").open('[');
     for (const TransactionPart& part : echo_.parts) {
-      if (part.kind == TransactionPart::Kind::push)
+      if (echo_.push.counts_only)
+        ++index_;
+      else if (part.kind == TransactionPart::Kind::push)
         write_push(part);
       else
         write_ack(part);
@@ -66,9 +71,17 @@ class Results {
       open("position", i);
       out_.name("success").boolean(true).close('}');
     }
+    out_.close(']');
   }
 
  private:
+  void write_counts() {
+    std::size_t duplicates = 0;
+    for (std::size_t i = 0; i < echo_.places.size(); ++i) duplicates += ids_.is_repeat(i) ? 1U : 0U;
+    out_.name("pushed").number(echo_.places.size() - duplicates).name("duplicate").number(duplicates);
+    out_.name("acked").number(echo_.ack_ids.size());
+  }
+
   void open(std::string_view type, std::optional<std::size_t> own_index = std::nullopt) {
     out_.open('{').name("index").number(index_++);
     if (own_index) out_.name("opIndex").number(*own_index);
@@ -104,7 +117,8 @@ class Results {
 };
 
 void write_rollback(JsonWriter& out, const Uuid& id, std::string_view reason, std::string_view error) {
-  open_answer(out, id, false).name("reason").text(reason).name("error").text(error);
+  open_answer(out, id, false).name("reason").text(reason);
+  out.name("error").text(fmt::format("{}; transaction rolled back", error));
   out.name("results").raw("[]");
 }
 
@@ -127,6 +141,7 @@ TransactionEcho take_echo(TransactionBody& body, const Uuid& id) {
 struct TransactionJob {
   std::string tenant;
   std::string body;
+  PushBody attached;  // the messages of a binary body
   TransactionEcho echo;
   TimerCharge timers_charge;                // null: it schedules none
   std::optional<Ladder::Charge> kv_charge;  // nothing: it has no KV operations
@@ -196,7 +211,7 @@ machine::Command prepared_again(const SharedContext& context, TransactionJob& jo
   TimerLimits timers = timer_limits(context, job.tenant);
   timers.ops_max = SIZE_MAX;
   timers.encrypts = nullptr;  // what the body may say of that was judged by the queues of then
-  auto parsed = parse_transaction(job.body, job.tenant, context->settings, timers);
+  auto parsed = parse_transaction(json_part(job.body), job.tenant, context->settings, timers, job.attached);
   INVARIANT(parsed.has_value(), "a body of {} bytes was a transaction and is none", job.body.size());
   return {job.tenant, id, prepare(context, *std::move(parsed), job, id), deadline};
 }
@@ -223,9 +238,8 @@ std::string render_transaction(const TransactionEcho& echo, const TransactionOut
       out.name("value").raw(row ? std::string_view(row->value) : "null");
     }
   } else {
-    open_answer(out, echo.id, true).name("results").open('[');
+    open_answer(out, echo.id, true);
     Results(out, echo, outcome).write();
-    out.close(']');
   }
   out.close('}');
   return text;
@@ -238,8 +252,15 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
   job->tenant = std::move(inbound.tenant);
   TimerLimits timers = timer_limits(context, job->tenant);
   timers.ops_max = SIZE_MAX;
-  auto parsed = parse_transaction(job->body, job->tenant, context->settings, timers);
+  if (is_binary_transaction(job->body)) {
+    auto attached = parse_binary_body(job->body, binary_limits(context->settings, *inbound.reply));
+    if (!attached) return inbound.reply->send(refusal_response(attached.error()));
+    job->attached = *std::move(attached);
+  }
+  auto parsed =
+      parse_transaction(json_part(job->body), job->tenant, context->settings, timers, job->attached);
   if (!parsed) return refuse(*inbound.reply, id, parsed.error());
+  report_ignored(*context, inbound.request, inbound.reply, parsed->push.ignored);
   auto charge = charge_timers(context->ladder, job->tenant, parsed->command.timers, Within::transaction);
   if (!charge) return inbound.reply->send(denied_transaction(id, charge.error()));
   job->timers_charge = *std::move(charge);

@@ -23,26 +23,19 @@ TransactionError broken(std::string error) {
   return RolledBack{400, "bad_request", std::move(error)};
 }
 
-machine::Subscription subscription_of(const JsonValue* mode, const ApiSettings& settings) {
-  machine::Subscription out;
-  out.mode = settings.default_subscription;
-  if (mode == nullptr) return out;
-  out.mode = subscription_mode(string_of(*mode, LoneSurrogate::replace).value_or(""));
-  return out;
-}
-
 class TransactionParser {
  public:
   TransactionParser(std::string_view tenant, const ApiSettings& settings, const TimerLimits& timers)
       : tenant_(tenant), settings_(settings), timer_limits_(timers) {}
 
-  tl::expected<TransactionBody, TransactionRefusal> run(const JsonFields& top) {
-    if (auto fault = read(top)) return tl::unexpected(*std::move(fault));
+  tl::expected<TransactionBody, TransactionRefusal> run(const JsonFields& top, const PushBody& attached) {
+    out_.push.counts_only = attached.counts_only;
+    if (auto fault = read(top, attached.items)) return tl::unexpected(*std::move(fault));
     return std::move(out_);
   }
 
  private:
-  TransactionError read(const JsonFields& top) {
+  TransactionError read(const JsonFields& top, const std::vector<PushItem>& attached) {
     constexpr std::array<std::string_view, 5> kArrays = {"operations", "requiredLeases", "kv", "timers",
                                                          "positions"};
     std::array<std::vector<JsonValue>, kArrays.size()> lists;
@@ -55,12 +48,13 @@ class TransactionParser {
     const auto& [operations, leases, kv, timers, positions] = lists;
     for (const JsonValue& operation : operations)
       if (auto fault = read_operation(operation)) return fault;
+    for (const PushItem& item : attached) add_item(item);
     if (auto fault = lend_lease(leases)) return fault;
     if (auto fault = read_kv(kv)) return fault;
     if (auto fault = read_timers(timers)) return fault;
     for (const JsonValue& position : positions) read_position(position);
     if (auto refusal = check_push_names(out_.push, tenant_)) return *std::move(refusal);
-    if (operations.empty() && kv.empty() && timers.empty() && positions.empty())
+    if (operations.empty() && attached.empty() && kv.empty() && timers.empty() && positions.empty())
       roll_back("bad_request", "a transaction needs operations, kv, timers or positions");
     if (positions.size() > kTransactionPositionsMax)
       roll_back("bad_request", fmt::format("at most {} positions per transaction", kTransactionPositionsMax));
@@ -126,9 +120,15 @@ class TransactionParser {
     const JsonValue* trace = fields.find("traceId");
     const auto trace_text = trace != nullptr ? view_of(*trace, out_.push.arena) : std::nullopt;
     if (trace_text) item.trace_id = Uuid::parse(*trace_text);
+    if (trace != nullptr && !trace->is_null() && !item.trace_id)
+      out_.push.ignored.add("body.operations", "traceId");
+    add_item(item);
+    return std::nullopt;
+  }
+
+  void add_item(const PushItem& item) {
     out_.parts.push_back({TransactionPart::Kind::push, out_.push.items.size(), 0});
     out_.push.items.push_back(item);
-    return std::nullopt;
   }
 
   // A string that may be absent or null; false when it is something else.
@@ -233,10 +233,12 @@ class TransactionParser {
       return roll_back("bad_request", "the offset of a position must be an integer, at least 0, or null");
     if (!text("metadata", position.metadata))
       return roll_back("bad_request", "the metadata of a position must be a string");
-    const JsonValue* mode = fields->find_set("subscriptionMode");
-    if (mode != nullptr && mode->kind != JsonKind::string)
-      return roll_back("bad_request", "the subscriptionMode of a position must be a string");
-    position.subscription = subscription_of(mode, settings_);
+    std::string mode_name;
+    const auto mode = text("subscriptionMode", mode_name)
+                          ? subscription_mode(mode_name, settings_.default_subscription)
+                          : std::nullopt;
+    if (!mode) return roll_back("bad_request", "the subscriptionMode of a position must be new or all");
+    position.subscription.mode = *mode;
     if (position.metadata.size() > kMetadataBytesMax)
       return roll_back("too_large", fmt::format("metadata may have {} bytes", kMetadataBytesMax));
     if (!names_fit(tenant_, position.queue, position.partition, position.group))
@@ -258,12 +260,13 @@ class TransactionParser {
 tl::expected<TransactionBody, TransactionRefusal> parse_transaction(std::string_view body,
                                                                     std::string_view tenant,
                                                                     const ApiSettings& settings,
-                                                                    const TimerLimits& timers) {
+                                                                    const TimerLimits& timers,
+                                                                    const PushBody& attached) {
   const auto value = body_value(body);
   if (!value) return tl::unexpected(TransactionRefusal(value.error()));
   const auto top = JsonFields::of(*value);
   if (!top) return tl::unexpected(*broken("the body must be an object"));
-  return TransactionParser(tenant, settings, timers).run(*top);
+  return TransactionParser(tenant, settings, timers).run(*top, attached);
 }
 
 }  // namespace queen::api

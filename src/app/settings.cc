@@ -177,6 +177,7 @@ api::ApiSettings api_settings(const Values& values) {
   api::ApiSettings out;
   out.default_timeout_ms =
       values.integer(values.is_set("DEFAULT_TIMEOUT") ? "DEFAULT_TIMEOUT" : "POP_DEFAULT_TIMEOUT_MS");
+  out.body_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_MAX_BODY_BYTES"));
   out.stmt_timeout_ms = values.integer("QUEEN_STMT_TIMEOUT_MS");
   const std::string mode = lower_ascii(trim(values.text("DEFAULT_SUBSCRIPTION_MODE")));
   const bool fresh = mode == "new" || mode == "new-only" || mode == "new_only" || mode == "newonly";

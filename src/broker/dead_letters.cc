@@ -114,6 +114,13 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
   each_row(store_, Keyspace::dlq, prefix, [&](BytesView key, BytesView value) {
     const auto head = head_of(value);
     if (filter.group && head.group != *filter.group) return true;
+    if ((filter.from_us && head.failed_at < *filter.from_us) ||
+        (filter.to_us && head.failed_at > *filter.to_us))
+      return true;
+    if (filter.partition) {
+      const auto row = store_.get(Keyspace::partitions, store::partition_key(head.pid));
+      if (!row || decode_row<store::PartitionRow>(*row).partition != *filter.partition) return true;
+    }
     ++out.total;
     newest.show(head.failed_at, key);
     return true;

@@ -23,6 +23,8 @@ struct DeadLetter {
 };
 struct DeadLetterFilter {
   std::optional<std::string> queue, group;  // nothing = any
+  std::optional<std::string> partition{};
+  std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
 };
 struct DeadLetterPage {
   std::vector<DeadLetter> letters;  // newest first

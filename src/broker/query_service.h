@@ -18,6 +18,7 @@ struct FetchEntry {
   std::uint64_t offset = 0;
   std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB
   bool whole_appends = false;            // the append that reaches `bytes_max` is not cut there
+  bool bounds_only = false;              // no message is read
 };
 struct FetchEntryAnswer {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE

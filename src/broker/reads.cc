@@ -220,7 +220,7 @@ Answer<void> Reads::fetch_one(const FetchEntry& entry, const std::optional<Place
     answer.error = "OFFSET_OUT_OF_RANGE";
     return {};
   }
-  if (entry.offset == answer.high_watermark) return {};
+  if (entry.bounds_only || entry.offset == answer.high_watermark) return {};
   const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
   auto batch = logs_.read(log, at->pid, entry.offset,
                           {at->end, kFetchRecordsMax, entry.bytes_max, entry.whole_appends});

@@ -56,4 +56,39 @@ std::optional<std::vector<StreamsState>> StreamsReads::state(const std::string& 
   return out;
 }
 
+std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& tenant, const Uuid& query,
+                                                             const StreamsPartitionFilter& filter) const {
+  if (const auto gate = store_.read_gate();
+      !store_.get(Keyspace::streams_queries, store::streams_query_key(tenant, query)))
+    return std::nullopt;
+  StreamsPartitionPage page;
+  std::optional<Pid> skipped = filter.after;
+  const auto visit = [&](BytesView key, BytesView value) {
+    const auto parsed = store::parse_streams_state_key(key);
+    INVARIANT(parsed.has_value(), "a key of streams_state is damaged");
+    const Pid pid = parsed->pid;
+    if (pid == skipped) return true;
+    if (page.partitions.empty() || page.partitions.back().pid != pid) {
+      page.more = page.partitions.size() == filter.limit;
+      if (page.more) return false;
+      const auto stored = store_.get(Keyspace::partitions, store::partition_key(pid));
+      if (!stored) return true;  // its queue is being deleted
+      auto row = decode_row<store::PartitionRow>(*stored);
+      page.partitions.push_back({pid, std::move(row.queue), std::move(row.partition), 0});
+    }
+    std::int64_t& newest = page.partitions.back().updated_us;
+    newest = std::max(newest, decode_row<store::StreamsStateRow>(value).updated);
+    if (filter.untouched_since_us && newest > *filter.untouched_since_us) {
+      page.partitions.pop_back();
+      skipped = pid;
+    }
+    return true;
+  };
+  RowWalk walk(store_, Keyspace::streams_state, store::streams_state_prefix(query), kRowsPerStep);
+  if (filter.after) walk.start_at(store::streams_state_prefix(query, *filter.after));
+  while (walk.step(visit)) {
+  }
+  return page;
+}
+
 }  // namespace queen::broker

@@ -1,3 +1,4 @@
+#include "http/detail/request_parser.h"
 #include "http/detail/responder_impl.h"
 #include "http/detail/worker.h"
 
@@ -49,6 +50,14 @@ void Responder::on_disconnect(UniqueFunction<void()> gone) {
   }
   // Whoever stores second sees the other: the connection sets `gone` before it looks for the function.
   if (impl_->gone.load()) impl_->worker->post_gone(impl_);
+}
+
+bool Responder::reserve_body(std::uint64_t bytes) {
+  if (bytes <= detail::kBodyUnseenBytesMax) return true;
+  const std::lock_guard lock(impl_->mutex);
+  if (!impl_->body_charge)
+    impl_->body_charge = std::make_unique<detail::BodyCharge>(impl_->worker->shared().body_budget);
+  return impl_->body_charge->try_grow(bytes);
 }
 
 bool Responder::client_gone() const {

@@ -26,6 +26,8 @@ struct Request {
   std::string query;                // as sent, without `?`
   std::string body;  // owned: handlers may move it; 64 spare bytes of capacity follow it (for the parser)
   std::string tenant_header;  // x-queen-tenant, empty when absent
+  // Names of headers that ask for something this server does not do.
+  std::vector<std::string> ignored_headers;
   std::optional<std::string> query_value(
       std::string_view name) const;  // decoded (`+` is a blank); first one wins
 };
@@ -65,6 +67,9 @@ class Responder {
   // This marks a long poll, which must not keep the request's body: it stops counting against the budget.
   void on_disconnect(UniqueFunction<void()> gone);
   bool client_gone() const;
+  // Raises the request's share of the body budget to `bytes`, for a body that expands when it is decoded.
+  // False when the budget is full. Before send().
+  bool reserve_body(std::uint64_t bytes);
 
  private:
   std::shared_ptr<Impl> impl_;

@@ -88,6 +88,11 @@ class JsonFields {
   const JsonValue* find_set(std::string_view name) const;
   // Of all fields, decoded; borrowed from this and from the text.
   std::vector<std::string_view> names() const;
+  // The same without allocating.
+  template <class Visit>
+  void each_name(const Visit& visit) const {
+    for (const Field& field : fields_) visit(field.name);
+  }
 
  private:
   struct Field {

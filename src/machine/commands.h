@@ -317,7 +317,7 @@ struct Command {
                TransactionCommand, BarrierCommand, DeadLetterDeleteCommand, DeadLetterReplayCommand,
                TraceCommand, TraceExpireCommand, SeekCommand, SubscribeCommand, RenewCommand, TimersCommand,
                TimerFireCommand, StreamsRegisterCommand, StreamsCycleCommand, FlagCommand, QuotaCommand,
-               EphemeralConfigureCommand, EphemeralDeleteCommand>
+               EphemeralConfigureCommand, EphemeralDeleteCommand, StreamsClaimCommand>
       body;
   // When its caller stops waiting, by the monotonic clock; 0 = never. Not for the planner: until then the
   // command may wait for its turn (section 24).
@@ -332,7 +332,8 @@ struct Outcome {
                QueueDeleteOutcome, GroupDeleteOutcome, GarbageOutcome, TransactionOutcome,
                DeadLetterDeleteOutcome, DeadLetterReplayOutcome, TraceOutcome, TraceExpireOutcome,
                HandBackOutcome, SeekOutcome, SubscribeOutcome, RenewOutcome, TimersOutcome, TimerFireOutcome,
-               StreamsRegisterOutcome, StreamsCycleOutcome, EphemeralConfigureOutcome, EphemeralDeleteOutcome>
+               StreamsRegisterOutcome, StreamsCycleOutcome, EphemeralConfigureOutcome, EphemeralDeleteOutcome,
+               StreamsClaimOutcome>
       body;
 };
 

@@ -49,6 +49,7 @@ struct Cycling {
  private:
   void advance(store::CursorRow& row, std::int64_t to);
   void end_lease(store::CursorRow& row, std::int64_t first);
+  void delay_retry(store::CursorRow& row) const;
 };
 
 void Cycling::advance(store::CursorRow& row, std::int64_t to) {
@@ -58,7 +59,7 @@ void Cycling::advance(store::CursorRow& row, std::int64_t to) {
 }
 
 void Cycling::end_lease(store::CursorRow& row, std::int64_t first) {
-  if (row.worker && row.batch_end && row.committed >= *row.batch_end) {
+  if (row.worker && row.batch_end >= first && row.committed >= *row.batch_end) {
     row.released = store::ReleasedLease{*row.worker, row.batch_start.value_or(first), *row.batch_end};
     // The whole batch is settled: the next one starts afresh (ST-12).
     row.batch_retry_count = 0;
@@ -67,6 +68,11 @@ void Cycling::end_lease(store::CursorRow& row, std::int64_t first) {
   }
   out.ack->lease_released = row.worker.has_value();
   clear_lease(row);
+}
+
+void Cycling::delay_retry(store::CursorRow& row) const {
+  const auto queue = must(queue_row(cycle.view, partition.tenant, partition.queue));
+  if (queue && queue->retry_delay > 0) row.retry_at = cycle.now + queue->retry_delay * kMsUs;
 }
 
 std::optional<Refused> Cycling::ack() {
@@ -92,6 +98,7 @@ std::optional<Refused> Cycling::ack() {
     // A lease over nothing is none.
     if (cursor->committed >= *cursor->batch_end) end_lease(*cursor, first);
   } else {
+    if (ack.failed && cursor->batch_end >= first) delay_retry(*cursor);
     end_lease(*cursor, first);
   }
   cycle.emit(
@@ -124,6 +131,15 @@ void Cycling::state() {
       cycle.emit(StreamsStateDelete{body.query_id, body.pid, op.key});
     ++out.state_ops;
   }
+}
+
+StreamsClaimOutcome::Status claim_status(const store::PartitionRow& partition,
+                                         const std::optional<store::CursorRow>& cursor, std::int64_t now_us) {
+  using Status = StreamsClaimOutcome::Status;
+  if (cursor && lease_live(*cursor, now_us)) return Status::busy;
+  const std::int64_t next = cursor ? cursor->committed + 1 : 0;
+  if (std::max(next, partition.log_start) <= partition.last_offset) return Status::backlog;
+  return cursor ? Status::claimed : Status::missing;
 }
 
 }  // namespace
@@ -173,6 +189,33 @@ StreamsCycleOutcome plan_streams_cycle(Cycle& cycle, const Command& command,
   }
   cycling.state();
   trial.keep();
+  return out;
+}
+
+StreamsClaimOutcome plan_streams_claim(Cycle& cycle, const Command& command,
+                                       const StreamsClaimCommand& body) {
+  const auto stored =
+      cycle.view.get(Keyspace::streams_queries, store::streams_query_key(command.tenant, body.query_id));
+  if (!stored) return {};
+  const auto query = must(store::StreamsQueryRow::decode(*stored));
+  const std::string group = body.group.empty() ? "streams." + query.name : body.group;
+  StreamsClaimOutcome out{true, cycle.now, cycle.now + body.lease_seconds * kSecondUs, {}};
+  for (const Pid pid : body.pids) {
+    StreamsClaimOutcome::Partition& result = out.partitions.emplace_back();
+    result.pid = pid;
+    const auto partition = must(partition_row(cycle.view, pid));
+    if (!partition || partition->tenant != command.tenant || partition->queue != query.source) continue;
+    result.name = partition->partition;
+    auto cursor = must(cursor_row(cycle.view, pid, group));
+    result.status = claim_status(*partition, cursor, cycle.now);
+    if (result.status != StreamsClaimOutcome::Status::claimed) continue;
+    clear_lease(*cursor);
+    cursor->batch_end = cursor->committed;
+    cursor->worker = body.lease_id.str();
+    cursor->lease_acquired = cycle.now;
+    cursor->lease_expires = out.expires_us;
+    cycle.emit(CursorSet{pid, group, *std::move(cursor), 0, queue_id(command.tenant, partition->queue)});
+  }
   return out;
 }
 

@@ -82,6 +82,9 @@ struct Planned {
   Outcome operator()(const StreamsCycleCommand& body) const {
     return {{}, {}, plan_streams_cycle(cycle, command, body)};
   }
+  Outcome operator()(const StreamsClaimCommand& body) const {
+    return {{}, {}, plan_streams_claim(cycle, command, body)};
+  }
   Outcome operator()(const FlagCommand& body) const {
     plan_flag(cycle, body);
     return {};
@@ -188,6 +191,9 @@ struct Estimate {
     for (const StreamsStateOp& op : body.state)
       bytes += kItemBytes + op.key.size() + (op.value ? op.value->size() : 0);
     return bytes;
+  }
+  std::uint64_t operator()(const StreamsClaimCommand& body) const {
+    return kCommandBytes * (1 + body.pids.size());
   }
   std::uint64_t operator()(const FlagCommand&) const { return kCommandBytes; }
   std::uint64_t operator()(const QuotaCommand&) const { return kCommandBytes; }

@@ -143,6 +143,7 @@ struct StreamsCycleCommand {
     std::string lease_id;    // empty: no lease is checked
     bool completed = true;   // false: the lease ends and the cursor stays
     std::int64_t count = 0;  // messages from the head of the batch, when the lease is kept
+    bool failed = false;     // when not completed: redelivery waits for the queue's retryDelay
   };
   std::optional<Ack> ack;
   bool release_lease = true;
@@ -158,6 +159,31 @@ struct StreamsCycleOutcome {
     bool lease_released = false;
   };
   std::optional<Acked> ack;  // nothing: no ack, or a group without a cursor there
+};
+// Leases idle partitions of a query's source queue with an empty batch. The holder can close their windows
+// without racing another runner, because its cycle is refused once the lease is gone.
+struct StreamsClaimCommand {
+  Uuid query_id;
+  std::vector<Pid> pids;
+  std::string group;  // empty: `streams.<query name>`
+  Uuid lease_id;
+  std::int64_t lease_seconds = 30;
+};
+struct StreamsClaimOutcome {
+  enum class Status : std::uint8_t {
+    claimed,
+    busy,     // it has a live lease
+    backlog,  // the group has not consumed all of its messages
+    missing,  // not a partition of the source queue, or an empty one that the group never read
+  };
+  struct Partition {
+    Pid pid;
+    std::string name;
+    Status status = Status::missing;
+  };
+  bool found = false;  // the tenant has this query
+  std::int64_t now_us = 0, expires_us = 0;
+  std::vector<Partition> partitions;  // in the command's order
 };
 
 // Operator's switches and a tenant's grants and limits (operations.md 8).

@@ -94,7 +94,7 @@ struct OwnCheck {
     const bool leased = row.worker.has_value();
     return effect.pid.value != 0 && !effect.group.empty() && row.committed >= -1 &&
            leased == row.batch_end.has_value() && leased == row.lease_expires.has_value() &&
-           (!leased || *row.batch_end > row.committed);
+           (!leased || *row.batch_end >= row.committed);  // equal: the empty batch of a streams claim
   }
   bool operator()(const DlqInsert& effect) const {
     return named(effect.tenant, effect.queue) && !effect.row.group.empty() && effect.row.offset >= -1;

@@ -359,7 +359,7 @@ def test_new_takes_everything_of_a_later_partition(broker):
 
 
 @pytest.mark.parametrize("word,old", [("new", False), (" NEW-only ", False), ("new_only", False), ("newonly", False), ("all", True),
-                                      ("earliest", True), ("typo", True), ("", True)])
+                                      ("earliest", True), ("from_beginning", True), ("", False)])
 def test_words_of_the_mode(broker, word, old):
     """4.1."""
     broker.push([item()])

@@ -74,8 +74,8 @@ def test_the_list_is_newest_first_filtered_and_paged(broker):
     # Clamped; what clients also send is ignored; an empty filter is none.
     assert letters(broker, limit=0, offset=-5)["pagination"] == {"limit": 1, "offset": 0}
     assert letters(broker, limit=9999)["pagination"] == {"limit": 1000, "offset": 0}
-    assert letters(broker, **{"partition": "x", "from": "2031-01-01T00:00:00Z", "to": "x", "queue": "", "consumerGroup": ""})["total"] == 5
-    for bad in ({"limit": "x"}, {"offset": "1.5"}):
+    assert letters(broker, **{"partition": "", "from": "", "to": "", "queue": "", "consumerGroup": ""})["total"] == 5
+    for bad in ({"limit": "x"}, {"offset": "1.5"}, {"to": "x"}):
         assert broker.get("/api/v1/dlq", **bad).status_code == 400
 
 

@@ -289,13 +289,13 @@ ROUTES = ["/api/v1/status", "/api/v1/analytics/system-metrics", "/api/v1/analyti
           "/api/v1/analytics/queue-lag", "/api/v1/analytics/queue-parked-replicas"]
 
 
-def test_a_range_that_does_not_parse_is_500_with_an_error(broker):
+def test_a_range_that_does_not_parse_is_400_with_an_error(broker):
     for route in ROUTES:
         for bad in ({"from": "yesterday"}, {"to": "12"}):
             answer = broker.get(route, **bad)
-            assert answer.status_code == 500 and list(answer.json()) == ["error"], route
+            assert answer.status_code == 400 and list(answer.json()) == ["error", "code"], route
         assert broker.get(route, **{"from": "", "to": ""}).status_code == 200
-    assert broker.get("/api/v1/analytics/worker-metrics", workerId="first").status_code == 500
+    assert broker.get("/api/v1/analytics/worker-metrics", workerId="first").status_code == 400
 
 
 @pytest.mark.usefixtures("within_one_minute")

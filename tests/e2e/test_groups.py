@@ -322,7 +322,8 @@ def test_a_kept_registration_starts_by_its_policy(broker):
     answer = delete(broker, "g", "q", deleteMetadata="false").json()
     assert (answer["deletedPartitions"], answer["metadataDeleted"]) == (1, False)
     assert ids(pop(broker, "q", "g", subscriptionMode="all")) == ["new"]
-    assert delete(broker, "g", "q", deleteMetadata="False").json()["metadataDeleted"] is True
+    assert delete(broker, "g", "q", deleteMetadata="False").json()["metadataDeleted"] is False
+    assert delete(broker, "g", "q", deleteMetadata="true").json()["metadataDeleted"] is True
     assert ids(pop(broker, "q", "g", subscriptionMode="all")) == ["old", "new"]
 
 

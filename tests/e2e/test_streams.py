@@ -253,12 +253,13 @@ def test_a_nack_brings_the_messages_back_and_keeps_the_rest(broker):
     """ST-11."""
     query = query_of(broker)
     push(broker, 3)
-    for status in ("retry", "dlq", "failed"):
+    broker.post("/api/v1/configure", {"queue": "in", "options": {"retryDelay": 0}})
+    for status in ("retry", "failed"):
         partition, lease, data = take(broker)
         assert data == [0, 1, 2]
         body = committed(broker, query, partition, state_ops=[upsert(status, 1)], ack=ack(lease, 3, status))
         assert body["ack_result"] == {"success": True, "count": 0, "lease_released": True, "dlq": False}
-    assert len(state(broker, query, partition)) == 3
+    assert len(state(broker, query, partition)) == 2
     for status in ("acked", "ok", "success", "", None):
         partition, lease, data = take(broker, batch=1)
         committed(broker, query, partition, ack=ack(lease, 1, status))

@@ -38,6 +38,7 @@ std::string_view type_of(element schema) {
 std::string normalised(std::string_view field) {
   std::string name = lower_ascii(field);
   std::erase(name, '_');
+  if (name == "partitionids") return "partitionid";
   return name == "requiredleases" ? "leaseid" : name;
 }
 

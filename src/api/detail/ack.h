@@ -1,4 +1,4 @@
-// POST /api/v1/ack and /api/v1/ack/batch: both take both bodies, the answer is always an array.
+// POST /api/v1/ack and /api/v1/ack/batch: both take both bodies.
 #pragma once
 
 #include <string>
@@ -16,8 +16,13 @@ broker::Answer<machine::AckStatus> parse_ack_status(std::string_view text);
 broker::Answer<machine::AckItem> parse_ack_item(const JsonFields& fields);
 void mint_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Random& random);
 
-// Without the minted dead letter ids. Errors: bad_body.
-broker::Answer<machine::AckCommand> parse_ack(std::string_view body);
+struct AckRequest {
+  machine::AckCommand command;  // without the minted dead letter ids
+  bool counts_only = false;     // the response has totals instead of one result for each item
+  IgnoredInput ignored{};
+};
+// Errors: bad_body.
+broker::Answer<AckRequest> parse_ack(std::string_view body);
 // `transaction_ids`: of the items, in request order.
 std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome);
 

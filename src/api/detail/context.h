@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "api/api.h"
+#include "api/detail/ignored_input.h"
 #include "api/detail/ladder.h"
 #include "api/detail/reply.h"
 #include "api/errors.h"
@@ -30,6 +31,7 @@ struct Context {
   ephemeral::Engine ephemeral{settings.ephemeral, timers, random, declared_in(broker)};
   Deadlines deadlines{timers};
   qlog::CompressorPool compressors{};
+  WarningLimiter ignored_warnings{};
 
   // Deadlines are clamped to 1 ms..60 s (api "Names, ids, limits").
   static std::int64_t clamp_ms(std::int64_t ms) { return std::clamp<std::int64_t>(ms, 1, 60'000); }

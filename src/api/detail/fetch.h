@@ -14,8 +14,9 @@ namespace queen::api {
 
 struct FetchRequest {
   std::vector<broker::FetchEntry> entries;
-  std::int64_t wait_ms = 0;    // 0..30,000
-  std::int64_t bytes_min = 1;  // 0 = never wait
+  std::int64_t wait_ms = 0;                // 0..30,000
+  std::int64_t bytes_min = 1;              // 0 = never wait
+  std::optional<std::uint64_t> bytes_max;  // of the whole call; entries past it return no records
 };
 // Errors: bad_body; its text is what §8 of the contract names.
 broker::Answer<FetchRequest> parse_fetch(std::string_view body);

@@ -30,7 +30,7 @@ std::int64_t bucket_minutes(std::int64_t from_us, std::int64_t to_us, Span span)
 // `from` and `to`; the last hour of `now_us` when absent. Nothing when one does not parse: figures_fault().
 std::optional<FigureRange> figure_range(const Query& query, std::int64_t now_us,
                                         Span span = Span::whole_minutes);
-// 500 with the error, as 6.2 has it.
+// 400 with the error.
 http::Response figures_fault(std::string_view text);
 
 // Of rows of nodes, or of queues: what a bucket has in all.

@@ -9,8 +9,8 @@
 
 namespace queen::api {
 
-// Never refuses: whatever names no whole number of seconds means 60.
-std::int64_t parse_renewal_seconds(std::string_view body);
+// Never refuses: whatever names no whole number of seconds means 60, and is added to `ignored`.
+std::int64_t parse_renewal_seconds(std::string_view body, IgnoredInput& ignored);
 std::string render_renewal(std::string_view lease_id, const machine::RenewOutcome& outcome);
 
 void handle_lease_extend(const SharedContext& context, Inbound inbound);

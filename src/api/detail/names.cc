@@ -45,10 +45,15 @@ broker::Answer<JsonValue> body_value(std::string_view body) {
   return value;
 }
 
-machine::Subscription::Mode subscription_mode(std::string_view text) {
+std::optional<machine::Subscription::Mode> subscription_mode(std::string_view text,
+                                                             machine::Subscription::Mode fallback) {
   const std::string word = lower_ascii(trim(text));
-  const bool fresh = word == "new" || word == "new-only" || word == "new_only" || word == "newonly";
-  return fresh ? machine::Subscription::Mode::fresh : machine::Subscription::Mode::all;
+  if (word.empty()) return fallback;
+  if (word == "new" || word == "new-only" || word == "new_only" || word == "newonly")
+    return machine::Subscription::Mode::fresh;
+  if (word == "all" || word == "from_beginning" || word == "earliest")
+    return machine::Subscription::Mode::all;
+  return std::nullopt;
 }
 
 TenantChoice choose_tenant(bool header_counts, std::string_view header) {

@@ -29,8 +29,9 @@ std::string quoted_excerpt(std::string_view text);
 // The one value of a request body: UTF-8, one JSON value, nothing after it. Errors: bad_body.
 broker::Answer<JsonValue> body_value(std::string_view body);
 
-// `new` and its spellings; every other text means all (api-messaging.md 4.1).
-machine::Subscription::Mode subscription_mode(std::string_view text);
+// `new`, `all` and their aliases; `fallback` for an empty text; nothing for any other.
+std::optional<machine::Subscription::Mode> subscription_mode(std::string_view text,
+                                                             machine::Subscription::Mode fallback);
 
 // The tenant a request belongs to.
 struct TenantChoice {

@@ -15,6 +15,8 @@ struct PopRequest {
   bool wait = false;
   std::int64_t timeout_ms = 0;  // clamped
   bool group_named = false;
+  bool frames = false;
+  IgnoredInput ignored{};
 };
 // What a request is refused with before it reaches the broker.
 using PopParse = tl::expected<PopRequest, http::Response>;
@@ -32,10 +34,14 @@ struct PopEcho {
   Uuid lease_id;
   bool commit_on_delivery = false;
   bool autopilot = false;  // the broker chose at least one of batch and partitions
+  bool frames = false;     // messages are returned in the binary format
 };
 PopEcho echo_of(const PopRequest& request);
 // 200 with messages, 204 without; 200 without messages when a conflation flag must be told (C-4).
 http::Response render_pop(const PopEcho& echo, const broker::PopAnswer& answer);
+// The binary response of docs/formats/wire.md. `metadata` is a JSON object.
+std::string render_pop_frames(const PopEcho& echo, const broker::PopAnswer& answer,
+                              std::string_view metadata);
 
 void handle_pop_discovery(const SharedContext& context, Inbound inbound);
 void handle_pop_queue(const SharedContext& context, Inbound inbound);

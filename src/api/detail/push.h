@@ -15,6 +15,9 @@
 
 namespace queen::api {
 
+// Frames add up to some 60 bytes to an item of 25, and the ends of frames are 32-bit numbers.
+inline constexpr std::size_t kPushBodyBytesMax = std::size_t{1} << 30;
+
 // One item as sent; views into the body or the arena.
 struct PushItem {
   std::string_view queue;
@@ -27,7 +30,9 @@ struct PushItem {
 };
 struct PushBody {
   std::vector<PushItem> items;
-  std::deque<std::string> arena;  // strings that had escapes
+  std::deque<std::string> arena;  // strings that had escapes, and decompressed bytes
+  bool counts_only = false;       // the response has totals instead of one result for each item
+  IgnoredInput ignored{};
 };
 // `body` must outlive the result and stay where it is. Errors: bad_body, bad_request (empty queue name).
 broker::Answer<PushBody> parse_push(std::string_view body);

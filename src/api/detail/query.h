@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "api/detail/instant.h"
 #include "base/text.h"
 #include "http/server.h"
 
@@ -43,6 +44,14 @@ class Query {
     if (word == "true" || word == "1") return true;
     if (word == "false" || word == "0") return false;
     return fail(name, "true or false");
+  }
+
+  // µs since the epoch, without fractions of a millisecond.
+  std::optional<std::int64_t> instant(std::string_view name) {
+    const auto value = filled(name);
+    if (!value) return std::nullopt;
+    if (const auto us = parse_instant_ms(*value)) return us;
+    return fail(name, "an ISO-8601 instant");
   }
 
   // A value that the caller cannot use: the first such fault stays.

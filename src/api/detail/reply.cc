@@ -14,6 +14,7 @@ class ResponderReply final : public Reply {
   void send(http::Response response) override { responder_.send(std::move(response)); }
   void on_disconnect(UniqueFunction<void()> gone) override { responder_.on_disconnect(std::move(gone)); }
   bool client_gone() const override { return responder_.client_gone(); }
+  bool reserve_body(std::uint64_t bytes) override { return responder_.reserve_body(bytes); }
 
  private:
   http::Responder responder_;

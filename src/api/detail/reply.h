@@ -20,6 +20,8 @@ class Reply {
   virtual void send(http::Response response) = 0;
   virtual void on_disconnect(UniqueFunction<void()> gone) = 0;
   virtual bool client_gone() const = 0;
+  // See http::Responder::reserve_body. Without a connection there is no budget.
+  virtual bool reserve_body(std::uint64_t /*bytes*/) { return true; }
 };
 std::unique_ptr<Reply> reply_to(http::Responder responder);
 

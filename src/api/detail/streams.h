@@ -34,6 +34,19 @@ struct StreamsCycleBody {
 // `body` must outlive the result and stay where it is.
 broker::Answer<StreamsCycleBody> parse_streams_cycle(std::string_view body, std::string_view tenant);
 
+// Nothing unless `text` is a decimal number.
+std::optional<Pid> parse_partition_number(std::string_view text);
+
+// Without the lease id. Errors: bad_body, bad_request, name_too_long.
+broker::Answer<machine::StreamsClaimCommand> parse_streams_claim(std::string_view body);
+
+struct StreamsPartitionsRequest {
+  Uuid query_id;
+  broker::StreamsPartitionFilter filter;
+};
+// Errors: bad_body, bad_request.
+broker::Answer<StreamsPartitionsRequest> parse_streams_partitions(std::string_view body, std::int64_t now_us);
+
 // How many queries the tenant may have, nothing for no limit: the default tenant is free, others need a grant
 // (ST-4).
 std::optional<std::uint64_t> streams_queries_max(const broker::StateReads& state, std::string_view tenant);
@@ -56,6 +69,8 @@ http::Response render_streams_cycle(const StreamsCycleEcho& echo,
 
 void handle_streams_query(const SharedContext& context, Inbound inbound);
 void handle_streams_state(const SharedContext& context, Inbound inbound);
+void handle_streams_partitions(const SharedContext& context, Inbound inbound);
+void handle_streams_claim(const SharedContext& context, Inbound inbound);
 void handle_streams_cycle(const SharedContext& context, Inbound inbound);
 
 }  // namespace queen::api

@@ -34,10 +34,12 @@ struct TransactionBody {
   std::vector<TransactionPart> parts;   // in order of the results
 };
 // `body` must outlive the result and stay where it is. `timers`: what one alone may be; nothing counts them.
+// `attached`: the messages of a binary body, which follow the operations; borrowed like `body`.
 tl::expected<TransactionBody, TransactionRefusal> parse_transaction(std::string_view body,
                                                                     std::string_view tenant,
                                                                     const ApiSettings& settings,
-                                                                    const TimerLimits& timers);
+                                                                    const TimerLimits& timers,
+                                                                    const PushBody& attached = {});
 
 // What the answer needs of a transaction once its command is on its way.
 struct TransactionEcho {

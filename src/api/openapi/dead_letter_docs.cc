@@ -14,7 +14,12 @@ constexpr QueryDoc kLimit{"limit", R"({"type":"integer","default":100})",
 constexpr QueryDoc kOffset{"offset", R"({"type":"integer","default":0})", "Rows to skip."};
 constexpr std::array kListQuery = {
     QueryDoc{"queue", R"({"type":"string"})", "Dead letters of this queue alone."},
-    QueryDoc{"consumerGroup", R"({"type":"string"})", "Of this group alone."}, kLimit, kOffset};
+    QueryDoc{"consumerGroup", R"({"type":"string"})", "Of this group alone."},
+    QueryDoc{"partition", R"({"type":"string"})", "Only from partitions with this name."},
+    QueryDoc{"from", R"({"type":"string","format":"date-time"})", "Failed at or after this time."},
+    QueryDoc{"to", R"({"type":"string","format":"date-time"})", "Failed at or before this time."},
+    kLimit,
+    kOffset};
 constexpr std::array kListAnswers = {
     AnswerDoc{200, "The newest first.", R"({"$ref":"#/components/schemas/DeadLettersAnswer"})"}};
 constexpr std::array kPurgeQuery = {

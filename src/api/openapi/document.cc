@@ -79,17 +79,27 @@ void write_parameters(JsonWriter& out, const Pattern& pattern, const RouteDoc& d
   out.close(']');
 }
 
+void write_binary_type(JsonWriter& out, std::string_view type) {
+  if (type.empty()) return;
+  out.name(type).raw(
+      R"({"schema":{"type":"string","format":"binary","description":"docs/formats/wire.md"}})");
+}
+
 void write_body(JsonWriter& out, const RouteDoc& doc) {
   if (doc.body.empty()) return;
   out.name("requestBody").open('{').name("required").boolean(doc.body_required).name("content").open('{');
-  out.name("application/json").open('{').name("schema").raw(doc.body).close('}').close('}').close('}');
+  out.name("application/json").open('{').name("schema").raw(doc.body).close('}');
+  write_binary_type(out, doc.binary_type);
+  out.close('}').close('}');
 }
 
-void write_answer(JsonWriter& out, int status, std::string_view text, std::string_view schema) {
+void write_answer(JsonWriter& out, const AnswerDoc& answer) {
+  const auto& [status, text, schema, binary_type] = answer;
   out.name(std::to_string(status)).open('{').name("description").text(text);
   if (!schema.empty()) {
     out.name("content").open('{').name("application/json").open('{').name("schema").raw(schema);
     out.close('}');
+    write_binary_type(out, binary_type);
     // Typed query parameters that do not parse and bodies above the limit are refused in plain text.
     if (status == 400 || status == 413)
       out.name("text/plain").open('{').name("schema").raw(R"({"type":"string"})").close('}');
@@ -114,7 +124,7 @@ void write_answers(JsonWriter& out, const RouteDoc& doc) {
     if (answer == nullptr)
       write_error(out, status);
     else
-      write_answer(out, status, answer->text, answer->schema);
+      write_answer(out, *answer);
   }
   out.close('}');
 }

@@ -10,8 +10,8 @@ using http::Method;
 
 constexpr std::string_view kInstant = R"({"type":"string","format":"date-time"})";
 constexpr std::string_view kText = R"({"type":"string"})";
-constexpr std::string_view kFromText = "Inclusive; an hour ago when absent. One that does not parse: 500.";
-constexpr std::string_view kToText = "Inclusive; now when absent. One that does not parse: 500.";
+constexpr std::string_view kFromText = "Inclusive; an hour ago when absent. One that does not parse: 400.";
+constexpr std::string_view kToText = "Inclusive; now when absent. One that does not parse: 400.";
 
 constexpr std::array kStatusQuery = {QueryDoc{"from", kInstant, kFromText}, QueryDoc{"to", kInstant, kToText},
                                      QueryDoc{"queue", kText, "Count this queue alone."},
@@ -26,14 +26,14 @@ constexpr std::array kWorkerQuery = {
     QueryDoc{"from", kInstant, kFromText}, QueryDoc{"to", kInstant, kToText},
     QueryDoc{"hostname", kText, "This node alone."},
     QueryDoc{"workerId", R"({"type":"integer","minimum":0,"maximum":1000000})",
-             "This worker alone. No integer: 500."}};
+             "This worker alone. No integer: 400."}};
 
 constexpr std::array kSignaturesQuery = {
     QueryDoc{"queue", R"({"type":"string","minLength":1})", "The queue of the dead letters.", true},
     QueryDoc{"limit", R"({"type":"integer","default":200})",
              "Newest dead letters to look at, used within 1 and 1000."}};
 
-constexpr AnswerDoc kFault{500, "A value of the query does not parse.",
+constexpr AnswerDoc kFault{400, "A value of the query does not parse.",
                            R"({"$ref":"#/components/schemas/Refusal"})"};
 constexpr std::array kStatusAnswers = {AnswerDoc{200, "Throughput by bucket, and how the queues stand now.",
                                                  R"({"$ref":"#/components/schemas/StatusAnswer"})"},

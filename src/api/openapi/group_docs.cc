@@ -30,7 +30,7 @@ constexpr std::array kSeekAnswers = {
 constexpr std::array kSubscriptionAnswers = {
     AnswerDoc{200, "The policy is stored.", R"({"$ref":"#/components/schemas/SubscriptionAnswer"})"}};
 constexpr std::array kDeleteQuery = {
-    QueryDoc{"deleteMetadata", R"({"type":"string","default":"true"})", "false keeps the registration."}};
+    QueryDoc{"deleteMetadata", R"({"type":"boolean","default":true})", "false keeps the registration."}};
 constexpr std::array kDeleteAnswers = {
     AnswerDoc{200, "The group's cursors are gone.", R"({"$ref":"#/components/schemas/GroupDeleteAnswer"})"}};
 

@@ -10,21 +10,22 @@ using http::Method;
 
 constexpr std::array kGrowing = {429, 507};
 
-#define QUEEN_POP_QUERY                                                                                   \
-  QueryDoc{"batch", R"({"type":"integer","default":200})",                                                \
-           "Messages of the whole answer, over all partitions; values below 1 act as 1."},                \
-      QueryDoc{"wait", R"({"type":"boolean","default":false})", "Long poll: hold the request."},          \
-      QueryDoc{"timeout", R"({"type":"integer","default":30000})",                                        \
-               "Milliseconds, used within 1 and 60000; the deadline of the request."},                    \
-      QueryDoc{"consumerGroup", R"({"type":"string"})", "Absent or empty: the queue's own mode."},        \
-      QueryDoc{"leaseSeconds", R"({"type":"integer","default":0})",                                       \
-               "Length of the lease; 0: the queue's leaseTime."},                                         \
-      QueryDoc{"commitOnDelivery", R"({"type":"boolean","default":false})",                               \
-               "No lease: the cursor moves when the messages are handed out."},                           \
-      QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Older name of commitOnDelivery."},    \
-      QueryDoc{"subscriptionMode", R"({"type":"string"})",                                                \
-               "Where a group starts that is new here: new, or all."},                                    \
-      QueryDoc{"subscriptionFrom", R"({"type":"string"})", "now or an ISO instant; wins over the mode."}, \
+#define QUEEN_POP_QUERY                                                                                     \
+  QueryDoc{"batch", R"({"type":"integer","default":200})",                                                  \
+           "Messages of the whole answer, over all partitions; values below 1 act as 1."},                  \
+      QueryDoc{"wait", R"({"type":"boolean","default":false})", "Long poll: hold the request."},            \
+      QueryDoc{"timeout", R"({"type":"integer","default":30000})",                                          \
+               "Milliseconds, used within 1 and 60000; the deadline of the request."},                      \
+      QueryDoc{"consumerGroup", R"({"type":"string"})", "Absent or empty: the queue's own mode."},          \
+      QueryDoc{"leaseSeconds", R"({"type":"integer","default":0})",                                         \
+               "Length of the lease; 0: the queue's leaseTime."},                                           \
+      QueryDoc{"commitOnDelivery", R"({"type":"boolean","default":false})",                                 \
+               "No lease: the cursor moves when the messages are handed out."},                             \
+      QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Older name of commitOnDelivery."},      \
+      QueryDoc{"subscriptionMode", R"({"type":"string"})",                                                  \
+               "Where a group starts that is new here: new, or all."},                                      \
+      QueryDoc{"subscriptionFrom", R"({"type":"string"})", "now or an ISO instant; wins over the mode."},   \
+      QueryDoc{"frames", R"({"type":"boolean","default":false})", "Return messages in the binary format."}, \
       QueryDoc{"conflation", R"({"type":"boolean"})", "Deliver the newest message of each partition alone."}
 constexpr std::array kPinnedQuery = {QUEEN_POP_QUERY};
 constexpr std::array kDiscoveryQuery = {
@@ -40,15 +41,18 @@ constexpr std::array kQueueQuery = {
 #undef QUEEN_POP_QUERY
 
 constexpr std::array kPopAnswers = {
-    AnswerDoc{200, "Messages, under one lease.", R"({"$ref":"#/components/schemas/PopAnswer"})"},
+    AnswerDoc{200, "Messages, under one lease.", R"({"$ref":"#/components/schemas/PopAnswer"})",
+              "application/x-queen-pop"},
     AnswerDoc{204, "Nothing is available.", ""},
     AnswerDoc{400, "A parameter is refused.", R"({"$ref":"#/components/schemas/PopRefusal"})"}};
 constexpr std::array kPushAnswers = {
-    AnswerDoc{201, "One result for each item, in their order.",
-              R"({"type":"array","items":{"$ref":"#/components/schemas/PushResult"}})"}};
+    AnswerDoc{201, "One result for each item, in their order, or the totals.",
+              R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/PushResult"}},)"
+              R"({"$ref":"#/components/schemas/PushCounts"}]})"}};
 constexpr std::array kAckAnswers = {
-    AnswerDoc{200, "One result for each acknowledgment, in their order.",
-              R"({"type":"array","items":{"$ref":"#/components/schemas/AckResult"}})"}};
+    AnswerDoc{200, "One result for each acknowledgment, in their order, or the totals.",
+              R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/AckResult"}},)"
+              R"({"$ref":"#/components/schemas/AckCounts"}]})"}};
 constexpr std::array kExtendAnswers = {AnswerDoc{200, "How many leases were extended, and until when.",
                                                  R"({"$ref":"#/components/schemas/ExtendAnswer"})"}};
 constexpr std::array kTransactionAnswers = {
@@ -70,7 +74,8 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/PushRequest"})",
              true,
              kPushAnswers,
-             kGrowing},
+             kGrowing,
+             "application/x-queen-push"},
     RouteDoc{Method::get,
              "/api/v1/pop/queue/:queue",
              "popQueue",
@@ -140,7 +145,8 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/TransactionRequest"})",
              true,
              kTransactionAnswers,
-             kGrowing},
+             kGrowing,
+             "application/x-queen-push"},
 };
 
 }  // namespace message_routes

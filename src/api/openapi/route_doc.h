@@ -18,6 +18,7 @@ struct QueryDoc {
 struct AnswerDoc {
   int status = 200;
   std::string_view text, schema;
+  std::string_view binary_type{};  // media type of a binary alternative
 };
 struct RouteDoc {
   http::Method method = http::Method::get;
@@ -29,6 +30,7 @@ struct RouteDoc {
   std::span<const AnswerDoc> answers;
   // Statuses of the engine's error envelope beyond those that every route may give (400, 403, 413, 500, 503).
   std::span<const int> errors;
+  std::string_view binary_type{};  // media type of a binary alternative to the request body
 };
 
 // By resource; every document of them all is of another route.

@@ -23,6 +23,13 @@ constexpr std::array kCycleAnswers = {
               R"({"anyOf":[{"$ref":"#/components/schemas/StreamsCycle"},)"
               R"({"$ref":"#/components/schemas/StreamsRefusal"}]})"},
     AnswerDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
+constexpr AnswerDoc kNoQuery{404, "No such query.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"};
+constexpr std::array kPartitionsAnswers = {
+    AnswerDoc{200, "One page, by partition id.", R"({"$ref":"#/components/schemas/StreamsPartitions"})"},
+    kNoQuery};
+constexpr std::array kClaimAnswers = {
+    AnswerDoc{200, "The status of each partition.", R"({"$ref":"#/components/schemas/StreamsClaim"})"},
+    kNoQuery};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -55,6 +62,26 @@ constexpr std::array kDocs = {
              true,
              kCycleAnswers,
              kGrowing},
+    RouteDoc{Method::post,
+             "/streams/v1/state/partitions",
+             "listStreamsPartitions",
+             "streams",
+             "List the partitions in which a query has state",
+             {},
+             R"({"$ref":"#/components/schemas/StreamsPartitionsRequest"})",
+             true,
+             kPartitionsAnswers,
+             {}},
+    RouteDoc{Method::post,
+             "/streams/v1/claim",
+             "claimStreamsPartitions",
+             "streams",
+             "Lease idle partitions to close their windows",
+             {},
+             R"({"$ref":"#/components/schemas/StreamsClaimRequest"})",
+             true,
+             kClaimAnswers,
+             {}},
 };
 
 }  // namespace streams_routes

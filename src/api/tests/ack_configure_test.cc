@@ -32,9 +32,9 @@ TEST(AckParse, ReadsTheSingleForm) {
   const auto parsed = parse_ack(
       R"({"transactionId":"read-7","partitionId":"318","leaseId":"L","consumerGroup":"billing","status":"FAILED","error":"offline"})");
   ASSERT_TRUE(parsed);
-  EXPECT_EQ(parsed->group, "billing");
-  ASSERT_EQ(parsed->items.size(), 1U);
-  const machine::AckItem& item = parsed->items[0];
+  EXPECT_EQ(parsed->command.group, "billing");
+  ASSERT_EQ(parsed->command.items.size(), 1U);
+  const machine::AckItem& item = parsed->command.items[0];
   EXPECT_EQ(item.transaction_id + item.partition_id + item.lease_id + *item.error, "read-7318Loffline");
   EXPECT_EQ(item.status, Status::failed);
   EXPECT_EQ(item.hash, xxh3_128("read-7"));
@@ -46,12 +46,12 @@ TEST(AckParse, LetsANonEmptyBatchHideTheSingleFields) {
           {"transactionId":"b","partitionId":"1","status":"Retry"},{"transactionId":"c","partitionId":"1","status":"dlq","consumerGroup":"no"},
           {"transactionId":"d","partitionId":"1","status":"ok"}]})");
   ASSERT_TRUE(parsed);
-  EXPECT_EQ(parsed->group, machine::kQueueMode);
+  EXPECT_EQ(parsed->command.group, machine::kQueueMode);
   std::vector<Status> statuses;
-  for (const auto& item : parsed->items) statuses.push_back(item.status);
+  for (const auto& item : parsed->command.items) statuses.push_back(item.status);
   EXPECT_EQ(statuses, (std::vector{Status::completed, Status::retry, Status::dlq, Status::completed}));
-  EXPECT_EQ(parsed->items[0].lease_id, "");
-  EXPECT_FALSE(parsed->items[0].error);
+  EXPECT_EQ(parsed->command.items[0].lease_id, "");
+  EXPECT_FALSE(parsed->command.items[0].error);
 }
 
 TEST(AckParse, TakesTheSingleFormWhenTheListIsEmpty) {
@@ -59,7 +59,7 @@ TEST(AckParse, TakesTheSingleFormWhenTheListIsEmpty) {
     const auto parsed = parse_ack(R"({"acknowledgments":)" + std::string(list) +
                                   R"(,"transactionId":"t","partitionId":"1"})");
     ASSERT_TRUE(parsed) << list;
-    EXPECT_EQ(parsed->items.size(), 1U);
+    EXPECT_EQ(parsed->command.items.size(), 1U);
   }
 }
 

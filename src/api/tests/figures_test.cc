@@ -120,17 +120,17 @@ TEST(FigureRanges, AreTheLastHourAndBothEndsCount) {
   EXPECT_TRUE(has(exact, R"("pushMessages":1,)")) << exact;
 }
 
-TEST(FigureRanges, AnswerWhatDoesNotParseWith500AndEmptyIsAbsent) {
+TEST(FigureRanges, AnswerWhatDoesNotParseWith400AndEmptyIsAbsent) {
   const RouteHandler handlers[] = {handle_status,    handle_system_metrics, handle_worker_metrics,
                                    handle_queue_ops, handle_queue_lag,      handle_parked_replicas};
   for (const RouteHandler handler : handlers) {
     Rig rig;
-    EXPECT_TRUE(answer(rig, handler, "from=yesterday").starts_with(R"(500 {"error":)"));
-    EXPECT_TRUE(answer(rig, handler, "to=17").starts_with(R"(500 {"error":)"));
+    EXPECT_TRUE(answer(rig, handler, "from=yesterday").starts_with(R"(400 {"error":)"));
+    EXPECT_TRUE(answer(rig, handler, "to=17").starts_with(R"(400 {"error":)"));
     EXPECT_TRUE(answer(rig, handler, "from=&to=&queue=&hostname=&workerId=").starts_with("200 "));
   }
   Rig rig;
-  EXPECT_TRUE(answer(rig, handle_worker_metrics, "workerId=one").starts_with(R"(500 {"error":)"));
+  EXPECT_TRUE(answer(rig, handle_worker_metrics, "workerId=one").starts_with(R"(400 {"error":)"));
   EXPECT_TRUE(answer(rig, handle_worker_metrics, "workerId=0").starts_with("200 "));
 }
 

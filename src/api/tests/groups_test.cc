@@ -41,7 +41,8 @@ TEST(LeaseExtend, ReadsSecondsAndNeverRefuses) {
       {R"({"seconds":-7})", 1},
       {R"({"seconds":9000000000000000000})", 2'147'483'647},
   };
-  for (const auto& [body, seconds] : rows) EXPECT_EQ(parse_renewal_seconds(body), seconds) << body;
+  IgnoredInput ignored;
+  for (const auto& [body, seconds] : rows) EXPECT_EQ(parse_renewal_seconds(body, ignored), seconds) << body;
 }
 
 // X-2, X-3
@@ -164,7 +165,7 @@ TEST(GroupDeleteRoute, SaysWhatWentAndKeepsTheRegistrationOnlyWhenTold) {
       R"("metadataDeleted":false,"queues":["meters"]})");
   EXPECT_EQ(rig.broker.group_deletions.at(1).queue, "meters");
   EXPECT_TRUE(rig.broker.group_deletions.at(1).keep_registration);
-  for (const char* query : {"deleteMetadata=False", "deleteMetadata=0", "deleteMetadata=true"}) {
+  for (const char* query : {"deleteMetadata=True", "deleteMetadata=1", "deleteMetadata=true"}) {
     call(rig, handle_group_delete, {"billing"}, "", query);
     EXPECT_FALSE(rig.broker.group_deletions.back().keep_registration) << query;
   }

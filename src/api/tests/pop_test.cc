@@ -78,7 +78,9 @@ TEST(PopParameters, TakeEitherNameOfCommitAtDelivery) {
 TEST(PopParameters, ReadTheSubscription) {
   for (const std::string word : {"new", " NEW ", "new-only", "new_only", "NewOnly"})
     EXPECT_EQ(command({{"subscriptionMode", word}}).subscription.mode, Mode::fresh) << word;
-  for (const std::string word : {"all", "from_beginning", "earliest", "nwe", ""})
+  EXPECT_FALSE(parse({{"subscriptionMode", "nwe"}}));
+  EXPECT_EQ(command({{"subscriptionMode", ""}}).subscription.mode, ApiSettings().default_subscription);
+  for (const std::string word : {"all", "from_beginning", "earliest"})
     EXPECT_EQ(command({{"subscriptionMode", word}}).subscription.mode, Mode::all) << word;
   const auto from =
       command({{"subscriptionMode", "all"}, {"subscriptionFrom", "2031-04-05T06:07:08.123456Z"}})

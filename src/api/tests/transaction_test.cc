@@ -125,7 +125,8 @@ TEST(TransactionRender, TellsWhyItWasRolledBack) {
   outcome.kv.failed_row = machine::KvFound{"k", R"({"a" : 1})", 9, {}, 0};
   EXPECT_EQ(
       answer_to(rig, R"({"operations":[)" + kPush + "," + ack("") + "]}", std::move(outcome)),
-      R"(200 {"transactionId":"ID","success":false,"reason":"kv_precondition","error":"lost","results":[],)"
+      R"(200 {"transactionId":"ID","success":false,"reason":"kv_precondition","error":"lost; transaction rolled back",)"
+      R"("results":[],)"
       R"("ok":false,"failedIndex":3,"kvReason":"exists","version":9,"value":{"a" : 1}})");
 }
 

@@ -67,12 +67,25 @@ void HeadParser::on_field_impl(field name, text name_text, text value, error_cod
       refused_status_ = version_ == 10 ? 400 : 501;
       error = beast::http::error::bad_transfer_encoding;
       return;
+    case field::content_encoding:
+      if (value.empty() || beast::iequals(value, "identity")) return;
+      refused_status_ = 415;
+      error = beast::http::error::bad_value;
+      return;
+    case field::authorization:
+    case field::if_match:
+    case field::if_none_match:
+      request_.ignored_headers.emplace_back(name_text.data(), name_text.size());
+      return;
     case field::expect:
       expects_continue_ = version_ >= 11 && beast::iequals(value, "100-continue");
       return;
     case field::unknown:
       if (beast::iequals(name_text, "x-queen-tenant"))
         request_.tenant_header.assign(value.data(), value.size());
+      else if (beast::iequals(name_text.substr(0, 8), "x-queen-") ||
+               beast::iequals(name_text, "idempotency-key"))
+        request_.ignored_headers.emplace_back(name_text.data(), name_text.size());
       return;
     default:
       return;
@@ -225,6 +238,8 @@ void RequestParser::fail(const beast::error_code& error) {
     fail(413, "request body larger than " + std::to_string(limits_.body_bytes_max) + " bytes\n");
   } else if (head_ && head_->refused_status() == 501) {
     fail(501, "transfer encoding not supported\n");
+  } else if (head_ && head_->refused_status() == 415) {
+    fail(415, "Content-Encoding is not supported; send the body uncompressed, or as a binary push\n");
   } else {
     fail(400, "malformed request: " + error.message() + "\n");
   }

@@ -40,7 +40,7 @@ class HeadParser final : public beast::http::basic_parser<true> {
   bool expects_continue() const { return expects_continue_; }
   bool is_head_method() const { return is_head_method_; }
   bool is_http_10() const { return version_ == 10; }
-  // 501 when the body's coding is one that we do not have, else 0.
+  // 501 or 415 when the body's transfer or content coding is not supported, else 0.
   int refused_status() const { return refused_status_; }
 
  private:

@@ -1,0 +1,81 @@
+// Bytes as a binary push or transaction. Whatever is accepted must be safe to splice into JSON, and must have
+// reserved the memory that it decompressed into.
+#include <cstdint>
+#include <string_view>
+
+#include "api/detail/binary_body.h"
+#include "api/detail/transaction.h"
+#include "base/invariant.h"
+#include "base/text.h"
+#include "json/reader.h"
+#include "qlog/record.h"
+
+namespace queen::api {
+namespace {
+
+void check_body(std::string_view body) {
+  constexpr std::uint64_t kBytesMax = 1 << 20;
+  std::uint64_t reserved = 0;
+  const auto reserve = [&](std::uint64_t bytes) {
+    reserved = bytes;
+    return true;
+  };
+  const auto parsed = parse_binary_body(body, {kBytesMax, reserve});
+  if (!parsed) return;
+  std::uint64_t held = 0;
+  for (const std::string& buffer : parsed->arena) held += buffer.size();
+  INVARIANT(held <= std::min(kBytesMax, reserved), "{} bytes held, {} reserved", held, reserved);
+  for (const PushItem& item : parsed->items) {
+    INVARIANT(item.null_payload || is_json(item.payload), "a payload is not JSON");
+    for (const std::string_view text :
+         {item.queue, item.partition, item.payload, item.transaction_id.value_or("")})
+      INVARIANT(is_utf8(text), "a text is not UTF-8");
+  }
+  SeededRandom random(1);
+  qlog::CompressorPool compressors;
+  const PreparedPush prepared = prepare_push(*parsed, {0, random, compressors, 0, 96ULL << 20});
+  for (const auto& batch : prepared.command.batches)
+    INVARIANT(qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items())).has_value(),
+              "the log frames do not decode");
+  const TimerLimits timers{256, 7'776'000, 1 << 20, 4 << 20, nullptr};
+  const auto transaction = parse_transaction(json_part(body), kDefaultTenant, {}, timers, *parsed);
+  INVARIANT(!transaction || transaction->push.items.size() >= parsed->items.size(), "messages were dropped");
+}
+
+// A push of one group that holds `frames` in a stored zstd block, because mutations rarely yield valid zstd.
+Bytes as_framed_push(std::string_view frames, std::uint32_t count) {
+  const auto size = static_cast<std::uint32_t>(frames.size());
+  Bytes zstd = "\x28\xB5\x2F\xFD\xA0";  // magic; one segment with a 4-byte content size
+  append_le(zstd, size);
+  append_le(zstd, size << 3 | 1);  // the 3-byte header of the last block
+  zstd.pop_back();
+  zstd += frames;
+  Bytes body = "QPB1\x08";
+  append_le<std::uint32_t>(body, 1);
+  append_sized16(body, "queue");
+  append_sized16(body, "partition");
+  append_le(body, count);
+  append_sized32(body, zstd);
+  return body;
+}
+
+void check_ignored_names(const Bytes& input) {
+  static const std::vector<KnownInput> routes = KnownInput::of_all_routes();
+  http::Request request;
+  request.query = request.body = input;
+  for (const char c : routes[input.size() % routes.size()].unknown_in(request).joined())
+    INVARIANT(c >= ' ' && c <= '~', "byte {} in a header", static_cast<int>(c));
+}
+
+}  // namespace
+}  // namespace queen::api
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace queen::api;
+  const std::string input(reinterpret_cast<const char*>(data), size);
+  for (const std::string& body :
+       {"QPB1" + input, "QTB1" + input, as_framed_push(input, 1), as_framed_push(input, 2)})
+    check_body(body);
+  check_ignored_names(input);
+  return 0;
+}
