@@ -21,11 +21,9 @@ queen_add_module(api
   kv_fields.cc
   kv_parse.cc
   kv_render.cc
-  ladder.cc
   lease.cc
   locks.cc
   locks_parse.cc
-  locks_step.cc
   messages.cc
   node_analytics.cc
   offsets.cc
@@ -90,7 +88,6 @@ if(BUILD_TESTING)
     tests/ignored_input_test.cc
     tests/kv_console_test.cc
     tests/kv_test.cc
-    tests/ladder_test.cc
     tests/locks_test.cc
     tests/openapi_test.cc
     tests/pop_test.cc

@@ -10,6 +10,7 @@
 #include "base/ids.h"
 #include "base/log.h"
 #include "broker/broker.h"
+#include "broker/quota/settings.h"
 #include "ephemeral/options.h"
 #include "http/server.h"
 #include "machine/commands.h"
@@ -29,18 +30,7 @@ struct ApiSettings {
   std::int64_t kv_value_bytes_max = 65'536;  // compact JSON bytes
   std::uint32_t kv_ops_max = 256;            // per call, 1..256
   std::uint32_t kv_keys_max = 1024;          // per call, 1..4096
-  // Of one tenant on this node, in calls; a bucket holds the burst (api-state.md 1.6).
-  struct Rate {
-    std::int64_t per_second = 0, burst = 0;
-    bool limits_default_tenant = true;
-  };
-  Rate kv_reads{200, 400}, kv_writes{100, 200};
-  Rate ephemeral_messages{5000, 10'000};
-  std::size_t tenants_max = 10'000;  // that rates and quotas are kept for
-  bool kv_require_grant = false;     // QUEEN_KV_REQUIRE_GRANT
-  // Of a tenant's cap: below it a blocked one is released, above it its rows are counted more often.
-  std::int64_t kv_quota_release_percent = 90, kv_quota_hot_percent = 80;
-  bool ephemeral_require_grant = false;
+  broker::QuotaSettings quota;
   ephemeral::Settings ephemeral;
   std::int64_t timers_horizon_s = 7'776'000;
   std::uint32_t timers_ops_max = 256;

@@ -56,7 +56,7 @@ class BinaryBodyParser {
   }
 
   void read_group(ByteReader& in) {
-    PushItem group;
+    broker::PushItem group;
     group.queue = read_text(in, "queue");
     group.partition = read_text(in, "partition");
     const std::uint64_t count = in.le<std::uint32_t>();
@@ -74,7 +74,7 @@ class BinaryBodyParser {
     }
   }
 
-  void read_frames(ByteReader& in, PushItem item, std::uint64_t count) {
+  void read_frames(ByteReader& in, broker::PushItem item, std::uint64_t count) {
     const qlog::Record compressed{.compressed = true, .body = in.sized32()};
     if (!in.ok()) return;
     const auto bytes = qlog::raw_payload_bytes(compressed);
@@ -94,7 +94,7 @@ class BinaryBodyParser {
   }
 
   // Pops and the lake splice payloads into JSON, so each must be exactly one value.
-  void add_message(PushItem item, std::string_view transaction_id, std::string_view payload) {
+  void add_message(broker::PushItem item, std::string_view transaction_id, std::string_view payload) {
     const auto value = body_value(payload);
     if (!value)
       return refuse(

@@ -74,7 +74,7 @@ ReplayEcho replay_echo_of(const broker::DeadLetter& letter, ReplayTarget target)
 
 machine::Command prepare(Context& context, ReplayJob& job) {
   const std::string transaction_id = copy_id(job.letter.id);
-  PushItem item;
+  broker::PushItem item;
   item.queue = job.echo.queue;
   item.partition = job.echo.partition;
   item.null_payload = job.letter.row.payload == "null";
@@ -82,14 +82,9 @@ machine::Command prepare(Context& context, ReplayJob& job) {
   item.transaction_id = transaction_id;
   PushBody body;
   body.items.push_back(item);
-  const Sealer sealer(context, job.tenant);
-  const PushMint mint{context.clock.wall_us(),
-                      context.random,
-                      context.compressors,
-                      context.broker.writes().options().zstd_level,
-                      context.broker.writes().options().entry_bytes_max,
-                      &sealer};
-  PreparedPush push = prepare_push(body, mint);
+  const broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
+  const broker::EncodeOptions mint = context.encode_options(encryptor);
+  broker::EncodedPush push = broker::encode_push(body.items, mint);
   job.echo.message_id = push.places.at(0).id;
   return {job.tenant, make_uuid_v7(mint.wall_us, mint.random),
           machine::DeadLetterReplayCommand{job.letter.queue, job.letter.id, std::move(push.command)}};

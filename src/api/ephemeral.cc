@@ -97,8 +97,8 @@ http::Response ephemeral_bad_request(std::string_view text) {
   return ephemeral_fault(400, "ephemeral_bad_request", text);
 }
 
-http::Response ephemeral_denied(const Denied& denied) {
-  return ephemeral_fault(denied.status, denied.error, denied.detail, denied.retry_after_s);
+http::Response ephemeral_denied(const broker::Denied& denied) {
+  return ephemeral_fault(status_of(denied), denied.error, denied.detail, denied.retry_after_s);
 }
 
 http::Response ephemeral_refused(ephemeral::Refused refused) {
@@ -114,7 +114,7 @@ http::Response ephemeral_refused(ephemeral::Refused refused) {
 }
 
 ephemeral::TenantMax ephemeral_max(const SharedContext& context, const std::string& tenant) {
-  const auto row = context->ladder.quota(store::QuotaKind::ephemeral, tenant);
+  const auto row = context->limiter.quota(store::QuotaKind::ephemeral, tenant);
   return row ? ephemeral::TenantMax{row->max_bytes, row->max_queues} : ephemeral::TenantMax{};
 }
 
@@ -122,7 +122,7 @@ void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_ephemeral_push(inbound.request.body);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
   const auto count = static_cast<std::int64_t>(parsed->payloads.size());
-  if (const auto denied = context->ladder.ephemeral(inbound.tenant, count))
+  if (const auto denied = context->limiter.ephemeral(inbound.tenant, count))
     return inbound.reply->send(ephemeral_denied(*denied));
   const auto max = ephemeral_max(context, inbound.tenant);
   const auto pushed = context->ephemeral.push({inbound.tenant, std::move(parsed->queue)}, parsed->partition,
@@ -136,7 +136,7 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
       Query([&request = inbound.request](std::string_view name) { return request.query_value(name); }),
       context->settings);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
-  if (const auto denied = context->ladder.ephemeral(inbound.tenant, 0))
+  if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   const auto max = ephemeral_max(context, inbound.tenant);
   ephemeral::PopRequest request = std::move(parsed->request);
@@ -162,7 +162,7 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
 void handle_ephemeral_ack(const SharedContext& context, Inbound inbound) {
   const auto parsed = parse_ephemeral_acks(inbound.request.body);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
-  if (const auto denied = context->ladder.ephemeral(inbound.tenant, 0))
+  if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   std::vector<ephemeral::Ack> acks;
   acks.reserve(parsed->acks.size());

@@ -112,7 +112,7 @@ std::string render_ephemeral_depth(std::string_view queue, std::string_view grou
 void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
   const auto parsed = parse_ephemeral_configure(inbound.request.body);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
-  if (const auto denied = context->ladder.ephemeral(inbound.tenant, 0))
+  if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   const ephemeral::QueueName name{inbound.tenant, parsed->queue};
   if (!context->ephemeral.may_declare(name, ephemeral_max(context, inbound.tenant)))
@@ -141,7 +141,7 @@ void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
 void handle_ephemeral_reset(const SharedContext& context, Inbound inbound) {
   const auto queue = parse_ephemeral_reset(inbound.request.body);
   if (!queue) return inbound.reply->send(ephemeral_bad_request(queue.error()));
-  if (const auto denied = context->ladder.ephemeral(inbound.tenant, 0))
+  if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   const std::uint64_t dropped = context->ephemeral.reset({inbound.tenant, *queue});
   std::string text;
@@ -153,7 +153,7 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
   const ephemeral::QueueName name{inbound.tenant, inbound.request.params.at(0)};
   if (const auto fault = ephemeral_name_fault("queue", name.queue); !fault.empty())
     return inbound.reply->send(ephemeral_bad_request(fault));
-  if (const auto denied = context->ladder.ephemeral(inbound.tenant, 0))
+  if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            machine::EphemeralDeleteCommand{name.queue}};

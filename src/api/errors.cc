@@ -3,6 +3,7 @@
 #include <array>
 
 #include "base/text.h"
+#include "json/writer.h"
 
 namespace queen::api {
 namespace {
@@ -50,6 +51,30 @@ http::Response error_response(std::string_view code, std::string_view text) {
   response.body += '}';
   if (row.retry_after_seconds > 0)
     response.headers.emplace_back("Retry-After", std::to_string(row.retry_after_seconds));
+  return response;
+}
+
+int status_of(const broker::Denied& denied) {
+  switch (denied.kind) {
+    case broker::Denied::invalid:
+      return 400;
+    case broker::Denied::forbidden:
+      return 403;
+    case broker::Denied::rate_limited:
+      return 429;
+    case broker::Denied::unavailable:
+      break;
+  }
+  return 503;
+}
+
+http::Response denied_response(const broker::Denied& denied) {
+  http::Response response;
+  response.status = status_of(denied);
+  JsonWriter out(response.body);
+  out.open('{').name("error").text(denied.error).name("detail").text(denied.detail).close('}');
+  if (denied.retry_after_s > 0)
+    response.headers.emplace_back("Retry-After", std::to_string(denied.retry_after_s));
   return response;
 }
 

@@ -4,6 +4,7 @@
 #include <span>
 #include <string_view>
 
+#include "broker/quota/tenant_limiter.h"
 #include "http/server.h"
 
 namespace queen::api {
@@ -20,5 +21,9 @@ ErrorRow error_row(std::string_view code);
 
 // `{"error":text,"code":code}` with the code's status and headers.
 http::Response error_response(std::string_view code, std::string_view text);
+
+int status_of(const broker::Denied& denied);
+// `{"error":…,"detail":…}`, with Retry-After where it applies.
+http::Response denied_response(const broker::Denied& denied);
 
 }  // namespace queen::api

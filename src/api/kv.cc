@@ -46,14 +46,14 @@ tl::expected<AcceptedKv, KvFault> accept_kv(const SharedContext& context, const 
   const KvLimits limits{settings.kv_ops_max, settings.kv_keys_max, settings.kv_value_bytes_max, true};
   if (auto fault = check_kv_ceilings(text, limits)) return tl::unexpected(*std::move(fault));
   const KvAsk ask = kv_ask(text);
-  auto pass = context->ladder.kv(tenant, ask.writes, ask.adds);
+  auto pass = context->limiter.kv(tenant, ask.writes, ask.adds);
   if (!pass) return tl::unexpected(kv_denied(pass.error()));
   auto command = parse_kv(text, tenant, limits);
   if (!command) {
     pass->give_back();
     return tl::unexpected(std::move(command).error());
   }
-  return AcceptedKv{*std::move(command), std::make_shared<Ladder::Charge>(*std::move(pass))};
+  return AcceptedKv{*std::move(command), std::make_shared<broker::TenantLimiter::Charge>(*std::move(pass))};
 }
 
 void handle_kv(const SharedContext& context, Inbound inbound) {

@@ -143,8 +143,8 @@ http::Response kv_fault_response(const KvFault& fault) {
   return response;
 }
 
-KvFault kv_denied(const Denied& denied) {
-  return {denied.status, denied.error, "", denied.detail, denied.retry_after_s};
+KvFault kv_denied(const broker::Denied& denied) {
+  return {status_of(denied), denied.error, "", denied.detail, denied.retry_after_s};
 }
 
 http::Response kv_refusal_response(const broker::Refusal& refusal) {

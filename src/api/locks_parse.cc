@@ -21,11 +21,11 @@ constexpr std::size_t kLockNameBytesMax = 256;
 
 struct LockOpName {
   std::string_view name;
-  LockKind kind;
+  broker::LockKind kind;
 };
-constexpr std::array kLockOps = {LockOpName{"acquire", LockKind::acquire},
-                                 LockOpName{"renew", LockKind::renew},
-                                 LockOpName{"release", LockKind::release}, LockOpName{"get", LockKind::get}};
+constexpr std::array kLockOps = {
+    LockOpName{"acquire", broker::LockKind::acquire}, LockOpName{"renew", broker::LockKind::renew},
+    LockOpName{"release", broker::LockKind::release}, LockOpName{"get", broker::LockKind::get}};
 
 KvFault bad_lock_op(std::string_view reason, std::string detail) {
   return {400, "locks_bad_request", std::string(reason), std::move(detail)};
@@ -50,7 +50,7 @@ class LockOpReader {
  public:
   explicit LockOpReader(const JsonFields& fields) : fields_(fields) {}
 
-  tl::expected<LockOp, KvFault> run() {
+  tl::expected<broker::LockOp, KvFault> run() {
     using Step = LockError (LockOpReader::*)();
     for (const Step step : {&LockOpReader::read_op, &LockOpReader::check_tenant, &LockOpReader::read_name,
                             &LockOpReader::read_ttl, &LockOpReader::read_owner, &LockOpReader::read_token,
@@ -87,7 +87,7 @@ class LockOpReader {
   }
 
   LockError read_ttl() {
-    if (op_.kind != LockKind::acquire && op_.kind != LockKind::renew) return std::nullopt;
+    if (op_.kind != broker::LockKind::acquire && op_.kind != broker::LockKind::renew) return std::nullopt;
     const JsonValue* ttl = fields_.find("ttlSeconds");
     if (ttl == nullptr || fields_.find("forever") != nullptr)
       return bad_lock_op("locks_ttl_required", "ttlSeconds is needed: nothing is locked forever");
@@ -99,14 +99,16 @@ class LockOpReader {
 
   LockError read_owner() {
     const JsonValue* value = fields_.find_set("owner");
-    if (value == nullptr || (op_.kind != LockKind::acquire && op_.kind != LockKind::renew))
+    if (value == nullptr || (op_.kind != broker::LockKind::acquire && op_.kind != broker::LockKind::renew))
       return std::nullopt;
     op_.owner = string_of(*value);
     if (is_label(op_.owner)) return std::nullopt;
     return bad_lock_op("locks_bad_owner", "owner must be 1 to 256 bytes without control characters");
   }
 
-  bool has_token() const { return op_.kind == LockKind::renew || op_.kind == LockKind::release; }
+  bool has_token() const {
+    return op_.kind == broker::LockKind::renew || op_.kind == broker::LockKind::release;
+  }
 
   LockError read_token() {
     if (!has_token()) return std::nullopt;
@@ -122,7 +124,7 @@ class LockOpReader {
     const JsonValue* value = fields_.find("slot");
     if (value == nullptr || !has_token()) return std::nullopt;
     const std::int64_t slot = integral_of(*value).value_or(-1);
-    if (slot < 0 || slot >= kLockSlotsMax)
+    if (slot < 0 || slot >= broker::kLockSlotsMax)
       return bad_lock_op("locks_bad_slot", "slot must be an integer within 0..1023");
     op_.slot = static_cast<std::uint32_t>(slot);
     return std::nullopt;
@@ -130,26 +132,26 @@ class LockOpReader {
 
   LockError read_limit() {
     const JsonValue* value = fields_.find("limit");
-    if (value == nullptr || op_.kind != LockKind::acquire) return std::nullopt;
+    if (value == nullptr || op_.kind != broker::LockKind::acquire) return std::nullopt;
     const std::int64_t limit = integral_of(*value).value_or(0);
-    if (limit < 1 || limit > kLockSlotsMax)
+    if (limit < 1 || limit > broker::kLockSlotsMax)
       return bad_lock_op("locks_bad_limit", "limit must be an integer within 1..1024");
     op_.limit = static_cast<std::uint32_t>(limit);
     return std::nullopt;
   }
 
   const JsonFields& fields_;
-  LockOp op_;
+  broker::LockOp op_;
 };
 
-std::uint64_t rows_of(const LockOp& op) {
-  if (op.kind == LockKind::get) return kGetRows;
-  return op.kind == LockKind::acquire ? op.limit : 1;
+std::uint64_t rows_of(const broker::LockOp& op) {
+  if (op.kind == broker::LockKind::get) return kGetRows;
+  return op.kind == broker::LockKind::acquire ? op.limit : 1;
 }
 
 }  // namespace
 
-tl::expected<std::vector<LockOp>, KvFault> parse_locks(std::string_view body) {
+tl::expected<std::vector<broker::LockOp>, KvFault> parse_locks(std::string_view body) {
   const auto elements = operations_of(body);
   if (!elements)
     return tl::unexpected(
@@ -157,7 +159,7 @@ tl::expected<std::vector<LockOp>, KvFault> parse_locks(std::string_view body) {
   if (elements->size() > kOpsMax)
     return tl::unexpected(
         bad_lock_op("locks_too_many_ops", fmt::format("at most {} operations per call", kOpsMax)));
-  std::vector<LockOp> out;
+  std::vector<broker::LockOp> out;
   std::set<std::string> names;
   std::uint64_t rows = 0;
   for (const JsonValue& element : *elements) {

@@ -2,22 +2,15 @@
 #include "api/detail/push.h"
 
 #include <algorithm>
-#include <unordered_map>
 
 #include "api/detail/binary_body.h"
 #include "api/detail/names.h"
-#include "base/hash.h"
-#include "base/table_hash.h"
 #include "base/text.h"
 #include "json/reader.h"
 #include "json/writer.h"
-#include "qlog/record.h"
 
 namespace queen::api {
 namespace {
-
-constexpr std::size_t kFrameExtraBytes = 128;  // ids and lengths of a frame, generously
-constexpr std::size_t kEnvelopeBytes = 96;     // of a sealed payload, beside a third on top of it
 
 class PushParser {
  public:
@@ -55,7 +48,7 @@ class PushParser {
   }
 
   void read_item() {
-    PushItem item;
+    broker::PushItem item;
     queue_seen_ = payload_seen_ = false;
     if (!scanner_.enter_object()) return;
     for (JsonValue key; !refusal_ && scanner_.next_field(key);) {
@@ -69,7 +62,7 @@ class PushParser {
     out_.items.push_back(item);
   }
 
-  void read_field(const JsonValue& key, PushItem& item) {
+  void read_field(const JsonValue& key, broker::PushItem& item) {
     if (is_named(key, "payload")) {
       payload_seen_ = true;
       item.null_payload = scratch_.is_null();
@@ -119,137 +112,6 @@ class PushParser {
   bool queue_seen_ = false, payload_seen_ = false;
 };
 
-// Finds the batch of a (queue, partition). Items of one partition mostly stand together, so the last one is
-// tried before the table.
-class BatchIndex {
- public:
-  explicit BatchIndex(std::vector<machine::PushBatch>& batches) : batches_(batches) {}
-
-  std::uint32_t of(const PushItem& item) {
-    if (last_ && last_->queue == item.queue && last_->partition == item.partition) return at_;
-    last_ = &item;
-    const Key key{item.queue, item.partition};
-    const auto [found, fresh] = by_name_.try_emplace(key, static_cast<std::uint32_t>(batches_.size()));
-    if (fresh) {
-      machine::PushBatch& batch = batches_.emplace_back();
-      batch.queue = item.queue;
-      batch.partition = item.partition;
-    }
-    at_ = found->second;
-    return at_;
-  }
-
- private:
-  struct Key {
-    std::string_view queue, partition;
-    bool operator==(const Key&) const = default;
-  };
-  struct KeyHash {
-    std::size_t operator()(const Key& key) const { return table_hash(key.queue, key.partition); }
-  };
-  std::vector<machine::PushBatch>& batches_;
-  std::unordered_map<Key, std::uint32_t, KeyHash> by_name_;
-  const PushItem* last_ = nullptr;
-  std::uint32_t at_ = 0;
-};
-
-// Frames are appended straight from the body; their room is reserved beforehand, so that no copy is made
-// again.
-void reserve_frames(const PushBody& body, PreparedPush& out) {
-  std::vector<std::size_t> bytes(out.command.batches.size());
-  std::vector<std::size_t> counts(out.command.batches.size());
-  for (std::size_t i = 0; i < body.items.size(); ++i) {
-    const PushItem& item = body.items[i];
-    std::size_t payload = item.payload.size();
-    if (out.command.batches[out.places[i].batch].sealed) payload += payload / 2 + kEnvelopeBytes;
-    bytes[out.places[i].batch] +=
-        payload + kFrameExtraBytes + item.transaction_id.value_or(std::string_view{}).size();
-    ++counts[out.places[i].batch];
-  }
-  for (std::size_t i = 0; i < bytes.size(); ++i) {
-    machine::PushBatch& batch = out.command.batches[i];
-    batch.frames.reserve(bytes[i]);
-    batch.hashes.reserve(counts[i] * sizeof(Hash128));
-    batch.frame_ends.reserve(counts[i]);
-  }
-}
-
-// What appending an item needs beside it, kept from one to the next.
-struct ItemScratch {
-  const Sealer* sealer = nullptr;
-  std::string id_text;
-  Bytes sealed;
-};
-
-// A null is sealed as its text: that a message is empty is nobody's to see. A batch of which one payload
-// could not be sealed is not `sealed`, and the planner refuses it where its queue wants it so.
-void seal_payload(machine::PushBatch& batch, const Sealer& sealer, qlog::MessageFrame& frame, Bytes& held) {
-  auto sealed = sealer.seal(frame.null_payload ? std::string_view("null") : frame.payload);
-  batch.sealed = sealed.has_value();
-  if (!sealed) return;
-  held = *std::move(sealed);
-  frame.payload = held;
-  frame.null_payload = false;
-  frame.encrypted = true;
-}
-
-void append_item(machine::PushBatch& batch, const PushItem& item, const Uuid& id, ItemScratch& scratch) {
-  qlog::MessageFrame frame;
-  frame.message_id = id;
-  frame.null_payload = item.null_payload;
-  frame.payload = item.payload;
-  frame.trace_id = item.trace_id;
-  if (item.transaction_id) {
-    frame.transaction_id = *item.transaction_id;
-  } else {
-    scratch.id_text.clear();
-    id.append_to(scratch.id_text);
-    frame.transaction_id = scratch.id_text;
-  }
-  if (batch.sealed) seal_payload(batch, *scratch.sealer, frame, scratch.sealed);
-  qlog::append_frame(batch.frames, frame);
-  batch.hashes.append(xxh3_128(frame.transaction_id).view());
-  batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
-}
-
-void store_batch(machine::PushBatch& batch, const PushMint& mint) {
-  auto stored = std::make_shared<machine::StoredPayload>();
-  stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-  stored->settled = true;
-  auto compressed = mint.compressors.compress(batch.frames, mint.zstd_level);
-  stored->compressed = compressed.has_value();
-  stored->bytes = compressed ? *std::move(compressed) : batch.frames;
-  batch.stored = std::move(stored);
-}
-
-// Ids of one push, ascending, and above those of every push that was answered before it: readers sort
-// messages of one millisecond by their ids, and count places in that order. So the bits behind the
-// milliseconds are the fraction (RFC 9562, 6.2, method 3), and from one item to the next the random bits grow
-// (method 2).
-class MessageIds {
- public:
-  MessageIds(std::int64_t wall_us, Random& random) : random_(random), next_(make_uuid_v7(wall_us, random)) {
-    const std::int64_t fraction = (wall_us % 1000 + 1000) % 1000 * 4096 / 1000;  // of a millisecond, 12 bits
-    next_.bytes[6] = static_cast<std::uint8_t>(0x70 | fraction >> 8);
-    next_.bytes[7] = static_cast<std::uint8_t>(fraction & 0xFF);
-    next_.bytes[8] &= 0x9F;  // leaves room to grow
-  }
-  Uuid mint() {
-    const Uuid id = next_;
-    std::uint64_t step = (random_.next() & 0xFFFFFFFF) + 1;
-    for (std::size_t at = 15; at >= 8 && step > 0; --at) {
-      step += next_.bytes[at];
-      next_.bytes[at] = static_cast<std::uint8_t>(step & 0xFF);
-      step >>= 8;
-    }
-    return id;
-  }
-
- private:
-  Random& random_;
-  Uuid next_;
-};
-
 std::string_view name_of(broker::PushItemAnswer::Status status) {
   using Status = broker::PushItemAnswer::Status;
   if (status == Status::queued) return "queued";
@@ -257,7 +119,7 @@ std::string_view name_of(broker::PushItemAnswer::Status status) {
 }
 
 // In few large pieces: this runs once per pushed message.
-void render_item(std::string& text, const PushItem& item, std::size_t position, const Uuid& minted,
+void render_item(std::string& text, const broker::PushItem& item, std::size_t position, const Uuid& minted,
                  const broker::PushItemAnswer& answer) {
   using Status = broker::PushItemAnswer::Status;
   text += position == 0 ? R"({"index":)" : R"(,{"index":)";
@@ -307,19 +169,14 @@ struct PushJob {
   std::optional<Pending> pending;  // set once the body is accepted
   std::string body;                // the items' views point into it
   PushBody push;
-  std::vector<PushPlace> places;
+  std::vector<broker::PushPlace> places;
 };
 
 machine::Command push_command(Context& context, PushJob& job, const std::string& tenant,
                               std::int64_t deadline) {
-  const Sealer sealer(context, tenant);
-  const PushMint mint{context.clock.wall_us(),
-                      context.random,
-                      context.compressors,
-                      context.broker.writes().options().zstd_level,
-                      context.broker.writes().options().entry_bytes_max,
-                      &sealer};
-  PreparedPush prepared = prepare_push(job.push, mint);
+  const broker::PayloadEncryptor encryptor = context.encryptor_for(tenant);
+  const broker::EncodeOptions mint = context.encode_options(encryptor);
+  broker::EncodedPush prepared = broker::encode_push(job.push.items, mint);
   job.places = std::move(prepared.places);
   return {tenant, make_uuid_v7(mint.wall_us, mint.random), std::move(prepared.command), deadline};
 }
@@ -333,34 +190,12 @@ broker::Answer<PushBody> parse_push(std::string_view body) {
 }
 
 std::optional<broker::Refusal> check_push_names(const PushBody& body, std::string_view tenant) {
-  for (const PushItem& item : body.items)
+  for (const broker::PushItem& item : body.items)
     if (!names_fit(tenant, item.queue, item.partition)) return name_too_long();
   return std::nullopt;
 }
 
-PreparedPush prepare_push(const PushBody& body, const PushMint& mint) {
-  PreparedPush out;
-  out.command.batch_bytes_max = mint.batch_bytes_max;
-  out.places.resize(body.items.size());
-  BatchIndex index(out.command.batches);
-  for (std::size_t i = 0; i < body.items.size(); ++i) out.places[i].batch = index.of(body.items[i]);
-  for (machine::PushBatch& batch : out.command.batches)
-    batch.sealed = mint.sealer != nullptr && mint.sealer->wants(batch.queue);
-  reserve_frames(body, out);
-  ItemScratch scratch{mint.sealer, {}, {}};
-  MessageIds ids(mint.wall_us, mint.random);
-  for (std::size_t i = 0; i < body.items.size(); ++i) {
-    PushPlace& place = out.places[i];
-    machine::PushBatch& batch = out.command.batches[place.batch];
-    place.index = static_cast<std::uint32_t>(batch.items());
-    place.id = body.items[i].message_id ? *body.items[i].message_id : ids.mint();
-    append_item(batch, body.items[i], place.id, scratch);
-  }
-  for (machine::PushBatch& batch : out.command.batches) store_batch(batch, mint);
-  return out;
-}
-
-std::string render_push(const PushBody& body, const std::vector<PushPlace>& places,
+std::string render_push(const PushBody& body, const std::vector<broker::PushPlace>& places,
                         const broker::PushAnswer& answer) {
   if (body.counts_only) return render_push_counts(body.items.size(), answer);
   constexpr std::size_t kItemBytes = 256;
@@ -368,7 +203,7 @@ std::string render_push(const PushBody& body, const std::vector<PushPlace>& plac
   text.reserve(2 + kItemBytes * body.items.size());
   text += '[';
   for (std::size_t i = 0; i < body.items.size(); ++i) {
-    const PushPlace& place = places[i];
+    const broker::PushPlace& place = places[i];
     render_item(text, body.items[i], i, place.id, answer.batches[place.batch][place.index]);
   }
   text += ']';

@@ -118,10 +118,10 @@ void handle_quota(const SharedContext& context, Inbound inbound) {
       [context, tenant = parsed->tenant](machine::Command quota, auto done) {
         context->broker.writes().submit(
             std::move(quota), [context, tenant, done = std::move(done)](auto answer) mutable {
-              context->ladder.forget();
+              context->limiter.forget();
               context->broker.admin().post(
                   [context, tenant, done = std::move(done), answer = std::move(answer)]() mutable {
-                    context->ladder.count_now(tenant);
+                    context->limiter.count_now(tenant);
                     done(std::move(answer));
                   });
             });
@@ -134,8 +134,8 @@ void keep_counting(const SharedContext& context) {
   context->broker.admin().post([weak = std::weak_ptr(context)] {
     const auto held = weak.lock();
     if (!held) return;
-    held->ladder.count_due();
-    held->timers.post_after(Ladder::kTickUs, [weak] {
+    held->limiter.count_due();
+    held->timers.post_after(broker::TenantLimiter::kTickUs, [weak] {
       if (const auto again = weak.lock()) keep_counting(again);
     });
   });

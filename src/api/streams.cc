@@ -29,7 +29,7 @@ bool ripe(const Bytes& value, std::int64_t at_or_before_ms) {
 void write_push_results(JsonWriter& out, const StreamsCycleEcho& echo, const machine::PushOutcome& outcome) {
   out.name("push_results").open('[');
   for (std::size_t i = 0; i < echo.push.items.size(); ++i) {
-    const PushPlace& place = echo.places[i];
+    const broker::PushPlace& place = echo.places[i];
     const auto& item = outcome.batches[place.batch].items[place.index];
     // Of a repeat within the cycle, the id of the one that was stored.
     Uuid id = place.id;
@@ -55,16 +55,11 @@ struct CycleJob {
 };
 
 machine::Command cycle_command(Context& context, CycleJob& job) {
-  const Sealer sealer(context, job.tenant);
-  const PushMint mint{context.clock.wall_us(),
-                      context.random,
-                      context.compressors,
-                      context.broker.writes().options().zstd_level,
-                      context.broker.writes().options().entry_bytes_max,
-                      &sealer};
+  const broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
+  const broker::EncodeOptions mint = context.encode_options(encryptor);
   machine::StreamsCycleCommand command = job.parsed.command;
   command.pid = job.echo.pid;
-  PreparedPush push = prepare_push(job.echo.push, mint);
+  broker::EncodedPush push = broker::encode_push(job.echo.push.items, mint);
   job.echo.places = std::move(push.places);
   command.push = std::move(push.command);
   return {job.tenant, make_uuid_v7(mint.wall_us, mint.random), std::move(command)};

@@ -145,7 +145,7 @@ class CycleParser {
   void push_item(BodyReader& from) {
     const auto queue = from.if_text("queue");
     if (!queue || queue->empty()) return out_.push.ignored.add("body", "push_items");
-    PushItem item;
+    broker::PushItem item;
     item.queue = keep(*queue);
     const std::string partition = from.text("partition").value_or(std::string());
     item.partition = partition.empty() ? kDefaultPartition : keep(partition);

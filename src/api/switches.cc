@@ -39,16 +39,16 @@ tl::expected<std::vector<SwitchSetting>, std::string> parse_switches(std::string
   return out;
 }
 
-using Render = std::string (*)(const Ladder::Shown& shown);
+using Render = std::string (*)(const broker::TenantLimiter::Shown& shown);
 
 // One flag after the other: each is an entry of its own.
 void set_next(const SharedContext& context, std::unique_ptr<Reply> reply, std::vector<SwitchSetting> left,
               Render render) {
   if (left.empty()) {
-    context->ladder.forget();
+    context->limiter.forget();
     // On a thread that may wait for the store.
     return answer_from_look(context, std::move(reply), [context, render] {
-      return json_response(200, render(context->ladder.shown()));
+      return json_response(200, render(context->limiter.shown()));
     });
   }
   const SwitchSetting one = left.front();
@@ -71,7 +71,7 @@ void set_next(const SharedContext& context, std::unique_ptr<Reply> reply, std::v
                                   });
 }
 
-std::string render_ephemeral(const Ladder::Shown& shown) {
+std::string render_ephemeral(const broker::TenantLimiter::Shown& shown) {
   return shown.ephemeral ? R"({"ephemeralEnabled":true,"mirrored":true})"
                          : R"({"ephemeralEnabled":false,"mirrored":true})";
 }
@@ -85,7 +85,7 @@ tl::expected<std::vector<SwitchSetting>, std::string> parse_ephemeral_switch(std
   return parse_switches(body, kEphemeral);
 }
 
-std::string render_kv_timers(const Ladder::Shown& shown) {
+std::string render_kv_timers(const broker::TenantLimiter::Shown& shown) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("kvEnabled").boolean(shown.kv);
@@ -98,7 +98,7 @@ std::string render_kv_timers(const Ladder::Shown& shown) {
 }
 
 void handle_kv_timers(const SharedContext& context, Inbound inbound) {
-  inbound.reply->send(json_response(200, render_kv_timers(context->ladder.shown())));
+  inbound.reply->send(json_response(200, render_kv_timers(context->limiter.shown())));
 }
 
 void handle_kv_timers_switch(const SharedContext& context, Inbound inbound) {
@@ -108,7 +108,7 @@ void handle_kv_timers_switch(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_ephemeral_switch_shown(const SharedContext& context, Inbound inbound) {
-  const bool on = context->ladder.shown().ephemeral;
+  const bool on = context->limiter.shown().ephemeral;
   inbound.reply->send(
       json_response(200, on ? R"({"ephemeralEnabled":true})" : R"({"ephemeralEnabled":false})"));
 }

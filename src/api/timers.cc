@@ -69,7 +69,7 @@ struct TimersJob {
 machine::Command prepare(Context& context, const TimersJob& job, std::int64_t deadline_mono_us = 0) {
   const std::int64_t wall_us = context.clock.wall_us();
   machine::TimersCommand timers = job.timers;
-  prepare_timers(timers, wall_us, context.random, Sealer(context, job.tenant));
+  prepare_timers(timers, wall_us, context.random, context.encryptor_for(job.tenant));
   return {job.tenant, make_uuid_v7(wall_us, context.random), std::move(timers), deadline_mono_us};
 }
 
@@ -162,9 +162,11 @@ std::string render_timers(const std::vector<TimerEcho>& echo, const machine::Tim
   return text;
 }
 
-tl::expected<TimerCharge, Denied> charge_timers(Ladder& ladder, const std::string& tenant,
-                                                const machine::TimersCommand& command, Within within) {
-  Weight adds;
+tl::expected<TimerCharge, broker::Denied> charge_timers(broker::TenantLimiter& limiter,
+                                                        const std::string& tenant,
+                                                        const machine::TimersCommand& command,
+                                                        Within within) {
+  broker::Weight adds;
   std::int64_t delay_us_max = 0;
   for (const machine::TimerOp& op : command.ops) {
     if (op.kind != machine::TimerOp::Kind::schedule) continue;
@@ -172,10 +174,10 @@ tl::expected<TimerCharge, Denied> charge_timers(Ladder& ladder, const std::strin
     delay_us_max = std::max(delay_us_max, op.delay_us);
   }
   if (adds.timers == 0) return nullptr;
-  auto pass = within == Within::call ? ladder.timers(tenant, adds, delay_us_max)
-                                     : ladder.timers_in_transaction(tenant, adds, delay_us_max);
+  auto pass = within == Within::call ? limiter.timers(tenant, adds, delay_us_max)
+                                     : limiter.timers_in_transaction(tenant, adds, delay_us_max);
   if (!pass) return tl::unexpected(std::move(pass).error());
-  return std::make_shared<Ladder::Charge>(*std::move(pass));
+  return std::make_shared<broker::TenantLimiter::Charge>(*std::move(pass));
 }
 
 void handle_timers(const SharedContext& context, Inbound inbound) {
@@ -184,7 +186,7 @@ void handle_timers(const SharedContext& context, Inbound inbound) {
   if (parsed->ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
   auto echo = echo_of(*parsed);
   const bool mixed = is_mixed(echo);
-  auto charge = charge_timers(context->ladder, inbound.tenant, *parsed, Within::call);
+  auto charge = charge_timers(context->limiter, inbound.tenant, *parsed, Within::call);
   if (!charge) {
     http::Response denied = denied_response(charge.error());
     return inbound.reply->send(mixed ? with_hint(std::move(denied)) : std::move(denied));

@@ -242,13 +242,13 @@ tl::expected<machine::TimersCommand, TimerFault> parse_timers(std::string_view b
 }
 
 void prepare_timers(machine::TimersCommand& command, std::int64_t wall_us, Random& random,
-                    const Sealer& sealer) {
+                    const broker::PayloadEncryptor& encryptor) {
   for (TimerOp& op : command.ops) {
     if (op.kind != TimerOp::Kind::schedule) continue;
     op.message_id = make_uuid_v7(wall_us, random);
-    if (op.encrypted || !sealer.wants(op.queue)) continue;
+    if (op.encrypted || !encryptor.wants(op.queue)) continue;
     // An envelope holds the text that consumers get.
-    auto sealed = sealer.seal(op.raw ? broker::raw_message(op.payload) : std::string(op.payload));
+    auto sealed = encryptor.seal(op.raw ? broker::raw_message(op.payload) : std::string(op.payload));
     if (!sealed) continue;
     op.payload = *std::move(sealed);
     op.raw = false;

@@ -20,14 +20,14 @@ JsonWriter& open_answer(JsonWriter& out, const Uuid& id, bool success) {
 // The ids of the items that were stored, by their place in the command: a repeat tells the first one's.
 class StoredIds {
  public:
-  StoredIds(const std::vector<PushPlace>& places, const machine::PushOutcome& outcome)
+  StoredIds(const std::vector<broker::PushPlace>& places, const machine::PushOutcome& outcome)
       : places_(places), outcome_(outcome), ids_(outcome.batches.size()) {
     for (std::size_t i = 0; i < ids_.size(); ++i) ids_[i].resize(outcome.batches[i].items.size());
-    for (const PushPlace& place : places) ids_[place.batch][place.index] = place.id;
+    for (const broker::PushPlace& place : places) ids_[place.batch][place.index] = place.id;
   }
   bool is_repeat(std::size_t item) const { return outcome_of(item).first_in_batch.has_value(); }
   const Uuid& of(std::size_t item) const {
-    const PushPlace& place = places_[item];
+    const broker::PushPlace& place = places_[item];
     return ids_[place.batch][outcome_of(item).first_in_batch.value_or(place.index)];
   }
 
@@ -35,7 +35,7 @@ class StoredIds {
   const machine::PushItemOutcome& outcome_of(std::size_t item) const {
     return outcome_.batches[places_[item].batch].items[places_[item].index];
   }
-  const std::vector<PushPlace>& places_;
+  const std::vector<broker::PushPlace>& places_;
   const machine::PushOutcome& outcome_;
   std::vector<std::vector<Uuid>> ids_;
 };
@@ -89,7 +89,7 @@ class Results {
   }
 
   void write_push(const TransactionPart& part) {
-    const PushItem& item = echo_.push.items[part.index];
+    const broker::PushItem& item = echo_.push.items[part.index];
     open("push");
     out_.name("success").boolean(true).name("transactionId");
     if (item.transaction_id) {
@@ -143,8 +143,8 @@ struct TransactionJob {
   std::string body;
   PushBody attached;  // the messages of a binary body
   TransactionEcho echo;
-  TimerCharge timers_charge;                // null: it schedules none
-  std::optional<Ladder::Charge> kv_charge;  // nothing: it has no KV operations
+  TimerCharge timers_charge;                               // null: it schedules none
+  std::optional<broker::TenantLimiter::Charge> kv_charge;  // nothing: it has no KV operations
 
   // Nothing of it took place.
   void give_back() {
@@ -154,16 +154,17 @@ struct TransactionJob {
 };
 
 // The KV operations' place in the allowance of the tenant: no rate counts them here.
-std::optional<Denied> charge_kv(Ladder& ladder, const machine::KvCommand& kv, TransactionJob& job) {
+std::optional<broker::Denied> charge_kv(broker::TenantLimiter& limiter, const machine::KvCommand& kv,
+                                        TransactionJob& job) {
   if (kv.ops.empty()) return std::nullopt;
-  Weight adds;
+  broker::Weight adds;
   for (const machine::KvOp& op : kv.ops) {
     using machine::KvKind;
     if (op.kind != KvKind::put && op.kind != KvKind::put_if_absent && op.kind != KvKind::incr) continue;
     ++adds.rows;
     adds.bytes += static_cast<std::int64_t>(op.value.size());
   }
-  auto pass = ladder.kv_in_transaction(job.tenant, adds);
+  auto pass = limiter.kv_in_transaction(job.tenant, adds);
   if (!pass) return std::move(pass).error();
   job.kv_charge.emplace(*std::move(pass));
   return std::nullopt;
@@ -176,10 +177,11 @@ void refuse(Reply& reply, const Uuid& id, const TransactionRefusal& refusal) {
 }
 
 // A horizon of the tenant's own rolls back as the node's does (D3).
-http::Response denied_transaction(const Uuid& id, const Denied& denied) {
+http::Response denied_transaction(const Uuid& id, const broker::Denied& denied) {
   const bool horizon = denied.error == "timer_horizon_exceeded";
-  http::Response response = horizon ? rolled_back_response(id, {200, "bad_request", denied.detail})
-                                    : rolled_back_response(id, {denied.status, denied.error, denied.detail});
+  http::Response response = horizon
+                                ? rolled_back_response(id, {200, "bad_request", denied.detail})
+                                : rolled_back_response(id, {status_of(denied), denied.error, denied.detail});
   if (denied.retry_after_s > 0)
     response.headers.emplace_back("Retry-After", std::to_string(denied.retry_after_s));
   return response;
@@ -187,20 +189,15 @@ http::Response denied_transaction(const Uuid& id, const Denied& denied) {
 
 machine::TransactionCommand prepare(const SharedContext& context, TransactionBody body, TransactionJob& job,
                                     const Uuid& id) {
-  const Sealer sealer(*context, job.tenant);
-  const PushMint mint{context->clock.wall_us(),
-                      context->random,
-                      context->compressors,
-                      context->broker.writes().options().zstd_level,
-                      context->broker.writes().options().entry_bytes_max,
-                      &sealer};
+  const broker::PayloadEncryptor encryptor = context->encryptor_for(job.tenant);
+  const broker::EncodeOptions mint = context->encode_options(encryptor);
   job.echo = take_echo(body, id);
   machine::TransactionCommand command = std::move(body.command);
   for (machine::AckCommand& ack : command.acks) mint_dead_letter_ids(ack, mint.wall_us, mint.random);
-  PreparedPush push = prepare_push(job.echo.push, mint);
+  broker::EncodedPush push = broker::encode_push(job.echo.push.items, mint);
   job.echo.places = std::move(push.places);
   command.push = std::move(push.command);
-  prepare_timers(command.timers, mint.wall_us, mint.random, sealer);
+  prepare_timers(command.timers, mint.wall_us, mint.random, encryptor);
   command.positions_bytes_max = mint.batch_bytes_max;
   return command;
 }
@@ -261,10 +258,10 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
       parse_transaction(json_part(job->body), job->tenant, context->settings, timers, job->attached);
   if (!parsed) return refuse(*inbound.reply, id, parsed.error());
   report_ignored(*context, inbound.request, inbound.reply, parsed->push.ignored);
-  auto charge = charge_timers(context->ladder, job->tenant, parsed->command.timers, Within::transaction);
+  auto charge = charge_timers(context->limiter, job->tenant, parsed->command.timers, Within::transaction);
   if (!charge) return inbound.reply->send(denied_transaction(id, charge.error()));
   job->timers_charge = *std::move(charge);
-  if (const auto denied = charge_kv(context->ladder, parsed->command.kv, *job)) {
+  if (const auto denied = charge_kv(context->limiter, parsed->command.kv, *job)) {
     job->give_back();
     return inbound.reply->send(denied_transaction(id, *denied));
   }

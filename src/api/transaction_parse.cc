@@ -35,7 +35,7 @@ class TransactionParser {
   }
 
  private:
-  TransactionError read(const JsonFields& top, const std::vector<PushItem>& attached) {
+  TransactionError read(const JsonFields& top, const std::vector<broker::PushItem>& attached) {
     constexpr std::array<std::string_view, 5> kArrays = {"operations", "requiredLeases", "kv", "timers",
                                                          "positions"};
     std::array<std::vector<JsonValue>, kArrays.size()> lists;
@@ -48,7 +48,7 @@ class TransactionParser {
     const auto& [operations, leases, kv, timers, positions] = lists;
     for (const JsonValue& operation : operations)
       if (auto fault = read_operation(operation)) return fault;
-    for (const PushItem& item : attached) add_item(item);
+    for (const broker::PushItem& item : attached) add_item(item);
     if (auto fault = lend_lease(leases)) return fault;
     if (auto fault = read_kv(kv)) return fault;
     if (auto fault = read_timers(timers)) return fault;
@@ -100,7 +100,7 @@ class TransactionParser {
   }
 
   TransactionError read_item(const JsonFields& fields) {
-    PushItem item;
+    broker::PushItem item;
     const auto queue = view_of(*fields.find("queue"), out_.push.arena);
     if (!queue) return broken("queue must be a string");
     if (queue->empty()) return broken("queue must not be empty");
@@ -126,7 +126,7 @@ class TransactionParser {
     return std::nullopt;
   }
 
-  void add_item(const PushItem& item) {
+  void add_item(const broker::PushItem& item) {
     out_.parts.push_back({TransactionPart::Kind::push, out_.push.items.size(), 0});
     out_.push.items.push_back(item);
   }

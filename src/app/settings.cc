@@ -169,7 +169,7 @@ broker::Settings broker_settings(const Values& values) {
 }
 
 // The built-in rates protect tenants from each other. The default tenant is limited only on request.
-api::ApiSettings::Rate rate_limit(const Values& values, const char* rate, const char* burst) {
+broker::QuotaSettings::Rate rate_limit(const Values& values, const char* rate, const char* burst) {
   return {values.integer(rate), values.integer(burst), values.is_set(rate) || values.is_set(burst)};
 }
 
@@ -184,23 +184,23 @@ api::ApiSettings api_settings(const Values& values) {
   out.default_subscription = fresh ? machine::Subscription::Mode::fresh : machine::Subscription::Mode::all;
   out.tenancy_header = values.flag("QUEEN_TENANCY_HEADER");
   out.kv_value_bytes_max = values.integer("QUEEN_KV_MAX_VALUE_BYTES");
-  out.kv_require_grant = values.flag(values.is_set("QUEEN_KV_REQUIRE_GRANT") ? "QUEEN_KV_REQUIRE_GRANT"
-                                                                             : "QUEEN_TENANCY_HEADER");
-  out.kv_reads = rate_limit(values, "QUEEN_KV_READ_RATE", "QUEEN_KV_READ_BURST");
-  out.kv_writes = rate_limit(values, "QUEEN_KV_WRITE_RATE", "QUEEN_KV_WRITE_BURST");
-  out.ephemeral_require_grant =
+  out.quota.kv_require_grant = values.flag(values.is_set("QUEEN_KV_REQUIRE_GRANT") ? "QUEEN_KV_REQUIRE_GRANT"
+                                                                                   : "QUEEN_TENANCY_HEADER");
+  out.quota.kv_reads = rate_limit(values, "QUEEN_KV_READ_RATE", "QUEEN_KV_READ_BURST");
+  out.quota.kv_writes = rate_limit(values, "QUEEN_KV_WRITE_RATE", "QUEEN_KV_WRITE_BURST");
+  out.quota.ephemeral_require_grant =
       values.flag(values.is_set("QUEEN_EPHEMERAL_REQUIRE_GRANT") ? "QUEEN_EPHEMERAL_REQUIRE_GRANT"
                                                                  : "QUEEN_TENANCY_HEADER");
-  out.ephemeral_messages = rate_limit(values, "QUEEN_EPHEMERAL_RATE", "QUEEN_EPHEMERAL_BURST");
+  out.quota.ephemeral_messages = rate_limit(values, "QUEEN_EPHEMERAL_RATE", "QUEEN_EPHEMERAL_BURST");
   out.ephemeral.node_bytes_max = values.integer("QUEEN_EPHEMERAL_MAX_BYTES");
   out.ephemeral.queue_bytes_max = values.integer("QUEEN_EPHEMERAL_QUEUE_MAX_BYTES");
   out.ephemeral.queue_length_max = values.integer("QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH");
   out.ephemeral.lease_seconds = values.integer("QUEEN_EPHEMERAL_LEASE_S");
   out.ephemeral.retry_limit = values.integer("QUEEN_EPHEMERAL_RETRY_LIMIT");
   out.ephemeral.idle_seconds = values.integer("QUEEN_EPHEMERAL_IMPLICIT_IDLE_S");
-  out.tenants_max = static_cast<std::size_t>(values.integer("QUEEN_KV_MAX_TENANTS"));
-  out.kv_quota_release_percent = values.integer("QUEEN_KV_QUOTA_RELEASE_PERCENT");
-  out.kv_quota_hot_percent = values.integer("QUEEN_KV_QUOTA_HOT_PERCENT");
+  out.quota.tenants_max = static_cast<std::size_t>(values.integer("QUEEN_KV_MAX_TENANTS"));
+  out.quota.kv_quota_release_percent = values.integer("QUEEN_KV_QUOTA_RELEASE_PERCENT");
+  out.quota.kv_quota_hot_percent = values.integer("QUEEN_KV_QUOTA_HOT_PERCENT");
   out.partitions_listed_max = static_cast<std::size_t>(values.integer("QUEEN_DASH_SIZES_MAX"));
   out.kv_ops_max = static_cast<std::uint32_t>(values.integer("QUEEN_KV_MAX_OPS_PER_CALL"));
   out.kv_keys_max = static_cast<std::uint32_t>(values.integer("QUEEN_KV_MAX_KEYS_PER_CALL"));

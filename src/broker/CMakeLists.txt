@@ -53,12 +53,16 @@ queen_add_module(broker
   upkeep.cc
   leader/leader_tasks.cc
   leader/sweeps.cc
+  locks/lock_protocol.cc
   maintenance/maintenance.cc
+  pipeline/payload_encryptor.cc
   pipeline/pipeline.cc
-  pipeline/push_flow.cc)
+  pipeline/push_encoder.cc
+  pipeline/push_flow.cc
+  quota/tenant_limiter.cc)
 target_link_libraries(queen_broker
   PUBLIC queen_auth queen_machine queen_qlog queen_replica queen_store
-  PRIVATE simdjson::simdjson)
+  PRIVATE queen_json simdjson::simdjson)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(broker
@@ -85,6 +89,7 @@ if(BUILD_TESTING)
     tests/retention_scanner_test.cc
     tests/store_refusal_test.cc
     tests/store_scrub_test.cc
+    tests/tenant_limiter_test.cc
     tests/timer_fire_test.cc
     tests/traces_test.cc
     tests/upkeep_test.cc)

@@ -25,7 +25,7 @@ void check_body(std::string_view body) {
   std::uint64_t held = 0;
   for (const std::string& buffer : parsed->arena) held += buffer.size();
   INVARIANT(held <= std::min(kBytesMax, reserved), "{} bytes held, {} reserved", held, reserved);
-  for (const PushItem& item : parsed->items) {
+  for (const broker::PushItem& item : parsed->items) {
     INVARIANT(item.null_payload || is_json(item.payload), "a payload is not JSON");
     for (const std::string_view text :
          {item.queue, item.partition, item.payload, item.transaction_id.value_or("")})
@@ -33,7 +33,7 @@ void check_body(std::string_view body) {
   }
   SeededRandom random(1);
   qlog::CompressorPool compressors;
-  const PreparedPush prepared = prepare_push(*parsed, {0, random, compressors, 0, 96ULL << 20});
+  const auto prepared = broker::encode_push(parsed->items, {0, random, compressors, 0, 96ULL << 20});
   for (const auto& batch : prepared.command.batches)
     INVARIANT(qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items())).has_value(),
               "the log frames do not decode");

@@ -8,8 +8,8 @@
 #include <array>
 #include <map>
 
-#include "api/detail/locks.h"
 #include "base/time_units.h"
+#include "broker/locks/lock_protocol.h"
 #include "disk/ram_disk.h"
 #include "mini_node.h"
 
@@ -259,8 +259,8 @@ class LocksHistory {
  private:
   static constexpr std::uint32_t kLimit = 2;
   struct Client {
-    std::optional<api::LockStep> step;
-    api::LockOp op;
+    std::optional<broker::LockStep> step;
+    broker::LockOp op;
     std::optional<std::uint32_t> slot;  // of the permit it was given
     std::uint64_t token = 0;
   };
@@ -270,14 +270,14 @@ class LocksHistory {
     Client& client = clients_.at(static_cast<std::size_t>(number));
     if (client.step) return advance(number, client);
     if (client.slot && numbers[2] % 4 == 0) return guard(number, client);
-    api::LockOp op;
+    broker::LockOp op;
     op.name = "n";
     op.ttl_seconds = 1 + numbers[3] % 3;
     op.owner = fmt::format("client {}", number);
     op.limit = kLimit;
-    op.kind = !client.slot          ? api::LockKind::acquire
-              : numbers[2] % 3 == 0 ? api::LockKind::release
-                                    : api::LockKind::renew;
+    op.kind = !client.slot          ? broker::LockKind::acquire
+              : numbers[2] % 3 == 0 ? broker::LockKind::release
+                                    : broker::LockKind::renew;
     op.slot = client.slot.value_or(0);
     op.token = client.token;
     client.op = op;
@@ -286,14 +286,14 @@ class LocksHistory {
   }
 
   void advance(int number, Client& client) {
-    const bool writes = client.step->wants() == api::LockStep::Wants::write;
+    const bool writes = client.step->wants() == broker::LockStep::Wants::write;
     const KvOp ask = client.step->ask(random_);
     std::int64_t now = 0;
     const KvOutcome out = server_.call({ask}, now);
     const KvOpOutcome& told = out.ops.at(0);
     if (writes && told.applied) written(number, ask, told, now);
     client.step->told(told);
-    if (client.step->wants() == api::LockStep::Wants::nothing) ended(number, client, now);
+    if (client.step->wants() == broker::LockStep::Wants::nothing) ended(number, client, now);
   }
 
   // A row of a permit was written: nobody else may have it.
@@ -316,9 +316,8 @@ class LocksHistory {
 
   // What the client is told agrees with who has the permit.
   void ended(int number, Client& client, std::int64_t now) {
-    const std::string text = text_of(*client.step);
-    const bool granted = text.find("ed\":true") != std::string::npos;
-    const bool release = client.op.kind == api::LockKind::release;
+    const broker::LockResult result = client.step->result();
+    const bool release = client.op.kind == broker::LockKind::release;
     client.step.reset();
     client.slot.reset();
     if (release) return;  // a stale token gives nothing back: the next acquire is told what is still held
@@ -326,17 +325,10 @@ class LocksHistory {
       if (permit.client != number || permit.expires <= now) continue;
       client.slot = slot;
       client.token = permit.token;
-      RC_ASSERT(text.find(fmt::format("\"slot\":{},\"token\":{}", slot, permit.token)) != std::string::npos);
+      RC_ASSERT(result.slot == slot);
+      RC_ASSERT(result.token == permit.token);
     }
-    RC_ASSERT(granted == client.slot.has_value());
-  }
-  static std::string text_of(const api::LockStep& step) {
-    std::string text;
-    JsonWriter out(text);
-    out.open('{');
-    step.write(out);
-    out.close('}');
-    return text;
+    RC_ASSERT(result.success == client.slot.has_value());
   }
 
   // A write under the guard applies for who holds the permit with this token, and for nobody else.

@@ -47,7 +47,7 @@ add_executable(sim
   traffic.cc
   transactions.cc
   workload.cc)
-target_link_libraries(sim PRIVATE crash_support sim_checkers sim_world queen_api queen_cli CLI11::CLI11)
+target_link_libraries(sim PRIVATE crash_support sim_checkers sim_world queen_cli CLI11::CLI11)
 if(NOT QUEEN_SANITIZE)
   # A history creates and destroys several nodes; glibc's allocator would take a fifth of its time.
   target_link_libraries(sim PRIVATE mimalloc)

@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "api/detail/locks.h"
+#include "broker/locks/lock_protocol.h"
 #include "lock_book.h"
 #include "log_time.h"
 #include "traffic.h"
@@ -10,14 +10,11 @@
 namespace queen::sim {
 namespace {
 
-using Wants = api::LockStep::Wants;
+using Wants = broker::LockStep::Wants;
 
 constexpr const char* kGuarded = "guarded";
 
-struct LockAnswer {
-  bool success = false, already = false;
-  std::uint32_t slot = 0;
-  std::uint64_t token = 0;
+struct LockAnswer : broker::LockResult {
   LockBook::Times times;  // log times of its last call
 };
 struct Handle {
@@ -26,14 +23,6 @@ struct Handle {
   std::uint64_t token = 0;
   LockBook::HoldId hold = 0;
 };
-
-std::uint64_t number_in(std::string_view json, std::string_view name) {
-  const auto at = json.find(name);
-  std::uint64_t value = 0;
-  if (at != std::string_view::npos)
-    std::from_chars(json.data() + at + name.size(), json.data() + json.size(), value);
-  return value;
-}
 
 class Locks final : public Workload {
  public:
@@ -53,7 +42,7 @@ class Locks final : public Workload {
   Task<void> use(Client& client);
   Task<void> hold(Client& client, Handle handle);
   // Nothing: it is not known what came of it.
-  Task<std::optional<LockAnswer>> run(Client& client, api::LockOp op);
+  Task<std::optional<LockAnswer>> run(Client& client, broker::LockOp op);
   // `dead_from_us`: by that log time its token was surely no longer the permit's.
   Task<void> work(Client& client, Handle handle, std::int64_t dead_from_us = INT64_MAX);
   // False: the handle is lost, or nobody knows.
@@ -79,10 +68,10 @@ void Locks::start() {
 }
 
 // As the route does it for a call of one operation.
-Task<std::optional<LockAnswer>> Locks::run(Client& client, api::LockOp op) {
+Task<std::optional<LockAnswer>> Locks::run(Client& client, broker::LockOp op) {
   LockAnswer answer;
   answer.times.called_us = scene_.world.now_us();
-  api::LockStep step(std::move(op));
+  broker::LockStep step(std::move(op));
   while (step.wants() != Wants::nothing) {
     machine::KvCommand body;
     body.ops.push_back(step.ask(client.dice().random()));
@@ -96,18 +85,10 @@ Task<std::optional<LockAnswer>> Locks::run(Client& client, api::LockOp op) {
     step.told(said->outcome.ops.at(0));
   }
   answer.times.returned_us = scene_.world.now_us();
-  std::string text;
-  JsonWriter out(text);
-  out.open('{').name("index").number(0);
-  step.write(out);
-  out.close('}');
-  client.story().note("client", "{} lock in ({}, {}]: {}", client.end(), answer.times.before_us,
-                      answer.times.after_us, text);
-  for (const std::string_view done : {R"("acquired":true)", R"("renewed":true)", R"("released":true)"})
-    answer.success = answer.success || text.find(done) != std::string::npos;
-  answer.already = text.find(R"("already":true)") != std::string::npos;
-  answer.slot = static_cast<std::uint32_t>(number_in(text, R"("slot":)"));
-  answer.token = number_in(text, R"("token":)");
+  static_cast<broker::LockResult&>(answer) = step.result();
+  client.story().note("client", "{} lock in ({}, {}]: success {} slot {} token {} {}", client.end(),
+                      answer.times.before_us, answer.times.after_us, answer.success, answer.slot,
+                      answer.token, answer.reason);
   co_return answer;
 }
 
@@ -115,8 +96,8 @@ Task<void> Locks::use(Client& client) {
   Dice& dice = client.dice();
   for (std::int64_t i = 0; i < plan_.rounds && !scene_.quiet && !scene_.story.failed(); ++i) {
     const std::size_t lock = dice.below(plan_.limits.size());
-    api::LockOp op;
-    op.kind = api::LockKind::acquire;
+    broker::LockOp op;
+    op.kind = broker::LockKind::acquire;
     op.name = fmt::format("lock{}", lock);
     op.limit = plan_.limits[lock];
     op.owner = fmt::format("client{}-{}", client.end(), i);  // a handle of its own each time
@@ -184,8 +165,8 @@ Task<void> Locks::work(Client& client, Handle handle, std::int64_t dead_from_us)
 }
 
 Task<bool> Locks::renew(Client& client, Handle& handle) {
-  api::LockOp op;
-  op.kind = api::LockKind::renew;
+  broker::LockOp op;
+  op.kind = broker::LockKind::renew;
   op.name = handle.permit.lock;
   op.slot = handle.permit.slot;
   op.token = handle.token;
@@ -210,8 +191,8 @@ Task<bool> Locks::renew(Client& client, Handle& handle) {
 }
 
 Task<std::int64_t> Locks::release(Client& client, Handle handle) {
-  api::LockOp op;
-  op.kind = api::LockKind::release;
+  broker::LockOp op;
+  op.kind = broker::LockKind::release;
   op.name = handle.permit.lock;
   op.slot = handle.permit.slot;
   op.token = handle.token;

@@ -10,11 +10,11 @@
 
 #include "api/api.h"
 #include "api/detail/ignored_input.h"
-#include "api/detail/ladder.h"
 #include "api/detail/reply.h"
 #include "api/errors.h"
+#include "broker/pipeline/push_encoder.h"
+#include "broker/quota/tenant_limiter.h"
 #include "ephemeral/engine.h"
-#include "qlog/compressor_pool.h"
 
 namespace queen::api {
 
@@ -27,11 +27,21 @@ struct Context {
   Executor& timers;
   ApiSettings settings;
   Logger log;
-  Ladder ladder{Ladder::sources_of(broker), clock, settings};
+  broker::TenantLimiter limiter{broker::TenantLimiter::sources_of(broker.queries().state()), clock,
+                                settings.quota};
   ephemeral::Engine ephemeral{settings.ephemeral, timers, random, declared_in(broker)};
   Deadlines deadlines{timers};
   qlog::CompressorPool compressors{};
   WarningLimiter ignored_warnings{};
+
+  // `tenant` must outlive the encryptor, and the encryptor the options.
+  broker::PayloadEncryptor encryptor_for(std::string_view tenant) const {
+    return {settings.cipher, broker.queries().state(), tenant, log};
+  }
+  broker::EncodeOptions encode_options(const broker::PayloadEncryptor& encryptor) {
+    const auto options = broker.writes().options();
+    return {clock.wall_us(), random, compressors, options.zstd_level, options.entry_bytes_max, &encryptor};
+  }
 
   // Deadlines are clamped to 1 ms..60 s (api "Names, ids, limits").
   static std::int64_t clamp_ms(std::int64_t ms) { return std::clamp<std::int64_t>(ms, 1, 60'000); }

@@ -63,7 +63,7 @@ http::Response ephemeral_fault(int status, std::string_view code, std::string_vi
                                std::int64_t retry_after_s = 0);
 http::Response ephemeral_bad_request(std::string_view text);
 http::Response ephemeral_refused(ephemeral::Refused refused);
-http::Response ephemeral_denied(const Denied& denied);
+http::Response ephemeral_denied(const broker::Denied& denied);
 
 // Declarations are rows of the replicated state.
 ephemeral::Declaration declaration_of(const store::EphemeralRow& row);

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "api/detail/context.h"
-#include "api/detail/ladder.h"
+#include "broker/quota/tenant_limiter.h"
 #include "json/reader.h"
 #include "json/writer.h"
 
@@ -22,7 +22,7 @@ struct KvFault {
   std::string detail;
   std::int64_t retry_after_s = 0;  // 0: 1 with status 503, else the header is not sent
 };
-KvFault kv_denied(const Denied& denied);
+KvFault kv_denied(const broker::Denied& denied);
 http::Response kv_fault_response(const KvFault& fault);
 // A refusal of the engine underneath, in the envelope that the code calls for.
 http::Response kv_refusal_response(const broker::Refusal& refusal);
@@ -50,7 +50,7 @@ tl::expected<KvText, KvFault> read_kv_path(KvPath path, std::string_view body);
 // refused weighs what it asks for.
 struct KvAsk {
   bool writes = false;  // put, putIfAbsent, delete, incr or check is among them
-  Weight adds;
+  broker::Weight adds;
 };
 KvAsk kv_ask(const std::vector<JsonValue>& operations);
 KvAsk kv_ask(const KvText& text);
@@ -79,7 +79,7 @@ http::Response kv_path_response(const KvEcho& echo, const machine::KvOutcome& ou
 // A call that may run.
 struct AcceptedKv {
   machine::KvCommand command;
-  std::shared_ptr<Ladder::Charge> charge;
+  std::shared_ptr<broker::TenantLimiter::Charge> charge;
 };
 // Every call of these routes, in the order of its refusals (api-state.md 1.7): the ceilings, the ladder, then
 // operation by operation.

@@ -8,35 +8,9 @@
 #include <utility>
 
 #include "api/detail/context.h"
+#include "broker/pipeline/payload_encryptor.h"
 
 namespace queen::api {
-
-// A payload as its queue wants it stored.
-struct SealedPayload {
-  Bytes bytes;
-  bool encrypted = false;  // `bytes` is an envelope
-};
-
-// Of one request. Reads the queue's row: not under a lock.
-class Sealer {
- public:
-  // Both outlive this.
-  Sealer(const Context& context, std::string_view tenant) : context_(context), tenant_(tenant) {}
-
-  // Whether the queue asks for sealed payloads and this node has a key. One that asks and gets none is
-  // refused by the planner (`encryption_required`), which knows the queue as it is then.
-  bool wants(std::string_view queue) const;
-  // The envelope of a JSON text. Nothing when the cipher failed, which is logged: the caller leaves the
-  // payload unsealed, and the planner refuses it. Plaintext is never stored silently (EN-9).
-  std::optional<Bytes> seal(std::string_view payload) const;
-  // Both in one: sealed when the queue asks for it and this node can.
-  SealedPayload sealed_for(std::string_view queue, Bytes payload) const;
-
- private:
-  const Context& context_;
-  std::string_view tenant_;
-  mutable bool failed_ = false;  // logged already
-};
 
 // Whether the planner missed sealed payloads.
 bool asks_to_seal(const broker::Answer<machine::Outcome>& answer);

@@ -62,7 +62,7 @@ struct StreamsCycleEcho {
   Uuid query_id;
   Pid pid;
   PushBody push;
-  std::vector<PushPlace> places;  // aligned with the items
+  std::vector<broker::PushPlace> places;  // aligned with the items
 };
 http::Response render_streams_cycle(const StreamsCycleEcho& echo,
                                     const machine::StreamsCycleOutcome& outcome);

@@ -17,7 +17,7 @@ struct SwitchSetting {
 // Errors: a sentence for the operator.
 tl::expected<std::vector<SwitchSetting>, std::string> parse_kv_timers(std::string_view body);
 tl::expected<std::vector<SwitchSetting>, std::string> parse_ephemeral_switch(std::string_view body);
-std::string render_kv_timers(const Ladder::Shown& shown);
+std::string render_kv_timers(const broker::TenantLimiter::Shown& shown);
 
 struct QuotaRequest {
   store::QuotaKind kind = store::QuotaKind::kv;

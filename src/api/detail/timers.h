@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "api/detail/context.h"
-#include "api/detail/ladder.h"
 #include "api/detail/seal.h"
+#include "broker/quota/tenant_limiter.h"
 #include "broker/timer_reads.h"
 #include "json/reader.h"
 #include "json/writer.h"
@@ -52,13 +52,14 @@ std::optional<TimerFault> check_timer_path(std::string_view tenant, std::string_
                                            std::string_view key);
 // Gives every schedule its message id, and its payload the form that its queue wants stored.
 void prepare_timers(machine::TimersCommand& command, std::int64_t wall_us, Random& random,
-                    const Sealer& sealer);
+                    const broker::PayloadEncryptor& encryptor);
 // What the ladder takes of the tenant for the schedules; null when there are none: nothing holds back
 // cancels.
-using TimerCharge = std::shared_ptr<Ladder::Charge>;
+using TimerCharge = std::shared_ptr<broker::TenantLimiter::Charge>;
 enum class Within : std::uint8_t { call, transaction };
-tl::expected<TimerCharge, Denied> charge_timers(Ladder& ladder, const std::string& tenant,
-                                                const machine::TimersCommand& command, Within within);
+tl::expected<TimerCharge, broker::Denied> charge_timers(broker::TenantLimiter& limiter,
+                                                        const std::string& tenant,
+                                                        const machine::TimersCommand& command, Within within);
 
 // What the answer tells of the operations themselves.
 struct TimerEcho {

@@ -45,7 +45,7 @@ tl::expected<TransactionBody, TransactionRefusal> parse_transaction(std::string_
 struct TransactionEcho {
   Uuid id;
   PushBody push;
-  std::vector<PushPlace> places;  // aligned with the items
+  std::vector<broker::PushPlace> places;  // aligned with the items
   std::vector<TransactionPart> parts;
   std::vector<std::string> ack_ids;  // of the acks among `parts`, in order
   std::vector<KvEcho> kv;

@@ -72,7 +72,7 @@ TEST(PushParse, FillsDefaultsAndIgnoresWhatItDoesNotKnow) {
       R"("unknown":{"a":[1]},"queue":"a","partition":null,"payload":null,"transactionId":"","traceId":"not-a-uuid")");
   const auto parsed = parse_push(body);
   ASSERT_TRUE(parsed);
-  const PushItem& only = parsed->items.at(0);
+  const broker::PushItem& only = parsed->items.at(0);
   EXPECT_EQ(only.partition, "Default");
   EXPECT_TRUE(only.null_payload);
   EXPECT_EQ(only.transaction_id, "");
@@ -104,9 +104,9 @@ TEST(PushNames, AreHeldToTheBudget) {
   EXPECT_FALSE(names_fit(kDefaultTenant, std::string(411, 'q'), {}, "g"));
 }
 
-PreparedPush prepare(const PushBody& body, Random& random) {
+broker::EncodedPush prepare(const PushBody& body, Random& random) {
   qlog::CompressorPool compressors;
-  return prepare_push(body, {1'700'000'000'000'000, random, compressors, 1, 96ULL << 20});
+  return broker::encode_push(body.items, {1'700'000'000'000'000, random, compressors, 1, 96ULL << 20});
 }
 
 // Readers sort messages of one millisecond by their ids.
@@ -119,8 +119,8 @@ TEST(PushPrepare, MintsIdsInTheOrderOfItemsAndOfTime) {
   qlog::CompressorPool compressors;
   Uuid last;
   for (const std::int64_t wall_us : {1'700'000'000'000'000, 1'700'000'000'000'001, 1'700'000'000'000'999}) {
-    const auto prepared = prepare_push(body, {wall_us, random, compressors, 1, 96ULL << 20});
-    for (const PushPlace& place : prepared.places) {
+    const auto prepared = broker::encode_push(body.items, {wall_us, random, compressors, 1, 96ULL << 20});
+    for (const broker::PushPlace& place : prepared.places) {
       EXPECT_LT(last, place.id);
       last = place.id;
       EXPECT_EQ(last.bytes[6] >> 4, 7);
@@ -149,7 +149,7 @@ TEST(PushPrepare, KeepsPayloadsByteForByte) {
   const auto body = parse_push(text);
   ASSERT_TRUE(body);
   SeededRandom random(1);
-  const PreparedPush prepared = prepare(*body, random);
+  const broker::EncodedPush prepared = prepare(*body, random);
   ASSERT_EQ(prepared.command.batches.size(), 1U);
   const machine::PushBatch& batch = prepared.command.batches[0];
   const auto frames = qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(payloads.size()));
@@ -170,7 +170,7 @@ TEST(PushPrepare, GroupsByPartitionInRequestOrder) {
           {"queue":"a","partition":"1","payload":null,"traceId":"01B7C0DE-0001-7AAA-8BBB-000000000001"},{"queue":"b","partition":"1","payload":4}]})");
   ASSERT_TRUE(body);
   SeededRandom random(1);
-  const PreparedPush prepared = prepare(*body, random);
+  const broker::EncodedPush prepared = prepare(*body, random);
   const auto& batches = prepared.command.batches;
   ASSERT_EQ(batches.size(), 3U);
   EXPECT_EQ(

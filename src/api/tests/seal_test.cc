@@ -105,11 +105,11 @@ TEST(Sealing, TransactionIsSealedAndSubmittedOnceMore) {
 TEST(Sealing, OnePayloadForItsQueue) {
   SealRig rig;
   rig.flag(true);
-  const Sealer sealer(*rig.context, kDefaultTenant);
-  const SealedPayload vault = sealer.sealed_for("vault", "[1]");
+  const broker::PayloadEncryptor encryptor = rig.context->encryptor_for(kDefaultTenant);
+  const broker::SealedPayload vault = encryptor.sealed_for("vault", "[1]");
   EXPECT_TRUE(vault.encrypted);
   EXPECT_EQ(rig.cipher->open(vault.bytes), "[1]");
-  const SealedPayload open = sealer.sealed_for("open", "[1]");
+  const broker::SealedPayload open = encryptor.sealed_for("open", "[1]");
   EXPECT_FALSE(open.encrypted);
   EXPECT_EQ(open.bytes, "[1]");
 }

@@ -138,7 +138,7 @@ TEST(KvOccupancy, IsChargedBeforeTheCallAndGivenBackWhenItWroteNothing) {
   store::QuotaRow row;
   row.max_rows = 1;
   store_quota(rig, row);
-  rig.context->ladder.count_due();
+  rig.context->limiter.count_due();
   const auto first = rig.post(handle_kv, kPut);
   EXPECT_EQ(answer_of(rig.post(handle_kv, kPut)),
             R"(403 {"error":"kv_quota_exceeded","detail":"the tenant's allowance of rows is used up"})");
@@ -146,7 +146,7 @@ TEST(KvOccupancy, IsChargedBeforeTheCallAndGivenBackWhenItWroteNothing) {
   lost.body = machine::KvOutcome{{machine::KvOpOutcome{}}, {}, {}, {}};
   rig.broker.outcomes.at(0)(std::move(lost));
   EXPECT_EQ(answer_of(first).substr(0, 3), "200");
-  rig.context->ladder.count_now(std::string(kDefaultTenant));
+  rig.context->limiter.count_now(std::string(kDefaultTenant));
   rig.post(handle_kv, kPut);  // the charge of the first was given back
   ASSERT_EQ(rig.broker.outcomes.size(), 2U);
   rig.broker.outcomes.at(1)(tl::unexpected(broker::Refusal{"retry", "unknown"}));
@@ -158,7 +158,7 @@ TEST(KvOccupancy, IsGivenBackByACallThatIsRefused) {
   store::QuotaRow row;
   row.max_rows = 1;
   store_quota(rig, row);
-  rig.context->ladder.count_due();
+  rig.context->limiter.count_due();
   EXPECT_EQ(answer_of(rig.post(handle_kv, R"([{"op":"put","ns":"N","key":"k","value":1,"forever":true}])"))
                 .substr(0, 3),
             "400");
@@ -181,8 +181,8 @@ TEST(KeepCounting, EndsWithItsContext) {
   SharedContext context(new Context{broker, clock, random, timers, {}, Logger(null_log(), "api")});
   keep_counting(context);
   timers.run_for(3'500'000);
-  EXPECT_EQ(context->ladder.shown().quota_tenants, 1U);
-  EXPECT_EQ(context->ladder.shown().quota_age_us, 3'500'000);
+  EXPECT_EQ(context->limiter.shown().quota_tenants, 1U);
+  EXPECT_EQ(context->limiter.shown().quota_age_us, 3'500'000);
   context.reset();
   timers.run_for(2'000'000);
   EXPECT_TRUE(timers.idle());

@@ -1,45 +1,15 @@
 // Arithmetic of rates and allowances. Nothing here is thread-safe or reads a clock.
 #pragma once
 
-#include <algorithm>
-#include <cmath>
 #include <cstdint>
 #include <optional>
 
-namespace queen::api {
-
-// Tokens that come at a steady rate, up to a burst. Starts full.
-class TokenBucket {
- public:
-  // Takes `count` tokens; otherwise says in how many seconds (at least 1) it is worth asking again. A call
-  // that asks for more than the bucket holds passes when it is full and leaves it in debt: charged whole, and
-  // never refused for good.
-  std::optional<std::int64_t> take(std::int64_t now_us, std::int64_t count, std::int64_t per_second,
-                                   std::int64_t burst) {
-    const auto room = static_cast<double>(burst);
-    const auto rate = static_cast<double>(per_second);
-    if (!filled_at_) tokens_ = room;
-    if (filled_at_)
-      tokens_ += static_cast<double>(std::max<std::int64_t>(0, now_us - *filled_at_)) * rate / 1e6;
-    tokens_ = std::min(tokens_, room);
-    filled_at_ = now_us;
-    const double needed = std::min(static_cast<double>(count), room);
-    constexpr double kRounding = 1e-6;  // of the sums above
-    if (tokens_ + kRounding < needed)
-      return std::max<std::int64_t>(1, static_cast<std::int64_t>(std::ceil((needed - tokens_) / rate)));
-    tokens_ -= static_cast<double>(count);
-    return std::nullopt;
-  }
-
- private:
-  double tokens_ = 0;
-  std::optional<std::int64_t> filled_at_;
-};
+namespace queen::broker {
 
 // How much of one kind a tenant holds, between two counts of its rows: the last count and what calls have
 // taken since. What a call took counts twice when the count saw it, too, until the next one: never too
 // little.
-class Allowance {
+class QuotaUsage {
  public:
   // Whether `adds` more fit under `cap` (0 = no cap). At the cap the tenant is blocked, and released once a
   // count is below `release_percent` of it. An allowance that was never counted fits nothing.
@@ -84,4 +54,4 @@ class Allowance {
   bool blocked_ = false;
 };
 
-}  // namespace queen::api
+}  // namespace queen::broker

@@ -1,12 +1,14 @@
 // Locks: what one operation asks of the rows of its lock, and what their answers mean (LK-1 to LK-11).
+#include "broker/locks/lock_protocol.h"
+
 #include <algorithm>
 #include <charconv>
 
-#include "api/detail/locks.h"
 #include "base/text.h"
 #include "json/reader.h"
+#include "json/writer.h"
 
-namespace queen::api {
+namespace queen::broker {
 namespace {
 
 using machine::KvFound;
@@ -14,7 +16,6 @@ using machine::KvKind;
 using machine::KvOp;
 using machine::KvOpOutcome;
 
-constexpr std::string_view kLocksNamespace = "queen-locks";
 constexpr std::uint32_t kAcquireTries = 4;
 constexpr std::uint32_t kRenewTries = 2;
 constexpr std::uint32_t kPageRows = 1000;
@@ -71,42 +72,14 @@ std::string renewed_value(const KvFound& row) {
 std::string owner_value(const std::optional<std::string>& owner) {
   std::string text;
   JsonWriter out(text);
-  out.open('{').name("owner");
-  if (owner) {
-    out.text(*owner);
-  } else {
-    out.null();
-  }
-  out.close('}');
+  out.open('{').name("owner").text_or_null(owner).close('}');
   return text;
-}
-
-void write_owner(JsonWriter& out, const std::optional<std::string>& owner) {
-  out.name("owner");
-  if (owner) {
-    out.text(*owner);
-  } else {
-    out.null();
-  }
-}
-
-std::string_view name_of(LockKind kind) {
-  switch (kind) {
-    case LockKind::acquire:
-      return "acquire";
-    case LockKind::renew:
-      return "renew";
-    case LockKind::release:
-      return "release";
-    case LockKind::get:
-      return "get";
-  }
-  return "";
 }
 
 }  // namespace
 
 LockStep::LockStep(LockOp op) : op_(std::move(op)) {
+  result_.slot = op_.slot;
   // A lock has one slot and a release its token: both are decided where they write.
   const bool writes = op_.kind == LockKind::release || (op_.kind == LockKind::acquire && op_.limit == 1);
   wants_ = writes ? Wants::write : Wants::read;
@@ -121,8 +94,8 @@ KvOp LockStep::ask(Random& random) {
   KvOp out;
   out.ns = kLocksNamespace;
   if (wants_ == Wants::write && op_.kind == LockKind::acquire)
-    op_.slot = free_.at(random.next() % free_.size());
-  out.key = key(op_.slot);
+    result_.slot = free_.at(random.next() % free_.size());
+  out.key = key(result_.slot);
   switch (op_.kind) {
     case LockKind::acquire:
       out.kind = wants_ == Wants::read ? KvKind::get_many : KvKind::put_if_absent;
@@ -170,21 +143,21 @@ bool LockStep::is_mine(const LockPermit& permit) const {
 }
 
 void LockStep::grant(std::uint32_t slot, std::uint64_t token) {
-  op_.slot = slot;
-  token_ = token;
-  done_ = true;
+  result_.slot = slot;
+  result_.token = token;
+  result_.success = true;
   wants_ = Wants::nothing;
 }
 
 void LockStep::refuse(std::string_view reason) {
-  reason_ = reason;
+  result_.reason = reason;
   wants_ = Wants::nothing;
 }
 
 // The row in the way, or nobody.
 void LockStep::hold(const std::optional<KvFound>& row) {
-  holders_.clear();
-  if (row) holders_.push_back(permit_of(op_.slot, *row));
+  result_.holders.clear();
+  if (row) result_.holders.push_back(permit_of(result_.slot, *row));
 }
 
 void LockStep::told_acquire_read(const KvOpOutcome& outcome) {
@@ -195,29 +168,29 @@ void LockStep::told_acquire_read(const KvOpOutcome& outcome) {
     const std::uint32_t slot = *slot_of(row.key);
     slots.at(slot) = permit_of(slot, row);
   }
-  holders_.clear();
+  result_.holders.clear();
   free_.clear();
   for (std::uint32_t slot = 0; slot < op_.limit; ++slot) {
     if (!slots[slot]) {
       free_.push_back(slot);
       continue;
     }
-    if (!done_ && is_mine(*slots[slot])) {
-      already_ = true;
+    if (!result_.success && is_mine(*slots[slot])) {
+      result_.already = true;
       grant(slot, slots[slot]->token);
     }
-    holders_.push_back(*std::move(slots[slot]));
+    result_.holders.push_back(*std::move(slots[slot]));
   }
-  if (done_) return;
+  if (result_.success) return;
   if (free_.empty()) return refuse("held");
   wants_ = Wants::write;
 }
 
 void LockStep::told_acquire_write(const KvOpOutcome& outcome) {
-  if (outcome.applied) return grant(op_.slot, outcome.row->version);
-  const LockPermit winner = permit_of(op_.slot, *outcome.row);
+  if (outcome.applied) return grant(result_.slot, outcome.row->version);
+  const LockPermit winner = permit_of(result_.slot, *outcome.row);
   if (is_mine(winner)) {
-    already_ = true;
+    result_.already = true;
     return grant(winner.slot, winner.token);
   }
   if (op_.limit == 1) {
@@ -231,14 +204,14 @@ void LockStep::told_acquire_write(const KvOpOutcome& outcome) {
 void LockStep::told_renew_read(const KvOpOutcome& outcome) {
   read_ = outcome.row;
   hold(read_);
-  const bool mine = read_ && (read_->version == op_.token || is_mine(holders_[0]));
+  const bool mine = read_ && (read_->version == op_.token || is_mine(result_.holders[0]));
   if (!mine) return refuse("lost");
   wants_ = Wants::write;
 }
 
 // Of a renew or a release.
 void LockStep::told_write(const KvOpOutcome& outcome) {
-  if (outcome.applied) return grant(op_.slot, outcome.row ? outcome.row->version : 0);
+  if (outcome.applied) return grant(result_.slot, outcome.row ? outcome.row->version : 0);
   if (op_.kind == LockKind::renew && ++tries_ < kRenewTries) {
     wants_ = Wants::read;
     return;
@@ -249,68 +222,12 @@ void LockStep::told_write(const KvOpOutcome& outcome) {
 
 void LockStep::told_page(const KvOpOutcome& outcome) {
   for (const KvFound& row : outcome.rows)
-    if (const auto slot = slot_of(row.key)) holders_.push_back(permit_of(*slot, row));
+    if (const auto slot = slot_of(row.key)) result_.holders.push_back(permit_of(*slot, row));
   after_ = outcome.next_after.value_or("");
   if (outcome.truncated) return;
-  std::sort(holders_.begin(), holders_.end(),
+  std::sort(result_.holders.begin(), result_.holders.end(),
             [](const LockPermit& a, const LockPermit& b) { return a.slot < b.slot; });
   wants_ = Wants::nothing;
 }
 
-void LockStep::write_guard(JsonWriter& out) const {
-  out.name("guard").open('{').name("op").text("check").name("ns").text(kLocksNamespace);
-  out.name("key").text(key(op_.slot)).name("expect").number(token_).name("required").boolean(true).close('}');
-}
-
-void LockStep::write_holders(JsonWriter& out) const {
-  out.name("holders").open('[');
-  for (const LockPermit& holder : holders_) {
-    out.open('{').name("slot").number(holder.slot);
-    write_owner(out, holder.owner);
-    if (op_.kind == LockKind::get) {
-      out.name("token").number(holder.token).name("since").text(iso_trimmed_offset(holder.since));
-      out.name("expiresAt");
-      if (holder.expires_at) {
-        out.text(iso_trimmed_offset(*holder.expires_at));
-      } else {
-        out.null();
-      }
-      out.name("renewedAt").text(iso_trimmed_offset(holder.renewed_at));
-    }
-    out.close('}');
-  }
-  out.close(']');
-}
-
-void LockStep::write(JsonWriter& out) const {
-  out.name("op").text(name_of(op_.kind)).name("name").text(op_.name);
-  switch (op_.kind) {
-    case LockKind::acquire:
-      out.name("acquired").boolean(done_);
-      if (!done_) {
-        out.name("reason").text(reason_);
-        return write_holders(out);
-      }
-      out.name("slot").number(op_.slot).name("token").number(token_);
-      write_owner(out, op_.owner);
-      write_guard(out);
-      if (already_) out.name("already").boolean(true);
-      return;
-    case LockKind::renew:
-    case LockKind::release:
-      out.name(op_.kind == LockKind::renew ? "renewed" : "released").boolean(done_);
-      if (!done_) {
-        out.name("reason").text(reason_).name("slot").number(op_.slot);
-        return write_holders(out);
-      }
-      out.name("slot").number(op_.slot);
-      if (op_.kind == LockKind::release) return;
-      out.name("token").number(token_);
-      return write_guard(out);
-    case LockKind::get:
-      out.name("held").boolean(!holders_.empty());
-      return write_holders(out);
-  }
-}
-
-}  // namespace queen::api
+}  // namespace queen::broker

@@ -12,21 +12,22 @@
 #include <utility>
 #include <vector>
 
-#include "api/api.h"
+#include "base/clock.h"
+#include "broker/quota/settings.h"
+#include "broker/response.h"
 #include "broker/state_reads.h"
 #include "broker/tenant_use.h"
 
-namespace queen::api {
+namespace queen::broker {
 
 // Why a call may not run.
 struct Denied {
-  int status = 403;
+  enum Kind : std::uint8_t { invalid, forbidden, rate_limited, unavailable };
+  Kind kind = forbidden;
   std::string error;  // feature_gated, rate_limited, kv_disabled, kv_quota_exceeded …
   std::string detail;
   std::int64_t retry_after_s = 0;  // 0: the header is not sent
 };
-// `{"error":…,"detail":…}`, and Retry-After.
-http::Response denied_response(const Denied& denied);
 
 // What a call may add to what its tenant holds: a row for each put, putIfAbsent and incr, bytes of values,
 // pending timers.
@@ -34,13 +35,13 @@ struct Weight {
   std::int64_t rows = 0, bytes = 0, timers = 0;
 };
 // Whether it is certain that a call refused so took no effect.
-inline bool is_certain(const broker::Refusal& refusal) {
+inline bool is_certain(const Refusal& refusal) {
   return refusal.code != "timeout" && refusal.code != "retry" && refusal.code != "outcome_unknown" &&
          refusal.code != "internal";
 }
 
 // Thread-safe. Blocks at most for short reads of the store, but where it says that it walks.
-class Ladder {
+class TenantLimiter {
   struct State;
 
  public:
@@ -49,13 +50,13 @@ class Ladder {
     std::function<bool(std::string_view name)> on;
     std::function<std::optional<store::QuotaRow>(store::QuotaKind, const std::string& tenant)> quota;
     std::function<std::vector<std::pair<std::string, store::QuotaRow>>()> kv_quotas;
-    std::function<broker::TenantUse(const std::string& tenant, broker::Counted what)> use;
+    std::function<TenantUse(const std::string& tenant, Counted what)> use;
   };
-  static Sources sources_of(broker::Broker& broker);
+  static Sources sources_of(const StateReads& state);
 
   // `settings` and `clock` outlive it.
-  Ladder(Sources sources, Clock& clock, const ApiSettings& settings);
-  ~Ladder();
+  TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings);
+  ~TenantLimiter();
 
   // What a call took of its tenant's allowance. Going out of scope it stays spent until the next count of
   // the rows; give_back() when the call certainly wrote nothing. May outlive the ladder.
@@ -121,8 +122,8 @@ class Ladder {
 
   const Sources sources_;
   Clock& clock_;
-  const ApiSettings& settings_;
+  const QuotaSettings& settings_;
   const std::shared_ptr<State> state_;
 };
 
-}  // namespace queen::api
+}  // namespace queen::broker

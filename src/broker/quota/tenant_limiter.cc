@@ -1,15 +1,14 @@
-#include "api/detail/ladder.h"
+#include "broker/quota/tenant_limiter.h"
 
 #include <fmt/format.h>
 
 #include <mutex>
 #include <unordered_map>
 
-#include "api/detail/allowance.h"
-#include "broker/broker.h"
-#include "json/writer.h"
+#include "broker/quota/quota_usage.h"
+#include "broker/quota/rate_limiter.h"
 
-namespace queen::api {
+namespace queen::broker {
 namespace {
 
 // How long what was read of switches and quotas is good for.
@@ -28,7 +27,7 @@ struct Quotas {
 struct Tenant {
   Quotas quotas;
   TokenBucket kv_reads, kv_writes, messages;
-  Allowance rows, bytes, timers;
+  QuotaUsage rows, bytes, timers;
   bool counting = false;
   std::optional<std::int64_t> counted_at;
   std::int64_t count_at = 0;  // when the next count is due
@@ -45,18 +44,18 @@ bool limits_use(const store::QuotaRow& row) {
 }
 
 // The tenant's own rate wins; then a burst is two seconds of it, as with the defaults.
-ApiSettings::Rate rate_of(std::int64_t own, const ApiSettings::Rate& otherwise) {
+QuotaSettings::Rate rate_of(std::int64_t own, const QuotaSettings::Rate& otherwise) {
   if (own <= 0) return otherwise;
   return {own, own > INT64_MAX / 2 ? own : 2 * own};
 }
 
 Denied unavailable(std::string_view surface, std::string detail) {
-  return {503, std::string(surface) + "_unavailable", std::move(detail), 1};
+  return {Denied::unavailable, std::string(surface) + "_unavailable", std::move(detail), 1};
 }
 
 }  // namespace
 
-struct Ladder::State {
+struct TenantLimiter::State {
   std::mutex mutex;  // guards everything below; the store is not read under it
   std::unordered_map<std::string, Tenant> tenants;
   std::uint64_t epoch = 1;  // of what an operator has said; grows with forget()
@@ -65,22 +64,19 @@ struct Ladder::State {
   std::uint64_t switches_epoch = 0;
 };
 
-Ladder::Sources Ladder::sources_of(broker::Broker& broker) {
-  broker::Broker* from = &broker;
-  return {
-      [from](std::string_view name) { return from->state().on(name); },
-      [from](store::QuotaKind kind, const std::string& tenant) { return from->state().quota(kind, tenant); },
-      [from] { return from->state().quotas(store::QuotaKind::kv); },
-      [from](const std::string& tenant, broker::Counted what) {
-        return broker::count_use(from->state(), tenant, what);
-      }};
+TenantLimiter::Sources TenantLimiter::sources_of(const StateReads& state) {
+  const StateReads* from = &state;
+  return {[from](std::string_view name) { return from->on(name); },
+          [from](store::QuotaKind kind, const std::string& tenant) { return from->quota(kind, tenant); },
+          [from] { return from->quotas(store::QuotaKind::kv); },
+          [from](const std::string& tenant, Counted what) { return count_use(*from, tenant, what); }};
 }
 
-Ladder::Ladder(Sources sources, Clock& clock, const ApiSettings& settings)
+TenantLimiter::TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings)
     : sources_(std::move(sources)), clock_(clock), settings_(settings), state_(std::make_shared<State>()) {}
-Ladder::~Ladder() = default;
+TenantLimiter::~TenantLimiter() = default;
 
-void Ladder::Charge::settle(bool spent) {
+void TenantLimiter::Charge::settle(bool spent) {
   const auto state = std::exchange(state_, nullptr);
   if (!state) return;
   const std::scoped_lock lock(state->mutex);
@@ -90,7 +86,7 @@ void Ladder::Charge::settle(bool spent) {
   tenant.timers.settle(taken_.timers, spent);
 }
 
-void Ladder::refresh_switches() {
+void TenantLimiter::refresh_switches() {
   std::uint64_t epoch = 0;
   {
     const std::scoped_lock lock(state_->mutex);
@@ -98,10 +94,10 @@ void Ladder::refresh_switches() {
     if (known && clock_.mono_us() - state_->switches_read_at < kRememberUs) return;
     epoch = state_->epoch;
   }
-  const bool kv = sources_.on(broker::kKvSwitch);
-  const bool schedule = sources_.on(broker::kTimersScheduleSwitch);
-  const bool fire = sources_.on(broker::kTimersFireSwitch);
-  const bool ephemeral = sources_.on(broker::kEphemeralSwitch);
+  const bool kv = sources_.on(kKvSwitch);
+  const bool schedule = sources_.on(kTimersScheduleSwitch);
+  const bool fire = sources_.on(kTimersFireSwitch);
+  const bool ephemeral = sources_.on(kEphemeralSwitch);
   const std::scoped_lock lock(state_->mutex);
   state_->kv = kv;
   state_->timers_schedule = schedule;
@@ -111,16 +107,17 @@ void Ladder::refresh_switches() {
   state_->switches_epoch = epoch;
 }
 
-std::optional<Denied> Ladder::paused(bool State::* on, std::string_view surface) {
+std::optional<Denied> TenantLimiter::paused(bool State::* on, std::string_view surface) {
   refresh_switches();
   const std::scoped_lock lock(state_->mutex);
   if (state_.get()->*on) return std::nullopt;
-  return Denied{503, std::string(surface) + "_disabled", "an operator has paused this surface", 1};
+  return Denied{Denied::unavailable, std::string(surface) + "_disabled",
+                "an operator has paused this surface", 1};
 }
 
 // Afterwards the tenant is in the table, with quotas that are recent.
-std::optional<Denied> Ladder::enter(const std::string& tenant, store::QuotaKind kind,
-                                    std::string_view surface) {
+std::optional<Denied> TenantLimiter::enter(const std::string& tenant, store::QuotaKind kind,
+                                           std::string_view surface) {
   Quotas quotas;
   bool known = false;
   {
@@ -142,7 +139,7 @@ std::optional<Denied> Ladder::enter(const std::string& tenant, store::QuotaKind 
   const bool needed = of_kv ? settings_.kv_require_grant : settings_.ephemeral_require_grant;
   // A row that is not enabled takes away what no row would leave open.
   if (tenant != kDefaultTenant && !(row ? row->enabled : !needed))
-    return Denied{403, "feature_gated", "this tenant has no grant for it", 0};
+    return Denied{Denied::forbidden, "feature_gated", "this tenant has no grant for it", 0};
   const std::scoped_lock lock(state_->mutex);
   auto at = state_->tenants.find(tenant);
   if (at == state_->tenants.end()) {
@@ -154,7 +151,8 @@ std::optional<Denied> Ladder::enter(const std::string& tenant, store::QuotaKind 
   return std::nullopt;
 }
 
-std::optional<Denied> Ladder::spend_kv(const std::string& tenant, bool writes, std::string_view surface) {
+std::optional<Denied> TenantLimiter::spend_kv(const std::string& tenant, bool writes,
+                                              std::string_view surface) {
   if (auto denied = enter(tenant, store::QuotaKind::kv, surface)) return denied;
   const std::scoped_lock lock(state_->mutex);
   Tenant& of = state_->tenants.at(tenant);
@@ -167,12 +165,13 @@ std::optional<Denied> Ladder::spend_kv(const std::string& tenant, bool writes, s
   const auto wait = bucket.take(clock_.mono_us(), 1, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
   return Denied{
-      429, "rate_limited",
+      Denied::rate_limited, "rate_limited",
       fmt::format("this tenant may make {} {} calls in a second", rate.per_second, writes ? "write" : "read"),
       *wait};
 }
 
-Ladder::Pass Ladder::charge(const std::string& tenant, const Weight& adds, std::string_view surface) {
+TenantLimiter::Pass TenantLimiter::charge(const std::string& tenant, const Weight& adds,
+                                          std::string_view surface) {
   const std::scoped_lock lock(state_->mutex);
   Tenant& of = state_->tenants.at(tenant);
   if (of.quotas.kv && limits_use(*of.quotas.kv)) {
@@ -188,7 +187,7 @@ Ladder::Pass Ladder::charge(const std::string& tenant, const Weight& adds, std::
     if (!rows || !bytes || !timers) {
       of.count_at = std::min(of.count_at, of.counted_at.value_or(0) + kCountHotUs);
       return tl::unexpected(
-          Denied{403, std::string(surface) + "_quota_exceeded",
+          Denied{Denied::forbidden, std::string(surface) + "_quota_exceeded",
                  fmt::format("the tenant's allowance of {} is used up", !rows    ? "rows"
                                                                         : !bytes ? "bytes"
                                                                                  : "pending timers"),
@@ -201,19 +200,19 @@ Ladder::Pass Ladder::charge(const std::string& tenant, const Weight& adds, std::
   return Charge(state_, tenant, adds);
 }
 
-Ladder::Pass Ladder::kv(const std::string& tenant, bool writes, const Weight& adds) {
+TenantLimiter::Pass TenantLimiter::kv(const std::string& tenant, bool writes, const Weight& adds) {
   if (auto denied = paused(&State::kv, "kv")) return tl::unexpected(*std::move(denied));
   if (auto denied = spend_kv(tenant, writes, "kv")) return tl::unexpected(*std::move(denied));
   return charge(tenant, adds, "kv");
 }
 
-std::optional<Denied> Ladder::kv_console(const std::string& tenant) {
+std::optional<Denied> TenantLimiter::kv_console(const std::string& tenant) {
   return spend_kv(tenant, false, "kv");
 }
 
-Ladder::Pass Ladder::kv_in_transaction(const std::string& tenant, const Weight& adds) {
+TenantLimiter::Pass TenantLimiter::kv_in_transaction(const std::string& tenant, const Weight& adds) {
   if (auto denied = paused(&State::kv, "kv")) {
-    denied->status = 403;
+    denied->kind = Denied::forbidden;
     denied->retry_after_s = 0;
     return tl::unexpected(*std::move(denied));
   }
@@ -221,7 +220,8 @@ Ladder::Pass Ladder::kv_in_transaction(const std::string& tenant, const Weight& 
   return charge(tenant, adds, "kv");
 }
 
-Ladder::Pass Ladder::charge_timers(const std::string& tenant, const Weight& adds, std::int64_t delay_us_max) {
+TenantLimiter::Pass TenantLimiter::charge_timers(const std::string& tenant, const Weight& adds,
+                                                 std::int64_t delay_us_max) {
   std::int64_t horizon_s = 0;
   {
     const std::scoped_lock lock(state_->mutex);
@@ -230,21 +230,22 @@ Ladder::Pass Ladder::charge_timers(const std::string& tenant, const Weight& adds
   }
   if (horizon_s > 0 && delay_us_max > 0 && delay_us_max / 1'000'000 >= horizon_s &&
       (delay_us_max / 1'000'000 > horizon_s || delay_us_max % 1'000'000 > 0))
-    return tl::unexpected(Denied{400, "timer_horizon_exceeded",
+    return tl::unexpected(Denied{Denied::invalid, "timer_horizon_exceeded",
                                  fmt::format("this tenant may schedule {} s ahead", horizon_s), 0});
   return charge(tenant, adds, "timers");
 }
 
-Ladder::Pass Ladder::timers(const std::string& tenant, const Weight& adds, std::int64_t delay_us_max) {
+TenantLimiter::Pass TenantLimiter::timers(const std::string& tenant, const Weight& adds,
+                                          std::int64_t delay_us_max) {
   if (auto denied = paused(&State::timers_schedule, "timers")) return tl::unexpected(*std::move(denied));
   if (auto denied = spend_kv(tenant, true, "timers")) return tl::unexpected(*std::move(denied));
   return charge_timers(tenant, adds, delay_us_max);
 }
 
-Ladder::Pass Ladder::timers_in_transaction(const std::string& tenant, const Weight& adds,
-                                           std::int64_t delay_us_max) {
+TenantLimiter::Pass TenantLimiter::timers_in_transaction(const std::string& tenant, const Weight& adds,
+                                                         std::int64_t delay_us_max) {
   if (auto denied = paused(&State::timers_schedule, "timers")) {
-    denied->status = 403;
+    denied->kind = Denied::forbidden;
     denied->retry_after_s = 0;
     return tl::unexpected(*std::move(denied));
   }
@@ -252,7 +253,7 @@ Ladder::Pass Ladder::timers_in_transaction(const std::string& tenant, const Weig
   return charge_timers(tenant, adds, delay_us_max);
 }
 
-std::optional<Denied> Ladder::ephemeral(const std::string& tenant, std::int64_t messages) {
+std::optional<Denied> TenantLimiter::ephemeral(const std::string& tenant, std::int64_t messages) {
   if (auto denied = paused(&State::ephemeral, "ephemeral")) return denied;
   if (auto denied = enter(tenant, store::QuotaKind::ephemeral, "ephemeral")) return denied;
   if (messages == 0) return std::nullopt;
@@ -263,11 +264,11 @@ std::optional<Denied> Ladder::ephemeral(const std::string& tenant, std::int64_t 
   if (!rate.limits_default_tenant && tenant == kDefaultTenant) return std::nullopt;
   const auto wait = of.messages.take(clock_.mono_us(), messages, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
-  return Denied{429, "rate_limited",
+  return Denied{Denied::rate_limited, "rate_limited",
                 fmt::format("this tenant may push {} messages in a second", rate.per_second), *wait};
 }
 
-std::optional<store::QuotaRow> Ladder::quota(store::QuotaKind kind, const std::string& tenant) {
+std::optional<store::QuotaRow> TenantLimiter::quota(store::QuotaKind kind, const std::string& tenant) {
   {
     const std::scoped_lock lock(state_->mutex);
     const auto at = state_->tenants.find(tenant);
@@ -280,7 +281,7 @@ std::optional<store::QuotaRow> Ladder::quota(store::QuotaKind kind, const std::s
   return sources_.quota(kind, tenant);
 }
 
-Ladder::Shown Ladder::shown() {
+TenantLimiter::Shown TenantLimiter::shown() {
   refresh_switches();
   Shown out;
   const std::int64_t now = clock_.mono_us();
@@ -298,12 +299,12 @@ Ladder::Shown Ladder::shown() {
   return out;
 }
 
-void Ladder::forget() {
+void TenantLimiter::forget() {
   const std::scoped_lock lock(state_->mutex);
   ++state_->epoch;
 }
 
-void Ladder::count(const std::string& name, const store::QuotaRow& row, bool at_once) {
+void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, bool at_once) {
   {
     const std::scoped_lock lock(state_->mutex);
     const std::int64_t now = clock_.mono_us();
@@ -315,23 +316,21 @@ void Ladder::count(const std::string& name, const store::QuotaRow& row, bool at_
     Tenant& tenant = at->second;
     if (tenant.counting || (!at_once && tenant.counted_at && now < tenant.count_at)) return;
     tenant.counting = true;
-    for (Allowance* one : {&tenant.rows, &tenant.bytes, &tenant.timers}) one->count_begins();
+    for (QuotaUsage* one : {&tenant.rows, &tenant.bytes, &tenant.timers}) one->count_begins();
   }
   const bool of_kv = row.max_rows > 0 || row.max_bytes > 0;
-  const auto what = row.max_timers == 0 ? broker::Counted::kv
-                    : of_kv             ? broker::Counted::both
-                                        : broker::Counted::timers;
+  const auto what = row.max_timers == 0 ? Counted::kv : of_kv ? Counted::both : Counted::timers;
   const std::int64_t began = clock_.mono_us();
-  const broker::TenantUse use = sources_.use(name, what);
+  const TenantUse use = sources_.use(name, what);
   const std::scoped_lock lock(state_->mutex);
   Tenant& tenant = state_->tenants.at(name);
   const std::int64_t release = settings_.kv_quota_release_percent;
   tenant.quotas.kv = row;  // what follows is judged by it; stale is stale still
-  if (what != broker::Counted::timers) {
+  if (what != Counted::timers) {
     tenant.rows.count_ends(use.kv_rows, row.max_rows, release);
     tenant.bytes.count_ends(use.kv_bytes, row.max_bytes, release);
   }
-  if (what != broker::Counted::kv) tenant.timers.count_ends(use.timers, row.max_timers, release);
+  if (what != Counted::kv) tenant.timers.count_ends(use.timers, row.max_timers, release);
   const std::int64_t now = clock_.mono_us();
   const std::int64_t every = tenant.hot(settings_.kv_quota_hot_percent) ? kCountHotUs : kCountEveryUs;
   tenant.counting = false;
@@ -339,24 +338,14 @@ void Ladder::count(const std::string& name, const store::QuotaRow& row, bool at_
   tenant.count_at = now + std::max(every, kCountShare * (now - began));
 }
 
-void Ladder::count_due() {
+void TenantLimiter::count_due() {
   for (const auto& [tenant, row] : sources_.kv_quotas())
     if (limits_use(row)) count(tenant, row, false);
 }
 
-void Ladder::count_now(const std::string& tenant) {
+void TenantLimiter::count_now(const std::string& tenant) {
   const auto row = sources_.quota(store::QuotaKind::kv, tenant);
   if (row && limits_use(*row)) count(tenant, *row, true);
 }
 
-http::Response denied_response(const Denied& denied) {
-  http::Response response;
-  response.status = denied.status;
-  JsonWriter out(response.body);
-  out.open('{').name("error").text(denied.error).name("detail").text(denied.detail).close('}');
-  if (denied.retry_after_s > 0)
-    response.headers.emplace_back("Retry-After", std::to_string(denied.retry_after_s));
-  return response;
-}
-
-}  // namespace queen::api
+}  // namespace queen::broker
