@@ -46,10 +46,10 @@ struct ApiSettings {
 };
 
 // Adds every route of the API, its OpenAPI document at /openapi.json, and a fallback that answers 404
-// `no_such_route` to everything else. Deadlines run on `timers`. All references must outlive the last answer;
-// handlers do not block beyond short reads of the disk. What it gives answers every parked pop of in-memory
-// queues and lets none wait from then on: SIGTERM.
+// `no_such_route` to everything else. Deadlines run on `timers`, large requests on `parsers`. All references
+// must outlive the last answer; handlers do not block beyond short reads of the disk. What it gives answers
+// every parked pop of in-memory queues and lets none wait from then on: SIGTERM.
 std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, Clock& clock, Random& random,
-                                 Executor& timers, ApiSettings settings, Logger log);
+                                 Executor& timers, Pool& parsers, ApiSettings settings, Logger log);
 
 }  // namespace queen::api

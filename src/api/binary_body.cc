@@ -9,6 +9,7 @@
 namespace queen::api {
 namespace {
 
+constexpr unsigned kCompressed = 1, kCountsOnly = 2, kWithIds = 4, kFramed = 8;
 class BinaryBodyParser {
  public:
   static constexpr std::size_t kMagicBytes = 4;
@@ -28,9 +29,8 @@ class BinaryBodyParser {
   }
 
  private:
-  static constexpr unsigned kCompressed = 1, kCountsOnly = 2, kWithIds = 4, kFramed = 8;
   // A message can take five bytes here, so the size of the body does not bound the work.
-  static constexpr std::uint64_t kCountMax = 100'000;
+  static constexpr std::uint64_t kCountMax = kListElementsMax;
   // An estimate of a message's item, frame header, outcome and result.
   static constexpr std::uint64_t kMessageOverheadBytes = 512;
 
@@ -162,6 +162,29 @@ std::string_view json_part(std::string_view body) {
   in.take(BinaryBodyParser::kMagicBytes + 1);
   const std::string_view head = in.sized32();
   return head.empty() ? "{}" : head;
+}
+
+std::uint64_t decoded_size(std::string_view body) {
+  constexpr std::uint64_t kUnknown = 64 << 20;
+  std::uint64_t bytes = body.size();
+  if (!is_binary_push(body) && !is_binary_transaction(body)) return bytes;
+  ByteReader in(body.substr(BinaryBodyParser::kMagicBytes));
+  const unsigned flags = in.le<std::uint8_t>();
+  if (is_binary_transaction(body))
+    in.sized32();
+  else if ((flags & kCompressed) != 0)
+    return bytes +
+           ((flags & kFramed) != 0 ? kUnknown : std::min<std::uint64_t>(in.le<std::uint32_t>(), kUnknown));
+  else if ((flags & kFramed) == 0)
+    return bytes;
+  auto groups = std::min<std::uint64_t>(in.le<std::uint32_t>(), kListElementsMax);
+  for (; groups > 0 && in.ok() && bytes < kUnknown; --groups) {
+    in.sized16();            // queue
+    in.sized16();            // partition
+    in.le<std::uint32_t>();  // message count
+    bytes += qlog::raw_payload_bytes({.compressed = true, .body = in.sized32()}).value_or(0);
+  }
+  return bytes;
 }
 
 BinaryLimits binary_limits(const ApiSettings& settings, Reply& reply) {

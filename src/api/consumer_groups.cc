@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <set>
 
 #include "api/detail/names.h"
 #include "api/detail/query.h"
@@ -170,6 +171,13 @@ broker::Answer<PositionsRequest> parse_positions(std::string_view body) {
     if (!entry) return tl::unexpected(entry.error());
     out.entries->push_back(*std::move(entry));
   }
+  // Every repetition copies the position's metadata into the response.
+  constexpr std::size_t kRepeatsMax = 1024;
+  std::set<std::pair<std::string_view, std::string_view>> distinct;
+  for (const auto& entry : *out.entries) distinct.emplace(entry.queue, entry.partition);
+  if (out.entries->size() - distinct.size() > kRepeatsMax)
+    return tl::unexpected(bad_request(
+        fmt::format("entries has more than {} duplicates; name each partition once", kRepeatsMax)));
   return out;
 }
 

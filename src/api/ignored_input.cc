@@ -85,7 +85,8 @@ std::vector<KnownInput> KnownInput::of_all_routes() {
     INVARIANT(doc->query.size() <= kRouteParametersMax, "route {} has too many parameters", route.pattern);
     KnownInput& known = out.emplace_back();
     for (const QueryDoc& parameter : doc->query) known.query_.push_back(parameter.name);
-    if (checks_own_body(route)) continue;
+    known.reports_body_ = !checks_own_body(route);
+    if (route.handler == handle_push) continue;  // its single pass also counts the items
     known.fields_.try_emplace("body");
     if (!doc->body.empty()) known.learn(schemas, body_value(doc->body).value(), "body");
   }
@@ -101,7 +102,10 @@ void KnownInput::learn(const JsonFields& schemas, const JsonValue& schema, const
     INVARIANT(found != nullptr, "no schema {}", target);
     learn(schemas, *found, path);
   }
-  if (const JsonValue* items = keywords.find("items")) learn(schemas, *items, path);
+  if (const JsonValue* items = keywords.find("items")) {
+    lists_.try_emplace(path);
+    learn(schemas, *items, path);
+  }
   for (const std::string_view keyword : {"anyOf", "oneOf", "allOf"}) {
     const JsonValue* list = keywords.find(keyword);
     if (list == nullptr) continue;
@@ -159,9 +163,48 @@ IgnoredInput KnownInput::unknown_in(const http::Request& request) const {
   IgnoredInput out;
   for (const std::string& name : request.ignored_headers) out.add("header", lower_ascii(name));
   check_query(request.query, out);
-  if (fields_.empty() || request.body.empty()) return out;
+  if (!reports_body_ || request.body.empty()) return out;
   if (const auto body = body_value(json_part(request.body))) check_body(*body, "body", out);
   return out;
+}
+
+broker::Refusal too_many_elements(std::string_view path) {
+  return {"body_too_large",
+          fmt::format("{} has more than {} elements; split the request", path, kListElementsMax)};
+}
+
+std::optional<broker::Refusal> KnownInput::check_limits(std::string_view body) const {
+  if (fields_.empty() || body.size() < 2 * kListElementsMax) return std::nullopt;
+  const auto value = body_value(json_part(body));
+  ElementCounts counts = lists_;
+  return value ? check_limits(*value, "body", counts) : std::nullopt;
+}
+
+// Lists with the same path, such as the items of all operations of a transaction, share one limit.
+std::optional<broker::Refusal> KnownInput::check_limits(const JsonValue& value, const std::string& path,
+                                                        ElementCounts& counts) const {
+  constexpr std::size_t kFieldsMax = 256;
+  JsonScanner scanner(value.text);
+  JsonValue child;
+  if (const auto list = counts.find(path); list != counts.end() && value.kind == JsonKind::array) {
+    for (scanner.enter_array(); scanner.next_element() && scanner.value(child);) {
+      if (++list->second > kListElementsMax) return too_many_elements(path);
+      if (child.kind != JsonKind::object) continue;
+      if (auto error = check_limits(child, path, counts)) return error;
+    }
+    return std::nullopt;
+  }
+  if (!fields_.contains(path) || !scanner.enter_object()) return std::nullopt;
+  std::size_t fields = 0;
+  for (JsonValue key; scanner.next_field(key) && scanner.value(child);) {
+    if (++fields > kFieldsMax)
+      return broker::Refusal{
+          "body_too_large",
+          fmt::format("{} has more than {} fields; remove the unknown ones", path, kFieldsMax)};
+    if (child.kind != JsonKind::object && child.kind != JsonKind::array) continue;
+    if (auto error = check_limits(child, path + '.' + string_of(key).value_or(""), counts)) return error;
+  }
+  return std::nullopt;
 }
 
 void report_ignored(Context& context, const http::Request& request, std::unique_ptr<Reply>& reply,

@@ -52,9 +52,9 @@ machine::Subscription subscription_of(Query& query, Mode fallback) {
   return out;
 }
 
+// At most what one request can acknowledge.
 std::uint32_t clamp_batch(std::int64_t batch) {
-  return static_cast<std::uint32_t>(
-      std::clamp<std::int64_t>(batch, 1, std::numeric_limits<std::int32_t>::max()));
+  return static_cast<std::uint32_t>(std::clamp<std::int64_t>(batch, 1, kListElementsMax));
 }
 
 // `batch`, `partitions` and the autopilot, which picks what the request did not send.

@@ -59,6 +59,7 @@ class PushParser {
     if (!payload_seen_) return refuse(bad_body("an item has no payload"));
     if (item.queue.empty()) return refuse(bad_request("queue must not be empty"));
     if (item.partition.empty()) item.partition = kDefaultPartition;
+    if (out_.items.size() == kListElementsMax) return refuse(too_many_elements("body.items"));
     out_.items.push_back(item);
   }
 

@@ -3,6 +3,7 @@
 
 #include "api/api.h"
 #include "api/detail/ack.h"
+#include "api/detail/binary_body.h"
 #include "api/detail/changed.h"
 #include "api/detail/configure.h"
 #include "api/detail/consumer_groups.h"
@@ -14,6 +15,7 @@
 #include "api/detail/group_commands.h"
 #include "api/detail/kv.h"
 #include "api/detail/kv_console.h"
+#include "api/detail/large_requests.h"
 #include "api/detail/lease.h"
 #include "api/detail/locks.h"
 #include "api/detail/messages.h"
@@ -141,6 +143,23 @@ http::Response malformed_tenant() {
   return response;
 }
 
+// Shared by the route table and by the large requests that are waiting.
+struct Endpoint {
+  SharedContext context;
+  RouteHandler handler;
+  KnownInput known;
+
+  void handle(http::Request request, http::Responder responder) const {
+    if (auto error = known.check_limits(request.body)) return responder.send(refusal_response(*error));
+    IgnoredInput ignored = known.unknown_in(request);
+    if (!context->settings.tenancy_header && !request.tenant_header.empty())
+      ignored.add("header", "x-queen-tenant");
+    auto reply = reply_to(std::move(responder));
+    report_ignored(*context, request, reply, ignored);
+    serve(context, handler, std::move(request), std::move(reply));
+  }
+};
+
 }  // namespace
 
 std::span<const Route> api_routes() {
@@ -182,22 +201,24 @@ void serve(const SharedContext& context, RouteHandler handler, http::Request req
 }
 
 std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, Clock& clock, Random& random,
-                                 Executor& timers, ApiSettings settings, Logger log) {
+                                 Executor& timers, Pool& parsers, ApiSettings settings, Logger log) {
   const SharedContext context(
       new Context{broker, clock, random, timers, std::move(settings), std::move(log)});
   keep_counting(context);
+  const auto large = std::make_shared<LargeRequests>(parsers, clock);
   std::vector<KnownInput> inputs = KnownInput::of_all_routes();
   for (std::size_t i = 0; i < kRoutes.size(); ++i) {
-    const Route& route = kRoutes[i];
-    routes.add(route.method, route.pattern,
-               [context, handler = route.handler, known = std::move(inputs[i])](http::Request request,
-                                                                                http::Responder responder) {
-                 IgnoredInput ignored = known.unknown_in(request);
-                 if (!context->settings.tenancy_header && !request.tenant_header.empty())
-                   ignored.add("header", "x-queen-tenant");
-                 auto reply = reply_to(std::move(responder));
-                 report_ignored(*context, request, reply, ignored);
-                 serve(context, handler, std::move(request), std::move(reply));
+    const auto endpoint =
+        std::make_shared<const Endpoint>(Endpoint{context, kRoutes[i].handler, std::move(inputs[i])});
+    routes.add(kRoutes[i].method, kRoutes[i].pattern,
+               [endpoint, large](http::Request request, http::Responder responder) {
+                 const std::uint64_t bytes = decoded_size(request.body);
+                 if (bytes < LargeRequests::kBytesMin)
+                   return endpoint->handle(std::move(request), std::move(responder));
+                 large->post(bytes, [endpoint, request = std::move(request),
+                                     responder = std::move(responder)]() mutable {
+                   if (!responder.client_gone()) endpoint->handle(std::move(request), std::move(responder));
+                 });
                });
   }
   const auto document =

@@ -124,12 +124,13 @@ void Node::serve() {
   keeper_ = std::make_unique<ThreadExecutor>("queen-keeper", clock_);
   keeper_->post([this] { watch_heap(); });
   api_timers_ = std::make_unique<ThreadExecutor>("queen-calls", clock_);
+  parsers_ = std::make_unique<ThreadPool>("queen-parse", settings_.http.threads);
   auto routes = std::make_shared<http::Routes>();
   api::ApiSettings api = settings_.api;
   api.version = kVersion;
   api.port = server_->port();
-  release_ephemeral_ = api::add_routes(*routes, *broker_, clock_, random_, *api_timers_, std::move(api),
-                                       Logger(log_sink_, "api"));
+  release_ephemeral_ = api::add_routes(*routes, *broker_, clock_, random_, *api_timers_, *parsers_,
+                                       std::move(api), Logger(log_sink_, "api"));
   ops::Additions additions;
   additions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
   additions.metrics = [this] { return sink_ ? sink_->metrics_text() : std::string(); };
@@ -159,6 +160,7 @@ void Node::stop() {
     feeders_->stop();
   }
   server_->stop();  // before what its handlers use
+  parsers_->stop();
   broker_->stop();
   sink_.reset();
   api_timers_->stop();

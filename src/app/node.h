@@ -49,6 +49,7 @@ class Node {
   std::unique_ptr<broker::Broker> broker_;
   std::unique_ptr<ThreadPool> feeders_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
+  std::unique_ptr<ThreadPool> parsers_;  // handle large requests
   std::unique_ptr<http::Server> server_;
   std::function<void()> release_ephemeral_;  // parked pops of in-memory queues answer
 };

@@ -199,7 +199,7 @@ using Effect = std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDe
 // Highest effect catalogue this build reads and writes (storage.md EN-8). 2 added the effects that delete and
 // the watermark, 3 traces and newer versions of rows, 4 timers, streams, flags, quotas and in-memory queues.
 // An entry names the lowest catalogue that has all of its effects.
-inline constexpr std::uint32_t kKindsVersion = 5;
+inline constexpr std::uint32_t kKindsVersion = 6;
 
 struct EntryCommand {
   Uuid request_id;

@@ -5,9 +5,11 @@ import contextlib
 import pathlib
 import re
 import socket
+import struct
 
 import pytest
 import xxhash
+import zstandard
 
 MIB = 1 << 20
 
@@ -61,10 +63,40 @@ def test_one_error_text_is_not_multiplied_into_an_oversized_entry(broker, route)
     assert survives_a_restart(broker)
 
 
-@pytest.mark.parametrize("field,limit", [("partition", 100_000), ("queue", 4096)])
-def test_a_push_to_too_many_partitions_or_queues_is_refused(broker, field, limit):
-    response = broker.post("/api/v1/push", {"items": [{"queue": "q", "payload": 1, field: str(n)} for n in range(limit + 1)]})
-    assert response.status_code == 400 and f"{field}s and the limit is {limit}" in response.text
+@pytest.mark.parametrize("route,field", [
+    ("/api/v1/push", "items"), ("/api/v1/ack/batch", "acknowledgments"), ("/api/v1/transaction", "operations"),
+    ("/api/v1/transaction", "requiredLeases"), ("/api/v1/transaction", "positions"), ("/api/v1/traces", "traceNames"),
+    ("/api/v1/ephemeral/push", "messages"), ("/streams/v1/cycle", "state_ops"), ("/streams/v1/cycle", "push_items")])
+def test_every_list_is_bounded(broker, route, field):
+    response = broker.post(route, {field: [{"queue": "q", "payload": 1}] * 100_001})
+    assert response.status_code == 413 and f"body.{field} has more than 100000" in response.text
+
+
+def test_fields_are_bounded_and_payloads_are_exempt(broker):
+    fields = dict.fromkeys(map(str, range(100_001)), 1)
+    response = broker.post("/api/v1/configure", {"queue": "q", "options": fields})
+    assert response.status_code == 413 and "body.options has more than 256 fields" in response.text
+    items = [{"queue": "q", "payload": payload} for payload in (fields, list(fields))]
+    assert broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]}).json()["success"]
+
+
+def test_a_position_cannot_be_requested_over_and_over(broker):
+    response = broker.post("/api/v1/consumer-groups/positions", {"consumerGroup": "g", "entries": [{"queue": "q", "partition": "p"}] * 1026})
+    assert response.status_code == 400 and "1024 duplicates" in response.text
+
+
+def test_a_small_body_that_expands_is_not_decoded_on_a_server_thread(broker):
+    payload = b"[" + b"0," * (20 * MIB) + b"x]"
+    groups = struct.pack("<IH1sH1sII", 1, 1, b"q", 1, b"p", 1, len(payload)) + payload
+    for _ in range(3):
+        assert broker.post("/api/v1/push", b"QPB1\1" + struct.pack("<I", len(groups)) + zstandard.compress(groups)).status_code == 400
+    threads = [path.read_text().split() for path in pathlib.Path(f"/proc/{broker.process.pid}/task").glob("*/stat")]
+    assert sum(int(stat[13]) + int(stat[14]) for stat in threads if "queen-parse" in stat[1]) > cpu_ticks(broker) / 2
+
+
+def test_a_push_to_too_many_queues_is_refused(broker):
+    response = broker.post("/api/v1/push", {"items": [{"queue": str(n), "payload": 1} for n in range(4097)]})
+    assert response.status_code == 400 and "queues and the limit is 4096" in response.text
     assert broker.get("/api/v1/resources/queues").json()["queues"] == []
 
 

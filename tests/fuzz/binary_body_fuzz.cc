@@ -63,6 +63,7 @@ void check_ignored_names(const Bytes& input) {
   static const std::vector<KnownInput> routes = KnownInput::of_all_routes();
   http::Request request;
   request.query = request.body = input;
+  INVARIANT(decoded_size(input) >= input.size(), "the size estimate overflowed");
   for (const char c : routes[input.size() % routes.size()].unknown_in(request).joined())
     INVARIANT(c >= ' ' && c <= '~', "byte {} in a header", static_cast<int>(c));
 }

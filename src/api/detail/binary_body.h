@@ -17,6 +17,9 @@ inline bool is_binary_transaction(std::string_view body) {
 }
 // The JSON head of a binary transaction. Any other body is returned whole.
 std::string_view json_part(std::string_view body);
+// The size of any body plus what its zstd frames declare, without decompressing them. An estimate for
+// scheduling.
+std::uint64_t decoded_size(std::string_view body);
 
 struct BinaryLimits {
   std::uint64_t decompressed_bytes_max = 0;  // of all zstd frames together

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "broker/response.h"
 #include "http/server.h"
 #include "json/reader.h"
 
@@ -18,6 +19,11 @@ namespace queen::api {
 
 struct Context;
 class Reply;
+
+// An element takes a few bytes in a request and up to a kilobyte to process, so the body limit alone is not
+// enough.
+inline constexpr std::size_t kListElementsMax = 100'000;
+broker::Refusal too_many_elements(std::string_view path);
 
 // Up to 16 distinct names, such as `query.bacth` or `body.items.partiton`.
 class IgnoredInput {
@@ -49,12 +55,20 @@ class KnownInput {
   static std::vector<KnownInput> of_all_routes();
   // A malformed body is left for the handler to refuse.
   IgnoredInput unknown_in(const http::Request& request) const;
+  // Limits the elements of each list and the fields of each object before a handler allocates memory for
+  // them. Payloads and values are exempt. Errors: body_too_large.
+  std::optional<broker::Refusal> check_limits(std::string_view body) const;
 
  private:
+  using ElementCounts = std::map<std::string, std::size_t>;
+  std::optional<broker::Refusal> check_limits(const JsonValue& value, const std::string& path,
+                                              ElementCounts& counts) const;
   void learn(const JsonFields& schemas, const JsonValue& schema, const std::string& path);
   void check_query(std::string_view query, IgnoredInput& out) const;
   void check_body(const JsonValue& value, const std::string& path, IgnoredInput& out) const;
 
+  bool reports_body_ = false;  // false if the handler reports unknown fields itself
+  ElementCounts lists_;        // the path of each array, with a count of 0
   std::vector<std::string_view> query_;
   // Field names by the path of their object. Objects that are not listed, such as payloads, are not checked.
   std::map<std::string, std::set<std::string, std::less<>>> fields_;

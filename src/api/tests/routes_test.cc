@@ -122,7 +122,8 @@ TEST(RouteTable, ServesEveryRouteAndAnswers404Elsewhere) {
   SeededRandom random(1);
   FakeBroker broker;
   auto routes = std::make_shared<http::Routes>();
-  add_routes(*routes, broker, clock, random, timers, {}, Logger(null_log(), "api"));
+  ThreadPool parsers("parse", 1);
+  add_routes(*routes, broker, clock, random, timers, parsers, {}, Logger(null_log(), "api"));
   http::ServerSettings settings;
   settings.bind_address = "127.0.0.1";
   settings.port = 0;

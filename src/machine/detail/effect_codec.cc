@@ -485,6 +485,9 @@ std::uint16_t kind_of(const Effect& effect) {
 }
 
 std::uint32_t catalogue_of(const Effect& effect) {
+  // A lease on an empty batch has no new encoding, but older builds would report it as damage.
+  const auto* cursor = std::get_if<CursorSet>(&effect);
+  if (cursor != nullptr && cursor->row.batch_end == cursor->row.committed) return 6;
   return kKinds[effect.index()].catalogue_of(version_of(effect));
 }
 
