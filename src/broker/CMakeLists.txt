@@ -41,6 +41,7 @@ queen_add_module(broker
   reserve.cc
   retention_holds.cc
   retention_scanner.cc
+  sink_pointer.cc
   standing.cc
   state_reads.cc
   store_scrub.cc
@@ -87,6 +88,7 @@ if(BUILD_TESTING)
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
     tests/retention_scanner_test.cc
+    tests/sink_pointer_test.cc
     tests/store_refusal_test.cc
     tests/store_scrub_test.cc
     tests/tenant_limiter_test.cc

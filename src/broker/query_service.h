@@ -51,6 +51,7 @@ struct ChangedPartition {
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
   std::int64_t last_write_at = 0;
+  std::int64_t created_at = 0;
 };
 struct ChangedEntryAnswer {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, BAD_CURSOR

@@ -329,7 +329,8 @@ ChangedEntryAnswer Reads::changed_one(const std::string& tenant, const ChangedEn
       const auto row = decode<store::PartitionRow>(*bytes);
       if (entry.since_us && row.last_write_at < *entry.since_us) return true;
       out.partitions.push_back({row.partition, row.uuid, row.last_offset,
-                                static_cast<std::uint64_t>(row.log_start), row.last_write_at});
+                                static_cast<std::uint64_t>(row.log_start), row.last_write_at,
+                                row.created_at});
       return true;
     });
   }

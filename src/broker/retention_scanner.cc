@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/invariant.h"
+#include "broker/sink_pointer.h"
 #include "store/keys.h"
 #include "store/rows.h"
 
@@ -49,6 +50,7 @@ struct RetentionScanner::Facts {
   std::vector<machine::RegisteredGroup> groups;
   std::string sink;  // that the queue holds for, empty = none
   Cutoffs without_hold;
+  std::optional<machine::SinkProgress> sink_progress = {};
 };
 
 // A partition of which something seems due.
@@ -59,6 +61,7 @@ struct RetentionScanner::Candidate {
   std::int64_t retained_bytes = 0;
   Cutoffs cutoffs;
   Completion completion;
+  std::optional<machine::SinkProgress> sink_progress;
   bool log = false, txns = false, rows = false, remove = false;
 };
 
@@ -171,9 +174,10 @@ const RetentionScanner::Facts* RetentionScanner::facts_of(const store::Partition
   if (!bytes) return nullptr;
   const auto row = must(store::QueueRow::decode(*bytes));
   const std::int64_t now = executor_.clock().wall_us();
-  const auto end = machine::sink_end_us(store_, partition.tenant, partition.queue, row, now);
+  const auto end = sink_end_us(store_, partition.tenant, partition.queue, row, now);
   Facts facts{
       machine::cutoffs_of(row, now, end, settings_.txn_window_min_us), {}, row.retention_sink_hold, {}};
+  if (end) facts.sink_progress = machine::SinkProgress{facts.sink, *end};
   if (!facts.sink.empty()) {
     auto free = row;
     free.retention_sink_hold.clear();
@@ -215,6 +219,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
       partition.rows_start > partition.txns_start || (row_stamp && *row_stamp < cutoffs.txns);
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);
   if (!out.log && !out.txns && !out.rows && !out.remove) return std::nullopt;
+  out.sink_progress = facts->sink_progress;
   out.queue_id = qlog::Layout::queue_id(partition.tenant, partition.queue).value;
   out.retained_bytes = retained_bytes(store_, pid);
   return out;
@@ -286,6 +291,7 @@ Result<RetentionScanner::Proposal> RetentionScanner::judge(const Candidate& at) 
   move.pid = at.pid;
   move.remove = at.remove;
   if (at.remove) return out;
+  move.sink_progress = at.sink_progress;
   const std::size_t most = settings_.batch_appends + 1;  // one more than a step takes
   move.log_start_from = move.log_start = at.log_start;
   if (at.log) {

@@ -23,6 +23,7 @@ queen_add_module(machine
   plan_seek.cc
   plan_streams.cc
   plan_timer.cc
+  plan_tombstones.cc
   plan_trace.cc
   plan_transaction.cc
   planner.cc
@@ -41,7 +42,7 @@ queen_add_module(machine
   detail/lookup.cc)
 target_link_libraries(queen_machine
   PUBLIC queen_store
-  PRIVATE queen_json PkgConfig::mpdecimal simdjson::simdjson)
+  PRIVATE queen_json PkgConfig::mpdecimal)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(machine
@@ -67,6 +68,7 @@ if(BUILD_TESTING)
     tests/seek_test.cc
     tests/streams_test.cc
     tests/timer_test.cc
+    tests/tombstone_test.cc
     tests/trace_test.cc
     tests/transaction_property_test.cc
     tests/transaction_test.cc)

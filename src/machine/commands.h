@@ -141,6 +141,11 @@ struct ConfigureOutcome {
   store::QueueRow row;
 };
 
+// A sink has committed every message of a queue that is stamped below `end_us`.
+struct SinkProgress {
+  std::string sink;
+  std::int64_t end_us = 0;
+};
 // One partition whose watermarks may move (storage.md 17). The stamps and bytes are facts of appends, which
 // never change; everything else is judged again at planning (RT-11).
 struct RetentionMove {
@@ -153,6 +158,8 @@ struct RetentionMove {
   std::uint64_t retained_bytes = 0;  // raw frame bytes of the appends in [log_start_from, log_start)
   std::optional<std::int64_t> oldest_live_at;  // stamp of the first append at or above log_start
   bool remove = false;                         // partition cleanup (RT-13); then nothing else counts
+  std::optional<SinkProgress> sink_progress =
+      {};  // ignored unless the queue's retention hold names that sink
 };
 struct RetentionCommand {
   static constexpr std::size_t kMovesMax = 1'024;

@@ -24,8 +24,13 @@ std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std
   return ids;
 }
 
-void forget(Cycle& cycle, const std::vector<Pid>& pids) {
-  for (const Pid pid : pids) cycle.dedup.forget(pid);
+void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids) {
+  std::vector<store::PartitionRow> partitions;
+  for (const Pid pid : pids) {
+    cycle.dedup.forget(pid);
+    if (auto row = must(partition_row(cycle.view, pid))) partitions.push_back(std::move(*row));
+  }
+  plan_tombstones(cycle, partitions);
 }
 
 }  // namespace
@@ -53,7 +58,7 @@ QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const
   const auto letters = dead_letters_of(cycle.view, command.tenant, body.queue, kStep + 1);
   auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, out.pid_end, kStep + 1);
   if (letters.size() + pids.size() <= kStep) {
-    forget(cycle, partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, ~std::size_t{0}));
+    prepare_removal(cycle, partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, ~std::size_t{0}));
     cycle.emit(QueueDelete{command.tenant, body.queue});
     cycle.hints.forget(command.tenant, body.queue);
     return out;
@@ -63,7 +68,7 @@ QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const
   for (std::size_t i = 0; i < letters_now; ++i) cycle.emit(DlqDelete{command.tenant, body.queue, letters[i]});
   pids.resize(std::min(pids.size(), kStep - letters_now));
   if (pids.empty()) return out;
-  forget(cycle, pids);
+  prepare_removal(cycle, pids);
   cycle.emit(GarbageAdd{row->uuid, cycle.now, std::move(pids)});
   return out;
 }

@@ -92,7 +92,8 @@ void create_queue(Cycle& cycle, const Command& command, const Place& place) {
 Pid create_partition(Cycle& cycle, const Command& command, const Place& place) {
   const Pid pid{cycle.log.next_pid++};
   cycle.emit(PartitionCreate{pid, derived_uuid(command.request_id, "partition", place.ordinal),
-                             command.tenant, place.queue, place.partition, cycle.now});
+                             command.tenant, place.queue, place.partition,
+                             std::max(cycle.now, cycle.partition_created_min)});
   return pid;
 }
 
@@ -103,7 +104,7 @@ void create_missing(Cycle& cycle, Target& target) {
   if (!target.queue) create_queue(cycle, target.command, place);
   if (target.partition) return;
   target.pid = create_partition(cycle, target.command, place);
-  target.partition.emplace();
+  target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
 }
 
 void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcome& out) {
@@ -113,7 +114,8 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
   append.bucket = bucket_of(target.command.tenant, target.batch);
   append.base_offset = static_cast<std::uint64_t>(target.partition->last_offset + 1);
   append.count = static_cast<std::uint32_t>(kept);
-  append.created_at = std::max(cycle.now, target.partition->last_created_at + 1);
+  append.created_at =
+      std::max({cycle.now, target.partition->created_at, target.partition->last_created_at + 1});
   append.hashes = hashes_of(target.batch, out, kept);
   append.payload = payload_of(target.batch, out, kept);
   append.payload_bytes = append.payload->raw_bytes;

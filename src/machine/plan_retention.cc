@@ -1,6 +1,7 @@
 // Retention: which of the proposed moves still hold (storage.md 17). The facts of a move are of appends,
 // which never change; settings, cursors and watermarks may have changed since it was proposed (RT-11).
 #include <algorithm>
+#include <map>
 #include <unordered_map>
 #include <unordered_set>
 
@@ -12,7 +13,7 @@ namespace {
 
 // What the partitions of one queue are judged by.
 struct QueueFacts {
-  Cutoffs cutoffs;
+  store::QueueRow row;
   std::vector<RegisteredGroup> groups;
 };
 
@@ -46,7 +47,18 @@ class Judge {
     ++out.moved;
   }
 
+  void write_tombstones() {
+    for (const auto& [queue, partitions] : removed_) plan_tombstones(cycle_, partitions);
+  }
+
  private:
+  Cutoffs cutoffs_for(const RetentionMove& move, const QueueFacts& queue) const {
+    std::optional<std::int64_t> sink_end;
+    if (move.sink_progress && move.sink_progress->sink == queue.row.retention_sink_hold)
+      sink_end = move.sink_progress->end_us;
+    return cutoffs_of(queue.row, cycle_.now, sink_end, command_.txn_window_min_us);
+  }
+
   void remove(Pid pid, const store::PartitionRow& partition, RetentionOutcome& out) {
     if (command_.cleanup_us <= 0 ||
         !must(partition_dead(cycle_.view, pid, partition, cycle_.now, command_.cleanup_us))) {
@@ -55,6 +67,7 @@ class Judge {
     }
     cycle_.emit(PartitionDelete{pid, queue_id(partition.tenant, partition.queue)});
     cycle_.dedup.forget(pid);
+    removed_[store::queue_key(partition.tenant, partition.queue)].push_back(partition);
     moved_.insert(pid.value);
     ++out.removed;
   }
@@ -66,11 +79,10 @@ class Judge {
     if (found != queues_.end()) return &found->second;
     const auto row = must(queue_row(cycle_.view, partition.tenant, partition.queue));
     if (!row) return nullptr;
-    const auto end = sink_end_us(cycle_.view, partition.tenant, partition.queue, *row, cycle_.now);
     return &queues_
-                .emplace(key,
-                         QueueFacts{cutoffs_of(*row, cycle_.now, end, command_.txn_window_min_us),
-                                    must(registered_groups(cycle_.view, partition.tenant, partition.queue))})
+                .emplace(
+                    key,
+                    QueueFacts{*row, must(registered_groups(cycle_.view, partition.tenant, partition.queue))})
                 .first->second;
   }
 
@@ -89,10 +101,11 @@ class Judge {
     if (move.log_stamp == 0 || move.log_start <= partition.log_start) return false;
     if (move.log_start_from != partition.log_start) return false;
     if (!ends_append(move.pid, partition, move.log_start, move.log_stamp)) return false;
+    const Cutoffs cutoffs = cutoffs_for(move, queue);
     Completion completion;
-    if (move.log_stamp < queue.cutoffs.completed)
+    if (move.log_stamp < cutoffs.completed)
       completion = must(completion_of(cycle_.view, move.pid, queue.groups));
-    return message_due(queue.cutoffs, completion, move.log_start - 1, move.log_stamp);
+    return message_due(cutoffs, completion, move.log_start - 1, move.log_stamp);
   }
 
   // The stamp of the first message that stays; nothing when the move does not tell and no row does.
@@ -103,6 +116,7 @@ class Judge {
 
   std::optional<Watermark> watermark(const RetentionMove& move, const store::PartitionRow& partition,
                                      const QueueFacts& queue) const {
+    const Cutoffs cutoffs = cutoffs_for(move, queue);
     Watermark out;
     out.pid = move.pid;
     out.queue_id = queue_id(partition.tenant, partition.queue);
@@ -118,11 +132,11 @@ class Judge {
       }
     }
     out.txns_start = partition.txns_start;
-    if (move.txns_stamp != 0 && move.txns_stamp < queue.cutoffs.txns &&
+    if (move.txns_stamp != 0 && move.txns_stamp < cutoffs.txns &&
         ends_append(move.pid, partition, move.txns_start, move.txns_stamp))
       out.txns_start = std::max(out.txns_start, std::min(move.txns_start, out.log_start));
     out.rows_start = partition.rows_start;
-    if (command_.rows_window && move.rows_stamp != 0 && move.rows_stamp < queue.cutoffs.rows &&
+    if (command_.rows_window && move.rows_stamp != 0 && move.rows_stamp < cutoffs.rows &&
         ends_append(move.pid, partition, move.rows_start, move.rows_stamp))
       out.rows_start = std::max(out.rows_start, move.rows_start);
     out.rows_start = std::max(out.rows_start, out.txns_start);
@@ -135,7 +149,8 @@ class Judge {
   Cycle& cycle_;
   const RetentionCommand& command_;
   std::unordered_map<Bytes, QueueFacts> queues_;
-  std::unordered_set<std::uint64_t> moved_;  // one move for each partition and entry
+  std::map<Bytes, std::vector<store::PartitionRow>> removed_;  // by queue
+  std::unordered_set<std::uint64_t> moved_;                    // one move for each partition and entry
 };
 
 }  // namespace
@@ -146,6 +161,7 @@ RetentionOutcome plan_retention(Cycle& cycle, const RetentionCommand& command) {
   RetentionOutcome out;
   Judge judge(cycle, command);
   for (const RetentionMove& move : command.moves) judge.judge(move, out);
+  judge.write_tombstones();
   return out;
 }
 

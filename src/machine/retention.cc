@@ -1,14 +1,10 @@
 #include "machine/retention.h"
 
-#include <simdjson.h>
-
 #include <algorithm>
 
 #include "base/planted_bugs.h"
-#include "base/text.h"
 #include "machine/detail/lookup.h"
 #include "machine/detail/streams_rows.h"
-#include "machine/sink_keys.h"
 
 namespace queen::machine {
 
@@ -20,7 +16,6 @@ namespace {
 constexpr std::int64_t kHoldBackUs = 60 * kSecondUs;
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsDefault = 604'800;
-constexpr std::string_view kSinkNamespace = "queen-s3";
 
 std::int64_t ago(std::int64_t now_us, std::int64_t seconds) {
   return now_us - seconds * kSecondUs;
@@ -34,18 +29,6 @@ std::int64_t hold_floor(const store::QueueRow& queue, std::int64_t now_us,
                                    : queue.retention_sink_hold_max_seconds;
   const std::int64_t cap = ago(now_us, std::max(seconds, kHoldSecondsMin));
   return sink_end ? std::max(*sink_end - kHoldBackUs, cap) : cap;
-}
-
-// tEnd of a commit pointer: an ISO time, cut to the millisecond.
-std::optional<std::int64_t> pointer_end(std::string_view json) {
-  simdjson::dom::parser parser;
-  simdjson::dom::element document;
-  std::string_view text;
-  if (parser.parse(json.data(), json.size()).get(document) != simdjson::SUCCESS) return std::nullopt;
-  if (document["tEnd"].get(text) != simdjson::SUCCESS) return std::nullopt;
-  const auto us = parse_iso_micros(text);
-  if (!us) return std::nullopt;
-  return *us / 1000 * 1000;
 }
 
 bool cursor_idle(const store::CursorRow& cursor, std::int64_t before_us) {
@@ -86,17 +69,6 @@ Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optio
       std::max({queue.delayed_processing, queue.window_buffer, queue.window_buffer_max_seconds, 0});
   out.rows = std::min(out.txns, ago(now_us, hold));
   return out;
-}
-
-std::optional<std::int64_t> sink_end_us(const View& view, std::string_view tenant, std::string_view queue,
-                                        const store::QueueRow& row, std::int64_t now_us) {
-  if (row.retention_sink_hold.empty()) return std::nullopt;
-  const std::string name = sink_document_key(row.retention_sink_hold, queue, "committed");
-  const auto bytes = view.get(Keyspace::kv, store::kv_key(tenant, kSinkNamespace, name));
-  if (!bytes) return std::nullopt;
-  const auto pointer = store::KvRow::decode(*bytes);
-  if (!pointer || !pointer->live_at(now_us)) return std::nullopt;
-  return pointer_end(pointer->value);
 }
 
 Result<std::vector<RegisteredGroup>> registered_groups(const View& view, std::string_view tenant,

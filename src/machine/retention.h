@@ -36,13 +36,6 @@ struct Cutoffs {
 Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optional<std::int64_t> sink_end_us,
                    std::int64_t txn_window_min_us);
 
-// tEnd of the commit pointer that the queue's hold names, to the millisecond; nothing when the queue holds
-// for no sink, and when the row is absent, expired or not to be understood (s3-sink.md 13). Reads the
-// tenant's KV.
-std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_view tenant,
-                                        std::string_view queue, const store::QueueRow& row,
-                                        std::int64_t now_us);
-
 // How far the groups of a partition have come.
 struct Completion {
   // Lowest committed offset of all cursors, and the lowest stamp wanted by a registered group that has no

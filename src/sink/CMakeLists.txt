@@ -10,6 +10,7 @@ queen_add_module(sink
   hosted_unit.cc
   layout.cc
   lease.cc
+  loss_check.cc
   manifest.cc
   memory_budget.cc
   metrics.cc
@@ -32,8 +33,10 @@ queen_add_module(sink
   stored_window.cc
   tenant_document.cc
   tenant_sinks.cc
+  tombstones.cc
   window_engine.cc
   detail/engine_state.cc
+  detail/partition_losses.cc
   detail/partition_table.cc
   detail/setting_reader.cc
   detail/unit_reader.cc

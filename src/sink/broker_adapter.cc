@@ -5,6 +5,10 @@
 #include <span>
 #include <utility>
 
+#include "broker/kv_reads.h"
+#include "machine/sink_keys.h"
+#include "sink/tombstones.h"
+
 namespace queen::sink {
 namespace {
 
@@ -82,8 +86,11 @@ class Caller {
                                  .id = partition.id,
                                  .last_offset = partition.last_offset,
                                  .log_start = partition.log_start,
-                                 .last_write_at = partition.last_write_at});
+                                 .last_write_at = partition.last_write_at,
+                                 .created_at = partition.created_at});
     if (request.with_queue_created_at && page.error.empty()) page.queue_created_at = created_at(queue);
+    const bool ends_pass = !page.next && page.error != kErrorBadCursor;
+    if (ends_pass && !request.tombstones_of_sink.empty()) read_tombstones(queue, request, page);
     return page;
   }
 
@@ -106,6 +113,17 @@ class Caller {
   const std::string& tenant() const { return tenant_; }
 
  private:
+  void read_tombstones(const std::string& queue, const ChangedRequest& request, ChangedPage& page) {
+    const broker::KvListQuery query{.ns = std::string(kKvNamespace),
+                                    .prefix = machine::tombstone_prefix(request.tombstones_of_sink, queue),
+                                    .after = request.tombstones_after,
+                                    .limit = std::min(request.limit, kTombstonesPerCall)};
+    const auto listed = broker::KvReads(broker_.queries().state()).list(tenant_, query, 0);
+    for (const auto& found : listed.rows)
+      page.tombstones.push_back(parse_tombstone(found.key, found.row.value));
+    page.more_tombstones = listed.truncated;
+  }
+
   std::optional<std::int64_t> created_at(const std::string& name) {
     for (const auto& queue : broker_.admin().queues(tenant_, broker::QueueDetail::names).queues) {
       if (queue.name == name) return queue.row.created_at;

@@ -70,6 +70,8 @@ struct ChangedRequest {
   std::string after;                     // cursor of the page before; empty = the first page
   std::uint32_t limit = 1000;            // 1..1000
   bool with_queue_created_at = false;    // costs a scan of the tenant's queues
+  std::string tombstones_of_sink = {};   // empty = read no tombstones
+  std::string tombstones_after = {};     // key of the last one read
 };
 struct ChangedRow {
   std::string name;
@@ -77,6 +79,12 @@ struct ChangedRow {
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
   std::int64_t last_write_at = 0;  // µs
+  std::int64_t created_at = 0;     // µs; 0 = unknown
+};
+// Partitions of one queue as they were when they were removed.
+struct Tombstone {
+  std::string key, queue;
+  std::vector<ChangedRow> partitions;  // none if the row is damaged
 };
 struct ChangedPage {
   std::string error;           // empty, kErrorUnknown or kErrorBadCursor
@@ -84,6 +92,9 @@ struct ChangedPage {
   std::vector<ChangedRow> partitions;
   std::optional<std::string> next;                    // nothing on the last page
   std::optional<std::int64_t> queue_created_at = {};  // µs; if requested and the queue exists
+  // Read after the rows, with the last page or kErrorUnknown, so that a pass misses no partition.
+  std::vector<Tombstone> tombstones = {};
+  bool more_tombstones = false;
 };
 
 // Thread-safe. Every call returns at once and gives exactly one outcome to `done`, on an unspecified thread.

@@ -166,7 +166,7 @@ machine::KvOp kv_put(std::string key, std::string value, std::optional<std::int6
   return op;
 }
 
-machine::KvOp kv_delete(std::string key, std::uint64_t expect) {
+machine::KvOp kv_delete(std::string key, std::optional<std::uint64_t> expect) {
   machine::KvOp op;
   op.kind = machine::KvKind::del;
   op.ns = kKvNamespace;

@@ -53,7 +53,7 @@ std::string sentence(std::string_view what, const s3::S3Error& error);
 // KV operations in the sink's namespace.
 machine::KvOp kv_get(std::string key);
 machine::KvOp kv_put(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds);
-machine::KvOp kv_delete(std::string key, std::uint64_t expect);
+machine::KvOp kv_delete(std::string key, std::optional<std::uint64_t> expect);
 // With `expect` and `required`: the whole batch rolls back when the row is at another version.
 machine::KvOp kv_put_required(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds,
                               std::uint64_t expect);

@@ -49,6 +49,8 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
 void CommitSequence::restored(const Restored& restored) {
   committed_version_ = restored.committed_version;
   intent_version_ = restored.intent_version;
+  restored_at_us_ = context_.now_us();
+  if (restored.point.committed) last_manifest_ = restored.point.committed->manifest;
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
 }
 
@@ -111,6 +113,13 @@ Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
   co_return std::nullopt;
 }
 
+Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
+  auto version = co_await fenced_put("kv baseline", baseline_key(context_.world.unit.sink, context_.queue),
+                                     encode_baseline(baseline), 0);
+  if (!version) co_return std::move(version.error());
+  co_return std::nullopt;
+}
+
 Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   context_.set_state(QueueState::intent);
   const WindowFormat format = running_format();
@@ -136,6 +145,12 @@ Task<std::optional<RunStop>> CommitSequence::put_until_done(std::string key,
   Backoff backoff;
   while (true) {
     if (lease_.lost()) co_return lost_lease();
+    // The next owner waits only for requests that began while the lease was valid.
+    if (lease_.overdue()) {
+      const auto refreshed = co_await lease_.refresh();
+      if (!refreshed) co_await context_.interrupt.pause(kStoreWaitUs, kStoreWaitUs);
+      continue;
+    }
     s3::PutOptions options;
     options.content_type = content_type;
     if (context_.world.node.crash_at == CrashPoint::mid_upload)
@@ -200,6 +215,7 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectFrame frame) {
+  if (last_manifest_ != manifest_key(frame.path, manifest.bounds.k - 1)) manifest.previous = last_manifest_;
   manifest.committed_at_us = context_.world.executor.clock().wall_us();
   const std::string key = manifest_key(frame.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
@@ -243,6 +259,32 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bo
   co_return std::nullopt;
 }
 
+bool CommitSequence::repeats_objects(const UploadAction& action) const {
+  const Intent& intent = *action.redo;
+  return intent.details && action.plan->records >= intent.details->records &&
+         intent.writer == lake::writer_string(format_of(intent)->kind, context_.world.version);
+}
+
+// A PUT of an earlier attempt may still reach the bucket. That is harmless only if this attempt writes the
+// same objects and neither names a loss. Otherwise the bucket is not examined until such requests have ended.
+Task<std::optional<RunStop>> CommitSequence::outwait_earlier_attempts(const UploadAction& action) {
+  if (repeats_objects(action) && action.plan->lost.empty()) {
+    const OffsetRanges& first = action.redo->details->offsets;
+    const OffsetRanges now = offsets_of(*action.plan);
+    if (std::ranges::mismatch(first, now).in1 == first.end()) co_return std::nullopt;
+  }
+  const std::int64_t until = restored_at_us_ + context_.world.node.redo_wait_us;
+  if (context_.now_us() < until)
+    context_.log.info("redo_waits",
+                      {{"k", action.redo->bounds.k}, {"ms", (until - context_.now_us()) / 1000}});
+  while (context_.now_us() < until) {
+    if (lease_.lost()) co_return lost_lease();
+    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    co_await context_.interrupt.pause(std::min(kSecondUs, until - context_.now_us()));
+  }
+  co_return std::nullopt;
+}
+
 // A redo overwrites the first attempt's objects only if it produces the same keys and bytes.
 Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& action, Upload& upload) {
   const Intent& intent = *action.redo;
@@ -252,8 +294,7 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   if (intent.details) {
     frame.align = *parse_align(intent.details->align);
     redo_records_ = intent.details->records;
-    const bool same_writer = intent.writer == lake::writer_string(frame.format.kind, frame.product_version);
-    if (same_writer && action.plan->records >= redo_records_) co_return std::nullopt;
+    if (repeats_objects(action)) co_return std::nullopt;
   }
   auto stop = co_await keep_stored_objects(intent.bounds, frame.align, upload);
   // An intent of an earlier version does not say whether its keys have `hour=`.
@@ -274,12 +315,16 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
   // the memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
   co_await spread_boundary(action);
+  if (action.redo) {
+    auto stop = refuse_redo(*action.redo);
+    if (!stop) stop = co_await outwait_earlier_attempts(action);
+    if (stop) co_return stop;
+  }
   const AsyncPermits::Permit of_sink = co_await context_.world.windows.take();
   AsyncPermits& slots = context_.world.window_slots();
   upload.reserved_slot = &slots == &context_.world.reserved_window;
   const AsyncPermits::Permit of_node = co_await slots.take();
   if (action.redo) {
-    if (auto refusal = refuse_redo(*action.redo)) co_return refusal;
     const Intent intent = *action.redo;
     auto found = co_await find_finished(context_, lease_, intent);
     if (!found) co_return std::move(found.error());
@@ -316,6 +361,7 @@ void CommitSequence::committed(const EngineStatus& status) {
   INVARIANT(finished_.has_value(), "window {} was committed without an upload", status.k);
   const Finished done = std::move(*finished_);
   finished_.reset();
+  last_manifest_ = done.manifest;
   // An intent with many partitions does not list all offsets, so a redo may miss more records than it can
   // name.
   const std::uint64_t expected = std::max(std::exchange(redo_records_, 0), done.records);

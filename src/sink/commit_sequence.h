@@ -27,6 +27,7 @@ class CommitSequence {
   void adopt(const Manifest& manifest);
 
   Task<std::optional<RunStop>> write_start(std::int64_t t_start);
+  Task<std::optional<RunStop>> write_baseline(Baseline baseline);
   Task<std::optional<RunStop>> write_intent(IntentAction action);
   // Builds and uploads the window, or adopts a finished upload that turned up meanwhile: `adopted` says
   // which.
@@ -35,6 +36,9 @@ class CommitSequence {
   // After the engine knows of the commit: counters and log lines.
   void committed(const EngineStatus& status);
   Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
+
+  // Key of the manifest of the last committed window.
+  const std::string& last_manifest() const { return last_manifest_; }
 
   // Ends the process here when the settings ask for it; true when a test's hook came back.
   bool crash_here(CrashPoint point);
@@ -57,6 +61,8 @@ class CommitSequence {
     std::map<std::string, StoredObject> kept;
     bool reserved_slot = false;
   };
+  bool repeats_objects(const UploadAction& action) const;
+  Task<std::optional<RunStop>> outwait_earlier_attempts(const UploadAction& action);
   Task<std::optional<RunStop>> prepare_redo(const UploadAction& action, Upload& upload);
   Task<std::optional<RunStop>> keep_stored_objects(WindowBounds bounds, Align align, Upload& upload);
   Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
@@ -77,7 +83,9 @@ class CommitSequence {
   std::uint64_t committed_version_ = 0;
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
-  std::uint64_t redo_records_ = 0;  // in the first attempt of the window being redone
+  std::string last_manifest_;
+  std::int64_t restored_at_us_ = 0;  // monotonic
+  std::uint64_t redo_records_ = 0;   // in the first attempt of the window being redone
   std::optional<std::uint64_t> checkpoint_k_;
 };
 

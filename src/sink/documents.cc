@@ -147,4 +147,29 @@ Result<std::int64_t> parse_start(std::string_view json) {
   return t_start;
 }
 
+std::string encode_baseline(const Baseline& baseline) {
+  constexpr std::size_t kBaselineBytesMax = 60 << 10;
+  std::string out = "{";
+  for (const auto& [partition, offset] : baseline) {
+    const std::string item =
+        fmt::format("{}{}: {}", out.size() == 1 ? "" : ", ", json_string(partition), offset);
+    if (out.size() + item.size() >= kBaselineBytesMax) break;
+    out += item;
+  }
+  return out + "}";
+}
+
+Result<Baseline> parse_baseline(std::string_view json) {
+  simdjson::dom::parser parser;
+  simdjson::dom::object fields;
+  if (parser.parse(json.data(), json.size()).get(fields) != simdjson::SUCCESS)
+    return Error{Errc::corrupt, "the baseline is not a JSON object"};
+  Baseline out;
+  for (const auto [partition, offset] : fields) {
+    if (offset.get(out[std::string(partition)]) != simdjson::SUCCESS)
+      return Error{Errc::corrupt, "the baseline has an invalid offset"};
+  }
+  return out;
+}
+
 }  // namespace queen::sink

@@ -167,6 +167,9 @@ std::string committed_key(std::string_view sink, std::string_view queue) {
 std::string start_key(std::string_view sink, std::string_view queue) {
   return machine::sink_document_key(sink, queue, "start");
 }
+std::string baseline_key(std::string_view sink, std::string_view queue) {
+  return machine::sink_document_key(sink, queue, "baseline");
+}
 std::string first_start_key(std::string_view sink) {
   return fmt::format("s3:{}:first-start", sink);
 }

@@ -75,6 +75,7 @@ std::string lease_key(std::string_view sink, std::string_view queue);
 std::string intent_key(std::string_view sink, std::string_view queue);
 std::string committed_key(std::string_view sink, std::string_view queue);
 std::string start_key(std::string_view sink, std::string_view queue);
+std::string baseline_key(std::string_view sink, std::string_view queue);
 std::string first_start_key(std::string_view sink);
 std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`
 std::string presence_key(std::string_view sink, std::string_view instance);

@@ -108,6 +108,7 @@ Task<CallOutcome<LookResult>> Lease::look() {
 
 Task<CallOutcome<ClaimResult>> Lease::claim() {
   const AsyncPermits::Permit permit = co_await writer_.take();
+  written_at_us_ = calls_.executor().clock().mono_us();
   since_ms_ = calls_.executor().clock().wall_us() / 1000;
   machine::KvOp op = kv_put(names_.key, row(), ttl_seconds_of(lease_ttl_us_));
   op.kind = machine::KvKind::put_if_absent;
@@ -162,6 +163,7 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::fenced(std::vector<m
   if (!held()) co_return tl::unexpected(lost_error("the lease is not held"));
   ops.insert(ops.begin(), refresh_op());
   const std::vector<machine::KvOp> sent = ops;
+  const std::int64_t sent_at_us = calls_.executor().clock().mono_us();
   auto written = co_await calls_.kv(std::move(ops));
   if (!written) co_return tl::unexpected(written.error());
   if (written->failed_index) {
@@ -176,6 +178,7 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::fenced(std::vector<m
     mark_lost();
     co_return tl::unexpected(lost_error("the lease row was not written"));
   }
+  written_at_us_ = sent_at_us;
   written->ops.erase(written->ops.begin());
   co_return std::move(written->ops);
 }

@@ -59,6 +59,9 @@ class Lease {
   Task<void> release();
 
   bool held() const { return version_ != 0 && !lost_; }
+  // The row was last written so long ago that it may have expired: the process was paused, or the broker does
+  // not answer.
+  bool overdue() const { return calls_.executor().clock().mono_us() - written_at_us_ > lease_ttl_us_; }
   // Sticky.
   bool lost() const { return lost_; }
   void mark_lost();
@@ -80,7 +83,8 @@ class Lease {
   Logger log_;
   AsyncPermits writer_;
   std::int64_t since_ms_ = 0;
-  std::uint64_t version_ = 0;  // last written; 0 = never held
+  std::int64_t written_at_us_ = 0;  // when the last successful write was sent, monotonic
+  std::uint64_t version_ = 0;       // last written; 0 = never held
   bool lost_ = false;
   std::uint64_t batches_rolled_back_ = 0;
   std::function<void()> on_lost_;

@@ -48,6 +48,7 @@ Result<ManifestObject> parse_object(simdjson::dom::element element) {
 Result<LostRange> parse_lost(simdjson::dom::element element) {
   detail::JsonFields fields("a lost range of the manifest", element);
   LostRange range{fields.text("partition"), fields.count("from"), fields.count("to")};
+  if (fields.has("createdAt")) range.ts_min = range.ts_max = fields.integer("createdAt");
   if (range.to < range.from) fields.fail("ends before it begins");
   if (auto status = fields.status(); !status) return std::move(status).error();
   return range;
@@ -80,9 +81,12 @@ std::string encode(const Manifest& manifest) {
   if (manifest.max_ts) out += fmt::format(R"(,"maxTs":{})", *manifest.max_ts);
   out += R"(,"lost":)";
   append_list(out, manifest.lost, [](std::string& to, const LostRange& range) {
-    to += fmt::format(R"({{"partition":{},"from":{},"to":{}}})", json_string(range.partition), range.from,
+    to += fmt::format(R"({{"partition":{},"from":{},"to":{})", json_string(range.partition), range.from,
                       range.to);
+    if (range.ts_min != 0) to += fmt::format(R"(,"createdAt":{})", range.ts_min);
+    to += '}';
   });
+  if (!manifest.previous.empty()) out += R"(,"previous":)" + json_string(manifest.previous);
   const std::int64_t whole_ms = manifest.committed_at_us / 1000 * 1000;
   out +=
       fmt::format(R"(,"writer":{},"committedAt":"{}"}})", json_string(manifest.writer), iso_micros(whole_ms));
@@ -109,6 +113,7 @@ Result<Manifest> parse_manifest(std::string_view json) {
   if (fields.has("minTs")) manifest.min_ts = fields.integer("minTs");
   if (fields.has("maxTs")) manifest.max_ts = fields.integer("maxTs");
   if (fields.has("lost")) read_list(fields, "lost", manifest.lost, parse_lost);
+  if (fields.has("previous")) manifest.previous = fields.text("previous");
   manifest.writer = fields.text("writer");
   const auto committed_at = parse_iso_micros_strict(fields.text("committedAt"));
   if (!committed_at) fields.fail("has a committedAt that is no UTC time");

@@ -34,6 +34,7 @@ struct Manifest {
   std::uint64_t partitions = 0;                // distinct ones with a record
   std::optional<std::int64_t> min_ts, max_ts;  // µs; nothing without a record
   std::vector<LostRange> lost;
+  std::string previous = {};  // key of the manifest before this one, if it is under another prefix
   std::string writer;
   std::int64_t committed_at_us = 0;  // wall clock of the writing node, cut to whole ms when written
   bool operator==(const Manifest&) const = default;

@@ -1,6 +1,5 @@
 #include "sink/offset_range.h"
 
-#include <algorithm>
 #include <map>
 
 namespace queen::sink {
@@ -11,11 +10,12 @@ std::uint64_t count_of(const OffsetRanges& ranges) {
   return sum;
 }
 
-void append_offset(OffsetRanges& ranges, std::string_view partition, std::uint64_t offset) {
+void append_offset(OffsetRanges& ranges, std::string_view partition, std::uint64_t offset, std::int64_t ts) {
   if (!ranges.empty() && ranges.back().to + 1 == offset && ranges.back().partition == partition) {
     ranges.back().to = offset;
+    ranges.back().ts_max = ts;
   } else {
-    ranges.push_back({std::string(partition), offset, offset});
+    ranges.push_back({std::string(partition), offset, offset, ts, ts});
   }
 }
 
@@ -24,30 +24,17 @@ void append_ranges(OffsetRanges& ranges, const OffsetRanges& more) {
 }
 
 OffsetRanges subtract(const OffsetRanges& ranges, const OffsetRanges& removed) {
-  std::map<std::string_view, std::multimap<std::uint64_t, std::uint64_t>> sorted;
-  for (const OffsetRange& range : removed) sorted[range.partition].emplace(range.from, range.to);
+  std::map<std::string_view, std::multimap<std::uint64_t, const OffsetRange*>> sorted;
+  for (const OffsetRange& range : removed) sorted[range.partition].emplace(range.from, &range);
   OffsetRanges out;
   for (const OffsetRange& range : ranges) {
     std::uint64_t next = range.from;
-    for (const auto& [from, to] : sorted[range.partition]) {
-      if (to < next || from > range.to) continue;
-      if (from > next) out.push_back({range.partition, next, from - 1});
-      next = to + 1;
+    for (const auto& [from, other] : sorted[range.partition]) {
+      if (other->to < next || from > range.to || !range.overlaps_in_time(*other)) continue;
+      if (from > next) out.push_back({range.partition, next, from - 1, range.ts_min, range.ts_max});
+      next = other->to + 1;
     }
-    if (next <= range.to) out.push_back({range.partition, next, range.to});
-  }
-  return out;
-}
-
-OffsetRanges offsets_after(const OffsetRanges& ranges, const OffsetRanges& known) {
-  std::map<std::string_view, std::uint64_t> highest;
-  for (const OffsetRange& range : known)
-    highest[range.partition] = std::max(highest[range.partition], range.to);
-  OffsetRanges out;
-  for (const OffsetRange& range : ranges) {
-    const auto found = highest.find(range.partition);
-    if (found == highest.end() || found->second >= range.to) continue;
-    out.push_back({range.partition, std::max(range.from, found->second + 1), range.to});
+    if (next <= range.to) out.push_back({range.partition, next, range.to, range.ts_min, range.ts_max});
   }
   return out;
 }

@@ -12,18 +12,33 @@ namespace queen::sink {
 struct OffsetRange {
   std::string partition;
   std::uint64_t from = 0, to = 0;
+  // A period in the life of the partition, in µs, which tells it from others of the same name. For records
+  // that were read: their stamps. For lost ones: from the partition's creation to its last write.
+  std::int64_t ts_min = 0, ts_max = INT64_MAX;
+  bool overlaps_in_time(const OffsetRange& other) const {
+    return ts_min <= other.ts_max && other.ts_min <= ts_max;
+  }
   std::uint64_t count() const { return to - from + 1; }
-  bool operator==(const OffsetRange&) const = default;
+  // Compares the offsets only.
+  bool operator==(const OffsetRange& other) const {
+    return partition == other.partition && from == other.from && to == other.to;
+  }
 };
 using OffsetRanges = std::vector<OffsetRange>;
 
+// Offsets that have left the log, and that an earlier run may have committed or skipped.
+struct RemovedRange {
+  OffsetRange range;
+  // Offsets below this one may have left the log before the queue was mirrored.
+  std::uint64_t mirrored_from = 0;
+  bool after_checkpoint = false;  // no window up to the restored checkpoint has any of them
+};
+
 std::uint64_t count_of(const OffsetRanges& ranges);
 // Extends the last range if `offset` follows it, otherwise starts a new one.
-void append_offset(OffsetRanges& ranges, std::string_view partition, std::uint64_t offset);
+void append_offset(OffsetRanges& ranges, std::string_view partition, std::uint64_t offset, std::int64_t ts);
 void append_ranges(OffsetRanges& ranges, const OffsetRanges& more);
 // The offsets of `ranges` that are not in `removed`, in the order of `ranges`. Neither needs to be sorted.
 OffsetRanges subtract(const OffsetRanges& ranges, const OffsetRanges& removed);
-// The offsets of `ranges` above all that `known` has of their partition; none for a partition that it lacks.
-OffsetRanges offsets_after(const OffsetRanges& ranges, const OffsetRanges& known);
 
 }  // namespace queen::sink

@@ -6,6 +6,8 @@
 #include <utility>
 #include <variant>
 
+#include "sink/tombstones.h"
+
 namespace queen::sink {
 namespace {
 
@@ -83,6 +85,8 @@ Task<RunStop> QueueRun::run() {
       stop = co_await record_start();
       if (stop) break;
       stop = co_await verify_lost();
+      if (!stop) stop = co_await record_baseline();
+      if (!stop) co_await delete_tombstones();
     }
     publish();
     if (!stop && engine_->draining() && !acted_) co_return RunStop{QueueState::drained, ""};
@@ -116,15 +120,14 @@ Task<std::optional<RunStop>> QueueRun::start() {
   auto restored = co_await restore(context_, lease_);
   if (!restored) co_return std::move(restored.error());
   sequence_.restored(*restored);
+  loss_check_.restored(*restored);
+  baseline_due_ = !restored->baseline && !restored->point.committed && !restored->point.intent;
   const std::uint64_t committed_k = restored->point.committed ? restored->point.committed->k : 0;
   const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
   const std::size_t positions = restored->point.checkpoint ? restored->point.checkpoint->positions.size() : 0;
   std::optional<Committed> last = restored->point.committed;
   engine_ = std::make_unique<WindowEngine>(engine_settings(context_.world, restored->start),
                                            std::move(restored->point));
-  const std::uint64_t recent = std::min(committed_k, context_.world.node.checkpoint_every);
-  next_unread_k_ = (checkpoint_k > 0 ? checkpoint_k : committed_k - recent) + 1;
-  last_inherited_k_ = committed_k + (engine_->redo() ? 1 : 0);
   context_.log.info("queue_restored", {{"committed_k", committed_k},
                                        {"redo", engine_->redo().has_value()},
                                        {"checkpoint_k", checkpoint_k},
@@ -149,6 +152,7 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
   if (const auto chosen = engine_->take_chosen_start()) {
     auto stop = co_await sequence_.write_start(*chosen);
     if (stop) co_return stop;
+    loss_check_.set_mirrored_since(*chosen);
   }
   if (engine_->records_skipped() <= context_.row.records_skipped) co_return std::nullopt;
   context_.row.records_skipped = engine_->records_skipped();
@@ -157,28 +161,35 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
   co_return std::nullopt;
 }
 
-// A checkpoint can be several windows old. What retention removed after its positions is lost only if none of
-// those windows holds it.
+Task<std::optional<RunStop>> QueueRun::record_baseline() {
+  if (!baseline_due_) co_return std::nullopt;
+  auto baseline = engine_->baseline(loss_check_.mirrored_since());
+  baseline_due_ = !baseline;
+  if (!baseline || baseline->empty()) co_return std::nullopt;
+  co_return co_await sequence_.write_baseline(std::move(*baseline));
+}
+
 Task<std::optional<RunStop>> QueueRun::verify_lost() {
-  const OffsetRanges gone = engine_->take_unverified_lost();
-  const OffsetRanges trimmed = engine_->take_trimmed_without_position();
-  if (gone.empty() && trimmed.empty()) co_return std::nullopt;
-  const std::uint64_t last_k = std::min(last_inherited_k_, engine_->status().k);
-  for (; next_unread_k_ <= last_k; ++next_unread_k_) {
-    if (context_.interrupt.any() && !engine_->deleted()) co_return RunStop{QueueState::drained, ""};
-    auto offsets = co_await read_window_offsets(context_, lease_, next_unread_k_);
-    if (offsets) {
-      append_ranges(committed_offsets_, *offsets);
-    } else if (offsets.error().state == QueueState::failed) {
-      // An expired or archived window must not stop the queue. Its records are reported as lost.
-      context_.log.warn("window_unreadable", {{"k", next_unread_k_}, {"error", offsets.error().why}});
-    } else {
-      co_return std::move(offsets.error());
-    }
-  }
-  engine_->add_lost(offsets_after(trimmed, committed_offsets_));
-  engine_->add_lost(subtract(gone, committed_offsets_));
+  std::vector<RemovedRange> removed = engine_->take_unverified_lost();
+  if (removed.empty()) co_return std::nullopt;
+  auto lost = co_await loss_check_.lost_of(std::move(removed));
+  if (!lost) co_return std::move(lost.error());
+  engine_->add_lost(std::move(*lost));
   co_return std::nullopt;
+}
+
+// Deletes those whose records are all committed or named as lost. After a failure, the next step or run does.
+Task<void> QueueRun::delete_tombstones() {
+  auto& keys = tombstones_.keys;
+  while (!keys.empty() && engine_->accounted_for(keys.begin()->first) && !context_.interrupt.any()) {
+    std::vector<machine::KvOp> ops;
+    auto at = keys.begin();
+    for (; at != keys.end() && engine_->accounted_for(at->first) && ops.size() < kTombstonesPerCall; ++at)
+      ops.push_back(kv_delete(at->second, std::nullopt));
+    const auto deleted = co_await lease_.fenced(std::move(ops));
+    if (!deleted) co_return;
+    keys.erase(keys.begin(), at);
+  }
 }
 
 // A window worth finishing is closed and committed; what is young and small is read again by the next owner.
@@ -270,8 +281,10 @@ Task<std::optional<RunStop>> QueueRun::perform_upload(UploadAction action) {
 Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
   auto stop = co_await sequence_.commit(action);
   if (stop) co_return stop;
+  const bool redone = engine_->redo().has_value();
   engine_->on_committed();
   sequence_.committed(engine_->status());
+  if (redone) loss_check_.inherit(action, sequence_.last_manifest());
   publish();
   if (sequence_.crash_here(CrashPoint::after_commit))
     co_return RunStop{QueueState::crashed, std::string(name_of(CrashPoint::after_commit))};
@@ -285,9 +298,32 @@ Task<std::optional<RunStop>> QueueRun::perform_checkpoint(Checkpoint checkpoint)
   co_return std::nullopt;
 }
 
+// One page of discovery; the last of a pass has all tombstones that the engine has not seen.
+Task<CallOutcome<ChangedPage>> QueueRun::read_page(ChangedRequest request) {
+  request.tombstones_of_sink = context_.world.unit.sink;
+  request.tombstones_after = tombstones_.after;
+  std::vector<Tombstone> read;
+  CallOutcome<ChangedPage> page;
+  do {
+    page = co_await context_.world.calls.changed(context_.queue, request);
+    if (!page || page->next || page->error == kErrorBadCursor) co_return page;
+    std::ranges::move(page->tombstones, std::back_inserter(read));
+    if (!read.empty()) request.tombstones_after = read.back().key;
+  } while (page->more_tombstones);
+  for (const Tombstone& tombstone : read) {
+    if (tombstone.partitions.empty()) context_.log.warn("tombstone_unreadable", {{"key", tombstone.key}});
+    std::int64_t newest = 0;
+    for (const ChangedRow& row : tombstone.partitions) newest = std::max(newest, row.last_write_at);
+    tombstones_.keys.emplace(newest, tombstone.key);
+  }
+  tombstones_.after = request.tombstones_after;
+  page->tombstones = std::move(read);
+  co_return page;
+}
+
 Task<void> QueueRun::discover(ChangedRequest request) {
   if (context_.interrupt.any() && !engine_->deleted()) co_return;
-  auto page = co_await context_.world.calls.changed(context_.queue, std::move(request));
+  auto page = co_await read_page(std::move(request));
   std::optional<std::int64_t> retry_after_us;
   if (page) {
     engine_->on_discovered(*page);
@@ -322,17 +358,23 @@ Task<std::optional<FetchedEntry>> QueueRun::probe(FetchRequest request) {
 
 Task<void> QueueRun::seek(SeekAction action) {
   Seek search(action.partition, action.bounds, action.t);
+  std::uint64_t log_start = action.bounds.log_start;
   while (!search.finished()) {
     auto entry = co_await probe(search.request());
     if (context_.interrupt.any() || lease_.lost())
       co_return;  // the run ends; a seek may stay unanswered then
-    if (entry) {
+    if (entry && (entry->high_watermark == 0 || (entry->id && action.id && *entry->id != *action.id))) {
+      search.give_up("the partition was deleted");
+    } else if (entry) {
+      log_start = std::max(log_start, entry->log_start);
       search.on_answer(*entry);
     } else {
       search.give_up("the probe failed");
     }
   }
-  engine_->on_sought(action.seek, search.result());
+  // If retention has reached the result meanwhile, it may have removed the record that was sought.
+  const bool overtaken = log_start > action.bounds.log_start && search.result() <= log_start;
+  engine_->on_sought(action.seek, overtaken ? std::nullopt : search.result());
 }
 
 Task<void> QueueRun::read(std::vector<FetchAction> calls) {

@@ -3,11 +3,13 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
 
 #include "sink/commit_sequence.h"
+#include "sink/loss_check.h"
 #include "sink/sink_world.h"
 #include "sink/window_engine.h"
 
@@ -39,6 +41,9 @@ class QueueRun {
   Task<void> fetch(FetchAction action);
   Task<std::optional<RunStop>> record_start();
   Task<std::optional<RunStop>> verify_lost();
+  Task<std::optional<RunStop>> record_baseline();
+  Task<CallOutcome<ChangedPage>> read_page(ChangedRequest request);
+  Task<void> delete_tombstones();
   Task<void> finish_drain();
   void begin_drain();
   void publish();
@@ -49,12 +54,16 @@ class QueueRun {
   Lease& lease_;
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
-  std::optional<std::int64_t> safe_time_;                   // the highest that the broker told
-  std::int64_t safe_time_seen_us_ = 0;                      // when it last told one, monotonic
-  std::uint64_t next_unread_k_ = 0, last_inherited_k_ = 0;  // windows of earlier runs since the checkpoint
-  OffsetRanges committed_offsets_;                          // of the windows that verify_lost() has read
-  bool acted_ = false;                                      // the last step had something to do
-  std::optional<std::int64_t> fetch_wait_us_;               // a fetch of this step failed: wait this long
+  std::optional<std::int64_t> safe_time_;  // the highest that the broker told
+  std::int64_t safe_time_seen_us_ = 0;     // when it last told one, monotonic
+  LossCheck loss_check_{context_, lease_};
+  struct {
+    std::string after;                              // key of the last one given to the engine
+    std::multimap<std::int64_t, std::string> keys;  // of those not yet deleted, by their newest stamp
+  } tombstones_;
+  bool baseline_due_ = false;
+  bool acted_ = false;                         // the last step had something to do
+  std::optional<std::int64_t> fetch_wait_us_;  // a fetch of this step failed: wait this long
 };
 
 }  // namespace queen::sink

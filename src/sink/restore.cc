@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "sink/stored_window.h"
+#include "sink/tombstones.h"
 
 namespace queen::sink {
 namespace {
@@ -27,7 +29,11 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
   op.ns = kKvNamespace;
   op.keys = {intent_key(context.world.unit.sink, context.queue),
              committed_key(context.world.unit.sink, context.queue),
-             start_key(context.world.unit.sink, context.queue), first_start_key(context.world.unit.sink)};
+             start_key(context.world.unit.sink, context.queue),
+             first_start_key(context.world.unit.sink),
+             baseline_key(context.world.unit.sink, context.queue),
+             mirror_key(context.world.unit.sink, context.queue),
+             mirror_all_key(context.world.unit.sink)};
   Backoff backoff;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
@@ -78,6 +84,21 @@ std::optional<RunStop> take_start(const Rows& rows, const std::string& key,
   return std::nullopt;
 }
 
+void take_coverage(QueueContext& context, const Rows& rows, Restored& out) {
+  const std::string& sink = context.world.unit.sink;
+  Result<std::int64_t> start = Error{Errc::not_found, ""};
+  for (const machine::KvFound& row : rows) {
+    if (row.key == mirror_key(sink, context.queue) || row.key == mirror_all_key(sink))
+      out.mirrored_since = std::min(out.mirrored_since, row.updated_at + 1);
+    if (row.key == start_key(sink, context.queue)) start = parse_start(row.value);
+    if (row.key != baseline_key(sink, context.queue)) continue;
+    const auto baseline = parse_baseline(row.value);
+    if (!baseline) context.log.warn("baseline_unreadable", {{"error", baseline.error().what}});
+    out.baseline = baseline.value_or(Baseline());
+  }
+  if (start) out.mirrored_since = *start;
+}
+
 // The intent of the window after the committed one; null if there is none.
 const Intent* pending_intent(const RestorePoint& point) {
   const std::uint64_t committed_k = point.committed ? point.committed->k : 0;
@@ -88,8 +109,7 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
                                            Restored& out) {
   const UnitSettings& unit = context.world.unit;
   if (unit.start == StartFrom::earliest) out.start = StartFrom::earliest;
-  if (unit.start == StartFrom::earliest || out.point.committed || pending_intent(out.point))
-    co_return std::nullopt;
+  if (unit.start == StartFrom::earliest || out.point.committed) co_return std::nullopt;
   if (auto stop = take_start(rows, start_key(unit.sink, context.queue), out.point.start)) co_return stop;
   if (unit.start == StartFrom::latest || out.point.start) co_return std::nullopt;
   std::optional<std::int64_t> first_start;
@@ -133,31 +153,72 @@ Task<std::optional<RunStop>> resolve_paths(QueueContext& context, Lease& lease, 
   co_return std::nullopt;
 }
 
-RunStop bucket_ahead(const LakePath& path, std::uint64_t k) {
+RunStop bucket_ahead(const LakePath& path, const std::string& key) {
   return {QueueState::failed,
           fmt::format("the bucket is ahead of the data directory: the bucket holds windows of this queue "
                       "under the prefix {} that the data directory has no record of ({}). Nothing is "
                       "written. Set another QUEEN_S3_PREFIX, or restore the data directory that wrote them",
-                      path.prefix, manifest_key(path, k))};
+                      path.prefix, key)};
 }
 
-// A manifest that neither the pointer nor the intent explains was written from a later state of the data
-// directory, or from another one. Continuing would overwrite it and reuse its offsets.
-Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease& lease, std::uint64_t k) {
+// The window number in the key of a data object; 0 for any other key.
+std::uint64_t window_number(std::string_view key) {
+  key.remove_prefix(key.rfind('/') + 1);
+  std::uint64_t k = 0;
+  if (key.starts_with("w-")) std::from_chars(key.data() + 2, key.data() + key.size(), k);
+  return k;
+}
+
+// The key of a data object of window `k` or later, under any alignment; empty if there is none. Such a window
+// starts at or after `t_end`, and keys sort by day, hour and window, so one request usually suffices.
+Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
+                                                           std::uint64_t k, std::int64_t t_end) {
+  const auto first_beside = [k](const std::string& key) {
+    return fmt::format("{}/w-{:010}", key.substr(0, key.rfind('/')), k);
+  };
+  const std::string prefix = queue_prefixes(context.path).front();
+  std::string after = first_beside(window_prefix(context.path, Align::hour, {k, t_end, t_end}));
   Backoff backoff;
-  const std::string key = manifest_key(context.path, k);
   while (true) {
-    if (auto stop = interrupted(context, lease)) co_return stop;
-    auto found = co_await context.world.store.head(key);
-    if (found.ok() && !*found.value) co_return std::nullopt;
-    if (found.ok()) break;
-    auto stop = co_await wait_to_retry(context, lease, backoff, "head " + key, *found.error);
+    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
+    const auto page = co_await context.world.store.list(prefix, after, kListPage);
+    if (!page.ok()) {
+      auto stop = co_await wait_to_retry(context, lease, backoff, "list " + prefix, *page.error);
+      if (stop) co_return tl::unexpected(std::move(*stop));
+      continue;
+    }
+    const std::vector<std::string>& keys = page.value->keys;
+    for (const std::string& key : keys)
+      if (window_number(key) >= k) co_return key;
+    if (!page.value->truncated || keys.empty() || keys.back() <= after) co_return std::string();
+    after = window_number(keys.back()) == 0 ? keys.back() : std::max(keys.back(), first_beside(keys.back()));
+  }
+}
+
+// A manifest or data object that neither the pointer nor the intent explains was written from a later state
+// of the data directory, or from another one. Continuing would overwrite or duplicate its records.
+Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease& lease, std::uint64_t k,
+                                                    std::int64_t t_end) {
+  Backoff backoff;
+  std::string key = manifest_key(context.path, k);
+  if (auto stop = interrupted(context, lease)) co_return stop;
+  auto manifest = co_await context.world.store.head(key);
+  while (!manifest.ok()) {
+    auto stop = co_await wait_to_retry(context, lease, backoff, "head " + key, *manifest.error);
+    if (!stop) stop = interrupted(context, lease);
     if (stop) co_return stop;
+    manifest = co_await context.world.store.head(key);
+  }
+  if (!*manifest.value) {
+    auto object = co_await find_later_object(context, lease, k, t_end);
+    if (!object) co_return std::move(object.error());
+    if (object->empty()) co_return std::nullopt;
+    key = std::move(*object);
   }
   // Another node may have taken the lease and written the window since the pointer was read.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, sentence("lease refresh", refreshed.error())};
-  co_return bucket_ahead(context.path, k);
+  co_return bucket_ahead(context.path, key);
 }
 
 void warn_checkpoint(QueueContext& context, const std::string& why) {
@@ -235,6 +296,7 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   auto rows = co_await read_pointers(context, lease);
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
   if (auto damaged = take_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*damaged));
+  take_coverage(context, *rows, out);
   auto stop = co_await resolve_start(context, lease, *rows, out);
   if (!stop) stop = co_await resolve_paths(context, lease, out.point);
   if (stop) co_return tl::unexpected(std::move(*stop));
@@ -247,7 +309,8 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(spread_us(context.world.random, kRestoreSpreadUs));
   if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, committed_k);
-  if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k);
+  const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
+  if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
   if (stop) co_return tl::unexpected(std::move(*stop));
   context.absent_manifest_k = unexplained_k;
   co_return out;
@@ -266,7 +329,7 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
       if (!manifest)
         context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
       if (manifest && manifest->bounds != intent.bounds)
-        co_return tl::unexpected(bucket_ahead(context.redo_path, intent.bounds.k));
+        co_return tl::unexpected(bucket_ahead(context.redo_path, key));
       if (!manifest || !matches(*manifest, intent, context.world.unit.sink, context.path))
         co_return std::optional<Manifest>();
       co_return std::optional<Manifest>(std::move(*manifest));

@@ -17,6 +17,9 @@ struct Restored {
   StartFrom start = StartFrom::latest;  // never `new_queues`
   std::uint64_t committed_version = 0;  // of the pointer's row, 0 = absent
   std::uint64_t intent_version = 0;     // of the intent's row, also when it does not parse
+  // A partition created from this time on belongs in the lake from offset 0. Log time, µs.
+  std::int64_t mirrored_since = INT64_MAX;
+  std::optional<Baseline> baseline;
 };
 
 // Waits through retriable failures. A stop or a lost lease while waiting ends it as drained or fenced.

@@ -84,6 +84,7 @@ NodeSettings read_node(SettingReader& reader, const Environment& environment,
   node.fetch_concurrency = static_cast<int>(reader.number("QUEEN_S3_FETCH_CONCURRENCY", 4));
   node.discovery_interval_us = reader.number("QUEEN_S3_DISCOVERY_INTERVAL_MS", 2'000) * 1000;
   node.safe_guard_us = reader.number("QUEEN_S3_SAFE_GUARD_MS", 5'000) * 1000;
+  node.redo_wait_us = reader.number("QUEEN_S3_REDO_WAIT_MS", 90'000) * 1000;
   node.lease_ttl_us = reader.number("QUEEN_S3_LEASE_TTL_MS", 30'000) * 1000;
   node.multipart_threshold_bytes =
       static_cast<std::uint64_t>(reader.number("QUEEN_S3_MULTIPART_THRESHOLD_MB", 64)) * kMiB;

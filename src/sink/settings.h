@@ -59,6 +59,7 @@ struct NodeSettings {
   int fetch_concurrency = 4;
   std::int64_t discovery_interval_us = 2'000'000;
   std::int64_t safe_guard_us = 5'000'000;
+  std::int64_t redo_wait_us = 90'000'000;
   std::int64_t lease_ttl_us = 30'000'000;
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
   std::uint64_t checkpoint_every = 20;

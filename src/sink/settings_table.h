@@ -87,6 +87,10 @@ inline constexpr SettingRow kSettingRows[] = {
     {"QUEEN_S3_LEASE_TTL_MS", "leaseTtlMs", "int", "30000", "1000..=3600000",
      "How long the lease of a queue lives without a refresh, in milliseconds.", SettingScope::node, 1000,
      3'600'000},
+    {"QUEEN_S3_REDO_WAIT_MS", "redoWaitMs", "int", "90000", "0..=3600000",
+     "How long an interrupted window that cannot be written again identically waits for requests of the "
+     "earlier attempt, in milliseconds.",
+     SettingScope::node, 0, 3'600'000},
     {"QUEEN_S3_MULTIPART_THRESHOLD_MB", "multipartThresholdMb", "int", "64", "5..=5120",
      "An object larger than this many MiB goes up in parts of 16 MiB.", SettingScope::node, 5, 5120},
     {"QUEEN_S3_CHECKPOINT_EVERY", "checkpointEvery", "int", "20", "1..=100000",

@@ -5,6 +5,8 @@
 #include <algorithm>
 #include <exception>
 
+#include "sink/tombstones.h"
+
 namespace queen::sink {
 namespace {
 
@@ -34,7 +36,7 @@ SinkUnit::SinkUnit(SinkWorld& world)
 }
 
 Task<void> SinkUnit::run() {
-  if (world_.unit.start == StartFrom::new_queues) co_await record_first_start();
+  co_await register_sink();
   const bool reachable = co_await probe_bucket();
   if (!reachable) co_return;
   TaskGroup beside(world_.executor);
@@ -79,18 +81,37 @@ void SinkUnit::add_queue(const std::string& queue) {
   tasks_.start(watched(task->run()));
 }
 
-// Runs before the probe, so that a queue created while the bucket is unreachable counts as new.
-Task<void> SinkUnit::record_first_start() {
-  machine::KvOp op = kv_put(first_start_key(world_.unit.sink),
-                            encode_start(world_.executor.clock().wall_us()), std::nullopt);
-  op.kind = machine::KvKind::put_if_absent;
-  Backoff backoff;
+// Runs before the probe, so that it covers queues created or deleted while the bucket is unreachable.
+Task<void> SinkUnit::register_sink() {
+  constexpr std::size_t kRowsPerBatch = 64;
+  const UnitSettings& unit = world_.unit;
+  std::vector<std::string> keys;
+  std::vector<machine::KvOp> batch;
+  if (unit.start == StartFrom::new_queues) keys.push_back(first_start_key(unit.sink));
+  if (unit.all_queues) keys.push_back(mirror_all_key(unit.sink));
+  for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
+  for (const std::string& key : keys) {
+    if (batch.size() == kRowsPerBatch) {
+      co_await write_until_done(batch);
+      batch.clear();
+    }
+    batch.push_back(kv_put(key, encode_start(world_.executor.clock().wall_us()), std::nullopt));
+    batch.back().kind = machine::KvKind::put_if_absent;
+  }
+  if (!unit.all_queues) batch.push_back(kv_delete(mirror_all_key(unit.sink), std::nullopt));
+  co_await write_until_done(std::move(batch));
+}
+
+Task<void> SinkUnit::write_until_done(std::vector<machine::KvOp> batch) {
+  constexpr std::int64_t kRetryUs = 250'000;  // short, because no queue starts before this
   while (!interrupt_.stopping()) {
-    std::vector<machine::KvOp> ops{op};
-    const auto written = co_await world_.calls.kv(std::move(ops));
+    const auto written = co_await world_.calls.kv(batch);
     if (written) co_return;
-    world_.log.warn("kv_failed", {{"error", sentence("kv first start", written.error())}});
-    co_await interrupt_.pause(backoff.next_us(world_.random, written.error().retry_after_us));
+    if (const auto suppressed =
+            world_.limit.pass("register", world_.executor.clock().mono_us(), kRepeatLogUs))
+      world_.log.warn("kv_failed",
+                      {{"error", sentence("kv register", written.error())}, {"suppressed", *suppressed}});
+    co_await interrupt_.pause(written.error().retry_after_us.value_or(kRetryUs));
   }
 }
 
@@ -126,6 +147,10 @@ Task<void> SinkUnit::watch_queues() {
       std::max(kListEveryAtLeastUs, world_.node.discovery_interval_us * kListEveryIntervals);
   while (!interrupt_.stopping()) {
     auto names = co_await world_.calls.list_queues();
+    if (names) {
+      for (const std::string& name : *names) add_queue(name);
+      names = co_await queues_with_tombstones(world_.calls, world_.unit.sink);
+    }
     if (names) {
       for (const std::string& name : *names) add_queue(name);
     } else if (const auto suppressed =

@@ -34,7 +34,8 @@ class SinkUnit {
 
  private:
   Task<void> watched(Task<void> part);
-  Task<void> record_first_start();
+  Task<void> register_sink();
+  Task<void> write_until_done(std::vector<machine::KvOp> batch);
   Task<bool> probe_bucket();
   Task<void> watch_queues();
   Task<void> place();

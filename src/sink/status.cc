@@ -135,6 +135,11 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
     if (!stale_us) continue;
     const bool stale = *stale_us > out.health.limit_us;
     row.healthy = !row.failing && !stale;
+    if (row.failing && out.health.ok) {
+      out.health.ok = false;
+      out.health.queue = name;
+      out.health.stale_us = *stale_us;
+    }
     // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
     if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
   }

@@ -30,7 +30,7 @@ Result<StoredObject> decode_object(const std::string& key, const Bytes& body, La
     if (!next) return std::move(next).error();
     if (!*next) break;
     const lake::ReadRecord& record = **next;
-    append_offset(out.offsets, record.partition, record.offset);
+    append_offset(out.offsets, record.partition, record.offset, record.ts);
     out.min_ts = std::min(out.min_ts.value_or(record.ts), record.ts);
     out.max_ts = std::max(out.max_ts.value_or(record.ts), record.ts);
   }
@@ -108,27 +108,12 @@ Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lea
   co_return std::move(*object);
 }
 
-Task<tl::expected<OffsetRanges, RunStop>> read_window_offsets(QueueContext& context, Lease& lease,
-                                                              std::uint64_t k) {
-  const AsyncPermits::Permit sink_slot = co_await context.world.windows.take();
-  AsyncPermits& slots = context.world.window_slots();
-  const AsyncPermits::Permit node_slot = co_await slots.take();
-  const std::string key = manifest_key(context.path, k);
+Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease& lease, std::string key) {
   auto text = co_await download(context, lease, key, kManifestBytesMax);
   if (!text) co_return tl::unexpected(std::move(text.error()));
   auto manifest = parse_manifest(*text);
   if (!manifest) co_return cannot_read(key, manifest.error().what);
-  OffsetRanges offsets = std::move(manifest->lost);
-  for (const ManifestObject& entry : manifest->objects) {
-    if (entry.run && entry.run->first_offset + entry.records == entry.run->last_offset + 1) {
-      offsets.push_back({entry.run->partition, entry.run->first_offset, entry.run->last_offset});
-      continue;
-    }
-    auto object = co_await read_object(context, lease, entry.key, Layout::merged);
-    if (!object) co_return tl::unexpected(std::move(object.error()));
-    append_ranges(offsets, object->offsets);
-  }
-  co_return offsets;
+  co_return std::move(*manifest);
 }
 
 }  // namespace queen::sink

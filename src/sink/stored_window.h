@@ -30,13 +30,10 @@ Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, 
 Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
                                                                 std::string prefix);
 
-// Downloads and decodes one object. Fails if it is absent or damaged.
+// Downloads and decodes one object or manifest. Fails if it is absent or damaged.
 Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lease& lease, std::string key,
                                                       Layout layout);
 
-// The offsets that committed window `k` holds or names as lost. Layout `merged` costs a download of its
-// object.
-Task<tl::expected<OffsetRanges, RunStop>> read_window_offsets(QueueContext& context, Lease& lease,
-                                                              std::uint64_t k);
+Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease& lease, std::string key);
 
 }  // namespace queen::sink

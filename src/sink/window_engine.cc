@@ -152,12 +152,18 @@ std::optional<std::int64_t> WindowEngine::take_chosen_start() {
 std::uint64_t WindowEngine::records_skipped() const {
   return state_->resumed ? 0 : state_->table.skipped();
 }
-OffsetRanges WindowEngine::take_unverified_lost() {
+std::vector<RemovedRange> WindowEngine::take_unverified_lost() {
   // A window that is being committed may hold some of them.
-  return state_->phase == EngineState::filling ? state_->table.take_unverified_lost() : OffsetRanges();
+  return state_->phase == EngineState::filling ? state_->table.take_unverified_lost()
+                                               : std::vector<RemovedRange>();
 }
-OffsetRanges WindowEngine::take_trimmed_without_position() {
-  return std::exchange(state_->trimmed_without_position, {});
+bool WindowEngine::accounted_for(std::int64_t ts) const {
+  return ts < state_->committed_end || state_->all_committed();
+}
+std::optional<Baseline> WindowEngine::baseline(std::int64_t created_before) const {
+  if (state_->pass.completed == 0 || !state_->t_prev || !state_->table.wanting_seek().empty())
+    return std::nullopt;
+  return state_->table.baseline(created_before);
 }
 bool WindowEngine::buffers_removed_records() const {
   return state_->table.buffers_removed_records();

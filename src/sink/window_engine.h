@@ -71,6 +71,7 @@ struct SeekAction {  // on_sought
   std::string partition;
   SeekBounds bounds;
   std::int64_t t = 0;  // µs: wanted is the first offset stamped at or above it
+  std::optional<Uuid> id = {};
 };
 struct IntentAction {  // on_intent_written; never for a redo
   WindowBounds bounds;
@@ -171,13 +172,15 @@ class WindowEngine {
   std::optional<std::int64_t> take_chosen_start();
   // Records that `latest` skipped; 0 in a run that began with a committed window.
   std::uint64_t records_skipped() const;
-  // Offsets that left the log but may be in a window committed since the checkpoint. The owner returns those
+  // Offsets that left the log but may be in a window of an earlier run. The owner returns those
   // that are in none with add_lost(), before the next take_actions().
-  OffsetRanges take_unverified_lost();
-  // Likewise everything below the log start of partitions that the checkpoint lacks. Only what follows a
-  // committed offset is known to be lost.
-  OffsetRanges take_trimmed_without_position();
+  std::vector<RemovedRange> take_unverified_lost();
   void add_lost(OffsetRanges lost);
+  // Whether every record known to the engine and stamped up to `ts` is committed, or named as lost by a
+  // committed window.
+  bool accounted_for(std::int64_t ts) const;
+  // The first uncommitted offsets of the partitions created before that time; nothing until all are known.
+  std::optional<Baseline> baseline(std::int64_t created_before) const;
   // Records known to be lost that no committed manifest names yet.
   std::uint64_t uncommitted_lost() const;
 

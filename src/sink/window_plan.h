@@ -28,7 +28,8 @@ struct WindowPlan {
 inline OffsetRanges offsets_of(const WindowPlan& plan) {
   OffsetRanges out;
   for (const PlannedPartition& partition : plan.partitions)
-    for (const RecordView record : partition.records) append_offset(out, partition.name, record.offset);
+    for (const RecordView record : partition.records)
+      append_offset(out, partition.name, record.offset, record.ts);
   return out;
 }
 

@@ -108,15 +108,15 @@ def test_objects_and_requests_are_as_the_formula_says(make_broker, bucket):
         broker.wait_sink("count", lambda row: row["k"] == window and row["state"] == "filling")
     assert broker.terminate() == 0
     methods = [request.method for request in proxy.requests]
-    assert {method: methods.count(method) for method in set(methods)} == {"GET": 1, "HEAD": 1, "PUT": 2 * 4 + 4 // 3}
+    assert {method: methods.count(method) for method in set(methods)} == {"GET": 2, "HEAD": 1, "PUT": 2 * 4 + 4 // 3}
     assert len(bucket.keys()) == 2 * 4 + 4 // 3
     proxy.requests.clear()
     broker.start()
     broker.wait_sink("count", lambda row: row["completeThrough"] is not None)
-    # Probe, list of checkpoints, the newest of them, the next manifest, and the last manifest, whose path is compared with the alignment (HD-17).
-    assert [request.method for request in proxy.requests] == ["GET", "GET", "GET", "HEAD", "GET"]
+    # Probe, list of checkpoints, the newest of them, the next manifest, list of later objects, and the last manifest, whose path is compared with the alignment (HD-17).
+    assert [request.method for request in proxy.requests] == ["GET", "GET", "GET", "HEAD", "GET", "GET"]
     assert [("list-type" in request.path, "/checkpoint/" in request.path, "/windows/" in request.path)
-            for request in proxy.requests][2:] == [(False, True, False), (False, False, True), (False, False, True)]
+            for request in proxy.requests][2:] == [(False, True, False), (False, False, True), (True, False, False), (False, False, True)]
     proxy.stop()
 
 

@@ -51,6 +51,30 @@ def crash_mid_upload(broker) -> None:
     assert broker.spawn(QUEEN_S3_CRASH_AT="mid_upload").wait_exit() == -signal.SIGABRT
 
 
+def lost_ranges(bucket) -> list[tuple[str, int, int]]:
+    manifests = [json.loads(bucket.get(key)) for key in bucket.keys() if "/windows/" in key]
+    return sorted((lost["partition"], lost["from"], lost["to"]) for manifest in manifests for lost in manifest["lost"])
+
+
+def delete_queue(broker, queue: str = "q") -> None:
+    assert broker.session.delete(broker.url(f"/api/v1/resources/queues/{queue}")).ok
+
+
+def sink_rows(broker, prefix: str) -> list:
+    operation = {"op": "getPrefix", "ns": "queen-s3", "prefix": prefix, "limit": 1000}
+    return broker.post("/api/v1/kv", {"operations": [operation]}).json()["results"][0]["rows"]
+
+
+def restart_without_sink(broker):
+    assert broker.terminate() == 0
+    return broker.start(QUEEN_S3_EMBEDDED="false")
+
+
+def expire_all(broker, partition: str, end: int) -> None:
+    configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
+    wait_until(lambda: log_start(broker, "q", partition) == end)
+
+
 def assert_verifies(bucket, queue: str, *arguments: str, **settings: str) -> None:
     result = ctl(bucket, "verify", queue, *arguments, **settings)
     assert result.returncode == 0, result.stdout + result.stderr
@@ -132,7 +156,7 @@ def test_deleting_a_queue_commits_its_open_window(make_sink, bucket):
     wait_row(broker, k=1)
     pushed.some(broker, 2)
     broker.wait_sink("q", lambda row: row["bufferedBytes"] > 0)
-    assert broker.session.delete(broker.url("/api/v1/resources/queues/q")).ok
+    delete_queue(broker)
     row = wait_row(broker, state="missing")
     assert (row["records"], row["recordsLost"]) == (3, 0)
     assert_lake_right(bucket.objects(), PLACE, pushed.records)
@@ -148,7 +172,7 @@ def test_a_redo_uses_the_keys_of_the_first_attempt(make_sink, bucket, name, valu
     assert_lake_right(bucket.objects(), Place("q"), pushed.records)
 
 
-@pytest.mark.parametrize("layout,format,lost", [("merged", "jsonl", []), ("per-partition", "parquet", [{"partition": "p 1", "from": 0, "to": 1}])])
+@pytest.mark.parametrize("layout,format,lost", [("merged", "jsonl", []), ("per-partition", "parquet", [("p 1", 0, 1)])])
 def test_a_redo_after_retention_keeps_the_objects_of_the_first_attempt(make_sink, bucket, layout, format, lost):
     broker = make_sink(QUEEN_S3_LAYOUT=layout, QUEEN_S3_FORMAT=format, RETENTION_INTERVAL="50")
     pushed = push_without_sink(broker, 4, 2)
@@ -160,7 +184,7 @@ def test_a_redo_after_retention_keeps_the_objects_of_the_first_attempt(make_sink
     assert wait_row(broker.start(), k=1)["recordsLost"] == 2 * len(lost)
     after = bucket.objects()
     assert {key: after[key] for key in data_keys(after)} == before
-    assert json.loads(after[PLACE.manifest_key(1)])["lost"] == lost
+    assert lost_ranges(bucket) == lost
     assert_lake_right(after, PLACE, pushed.records)
     assert_verifies(bucket, "q")
 
@@ -173,6 +197,7 @@ def test_a_failed_queue_keeps_a_growing_lag_and_is_unhealthy(make_sink, proxy):
     proxy.order(Answer("PUT", "/dt=", 100, 403, "AccessDenied"))
     Pushed("q").some(broker, 1)
     lag = wait_row(broker, state="failed")["lagSeconds"]
+    assert sink_status(broker)["ok"] is False
     wait_until(lambda: metric(broker, "queen_s3_lag_seconds", queue="q") > lag + 1)
     assert broker.sink_row("q")["lagSeconds"] > lag + 1
     assert (healthy_before, metric(broker, "queen_s3_healthy", queue="q")) == (1, 0)
@@ -229,3 +254,88 @@ def test_new_ships_all_of_a_queue_created_after_the_first_start(make_sink):
     Pushed("while stopped").some(broker.start(QUEEN_S3_EMBEDDED="false"), 5)
     assert broker.terminate() == 0
     wait_row(broker.start(), "while stopped", records=5)
+
+
+def test_a_queue_created_and_deleted_while_the_sink_is_stopped_is_lost(make_sink, bucket):
+    broker = make_sink("*").start()
+    wait_until(lambda: sink_status(broker)["bucket"]["reachable"])
+    Pushed("q").some(restart_without_sink(broker), 2500, 2500)
+    delete_queue(broker)
+    broker.kill9()
+    wait_row(broker.start(), state="missing", recordsLost=2500)
+    assert lost_ranges(bucket) == sorted((f"p {at}", 0, 0) for at in range(2500))
+    assert sink_rows(broker, "deleted:") == []
+    assert_verifies(bucket, "q")
+
+
+@pytest.mark.parametrize("prefix", ["queen", "other"])
+def test_each_incarnation_of_a_deleted_queue_loses_what_was_not_shipped(make_sink, bucket, prefix):
+    broker = make_sink().start()
+    Pushed("q").some(broker, 2, 1)
+    wait_row(broker, records=2)
+    restart_without_sink(broker)
+    for count in (3, 1):
+        Pushed("q").some(broker, count, 1)
+        delete_queue(broker)
+    Pushed("q").some(broker, 4, 1)
+    Pushed("not mirrored").some(broker, 1)
+    delete_queue(broker, "not mirrored")
+    assert broker.terminate() == 0
+    wait_row(broker.start(QUEEN_S3_PREFIX=prefix), records=4, recordsLost=4)
+    assert lost_ranges(bucket) == [("p 0", 0, 0), ("p 0", 2, 4)]
+    wait_until(lambda: sink_rows(broker, "deleted:") == [])
+
+
+def test_records_pushed_between_the_last_poll_and_a_delete_are_lost(make_sink, bucket):
+    broker = make_sink(QUEEN_S3_DISCOVERY_INTERVAL_MS="2000")
+    pushed = push_without_sink(broker, 1)
+    wait_row(broker.start(), k=1)
+    pushed.some(broker, 2, 1)
+    delete_queue(broker)
+    row = wait_row(broker, state="missing")
+    assert row["records"] + row["recordsLost"] == 3
+    assert_lake_right(bucket.objects(), PLACE, pushed.records)
+
+
+def test_retention_of_partitions_in_no_checkpoint_is_a_loss(make_sink, bucket):
+    """`p 0` is older than the sink, which skips its first three records; `p 1` is created while the sink is stopped."""
+    broker = make_sink(QUEEN_S3_START="latest", RETENTION_INTERVAL="50")
+    pushed = push_without_sink(broker, 3)
+    broker.start().wait_sink("q", lambda row: row["completeThrough"] is not None)
+    pushed.some(restart_without_sink(broker), 4, 2)
+    expire_all(broker, "p 0", 5)
+    expire_all(broker, "p 1", 2)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), k=1, recordsLost=4)
+    assert lost_ranges(bucket) == [("p 0", 3, 4), ("p 1", 0, 1)]
+
+
+def test_a_redo_after_retention_waits_for_a_late_put(make_sink, bucket):
+    broker = make_sink(RETENTION_INTERVAL="50", QUEEN_S3_REDO_WAIT_MS="5000")
+    pushed = push_without_sink(broker, 2)
+    crash_mid_upload(broker)
+    [(key, body)] = bucket.objects().items()
+    bucket.clear()
+    expire_all(broker.start(QUEEN_S3_EMBEDDED="false"), "p 0", 2)
+    assert broker.terminate() == 0
+    broker.start()
+    wait_until(lambda: "redo_waits" in broker.log() or "window committed" in broker.log())
+    bucket.client.put_object(Bucket=bucket.name, Key=key, Body=body)
+    assert wait_row(broker, k=1)["recordsLost"] == 0
+    assert_lake_right(bucket.objects(), PLACE, pushed.records)
+
+
+@pytest.mark.parametrize("align", ["hour", "day"])
+def test_an_object_without_a_manifest_shows_that_the_bucket_is_ahead(make_sink, bucket, work, align):
+    broker = make_sink(QUEEN_S3_ALIGN=align).start()
+    Pushed("q").some(broker, 1)
+    wait_row(broker, k=1)
+    assert broker.terminate() == 0
+    push_without_sink(broker, 2)
+    shutil.copytree(broker.directory, work / "backup", ignore=shutil.ignore_patterns("reserve.bin"))
+    crash_mid_upload(broker)
+    before = bucket.objects()
+    shutil.rmtree(broker.directory)
+    shutil.move(work / "backup", broker.directory)
+    assert "the bucket is ahead" in wait_row(broker.start(QUEEN_S3_ALIGN="hour"), state="failed")["lastError"]["message"]
+    assert bucket.objects() == before

@@ -36,13 +36,14 @@ def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
 
 
 def assert_judged(requests) -> None:
-    """LIST only for the probe and the search for a checkpoint, DELETE only to give up a multipart upload."""
+    """LIST only for the probe, the search for a checkpoint and the bucket-ahead check, DELETE only to give up a multipart upload."""
     for request in requests:
         path, _, query = request.path.partition("?")
         if request.method == "GET" and "list-type=2" in query:
             probe = "max-keys=1&" in query and query.endswith("prefix=queen/")
             search = re.search(r"prefix=queen/_queen/tenant=[^/]+/queue=[^/]+/checkpoint/(&|$)", query)
-            assert probe or search, request.path
+            ahead = re.search(r"prefix=queen/tenant=[^/]+/queue=[^/]+/&start-after=.*/w-\d{10}$", query)
+            assert probe or search or ahead, request.path
         elif request.method == "DELETE":
             assert re.fullmatch(r"uploadId=[^&]+", query) and DATA in path, request.path
         else:
@@ -50,7 +51,7 @@ def assert_judged(requests) -> None:
 
 
 @pytest.mark.long
-def test_lists_only_to_probe_and_to_find_a_checkpoint_and_deletes_nothing(make_broker, bucket, proxy):
+def test_lists_only_at_a_start_and_deletes_nothing(make_broker, bucket, proxy):
     settings = {**settings_through(bucket, proxy, "judged"), "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
     broker = make_broker(**settings).start()
     place, pushed = Place("judged", align="none"), Pushed("judged")

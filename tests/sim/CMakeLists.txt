@@ -8,6 +8,7 @@ target_link_libraries(sim_world PUBLIC queen_base)
 
 add_executable(sim
   attic.cc
+  backup.cc
   broker_way.cc
   bucket.cc
   cursors.cc

@@ -30,6 +30,8 @@ class BrokerWay final : public BrokerPort {
                     [=, answer = std::move(answer)](CallOutcome<sink::ChangedPage> page) mutable {
                       if (page && ways->on_row)
                         for (const auto& row : page->partitions) ways->on_row(queue, row);
+                      for (std::size_t i = 0; page && ways->on_row && i < page->tombstones.size(); ++i)
+                        for (const auto& row : page->tombstones[i].partitions) ways->on_row(queue, row);
                       answer(std::move(page));
                     });
     });

@@ -6,7 +6,6 @@
 namespace queen::sim {
 namespace {
 
-constexpr std::int64_t kSlowUs = 40 * kSecondUs;
 constexpr std::int64_t kProgressUs = 30 * kSecondUs;
 
 struct Refused {
@@ -134,7 +133,7 @@ class BucketWay final : public s3::ObjectStore {
 
   std::int64_t delay() {
     Dice& dice = world_.dice();
-    if (dice.chance(bucket_.faults.slow_pct)) return dice.between(0, kSlowUs);
+    if (dice.chance(bucket_.faults.slow_pct)) return dice.between(0, kBucketDelayUsMax);
     return dice.between(0, bucket_.faults.delay_us_max);
   }
 

@@ -13,6 +13,9 @@
 
 namespace queen::sim {
 
+// No request takes longer to reach the bucket.
+inline constexpr std::int64_t kBucketDelayUsMax = 40 * kSecondUs;
+
 // How the way to the bucket behaves. Per cent of all requests, each drawn on its own.
 struct BucketFaults {
   std::int64_t delay_us_max = 20 * kMsUs;

@@ -4,6 +4,7 @@
 #include <cerrno>
 #include <memory>
 
+#include "backup.h"
 #include "base/invariant.h"
 #include "offline.h"
 #include "sink_text.h"
@@ -78,7 +79,9 @@ class History {
   PowerLoss loss_ = PowerLoss::clean;            // of the next power loss
   std::optional<std::uint64_t> boot_power_off_;  // changes of the next boot after which the power goes
   std::int64_t boot_at_us_ = 0;
+  std::optional<Backup> backup_;
   int boots_refused_ = 0;
+  bool judged_ = false;
   bool faulty_ = true;  // boots may fail for what was done to the disk
 };
 
@@ -126,6 +129,11 @@ void History::begin(const Fault& fault) {
       for (std::uint32_t end = 1; end <= scene_.ends_given; ++end) network_.cut(kNodeEnd, end);
       end_of(fault.us, [this] { network_.heal(); });
       break;
+    case Fault::Kind::backup:
+      if (!plan_.lake.sink) break;
+      backup_ = Backup{disk_.copy(), plan_.node, {}};
+      network_lane_.post_after(fault.us, [this] { backup_->bucket_puts = bucket_.puts().size(); });
+      break;
     case Fault::Kind::bucket:
       bucket_.faults = {2 * kSecondUs, 5, 30, 15, 10};
       end_of(fault.us, [this] { bucket_.faults = plan_.bucket; });
@@ -141,7 +149,7 @@ void History::undo_due(std::int64_t now) {
   }
 }
 
-// An operator restarts the node with another format, layout and alignment.
+// An operator restarts the node with another format, codec, layout, alignment and prefix.
 void History::change_sink_settings() {
   if (!plan_.node.sink || !plan_.node.sink->environment || node_.lives() == 0) return;
   Dice& dice = world_.dice();
@@ -149,14 +157,22 @@ void History::change_sink_settings() {
   sink::UnitSettings& unit = *plan_.node.sink->environment;
   unit.kind = dice.pick<lake::Kind>({{lake::Format::jsonl, lake::Codec::zstd},
                                      {lake::Format::jsonl, lake::Codec::none},
+                                     {lake::Format::jsonl, lake::Codec::gzip},
+                                     {lake::Format::parquet, lake::Codec::zstd},
                                      {lake::Format::parquet, lake::Codec::snappy}});
   unit.layout = dice.pick({sink::Layout::merged, sink::Layout::per_partition});
   if (unit.align != sink::Align::none) {
     unit.align = unit.align == sink::Align::day ? sink::Align::hour : sink::Align::day;
     scene_.alignment_changed = true;
   }
-  story_.note("world", "sink settings: {}, {}, {}", lake::extension(unit.kind), sink::name_of(unit.layout),
-              sink::name_of(unit.align));
+  // After the last restart the sink has nothing left to write.
+  if (!judged_) scene_.sink_figures.settings_changed = 1;
+  if (!judged_ && Dice(plan_.seed + node_.lives(), "prefix").chance(40)) {
+    unit.prefix = scene_.later_prefixes.emplace_back(fmt::format("life-{}", node_.lives()));
+    scene_.sink_figures.prefix_changed = 1;
+  }
+  story_.note("world", "sink settings: {}, {}, {}, {}", unit.prefix, lake::extension(unit.kind),
+              sink::name_of(unit.layout), sink::name_of(unit.align));
 }
 
 bool History::boot() {
@@ -289,6 +305,7 @@ void History::settle() {
 }
 
 void History::judge() {
+  judged_ = true;
   ledger_.check(node_);
   for (const auto& workload : workloads_) {
     if (story_.failed()) return;
@@ -310,6 +327,10 @@ Verdict History::run(std::size_t story_lines) {
       story_.violate("a node comes back", "after a graceful stop");
     }
   }
+  if (backup_ && !story_.failed()) {
+    node_.stop();
+    judge_restored_backup(scene_, *backup_);
+  }
   if (plan_.damage && !story_.failed()) {
     node_.stop();
     look_offline("at the end");
@@ -327,7 +348,7 @@ Verdict History::run(std::size_t story_lines) {
   verdict.messages = ledger_.messages();
   verdict.calls = scene_.calls;
   verdict.answers = scene_.answers;
-  verdict.short_redo = scene_.short_redo;
+  verdict.sink_figures = scene_.sink_figures;
   verdict.virtual_us = world_.now_us();
   return verdict;
 }

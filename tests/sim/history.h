@@ -15,7 +15,7 @@ struct Verdict {
   std::string story;       // its end, when events were kept
   std::uint64_t steps = 0, lives = 0, messages = 0, calls = 0, answers = 0;
   std::int64_t virtual_us = 0;
-  bool short_redo = false;  // as Scene has it
+  SinkFigures sink_figures;
   bool failed() const { return !rule.empty(); }
 };
 

@@ -5,11 +5,12 @@
 #include "base/text.h"
 #include "broker/kv_reads.h"
 #include "checkers/lake_oracle.h"
-#include "checkers/short_redo.h"
+#include "machine/sink_keys.h"
 #include "past_lives.h"
 #include "s3/digests.h"
 #include "sink/broker_port.h"
 #include "sink/manifest.h"
+#include "sink/tombstones.h"
 
 namespace queen::sim {
 namespace {
@@ -56,11 +57,12 @@ class Lake final : public Workload {
   void look_at(const std::string& status);
   void read_pointers();
   void on_put(const std::string& key, const Bytes& body);
-  void on_restored(std::span<const LogField> fields);
+  std::optional<store::KvRow> first_row(const std::string& prefix);
+  void add_coverage(const std::string& queue, LakeQuestion& question);
+  void check_deleted_pushes(const LakeQuestion& question);
   void read_logs();
   void add_uploads(const std::string& queue, LakeQuestion& question);
   bool is_reborn(const std::string& queue) const { return plan_.reborn && plan_.reborn->queue == queue; }
-  std::string data_root(const std::string& queue) const;
   void check_queue(const std::string& queue);
   void check_lag(const std::string& queue);
   PartitionLife life_of(const PartitionName& where, const PartitionRead& log) const;
@@ -74,9 +76,7 @@ class Lake final : public Workload {
   std::unique_ptr<Client> watcher_;
   std::map<std::string, sink::Committed> pointers_;
   std::map<std::string, std::vector<StatusSeen>> seen_;
-  std::map<std::string, std::set<std::uint64_t>> run_starts_;  // windows, by queue
-  // By queue and window: how many PUTs the bucket had received when the first redo began.
-  std::map<std::string, std::map<std::uint64_t, std::size_t>> redone_;
+  std::map<PartitionName, std::int64_t> created_at_;
   std::map<PartitionName, PartitionRead> logs_;
   PastLives past_;            // of the queue that is made again
   std::vector<Uuid> living_;  // its partitions
@@ -84,8 +84,8 @@ class Lake final : public Workload {
 
 void Lake::start() {
   scene_.bucket.on_put = [this](const std::string& key, const Bytes& body) { on_put(key, body); };
-  scene_.story.on_line = [this](std::string_view event, std::span<const LogField> fields) {
-    if (event == "queue_restored") on_restored(fields);
+  scene_.story.on_line = [this](std::string_view event, std::span<const LogField>) {
+    if (event == "redo_waits") scene_.sink_figures.redo_waited = 1;
   };
   scene_.node.sink_ways().on_row = [this](const auto& queue, const auto& row) {
     if (is_reborn(queue)) past_.named(row);
@@ -93,34 +93,39 @@ void Lake::start() {
   scene_.node.sink_ways().on_read = [this](const auto& queue, const auto& partition, const auto& entry) {
     scene_.story.note("sink", "read {}/{}: {} records of [{}, {}) {}", queue, partition, entry.records.size(),
                       entry.log_start, entry.high_watermark, entry.deferred ? "deferred" : entry.error);
-    if (is_reborn(queue)) past_.read(partition, entry);
+    if (is_reborn(queue)) return past_.read(partition, entry);
+    if (std::ranges::count(unit().queues, queue) == 0) return;
+    for (const sink::RecordView record : entry.records)
+      scene_.ledger.seen({queue, partition}, {record.offset, record.ts, std::string(record.transaction_id),
+                                              payload_of(record.transaction_id)});
   };
   watcher_ = scene_.new_client();
   tasks_.start(watch(*watcher_));
 }
 
-void Lake::on_restored(std::span<const LogField> fields) {
-  std::map<std::string, std::string> line;
-  for (const LogField& field : fields) line[field.key] = field.text;
-  const std::string& queue = line.at("queue");
-  const std::uint64_t k = std::stoull(line.at("committed_k")) + 1;
-  run_starts_[queue].insert(k);
-  if (line.at("redo") != "true") return;
-  redone_[queue].try_emplace(k, scene_.bucket.puts().size());
-  run_starts_[queue].insert(k + 1);  // the manifest of k may be that of the run before
+std::optional<store::KvRow> Lake::first_row(const std::string& prefix) {
+  const broker::KvListQuery query{
+      .ns = std::string(sink::kKvNamespace), .prefix = prefix, .after = "", .limit = 1};
+  const auto page =
+      broker::KvReads(scene_.node.broker().queries().state()).list(std::string(kDefaultTenant), query, 0);
+  if (page.rows.empty()) return std::nullopt;
+  return page.rows.front().row;
 }
 
 // After a check of the ledger, which knows all queues but the one that is made again.
 void Lake::read_logs() {
   logs_ = scene_.ledger.logs();
-  if (!plan_.reborn) return;
-  const broker::ChangedEntry all{plan_.reborn->queue, std::nullopt, "", 1000};
-  const auto answer = scene_.node.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
   living_.clear();
-  for (const auto& partition : answer.entries.at(0).partitions) {
-    const PartitionName where{all.queue, partition.name};
-    logs_[where] = scene_.ledger.read(scene_.node, where).value_or(PartitionRead{});
-    living_.push_back(partition.id);
+  for (const auto& queue : unit().queues) {
+    const broker::ChangedEntry all{queue, std::nullopt, "", 1000};
+    const auto answer = scene_.node.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
+    for (const auto& partition : answer.entries.at(0).partitions) {
+      const PartitionName where{queue, partition.name};
+      created_at_[where] = partition.created_at;
+      if (!is_reborn(queue)) continue;
+      logs_[where] = scene_.ledger.read(scene_.node, where).value_or(PartitionRead{});
+      living_.push_back(partition.id);
+    }
   }
 }
 
@@ -201,7 +206,9 @@ Task<void> Lake::wait_for_bucket(Client& client) {
     while (!scene_.story.failed()) {
       const auto committed = co_await pointer(client, queue);
       if (committed) pointers_[queue] = *committed;
-      if (reached(queue, committed)) break;
+      if (reached(queue, committed) && scene_.node.up() &&
+          !first_row(machine::tombstone_prefix(unit().sink, queue)))
+        break;
       look_at_status();
       co_await client.sleep(kLakePollUs);
     }
@@ -210,15 +217,18 @@ Task<void> Lake::wait_for_bucket(Client& client) {
 
 PartitionLife Lake::life_of(const PartitionName& where, const PartitionRead& log) const {
   PartitionLife life{where.partition, {}};
+  if (const auto created = created_at_.find(where); created != created_at_.end())
+    life.created_at = created->second;
+  // A push whose answer was lost may have left the log unread.
+  while (life.records.size() < log.log_start)
+    life.records.push_back({life.records.size(), INT64_MAX, "", "", Fate::lost_maybe, false});
   for (const auto& gone : scene_.ledger.gone(where, log.log_start)) {
-    // A sink that starts with what is new need not ship what may be older.
-    const bool held = plan_.held_queues.contains(where.queue);
+    // The hold does not keep what `latest` has skipped.
     const bool may_be_old = !gone.stamp_known && unit().start == sink::StartFrom::latest;
-    life.records.push_back({gone.offset, gone.ts_us, gone.transaction_id, gone.payload,
-                            may_be_old ? Fate::deleted
-                            : held     ? Fate::kept
-                                       : Fate::lost_maybe,
-                            gone.stamp_known});
+    const bool held = plan_.held_queues.contains(where.queue) && !may_be_old;
+    life.records.at(gone.offset) = {
+        gone.offset,     gone.ts_us, gone.transaction_id, gone.payload, held ? Fate::kept : Fate::lost_maybe,
+        gone.stamp_known};
   }
   for (const auto& record : log.records)
     life.records.push_back({record.offset, record.ts_us, record.transaction_id, record.payload, Fate::kept});
@@ -226,29 +236,42 @@ PartitionLife Lake::life_of(const PartitionName& where, const PartitionRead& log
 }
 
 void Lake::add_uploads(const std::string& queue, LakeQuestion& question) {
-  const bool loses = !plan_.retained_queues.contains(queue) && !plan_.held_queues.contains(queue);
-  const std::uint64_t committed = question.pointer ? question.pointer->k : 0;
-  const std::string root = data_root(queue), name = "/queue=" + queue + "/";
-  std::vector<Upload> uploads;
-  const auto& redone = redone_[queue];
-  std::size_t received = 0;
-  for (const auto& put : scene_.bucket.puts()) {
-    ++received;
-    const auto redo = redone.find(window_of(put.key).value_or(0));
-    const bool before_redo = redo != redone.end() && received <= redo->second;
-    if (put.key.find(name) != std::string::npos) uploads.push_back({put.key, *put.body, before_redo});
-    // Of a window under way nobody knows yet which attempt counts.
-    if (put.key.starts_with(root) && !(loses && window_of(put.key) > committed))
+  const std::string name = fmt::format("/tenant={}/queue={}/", kDefaultTenant, queue);
+  for (const auto& put : scene_.bucket.puts())
+    if (put.key.find(name) != std::string::npos)
       question.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
-  }
-  if (!loses) return;
-  for (const auto& [k, puts] : redone)
-    if (excuse_short_redo(question, k, uploads)) scene_.short_redo = true;
 }
 
-std::string Lake::data_root(const std::string& queue) const {
-  const std::string example = sink::data_key(path(queue), unit().align, {}, "x");
-  return example.substr(0, example.rfind("/dt=") + 1);
+// From when, and from which offsets, the sink has undertaken to mirror the queue.
+void Lake::add_coverage(const std::string& queue, LakeQuestion& question) {
+  const auto registration = first_row(sink::mirror_key(unit().sink, queue));
+  std::int64_t since = registration ? registration->updated + 1 : INT64_MAX;
+  if (unit().start == sink::StartFrom::latest) {
+    const auto start = first_row(sink::start_key(unit().sink, queue));
+    question.ships_from = since = start ? sink::parse_start(start->value).value() : INT64_MAX;
+  }
+  const auto row = first_row(sink::baseline_key(unit().sink, queue));
+  const sink::Baseline baseline = row ? sink::parse_baseline(row->value).value() : sink::Baseline();
+  for (PartitionLife& life : question.log) {
+    if (life.created_at >= since) continue;
+    life.mirrored_from.reset();
+    if (baseline.contains(life.partition)) life.mirrored_from = baseline.at(life.partition);
+  }
+}
+
+// The deleted partitions in `question` are those that the broker reported. The producers know what it must
+// report.
+void Lake::check_deleted_pushes(const LakeQuestion& question) {
+  const auto registration = first_row(sink::mirror_key(unit().sink, question.path.queue));
+  for (const Scene::Push& push : scene_.pushes_to_deleted_queue) {
+    const auto has_it = [&](const PartitionLife& life) {
+      return life.partition == push.partition && life.created_at <= push.after_us &&
+             push.offset < life.records.size() && life.records[push.offset].ts > push.before_us;
+    };
+    if (registration && push.before_us >= registration->updated && std::ranges::none_of(question.log, has_it))
+      scene_.story.violate("the sink learns of every deleted record", "{} offset {}, pushed after {}",
+                           push.partition, push.offset, push.before_us);
+  }
 }
 
 void Lake::check_queue(const std::string& queue) {
@@ -259,24 +282,21 @@ void Lake::check_queue(const std::string& queue) {
   question.align = unit().align;
   question.hour_and_day = scene_.alignment_changed;
   if (is_reborn(queue)) question.log = past_.without(living_);
+  if (!question.log.empty()) scene_.sink_figures.queue_deleted = 1;
+  question.later_prefixes = scene_.later_prefixes;
   for (const auto& [where, log] : logs_)
     if (where.queue == queue) question.log.push_back(life_of(where, log));
   const auto pointer = pointers_.find(queue);
   if (pointer != pointers_.end()) question.pointer = pointer->second;
-  if (unit().start == sink::StartFrom::latest) {
-    const auto first = question.objects.find(sink::manifest_key(question.path, 1));
-    if (first == question.objects.end()) return;
-    if (const auto manifest = sink::parse_manifest(first->second))
-      question.ships_from = manifest->bounds.t_start;
-    question.in_flight =
-        LakeQuestion::InFlight::allowed;  // without a window yet there was nothing to wait for
-  }
-  if (!plan_.retained_queues.contains(queue)) {
-    question.run_starts = run_starts_[queue];
-    question.in_flight = LakeQuestion::InFlight::allowed;  // the check waits for what is kept
-  }
+  // The drain waits only for the records that are kept, and with `latest` only once there is a window.
+  if (unit().start == sink::StartFrom::latest || !plan_.retained_queues.contains(queue))
+    question.in_flight = LakeQuestion::InFlight::allowed;
+  if (is_reborn(queue)) check_deleted_pushes(question);
+  add_coverage(queue, question);
   add_uploads(queue, question);
   const LakeAnswer answer = check_lake(question);
+  if (answer.lost > 0) scene_.sink_figures.records_lost = 1;
+  if (answer.before_baseline > 0) scene_.sink_figures.before_baseline = 1;
   if (!answer.right()) scene_.story.violate("the lake is right", "{}: {}", queue, answer.complaints.front());
 }
 
@@ -297,16 +317,9 @@ void Lake::check_lag(const std::string& queue) {
 
 // As the node has them now: the sink went on meanwhile.
 void Lake::read_pointers() {
-  const broker::KvReads rows(scene_.node.broker().queries().state());
-  for (const auto& queue : unit().queues) {
-    broker::KvListQuery query;
-    query.ns = sink::kKvNamespace;
-    query.prefix = sink::committed_key(unit().sink, queue);
-    for (const auto& row : rows.list(std::string(kDefaultTenant), query, 0).rows) {
-      const auto committed = sink::parse_committed(row.row.value);
-      if (row.key == query.prefix && committed) pointers_[queue] = *committed;
-    }
-  }
+  for (const auto& queue : unit().queues)
+    if (const auto row = first_row(sink::committed_key(unit().sink, queue)))
+      pointers_[queue] = sink::parse_committed(row->value).value();
 }
 
 void Lake::check() {

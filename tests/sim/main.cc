@@ -104,16 +104,21 @@ void explain(const Failure& failure, const Arguments& arguments) {
 }
 
 void print(const RunReport& report) {
+  const SinkFigures& sink = report.sink_figures;
   std::printf(
       "%lu histories in %.1f s (%.1f s of CPU: %.0f a second and core), %.0f times real time\n"
-      "  %lu with a sink, in %lu of which a late PUT conflicted with a redo\n"
+      "  %lu with a sink: %lu with a deleted queue, %lu with changed settings (%lu the prefix),\n"
+      "    %lu with a restored backup (%lu behind the bucket), %lu with lost records,\n"
+      "    %lu with a redo that waited, %lu with records removed before a baseline was stored\n"
       "  %lu lives of nodes, %lu messages, %lu calls, %lu answers, %lu steps; %lu ran "
       "twice\n"
       "  digest of all: %016lx\n",
       report.histories, report.seconds, report.cpu_seconds,
       static_cast<double>(report.histories) / report.cpu_seconds,
-      static_cast<double>(report.virtual_us) / 1e6 / report.cpu_seconds, report.with_sink, report.short_redos,
-      report.lives, report.messages, report.calls, report.answers, report.steps, report.twice, report.digest);
+      static_cast<double>(report.virtual_us) / 1e6 / report.cpu_seconds, report.with_sink, sink.queue_deleted,
+      sink.settings_changed, sink.prefix_changed, sink.backup_restored, sink.bucket_ahead, sink.records_lost,
+      sink.redo_waited, sink.before_baseline, report.lives, report.messages, report.calls, report.answers,
+      report.steps, report.twice, report.digest);
 }
 
 std::optional<std::uint64_t> seed_of(std::string_view text) {

@@ -7,12 +7,17 @@ namespace queen::sim {
 PartitionLife& PastLives::reach(const Uuid& id, const std::string& partition, std::uint64_t end) {
   PartitionLife& life = lives_[id.str()];
   life.partition = partition;
-  while (life.records.size() < end) life.records.push_back({life.records.size(), 0, "", "", Fate::deleted});
+  while (life.records.size() < end)
+    life.records.push_back({life.records.size(), INT64_MAX, "", "", Fate::deleted, false});
   return life;
 }
 
 void PastLives::named(const sink::ChangedRow& row) {
-  reach(row.id.value(), row.name, static_cast<std::uint64_t>(row.last_offset + 1));
+  PartitionLife& life = reach(row.id.value(), row.name, static_cast<std::uint64_t>(row.last_offset + 1));
+  life.created_at = row.created_at;
+  for (LakeRecord& record : life.records)
+    if (static_cast<std::int64_t>(record.offset) <= row.last_offset)
+      record.ts = std::min(record.ts, row.last_write_at);
 }
 
 void PastLives::read(const std::string& partition, const sink::FetchedEntry& entry) {

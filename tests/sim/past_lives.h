@@ -14,7 +14,7 @@ class PastLives {
  public:
   void named(const sink::ChangedRow& row);
   void read(const std::string& partition, const sink::FetchedEntry& entry);
-  // All lives but those of `living`. A record that was named and never read has a stamp that no line has.
+  // All lives but those of `living`. A record that was named and never read has no transaction id.
   std::vector<PartitionLife> without(const std::vector<Uuid>& living) const;
 
  private:

@@ -91,6 +91,7 @@ sink::SinkSettings sink_settings(Dice& dice, const MessagesPlan& messages) {
   out.node.lease_ttl_us = dice.pick({kSecondUs, 3 * kSecondUs, 10 * kSecondUs});
   out.node.checkpoint_every = dice.pick<std::uint64_t>({1, 2, 5});
   out.node.shutdown_grace_us = dice.pick({kSecondUs, 10 * kSecondUs});
+  out.node.redo_wait_us = kBucketDelayUsMax + out.node.lease_ttl_us;
   out.node.instance = "node-1@sim";
   return out;
 }
@@ -193,6 +194,13 @@ void draw_store(std::uint64_t seed, HistoryPlan& plan) {
   plan.node.broker.store_verify = dice.chance(50);
   plan.node.broker.store_verify_reads = dice.chance(30);
   plan.damage = draw_damage(dice);
+}
+
+void draw_backup(std::uint64_t seed, HistoryPlan& plan) {
+  Dice dice(seed, "backup");
+  if (!plan.lake.sink || plan.node.lmdb || !dice.chance(20)) return;
+  plan.faults.push_back(
+      {FaultKind::backup, dice.between(0, plan.active_us), 0, dice.between(0, 5 * kSecondUs), 0});
 }
 
 // What only the variables and the client of the bucket see.
@@ -298,8 +306,9 @@ void make_small(Dice& dice, HistoryPlan& plan) {
 }  // namespace
 
 std::string to_string(const Fault& fault) {
-  constexpr std::array kNames = {"power",      "power_twice", "stop", "freeze", "clock",       "disk_full",
-                                 "disk_error", "network",     "cut",  "bucket", "sink_freeze", "short_write"};
+  constexpr std::array kNames = {"power",       "power_twice", "stop",    "freeze", "clock",
+                                 "disk_full",   "disk_error",  "network", "cut",    "bucket",
+                                 "sink_freeze", "short_write", "backup"};
   return fmt::format("{} at {} us (count {}, {} us, flavour {})",
                      kNames.at(static_cast<std::size_t>(fault.kind)), fault.at_us, fault.count, fault.us,
                      fault.flavour);
@@ -350,6 +359,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   draw_reclaim(seed, out);
   draw_tenant_sinks(seed, size, out);
   draw_store(seed, out);
+  draw_backup(seed, out);
   return out;
 }
 

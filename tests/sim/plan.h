@@ -32,6 +32,7 @@ struct Fault {
     bucket,       // bad for `us`
     sink_freeze,  // nothing of the `flavour`th sink runs for `us`
     short_write,  // the `count`th write ends halfway: with ENOSPC, or with EIO when `flavour` is odd
+    backup,       // the disk is copied, and restored after `us` beside the bucket as it is then (backup.h)
   };
   Kind kind = Kind::power;
   std::int64_t at_us = 0;

@@ -121,6 +121,8 @@ void Reborn::note_pushed(const std::string& partition, const std::vector<std::st
     const bool repeat = item.status == ItemStatus::duplicate;
     scene_.story.note("client", "pushed {} to {} at {}{} in ({}, {}]", ids[i], plan_.queue, item.offset,
                       repeat ? " (repeat)" : "", reply.before_us, reply.after_us);
+    if (!repeat)
+      scene_.pushes_to_deleted_queue.push_back({partition, item.offset, reply.before_us, reply.after_us});
     book_.stored(partition, ids[i], item.offset, repeat, {reply.before_us, reply.after_us});
   }
 }

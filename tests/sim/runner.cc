@@ -44,8 +44,9 @@ struct SharedFailure {
 
 // In memory that all processes share. Counters are added to by the workers, each in its own part.
 struct Part {
-  std::uint64_t histories = 0, with_sink = 0, short_redos = 0, lives = 0, messages = 0, calls = 0,
-                answers = 0, steps = 0, twice = 0, digest = 0;
+  std::uint64_t histories = 0, with_sink = 0, lives = 0, messages = 0, calls = 0, answers = 0, steps = 0,
+                twice = 0, digest = 0;
+  SinkFigures sink_figures;
   std::int64_t virtual_us = 0;
   std::uint64_t seed = 0;  // that runs now; 0 = none
   std::uint64_t chunk_next = 0, chunk_end = 0;
@@ -90,7 +91,7 @@ void run_one(Shared& shared, Part& part, std::uint64_t seed, const RunOptions& o
   }
   ++part.histories;
   part.with_sink += plan.lake.sink ? 1 : 0;
-  part.short_redos += verdict.short_redo ? 1 : 0;
+  part.sink_figures += verdict.sink_figures;
   part.lives += verdict.lives;
   part.messages += verdict.messages;
   part.calls += verdict.calls;
@@ -143,7 +144,7 @@ RunReport report_of(const Shared& shared, int jobs) {
     const Part& part = shared.parts[i];
     report.histories += part.histories;
     report.with_sink += part.with_sink;
-    report.short_redos += part.short_redos;
+    report.sink_figures += part.sink_figures;
     report.lives += part.lives;
     report.messages += part.messages;
     report.calls += part.calls;

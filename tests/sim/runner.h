@@ -34,8 +34,9 @@ struct Failure {
   std::string rule, what;
 };
 struct RunReport {
-  std::uint64_t histories = 0, with_sink = 0, short_redos = 0, lives = 0, messages = 0, calls = 0,
-                answers = 0, steps = 0, twice = 0;
+  std::uint64_t histories = 0, with_sink = 0, lives = 0, messages = 0, calls = 0, answers = 0, steps = 0,
+                twice = 0;
+  SinkFigures sink_figures;
   std::uint64_t digest = 0;  // of all histories that ran; no order in it
   std::int64_t virtual_us = 0;
   double seconds = 0, cpu_seconds = 0;

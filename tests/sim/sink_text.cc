@@ -53,6 +53,7 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   out["QUEEN_S3_DISCOVERY_INTERVAL_MS"] = std::to_string(node.discovery_interval_us / kMsUsOf);
   out["QUEEN_S3_SAFE_GUARD_MS"] = std::to_string(node.safe_guard_us / kMsUsOf);
   out["QUEEN_S3_LEASE_TTL_MS"] = fmt::format(" {} ", node.lease_ttl_us / kMsUsOf);
+  out["QUEEN_S3_REDO_WAIT_MS"] = std::to_string(node.redo_wait_us / kMsUsOf);
   out["QUEEN_S3_CHECKPOINT_EVERY"] = std::to_string(node.checkpoint_every);
   out["QUEEN_S3_SHUTDOWN_GRACE_MS"] = std::to_string(node.shutdown_grace_us / kMsUsOf);
   out["HOSTNAME"] = "sim";
@@ -102,7 +103,7 @@ bool same(const sink::NodeSettings& one, const sink::NodeSettings& other) {
          one.discovery_interval_us == other.discovery_interval_us &&
          one.safe_guard_us == other.safe_guard_us && one.lease_ttl_us == other.lease_ttl_us &&
          one.checkpoint_every == other.checkpoint_every && one.shutdown_grace_us == other.shutdown_grace_us &&
-         one.instance == other.instance;
+         one.redo_wait_us == other.redo_wait_us && one.instance == other.instance;
 }
 
 void expect_refused(Story& story, Variables variables, const Mistake& mistake) {

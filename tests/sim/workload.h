@@ -8,6 +8,7 @@
 #include "client.h"
 #include "cursors.h"
 #include "ledger.h"
+#include "sink_figures.h"
 
 namespace queen::sim {
 
@@ -26,8 +27,15 @@ struct Scene {
   std::uint32_t ends_given = kNodeEnd;
   std::uint64_t calls = 0, answers = 0;
   bool alignment_changed = false;  // the sink was restarted with `day` instead of `hour`, or the reverse
-  bool short_redo =
-      false;  // a window was made again from a log that had lost some of it (checkers/short_redo.h)
+  std::vector<std::string> later_prefixes = {};  // that the sink was restarted with
+  SinkFigures sink_figures = {};
+  // Acknowledged pushes to the queue that is deleted, each stamped in (before_us, after_us].
+  struct Push {
+    std::string partition;
+    std::uint64_t offset = 0;
+    std::int64_t before_us = 0, after_us = 0;
+  };
+  std::vector<Push> pushes_to_deleted_queue = {};
 
   std::unique_ptr<Client> new_client() { return std::make_unique<Client>(clients, ++ends_given, seed); }
 };

@@ -90,6 +90,9 @@ struct Cycle {
   Standing standing = Standing::final;
   // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
   std::optional<Rejection> rejection = {};
+  // Above the stamps of the mirrored partitions that this entry removed. A sink tells two partitions of one
+  // name apart by time, so a new partition is not dated earlier.
+  std::int64_t partition_created_min = 0;
 
   // Runs the effect on the view and adds it to the entry.
   void emit(Effect effect);
@@ -120,6 +123,8 @@ KvOutcome plan_kv(Cycle& cycle, const Command& command, const KvCommand& kv);
 void plan_kv_sweep(Cycle& cycle, const KvSweepCommand& sweep);
 RetentionOutcome plan_retention(Cycle& cycle, const RetentionCommand& command);
 QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const QueueDeleteCommand& body);
+// Tells the sinks that mirror a queue that these partitions of it are being removed.
+void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
 GroupDeleteOutcome plan_group_delete(Cycle& cycle, const Command& command, const GroupDeleteCommand& body);
 GarbageOutcome plan_garbage(Cycle& cycle);
 SeekOutcome plan_seek(Cycle& cycle, const Command& command, const SeekCommand& seek);

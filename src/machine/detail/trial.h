@@ -18,7 +18,9 @@ class Trial {
         view_(rows_),
         log_(real.log),
         cycle_{view_,     real.now, real.index, real.commands,  log_, real.dedup, hints_,
-               real.push, entry_,   {},         Standing::trial} {}
+               real.push, entry_,   {},         Standing::trial} {
+    cycle_.partition_created_min = real.partition_created_min;
+  }
   Trial(const Trial&) = delete;
   Trial& operator=(const Trial&) = delete;
 

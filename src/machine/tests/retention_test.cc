@@ -3,7 +3,6 @@
 
 #include <gtest/gtest.h>
 
-#include "machine/sink_keys.h"
 #include "machine/tests/harness.h"
 
 namespace queen::machine::retention_test {
@@ -79,45 +78,6 @@ TEST(Cutoffs, ASinkHoldKeepsWhatTheSinkHasNotCommittedUpToItsCap) {
   EXPECT_EQ(cutoffs_of(row, now, {}, 0).completed, now - 604'800 * kSecond);
 }
 
-TEST(SinkEnd, IsReadFromAShortenedKey) {
-  Node node;
-  store::QueueRow row;
-  row.retention_sink_hold = "lake";
-  const std::string queue(200, ' ');
-  store::KvRow kv;
-  kv.value = R"({"tEnd": "2026-11-07T09:04:51.004417Z"})";
-  kv.version = 1;
-  node.store.put(Keyspace::kv,
-                 store::kv_key(kTenant, "queen-s3", sink_document_key("lake", queue, "committed")),
-                 kv.encode());
-  EXPECT_EQ(sink_end_us(node.store, kTenant, queue, row, node.now), 1'794'042'291'004'000);
-}
-
-// RT-7: the key and the document of s3-sink.md 5 and 13.
-TEST(SinkEnd, IsReadFromTheQueuesCommitPointerToTheMillisecond) {
-  Node node;
-  store::QueueRow row;
-  const auto end = [&] { return sink_end_us(node.store, kTenant, "a b/ü:c", row, node.now); };
-  const auto pointer = [&](const std::string& value) {
-    store::KvRow kv;
-    kv.value = value;
-    kv.version = 1;
-    node.store.put(Keyspace::kv, store::kv_key(kTenant, "queen-s3", "s3:lake:a%20b%2F%C3%BC%3Ac:committed"),
-                   kv.encode());
-  };
-  pointer(R"({"k": 57, "tEnd": "2026-11-07T09:04:51.004417Z", "manifest": "m"})");
-  EXPECT_FALSE(end());  // the queue holds for nobody
-  row.retention_sink_hold = "lake";
-  EXPECT_EQ(end(), 1'794'042'291'004'000);
-  row.retention_sink_hold = "other";
-  EXPECT_FALSE(end());
-  row.retention_sink_hold = "lake";
-  for (const char* bad : {"7", "{", R"({"k":1})", R"({"tEnd": 1794042291004417})", R"({"tEnd": "soon"})"}) {
-    pointer(bad);
-    EXPECT_FALSE(end()) << bad;
-  }
-}
-
 // A partition with one append of three messages a minute.
 class Retention : public ::testing::Test {
  protected:
@@ -162,6 +122,18 @@ class Retention : public ::testing::Test {
   std::vector<std::int64_t> stamps;
   std::int64_t cleanup_us = 0;
 };
+
+TEST_F(Retention, OnlyTheProgressOfTheSinkThatTheHoldNamesReleasesMessages) {
+  ConfigureCommand hold;
+  hold.queue = "q";
+  hold.texts["retentionSinkHold"] = "lake";
+  node.one<ConfigureOutcome>(hold);
+  RetentionMove move = below(2);
+  move.sink_progress = SinkProgress{"other", node.now};
+  EXPECT_EQ(run(move).dropped, 1U);
+  move.sink_progress->sink = "lake";
+  EXPECT_EQ(run(move).moved, 1U);
+}
 
 // RT-8, RT-9, B24
 TEST_F(Retention, EachWatermarkMovesAsFarAsItsOwnCutoffAndHashListsOutliveMessages) {

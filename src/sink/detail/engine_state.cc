@@ -51,7 +51,7 @@ void WindowEngine::State::restore(RestorePoint point) {
   if (point.intent && point.intent->bounds.k == k + 1 && !forgotten) redo = std::move(point.intent);
   if (!point.committed && settings.start == StartFrom::earliest) t_prev = kNever;
   if (!point.committed && settings.start == StartFrom::latest)
-    t_prev = redo ? redo->bounds.t_start : point.start;
+    t_prev = redo && !point.start ? redo->bounds.t_start : point.start;
   if (point.checkpoint && point.checkpoint->k <= k) table.restore_positions(*point.checkpoint);
 }
 
@@ -107,13 +107,16 @@ void WindowEngine::State::try_close() {
   phase = EngineState::intent;
 }
 
-// A deleted queue gets no further record whose window could name the loss, so an empty window does.
+// There may be no further record whose window could name the loss, so an empty window does.
 void WindowEngine::State::try_close_lost_only() {
-  if (!deleted || table.weight() > 0 || !table.has_lost()) return;
+  if (table.weight() > 0 || !table.has_lost()) return;
   const std::int64_t known = stamp_minus(pass.last.safe_time, settings.guard_us);
+  if (!lost_only_since) lost_only_since = pass.last.safe_time;
+  const bool old = pass.last.safe_time >= stamp_plus(*lost_only_since, settings.max_window_us);
+  if (!deleted && (!old || table.queue_frontier(pass.last).value_or(kForever) < known)) return;
   const std::int64_t start = *t_prev == kNever ? known - 1 : *t_prev;
   const std::int64_t end = std::min(known, next_boundary(settings.align, start).value_or(kForever));
-  if (end <= start) return;
+  if (end <= start || !table.has_lost(end)) return;
   plan = begin_closing({k + 1, start, end});
   phase = EngineState::intent;
 }
@@ -132,6 +135,7 @@ void WindowEngine::State::try_close_redo() {
 
 std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBounds& window) {
   closing = window;
+  lost_only_since.reset();
   auto closed = std::make_shared<WindowPlan>(table.cut(window));
   closing_lost = closed->lost;
   return closed;
@@ -168,15 +172,19 @@ void WindowEngine::State::committed() {
   table.prune(k, settings.prune_after_windows);
   // Before the first pass the positions are empty; such a checkpoint would shadow an older useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
-  if (due && pass.completed > 0) next_checkpoint = table.positions(k, closing.t_end);
+  // Nor may its positions pass a loss that no committed window names.
+  if (due && pass.completed > 0 && !table.has_unverified_lost())
+    next_checkpoint = table.positions(k, closing.t_end);
 }
 
 // Counts as a complete pass: safeTime was read before the queue was looked up, so a queue that is created
 // again under the same name has no record below it.
-void WindowEngine::State::queue_not_found(std::int64_t safe_time) {
+void WindowEngine::State::queue_not_found(const ChangedPage& page) {
+  const std::int64_t safe_time = page.safe_time;
+  table.merge_tombstones(page, t_prev.value_or(kForever));
   deleted = true;
   table.drop_unread(safe_time);
-  missing = phase == EngineState::filling && !redo && table.weight() == 0 && !table.has_lost();
+  missing = all_committed();
   if (missing) return;
   pass.page_out = false;
   pass.safe_time = safe_time;
@@ -186,7 +194,7 @@ void WindowEngine::State::queue_not_found(std::int64_t safe_time) {
 
 void WindowEngine::State::discovered(const ChangedPage& page) {
   INVARIANT(pass.page_out, "a page of discovery that was not asked for");
-  if (page.error == kErrorUnknown) return queue_not_found(page.safe_time);
+  if (page.error == kErrorUnknown) return queue_not_found(page);
   if (!page.error.empty()) {
     pass.restart();
     pass.parked = true;
@@ -199,13 +207,9 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.rows += page.partitions.size();
   // What the first pass did not name is younger than this run: a seek would end at its first record.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
-  const detail::PageContext context{page.safe_time, pass.attempt, k + 1, from_log_start, t_prev};
-  for (const ChangedRow& row : page.partitions) {
-    const bool written_since = pass.completed == 0 && committed_end && row.last_write_at >= *committed_end;
-    if (written_since && row.log_start > 0 && !table.has_position(row.name))
-      trimmed_without_position.push_back({row.name, 0, row.log_start - 1});
-    table.merge(row, context);
-  }
+  const detail::PageContext context{page.safe_time, pass.attempt, k + 1,
+                                    from_log_start, t_prev,       pass.completed == 0 && (k > 0 || redo)};
+  for (const ChangedRow& row : page.partitions) table.merge(row, context);
   // T(0) of `latest`. Only now: the partitions of this very page are read from their heads.
   // Above everything that is skipped: the last record of the page may be stamped at its safeTime, and rows
   // are read a moment after it. A redo seeks from here, and must find what the first attempt found.
@@ -218,6 +222,7 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
     pass.after = *page.next;
     return;
   }
+  table.merge_tombstones(page, *t_prev);
   pass.complete();
   note_complete();
 }
@@ -228,8 +233,11 @@ void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
     partition->in_flight = true;
     const std::uint64_t id = ++last_call;
     seeks[id] = {{{partition, partition->generation}}, known_safe()};
-    actions.emplace_back(SeekAction{
-        id, partition->name, {partition->log_start, partition->last_offset}, t_prev.value_or(kNever)});
+    actions.emplace_back(SeekAction{id,
+                                    partition->name,
+                                    {partition->log_start, partition->last_offset},
+                                    t_prev.value_or(kNever),
+                                    partition->id});
   }
 }
 

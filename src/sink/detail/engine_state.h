@@ -53,7 +53,10 @@ struct WindowEngine::State {
   void try_close();
   void try_close_redo();
   void try_close_lost_only();
-  void queue_not_found(std::int64_t safe_time);
+  void queue_not_found(const ChangedPage& page);
+  bool all_committed() const {
+    return phase == EngineState::filling && !redo && table.weight() == 0 && !table.has_lost();
+  }
   bool memory_closes();
   std::shared_ptr<WindowPlan> begin_closing(const WindowBounds& window);
   Action commit_step();
@@ -92,10 +95,10 @@ struct WindowEngine::State {
   std::int64_t ceiling = detail::kForever;  // memory is short: this window buffers nothing from here on
   std::optional<std::int64_t> chosen_start;
   std::optional<Intent> redo;
-  WindowBounds closing;                    // of the window in its commit sequence
-  std::shared_ptr<const WindowPlan> plan;  // of it, until its upload is handed out
-  std::vector<LostRange> closing_lost;     // that its plan names
-  OffsetRanges trimmed_without_position;
+  WindowBounds closing;                         // of the window in its commit sequence
+  std::shared_ptr<const WindowPlan> plan;       // of it, until its upload is handed out
+  std::vector<LostRange> closing_lost;          // that its plan names
+  std::optional<std::int64_t> lost_only_since;  // safe time since which the open window has only a loss
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;
   std::uint64_t stepped = 0;

@@ -39,16 +39,23 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
   partition.last_seen_k = page.k;
   if (is_new) {
     partition.name = row.name;
+    partition.created_at = row.created_at;
+    partition.last_write_at = row.last_write_at;
     partition.id = row.id;
     partition.last_offset = row.last_offset;
     partition.log_start = row.log_start;
     partition.first_seen_attempt = page.attempt;
     set_position(partition, row, page);
+    if (!partition.from_checkpoint) {
+      partition.replaying = (page.inherited && !partition.caught_up()) || partition.position_pending;
+      if (page.t_prev && row.last_write_at >= *page.t_prev) check_trimmed(row);
+    }
     count_skipped(partition);
   } else if (other_incarnation(partition.id, row.id)) {
     begin_incarnation(partition, row, page);
   } else {
     if (!partition.id) partition.id = row.id;
+    partition.last_write_at = std::max(partition.last_write_at, row.last_write_at);
     partition.last_offset = std::max(partition.last_offset, row.last_offset);
     partition.log_start = std::max(partition.log_start, row.log_start);
     // A read in flight may still bring what was trimmed meanwhile; its answer settles the matter.
@@ -77,11 +84,10 @@ void PartitionTable::set_position(Partition& partition, const ChangedRow& row, c
 
 bool PartitionTable::position_from_checkpoint(Partition& partition, const ChangedRow& row) {
   const auto found = restored_.find(row.name);
-  if (found == restored_.end()) return false;
-  const CheckpointPosition position = std::move(found->second);
+  if (found == restored_.end() || other_incarnation(found->second.id, row.id)) return false;
+  partition.next = found->second.offset;
+  partition.from_checkpoint = true;
   restored_.erase(found);
-  if (other_incarnation(position.id, row.id)) return false;
-  partition.next = position.offset;
   partition.replaying = !partition.caught_up();
   skip_trimmed(partition);
   return true;
@@ -92,11 +98,8 @@ void PartitionTable::count_skipped(const Partition& partition) {
 }
 
 void PartitionTable::lose_unread(Partition& partition) {
-  // While a seek is owed the position is unknown and any retained record may have been wanted: rather too
-  // much is named as lost than too little.
-  const std::uint64_t unread = partition.position_pending ? partition.log_start : partition.next;
-  if (static_cast<std::int64_t>(unread) <= partition.last_offset)
-    lose(partition, unread, static_cast<std::uint64_t>(partition.last_offset));
+  if (static_cast<std::int64_t>(partition.next) <= partition.last_offset)
+    lose(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
   ++partition.generation;
   partition.position_pending = false;
   partition.replaying = false;
@@ -112,7 +115,11 @@ void PartitionTable::drop_unread(std::int64_t safe_time) {
 
 void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page) {
   lose_unread(partition);
+  replaced_[partition.id->str()] = after(partition.last_offset);
+  check_trimmed(row);
   partition.id = row.id;
+  partition.created_at = row.created_at;
+  partition.last_write_at = row.last_write_at;
   partition.next = row.log_start;
   partition.last_offset = row.last_offset;
   partition.log_start = row.log_start;
@@ -188,6 +195,7 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Stam
       lose(partition, partition.next, record.offset - 1);
     partition.read_up_to = std::max(partition.read_up_to, record.ts);
     partition.next = record.offset;
+    partition.last_write_at = std::max(partition.last_write_at, record.ts);
     if (record.ts >= wanted.from) partition.replaying = false;
     if (record.ts >= wanted.end) break;
     ++partition.next;
@@ -202,7 +210,12 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Stam
 
 void PartitionTable::lose(const Partition& partition, std::uint64_t from, std::uint64_t to) {
   if (planted(PlantedBug::sink_hides_lost_range)) return;
-  (partition.replaying ? unverified_lost_ : lost_).push_back({partition.name, from, to});
+  LostRange range{partition.name, from, to, partition.created_at, partition.last_write_at};
+  if (partition.replaying) {
+    unverified_lost_.push_back({std::move(range), from, partition.from_checkpoint});
+  } else {
+    lost_.push_back(std::move(range));
+  }
 }
 
 void PartitionTable::release(Partition& partition) {
@@ -214,7 +227,9 @@ void PartitionTable::place(Partition& partition, std::uint32_t generation,
   partition.in_flight = false;
   if (generation != partition.generation) return;
   partition.position_pending = false;
-  partition.next = std::max(offset.value_or(partition.log_start), partition.log_start);
+  partition.next = offset.value_or(partition.next);
+  partition.replaying = !offset;
+  skip_trimmed(partition);
   count_skipped(partition);
   partition.read_up_to = kNever;
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
@@ -329,8 +344,14 @@ WindowPlan PartitionTable::cut(const WindowBounds& bounds) {
   std::sort(plan.partitions.begin(), plan.partitions.end(),
             [](const auto& a, const auto& b) { return a.name < b.name; });
   weight_ -= plan.weight;
-  keep_lost(take_unverified_lost());
-  plan.lost = std::exchange(lost_, {});
+  for (RemovedRange& removed : take_unverified_lost()) {
+    removed.range.from = removed.mirrored_from;
+    if (removed.range.from <= removed.range.to) lost_.push_back(std::move(removed.range));
+  }
+  for (LostRange& range : std::exchange(lost_, {})) {
+    const bool later = range.ts_min >= bounds.t_end || follows_buffered(range);
+    (later ? lost_ : plan.lost).push_back(std::move(range));
+  }
   return plan;
 }
 
@@ -386,6 +407,8 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const 
   for (const auto& [name, partition] : partitions_) {
     // Without a position the next owner seeks again, as this one would have.
     if (partition.position_pending) continue;
+    // Its position may be past a loss that cut() has kept for a later window.
+    if (partition.created_at >= t_end && partition.log_start > 0) continue;
     const auto own = partition.buffer.stamped_from(partition.own_from);
     const bool waiting =
         own != partition.buffer.end() && !planted(PlantedBug::sink_checkpoint_skips_buffered);

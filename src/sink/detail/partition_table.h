@@ -28,13 +28,15 @@ struct Partition {
   std::uint64_t next = 0;  // read position
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
+  std::int64_t created_at = 0, last_write_at = 0;
   std::int64_t read_up_to = kNever;    // no record from `next` on is stamped below
   std::int64_t caught_up_at = kNever;  // safeTime that goes with the observation that nothing was left
   std::uint64_t first_seen_attempt = 0;
   std::uint64_t last_seen_k = 0;
   std::uint32_t generation = 0;  // raised when the partition was deleted and made again
   bool position_pending = false;
-  bool replaying = false;          // `next` is from a checkpoint and may be below committed records
+  bool replaying = false;          // `next` may be below committed or skipped records
+  bool from_checkpoint = false;    // its first position was
   bool in_flight = false;          // a fetch or a seek
   bool parked = false;             // its last answer brought nothing: not asked again before an idle wait
   std::int64_t own_from = kNever;  // buffered records stamped below are of an earlier incarnation
@@ -50,6 +52,7 @@ struct PageContext {
   std::uint64_t k = 0;                 // the window being filled
   bool from_log_start = false;         // where a partition without a checkpoint position is read from
   std::optional<std::int64_t> t_prev;  // as known before the page
+  bool inherited = false;              // an earlier run may have committed records of its partitions
 };
 
 // The last complete pass, as frontiers need it.
@@ -67,6 +70,8 @@ class PartitionTable {
  public:
   void restore_positions(const Checkpoint& checkpoint);
   void merge(const ChangedRow& row, const PageContext& page);
+  // At the end of a pass. Records stamped below `t_prev` are committed or skipped.
+  void merge_tombstones(const ChangedPage& page, std::int64_t t_prev);
   // One entry of a fetch answer. Records below `wanted` are committed already and dropped, those above it
   // stay unread. `issued_at` is the safeTime that was known when the call went out.
   void absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
@@ -95,7 +100,8 @@ class PartitionTable {
   std::optional<std::int64_t> median_stamp() const;    // by weight
   // (stamp, weight) of each buffered append stamped below `cap`, by stamp.
   std::vector<std::pair<std::int64_t, std::uint64_t>> weights_below(std::int64_t cap) const;
-  // Takes every buffered record stamped below `end` and all lost ranges found so far.
+  // Takes every buffered record stamped below `end`, and the lost ranges except those that follow a record
+  // which stays buffered or whose partition was created after the window.
   WindowPlan cut(const WindowBounds& bounds);
   // Buffered records stamped from `from` on become unread again, except where the log is known not to hold
   // them any more.
@@ -103,20 +109,18 @@ class PartitionTable {
   // Puts lost ranges back that belong to a window still to come.
   void keep_lost(std::vector<LostRange> lost);
   // Lost ranges that may overlap committed windows. cut() includes those that were not taken.
-  void keep_unverified_lost(const OffsetRanges& lost) { append_ranges(unverified_lost_, lost); }
-  OffsetRanges take_unverified_lost() { return std::exchange(unverified_lost_, {}); }
-  // Whether the partition is tracked or has a checkpoint position.
-  bool has_position(const std::string& name) const {
-    return partitions_.contains(name) || restored_.contains(name);
-  }
+  void keep_unverified_lost(const OffsetRanges& lost);
+  std::vector<RemovedRange> take_unverified_lost() { return std::exchange(unverified_lost_, {}); }
+  bool has_unverified_lost() const { return !unverified_lost_.empty(); }
   // Whether a buffered record is known to be no longer in the log.
   bool buffers_removed_records() const;
-  bool has_lost() const { return !lost_.empty() || !unverified_lost_.empty(); }
+  bool has_lost(std::int64_t created_before = kForever) const;
   std::uint64_t verified_lost() const { return count_of(lost_); }
   // Records in the log that were below a partition's first position.
   std::uint64_t skipped() const { return skipped_; }
   void prune(std::uint64_t committed_k, std::uint64_t after_windows);
   Checkpoint positions(std::uint64_t k, std::int64_t t_end) const;
+  Baseline baseline(std::int64_t created_before) const;
 
   std::size_t size() const { return partitions_.size(); }
   std::uint64_t weight() const { return weight_; }
@@ -125,6 +129,9 @@ class PartitionTable {
   void set_position(Partition& partition, const ChangedRow& row, const PageContext& page);
   bool position_from_checkpoint(Partition& partition, const ChangedRow& row);
   void begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page);
+  void merge_removed(const ChangedRow& row, std::int64_t safe_time, std::int64_t t_prev);
+  void check_trimmed(const ChangedRow& row);
+  bool follows_buffered(const LostRange& range) const;
   void lose_unread(Partition& partition);
   void count_skipped(const Partition& partition);
   void skip_trimmed(Partition& partition);
@@ -137,7 +144,10 @@ class PartitionTable {
       restored_;                             // each consumed when discovery names its partition
   std::unordered_set<Partition*> open_;      // not known up to the last complete pass, or not looked at since
   std::unordered_set<Partition*> buffered_;  // with records in their buffer
-  std::vector<LostRange> lost_, unverified_lost_;
+  std::vector<LostRange> lost_;
+  std::vector<RemovedRange> unverified_lost_;
+  // By id, the end offsets of partitions that this pass found replaced; their tombstones come at its end.
+  std::unordered_map<std::string, std::uint64_t> replaced_;
   std::uint64_t skipped_ = 0;
   std::uint64_t weight_ = 0;
 };

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "sink/checkpoint.h"
 #include "sink/manifest.h"
+#include "sink/tombstones.h"
 #include "source_dir.h"
 
 namespace queen::sink::documents_test {
@@ -53,6 +54,7 @@ Manifest sample_manifest() {
                     1794042003000112,
                     1794042290991204,
                     {{"car-1", 120, 131}},
+                    "",
                     "queen-s3/0.1.0 jsonl+zstd/1",
                     1794042298511000};
   const PartitionRun run{"bike-7", 900, 911};
@@ -93,6 +95,20 @@ TEST(Documents, RefuseEveryTruncation) {
   each(encode(sample_intent()), parse_intent);
   each(encode(sample_committed()), parse_committed);
   each(encode(sample_manifest()), parse_manifest);
+  each(encode_baseline({{"a", 1}, {"b", 0}}), parse_baseline);
+}
+
+TEST(Documents, ATombstoneWithAnyByteChangedIsValidOrEmpty) {
+  const std::string text =
+      R"({"queue":"q","partitions":[{"name":"p","id":"5f0b9f0e-3f1c-4f5e-9d0a-8a2f6f1d2c33",)"
+      R"("logStart":10,"lastOffset":12,"createdAt":5,"lastWriteAt":6}]})";
+  ASSERT_EQ(parse_tombstone("k", text).partitions.at(0).last_offset, 12);
+  for (std::size_t change = 0; change < text.size() * 256; ++change) {
+    std::string changed = text;
+    changed[change / 256] = static_cast<char>(change);
+    for (const ChangedRow& row : parse_tombstone("k", changed).partitions)
+      EXPECT_TRUE(row.id && static_cast<std::int64_t>(row.log_start) <= row.last_offset + 1) << changed;
+  }
 }
 
 TEST(Documents, IgnoreUnknownFields) {

@@ -41,18 +41,19 @@ std::size_t count(const std::vector<StoreRequest>& requests, Kind kind, const st
       [&](const StoreRequest& one) { return one.kind == kind && one.key.find(part) != std::string::npos; }));
 }
 
-// A listing serves the probe and the search for a checkpoint, nothing else. (The interface of a store has no
-// call that deletes.)
+// A listing serves the probe, the search for a checkpoint and the check that the bucket is not ahead, nothing
+// else. (The interface of a store has no call that deletes.)
 void expect_no_listing_on_the_way(const std::vector<StoreRequest>& requests) {
   for (const StoreRequest& one : requests) {
     if (one.kind != Kind::list) continue;
     const bool probe = one.key == "queen/" && one.max_keys == 1;
     const bool checkpoint = one.key.starts_with("queen/_queen/tenant=") && one.key.ends_with("/checkpoint/");
-    EXPECT_TRUE(probe || checkpoint) << one.key;
+    const bool ahead = one.key.starts_with("queen/tenant=") && one.key.ends_with("/queue=rides/");
+    EXPECT_TRUE(probe || checkpoint || ahead) << one.key;
   }
 }
 
-TEST(Requests, ListOnlyForTheProbeAndTheSearchForACheckpoint) {
+TEST(Requests, ListOnlyAtTheStartOfASinkOrOfAQueue) {
   Cell cell;
   std::vector<StoreRequest> all;
   for (int life = 0; life < 5; ++life) {
@@ -74,6 +75,7 @@ TEST(Requests, ListOnlyForTheProbeAndTheSearchForACheckpoint) {
   }
   expect_no_listing_on_the_way(all);
   EXPECT_EQ(count(all, Kind::list, "checkpoint"), 4U) << "once per start with a pointer";
+  EXPECT_EQ(count(all, Kind::list, "queen/tenant="), 4U + 5U) << "those, and the data once per start";
   EXPECT_GT(count(all, Kind::put), 20U);
 }
 
@@ -123,7 +125,7 @@ TEST(Requests, AnIdleQueueStaysGreenAndItsLakeFollowsTheClock) {
 }
 
 // [G6]
-TEST(Requests, RefusedPutsTurnTheVerdictRedAtAboutThirtySecondsAndGreenAfter) {
+TEST(Requests, RefusedPutsTurnTheVerdictRedAndGreenAfter) {
   for (const int status : {503, 403}) {
     Cell cell;
     cell.broker.push(kQueue, "p", "1");
@@ -135,8 +137,9 @@ TEST(Requests, RefusedPutsTurnTheVerdictRedAtAboutThirtySecondsAndGreenAfter) {
     const std::int64_t from = cell.clock.mono_us();
     ASSERT_TRUE(cell.run_until([&] { return !node.manager().healthy(); })) << status;
     const std::int64_t red_after = cell.clock.mono_us() - from;
-    EXPECT_GE(red_after, 25 * kSecond) << status;
-    EXPECT_LE(red_after, 40 * kSecond) << status;
+    // 403 fails the queue at its next window; 503 is retried until the lag limit.
+    EXPECT_GE(red_after, (status == 503 ? 25 : 0) * kSecond) << status;
+    EXPECT_LE(red_after, (status == 503 ? 40 : 10) * kSecond) << status;
     EXPECT_THAT(node.status(), HasSubstr(status == 503 ? R"("state":"upload")" : R"("state":"failed")"));
     cell.store.refuse_puts(std::nullopt);
     EXPECT_TRUE(cell.run_until([&] { return node.manager().healthy(); }, 120 * kSecond)) << status;

@@ -52,7 +52,7 @@ TEST(SinkManager, UnreachableBucketStartsNothingAndRecovers) {
   cell.store.fail_next(s3::MemoryStore::Kind::list, 4, refused);
   Managed node(cell, quick_unit(), "node-1@a");
   cell.run_for(3 * kSecond);
-  EXPECT_EQ(cell.broker.kv_calls, 0U);
+  EXPECT_EQ(cell.broker.kv_calls, 1U);  // the registration
   EXPECT_THAT(node.status(), HasSubstr(R"("ok":false)"));
   EXPECT_THAT(node.status(), HasSubstr(R"("reachable":false,"error":"the bucket lake at http://minio:9000)"));
   EXPECT_THAT(node.status(), HasSubstr("QUEEN_S3_PATH_STYLE"));
@@ -67,7 +67,7 @@ TEST(SinkManager, StopBeforeTheBucketAnswersEndsAtOnce) {
   Managed node(cell, quick_unit(), "node-1@a");
   cell.run_for(10 * kSecond);
   EXPECT_TRUE(node.drain(2 * kSecond));
-  EXPECT_EQ(cell.broker.kv_calls, 0U);
+  EXPECT_EQ(cell.broker.kv_calls, 1U);  // the registration
 }
 
 TEST(SinkManager, StarPicksUpAQueueMadeLater) {

@@ -1,5 +1,5 @@
 # The simulator's checkers. They do not depend on it and have tests of their own.
-add_library(sim_checkers STATIC lake_oracle.cc lake_text.cc linearizable.cc short_redo.cc)
+add_library(sim_checkers STATIC lake_oracle.cc lake_text.cc linearizable.cc)
 target_include_directories(sim_checkers PUBLIC .)
 target_link_libraries(sim_checkers
   PUBLIC queen_sink

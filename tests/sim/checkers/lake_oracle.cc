@@ -36,17 +36,19 @@ std::string line_of(std::string_view partition, const LakeRecord& record) {
 
 struct Known {
   const LakeRecord* record = nullptr;
-  std::string_view partition;
+  const PartitionLife* life = nullptr;
   std::uint64_t shipped = 0;  // lines that are it
-  std::uint64_t window = 0;   // of the last of them
+  bool named_lost = false;
 };
 
 class Oracle {
  public:
-  explicit Oracle(const LakeQuestion& question) : question_(question) {
+  explicit Oracle(const LakeQuestion& question) : question_(question), paths_{question.path} {
+    for (const std::string& prefix : question.later_prefixes)
+      paths_.emplace_back(question.path).prefix = prefix;
     for (const PartitionLife& life : question_.log)
       for (const LakeRecord& record : life.records)
-        log_[life.partition].emplace(record.offset, Known{&record, life.partition, 0});
+        log_[life.partition].emplace(record.offset, Known{&record, &life});
   }
 
   LakeAnswer run() {
@@ -54,12 +56,13 @@ class Oracle {
     check_pointer();
     check_lost();
     check_records();
-    check_orphans();
+    for (const sink::LakePath& path : paths_) check_orphans(path);
     check_puts();
     return std::move(answer_);
   }
 
  private:
+  const sink::LakePath& path() const { return paths_[current_]; }
   std::uint64_t committed() const { return question_.pointer ? question_.pointer->k : 0; }
 
   void say(std::string_view reason, std::uint64_t k, std::string_view what) {
@@ -71,7 +74,12 @@ class Oracle {
 
   void check_windows() {
     for (std::uint64_t k = 1; k <= committed(); ++k) {
-      const std::string key = sink::manifest_key(question_.path, k);
+      const std::string previous = sink::manifest_key(path(), k - 1);
+      const std::size_t before = current_;
+      while (current_ + 1 < paths_.size() && !question_.objects.contains(sink::manifest_key(path(), k)))
+        ++current_;
+      const std::string key = sink::manifest_key(path(), k);
+      named_.insert(key);
       const auto found = question_.objects.find(key);
       if (found == question_.objects.end()) {
         say("numbering", k, key + " is not there");
@@ -79,6 +87,8 @@ class Oracle {
       }
       auto manifest = sink::parse_manifest(found->second);
       if (!manifest) say("manifest", k, manifest.error().what);
+      if (manifest && manifest->previous != (k > 1 && current_ != before ? previous : ""))
+        say("manifest", k, "`previous` does not lead to the window before");
       if (manifest) check_window(std::move(*manifest), k, found->second);
     }
   }
@@ -105,7 +115,6 @@ class Oracle {
         manifest.max_ts != summary_.max_ts)
       say("summary", k, "partitions, minTs or maxTs are not those of the lines");
     for (const LostRange& range : manifest.lost) lost_.emplace_back(k, range);
-    windows_by_end_[manifest.bounds.t_end] = k;
     previous_end_ = manifest.bounds.t_end;
     last_ = std::move(manifest);
     ++answer_.windows;
@@ -138,7 +147,7 @@ class Oracle {
     std::size_t dot = name == std::string::npos ? name : object.key.find(".jsonl", name);
     if (dot == std::string::npos && object.key.ends_with(".parquet")) dot = object.key.rfind('.');
     const std::string extension = dot == std::string::npos ? "" : object.key.substr(dot + 1);
-    const std::string derived = sink::data_key(question_.path, align_of(manifest), manifest.bounds, extension,
+    const std::string derived = sink::data_key(path(), align_of(manifest), manifest.bounds, extension,
                                                object.run ? &*object.run : nullptr);
     if (object.key != derived) say("key", k, object.key + " is not " + derived);
     if (!agrees(manifest, extension))
@@ -191,6 +200,7 @@ class Oracle {
   }
 
   static bool is_at(const LakeRecord& record, std::int64_t ts) {
+    if (record.transaction_id.empty()) return false;  // nobody has read it
     return record.ts_known ? record.ts == ts : ts <= record.ts;
   }
 
@@ -203,7 +213,6 @@ class Oracle {
     if (at == last) return say("foreign", k, line.text);
     Known& known = at->second;
     if (++known.shipped > 1) say("duplicate", k, line.text);
-    known.window = k;
     LakeRecord expected = *known.record;
     expected.ts = line.ts;
     if (line.text != line_of(line.partition, expected)) say("payload", k, line.text);
@@ -216,7 +225,7 @@ class Oracle {
     const sink::Committed& pointer = *question_.pointer;
     const bool same = pointer.t_end == last_->bounds.t_end && pointer.records == last_->records &&
                       pointer.bytes == last_->bytes &&
-                      pointer.manifest == sink::manifest_key(question_.path, pointer.k);
+                      pointer.manifest == sink::manifest_key(path(), pointer.k);
     if (!same) say("pointer", pointer.k, "the commit pointer is not of its manifest");
   }
 
@@ -234,33 +243,18 @@ class Oracle {
     }
   }
 
-  using Place = std::multimap<std::uint64_t, Known>::const_iterator;
+  using Place = std::multimap<std::uint64_t, Known>::iterator;
 
-  // A range names offsets without saying of which life: it is right when it is right of one.
   void check_lost_offset(std::uint64_t k, const LostRange& range, std::pair<Place, Place> lives) {
-    bool right = false, shipped = false;
-    for (auto at = lives.first; at != lives.second; ++at) {
-      right = right || (at->second.shipped == 0 && at->second.record->fate != Fate::kept);
-      shipped = shipped || at->second.shipped > 0;
-    }
     const std::string what = fmt::format("{} offset {}", range.partition, lives.first->first);
-    const std::uint64_t before = std::exchange(gone_[{range.partition, lives.first->first}], k);
-    const bool one_life = std::next(lives.first) == lives.second;
-    if (before != 0 && one_life && one_run(before, k)) say("lost_twice", k, what);
-    if (right) return;
-    if (!shipped) return say("lost_kept", k, what);
-    if (!question_.run_starts.contains(k)) say("lost_shipped", k, what);
-  }
-
-  // Whether the run that wrote window `first` wrote those up to `last` as well.
-  bool one_run(std::uint64_t first, std::uint64_t last) const {
-    const auto next = question_.run_starts.upper_bound(first);
-    return next == question_.run_starts.end() || *next > last;
-  }
-
-  std::uint64_t window_at(std::int64_t ts) const {
-    const auto found = windows_by_end_.upper_bound(ts);
-    return found == windows_by_end_.end() ? committed() : found->second;
+    const auto at = std::find_if(lives.first, lives.second, [&](const auto& one) {
+      return one.second.life->created_at == range.ts_min;
+    });
+    if (at == lives.second) return say("lost_unknown", k, what);
+    Known& known = at->second;
+    if (std::exchange(known.named_lost, true)) say("lost_twice", k, what);
+    if (known.shipped > 0) return say("lost_shipped", k, what);
+    if (known.record->fate == Fate::kept) say("lost_kept", k, what);
   }
 
   void check_records() {
@@ -268,42 +262,39 @@ class Oracle {
     const std::int64_t end = question_.pointer ? question_.pointer->t_end : kNever;
     const std::int64_t from = question_.ships_from.value_or(kNever);
     for (const auto& [name, places] : log_) {
-      std::uint64_t tracked = 0;  // the window that shows that its run had a position below this offset
+      std::set<const PartitionLife*> begun;
       for (const auto& [offset, known] : places) {
         const LakeRecord& record = *known.record;
-        const auto gone = gone_.find({name, offset});
-        const bool named = gone != gone_.end();
-        if (known.shipped > 0 || named) tracked = named ? gone->second : known.window;
-        if (record.ts < from || record.ts >= end || known.shipped > 0) continue;
-        if (record.fate == Fate::deleted || (named && record.fate != Fate::kept)) continue;
-        if (record.fate == Fate::lost_maybe && (tracked == 0 || !one_run(tracked, window_at(record.ts))))
+        const bool removed = record.fate != Fate::kept;
+        if (known.shipped > 0 || (known.named_lost && removed)) {
+          begun.insert(known.life);
           continue;
+        }
+        if (record.ts < from || (record.ts >= end && record.fate != Fate::deleted)) continue;
+        if (removed && offset < known.life->mirrored_from) continue;
+        if (removed && !known.life->mirrored_from && !begun.contains(known.life)) {
+          ++answer_.before_baseline;
+          continue;
+        }
         say("missing", fmt::format("{} offset {} stamped {}", name, offset, iso_micros(record.ts)));
       }
     }
   }
 
-  void check_orphans() {
-    const std::string example = sink::data_key(question_.path, question_.align, {}, "x");
+  void check_orphans(const sink::LakePath& path) {
+    const std::string example = sink::data_key(path, question_.align, {}, "x");
     const std::string root = example.substr(0, example.rfind("/dt=") + 1);
-    const std::string first = sink::manifest_key(question_.path, 1);
+    const std::string first = sink::manifest_key(path, 1);
     const std::string manifests = first.substr(0, first.rfind('/') + 1);
     const bool next_allowed = question_.in_flight == LakeQuestion::InFlight::allowed;
-    const std::string next = sink::manifest_key(question_.path, committed() + 1);
+    const std::string next = sink::manifest_key(path, committed() + 1);
     for (const auto& [key, body] : question_.objects) {
       const bool of_next = next_allowed && window_of(key) == committed() + 1;
       if (key.starts_with(root) && !named_.contains(key) && !of_next)
         say("orphan", key + " is named by no manifest");
       const bool numbered = key.starts_with(manifests) && !(next_allowed && key == next);
-      if (numbered && !is_committed_manifest(key)) say("numbering", key + " is beyond the commit pointer");
+      if (numbered && !named_.contains(key)) say("numbering", key + " is beyond the commit pointer");
     }
-  }
-
-  bool is_committed_manifest(const std::string& key) const {
-    std::uint64_t k = 0;
-    const std::size_t at = key.rfind('/') + 1;
-    std::from_chars(key.data() + at, key.data() + key.size(), k);
-    return k >= 1 && k <= committed() && key == sink::manifest_key(question_.path, k);
   }
 
   void check_puts() {
@@ -322,11 +313,11 @@ class Oracle {
   };
 
   const LakeQuestion& question_;
+  std::vector<sink::LakePath> paths_;
+  std::size_t current_ = 0;  // in paths_, of the window being looked at
   LakeAnswer answer_;
   std::map<std::string, std::multimap<std::uint64_t, Known>, std::less<>> log_;
-  std::set<std::string> named_;                                          // data objects of committed windows
-  std::map<std::pair<std::string, std::uint64_t>, std::uint64_t> gone_;  // named as lost, last by that window
-  std::map<std::int64_t, std::uint64_t> windows_by_end_;
+  std::set<std::string> named_;  // objects and manifests of committed windows
   std::vector<std::pair<std::uint64_t, LostRange>> lost_;
   Summary summary_;  // of the window being looked at
   std::optional<std::int64_t> previous_end_;

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -21,10 +20,8 @@ namespace queen::sim {
 enum class Fate : std::uint8_t {
   kept,         // it is in an object once the pointer has passed it
   lost_unread,  // retention took it before the sink read it: it is in no object
-  lost_maybe,  // retention took it: shipped, named as lost, or neither when no record of its partition before
-               // it is (a partition that is seen first behind its loss is read from what is left,
-               // s3-sink.md 8.5)
-  deleted,     // its partition was deleted: shipped, named as lost, or neither when the sink never saw it
+  lost_maybe,   // retention took it: shipped or named as lost once the pointer has passed it
+  deleted,      // its partition was deleted: shipped or named as lost, wherever the pointer is
 };
 
 struct LakeRecord {
@@ -40,11 +37,17 @@ struct LakeRecord {
 struct PartitionLife {
   std::string partition;
   std::vector<LakeRecord> records;
+  std::int64_t created_at = 0;  // µs; 0 = unknown
+  // Records below this offset left the log, or were skipped, before the queue was mirrored. Nothing for a
+  // partition that is older than the mirroring and has no stored baseline: it is mirrored from its first
+  // record that the lake or the log has.
+  std::optional<std::uint64_t> mirrored_from = 0;
 };
 
 struct LakeQuestion {
   std::map<std::string, Bytes> objects;  // of the bucket, by key
   sink::LakePath path;
+  std::vector<std::string> later_prefixes;  // that replaced path.prefix, in order
   std::string sink;
   sink::Align align = sink::Align::hour;
   bool hour_and_day = false;       // the setting changed: each window has the alignment that its keys show
@@ -56,10 +59,6 @@ struct LakeQuestion {
   // The window behind the pointer's, whose upload may be under way: its objects and its manifest may be
   // there.
   enum class InFlight : bool { none, allowed } in_flight = InFlight::none;
-  // Windows that may be the first of a run of the queue. Such a one names as lost what retention took behind
-  // the checkpoint of positions, shipped or not, and need not name what a run before it had found (s3-sink.md
-  // 12). Within a run lost ranges are exact.
-  std::set<std::uint64_t> run_starts;
   // Every PUT that the bucket took: key, and sha256 of the content in lower-case hex.
   std::vector<std::pair<std::string, std::string>> puts;
 };
@@ -67,6 +66,7 @@ struct LakeQuestion {
 struct LakeAnswer {
   std::vector<std::string> complaints;  // `<reason>: window <k>: <what>`, or `<reason>: <what>`; none: right
   std::uint64_t windows = 0, records = 0, lost = 0;  // committed
+  std::uint64_t before_baseline = 0;  // records that left a partition before it had a `mirrored_from`
   bool right() const { return complaints.empty(); }
   std::string text() const;
 };

@@ -8,7 +8,6 @@
 
 #include "lake/record_writer.h"
 #include "s3/digests.h"
-#include "short_redo.h"
 #include "sink/manifest.h"
 
 namespace queen::sim::lake_oracle_test {
@@ -148,37 +147,15 @@ TEST(LakeOracle, NamesAPayloadOrATransactionThatIsAnother) {
   EXPECT_EQ(reasons(lake.question), (Reasons{"payload", "payload"}));
 }
 
-TEST(LakeOracle, WantsALossNamedOnceByTheRunThatMetIt) {
+TEST(LakeOracle, WantsALossNamedExactlyOnce) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar0 + "\n", kCar2 + "\n");
   lake.car(1).fate = Fate::lost_maybe;
   lake.car(1).ts = kHour + 120;
   EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
-  lake.question.run_starts = {2};
-  EXPECT_EQ(reasons(lake.question), Reasons{});
   lake.first.lost = lake.second.lost = {{"car", 1, 1}};
   lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{});
-  lake.question.run_starts = {};
   EXPECT_EQ(reasons(lake.question), Reasons{"lost_twice"});
-}
-
-// The first attempt held one record more, and arrived last.
-TEST(ShortRedo, IsExcusedOnlyByRecordsThatLeftTheLog) {
-  Lake lake;
-  const Bytes late = lake.question.objects[kFirst], redone = kBike0 + "\n" + kCar1 + "\n";
-  lake.first.min_ts = kHour + 20;
-  lake.write_objects(redone, kCar2 + "\n");
-  lake.question.objects[kFirst] = late;
-  const std::string key = kWindows + "0000000001.json", manifest = sink::encode(lake.first);
-  const std::vector<Upload> uploads{{kFirst, redone}, {key, manifest}, {kFirst, late}};
-  EXPECT_FALSE(excuse_short_redo(lake.question, 1, uploads));
-  EXPECT_EQ(reasons(lake.question).at(0), "bytes");
-  lake.car(0).fate = Fate::lost_maybe;
-  const std::vector<Upload> overwritten{{kFirst, late, true}, {kFirst, redone}, {key, manifest}};
-  EXPECT_FALSE(excuse_short_redo(lake.question, 1, overwritten));
-  EXPECT_TRUE(excuse_short_redo(lake.question, 1, uploads));
-  EXPECT_EQ(reasons(lake.question), Reasons{});
 }
 
 TEST(LakeOracle, NamesLinesOutOfOrder) {
@@ -304,8 +281,6 @@ TEST(LakeOracle, WantsEachLostRecordNamedAndNoOther) {
   lake.second.lost = {{"car", 0, 1}};
   lake.seal();
   EXPECT_EQ(reasons(lake.question), Reasons{"lost_shipped"});
-  lake.question.run_starts = {2};
-  EXPECT_EQ(reasons(lake.question), Reasons{});
   lake.second.lost = {{"car", 0, 0}, {"car", 4, 4}};
   lake.seal();
   EXPECT_EQ(reasons(lake.question), Reasons{"lost_unknown"});
@@ -317,22 +292,30 @@ TEST(LakeOracle, NamesARecordThatIsThereAndCannotBe) {
   EXPECT_EQ(reasons(lake.question), Reasons{"shipped_lost"});
 }
 
-TEST(LakeOracle, AsksNothingOfWhatWasDeletedUnread) {
+TEST(LakeOracle, WantsADeletedRecordNamedWithItsIncarnation) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n", kCar2 + "\n");
   lake.first.min_ts = kHour + 20;
   lake.car(0).fate = Fate::deleted;
+  lake.question.log[0].created_at = kHour;
+  lake.seal();
+  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.first.lost = {{"car", 0, 0, kHour + 1}};
+  lake.seal();
+  EXPECT_EQ(reasons(lake.question), (Reasons{"lost_unknown", "missing"}));
+  lake.first.lost = {{"car", 0, 0, kHour}};
   lake.seal();
   EXPECT_EQ(reasons(lake.question), Reasons{});
 }
 
-// A partition that the sink met behind the loss was read from what was left.
-TEST(LakeOracle, WantsNoNameForWhatWentBeforeThePartitionWasSeen) {
+TEST(LakeOracle, WantsANameForEveryRecordFromTheBaselineOn) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n", kCar2 + "\n");
   lake.first.min_ts = kHour + 20;
   lake.car(0).fate = Fate::lost_maybe;
   lake.seal();
+  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.question.log[0].mirrored_from = 1;
   EXPECT_EQ(reasons(lake.question), Reasons{});
 }
 

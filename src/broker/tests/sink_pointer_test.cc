@@ -1,0 +1,49 @@
+#include "broker/sink_pointer.h"
+
+#include <gtest/gtest.h>
+
+#include "machine/sink_keys.h"
+#include "store/keys.h"
+#include "store/store.h"
+
+namespace queen::broker {
+
+TEST(SinkEnd, IsReadFromAShortenedKey) {
+  store::Store rows;
+  store::QueueRow row;
+  row.retention_sink_hold = "lake";
+  const std::string queue(200, ' ');
+  store::KvRow kv;
+  kv.value = R"({"tEnd": "2026-11-07T09:04:51.004417Z"})";
+  kv.version = 1;
+  rows.put(store::Keyspace::kv,
+           store::kv_key("t", "queen-s3", machine::sink_document_key("lake", queue, "committed")),
+           kv.encode());
+  EXPECT_EQ(sink_end_us(rows, "t", queue, row, 0), 1'794'042'291'004'000);
+}
+
+TEST(SinkEnd, IsReadFromTheQueuesCommitPointerToTheMillisecond) {
+  store::Store rows;
+  store::QueueRow row;
+  const auto end = [&] { return sink_end_us(rows, "t", "a b/ü:c", row, 0); };
+  const auto pointer = [&](const std::string& value) {
+    store::KvRow kv;
+    kv.value = value;
+    kv.version = 1;
+    rows.put(store::Keyspace::kv, store::kv_key("t", "queen-s3", "s3:lake:a%20b%2F%C3%BC%3Ac:committed"),
+             kv.encode());
+  };
+  pointer(R"({"k": 57, "tEnd": "2026-11-07T09:04:51.004417Z", "manifest": "m"})");
+  EXPECT_FALSE(end());  // the queue holds for nobody
+  row.retention_sink_hold = "lake";
+  EXPECT_EQ(end(), 1'794'042'291'004'000);
+  row.retention_sink_hold = "other";
+  EXPECT_FALSE(end());
+  row.retention_sink_hold = "lake";
+  for (const char* bad : {"7", "{", R"({"k":1})", R"({"tEnd": 1794042291004417})", R"({"tEnd": "soon"})"}) {
+    pointer(bad);
+    EXPECT_FALSE(end()) << bad;
+  }
+}
+
+}  // namespace queen::broker

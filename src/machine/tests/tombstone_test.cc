@@ -1,0 +1,78 @@
+#include <gtest/gtest.h>
+
+#include "machine/sink_keys.h"
+#include "machine/tests/harness.h"
+
+namespace queen::machine::tombstone_test {
+namespace {
+
+using namespace testing;
+
+class Tombstones : public ::testing::Test {
+ protected:
+  void mirror(const std::string& queue) {
+    KvOp put;
+    put.kind = KvKind::put;
+    put.ns = kSinkNamespace;
+    put.key = mirror_prefix(queue) + "lake";
+    put.value = "{}";
+    node.one<KvOutcome>(KvCommand{.ops = {put}});
+  }
+  std::vector<KvFound> tombstones() {
+    KvOp list;
+    list.kind = KvKind::get_prefix;
+    list.ns = kSinkNamespace;
+    list.prefix = tombstone_prefix("lake");
+    list.limit = 100;
+    return node.one<KvOutcome>(KvCommand{.ops = {list}}).ops.at(0).rows;
+  }
+  store::PartitionRow partition(Pid pid) const {
+    return *store::PartitionRow::decode(
+        *node.store.get(store::Keyspace::partitions, store::partition_key(pid)));
+  }
+  Node node;
+};
+
+TEST_F(Tombstones, AreWrittenOnlyForMirroredQueuesAndExpire) {
+  mirror("q");
+  for (const char* queue : {"q", "other"}) {
+    node.push("p", {"a", "b"}, queue);
+    node.one<QueueDeleteOutcome>(QueueDeleteCommand{queue, 0});
+  }
+  ASSERT_EQ(tombstones().size(), 1U);
+  EXPECT_NE(tombstones()[0].value.find(R"("logStart":0,"lastOffset":1)"), std::string::npos);
+  node.now += 31 * 86'400'000'000;
+  EXPECT_TRUE(tombstones().empty());
+}
+
+TEST_F(Tombstones, AreWrittenWhenRetentionRemovesAPartition) {
+  mirror("q");
+  node.configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}, {"dedupWindowSeconds", 1}});
+  RetentionCommand command;
+  command.cleanup_us = 1;
+  RetentionMove& move = command.moves.emplace_back();
+  move.pid = node.push("p", {"a"}).pid;
+  move.log_start = move.txns_start = move.rows_start = 1;
+  move.log_stamp = move.txns_stamp = move.rows_stamp = partition(move.pid).last_write_at;
+  node.now += 10'000'000;
+  ASSERT_EQ(node.one<RetentionOutcome>(command).moved, 1U);
+  move.remove = true;
+  ASSERT_EQ(node.one<RetentionOutcome>(command).removed, 1U);
+  ASSERT_EQ(tombstones().size(), 1U);
+  EXPECT_NE(tombstones()[0].value.find(R"("logStart":1,"lastOffset":0)"), std::string::npos);
+}
+
+TEST_F(Tombstones, APartitionCreatedAgainInTheSameEntryIsDatedAfterItsPredecessor) {
+  mirror("q");
+  node.now += 1000;
+  PushCommand push;
+  push.batches.push_back(batch_of("q", "p", {"a"}));
+  const auto outcomes =
+      node.run({node.command(push), node.command(QueueDeleteCommand{"q", 0}), node.command(push)});
+  const auto again = partition(std::get<PushOutcome>(outcomes.at(2).body).batches.at(0).pid);
+  EXPECT_EQ(again.created_at, node.now + 1);
+  EXPECT_EQ(again.last_write_at, node.now + 1);
+}
+
+}  // namespace
+}  // namespace queen::machine::tombstone_test
