@@ -14,12 +14,12 @@
 #include <string>
 #include <thread>
 
-#include "base/pool.h"
-#include "broker/placement.h"
+#include "base/async/pool.h"
+#include "broker/pipeline/placement.h"
 #include "command_line.h"
-#include "machine/apply.h"
-#include "machine/planner.h"
-#include "qlog/compressor_pool.h"
+#include "machine/apply/apply.h"
+#include "machine/plan/planner.h"
+#include "qlog/format/compressor_pool.h"
 #include "replica/local/local_replicator.h"
 
 namespace {

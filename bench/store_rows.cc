@@ -12,9 +12,9 @@
 #include "base/hash.h"
 #include "base/ids.h"
 #include "command_line.h"
-#include "store/checkpoint_file.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "store/checkpoint/checkpoint_file.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 #include "store/store.h"
 
 namespace {
@@ -99,12 +99,12 @@ struct DeltaTimes {
   std::uint64_t rows = 0;
 };
 
-Cut timed_delta(Store& store, DeltaTimes& times) {
+Delta timed_delta(Store& store, DeltaTimes& times) {
   const auto started = SteadyClock::now();
-  store.begin_cut();
+  store.begin_delta();
   times.stall_s = std::max(times.stall_s, seconds_since(started));
   const auto begun = SteadyClock::now();
-  Cut changed = store.collect_cut();
+  Delta changed = store.collect_delta();
   times.collected_s += seconds_since(begun);
   times.rows += changed.count();
   return changed;
@@ -116,7 +116,7 @@ void fill(Store& store, const Workload& workload, CheckpointFile* file, DeltaTim
   auto started = SteadyClock::now();
   const auto checkpoint = [&] {
     put_s += seconds_since(started);
-    const Cut changed = timed_delta(store, deltas);
+    const Delta changed = timed_delta(store, deltas);
     if (file != nullptr) {
       const Status written = file->write(changed);
       if (!written) fmt::print("checkpoint: {}\n", written.error().what);

@@ -1,59 +1,48 @@
 queen_add_module(api
-  ack.cc
-  binary_body.cc
-  changed.cc
-  configure.cc
-  consumer_groups.cc
-  dead_letter_signatures.cc
-  dlq.cc
-  dlq_replay.cc
-  ephemeral.cc
-  ephemeral_admin.cc
-  ephemeral_parse.cc
   errors.cc
-  fetch.cc
-  figures.cc
-  group_commands.cc
-  ignored_input.cc
-  kv.cc
-  kv_call.cc
-  kv_console.cc
-  kv_fields.cc
-  kv_parse.cc
-  kv_render.cc
-  lease.cc
-  locks.cc
-  locks_parse.cc
-  messages.cc
-  node_analytics.cc
-  offsets.cc
-  overview.cc
-  pop.cc
-  pop_frames.cc
-  push.cc
-  queue_analytics.cc
-  queue_detail.cc
-  queues.cc
-  quota.cc
   routes.cc
-  seal.cc
-  status_figures.cc
-  streams.cc
-  streams_parse.cc
-  switches.cc
-  timers.cc
-  timers_parse.cc
-  timers_read.cc
-  trace_parse.cc
-  traces.cc
-  transaction.cc
-  transaction_parse.cc
-  detail/names.cc
-  detail/reply.cc
+  admin/analytics.cc
+  admin/node_analytics.cc
+  admin/queue_analytics.cc
+  admin/quota.cc
+  admin/status.cc
+  admin/switches.cc
+  common/encryption.cc
+  common/ignored_input.cc
+  common/names.cc
+  common/reply.cc
+  dead_letters/dead_letters.cc
+  dead_letters/replay.cc
+  dead_letters/signatures.cc
+  ephemeral/admin.cc
+  ephemeral/ephemeral.cc
+  ephemeral/parse.cc
+  groups/consumer_groups.cc
+  groups/group_commands.cc
+  kv/call.cc
+  kv/console.cc
+  kv/fields.cc
+  kv/kv.cc
+  kv/parse.cc
+  kv/render.cc
+  locks/locks.cc
+  locks/parse.cc
+  messages/ack.cc
+  messages/binary_body.cc
+  messages/browse.cc
+  messages/changed.cc
+  messages/fetch.cc
+  messages/lease.cc
+  messages/offsets.cc
+  messages/pop.cc
+  messages/pop_frames.cc
+  messages/push.cc
+  messages/transaction.cc
+  messages/transaction_parse.cc
+  openapi/analytics_docs.cc
   openapi/dead_letter_docs.cc
   openapi/document.cc
   openapi/ephemeral_docs.cc
-  openapi/figure_docs.cc
   openapi/group_docs.cc
   openapi/kv_docs.cc
   openapi/message_docs.cc
@@ -62,9 +51,20 @@ queen_add_module(api
   openapi/read_docs.cc
   openapi/state_docs.cc
   openapi/streams_docs.cc
-  openapi/timer_docs.cc)
+  openapi/timer_docs.cc
+  queues/configure.cc
+  queues/overview.cc
+  queues/queue_detail.cc
+  queues/queues.cc
+  streams/parse.cc
+  streams/streams.cc
+  timers/parse.cc
+  timers/read.cc
+  timers/timers.cc
+  traces/parse.cc
+  traces/traces.cc)
 target_link_libraries(queen_api
-  PUBLIC queen_auth queen_broker queen_ephemeral queen_http queen_json)
+  PUBLIC queen_crypto queen_broker queen_ephemeral queen_http queen_json)
 
 # Embeds the OpenAPI schemas, in pieces because a compiler may reject a literal of more than 65,536 bytes.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi/components.json)

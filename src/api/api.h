@@ -5,17 +5,17 @@
 #include <functional>
 #include <string>
 
+#include "base/async/executor.h"
 #include "base/clock.h"
-#include "base/executor.h"
 #include "base/ids.h"
 #include "base/log.h"
 #include "broker/broker.h"
 #include "broker/quota/settings.h"
 #include "ephemeral/options.h"
 #include "http/server.h"
-#include "machine/commands.h"
+#include "machine/model/commands.h"
 
-namespace queen::auth {
+namespace queen::crypto {
 class PayloadCipher;
 }
 
@@ -35,7 +35,7 @@ struct ApiSettings {
   std::int64_t timers_horizon_s = 7'776'000;
   std::uint32_t timers_ops_max = 256;
   std::int64_t timers_payload_bytes_max = 1 << 20;  // decoded
-  const auth::PayloadCipher* cipher = nullptr;      // outlives the routes; null = no key
+  const crypto::PayloadCipher* cipher = nullptr;    // outlives the routes; null = no key
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
   // Payload bytes that one fetch call collects; above it the remaining entries answer one record each.
   std::uint64_t fetch_bytes_max = 64ULL << 20;

@@ -1,36 +1,36 @@
 // The route table of the API, and what every route goes through before its handler.
 #include <array>
 
+#include "api/admin/analytics.h"
+#include "api/admin/switches.h"
 #include "api/api.h"
-#include "api/detail/ack.h"
-#include "api/detail/binary_body.h"
-#include "api/detail/changed.h"
-#include "api/detail/configure.h"
-#include "api/detail/consumer_groups.h"
-#include "api/detail/context.h"
-#include "api/detail/dlq.h"
-#include "api/detail/ephemeral.h"
-#include "api/detail/fetch.h"
-#include "api/detail/figures.h"
-#include "api/detail/group_commands.h"
-#include "api/detail/kv.h"
-#include "api/detail/kv_console.h"
-#include "api/detail/large_requests.h"
-#include "api/detail/lease.h"
-#include "api/detail/locks.h"
-#include "api/detail/messages.h"
-#include "api/detail/names.h"
-#include "api/detail/offsets.h"
-#include "api/detail/pop.h"
-#include "api/detail/push.h"
-#include "api/detail/queues.h"
-#include "api/detail/resources.h"
-#include "api/detail/streams.h"
-#include "api/detail/switches.h"
-#include "api/detail/timers.h"
-#include "api/detail/traces.h"
-#include "api/detail/transaction.h"
+#include "api/common/context.h"
+#include "api/common/large_requests.h"
+#include "api/common/names.h"
+#include "api/dead_letters/dead_letters.h"
+#include "api/ephemeral/ephemeral.h"
+#include "api/groups/consumer_groups.h"
+#include "api/groups/group_commands.h"
+#include "api/kv/console.h"
+#include "api/kv/kv.h"
+#include "api/locks/locks.h"
+#include "api/messages/ack.h"
+#include "api/messages/binary_body.h"
+#include "api/messages/browse.h"
+#include "api/messages/changed.h"
+#include "api/messages/fetch.h"
+#include "api/messages/lease.h"
+#include "api/messages/offsets.h"
+#include "api/messages/pop.h"
+#include "api/messages/push.h"
+#include "api/messages/transaction.h"
 #include "api/openapi/document.h"
+#include "api/queues/configure.h"
+#include "api/queues/queues.h"
+#include "api/queues/resources.h"
+#include "api/streams/streams.h"
+#include "api/timers/timers.h"
+#include "api/traces/traces.h"
 #include "json/writer.h"
 
 namespace queen::api {
@@ -150,7 +150,7 @@ struct Endpoint {
   KnownInput known;
 
   void handle(http::Request request, http::Responder responder) const {
-    if (auto error = known.check_limits(request.body)) return responder.send(refusal_response(*error));
+    if (auto error = known.check_limits(request.body)) return responder.send(request_error_response(*error));
     IgnoredInput ignored = known.unknown_in(request);
     if (!context->settings.tenancy_header && !request.tenant_header.empty())
       ignored.add("header", "x-queen-tenant");
@@ -173,7 +173,7 @@ http::Response json_response(int status, std::string body) {
   return response;
 }
 
-http::Response refusal_response(const broker::Refusal& refusal) {
+http::Response request_error_response(const broker::RequestError& refusal) {
   return error_response(refusal.code, refusal.error);
 }
 

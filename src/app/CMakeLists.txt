@@ -5,7 +5,7 @@ queen_add_module(app
   process_use.cc
   settings.cc
   signals.cc)
-target_link_libraries(queen_app PUBLIC queen_api queen_auth queen_config queen_ops queen_sink)
+target_link_libraries(queen_app PUBLIC queen_api queen_crypto queen_config queen_ops queen_sink)
 target_compile_definitions(queen_app PUBLIC queen_api QUEEN_VERSION="${PROJECT_VERSION}")
 
 add_executable(queen main.cc)

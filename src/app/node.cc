@@ -7,7 +7,7 @@
 #include <mutex>
 
 #include "app/version.h"
-#include "base/background.h"
+#include "base/async/background.h"
 #include "broker/settings.h"
 #include "ops/ops.h"
 #include "s3/object_store.h"
@@ -72,7 +72,7 @@ Status Node::listen() {
 }
 
 Status Node::open_broker() {
-  settings_.broker.meter.process = &process_;
+  settings_.broker.metrics.process = &process_;
   auto opened = broker::Broker::open(settings_.broker, *disk_, clock_, random_, Logger(log_sink_, "rsm"),
                                      [this](double share) { progress_ = share; });
   if (!opened) return std::move(opened).error();

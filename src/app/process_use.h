@@ -1,7 +1,7 @@
 // Memory and processor time of this process, from the system.
 #pragma once
 
-#include "broker/meter.h"
+#include "broker/metrics/metrics.h"
 
 namespace queen::app {
 

@@ -7,7 +7,7 @@
 
 #include "base/text.h"
 #include "base/time_units.h"
-#include "sink/settings_table.h"
+#include "sink/config/settings_table.h"
 
 namespace queen::app {
 namespace {
@@ -96,8 +96,8 @@ broker::RetentionSettings retention_settings(const Values& values) {
 
 constexpr std::int64_t kFlushMsMin = 1000, kFlushMsDefault = 60'000;
 
-broker::MeterSettings meter_settings(const Values& values) {
-  broker::MeterSettings out;
+broker::MetricsSettings metrics_settings(const Values& values) {
+  broker::MetricsSettings out;
   const std::int64_t flush_ms = values.integer("METRICS_FLUSH_MS");
   out.flush_us = (flush_ms < kFlushMsMin ? kFlushMsDefault : flush_ms) * 1000;
   out.node_hours = values.integer("QUEEN_DASH_NODE_RETENTION_H");
@@ -133,10 +133,10 @@ broker::Settings broker_settings(const Values& values) {
   out.logs.drop_behind_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_QLOG_DROP_BEHIND_MB")) << 20;
   out.scrub_bytes_per_second = static_cast<std::uint64_t>(values.integer("QUEEN_QLOG_SCRUB_MB_PER_S")) << 20;
   out.logs.directories = values.flag("QUEEN_QLOG_DIRX");
-  out.upkeep.seal_age_us = values.integer("QUEEN_QLOG_SEAL_AGE_S") * 1'000'000;
-  out.upkeep.reclaim = values.flag("QUEEN_QLOG_RECLAIM");
+  out.compaction.seal_age_us = values.integer("QUEEN_QLOG_SEAL_AGE_S") * 1'000'000;
+  out.compaction.reclaim = values.flag("QUEEN_QLOG_RECLAIM");
   if (!values.text("QUEEN_QLOG_COMPACT_MIN_DEAD_PCT").empty())
-    out.upkeep.min_dead_pct = values.percent("QUEEN_QLOG_COMPACT_MIN_DEAD_PCT");
+    out.compaction.min_dead_pct = values.percent("QUEEN_QLOG_COMPACT_MIN_DEAD_PCT");
   out.map_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_MAP_BYTES"));
   out.store_verify = values.flag("QUEEN_STORE_VERIFY");
   out.store_verify_reads = values.flag("QUEEN_STORE_VERIFY_READS");
@@ -153,7 +153,7 @@ broker::Settings broker_settings(const Values& values) {
   out.kv_sweep_us = values.integer("QUEEN_RAFT_KV_SWEEP_MS") * 1000;
   out.kv_sweep_limit = static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_KV_SWEEP_LIMIT"));
   out.retention = retention_settings(values);
-  out.meter = meter_settings(values);
+  out.metrics = metrics_settings(values);
   out.traces.retention_us = values.integer("QUEEN_RAFT_TRACE_RETENTION_S") * 1'000'000;
   out.timers = timer_settings(values);
   out.traces.trim_limit = static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_TRACE_TRIM_LIMIT"));
@@ -227,11 +227,11 @@ Status read_encryption_key(const config::Lookup& lookup, NodeSettings& out) {
   auto raw = lookup(kEncryptionKey);
   if (!raw) return {};
   std::string key = trim(*raw);
-  auth::wipe(*raw);
+  crypto::wipe(*raw);
   if (key.empty()) return {};
   out.encryption_key_shown = fmt::format("<set:{} chars>", key.size());
-  auto cipher = auth::PayloadCipher::from_hex(key);
-  auth::wipe(key);
+  auto cipher = crypto::PayloadCipher::from_hex(key);
+  crypto::wipe(key);
   if (!cipher) return fatal(fmt::format("{} is not a key: {}", kEncryptionKey, cipher.error().what));
   out.cipher = std::move(*cipher);
   out.api.cipher = out.broker.cipher = out.cipher.get();

@@ -7,13 +7,13 @@
 #include <vector>
 
 #include "api/api.h"
-#include "auth/payload_cipher.h"
 #include "base/result.h"
 #include "broker/broker.h"
 #include "broker/settings.h"
 #include "config/settings.h"
+#include "crypto/payload_cipher.h"
 #include "http/server.h"
-#include "sink/settings.h"
+#include "sink/config/settings.h"
 
 namespace queen::app {
 
@@ -24,7 +24,8 @@ struct NodeSettings {
   http::ServerSettings http;
   api::ApiSettings api;
   broker::Settings broker;
-  std::unique_ptr<auth::PayloadCipher> cipher;   // null: QUEEN_ENCRYPTION_KEY is unset; of `api` and `broker`
+  std::unique_ptr<crypto::PayloadCipher>
+      cipher;                                    // null: QUEEN_ENCRYPTION_KEY is unset; of `api` and `broker`
   std::optional<sink::SinkSettings> sink;        // nothing: QUEEN_S3_EMBEDDED is off
   std::string encryption_key_shown = "<unset>";  // masked
   std::string ca_file;                   // SSL_CERT_FILE: more certificates that the sink's client trusts

@@ -1,18 +1,18 @@
 queen_add_module(base
-  background.cc
   clock.cc
   core_scrub.cc
   crash_points.cc
-  executor.cc
   hash.cc
   ids.cc
   invariant.cc
   log.cc
   metrics_page.cc
   planted_bugs.cc
-  pool.cc
   table_hash.cc
-  text.cc)
+  text.cc
+  async/background.cc
+  async/executor.cc
+  async/pool.cc)
 target_link_libraries(queen_base
   PUBLIC fmt::fmt tl::expected Threads::Threads
   PRIVATE Boost::headers OpenSSL::Crypto prometheus-cpp::core simdjson::simdjson spdlog::spdlog PkgConfig::xxhash)

@@ -1,68 +1,68 @@
 queen_add_module(broker
-  ack_flow.cc
-  admission.cc
-  append_index.cc
   boot.cc
-  call_counts.cc
-  checkpointer.cc
-  cold_log.cc
-  core.cc
-  dead_letters.cc
-  disk_gate.cc
-  expiry_stats.cc
-  figure_files.cc
-  figure_rows.cc
-  filing.cc
-  garbage.cc
-  group_flow.cc
-  group_reads.cc
-  kv_reads.cc
-  log_scrub.cc
-  message_browse.cc
-  message_detail.cc
-  message_page.cc
-  message_status.cc
-  meter.cc
   node.cc
   node_admin.cc
-  node_meter.cc
   node_writes.cc
-  op_cells.cc
-  partition_figures.cc
-  partition_lookup.cc
-  payload_opener.cc
-  placement.cc
-  pop_flow.cc
-  pop_waiters.cc
-  queue_counts.cc
-  queue_depth.cc
-  queue_reads.cc
-  reads.cc
-  reserve.cc
-  retention_holds.cc
-  retention_scanner.cc
-  sink_pointer.cc
-  standing.cc
-  state_reads.cc
-  store_scrub.cc
-  streams_reads.cc
-  tenant_use.cc
-  timer_due.cc
-  timer_fire.cc
-  timer_reads.cc
-  traces.cc
-  upkeep.cc
+  consume/ack_flow.cc
+  consume/dead_lettering.cc
+  consume/group_flow.cc
+  consume/lease_expiry_stats.cc
+  consume/pop_flow.cc
+  consume/pop_waiters.cc
+  leader/due_timers.cc
   leader/leader_tasks.cc
+  leader/retention_holds.cc
+  leader/retention_scanner.cc
+  leader/sink_pointer.cc
   leader/sweeps.cc
+  leader/timer_firing.cc
   locks/lock_protocol.cc
+  maintenance/checkpointer.cc
+  maintenance/compactor.cc
+  maintenance/log_scrub.cc
   maintenance/maintenance.cc
+  maintenance/store_scrub.cc
+  metrics/counters.cc
+  metrics/history_codec.cc
+  metrics/history_files.cc
+  metrics/metrics.cc
+  metrics/node_metrics.cc
+  metrics/request_metrics.cc
+  pipeline/admission.cc
+  pipeline/core.cc
+  pipeline/disk_reserve.cc
+  pipeline/disk_watermark.cc
   pipeline/payload_encryptor.cc
   pipeline/pipeline.cc
+  pipeline/placement.cc
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
-  quota/tenant_limiter.cc)
+  pipeline/queue_deletion.cc
+  query/append_index.cc
+  query/cold_log.cc
+  query/partition_lookup.cc
+  query/payload_decryptor.cc
+  query/reads.cc
+  query/browse/dead_letters.cc
+  query/browse/message_browse.cc
+  query/browse/message_detail.cc
+  query/browse/message_page.cc
+  query/browse/message_status.cc
+  query/browse/traces.cc
+  query/state/kv_reads.cc
+  query/state/state_reads.cc
+  query/state/streams_reads.cc
+  query/state/timer_reads.cc
+  query/stats/group_reads.cc
+  query/stats/partition_stats.cc
+  query/stats/queue_counts.cc
+  query/stats/queue_depth.cc
+  query/stats/queue_reads.cc
+  query/stats/queue_status.cc
+  quota/tenant_limiter.cc
+  quota/tenant_usage.cc)
 target_link_libraries(queen_broker
-  PUBLIC queen_auth queen_machine queen_qlog queen_replica queen_store
+  PUBLIC queen_crypto queen_machine queen_qlog queen_replica queen_store
   PRIVATE queen_json simdjson::simdjson)
 
 if(BUILD_TESTING)

@@ -7,8 +7,8 @@
 
 #include "base/unique_function.h"
 #include "broker/health.h"
-#include "broker/meter.h"
-#include "store/rows.h"
+#include "broker/metrics/metrics.h"
+#include "store/schema/rows.h"
 
 namespace queen::broker {
 
@@ -29,7 +29,7 @@ enum class QueueDetail : std::uint8_t {
   figures,  // and every figure of the queues
   counts,   // and of the key/value store and the timers
 };
-struct QueuesAnswer {
+struct QueuesResponse {
   std::vector<QueueSummary> queues;               // newest first
   std::uint64_t kv_rows = 0, kv_bytes = 0;        // of keys and values
   std::uint64_t timer_rows = 0, timer_bytes = 0;  // of pending ones: of keys and what is stored under them
@@ -41,13 +41,13 @@ class AdminService {
   virtual ~AdminService() = default;
 
   // These may scan every partition of a tenant: use them through post().
-  virtual QueuesAnswer queues(const std::string& tenant, QueueDetail detail) = 0;
+  virtual QueuesResponse queues(const std::string& tenant, QueueDetail detail) = 0;
   virtual Resources& resources() = 0;
   virtual Groups& groups() = 0;
   virtual const DeadLetters& dead_letters() const = 0;
   virtual const Traces& traces() const = 0;
 
-  virtual const Meter& meter() const = 0;
+  virtual const Metrics& metrics() const = 0;
   virtual Health health() = 0;
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.

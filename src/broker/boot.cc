@@ -2,13 +2,13 @@
 
 #include <fmt/format.h>
 
-#include "broker/placement.h"
-#include "broker/reserve.h"
-#include "broker/store_scrub.h"
-#include "machine/apply.h"
-#include "store/keys.h"
-#include "store/row_versions.h"
-#include "store/rows.h"
+#include "broker/maintenance/store_scrub.h"
+#include "broker/pipeline/disk_reserve.h"
+#include "broker/pipeline/placement.h"
+#include "machine/apply/apply.h"
+#include "store/schema/keys.h"
+#include "store/schema/row_versions.h"
+#include "store/schema/rows.h"
 
 namespace queen::broker {
 namespace {
@@ -222,7 +222,7 @@ Status load_store(const Settings& settings, Opened& opened, Clock& clock, const 
 void note_layout(Opened& opened) {
   if (opened.durable.layout) return;
   const auto& layout = opened.logs->layout();
-  const auto gate = opened.store->write_gate();
+  const auto store_lock = opened.store->write_lock();
   opened.store->put(Keyspace::meta, store::kMetaQlogLayout,
                     store::encode_meta_u32_list({layout.shards, layout.lanes}));
 }
@@ -283,7 +283,7 @@ Result<Opened> open_directory(const Settings& settings, disk::Disk& disk, qlog::
   log.info("recovered", {{"applied", report.last_index},
                          {"durable", opened.durable.durable_index},
                          {"replayed", report.entries_to_replay},
-                         {"cut", report.entries_cut},
+                         {"cut", report.entries_truncated},
                          {"logs", report.logs},
                          {"files", report.files},
                          {"scanned_bytes", report.bytes_scanned},

@@ -7,7 +7,7 @@
 
 #include "broker/broker.h"
 #include "broker/settings.h"
-#include "store/checkpoint_file.h"
+#include "store/checkpoint/checkpoint_file.h"
 #include "store/store.h"
 
 namespace queen::broker {

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "machine/effects.h"
-#include "qlog/scrub.h"
+#include "machine/model/effects.h"
+#include "qlog/verify/scrub.h"
 #include "replica/role.h"
 
 namespace queen::broker {
@@ -16,7 +16,7 @@ namespace queen::broker {
 inline constexpr std::uint64_t kClusterVersion = machine::kKindsVersion;
 
 // The scrub of the store (CR-3).
-struct ScrubFigures {
+struct ScrubStats {
   std::uint64_t passes = 0;          // full ones since the start
   std::uint64_t rows = 0;            // verified by the pass that runs
   std::int64_t last_pass_at_us = 0;  // wall clock at its end, 0 = none yet
@@ -35,7 +35,7 @@ struct Health {
   replica::Role role = replica::Role::leader;
   std::uint64_t term = 0, applied = 0, commit = 0;
   std::uint64_t cold_claims = 0;  // claims that began with a message whose append row had left RAM (CE-8)
-  ScrubFigures store_scrub;
+  ScrubStats store_scrub;
   std::uint64_t retention_rounds = 0;  // that began with nothing left to do of the round before
   std::string stopped_cause;           // not empty once the node takes no more writes
   std::vector<std::pair<std::string, std::string>> warnings;  // (code, text)

@@ -33,21 +33,21 @@ class Node final : public Broker {
               log},
         pipeline_(node_, {[this](const machine::Entry& entry) { counts_.entry(entry); },
                           [this](const machine::Applied& applied) { on_applied(applied); }}),
-        meter_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
-                [this] { return gauges(); }, [this] { return writes_.pops().parked(); },
-                [this] { return pipeline_.watermark().closed(); }},
-               node_.settings.directory, node_.settings.meter, log),
-        counts_(meter_, node_.store, clock),
+        metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
+                  [this] { return gauges(); }, [this] { return writes_.pops().parked(); },
+                  [this] { return pipeline_.watermark().closed(); }},
+                 node_.settings.directory, node_.settings.metrics, log),
+        counts_(metrics_, node_.store, clock),
         queries_(node_, pipeline_.direct()),
         writes_(node_, pipeline_, queries_.reads(), counts_),
         leader_(node_, {pipeline_.admitted(), [this] { return !pipeline_.core().stopped_cause().empty(); },
                         [this] { return pipeline_.core().clock_lead_us(); }}),
         maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }),
-        admin_(node_, {pipeline_, queries_.reads(), writes_.pops(), leader_, maintenance_, meter_}) {
+        admin_(node_, {pipeline_, queries_.reads(), writes_.pops(), leader_, maintenance_, metrics_}) {
     pipeline_.start(owned_.storage);
     maintenance_.start();
     if (pipeline_.core().replicator().role() == replica::Role::leader) leader_.start();
-    meter_.start();
+    metrics_.start();
   }
   ~Node() override { stop(); }
 
@@ -72,7 +72,7 @@ class Node final : public Broker {
     maintenance_.stop();
     node_.threads.retention->stop();
     pipeline_.stop();
-    meter_.finish();
+    metrics_.finish();
     pipeline_.close();
   }
 
@@ -96,8 +96,8 @@ class Node final : public Broker {
   NodeResources owned_;
   const NodeContext node_;
   Pipeline pipeline_;
-  NodeMeter meter_;
-  CallCounts counts_;
+  NodeMetrics metrics_;
+  RequestMetrics counts_;
   NodeQueries queries_;
   NodeWrites writes_;
   LeaderTasks leader_;

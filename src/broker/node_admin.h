@@ -1,13 +1,13 @@
 // Implements AdminService, and assembles the health report from the parts of the node.
 #pragma once
 
-#include "broker/dead_letters.h"
-#include "broker/group_reads.h"
+#include "broker/consume/pop_flow.h"
 #include "broker/leader/leader_tasks.h"
 #include "broker/maintenance/maintenance.h"
-#include "broker/pop_flow.h"
-#include "broker/resource_reads.h"
-#include "broker/traces.h"
+#include "broker/query/browse/dead_letters.h"
+#include "broker/query/browse/traces.h"
+#include "broker/query/stats/group_reads.h"
+#include "broker/query/stats/resource_reads.h"
 
 namespace queen::broker {
 
@@ -19,19 +19,19 @@ class NodeAdmin final : public AdminService {
     const PopFlow& pops;
     const LeaderTasks& leader;
     const Maintenance& maintenance;
-    const Meter& meter;
+    const Metrics& metrics;
   };
   // `node` and the sources outlive it.
   NodeAdmin(const NodeContext& node, Sources sources);
 
-  QueuesAnswer queues(const std::string& tenant, QueueDetail detail) override {
+  QueuesResponse queues(const std::string& tenant, QueueDetail detail) override {
     return sources_.reads.queues(tenant, detail);
   }
   Resources& resources() override { return resources_; }
   Groups& groups() override { return groups_; }
   const DeadLetters& dead_letters() const override { return dead_letters_; }
   const Traces& traces() const override { return traces_; }
-  const Meter& meter() const override { return sources_.meter; }
+  const Metrics& metrics() const override { return sources_.metrics; }
   Health health() override;
   void post(UniqueFunction<void()> work) override { node_.threads.admin_readers->post(std::move(work)); }
 

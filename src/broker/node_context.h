@@ -3,9 +3,9 @@
 
 #include <memory>
 
-#include "base/executor.h"
+#include "base/async/executor.h"
 #include "broker/settings.h"
-#include "store/checkpoint_file.h"
+#include "store/checkpoint/checkpoint_file.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -20,12 +20,12 @@ struct NodeThreads {
         apply(executors.thread("queen-apply")),
         checkpoint(executors.thread("queen-ckpt")),
         timers(executors.thread("queen-timers")),
-        compaction(executors.thread("queen-upkeep")),
+        compaction(executors.thread("queen-compact")),
         log_scrub(executors.thread("queen-scrub")),
         retention(executors.thread("queen-retain")),
-        metrics(executors.thread("queen-figures")),
+        metrics(executors.thread("queen-metrics")),
         readers(executors.pool("queen-read", kReaders)),
-        admin_readers(executors.pool("queen-look", kAdminReaders)) {}
+        admin_readers(executors.pool("queen-admin", kAdminReaders)) {}
 
   std::unique_ptr<Executor> planner, writer, syncer, apply, checkpoint, timers, compaction, log_scrub,
       retention, metrics;

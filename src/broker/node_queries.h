@@ -1,11 +1,11 @@
 // Implements QueryService on this node's store and logs.
 #pragma once
 
-#include "broker/append_waits.h"
 #include "broker/node_context.h"
 #include "broker/pipeline/submit.h"
-#include "broker/reads.h"
-#include "broker/state_reads.h"
+#include "broker/query/append_waits.h"
+#include "broker/query/reads.h"
+#include "broker/query/state/state_reads.h"
 
 namespace queen::broker {
 
@@ -18,15 +18,15 @@ class NodeQueries final : public QueryService {
         reads_(node.store, node.logs, node.clock, node.settings.cipher),
         state_(node.store) {}
 
-  Answer<std::vector<FetchEntryAnswer>> fetch(const std::string& tenant,
-                                              std::span<const FetchEntry> entries) override {
+  RequestResult<std::vector<FetchEntryResponse>> fetch(const std::string& tenant,
+                                                       std::span<const FetchEntry> entries) override {
     return reads_.fetch(tenant, entries);
   }
-  Answer<std::vector<OffsetEntryAnswer>> offsets(const std::string& tenant,
-                                                 std::span<const OffsetEntry> entries) override {
+  RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
+                                                          std::span<const OffsetEntry> entries) override {
     return reads_.offsets(tenant, entries);
   }
-  ChangedAnswer changed(const std::string& tenant, std::span<const ChangedEntry> entries) override {
+  ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) override {
     return reads_.changed(tenant, entries);
   }
   const StateReads& state() const override { return state_; }
@@ -37,7 +37,7 @@ class NodeQueries final : public QueryService {
   void cancel_wait(WaitId id) override { append_waits_.cancel(id); }
   void barrier(Callback<void> done) override {
     submit_(internal_command(machine::BarrierCommand{}, node_.clock, node_.random),
-            [done = std::move(done)](const Answer<machine::Outcome>& outcome) mutable {
+            [done = std::move(done)](const RequestResult<machine::Outcome>& outcome) mutable {
               if (!outcome) return done(tl::unexpected(outcome.error()));
               done({});
             });

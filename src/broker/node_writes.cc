@@ -1,11 +1,11 @@
 #include "broker/node_writes.h"
 
-#include "broker/dead_letters.h"
-#include "broker/garbage.h"
+#include "broker/pipeline/queue_deletion.h"
+#include "broker/query/browse/dead_letters.h"
 
 namespace queen::broker {
 
-NodeWrites::NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads, CallCounts& counts)
+NodeWrites::NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads, RequestMetrics& counts)
     : node_(node),
       pipeline_(pipeline),
       counts_(counts),
@@ -25,7 +25,7 @@ void NodeWrites::submit(machine::Command command, Callback<machine::Outcome> don
                                std::move(done));
   if (!std::holds_alternative<machine::PushCommand>(command.body) &&
       machine::estimated_bytes(command) > node_.settings.entry_bytes_max) {
-    return done(tl::unexpected(Refusal{"bad_request", "the call is larger than an entry may be"}));
+    return done(tl::unexpected(RequestError{"bad_request", "the call is larger than an entry may be"}));
   }
   if (std::holds_alternative<machine::QueueDeleteCommand>(command.body))
     return delete_queue(pipeline_.direct(), std::move(command), node_.clock, node_.random, std::move(done));
@@ -36,7 +36,7 @@ void NodeWrites::submit(machine::Command command, Callback<machine::Outcome> don
   pipeline_.admit({std::move(command), std::move(done)});
 }
 
-void NodeWrites::push(machine::Command command, Callback<PushAnswer> done) {
+void NodeWrites::push(machine::Command command, Callback<PushResponse> done) {
   auto counted = counts_.push(command, std::move(done));
   pushes_.push(std::move(command), std::move(counted));
 }
@@ -47,7 +47,7 @@ void NodeWrites::ack(machine::Command command, Callback<machine::Outcome> done) 
 }
 
 WriteService::PopId NodeWrites::pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
-                                    Callback<PopAnswer> done) {
+                                    Callback<PopResponse> done) {
   auto counted = counts_.pop(command, std::move(done));
   return pops_.pop(std::move(command), wait, deadline_mono_us, std::move(counted));
 }

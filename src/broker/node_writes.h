@@ -1,29 +1,29 @@
 // Implements WriteService by routing each request to its flow.
 #pragma once
 
-#include "broker/ack_flow.h"
-#include "broker/call_counts.h"
-#include "broker/group_flow.h"
+#include "broker/consume/ack_flow.h"
+#include "broker/consume/group_flow.h"
+#include "broker/consume/pop_flow.h"
+#include "broker/metrics/request_metrics.h"
 #include "broker/pipeline/pipeline.h"
 #include "broker/pipeline/push_flow.h"
-#include "broker/pop_flow.h"
 
 namespace queen::broker {
 
 class NodeWrites final : public WriteService {
  public:
   // The arguments outlive it.
-  NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads, CallCounts& counts);
+  NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads, RequestMetrics& counts);
 
   void submit(machine::Command command, Callback<machine::Outcome> done) override;
-  void push(machine::Command command, Callback<PushAnswer> done) override;
+  void push(machine::Command command, Callback<PushResponse> done) override;
   void ack(machine::Command command, Callback<machine::Outcome> done) override;
   PopId pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
-            Callback<PopAnswer> done) override;
+            Callback<PopResponse> done) override;
   void cancel_pop(PopId id) override { pops_.cancel(id); }
-  void hand_back(const std::string& tenant, const std::string& group, Uuid lease_id,
-                 const PopAnswer& answer) override {
-    pops_.hand_back(tenant, group, lease_id, answer);
+  void release(const std::string& tenant, const std::string& group, Uuid lease_id,
+               const PopResponse& answer) override {
+    pops_.release(tenant, group, lease_id, answer);
   }
   void delete_group(std::string tenant, GroupDeletion deletion, Callback<GroupDeleted> done) override {
     groups_.erase(std::move(tenant), std::move(deletion), std::move(done));
@@ -35,7 +35,7 @@ class NodeWrites final : public WriteService {
  private:
   const NodeContext& node_;
   Pipeline& pipeline_;
-  CallCounts& counts_;
+  RequestMetrics& counts_;
   GroupReads group_reads_;
   GroupFlow groups_;
   PushFlow pushes_;

@@ -20,7 +20,7 @@ struct FetchEntry {
   bool whole_appends = false;            // the append that reaches `bytes_max` is not cut there
   bool bounds_only = false;              // no message is read
 };
-struct FetchEntryAnswer {
+struct FetchEntryResponse {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE
   Messages messages;
   std::uint64_t high_watermark = 0, log_start = 0;
@@ -31,7 +31,7 @@ struct OffsetEntry {
   std::string queue, partition;
   std::int64_t since_us = 0;
 };
-struct OffsetEntryAnswer {
+struct OffsetEntryResponse {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION
   // The first message stamped at or after since_us and its stamp; nothing when none is so late (O-6).
   std::optional<std::uint64_t> offset;
@@ -53,14 +53,14 @@ struct ChangedPartition {
   std::int64_t last_write_at = 0;
   std::int64_t created_at = 0;
 };
-struct ChangedEntryAnswer {
+struct ChangedEntryResponse {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, BAD_CURSOR
   std::vector<ChangedPartition> partitions;
   std::optional<std::string> next;
 };
-struct ChangedAnswer {
+struct ChangedResponse {
   std::int64_t safe_time_us = 0;
-  std::vector<ChangedEntryAnswer> entries;
+  std::vector<ChangedEntryResponse> entries;
 };
 
 // Thread-safe. Reads see what this node has applied. Results are in the order of the entries asked for.
@@ -70,12 +70,12 @@ class QueryService {
 
   // Messages by offset, and offsets by time. Both block on the disk: call them through post(). Errors:
   // internal (the log cannot be read).
-  virtual Answer<std::vector<FetchEntryAnswer>> fetch(const std::string& tenant,
-                                                      std::span<const FetchEntry> entries) = 0;
-  virtual Answer<std::vector<OffsetEntryAnswer>> offsets(const std::string& tenant,
-                                                         std::span<const OffsetEntry> entries) = 0;
+  virtual RequestResult<std::vector<FetchEntryResponse>> fetch(const std::string& tenant,
+                                                               std::span<const FetchEntry> entries) = 0;
+  virtual RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
+                                                                  std::span<const OffsetEntry> entries) = 0;
   // Partitions that were written since a given time, a page per entry. Reads memory only.
-  virtual ChangedAnswer changed(const std::string& tenant, std::span<const ChangedEntry> entries) = 0;
+  virtual ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) = 0;
   // KV rows, timers, streams, switches and quotas.
   virtual const StateReads& state() const = 0;
 

@@ -15,17 +15,17 @@
 namespace queen::broker {
 
 // Why a request failed. api/errors.cc maps the code to an HTTP status.
-struct Refusal {
+struct RequestError {
   std::string code;  // retry, timeout, storage_full, overloaded, internal, bad_request, name_too_long …
   std::string error;
 };
 template <class T>
-using Answer = tl::expected<T, Refusal>;
+using RequestResult = tl::expected<T, RequestError>;
 
 // Runs exactly once, on a broker thread or, for a request that is rejected at once, on the caller's. It must
 // not block.
 template <class T>
-using Callback = UniqueFunction<void(Answer<T>)>;
+using Callback = UniqueFunction<void(RequestResult<T>)>;
 
 // One message as readers get it; views borrow from the answer's buffers.
 struct Message {

@@ -4,18 +4,18 @@
 #include <cstdint>
 #include <string>
 
+#include "base/async/executor.h"
 #include "base/crash_points.h"
-#include "base/executor.h"
-#include "broker/meter.h"
+#include "broker/metrics/metrics.h"
+#include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
-#include "qlog/upkeep.h"
 #include "replica/local/local_replicator.h"
 
 namespace queen::store {
 class CheckpointHome;
 }
 
-namespace queen::auth {
+namespace queen::crypto {
 class PayloadCipher;
 }
 
@@ -73,11 +73,11 @@ struct Settings {
   RetentionSettings retention;
   TraceSettings traces;
   TimerSettings timers;
-  const auth::PayloadCipher* cipher =
+  const crypto::PayloadCipher* cipher =
       nullptr;  // outlives the broker; null = payloads stay as they are stored
   std::uint64_t scrub_bytes_per_second = 8ULL << 20;  // of the log scrub; 0 = off
-  MeterSettings meter;
-  qlog::UpkeepSettings upkeep;  // its clock is filled in by open()
+  MetricsSettings metrics;
+  qlog::CompactionSettings compaction;  // its clock is filled in by open()
   replica::Factory make_replicator = replica::local_replicator();
   Executors* executors = nullptr;                    // outlives the broker; null = threads of its own
   CrashPoints* crash_points = nullptr;               // outlives the broker; null = none

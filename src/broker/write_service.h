@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "broker/response.h"
-#include "machine/commands.h"
+#include "machine/model/commands.h"
 
 namespace queen::broker {
 
@@ -15,21 +15,21 @@ struct PopPart {
   machine::PopClaim claim;
   Messages messages;
 };
-struct PopAnswer {
+struct PopResponse {
   std::vector<PopPart> parts;
   bool conflation = false, conflation_conflict = false;
   std::uint32_t batch = 0, partitions_max = 0;
 };
 
-struct PushItemAnswer {
+struct PushItemResponse {
   enum class Status : std::uint8_t { queued, duplicate, error };
   Status status = Status::queued;
   std::optional<Uuid>
       message_id;  // duplicates: the original's, nothing when its frame is gone; else as sent with the item
   std::uint64_t offset = 0;
 };
-struct PushAnswer {
-  std::vector<std::vector<PushItemAnswer>> batches;  // aligned with the command's batches and items
+struct PushResponse {
+  std::vector<std::vector<PushItemResponse>> batches;  // aligned with the command's batches and items
 };
 
 // Of a group's cursors, on one queue or on all of the tenant's.
@@ -55,7 +55,7 @@ class WriteService {
   virtual void submit(machine::Command command, Callback<machine::Outcome> done) = 0;
 
   // Runs a PushCommand, which is atomic for each partition but not across partitions.
-  virtual void push(machine::Command command, Callback<PushAnswer> done) = 0;
+  virtual void push(machine::Command command, Callback<PushResponse> done) = 0;
 
   // Runs an AckCommand or a TransactionCommand, after reading the messages that it may dead-letter.
   virtual void ack(machine::Command command, Callback<machine::Outcome> done) = 0;
@@ -64,12 +64,12 @@ class WriteService {
   // response without parts means that there were none. A lease ends before a message that cannot be read.
   using PopId = std::uint64_t;
   virtual PopId pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
-                    Callback<PopAnswer> done) = 0;
+                    Callback<PopResponse> done) = 0;
   // Ends a pop whose client has disconnected, and releases what it has leased. Its callback still runs.
   virtual void cancel_pop(PopId id) = 0;
   // Releases the leases of a response that was not delivered. The delivery attempt is not counted.
-  virtual void hand_back(const std::string& tenant, const std::string& group, Uuid lease_id,
-                         const PopAnswer& answer) = 0;
+  virtual void release(const std::string& tenant, const std::string& group, Uuid lease_id,
+                       const PopResponse& answer) = 0;
 
   // Deletes a group's cursors in steps, as submit() does. Messages and dead letters remain.
   virtual void delete_group(std::string tenant, GroupDeletion deletion, Callback<GroupDeleted> done) = 0;

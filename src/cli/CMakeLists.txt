@@ -1,22 +1,22 @@
 queen_add_module(cli
-  broker_log.cc
-  coverage.cc
-  data_directory.cc
-  data_dump.cc
-  data_verify.cc
   http_post.cc
-  key_text.cc
-  lake_bucket.cc
-  lake_commands.cc
-  lake_compare.cc
-  lake_objects.cc
-  lake_positions.cc
-  lake_report.cc
-  lake_settings.cc
-  lake_show.cc
-  lake_verify.cc
-  report.cc
-  row_text.cc)
+  data/coverage.cc
+  data/directory.cc
+  data/dump.cc
+  data/key_text.cc
+  data/report.cc
+  data/row_text.cc
+  data/verify.cc
+  lake/broker_log.cc
+  lake/bucket.cc
+  lake/commands.cc
+  lake/compare.cc
+  lake/objects.cc
+  lake/positions.cc
+  lake/report.cc
+  lake/settings.cc
+  lake/show.cc
+  lake/verify.cc)
 target_link_libraries(queen_cli
   PUBLIC queen_broker queen_config queen_json queen_lake queen_s3 queen_sink
   PRIVATE CLI11::CLI11 CURL::libcurl simdjson::simdjson)

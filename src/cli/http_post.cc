@@ -8,12 +8,12 @@
 namespace queen::cli {
 namespace {
 
-constexpr long kConnectMs = 5'000, kAnswerMs = 60'000;
-constexpr std::size_t kAnswerBytesMax = 256ULL << 20;
+constexpr long kConnectMs = 5'000, kResponseMs = 60'000;
+constexpr std::size_t kResponseBytesMax = 256ULL << 20;
 
 std::size_t keep(char* data, std::size_t size, std::size_t count, void* to) {
   auto& body = *static_cast<std::string*>(to);
-  if (body.size() + size * count > kAnswerBytesMax) return CURL_WRITEFUNC_ERROR;
+  if (body.size() + size * count > kResponseBytesMax) return CURL_WRITEFUNC_ERROR;
   body.append(data, size * count);
   return size * count;
 }
@@ -48,7 +48,7 @@ HttpPoster::HttpPoster(std::string base, const std::string& header)
   curl_easy_setopt(easy, CURLOPT_HTTPHEADER, handle_->headers);
   curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(easy, CURLOPT_CONNECTTIMEOUT_MS, kConnectMs);
-  curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, kAnswerMs);
+  curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, kResponseMs);
   curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, handle_->error.data());
   curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, &keep);
 }

@@ -7,9 +7,9 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "cli/data_dump.h"
-#include "cli/data_verify.h"
-#include "cli/lake_commands.h"
+#include "cli/data/dump.h"
+#include "cli/data/verify.h"
+#include "cli/lake/commands.h"
 #include "disk/mapped_reads.h"
 
 namespace queen::cli {

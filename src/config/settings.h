@@ -38,7 +38,7 @@ struct Row {
   bool secret = false;       // shown as <unset> or <set:N chars>
 };
 
-// Rows of everything but the S3 sink, whose rows its room brings (sink/settings_table.h).
+// Rows of everything but the S3 sink, whose rows its room brings (sink/config/settings_table.h).
 std::span<const Row> engine_rows();
 
 using Lookup = std::function<std::optional<std::string>(std::string_view name)>;

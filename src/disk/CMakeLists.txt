@@ -1,7 +1,6 @@
 queen_add_module(disk
   mapped_reads.cc
   posix_disk.cc
-  ram_disk.cc
   whole_file.cc)
 target_link_libraries(queen_disk PUBLIC queen_base)
 

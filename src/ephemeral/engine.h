@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "base/executor.h"
+#include "base/async/executor.h"
 #include "base/ids.h"
 #include "base/result.h"
 #include "base/unique_function.h"

@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "json/writer.h"
-#include "machine/effects.h"
+#include "machine/model/effects.h"
 #include "ops/prometheus.h"
 
 namespace queen::ops {
@@ -84,18 +84,23 @@ http::Response status_response(std::string_view s3_status, const std::vector<bro
   return response;
 }
 
-http::Response metrics_response(const broker::Meter& meter, const broker::Health& health) {
+http::Response metrics_response(const broker::Metrics& metrics, const broker::Health& health) {
   using broker::Op;
-  const broker::OpCounts total = meter.totals();
+  const broker::OpCounts total = metrics.totals();
   const replica::Role role = role_of(health);
   http::Response response;
   JsonWriter out(response.body);
-  out.open('{').name("uptime").number(meter.uptime_us() / 1'000'000).name("requests").open('{').name("total");
+  out.open('{')
+      .name("uptime")
+      .number(metrics.uptime_us() / 1'000'000)
+      .name("requests")
+      .open('{')
+      .name("total");
   out.number(total[Op::push_requests] + total[Op::pop_requests] + total[Op::ack_requests]);
   out.name("rate").number(0).close('}').name("messages").open('{').name("total");
   out.number(total[Op::push_messages] + total[Op::pop_messages] + total.acks());
   out.name("rate").number(0).close('}').name("memory").open('{').name("rss").number(
-      meter.process().rss_bytes);
+      metrics.process().rss_bytes);
   for (const std::string_view name : {"heapTotal", "heapUsed", "external", "arrayBuffers"})
     out.name(name).number(0);
   out.close('}').name("cpu").open('{').name("user").number(0).name("system").number(0).close('}');
@@ -132,7 +137,7 @@ void add_routes(http::Routes& routes, broker::Broker& broker, std::string versio
                                        broker.admin().health().retention_holds));
       });
   add("/metrics", [&broker](const http::Request&, http::Responder responder) {
-    responder.send(metrics_response(broker.admin().meter(), broker.admin().health()));
+    responder.send(metrics_response(broker.admin().metrics(), broker.admin().health()));
   });
   add("/metrics/prometheus",
       [&broker, metrics = std::move(additions.metrics)](const http::Request&, http::Responder responder) {

@@ -10,12 +10,12 @@ namespace {
 using broker::Op;
 using Type = MetricsPage::Type;
 
-void write_process(MetricsPage& out, const broker::Meter& meter) {
+void write_process(MetricsPage& out, const broker::Metrics& metrics) {
   out.family("queen_uptime_seconds", Type::Gauge, "Seconds since the process began to serve.");
-  out.sample({}, static_cast<std::uint64_t>(meter.uptime_us() / 1'000'000));
+  out.sample({}, static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
   out.family("queen_process_resident_memory_bytes", Type::Gauge, "Resident memory of the process.");
-  out.sample({}, meter.process().rss_bytes);
-  const broker::OpCounts total = meter.totals();
+  out.sample({}, metrics.process().rss_bytes);
+  const broker::OpCounts total = metrics.totals();
   const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
     out.family(name, Type::Counter, help);
     out.sample({}, value);
@@ -27,10 +27,10 @@ void write_process(MetricsPage& out, const broker::Meter& meter) {
   counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
   counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
   std::map<std::string, std::uint64_t> parked;
-  for (const auto& pops : meter.parked()) parked[pops.queue] += pops.count;
+  for (const auto& pops : metrics.parked()) parked[pops.queue] += pops.count;
   out.family("queen_parked_long_polls", Type::Gauge, "Long polls that wait, over all tenants.");
   for (const auto& [queue, count] : parked) out.sample({{"queue", queue}}, count);
-  const broker::LagSum loop = meter.loop_lag();
+  const broker::LagSum loop = metrics.loop_lag();
   const double average =
       loop.count == 0 ? 0 : static_cast<double>(loop.sum_us) / static_cast<double>(loop.count) / 1000;
   out.family("queen_event_loop_lag_avg_milliseconds", Type::Gauge,
@@ -59,7 +59,7 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
 }
 
 void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health& health) {
-  const auto rows = broker.admin().meter().last_rows();
+  const auto rows = broker.admin().metrics().last_rows();
   out.family("queen_queue_pop_lag_milliseconds", Type::Gauge,
              "Delivery minus creation, over the last metrics bucket.");
   for (const auto& row : rows) {
@@ -71,7 +71,7 @@ void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health
     out.sample(tenant_labels(row.tenant, {{"queue", row.queue}, {"stat", "max"}}), most);
   }
   out.family("queen_dlq_depth_by_queue", Type::Gauge, "Dead letters of a queue.");
-  for (const auto& depth : broker.admin().meter().dead_letters())
+  for (const auto& depth : broker.admin().metrics().dead_letters())
     out.sample(tenant_labels(depth.tenant, {{"queue", depth.queue}}), depth.count);
   out.family("queen_queue_conflated_per_minute", Type::Gauge,
              "Messages that conflating groups passed over in the last metrics bucket.");
@@ -98,8 +98,8 @@ void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health
 http::Response prometheus_response(broker::Broker& broker, std::string_view more) {
   const broker::Health health = broker.admin().health();
   MetricsPage out;
-  write_process(out, broker.admin().meter());
-  write_log(out, broker.admin().meter().gauges(), health);
+  write_process(out, broker.admin().metrics());
+  write_log(out, broker.admin().metrics().gauges(), health);
   write_queues(out, broker, health);
   out.drop_empty_families();
   http::Response response;

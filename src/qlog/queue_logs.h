@@ -11,17 +11,17 @@
 #include <string>
 #include <vector>
 
+#include "base/async/pool.h"
 #include "base/bytes.h"
 #include "base/clock.h"
 #include "base/crash_points.h"
 #include "base/ids.h"
 #include "base/log.h"
-#include "base/pool.h"
 #include "base/result.h"
 #include "base/unique_function.h"
 #include "disk/disk.h"
-#include "qlog/record.h"
-#include "qlog/scrub.h"
+#include "qlog/format/record.h"
+#include "qlog/verify/scrub.h"
 
 namespace queen::qlog {
 
@@ -88,7 +88,7 @@ struct RecoveredEntry {
 struct RecoveryReport {
   std::uint64_t last_index = 0;  // highest index kept; the next entry takes last_index + 1
   std::uint64_t entries_to_replay = 0;
-  std::uint64_t entries_cut = 0;
+  std::uint64_t entries_truncated = 0;
   std::uint64_t logs = 0, files = 0, bytes_scanned = 0;
   // Logs in which entries to replay have a part, each with the last such index: their tails once replayed.
   std::map<LogId, std::uint64_t> replayed_tails;
@@ -175,9 +175,9 @@ struct LogFiles {
   std::optional<std::vector<std::uint32_t>> ids;
 };
 
-class LogUpkeep;
-class UpkeepHost;
-struct UpkeepSettings;
+class LogCompaction;
+class CompactionHost;
+struct CompactionSettings;
 
 // Threads: write_group and sync from one writer (sync may run on another thread, in order, while the next
 // group is written); read and locate from any thread at any time; upkeep on one thread of its own.
@@ -238,9 +238,10 @@ class QueueLogs {
   // thread.
   virtual std::vector<LogFiles> take_changed_files() = 0;
   virtual bool files_changed() const = 0;
-  // Sealing by age, removal of empty logs, reclaim (qlog/upkeep.h). `host` outlives it, and it is gone before
-  // these logs are.
-  virtual std::unique_ptr<LogUpkeep> make_upkeep(UpkeepHost& host, UpkeepSettings settings) = 0;
+  // Sealing by age, removal of empty logs, reclaim (qlog/compaction/compaction.h). `host` outlives it, and it
+  // is gone before these logs are.
+  virtual std::unique_ptr<LogCompaction> make_compaction(CompactionHost& host,
+                                                         CompactionSettings settings) = 0;
 
   // Re-reads sealed files (CR-6). Gone before these logs are.
   virtual std::unique_ptr<LogScrub> make_scrub() = 0;

@@ -1,8 +1,8 @@
 // What the logs tell about themselves, and the scrub that looks for more: storage.md 15.
 #include <algorithm>
 
-#include "qlog/detail/log_scrub.h"
-#include "qlog/detail/paths.h"
+#include "qlog/format/paths.h"
+#include "qlog/verify/log_scrub.h"
 
 namespace queen::qlog::detail {
 

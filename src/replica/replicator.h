@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "base/executor.h"
+#include "base/async/executor.h"
 #include "base/ids.h"
 #include "base/log.h"
 #include "base/result.h"

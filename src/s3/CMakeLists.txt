@@ -1,7 +1,6 @@
 queen_add_module(s3
   client.cc
   digests.cc
-  memory_store.cc
   request_cap.cc
   sigv4.cc
   detail/call.cc

@@ -1,48 +1,48 @@
 queen_add_module(sink
   broker_adapter.cc
   broker_port.cc
-  calls.cc
-  checkpoint.cc
-  commit_sequence.cc
   control_plane.cc
-  documents.cc
-  health.cc
-  hosted_unit.cc
-  layout.cc
-  lease.cc
-  loss_check.cc
-  manifest.cc
-  memory_budget.cc
-  metrics.cc
-  object_builder.cc
-  offset_range.cc
-  pace.cc
-  placement.cc
-  presence.cc
-  queue_run.cc
-  queue_task.cc
-  record_list.cc
-  restore.cc
-  seek.cc
-  settings.cc
   sink.cc
-  sink_unit.cc
-  sink_world.cc
-  start_line.cc
-  status.cc
-  stored_window.cc
-  tenant_document.cc
-  tenant_sinks.cc
-  tombstones.cc
-  window_engine.cc
-  detail/engine_state.cc
-  detail/partition_losses.cc
-  detail/partition_table.cc
-  detail/setting_reader.cc
-  detail/unit_reader.cc
-  detail/window_close.cc)
+  commit/commit_sequence.cc
+  commit/loss_check.cc
+  commit/restore.cc
+  commit/stored_window.cc
+  commit/tombstones.cc
+  config/setting_reader.cc
+  config/settings.cc
+  config/startup_log.cc
+  config/tenant_document.cc
+  config/unit_reader.cc
+  format/checkpoint.cc
+  format/documents.cc
+  format/layout.cc
+  format/manifest.cc
+  format/object_builder.cc
+  monitoring/health.cc
+  monitoring/metrics.cc
+  monitoring/status.cc
+  ownership/lease.cc
+  ownership/placement.cc
+  ownership/presence.cc
+  runtime/backoff.cc
+  runtime/calls.cc
+  runtime/hosted_unit.cc
+  runtime/memory_budget.cc
+  runtime/queue_run.cc
+  runtime/queue_task.cc
+  runtime/sink_context.cc
+  runtime/sink_unit.cc
+  runtime/tenant_sinks.cc
+  window/engine_state.cc
+  window/offset_range.cc
+  window/partition_losses.cc
+  window/partition_table.cc
+  window/record_list.cc
+  window/seek.cc
+  window/window_close.cc
+  window/window_engine.cc)
 target_link_libraries(queen_sink
-  PUBLIC queen_auth queen_broker queen_json queen_lake queen_s3
+  PUBLIC queen_crypto queen_broker queen_json queen_lake queen_s3
   PRIVATE simdjson::simdjson zstd::libzstd)
 if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
   # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.

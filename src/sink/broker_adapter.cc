@@ -5,9 +5,9 @@
 #include <span>
 #include <utility>
 
-#include "broker/kv_reads.h"
-#include "machine/sink_keys.h"
-#include "sink/tombstones.h"
+#include "broker/query/state/kv_reads.h"
+#include "machine/model/sink_keys.h"
+#include "sink/commit/tombstones.h"
 
 namespace queen::sink {
 namespace {
@@ -43,10 +43,10 @@ class Caller {
   Caller(broker::Broker& broker, std::string tenant) : broker_(broker), tenant_(std::move(tenant)) {}
 
   // Entry by entry, and no further than the call's bytes go: each may bring an append of any size.
-  CallOutcome<FetchAnswer> fetch_now(const std::string& queue, const std::vector<FetchRequest>& requests) {
+  CallOutcome<FetchResponse> fetch_now(const std::string& queue, const std::vector<FetchRequest>& requests) {
     std::uint64_t asked = 0, taken = 0;
     for (const FetchRequest& request : requests) asked += request.bytes_max;
-    FetchAnswer out;
+    FetchResponse out;
     for (const FetchRequest& request : requests) {
       if (taken > asked) {
         out.entries.emplace_back().deferred = true;
@@ -59,7 +59,7 @@ class Caller {
                                      .whole_appends = true};
       const auto answer = broker_.queries().fetch(tenant_, {&entry, 1});
       if (!answer) return tl::unexpected(call_error_of(answer.error()));
-      const broker::FetchEntryAnswer& read = answer->front();
+      const broker::FetchEntryResponse& read = answer->front();
       out.entries.push_back({.error = read.error,
                              .records = records_of(read.messages),
                              .high_watermark = read.high_watermark,
@@ -73,10 +73,10 @@ class Caller {
   CallOutcome<ChangedPage> changed_now(const std::string& queue, const ChangedRequest& request) {
     const std::array<broker::ChangedEntry, 1> entries = {
         {{.queue = queue, .since_us = request.since_us, .after = request.after, .limit = request.limit}}};
-    broker::ChangedAnswer answer = broker_.queries().changed(tenant_, entries);
+    broker::ChangedResponse answer = broker_.queries().changed(tenant_, entries);
     if (answer.entries.size() != 1)
       return tl::unexpected(make_call_error(CallClass::body, 0, "an answer without its entry"));
-    broker::ChangedEntryAnswer& entry = answer.entries[0];
+    broker::ChangedEntryResponse& entry = answer.entries[0];
     ChangedPage page;
     page.error = std::move(entry.error);
     page.safe_time = answer.safe_time_us;
@@ -95,7 +95,7 @@ class Caller {
   }
 
   void kv(machine::Command command, CallDone<machine::KvOutcome> done) {
-    auto answered = [done = std::move(done)](broker::Answer<machine::Outcome> answer) mutable {
+    auto answered = [done = std::move(done)](broker::RequestResult<machine::Outcome> answer) mutable {
       done(kv_outcome(std::move(answer)));
     };
     broker_.writes().submit(std::move(command), std::move(answered));
@@ -131,7 +131,7 @@ class Caller {
     return std::nullopt;
   }
 
-  static CallOutcome<machine::KvOutcome> kv_outcome(broker::Answer<machine::Outcome> answer) {
+  static CallOutcome<machine::KvOutcome> kv_outcome(broker::RequestResult<machine::Outcome> answer) {
     if (!answer) return tl::unexpected(call_error_of(answer.error()));
     if (!answer->code.empty())
       return tl::unexpected(call_error_of({.code = answer->code, .error = answer->error}));
@@ -154,7 +154,7 @@ class BrokerAdapter final : public BrokerPort {
         random_(random),
         fetch_threads_(std::move(fetch_threads)) {}
 
-  void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchAnswer> done) override {
+  void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
     auto work = [caller = caller_, queue = std::move(queue), requests = std::move(requests),
                  done = std::move(done)]() mutable { done(caller->fetch_now(queue, requests)); };
     fetch_threads_(std::move(work));
@@ -191,7 +191,7 @@ class BrokerAdapter final : public BrokerPort {
 
 }  // namespace
 
-CallError call_error_of(const broker::Refusal& refusal) {
+CallError call_error_of(const broker::RequestError& refusal) {
   const auto* known = std::find_if(kStatuses.begin(), kStatuses.end(),
                                    [&](const CodeStatus& one) { return one.code == refusal.code; });
   const int status = known == kStatuses.end() ? 400 : known->status;

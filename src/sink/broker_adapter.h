@@ -20,7 +20,7 @@ std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string
                                              Random& random, FetchThreads fetch_threads);
 
 // A refusal of the broker as the status that a client of the public route would get (api-messaging.md 1.4).
-CallError call_error_of(const broker::Refusal& refusal);
+CallError call_error_of(const broker::RequestError& refusal);
 
 // A copy of what the lake takes of `messages`: their buffers hold whole appends with all their frames.
 RecordList records_of(const broker::Messages& messages);

@@ -13,8 +13,8 @@
 #include "base/bytes.h"
 #include "base/ids.h"
 #include "base/unique_function.h"
-#include "machine/commands.h"
-#include "sink/record_list.h"
+#include "machine/model/commands.h"
+#include "sink/window/record_list.h"
 
 namespace queen::sink {
 
@@ -61,7 +61,7 @@ struct FetchedEntry {
   // Not looked at, because the entries before it took the bytes of the whole call. Never the first.
   bool deferred = false;
 };
-struct FetchAnswer {
+struct FetchResponse {
   std::vector<FetchedEntry> entries;  // one per request, in request order
 };
 
@@ -103,7 +103,7 @@ class BrokerPort {
  public:
   virtual ~BrokerPort() = default;
   // Reads of this node's applied state, without waiting for records. 1..1024 requests.
-  virtual void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchAnswer> done) = 0;
+  virtual void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) = 0;
   // One page of the partitions written since, in creation order, of this node's applied state.
   virtual void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) = 0;
   // One atomic batch, linearizable. A lost `required` precondition is a value with failed_index set, not an

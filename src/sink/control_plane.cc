@@ -1,6 +1,6 @@
 #include "sink/control_plane.h"
 
-#include "sink/detail/json_fields.h"
+#include "sink/format/json_fields.h"
 
 namespace queen::sink {
 namespace {

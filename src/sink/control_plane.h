@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
+#include "base/async/task.h"
 #include "base/result.h"
-#include "base/task.h"
 #include "sink/broker_port.h"
-#include "sink/calls.h"
+#include "sink/runtime/calls.h"
 
 namespace queen::sink {
 
@@ -34,7 +34,7 @@ struct StoredSink {
   std::string tenant;  // of the broker
   bool enabled = true;
   std::string config;             // one JSON object: see tenant_document.h
-  std::string secret_key_sealed;  // envelope of auth::PayloadCipher
+  std::string secret_key_sealed;  // envelope of crypto::PayloadCipher
   std::int64_t updated_at_us = 0;
 };
 // Errors: corrupt, naming the field; never a value.

@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "base/text.h"
-#include "sink/metrics.h"
-#include "sink/tenant_sinks.h"
+#include "sink/monitoring/metrics.h"
+#include "sink/runtime/tenant_sinks.h"
 
 namespace queen::sink {
 namespace {

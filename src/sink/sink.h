@@ -6,15 +6,15 @@
 #include <string>
 #include <vector>
 
-#include "base/executor.h"
+#include "base/async/executor.h"
 #include "base/ids.h"
 #include "base/log.h"
 #include "base/unique_function.h"
 #include "s3/object_store.h"
 #include "sink/broker_port.h"
-#include "sink/settings.h"
+#include "sink/config/settings.h"
 
-namespace queen::auth {
+namespace queen::crypto {
 class PayloadCipher;
 }
 
@@ -34,7 +34,7 @@ struct SinkParts {
   std::function<void(CrashPoint)> crash;
   // Rows of the sinks of tenants, and what opens their secrets. Null: only the environment's sink runs.
   ControlPlanePort* control_plane = nullptr;
-  const auth::PayloadCipher* cipher = nullptr;
+  const crypto::PayloadCipher* cipher = nullptr;
 };
 
 // Thread-safe. Everything it does runs on its executor. The executor and the random source outlive it.

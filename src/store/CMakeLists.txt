@@ -1,24 +1,23 @@
 queen_add_module(store
-  compact_rows.cc
   damage.cc
-  key_parts.cc
-  keys.cc
-  lmdb_checkpoint.cc
-  memory_checkpoint.cc
   overlay.cc
-  row_check.cc
-  row_versions.cc
-  rows.cc
   scrub.cc
   store.cc
-  verify.cc
-  detail/block.cc
-  detail/block_index.cc
-  detail/key_order.cc
-  detail/lmdb.cc
-  detail/lmdb_check.cc
-  detail/stored_value.cc
-  detail/table.cc)
+  checkpoint/lmdb.cc
+  checkpoint/lmdb_check.cc
+  checkpoint/lmdb_checkpoint.cc
+  checkpoint/stored_value.cc
+  checkpoint/verify.cc
+  schema/compact_rows.cc
+  schema/key_parts.cc
+  schema/keys.cc
+  schema/row_check.cc
+  schema/row_versions.cc
+  schema/rows.cc
+  table/block.cc
+  table/block_index.cc
+  table/key_order.cc
+  table/table.cc)
 target_link_libraries(queen_store
   PUBLIC queen_disk
   PRIVATE LMDB::LMDB)

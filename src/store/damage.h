@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "store/keyspace.h"
+#include "store/schema/keyspace.h"
 
 namespace queen::store {
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/invariant.h"
-#include "store/detail/key_order.h"
+#include "store/table/key_order.h"
 
 namespace queen::store {
 

@@ -4,7 +4,7 @@
 
 #include <cstdint>
 
-#include "store/checkpoint_file.h"
+#include "store/checkpoint/checkpoint_file.h"
 #include "store/store.h"
 
 namespace queen::store {

@@ -10,8 +10,8 @@
 #include "base/hash.h"
 #include "base/invariant.h"
 #include "base/planted_bugs.h"
-#include "store/detail/table.h"
-#include "store/keys.h"
+#include "store/schema/keys.h"
+#include "store/table/table.h"
 
 namespace queen::store {
 namespace {
@@ -60,7 +60,7 @@ class Gate {
 
 }  // namespace
 
-std::size_t Cut::count() const {
+std::size_t Delta::count() const {
   std::size_t out = 0;
   for (const auto& table : rows) out += table.size();
   return out;
@@ -75,7 +75,7 @@ struct Store::State {
 
   explicit State(VerifyReads verify) : verify_reads(verify) {}
   void verify_read(Keyspace keyspace, BytesView key, const detail::Table::Found& row) const;
-  void take(std::size_t table, std::span<const BytesView> keys, std::vector<CutRow>& rows);
+  void take(std::size_t table, std::span<const BytesView> keys, std::vector<DeltaRow>& rows);
 
   detail::Table& table(Keyspace keyspace) { return tables[static_cast<std::size_t>(keyspace)]; }
   const detail::Table& table(Keyspace keyspace) const { return tables[static_cast<std::size_t>(keyspace)]; }
@@ -84,23 +84,23 @@ struct Store::State {
 Store::Store(VerifyReads verify_reads) : state_(std::make_unique<State>(verify_reads)) {}
 Store::~Store() = default;
 
-Store::ReadGate Store::read_gate() const {
-  return ReadGate(*this);
+Store::ReadLock Store::read_lock() const {
+  return ReadLock(*this);
 }
-Store::WriteGate Store::write_gate() {
-  return WriteGate(*this);
+Store::WriteLock Store::write_lock() {
+  return WriteLock(*this);
 }
 
-Store::ReadGate::ReadGate(const Store& store) : store_(&store) {
+Store::ReadLock::ReadLock(const Store& store) : store_(&store) {
   store.state_->gate.lock_shared();
 }
-Store::ReadGate::~ReadGate() {
+Store::ReadLock::~ReadLock() {
   if (store_ != nullptr) store_->state_->gate.unlock();
 }
-Store::WriteGate::WriteGate(Store& store) : store_(&store) {
+Store::WriteLock::WriteLock(Store& store) : store_(&store) {
   store.state_->gate.lock();
 }
-Store::WriteGate::~WriteGate() {
+Store::WriteLock::~WriteLock() {
   if (store_ != nullptr) store_->state_->gate.unlock();
 }
 
@@ -159,15 +159,15 @@ std::size_t Store::bytes(Keyspace keyspace) const {
   return state_->table(keyspace).block_bytes();
 }
 
-void Store::begin_cut() {
+void Store::begin_delta() {
   INVARIANT(!state_->cutting, "a cut while another is on its way");
   state_->cutting = true;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) state_->changed[i] = state_->tables[i].end_round();
 }
 
-void Store::State::take(std::size_t table, std::span<const BytesView> keys, std::vector<CutRow>& rows) {
+void Store::State::take(std::size_t table, std::span<const BytesView> keys, std::vector<DeltaRow>& rows) {
   for (const BytesView key : keys) {
-    CutRow& row = rows.emplace_back();
+    DeltaRow& row = rows.emplace_back();
     row.key = Bytes(key);
     const auto then = tables[table].take_changed(key);
     if (!then && planted(PlantedBug::store_forgets_deletes) && table == kKv) rows.pop_back();
@@ -182,9 +182,9 @@ void Store::State::take(std::size_t table, std::span<const BytesView> keys, std:
   }
 }
 
-Cut Store::collect_cut() {
+Delta Store::collect_delta() {
   INVARIANT(state_->cutting, "no cut was begun");
-  Cut out;
+  Delta out;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
     const std::vector<BytesView> keys = changed.sorted();
@@ -202,9 +202,9 @@ Cut Store::collect_cut() {
   return out;
 }
 
-Cut Store::cut() {
-  begin_cut();
-  Cut out;
+Delta Store::cut() {
+  begin_delta();
+  Delta out;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
     state_->take(i, changed.sorted(), out.rows[i]);
@@ -214,13 +214,13 @@ Cut Store::cut() {
 }
 
 // The store always holds the newest value, so putting back a cut is noting its keys again.
-void Store::put_back(const Cut& cut) {
+void Store::put_back(const Delta& cut) {
   for (std::size_t i = 0; i < kKeyspaceCount; ++i)
-    for (const CutRow& row : cut.rows[i]) state_->tables[i].mark_dirty(row.key);
+    for (const DeltaRow& row : cut.rows[i]) state_->tables[i].mark_dirty(row.key);
 }
 
 Result<Verified> Store::verify(const RowPlace& from, std::size_t rows_max) const {
-  const auto gate = read_gate();
+  const auto store_lock = read_lock();
   Verified out;
   std::optional<Error> damage;
   Bytes last;

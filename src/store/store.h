@@ -15,18 +15,18 @@
 namespace queen::store {
 
 // One changed row of a cut: its value and checksum, or nothing when it was deleted.
-struct CutRow {
+struct DeltaRow {
   Bytes key;
   std::optional<Bytes> value;
   std::uint64_t checksum = 0;
 };
 // Everything that changed since the cut before, rows in key order.
-struct Cut {
-  std::array<std::vector<CutRow>, kKeyspaceCount> rows;
+struct Delta {
+  std::array<std::vector<DeltaRow>, kKeyspaceCount> rows;
   std::size_t count() const;
 };
 
-// A reader sees whole entries only while it holds read_gate(); the writer holds write_gate() while it runs
+// A reader sees whole entries only while it holds read_lock(); the writer holds write_lock() while it runs
 // one entry (AP-3). Neither is held across I/O. Writers are preferred, so readers cannot starve apply.
 class Store final : public View {
  public:
@@ -35,10 +35,10 @@ class Store final : public View {
   explicit Store(VerifyReads verify_reads = VerifyReads::no);
   ~Store() override;
 
-  class ReadGate;
-  class WriteGate;
-  [[nodiscard]] ReadGate read_gate() const;
-  [[nodiscard]] WriteGate write_gate();
+  class ReadLock;
+  class WriteLock;
+  [[nodiscard]] ReadLock read_lock() const;
+  [[nodiscard]] WriteLock write_lock();
 
   // View. get/scan need a read gate (or the writer's own thread); put/erase need the write gate.
   std::optional<Bytes> get(Keyspace keyspace, BytesView key) const override;
@@ -59,14 +59,14 @@ class Store final : public View {
 
   // Says that the changes until now are the cut: costs nothing per row. Needs the write gate, between two
   // entries. One cut at a time.
-  void begin_cut();
-  // The changed rows as they were at begin_cut(), while the writer goes on. Any thread that holds no gate;
+  void begin_delta();
+  // The changed rows as they were at begin_delta(), while the writer goes on. Any thread that holds no gate;
   // takes the write gate for a few rows at a time, behind writers that wait for it.
-  Cut collect_cut();
+  Delta collect_delta();
   // Both at once. Needs the write gate.
-  Cut cut();
+  Delta cut();
   // Puts a cut that could not be written back: a newer value of a key wins. Needs the write gate.
-  void put_back(const Cut& cut);
+  void put_back(const Delta& cut);
 
   // Verifies the checksums of at most `rows_max` rows from `from` on, under one read gate of its own. Errors:
   // corrupt: names keyspace, key and what failed; then end the process (CR-1).
@@ -84,23 +84,23 @@ class Store final : public View {
   std::unique_ptr<State> state_;
 };
 
-class Store::ReadGate {
+class Store::ReadLock {
  public:
-  explicit ReadGate(const Store& store);
-  ~ReadGate();
-  ReadGate(ReadGate&& other) noexcept : store_(std::exchange(other.store_, nullptr)) {}
-  ReadGate& operator=(ReadGate&&) = delete;
+  explicit ReadLock(const Store& store);
+  ~ReadLock();
+  ReadLock(ReadLock&& other) noexcept : store_(std::exchange(other.store_, nullptr)) {}
+  ReadLock& operator=(ReadLock&&) = delete;
 
  private:
   const Store* store_;
 };
 
-class Store::WriteGate {
+class Store::WriteLock {
  public:
-  explicit WriteGate(Store& store);
-  ~WriteGate();
-  WriteGate(WriteGate&& other) noexcept : store_(std::exchange(other.store_, nullptr)) {}
-  WriteGate& operator=(WriteGate&&) = delete;
+  explicit WriteLock(Store& store);
+  ~WriteLock();
+  WriteLock(WriteLock&& other) noexcept : store_(std::exchange(other.store_, nullptr)) {}
+  WriteLock& operator=(WriteLock&&) = delete;
 
  private:
   Store* store_;

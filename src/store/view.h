@@ -6,7 +6,7 @@
 #include <optional>
 
 #include "base/bytes.h"
-#include "store/keyspace.h"
+#include "store/schema/keyspace.h"
 
 namespace queen::store {
 

@@ -1,7 +1,6 @@
 # A node on an in-memory disk. The history tests and the simulator use it too.
 add_library(crash_support STATIC disk_checkpoint.cc mini_node.cc model.cc)
-target_include_directories(crash_support PUBLIC .)
-target_link_libraries(crash_support PUBLIC queen_broker GTest::gtest)
+target_link_libraries(crash_support PUBLIC test_support queen_broker GTest::gtest)
 
 # Crashes and damages that node at every step: `scripts/test crash`.
 add_executable(crash_tests

@@ -3,8 +3,9 @@
 // the same state however often it is interrupted.
 #include <gtest/gtest.h>
 
-#include "long_run.h"
-#include "workload.h"
+#include "crash/long_run.h"
+#include "crash/workload.h"
+#include "support/manual_clock.h"
 
 namespace queen::crash {
 namespace {

@@ -2,7 +2,8 @@
 // written.
 #include <gtest/gtest.h>
 
-#include "workload.h"
+#include "crash/workload.h"
+#include "support/manual_clock.h"
 
 namespace queen::crash {
 namespace {

@@ -1,6 +1,6 @@
 // Bytes: magic, then rows (u8 table, u32 key bytes, u32 value bytes, u64 row checksum, key, value), then
 // xxh3_64 of all before it. Little-endian; read by the process that wrote them only.
-#include "disk_checkpoint.h"
+#include "crash/disk_checkpoint.h"
 
 #include <cstring>
 #include <map>
@@ -12,8 +12,8 @@
 namespace queen::crash {
 namespace {
 
-using store::Cut;
-using store::CutRow;
+using store::Delta;
+using store::DeltaRow;
 using store::Keyspace;
 using store::kKeyspaceCount;
 
@@ -37,7 +37,7 @@ Error damaged(const std::string& path, std::string_view how) {
   return {Errc::corrupt, path + ": " + std::string(how) + "; restore a backup of the directory"};
 }
 
-using Tables = std::array<std::map<Bytes, CutRow>, kKeyspaceCount>;
+using Tables = std::array<std::map<Bytes, DeltaRow>, kKeyspaceCount>;
 
 Bytes encode(const Tables& tables) {
   Bytes out{kMagic};
@@ -67,7 +67,7 @@ Result<Tables> decode(const std::string& path, BytesView bytes) {
   while (!rest.empty()) {
     std::uint8_t table = 0;
     std::uint32_t key_bytes = 0, value_bytes = 0;
-    CutRow row;
+    DeltaRow row;
     if (!take(rest, table) || !take(rest, key_bytes) || !take(rest, value_bytes) || !take(rest, row.checksum))
       return damaged(path, "a row is cut");
     if (table >= kKeyspaceCount || rest.size() < std::size_t{key_bytes} + value_bytes)
@@ -110,8 +110,8 @@ class DiskCheckpoint final : public store::CheckpointFile {
     return {};
   }
 
-  Status write(const Cut& cut) override {
-    const Cut undo = put_rows(cut);
+  Status write(const Delta& cut) override {
+    const Delta undo = put_rows(cut);
     if (auto done = replace(encode(tables_)); !done) {
       put_rows(undo);
       return done;
@@ -135,10 +135,10 @@ class DiskCheckpoint final : public store::CheckpointFile {
 
  private:
   // Gives the rows as they were.
-  Cut put_rows(const Cut& cut) {
-    Cut before;
+  Delta put_rows(const Delta& cut) {
+    Delta before;
     for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-      for (const CutRow& row : cut.rows[i]) {
+      for (const DeltaRow& row : cut.rows[i]) {
         before.rows[i].emplace_back(std::exchange(tables_[i][row.key], row)).key = row.key;
         if (!row.value) tables_[i].erase(row.key);
       }

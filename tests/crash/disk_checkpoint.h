@@ -2,7 +2,7 @@
 #pragma once
 
 #include "disk/disk.h"
-#include "store/checkpoint_file.h"
+#include "store/checkpoint/checkpoint_file.h"
 
 namespace queen::crash {
 

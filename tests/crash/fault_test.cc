@@ -7,8 +7,9 @@
 #include <cerrno>
 #include <set>
 
-#include "long_run.h"
-#include "workload.h"
+#include "crash/long_run.h"
+#include "crash/workload.h"
+#include "support/manual_clock.h"
 
 namespace queen::crash {
 namespace {

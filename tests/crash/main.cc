@@ -3,7 +3,7 @@
 #include <cstdlib>
 #include <string>
 
-#include "long_run.h"
+#include "crash/long_run.h"
 
 // QUEEN_CRASH_SEED adds a run of QUEEN_CRASH_POINTS (100,000) crash points from that seed on,
 // QUEEN_CRASH_POINTS also a fault at every single call of the disk.

@@ -1,9 +1,10 @@
-#include "mini_node.h"
+#include "crash/mini_node.h"
 
-#include "broker/placement.h"
-#include "machine/apply.h"
-#include "qlog/scrub.h"
+#include "broker/pipeline/placement.h"
+#include "machine/apply/apply.h"
+#include "qlog/verify/scrub.h"
 #include "store/scrub.h"
+#include "support/manual_clock.h"
 
 namespace queen::crash {
 
@@ -11,7 +12,7 @@ MiniNode::MiniNode(disk::Disk& disk, ManualClock& clock, NodeOptions options, Lo
     : disk_(disk), clock_(clock), log_(log, "crash"), checkpoints_(disk) {
   settings_.directory = "/data";
   settings_.logs = std::move(options.logs);
-  settings_.upkeep = options.upkeep;
+  settings_.compaction = options.compaction;
   settings_.checkpoint_home = &checkpoints_;
 }
 
@@ -21,11 +22,11 @@ MiniNode::~MiniNode() {
 
 void MiniNode::kill() {
   planner_.reset();
-  upkeep_.reset();
+  compaction_.reset();
   checkpointer_.reset();
   apply_executor_.reset();
   writer_executor_.reset();
-  upkeep_executor_.reset();
+  compaction_executor_.reset();
   opened_.reset();
 }
 
@@ -41,7 +42,7 @@ Status MiniNode::open() {
   opened_.emplace(std::move(*opened));
   apply_executor_.emplace(clock_);
   writer_executor_.emplace(clock_);
-  upkeep_executor_.emplace(clock_);
+  compaction_executor_.emplace(clock_);
   checkpointer_ = std::make_unique<broker::Checkpointer>(
       store(), *opened_->checkpoint, logs(), *apply_executor_, *writer_executor_,
       [this](const Error& error) { fail(error); }, log_);
@@ -49,11 +50,12 @@ Status MiniNode::open() {
   for (const auto& [log, tail] : logs().recovery().replayed_tails)
     checkpointer_->applied(EntryIndex{tail}, {log}, 0);
   checkpointer_->applied(opened_->last, {}, 0);  // the tails are in the order of the logs
-  upkeep_ = std::make_unique<broker::Upkeep>(
-      logs(), store(), *checkpointer_, *upkeep_executor_, settings_.upkeep,
-      broker::UpkeepFailure{[this] { return cause_.empty(); }, [this](const Error& error) { fail(error); }},
+  compaction_ = std::make_unique<broker::Compactor>(
+      logs(), store(), *checkpointer_, *compaction_executor_, settings_.compaction,
+      broker::CompactionFailure{[this] { return cause_.empty(); },
+                                [this](const Error& error) { fail(error); }},
       log_);
-  upkeep_->start();
+  compaction_->start();
   planner_ = std::make_unique<machine::Planner>(store());
   log_clock_.emplace(clock_, broker::LogClock::Follow::monotonic);
   log_clock_->raise(machine::safe_time_us(store()));
@@ -73,7 +75,7 @@ Planned MiniNode::plan(const std::vector<machine::Command>& commands) {
   planned.index = next_++;
   planned.entry = std::make_shared<const machine::Entry>(std::move(*cycle.entry));
   auto compressed = broker::compress_unsettled(*planned.entry, compressors_, 1);
-  const auto gate = store().read_gate();
+  const auto store_lock = store().read_lock();
   const broker::LogExists exists = [this](LogId log) { return logs().exists(log); };
   planned.proposal =
       broker::make_proposal(planned.entry, std::move(compressed), {logs().layout(), store(), exists});
@@ -126,8 +128,8 @@ void MiniNode::run_checkpoint() {
   apply_executor_->run_ready();
 }
 
-void MiniNode::upkeep(std::int64_t us) {
-  upkeep_executor_->run_for(us);
+void MiniNode::compaction(std::int64_t us) {
+  compaction_executor_->run_for(us);
 }
 
 Status MiniNode::scrub() {
@@ -149,7 +151,7 @@ Status MiniNode::scrub() {
 Status MiniNode::stop() {
   run_checkpoint();
   if (stopped()) return Error{Errc::unavailable, cause_};
-  upkeep_.reset();
+  compaction_.reset();
   if (auto done = checkpointer_->finish(); !done) return done;
   if (auto done = logs().close(); !done) return done;
   kill();

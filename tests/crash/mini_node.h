@@ -7,24 +7,25 @@
 #include <string>
 #include <vector>
 
-#include "base/executor.h"
+#include "base/async/executor.h"
 #include "base/log.h"
 #include "broker/boot.h"
-#include "broker/checkpointer.h"
-#include "broker/log_clock.h"
+#include "broker/maintenance/checkpointer.h"
+#include "broker/maintenance/compactor.h"
+#include "broker/pipeline/log_clock.h"
 #include "broker/settings.h"
-#include "broker/upkeep.h"
-#include "disk_checkpoint.h"
-#include "machine/commands.h"
-#include "machine/planner.h"
-#include "qlog/compressor_pool.h"
+#include "crash/disk_checkpoint.h"
+#include "machine/model/commands.h"
+#include "machine/plan/planner.h"
+#include "qlog/format/compressor_pool.h"
 #include "replica/replicator.h"
+#include "support/manual_executor.h"
 
 namespace queen::crash {
 
 struct NodeOptions {
   qlog::Options logs;  // its directory is filled in
-  qlog::UpkeepSettings upkeep;
+  qlog::CompactionSettings compaction;
 };
 
 struct Planned {
@@ -63,7 +64,7 @@ class MiniNode {
   // checkpoint cannot be read.
   Status scrub();
   // Lets `us` pass for upkeep, of which a reclaim pass wants 1 s and an idle pass 5 s.
-  void upkeep(std::int64_t us);
+  void compaction(std::int64_t us);
 
   bool stopped() const { return !cause_.empty(); }
   const std::string& cause() const { return cause_; }
@@ -84,9 +85,9 @@ class MiniNode {
   qlog::InlineRunner runner_;
   qlog::CompressorPool compressors_;
   std::optional<broker::Opened> opened_;
-  std::optional<ManualExecutor> apply_executor_, writer_executor_, upkeep_executor_;
+  std::optional<ManualExecutor> apply_executor_, writer_executor_, compaction_executor_;
   std::unique_ptr<broker::Checkpointer> checkpointer_;
-  std::unique_ptr<broker::Upkeep> upkeep_;
+  std::unique_ptr<broker::Compactor> compaction_;
   std::unique_ptr<machine::Planner> planner_;
   std::optional<broker::LogClock> log_clock_;
   std::uint64_t next_ = 1, applied_ = 0;

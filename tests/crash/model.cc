@@ -1,13 +1,13 @@
-#include "model.h"
+#include "crash/model.h"
 
 #include <fmt/format.h>
 
 #include <set>
 
-#include "broker/cold_log.h"
-#include "qlog/record.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "broker/query/cold_log.h"
+#include "qlog/format/record.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 
 namespace queen::crash {
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "mini_node.h"
+#include "crash/mini_node.h"
 
 namespace queen::crash {
 

@@ -9,10 +9,11 @@
 #include <mutex>
 
 #include "broker/settings.h"
-#include "disk/gated_disk.h"
-#include "machine/apply.h"
-#include "qlog/record.h"
-#include "workload.h"
+#include "crash/workload.h"
+#include "machine/apply/apply.h"
+#include "qlog/format/record.h"
+#include "support/gated_disk.h"
+#include "support/manual_clock.h"
 
 namespace queen::crash {
 namespace {

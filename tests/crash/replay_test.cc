@@ -1,7 +1,8 @@
 // The logs alone bring the store back to where it was, from whichever checkpoint they start.
 #include <gtest/gtest.h>
 
-#include "workload.h"
+#include "crash/workload.h"
+#include "support/manual_clock.h"
 
 namespace queen::crash {
 namespace {
@@ -10,8 +11,8 @@ constexpr const char* kCheckpoint = "/data/store/checkpoint";
 
 // Every file of the logs stays.
 NodeOptions keeping(NodeOptions options) {
-  options.upkeep.reclaim = false;
-  options.upkeep.seal_age_us = 0;
+  options.compaction.reclaim = false;
+  options.compaction.seal_age_us = 0;
   return options;
 }
 

@@ -1,4 +1,4 @@
-#include "workload.h"
+#include "crash/workload.h"
 
 #include <array>
 
@@ -18,8 +18,8 @@ NodeOptions small_files() {
   options.logs.segment_bytes = 1500;
   options.logs.prealloc_bytes = 300;
   options.logs.prealloc_min_syncs = 2;
-  options.upkeep.seal_age_us = 30 * kSecond;
-  options.upkeep.min_dead_pct = 0;
+  options.compaction.seal_age_us = 30 * kSecond;
+  options.compaction.min_dead_pct = 0;
   return options;
 }
 
@@ -276,7 +276,7 @@ void Workload::restart(bool orderly) {
 void Workload::step(int kind) {
   clock_.advance(kSecond / 3);
   const auto did = [this](const char* what) { ++did_[what]; };
-  const std::uint64_t cuts = node_.checkpointer().cut_durable();
+  const std::uint64_t cuts = node_.checkpointer().checkpoints_durable();
   if (kind < 19) {
     did("push"), push_some();
   } else if (kind < 25) {
@@ -302,7 +302,7 @@ void Workload::step(int kind) {
   } else if (kind < 88) {
     did("checkpoint"), node_.begin_checkpoint(), node_.run_checkpoint();
   } else if (kind < 97) {
-    did("upkeep"), node_.upkeep(65 * kSecond);
+    did("upkeep"), node_.compaction(65 * kSecond);
   } else if (kind < 100) {
     did("restart"), restart(kind < 99);
     return;
@@ -320,7 +320,7 @@ void Workload::step(int kind) {
   if (node_.stopped() || !wrong_.empty()) return;
   if (const auto differs = difference(model_at(answered_), node_, reads); !differs.empty())
     wrong_ = "while running, step " + std::to_string(kind) + ": " + differs;
-  if (node_.checkpointer().cut_durable() != cuts && on_checkpoint) on_checkpoint();
+  if (node_.checkpointer().checkpoints_durable() != cuts && on_checkpoint) on_checkpoint();
 }
 
 void Workload::run(int steps) {

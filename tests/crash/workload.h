@@ -6,8 +6,9 @@
 #include <memory>
 #include <string>
 
-#include "disk/ram_disk.h"
-#include "model.h"
+#include "crash/model.h"
+#include "support/manual_clock.h"
+#include "support/ram_disk.h"
 
 namespace queen::crash {
 

@@ -2,8 +2,8 @@
 // commands that then ask the log, and scrubs. What such commands answer is judged by the model.
 #include <fmt/format.h>
 
-#include "broker/cold_log.h"
-#include "workload.h"
+#include "broker/query/cold_log.h"
+#include "crash/workload.h"
 
 namespace queen::crash {
 

@@ -2,8 +2,8 @@
 // (api-state.md 3.4).
 #include <fmt/format.h>
 
-#include "broker/timer_due.h"
-#include "workload.h"
+#include "broker/leader/due_timers.h"
+#include "crash/workload.h"
 
 namespace queen::crash {
 

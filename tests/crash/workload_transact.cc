@@ -2,7 +2,7 @@
 // leaves nothing (api-messaging.md T-1).
 #include <fmt/format.h>
 
-#include "workload.h"
+#include "crash/workload.h"
 
 namespace queen::crash {
 

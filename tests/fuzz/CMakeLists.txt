@@ -16,10 +16,10 @@ queen_add_fuzzer(store_rows_fuzz queen_store)
 queen_add_fuzzer(push_body_fuzz queen_api)
 queen_add_fuzzer(binary_body_fuzz queen_api)
 queen_add_fuzzer(http_front_fuzz queen_http beast)
-queen_add_fuzzer(envelope_fuzz queen_auth)
+queen_add_fuzzer(envelope_fuzz queen_crypto)
 queen_add_fuzzer(lake_object_fuzz queen_lake)
 
 # Not instrumented for coverage: only new behaviour of the broker should make an input interesting.
 add_library(request_generator STATIC request_generator.cc)
-target_link_libraries(request_generator PUBLIC queen_api simdjson::simdjson)
+target_link_libraries(request_generator PUBLIC test_support queen_api simdjson::simdjson)
 queen_add_fuzzer(requests_fuzz request_generator crash_support sim_world)

@@ -3,12 +3,12 @@
 #include <cstdint>
 #include <string_view>
 
-#include "api/detail/binary_body.h"
-#include "api/detail/transaction.h"
+#include "api/messages/binary_body.h"
+#include "api/messages/transaction.h"
 #include "base/invariant.h"
 #include "base/text.h"
 #include "json/reader.h"
-#include "qlog/record.h"
+#include "qlog/format/record.h"
 
 namespace queen::api {
 namespace {

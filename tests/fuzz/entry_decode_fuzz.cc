@@ -5,7 +5,7 @@
 
 #include "base/hash.h"
 #include "base/invariant.h"
-#include "machine/effects.h"
+#include "machine/model/effects.h"
 
 namespace {
 

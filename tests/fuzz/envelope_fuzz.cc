@@ -4,15 +4,15 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "auth/payload_cipher.h"
 #include "base/invariant.h"
+#include "crypto/payload_cipher.h"
 
 namespace {
 
 using namespace queen;
 
-const auth::PayloadCipher& cipher() {
-  static const auto made = auth::PayloadCipher::from_hex(std::string(64, '7'));
+const crypto::PayloadCipher& cipher() {
+  static const auto made = crypto::PayloadCipher::from_hex(std::string(64, '7'));
   return **made;
 }
 
@@ -20,17 +20,17 @@ const auth::PayloadCipher& cipher() {
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const BytesView bytes(reinterpret_cast<const char*>(data), size);
-  const auto envelope = auth::read_envelope(bytes);
+  const auto envelope = crypto::read_envelope(bytes);
   const auto opened = cipher().open(bytes);
   INVARIANT(envelope || !opened, "a text of {} bytes that is no envelope was opened", size);
   if (envelope) {
-    const Bytes text = auth::write_envelope(*envelope);
-    const auto again = auth::read_envelope(text);
+    const Bytes text = crypto::write_envelope(*envelope);
+    const auto again = crypto::read_envelope(text);
     INVARIANT(again && again->ciphertext == envelope->ciphertext && again->iv == envelope->iv &&
                   again->tag == envelope->tag,
               "an envelope of {} bytes comes back different", size);
     // Another spelling of the same members goes the general way and must mean the same.
-    const auto spaced = auth::read_envelope(" " + text);
+    const auto spaced = crypto::read_envelope(" " + text);
     INVARIANT(spaced && spaced->ciphertext == envelope->ciphertext, "the two readers differ on {} bytes",
               size);
   }

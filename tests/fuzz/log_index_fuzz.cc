@@ -7,8 +7,8 @@
 
 #include "base/hash.h"
 #include "base/invariant.h"
-#include "qlog/detail/directory_file.h"
-#include "qlog/detail/sealed_index.h"
+#include "qlog/index/directory_file.h"
+#include "qlog/index/sealed_index.h"
 
 namespace {
 

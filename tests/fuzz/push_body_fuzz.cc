@@ -4,19 +4,19 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "api/detail/ack.h"
-#include "api/detail/changed.h"
-#include "api/detail/configure.h"
-#include "api/detail/ephemeral.h"
-#include "api/detail/fetch.h"
-#include "api/detail/kv.h"
-#include "api/detail/locks.h"
-#include "api/detail/push.h"
-#include "api/detail/streams.h"
-#include "api/detail/timers.h"
+#include "api/ephemeral/ephemeral.h"
+#include "api/kv/kv.h"
+#include "api/locks/locks.h"
+#include "api/messages/ack.h"
+#include "api/messages/changed.h"
+#include "api/messages/fetch.h"
+#include "api/messages/push.h"
+#include "api/queues/configure.h"
+#include "api/streams/streams.h"
+#include "api/timers/timers.h"
 #include "base/invariant.h"
 #include "json/reader.h"
-#include "qlog/record.h"
+#include "qlog/format/record.h"
 
 namespace {
 

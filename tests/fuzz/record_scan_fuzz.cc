@@ -5,8 +5,8 @@
 #include <cstdint>
 
 #include "base/invariant.h"
-#include "qlog/detail/index_file.h"
-#include "qlog/record.h"
+#include "qlog/format/record.h"
+#include "qlog/index/index_file.h"
 
 namespace {
 

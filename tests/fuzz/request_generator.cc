@@ -1,4 +1,4 @@
-#include "request_generator.h"
+#include "fuzz/request_generator.h"
 
 #include <algorithm>
 

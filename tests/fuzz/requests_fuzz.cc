@@ -5,15 +5,15 @@
 #include <cstdlib>
 
 #include "api/openapi/document.h"
-#include "auth/payload_cipher.h"
 #include "base/invariant.h"
 #include "broker/settings.h"
-#include "disk/ram_disk.h"
-#include "disk_checkpoint.h"
-#include "machine/check_state.h"
-#include "request_generator.h"
+#include "crash/disk_checkpoint.h"
+#include "crypto/payload_cipher.h"
+#include "fuzz/request_generator.h"
+#include "machine/verify/check_state.h"
+#include "sim/runtime/world.h"
 #include "store/store.h"
-#include "world.h"
+#include "support/ram_disk.h"
 
 namespace queen::fuzz {
 namespace {
@@ -46,7 +46,7 @@ class RecordedReply final : public api::Reply {
 class FuzzedNode {
  public:
   void boot() {
-    static const auto cipher = auth::PayloadCipher::from_hex(std::string(64, '7'));
+    static const auto cipher = crypto::PayloadCipher::from_hex(std::string(64, '7'));
     broker::Settings settings;
     settings.directory = "/data";
     settings.executors = &process_;
@@ -150,7 +150,8 @@ void send_request(FuzzedNode& node, RequestGenerator& generator, const api::Rout
   if (!response) return;
   if (trace) fmt::print(stderr, "< {} {}\n", response->status, response->body);
   // The analytics routes document 500 as their response to a query that does not parse.
-  const bool documented = std::ranges::count(api::find_doc(route)->answers, 500, &api::AnswerDoc::status) > 0;
+  const bool documented =
+      std::ranges::count(api::find_doc(route)->answers, 500, &api::ResponseDoc::status) > 0;
   INVARIANT(response->status != 500 || documented, "{}: {}", route.pattern, response->body);
   INVARIANT(is_utf8(response->body), "{}: the response is not UTF-8", route.pattern);
   if (simdjson::dom::element body; parser.parse(response->body).get(body) == simdjson::SUCCESS)

@@ -5,8 +5,8 @@
 #include <cstdint>
 
 #include "base/invariant.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 
 namespace {
 

@@ -1,4 +1,4 @@
-#include "contract.h"
+#include "history/contract.h"
 
 #include <fmt/format.h>
 

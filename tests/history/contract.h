@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "machine/commands.h"
+#include "machine/model/commands.h"
 
 namespace queen::history {
 

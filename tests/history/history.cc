@@ -1,13 +1,13 @@
-#include "history.h"
+#include "history/history.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <array>
 
-#include "model.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "crash/model.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 
 namespace queen::history {
 
@@ -108,7 +108,7 @@ std::string History::pop(const Step& step) {
     held_.push_back({body.group, body.lease_id.str(), popped.claims});
   // As a broker that has read the claims before it answers.
   if (body.commit_on_delivery && !popped.claims.empty()) {
-    machine::HandBackCommand settle;
+    machine::ReleaseCommand settle;
     settle.group = body.group;
     settle.lease_id = body.lease_id;
     for (const auto& claim : popped.claims)
@@ -165,11 +165,11 @@ std::string History::ack(const Step& step) {
   return contract_.acked(body, ids, acked, now);
 }
 
-std::string History::hand_back(const Step& step) {
+std::string History::release(const Step& step) {
   if (held_.empty()) return {};
   const Held held =
       held_[held_.size() - 1 - static_cast<std::size_t>(step.a) % std::min<std::size_t>(held_.size(), 2)];
-  machine::HandBackCommand body;
+  machine::ReleaseCommand body;
   body.group = held.group;
   for (const auto& claim : held.claims) body.pids.push_back(claim.pid);
   const auto number = held.lease_id;
@@ -274,7 +274,7 @@ std::string History::step(const Step& step) {
       clock_.advance(kWaitUs * (1 + step.a % 8));
       return {};
     case 4:
-      return hand_back(step);
+      return release(step);
     case 5:
       return configure(step);
     case 7:

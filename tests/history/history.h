@@ -5,9 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "contract.h"
-#include "disk/ram_disk.h"
-#include "mini_node.h"
+#include "crash/mini_node.h"
+#include "history/contract.h"
+#include "support/manual_clock.h"
+#include "support/ram_disk.h"
 
 namespace queen::history {
 
@@ -37,7 +38,7 @@ class History {
   std::string push(const Step& step);
   std::string pop(const Step& step);
   std::string ack(const Step& step);
-  std::string hand_back(const Step& step);
+  std::string release(const Step& step);
   std::string configure(const Step& step);
   std::string seek(const Step& step);
   std::string renew(const Step& step);

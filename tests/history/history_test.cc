@@ -1,7 +1,7 @@
 // Random histories against the contract: leases, cursors, dedup, dead letters, order per partition, with
 // restarts in between (issue: the property test of the message plane). QUEEN_HISTORIES sets how many,
 // QUEEN_HISTORY_SEED where they start.
-#include "history.h"
+#include "history/history.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

@@ -10,8 +10,9 @@
 
 #include "base/time_units.h"
 #include "broker/locks/lock_protocol.h"
-#include "disk/ram_disk.h"
-#include "mini_node.h"
+#include "crash/mini_node.h"
+#include "support/manual_clock.h"
+#include "support/ram_disk.h"
 
 namespace queen::history {
 namespace {

@@ -7,11 +7,12 @@
 #include <array>
 #include <map>
 
-#include "broker/timer_due.h"
-#include "disk/ram_disk.h"
-#include "mini_node.h"
-#include "model.h"
-#include "store/keys.h"
+#include "broker/leader/due_timers.h"
+#include "crash/mini_node.h"
+#include "crash/model.h"
+#include "store/schema/keys.h"
+#include "support/manual_clock.h"
+#include "support/ram_disk.h"
 
 namespace queen::history {
 

@@ -14,7 +14,7 @@
 #include "base/time_units.h"
 #include "lake/detail/writers.h"
 #include "lake/record_writer.h"
-#include "sink/layout.h"
+#include "sink/format/layout.h"
 
 namespace {
 

@@ -2,52 +2,51 @@
 add_subdirectory(checkers)
 
 # Virtual time and executors. The request fuzzer uses them too.
-add_library(sim_world STATIC world.cc)
-target_include_directories(sim_world PUBLIC .)
-target_link_libraries(sim_world PUBLIC queen_base)
+add_library(sim_world STATIC runtime/world.cc)
+target_link_libraries(sim_world PUBLIC test_support queen_base)
 
 add_executable(sim
-  attic.cc
-  backup.cc
-  broker_way.cc
-  bucket.cc
-  cursors.cc
-  damage.cc
-  desk.cc
   history.cc
-  key_book.cc
-  keys.cc
-  lake.cc
-  ledger.cc
-  letter_book.cc
-  letters.cc
-  lock_book.cc
-  locks.cc
-  log_time.cc
   main.cc
-  messages.cc
-  network.cc
-  node.cc
-  offline.cc
-  past_lives.cc
-  place_book.cc
+  offline_verify.cc
   plan.cc
-  reborn.cc
-  reborn_book.cc
   runner.cc
   shrink.cc
-  sink_text.cc
-  sink_watch.cc
   state_plans.cc
-  store_home.cc
-  story.cc
-  streams.cc
-  tenants.cc
-  timer_book.cc
-  timers.cc
-  traffic.cc
-  transactions.cc
-  workload.cc)
+  models/cursor_model.cc
+  models/dead_letter_model.cc
+  models/deleted_partitions.cc
+  models/kv_model.cc
+  models/lock_model.cc
+  models/message_model.cc
+  models/position_model.cc
+  models/recreate_model.cc
+  models/timer_model.cc
+  runtime/backup.cc
+  runtime/bucket.cc
+  runtime/damage.cc
+  runtime/faulty_broker.cc
+  runtime/lmdb_home.cc
+  runtime/log_time.cc
+  runtime/network.cc
+  runtime/node.cc
+  runtime/sink_settings.cc
+  runtime/trace.cc
+  workloads/admin.cc
+  workloads/cold_reads.cc
+  workloads/dead_letters.cc
+  workloads/kv.cc
+  workloads/lake.cc
+  workloads/locks.cc
+  workloads/messages.cc
+  workloads/recreate.cc
+  workloads/sink_monitor.cc
+  workloads/streams.cc
+  workloads/tenants.cc
+  workloads/timers.cc
+  workloads/traffic.cc
+  workloads/transactions.cc
+  workloads/workload.cc)
 target_link_libraries(sim PRIVATE crash_support sim_checkers sim_world queen_cli CLI11::CLI11)
 if(NOT QUEEN_SANITIZE)
   # A history creates and destroys several nodes; glibc's allocator would take a fifth of its time.

@@ -1,14 +1,14 @@
-#include "history.h"
+#include "sim/history.h"
 
 #include <algorithm>
 #include <cerrno>
 #include <memory>
 
-#include "backup.h"
 #include "base/invariant.h"
-#include "offline.h"
-#include "sink_text.h"
-#include "sink_watch.h"
+#include "sim/offline_verify.h"
+#include "sim/runtime/backup.h"
+#include "sim/runtime/sink_settings.h"
+#include "sim/workloads/sink_monitor.h"
 
 namespace queen::sim {
 namespace {
@@ -25,7 +25,7 @@ class History {
         world_(plan.seed ^ plan.salt << 48),
         story_(world_, keep),
         clock_(world_, plan.drift_ppm) {
-    if (plan_.encrypted) cipher_ = std::move(*auth::PayloadCipher::from_hex(kKey));
+    if (plan_.encrypted) cipher_ = std::move(*crypto::PayloadCipher::from_hex(kKey));
     plan_.node.cipher = cipher_.get();
     scene_.cipher = cipher_.get();
     scene_.seed = plan_.seed;
@@ -70,7 +70,7 @@ class History {
   SimNode node_{{world_, network_lane_, disk_, bucket_, clock_, story_}};
   Ledger ledger_{story_};
   Cursors cursors_{story_};
-  std::unique_ptr<auth::PayloadCipher> cipher_;
+  std::unique_ptr<crypto::PayloadCipher> cipher_;
   ClientWorld clients_{world_, network_, node_, client_lane_, story_};
   Scene scene_{world_, clients_, node_, bucket_,  story_, ledger_, cursors_,
                0,      nullptr,  false, kNodeEnd, 0,      0};
@@ -152,22 +152,22 @@ void History::undo_due(std::int64_t now) {
 // An operator restarts the node with another format, codec, layout, alignment and prefix.
 void History::change_sink_settings() {
   if (!plan_.node.sink || !plan_.node.sink->environment || node_.lives() == 0) return;
-  Dice& dice = world_.dice();
-  if (!dice.chance(30)) return;
+  Rng& rng = world_.rng();
+  if (!rng.chance(30)) return;
   sink::UnitSettings& unit = *plan_.node.sink->environment;
-  unit.kind = dice.pick<lake::Kind>({{lake::Format::jsonl, lake::Codec::zstd},
-                                     {lake::Format::jsonl, lake::Codec::none},
-                                     {lake::Format::jsonl, lake::Codec::gzip},
-                                     {lake::Format::parquet, lake::Codec::zstd},
-                                     {lake::Format::parquet, lake::Codec::snappy}});
-  unit.layout = dice.pick({sink::Layout::merged, sink::Layout::per_partition});
+  unit.kind = rng.pick<lake::Kind>({{lake::Format::jsonl, lake::Codec::zstd},
+                                    {lake::Format::jsonl, lake::Codec::none},
+                                    {lake::Format::jsonl, lake::Codec::gzip},
+                                    {lake::Format::parquet, lake::Codec::zstd},
+                                    {lake::Format::parquet, lake::Codec::snappy}});
+  unit.layout = rng.pick({sink::Layout::merged, sink::Layout::per_partition});
   if (unit.align != sink::Align::none) {
     unit.align = unit.align == sink::Align::day ? sink::Align::hour : sink::Align::day;
     scene_.alignment_changed = true;
   }
   // After the last restart the sink has nothing left to write.
   if (!judged_) scene_.sink_figures.settings_changed = 1;
-  if (!judged_ && Dice(plan_.seed + node_.lives(), "prefix").chance(40)) {
+  if (!judged_ && Rng(plan_.seed + node_.lives(), "prefix").chance(40)) {
     unit.prefix = scene_.later_prefixes.emplace_back(fmt::format("life-{}", node_.lives()));
     scene_.sink_figures.prefix_changed = 1;
   }
@@ -209,17 +209,17 @@ void History::look_after_node() {
   if (node_.dark()) {
     // What a killed process had not synced meets the next loss of power.
     kill(std::exchange(loss_, loss_ == PowerLoss::none ? PowerLoss::careless : loss_));
-    boot_at_us_ = world_.now_us() + world_.dice().between(kMsUs, 300 * kMsUs);
+    boot_at_us_ = world_.now_us() + world_.rng().between(kMsUs, 300 * kMsUs);
   }
   if (node_.up() && world_.steps() % 32 == 0) {
     if (const auto health = node_.broker().admin().health(); !health.stopped_cause.empty()) {
       story_.note("world", "the node takes no more writes: {}", health.stopped_cause);
-      kill(world_.dice().pick({PowerLoss::clean, PowerLoss::none}));
-      boot_at_us_ = world_.now_us() + world_.dice().between(kMsUs, 300 * kMsUs);
+      kill(world_.rng().pick({PowerLoss::clean, PowerLoss::none}));
+      boot_at_us_ = world_.now_us() + world_.rng().between(kMsUs, 300 * kMsUs);
     }
   }
   if (!node_.up() && world_.now_us() >= boot_at_us_ && !boot())
-    boot_at_us_ = world_.now_us() + world_.dice().between(kMsUs, 300 * kMsUs);
+    boot_at_us_ = world_.now_us() + world_.rng().between(kMsUs, 300 * kMsUs);
 }
 
 void History::step_until(const std::function<bool()>& done, std::int64_t until_us) {

@@ -4,8 +4,8 @@
 #include <cstdint>
 #include <string>
 
-#include "plan.h"
-#include "story.h"
+#include "sim/plan.h"
+#include "sim/runtime/trace.h"
 
 namespace queen::sim {
 

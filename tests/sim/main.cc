@@ -10,8 +10,8 @@
 #include <string>
 
 #include "base/planted_bugs.h"
-#include "runner.h"
-#include "shrink.h"
+#include "sim/runner.h"
+#include "sim/shrink.h"
 
 namespace queen::sim {
 namespace {

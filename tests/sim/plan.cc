@@ -1,4 +1,4 @@
-#include "plan.h"
+#include "sim/plan.h"
 
 #include <algorithm>
 #include <array>
@@ -12,61 +12,60 @@ using FaultKind = Fault::Kind;
 
 constexpr std::int64_t kIdleTickUs = 2 * kSecondUs;  // of the timers, in a history that sets none
 
-broker::Settings broker_settings(Dice& dice) {
+broker::Settings broker_settings(Rng& rng) {
   broker::Settings out;
-  out.logs.segment_bytes = dice.pick<std::uint64_t>({2048, 4096, 16384, 65536, 1ULL << 20});
-  out.logs.layout_if_new.shards = dice.pick<std::uint32_t>({0, 0, 1, 3});
-  out.logs.layout_if_new.lanes = dice.pick<std::uint32_t>({1, 1, 2, 4});
-  out.logs.entry_copies = dice.chance(25);
-  out.logs.precreate = dice.chance(50);
-  out.logs.prealloc_bytes = dice.pick<std::uint64_t>({0, 0, 4096});
-  out.logs.prealloc_min_syncs = dice.pick<std::uint32_t>({0, 4});
-  out.logs.fd_cache = dice.pick<std::uint32_t>({0, 2, 256});
-  out.logs.directories = dice.chance(70);
-  out.durable_every_us = dice.pick({50 * kMsUs, 300 * kMsUs, kSecondUs, 3 * kSecondUs});
-  out.durable_every_bytes = dice.pick<std::uint64_t>({4096, 1ULL << 28});
-  out.batch_commands_max = static_cast<std::size_t>(dice.pick({1, 4, 4096}));
-  out.batch_bytes_max = dice.pick<std::uint64_t>({2048, 4ULL << 20});
-  out.pipeline = static_cast<std::size_t>(dice.pick({1, 2, 8}));
-  out.zstd_level = dice.pick({0, 1});
-  out.scrub_every_us = dice.pick<std::int64_t>({0, 3 * kSecondUs});
+  out.logs.segment_bytes = rng.pick<std::uint64_t>({2048, 4096, 16384, 65536, 1ULL << 20});
+  out.logs.layout_if_new.shards = rng.pick<std::uint32_t>({0, 0, 1, 3});
+  out.logs.layout_if_new.lanes = rng.pick<std::uint32_t>({1, 1, 2, 4});
+  out.logs.entry_copies = rng.chance(25);
+  out.logs.precreate = rng.chance(50);
+  out.logs.prealloc_bytes = rng.pick<std::uint64_t>({0, 0, 4096});
+  out.logs.prealloc_min_syncs = rng.pick<std::uint32_t>({0, 4});
+  out.logs.fd_cache = rng.pick<std::uint32_t>({0, 2, 256});
+  out.logs.directories = rng.chance(70);
+  out.durable_every_us = rng.pick({50 * kMsUs, 300 * kMsUs, kSecondUs, 3 * kSecondUs});
+  out.durable_every_bytes = rng.pick<std::uint64_t>({4096, 1ULL << 28});
+  out.batch_commands_max = static_cast<std::size_t>(rng.pick({1, 4, 4096}));
+  out.batch_bytes_max = rng.pick<std::uint64_t>({2048, 4ULL << 20});
+  out.pipeline = static_cast<std::size_t>(rng.pick({1, 2, 8}));
+  out.zstd_level = rng.pick({0, 1});
+  out.scrub_every_us = rng.pick<std::int64_t>({0, 3 * kSecondUs});
   out.disk_check_us = 500 * kMsUs;
-  out.retention.interval_us = dice.pick({kSecondUs, 5 * kSecondUs});
-  out.retention.batch_appends = static_cast<std::size_t>(dice.pick({1, 7, 1000}));
-  out.retention.rows_window = dice.chance(70);
+  out.retention.interval_us = rng.pick({kSecondUs, 5 * kSecondUs});
+  out.retention.batch_appends = static_cast<std::size_t>(rng.pick({1, 7, 1000}));
+  out.retention.rows_window = rng.chance(70);
   out.retention.txn_window_min_us = kSecondUs;
-  out.timers.tick_us = dice.pick({50 * kMsUs, 200 * kMsUs});
-  out.upkeep.seal_age_us = dice.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
-  if (dice.chance(40)) out.upkeep.min_dead_pct = dice.pick({0.0, 30.0});
+  out.timers.tick_us = rng.pick({50 * kMsUs, 200 * kMsUs});
+  out.compaction.seal_age_us = rng.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
+  if (rng.chance(40)) out.compaction.min_dead_pct = rng.pick({0.0, 30.0});
   return out;
 }
 
-MessagesPlan messages_plan(Dice& dice, Size size, bool encrypted) {
+MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted) {
   const bool small = size != Size::large;
   MessagesPlan out;
-  const std::int64_t queues = small ? dice.pick({1, 1, 2}) : dice.between(1, 4);
+  const std::int64_t queues = small ? rng.pick({1, 1, 2}) : rng.between(1, 4);
   for (std::int64_t i = 0; i < queues; ++i) {
     MessageQueuePlan queue;
     queue.name = fmt::format("q{}", i);
-    queue.partitions = small ? dice.pick({1, 2, 3}) : dice.pick({1, 3, 8, 30});
-    queue.consumers = small ? dice.pick({0, 1, 2}) : dice.between(0, 4);
-    queue.encrypted = encrypted && dice.chance(60);
-    if (dice.chance(20)) queue.retention_seconds = dice.between(2, 6);
-    queue.retry_limit = dice.pick({0, 1, 3});
-    if (dice.chance(20)) queue.failing_pct = 70;
-    if (queue.retention_seconds == 0 && dice.chance(12))
-      queue.completed_retention_seconds = dice.between(1, 3);
-    queue.dead_letters = dice.chance(75);
+    queue.partitions = small ? rng.pick({1, 2, 3}) : rng.pick({1, 3, 8, 30});
+    queue.consumers = small ? rng.pick({0, 1, 2}) : rng.between(0, 4);
+    queue.encrypted = encrypted && rng.chance(60);
+    if (rng.chance(20)) queue.retention_seconds = rng.between(2, 6);
+    queue.retry_limit = rng.pick({0, 1, 3});
+    if (rng.chance(20)) queue.failing_pct = 70;
+    if (queue.retention_seconds == 0 && rng.chance(12)) queue.completed_retention_seconds = rng.between(1, 3);
+    queue.dead_letters = rng.chance(75);
     out.queues.push_back(queue);
   }
-  out.producers = small ? dice.pick({1, 2, 4}) : dice.between(1, 5);
-  out.pushes = small ? dice.pick({2, 5, 10}) : dice.pick({10, 30, 100});
-  out.pause_us_max = dice.pick({kMsUs, 50 * kMsUs, 400 * kMsUs});
-  out.twins_pct = dice.pick<std::uint64_t>({0, 0, 30});
+  out.producers = small ? rng.pick({1, 2, 4}) : rng.between(1, 5);
+  out.pushes = small ? rng.pick({2, 5, 10}) : rng.pick({10, 30, 100});
+  out.pause_us_max = rng.pick({kMsUs, 50 * kMsUs, 400 * kMsUs});
+  out.twins_pct = rng.pick<std::uint64_t>({0, 0, 30});
   return out;
 }
 
-sink::SinkSettings sink_settings(Dice& dice, const MessagesPlan& messages) {
+sink::SinkSettings sink_settings(Rng& rng, const MessagesPlan& messages) {
   sink::SinkSettings out;
   sink::UnitSettings unit;
   for (const auto& queue : messages.queues)
@@ -75,57 +74,56 @@ sink::SinkSettings sink_settings(Dice& dice, const MessagesPlan& messages) {
   unit.region = "r";
   unit.bucket = "lake";
   unit.access_key = unit.secret_key = "k";
-  unit.kind.codec = dice.pick({lake::Codec::zstd, lake::Codec::gzip, lake::Codec::none});
-  if (dice.chance(25))
-    unit.kind = {lake::Format::parquet, dice.pick({lake::Codec::zstd, lake::Codec::snappy})};
-  if (dice.chance(30)) unit.layout = sink::Layout::per_partition;
-  unit.align = dice.pick({sink::Align::hour, sink::Align::hour, sink::Align::day, sink::Align::none});
-  unit.start = dice.chance(80) ? sink::StartFrom::earliest : sink::StartFrom::latest;
-  unit.target_bytes = dice.pick<std::uint64_t>({300, 3000, 1ULL << 20});
-  unit.max_window_us = dice.pick({200 * kMsUs, kSecondUs, 3 * kSecondUs});
+  unit.kind.codec = rng.pick({lake::Codec::zstd, lake::Codec::gzip, lake::Codec::none});
+  if (rng.chance(25)) unit.kind = {lake::Format::parquet, rng.pick({lake::Codec::zstd, lake::Codec::snappy})};
+  if (rng.chance(30)) unit.layout = sink::Layout::per_partition;
+  unit.align = rng.pick({sink::Align::hour, sink::Align::hour, sink::Align::day, sink::Align::none});
+  unit.start = rng.chance(80) ? sink::StartFrom::earliest : sink::StartFrom::latest;
+  unit.target_bytes = rng.pick<std::uint64_t>({300, 3000, 1ULL << 20});
+  unit.max_window_us = rng.pick({200 * kMsUs, kSecondUs, 3 * kSecondUs});
   out.environment = std::move(unit);
-  out.node.memory_bytes = dice.pick<std::uint64_t>({2000, 1ULL << 29});
-  out.node.fetch_concurrency = dice.pick({1, 2, 4});
-  out.node.discovery_interval_us = dice.pick({50 * kMsUs, 300 * kMsUs, kSecondUs});
-  out.node.safe_guard_us = dice.pick<std::int64_t>({0, 100 * kMsUs, kSecondUs});
-  out.node.lease_ttl_us = dice.pick({kSecondUs, 3 * kSecondUs, 10 * kSecondUs});
-  out.node.checkpoint_every = dice.pick<std::uint64_t>({1, 2, 5});
-  out.node.shutdown_grace_us = dice.pick({kSecondUs, 10 * kSecondUs});
+  out.node.memory_bytes = rng.pick<std::uint64_t>({2000, 1ULL << 29});
+  out.node.fetch_concurrency = rng.pick({1, 2, 4});
+  out.node.discovery_interval_us = rng.pick({50 * kMsUs, 300 * kMsUs, kSecondUs});
+  out.node.safe_guard_us = rng.pick<std::int64_t>({0, 100 * kMsUs, kSecondUs});
+  out.node.lease_ttl_us = rng.pick({kSecondUs, 3 * kSecondUs, 10 * kSecondUs});
+  out.node.checkpoint_every = rng.pick<std::uint64_t>({1, 2, 5});
+  out.node.shutdown_grace_us = rng.pick({kSecondUs, 10 * kSecondUs});
   out.node.redo_wait_us = kBucketDelayUsMax + out.node.lease_ttl_us;
   out.node.instance = "node-1@sim";
   return out;
 }
 
-LakePlan lake_plan(Dice& dice, MessagesPlan& messages) {
+LakePlan lake_plan(Rng& rng, MessagesPlan& messages) {
   LakePlan out;
   messages.queues.front().in_bucket = true;
   for (auto& queue : messages.queues) {
-    queue.in_bucket = queue.in_bucket || dice.chance(50);
+    queue.in_bucket = queue.in_bucket || rng.chance(50);
     if (!queue.in_bucket) continue;
-    queue.hold = queue.retention_seconds > 0 && dice.chance(50);
+    queue.hold = queue.retention_seconds > 0 && rng.chance(50);
     if (queue.hold) out.held_queues.insert(queue.name);
     if (queue.retention_seconds + queue.completed_retention_seconds == 0)
       out.retained_queues.insert(queue.name);
   }
-  out.sink = sink_settings(dice, messages);
+  out.sink = sink_settings(rng, messages);
   return out;
 }
 
 // Now and then a bucket so slow that retention is faster, or would be without a hold.
-BucketFaults bucket_faults(Dice& dice, HistoryPlan& plan) {
+BucketFaults bucket_faults(Rng& rng, HistoryPlan& plan) {
   BucketFaults out;
-  out.delay_us_max = dice.pick({kMsUs, 20 * kMsUs, 300 * kMsUs});
+  out.delay_us_max = rng.pick({kMsUs, 20 * kMsUs, 300 * kMsUs});
   const auto& queues = plan.messages.queues;
   const bool ages = std::any_of(queues.begin(), queues.end(), [](const auto& queue) {
     return queue.in_bucket && queue.retention_seconds > 0;
   });
-  if (!ages || !dice.chance(60)) return out;
+  if (!ages || !rng.chance(60)) return out;
   plan.active_us = 10 * kSecondUs;
   plan.messages.pause_us_max = 800 * kMsUs;
   plan.messages.pushes = 25;
   plan.messages.producers = std::min<std::int64_t>(plan.messages.producers, 2);
   // From the start, or under a run that has shipped already.
-  if (dice.chance(50)) {
+  if (rng.chance(50)) {
     out.slow_pct = 40;
   } else {
     plan.faults.push_back({FaultKind::bucket, 3 * kSecondUs, 0, 6 * kSecondUs, 0});
@@ -134,50 +132,49 @@ BucketFaults bucket_faults(Dice& dice, HistoryPlan& plan) {
 }
 
 // Two sinks, one of which stands still for longer than its leases live, and goes on.
-void share_queues(Dice& dice, HistoryPlan& plan) {
+void share_queues(Rng& rng, HistoryPlan& plan) {
   plan.node.sinks = 2;
   plan.lake.sink->node.lease_ttl_us = kSecondUs;
   plan.active_us = std::max(plan.active_us, 4 * kSecondUs);
   plan.messages.pause_us_max = 400 * kMsUs;
   for (std::uint32_t i = 0; i < 3; ++i)
-    plan.faults.push_back({Fault::Kind::sink_freeze, dice.between(0, plan.active_us), 0,
-                           dice.between(kSecondUs, 3 * kSecondUs),
-                           static_cast<std::uint32_t>(dice.below(2))});
+    plan.faults.push_back({Fault::Kind::sink_freeze, rng.between(0, plan.active_us), 0,
+                           rng.between(kSecondUs, 3 * kSecondUs), static_cast<std::uint32_t>(rng.below(2))});
 }
 
 // Within `changes_max` changes of the disk from `at_us` on.
-Fault power_loss(Dice& dice, std::int64_t at_us, std::uint64_t changes_max) {
-  return {FaultKind::power, at_us, dice.below(changes_max), 0,
-          static_cast<std::uint32_t>(dice.below(kPowerLosses))};
+Fault power_loss(Rng& rng, std::int64_t at_us, std::uint64_t changes_max) {
+  return {FaultKind::power, at_us, rng.below(changes_max), 0,
+          static_cast<std::uint32_t>(rng.below(kPowerLosses))};
 }
 
-Fault fault(Dice& dice, std::int64_t active_us) {
+Fault fault(Rng& rng, std::int64_t active_us) {
   Fault out;
   constexpr std::array kKinds = {
       FaultKind::power,   FaultKind::power,  FaultKind::power,  FaultKind::power,      FaultKind::power_twice,
       FaultKind::stop,    FaultKind::freeze, FaultKind::clock,  FaultKind::disk_full,  FaultKind::disk_error,
       FaultKind::network, FaultKind::cut,    FaultKind::bucket, FaultKind::short_write};
-  out.kind = kKinds[dice.below(kKinds.size())];
-  out.at_us = dice.between(0, active_us);
-  out.flavour = static_cast<std::uint32_t>(dice.below(kPowerLosses));
-  out.us = dice.pick({100 * kMsUs, kSecondUs, 4 * kSecondUs});
+  out.kind = kKinds[rng.below(kKinds.size())];
+  out.at_us = rng.between(0, active_us);
+  out.flavour = static_cast<std::uint32_t>(rng.below(kPowerLosses));
+  out.us = rng.pick({100 * kMsUs, kSecondUs, 4 * kSecondUs});
   switch (out.kind) {
     case FaultKind::power:
     case FaultKind::power_twice:
-      out.count = dice.below(dice.pick<std::uint64_t>({1, 10, 40, 150}));
+      out.count = rng.below(rng.pick<std::uint64_t>({1, 10, 40, 150}));
       break;
     case FaultKind::clock:
-      out.us = dice.pick({-3 * kSecondUs, -50 * kMsUs, 50 * kMsUs, 3 * kSecondUs, 600 * kSecondUs});
+      out.us = rng.pick({-3 * kSecondUs, -50 * kMsUs, 50 * kMsUs, 3 * kSecondUs, 600 * kSecondUs});
       break;
     case FaultKind::disk_full:
-      out.count = dice.below(dice.pick<std::uint64_t>({1, 300, 5000}));
+      out.count = rng.below(rng.pick<std::uint64_t>({1, 300, 5000}));
       break;
     case FaultKind::disk_error:
-      out.count = 1 + dice.below(20);
-      out.flavour = static_cast<std::uint32_t>(dice.pick({0, 1, 1, 2, 3, 3, 5, 8, 9, 11}));
+      out.count = 1 + rng.below(20);
+      out.flavour = static_cast<std::uint32_t>(rng.pick({0, 1, 1, 2, 3, 3, 5, 8, 9, 11}));
       break;
     case FaultKind::short_write:
-      out.count = 1 + dice.below(20);
+      out.count = 1 + rng.below(20);
       break;
     default:
       break;
@@ -188,38 +185,38 @@ Fault fault(Dice& dice, std::int64_t active_us) {
 // One history in 32 has the LMDB file of the program, every boot and every end of a life looked over by the
 // offline check, and its disk damaged in the end.
 void draw_store(std::uint64_t seed, HistoryPlan& plan) {
-  Dice dice(seed, "store");
-  if (dice.below(32) != 0) return;
+  Rng rng(seed, "store");
+  if (rng.below(32) != 0) return;
   plan.node.lmdb = true;
-  plan.node.broker.store_verify = dice.chance(50);
-  plan.node.broker.store_verify_reads = dice.chance(30);
-  plan.damage = draw_damage(dice);
+  plan.node.broker.store_verify = rng.chance(50);
+  plan.node.broker.store_verify_reads = rng.chance(30);
+  plan.damage = draw_damage(rng);
 }
 
 void draw_backup(std::uint64_t seed, HistoryPlan& plan) {
-  Dice dice(seed, "backup");
-  if (!plan.lake.sink || plan.node.lmdb || !dice.chance(20)) return;
+  Rng rng(seed, "backup");
+  if (!plan.lake.sink || plan.node.lmdb || !rng.chance(20)) return;
   plan.faults.push_back(
-      {FaultKind::backup, dice.between(0, plan.active_us), 0, dice.between(0, 5 * kSecondUs), 0});
+      {FaultKind::backup, rng.between(0, plan.active_us), 0, rng.between(0, 5 * kSecondUs), 0});
 }
 
 // What only the variables and the client of the bucket see.
 void draw_access(std::uint64_t seed, HistoryPlan& plan) {
-  Dice dice(seed, "access");
+  Rng rng(seed, "access");
   auto& unit = *plan.lake.sink->environment;
-  unit.path_style = dice.chance(30);
-  unit.sse = dice.pick({s3::Sse::off, s3::Sse::off, s3::Sse::aes256, s3::Sse::aws_kms});
+  unit.path_style = rng.chance(30);
+  unit.sse = rng.pick({s3::Sse::off, s3::Sse::off, s3::Sse::aes256, s3::Sse::aws_kms});
   if (unit.sse == s3::Sse::aws_kms) unit.sse_kms_key_id = "arn:key/1234";
-  if (dice.chance(25)) plan.sink_mistake = dice.next();
+  if (rng.chance(25)) plan.sink_mistake = rng.next();
 }
 
 // Entries in every stage at once: many producers without a pause, a slow disk, and the power goes in the
 // thick of it.
 void draw_rush(std::uint64_t seed, HistoryPlan& plan) {
-  Dice dice(seed, "rush");
-  plan.stall_us_max = dice.pick<std::int64_t>({0, 2 * kMsUs, 20 * kMsUs});
-  if (plan.messages.queues.empty() || plan.lake.sink || !dice.chance(25)) return;
-  plan.node.weights = dice.next();
+  Rng rng(seed, "rush");
+  plan.stall_us_max = rng.pick<std::int64_t>({0, 2 * kMsUs, 20 * kMsUs});
+  if (plan.messages.queues.empty() || plan.lake.sink || !rng.chance(25)) return;
+  plan.node.weights = rng.next();
   plan.stall_us_max = 10 * kMsUs;
   plan.network = {};
   plan.messages.producers = 6;
@@ -229,15 +226,15 @@ void draw_rush(std::uint64_t seed, HistoryPlan& plan) {
   broker::Settings& broker = plan.node.broker;
   broker.pipeline = 8;
   broker.logs.layout_if_new.lanes = 4;
-  broker.logs.segment_bytes = dice.pick<std::uint64_t>({2048, 65536});
-  plan.faults.push_back(power_loss(dice, 10 * kMsUs, 150));
-  plan.faults.push_back(power_loss(dice, dice.between(300 * kMsUs, kSecondUs), 30));
+  broker.logs.segment_bytes = rng.pick<std::uint64_t>({2048, 65536});
+  plan.faults.push_back(power_loss(rng, 10 * kMsUs, 150));
+  plan.faults.push_back(power_loss(rng, rng.between(300 * kMsUs, kSecondUs), 30));
 }
 
 // Files die, are rewritten and unlinked between checkpoints that are far apart, and the power goes meanwhile.
 void draw_reclaim(std::uint64_t seed, HistoryPlan& plan) {
-  Dice dice(seed, "reclaim");
-  if (plan.messages.queues.empty() || plan.lake.sink || !dice.chance(12)) return;
+  Rng rng(seed, "reclaim");
+  if (plan.messages.queues.empty() || plan.lake.sink || !rng.chance(12)) return;
   plan.messages.short_dedup = true;
   plan.messages.twins_pct = 0;
   plan.messages.producers = 1;
@@ -248,30 +245,30 @@ void draw_reclaim(std::uint64_t seed, HistoryPlan& plan) {
   broker::Settings& broker = plan.node.broker;
   broker.logs.segment_bytes = 2048;
   broker.retention.interval_us = kSecondUs;
-  broker.durable_every_us = dice.pick({700 * kMsUs, 2500 * kMsUs});
+  broker.durable_every_us = rng.pick({700 * kMsUs, 2500 * kMsUs});
   broker.durable_every_bytes = 1ULL << 28;
   plan.active_us = std::max(plan.active_us, 8 * kSecondUs);
-  plan.faults.push_back(power_loss(dice, dice.between(3 * kSecondUs, 8 * kSecondUs), 10));
-  if (!dice.chance(40)) return;
+  plan.faults.push_back(power_loss(rng, rng.between(3 * kSecondUs, 8 * kSecondUs), 10));
+  if (!rng.chance(40)) return;
   // The only fault comes just before the third checkpoint, when most has been reclaimed since the second.
   broker.durable_every_us = 5 * kSecondUs;
   plan.active_us = std::max(plan.active_us, 16 * kSecondUs);
-  plan.faults = {power_loss(dice, dice.between(14 * kSecondUs, 15 * kSecondUs), 2)};
+  plan.faults = {power_loss(rng, rng.between(14 * kSecondUs, 15 * kSecondUs), 2)};
 }
 
 // The log moves between what discovery tells and what a read finds.
 void draw_sink_calls(std::uint64_t seed, HistoryPlan& plan) {
-  Dice dice(seed, "sink calls");
-  plan.page_rows_max = dice.pick<std::uint32_t>({2, 1000, 1000});
-  if (dice.chance(40))
-    plan.sink_calls = {dice.pick({5 * kMsUs, 100 * kMsUs}), dice.pick<std::uint64_t>({0, 10})};
-  if (!dice.chance(15)) return;
+  Rng rng(seed, "sink calls");
+  plan.page_rows_max = rng.pick<std::uint32_t>({2, 1000, 1000});
+  if (rng.chance(40))
+    plan.sink_calls = {rng.pick({5 * kMsUs, 100 * kMsUs}), rng.pick<std::uint64_t>({0, 10})};
+  if (!rng.chance(15)) return;
   // A queue that is deleted and made again under the sink.
-  RebornPlan& reborn = plan.state.reborn.emplace();
-  reborn.partitions = dice.pick({1, 2, 6});
+  RecreatePlan& reborn = plan.state.reborn.emplace();
+  reborn.partitions = rng.pick({1, 2, 6});
   reborn.consumers = 0;
   reborn.pushes = 40;
-  reborn.deletions = dice.pick({2, 5});
+  reborn.deletions = rng.pick({2, 5});
   reborn.pause_us_max = 200 * kMsUs;
   reborn.life_us_max = 8 * kSecondUs / reborn.deletions;
   plan.active_us = std::max(plan.active_us, 4 * kSecondUs);
@@ -283,24 +280,24 @@ void draw_sink_calls(std::uint64_t seed, HistoryPlan& plan) {
 
 // Secrets of tenants are sealed, so that the node has a key.
 void draw_tenant_sinks(std::uint64_t seed, Size size, HistoryPlan& plan) {
-  Dice dice(seed, "tenants");
-  if (!dice.chance(size != Size::large ? 2 : 8)) return;
-  plan.tenants = draw_tenants(dice, size != Size::large);
+  Rng rng(seed, "tenants");
+  if (!rng.chance(size != Size::large ? 2 : 8)) return;
+  plan.tenants = draw_tenants(rng, size != Size::large);
   plan.encrypted = true;
   plan.active_us = std::max(plan.active_us, kSecondUs);
 }
 
 // Pushes and pops under any settings, cut short at some change of the disk.
-void make_small(Dice& dice, HistoryPlan& plan) {
-  plan.messages.producers = dice.pick({1, 2, 3});
-  plan.messages.pushes = dice.pick({2, 3});
+void make_small(Rng& rng, HistoryPlan& plan) {
+  plan.messages.producers = rng.pick({1, 2, 3});
+  plan.messages.pushes = rng.pick({2, 3});
   plan.messages.pause_us_max = kMsUs;
   for (auto& queue : plan.messages.queues) queue.consumers /= 2;
   plan.active_us = 500 * kMsUs;
-  plan.stall_us_max = dice.pick<std::int64_t>({0, 10 * kMsUs});
+  plan.stall_us_max = rng.pick<std::int64_t>({0, 10 * kMsUs});
   plan.node.broker.timers.tick_us = kIdleTickUs;
-  plan.faults.push_back({dice.pick({FaultKind::power, FaultKind::power_twice}), 0, dice.below(80), 0,
-                         static_cast<std::uint32_t>(dice.below(kPowerLosses))});
+  plan.faults.push_back({rng.pick({FaultKind::power, FaultKind::power_twice}), 0, rng.below(80), 0,
+                         static_cast<std::uint32_t>(rng.below(kPowerLosses))});
 }
 
 }  // namespace
@@ -315,45 +312,44 @@ std::string to_string(const Fault& fault) {
 }
 
 HistoryPlan make_plan(std::uint64_t seed, Size size) {
-  Dice dice(seed, "plan");
+  Rng rng(seed, "plan");
   HistoryPlan out;
   out.seed = seed;
   const bool small = size != Size::large;
-  out.node.broker = broker_settings(dice);
-  if (dice.chance(50)) out.node.weights = dice.next();
-  out.drift_ppm = dice.pick<std::int64_t>({0, 0, -300, 300});
-  out.encrypted = dice.chance(30);
-  out.messages = messages_plan(dice, size, out.encrypted);
+  out.node.broker = broker_settings(rng);
+  if (rng.chance(50)) out.node.weights = rng.next();
+  out.drift_ppm = rng.pick<std::int64_t>({0, 0, -300, 300});
+  out.encrypted = rng.chance(30);
+  out.messages = messages_plan(rng, size, out.encrypted);
   if (size == Size::small) {
-    make_small(dice, out);
+    make_small(rng, out);
     return out;
   }
   out.state = draw_state_plans(seed, small, out.encrypted);
   if (!out.state.timers && !out.state.transactions) out.node.broker.timers.tick_us = kIdleTickUs;
   // A medium history has time for one kind of use or two.
-  if (small && out.state.any() && dice.chance(70)) out.messages.queues.clear();
-  if (small && out.state.any_rare() && Dice(seed, "rare").chance(70)) out.messages.queues.clear();
-  if (!out.messages.queues.empty() && dice.chance(small ? 35 : 60)) out.lake = lake_plan(dice, out.messages);
+  if (small && out.state.any() && rng.chance(70)) out.messages.queues.clear();
+  if (small && out.state.any_rare() && Rng(seed, "rare").chance(70)) out.messages.queues.clear();
+  if (!out.messages.queues.empty() && rng.chance(small ? 35 : 60)) out.lake = lake_plan(rng, out.messages);
   out.active_us =
-      small ? dice.pick({300 * kMsUs, kSecondUs, 3 * kSecondUs}) : dice.pick({5 * kSecondUs, 20 * kSecondUs});
-  if (dice.chance(30))
-    out.network = {50, 200 * kMsUs, dice.pick<std::uint64_t>({0, 2, 10}), 0,
-                   dice.pick<std::uint64_t>({0, 5})};
+      small ? rng.pick({300 * kMsUs, kSecondUs, 3 * kSecondUs}) : rng.pick({5 * kSecondUs, 20 * kSecondUs});
+  if (rng.chance(30))
+    out.network = {50, 200 * kMsUs, rng.pick<std::uint64_t>({0, 2, 10}), 0, rng.pick<std::uint64_t>({0, 5})};
   if (out.lake.sink) {
-    out.bucket = bucket_faults(dice, out);
-    if (dice.chance(25)) share_queues(dice, out);
+    out.bucket = bucket_faults(rng, out);
+    if (rng.chance(25)) share_queues(rng, out);
     draw_access(seed, out);
     draw_sink_calls(seed, out);
   }
-  const std::int64_t faults = small ? dice.pick({1, 1, 2}) : dice.between(0, 8);
+  const std::int64_t faults = small ? rng.pick({1, 1, 2}) : rng.between(0, 8);
   for (std::int64_t i = 0; i < faults; ++i) {
-    out.faults.push_back(fault(dice, out.active_us));
+    out.faults.push_back(fault(rng, out.active_us));
     // What comes together makes the most of it: a full disk or a jumped clock, and a loss of power soon
     // behind.
     const Fault& last = out.faults.back();
     const bool pairs = last.kind == FaultKind::disk_full || last.kind == FaultKind::clock;
-    if (!pairs || !dice.chance(50)) continue;
-    out.faults.push_back(power_loss(dice, last.at_us + dice.between(kMsUs, 500 * kMsUs), 30));
+    if (!pairs || !rng.chance(50)) continue;
+    out.faults.push_back(power_loss(rng, last.at_us + rng.between(kMsUs, 500 * kMsUs), 30));
   }
   draw_rush(seed, out);
   draw_reclaim(seed, out);

@@ -7,14 +7,14 @@
 #include <string>
 #include <vector>
 
-#include "bucket.h"
-#include "damage.h"
-#include "lake.h"
-#include "messages.h"
-#include "network.h"
-#include "node.h"
-#include "state_plans.h"
-#include "tenants.h"
+#include "sim/runtime/bucket.h"
+#include "sim/runtime/damage.h"
+#include "sim/runtime/network.h"
+#include "sim/runtime/node.h"
+#include "sim/state_plans.h"
+#include "sim/workloads/lake.h"
+#include "sim/workloads/messages.h"
+#include "sim/workloads/tenants.h"
 
 namespace queen::sim {
 

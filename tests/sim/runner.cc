@@ -1,4 +1,4 @@
-#include "runner.h"
+#include "sim/runner.h"
 
 #include <sys/mman.h>
 #include <sys/resource.h>

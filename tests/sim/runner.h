@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "history.h"
+#include "sim/history.h"
 
 namespace queen::sim {
 

@@ -1,4 +1,4 @@
-#include "shrink.h"
+#include "sim/shrink.h"
 
 #include <algorithm>
 #include <charconv>
@@ -9,13 +9,13 @@ namespace {
 
 constexpr int kSalts = 4;  // a smaller plan runs in another order: a few of them are tried
 
-struct Cut {
+struct Delta {
   const char* name;
   bool (*can)(const HistoryPlan&);
   void (*cut)(HistoryPlan&);
 };
 
-constexpr Cut kCuts[] = {
+constexpr Delta kCuts[] = {
     {"no-encryption", [](const HistoryPlan& p) { return p.encrypted && !p.tenants; },
      [](HistoryPlan& p) {
        p.encrypted = false;
@@ -27,8 +27,8 @@ constexpr Cut kCuts[] = {
      [](HistoryPlan& p) { p.node.sinks = 1; }},
     {"no-messages", [](const HistoryPlan& p) { return !p.messages.queues.empty() && !p.lake.sink; },
      [](HistoryPlan& p) { p.messages.queues.clear(); }},
-    {"no-attic", [](const HistoryPlan& p) { return p.state.attic.has_value(); },
-     [](HistoryPlan& p) { p.state.attic.reset(); }},
+    {"no-attic", [](const HistoryPlan& p) { return p.state.cold_reads.has_value(); },
+     [](HistoryPlan& p) { p.state.cold_reads.reset(); }},
     {"no-desk", [](const HistoryPlan& p) { return p.state.desk.has_value(); },
      [](HistoryPlan& p) { p.state.desk.reset(); }},
     {"no-keys", [](const HistoryPlan& p) { return p.state.keys.has_value(); },
@@ -133,7 +133,7 @@ bool apply_cut(HistoryPlan& plan, const std::string& name) {
     return true;
   }
   const auto* found =
-      std::find_if(std::begin(kCuts), std::end(kCuts), [&](const Cut& cut) { return name == cut.name; });
+      std::find_if(std::begin(kCuts), std::end(kCuts), [&](const Delta& cut) { return name == cut.name; });
   if (found == std::end(kCuts)) return false;
   found->cut(plan);
   return true;
@@ -150,7 +150,7 @@ std::string apply_cuts(HistoryPlan& plan, const std::vector<std::string>& cuts) 
 std::vector<std::string> cuts_of(const HistoryPlan& plan) {
   std::vector<std::string> names;
   for (std::size_t i = 0; i < plan.faults.size(); ++i) names.push_back("fault=" + std::to_string(i));
-  for (const Cut& cut : kCuts)
+  for (const Delta& cut : kCuts)
     if (cut.can(plan)) names.emplace_back(cut.name);
   return names;
 }

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "plan.h"
+#include "sim/plan.h"
 
 namespace queen::sim {
 

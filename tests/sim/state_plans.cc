@@ -1,4 +1,4 @@
-#include "state_plans.h"
+#include "sim/state_plans.h"
 
 namespace queen::sim {
 namespace {
@@ -12,19 +12,19 @@ constexpr std::uint64_t kPercentRareSmall = 5, kPercentRareLarge = 15;
 StatePlans draw_state_plans(std::uint64_t seed, bool small, bool encrypted) {
   StatePlans out;
   const auto draw = [&](std::string_view name, auto& plan, auto drawn) {
-    Dice dice(seed, name);
-    if (dice.chance(small ? kPercentSmall : kPercentLarge)) plan = drawn(dice, small, encrypted);
+    Rng rng(seed, name);
+    if (rng.chance(small ? kPercentSmall : kPercentLarge)) plan = drawn(rng, small, encrypted);
   };
   const auto draw_rarely = [&](std::string_view name, auto& plan, auto drawn) {
-    Dice dice(seed, name);
-    if (dice.chance(small ? kPercentRareSmall : kPercentRareLarge)) plan = drawn(dice, small, encrypted);
+    Rng rng(seed, name);
+    if (rng.chance(small ? kPercentRareSmall : kPercentRareLarge)) plan = drawn(rng, small, encrypted);
   };
-  draw_rarely("attic", out.attic, draw_attic);
+  draw_rarely("attic", out.cold_reads, draw_cold_reads);
   draw_rarely("desk", out.desk, draw_desk);
   draw("keys", out.keys, draw_keys);
   draw("letters", out.letters, draw_letters);
   draw("locks", out.locks, draw_locks);
-  draw("reborn", out.reborn, draw_reborn);
+  draw("reborn", out.reborn, draw_recreate);
   draw_rarely("streams", out.streams, draw_streams);
   draw("timers", out.timers, draw_timers);
   draw("transactions", out.transactions, draw_transactions);
@@ -33,12 +33,12 @@ StatePlans draw_state_plans(std::uint64_t seed, bool small, bool encrypted) {
 
 void make_state_workloads(Scene& scene, const StatePlans& plans,
                           std::vector<std::unique_ptr<Workload>>& workloads) {
-  if (plans.attic) workloads.push_back(make_attic(scene, *plans.attic));
+  if (plans.cold_reads) workloads.push_back(make_cold_reads(scene, *plans.cold_reads));
   if (plans.desk) workloads.push_back(make_desk(scene, *plans.desk));
   if (plans.keys) workloads.push_back(make_keys(scene, *plans.keys));
   if (plans.letters) workloads.push_back(make_letters(scene, *plans.letters));
   if (plans.locks) workloads.push_back(make_locks(scene, *plans.locks));
-  if (plans.reborn) workloads.push_back(make_reborn(scene, *plans.reborn));
+  if (plans.reborn) workloads.push_back(make_recreate(scene, *plans.reborn));
   if (plans.streams) workloads.push_back(make_streams(scene, *plans.streams));
   if (plans.timers) workloads.push_back(make_timers(scene, *plans.timers));
   if (plans.transactions) workloads.push_back(make_transactions(scene, *plans.transactions));

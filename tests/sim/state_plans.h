@@ -6,30 +6,30 @@
 #include <optional>
 #include <vector>
 
-#include "attic.h"
-#include "desk.h"
-#include "keys.h"
-#include "letters.h"
-#include "locks.h"
-#include "reborn.h"
-#include "streams.h"
-#include "timers.h"
-#include "transactions.h"
+#include "sim/workloads/admin.h"
+#include "sim/workloads/cold_reads.h"
+#include "sim/workloads/dead_letters.h"
+#include "sim/workloads/kv.h"
+#include "sim/workloads/locks.h"
+#include "sim/workloads/recreate.h"
+#include "sim/workloads/streams.h"
+#include "sim/workloads/timers.h"
+#include "sim/workloads/transactions.h"
 
 namespace queen::sim {
 
 struct StatePlans {
-  std::optional<AtticPlan> attic;
+  std::optional<ColdReadsPlan> cold_reads;
   std::optional<DeskPlan> desk;
   std::optional<KeysPlan> keys;
   std::optional<LettersPlan> letters;
   std::optional<LocksPlan> locks;
-  std::optional<RebornPlan> reborn;
+  std::optional<RecreatePlan> reborn;
   std::optional<StreamsPlan> streams;
   std::optional<TimersPlan> timers;
   std::optional<TransactionsPlan> transactions;
   bool any() const { return keys || letters || locks || reborn || timers || transactions; }
-  bool any_rare() const { return attic || desk || streams; }
+  bool any_rare() const { return cold_reads || desk || streams; }
 };
 
 // Each from dice of its own.

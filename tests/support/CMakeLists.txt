@@ -1,3 +1,12 @@
+# Fakes of the injected interfaces. Headers under tests/ are included by their path, as "support/ram_disk.h".
 configure_file(source_dir.cc.in source_dir.cc @ONLY)
-add_library(test_support STATIC ${CMAKE_CURRENT_BINARY_DIR}/source_dir.cc)
-target_include_directories(test_support PUBLIC .)
+add_library(test_support STATIC
+  manual_executor.cc
+  memory_checkpoint.cc
+  memory_object_store.cc
+  ram_disk.cc
+  ${CMAKE_CURRENT_BINARY_DIR}/source_dir.cc)
+# It holds the checkout's path, which would keep the other sources out of the compiler cache.
+set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/source_dir.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+target_include_directories(test_support PUBLIC ${PROJECT_SOURCE_DIR}/tests)
+target_link_libraries(test_support PUBLIC queen_disk queen_s3 queen_store)

@@ -20,35 +20,35 @@ constexpr std::array kListQuery = {
     QueryDoc{"to", R"({"type":"string","format":"date-time"})", "Failed at or before this time."},
     kLimit,
     kOffset};
-constexpr std::array kListAnswers = {
-    AnswerDoc{200, "The newest first.", R"({"$ref":"#/components/schemas/DeadLettersAnswer"})"}};
+constexpr std::array kListResponses = {
+    ResponseDoc{200, "The newest first.", R"({"$ref":"#/components/schemas/DeadLettersAnswer"})"}};
 constexpr std::array kPurgeQuery = {
     QueryDoc{"queue", R"({"type":"string"})", "Dead letters of this queue.", true},
     QueryDoc{"consumerGroup", R"({"type":"string"})", "Of this group alone."}};
-constexpr std::array kPurgeAnswers = {
-    AnswerDoc{200, "How many went.", R"({"$ref":"#/components/schemas/DeadLettersPurged"})"},
-    AnswerDoc{400, "No queue is named.", R"({"$ref":"#/components/schemas/Refusal"})"}};
-constexpr std::array kReplayAnswers = {
-    AnswerDoc{200, "The message stands at the end of the partition.",
-              R"({"$ref":"#/components/schemas/ReplayAnswer"})"},
-    AnswerDoc{400, "An override is refused.", R"({"$ref":"#/components/schemas/Refusal"})"},
-    AnswerDoc{404, "No such dead letter.", R"({"$ref":"#/components/schemas/Refusal"})"},
-    AnswerDoc{409, "The engine refused it.", R"({"$ref":"#/components/schemas/Refusal"})"}};
-constexpr std::array kDeleteAnswers = {
-    AnswerDoc{200, "How many went.", R"({"$ref":"#/components/schemas/MessageDeleted"})"},
-    AnswerDoc{404, "No dead letter of that message.", R"({"$ref":"#/components/schemas/Refusal"})"}};
-constexpr std::array kTraceAnswers = {
-    AnswerDoc{201, "The event is stored.", R"({"$ref":"#/components/schemas/TraceStored"})"},
-    AnswerDoc{400, "A field is refused.", R"({"$ref":"#/components/schemas/Refusal"})"},
-    AnswerDoc{404, "No such partition.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kPurgeResponses = {
+    ResponseDoc{200, "How many went.", R"({"$ref":"#/components/schemas/DeadLettersPurged"})"},
+    ResponseDoc{400, "No queue is named.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kReplayResponses = {
+    ResponseDoc{200, "The message stands at the end of the partition.",
+                R"({"$ref":"#/components/schemas/ReplayAnswer"})"},
+    ResponseDoc{400, "An override is refused.", R"({"$ref":"#/components/schemas/Refusal"})"},
+    ResponseDoc{404, "No such dead letter.", R"({"$ref":"#/components/schemas/Refusal"})"},
+    ResponseDoc{409, "The engine refused it.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kDeleteResponses = {
+    ResponseDoc{200, "How many went.", R"({"$ref":"#/components/schemas/MessageDeleted"})"},
+    ResponseDoc{404, "No dead letter of that message.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kTraceResponses = {
+    ResponseDoc{201, "The event is stored.", R"({"$ref":"#/components/schemas/TraceStored"})"},
+    ResponseDoc{400, "A field is refused.", R"({"$ref":"#/components/schemas/Refusal"})"},
+    ResponseDoc{404, "No such partition.", R"({"$ref":"#/components/schemas/Refusal"})"}};
 constexpr std::array kTracesQuery = {
     QueryDoc{"limit", R"({"type":"integer","default":200})", "Rows of the page, used within 1 and 1000."},
     kOffset};
 constexpr std::array kNamesQuery = {kLimit, kOffset};
-constexpr std::array kTracesAnswers = {
-    AnswerDoc{200, "The newest first.", R"({"$ref":"#/components/schemas/TracesAnswer"})"}};
-constexpr std::array kNamesAnswers = {
-    AnswerDoc{200, "By name.", R"({"$ref":"#/components/schemas/TraceNamesAnswer"})"}};
+constexpr std::array kTracesResponses = {
+    ResponseDoc{200, "The newest first.", R"({"$ref":"#/components/schemas/TracesAnswer"})"}};
+constexpr std::array kNamesResponses = {
+    ResponseDoc{200, "By name.", R"({"$ref":"#/components/schemas/TraceNamesAnswer"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::get,
@@ -59,7 +59,7 @@ constexpr std::array kDocs = {
              kListQuery,
              "",
              false,
-             kListAnswers,
+             kListResponses,
              {}},
     RouteDoc{Method::del,
              "/api/v1/dlq",
@@ -69,7 +69,7 @@ constexpr std::array kDocs = {
              kPurgeQuery,
              "",
              false,
-             kPurgeAnswers,
+             kPurgeResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/dlq/:id/replay",
@@ -79,7 +79,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/ReplayRequest"})",
              false,
-             kReplayAnswers,
+             kReplayResponses,
              kGrowing},
     RouteDoc{Method::post,
              "/api/v1/messages/:partitionId/:transactionId/retry",
@@ -89,7 +89,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/ReplayRequest"})",
              false,
-             kReplayAnswers,
+             kReplayResponses,
              kGrowing},
     RouteDoc{Method::del,
              "/api/v1/messages/:partitionId/:transactionId",
@@ -99,7 +99,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kDeleteAnswers,
+             kDeleteResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/traces",
@@ -109,7 +109,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/TraceRequest"})",
              true,
-             kTraceAnswers,
+             kTraceResponses,
              kGrowing},
     RouteDoc{Method::get,
              "/api/v1/traces/:partitionId/:transactionId",
@@ -119,7 +119,7 @@ constexpr std::array kDocs = {
              kTracesQuery,
              "",
              false,
-             kTracesAnswers,
+             kTracesResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/traces/by-name/:name",
@@ -129,7 +129,7 @@ constexpr std::array kDocs = {
              kTracesQuery,
              "",
              false,
-             kTracesAnswers,
+             kTracesResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/traces/names",
@@ -139,7 +139,7 @@ constexpr std::array kDocs = {
              kNamesQuery,
              "",
              false,
-             kNamesAnswers,
+             kNamesResponses,
              {}},
 };
 

@@ -93,7 +93,7 @@ void write_body(JsonWriter& out, const RouteDoc& doc) {
   out.close('}').close('}');
 }
 
-void write_answer(JsonWriter& out, const AnswerDoc& answer) {
+void write_answer(JsonWriter& out, const ResponseDoc& answer) {
   const auto& [status, text, schema, binary_type] = answer;
   out.name(std::to_string(status)).open('{').name("description").text(text);
   if (!schema.empty()) {
@@ -115,10 +115,10 @@ void write_error(JsonWriter& out, int status) {
 }
 
 void write_answers(JsonWriter& out, const RouteDoc& doc) {
-  std::map<int, const AnswerDoc*> answers;
+  std::map<int, const ResponseDoc*> answers;
   for (const int status : kEveryRoute) answers[status] = nullptr;
   for (const int status : doc.errors) answers[status] = nullptr;
-  for (const AnswerDoc& answer : doc.answers) answers[answer.status] = &answer;
+  for (const ResponseDoc& answer : doc.answers) answers[answer.status] = &answer;
   out.name("responses").open('{');
   for (const auto& [status, answer] : answers) {
     if (answer == nullptr)

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "api/detail/context.h"
+#include "api/common/context.h"
 #include "api/openapi/route_doc.h"
 
 namespace queen::api {

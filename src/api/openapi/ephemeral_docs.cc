@@ -23,24 +23,24 @@ constexpr std::array kPopQuery = {
     QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Older name of commitOnDelivery."}};
 constexpr std::array kDepthQuery = {
     QueryDoc{"group", R"({"type":"string"})", "The group whose pending messages are counted."}};
-constexpr std::array kPushAnswers = {
-    AnswerDoc{201, "How many are in: all.", R"({"$ref":"#/components/schemas/EphemeralPushed"})"}};
-constexpr std::array kPopAnswers = {AnswerDoc{200, "The messages; an empty list when there are none.",
-                                              R"({"$ref":"#/components/schemas/EphemeralMessages"})"}};
-constexpr std::array kAckAnswers = {
-    AnswerDoc{200, "What became of each.", R"({"$ref":"#/components/schemas/EphemeralAcked"})"}};
-constexpr std::array kConfigureAnswers = {
-    AnswerDoc{201, "The declaration as stored.", R"({"$ref":"#/components/schemas/EphemeralDeclaration"})"}};
-constexpr std::array kResetAnswers = {
-    AnswerDoc{200, "How many messages went.", R"({"$ref":"#/components/schemas/EphemeralReset"})"}};
-constexpr std::array kDeleteAnswers = {AnswerDoc{200, "Whether there was something, and a declaration.",
-                                                 R"({"$ref":"#/components/schemas/EphemeralDeleted"})"}};
-constexpr std::array kQueuesAnswers = {
-    AnswerDoc{200, "By name.", R"({"$ref":"#/components/schemas/EphemeralQueues"})"}};
-constexpr std::array kDepthAnswers = {
-    AnswerDoc{200, "Messages of the queue on this node.",
-              R"({"$ref":"#/components/schemas/EphemeralDepth"})"},
-    AnswerDoc{404, "No such queue.", R"({"$ref":"#/components/schemas/Error"})"}};
+constexpr std::array kPushResponses = {
+    ResponseDoc{201, "How many are in: all.", R"({"$ref":"#/components/schemas/EphemeralPushed"})"}};
+constexpr std::array kPopResponses = {ResponseDoc{200, "The messages; an empty list when there are none.",
+                                                  R"({"$ref":"#/components/schemas/EphemeralMessages"})"}};
+constexpr std::array kAckResponses = {
+    ResponseDoc{200, "What became of each.", R"({"$ref":"#/components/schemas/EphemeralAcked"})"}};
+constexpr std::array kConfigureResponses = {ResponseDoc{
+    201, "The declaration as stored.", R"({"$ref":"#/components/schemas/EphemeralDeclaration"})"}};
+constexpr std::array kResetResponses = {
+    ResponseDoc{200, "How many messages went.", R"({"$ref":"#/components/schemas/EphemeralReset"})"}};
+constexpr std::array kDeleteResponses = {ResponseDoc{200, "Whether there was something, and a declaration.",
+                                                     R"({"$ref":"#/components/schemas/EphemeralDeleted"})"}};
+constexpr std::array kQueuesResponses = {
+    ResponseDoc{200, "By name.", R"({"$ref":"#/components/schemas/EphemeralQueues"})"}};
+constexpr std::array kDepthResponses = {
+    ResponseDoc{200, "Messages of the queue on this node.",
+                R"({"$ref":"#/components/schemas/EphemeralDepth"})"},
+    ResponseDoc{404, "No such queue.", R"({"$ref":"#/components/schemas/Error"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -51,7 +51,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/EphemeralPush"})",
              true,
-             kPushAnswers,
+             kPushResponses,
              kLimited},
     RouteDoc{Method::get,
              "/api/v1/ephemeral/pop",
@@ -61,7 +61,7 @@ constexpr std::array kDocs = {
              kPopQuery,
              "",
              false,
-             kPopAnswers,
+             kPopResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/ephemeral/ack",
@@ -71,7 +71,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/EphemeralAcks"})",
              true,
-             kAckAnswers,
+             kAckResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/ephemeral/configure",
@@ -81,7 +81,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/EphemeralConfigure"})",
              true,
-             kConfigureAnswers,
+             kConfigureResponses,
              kLimited},
     RouteDoc{Method::post,
              "/api/v1/ephemeral/reset",
@@ -91,7 +91,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/EphemeralQueue"})",
              true,
-             kResetAnswers,
+             kResetResponses,
              {}},
     RouteDoc{Method::del,
              "/api/v1/ephemeral/queue/:queue",
@@ -101,7 +101,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kDeleteAnswers,
+             kDeleteResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/ephemeral/queues",
@@ -111,7 +111,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kQueuesAnswers,
+             kQueuesResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/ephemeral/queues/:queue/depth",
@@ -121,7 +121,7 @@ constexpr std::array kDocs = {
              kDepthQuery,
              "",
              false,
-             kDepthAnswers,
+             kDepthResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/ephemeral/_adopt",

@@ -8,31 +8,31 @@ namespace group_routes {
 
 using http::Method;
 
-constexpr std::array kListAnswers = {
-    AnswerDoc{200, "One row for each group and queue.",
-              R"({"type":"array","items":{"$ref":"#/components/schemas/ConsumerGroup"}})"}};
-constexpr std::array kGroupAnswers = {
-    AnswerDoc{200, "The group's partitions by queue.",
-              R"({"$ref":"#/components/schemas/ConsumerGroupDetail"})"},
-    AnswerDoc{404, "The group has no cursor.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kListResponses = {
+    ResponseDoc{200, "One row for each group and queue.",
+                R"({"type":"array","items":{"$ref":"#/components/schemas/ConsumerGroup"}})"}};
+constexpr std::array kGroupResponses = {
+    ResponseDoc{200, "The group's partitions by queue.",
+                R"({"$ref":"#/components/schemas/ConsumerGroupDetail"})"},
+    ResponseDoc{404, "The group has no cursor.", R"({"$ref":"#/components/schemas/Refusal"})"}};
 constexpr std::array kLaggingQuery = {
     QueryDoc{"minLagSeconds", R"({"type":"integer","default":3600})", "Cursors that lag by more than this."}};
-constexpr std::array kLaggingAnswers = {
-    AnswerDoc{200, "The largest lag first.",
-              R"({"type":"array","items":{"$ref":"#/components/schemas/LaggingCursor"}})"}};
-constexpr std::array kPositionsAnswers = {AnswerDoc{200, "One answer for each entry, in their order.",
-                                                    R"({"$ref":"#/components/schemas/PositionsAnswer"})"}};
-constexpr std::array kSeekAnswers = {
-    AnswerDoc{200, "The cursors moved.", R"({"$ref":"#/components/schemas/SeekAnswer"})"},
-    AnswerDoc{400, "Neither toEnd nor a timestamp.", R"({"anyOf":[{"$ref":"#/components/schemas/Refusal"},
+constexpr std::array kLaggingResponses = {
+    ResponseDoc{200, "The largest lag first.",
+                R"({"type":"array","items":{"$ref":"#/components/schemas/LaggingCursor"}})"}};
+constexpr std::array kPositionsResponses = {ResponseDoc{
+    200, "One answer for each entry, in their order.", R"({"$ref":"#/components/schemas/PositionsAnswer"})"}};
+constexpr std::array kSeekResponses = {
+    ResponseDoc{200, "The cursors moved.", R"({"$ref":"#/components/schemas/SeekAnswer"})"},
+    ResponseDoc{400, "Neither toEnd nor a timestamp.", R"({"anyOf":[{"$ref":"#/components/schemas/Refusal"},
 {"$ref":"#/components/schemas/Error"}]})"},
-    AnswerDoc{404, "No such queue or partition.", R"({"$ref":"#/components/schemas/Refusal"})"}};
-constexpr std::array kSubscriptionAnswers = {
-    AnswerDoc{200, "The policy is stored.", R"({"$ref":"#/components/schemas/SubscriptionAnswer"})"}};
+    ResponseDoc{404, "No such queue or partition.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kSubscriptionResponses = {
+    ResponseDoc{200, "The policy is stored.", R"({"$ref":"#/components/schemas/SubscriptionAnswer"})"}};
 constexpr std::array kDeleteQuery = {
     QueryDoc{"deleteMetadata", R"({"type":"boolean","default":true})", "false keeps the registration."}};
-constexpr std::array kDeleteAnswers = {
-    AnswerDoc{200, "The group's cursors are gone.", R"({"$ref":"#/components/schemas/GroupDeleteAnswer"})"}};
+constexpr std::array kDeleteResponses = {ResponseDoc{200, "The group's cursors are gone.",
+                                                     R"({"$ref":"#/components/schemas/GroupDeleteAnswer"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::get,
@@ -43,7 +43,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kListAnswers,
+             kListResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/consumer-groups/lagging",
@@ -53,7 +53,7 @@ constexpr std::array kDocs = {
              kLaggingQuery,
              "",
              false,
-             kLaggingAnswers,
+             kLaggingResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/consumer-groups/:group",
@@ -63,7 +63,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kGroupAnswers,
+             kGroupResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/consumer-groups/positions",
@@ -73,7 +73,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/PositionsRequest"})",
              true,
-             kPositionsAnswers,
+             kPositionsResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/consumer-groups/:group/queues/:queue/seek",
@@ -83,7 +83,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/SeekRequest"})",
              false,
-             kSeekAnswers,
+             kSeekResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/seek",
@@ -93,7 +93,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/SeekRequest"})",
              false,
-             kSeekAnswers,
+             kSeekResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/consumer-groups/:group/subscription",
@@ -103,7 +103,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/SubscriptionRequest"})",
              true,
-             kSubscriptionAnswers,
+             kSubscriptionResponses,
              {}},
     RouteDoc{Method::del,
              "/api/v1/consumer-groups/:group",
@@ -113,7 +113,7 @@ constexpr std::array kDocs = {
              kDeleteQuery,
              "",
              false,
-             kDeleteAnswers,
+             kDeleteResponses,
              {}},
     RouteDoc{Method::del,
              "/api/v1/consumer-groups/:group/queues/:queue",
@@ -123,7 +123,7 @@ constexpr std::array kDocs = {
              kDeleteQuery,
              "",
              false,
-             kDeleteAnswers,
+             kDeleteResponses,
              {}},
 };
 

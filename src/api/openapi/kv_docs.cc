@@ -12,28 +12,28 @@ constexpr std::string_view kRefusal = R"({"$ref":"#/components/schemas/KvRefusal
 constexpr std::array kGrowing = {507};
 
 // `Element` and what every route of the store may be refused with.
-constexpr std::array<AnswerDoc, 6> answers(std::string_view text, std::string_view schema) {
-  return {AnswerDoc{200, text, schema},
-          AnswerDoc{400, "The request is refused.", kRefusal},
-          AnswerDoc{403, "The tenant may not do this.", kRefusal},
-          AnswerDoc{413, "A key or a value is too large.", kRefusal},
-          AnswerDoc{500, "A fault of the broker.", kRefusal},
-          AnswerDoc{503, "Not served; a write may have taken effect. See Retry-After.", kRefusal}};
+constexpr std::array<ResponseDoc, 6> answers(std::string_view text, std::string_view schema) {
+  return {ResponseDoc{200, text, schema},
+          ResponseDoc{400, "The request is refused.", kRefusal},
+          ResponseDoc{403, "The tenant may not do this.", kRefusal},
+          ResponseDoc{413, "A key or a value is too large.", kRefusal},
+          ResponseDoc{500, "A fault of the broker.", kRefusal},
+          ResponseDoc{503, "Not served; a write may have taken effect. See Retry-After.", kRefusal}};
 }
-constexpr auto kGetAnswers = answers("The row, with its version as ETag, or that there is none.",
-                                     R"({"$ref":"#/components/schemas/KvRead"})");
-constexpr auto kWriteAnswers =
+constexpr auto kGetResponses = answers("The row, with its version as ETag, or that there is none.",
+                                       R"({"$ref":"#/components/schemas/KvRead"})");
+constexpr auto kWriteResponses =
     answers("The result, or the precondition that was lost.", R"({"$ref":"#/components/schemas/KvWritten"})");
-constexpr auto kNamespacesAnswers = answers("Namespaces in byte order, with the rows stored in each.",
-                                            R"({"$ref":"#/components/schemas/KvNamespaces"})");
-constexpr auto kListAnswers =
+constexpr auto kNamespacesResponses = answers("Namespaces in byte order, with the rows stored in each.",
+                                              R"({"$ref":"#/components/schemas/KvNamespaces"})");
+constexpr auto kListResponses =
     answers("A page of rows in byte order of their keys.", R"({"$ref":"#/components/schemas/KvList"})");
-constexpr auto kLocksAnswers =
+constexpr auto kLocksResponses =
     answers("One result for each operation.", R"({"$ref":"#/components/schemas/LocksAnswer"})");
 
 constexpr std::array kDocs = {
     RouteDoc{
-        Method::get, "/api/v1/kv/:ns/*key", "kvGet", "state", "Read a key", {}, "", false, kGetAnswers, {}},
+        Method::get, "/api/v1/kv/:ns/*key", "kvGet", "state", "Read a key", {}, "", false, kGetResponses, {}},
     RouteDoc{Method::put,
              "/api/v1/kv/:ns/*key",
              "kvPut",
@@ -42,7 +42,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/KvPut"})",
              true,
-             kWriteAnswers,
+             kWriteResponses,
              kGrowing},
     RouteDoc{Method::del,
              "/api/v1/kv/:ns/*key",
@@ -52,7 +52,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/KvDelete"})",
              false,
-             kWriteAnswers,
+             kWriteResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/kv/namespaces",
@@ -62,7 +62,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kNamespacesAnswers,
+             kNamespacesResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/resources/kv/list",
@@ -72,7 +72,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/KvListRequest"})",
              true,
-             kListAnswers,
+             kListResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/locks",
@@ -82,7 +82,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/LocksRequest"})",
              true,
-             kLocksAnswers,
+             kLocksResponses,
              kGrowing},
 };
 

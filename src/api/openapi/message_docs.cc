@@ -40,27 +40,27 @@ constexpr std::array kQueueQuery = {
              "The broker picks batch and partitions, whichever is not sent."}};
 #undef QUEEN_POP_QUERY
 
-constexpr std::array kPopAnswers = {
-    AnswerDoc{200, "Messages, under one lease.", R"({"$ref":"#/components/schemas/PopAnswer"})",
-              "application/x-queen-pop"},
-    AnswerDoc{204, "Nothing is available.", ""},
-    AnswerDoc{400, "A parameter is refused.", R"({"$ref":"#/components/schemas/PopRefusal"})"}};
-constexpr std::array kPushAnswers = {
-    AnswerDoc{201, "One result for each item, in their order, or the totals.",
-              R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/PushResult"}},)"
-              R"({"$ref":"#/components/schemas/PushCounts"}]})"}};
-constexpr std::array kAckAnswers = {
-    AnswerDoc{200, "One result for each acknowledgment, in their order, or the totals.",
-              R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/AckResult"}},)"
-              R"({"$ref":"#/components/schemas/AckCounts"}]})"}};
-constexpr std::array kExtendAnswers = {AnswerDoc{200, "How many leases were extended, and until when.",
-                                                 R"({"$ref":"#/components/schemas/ExtendAnswer"})"}};
-constexpr std::array kTransactionAnswers = {
-    AnswerDoc{200, "Committed, or rolled back for the reason that is named.",
-              R"({"$ref":"#/components/schemas/TransactionAnswer"})"},
-    AnswerDoc{400, "The body is refused.", R"({"anyOf":[{"$ref":"#/components/schemas/TransactionAnswer"},
+constexpr std::array kPopResponses = {
+    ResponseDoc{200, "Messages, under one lease.", R"({"$ref":"#/components/schemas/PopAnswer"})",
+                "application/x-queen-pop"},
+    ResponseDoc{204, "Nothing is available.", ""},
+    ResponseDoc{400, "A parameter is refused.", R"({"$ref":"#/components/schemas/PopRefusal"})"}};
+constexpr std::array kPushResponses = {
+    ResponseDoc{201, "One result for each item, in their order, or the totals.",
+                R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/PushResult"}},)"
+                R"({"$ref":"#/components/schemas/PushCounts"}]})"}};
+constexpr std::array kAckResponses = {
+    ResponseDoc{200, "One result for each acknowledgment, in their order, or the totals.",
+                R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/AckResult"}},)"
+                R"({"$ref":"#/components/schemas/AckCounts"}]})"}};
+constexpr std::array kExtendResponses = {ResponseDoc{200, "How many leases were extended, and until when.",
+                                                     R"({"$ref":"#/components/schemas/ExtendAnswer"})"}};
+constexpr std::array kTransactionResponses = {
+    ResponseDoc{200, "Committed, or rolled back for the reason that is named.",
+                R"({"$ref":"#/components/schemas/TransactionAnswer"})"},
+    ResponseDoc{400, "The body is refused.", R"({"anyOf":[{"$ref":"#/components/schemas/TransactionAnswer"},
 {"$ref":"#/components/schemas/Error"}]})"},
-    AnswerDoc{
+    ResponseDoc{
         413, "A name, a key or a value is too large.",
         R"({"anyOf":[{"$ref":"#/components/schemas/TransactionAnswer"},{"$ref":"#/components/schemas/Error"}]})"}};
 
@@ -73,7 +73,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/PushRequest"})",
              true,
-             kPushAnswers,
+             kPushResponses,
              kGrowing,
              "application/x-queen-push"},
     RouteDoc{Method::get,
@@ -84,7 +84,7 @@ constexpr std::array kDocs = {
              kQueueQuery,
              "",
              false,
-             kPopAnswers,
+             kPopResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/pop/queue/:queue/partition/:partition",
@@ -94,7 +94,7 @@ constexpr std::array kDocs = {
              kPinnedQuery,
              "",
              false,
-             kPopAnswers,
+             kPopResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/pop",
@@ -104,7 +104,7 @@ constexpr std::array kDocs = {
              kDiscoveryQuery,
              "",
              false,
-             kPopAnswers,
+             kPopResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/ack",
@@ -114,7 +114,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/AckRequest"})",
              true,
-             kAckAnswers,
+             kAckResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/ack/batch",
@@ -124,7 +124,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/AckRequest"})",
              true,
-             kAckAnswers,
+             kAckResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/lease/:leaseId/extend",
@@ -134,7 +134,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/ExtendRequest"})",
              false,
-             kExtendAnswers,
+             kExtendResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/transaction",
@@ -144,7 +144,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/TransactionRequest"})",
              true,
-             kTransactionAnswers,
+             kTransactionResponses,
              kGrowing,
              "application/x-queen-push"},
 };

@@ -9,13 +9,13 @@ namespace operator_routes {
 using http::Method;
 
 constexpr std::string_view kQuotaBody = R"({"$ref":"#/components/schemas/QuotaRequest"})";
-constexpr std::array kKvTimersAnswers = {
-    AnswerDoc{200, "The switches, and how fresh the counts of limited tenants are.",
-              R"({"$ref":"#/components/schemas/KvTimersAnswer"})"}};
-constexpr std::array kEphemeralAnswers = {
-    AnswerDoc{200, "The switch.", R"({"$ref":"#/components/schemas/EphemeralSwitchAnswer"})"}};
-constexpr std::array kQuotaAnswers = {
-    AnswerDoc{200, "The grant and the limits as stored.", R"({"$ref":"#/components/schemas/QuotaAnswer"})"}};
+constexpr std::array kKvTimersResponses = {
+    ResponseDoc{200, "The switches, and how fresh the counts of limited tenants are.",
+                R"({"$ref":"#/components/schemas/KvTimersAnswer"})"}};
+constexpr std::array kEphemeralResponses = {
+    ResponseDoc{200, "The switch.", R"({"$ref":"#/components/schemas/EphemeralSwitchAnswer"})"}};
+constexpr std::array kQuotaResponses = {ResponseDoc{200, "The grant and the limits as stored.",
+                                                    R"({"$ref":"#/components/schemas/QuotaAnswer"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::get,
@@ -26,7 +26,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kKvTimersAnswers,
+             kKvTimersResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/system/kv-timers",
@@ -36,7 +36,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/KvTimersSwitches"})",
              true,
-             kKvTimersAnswers,
+             kKvTimersResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/system/ephemeral",
@@ -46,7 +46,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kEphemeralAnswers,
+             kEphemeralResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/system/ephemeral",
@@ -56,7 +56,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/EphemeralSwitch"})",
              true,
-             kEphemeralAnswers,
+             kEphemeralResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/system/quota",
@@ -66,7 +66,7 @@ constexpr std::array kDocs = {
              {},
              kQuotaBody,
              true,
-             kQuotaAnswers,
+             kQuotaResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/system/quotas",
@@ -76,7 +76,7 @@ constexpr std::array kDocs = {
              {},
              kQuotaBody,
              true,
-             kQuotaAnswers,
+             kQuotaResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/resources/quota",
@@ -86,7 +86,7 @@ constexpr std::array kDocs = {
              {},
              kQuotaBody,
              true,
-             kQuotaAnswers,
+             kQuotaResponses,
              {}},
 };
 

@@ -8,39 +8,40 @@ namespace queue_routes {
 
 using http::Method;
 
-constexpr std::array kConfigureAnswers = {
-    AnswerDoc{200, "The queue as it is now.", R"({"$ref":"#/components/schemas/ConfigureAnswer"})"},
-    AnswerDoc{400, "A field is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kConfigureResponses = {
+    ResponseDoc{200, "The queue as it is now.", R"({"$ref":"#/components/schemas/ConfigureAnswer"})"},
+    ResponseDoc{400, "A field is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
 constexpr std::array kQueuesQuery = {
     QueryDoc{"stats", R"({"type":"string"})", "lanes: the cheap form, without message counts."}};
-constexpr std::array kQueuesAnswers = {
-    AnswerDoc{200, "The newest queue first.", R"({"$ref":"#/components/schemas/QueuesAnswer"})"}};
-constexpr AnswerDoc kNoQueue{404, "No such queue.", R"({"$ref":"#/components/schemas/Refusal"})"};
-constexpr std::array kQueueAnswers = {
-    AnswerDoc{200, "The queue with its partitions.", R"({"$ref":"#/components/schemas/QueueDetail"})"},
+constexpr std::array kQueuesResponses = {
+    ResponseDoc{200, "The newest queue first.", R"({"$ref":"#/components/schemas/QueuesAnswer"})"}};
+constexpr ResponseDoc kNoQueue{404, "No such queue.", R"({"$ref":"#/components/schemas/Refusal"})"};
+constexpr std::array kQueueResponses = {
+    ResponseDoc{200, "The queue with its partitions.", R"({"$ref":"#/components/schemas/QueueDetail"})"},
     kNoQueue};
 constexpr std::array kDepthQuery = {
     QueryDoc{"group", R"({"type":"string"})", "Absent: the worst named group."}};
-constexpr std::array kDepthAnswers = {
-    AnswerDoc{200, "What is pending for the group.", R"({"$ref":"#/components/schemas/DepthAnswer"})"},
+constexpr std::array kDepthResponses = {
+    ResponseDoc{200, "What is pending for the group.", R"({"$ref":"#/components/schemas/DepthAnswer"})"},
     kNoQueue};
-constexpr std::array kSizesAnswers = {
-    AnswerDoc{200, "Retained bytes by partition.", R"({"$ref":"#/components/schemas/SizesAnswer"})"},
+constexpr std::array kSizesResponses = {
+    ResponseDoc{200, "Retained bytes by partition.", R"({"$ref":"#/components/schemas/SizesAnswer"})"},
     kNoQueue};
-constexpr std::array kQueueDeleteAnswers = {
-    AnswerDoc{200, "The queue is gone.", R"({"$ref":"#/components/schemas/QueueDeleteAnswer"})"}};
+constexpr std::array kQueueDeleteResponses = {
+    ResponseDoc{200, "The queue is gone.", R"({"$ref":"#/components/schemas/QueueDeleteAnswer"})"}};
 constexpr std::array kPartitionsQuery = {
     QueryDoc{"queue", R"({"type":"string"})", "Partitions of this queue alone."},
     QueryDoc{"limit", R"({"type":"integer","default":610})", "Rows, used within 1 and 5000."}};
-constexpr std::array kPartitionsAnswers = {AnswerDoc{200, "The partitions with most pending messages first.",
-                                                     R"({"$ref":"#/components/schemas/PartitionsAnswer"})"},
-                                           kNoQueue};
-constexpr std::array kNamespacesAnswers = {
-    AnswerDoc{200, "Figures by label.", R"({"$ref":"#/components/schemas/NamespacesAnswer"})"}};
-constexpr std::array kTasksAnswers = {
-    AnswerDoc{200, "Figures by label.", R"({"$ref":"#/components/schemas/TasksAnswer"})"}};
-constexpr std::array kOverviewAnswers = {
-    AnswerDoc{200, "Figures of everything.", R"({"$ref":"#/components/schemas/OverviewAnswer"})"}};
+constexpr std::array kPartitionsResponses = {
+    ResponseDoc{200, "The partitions with most pending messages first.",
+                R"({"$ref":"#/components/schemas/PartitionsAnswer"})"},
+    kNoQueue};
+constexpr std::array kNamespacesResponses = {
+    ResponseDoc{200, "Figures by label.", R"({"$ref":"#/components/schemas/NamespacesAnswer"})"}};
+constexpr std::array kTasksResponses = {
+    ResponseDoc{200, "Figures by label.", R"({"$ref":"#/components/schemas/TasksAnswer"})"}};
+constexpr std::array kOverviewResponses = {
+    ResponseDoc{200, "Figures of everything.", R"({"$ref":"#/components/schemas/OverviewAnswer"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -51,7 +52,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/ConfigureRequest"})",
              true,
-             kConfigureAnswers,
+             kConfigureResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/queues",
@@ -61,7 +62,7 @@ constexpr std::array kDocs = {
              kQueuesQuery,
              "",
              false,
-             kQueuesAnswers,
+             kQueuesResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/queues/:queue",
@@ -71,7 +72,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kQueueAnswers,
+             kQueueResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/queues/:queue/depth",
@@ -81,7 +82,7 @@ constexpr std::array kDocs = {
              kDepthQuery,
              "",
              false,
-             kDepthAnswers,
+             kDepthResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/queues/:queue/sizes",
@@ -91,7 +92,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kSizesAnswers,
+             kSizesResponses,
              {}},
     RouteDoc{Method::del,
              "/api/v1/resources/queues/:queue",
@@ -101,7 +102,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kQueueDeleteAnswers,
+             kQueueDeleteResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/partitions",
@@ -111,7 +112,7 @@ constexpr std::array kDocs = {
              kPartitionsQuery,
              "",
              false,
-             kPartitionsAnswers,
+             kPartitionsResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/namespaces",
@@ -121,7 +122,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kNamespacesAnswers,
+             kNamespacesResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/tasks",
@@ -131,7 +132,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kTasksAnswers,
+             kTasksResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/resources/overview",
@@ -141,7 +142,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kOverviewAnswers,
+             kOverviewResponses,
              {}},
 };
 

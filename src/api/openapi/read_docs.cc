@@ -8,18 +8,18 @@ namespace read_routes {
 
 using http::Method;
 
-constexpr std::array kFetchAnswers = {
-    AnswerDoc{200, "One answer for each entry, in their order.",
-              R"({"$ref":"#/components/schemas/FetchAnswer"})"},
-    AnswerDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
-constexpr std::array kOffsetsAnswers = {
-    AnswerDoc{200, "One answer for each entry, in their order.",
-              R"({"$ref":"#/components/schemas/OffsetsAnswer"})"},
-    AnswerDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
-constexpr std::array kChangedAnswers = {
-    AnswerDoc{200, "A page of partitions for each entry.",
-              R"({"$ref":"#/components/schemas/ChangedAnswer"})"},
-    AnswerDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kFetchResponses = {
+    ResponseDoc{200, "One answer for each entry, in their order.",
+                R"({"$ref":"#/components/schemas/FetchAnswer"})"},
+    ResponseDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kOffsetsResponses = {
+    ResponseDoc{200, "One answer for each entry, in their order.",
+                R"({"$ref":"#/components/schemas/OffsetsAnswer"})"},
+    ResponseDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kChangedResponses = {
+    ResponseDoc{200, "A page of partitions for each entry.",
+                R"({"$ref":"#/components/schemas/ChangedAnswer"})"},
+    ResponseDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
 constexpr std::array kMessagesQuery = {
     QueryDoc{"queue", R"({"type":"string"})", "Messages of this queue alone."},
     QueryDoc{"partition", R"({"type":"string"})", "Messages of partitions of this name alone."},
@@ -32,11 +32,11 @@ constexpr std::array kMessagesQuery = {
              "Its whole minute is included; now when absent."},
     QueryDoc{"limit", R"({"type":"integer","default":200})", "Rows of the page, used within 1 and 1000."},
     QueryDoc{"offset", R"({"type":"integer","default":0})", "Rows to skip."}};
-constexpr std::array kMessagesAnswers = {
-    AnswerDoc{200, "The newest messages first.", R"({"$ref":"#/components/schemas/MessagesAnswer"})"}};
-constexpr std::array kMessageAnswers = {
-    AnswerDoc{200, "The message.", R"({"$ref":"#/components/schemas/MessageDetail"})"},
-    AnswerDoc{404, "No such message.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+constexpr std::array kMessagesResponses = {
+    ResponseDoc{200, "The newest messages first.", R"({"$ref":"#/components/schemas/MessagesAnswer"})"}};
+constexpr std::array kMessageResponses = {
+    ResponseDoc{200, "The message.", R"({"$ref":"#/components/schemas/MessageDetail"})"},
+    ResponseDoc{404, "No such message.", R"({"$ref":"#/components/schemas/Refusal"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -47,7 +47,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/FetchRequest"})",
              true,
-             kFetchAnswers,
+             kFetchResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/fetch/offsets",
@@ -57,7 +57,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/OffsetsRequest"})",
              true,
-             kOffsetsAnswers,
+             kOffsetsResponses,
              {}},
     RouteDoc{Method::post,
              "/api/v1/partitions/changed",
@@ -67,7 +67,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/ChangedRequest"})",
              true,
-             kChangedAnswers,
+             kChangedResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/messages",
@@ -77,7 +77,7 @@ constexpr std::array kDocs = {
              kMessagesQuery,
              "",
              false,
-             kMessagesAnswers,
+             kMessagesResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/messages/:partitionId/:transactionId",
@@ -87,7 +87,7 @@ constexpr std::array kDocs = {
              {},
              "",
              false,
-             kMessageAnswers,
+             kMessageResponses,
              {}},
 };
 

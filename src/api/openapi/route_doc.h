@@ -15,7 +15,7 @@ struct QueryDoc {
   bool required = false;
 };
 // An answer with a body of its own; `schema` is JSON text, empty for an answer without a body.
-struct AnswerDoc {
+struct ResponseDoc {
   int status = 200;
   std::string_view text, schema;
   std::string_view binary_type{};  // media type of a binary alternative
@@ -27,7 +27,7 @@ struct RouteDoc {
   std::span<const QueryDoc> query;
   std::string_view body;  // schema of the request body as JSON text; empty: the route reads none
   bool body_required = true;
-  std::span<const AnswerDoc> answers;
+  std::span<const ResponseDoc> answers;
   // Statuses of the engine's error envelope beyond those that every route may give (400, 403, 413, 500, 503).
   std::span<const int> errors;
   std::string_view binary_type{};  // media type of a binary alternative to the request body

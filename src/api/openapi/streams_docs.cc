@@ -9,26 +9,26 @@ namespace streams_routes {
 using http::Method;
 
 constexpr std::array kGrowing = {507};
-constexpr std::array kQueryAnswers = {
-    AnswerDoc{200, "The query is there, new or known.", R"({"$ref":"#/components/schemas/StreamsQuery"})"},
-    AnswerDoc{403, "The tenant may have no more queries.",
-              R"({"$ref":"#/components/schemas/StreamsRefusal"})"},
-    AnswerDoc{409, "The name is known with another config_hash.",
-              R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
-constexpr std::array kStateAnswers = {
-    AnswerDoc{200, "The rows that match, by key.", R"({"$ref":"#/components/schemas/StreamsState"})"},
-    AnswerDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
-constexpr std::array kCycleAnswers = {
-    AnswerDoc{200, "What was committed, or why nothing was.",
-              R"({"anyOf":[{"$ref":"#/components/schemas/StreamsCycle"},)"
-              R"({"$ref":"#/components/schemas/StreamsRefusal"}]})"},
-    AnswerDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
-constexpr AnswerDoc kNoQuery{404, "No such query.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"};
-constexpr std::array kPartitionsAnswers = {
-    AnswerDoc{200, "One page, by partition id.", R"({"$ref":"#/components/schemas/StreamsPartitions"})"},
+constexpr std::array kQueryResponses = {
+    ResponseDoc{200, "The query is there, new or known.", R"({"$ref":"#/components/schemas/StreamsQuery"})"},
+    ResponseDoc{403, "The tenant may have no more queries.",
+                R"({"$ref":"#/components/schemas/StreamsRefusal"})"},
+    ResponseDoc{409, "The name is known with another config_hash.",
+                R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
+constexpr std::array kStateResponses = {
+    ResponseDoc{200, "The rows that match, by key.", R"({"$ref":"#/components/schemas/StreamsState"})"},
+    ResponseDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
+constexpr std::array kCycleResponses = {
+    ResponseDoc{200, "What was committed, or why nothing was.",
+                R"({"anyOf":[{"$ref":"#/components/schemas/StreamsCycle"},)"
+                R"({"$ref":"#/components/schemas/StreamsRefusal"}]})"},
+    ResponseDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
+constexpr ResponseDoc kNoQuery{404, "No such query.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"};
+constexpr std::array kPartitionsResponses = {
+    ResponseDoc{200, "One page, by partition id.", R"({"$ref":"#/components/schemas/StreamsPartitions"})"},
     kNoQuery};
-constexpr std::array kClaimAnswers = {
-    AnswerDoc{200, "The status of each partition.", R"({"$ref":"#/components/schemas/StreamsClaim"})"},
+constexpr std::array kClaimResponses = {
+    ResponseDoc{200, "The status of each partition.", R"({"$ref":"#/components/schemas/StreamsClaim"})"},
     kNoQuery};
 
 constexpr std::array kDocs = {
@@ -40,7 +40,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/StreamsQueryRequest"})",
              true,
-             kQueryAnswers,
+             kQueryResponses,
              kGrowing},
     RouteDoc{Method::post,
              "/streams/v1/state/get",
@@ -50,7 +50,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/StreamsStateRequest"})",
              true,
-             kStateAnswers,
+             kStateResponses,
              {}},
     RouteDoc{Method::post,
              "/streams/v1/cycle",
@@ -60,7 +60,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/StreamsCycleRequest"})",
              true,
-             kCycleAnswers,
+             kCycleResponses,
              kGrowing},
     RouteDoc{Method::post,
              "/streams/v1/state/partitions",
@@ -70,7 +70,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/StreamsPartitionsRequest"})",
              true,
-             kPartitionsAnswers,
+             kPartitionsResponses,
              {}},
     RouteDoc{Method::post,
              "/streams/v1/claim",
@@ -80,7 +80,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/StreamsClaimRequest"})",
              true,
-             kClaimAnswers,
+             kClaimResponses,
              {}},
 };
 

@@ -10,21 +10,21 @@ using http::Method;
 
 constexpr std::array kGrowing = {429, 507};
 constexpr std::string_view kRefusal = R"({"$ref":"#/components/schemas/TimerRefusal"})";
-constexpr AnswerDoc kBad{400, "Refused, with its reason.", kRefusal};
-constexpr AnswerDoc kUnavailable{503, "Not completed; a write may still take effect.", kRefusal};
+constexpr ResponseDoc kBad{400, "Refused, with its reason.", kRefusal};
+constexpr ResponseDoc kUnavailable{503, "Not completed; a write may still take effect.", kRefusal};
 
-constexpr std::array kTimersAnswers = {
-    AnswerDoc{200, "One result for each operation.", R"({"$ref":"#/components/schemas/TimersAnswer"})"}, kBad,
-    AnswerDoc{413, "A payload or a name is too large.", kRefusal}, kUnavailable};
-constexpr std::array kCancelAnswers = {AnswerDoc{200, "Whether a pending timer was cancelled.",
-                                                 R"({"$ref":"#/components/schemas/TimerResult"})"},
+constexpr std::array kTimersResponses = {
+    ResponseDoc{200, "One result for each operation.", R"({"$ref":"#/components/schemas/TimersAnswer"})"},
+    kBad, ResponseDoc{413, "A payload or a name is too large.", kRefusal}, kUnavailable};
+constexpr std::array kCancelResponses = {ResponseDoc{200, "Whether a pending timer was cancelled.",
+                                                     R"({"$ref":"#/components/schemas/TimerResult"})"},
+                                         kBad, kUnavailable};
+constexpr std::array kPeekResponses = {ResponseDoc{200, "The timer, or that none is pending.",
+                                                   R"({"$ref":"#/components/schemas/PendingTimer"})"},
                                        kBad, kUnavailable};
-constexpr std::array kPeekAnswers = {
-    AnswerDoc{200, "The timer, or that none is pending.", R"({"$ref":"#/components/schemas/PendingTimer"})"},
-    kBad, kUnavailable};
-constexpr std::array kListAnswers = {
-    AnswerDoc{200, "A page in the order of the keys, or the count that was asked for.",
-              R"({"$ref":"#/components/schemas/TimerPage"})"},
+constexpr std::array kListResponses = {
+    ResponseDoc{200, "A page in the order of the keys, or the count that was asked for.",
+                R"({"$ref":"#/components/schemas/TimerPage"})"},
     kBad, kUnavailable};
 
 constexpr std::array kCancelQuery = {
@@ -45,7 +45,7 @@ constexpr std::array kDocs = {
              {},
              R"({"$ref":"#/components/schemas/TimersRequest"})",
              true,
-             kTimersAnswers,
+             kTimersResponses,
              kGrowing},
     RouteDoc{Method::get,
              "/api/v1/timers/:queue",
@@ -55,7 +55,7 @@ constexpr std::array kDocs = {
              kListQuery,
              {},
              false,
-             kListAnswers,
+             kListResponses,
              {}},
     RouteDoc{Method::get,
              "/api/v1/timers/:queue/*timerKey",
@@ -65,7 +65,7 @@ constexpr std::array kDocs = {
              {},
              {},
              false,
-             kPeekAnswers,
+             kPeekResponses,
              {}},
     RouteDoc{Method::del,
              "/api/v1/timers/:queue/*timerKey",
@@ -75,7 +75,7 @@ constexpr std::array kDocs = {
              kCancelQuery,
              {},
              false,
-             kCancelAnswers,
+             kCancelResponses,
              {}},
 };
 

@@ -1,8 +1,8 @@
 // Ack and configure: every 400 of their tables, what reaches the broker, the answers.
 #include <gtest/gtest.h>
 
-#include "api/detail/ack.h"
-#include "api/detail/configure.h"
+#include "api/messages/ack.h"
+#include "api/queues/configure.h"
 #include "api/tests/fake_broker.h"
 #include "base/hash.h"
 

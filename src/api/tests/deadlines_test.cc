@@ -1,7 +1,8 @@
 #include <gtest/gtest.h>
 
-#include "api/detail/reply.h"
+#include "api/common/reply.h"
 #include "base/time_units.h"
+#include "support/manual_executor.h"
 
 namespace queen::api::deadlines_test {
 namespace {

@@ -2,10 +2,10 @@
 // broker.
 #include <gtest/gtest.h>
 
-#include "api/detail/dlq.h"
-#include "api/detail/traces.h"
+#include "api/dead_letters/dead_letters.h"
 #include "api/tests/fake_broker.h"
-#include "machine/planner.h"
+#include "api/traces/traces.h"
+#include "machine/plan/planner.h"
 
 namespace queen::api::dlq_traces_test {
 namespace {
@@ -31,7 +31,7 @@ struct LetterRig : Rig {
     run(machine::DlqInsert{numbered(1), std::string(kDefaultTenant), "q", row});
   }
   void run(const machine::Effect& effect) {
-    const auto gate = broker.store.write_gate();
+    const auto store_lock = broker.store.write_lock();
     ASSERT_TRUE(machine::run_effect(broker.store, effect, EntryIndex{1}, 0, 1));
   }
   std::shared_ptr<Sent> replay(std::string body = "", std::string id = numbered(1).str()) {

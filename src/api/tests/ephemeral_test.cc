@@ -1,5 +1,5 @@
 // In-memory queues: bodies, answers, and a pop whose client is gone.
-#include "api/detail/ephemeral.h"
+#include "api/ephemeral/ephemeral.h"
 
 #include <gtest/gtest.h>
 
@@ -80,7 +80,7 @@ TEST(EphemeralRoutes, DeclarationsGoThroughTheLogAndThenToTheEngine) {
   EXPECT_EQ(command.queue, "q");
   EXPECT_EQ(command.row.max_length, 2);
   {
-    const auto gate = rig.broker.store.write_gate();
+    const auto store_lock = rig.broker.store.write_lock();
     rig.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
                          command.row.encode());
   }
@@ -101,7 +101,7 @@ TEST(EphemeralRoutes, ADeclaredQueueIsKnownAfterAStart) {
   store::EphemeralRow row;
   row.max_length = 1;
   {
-    const auto gate = rig.broker.store.write_gate();
+    const auto store_lock = rig.broker.store.write_lock();
     rig.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
                          row.encode());
   }

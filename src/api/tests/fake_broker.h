@@ -8,12 +8,13 @@
 #include <utility>
 #include <vector>
 
-#include "api/detail/context.h"
-#include "broker/dead_letters.h"
-#include "broker/groups.h"
-#include "broker/resources.h"
-#include "broker/state_reads.h"
-#include "broker/traces.h"
+#include "api/common/context.h"
+#include "broker/query/browse/dead_letters.h"
+#include "broker/query/browse/traces.h"
+#include "broker/query/state/state_reads.h"
+#include "broker/query/stats/groups.h"
+#include "broker/query/stats/resources.h"
+#include "support/manual_executor.h"
 
 namespace queen::api {
 
@@ -21,43 +22,46 @@ namespace queen::api {
 class FakeResources final : public broker::Resources {
  public:
   template <class T>
-  broker::Answer<T> given(T value) const {
-    if (refused) return tl::unexpected(broker::Refusal{"internal", "damaged"});
+  broker::RequestResult<T> given(T value) const {
+    if (refused) return tl::unexpected(broker::RequestError{"internal", "damaged"});
     return value;
   }
   std::optional<broker::QueueView> queue(const std::string&, const std::string& queue, std::size_t) override {
     asked = queue;
     return queue_view;
   }
-  broker::Answer<std::optional<broker::DepthView>> depth(const std::string&, const std::string& queue,
-                                                         const std::optional<std::string>& group) override {
+  broker::RequestResult<std::optional<broker::DepthView>> depth(
+      const std::string&, const std::string& queue, const std::optional<std::string>& group) override {
     asked = queue + "/" + group.value_or("-");
     return given(depth_view);
   }
   std::optional<broker::SizesView> sizes(const std::string&, const std::string&, std::size_t) override {
     return sizes_view;
   }
-  broker::Answer<std::optional<broker::BusyView>> busiest(const std::string&,
-                                                          const std::optional<std::string>& queue,
-                                                          std::size_t limit, std::size_t) override {
+  broker::RequestResult<std::optional<broker::BusyView>> busiest(const std::string&,
+                                                                 const std::optional<std::string>& queue,
+                                                                 std::size_t limit, std::size_t) override {
     asked = queue.value_or("-") + " " + std::to_string(limit);
     return given(busy_view);
   }
-  broker::Answer<broker::OverviewView> overview(const std::string&) override { return given(overview_view); }
-  broker::StandingView standing(const std::string&, const broker::QueueFilter& filter) override {
+  broker::RequestResult<broker::OverviewView> overview(const std::string&) override {
+    return given(overview_view);
+  }
+  broker::StatusView standing(const std::string&, const broker::QueueFilter& filter) override {
     filtered = filter;
-    broker::StandingView out = standing_view;
+    broker::StatusView out = standing_view;
     std::erase_if(out.queues, [&](const auto& queue) { return !filter.matches(queue.name, queue.row); });
     return out;
   }
-  broker::Answer<broker::MessagesView> messages(const std::string&,
-                                                const broker::MessageQuery& query) override {
+  broker::RequestResult<broker::MessagesView> messages(const std::string&,
+                                                       const broker::MessageQuery& query) override {
     browsed = query;
     return given(messages_view);
   }
-  broker::Answer<std::optional<broker::MessageDetail>> message(const std::string&, std::string_view partition,
-                                                               std::string_view transaction_id,
-                                                               std::int64_t) override {
+  broker::RequestResult<std::optional<broker::MessageDetail>> message(const std::string&,
+                                                                      std::string_view partition,
+                                                                      std::string_view transaction_id,
+                                                                      std::int64_t) override {
     asked = std::string(partition) + " " + std::string(transaction_id);
     return given(message_view);
   }
@@ -70,7 +74,7 @@ class FakeResources final : public broker::Resources {
   std::optional<broker::BusyView> busy_view;
   broker::OverviewView overview_view;
   std::optional<broker::QueueFilter> filtered;
-  broker::StandingView standing_view;
+  broker::StatusView standing_view;
   std::optional<broker::MessageQuery> browsed;
   broker::MessagesView messages_view;
   std::optional<broker::MessageDetail> message_view;
@@ -84,7 +88,7 @@ class FakeGroups final : public broker::Groups {
     lagging_asked.push_back(longer_than_us);
     return cursors;
   }
-  std::vector<broker::PositionAnswer> positions(
+  std::vector<broker::PositionResponse> positions(
       const std::string&, const std::string& group,
       const std::optional<std::vector<broker::PositionAsk>>& asked) override {
     positions_asked.emplace_back(group, asked);
@@ -95,10 +99,10 @@ class FakeGroups final : public broker::Groups {
   std::vector<std::int64_t> lagging_asked;
   std::vector<broker::GroupCursor> cursors;
   std::vector<std::pair<std::string, std::optional<std::vector<broker::PositionAsk>>>> positions_asked;
-  std::vector<broker::PositionAnswer> standing;
+  std::vector<broker::PositionResponse> standing;
 };
 
-class FakeMeter final : public broker::Meter {
+class FakeMetrics final : public broker::Metrics {
  public:
   broker::OpCounts totals() const override { return sum; }
   std::int64_t uptime_us() const override { return 61'000'000; }
@@ -136,9 +140,9 @@ class FakeBroker final : public broker::Broker,
                          public broker::QueryService,
                          public broker::AdminService {
  public:
-  using OutcomeDone = UniqueFunction<void(broker::Answer<machine::Outcome>)>;
-  using PushDone = UniqueFunction<void(broker::Answer<broker::PushAnswer>)>;
-  using PopDone = UniqueFunction<void(broker::Answer<broker::PopAnswer>)>;
+  using OutcomeDone = broker::Callback<machine::Outcome>;
+  using PushDone = broker::Callback<broker::PushResponse>;
+  using PopDone = broker::Callback<broker::PopResponse>;
 
   WriteService& writes() override { return *this; }
   QueryService& queries() override { return *this; }
@@ -160,7 +164,7 @@ class FakeBroker final : public broker::Broker,
     return pops.size();
   }
   void cancel_pop(PopId id) override { cancelled_pops.push_back(id); }
-  void hand_back(const std::string&, const std::string& group, Uuid, const broker::PopAnswer&) override {
+  void release(const std::string&, const std::string& group, Uuid, const broker::PopResponse&) override {
     handed_back.push_back(group);
   }
   void drain() override { released = true; }
@@ -169,30 +173,31 @@ class FakeBroker final : public broker::Broker,
     submit(std::move(command), std::move(done));
   }
 
-  broker::Answer<std::vector<broker::FetchEntryAnswer>> fetch(
+  broker::RequestResult<std::vector<broker::FetchEntryResponse>> fetch(
       const std::string&, std::span<const broker::FetchEntry> entries) override {
     fetched.emplace_back(entries.begin(), entries.end());
-    if (refuse_reads) return tl::unexpected(broker::Refusal{"internal", "damaged"});
-    std::vector<broker::FetchEntryAnswer> out;
+    if (refuse_reads) return tl::unexpected(broker::RequestError{"internal", "damaged"});
+    std::vector<broker::FetchEntryResponse> out;
     for (std::size_t i = 0; i < entries.size(); ++i) out.push_back(fetch_answer);
     return out;
   }
-  broker::Answer<std::vector<broker::OffsetEntryAnswer>> offsets(
+  broker::RequestResult<std::vector<broker::OffsetEntryResponse>> offsets(
       const std::string&, std::span<const broker::OffsetEntry> entries) override {
     offsets_asked.assign(entries.begin(), entries.end());
-    if (refuse_reads) return tl::unexpected(broker::Refusal{"internal", "damaged"});
+    if (refuse_reads) return tl::unexpected(broker::RequestError{"internal", "damaged"});
     return offsets_answer;
   }
-  broker::ChangedAnswer changed(const std::string&, std::span<const broker::ChangedEntry> entries) override {
+  broker::ChangedResponse changed(const std::string&,
+                                  std::span<const broker::ChangedEntry> entries) override {
     changed_asked.assign(entries.begin(), entries.end());
     return changed_answer;
   }
-  broker::QueuesAnswer queues(const std::string&, broker::QueueDetail detail) override {
+  broker::QueuesResponse queues(const std::string&, broker::QueueDetail detail) override {
     queues_detail = detail;
     return queues_answer;
   }
   void delete_group(std::string, broker::GroupDeletion deletion,
-                    UniqueFunction<void(broker::Answer<broker::GroupDeleted>)> done) override {
+                    broker::Callback<broker::GroupDeleted> done) override {
     group_deletions.push_back(std::move(deletion));
     done(group_deleted);
   }
@@ -206,21 +211,19 @@ class FakeBroker final : public broker::Broker,
     return wakes.size();
   }
   void cancel_wait(WaitId id) override { cancelled_waits.push_back(id); }
-  void barrier(UniqueFunction<void(broker::Answer<void>)> done) override {
-    barriers.push_back(std::move(done));
-  }
+  void barrier(broker::Callback<void> done) override { barriers.push_back(std::move(done)); }
   broker::Resources& resources() override { return shown; }
   broker::Groups& groups() override { return group_reads; }
   void post(UniqueFunction<void()> work) override { work(); }
-  const broker::Meter& meter() const override { return figures; }
+  const broker::Metrics& metrics() const override { return figures; }
   broker::Health health() override { return {}; }
   Options options() const override { return {entry_bytes, 1}; }
   void stop() override {}
 
   FakeResources shown;
   FakeGroups group_reads;
-  FakeMeter figures;
-  std::deque<UniqueFunction<void(broker::Answer<void>)>> barriers;
+  FakeMetrics figures;
+  std::deque<broker::Callback<void>> barriers;
   store::Store store;  // of dead letters and traces; filled by the test
   broker::DeadLetters letters{store};
   broker::Traces stored_traces{store};
@@ -235,15 +238,15 @@ class FakeBroker final : public broker::Broker,
   std::vector<PopId> cancelled_pops;
   std::vector<std::string> handed_back;
   std::vector<std::vector<broker::FetchEntry>> fetched;
-  broker::FetchEntryAnswer fetch_answer;
+  broker::FetchEntryResponse fetch_answer;
   bool refuse_reads = false;
   std::vector<broker::OffsetEntry> offsets_asked;
-  std::vector<broker::OffsetEntryAnswer> offsets_answer;
+  std::vector<broker::OffsetEntryResponse> offsets_answer;
   bool released = false;
   std::vector<broker::ChangedEntry> changed_asked;
-  broker::ChangedAnswer changed_answer;
+  broker::ChangedResponse changed_answer;
   broker::QueueDetail queues_detail = broker::QueueDetail::counts;
-  broker::QueuesAnswer queues_answer;
+  broker::QueuesResponse queues_answer;
   std::vector<broker::GroupDeletion> group_deletions;
   broker::GroupDeleted group_deleted;
   std::vector<std::vector<std::string>> waited_queues;

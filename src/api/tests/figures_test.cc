@@ -1,8 +1,7 @@
 // Ranges, buckets and shapes of the figures (operations.md 6).
-#include "api/detail/figures.h"
-
 #include <gtest/gtest.h>
 
+#include "api/admin/analytics.h"
 #include "api/tests/fake_broker.h"
 
 namespace queen::api::figures_test {
@@ -26,8 +25,8 @@ bool has(const std::string& text, std::string_view part) {
   return text.find(part) != std::string::npos;
 }
 
-broker::QueueStanding standing_of(const std::string& name, std::int64_t created_at = 0) {
-  broker::QueueStanding out;
+broker::QueueActivity standing_of(const std::string& name, std::int64_t created_at = 0) {
+  broker::QueueActivity out;
   out.name = name;
   out.row.created_at = created_at;
   out.row.namespace_name = "acme";

@@ -1,9 +1,9 @@
 // Consumer groups and lease renewal: bodies in, answers out (api-messaging.md 6 and 9).
 #include <gtest/gtest.h>
 
-#include "api/detail/consumer_groups.h"
-#include "api/detail/group_commands.h"
-#include "api/detail/lease.h"
+#include "api/groups/consumer_groups.h"
+#include "api/groups/group_commands.h"
+#include "api/messages/lease.h"
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
@@ -303,7 +303,7 @@ TEST(Positions, RefusesWhatIsNoRequest) {
 
 TEST(Positions, AnswersInOrderAndWithoutMetadataWhereThereIsNone) {
   Rig rig;
-  broker::PositionAnswer known{"meters", "unit-7", 42, "at noon"};
+  broker::PositionResponse known{"meters", "unit-7", 42, "at noon"};
   rig.broker.group_reads.standing = {known, {"meters", "Default", {}, {}}};
   const auto sent = call(
       rig, handle_positions, {},
@@ -322,7 +322,7 @@ TEST(Positions, AnswersInOrderAndWithoutMetadataWhereThereIsNone) {
 TEST(Positions, AnswerARefusedBarrierAndADeadline) {
   Rig rig;
   const auto refused = call(rig, handle_positions, {}, R"({"consumerGroup":"audit"})");
-  rig.broker.barriers.back()(tl::unexpected(broker::Refusal{"no_leader", "no leader is known"}));
+  rig.broker.barriers.back()(tl::unexpected(broker::RequestError{"no_leader", "no leader is known"}));
   EXPECT_TRUE(answer_of(refused).starts_with("503 ")) << answer_of(refused);
   const auto late = call(rig, handle_positions, {}, R"({"consumerGroup":"audit"})");
   rig.timers.run_for(60'000'000);

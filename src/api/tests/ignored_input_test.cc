@@ -1,4 +1,4 @@
-#include "api/detail/ignored_input.h"
+#include "api/common/ignored_input.h"
 
 #include <gtest/gtest.h>
 

@@ -1,12 +1,11 @@
 // The console's routes of the key/value store: what they take, wait for and answer.
-#include "api/detail/kv_console.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "api/kv/console.h"
 #include "api/tests/fake_broker.h"
-#include "machine/effects.h"
-#include "machine/planner.h"
+#include "machine/model/effects.h"
+#include "machine/plan/planner.h"
 
 namespace queen::api::kv_console_test {
 namespace {
@@ -19,7 +18,7 @@ class KvConsole : public ::testing::Test {
     row.version = ++version_;
     row.expires_at = expires_at;
     row.updated = 1'000'000'000'000'500;
-    const auto gate = rig_.broker.store.write_gate();
+    const auto store_lock = rig_.broker.store.write_lock();
     const machine::KvPut put{std::string(kDefaultTenant), ns, key, row};
     ASSERT_TRUE(machine::run_effect(rig_.broker.store, put, EntryIndex{version_}, 0, 1));
   }
@@ -58,7 +57,7 @@ TEST_F(KvConsole, CountsNamespaces) {
 
 TEST_F(KvConsole, AnswersWhatTheBarrierIsRefusedWith) {
   const auto sent = rig_.call(handle_kv_namespaces, {});
-  rig_.broker.barriers.back()(tl::unexpected(broker::Refusal{"retry", "x"}));
+  rig_.broker.barriers.back()(tl::unexpected(broker::RequestError{"retry", "x"}));
   EXPECT_EQ(answer_of(sent), R"(503 {"error":"kv_unavailable","reason":"kv_retry","detail":"x"})");
 }
 

@@ -1,5 +1,5 @@
 // KV: the contract's validation table row by row, and every result element.
-#include "api/detail/kv.h"
+#include "api/kv/kv.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -194,7 +194,7 @@ machine::KvFound row(std::string key, std::string value, std::uint64_t version) 
   return out;
 }
 
-TEST(KvAnswer, HasOneElementPerOperation) {
+TEST(KvResponse, HasOneElementPerOperation) {
   machine::KvOutcome outcome;
   outcome.ops.resize(7);
   outcome.ops[0].applied = true;
@@ -224,7 +224,7 @@ TEST(KvAnswer, HasOneElementPerOperation) {
       R"({"index":6,"op":"getPrefix","rows":[{"key":"a","version":3,"expiresAt":null,"updatedAt":"2026-11-29T10:00:00.25+00:00"}],"truncated":true,"nextAfter":"a"}]})");
 }
 
-TEST(KvAnswer, ACheckThatHeldHasNoValue) {
+TEST(KvResponse, ACheckThatHeldHasNoValue) {
   machine::KvOutcome outcome;
   outcome.ops.resize(4);
   outcome.ops[0].applied = true;
@@ -245,7 +245,7 @@ TEST(KvAnswer, ACheckThatHeldHasNoValue) {
             R"({"index":3,"op":"incr","applied":false,"reason":"limit","key":"d","value":0,"version":0}]})");
 }
 
-TEST(KvAnswer, TellsALostPrecondition) {
+TEST(KvResponse, TellsALostPrecondition) {
   machine::KvOutcome outcome;
   outcome.failed_index = 1;
   outcome.failed_reason = "exists";
@@ -276,7 +276,7 @@ TEST(KvRoute, PutsEngineRefusalsIntoTheRightEnvelope) {
   for (const auto& [code, expected] : rows) {
     Rig rig;
     const auto sent = rig.post(handle_kv, op(R"("op":"get","ns":"n","key":"k")"));
-    rig.broker.outcomes.at(0)(tl::unexpected(broker::Refusal{code, "x"}));
+    rig.broker.outcomes.at(0)(tl::unexpected(broker::RequestError{code, "x"}));
     EXPECT_EQ(answer_of(sent), expected);
     EXPECT_EQ(header_of(sent->responses[0], "Retry-After").empty(),
               sent->responses[0].status != 503 && sent->responses[0].status != 429)

@@ -1,5 +1,5 @@
 // Locks: the validation table, and what each operation asks of its rows and answers.
-#include "api/detail/locks.h"
+#include "api/locks/locks.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -342,7 +342,7 @@ TEST_F(Locks, NothingIsAskedForNothing) {
 
 TEST_F(Locks, EngineRefusalsAreThoseOfTheStore) {
   call(named("n"));
-  rig_.broker.outcomes.front()(tl::unexpected(broker::Refusal{"retry", "x"}));
+  rig_.broker.outcomes.front()(tl::unexpected(broker::RequestError{"retry", "x"}));
   EXPECT_EQ(answer_of(sent_), R"(503 {"error":"kv_unavailable","reason":"kv_retry","detail":"x"})");
   EXPECT_EQ(header_of(sent_->responses[0], "Retry-After"), "1");
 }

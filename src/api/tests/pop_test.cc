@@ -1,5 +1,5 @@
 // Pop: parameters, refusals, the answer's shape, and what happens when nobody is there to take it.
-#include "api/detail/pop.h"
+#include "api/messages/pop.h"
 
 #include <gtest/gtest.h>
 
@@ -182,8 +182,8 @@ PopEcho echo() {
   return out;
 }
 
-broker::PopAnswer one_message() {
-  broker::PopAnswer answer;
+broker::PopResponse one_message() {
+  broker::PopResponse answer;
   broker::PopPart part;
   part.claim.pid = Pid{318};
   part.claim.partition = "unit-7";
@@ -200,13 +200,13 @@ broker::PopAnswer one_message() {
   return answer;
 }
 
-TEST(PopAnswer, HasTheDocumentedShape) {
+TEST(PopResponse, HasTheDocumentedShape) {
   EXPECT_EQ(
       render_pop(echo(), one_message()).body,
       R"({"success":true,"queue":"meters","partition":"unit-7","partitionId":"318","leaseId":"01b7c0df-1111-7222-8333-444455556666","consumerGroup":"billing","messages":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","transactionId":"read-7-0412","traceId":null,"data":{"kwh": 12.50},"producerSub":null,"createdAt":"2031-04-05T06:07:08.000123Z","partitionId":"318","partition":"unit-7","leaseId":"01b7c0df-1111-7222-8333-444455556666","consumerGroup":"billing","deliveryAttempt":1,"offset":41}],"partitionsClaimed":1})");
 }
 
-TEST(PopAnswer, AppendsFlagsOnlyWhenTheyHold) {
+TEST(PopResponse, AppendsFlagsOnlyWhenTheyHold) {
   auto answer = one_message();
   answer.conflation = true;
   auto asked = echo();
@@ -219,7 +219,7 @@ TEST(PopAnswer, AppendsFlagsOnlyWhenTheyHold) {
   EXPECT_TRUE(render_pop(echo(), answer).body.ends_with(R"(,"conflation":true,"conflationConflict":true})"));
 }
 
-TEST(PopAnswer, ShowsNoLeaseWhenCommittedAtDelivery) {
+TEST(PopResponse, ShowsNoLeaseWhenCommittedAtDelivery) {
   auto asked = echo();
   asked.commit_on_delivery = true;
   const std::string body = render_pop(asked, one_message()).body;
@@ -227,7 +227,7 @@ TEST(PopAnswer, ShowsNoLeaseWhenCommittedAtDelivery) {
   EXPECT_NE(body.find(R"("leaseId":"","consumerGroup")"), std::string::npos);
 }
 
-TEST(PopAnswer, RendersNullAndTheEnvelopeOfWhatItCannotRead) {
+TEST(PopResponse, RendersNullAndTheEnvelopeOfWhatItCannotRead) {
   auto answer = one_message();
   answer.parts[0].messages.messages[0].null_payload = true;
   EXPECT_NE(render_pop(echo(), answer).body.find(R"("data":null,)"), std::string::npos);
@@ -237,8 +237,8 @@ TEST(PopAnswer, RendersNullAndTheEnvelopeOfWhatItCannotRead) {
   EXPECT_NE(render_pop(echo(), answer).body.find(R"("data":{"encrypted":"x"},)"), std::string::npos);
 }
 
-TEST(PopAnswer, Is204WhenEmptyUnlessAFlagMustBeTold) {
-  broker::PopAnswer empty;
+TEST(PopResponse, Is204WhenEmptyUnlessAFlagMustBeTold) {
+  broker::PopResponse empty;
   EXPECT_EQ(render_pop(echo(), empty).status, 204);
   EXPECT_TRUE(render_pop(echo(), empty).body.empty());
   empty.conflation = true;
@@ -302,7 +302,7 @@ TEST(PopRoute, HandsBackWhatComesAfterTheDeadline) {
 TEST(PopRoute, PassesTheBrokersRefusalOn) {
   Rig rig;
   const auto sent = pop(rig);
-  rig.broker.pops[0](tl::unexpected(broker::Refusal{"retry", "later"}));
+  rig.broker.pops[0](tl::unexpected(broker::RequestError{"retry", "later"}));
   EXPECT_EQ(answer_of(sent), R"(503 {"error":"later","code":"retry"})");
 }
 

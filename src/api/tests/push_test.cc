@@ -1,12 +1,12 @@
 // Push: every refusal, the frames that reach the broker, the answer, and the deadline.
-#include "api/detail/push.h"
+#include "api/messages/push.h"
 
 #include <gtest/gtest.h>
 
-#include "api/detail/names.h"
+#include "api/common/names.h"
 #include "api/tests/fake_broker.h"
 #include "base/hash.h"
-#include "qlog/record.h"
+#include "qlog/format/record.h"
 
 namespace queen::api::push_test {
 namespace {
@@ -188,13 +188,13 @@ TEST(PushPrepare, GroupsByPartitionInRequestOrder) {
   EXPECT_EQ(batches[0].stored->bytes, batches[0].frames);
 }
 
-broker::PushItemAnswer item_answer(broker::PushItemAnswer::Status status, std::uint64_t offset,
-                                   std::optional<Uuid> id = std::nullopt) {
+broker::PushItemResponse item_answer(broker::PushItemResponse::Status status, std::uint64_t offset,
+                                     std::optional<Uuid> id = std::nullopt) {
   return {status, id, offset};
 }
 
-TEST(PushAnswer, HasOneObjectPerItemInRequestOrder) {
-  using Status = broker::PushItemAnswer::Status;
+TEST(PushResponse, HasOneObjectPerItemInRequestOrder) {
+  using Status = broker::PushItemResponse::Status;
   Rig rig;
   const auto sent = rig.post(
       handle_push,
@@ -203,7 +203,7 @@ TEST(PushAnswer, HasOneObjectPerItemInRequestOrder) {
   ASSERT_EQ(rig.broker.pushes.size(), 1U);
   EXPECT_EQ(rig.broker.commands[0].tenant, kDefaultTenant);
   const auto original = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
-  broker::PushAnswer answer;
+  broker::PushResponse answer;
   answer.batches = {{item_answer(Status::duplicate, 41, original), item_answer(Status::error, 0),
                      item_answer(Status::duplicate, 7)},
                     {item_answer(Status::queued, 0, original)}};
@@ -246,7 +246,7 @@ TEST(PushRoute, RefusesNamesOverBudgetWhole) {
 TEST(PushRoute, PassesTheBrokersRefusalOn) {
   Rig rig;
   const auto sent = rig.post(handle_push, item(R"("queue":"a","payload":1)"));
-  rig.broker.pushes[0](tl::unexpected(broker::Refusal{"storage_full", "disk"}));
+  rig.broker.pushes[0](tl::unexpected(broker::RequestError{"storage_full", "disk"}));
   EXPECT_EQ(answer_of(sent), R"(507 {"error":"disk","code":"storage_full"})");
   EXPECT_EQ(rig.context->deadlines.waiting(), 0U);
 }
@@ -260,7 +260,7 @@ TEST(PushRoute, AnswersTimeoutAtItsDeadlineAndNothingAfter) {
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 503);
   EXPECT_EQ(header_of(sent->responses[0], "Retry-After"), "1");
-  rig.broker.pushes[0](broker::PushAnswer{{{item_answer(broker::PushItemAnswer::Status::queued, 0)}}});
+  rig.broker.pushes[0](broker::PushResponse{{{item_answer(broker::PushItemResponse::Status::queued, 0)}}});
   EXPECT_EQ(sent->responses.size(), 1U);
 }
 

@@ -1,10 +1,10 @@
 // Fetch, changed and the list of queues: refusals, shapes, and the long poll of a fetch.
 #include <gtest/gtest.h>
 
-#include "api/detail/changed.h"
-#include "api/detail/fetch.h"
-#include "api/detail/offsets.h"
-#include "api/detail/queues.h"
+#include "api/messages/changed.h"
+#include "api/messages/fetch.h"
+#include "api/messages/offsets.h"
+#include "api/queues/queues.h"
 #include "api/tests/fake_broker.h"
 #include "base/text.h"
 
@@ -37,7 +37,7 @@ TEST(FetchParse, RefusesByItsTable) {
     const auto parsed = parse_fetch(body);
     ASSERT_FALSE(parsed) << text;
     EXPECT_EQ(parsed.error().error, text);
-    EXPECT_EQ(refusal_response(parsed.error()).status, 400);
+    EXPECT_EQ(request_error_response(parsed.error()).status, 400);
   }
   EXPECT_TRUE(parse_fetch(many_entries(1024, R"({"queue":"q","offset":0})")));
 }
@@ -57,8 +57,8 @@ TEST(FetchParse, FillsDefaultsAndClamps) {
   EXPECT_EQ(parsed->entries[2].bytes_max, 8'388'608U);
 }
 
-broker::FetchEntryAnswer one_record() {
-  broker::FetchEntryAnswer answer;
+broker::FetchEntryResponse one_record() {
+  broker::FetchEntryResponse answer;
   broker::Message message;
   message.offset = 40;
   message.ts_us = *parse_iso_micros_strict("2031-04-05T06:07:07.900001Z");
@@ -201,7 +201,7 @@ TEST(OffsetsParse, RefusesByItsTable) {
     const auto parsed = parse_offsets(body);
     ASSERT_FALSE(parsed) << body;
     EXPECT_EQ(parsed.error().error, text);
-    EXPECT_EQ(refusal_response(parsed.error()).status, 400);
+    EXPECT_EQ(request_error_response(parsed.error()).status, 400);
   }
   EXPECT_TRUE(parse_offsets(many_entries(1024, R"({"queue":"q","timestamp":0})")));
 }
@@ -221,14 +221,14 @@ TEST(OffsetsParse, ReadsBothKindsOfTimeToTheMillisecond) {
 
 TEST(OffsetsRoute, HasTheDocumentedShape) {
   Rig rig;
-  broker::OffsetEntryAnswer found;
+  broker::OffsetEntryResponse found;
   found.offset = 38;
   found.ts_us = *parse_iso_micros_strict("2031-04-05T06:00:00.250000Z");
   found.high_watermark = 42;
-  broker::OffsetEntryAnswer late;
+  broker::OffsetEntryResponse late;
   late.high_watermark = 42;
   late.log_start = 3;
-  broker::OffsetEntryAnswer unknown;
+  broker::OffsetEntryResponse unknown;
   unknown.error = "UNKNOWN_TOPIC_OR_PARTITION";
   rig.broker.offsets_answer = {found, late, unknown};
   EXPECT_EQ(
@@ -273,9 +273,9 @@ TEST(ChangedRoute, HasTheDocumentedShape) {
   rig.broker.changed_answer.safe_time_us = stamp;
   EXPECT_EQ(answer_of(rig.post(handle_changed, R"({"entries":[]})")),
             R"(200 {"safeTime":"2031-04-05T06:07:08.000123Z","safeTimeDegraded":false,"entries":[]})");
-  broker::ChangedEntryAnswer page;
+  broker::ChangedEntryResponse page;
   page.partitions.push_back({"unit-7", *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001"), -1, 0, stamp});
-  broker::ChangedEntryAnswer unknown;
+  broker::ChangedEntryResponse unknown;
   unknown.error = "UNKNOWN_TOPIC_OR_PARTITION";
   rig.broker.changed_answer.entries = {page, unknown};
   EXPECT_EQ(
@@ -283,8 +283,8 @@ TEST(ChangedRoute, HasTheDocumentedShape) {
       R"(200 {"safeTime":"2031-04-05T06:07:08.000123Z","safeTimeDegraded":false,"entries":[{"queue":"meters","partitions":[{"name":"unit-7","id":"01b7c0de-0001-7aaa-8bbb-000000000001","lastOffset":-1,"logStart":0,"lastWriteAt":"2031-04-05T06:07:08.000123Z"}],"next":null},{"queue":"none","error":"UNKNOWN_TOPIC_OR_PARTITION"}]})");
 }
 
-TEST(QueuesAnswer, HasBothShapes) {
-  broker::QueuesAnswer answer;
+TEST(QueuesResponse, HasBothShapes) {
+  broker::QueuesResponse answer;
   broker::QueueSummary queue;
   queue.name = "meters";
   queue.row.uuid = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");

@@ -1,10 +1,10 @@
 // The management reads over a broker that answers what a test has put there: shapes, parameters, refusals.
-#include "api/detail/resources.h"
+#include "api/queues/resources.h"
 
 #include <gtest/gtest.h>
 
-#include "api/detail/messages.h"
-#include "api/detail/queues.h"
+#include "api/messages/browse.h"
+#include "api/queues/queues.h"
 #include "api/tests/fake_broker.h"
 
 namespace queen::api::resources_test {
@@ -91,7 +91,7 @@ TEST(DepthRoute, WaitsForTheBarrierAndCountsPartitionsWhenConflating) {
 TEST(DepthRoute, AnswersARefusedBarrierAnUnknownQueueAndADeadline) {
   Rig rig;
   const auto refused = rig.call(handle_depth, get({"q"}));
-  rig.broker.barriers.back()(tl::unexpected(broker::Refusal{"no_leader", "no leader is known"}));
+  rig.broker.barriers.back()(tl::unexpected(broker::RequestError{"no_leader", "no leader is known"}));
   EXPECT_TRUE(answer_of(refused).starts_with("503 ")) << answer_of(refused);
   const auto unknown = rig.call(handle_depth, get({"q"}));
   rig.broker.barriers.back()({});

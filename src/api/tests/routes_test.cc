@@ -8,9 +8,10 @@
 #include <algorithm>
 #include <tuple>
 
-#include "api/detail/names.h"
-#include "api/detail/push.h"
+#include "api/common/names.h"
+#include "api/messages/push.h"
 #include "api/tests/fake_broker.h"
+#include "support/manual_executor.h"
 
 namespace queen::api::routes_test {
 namespace {

@@ -1,15 +1,14 @@
 // What is sealed before it reaches the broker, and what is sealed after the planner asked for it (EN-4).
-#include "api/detail/seal.h"
-
 #include <gtest/gtest.h>
 
-#include "api/detail/dlq.h"
-#include "api/detail/push.h"
-#include "api/detail/transaction.h"
+#include "api/common/encryption.h"
+#include "api/dead_letters/dead_letters.h"
+#include "api/messages/push.h"
+#include "api/messages/transaction.h"
 #include "api/tests/fake_broker.h"
-#include "auth/payload_cipher.h"
-#include "machine/planner.h"
-#include "qlog/record.h"
+#include "crypto/payload_cipher.h"
+#include "machine/plan/planner.h"
+#include "qlog/format/record.h"
 
 namespace queen::api::seal_test {
 namespace {
@@ -23,16 +22,16 @@ struct SealRig : Rig {
   void flag(bool on) {
     store::QueueRow row;
     row.encryption_enabled = on;
-    const auto gate = broker.store.write_gate();
+    const auto store_lock = broker.store.write_lock();
     ASSERT_TRUE(machine::run_effect(
         broker.store, machine::QueueUpsert{std::string(kDefaultTenant), "vault", row}, EntryIndex{1}, 0, 1));
   }
-  std::unique_ptr<auth::PayloadCipher> cipher =
-      std::move(*auth::PayloadCipher::from_hex(std::string(64, '5')));
+  std::unique_ptr<crypto::PayloadCipher> cipher =
+      std::move(*crypto::PayloadCipher::from_hex(std::string(64, '5')));
 };
 
 // `flag payload` of each frame; sealed ones opened.
-std::string frames_of(const machine::PushBatch& batch, const auth::PayloadCipher& cipher) {
+std::string frames_of(const machine::PushBatch& batch, const crypto::PayloadCipher& cipher) {
   std::string out;
   const auto frames = qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items()));
   for (const auto& frame : *frames) {
@@ -63,7 +62,7 @@ TEST(Sealing, WithoutAKeyLeavesItToThePlanner) {
   rig.flag(true);
   const auto sent = rig.post(handle_push, kPush);
   EXPECT_FALSE(pushed(rig.broker.commands.at(0)).batches.at(0).sealed);
-  rig.broker.pushes.at(0)(tl::unexpected(broker::Refusal{"encryption_required", "no key"}));
+  rig.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", "no key"}));
   EXPECT_EQ(answer_of(sent).substr(0, 4), "400 ");
   EXPECT_EQ(rig.broker.commands.size(), 1U);
 }
@@ -74,13 +73,13 @@ TEST(Sealing, PushIsSealedAndSubmittedOnceMore) {
   const auto sent = rig.post(handle_push, kPush);
   EXPECT_FALSE(pushed(rig.broker.commands.at(0)).batches.at(0).sealed);
   rig.flag(true);
-  rig.broker.pushes.at(0)(tl::unexpected(broker::Refusal{"encryption_required", "sealed ones"}));
+  rig.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", "sealed ones"}));
   EXPECT_TRUE(sent->responses.empty());
   ASSERT_EQ(rig.broker.commands.size(), 2U);
   EXPECT_EQ(frames_of(pushed(rig.broker.commands[1]).batches.at(0), *rig.cipher),
             "sealed {\"a\":1}; sealed null; ");
   EXPECT_EQ(rig.broker.commands[1].deadline_mono_us, rig.broker.commands[0].deadline_mono_us);
-  rig.broker.pushes.at(1)(tl::unexpected(broker::Refusal{"encryption_required", "still"}));
+  rig.broker.pushes.at(1)(tl::unexpected(broker::RequestError{"encryption_required", "still"}));
   EXPECT_EQ(answer_of(sent).substr(0, 4), "400 ");
   EXPECT_EQ(rig.broker.commands.size(), 2U);
 }
@@ -106,10 +105,10 @@ TEST(Sealing, OnePayloadForItsQueue) {
   SealRig rig;
   rig.flag(true);
   const broker::PayloadEncryptor encryptor = rig.context->encryptor_for(kDefaultTenant);
-  const broker::SealedPayload vault = encryptor.sealed_for("vault", "[1]");
+  const broker::PreparedPayload vault = encryptor.prepare_for("vault", "[1]");
   EXPECT_TRUE(vault.encrypted);
   EXPECT_EQ(rig.cipher->open(vault.bytes), "[1]");
-  const broker::SealedPayload open = encryptor.sealed_for("open", "[1]");
+  const broker::PreparedPayload open = encryptor.prepare_for("open", "[1]");
   EXPECT_FALSE(open.encrypted);
   EXPECT_EQ(open.bytes, "[1]");
 }

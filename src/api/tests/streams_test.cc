@@ -1,11 +1,11 @@
 // Streams: what bodies become, every refusal, and the answers (api-state.md 5).
-#include "api/detail/streams.h"
+#include "api/streams/streams.h"
 
 #include <gtest/gtest.h>
 
 #include "api/tests/fake_broker.h"
-#include "machine/planner.h"
-#include "qlog/record.h"
+#include "machine/plan/planner.h"
+#include "qlog/format/record.h"
 
 namespace queen::api::streams_test {
 namespace {
@@ -82,7 +82,7 @@ TEST(StreamsQuery, OtherTenantsNeedAGrant) {
   Rig rig;
   const std::string tenant = kQuery;
   const auto grant = [&](std::optional<store::QuotaRow> row) {
-    const auto gate = rig.broker.store.write_gate();
+    const auto store_lock = rig.broker.store.write_lock();
     ASSERT_TRUE(machine::run_effect(
         rig.broker.store, machine::QuotaSet{store::QuotaKind::streams, tenant, row}, EntryIndex{1}, 0, 1));
   };
@@ -120,7 +120,7 @@ TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
   Rig rig;
   const Uuid query = *Uuid::parse(kQuery);
   const auto run = [&](const machine::Effect& effect) {
-    const auto gate = rig.broker.store.write_gate();
+    const auto store_lock = rig.broker.store.write_lock();
     ASSERT_TRUE(machine::run_effect(rig.broker.store, effect, EntryIndex{1}, 0, 1'000'000));
   };
   const std::string tenant(kDefaultTenant);

@@ -1,10 +1,11 @@
 // Switches and quotas: bodies, answers, and what the ladder makes of them.
-#include "api/detail/switches.h"
+#include "api/admin/switches.h"
 
 #include <gtest/gtest.h>
 
-#include "api/detail/kv.h"
+#include "api/kv/kv.h"
 #include "api/tests/fake_broker.h"
+#include "support/manual_executor.h"
 
 namespace queen::api::switches_test {
 namespace {
@@ -41,13 +42,13 @@ TEST(KvTimersSwitches, AreFlagsOneAfterTheOther) {
 TEST(KvTimersSwitches, AnswerARefusalOfTheEngine) {
   Rig rig;
   const auto sent = rig.post(handle_kv_timers_switch, R"({"kv":false,"timersFire":false})");
-  rig.broker.outcomes.at(0)(tl::unexpected(broker::Refusal{"no_leader", "x"}));
+  rig.broker.outcomes.at(0)(tl::unexpected(broker::RequestError{"no_leader", "x"}));
   EXPECT_EQ(answer_of(sent), R"(503 {"error":"x","code":"no_leader"})");
   EXPECT_EQ(rig.broker.commands.size(), 1U);
 }
 
 void store_flag(Rig& rig, std::string_view name, std::string_view value) {
-  const auto gate = rig.broker.store.write_gate();
+  const auto store_lock = rig.broker.store.write_lock();
   rig.broker.store.put(store::Keyspace::flags, store::flag_key(name), store::encode_bytes_row(value));
 }
 
@@ -126,7 +127,7 @@ TEST(Quota, IsStoredForTheTenantOfTheRequestByDefault) {
 }
 
 void store_quota(Rig& rig, const store::QuotaRow& row) {
-  const auto gate = rig.broker.store.write_gate();
+  const auto store_lock = rig.broker.store.write_lock();
   rig.broker.store.put(store::Keyspace::quotas, store::quota_key(store::QuotaKind::kv, kDefaultTenant),
                        row.encode());
 }
@@ -149,7 +150,7 @@ TEST(KvOccupancy, IsChargedBeforeTheCallAndGivenBackWhenItWroteNothing) {
   rig.context->limiter.count_now(std::string(kDefaultTenant));
   rig.post(handle_kv, kPut);  // the charge of the first was given back
   ASSERT_EQ(rig.broker.outcomes.size(), 2U);
-  rig.broker.outcomes.at(1)(tl::unexpected(broker::Refusal{"retry", "unknown"}));
+  rig.broker.outcomes.at(1)(tl::unexpected(broker::RequestError{"retry", "unknown"}));
   EXPECT_EQ(answer_of(rig.post(handle_kv, kPut)).substr(0, 3), "403");  // the second's was not
 }
 
@@ -174,7 +175,7 @@ TEST(KeepCounting, EndsWithItsContext) {
   store::QuotaRow row;
   row.max_rows = 5;
   {
-    const auto gate = broker.store.write_gate();
+    const auto store_lock = broker.store.write_lock();
     broker.store.put(store::Keyspace::quotas, store::quota_key(store::QuotaKind::kv, kDefaultTenant),
                      row.encode());
   }

@@ -1,12 +1,12 @@
 // Timers: the rules of every field, and every answer.
-#include "api/detail/timers.h"
+#include "api/timers/timers.h"
 
 #include <gmock/gmock.h>
 #include <zstd.h>
 
-#include "api/detail/transaction.h"
+#include "api/messages/transaction.h"
 #include "api/tests/fake_broker.h"
-#include "machine/planner.h"
+#include "machine/plan/planner.h"
 
 namespace queen::api::timers_test {
 namespace {
@@ -246,7 +246,7 @@ TEST(TimersRoute, RefusesPathsThatNameNoTimer) {
 
 TEST(TimersRoute, RefusalsOfTheEngineHaveTheirEnvelope) {
   const auto answer = [](const std::string& code) {
-    const http::Response response = timer_refusal_response({code, "why"});
+    const http::Response response = timer_request_error_response({code, "why"});
     return std::to_string(response.status) + " " + response.body + header_of(response, "Retry-After");
   };
   EXPECT_EQ(answer("timeout"),
@@ -265,7 +265,7 @@ TEST(TimersRoute, AMixedBatchThatCannotGrowIsToldOfTheOtherRoute) {
   const auto hint = [](const std::string& body) {
     Rig rig;
     const auto reply = rig.post(handle_timers, body);
-    rig.broker.outcomes.at(0)(tl::unexpected(broker::Refusal{"storage_full", "full"}));
+    rig.broker.outcomes.at(0)(tl::unexpected(broker::RequestError{"storage_full", "full"}));
     return header_of(reply->responses.at(0), "x-queen-timers-hint");
   };
   EXPECT_THAT(hint(R"([{"op":"schedule",)" + kBody + R"(},{"op":"cancel","queue":"q","timerKey":"b"}])"),
@@ -278,7 +278,7 @@ class TimerReadsRoute : public ::testing::Test {
   void put(const std::string& key, store::TimerRow row = {}) {
     if (row.transaction_id.empty()) row.transaction_id = "x";
     if (row.partition.empty()) row.partition = "Default";
-    const auto gate = rig.broker.store.write_gate();
+    const auto store_lock = rig.broker.store.write_lock();
     ASSERT_TRUE(machine::run_effect(rig.broker.store,
                                     machine::TimerUpsert{std::string(kDefaultTenant), "q", key, row},
                                     EntryIndex{1}, 0, 1));
@@ -350,7 +350,7 @@ TEST_F(TimerReadsRoute, CountIsByPrefix) {
 
 TEST_F(TimerReadsRoute, ABarrierThatFailsAnswersForTheRead) {
   const auto reply = rig.call(handle_timer_peek, on_path(http::Method::get, {"q", "k"}));
-  rig.broker.barriers.at(0)(tl::unexpected(broker::Refusal{"retry", "stopping"}));
+  rig.broker.barriers.at(0)(tl::unexpected(broker::RequestError{"retry", "stopping"}));
   EXPECT_THAT(answer_of(reply), ::testing::StartsWith(R"(503 {"error":"timers_unavailable")"));
   const auto late = rig.call(handle_timer_peek, on_path(http::Method::get, {"q", "k"}));
   rig.timers.run_for(30'000'000);

@@ -1,5 +1,5 @@
 // Transactions: what the body becomes and what the answer looks like; tests/e2e has every refusal over HTTP.
-#include "api/detail/transaction.h"
+#include "api/messages/transaction.h"
 
 #include <gtest/gtest.h>
 
@@ -134,7 +134,7 @@ TEST(TransactionRender, TellsWhyItWasRolledBack) {
 TEST(TransactionRoute, AnswersTheEnvelopeWhenTheEngineRefuses) {
   Rig rig;
   const auto refused = rig.post(handle_transaction, R"({"operations":[)" + kPush + "]}");
-  rig.broker.outcomes.back()(tl::unexpected(broker::Refusal{"overloaded", "full"}));
+  rig.broker.outcomes.back()(tl::unexpected(broker::RequestError{"overloaded", "full"}));
   EXPECT_EQ(refused->responses.at(0).status, 429);
   EXPECT_EQ(header_of(refused->responses[0], "Retry-After"), "2");
   const auto late = rig.post(handle_transaction, R"({"operations":[)" + kPush + "]}");

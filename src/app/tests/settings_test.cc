@@ -6,7 +6,7 @@
 #include <map>
 #include <sstream>
 
-#include "source_dir.h"
+#include "support/source_dir.h"
 
 namespace queen::app::settings_test {
 namespace {
@@ -60,15 +60,15 @@ TEST(NodeSettings, RefusalsNameVariableAndValue) {
 TEST(NodeSettings, ABucketOfMetricsBelowASecondTakesTheDefault) {
   const auto small = read({{"METRICS_FLUSH_MS", "500"}});
   ASSERT_TRUE(small);
-  EXPECT_EQ(small->broker.meter.flush_us, 60'000'000);
+  EXPECT_EQ(small->broker.metrics.flush_us, 60'000'000);
   ASSERT_EQ(small->warnings.size(), 1U);
   EXPECT_EQ(small->warnings[0].name, "METRICS_FLUSH_MS");
   const auto taken = read({{"METRICS_FLUSH_MS", "1000"}, {"HOSTNAME", "node-7"}});
   ASSERT_TRUE(taken);
-  EXPECT_EQ(taken->broker.meter.flush_us, 1'000'000);
+  EXPECT_EQ(taken->broker.metrics.flush_us, 1'000'000);
   EXPECT_TRUE(taken->warnings.empty());
   EXPECT_EQ(taken->api.node_name, "node-7");
-  EXPECT_EQ(read({})->broker.meter.flush_us, 60'000'000);
+  EXPECT_EQ(read({})->broker.metrics.flush_us, 60'000'000);
 }
 
 TEST(NodeSettings, EncryptionKeyIsReadOnceAndNeverQuoted) {

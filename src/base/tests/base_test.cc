@@ -3,11 +3,12 @@
 #include <mutex>
 #include <thread>
 
+#include "base/async/executor.h"
+#include "base/async/task.h"
 #include "base/bytes.h"
-#include "base/executor.h"
 #include "base/hash.h"
 #include "base/ids.h"
-#include "base/task.h"
+#include "support/manual_executor.h"
 
 namespace queen::base_test {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <atomic>
 
+#include "broker/leader/retention_scanner.h"
 #include "broker/leader/sweeps.h"
-#include "broker/retention_scanner.h"
-#include "broker/timer_fire.h"
+#include "broker/leader/timer_firing.h"
 
 namespace queen::broker {
 namespace {
@@ -45,7 +45,7 @@ class ScopedExecutor final : public Executor {
 RetentionScanner::Submit retention_submit(const Submit& submit, const NodeContext& node) {
   return [&submit, &node](machine::RetentionCommand body, UniqueFunction<void(bool)> done) {
     submit(internal_command(std::move(body), node.clock, node.random),
-           [done = std::move(done)](const Answer<machine::Outcome>& outcome) mutable {
+           [done = std::move(done)](const RequestResult<machine::Outcome>& outcome) mutable {
              done(outcome && outcome->code.empty());
            });
   };
@@ -74,7 +74,7 @@ struct LeaderTasks::Term : TaskScope {
   const StateReads state;
   RetentionScanner retention;
   Sweeps sweeps;
-  TimerFire timers;
+  TimerFiring timers;
 };
 
 void LeaderTasks::start() {

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/invariant.h"
-#include "machine/apply.h"
-#include "store/keys.h"
+#include "machine/apply/apply.h"
+#include "store/schema/keys.h"
 
 namespace queen::broker {
 namespace {
@@ -20,7 +20,7 @@ bool reports_more(const machine::Outcome& outcome) {
 
 bool has_expired_kv_row(const store::Store& store) {
   bool found = false;
-  const auto gate = store.read_gate();
+  const auto store_lock = store.read_lock();
   const std::int64_t now = machine::safe_time_us(store);
   store.scan(store::Keyspace::kv_expiry, {}, {}, [&](BytesView key, BytesView) {
     const auto first = store::parse_kv_expiry_key(key);
@@ -36,11 +36,12 @@ bool has_expired_kv_row(const store::Store& store) {
 template <class Body, class HasMore>
 void Sweeps::schedule(Body body, HasMore has_more, std::int64_t interval_us, std::int64_t delay_us) {
   executor_.post_after(delay_us, [=, this] {
-    submit_(internal_command(body, executor_.clock(), random_), [=, this](
-                                                                    const Answer<machine::Outcome>& outcome) {
-      const bool more = outcome && has_more(*outcome);
-      schedule(body, has_more, interval_us, more ? std::min(kSweepPauseUs, interval_us) : interval_us);
-    });
+    submit_(internal_command(body, executor_.clock(), random_),
+            [=, this](const RequestResult<machine::Outcome>& outcome) {
+              const bool more = outcome && has_more(*outcome);
+              schedule(body, has_more, interval_us,
+                       more ? std::min(kSweepPauseUs, interval_us) : interval_us);
+            });
   });
 }
 

@@ -1,7 +1,7 @@
 // Periodic deletion of expired KV rows, of the rows of deleted queues, and of old traces.
 #pragma once
 
-#include "base/executor.h"
+#include "base/async/executor.h"
 #include "broker/pipeline/submit.h"
 #include "broker/settings.h"
 #include "store/store.h"

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "base/ids.h"
-#include "machine/state_commands.h"
+#include "machine/model/state_commands.h"
 
 namespace queen::broker {
 

@@ -1,10 +1,10 @@
 // The background work of every node, leader or not: log compaction, scrubs and the disk watermark check.
 #pragma once
 
-#include "broker/log_scrub.h"
+#include "broker/maintenance/compactor.h"
+#include "broker/maintenance/log_scrub.h"
+#include "broker/maintenance/store_scrub.h"
 #include "broker/pipeline/pipeline.h"
-#include "broker/store_scrub.h"
-#include "broker/upkeep.h"
 
 namespace queen::broker {
 
@@ -20,15 +20,15 @@ class Maintenance {
   void stop();
 
   // Thread-safe.
-  ScrubFigures store_scrub_stats() const { return store_scrub_.figures(); }
+  ScrubStats store_scrub_stats() const { return store_scrub_.figures(); }
 
  private:
   void check_disk();
 
   const NodeContext& node_;
-  DiskGate& watermark_;
+  DiskWatermark& watermark_;
   const std::function<std::optional<std::string>()> disk_hint_;
-  Upkeep compaction_;
+  Compactor compaction_;
   LogScrub log_scrub_;
   StoreScrub store_scrub_;
 };

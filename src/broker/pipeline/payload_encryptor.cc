@@ -16,7 +16,7 @@ std::optional<Bytes> PayloadEncryptor::seal(std::string_view payload) const {
   return std::nullopt;
 }
 
-SealedPayload PayloadEncryptor::sealed_for(std::string_view queue, Bytes payload) const {
+PreparedPayload PayloadEncryptor::prepare_for(std::string_view queue, Bytes payload) const {
   if (wants(queue))
     if (auto sealed = seal(payload)) return {*std::move(sealed), true};
   return {std::move(payload), false};

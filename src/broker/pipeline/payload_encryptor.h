@@ -4,14 +4,14 @@
 #include <optional>
 #include <string_view>
 
-#include "auth/payload_cipher.h"
 #include "base/log.h"
-#include "broker/state_reads.h"
+#include "broker/query/state/state_reads.h"
+#include "crypto/payload_cipher.h"
 
 namespace queen::broker {
 
 // A payload as its queue wants it stored.
-struct SealedPayload {
+struct PreparedPayload {
   Bytes bytes;
   bool encrypted = false;  // `bytes` is an envelope
 };
@@ -20,7 +20,7 @@ struct SealedPayload {
 class PayloadEncryptor {
  public:
   // The arguments outlive it. `cipher` is null on a node without a key.
-  PayloadEncryptor(const auth::PayloadCipher* cipher, const StateReads& state, std::string_view tenant,
+  PayloadEncryptor(const crypto::PayloadCipher* cipher, const StateReads& state, std::string_view tenant,
                    const Logger& log)
       : cipher_(cipher), state_(state), tenant_(tenant), log_(log) {}
 
@@ -31,10 +31,10 @@ class PayloadEncryptor {
   // payload unsealed, and the planner refuses it. Plaintext is never stored silently (EN-9).
   std::optional<Bytes> seal(std::string_view payload) const;
   // Both in one: sealed when the queue asks for it and this node can.
-  SealedPayload sealed_for(std::string_view queue, Bytes payload) const;
+  PreparedPayload prepare_for(std::string_view queue, Bytes payload) const;
 
  private:
-  const auth::PayloadCipher* cipher_;
+  const crypto::PayloadCipher* cipher_;
   const StateReads& state_;
   std::string_view tenant_;
   const Logger& log_;

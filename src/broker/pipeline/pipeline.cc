@@ -1,7 +1,7 @@
 #include "broker/pipeline/pipeline.h"
 
-#include "broker/growth.h"
-#include "broker/store_scrub.h"
+#include "broker/maintenance/store_scrub.h"
+#include "broker/pipeline/growth.h"
 
 namespace queen::broker {
 
@@ -30,7 +30,7 @@ void Pipeline::start(const Opened& recovered) {
 void Pipeline::admit(Pending pending) {
   if (!grows(pending.command)) return core_.submit(std::move(pending));
   if (watermark_.closed())
-    return pending.done(tl::unexpected(Refusal{
+    return pending.done(tl::unexpected(RequestError{
         "storage_full", watermark_.refusal("the volume of the data directory is above its high mark")}));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, pending = std::move(pending)](auto permit) mutable {
@@ -38,8 +38,8 @@ void Pipeline::admit(Pending pending) {
       pending.permit = std::move(*permit);
       return core_.submit(std::move(pending));
     }
-    pending.done(tl::unexpected(stopping_ ? Refusal{"retry", "this node is stopping"}
-                                          : Refusal{"overloaded", "too many writes wait for the disk"}));
+    pending.done(tl::unexpected(stopping_ ? RequestError{"retry", "this node is stopping"}
+                                          : RequestError{"overloaded", "too many writes wait for the disk"}));
   });
 }
 

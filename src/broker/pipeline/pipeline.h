@@ -3,8 +3,8 @@
 #pragma once
 
 #include "broker/boot.h"
-#include "broker/core.h"
 #include "broker/node_context.h"
+#include "broker/pipeline/core.h"
 #include "broker/pipeline/submit.h"
 
 namespace queen::broker {
@@ -35,14 +35,14 @@ class Pipeline {
   // Everything but `waiting_pops`.
   NodeGauges gauges() const;
   Core& core() { return core_; }
-  DiskGate& watermark() { return watermark_; }
+  DiskWatermark& watermark() { return watermark_; }
   Checkpointer& checkpointer() { return checkpointer_; }
 
  private:
   void on_checkpoint_error(const Error& cause);
 
   NodeContext node_;
-  DiskGate watermark_;
+  DiskWatermark watermark_;
   Admission admission_;
   Checkpointer checkpointer_;
   Core core_;

@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "base/table_hash.h"
-#include "qlog/record.h"
+#include "qlog/format/record.h"
 
 namespace queen::broker {
 namespace {

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "broker/pipeline/payload_encryptor.h"
-#include "machine/push_command.h"
-#include "qlog/compressor_pool.h"
+#include "machine/model/push_command.h"
+#include "qlog/format/compressor_pool.h"
 
 namespace queen::broker {
 

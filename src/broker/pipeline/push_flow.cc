@@ -29,9 +29,9 @@ bool has_duplicate(const machine::PushBatchOutcome& batch) {
 
 }  // namespace
 
-void PushFlow::push(machine::Command command, Callback<PushAnswer> done) {
+void PushFlow::push(machine::Command command, Callback<PushResponse> done) {
   if (auto error = machine::check_width(std::get<machine::PushCommand>(command.body), kRequestMax))
-    return done(tl::unexpected(Refusal{"too_large", std::move(*error)}));
+    return done(tl::unexpected(RequestError{"too_large", std::move(*error)}));
   submit_slice(std::make_unique<Request>(Request{std::move(command), std::move(done), {}}));
 }
 
@@ -46,16 +46,17 @@ void PushFlow::submit_slice(std::unique_ptr<Request> request) {
   machine::Command command{whole.tenant,
                            committed == 0 ? whole.request_id : make_uuid_v7(clock_.wall_us(), random_),
                            std::move(slice), whole.deadline_mono_us};
-  submit_(std::move(command), [this, request = std::move(request)](Answer<machine::Outcome> result) mutable {
-    on_slice(std::move(request), std::move(result));
-  });
+  submit_(std::move(command),
+          [this, request = std::move(request)](RequestResult<machine::Outcome> result) mutable {
+            on_slice(std::move(request), std::move(result));
+          });
 }
 
-void PushFlow::on_slice(std::unique_ptr<Request> request, Answer<machine::Outcome> result) {
+void PushFlow::on_slice(std::unique_ptr<Request> request, RequestResult<machine::Outcome> result) {
   const std::size_t total = std::get<machine::PushCommand>(request->command.body).batches.size();
   auto& committed = request->outcome.batches;
   if (!result || !result->code.empty()) {
-    Refusal error = result ? Refusal{result->code, result->error} : result.error();
+    RequestError error = result ? RequestError{result->code, result->error} : result.error();
     if (!committed.empty())
       error = {"outcome_unknown", fmt::format("the push was stored for {} of {} partitions, then failed with "
                                               "{} ({}); retry with the same transactionIds",
@@ -69,9 +70,9 @@ void PushFlow::on_slice(std::unique_ptr<Request> request, Answer<machine::Outcom
 }
 
 // Reads the log for each duplicate, to report the id of its original.
-Answer<PushAnswer> PushFlow::make_response(const machine::PushOutcome& outcome) {
-  using enum PushItemAnswer::Status;
-  PushAnswer response;
+RequestResult<PushResponse> PushFlow::make_response(const machine::PushOutcome& outcome) {
+  using enum PushItemResponse::Status;
+  PushResponse response;
   for (const auto& batch : outcome.batches) {
     auto& items = response.batches.emplace_back();
     items.reserve(batch.items.size());
@@ -83,7 +84,7 @@ Answer<PushAnswer> PushFlow::make_response(const machine::PushOutcome& outcome) 
       const auto original = reads_.id_of(batch.pid, batch.queue_id, item.offset);
       // Damage must not look like a message that retention removed.
       if (!original)
-        return tl::unexpected(Refusal{
+        return tl::unexpected(RequestError{
             "internal",
             fmt::format("the original of a duplicate, offset {}, cannot be read from the log", item.offset)});
       items.push_back({duplicate, *original, item.offset});

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "broker/pipeline/submit.h"
-#include "broker/reads.h"
+#include "broker/query/reads.h"
 #include "broker/write_service.h"
 
 namespace queen::broker {
@@ -20,18 +20,18 @@ class PushFlow {
   PushFlow(Submit submit, Reads& reads, Pool& readers, Clock& clock, Random& random)
       : submit_(std::move(submit)), reads_(reads), readers_(readers), clock_(clock), random_(random) {}
 
-  void push(machine::Command command, Callback<PushAnswer> done);
+  void push(machine::Command command, Callback<PushResponse> done);
 
  private:
   struct Request {
     machine::Command command;
-    Callback<PushAnswer> done;
+    Callback<PushResponse> done;
     machine::PushOutcome outcome;  // of the slices that are committed
   };
 
   void submit_slice(std::unique_ptr<Request> request);
-  void on_slice(std::unique_ptr<Request> request, Answer<machine::Outcome> result);
-  Answer<PushAnswer> make_response(const machine::PushOutcome& outcome);
+  void on_slice(std::unique_ptr<Request> request, RequestResult<machine::Outcome> result);
+  RequestResult<PushResponse> make_response(const machine::PushOutcome& outcome);
 
   const Submit submit_;
   Reads& reads_;

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "broker/response.h"
-#include "machine/commands.h"
+#include "machine/model/commands.h"
 
 namespace queen::broker {
 

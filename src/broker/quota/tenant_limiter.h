@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "broker/query/state/state_reads.h"
 #include "broker/quota/settings.h"
+#include "broker/quota/tenant_usage.h"
 #include "broker/response.h"
-#include "broker/state_reads.h"
-#include "broker/tenant_use.h"
 
 namespace queen::broker {
 
@@ -35,7 +35,7 @@ struct Weight {
   std::int64_t rows = 0, bytes = 0, timers = 0;
 };
 // Whether it is certain that a call refused so took no effect.
-inline bool is_certain(const Refusal& refusal) {
+inline bool is_certain(const RequestError& refusal) {
   return refusal.code != "timeout" && refusal.code != "retry" && refusal.code != "outcome_unknown" &&
          refusal.code != "internal";
 }

@@ -1,8 +1,10 @@
-#include "broker/admission.h"
+#include "broker/pipeline/admission.h"
 
 #include <gtest/gtest.h>
 
 #include <vector>
+
+#include "support/manual_executor.h"
 
 namespace queen::broker::admission_test {
 namespace {

@@ -68,8 +68,8 @@ class BrokerTest : public ::testing::Test {
     push.batches.push_back(std::move(batch));
     return command(std::move(push));
   }
-  PushAnswer push(const std::string& partition, const std::vector<std::string>& ids) {
-    Waiting<Answer<PushAnswer>> waiting;
+  PushResponse push(const std::string& partition, const std::vector<std::string>& ids) {
+    Waiting<RequestResult<PushResponse>> waiting;
     broker_->writes().push(push_command(partition, ids), waiting.callback());
     auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().code;
@@ -88,20 +88,22 @@ class BrokerTest : public ::testing::Test {
     pop.group_uuid = make_uuid_v7(clock_.wall_us(), random_);
     return pop;
   }
-  Answer<PopAnswer> pop(const std::string& group, bool wait = false, std::int32_t lease_seconds = 60) {
-    Waiting<Answer<PopAnswer>> waiting;
+  RequestResult<PopResponse> pop(const std::string& group, bool wait = false,
+                                 std::int32_t lease_seconds = 60) {
+    Waiting<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(pop_body(group, lease_seconds)), wait, clock_.mono_us() + 10'000'000,
                           waiting.callback());
     return waiting.get();
   }
-  static std::vector<std::string> ids_of(const PopAnswer& answer) {
+  static std::vector<std::string> ids_of(const PopResponse& answer) {
     std::vector<std::string> out;
     for (const auto& part : answer.parts) {
       for (const auto& message : part.messages.messages) out.emplace_back(message.transaction_id);
     }
     return out;
   }
-  Answer<machine::Outcome> ack(const std::string& group, const PopAnswer& answer, machine::AckStatus status) {
+  RequestResult<machine::Outcome> ack(const std::string& group, const PopResponse& answer,
+                                      machine::AckStatus status) {
     machine::AckCommand body;
     body.group = group;
     for (const auto& part : answer.parts) {
@@ -115,7 +117,7 @@ class BrokerTest : public ::testing::Test {
         body.items.push_back(item);
       }
     }
-    Waiting<Answer<machine::Outcome>> waiting;
+    Waiting<RequestResult<machine::Outcome>> waiting;
     broker_->writes().ack(command(std::move(body)), waiting.callback());
     return waiting.get();
   }
@@ -125,7 +127,7 @@ class BrokerTest : public ::testing::Test {
     body.queue = "orders";
     body.integers = std::move(options);
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
-    Waiting<Answer<machine::Outcome>> waiting;
+    Waiting<RequestResult<machine::Outcome>> waiting;
     broker_->writes().submit(command(std::move(body)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
@@ -154,7 +156,7 @@ class BrokerTest : public ::testing::Test {
   std::unique_ptr<Broker> broker_;
 };
 
-using Status = PushItemAnswer::Status;
+using Status = PushItemResponse::Status;
 
 TEST_F(BrokerTest, AnsweredPushesSurviveARestartAndKeepTheirOffsets) {
   const auto first = push("a", {"1", "2"});
@@ -179,7 +181,7 @@ TEST_F(BrokerTest, ADuplicateOfADamagedMessageIsAnInternalErrorAndItsNewNeighbou
   push("a", {"1"});
   push("a", {"2"});
   damage("1");
-  Waiting<Answer<PushAnswer>> waiting;
+  Waiting<RequestResult<PushResponse>> waiting;
   broker_->writes().push(push_command("a", {"1", "3"}), waiting.callback());
   const auto answer = waiting.get();
   ASSERT_FALSE(answer);
@@ -198,7 +200,7 @@ TEST_F(BrokerTest, CommitOnDeliverySettlesUpToADamagedMessageAndNoFurther) {
   const auto take = [this] {
     auto body = pop_body("g");
     body.commit_on_delivery = true;
-    Waiting<Answer<PopAnswer>> waiting;
+    Waiting<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 10'000'000, waiting.callback());
     return waiting.get();
   };
@@ -217,7 +219,7 @@ TEST_F(BrokerTest, CommitOnDeliveryLeavesNoLeaseAndWakesWhoWaits) {
     auto body = pop_body("g");
     body.commit_on_delivery = true;
     body.batch = 1;
-    Waiting<Answer<PopAnswer>> waiting;
+    Waiting<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(std::move(body)), wait, clock_.mono_us() + 10'000'000, waiting.callback());
     return waiting.get();
   };
@@ -247,7 +249,7 @@ TEST_F(BrokerTest, LeasedMessagesStayLeasedOverARestartAndAckedOnesStayAcked) {
 }
 
 TEST_F(BrokerTest, ParkedPopIsWokenByAPush) {
-  Waiting<Answer<PopAnswer>> waiting;
+  Waiting<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
   std::this_thread::sleep_for(
       std::chrono::milliseconds(50));  // so that it is parked; either way it must be answered
@@ -270,8 +272,8 @@ TEST_F(BrokerTest, ParkedPopIsWokenWhenALeaseEnds) {
 TEST_F(BrokerTest, PopParkedBeforeAClaimIsWokenWhenItsLeaseEnds) {
   configure({{"delayedProcessing", 1}});
   push("a", {"x"});
-  Waiting<Answer<PopAnswer>> first, second;
-  for (Waiting<Answer<PopAnswer>>* each : {&first, &second})
+  Waiting<RequestResult<PopResponse>> first, second;
+  for (Waiting<RequestResult<PopResponse>>* each : {&first, &second})
     broker_->writes().pop(command(pop_body("g", 1)), true, clock_.mono_us() + 10'000'000, each->callback());
   EXPECT_EQ(ids_of(*first.get()).size() + ids_of(*second.get()).size(), 2U);
   const auto expired = broker_->admin().health().expired_leases;
@@ -285,7 +287,7 @@ TEST_F(BrokerTest, PopParkedBeforeAClaimIsWokenWhenItsLeaseEnds) {
 TEST_F(BrokerTest, ParkedPopIsWokenWhenADelayIsLowered) {
   configure({{"delayedProcessing", 3'600}});
   push("a", {"x"});
-  Waiting<Answer<PopAnswer>> waiting;
+  Waiting<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));  // parked; either way it must be answered
   configure({{"delayedProcessing", 0}});
@@ -298,7 +300,7 @@ TEST_F(BrokerTest, DiscoveryReadsWhatItClaimed) {
   machine::PopCommand body = pop_body("g");
   body.queue.clear();
   body.labels = machine::PopLabels{"orders", std::nullopt};
-  Waiting<Answer<PopAnswer>> waiting;
+  Waiting<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(command(body), true, clock_.mono_us() + 10'000'000, waiting.callback());
   EXPECT_EQ(ids_of(*waiting.get()), (std::vector<std::string>{"x", "y"}));
 }
@@ -328,7 +330,7 @@ TEST_F(BrokerTest, OffsetsByTimeAreThoseOfTheStamps) {
 }
 
 TEST_F(BrokerTest, CancelledPopAnswersEmptyAndLeavesNoLease) {
-  Waiting<Answer<PopAnswer>> waiting;
+  Waiting<RequestResult<PopResponse>> waiting;
   const auto id =
       broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
@@ -344,9 +346,9 @@ TEST_F(BrokerTest, HandBackFreesTheMessagesAtOnceAndDoesNotCount) {
   push("a", {"x"});
   machine::Command first = command(pop_body("g"));
   const Uuid lease = std::get<machine::PopCommand>(first.body).lease_id;
-  Waiting<Answer<PopAnswer>> waiting;
+  Waiting<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(std::move(first), false, clock_.mono_us() + 1'000'000, waiting.callback());
-  broker_->writes().hand_back(std::string(kDefaultTenant), "g", lease, *waiting.get());
+  broker_->writes().release(std::string(kDefaultTenant), "g", lease, *waiting.get());
   const auto again = pop("g", true);
   ASSERT_EQ(ids_of(*again), std::vector<std::string>{"x"});
   EXPECT_EQ(again->parts[0].claim.delivery_attempt, 1U);

@@ -1,7 +1,7 @@
 // What a broker over real files counts of the calls that it answers.
 #include <gtest/gtest.h>
 
-#include "broker/meter.h"
+#include "broker/metrics/metrics.h"
 #include "broker/tests/resources_rig.h"
 
 namespace queen::broker::testing::call_counts_test {
@@ -11,11 +11,11 @@ class CallCountsTest : public ::testing::Test {
  protected:
   OpCounts of(const std::string& queue, const std::string& tenant = kTenant) {
     OpCounts out;
-    for (const auto& row : rig_.broker().admin().meter().queue_rows(tenant, 0, rig_.wall()))
+    for (const auto& row : rig_.broker().admin().metrics().queue_rows(tenant, 0, rig_.wall()))
       if (row.queue == queue) out += row.ops;
     return out;
   }
-  OpCounts node() { return rig_.broker().admin().meter().totals(); }
+  OpCounts node() { return rig_.broker().admin().metrics().totals(); }
   Rig rig_;
 };
 
@@ -79,7 +79,7 @@ TEST_F(CallCountsTest, AnAckOfNoPartitionIsCountedForTheNodeAlone) {
     item.transaction_id = "t";
     body.items.push_back(item);
   }
-  Waiting<Answer<machine::Outcome>> waiting;
+  Waiting<RequestResult<machine::Outcome>> waiting;
   rig_.broker().writes().ack({kTenant, Uuid{}, std::move(body)}, waiting.callback());
   ASSERT_TRUE(waiting.get());
   EXPECT_EQ(node()[Op::ack_requests], 1U);
@@ -95,7 +95,7 @@ TEST_F(CallCountsTest, QueuesStandAsTheirCursorsSay) {
   auto standing = rig_.resources().standing(kTenant, {});
   ASSERT_EQ(standing.queues.size(), 2U);
   EXPECT_EQ(standing.queues[0].name, "bills");
-  const QueueStanding& orders = standing.queues[1];
+  const QueueActivity& orders = standing.queues[1];
   EXPECT_EQ(orders.partitions, 2U);
   EXPECT_EQ(orders.figures.total, 4);
   EXPECT_EQ(orders.figures.unconsumed, 4);
@@ -115,7 +115,7 @@ TEST_F(CallCountsTest, QueuesStandAsTheirCursorsSay) {
 
 TEST_F(CallCountsTest, GaugesAreOfThisMoment) {
   rig_.push("orders", "a", {"1"});
-  const NodeGauges now = rig_.broker().admin().meter().gauges();
+  const NodeGauges now = rig_.broker().admin().metrics().gauges();
   EXPECT_GE(now.applied, 1U);
   EXPECT_GE(now.committed, now.applied);
   EXPECT_GE(now.log_index, now.committed);

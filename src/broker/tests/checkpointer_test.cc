@@ -1,5 +1,5 @@
 // Checkpoints between two executors that run when the test says so, over a file that notes what it was given.
-#include "broker/checkpointer.h"
+#include "broker/maintenance/checkpointer.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,9 +7,11 @@
 
 #include <filesystem>
 
-#include "broker/placement.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "broker/pipeline/placement.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
+#include "support/manual_executor.h"
+#include "support/memory_checkpoint.h"
 
 namespace queen::broker::checkpointer_test {
 namespace {
@@ -20,7 +22,7 @@ using store::Keyspace;
 class NotedFile final : public store::CheckpointFile {
  public:
   Status load(store::Store& store) override { return held_->load(store); }
-  Status write(const store::Cut& cut) override {
+  Status write(const store::Delta& cut) override {
     ++tries;
     if (fails_with) return Error{*fails_with, "the file does not take it"};
     last_rows = cut.count();
@@ -64,7 +66,7 @@ class CheckpointerTest : public ::testing::Test {
 
   // As apply does it.
   void entry(std::uint64_t index, const std::string& key, const std::string& value) {
-    const auto gate = store_.write_gate();
+    const auto store_lock = store_.write_lock();
     store_.put(Keyspace::meta, store::kMetaAppliedIndex, store::encode_meta_u64(index));
     store_.put(Keyspace::kv, key, value);
     checkpointer_->applied(EntryIndex{index}, {kSystemLog}, 100);

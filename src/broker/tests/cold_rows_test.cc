@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "broker/broker.h"
-#include "broker/groups.h"
+#include "broker/query/stats/groups.h"
 #include "broker/settings.h"
 #include "broker/tests/waiting.h"
 
@@ -70,8 +70,8 @@ class Under {
   machine::Command command(auto body) {
     return {std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
   }
-  Answer<machine::Outcome> submit(auto body) {
-    Waiting<Answer<machine::Outcome>> waiting;
+  RequestResult<machine::Outcome> submit(auto body) {
+    Waiting<RequestResult<machine::Outcome>> waiting;
     broker_->writes().submit(command(std::move(body)), waiting.callback());
     return waiting.get();
   }
@@ -82,7 +82,7 @@ class Under {
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
     EXPECT_TRUE(submit(std::move(body)));
   }
-  PushItemAnswer push(const std::string& partition, const std::string& id) {
+  PushItemResponse push(const std::string& partition, const std::string& id) {
     machine::PushBatch batch;
     batch.queue = "orders";
     batch.partition = partition;
@@ -100,7 +100,7 @@ class Under {
     batch.stored = std::move(stored);
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
-    Waiting<Answer<PushAnswer>> waiting;
+    Waiting<RequestResult<PushResponse>> waiting;
     broker_->writes().push(command(std::move(body)), waiting.callback());
     const auto answer = waiting.get();
     EXPECT_TRUE(answer);
@@ -118,15 +118,15 @@ class Under {
     pop.group_uuid = make_uuid_v7(clock_.wall_us(), random_);
     return pop;
   }
-  PopAnswer pop(machine::PopCommand body) {
-    Waiting<Answer<PopAnswer>> waiting;
+  PopResponse pop(machine::PopCommand body) {
+    Waiting<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond,
                           waiting.callback());
     auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().error;
-    return answer ? std::move(*answer) : PopAnswer{};
+    return answer ? std::move(*answer) : PopResponse{};
   }
-  static std::vector<std::string> ids_of(const PopAnswer& answer) {
+  static std::vector<std::string> ids_of(const PopResponse& answer) {
     std::vector<std::string> out;
     for (const auto& part : answer.parts)
       for (const auto& message : part.messages.messages) out.emplace_back(message.transaction_id);
@@ -142,7 +142,7 @@ class Under {
     item.status = status;
     item.dlq_id = make_uuid_v7(clock_.wall_us(), random_);
     body.items.push_back(std::move(item));
-    Waiting<Answer<machine::Outcome>> waiting;
+    Waiting<RequestResult<machine::Outcome>> waiting;
     broker_->writes().ack(command(std::move(body)), waiting.callback());
     const auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().error;
@@ -165,7 +165,7 @@ class Under {
     count.key = id + std::to_string(static_cast<int>(status));
     count.value = "1";
     body.kv.ops.push_back(std::move(count));
-    Waiting<Answer<machine::Outcome>> waiting;
+    Waiting<RequestResult<machine::Outcome>> waiting;
     broker_->writes().ack(command(std::move(body)), waiting.callback());
     const auto answer = waiting.get();
     if (!answer) return answer.error().code;
@@ -178,7 +178,7 @@ class Under {
   std::uint64_t kv_rows() {
     return broker_->admin().queues(std::string(kDefaultTenant), QueueDetail::counts).kv_rows;
   }
-  FetchEntryAnswer fetch(std::uint64_t offset) {
+  FetchEntryResponse fetch(std::uint64_t offset) {
     const std::vector<FetchEntry> entries = {{"orders", "a", offset, 1 << 20}};
     return broker_->queries().fetch(std::string(kDefaultTenant), entries)->at(0);
   }
@@ -212,7 +212,7 @@ std::string word(bool yes) {
 std::string script(bool rows_window) {
   Under node(rows_window);
   std::string out;
-  const auto told = [&](const PopAnswer& answer) {
+  const auto told = [&](const PopResponse& answer) {
     for (const auto& id : Under::ids_of(answer)) out += id + ' ';
     out += '|';
   };
@@ -340,14 +340,14 @@ TEST(ColdRows, DedupRefusesAMessageWhosePayloadRetentionRemoved) {
   node.push("a", "once");
   node.pass(100);
   EXPECT_EQ(node.fetch(0).error, "OFFSET_OUT_OF_RANGE");
-  EXPECT_EQ(node.push("a", "once").status, PushItemAnswer::Status::duplicate);
+  EXPECT_EQ(node.push("a", "once").status, PushItemResponse::Status::duplicate);
   node.restart();
   EXPECT_EQ(node.fetch(0).error, "OFFSET_OUT_OF_RANGE");
-  EXPECT_EQ(node.push("a", "once").status, PushItemAnswer::Status::duplicate);
+  EXPECT_EQ(node.push("a", "once").status, PushItemResponse::Status::duplicate);
   EXPECT_EQ(node.push("a", "once").offset, 0U);
   node.pass(2'000);
   const auto again = node.push("a", "once");
-  EXPECT_EQ(again.status, PushItemAnswer::Status::queued);
+  EXPECT_EQ(again.status, PushItemResponse::Status::queued);
   EXPECT_EQ(again.offset, 1U);
 }
 

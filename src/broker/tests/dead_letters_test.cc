@@ -1,13 +1,13 @@
 // Lists and look-ups of dead letters over a store in RAM.
-#include "broker/dead_letters.h"
+#include "broker/query/browse/dead_letters.h"
 
 #include <gtest/gtest.h>
 
 #include "base/text.h"
-#include "broker/store_steps.h"
-#include "machine/effects.h"
-#include "machine/planner.h"
-#include "store/keys.h"
+#include "broker/query/store_scan.h"
+#include "machine/model/effects.h"
+#include "machine/plan/planner.h"
+#include "store/schema/keys.h"
 
 namespace queen::broker::dead_letters_test {
 namespace {
@@ -41,7 +41,7 @@ class DeadLettersTest : public ::testing::Test {
     run(machine::DlqInsert{numbered(id), tenant, queue, row});
   }
   void run(const machine::Effect& effect) {
-    const auto gate = store_.write_gate();
+    const auto store_lock = store_.write_lock();
     const auto status = machine::run_effect(store_, effect, EntryIndex{1}, 0, 1);
     ASSERT_TRUE(status) << status.error().what;
   }
@@ -176,20 +176,20 @@ TEST(DeleteDeadLetters, GoesInStepsUntilItsEndOrTheFirstRefusal) {
   SeededRandom random(1);
   std::vector<std::size_t> steps;
   std::size_t refuse_from = 99;
-  const Submit submit = [&](machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done) {
+  const Submit submit = [&](machine::Command command, Callback<machine::Outcome> done) {
     const auto& body = std::get<machine::DeadLetterDeleteCommand>(command.body);
     EXPECT_EQ(body.queue, "q");
-    if (steps.size() >= refuse_from) return done(tl::unexpected(Refusal{"retry", "no"}));
+    if (steps.size() >= refuse_from) return done(tl::unexpected(RequestError{"retry", "no"}));
     steps.push_back(body.ids.size());
     done(machine::Outcome{{}, {}, machine::DeadLetterDeleteOutcome{body.ids.size()}});
   };
   const auto run = [&](std::size_t count) {
     steps.clear();
-    std::optional<Answer<machine::Outcome>> answer;
+    std::optional<RequestResult<machine::Outcome>> answer;
     machine::Command command{kOwner, numbered(1),
                              machine::DeadLetterDeleteCommand{"q", std::vector<Uuid>(count)}};
     delete_dead_letters(submit, std::move(command), clock, random,
-                        [&](Answer<machine::Outcome> given) { answer.emplace(std::move(given)); });
+                        [&](RequestResult<machine::Outcome> given) { answer.emplace(std::move(given)); });
     return std::move(answer).value();
   };
   const auto all = run(2'500);

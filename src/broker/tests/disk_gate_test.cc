@@ -1,9 +1,8 @@
 // The gate and the reserve over a volume whose size the test decides.
-#include "broker/disk_gate.h"
-
 #include <gtest/gtest.h>
 
-#include "disk/ram_disk.h"
+#include "broker/pipeline/disk_watermark.h"
+#include "support/ram_disk.h"
 
 namespace queen::broker::disk_gate_test {
 namespace {
@@ -39,9 +38,9 @@ struct Rig {
 };
 
 // storage.md 24: closes at the high mark, opens below the low one.
-TEST(DiskGate, ClosesAtTheHighMarkAndOpensBelowTheLowOne) {
+TEST(DiskWatermark, ClosesAtTheHighMarkAndOpensBelowTheLowOne) {
   Rig rig;
-  DiskGate gate(rig.disk, "data", {85, 80, 0}, Logger(null_log(), "rsm"));
+  DiskWatermark gate(rig.disk, "data", {85, 80, 0}, Logger(null_log(), "rsm"));
   for (const auto& [used, closed] : std::vector<std::pair<std::uint64_t, bool>>{
            {84, false}, {85, true}, {81, true}, {80, true}, {79, false}, {84, false}}) {
     rig.use_pct(used);
@@ -51,9 +50,9 @@ TEST(DiskGate, ClosesAtTheHighMarkAndOpensBelowTheLowOne) {
 }
 
 // HD-30: made when twice its size is free.
-TEST(DiskGate, MakesTheReserveWhenTwiceItsSizeIsFree) {
+TEST(DiskWatermark, MakesTheReserveWhenTwiceItsSizeIsFree) {
   Rig rig;
-  DiskGate gate(rig.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  DiskWatermark gate(rig.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
   rig.disk.use.free_bytes = 7 * kMiB;
   gate.check();
   EXPECT_FALSE(rig.reserve_there());
@@ -65,9 +64,9 @@ TEST(DiskGate, MakesTheReserveWhenTwiceItsSizeIsFree) {
 }
 
 // HD-30: released once, and then the gate is closed before anybody can use the space for growth.
-TEST(DiskGate, AFullVolumeReleasesTheReserveAndClosesTheGate) {
+TEST(DiskWatermark, AFullVolumeReleasesTheReserveAndClosesTheGate) {
   Rig rig;
-  DiskGate gate(rig.disk, "data", {100, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  DiskWatermark gate(rig.disk, "data", {100, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
   gate.check();
   ASSERT_TRUE(rig.reserve_there());
   EXPECT_FALSE(gate.closed());
@@ -79,9 +78,9 @@ TEST(DiskGate, AFullVolumeReleasesTheReserveAndClosesTheGate) {
 }
 
 // HD-30: the space of the reserve is never counted as free for the gate.
-TEST(DiskGate, TheSpaceOfTheReserveIsNotFreeForGrowth) {
+TEST(DiskWatermark, TheSpaceOfTheReserveIsNotFreeForGrowth) {
   Rig rig;
-  DiskGate gate(rig.disk, "data", {100, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
+  DiskWatermark gate(rig.disk, "data", {100, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
   rig.disk.use.free_bytes = 60 * kMiB;
   gate.check();
   EXPECT_TRUE(gate.closed());
@@ -91,22 +90,22 @@ TEST(DiskGate, TheSpaceOfTheReserveIsNotFreeForGrowth) {
   EXPECT_TRUE(rig.reserve_there());
 }
 
-TEST(DiskGate, AVolumeTooSmallForAReserveHasNone) {
+TEST(DiskWatermark, AVolumeTooSmallForAReserveHasNone) {
   Rig rig;
   rig.disk.use = {24 * kMiB, 20 * kMiB};
-  DiskGate gate(rig.disk, "data", {85, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
+  DiskWatermark gate(rig.disk, "data", {85, 80, 64 * kMiB}, Logger(null_log(), "rsm"));
   gate.check();
   EXPECT_FALSE(rig.reserve_there());
   EXPECT_FALSE(gate.closed());
 }
 
-TEST(DiskGate, AHalfMadeReserveIsMadeAgain) {
+TEST(DiskWatermark, AHalfMadeReserveIsMadeAgain) {
   Rig rig;
   {
     const auto file = rig.disk.open("data/reserve.bin", disk::Open::create);
     ASSERT_TRUE((*file)->truncate(kMiB));
   }
-  DiskGate gate(rig.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
+  DiskWatermark gate(rig.disk, "data", {85, 80, 4 * kMiB}, Logger(null_log(), "rsm"));
   EXPECT_FALSE(gate.closed());
   gate.check();
   const auto file = rig.disk.open("data/reserve.bin", disk::Open::read);
@@ -114,10 +113,10 @@ TEST(DiskGate, AHalfMadeReserveIsMadeAgain) {
 }
 
 // HD-18: whoever is refused is told when the hold of a sink keeps most of the volume.
-TEST(DiskGate, ARefusalNamesWhatHoldsTheVolume) {
+TEST(DiskWatermark, ARefusalNamesWhatHoldsTheVolume) {
   Rig rig;
-  DiskGate gate(rig.disk, "data", {.high_pct = 90, .low_pct = 80, .reserve_bytes = kMiB},
-                Logger(null_log(), "rsm"));
+  DiskWatermark gate(rig.disk, "data", {.high_pct = 90, .low_pct = 80, .reserve_bytes = kMiB},
+                     Logger(null_log(), "rsm"));
   EXPECT_EQ(gate.refusal("the volume is full"), "the volume is full");
   gate.set_holder("the hold keeps it");
   EXPECT_EQ(gate.refusal("the volume is full"), "the volume is full; the hold keeps it");

@@ -1,6 +1,4 @@
 // The files that keep figures: bytes, age, number of rows, damage, disks that fail.
-#include "broker/figure_files.h"
-
 #include <gtest/gtest.h>
 
 #include <cctype>
@@ -8,8 +6,9 @@
 
 #include "base/ids.h"
 #include "base/text.h"
-#include "disk/ram_disk.h"
-#include "source_dir.h"
+#include "broker/metrics/history_files.h"
+#include "support/ram_disk.h"
+#include "support/source_dir.h"
 
 namespace queen::broker::figure_files_test {
 namespace {
@@ -102,24 +101,24 @@ TEST(FigureRows, EndAtEveryDamagedByte) {
   }
 }
 
-class FigureFilesTest : public ::testing::Test {
+class HistoryFilesTest : public ::testing::Test {
  protected:
-  FigureFiles files(std::uint64_t rows_max = 1000) {
+  HistoryFiles files(std::uint64_t rows_max = 1000) {
     return {disk_, "/data/figures", {48, 24, rows_max}, Logger(null_log(), "rsm")};
   }
-  static bool add(FigureFiles& files, std::int64_t from, std::uint64_t value) {
+  static bool add(HistoryFiles& files, std::int64_t from, std::uint64_t value) {
     Bytes node, queue;
     append_figure(node, node_row(from, value));
     append_figure(queue, queue_row(from, "q", value));
-    const bool written = files.append(FigureFiles::Kind::node, from, node, 1);
-    return files.append(FigureFiles::Kind::queue, from, queue, 1) && written;
+    const bool written = files.append(HistoryFiles::Kind::node, from, node, 1);
+    return files.append(HistoryFiles::Kind::queue, from, queue, 1) && written;
   }
   // Messages pushed of the node's rows, and popped of the queue's, in all.
-  static std::pair<std::uint64_t, std::uint64_t> sums(const FigureFiles& files, std::int64_t from = 0,
+  static std::pair<std::uint64_t, std::uint64_t> sums(const HistoryFiles& files, std::int64_t from = 0,
                                                       std::int64_t to = kStart + 1000 * kHour) {
     Rows rows;
-    files.read(FigureFiles::Kind::node, from, to, rows.visitor());
-    files.read(FigureFiles::Kind::queue, from, to, rows.visitor());
+    files.read(HistoryFiles::Kind::node, from, to, rows.visitor());
+    files.read(HistoryFiles::Kind::queue, from, to, rows.visitor());
     std::pair<std::uint64_t, std::uint64_t> out;
     for (const auto& row : rows.nodes) out.first += row.ops[Op::push_messages];
     for (const auto& row : rows.queues) out.second += row.ops[Op::pop_messages];
@@ -129,7 +128,7 @@ class FigureFilesTest : public ::testing::Test {
   disk::RamDisk disk_;
 };
 
-TEST_F(FigureFilesTest, GoOnAfterARestart) {
+TEST_F(HistoryFilesTest, GoOnAfterARestart) {
   {
     auto first = files();
     first.open();
@@ -144,7 +143,7 @@ TEST_F(FigureFilesTest, GoOnAfterARestart) {
   EXPECT_EQ(sums(second, kStart + kHour), Sums(6, 6));
 }
 
-TEST_F(FigureFilesTest, KeepRowsForTheirHours) {
+TEST_F(HistoryFilesTest, KeepRowsForTheirHours) {
   auto kept = files();
   for (std::int64_t hour = 0; hour < 60; ++hour) add(kept, kStart + hour * kHour, 1);
   kept.prune(kStart + 60 * kHour);
@@ -152,7 +151,7 @@ TEST_F(FigureFilesTest, KeepRowsForTheirHours) {
   EXPECT_EQ(disk_.list("/data/figures")->size(), 48U + 24U);
 }
 
-TEST_F(FigureFilesTest, KeepSoManyRowsOfQueuesAndDropTheOldest) {
+TEST_F(HistoryFilesTest, KeepSoManyRowsOfQueuesAndDropTheOldest) {
   auto kept = files(80);
   for (std::int64_t minute = 0; minute < 200; ++minute) {
     add(kept, kStart + minute * 60'000'000, 1);
@@ -165,7 +164,7 @@ TEST_F(FigureFilesTest, KeepSoManyRowsOfQueuesAndDropTheOldest) {
 }
 
 // The file of an earlier run is cut anywhere: what is whole is read, and what is new is behind no damage.
-TEST_F(FigureFilesTest, AreReadUpToDamage) {
+TEST_F(HistoryFilesTest, AreReadUpToDamage) {
   {
     auto first = files();
     add(first, kStart, 1);
@@ -180,7 +179,7 @@ TEST_F(FigureFilesTest, AreReadUpToDamage) {
   EXPECT_EQ(sums(second), Sums(5, 7));
 }
 
-TEST_F(FigureFilesTest, PassOverNamesThatAreNotTheirs) {
+TEST_F(HistoryFilesTest, PassOverNamesThatAreNotTheirs) {
   ASSERT_TRUE(disk_.make_dirs("/data/figures"));
   for (const char* name :
        {"node-1.rows", "node-x-1.rows", "other-1-1.rows", "node-1-1.txt", "rows", "-.rows"})
@@ -192,7 +191,7 @@ TEST_F(FigureFilesTest, PassOverNamesThatAreNotTheirs) {
   EXPECT_EQ(disk_.list("/data/figures")->size(), 6U);  // they are somebody's
 }
 
-TEST_F(FigureFilesTest, LoseWhatAFullDiskDoesNotTakeAndGoOn) {
+TEST_F(HistoryFilesTest, LoseWhatAFullDiskDoesNotTakeAndGoOn) {
   auto kept = files();
   EXPECT_TRUE(add(kept, kStart, 1));
   disk_.set_free_bytes(20);
@@ -202,7 +201,7 @@ TEST_F(FigureFilesTest, LoseWhatAFullDiskDoesNotTakeAndGoOn) {
   EXPECT_EQ(sums(kept), Sums(5, 5));
 }
 
-TEST_F(FigureFilesTest, GoOnAfterAnyCallFails) {
+TEST_F(HistoryFilesTest, GoOnAfterAnyCallFails) {
   for (const disk::RamOp op :
        {disk::RamOp::open, disk::RamOp::pwrite, disk::RamOp::truncate, disk::RamOp::make_dirs}) {
     auto kept = files();

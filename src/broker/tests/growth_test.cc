@@ -1,5 +1,5 @@
 // Which commands the gates of storage.md 24 are for.
-#include "broker/growth.h"
+#include "broker/pipeline/growth.h"
 
 #include <gtest/gtest.h>
 

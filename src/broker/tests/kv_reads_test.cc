@@ -1,10 +1,10 @@
 // The console's reads of the key/value store, over a store in RAM.
-#include "broker/kv_reads.h"
+#include "broker/query/state/kv_reads.h"
 
 #include <gtest/gtest.h>
 
-#include "machine/effects.h"
-#include "machine/planner.h"
+#include "machine/model/effects.h"
+#include "machine/plan/planner.h"
 
 namespace queen::broker::kv_reads_test {
 namespace {
@@ -20,7 +20,7 @@ class KvReadsTest : public ::testing::Test {
     row.value = value;
     row.version = ++version_;
     row.expires_at = expires_at;
-    const auto gate = store_.write_gate();
+    const auto store_lock = store_.write_lock();
     const auto status =
         machine::run_effect(store_, machine::KvPut{tenant, ns, key, row}, EntryIndex{version_}, 0, 1);
     ASSERT_TRUE(status) << status.error().what;
@@ -92,7 +92,7 @@ TEST_F(KvReadsTest, ShowsExpiredRowsOnlyWhenAsked) {
 TEST_F(KvReadsTest, JudgesByTheGreatestStampWhenTheClockIsBehind) {
   put("n", "a", "1", 100);
   {
-    const auto gate = store_.write_gate();
+    const auto store_lock = store_.write_lock();
     store_.put(store::Keyspace::meta, store::kMetaLastNowUs, store::encode_meta_i64(100));
   }
   EXPECT_EQ(page(of("n"), 5), "");

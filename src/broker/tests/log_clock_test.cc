@@ -1,8 +1,9 @@
-#include "broker/log_clock.h"
+#include "broker/pipeline/log_clock.h"
 
 #include <gtest/gtest.h>
 
 #include "base/time_units.h"
+#include "support/manual_clock.h"
 
 namespace queen::broker::log_clock_test {
 namespace {

@@ -1,9 +1,10 @@
 // CR-6: the pace of the log scrub, and what a damaged file does to the health of a single node.
-#include "broker/log_scrub.h"
+#include "broker/maintenance/log_scrub.h"
 
 #include <gtest/gtest.h>
 
-#include "disk/ram_disk.h"
+#include "support/manual_executor.h"
+#include "support/ram_disk.h"
 
 namespace queen::broker::log_scrub_test {
 namespace {

@@ -4,9 +4,11 @@
 #include <gtest/gtest.h>
 
 #include "broker/node_context.h"
+#include "broker/pipeline/placement.h"
 #include "broker/pipeline/submit.h"
-#include "broker/placement.h"
-#include "disk/ram_disk.h"
+#include "support/manual_executor.h"
+#include "support/memory_checkpoint.h"
+#include "support/ram_disk.h"
 
 namespace queen::broker::testing {
 

@@ -1,17 +1,16 @@
-#include "broker/payload_opener.h"
-
 #include <gtest/gtest.h>
 
-#include "auth/payload_cipher.h"
+#include "broker/query/payload_decryptor.h"
+#include "crypto/payload_cipher.h"
 
 namespace queen::broker::payload_opener_test {
 namespace {
 
 struct OpenerTest : ::testing::Test {
-  std::unique_ptr<auth::PayloadCipher> cipher =
-      std::move(*auth::PayloadCipher::from_hex(std::string(64, '5')));
-  std::unique_ptr<auth::PayloadCipher> other =
-      std::move(*auth::PayloadCipher::from_hex(std::string(64, '6')));
+  std::unique_ptr<crypto::PayloadCipher> cipher =
+      std::move(*crypto::PayloadCipher::from_hex(std::string(64, '5')));
+  std::unique_ptr<crypto::PayloadCipher> other =
+      std::move(*crypto::PayloadCipher::from_hex(std::string(64, '6')));
   Messages messages;
   void add(const Bytes& stored, bool encrypted) {
     messages.buffers.push_back(std::make_shared<const Bytes>(stored));
@@ -36,7 +35,7 @@ TEST_F(OpenerTest, OpensByShapeIntoOneBuffer) {
   add(*cipher->seal("[2]"), false);
   const Bytes no_json = *cipher->seal("a secret of another kind");
   add(no_json, false);
-  PayloadOpener(cipher.get()).open(messages, 0);
+  PayloadDecryptor(cipher.get()).open(messages, 0);
   EXPECT_EQ(shown(0), "{\"a\":1}");
   EXPECT_EQ(shown(1), "{\"plain\":true}");
   EXPECT_EQ(shown(2), "-");
@@ -51,10 +50,10 @@ TEST_F(OpenerTest, LeavesWhatIsBeforeAndEverythingWithoutAKey) {
   const Bytes sealed = *cipher->seal("1");
   add(sealed, true);
   add(sealed, true);
-  PayloadOpener(nullptr).open(messages, 0);
+  PayloadDecryptor(nullptr).open(messages, 0);
   EXPECT_EQ(shown(1), "closed " + sealed);
-  EXPECT_FALSE(PayloadOpener(nullptr).open_text(sealed));
-  PayloadOpener(cipher.get()).open(messages, 1);
+  EXPECT_FALSE(PayloadDecryptor(nullptr).open_text(sealed));
+  PayloadDecryptor(cipher.get()).open(messages, 1);
   EXPECT_EQ(shown(0), "closed " + sealed);
   EXPECT_EQ(shown(1), "1");
 }

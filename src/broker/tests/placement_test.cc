@@ -1,12 +1,12 @@
 // Which logs an entry leaves a record in: the table of storage.md 3.2.
-#include "broker/placement.h"
+#include "broker/pipeline/placement.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "store/keys.h"
-#include "store/rows.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 #include "store/store.h"
 
 namespace queen::broker::placement_test {

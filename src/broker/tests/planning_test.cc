@@ -10,7 +10,7 @@
 
 #include "broker/broker.h"
 #include "broker/settings.h"
-#include "disk/gated_disk.h"
+#include "support/gated_disk.h"
 
 namespace queen::broker::planning_test {
 namespace {
@@ -51,7 +51,7 @@ class PlanningTest : public ::testing::Test {
     op.value = "1";
     machine::Command command{std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_),
                              machine::KvCommand{{op}}, deadline_mono_us};
-    broker_->writes().submit(std::move(command), [this](const Answer<machine::Outcome>& outcome) {
+    broker_->writes().submit(std::move(command), [this](const RequestResult<machine::Outcome>& outcome) {
       if (!outcome) {
         const std::lock_guard held(codes_mutex_);
         ++codes_[outcome.error().code];
@@ -202,7 +202,7 @@ TEST_F(PlanningTest, APopNearItsDeadlineIsAnsweredEmptyAndClaimsNothing) {
   std::atomic<std::size_t> parts{99};
   const std::int64_t deadline = clock_.mono_us() + 800'000;
   broker_->writes().pop({std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), pop}, true,
-                        deadline, [&](const Answer<PopAnswer>& answer) {
+                        deadline, [&](const RequestResult<PopResponse>& answer) {
                           parts = answer ? answer->parts.size() : 99;
                           ended_at = clock_.mono_us();
                         });

@@ -18,7 +18,7 @@ class PushFlowTest : public testing::NodeContextFixture {
       body.batches[i].partition = std::to_string(i);
     }
     flow_.push(internal_command(std::move(body), clock_, random_),
-               [this](Answer<PushAnswer> result) { result_ = std::move(result); });
+               [this](RequestResult<PushResponse> result) { result_ = std::move(result); });
   }
   // Commits the only slice in flight, with the partition's number as each offset. Returns its size.
   std::size_t commit_slice() {
@@ -30,14 +30,14 @@ class PushFlowTest : public testing::NodeContextFixture {
     call.done(machine::Outcome{{}, {}, outcome});
     return outcome.batches.size();
   }
-  Refusal fail_slice() {
-    submitted_.at(0).done(tl::unexpected(Refusal{"storage_full", "no space"}));
+  RequestError fail_slice() {
+    submitted_.at(0).done(tl::unexpected(RequestError{"storage_full", "no space"}));
     return result_.value().error();
   }
 
   Reads reads_{store_, *logs_, clock_};
   PushFlow flow_{submit_, reads_, *threads_.readers, clock_, random_};
-  std::optional<Answer<PushAnswer>> result_;
+  std::optional<RequestResult<PushResponse>> result_;
 };
 
 TEST_F(PushFlowTest, SlicesByPartitionsAndKeepsTheOrderOfResults) {
@@ -62,7 +62,7 @@ TEST_F(PushFlowTest, AnErrorInTheFirstSliceIsReportedAsItIs) {
 TEST_F(PushFlowTest, AnErrorInALaterSliceSaysWhatWasStored) {
   push(2049, 1);
   commit_slice();
-  const Refusal error = fail_slice();
+  const RequestError error = fail_slice();
   EXPECT_EQ(error.code, "outcome_unknown");
   EXPECT_THAT(error.error, ::testing::HasSubstr("2048 of 2049 partitions"));
 }

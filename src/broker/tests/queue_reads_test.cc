@@ -220,11 +220,11 @@ TEST(QueueReads, NothingOfAnotherTenantIsSeen) {
 // N-4
 TEST(QueueReads, ABarrierPassesAndAStoppedNodeRefusesIt) {
   Rig rig;
-  Waiting<Answer<void>> first;
+  Waiting<RequestResult<void>> first;
   rig.broker().queries().barrier(first.callback());
   EXPECT_TRUE(first.get());
   rig.broker().stop();
-  Waiting<Answer<void>> second;
+  Waiting<RequestResult<void>> second;
   rig.broker().queries().barrier(second.callback());
   const auto refused = second.get();
   ASSERT_FALSE(refused);

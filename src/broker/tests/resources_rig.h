@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "broker/resources.h"
+#include "broker/query/stats/resources.h"
 #include "broker/settings.h"
 #include "broker/tests/waiting.h"
 
@@ -95,12 +95,12 @@ class Rig {
     batch.stored = std::move(stored);
     machine::PushCommand body;
     body.batches.push_back(std::move(batch));
-    Waiting<Answer<PushAnswer>> waiting;
+    Waiting<RequestResult<PushResponse>> waiting;
     broker_->writes().push(command(std::move(body), tenant), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
-  PopAnswer pop(const std::string& queue, const std::string& group, std::uint32_t batch = 200,
-                machine::Subscription::Mode mode = machine::Subscription::Mode::all) {
+  PopResponse pop(const std::string& queue, const std::string& group, std::uint32_t batch = 200,
+                  machine::Subscription::Mode mode = machine::Subscription::Mode::all) {
     machine::PopCommand body;
     body.queue = queue;
     body.group = group;
@@ -111,14 +111,14 @@ class Rig {
     body.lease_id = make_uuid_v7(clock_.wall_us(), random_);
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
     body.group_uuid = make_uuid_v7(clock_.wall_us(), random_);
-    Waiting<Answer<PopAnswer>> waiting;
+    Waiting<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 20 * kSecond,
                           waiting.callback());
     auto answer = waiting.get();
     EXPECT_TRUE(answer) << answer.error().error;
-    return answer ? std::move(*answer) : PopAnswer{};
+    return answer ? std::move(*answer) : PopResponse{};
   }
-  void ack(const std::string& group, const PopAnswer& answer,
+  void ack(const std::string& group, const PopResponse& answer,
            machine::AckStatus status = machine::AckStatus::completed) {
     machine::AckCommand body;
     body.group = group;
@@ -134,7 +134,7 @@ class Rig {
         body.items.push_back(std::move(item));
       }
     }
-    Waiting<Answer<machine::Outcome>> waiting;
+    Waiting<RequestResult<machine::Outcome>> waiting;
     broker_->writes().ack(command(std::move(body)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
@@ -171,7 +171,7 @@ class Rig {
     return {tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
   }
   void submit(auto body) {
-    Waiting<Answer<machine::Outcome>> waiting;
+    Waiting<RequestResult<machine::Outcome>> waiting;
     broker_->writes().submit(command(std::move(body)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }

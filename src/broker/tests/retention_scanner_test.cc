@@ -1,15 +1,16 @@
 // The retention scanner in virtual time over a store in RAM; what it proposes goes through the real planner.
-#include "broker/retention_scanner.h"
+#include "broker/leader/retention_scanner.h"
 
 #include <gtest/gtest.h>
 
 #include "base/text.h"
 #include "broker/settings.h"
-#include "disk/ram_disk.h"
-#include "machine/apply.h"
-#include "machine/planner.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "machine/apply/apply.h"
+#include "machine/plan/planner.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
+#include "support/manual_executor.h"
+#include "support/ram_disk.h"
 
 namespace queen::broker::retention_scanner_test {
 namespace {
@@ -267,7 +268,7 @@ TEST_F(RetentionScan, ASinkHoldKeepsWhatTheSinkHasNotCommitted) {
   store::KvRow pointer;
   pointer.value = R"({"tEnd":")" + iso_micros(began + 170 * kSecond) + R"("})";
   {
-    const auto gate = store_.write_gate();
+    const auto store_lock = store_.write_lock();
     store_.put(store::Keyspace::kv, store::kv_key(kDefaultTenant, "queen-s3", "s3:lake:q:committed"),
                pointer.encode());
   }

@@ -1,9 +1,9 @@
-#include "broker/sink_pointer.h"
+#include "broker/leader/sink_pointer.h"
 
 #include <gtest/gtest.h>
 
-#include "machine/sink_keys.h"
-#include "store/keys.h"
+#include "machine/model/sink_keys.h"
+#include "store/schema/keys.h"
 #include "store/store.h"
 
 namespace queen::broker {

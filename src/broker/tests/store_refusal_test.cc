@@ -13,9 +13,9 @@
 
 #include "broker/broker.h"
 #include "broker/settings.h"
-#include "store/checkpoint_file.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "store/checkpoint/checkpoint_file.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 
 namespace queen::broker::store_refusal_test {
 namespace {
@@ -66,12 +66,12 @@ class StoreRefusalTest : public ::testing::Test {
   machine::KvOutcome kv(machine::KvOp op) {
     std::mutex mutex;
     std::condition_variable ready;
-    std::optional<Answer<machine::Outcome>> answer;
+    std::optional<RequestResult<machine::Outcome>> answer;
     machine::KvCommand body;
     body.ops.push_back(std::move(op));
     broker_->writes().submit(
         {std::string(kDefaultTenant), make_uuid_v7(clock_.wall_us(), random_), std::move(body)},
-        [&](Answer<machine::Outcome> value) {
+        [&](RequestResult<machine::Outcome> value) {
           std::lock_guard lock(mutex);
           answer = std::move(value);
           ready.notify_all();

@@ -1,12 +1,14 @@
 // The scrub's pace, its figures, and what happens when it finds something.
-#include "broker/store_scrub.h"
+#include "broker/maintenance/store_scrub.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "base/time_units.h"
-#include "store/checkpoint_file.h"
-#include "store/keys.h"
+#include "store/checkpoint/checkpoint_file.h"
+#include "store/schema/keys.h"
+#include "support/manual_executor.h"
+#include "support/memory_checkpoint.h"
 
 namespace queen::broker::store_scrub_test {
 namespace {

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "broker/quota/quota_usage.h"
+#include "support/manual_clock.h"
 
 namespace queen::broker::tenant_limiter_test {
 namespace {

@@ -1,15 +1,15 @@
 // Which timers a step takes, and when steps go, in virtual time over a store in RAM.
-#include "broker/timer_fire.h"
-
 #include <gmock/gmock.h>
 
 #include <deque>
 
+#include "broker/leader/due_timers.h"
+#include "broker/leader/timer_firing.h"
+#include "broker/query/state/timer_reads.h"
 #include "broker/settings.h"
-#include "broker/timer_due.h"
-#include "broker/timer_reads.h"
-#include "machine/planner.h"
-#include "qlog/record.h"
+#include "machine/plan/planner.h"
+#include "qlog/format/record.h"
+#include "support/manual_executor.h"
 
 namespace queen::broker::timer_fire_test {
 namespace {
@@ -27,7 +27,7 @@ struct Given {
 };
 
 void run_effect(store::Store& store, const machine::Effect& effect) {
-  const auto gate = store.write_gate();
+  const auto store_lock = store.write_lock();
   const auto status = machine::run_effect(store, effect, EntryIndex{1}, 0, 1);
   ASSERT_TRUE(status) << status.error().what;
 }
@@ -160,19 +160,19 @@ TEST_F(DueTest, TheLetterComesWithTheLastTry) {
   EXPECT_EQ(timers[2].letter, R"({"_raw_b64":"/w=="})");
 }
 
-// A planner of its own behind TimerFire, which answers when the test says so.
+// A planner of its own behind TimerFiring, which answers when the test says so.
 class FireTest : public ::testing::Test {
  protected:
   FireTest() { clock_.advance(1'000'000); }
   void start() {
     fire_.emplace(
-        [this](machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done) {
+        [this](machine::Command command, Callback<machine::Outcome> done) {
           steps_.push_back(keys_of(std::get<machine::TimerFireCommand>(command.body)));
           commands_.push_back(std::move(command));
           dones_.push_back(std::move(done));
         },
-        TimerFire::World{state_, timers_, clock_, random_, [this] { return lead_; }, nullptr,
-                         Logger(null_log(), "rsm")},
+        TimerFiring::World{state_, timers_, clock_, random_, [this] { return lead_; }, nullptr,
+                           Logger(null_log(), "rsm")},
         settings_, 96ULL << 20);
     fire_->start();
     timers_.run_ready();
@@ -187,8 +187,8 @@ class FireTest : public ::testing::Test {
     outcome.fired = static_cast<std::uint32_t>(fire.timers.size());
     reply(machine::Outcome{{}, {}, outcome});
   }
-  void refuse(const std::string& code) { reply(tl::unexpected(Refusal{code, "not now"})); }
-  void reply(Answer<machine::Outcome> answer) {
+  void refuse(const std::string& code) { reply(tl::unexpected(RequestError{code, "not now"})); }
+  void reply(RequestResult<machine::Outcome> answer) {
     auto done = std::move(dones_.front());
     dones_.pop_front();
     commands_.pop_front();
@@ -205,8 +205,8 @@ class FireTest : public ::testing::Test {
   std::int64_t lead_ = 0;
   std::vector<std::vector<std::string>> steps_;
   std::deque<machine::Command> commands_;
-  std::deque<UniqueFunction<void(Answer<machine::Outcome>)>> dones_;
-  std::optional<TimerFire> fire_;
+  std::deque<Callback<machine::Outcome>> dones_;
+  std::optional<TimerFiring> fire_;
 };
 
 TEST_F(FireTest, LooksOncePerTick) {

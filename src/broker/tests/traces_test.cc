@@ -1,12 +1,13 @@
 // Lists of traces over a store in RAM, and the sweep in virtual time.
-#include "broker/traces.h"
+#include "broker/query/browse/traces.h"
 
 #include <gtest/gtest.h>
 
 #include "broker/leader/sweeps.h"
-#include "broker/store_steps.h"
-#include "machine/effects.h"
-#include "machine/planner.h"
+#include "broker/query/store_scan.h"
+#include "machine/model/effects.h"
+#include "machine/plan/planner.h"
+#include "support/manual_executor.h"
 
 namespace queen::broker::traces_test {
 namespace {
@@ -35,7 +36,7 @@ class TracesTest : public ::testing::Test {
     run(effect);
   }
   void run(const machine::Effect& effect) {
-    const auto gate = store_.write_gate();
+    const auto store_lock = store_.write_lock();
     const auto status = machine::run_effect(store_, effect, EntryIndex{1}, 0, 1);
     ASSERT_TRUE(status) << status.error().what;
   }
@@ -128,13 +129,13 @@ TEST(TraceSweepTest, GoesOnAtOnceWhileThereAreMore) {
   SeededRandom random(1);
   std::vector<std::int64_t> at;
   int more = 2;
-  const Submit submit = [&](machine::Command command, UniqueFunction<void(Answer<machine::Outcome>)> done) {
+  const Submit submit = [&](machine::Command command, Callback<machine::Outcome> done) {
     if (!std::holds_alternative<machine::TraceExpireCommand>(command.body)) return;
     const auto& step = std::get<machine::TraceExpireCommand>(command.body);
     EXPECT_EQ(step.retention_us, 5);
     EXPECT_EQ(step.limit, 3U);
     at.push_back(clock.mono_us());
-    if (at.size() == 4) return done(tl::unexpected(Refusal{"retry", "no"}));
+    if (at.size() == 4) return done(tl::unexpected(RequestError{"retry", "no"}));
     done(machine::Outcome{{}, {}, machine::TraceExpireOutcome{more-- > 0}});
   };
   const store::Store store;

@@ -1,14 +1,15 @@
 // Upkeep with the store and the checkpoints of a node: files go, rows follow, a restart finds what is left.
 // Entries are written by hand, and apply is what a test puts into the store.
-#include "broker/upkeep.h"
-
 #include <gtest/gtest.h>
 
-#include "broker/placement.h"
-#include "disk/ram_disk.h"
-#include "machine/effects.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "broker/maintenance/compactor.h"
+#include "broker/pipeline/placement.h"
+#include "machine/model/effects.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
+#include "support/manual_executor.h"
+#include "support/memory_checkpoint.h"
+#include "support/ram_disk.h"
 
 namespace queen::broker::upkeep_test {
 namespace {
@@ -20,7 +21,7 @@ constexpr std::string_view kQueue = "orders";
 class FlakyCheckpoint final : public store::CheckpointFile {
  public:
   Status load(store::Store& store) override { return file_->load(store); }
-  Status write(const store::Cut& cut) override {
+  Status write(const store::Delta& cut) override {
     ++writes;
     if (full) return Error{Errc::full, "no space left on device"};
     return file_->write(cut);
@@ -35,19 +36,19 @@ class FlakyCheckpoint final : public store::CheckpointFile {
   std::unique_ptr<store::CheckpointFile> file_ = store::make_memory_checkpoint();
 };
 
-class UpkeepTest : public ::testing::Test {
+class CompactorTest : public ::testing::Test {
  protected:
-  UpkeepTest() {
+  CompactorTest() {
     settings_.seal_age_us = 60 * kSecond;
     EXPECT_TRUE(disk_.make_dirs("/data"));
     EXPECT_TRUE(disk_.sync_dir("/"));
     open();
   }
-  ~UpkeepTest() override { upkeep_.reset(); }
+  ~CompactorTest() override { compaction_.reset(); }
 
   // As a node does at boot.
   void open() {
-    upkeep_.reset();
+    compaction_.reset();
     checkpointer_.reset();
     logs_.reset();
     executor_.emplace(clock_);  // what was still to come of the old ones is dropped
@@ -70,9 +71,10 @@ class UpkeepTest : public ::testing::Test {
     for (const auto& [log, tail] : logs_->recovery().replayed_tails)
       checkpointer_->applied(EntryIndex{tail}, {log}, 0);
     checkpointer_->applied(EntryIndex{written_}, {}, 0);
-    const UpkeepFailure failure{[this] { return sound_; }, [this](const Error&) { sound_ = false; }};
-    upkeep_ = std::make_unique<Upkeep>(*logs_, *store_, *checkpointer_, *executor_, settings_, failure, log_);
-    upkeep_->start();
+    const CompactionFailure failure{[this] { return sound_; }, [this](const Error&) { sound_ = false; }};
+    compaction_ =
+        std::make_unique<Compactor>(*logs_, *store_, *checkpointer_, *executor_, settings_, failure, log_);
+    compaction_->start();
   }
 
   qlog::DurableState durable_state() const {
@@ -107,7 +109,7 @@ class UpkeepTest : public ::testing::Test {
     row.tenant = std::string(kDefaultTenant);
     row.queue = std::string(kQueue);
     row.log_start = row.txns_start = txns_start;
-    const auto gate = store_->write_gate();
+    const auto store_lock = store_->write_lock();
     store_->put(store::Keyspace::partitions, store::partition_key(pid), row.encode());
   }
 
@@ -156,19 +158,19 @@ class UpkeepTest : public ::testing::Test {
   ManualClock clock_;
   std::optional<ManualExecutor> executor_;
   Logger log_{null_log(), "rsm"};
-  qlog::UpkeepSettings settings_;
+  qlog::CompactionSettings settings_;
   FlakyCheckpoint file_;
   bool sound_ = true;
   std::uint64_t written_ = 0;
   std::unique_ptr<store::Store> store_;
   std::unique_ptr<qlog::QueueLogs> logs_;
   std::unique_ptr<Checkpointer> checkpointer_;
-  std::unique_ptr<Upkeep> upkeep_;
+  std::unique_ptr<Compactor> compaction_;
 };
 
 // RE-1, RE-2, RE-6: what a partition row says is dead goes, and what it says is alive stays, over a restart
 // too.
-TEST_F(UpkeepTest, FreesWhatThePartitionRowsSayIsDead) {
+TEST_F(CompactorTest, FreesWhatThePartitionRowsSayIsDead) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
   run(3);
@@ -186,13 +188,13 @@ TEST_F(UpkeepTest, FreesWhatThePartitionRowsSayIsDead) {
 
 // ID-1, ID-3, ID-4, LOG-7: the log of a deleted queue dies with its last message, its rows before it; the
 // next push makes it again.
-TEST_F(UpkeepTest, TheLogOfADeletedQueueDiesAndComesBackWithTheNextPush) {
+TEST_F(CompactorTest, TheLogOfADeletedQueueDiesAndComesBackWithTheNextPush) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(3);
   EXPECT_EQ(durable_state().files.count(log_of({7})), 1u);
   {
-    const auto gate = store_->write_gate();
+    const auto store_lock = store_->write_lock();
     store_->erase(store::Keyspace::partitions, store::partition_key({7}));
   }
   for (int i = 0; i < 30; ++i) {
@@ -213,7 +215,7 @@ TEST_F(UpkeepTest, TheLogOfADeletedQueueDiesAndComesBackWithTheNextPush) {
 }
 
 // HD-31: hours of entries without messages, in the system log and in those of queues, leave no trace.
-TEST_F(UpkeepTest, HoursOfEntriesWithoutMessagesKeepTheDirectoryBounded) {
+TEST_F(CompactorTest, HoursOfEntriesWithoutMessagesKeepTheDirectoryBounded) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));  // one that nobody acknowledges
   std::uint64_t most_bytes = 0;
@@ -233,7 +235,7 @@ TEST_F(UpkeepTest, HoursOfEntriesWithoutMessagesKeepTheDirectoryBounded) {
 }
 
 // CP-6: the last change is written, then nothing.
-TEST_F(UpkeepTest, AnIdleNodeWritesNoCheckpoint) {
+TEST_F(CompactorTest, AnIdleNodeWritesNoCheckpoint) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(120);
@@ -243,18 +245,18 @@ TEST_F(UpkeepTest, AnIdleNodeWritesNoCheckpoint) {
 }
 
 // CP-6: a list of files alone is a reason for one.
-TEST_F(UpkeepTest, ASealAloneIsWrittenDown) {
+TEST_F(CompactorTest, ASealAloneIsWrittenDown) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(3);
   EXPECT_EQ(durable_state().files.at(log_of({7})), (std::vector<std::uint32_t>{1}));
   run(70);
   EXPECT_EQ(durable_state().files.at(log_of({7})), (std::vector<std::uint32_t>{1, 2}));
-  EXPECT_EQ(checkpointer_->cut_durable(), checkpointer_->cuts_begun());
+  EXPECT_EQ(checkpointer_->checkpoints_durable(), checkpointer_->checkpoints_begun());
 }
 
 // RE-9: a cut that could not be written counts for nothing, and is made up for.
-TEST_F(UpkeepTest, NoFileGoesBeforeACheckpointWithoutItWasWritten) {
+TEST_F(CompactorTest, NoFileGoesBeforeACheckpointWithoutItWasWritten) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
   run(3);
@@ -263,15 +265,15 @@ TEST_F(UpkeepTest, NoFileGoesBeforeACheckpointWithoutItWasWritten) {
   const auto before = disk_.files().size();
   run(20);
   EXPECT_EQ(disk_.files().size(), before);
-  EXPECT_GT(checkpointer_->cuts_begun(), checkpointer_->cut_durable());
+  EXPECT_GT(checkpointer_->checkpoints_begun(), checkpointer_->checkpoints_durable());
   file_.full = false;
   run(20);
   EXPECT_LT(disk_.files().size(), before);
-  EXPECT_EQ(checkpointer_->cut_durable(), checkpointer_->cuts_begun());
+  EXPECT_EQ(checkpointer_->checkpoints_durable(), checkpointer_->checkpoints_begun());
 }
 
 // SP-1: after a failure of the node its files stay as they are.
-TEST_F(UpkeepTest, NothingIsChangedOnANodeThatFailed) {
+TEST_F(CompactorTest, NothingIsChangedOnANodeThatFailed) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 100; ++i) ASSERT_TRUE(append({7}, i));
   run(3);
@@ -283,7 +285,7 @@ TEST_F(UpkeepTest, NothingIsChangedOnANodeThatFailed) {
 }
 
 // DUR-10
-TEST_F(UpkeepTest, ASealThatFailsStopsTheNode) {
+TEST_F(CompactorTest, ASealThatFailsStopsTheNode) {
   put_partition({7}, 0);
   ASSERT_TRUE(append({7}, 0));
   run(50);

@@ -1,11 +1,10 @@
-#include "cli/lake_settings.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <map>
 
-#include "cli/broker_log.h"
+#include "cli/lake/broker_log.h"
+#include "cli/lake/settings.h"
 
 namespace queen::cli::lake_settings_test {
 namespace {

@@ -1,9 +1,8 @@
-#include "cli/lake_show.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "sample_lake.h"
+#include "cli/lake/show.h"
+#include "cli/tests/sample_lake.h"
 
 namespace queen::cli::lake_show_test {
 namespace {
@@ -99,9 +98,9 @@ TEST(LakeList, FindsTheFirstWindowOfManyWithFewReads) {
     many.push_back(
         {{k, kHour + static_cast<std::int64_t>(k) * 10, kHour + static_cast<std::int64_t>(k) * 10 + 10}, {}});
   SampleLake lake(many);
-  const auto before = lake.store.calls(s3::MemoryStore::Kind::get);
+  const auto before = lake.store.calls(s3::MemoryObjectStore::Kind::get);
   EXPECT_THAT(windows(lake, {kHour + 7005, kHour + 7015}), ElementsAre(700, 701));
-  EXPECT_LT(lake.store.calls(s3::MemoryStore::Kind::get) - before, 30U);
+  EXPECT_LT(lake.store.calls(s3::MemoryObjectStore::Kind::get) - before, 30U);
 }
 
 TEST(LakeList, RefusesAHoleBetweenTwoWindows) {

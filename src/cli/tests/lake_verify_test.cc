@@ -1,9 +1,8 @@
 // A lake that is right, and each damage told of for its own reason.
-#include "cli/lake_verify.h"
-
 #include <gtest/gtest.h>
 
-#include "sample_lake.h"
+#include "cli/lake/verify.h"
+#include "cli/tests/sample_lake.h"
 
 namespace queen::cli::lake_verify_test {
 namespace {
@@ -319,7 +318,7 @@ TEST(LakeVerify, SaysWhenThereIsNothingOrNoAnswer) {
   s3::S3Error refused;
   refused.sentence = "get of x: 403 AccessDenied";
   refused.failure = s3::Failure::status;
-  lake.store.fail_next(s3::MemoryStore::Kind::get, 1, refused);
+  lake.store.fail_next(s3::MemoryObjectStore::Kind::get, 1, refused);
   const auto report = verify_lake(lake.bucket, {"default", std::nullopt, nullptr});
   EXPECT_EQ(report.error().code, Errc::unavailable);
   EXPECT_EQ(report.error().what, refused.sentence);

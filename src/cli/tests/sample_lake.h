@@ -8,15 +8,15 @@
 #include <string>
 #include <vector>
 
-#include "base/executor.h"
+#include "base/async/executor.h"
 #include "base/text.h"
-#include "cli/broker_log.h"
-#include "cli/lake_bucket.h"
-#include "cli/lake_verify.h"
+#include "cli/lake/broker_log.h"
+#include "cli/lake/bucket.h"
+#include "cli/lake/verify.h"
 #include "lake/record_writer.h"
 #include "s3/digests.h"
-#include "s3/memory_store.h"
-#include "sink/manifest.h"
+#include "sink/format/manifest.h"
+#include "support/memory_object_store.h"
 
 namespace queen::cli {
 
@@ -127,7 +127,7 @@ class SampleLake {
   ThreadExecutor executor_{"sample-lake", clock_};
 
  public:
-  s3::MemoryStore store{executor_};
+  s3::MemoryObjectStore store{executor_};
   LakeBucket bucket{store, kPath};
 };
 

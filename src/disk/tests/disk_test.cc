@@ -9,7 +9,7 @@
 #include <cstdlib>
 #include <filesystem>
 
-#include "disk/ram_disk.h"
+#include "support/ram_disk.h"
 
 namespace queen::disk::disk_test {
 namespace {

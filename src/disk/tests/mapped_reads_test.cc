@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "disk/disk.h"
-#include "disk/ram_disk.h"
+#include "support/ram_disk.h"
 
 namespace queen::disk::mapped_reads_test {
 namespace {

@@ -329,20 +329,20 @@ TEST(EphemeralRandom, ParkedPopsLoseNothingAndRepeatNothing) {
       });
     };
     for (int step = 0; step < 150; ++step) {
-      const auto dice = random.next() % 100;
+      const auto rng = random.next() % 100;
       const std::string partition(1, static_cast<char>('a' + random.next() % 3));
       const std::string group(1, static_cast<char>('x' + random.next() % 2));
-      if (dice < 40) {
+      if (rng < 40) {
         rig.push("q", {std::to_string(pushed++)}, partition);
         ++count[partition];
-      } else if (dice < 80) {
+      } else if (rng < 80) {
         PopRequest request = Rig::asking("q", group, static_cast<std::uint32_t>(1 + random.next() % 3));
         request.commit = true;
         request.wait_until_us = rig.clock.mono_us() + static_cast<std::int64_t>(random.next() % 200'000);
         if (random.next() % 3 == 0) request.partition = partition;
         answered_later.emplace_back(group, rig.send(std::move(request)));
         pops.push_back(answered_later.back().second);
-      } else if (dice < 90) {
+      } else if (rng < 90) {
         rig.executor.run_for(static_cast<std::int64_t>(random.next() % 100'000));
       } else if (!pops.empty()) {
         rig.engine.cancel_pop(pops[random.next() % pops.size()]->id);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "ephemeral/engine.h"
+#include "support/manual_executor.h"
 
 namespace queen::ephemeral {
 

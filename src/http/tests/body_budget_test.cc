@@ -54,7 +54,7 @@ class HttpBodyBudget : public ServerTest {
     settings.body_progress_timeout_us = kHourUs;
     start(settings);
   }
-  Answer echo(const std::string& request) {
+  RequestResult echo(const std::string& request) {
     Client sender = client();
     sender.send(request);
     return sender.receive();
@@ -79,7 +79,7 @@ TEST_F(HttpBodyBudget, ABodyIsChargedUntilItsResponseAndOnlyLargeOnesAreRefused)
   start_waiting(0);
   Client holder = client();
   const Responder parked = park_large_body(holder);
-  const Answer refused = echo(post("/echo", large_));
+  const RequestResult refused = echo(post("/echo", large_));
   EXPECT_EQ(refused.status, 429);
   EXPECT_THAT(refused.body, HasSubstr("QUEEN_HTTP_BODY_BUDGET_MB"));
   EXPECT_THAT(refused.head, HasSubstr("Connection: close\r\n"));

@@ -85,7 +85,7 @@ TEST_F(HttpLife, DrainSendsOwedAnswersAndClosesTheRest) {
   EXPECT_TRUE(idle.closed_by_peer());
   EXPECT_FALSE(Client(server_->port()).connected());
   parked.send(text(200, "owed"));
-  const Answer answer = busy.receive();
+  const RequestResult answer = busy.receive();
   EXPECT_EQ(answer.body, "owed");
   EXPECT_THAT(answer.head, HasSubstr("Connection: close\r\n"));
   EXPECT_TRUE(busy.closed_by_peer());

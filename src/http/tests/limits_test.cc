@@ -45,7 +45,7 @@ TEST_F(HttpLimits, MalformedRequestIsAnsweredAndClosed) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send("this is not http\r\n\r\n"));
-  const Answer answer = client.receive();
+  const RequestResult answer = client.receive();
   EXPECT_EQ(answer.status, 400);
   EXPECT_THAT(answer.head, HasSubstr("Connection: close\r\n"));
   EXPECT_THAT(answer.head, HasSubstr("text/plain"));
@@ -78,7 +78,7 @@ TEST_F(HttpLimits, ClaimedLargeBodyIs413BeforeItIsSent) {
   start(settings);
   Client client = this->client();
   ASSERT_TRUE(client.send("POST /echo HTTP/1.1\r\nContent-Length: 1001\r\nExpect: 100-continue\r\n\r\n"));
-  const Answer answer = client.receive();
+  const RequestResult answer = client.receive();
   EXPECT_EQ(answer.status, 413);
   EXPECT_THAT(answer.head, HasSubstr("text/plain"));
   EXPECT_EQ(answer.body, "request body larger than 1000 bytes\n");

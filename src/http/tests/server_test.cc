@@ -18,7 +18,7 @@ TEST_F(HttpServer, AnswersSeveralRequestsOnOneConnection) {
   Client client = this->client();
   for (int i = 0; i < 3; ++i) {
     ASSERT_TRUE(client.send(post("/echo", "n" + std::to_string(i))));
-    const Answer answer = client.receive();
+    const RequestResult answer = client.receive();
     EXPECT_EQ(answer.status, 200);
     EXPECT_EQ(answer.body, "n" + std::to_string(i));
     EXPECT_THAT(answer.head, HasSubstr("Content-Type: text/plain\r\n"));
@@ -75,7 +75,7 @@ TEST_F(HttpServer, LargeBodyComesBackWhole) {
   std::string body(6'000'000, ' ');
   for (std::size_t i = 0; i < body.size(); ++i) body[i] = static_cast<char>('a' + i % 23);
   std::jthread sender([&] { client.send(post("/echo", body)); });
-  const Answer answer = client.receive();
+  const RequestResult answer = client.receive();
   EXPECT_EQ(answer.status, 200);
   EXPECT_TRUE(answer.body == body);
 }
@@ -93,7 +93,7 @@ TEST_F(HttpServer, NoContentHasNeitherBodyNorHeadersAboutOne) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/empty") + post("/echo", "next")));
-  const Answer answer = client.receive();
+  const RequestResult answer = client.receive();
   EXPECT_EQ(answer.status, 204);
   EXPECT_THAT(answer.head, Not(HasSubstr("Content-")));
   EXPECT_THAT(answer.head, Not(HasSubstr("Transfer-")));
@@ -111,7 +111,7 @@ TEST_F(HttpServer, HeadHasTheLengthButNoBody) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send("HEAD /big/17 HTTP/1.1\r\n\r\n" + post("/echo", "next")));
-  const Answer answer = client.receive(false);
+  const RequestResult answer = client.receive(false);
   EXPECT_EQ(answer.status, 200);
   EXPECT_THAT(answer.head, HasSubstr("Content-Length: 17\r\n"));
   EXPECT_EQ(client.receive().body, "next");
@@ -140,7 +140,7 @@ TEST_F(HttpServer, UnknownPathIsNoSuchRoute) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/api/\"x?y=1")));
-  const Answer answer = client.receive();
+  const RequestResult answer = client.receive();
   EXPECT_EQ(answer.status, 404);
   EXPECT_EQ(answer.body, R"({"code":"no_such_route","error":"not found","path":"/api/\"x"})");
 }
@@ -176,7 +176,7 @@ TEST_F(HttpServer, DroppedResponderAnswersInternal) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/drop")));
-  const Answer answer = client.receive();
+  const RequestResult answer = client.receive();
   EXPECT_EQ(answer.status, 500);
   EXPECT_THAT(answer.body, HasSubstr(R"("code":"internal"})"));
   ASSERT_TRUE(client.send(get("/park")));

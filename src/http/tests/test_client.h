@@ -62,7 +62,7 @@ class Parked {
   std::vector<Responder> held_;
 };
 
-struct Answer {
+struct RequestResult {
   int status = 0;
   std::string head;
   std::string body;
@@ -108,8 +108,8 @@ class Client {
     return true;
   }
   // The next answer; status 0 when the connection ends or is silent before it is whole.
-  Answer receive(bool with_body = true) {
-    Answer answer;
+  RequestResult receive(bool with_body = true) {
+    RequestResult answer;
     std::size_t end = std::string::npos;
     while ((end = rest_.find("\r\n\r\n")) == std::string::npos) {
       if (!more()) return {};

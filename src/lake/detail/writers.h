@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "lake/detail/parquet_meta.h"
+#include "lake/parquet/parquet_meta.h"
 #include "lake/record_writer.h"
 
 namespace queen::lake {

@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "lake/detail/zstd_parameters.h"
-#include "lake_test_support.h"
+#include "lake/tests/lake_test_support.h"
 
 namespace queen::lake::jsonl_writer_test {
 namespace {

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "lake_test_support.h"
+#include "lake/tests/lake_test_support.h"
 
 namespace queen::lake::kind_test {
 namespace {

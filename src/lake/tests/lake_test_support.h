@@ -11,7 +11,7 @@
 
 #include "base/text.h"
 #include "lake/record_writer.h"
-#include "source_dir.h"
+#include "support/source_dir.h"
 
 namespace queen::lake {
 

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "base/text.h"
-#include "lake/detail/bounds.h"
-#include "lake/detail/delta_binary.h"
-#include "lake/detail/rle_hybrid.h"
+#include "lake/parquet/bounds.h"
+#include "lake/parquet/delta_binary.h"
+#include "lake/parquet/rle_hybrid.h"
 
 namespace queen::lake::parquet_encodings_test {
 namespace {

@@ -11,10 +11,10 @@
 #include <string>
 #include <vector>
 
-#include "lake/detail/page_codec.h"
-#include "lake/detail/parquet_meta.h"
 #include "lake/detail/writers.h"
-#include "lake_test_support.h"
+#include "lake/parquet/page_codec.h"
+#include "lake/parquet/parquet_meta.h"
+#include "lake/tests/lake_test_support.h"
 
 namespace queen::lake {
 

@@ -1,6 +1,6 @@
 #include <fmt/format.h>
 
-#include "parquet_test_support.h"
+#include "lake/tests/parquet_test_support.h"
 
 namespace queen::lake::parquet_writer_test {
 namespace {

@@ -7,7 +7,7 @@
 #include <algorithm>
 
 #include "lake/detail/writers.h"
-#include "lake_test_support.h"
+#include "lake/tests/lake_test_support.h"
 
 namespace queen::lake::record_reader_test {
 namespace {

@@ -1,5 +1,5 @@
 // What must hold between the tables: nothing is found after real entries, and every lost row is.
-#include "machine/check_state.h"
+#include "machine/verify/check_state.h"
 
 #include "machine/tests/harness.h"
 

@@ -5,7 +5,7 @@
 #include <map>
 #include <random>
 
-#include "machine/detail/lookup.h"
+#include "machine/model/row_lookup.h"
 #include "machine/tests/harness.h"
 
 namespace queen::machine::cold_test {

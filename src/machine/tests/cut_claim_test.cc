@@ -16,12 +16,12 @@ class CutClaim : public ::testing::Test {
     pop.commit_on_delivery = commit_on_delivery;
     return node.one<PopOutcome>(std::move(pop));
   }
-  HandBackOutcome run(HandBackCommand back, const Uuid& lease) {
+  ReleaseOutcome run(ReleaseCommand back, const Uuid& lease) {
     back.group = kQueueMode;
     back.lease_id = lease;
-    return node.one<HandBackOutcome>(std::move(back));
+    return node.one<ReleaseOutcome>(std::move(back));
   }
-  HandBackOutcome settle(std::int64_t delivered, const Uuid& lease) {
+  ReleaseOutcome settle(std::int64_t delivered, const Uuid& lease) {
     return run({{}, {}, {}, {}, {{pid, delivered}}}, lease);
   }
 

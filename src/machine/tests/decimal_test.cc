@@ -1,5 +1,5 @@
 // The numbers of incr (api-state.md KV-8), against integers of any size.
-#include "machine/decimal.h"
+#include "machine/model/decimal.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

@@ -1,4 +1,4 @@
-#include "machine/effects.h"
+#include "machine/model/effects.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include "base/hash.h"
 #include "base/text.h"
 #include "machine/tests/samples.h"
-#include "source_dir.h"
+#include "support/source_dir.h"
 
 namespace queen::machine::effects_test {
 namespace {

@@ -6,9 +6,9 @@
 #include <map>
 #include <set>
 
-#include "machine/check_state.h"
-#include "machine/detail/folding_view.h"
+#include "machine/model/folding_view.h"
 #include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
 #include "store/overlay.h"
 
 namespace queen::machine::everything_test {

@@ -7,12 +7,12 @@
 #include <string>
 #include <vector>
 
-#include "machine/apply.h"
-#include "machine/commands.h"
-#include "machine/effects.h"
-#include "machine/planner.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "machine/apply/apply.h"
+#include "machine/model/commands.h"
+#include "machine/model/effects.h"
+#include "machine/plan/planner.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 
 namespace queen::machine::testing {
 
@@ -114,10 +114,10 @@ class Node {
     return out;
   }
   void settle(const PopCommand& pop, const PopOutcome& out) {
-    HandBackCommand ends{pop.group, pop.lease_id, {}, {}, {}};
+    ReleaseCommand ends{pop.group, pop.lease_id, {}, {}, {}};
     for (const auto& claim : out.claims)
       ends.settled.push_back({claim.pid, static_cast<std::int64_t>(claim.last)});
-    EXPECT_TRUE(one<HandBackOutcome>(std::move(ends)).lost.empty());
+    EXPECT_TRUE(one<ReleaseOutcome>(std::move(ends)).lost.empty());
   }
   AckItem ack_item(Pid pid, const std::string& id, AckStatus status, const std::string& lease) {
     AckItem item;

@@ -45,12 +45,12 @@ TEST_F(Pop, LeaseExcludesOthersOfTheGroupUntilItExpires) {
   ASSERT_EQ(run(named("g")).claims.size(), 1U);
   const auto waiting = run(named("g"));
   EXPECT_TRUE(waiting.claims.empty());
-  EXPECT_EQ(waiting.look_again_at, node.cursor(pid, "g")->lease_expires);
+  EXPECT_EQ(waiting.recheck_at, node.cursor(pid, "g")->lease_expires);
   PopCommand pinned = named("g");
   pinned.partition = "p";
   EXPECT_TRUE(run(std::move(pinned)).claims.empty());
   EXPECT_EQ(run(named("other")).claims.size(), 1U);
-  node.now = *waiting.look_again_at;
+  node.now = *waiting.recheck_at;
   const auto again = run(named("g"));
   ASSERT_EQ(again.claims.size(), 1U);
   EXPECT_EQ(again.claims[0].delivery_attempt, 2U);
@@ -188,7 +188,7 @@ TEST_F(Pop, DelayHoldsMessagesBackAndStopsTheRun) {
   node.push("p", {"b"});
   const auto early = node.pop();
   EXPECT_TRUE(early.claims.empty());
-  EXPECT_EQ(early.look_again_at, stamp + 2 * kSecond);
+  EXPECT_EQ(early.recheck_at, stamp + 2 * kSecond);
   node.now = stamp + 2 * kSecond;
   EXPECT_EQ(node.pop().claims.at(0).last, 0U);
 }
@@ -213,7 +213,7 @@ TEST_F(Pop, WindowRestartsWithEveryMessage) {
   node.now += kSecond + kSecond / 2;
   const auto held = node.pop();
   EXPECT_TRUE(held.claims.empty());
-  EXPECT_EQ(held.look_again_at, newest + 2 * kSecond);
+  EXPECT_EQ(held.recheck_at, newest + 2 * kSecond);
   node.now = newest + 2 * kSecond;
   EXPECT_EQ(node.pop().claims.at(0).last, 1U);
 }
@@ -227,7 +227,7 @@ TEST_F(Pop, WindowLetsGoAtTheLatestALimitAfterTheFirstWaitingMessage) {
     node.push("p", {std::to_string(i)});
     const auto held = node.pop();
     EXPECT_TRUE(held.claims.empty()) << i;
-    EXPECT_LE(*held.look_again_at, first + 5 * kSecond + 1'000'000) << i;
+    EXPECT_LE(*held.recheck_at, first + 5 * kSecond + 1'000'000) << i;
     node.now += kSecond;
   }
   node.now += 1'000;  // stamps are a little ahead of the clock
@@ -253,7 +253,7 @@ TEST_F(Pop, ALimitBelowTheWindowIsWhatCounts) {
       *node.store.last_at_or_below(store::Keyspace::txns, store::txns_prefix(pid), store::txns_key(pid, 0));
   const std::int64_t created = store::AppendRow::decode(stamp.value)->created_at;
   EXPECT_EQ(node.pending(pid), created + 3 * kSecond);
-  EXPECT_EQ(node.pop().look_again_at, created + 3 * kSecond);
+  EXPECT_EQ(node.pop().recheck_at, created + 3 * kSecond);
   node.now = created + 3 * kSecond;
   EXPECT_EQ(node.pop().claims.size(), 1U);
 }
@@ -318,7 +318,7 @@ TEST_F(Pop, LeaseTimeComesFromThePopElseTheQueue) {
 TEST_F(Pop, HandBackDropsTheLeaseAndTheAttempt) {
   const Pid pid = node.push("p", {"a"}).pid;
   PopCommand pop = node.pop_command();
-  HandBackCommand back{pop.group, pop.lease_id, {pid}, {}, {}};
+  ReleaseCommand back{pop.group, pop.lease_id, {pid}, {}, {}};
   run(std::move(pop));
   std::vector<Command> commands;
   commands.push_back(node.command(back));
@@ -400,7 +400,7 @@ TEST_F(Pop, AutopilotSharesWhatIsReadyAndFollowsTheDrainRate) {
 TEST_F(Pop, RetentionMovesTheStartAndAnEmptiedPartitionMovesTheCursor) {
   const Pid pid = node.push("p", {"a", "b", "c", "d"}).pid;
   const auto retain_from = [&](std::int64_t offset) {
-    const auto gate = node.store.write_gate();
+    const auto store_lock = node.store.write_lock();
     const Bytes key = store::partition_key(pid);
     auto row = *store::PartitionRow::decode(*node.store.get(store::Keyspace::partitions, key));
     row.log_start = offset;

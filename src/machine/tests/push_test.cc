@@ -4,7 +4,7 @@
 #include <map>
 #include <set>
 
-#include "machine/dedup_index.h"
+#include "machine/plan/dedup_index.h"
 #include "machine/tests/harness.h"
 #include "store/overlay.h"
 
@@ -231,7 +231,7 @@ RC_GTEST_PROP(Dedup, DecidesLikeASearchOfTheWholeHistory, ()) {
 // The same over a long stream, so that the table grows, drops what left the window and is evicted.
 TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
   store::Store rows;
-  const auto gate = rows.write_gate();
+  const auto store_lock = rows.write_lock();
   DedupIndex index(64 << 10);
   store::PartitionRow partitions[2];
   std::vector<std::optional<std::uint64_t>> found;

@@ -1,5 +1,5 @@
 // A pop steps over what is not ready, and never over what is.
-#include "machine/detail/ready_runs.h"
+#include "machine/plan/consume/ready_runs.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
@@ -101,8 +101,8 @@ TEST(ReadyRuns, APopStepsOverLeasedPartitionsAndFindsTheOneThatComesFree) {
   const auto nothing = node.pop();
   EXPECT_TRUE(nothing.claims.empty());
   const std::int64_t first_end = *node.cursor(held.front())->lease_expires;
-  EXPECT_EQ(nothing.look_again_at, first_end);
-  EXPECT_EQ(node.pop().look_again_at, first_end);  // remembered
+  EXPECT_EQ(nothing.recheck_at, first_end);
+  EXPECT_EQ(node.pop().recheck_at, first_end);  // remembered
   for (const std::size_t at : {std::size_t{0}, std::size_t{1'700}, held.size() - 1}) {
     AckCommand retry;
     retry.items.push_back(node.ack_item(held[at], "a", AckStatus::retry, ""));

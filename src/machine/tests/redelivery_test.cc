@@ -40,7 +40,7 @@ TEST_F(Redelivery, AFailedAckHoldsThePartitionForItsGroupOnly) {
   ack("a", AckStatus::failed);
   node.push("p", {"d"});
   const std::int64_t due = node.now + 3 * kSecond;
-  EXPECT_EQ(node.pop().look_again_at, due);
+  EXPECT_EQ(node.pop().recheck_at, due);
   PopCommand pinned = node.pop_command();
   pinned.partition = "p";
   EXPECT_TRUE(node.one<PopOutcome>(pinned).claims.empty());

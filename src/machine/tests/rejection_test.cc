@@ -1,8 +1,8 @@
 // Commands that apply or the log would reject are undone by the planner.
 #include <gmock/gmock.h>
 
-#include "machine/check_state.h"
 #include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
 
 namespace queen::machine::rejection_test {
 namespace {

@@ -1,8 +1,7 @@
 // Retention: what the planner lets go and what a watermark does to the rows (storage.md 17, B24, B25).
-#include "machine/retention.h"
-
 #include <gtest/gtest.h>
 
+#include "machine/model/retention_policy.h"
 #include "machine/tests/harness.h"
 
 namespace queen::machine::retention_test {

@@ -1,7 +1,7 @@
 // Entries with one effect of each kind, with every field set: what the golden files hold.
 #pragma once
 
-#include "machine/effects.h"
+#include "machine/model/effects.h"
 #include "machine/tests/harness.h"
 
 namespace queen::machine::testing {

@@ -305,7 +305,7 @@ TEST(Renew, KeepsOtherPopsOutUntilTheNewEnd) {
   node.now += 60 * kSecond;
   const auto out = node.one<PopOutcome>(pop_of(node, "g"));
   EXPECT_TRUE(out.claims.empty());
-  EXPECT_EQ(out.look_again_at, node.cursor(Pid{1}, "g")->lease_expires);
+  EXPECT_EQ(out.recheck_at, node.cursor(Pid{1}, "g")->lease_expires);
   EXPECT_TRUE(ack(node, Pid{1}, "c", lease).success);
 }
 

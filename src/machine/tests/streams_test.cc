@@ -1,10 +1,10 @@
 // Streams: registration, cycles, and what goes with a partition (api-state.md 5).
 #include <gtest/gtest.h>
 
-#include "machine/check_state.h"
-#include "machine/detail/streams_rows.h"
-#include "machine/retention.h"
+#include "machine/model/retention_policy.h"
+#include "machine/model/streams_rows.h"
 #include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
 
 namespace queen::machine::streams_test {
 namespace {

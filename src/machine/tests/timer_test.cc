@@ -4,8 +4,8 @@
 #include <limits>
 #include <map>
 
-#include "machine/check_state.h"
 #include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
 
 namespace queen::machine::timer_test {
 namespace {

@@ -1,6 +1,6 @@
 #include <gtest/gtest.h>
 
-#include "machine/sink_keys.h"
+#include "machine/model/sink_keys.h"
 #include "machine/tests/harness.h"
 
 namespace queen::machine::tombstone_test {

@@ -1,8 +1,8 @@
 // Trace events: their order, their names, and how they leave (api-messaging.md 13; storage.md RT-16).
 #include <gtest/gtest.h>
 
-#include "machine/check_state.h"
 #include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
 
 namespace queen::machine::trace_test {
 namespace {
@@ -112,7 +112,7 @@ TEST(CheckState, TellsATraceThatItsIndexesDoNotName) {
       key = Bytes(at);
       return false;
     });
-    const auto gate = node.store.write_gate();
+    const auto store_lock = node.store.write_lock();
     node.store.erase(lost, key);
     EXPECT_FALSE(findings(node).empty()) << store::name_of(lost);
   }

@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <set>
 
-#include "machine/check_state.h"
 #include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
 
 namespace queen::machine::transaction_property_test {
 namespace {

@@ -8,7 +8,7 @@
 namespace queen::ops::prometheus_test {
 namespace {
 
-class FixedMeter final : public broker::Meter {
+class FixedMetrics final : public broker::Metrics {
  public:
   broker::OpCounts totals() const override {
     broker::OpCounts out;
@@ -37,10 +37,10 @@ TEST(MetricsAnswer, SumsUpTheProcess) {
   health.applied = 5;
   health.commit = 6;
   EXPECT_EQ(
-      metrics_response(FixedMeter(), health).body,
+      metrics_response(FixedMetrics(), health).body,
       R"({"uptime":61,"requests":{"total":10,"rate":0},"messages":{"total":21,"rate":0},"memory":{"rss":4096,"heapTotal":0,"heapUsed":0,"external":0,"arrayBuffers":0},"cpu":{"user":0,"system":0},"engine":"raft","raft":{"role":"leader","leader":true,"term":7,"applied":5,"commit":6,"lag":0,"storageReady":true}})");
   health.stopped_cause = "fsync failed";
-  EXPECT_NE(metrics_response(FixedMeter(), health).body.find(R"("role":"stopped","leader":false)"),
+  EXPECT_NE(metrics_response(FixedMetrics(), health).body.find(R"("role":"stopped","leader":false)"),
             std::string::npos);
 }
 

@@ -1,7 +1,7 @@
 // The power goes off at every change of the disk that a scripted workload makes. Whatever sync() had returned
 // for is replayed after reopening, once and in order, and its messages read back; what follows may be there
 // or not, but only as a prefix of what was written.
-#include "support.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::crash_test {
 namespace {

@@ -3,24 +3,24 @@
 
 #include <fmt/format.h>
 
-#include "upkeep_support.h"
-#include "watched_disk.h"
+#include "qlog/tests/upkeep_support.h"
+#include "qlog/tests/watched_disk.h"
 
 namespace queen::qlog {
 
 // Sealed files of one log, each with appends of two hot partitions and one of its own.
-struct DirectoryNode : UpkeepNode {
+struct DirectoryNode : CompactionNode {
   WatchedDisk watched{disk};
   std::uint64_t filled = 0;
+  using CompactionNode::put;
   using Node::put;
-  using UpkeepNode::put;
 
   DirectoryNode() {
     seen = &watched;
     options.segment_bytes = 33;
   }
   ~DirectoryNode() {
-    upkeep.reset();
+    compaction.reset();
     logs.reset();
   }
   void fill(std::uint64_t files) {
@@ -30,7 +30,8 @@ struct DirectoryNode : UpkeepNode {
       if (n % 3 == 0) entry.messages.push_back({{5}, {2}, n / 3, {"c" + std::to_string(n)}});
       entry.messages.push_back({{5}, {1000 + n}, 0, {"d"}});
       for (const auto& messages : entry.messages)
-        host.partitions.try_emplace(messages.pid.value, UpkeepHost::Partition{.log = {5}, .txns_start = 0});
+        host.partitions.try_emplace(messages.pid.value,
+                                    CompactionHost::Partition{.log = {5}, .txns_start = 0});
       ASSERT_TRUE(put({entry}));
     }
   }

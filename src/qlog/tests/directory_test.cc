@@ -1,7 +1,7 @@
 // Directories over sealed files: the same answers with fewer files asked. RD-9, RD-10.
 #include "base/hash.h"
-#include "directory_support.h"
-#include "qlog/detail/directory_file.h"
+#include "qlog/index/directory_file.h"
+#include "qlog/tests/directory_support.h"
 
 namespace queen::qlog::directory_test {
 namespace {
@@ -234,7 +234,7 @@ TEST(IndexPages, LeaveMemoryAfterTheWalkOfALoadAndOnceNobodySearches) {
   const auto search = [&] { EXPECT_EQ(node.logs->locate({5}, {77}, 0, 1)->size(), 1u); };
   const auto pass = [&] {
     node.clock.advance(30'000'000);
-    node.upkeep->reclaim_pass();
+    node.compaction->reclaim_pass();
   };
   search();
   EXPECT_EQ(node.watched.watch.let_go[path], 1u);  // it was read whole to be verified

@@ -1,8 +1,8 @@
 // Verification of the directories over sealed files: every byte, and against the files. RD-9, RD-10.
 #include "base/hash.h"
-#include "directory_support.h"
-#include "qlog/detail/directory_file.h"
-#include "verify_support.h"
+#include "qlog/index/directory_file.h"
+#include "qlog/tests/directory_support.h"
+#include "qlog/tests/verify_support.h"
 
 namespace queen::qlog::directory_verify_test {
 namespace {
@@ -40,7 +40,7 @@ struct VerifiedDirectory : DirectoryNode {
   }
   void stop() {
     commit(cut());
-    upkeep.reset();
+    compaction.reset();
     ASSERT_TRUE(logs->close());
     logs.reset();
     durable = on_disk.state;

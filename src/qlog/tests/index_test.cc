@@ -3,17 +3,17 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
-#include "qlog/detail/active_index.h"
-#include "qlog/detail/sealed_index.h"
-#include "support.h"
+#include "qlog/index/active_index.h"
+#include "qlog/index/sealed_index.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::index_test {
 namespace {
 
 using detail::ActiveIndex;
-using detail::IndexAnswer;
 using detail::IndexQuery;
 using detail::IndexRecord;
+using detail::IndexResponse;
 using detail::SealedIndex;
 
 constexpr std::uint64_t kFileBytes = 1ULL << 30;
@@ -42,8 +42,8 @@ std::vector<IndexRecord> some_records(SeededRandom& random, std::size_t count, s
 }
 
 // What the list itself says.
-IndexAnswer model(const std::vector<IndexRecord>& records, const IndexQuery& query, std::size_t most) {
-  IndexAnswer answer;
+IndexResponse model(const std::vector<IndexRecord>& records, const IndexQuery& query, std::size_t most) {
+  IndexResponse answer;
   for (const auto& record : records) {
     if (record.pid != query.pid) continue;
     if (!query.satisfied_by(record.end, record.created_at)) {
@@ -56,7 +56,7 @@ IndexAnswer model(const std::vector<IndexRecord>& records, const IndexQuery& que
   return answer;
 }
 
-void expect_same(const IndexAnswer& got, const IndexAnswer& expected) {
+void expect_same(const IndexResponse& got, const IndexResponse& expected) {
   EXPECT_EQ(got.records, expected.records);
   EXPECT_EQ(got.ends, expected.ends);
 }
@@ -87,7 +87,7 @@ RC_GTEST_PROP(Indexes, AnswerAsTheirRecordsSay, (std::uint64_t seed)) {
   RC_ASSERT((*sealed)->count() == records.size());
   for (const auto& query : some_queries(random, records)) {
     const std::size_t most = 1 + random.next() % 40;
-    const IndexAnswer expected = model(records, query, most);
+    const IndexResponse expected = model(records, query, most);
     expect_same(active.find(query, most), expected);
     expect_same((*sealed)->find(query, most), expected);
   }

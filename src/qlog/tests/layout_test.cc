@@ -1,5 +1,5 @@
-#include "qlog/detail/lru.h"
-#include "support.h"
+#include "qlog/read/lru_cache.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::layout_test {
 namespace {

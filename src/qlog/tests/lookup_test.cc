@@ -1,5 +1,5 @@
 // The questions that the index answers without a scan: where appends stand, from when on, and with which ids.
-#include "support.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::lookup_test {
 namespace {

@@ -3,7 +3,7 @@
 // After gtest, which it uses without including it.
 #include <rapidcheck/gtest.h>
 
-#include "support.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::property_test {
 namespace {

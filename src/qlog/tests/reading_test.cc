@@ -1,8 +1,9 @@
 // The readers' side as the disk sees it: which indexes are loaded and how, what is fetched ahead, what is let
 // go.
-#include "qlog/detail/index_file.h"
-#include "support.h"
-#include "watched_disk.h"
+#include "qlog/index/index_file.h"
+#include "qlog/tests/support.h"
+#include "qlog/tests/watched_disk.h"
+#include "support/manual_clock.h"
 
 namespace queen::qlog::reading_test {
 namespace {

@@ -1,8 +1,8 @@
 // Reclaim: what may be freed is, what may not is not, and readers never notice. storage.md 18.
 #include <thread>
 
-#include "qlog/detail/queue_logs_impl.h"
-#include "upkeep_support.h"
+#include "qlog/queue_logs_impl.h"
+#include "qlog/tests/upkeep_support.h"
 
 namespace queen::qlog::reclaim_test {
 namespace {
@@ -11,7 +11,7 @@ using Ids = std::vector<std::uint32_t>;
 using Texts = std::vector<std::string>;
 
 // Each append of one message seals the file before it: message n of pid 1 is alone in file n + 1.
-void one_per_file(UpkeepNode& node, std::uint64_t log, std::uint64_t pid, std::uint64_t messages) {
+void one_per_file(CompactionNode& node, std::uint64_t log, std::uint64_t pid, std::uint64_t messages) {
   node.options.segment_bytes = 33;
   if (node.logs == nullptr) node.must_start();
   for (std::uint64_t i = 0; i < messages; ++i)
@@ -20,7 +20,7 @@ void one_per_file(UpkeepNode& node, std::uint64_t log, std::uint64_t pid, std::u
 
 // RE-1, RE-9 (B21)
 TEST(Reclaim, UnlinksADeadFileOnceACheckpointWithoutItIsDurable) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 4);
   node.checkpoint();
   ASSERT_EQ(node.listed(5), (Ids{1, 2, 3, 4}));
@@ -46,7 +46,7 @@ TEST(Reclaim, UnlinksADeadFileOnceACheckpointWithoutItIsDurable) {
 
 // RE-9: a cut that was begun before the file left the list does not count, however late it becomes durable.
 TEST(Reclaim, WaitsForACheckpointThatWasCutAfterTheFileLeftTheList) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);
@@ -60,7 +60,7 @@ TEST(Reclaim, WaitsForACheckpointThatWasCutAfterTheFileLeftTheList) {
 
 // RE-2 (B21)
 TEST(Reclaim, RewritesAFileOfOneQueueAtItsFirstDeadMessage) {
-  UpkeepNode node;
+  CompactionNode node;
   one_sealed_file(node, 5, 50);
   EXPECT_EQ(node.pass().rewritten, 0u);
   node.dead_below(1, 1);
@@ -71,7 +71,7 @@ TEST(Reclaim, RewritesAFileOfOneQueueAtItsFirstDeadMessage) {
   EXPECT_EQ(node.texts({5}, {1}).front(), "text 1");
 }
 
-void shared_log(UpkeepNode& node, std::uint64_t dead_of_40) {
+void shared_log(CompactionNode& node, std::uint64_t dead_of_40) {
   node.options.layout_if_new.shards = 3;
   one_sealed_file(node, 4, 40);
   node.dead_below(1, dead_of_40);
@@ -80,7 +80,7 @@ void shared_log(UpkeepNode& node, std::uint64_t dead_of_40) {
 // RE-2 (B21)
 TEST(Reclaim, RewritesAFileOfASharedLogWhenHalfOfItIsDead) {
   for (const std::uint64_t dead : {1, 10, 18, 22, 39}) {
-    UpkeepNode node;
+    CompactionNode node;
     shared_log(node, dead);
     EXPECT_EQ(node.pass().rewritten, dead >= 20 ? 1u : 0u) << dead;
   }
@@ -89,11 +89,11 @@ TEST(Reclaim, RewritesAFileOfASharedLogWhenHalfOfItIsDead) {
 // RE-2: one setting replaces both thresholds.
 TEST(Reclaim, TheSettingReplacesBothThresholds) {
   for (const std::uint64_t dead : {9, 12}) {
-    UpkeepNode shared;
+    CompactionNode shared;
     shared.settings.min_dead_pct = 25;
     shared_log(shared, dead);
     EXPECT_EQ(shared.pass().rewritten, dead >= 10 ? 1u : 0u) << dead;
-    UpkeepNode own;
+    CompactionNode own;
     own.settings.min_dead_pct = 25;
     one_sealed_file(own, 5, 40);
     own.dead_below(1, dead);
@@ -103,7 +103,7 @@ TEST(Reclaim, TheSettingReplacesBothThresholds) {
 
 // RE-3 (B21)
 TEST(Reclaim, LeavesTheActiveFileAndWhatIsAboveTheCheckpoint) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 2);
   node.checkpoint();
   ASSERT_TRUE(node.append(5, 1, 2, {"above"}));
@@ -122,14 +122,14 @@ TEST(Reclaim, LeavesTheActiveFileAndWhatIsAboveTheCheckpoint) {
 
 // RE-4 (B21)
 TEST(Reclaim, RewritesOneFilePerPass) {
-  UpkeepNode node;
+  CompactionNode node;
   for (const std::uint64_t log : {5, 6, 7}) {
     for (std::uint64_t i = 0; i < 2; ++i) {
       if (!node.logs) node.must_start();
       ASSERT_TRUE(node.append(log, log, i, {"text"}));
     }
   }
-  ASSERT_EQ(node.upkeep->idle_pass(10'000'000'000'000)->sealed, 3u);
+  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 3u);
   node.checkpoint();
   for (const std::uint64_t pid : {5, 6, 7}) node.dead_below(pid, 1);
   for (std::uint32_t done = 1; done <= 3; ++done) {
@@ -143,7 +143,7 @@ TEST(Reclaim, RewritesOneFilePerPass) {
 
 // RE-4, RE-5: 256 files a pass, and the next one goes on where it stopped.
 TEST(Reclaim, LooksAtSoManyFilesAndGoesOnBehindThem) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 600);
   node.checkpoint();
   node.dead_below(1, 600);
@@ -161,25 +161,25 @@ TEST(Reclaim, LooksAtSoManyFilesAndGoesOnBehindThem) {
 
 // RE-4
 TEST(Reclaim, StopsAfterTwoHundredMilliseconds) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 21);
   node.checkpoint();
   node.host.on_look_up = [&] { node.clock.advance(50'000); };
-  EXPECT_EQ(node.upkeep->reclaim_pass().looked_at, 4u);
-  EXPECT_EQ(node.upkeep->reclaim_pass().looked_at, 4u);
-  EXPECT_EQ(node.upkeep->reclaim_pass().looked_at, 4u);
+  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 4u);
+  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 4u);
+  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 4u);
 }
 
 // RE-5: a file that asks for more than a pass may is judged over several.
 TEST(Reclaim, AsksSoManyPartitionsAndGoesOnInTheMiddleOfAFile) {
   constexpr std::uint64_t kPartitions = 300'000;
-  UpkeepNode node;
+  CompactionNode node;
   node.options.segment_bytes = 1U << 30;
   node.must_start();
   TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
   for (std::uint64_t pid = 1; pid <= kPartitions; ++pid) entry.messages.push_back({{5}, {pid}, 0, {"x"}});
   ASSERT_TRUE(node.put({entry}));
-  ASSERT_EQ(node.upkeep->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   const auto first = node.pass();
   EXPECT_EQ(first.look_ups, 262'144u);
@@ -192,10 +192,10 @@ TEST(Reclaim, AsksSoManyPartitionsAndGoesOnInTheMiddleOfAFile) {
 
 // RE-6
 TEST(Reclaim, AMessageIsDeadWithItsPartitionOrBelowItsHashLists) {
-  for (const auto& partition : std::vector<std::optional<UpkeepHost::Partition>>{
-           std::nullopt, UpkeepHost::Partition{.log = {6}, .txns_start = 0},
-           UpkeepHost::Partition{.log = {5}, .txns_start = 3}}) {
-    UpkeepNode node;
+  for (const auto& partition : std::vector<std::optional<CompactionHost::Partition>>{
+           std::nullopt, CompactionHost::Partition{.log = {6}, .txns_start = 0},
+           CompactionHost::Partition{.log = {5}, .txns_start = 3}}) {
+    CompactionNode node;
     one_sealed_file(node, 5, 3);
     node.host.partitions.erase(1);
     if (partition) node.host.partitions[1] = *partition;
@@ -207,11 +207,11 @@ TEST(Reclaim, AMessageIsDeadWithItsPartitionOrBelowItsHashLists) {
 
 // RE-6: an append that the watermark cuts in the middle is alive.
 TEST(Reclaim, AnAppendIsDeadOnlyAsAWhole) {
-  UpkeepNode node;
+  CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"a", "b"}));
   ASSERT_TRUE(node.append(5, 1, 2, {"c", "d"}));
-  ASSERT_EQ(node.upkeep->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   node.dead_below(1, 1);
   EXPECT_EQ(node.pass().rewritten, 0u);
@@ -222,7 +222,7 @@ TEST(Reclaim, AnAppendIsDeadOnlyAsAWhole) {
 
 // RE-6, HD-31
 TEST(Reclaim, EntryRecordsKeepNoFileAlive) {
-  UpkeepNode node;
+  CompactionNode node;
   node.options.segment_bytes = 400;
   node.must_start();
   for (int i = 0; i < 300; ++i) {
@@ -240,7 +240,7 @@ TEST(Reclaim, EntryRecordsKeepNoFileAlive) {
 
 // RE-7: what was found dead at the front of a file is not asked about again.
 TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
-  UpkeepNode node;
+  CompactionNode node;
   node.settings.min_dead_pct = 90;
   node.must_start();
   TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
@@ -249,7 +249,7 @@ TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
     if (pid > 12) node.host.partitions[pid] = {.log = {5}, .txns_start = 0};
   }
   ASSERT_TRUE(node.put({entry}));
-  ASSERT_EQ(node.upkeep->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   EXPECT_EQ(node.pass().look_ups, 20u + 20u);  // the sample, then all of them
   EXPECT_EQ(node.pass().look_ups, 8u + 8u);
@@ -257,7 +257,7 @@ TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
 
 // RE-7: where a share is asked for, 32 records say that it is not worth to ask about all.
 TEST(Reclaim, ASampleSparesTheExactCount) {
-  UpkeepNode node;
+  CompactionNode node;
   node.settings.min_dead_pct = 50;
   node.must_start();
   TestEntry entry{.index = 1, .messages = {}, .touched = {}, .note = {}};
@@ -266,7 +266,7 @@ TEST(Reclaim, ASampleSparesTheExactCount) {
     if (pid % 10 != 0) node.host.partitions[pid] = {.log = {5}, .txns_start = 0};
   }
   ASSERT_TRUE(node.put({entry}));
-  ASSERT_EQ(node.upkeep->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   EXPECT_EQ(node.pass().look_ups, 32u);
   for (std::uint64_t pid = 1; pid <= 600; ++pid) node.host.partitions.erase(pid);
@@ -277,7 +277,7 @@ TEST(Reclaim, ASampleSparesTheExactCount) {
 
 // RE-9: what a crash brought back after its unlink goes first, before any file that is listed.
 TEST(Reclaim, AFileThatIsPresentButNotListedGoesFirst) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 3);
   one_per_file(node, 9, 2, 3);
   node.dead_below(2, 1);
@@ -290,7 +290,7 @@ TEST(Reclaim, AFileThatIsPresentButNotListedGoesFirst) {
   ASSERT_TRUE(node.has(node.file(9, 1)));
   EXPECT_EQ(node.logs->files().at({9}), (Ids{2, 3}));
   node.host.on_look_up = [&] { node.clock.advance(300'000); };
-  EXPECT_EQ(node.upkeep->reclaim_pass().looked_at, 1u);
+  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 1u);
   node.host.on_look_up = nullptr;
   node.checkpoint();
   EXPECT_EQ(node.pass().unlinked, 1u);
@@ -299,7 +299,7 @@ TEST(Reclaim, AFileThatIsPresentButNotListedGoesFirst) {
 
 // RE-9: one that lives after all is kept, and listed again.
 TEST(Reclaim, AnUnlistedFileInWhichSomethingLivesStays) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 9, 2, 3);
   node.checkpoint();
   node.on_disk.state.files[{9}] = {2, 3};
@@ -313,7 +313,7 @@ TEST(Reclaim, AnUnlistedFileInWhichSomethingLivesStays) {
 
 // RE-10: who writes to the log has its turn, and reclaim comes back another time.
 TEST(Reclaim, NeverWaitsForTheTurnOfALog) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);
@@ -330,7 +330,7 @@ TEST(Reclaim, NeverWaitsForTheTurnOfALog) {
 
 // RE-11
 TEST(Reclaim, OffKeepsEverySealedFile) {
-  UpkeepNode node;
+  CompactionNode node;
   node.settings.reclaim = false;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
@@ -342,7 +342,7 @@ TEST(Reclaim, OffKeepsEverySealedFile) {
 }
 
 TEST(Reclaim, NothingIsDoneOnANodeThatStops) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 3);
@@ -350,13 +350,13 @@ TEST(Reclaim, NothingIsDoneOnANodeThatStops) {
   node.checkpoint();
   node.host.running = false;
   EXPECT_EQ(node.pass().unlinked, 0u);
-  EXPECT_EQ(node.upkeep->idle_pass(10'000'000'000'000)->sealed, 0u);
+  EXPECT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 0u);
   EXPECT_TRUE(node.has(node.file(5, 1)));
 }
 
 // A failed unlink is tried again; readers are off the file already.
 TEST(Reclaim, AnUnlinkThatFailsIsTriedAgain) {
-  UpkeepNode node;
+  CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);

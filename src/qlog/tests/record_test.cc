@@ -1,11 +1,11 @@
-#include "qlog/record.h"
+#include "qlog/format/record.h"
 
 #include <gtest/gtest.h>
 // After gtest, which it uses without including it.
 #include <rapidcheck/gtest.h>
 
-#include "qlog/detail/index_file.h"
-#include "support.h"
+#include "qlog/index/index_file.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::record_test {
 namespace {

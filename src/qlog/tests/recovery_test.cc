@@ -1,6 +1,6 @@
 // Recovery ends in the right state: merge, cut, torn tails, leftovers.
-#include "qlog/detail/index_file.h"
-#include "support.h"
+#include "qlog/index/index_file.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::recovery_test {
 namespace {
@@ -80,7 +80,7 @@ TEST(Recovery, OneMissingCopyCutsThatEntryAndAllLaterOnes) {
     cut_file(node, loser, before.at(loser).size());
     node.must_open();
     EXPECT_EQ(node.replayed(), (Indexes{1, 2}));
-    EXPECT_EQ(node.logs->recovery().entries_cut, 2u);
+    EXPECT_EQ(node.logs->recovery().entries_truncated, 2u);
     for (const auto& [path, bytes] : before) EXPECT_EQ(node.bytes_of(path), bytes) << path;
     EXPECT_EQ(node.bytes_of(node.file(20, 1)).size(), kFileHeaderBytes);
     EXPECT_TRUE(node.texts({9}, {2}).empty());

@@ -1,6 +1,6 @@
 // Damage that stops the boot (storage.md 14): one file is damaged, the text names what it must, and the
 // directory is as it was.
-#include "support.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::refusal_test {
 namespace {
@@ -8,7 +8,7 @@ namespace {
 constexpr const char* kRepair = "restore a backup";
 
 // Two sealed files and an active one in log 3; entries 1..5, one message each.
-class Refusal : public testing::Test {
+class RequestError : public testing::Test {
  protected:
   void SetUp() override {
     node_.options.segment_bytes = 250;
@@ -27,13 +27,13 @@ class Refusal : public testing::Test {
   Node node_;
 };
 
-TEST_F(Refusal, BR1_ADamagedRecordInASealedFile) {
+TEST_F(RequestError, BR1_ADamagedRecordInASealedFile) {
   node_.logs.reset();
   node_.flip(node_.file(3, 1), 60);
   node_.must_refuse({"log q3", node_.file(3, 1), "byte 32", "sealed", kRepair});
 }
 
-TEST_F(Refusal, BR1_AlsoAtOrBelowTheDurableIndexWhenTheIndexIsGone) {
+TEST_F(RequestError, BR1_AlsoAtOrBelowTheDurableIndexWhenTheIndexIsGone) {
   checkpoint(5);
   node_.flip(node_.file(3, 1), 60);
   node_.must_open();
@@ -42,13 +42,13 @@ TEST_F(Refusal, BR1_AlsoAtOrBelowTheDurableIndexWhenTheIndexIsGone) {
   node_.must_refuse({"log q3", node_.file(3, 1), "byte 32", "sealed", kRepair});
 }
 
-TEST_F(Refusal, BR1_ZerosInsideASealedFile) {
+TEST_F(RequestError, BR1_ZerosInsideASealedFile) {
   node_.logs.reset();
   node_.put(node_.file(3, 1), node_.bytes_of(node_.file(3, 1)) + Bytes(100, '\0'));
   node_.must_refuse({"log q3", node_.file(3, 1), "sealed"});
 }
 
-TEST_F(Refusal, BR2_AGoodRecordAtOrBelowTheDurableIndexBehindABadOne) {
+TEST_F(RequestError, BR2_AGoodRecordAtOrBelowTheDurableIndexBehindABadOne) {
   Node node;
   node.must_open();
   for (std::uint64_t i = 0; i < 3; ++i) node.must_write({push(i + 1, 3, 1, i, {"t"})});
@@ -59,7 +59,7 @@ TEST_F(Refusal, BR2_AGoodRecordAtOrBelowTheDurableIndexBehindABadOne) {
                     "refusing to cut acknowledged data", kRepair});
 }
 
-TEST_F(Refusal, BR2_SeqsThatRunBackwards) {
+TEST_F(RequestError, BR2_SeqsThatRunBackwards) {
   Node node;
   node.must_open();
   node.must_write({push(1, 3, 1, 0, {"t"})});
@@ -70,7 +70,7 @@ TEST_F(Refusal, BR2_SeqsThatRunBackwards) {
       {"log q3", node.file(3, 1), "backwards", "seq 1", "seq 2", "byte", "refusing to cut", kRepair});
 }
 
-TEST_F(Refusal, BR2_ASecondPartOfOneEntryInOneLog) {
+TEST_F(RequestError, BR2_ASecondPartOfOneEntryInOneLog) {
   Node node;
   node.must_open();
   node.must_write({{.index = 1, .messages = {}, .touched = {{3}}, .note = "n"}});
@@ -79,7 +79,7 @@ TEST_F(Refusal, BR2_ASecondPartOfOneEntryInOneLog) {
   node.must_refuse({"log q3", "backwards", "seq 1"});
 }
 
-TEST_F(Refusal, BR2_ACutThatWouldReachIntoASealedFile) {
+TEST_F(RequestError, BR2_ACutThatWouldReachIntoASealedFile) {
   node_.must_write({{.index = 6, .messages = {}, .touched = {{9}}, .note = "n"}});
   for (std::uint64_t i = 6; i < 12; ++i) node_.must_write({push(i + 1, 3, 1, i, {"t"})});
   node_.logs.reset();
@@ -87,26 +87,26 @@ TEST_F(Refusal, BR2_ACutThatWouldReachIntoASealedFile) {
   node_.must_refuse({"log q3", "entry 6", "sealed", "refusing to cut acknowledged data", kRepair});
 }
 
-TEST_F(Refusal, BR3_AnActiveFileCutBelowTheDurableIndex) {
+TEST_F(RequestError, BR3_AnActiveFileCutBelowTheDurableIndex) {
   checkpoint(5);
   node_.put(node_.file(3, 3), node_.bytes_of(node_.file(3, 3)).substr(0, kFileHeaderBytes + 10));
   node_.must_refuse({"log q3", "ends at seq 4", "expected 5", kRepair});
 }
 
-TEST_F(Refusal, BR3_AllLogsTogetherTooShort) {
+TEST_F(RequestError, BR3_AllLogsTogetherTooShort) {
   checkpoint(5);
   node_.durable.tails.clear();
   node_.durable.qlog_durable_index = 9;
   node_.must_refuse({"q3", "end at seq 5", "expected 9", kRepair});
 }
 
-TEST_F(Refusal, BR3_ALogWithATailRowAndNoDirectory) {
+TEST_F(RequestError, BR3_ALogWithATailRowAndNoDirectory) {
   checkpoint(5);
   node_.durable.tails[{44}] = 2;
   node_.must_refuse({"log q44", "ends at seq 0", "expected 2"});
 }
 
-TEST_F(Refusal, BR10_AListedFileIsMissing) {
+TEST_F(RequestError, BR10_AListedFileIsMissing) {
   for (const std::uint32_t id : {1U, 2U, 3U}) {
     node_.must_open();
     checkpoint(5);
@@ -117,13 +117,13 @@ TEST_F(Refusal, BR10_AListedFileIsMissing) {
   }
 }
 
-TEST_F(Refusal, BR10_AWholeLogIsMissing) {
+TEST_F(RequestError, BR10_AWholeLogIsMissing) {
   checkpoint(5);
   node_.durable.files[{0}] = {1, 2};
   node_.must_refuse({"log q0", "/data/qlog/q0", "missing", "file id 1, 2", kRepair});
 }
 
-TEST_F(Refusal, BR11_ADamagedFileHeader) {
+TEST_F(RequestError, BR11_ADamagedFileHeader) {
   for (const auto& [at, field] : std::map<std::size_t, std::string>{
            {0, "magic"}, {8, "file id"}, {15, "file id"}, {24, "reserved"}, {31, "reserved"}}) {
     for (const std::uint32_t id : {1U, 3U}) {
@@ -136,7 +136,7 @@ TEST_F(Refusal, BR11_ADamagedFileHeader) {
   }
 }
 
-TEST_F(Refusal, BR11_AListedNewestFileWithoutItsHeader) {
+TEST_F(RequestError, BR11_AListedNewestFileWithoutItsHeader) {
   for (const Bytes& state : {Bytes(), Bytes(32, '\0')}) {
     node_.must_open();
     checkpoint(4);
@@ -147,7 +147,7 @@ TEST_F(Refusal, BR11_AListedNewestFileWithoutItsHeader) {
   }
 }
 
-TEST_F(Refusal, BR11_AZeroedHeaderWithRecordsBehindIt) {
+TEST_F(RequestError, BR11_AZeroedHeaderWithRecordsBehindIt) {
   node_.logs.reset();
   Bytes bytes = node_.bytes_of(node_.file(3, 3));
   bytes.replace(0, kFileHeaderBytes, kFileHeaderBytes, '\0');
@@ -155,7 +155,7 @@ TEST_F(Refusal, BR11_AZeroedHeaderWithRecordsBehindIt) {
   node_.must_refuse({node_.file(3, 3), "header", "magic", kRepair});
 }
 
-TEST_F(Refusal, HD29_NoCheckpointAndTheFirstFilesAreFreed) {
+TEST_F(RequestError, HD29_NoCheckpointAndTheFirstFilesAreFreed) {
   node_.logs.reset();
   for (const char* name : {"r00000001.qlog", "r00000001.qidx", "r00000002.qlog", "r00000002.qidx"})
     ASSERT_TRUE(node_.disk.remove_file(std::string("/data/qlog/q3/") + name));

@@ -4,9 +4,9 @@
 #include <cerrno>
 #include <thread>
 
-#include "qlog/detail/queue_logs_impl.h"
-#include "qlog/detail/record_read.h"
-#include "upkeep_support.h"
+#include "qlog/queue_logs_impl.h"
+#include "qlog/read/record_read.h"
+#include "qlog/tests/upkeep_support.h"
 
 namespace queen::qlog::rewrite_test {
 namespace {
@@ -15,7 +15,7 @@ using Texts = std::vector<std::string>;
 
 // RE-8
 TEST(Rewrite, ACopyTakesItsPlaceOnlyAfterACheckpointCutAfterTheJudgement) {
-  UpkeepNode node;
+  CompactionNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   const Bytes old = node.bytes_of(node.file(5, 1));
@@ -36,7 +36,7 @@ TEST(Rewrite, ACopyTakesItsPlaceOnlyAfterACheckpointCutAfterTheJudgement) {
 // it is, with and without its index.
 TEST(Rewrite, ARewrittenFileIsASealedFileToRecovery) {
   for (const bool with_index : {true, false}) {
-    UpkeepNode node;
+    CompactionNode node;
     one_sealed_file(node, 5, 3);
     const Bytes old = node.bytes_of(node.file(5, 1));
     node.dead_below(1, 1);
@@ -65,7 +65,7 @@ TEST(Rewrite, ARewrittenFileIsASealedFileToRecovery) {
 
 // CR-6: until the copy has the name, what the scrub finds under it is no damage.
 TEST(Rewrite, TheScrubTakesTheOldBytesForNoDamage) {
-  UpkeepNode node;
+  CompactionNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   ASSERT_EQ(node.pass().rewritten, 1u);
@@ -84,7 +84,7 @@ TEST(Rewrite, TheScrubTakesTheOldBytesForNoDamage) {
 
 // RE-8: a file is rewritten again when more of it died.
 TEST(Rewrite, AFileIsRewrittenAgainAndAtLastUnlinked) {
-  UpkeepNode node;
+  CompactionNode node;
   one_sealed_file(node, 5, 4);
   for (std::uint64_t dead = 1; dead <= 3; ++dead) {
     node.dead_below(1, dead);
@@ -100,7 +100,7 @@ TEST(Rewrite, AFileIsRewrittenAgainAndAtLastUnlinked) {
 
 // RE-8: a damaged record that lives is never left behind; its file stays as it is.
 TEST(Rewrite, AFileWithADamagedLiveRecordIsNotRewritten) {
-  UpkeepNode node;
+  CompactionNode node;
   one_sealed_file(node, 5, 3);
   node.flip(node.file(5, 1), node.bytes_of(node.file(5, 1)).size() - 70);
   const Bytes old = node.bytes_of(node.file(5, 1));
@@ -115,7 +115,7 @@ TEST(Rewrite, AFileWithADamagedLiveRecordIsNotRewritten) {
 
 // RE-8: no room for a copy is no failure of the node.
 TEST(Rewrite, AFullVolumePutsARewriteOff) {
-  UpkeepNode node;
+  CompactionNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   node.disk.set_free_bytes(10);
@@ -128,7 +128,7 @@ TEST(Rewrite, AFullVolumePutsARewriteOff) {
 
 // RD-8 (B22): a place that was found before the rewrite leads to the bytes it was found in.
 TEST(Rewrite, AReaderThatHoldsTheOldFileKeepsItThroughRewriteAndUnlink) {
-  UpkeepNode node;
+  CompactionNode node;
   one_sealed_file(node, 5, 3);
   auto& logs = static_cast<detail::QueueLogsImpl&>(*node.logs);
   const auto log = logs.find({5});
@@ -152,7 +152,7 @@ TEST(Rewrite, AReaderThatHoldsTheOldFileKeepsItThroughRewriteAndUnlink) {
 
 // RD-8: whoever found a place and comes to the file only after the rewrite asks again, and reports no damage.
 TEST(Rewrite, AReaderThatComesTooLateAsksAgain) {
-  UpkeepNode node;
+  CompactionNode node;
   node.options.fd_cache = 0;
   one_sealed_file(node, 5, 3);
   auto& logs = static_cast<detail::QueueLogsImpl&>(*node.logs);
@@ -174,7 +174,7 @@ TEST(Rewrite, AReaderThatComesTooLateAsksAgain) {
 
 // RD-8 (B22), RE-10: readers read all the time while files are rewritten and unlinked under them.
 TEST(Rewrite, ReadersNeverMissALiveMessageMeanwhile) {
-  UpkeepNode node;
+  CompactionNode node;
   node.options.fd_cache = 2;
   one_sealed_file(node, 5, 60);
   std::atomic<std::uint64_t> dead{0};

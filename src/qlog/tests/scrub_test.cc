@@ -1,8 +1,8 @@
 // The log scrub: CR-6, QL-27.
-#include "qlog/detail/index_file.h"
-#include "qlog/detail/queue_logs_impl.h"
-#include "upkeep_support.h"
-#include "watched_disk.h"
+#include "qlog/index/index_file.h"
+#include "qlog/queue_logs_impl.h"
+#include "qlog/tests/upkeep_support.h"
+#include "qlog/tests/watched_disk.h"
 
 namespace queen::qlog::scrub_test {
 namespace {
@@ -129,7 +129,7 @@ std::vector<detail::DamageReports::Damaged> noted(QueueLogs& logs) {
 
 // CR-6: what is told of a file goes with it, so that the bounded list always has room for new damage.
 TEST(DamagedFiles, AreForgottenOnceReclaimRemovedThem) {
-  UpkeepNode node;
+  CompactionNode node;
   node.options.segment_bytes = 33;
   node.must_start();
   for (std::uint64_t i = 0; i < 4; ++i) ASSERT_TRUE(node.append(5, 1, i, {"text " + std::to_string(i)}));

@@ -12,10 +12,10 @@
 
 #include "base/log.h"
 #include "base/text.h"
-#include "disk/ram_disk.h"
-#include "qlog/detail/paths.h"
+#include "qlog/format/paths.h"
 #include "qlog/queue_logs.h"
-#include "source_dir.h"
+#include "support/ram_disk.h"
+#include "support/source_dir.h"
 
 namespace queen::qlog {
 

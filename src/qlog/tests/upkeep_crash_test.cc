@@ -1,7 +1,7 @@
 // The power goes off at every change of the disk while files are sealed, freed, rewritten and logs removed.
 // What the checkpoint on disk calls live and what was acknowledged is there afterwards, and upkeep goes on to
 // the end.
-#include "upkeep_support.h"
+#include "qlog/tests/upkeep_support.h"
 
 namespace queen::qlog::upkeep_crash_test {
 namespace {
@@ -11,7 +11,7 @@ enum class Loss : bool { all_unsynced, by_sector };
 constexpr std::int64_t kLong = 10'000'000'000'000;
 
 struct Script {
-  UpkeepNode node;
+  CompactionNode node;
   std::map<std::uint64_t, std::uint64_t> next_offset;  // acknowledged, by pid
 
   Script() {
@@ -36,15 +36,15 @@ struct Script {
     return true;
   }
   // False once the power is off. The passes themselves never fail for it: they try again later.
-  bool upkeep(bool seal) {
-    const auto idle = node.upkeep->idle_pass(seal ? kLong : 0);
+  bool compaction(bool seal) {
+    const auto idle = node.compaction->idle_pass(seal ? kLong : 0);
     if (!idle) return false;
     node.pass();
     return node.disk.exists("/data").has_value();
   }
   bool settle(int rounds, bool seal) {
     for (int i = 0; i < rounds; ++i) {
-      if (!upkeep(seal) || !node.touch(0)) return false;
+      if (!compaction(seal) || !node.touch(0)) return false;
       node.checkpoint();
     }
     return true;
@@ -62,7 +62,7 @@ struct Script {
     if (!retain(1, 5) || !retain(3, 6) || !settle(6, true)) return false;  // all of 3: its log goes
     if (!push_some(3) || !push_some(1) || !settle(2, false)) return false;
     if (!retain(2, 6) || !retain(1, 10) || !settle(6, true)) return false;
-    node.upkeep.reset();
+    node.compaction.reset();
     return node.logs->close().has_value();
   }
 
@@ -97,7 +97,7 @@ struct Script {
     }
     // Apply would have made these partitions again.
     for (const auto& [pid, next] : next_offset)
-      node.host.partitions.try_emplace(pid, UpkeepHost::Partition{.log = {log_of(pid)}, .txns_start = 0});
+      node.host.partitions.try_emplace(pid, CompactionHost::Partition{.log = {log_of(pid)}, .txns_start = 0});
   }
   // In the end nothing is left but the newest entries, for all messages are dead.
   void finish() {

@@ -1,13 +1,14 @@
 // A node whose logs are kept up: checkpoints by hand, partitions as a test says.
 #pragma once
 
-#include "qlog/upkeep.h"
-#include "support.h"
+#include "qlog/compaction/compaction.h"
+#include "qlog/tests/support.h"
+#include "support/manual_clock.h"
 
 namespace queen::qlog {
 
 // The room above: a table of partitions, and the numbers of checkpoints.
-class FakeHost final : public UpkeepHost {
+class FakeHost final : public CompactionHost {
  public:
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override {
     std::vector<std::optional<Partition>> found;
@@ -21,8 +22,8 @@ class FakeHost final : public UpkeepHost {
     return found;
   }
   EntryIndex recovery_floor() override { return {floor}; }
-  std::uint64_t cuts_begun() override { return begun; }
-  std::uint64_t cut_durable() override { return durable; }
+  std::uint64_t checkpoints_begun() override { return begun; }
+  std::uint64_t checkpoints_durable() override { return durable; }
   bool go_on() override { return running; }
 
   std::map<std::uint64_t, Partition> partitions;
@@ -37,23 +38,23 @@ class FakeHost final : public UpkeepHost {
 struct TestCut {
   std::uint64_t number = 0;
   DurableState state;
-  std::map<std::uint64_t, UpkeepHost::Partition> partitions;
+  std::map<std::uint64_t, CompactionHost::Partition> partitions;
 };
 
-struct UpkeepNode : Node {
+struct CompactionNode : Node {
   ManualClock clock;
   FakeHost host;
-  UpkeepSettings settings;
-  std::unique_ptr<LogUpkeep> upkeep;
+  CompactionSettings settings;
+  std::unique_ptr<LogCompaction> compaction;
   std::map<LogId, std::uint64_t> tails;
   std::uint64_t written = 0;
   TestCut on_disk;  // the checkpoint that a crash leaves
 
-  UpkeepNode() { settings.clock = &clock; }
-  ~UpkeepNode() { upkeep.reset(); }
+  CompactionNode() { settings.clock = &clock; }
+  ~CompactionNode() { compaction.reset(); }
 
   Status start() {
-    upkeep.reset();
+    compaction.reset();
     durable = on_disk.state;
     if (auto done = open(); !done) return done;
     host.floor = durable.durable_index;
@@ -61,7 +62,7 @@ struct UpkeepNode : Node {
     host.begun = host.durable = on_disk.number;
     for (const auto& [id, tail] : logs->recovery().replayed_tails) tails[id] = tail;
     written = logs->recovery().last_index;
-    upkeep = logs->make_upkeep(host, settings);
+    compaction = logs->make_compaction(host, settings);
     return {};
   }
   void must_start() {
@@ -70,7 +71,7 @@ struct UpkeepNode : Node {
   }
   // One entry of its own: messages of one partition, which is there from then on.
   Status append(std::uint64_t to, std::uint64_t pid, std::uint64_t base, std::vector<std::string> texts) {
-    host.partitions.try_emplace(pid, UpkeepHost::Partition{.log = {to}, .txns_start = 0});
+    host.partitions.try_emplace(pid, CompactionHost::Partition{.log = {to}, .txns_start = 0});
     return put({push(written + 1, to, pid, base, std::move(texts))});
   }
   // An entry without messages.
@@ -126,22 +127,22 @@ struct UpkeepNode : Node {
   // Far enough in time that every file is looked at again.
   ReclaimReport pass() {
     clock.advance(120'000'000);
-    return upkeep->reclaim_pass();
+    return compaction->reclaim_pass();
   }
 };
 
 // One sealed file with `messages` of pid 1 and an empty one behind it that is written to.
-inline void one_sealed_file(UpkeepNode& node, std::uint64_t log, std::uint64_t messages) {
+inline void one_sealed_file(CompactionNode& node, std::uint64_t log, std::uint64_t messages) {
   node.options.segment_bytes = 1U << 20;
   if (node.logs == nullptr) node.must_start();
   for (std::uint64_t i = 0; i < messages; ++i)
     ASSERT_TRUE(node.append(log, 1, i, {"text " + std::to_string(i)}));
-  ASSERT_EQ(node.upkeep->idle_pass(10'000'000'000'000)->sealed, 1u);
+  ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   ASSERT_EQ(node.listed(log), (std::vector<std::uint32_t>{1, 2}));
 }
 
-inline void rewrite_file_one(UpkeepNode& node) {
+inline void rewrite_file_one(CompactionNode& node) {
   ASSERT_EQ(node.pass().rewritten, 1u);
   node.checkpoint();
   node.pass();

@@ -1,8 +1,9 @@
 // Verification of a test's logs, with what it found.
 #pragma once
 
-#include "qlog/verify.h"
-#include "support.h"
+#include "qlog/tests/support.h"
+#include "qlog/verify/verify.h"
+#include "support/manual_clock.h"
 
 namespace queen::qlog {
 

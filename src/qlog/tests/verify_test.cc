@@ -1,8 +1,9 @@
 // Verification of the logs without a node: everything is found, nothing is changed.
-#include "qlog/verify.h"
+#include "qlog/verify/verify.h"
 
-#include "verify_support.h"
-#include "watched_disk.h"
+#include "qlog/tests/verify_support.h"
+#include "qlog/tests/watched_disk.h"
+#include "support/manual_clock.h"
 
 namespace queen::qlog::verify_test {
 namespace {

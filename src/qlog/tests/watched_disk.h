@@ -10,7 +10,7 @@
 #include <tuple>
 #include <vector>
 
-#include "disk/ram_disk.h"
+#include "support/ram_disk.h"
 
 namespace queen::qlog {
 

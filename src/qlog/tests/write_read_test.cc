@@ -1,7 +1,7 @@
 #include <cerrno>
 #include <thread>
 
-#include "support.h"
+#include "qlog/tests/support.h"
 
 namespace queen::qlog::write_read_test {
 namespace {

@@ -5,8 +5,8 @@
 
 #include <thread>
 
-#include "disk/gated_disk.h"
-#include "disk/ram_disk.h"
+#include "support/gated_disk.h"
+#include "support/ram_disk.h"
 
 namespace queen::replica::local_replicator_test {
 namespace {

@@ -23,7 +23,7 @@ void Call::end() {
   context_.calls.erase(shared_from_this());
 }
 
-std::optional<S3Error> Call::judge_status(const ErrorScene& scene, const HttpAnswer& answer) {
+std::optional<S3Error> Call::judge_status(const ErrorScene& scene, const HttpResponse& answer) {
   if (answer.status < 200 || answer.status > 299) return error_of(scene, answer);
   if (answer.too_large) return body_error(scene, answer, "the answer is larger than it may be");
   return std::nullopt;
@@ -47,10 +47,10 @@ void Call::attempt() {
         self->attempt_wall_us_ = self->context_.clock.wall_us();
         return self->context_.builder.build(self->request_, self->attempt_wall_us_);
       },
-      [self](HttpAnswer answer) { self->answered(std::move(answer)); });
+      [self](HttpResponse answer) { self->answered(std::move(answer)); });
 }
 
-void Call::answered(HttpAnswer answer) {
+void Call::answered(HttpResponse answer) {
   active_ = 0;
   const ErrorScene scene{context_.settings, request_.operation, request_.key, attempt_wall_us_};
   std::optional<S3Error> error = judge_(scene, answer);
@@ -87,7 +87,7 @@ void Call::wait_then(int attempt, HttpEngine::Work work) {
       });
 }
 
-std::optional<std::uint64_t> content_length(const HttpAnswer& answer) {
+std::optional<std::uint64_t> content_length(const HttpResponse& answer) {
   const std::string_view text = answer.header("content-length");
   std::uint64_t value = 0;
   const auto [end, bad] = std::from_chars(text.data(), text.data() + text.size(), value);

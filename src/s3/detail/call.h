@@ -31,7 +31,7 @@ struct CallContext {
 
 // The end of one request: an answer that was judged good, or an error after the last attempt.
 struct Reply {
-  HttpAnswer answer;
+  HttpResponse answer;
   std::optional<S3Error> error;
 };
 
@@ -52,7 +52,7 @@ class Call : public std::enable_shared_from_this<Call> {
 
  protected:
   // Says what is wrong with an answer, nullopt when nothing is.
-  using Judge = UniqueFunction<std::optional<S3Error>(const ErrorScene&, const HttpAnswer&)>;
+  using Judge = UniqueFunction<std::optional<S3Error>(const ErrorScene&, const HttpResponse&)>;
   using Next = UniqueFunction<void(Reply)>;
 
   virtual void start() = 0;
@@ -67,13 +67,13 @@ class Call : public std::enable_shared_from_this<Call> {
   void end();
 
   // 2xx is good, everything else is not.
-  static std::optional<S3Error> judge_status(const ErrorScene& scene, const HttpAnswer& answer);
+  static std::optional<S3Error> judge_status(const ErrorScene& scene, const HttpResponse& answer);
 
   CallContext& context_;
 
  private:
   void attempt();
-  void answered(HttpAnswer answer);
+  void answered(HttpResponse answer);
 
   const std::string subject_;
   S3Request request_;
@@ -123,6 +123,6 @@ std::shared_ptr<Call> make_list_call(CallContext& context, ListRequest request,
                                      ObjectStore::Done<Listing> done);
 
 // What `content-length` says, nullopt when it says no number.
-std::optional<std::uint64_t> content_length(const HttpAnswer& answer);
+std::optional<std::uint64_t> content_length(const HttpResponse& answer);
 
 }  // namespace queen::s3

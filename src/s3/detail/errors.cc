@@ -29,7 +29,7 @@ std::string quoted(std::string_view text) {
   return to_valid_utf8(std::string_view(line).substr(0, kQuotedCharsMax));
 }
 
-std::string text_of(const HttpAnswer& answer, std::string_view element) {
+std::string text_of(const HttpResponse& answer, std::string_view element) {
   return quoted(element_text(answer.body, element).value_or(""));
 }
 
@@ -47,14 +47,14 @@ std::string_view permission_of(Operation operation) {
   }
 }
 
-std::string skew_advice(const ErrorScene& scene, const HttpAnswer& answer) {
+std::string skew_advice(const ErrorScene& scene, const HttpResponse& answer) {
   std::string theirs = text_of(answer, "ServerTime");
   if (theirs.empty()) theirs = quoted(answer.header("date"));
   return fmt::format("the clock of this node says {}, that of the store {}: set the node's clock",
                      iso_micros(scene.wall_us), theirs.empty() ? "nothing" : theirs);
 }
 
-std::string region_advice(const ErrorScene& scene, const HttpAnswer& answer) {
+std::string region_advice(const ErrorScene& scene, const HttpResponse& answer) {
   std::string region = quoted(answer.header("x-amz-bucket-region"));
   if (region.empty()) region = text_of(answer, "Region");
   const std::string endpoint = text_of(answer, "Endpoint");
@@ -87,7 +87,7 @@ std::string credentials_advice(std::string_view code) {
 }
 
 // The setting or permission to change, empty when nothing is known.
-std::string advice_for(const ErrorScene& scene, const HttpAnswer& answer, std::string_view code) {
+std::string advice_for(const ErrorScene& scene, const HttpResponse& answer, std::string_view code) {
   const int status = answer.status;
   if (code == "RequestTimeTooSkewed") return skew_advice(scene, answer);
   if (std::string advice = credentials_advice(code); !advice.empty()) return advice;
@@ -142,7 +142,7 @@ std::string with_advice(const std::string& sentence, const std::string& advice) 
   return advice.empty() ? sentence : sentence + "; " + advice;
 }
 
-S3Error transport_error(const ErrorScene& scene, const HttpAnswer& answer) {
+S3Error transport_error(const ErrorScene& scene, const HttpResponse& answer) {
   const std::string_view kind = answer.breakage == Breakage::tls ? "TLS failure: " : "no answer: ";
   S3Error error;
   error.sentence =
@@ -151,13 +151,14 @@ S3Error transport_error(const ErrorScene& scene, const HttpAnswer& answer) {
   return error;
 }
 
-std::string request_id_of(const HttpAnswer& answer) {
+std::string request_id_of(const HttpResponse& answer) {
   std::string id = quoted(answer.header("x-amz-request-id"));
   if (id.empty()) id = text_of(answer, "RequestId");
   return id.empty() ? "none" : id;
 }
 
-S3Error unreadable(const ErrorScene& scene, const HttpAnswer& answer, Failure failure, std::string_view why) {
+S3Error unreadable(const ErrorScene& scene, const HttpResponse& answer, Failure failure,
+                   std::string_view why) {
   S3Error error;
   error.failure = failure;
   error.status = answer.status;
@@ -182,7 +183,7 @@ std::optional<std::int64_t> parse_retry_after_us(std::string_view value) {
   return std::min(seconds, kSecondsMax) * 1'000'000;
 }
 
-S3Error error_of(const ErrorScene& scene, const HttpAnswer& answer) {
+S3Error error_of(const ErrorScene& scene, const HttpResponse& answer) {
   if (answer.status == 0) return transport_error(scene, answer);
   S3Error error;
   error.failure = Failure::status;
@@ -202,11 +203,11 @@ S3Error error_of(const ErrorScene& scene, const HttpAnswer& answer) {
   return error;
 }
 
-S3Error body_error(const ErrorScene& scene, const HttpAnswer& answer, std::string_view why) {
+S3Error body_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why) {
   return unreadable(scene, answer, Failure::body, why);
 }
 
-S3Error integrity_error(const ErrorScene& scene, const HttpAnswer& answer, std::string_view why) {
+S3Error integrity_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why) {
   return unreadable(scene, answer, Failure::integrity, why);
 }
 

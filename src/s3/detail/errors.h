@@ -18,10 +18,10 @@ struct ErrorScene {
 };
 
 // For an answer that is no success (or none at all); also for a 200 that carries an error document.
-S3Error error_of(const ErrorScene& scene, const HttpAnswer& answer);
+S3Error error_of(const ErrorScene& scene, const HttpResponse& answer);
 // For a success that cannot be read.
-S3Error body_error(const ErrorScene& scene, const HttpAnswer& answer, std::string_view why);
-S3Error integrity_error(const ErrorScene& scene, const HttpAnswer& answer, std::string_view why);
+S3Error body_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why);
+S3Error integrity_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why);
 S3Error cancelled_error();
 
 // Retriable whatever the status (HD-4), else 408, 429 and 500 up.

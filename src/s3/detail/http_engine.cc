@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "base/background.h"
+#include "base/async/background.h"
 #include "base/invariant.h"
 #include "s3/detail/transfer.h"
 
@@ -38,7 +38,7 @@ void ignore_broken_pipes() {
 
 }  // namespace
 
-std::string_view HttpAnswer::header(std::string_view name) const {
+std::string_view HttpResponse::header(std::string_view name) const {
   for (const NamedValue& held : headers)
     if (held.name == name) return held.value;
   return {};
@@ -174,13 +174,13 @@ class HttpEngine::Impl {
       curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &tag);
       const auto at = running_.find(static_cast<std::uint64_t>(reinterpret_cast<std::uintptr_t>(tag)));
       INVARIANT(at != running_.end(), "libcurl ended a transfer that does not run");
-      HttpAnswer answer =
+      HttpResponse answer =
           at->second->conclude(message->data.result);  // before remove: `message` dies with it
       finish(at, std::move(answer));
     }
   }
 
-  void finish(Running::iterator at, HttpAnswer answer) {
+  void finish(Running::iterator at, HttpResponse answer) {
     Done done = at->second->take_done();
     remove(at);
     admit();
@@ -203,7 +203,7 @@ class HttpEngine::Impl {
     for (const std::uint64_t id : stalled) {
       const auto at = running_.find(id);
       if (at == running_.end()) continue;  // ended by the answer of another one
-      HttpAnswer answer = at->second->conclude(CURLE_OPERATION_TIMEDOUT);
+      HttpResponse answer = at->second->conclude(CURLE_OPERATION_TIMEDOUT);
       if (answer.status == 0) answer.breakage = Breakage::stalled;
       finish(at, std::move(answer));
     }

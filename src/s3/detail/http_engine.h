@@ -27,7 +27,7 @@ struct HttpRequest {
   std::uint64_t answer_bytes_max = 1 << 20;  // of a success
 };
 
-struct HttpAnswer {
+struct HttpResponse {
   int status = 0;  // 0: no answer, see breakage
   Breakage breakage = Breakage::none;
   std::string breakage_text;
@@ -51,7 +51,7 @@ class HttpEngine {
  public:
   using Work = UniqueFunction<void()>;
   using Make = UniqueFunction<HttpRequest()>;
-  using Done = UniqueFunction<void(HttpAnswer)>;
+  using Done = UniqueFunction<void(HttpResponse)>;
 
   HttpEngine(HttpSettings settings, Clock& clock);
   // Runs what was posted, drops transfers and timers, joins the thread.

@@ -34,7 +34,7 @@ bool is_md5_hex(std::string_view etag) {
 }
 
 // Under a key of its own the store's ETag is no MD5 (HD-3).
-bool is_encrypted_with_a_key(const HttpAnswer& answer) {
+bool is_encrypted_with_a_key(const HttpResponse& answer) {
   return answer.header("x-amz-server-side-encryption").starts_with("aws:kms") ||
          !answer.header("x-amz-server-side-encryption-aws-kms-key-id").empty() ||
          !answer.header("x-amz-server-side-encryption-customer-algorithm").empty();
@@ -55,7 +55,7 @@ bool is_no_such_upload(const S3Error& error) {
 }
 
 // A 200 may carry an error document behind white space, and ends without any when the store dies half-way.
-std::optional<S3Error> judge_completion(const ErrorScene& scene, const HttpAnswer& answer) {
+std::optional<S3Error> judge_completion(const ErrorScene& scene, const HttpResponse& answer) {
   const bool success = answer.status >= 200 && answer.status <= 299;
   if (!success) return error_of(scene, answer);
   if (element_text(answer.body, "Code") || answer.body.find("<Error>") != Bytes::npos) {
@@ -96,7 +96,7 @@ class PutCall final : public CallFor<PutDone> {
     request.body = *body_;
     const auto digest = md5_raw(*body_);
     request.content_md5 = base64(digest);
-    const auto judge = [md5 = hex_lower(digest)](const ErrorScene& scene, const HttpAnswer& answer) {
+    const auto judge = [md5 = hex_lower(digest)](const ErrorScene& scene, const HttpResponse& answer) {
       auto error = judge_status(scene, answer);
       if (error) return error;
       const std::string etag = lower_ascii(without_quotes(answer.header("etag")));
@@ -117,7 +117,7 @@ class PutCall final : public CallFor<PutDone> {
     S3Request request = request_for(Operation::multipart_create);
     request.query = {{"uploads", ""}};
     request.content_type = options_.content_type;
-    const auto judge = [](const ErrorScene& scene, const HttpAnswer& answer) {
+    const auto judge = [](const ErrorScene& scene, const HttpResponse& answer) {
       auto error = judge_status(scene, answer);
       if (!error && element_text(answer.body, "UploadId").value_or("").empty())
         error = body_error(scene, answer, "the answer names no UploadId");
@@ -140,7 +140,7 @@ class PutCall final : public CallFor<PutDone> {
     request.query = {{"partNumber", std::to_string(etags_.size() + 1)}, {"uploadId", upload_id_}};
     request.body_owner = body_;
     request.body = BytesView(*body_).substr(etags_.size() * kPartBytes, kPartBytes);
-    const auto judge = [](const ErrorScene& scene, const HttpAnswer& answer) {
+    const auto judge = [](const ErrorScene& scene, const HttpResponse& answer) {
       auto error = judge_status(scene, answer);
       if (!error && answer.header("etag").empty())
         error = body_error(scene, answer, "the answer names no ETag");
@@ -197,7 +197,7 @@ class PutCall final : public CallFor<PutDone> {
 
   // An earlier attempt at the completion may have worked without its answer reaching us.
   void look_whether_complete(S3Error error) {
-    const auto judge = [](const ErrorScene& scene, const HttpAnswer& answer) {
+    const auto judge = [](const ErrorScene& scene, const HttpResponse& answer) {
       return answer.status == 404 ? std::nullopt : judge_status(scene, answer);
     };
     send(request_for(Operation::head), kAttemptsMax, judge,

@@ -36,7 +36,7 @@ class GetCall final : public CallFor<std::optional<Bytes>> {
   }
 
   // An absent key is an answer; an absent bucket is not.
-  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpAnswer& answer) {
+  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpResponse& answer) {
     if (answer.status == 404 && element_text(answer.body, "Code") != "NoSuchBucket") return std::nullopt;
     if (answer.status == 200 && answer.too_large) {
       S3Error error = body_error(scene, answer, "the object is larger than it may be");
@@ -63,7 +63,7 @@ class HeadCall final : public CallFor<std::optional<std::uint64_t>> {
     });
   }
 
-  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpAnswer& answer) {
+  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpResponse& answer) {
     if (answer.status == 404) return std::nullopt;
     if (auto error = judge_status(scene, answer)) return error;
     if (!content_length(answer)) return body_error(scene, answer, "there is no content-length");
@@ -92,7 +92,7 @@ class ListCall final : public CallFor<Listing> {
     });
   }
 
-  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpAnswer& answer) {
+  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpResponse& answer) {
     if (auto error = judge_status(scene, answer)) return error;
     if (answer.body.find("<ListBucketResult") == Bytes::npos ||
         answer.body.find("</ListBucketResult>") == Bytes::npos)

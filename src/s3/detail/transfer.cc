@@ -122,7 +122,7 @@ std::uint64_t Transfer::bytes_moved() const {
 
 // An error answer counts even when the connection broke around it: a server that refuses an upload answers
 // and closes while we still send, and the broken pipe must not hide the answer (HD-5).
-HttpAnswer Transfer::conclude(CURLcode code) {
+HttpResponse Transfer::conclude(CURLcode code) {
   long status = 0;
   curl_easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &status);
   if (code == CURLE_OK || status >= 300 || answer_.too_large) {
@@ -135,7 +135,7 @@ HttpAnswer Transfer::conclude(CURLcode code) {
 }
 
 std::size_t Transfer::on_header(char* line, std::size_t size, std::size_t count, void* self) {
-  HttpAnswer& answer = static_cast<Transfer*>(self)->answer_;
+  HttpResponse& answer = static_cast<Transfer*>(self)->answer_;
   const std::string_view text(line, size * count);
   if (text.starts_with("HTTP/")) answer.headers.clear();  // a 100 came before
   const std::size_t colon = text.find(':');
@@ -146,7 +146,7 @@ std::size_t Transfer::on_header(char* line, std::size_t size, std::size_t count,
 
 std::size_t Transfer::on_body(char* bytes, std::size_t size, std::size_t count, void* self) {
   Transfer& transfer = *static_cast<Transfer*>(self);
-  HttpAnswer& answer = transfer.answer_;
+  HttpResponse& answer = transfer.answer_;
   const BytesView more(bytes, size * count);
   long status = 0;
   curl_easy_getinfo(transfer.easy_, CURLINFO_RESPONSE_CODE, &status);

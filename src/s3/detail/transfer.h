@@ -23,7 +23,7 @@ class Transfer {
   // Bytes that moved so far in either direction.
   std::uint64_t bytes_moved() const;
   // The answer, once libcurl has ended with `code`.
-  HttpAnswer conclude(CURLcode code);
+  HttpResponse conclude(CURLcode code);
   HttpEngine::Done take_done() { return std::move(done_); }
 
   std::uint64_t moved_seen = 0;  // for the engine's watch over progress
@@ -39,7 +39,7 @@ class Transfer {
 
   HttpRequest request_;
   HttpEngine::Done done_;
-  HttpAnswer answer_;
+  HttpResponse answer_;
   CURL* easy_ = nullptr;
   curl_slist* header_lines_ = nullptr;
   std::size_t sent_ = 0;

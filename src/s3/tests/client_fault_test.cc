@@ -4,7 +4,7 @@
 
 #include <chrono>
 
-#include "client_test_support.h"
+#include "s3/tests/client_test_support.h"
 
 namespace queen::s3::client_fault_test {
 namespace {

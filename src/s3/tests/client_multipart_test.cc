@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "client_test_support.h"
+#include "s3/tests/client_test_support.h"
 
 namespace queen::s3::client_multipart_test {
 namespace {

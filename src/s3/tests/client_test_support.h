@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "base/text.h"
-#include "recording_server.h"
 #include "s3/digests.h"
 #include "s3/object_store.h"
+#include "s3/tests/recording_server.h"
 
 namespace queen::s3 {
 

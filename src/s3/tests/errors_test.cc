@@ -27,7 +27,7 @@ const ClientSettings& settings() {
 S3Error error_for(int status, std::string_view code, std::string_view more = "",
                   Operation operation = Operation::put,
                   std::vector<NamedValue> headers = {{"x-amz-request-id", "REQ7"}}) {
-  HttpAnswer answer;
+  HttpResponse answer;
   answer.status = status;
   answer.headers = std::move(headers);
   if (!code.empty())
@@ -98,7 +98,7 @@ TEST(Errors, ASkewedClockNamesBothTimes) {
 
 TEST(Errors, TransportFailuresNameTheirKind) {
   const auto sentence = [](Breakage breakage) {
-    HttpAnswer answer;
+    HttpResponse answer;
     answer.breakage = breakage;
     answer.breakage_text = "why";
     const S3Error error = error_of({settings(), Operation::get, "k", 0}, answer);
@@ -114,7 +114,7 @@ TEST(Errors, TransportFailuresNameTheirKind) {
 
 TEST(Errors, AHostileMessageIsOneShortLine) {
   const S3Error error = error_for(400, "X", "");
-  HttpAnswer answer;
+  HttpResponse answer;
   answer.status = 400;
   answer.body = "<Code>\x01\xFF" + std::string(10'000, 'y') + "</Code><Message>a&#10;b\r\n\x7F</Message>";
   const std::string sentence = error_of({settings(), Operation::get, "k", 0}, answer).sentence;

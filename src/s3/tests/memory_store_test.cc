@@ -1,15 +1,15 @@
-#include "s3/memory_store.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "s3/digests.h"
+#include "support/manual_executor.h"
+#include "support/memory_object_store.h"
 
 namespace queen::s3::memory_store_test {
 namespace {
 
 using testing::ElementsAre;
-using Kind = MemoryStore::Kind;
+using Kind = MemoryObjectStore::Kind;
 
 class MemoryStoreTest : public testing::Test {
  protected:
@@ -42,7 +42,7 @@ class MemoryStoreTest : public testing::Test {
 
   ManualClock clock_;
   ManualExecutor executor_{clock_};
-  MemoryStore store_{executor_};
+  MemoryObjectStore store_{executor_};
   std::vector<std::unique_ptr<std::optional<Outcome<PutDone>>>> puts_;
 };
 
@@ -69,7 +69,7 @@ TEST_F(MemoryStoreTest, ListsInKeyOrderAfterACursor) {
 
 TEST_F(MemoryStoreTest, FailsTheNextOfAKindWithOrWithoutEffect) {
   store_.fail_next(Kind::put, 1, error(500));
-  store_.fail_next(Kind::put, 1, error(503), MemoryStore::Effect::happened);
+  store_.fail_next(Kind::put, 1, error(503), MemoryObjectStore::Effect::happened);
   auto& first = put("a", "1");
   auto& second = put("b", "2");
   auto& third = put("c", "3");
@@ -187,7 +187,7 @@ TEST_F(MemoryStoreTest, CallsTheHookBetweenPartsOnly) {
 TEST_F(MemoryStoreTest, WorkLeftOnTheExecutorOutlivesTheStore) {
   bool ended = false;
   {
-    MemoryStore store(executor_);
+    MemoryObjectStore store(executor_);
     store.head("a", [&](const Outcome<std::optional<std::uint64_t>>& outcome) {
       ended = outcome.error.has_value() && outcome.error->failure == Failure::cancelled;
     });

@@ -1,4 +1,4 @@
-#include "recording_server.h"
+#include "s3/tests/recording_server.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

@@ -1,5 +1,5 @@
 // KV documents, manifest and checkpoint: exact bytes out, hostile bytes in (docs/formats/bucket.md; [I10]).
-#include "sink/documents.h"
+#include "sink/format/documents.h"
 
 #include <gtest/gtest.h>
 
@@ -8,10 +8,10 @@
 
 #include "base/bytes.h"
 #include "base/text.h"
-#include "sink/checkpoint.h"
-#include "sink/manifest.h"
-#include "sink/tombstones.h"
-#include "source_dir.h"
+#include "sink/commit/tombstones.h"
+#include "sink/format/checkpoint.h"
+#include "sink/format/manifest.h"
+#include "support/source_dir.h"
 
 namespace queen::sink::documents_test {
 namespace {

@@ -1,5 +1,5 @@
 // Keys and boundaries ([I9], [I12]; docs/formats/bucket.md).
-#include "sink/layout.h"
+#include "sink/format/layout.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/text.h"
-#include "store/keys.h"
+#include "store/schema/keys.h"
 
 namespace queen::sink::layout_test {
 namespace {

@@ -1,13 +1,14 @@
 // Lease, presence and placement, one rule each (acceptance list F).
-#include "sink/lease.h"
+#include "sink/ownership/lease.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "base/text.h"
-#include "sink/placement.h"
-#include "sink/presence.h"
-#include "sink/tests/fake_broker.h"
+#include "sink/ownership/placement.h"
+#include "sink/ownership/presence.h"
+#include "sink/tests/support/fake_broker.h"
+#include "support/manual_executor.h"
 
 namespace queen::sink::test::lease_test {
 namespace {

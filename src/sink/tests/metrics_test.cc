@@ -1,5 +1,5 @@
 // The families of the sink on GET /metrics/prometheus (s3-sink.md 23).
-#include "sink/metrics.h"
+#include "sink/monitoring/metrics.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

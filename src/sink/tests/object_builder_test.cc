@@ -1,5 +1,5 @@
 // From a plan to objects and a manifest (docs/formats/bucket.md).
-#include "sink/object_builder.h"
+#include "sink/format/object_builder.h"
 
 #include <gtest/gtest.h>
 

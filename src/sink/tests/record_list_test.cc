@@ -1,5 +1,5 @@
 // A list of packed records against a vector of the same ones.
-#include "sink/record_list.h"
+#include "sink/window/record_list.h"
 
 #include <gtest/gtest.h>
 

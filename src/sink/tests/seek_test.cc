@@ -1,5 +1,5 @@
 // The bracket search over a log in memory ([I11]).
-#include "sink/seek.h"
+#include "sink/window/seek.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // How the sink's variables are read and refused (s3-sink.md 4; acceptance list A).
-#include "sink/settings.h"
+#include "sink/config/settings.h"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -7,7 +7,7 @@
 
 #include <map>
 
-#include "sink/settings_table.h"
+#include "sink/config/settings_table.h"
 
 namespace queen::sink::settings_test {
 namespace {

@@ -3,8 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "sink/object_builder.h"
-#include "sink/tests/manager_rig.h"
+#include "sink/format/object_builder.h"
+#include "sink/tests/support/manager_rig.h"
 
 namespace queen::sink::test::task_bucket_test {
 namespace {
@@ -63,7 +63,7 @@ TEST(Requests, ListOnlyAtTheStartOfASinkOrOfAQueue) {
       Managed node(cell, quick_unit(), "node-1@a", settings);
       const std::uint64_t before = cell.committed_k();
       ASSERT_TRUE(cell.run_until([&] { return cell.committed_k() > before; })) << life;
-      cell.store.fail_next(s3::MemoryStore::Kind::put, 2, status_error(500));
+      cell.store.fail_next(s3::MemoryObjectStore::Kind::put, 2, status_error(500));
       cell.broker.push(kQueue, "p", "2");
       ASSERT_TRUE(cell.run_until([&] { return cell.committed_k() > before + 1; }));
       cell.broker.push(kQueue, "p", "3");
@@ -183,9 +183,9 @@ TEST(Requests, ALostLeaseEndsTheRequestsOfItsOwnQueueOnly) {
                          encode(LeaseRow{.instance = "node-2@b", .incarnation = "00", .since_ms = 1}));
   cell.run_for(5 * kSecond);
   EXPECT_EQ(cell.store.in_flight(), 1U);
-  const auto puts = cell.store.calls(s3::MemoryStore::Kind::put);
+  const auto puts = cell.store.calls(s3::MemoryObjectStore::Kind::put);
   cell.run_for(20 * kSecond);
-  EXPECT_EQ(cell.store.calls(s3::MemoryStore::Kind::put), puts) << "neither of them asked again";
+  EXPECT_EQ(cell.store.calls(s3::MemoryObjectStore::Kind::put), puts) << "neither of them asked again";
   cell.store.release();
   EXPECT_TRUE(cell.run_until([&] { return pointer_of(cell, "ab") == 2; }, 5 * kSecond));
   EXPECT_EQ(pointer_of(cell, "a"), 1U);
@@ -246,8 +246,8 @@ TEST(Requests, AThrottledRestoreWaitsAndTakesItsCheckpoint) {
   Managed second(cell, quick_unit(), "node-1@a");
   ASSERT_TRUE(cell.run_until([&] { return count(second.requests, Kind::list) == 1; }));
   cell.run_for(1);
-  cell.store.fail_next(s3::MemoryStore::Kind::list, 2, status_error(503));
-  cell.store.fail_next(s3::MemoryStore::Kind::get, 1, status_error(503));
+  cell.store.fail_next(s3::MemoryObjectStore::Kind::list, 2, status_error(503));
+  cell.store.fail_next(s3::MemoryObjectStore::Kind::get, 1, status_error(503));
   cell.run_for(2 * kSecond);
   EXPECT_THAT(second.status(), HasSubstr(R"("state":"restoring")"));
   EXPECT_THAT(second.status(), HasSubstr("throttled"));

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "sink/tests/task_rig.h"
+#include "sink/tests/support/task_rig.h"
 
 namespace queen::sink::test::task_crash_test {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <functional>
 
-#include "sink/tests/lake_checker.h"
+#include "sink/tests/support/lake_checker.h"
 
 namespace queen::sink::test::task_lake_checker_test {
 namespace {

@@ -6,9 +6,9 @@
 #include <algorithm>
 
 #include "lake/record_writer.h"
-#include "sink/object_builder.h"
-#include "sink/tests/recording_log.h"
-#include "sink/tests/task_rig.h"
+#include "sink/format/object_builder.h"
+#include "sink/tests/support/recording_log.h"
+#include "sink/tests/support/task_rig.h"
 
 namespace queen::sink::test::task_layouts_test {
 namespace {

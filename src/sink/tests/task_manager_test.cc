@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 #include <simdjson.h>
 
-#include "sink/tests/manager_rig.h"
+#include "sink/tests/support/manager_rig.h"
 
 namespace queen::sink::test::task_manager_test {
 namespace {
@@ -49,7 +49,7 @@ TEST(SinkManager, UnreachableBucketStartsNothingAndRecovers) {
   refused.status = 403;
   refused.retriable = false;
   refused.sentence = "LIST answers 403 AccessDenied";
-  cell.store.fail_next(s3::MemoryStore::Kind::list, 4, refused);
+  cell.store.fail_next(s3::MemoryObjectStore::Kind::list, 4, refused);
   Managed node(cell, quick_unit(), "node-1@a");
   cell.run_for(3 * kSecond);
   EXPECT_EQ(cell.broker.kv_calls, 1U);  // the registration
@@ -63,7 +63,7 @@ TEST(SinkManager, UnreachableBucketStartsNothingAndRecovers) {
 TEST(SinkManager, StopBeforeTheBucketAnswersEndsAtOnce) {
   Cell cell;
   s3::S3Error down;
-  cell.store.fail_next(s3::MemoryStore::Kind::list, 1000, down);
+  cell.store.fail_next(s3::MemoryObjectStore::Kind::list, 1000, down);
   Managed node(cell, quick_unit(), "node-1@a");
   cell.run_for(10 * kSecond);
   EXPECT_TRUE(node.drain(2 * kSecond));

@@ -5,7 +5,7 @@
 
 #include <numeric>
 
-#include "sink/tests/manager_rig.h"
+#include "sink/tests/support/manager_rig.h"
 
 namespace queen::sink::test::task_placement_test {
 namespace {

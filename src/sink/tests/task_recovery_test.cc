@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "sink/tests/manager_rig.h"
+#include "sink/tests/support/manager_rig.h"
 
 namespace queen::sink::test::task_recovery_test {
 namespace {

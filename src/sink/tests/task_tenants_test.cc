@@ -5,7 +5,7 @@
 
 #include <stdexcept>
 
-#include "sink/tests/tenants_rig.h"
+#include "sink/tests/support/tenants_rig.h"
 
 namespace queen::sink::test::task_tenants_test {
 namespace {
@@ -213,7 +213,7 @@ TEST(TenantSinks, OfTwoClustersOfATenantTheFirstHasTheSink) {
 class Throwing final : public BrokerPort {
  public:
   explicit Throwing(BrokerPort& to) : to_(to) {}
-  void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchAnswer> done) override {
+  void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
     to_.fetch(std::move(queue), std::move(requests), std::move(done));
   }
   void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {

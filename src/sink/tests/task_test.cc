@@ -5,7 +5,7 @@
 
 #include <set>
 
-#include "sink/tests/task_rig.h"
+#include "sink/tests/support/task_rig.h"
 
 namespace queen::sink::test::task_test {
 namespace {
@@ -133,8 +133,9 @@ TEST(QueueTask, FailuresOfReadsKvAndBucketOnlyCostTime) {
   Node node(cell);
   cell.run_for(5 * kSecond);
   cell.broker.fail_reads = 5;
-  cell.store.fail_next(s3::MemoryStore::Kind::put, 3, answer(503, true));
-  cell.store.fail_next(s3::MemoryStore::Kind::put, 1, answer(500, true), s3::MemoryStore::Effect::happened);
+  cell.store.fail_next(s3::MemoryObjectStore::Kind::put, 3, answer(503, true));
+  cell.store.fail_next(s3::MemoryObjectStore::Kind::put, 1, answer(500, true),
+                       s3::MemoryObjectStore::Effect::happened);
   ASSERT_TRUE(cell.run_until([&] { return cell.committed_k() == 1; }));
   EXPECT_TRUE(node.row().last_error.has_value()) << "the last error stays after recovery";
   const LakeVerdict verdict = cell.check_lake();
@@ -206,9 +207,9 @@ TEST(QueueTask, LostLeaseEndsThePutUnderWay) {
   cell.run_for(4 * kSecond);
   EXPECT_EQ(cell.store.in_flight(), 0U);
   EXPECT_EQ(node.row().state, QueueState::fenced);
-  const auto calls = cell.store.calls(s3::MemoryStore::Kind::put);
+  const auto calls = cell.store.calls(s3::MemoryObjectStore::Kind::put);
   cell.run_for(8 * kSecond);
-  EXPECT_EQ(cell.store.calls(s3::MemoryStore::Kind::put), calls) << "a lost handle starts no request";
+  EXPECT_EQ(cell.store.calls(s3::MemoryObjectStore::Kind::put), calls) << "a lost handle starts no request";
 }
 
 TEST(QueueTask, HungBucketStopsNothingButTheUpload) {

@@ -1,5 +1,5 @@
 // The document of a tenant's sink is read as the environment is (s3-sink.md 4.5; acceptance list A8).
-#include "sink/tenant_document.h"
+#include "sink/config/tenant_document.h"
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -7,7 +7,7 @@
 
 #include <map>
 
-#include "sink/settings_table.h"
+#include "sink/config/settings_table.h"
 
 namespace queen::sink::tenant_document_test {
 namespace {

@@ -1,8 +1,8 @@
 // A backlog that is many times the budget goes through it (s3-sink.md 18; HD-14).
 #include <gtest/gtest.h>
 
-#include "sink/tests/fake_log.h"
-#include "sink/window_engine.h"
+#include "sink/tests/support/fake_log.h"
+#include "sink/window/window_engine.h"
 
 namespace queen::sink::test::window_engine_memory_test {
 namespace {

@@ -2,9 +2,9 @@
 // [B25], [B26]).
 #include <gtest/gtest.h>
 
-#include "sink/detail/partition_table.h"
-#include "sink/tests/fake_log.h"
-#include "sink/window_engine.h"
+#include "sink/tests/support/fake_log.h"
+#include "sink/window/partition_table.h"
+#include "sink/window/window_engine.h"
 
 namespace queen::sink::test::window_engine_positions_test {
 namespace {

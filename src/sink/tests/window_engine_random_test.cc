@@ -4,8 +4,8 @@
 
 #include <random>
 
-#include "sink/tests/fake_log.h"
-#include "sink/window_engine.h"
+#include "sink/tests/support/fake_log.h"
+#include "sink/window/window_engine.h"
 
 namespace queen::sink::test::window_engine_random_test {
 namespace {

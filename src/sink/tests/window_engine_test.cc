@@ -1,10 +1,10 @@
 // When windows close, what is read, and what discovery asks (s3-sink.md 8; the numbers in brackets are its
 // scenarios).
-#include "sink/window_engine.h"
+#include "sink/window/window_engine.h"
 
 #include <gtest/gtest.h>
 
-#include "sink/tests/fake_log.h"
+#include "sink/tests/support/fake_log.h"
 
 namespace queen::sink::test::window_engine_test {
 namespace {

@@ -7,12 +7,13 @@
 #include <fstream>
 
 #include "base/ids.h"
-#include "store/checkpoint_file.h"
-#include "store/detail/lmdb_checkpoint.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "store/checkpoint/checkpoint_file.h"
+#include "store/checkpoint/lmdb_checkpoint.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 #include "store/tests/lmdb_folder.h"
 #include "store/tests/model.h"
+#include "support/memory_checkpoint.h"
 
 namespace queen::store::checkpoint_test {
 namespace {
@@ -242,7 +243,7 @@ TEST_F(CheckpointOnDisk, DamagedBranchesAreRefusedBeforeTheyAreWrittenTo) {
   ASSERT_LT(branch, whole.size());
   for (int i = 0; i < 300; ++i)
     store_.put(Keyspace::queues, queue_key("tenant", "queue-" + std::to_string(i)), Bytes(61, 'r'));
-  const Cut cut = store_.cut();
+  const Delta cut = store_.cut();
   int refused = 0;
   for (std::size_t at = branch; at < branch + 4096; ++at) {
     if (whole[at] == 0 && at % 16 != 0) continue;
@@ -297,7 +298,7 @@ TEST_F(CheckpointOnDisk, DamagedRowInMemoryIsNotWrittenAndNothingElseEither) {
   Store changed;
   changed.put(Keyspace::queues, queue_, "new");
   changed.put(Keyspace::kv, "k", "v");
-  Cut cut = changed.cut();
+  Delta cut = changed.cut();
   cut.rows[static_cast<std::size_t>(Keyspace::kv)][0].value->at(0) ^= 1;
   const Status written = (*file)->write(cut);
   ASSERT_FALSE(written);
@@ -350,7 +351,7 @@ TEST(Checkpoint, FullMapIsFullAndLeavesTheFileAsItWas) {
   write_all(**file, store);
   const std::uint64_t before = store.digest();
   for (int i = 0; i < 2000; ++i) store.put(Keyspace::kv, "k" + std::to_string(i), Bytes(1000, 'v'));
-  const Cut cut = store.cut();
+  const Delta cut = store.cut();
   const Status written = (*file)->write(cut);
   ASSERT_FALSE(written);
   EXPECT_EQ(written.error().code, Errc::full);

@@ -5,7 +5,7 @@
 #include <fstream>
 #include <string>
 
-#include "source_dir.h"
+#include "support/source_dir.h"
 
 namespace queen::store {
 

@@ -1,4 +1,4 @@
-#include "store/keys.h"
+#include "store/schema/keys.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

@@ -8,8 +8,8 @@
 #include <memory>
 #include <string>
 
-#include "store/checkpoint_file.h"
-#include "store/detail/lmdb_checkpoint.h"
+#include "store/checkpoint/checkpoint_file.h"
+#include "store/checkpoint/lmdb_checkpoint.h"
 
 namespace queen::store {
 

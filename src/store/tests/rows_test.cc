@@ -1,4 +1,4 @@
-#include "store/rows.h"
+#include "store/schema/rows.h"
 
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>

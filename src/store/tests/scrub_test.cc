@@ -5,8 +5,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "store/keys.h"
-#include "store/rows.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
 #include "store/tests/lmdb_folder.h"
 
 namespace queen::store::scrub_test {

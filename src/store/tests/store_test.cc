@@ -8,9 +8,9 @@
 
 #include "base/hash.h"
 #include "base/ids.h"
-#include "store/detail/table.h"
-#include "store/keys.h"
-#include "store/rows.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
+#include "store/table/table.h"
 #include "store/tests/model.h"
 
 namespace queen::store::store_test {
@@ -18,10 +18,10 @@ namespace {
 
 constexpr Keyspace kSpace = Keyspace::kv;
 
-Cut cut_of(Store& store) {
+Delta cut_of(Store& store) {
   return store.cut();
 }
-const std::vector<CutRow>& rows_of(const Cut& cut, Keyspace keyspace) {
+const std::vector<DeltaRow>& rows_of(const Delta& cut, Keyspace keyspace) {
   return cut.rows[static_cast<std::size_t>(keyspace)];
 }
 
@@ -123,14 +123,14 @@ TEST(Checksum, OfTheWorkedExampleIsAsDocumented) {
   EXPECT_EQ(row_checksum(Keyspace::kv, kv_key("t", "n", "k"), value), 0x5EB413D24BFD6D3EU);
 }
 
-TEST(Cut, HoldsEveryChangeOnceInKeyOrderWithItsChecksum) {
+TEST(Delta, HoldsEveryChangeOnceInKeyOrderWithItsChecksum) {
   Store store;
   store.put(kSpace, "b", "1");
   store.put(kSpace, "a", "1");
   store.put(kSpace, "b", "2");
   store.put(kSpace, "c", "3");
   store.erase(kSpace, "c");
-  const Cut cut = cut_of(store);
+  const Delta cut = cut_of(store);
   ASSERT_EQ(cut.count(), 3U);
   const auto& rows = rows_of(cut, kSpace);
   EXPECT_EQ(rows[0].key, "a");
@@ -141,7 +141,7 @@ TEST(Cut, HoldsEveryChangeOnceInKeyOrderWithItsChecksum) {
   EXPECT_EQ(rows[2].value, std::nullopt);
 }
 
-TEST(Cut, IsEmptyWhenNothingChangedSinceTheLast) {
+TEST(Delta, IsEmptyWhenNothingChangedSinceTheLast) {
   Store store;
   store.put(kSpace, "a", "1");
   cut_of(store);
@@ -150,7 +150,7 @@ TEST(Cut, IsEmptyWhenNothingChangedSinceTheLast) {
   EXPECT_EQ(store.cut().count(), 0U);
 }
 
-TEST(Cut, LoadedRowsAreClean) {
+TEST(Delta, LoadedRowsAreClean) {
   Store store;
   store.load(kSpace, "a", "1", row_checksum(kSpace, "a", "1"));
   EXPECT_EQ(store.cut().count(), 0U);
@@ -158,7 +158,7 @@ TEST(Cut, LoadedRowsAreClean) {
   EXPECT_EQ(store.cut().count(), 1U);
 }
 
-TEST(Cut, PutBackComesAgainAndNewerValuesWin) {
+TEST(Delta, PutBackComesAgainAndNewerValuesWin) {
   Store store;
   store.put(kSpace, "kept", "1");
   store.put(kSpace, "newer", "1");
@@ -167,11 +167,11 @@ TEST(Cut, PutBackComesAgainAndNewerValuesWin) {
   cut_of(store);
   store.erase(kSpace, "back");
   store.put(kSpace, "kept", "2");
-  const Cut failed = cut_of(store);
+  const Delta failed = cut_of(store);
   store.put(kSpace, "back", "3");
   store.put(kSpace, "other", "4");
   store.put_back(failed);
-  const Cut again = cut_of(store);
+  const Delta again = cut_of(store);
   const auto& rows = rows_of(again, kSpace);
   ASSERT_EQ(rows.size(), 3U);
   EXPECT_EQ(rows[0].value, "3");
@@ -181,7 +181,7 @@ TEST(Cut, PutBackComesAgainAndNewerValuesWin) {
 }
 
 // The rows that cuts carry, applied in order, always make the store's rows: whatever is put back in between.
-RC_GTEST_PROP(Cut, CutsInOrderRebuildTheStore, ()) {
+RC_GTEST_PROP(Delta, CutsInOrderRebuildTheStore, ()) {
   Store store;
   Model copy;
   const int steps = *rc::gen::inRange(1, 120);
@@ -192,12 +192,12 @@ RC_GTEST_PROP(Cut, CutsInOrderRebuildTheStore, ()) {
     else
       store.erase(kSpace, key);
     if (*rc::gen::inRange(0, 8) != 0 && i + 1 != steps) continue;
-    const Cut cut = store.cut();
+    const Delta cut = store.cut();
     if (i + 1 != steps && *rc::gen::arbitrary<bool>()) {
       store.put_back(cut);
       continue;
     }
-    for (const CutRow& row : rows_of(cut, kSpace)) {
+    for (const DeltaRow& row : rows_of(cut, kSpace)) {
       if (row.value)
         copy[row.key] = *row.value;
       else
@@ -207,8 +207,8 @@ RC_GTEST_PROP(Cut, CutsInOrderRebuildTheStore, ()) {
   RC_ASSERT(scan_of(store, kSpace, {}, {}) == scan_of(copy, {}, {}));
 }
 
-// CP-1: the cut is as of begin_cut(), whatever the writer does until it is collected.
-TEST(Cut, CollectedLateHoldsTheRowsAsTheyWere) {
+// CP-1: the cut is as of begin_delta(), whatever the writer does until it is collected.
+TEST(Delta, CollectedLateHoldsTheRowsAsTheyWere) {
   Store store;
   store.put(kSpace, "changed", "1");
   store.put(kSpace, "twice", "1");
@@ -216,7 +216,7 @@ TEST(Cut, CollectedLateHoldsTheRowsAsTheyWere) {
   store.put(kSpace, "again", "1");
   store.put(kSpace, "never", "1");
   store.erase(kSpace, "never");
-  store.begin_cut();
+  store.begin_delta();
   store.put(kSpace, "changed", "2");
   store.put(kSpace, "twice", "2");
   store.put(kSpace, "twice", "3");
@@ -225,17 +225,17 @@ TEST(Cut, CollectedLateHoldsTheRowsAsTheyWere) {
   store.put(kSpace, "again", "2");
   store.put(kSpace, "never", "2");
   store.put(kSpace, "new", "2");
-  const Cut first = store.collect_cut();
+  const Delta first = store.collect_delta();
   Model found;
-  for (const CutRow& row : rows_of(first, kSpace)) {
+  for (const DeltaRow& row : rows_of(first, kSpace)) {
     found[row.key] = row.value.value_or("gone");
     EXPECT_TRUE(!row.value || row.checksum == row_checksum(kSpace, row.key, *row.value));
   }
   EXPECT_EQ(found,
             (Model{{"again", "1"}, {"changed", "1"}, {"erased", "1"}, {"never", "gone"}, {"twice", "1"}}));
   found.clear();
-  const Cut second = cut_of(store);
-  for (const CutRow& row : rows_of(second, kSpace)) found[row.key] = row.value.value_or("gone");
+  const Delta second = cut_of(store);
+  for (const DeltaRow& row : rows_of(second, kSpace)) found[row.key] = row.value.value_or("gone");
   EXPECT_EQ(found, (Model{{"again", "2"},
                           {"changed", "2"},
                           {"erased", "gone"},
@@ -246,7 +246,7 @@ TEST(Cut, CollectedLateHoldsTheRowsAsTheyWere) {
 }
 
 // The same at random, with cuts put back, so that a lost or a newer row anywhere shows.
-RC_GTEST_PROP(Cut, CollectedLateInOrderRebuildsTheStore, ()) {
+RC_GTEST_PROP(Delta, CollectedLateInOrderRebuildsTheStore, ()) {
   Store store;
   Model copy;
   const auto change = [&store] {
@@ -260,14 +260,14 @@ RC_GTEST_PROP(Cut, CollectedLateInOrderRebuildsTheStore, ()) {
   for (int i = 0; i < cuts; ++i) {
     for (int n = *rc::gen::inRange(0, 40); n > 0; --n) change();
     const auto then = scan_of(store, kSpace, {}, {});
-    store.begin_cut();
+    store.begin_delta();
     for (int n = *rc::gen::inRange(0, 40); n > 0; --n) change();
-    const Cut cut = store.collect_cut();
+    const Delta cut = store.collect_delta();
     if (*rc::gen::arbitrary<bool>()) {
       store.put_back(cut);
       continue;
     }
-    for (const CutRow& row : rows_of(cut, kSpace)) {
+    for (const DeltaRow& row : rows_of(cut, kSpace)) {
       if (row.value)
         copy[row.key] = *row.value;
       else
@@ -278,23 +278,23 @@ RC_GTEST_PROP(Cut, CollectedLateInOrderRebuildsTheStore, ()) {
 }
 
 // A writer goes on under its gate while another thread collects.
-TEST(Cut, IsCollectedWhileTheWriterGoesOn) {
+TEST(Delta, IsCollectedWhileTheWriterGoesOn) {
   Store store;
   for (int i = 0; i < 20'000; ++i) store.put(kSpace, "k" + std::to_string(i), "old");
   {
-    const auto gate = store.write_gate();
-    store.begin_cut();
+    const auto store_lock = store.write_lock();
+    store.begin_delta();
   }
   std::thread writer([&store] {
     for (int i = 0; i < 20'000; ++i) {
-      const auto gate = store.write_gate();
+      const auto store_lock = store.write_lock();
       store.put(kSpace, "k" + std::to_string(i), "new");
     }
   });
-  const Cut cut = store.collect_cut();
+  const Delta cut = store.collect_delta();
   writer.join();
   EXPECT_EQ(rows_of(cut, kSpace).size(), 20'000U);
-  for (const CutRow& row : rows_of(cut, kSpace)) ASSERT_EQ(row.value, "old") << row.key;
+  for (const DeltaRow& row : rows_of(cut, kSpace)) ASSERT_EQ(row.value, "old") << row.key;
   EXPECT_EQ(store.cut().count(), 20'000U);
 }
 
@@ -340,14 +340,14 @@ TEST(Gates, ReadersSeeWholeEntriesOnly) {
   for (int i = 0; i < 3; ++i) {
     readers.emplace_back([&] {
       while (!stop.load()) {
-        const auto gate = store.read_gate();
+        const auto store_lock = store.read_lock();
         if (store.get(kSpace, "left") != store.get(Keyspace::timers, "right")) ++torn;
         if (scan_of(store, kSpace, {}, {}).size() != store.rows(kSpace)) ++torn;
       }
     });
   }
   for (int i = 0; i < 2000; ++i) {
-    const auto gate = store.write_gate();
+    const auto store_lock = store.write_lock();
     const Bytes value = std::to_string(i);
     store.put(kSpace, "left", value);
     store.put(kSpace, "k" + std::to_string(i % 200), value);

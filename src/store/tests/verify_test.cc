@@ -1,14 +1,14 @@
 // Verification of the checkpoint file without LMDB and without a node.
-#include "store/verify.h"
+#include "store/checkpoint/verify.h"
 
 #include <gtest/gtest.h>
 
 #include <fstream>
 #include <map>
 
-#include "store/keys.h"
-#include "store/row_check.h"
-#include "store/rows.h"
+#include "store/schema/keys.h"
+#include "store/schema/row_check.h"
+#include "store/schema/rows.h"
 #include "store/tests/lmdb_folder.h"
 
 namespace queen::store::verify_test {

@@ -1,8 +1,7 @@
 # The simulator's checkers. They do not depend on it and have tests of their own.
 add_library(sim_checkers STATIC lake_oracle.cc lake_text.cc linearizable.cc)
-target_include_directories(sim_checkers PUBLIC .)
 target_link_libraries(sim_checkers
-  PUBLIC queen_sink
+  PUBLIC test_support queen_sink
   PRIVATE OpenSSL::Crypto simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
 
 add_executable(sim_checkers_tests lake_oracle_test.cc linearizable_test.cc)

@@ -1,4 +1,4 @@
-#include "lake_oracle.h"
+#include "sim/checkers/lake_oracle.h"
 
 #include <fmt/format.h>
 #include <openssl/sha.h>
@@ -10,8 +10,8 @@
 #include <string_view>
 
 #include "base/text.h"
-#include "lake_text.h"
-#include "sink/manifest.h"
+#include "sim/checkers/lake_text.h"
+#include "sink/format/manifest.h"
 
 namespace queen::sim {
 namespace {
@@ -51,7 +51,7 @@ class Oracle {
         log_[life.partition].emplace(record.offset, Known{&record, &life});
   }
 
-  LakeAnswer run() {
+  LakeResponse run() {
     check_windows();
     check_pointer();
     check_lost();
@@ -315,7 +315,7 @@ class Oracle {
   const LakeQuestion& question_;
   std::vector<sink::LakePath> paths_;
   std::size_t current_ = 0;  // in paths_, of the window being looked at
-  LakeAnswer answer_;
+  LakeResponse answer_;
   std::map<std::string, std::multimap<std::uint64_t, Known>, std::less<>> log_;
   std::set<std::string> named_;  // objects and manifests of committed windows
   std::vector<std::pair<std::uint64_t, LostRange>> lost_;
@@ -335,13 +335,13 @@ std::optional<std::uint64_t> window_of(std::string_view key) {
   return k;
 }
 
-std::string LakeAnswer::text() const {
+std::string LakeResponse::text() const {
   std::string out;
   for (const std::string& one : complaints) out += one + "\n";
   return out;
 }
 
-LakeAnswer check_lake(const LakeQuestion& question) {
+LakeResponse check_lake(const LakeQuestion& question) {
   return Oracle(question).run();
 }
 

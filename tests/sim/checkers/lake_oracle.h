@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "base/bytes.h"
-#include "sink/documents.h"
-#include "sink/layout.h"
+#include "sink/format/documents.h"
+#include "sink/format/layout.h"
 
 namespace queen::sim {
 
@@ -63,7 +63,7 @@ struct LakeQuestion {
   std::vector<std::pair<std::string, std::string>> puts;
 };
 
-struct LakeAnswer {
+struct LakeResponse {
   std::vector<std::string> complaints;  // `<reason>: window <k>: <what>`, or `<reason>: <what>`; none: right
   std::uint64_t windows = 0, records = 0, lost = 0;  // committed
   std::uint64_t before_baseline = 0;  // records that left a partition before it had a `mirrored_from`
@@ -74,7 +74,7 @@ struct LakeAnswer {
 // Reasons: pointer, numbering, manifest, names, sums, tiling, key, object, bytes, format, line, order,
 // summary, foreign, payload, ts, duplicate, missing, lost_kept, lost_shipped, lost_twice, lost_unknown,
 // shipped_lost, orphan, rewritten.
-LakeAnswer check_lake(const LakeQuestion& question);
+LakeResponse check_lake(const LakeQuestion& question);
 
 // The number of the window that a data object belongs to; nothing for a name of another form.
 std::optional<std::uint64_t> window_of(std::string_view key);

@@ -1,5 +1,5 @@
 // A lake written by hand is right, and each damage to it is named for its own reason.
-#include "lake_oracle.h"
+#include "sim/checkers/lake_oracle.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 
 #include "lake/record_writer.h"
 #include "s3/digests.h"
-#include "sink/manifest.h"
+#include "sink/format/manifest.h"
 
 namespace queen::sim::lake_oracle_test {
 namespace {
@@ -104,7 +104,7 @@ std::vector<std::string> reasons(const LakeQuestion& question) {
 using Reasons = std::vector<std::string>;
 
 TEST(LakeOracle, AcceptsALakeThatIsRight) {
-  const LakeAnswer answer = check_lake(Lake().question);
+  const LakeResponse answer = check_lake(Lake().question);
   EXPECT_TRUE(answer.right()) << answer.text();
   EXPECT_EQ(answer.windows, 2u);
   EXPECT_EQ(answer.records, 4u);

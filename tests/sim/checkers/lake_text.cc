@@ -1,4 +1,4 @@
-#include "lake_text.h"
+#include "sim/checkers/lake_text.h"
 
 #include <fmt/format.h>
 #include <simdjson.h>

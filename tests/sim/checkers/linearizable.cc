@@ -1,4 +1,4 @@
-#include "linearizable.h"
+#include "sim/checkers/linearizable.h"
 
 #include <fmt/format.h>
 

@@ -28,7 +28,7 @@ struct KvLifetime {
   std::optional<std::int64_t> set_back_by = {};
 };
 
-struct KvAnswer {
+struct KvResponse {
   bool applied = false;  // of a write: it took effect. A get: not used
   // What the answer shows: of a put, a put_if_absent and an increment that took effect the row written
   // (must be there), of a delete that did the row deleted, of a write that did not the row as it stands, of
@@ -46,7 +46,7 @@ struct KvCall {
   std::optional<KvLifetime> lifetime;   // of the row that it writes; an increment of a row keeps the row's
   std::int64_t called = 0;
   std::optional<std::int64_t> returned;  // nothing: it may take effect at any time from its call, or never
-  KvAnswer answer;                       // when it returned
+  KvResponse answer;                     // when it returned
 };
 
 enum class Explained : std::uint8_t {

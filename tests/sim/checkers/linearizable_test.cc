@@ -1,4 +1,4 @@
-#include "linearizable.h"
+#include "sim/checkers/linearizable.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -31,7 +31,7 @@ KvCall put(Time at, std::string value, std::uint64_t version) {
   if (at.returned) call.answer = {true, row(std::move(value), version)};
   return call;
 }
-KvCall put_expecting(Time at, std::string value, std::uint64_t expect, KvAnswer answer) {
+KvCall put_expecting(Time at, std::string value, std::uint64_t expect, KvResponse answer) {
   KvCall call = put(at, std::move(value), 0);
   call.expect = expect;
   call.answer = std::move(answer);
@@ -44,7 +44,7 @@ KvCall get(Time at, KvRow found) {
   call.answer.row = std::move(found);
   return call;
 }
-KvCall del(Time at, KvAnswer answer) {
+KvCall del(Time at, KvResponse answer) {
   KvCall call;
   call.kind = KvKind::del;
   call.called = at.called;
@@ -52,7 +52,7 @@ KvCall del(Time at, KvAnswer answer) {
   call.answer = std::move(answer);
   return call;
 }
-KvCall incr(Time at, std::int64_t delta, KvAnswer answer) {
+KvCall incr(Time at, std::int64_t delta, KvResponse answer) {
   KvCall call = del(at, std::move(answer));
   call.kind = KvKind::incr;
   call.delta = delta;

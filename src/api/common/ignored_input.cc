@@ -1,0 +1,219 @@
+#include "api/common/ignored_input.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <bitset>
+#include <cctype>
+
+#include "api/common/names.h"
+#include "api/messages/ack.h"
+#include "api/messages/binary_body.h"
+#include "api/openapi/components.h"
+#include "api/openapi/document.h"
+#include "api/queues/configure.h"
+#include "base/invariant.h"
+#include "base/text.h"
+#include "base/time_units.h"
+
+namespace queen::api {
+namespace {
+
+constexpr std::size_t kRouteParametersMax = 64;
+
+class ReplyWithIgnored final : public Reply {
+ public:
+  ReplyWithIgnored(std::unique_ptr<Reply> inner, std::string names)
+      : inner_(std::move(inner)), names_(std::move(names)) {}
+  void send(http::Response response) override {
+    response.headers.emplace_back("Queen-Ignored", std::move(names_));
+    inner_->send(std::move(response));
+  }
+  void on_disconnect(UniqueFunction<void()> gone) override { inner_->on_disconnect(std::move(gone)); }
+  bool client_gone() const override { return inner_->client_gone(); }
+  bool reserve_body(std::uint64_t bytes) override { return inner_->reserve_body(bytes); }
+
+ private:
+  std::unique_ptr<Reply> inner_;
+  std::string names_;
+};
+
+// Push and ack find unknown fields while they parse, to save a pass. Configure returns `warnings`.
+bool checks_own_body(const Route& route) {
+  return route.handler == handle_push || route.handler == handle_ack || route.handler == handle_configure;
+}
+
+}  // namespace
+
+void IgnoredInput::add(std::string_view parent, std::string_view name) {
+  constexpr std::size_t kNamesMax = 16, kShownBytesMax = 64;
+  if (names_.size() == kNamesMax) return;
+  std::string path = std::string(parent) + '.';
+  for (const char c : name) {
+    if (path.size() > parent.size() + kShownBytesMax) break;
+    const auto byte = static_cast<unsigned char>(c);
+    if (std::isalnum(byte) != 0 || c == '_' || c == '-')
+      path += c;
+    else
+      path += fmt::format("%{:02X}", byte);
+  }
+  if (std::ranges::count(names_, path) == 0) names_.push_back(std::move(path));
+}
+
+std::string IgnoredInput::joined() const {
+  return fmt::to_string(fmt::join(names_, ", "));
+}
+
+bool WarningLimiter::admit(const std::string& warning, std::int64_t now_us) {
+  constexpr std::size_t kPerHourMax = 64;
+  const std::lock_guard lock(mutex_);
+  if (now_us >= reset_at_us_) {
+    admitted_.clear();
+    reset_at_us_ = now_us + kHourUs;
+  }
+  return admitted_.size() < kPerHourMax && admitted_.insert(warning).second;
+}
+
+std::vector<KnownInput> KnownInput::of_all_routes() {
+  const std::string& text = openapi_components();
+  const JsonFields components = JsonFields::of(body_value(text).value()).value();
+  const JsonFields schemas = JsonFields::of(*components.find("schemas")).value();
+  std::vector<KnownInput> out;
+  for (const Route& route : api_routes()) {
+    const RouteDoc* doc = find_doc(route);
+    INVARIANT(doc != nullptr, "route {} has no document", route.pattern);
+    INVARIANT(doc->query.size() <= kRouteParametersMax, "route {} has too many parameters", route.pattern);
+    KnownInput& known = out.emplace_back();
+    for (const QueryDoc& parameter : doc->query) known.query_.push_back(parameter.name);
+    known.reports_body_ = !checks_own_body(route);
+    if (route.handler == handle_push) continue;  // its single pass also counts the items
+    known.fields_.try_emplace("body");
+    if (!doc->body.empty()) known.learn(schemas, body_value(doc->body).value(), "body");
+  }
+  return out;
+}
+
+// Alternatives are merged, and the elements of an array share its path.
+void KnownInput::learn(const JsonFields& schemas, const JsonValue& schema, const std::string& path) {
+  const JsonFields keywords = JsonFields::of(schema).value();
+  if (const JsonValue* reference = keywords.find("$ref")) {
+    const std::string_view target = reference->bare();
+    const JsonValue* found = schemas.find(target.substr(target.rfind('/') + 1));
+    INVARIANT(found != nullptr, "no schema {}", target);
+    learn(schemas, *found, path);
+  }
+  if (const JsonValue* items = keywords.find("items")) {
+    lists_.try_emplace(path);
+    learn(schemas, *items, path);
+  }
+  for (const std::string_view keyword : {"anyOf", "oneOf", "allOf"}) {
+    const JsonValue* list = keywords.find(keyword);
+    if (list == nullptr) continue;
+    const std::vector<JsonValue> alternatives = elements_of(*list).value();
+    for (const JsonValue& alternative : alternatives) learn(schemas, alternative, path);
+  }
+  if (const JsonValue* value = keywords.find("properties")) {
+    const JsonFields properties = JsonFields::of(*value).value();
+    for (const std::string_view name : properties.names()) {
+      fields_[path].emplace(name);
+      learn(schemas, *properties.find(name), fmt::format("{}.{}", path, name));
+    }
+  }
+}
+
+// Only the first of a repeated parameter is read, so the others are reported too.
+void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
+  std::bitset<kRouteParametersMax> seen;
+  while (!query.empty()) {
+    const std::string_view item = query.substr(0, query.find('&'));
+    query.remove_prefix(std::min(item.size() + 1, query.size()));
+    if (item.empty()) continue;
+    const std::string name = percent_decode(item.substr(0, item.find('=')), PlusIs::blank);
+    const auto index = static_cast<std::size_t>(std::ranges::find(query_, name) - query_.begin());
+    if (index == query_.size() || seen[index])
+      out.add("query", name);
+    else
+      seen[index] = true;
+  }
+}
+
+// Recurses only as deep as the schema goes: an array inside an array is not entered.
+void KnownInput::check_body(const JsonValue& value, const std::string& path, IgnoredInput& out) const {
+  const auto known = fields_.find(path);
+  if (known == fields_.end()) return;
+  JsonScanner scanner(value.text);
+  JsonValue child;
+  if (value.kind == JsonKind::array) {
+    scanner.enter_array();
+    while (scanner.next_element() && scanner.value(child))
+      if (child.kind == JsonKind::object) check_body(child, path, out);
+    return;
+  }
+  scanner.enter_object();
+  for (JsonValue key; scanner.next_field(key) && scanner.value(child);) {
+    const std::string name = string_of(key, LoneSurrogate::replace).value_or("");
+    if (!known->second.contains(name))
+      out.add(path, name);
+    else if (child.kind == JsonKind::object || child.kind == JsonKind::array)
+      check_body(child, fmt::format("{}.{}", path, name), out);
+  }
+}
+
+IgnoredInput KnownInput::unknown_in(const http::Request& request) const {
+  IgnoredInput out;
+  for (const std::string& name : request.ignored_headers) out.add("header", lower_ascii(name));
+  check_query(request.query, out);
+  if (!reports_body_ || request.body.empty()) return out;
+  if (const auto body = body_value(json_part(request.body))) check_body(*body, "body", out);
+  return out;
+}
+
+broker::RequestError too_many_elements(std::string_view path) {
+  return {"body_too_large",
+          fmt::format("{} has more than {} elements; split the request", path, kListElementsMax)};
+}
+
+std::optional<broker::RequestError> KnownInput::check_limits(std::string_view body) const {
+  if (fields_.empty() || body.size() < 2 * kListElementsMax) return std::nullopt;
+  const auto value = body_value(json_part(body));
+  ElementCounts counts = lists_;
+  return value ? check_limits(*value, "body", counts) : std::nullopt;
+}
+
+// Lists with the same path, such as the items of all operations of a transaction, share one limit.
+std::optional<broker::RequestError> KnownInput::check_limits(const JsonValue& value, const std::string& path,
+                                                             ElementCounts& counts) const {
+  constexpr std::size_t kFieldsMax = 256;
+  JsonScanner scanner(value.text);
+  JsonValue child;
+  if (const auto list = counts.find(path); list != counts.end() && value.kind == JsonKind::array) {
+    for (scanner.enter_array(); scanner.next_element() && scanner.value(child);) {
+      if (++list->second > kListElementsMax) return too_many_elements(path);
+      if (child.kind != JsonKind::object) continue;
+      if (auto error = check_limits(child, path, counts)) return error;
+    }
+    return std::nullopt;
+  }
+  if (!fields_.contains(path) || !scanner.enter_object()) return std::nullopt;
+  std::size_t fields = 0;
+  for (JsonValue key; scanner.next_field(key) && scanner.value(child);) {
+    if (++fields > kFieldsMax)
+      return broker::RequestError{
+          "body_too_large",
+          fmt::format("{} has more than {} fields; remove the unknown ones", path, kFieldsMax)};
+    if (child.kind != JsonKind::object && child.kind != JsonKind::array) continue;
+    if (auto error = check_limits(child, path + '.' + string_of(key).value_or(""), counts)) return error;
+  }
+  return std::nullopt;
+}
+
+void report_ignored(Context& context, const http::Request& request, std::unique_ptr<Reply>& reply,
+                    const IgnoredInput& ignored) {
+  if (ignored.empty()) return;
+  std::string names = ignored.joined();
+  if (context.ignored_warnings.admit(names, context.deadlines.now_us()))
+    context.log.warn("request_input_ignored", {{"path", quoted_excerpt(request.path)}, {"names", names}});
+  reply = std::make_unique<ReplyWithIgnored>(std::move(reply), std::move(names));
+}
+
+}  // namespace queen::api

@@ -1,0 +1,81 @@
+// Reports the parts of a request that had no effect, in the `Queen-Ignored` response header and in the log.
+// They are not errors, because clients send optional fields to brokers that may not know them.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "broker/response.h"
+#include "http/server.h"
+#include "json/reader.h"
+
+namespace queen::api {
+
+struct Context;
+class Reply;
+
+// An element takes a few bytes in a request and up to a kilobyte to process, so the body limit alone is not
+// enough.
+inline constexpr std::size_t kListElementsMax = 100'000;
+broker::RequestError too_many_elements(std::string_view path);
+
+// Up to 16 distinct names, such as `query.bacth` or `body.items.partiton`.
+class IgnoredInput {
+ public:
+  // `name` may be any bytes: it is shortened and percent-encoded.
+  void add(std::string_view parent, std::string_view name);
+  bool empty() const { return names_.empty(); }
+  std::string joined() const;
+
+ private:
+  std::vector<std::string> names_;
+};
+
+// Admits each distinct warning once an hour, and at most 64 an hour. Thread-safe.
+class WarningLimiter {
+ public:
+  bool admit(const std::string& warning, std::int64_t now_us);
+
+ private:
+  std::mutex mutex_;  // guards the next two
+  std::set<std::string> admitted_;
+  std::int64_t reset_at_us_ = 0;
+};
+
+// The query parameters and body fields that the OpenAPI document lists for a route.
+class KnownInput {
+ public:
+  // One for each of api_routes(), in the same order.
+  static std::vector<KnownInput> of_all_routes();
+  // A malformed body is left for the handler to refuse.
+  IgnoredInput unknown_in(const http::Request& request) const;
+  // Limits the elements of each list and the fields of each object before a handler allocates memory for
+  // them. Payloads and values are exempt. Errors: body_too_large.
+  std::optional<broker::RequestError> check_limits(std::string_view body) const;
+
+ private:
+  using ElementCounts = std::map<std::string, std::size_t>;
+  std::optional<broker::RequestError> check_limits(const JsonValue& value, const std::string& path,
+                                                   ElementCounts& counts) const;
+  void learn(const JsonFields& schemas, const JsonValue& schema, const std::string& path);
+  void check_query(std::string_view query, IgnoredInput& out) const;
+  void check_body(const JsonValue& value, const std::string& path, IgnoredInput& out) const;
+
+  bool reports_body_ = false;  // false if the handler reports unknown fields itself
+  ElementCounts lists_;        // the path of each array, with a count of 0
+  std::vector<std::string_view> query_;
+  // Field names by the path of their object. Objects that are not listed, such as payloads, are not checked.
+  std::map<std::string, std::set<std::string, std::less<>>> fields_;
+};
+
+// Replaces `reply` with one that adds the header. Does nothing when `ignored` is empty.
+void report_ignored(Context& context, const http::Request& request, std::unique_ptr<Reply>& reply,
+                    const IgnoredInput& ignored);
+
+}  // namespace queen::api

@@ -1,0 +1,167 @@
+// Locks: the route. A call is one read, one write with all rows, and then what was lost to somebody
+// meanwhile.
+#include "api/locks/locks.h"
+
+#include <algorithm>
+
+#include "api/kv/call.h"
+
+namespace queen::api {
+namespace {
+
+struct LocksJob {
+  SharedContext context;
+  KvCaller caller;
+  std::vector<broker::LockStep> steps;
+  std::shared_ptr<Pending> pending;  // shared with its deadline
+  std::shared_ptr<broker::TenantLimiter::Charge> charge;
+};
+
+std::vector<std::size_t> steps_that_want(const LocksJob& job, broker::LockStep::Wants wants) {
+  std::vector<std::size_t> out;
+  for (std::size_t i = 0; i < job.steps.size(); ++i)
+    if (job.steps[i].wants() == wants) out.push_back(i);
+  return out;
+}
+
+std::string_view name_of(broker::LockKind kind) {
+  switch (kind) {
+    case broker::LockKind::acquire:
+      return "acquire";
+    case broker::LockKind::renew:
+      return "renew";
+    case broker::LockKind::release:
+      return "release";
+    case broker::LockKind::get:
+      return "get";
+  }
+  return "";
+}
+
+void write_guard(JsonWriter& out, const broker::LockStep& step) {
+  const broker::LockResult& result = step.result();
+  out.name("guard").open('{').name("op").text("check").name("ns").text(broker::kLocksNamespace);
+  out.name("key")
+      .text(step.key(result.slot))
+      .name("expect")
+      .number(result.token)
+      .name("required")
+      .boolean(true)
+      .close('}');
+}
+
+void write_holders(JsonWriter& out, const broker::LockStep& step) {
+  const broker::LockResult& result = step.result();
+  out.name("holders").open('[');
+  for (const broker::LockPermit& holder : result.holders) {
+    out.open('{').name("slot").number(holder.slot);
+    out.name("owner").text_or_null(holder.owner);
+    if (step.op().kind == broker::LockKind::get) {
+      out.name("token").number(holder.token).name("since").text(iso_trimmed_offset(holder.since));
+      out.name("expiresAt");
+      if (holder.expires_at) {
+        out.text(iso_trimmed_offset(*holder.expires_at));
+      } else {
+        out.null();
+      }
+      out.name("renewedAt").text(iso_trimmed_offset(holder.renewed_at));
+    }
+    out.close('}');
+  }
+  out.close(']');
+}
+
+void write_lock_result(JsonWriter& out, const broker::LockStep& step) {
+  const broker::LockResult& result = step.result();
+  out.name("op").text(name_of(step.op().kind)).name("name").text(step.op().name);
+  switch (step.op().kind) {
+    case broker::LockKind::acquire:
+      out.name("acquired").boolean(result.success);
+      if (!result.success) {
+        out.name("reason").text(result.reason);
+        return write_holders(out, step);
+      }
+      out.name("slot").number(result.slot).name("token").number(result.token);
+      out.name("owner").text_or_null(step.op().owner);
+      write_guard(out, step);
+      if (result.already) out.name("already").boolean(true);
+      return;
+    case broker::LockKind::renew:
+    case broker::LockKind::release:
+      out.name(step.op().kind == broker::LockKind::renew ? "renewed" : "released").boolean(result.success);
+      if (!result.success) {
+        out.name("reason").text(result.reason).name("slot").number(result.slot);
+        return write_holders(out, step);
+      }
+      out.name("slot").number(result.slot);
+      if (step.op().kind == broker::LockKind::release) return;
+      out.name("token").number(result.token);
+      return write_guard(out, step);
+    case broker::LockKind::get:
+      out.name("held").boolean(!result.holders.empty());
+      return write_holders(out, step);
+  }
+}
+
+std::string render(const LocksJob& job) {
+  std::string text;
+  JsonWriter out(text);
+  out.open('{').name("results").open('[');
+  for (std::size_t i = 0; i < job.steps.size(); ++i) {
+    out.open('{').name("index").number(i);
+    write_lock_result(out, job.steps[i]);
+    out.close('}');
+  }
+  out.close(']').close('}');
+  return text;
+}
+
+// Asks the store for all that is wanted: reads first, so that the writes of all operations are one call.
+void advance(const std::shared_ptr<LocksJob>& job) {
+  auto asked = steps_that_want(*job, broker::LockStep::Wants::read);
+  if (asked.empty()) asked = steps_that_want(*job, broker::LockStep::Wants::write);
+  if (asked.empty()) {
+    const auto added = [](const broker::LockStep& step) { return step.added_row(); };
+    if (std::none_of(job->steps.begin(), job->steps.end(), added)) job->charge->give_back();
+    job->pending->answer(json_response(200, render(*job)));
+    return;
+  }
+  machine::KvCommand command;
+  for (const std::size_t i : asked) command.ops.push_back(job->steps[i].ask(job->context->random));
+  run_kv(job->context, job->caller, std::move(command),
+         [job, asked = std::move(asked)](tl::expected<machine::KvOutcome, http::Response> outcome) {
+           if (!outcome) {
+             job->pending->answer(std::move(outcome).error());
+             return;
+           }
+           for (std::size_t i = 0; i < asked.size(); ++i) job->steps[asked[i]].told(outcome->ops[i]);
+           advance(job);
+         });
+}
+
+}  // namespace
+
+void handle_locks(const SharedContext& context, Inbound inbound) {
+  auto operations = parse_locks(inbound.request.body);
+  if (!operations) return inbound.reply->send(kv_fault_response(operations.error()));
+  const auto acquires = std::count_if(operations->begin(), operations->end(), [](const broker::LockOp& op) {
+    return op.kind == broker::LockKind::acquire;
+  });
+  const bool writes = std::any_of(operations->begin(), operations->end(),
+                                  [](const broker::LockOp& op) { return op.kind != broker::LockKind::get; });
+  auto pass = context->limiter.kv(inbound.tenant, writes, {.rows = acquires});
+  if (!pass) return inbound.reply->send(kv_fault_response(kv_denied(pass.error())));
+  auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
+  auto job = std::make_shared<LocksJob>(
+      LocksJob{context,
+               {std::move(inbound.tenant), context->deadline_us(context->settings.default_timeout_ms)},
+               {},
+               pending,
+               std::make_shared<broker::TenantLimiter::Charge>(*std::move(pass))});
+  for (broker::LockOp& op : *operations) job->steps.emplace_back(std::move(op));
+  pending->set_deadline(job->caller.deadline_mono_us,
+                        [pending] { pending->answer(kv_request_error_response(kv_too_late())); });
+  advance(job);
+}
+
+}  // namespace queen::api

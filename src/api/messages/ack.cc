@@ -1,0 +1,181 @@
+// Ack: body to command, item outcomes to the answer.
+#include "api/messages/ack.h"
+
+#include "api/common/names.h"
+#include "api/common/submit.h"
+#include "json/reader.h"
+#include "json/writer.h"
+
+namespace queen::api {
+namespace {
+
+// A string field that may be absent or null; false when it holds something else.
+bool optional_string(const JsonFields& fields, std::string_view name, std::string& out) {
+  const JsonValue* value = fields.find_set(name);
+  if (value == nullptr) return true;
+  auto text = string_of(*value, LoneSurrogate::replace);
+  if (!text) return false;
+  out = *std::move(text);
+  return true;
+}
+
+broker::RequestResult<std::vector<JsonFields>> items_of(const JsonFields& top) {
+  const JsonValue* list = top.find_set("acknowledgments");
+  std::vector<JsonFields> out;
+  if (list == nullptr) return out;
+  const auto elements = elements_of(*list);
+  if (!elements) return tl::unexpected(bad_body("acknowledgments must be an array"));
+  out.reserve(elements->size());
+  for (const JsonValue& element : *elements) {
+    auto fields = JsonFields::of(element);
+    if (!fields) return tl::unexpected(bad_body("an acknowledgment must be an object"));
+    out.push_back(*std::move(fields));
+  }
+  return out;
+}
+
+IgnoredInput ignored_ack_fields(const JsonFields& top, const std::vector<JsonFields>& batch) {
+  const auto of_item = [](std::string_view name) {
+    return name == "transactionId" || name == "partitionId" || name == "leaseId" || name == "status" ||
+           name == "error";
+  };
+  IgnoredInput out;
+  top.each_name([&](std::string_view name) {
+    const bool of_request = name == "acknowledgments" || name == "consumerGroup" || name == "answer";
+    if (!of_request && !(batch.empty() && of_item(name))) out.add("body", name);
+  });
+  for (const JsonFields& item : batch)
+    item.each_name([&](std::string_view name) {
+      if (!of_item(name)) out.add("body.acknowledgments", name);
+    });
+  return out;
+}
+
+std::string render_ack_counts(const machine::AckOutcome& outcome) {
+  const auto acked = std::ranges::count_if(outcome.items, &machine::AckItemOutcome::success);
+  const auto failed = std::ranges::find(outcome.items, false, &machine::AckItemOutcome::success);
+  JsonObject out;
+  out.add("count", outcome.items.size())
+      .add("success", acked)
+      .add("failed", std::ssize(outcome.items) - acked);
+  return out.text_or_null("error", failed == outcome.items.end() ? "" : failed->error).str();
+}
+
+}  // namespace
+
+broker::RequestResult<machine::AckStatus> parse_ack_status(std::string_view text) {
+  const std::string word = lower_ascii(text);
+  if (word.empty() || word == "completed" || word == "success" || word == "acked" || word == "ok")
+    return machine::AckStatus::completed;
+  if (word == "failed") return machine::AckStatus::failed;
+  if (word == "retry") return machine::AckStatus::retry;
+  if (word == "dlq") return machine::AckStatus::dlq;
+  return tl::unexpected(bad_body(
+      fmt::format("status {} is unknown; use completed, failed, retry or dlq", quoted_excerpt(text))));
+}
+
+broker::RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields) {
+  const auto fault = [](std::string_view name) {
+    return tl::unexpected(bad_body(std::string(name) + " must be a string"));
+  };
+  machine::AckItem item;
+  const JsonValue* id = fields.find("transactionId");
+  auto text = id != nullptr ? string_of(*id) : std::nullopt;
+  if (!text) return fault("transactionId");
+  item.transaction_id = *std::move(text);
+  const JsonValue* partition = fields.find("partitionId");
+  text = partition != nullptr ? string_of(*partition) : std::nullopt;
+  if (!text) return fault("partitionId");
+  item.partition_id = *std::move(text);
+  if (!optional_string(fields, "leaseId", item.lease_id)) return fault("leaseId");
+  std::string word;
+  if (!optional_string(fields, "status", word)) return fault("status");
+  const auto status = parse_ack_status(word);
+  if (!status) return tl::unexpected(status.error());
+  item.status = *status;
+  std::string error;
+  if (!optional_string(fields, "error", error)) return fault("error");
+  if (fields.find_set("error") != nullptr) item.error = std::move(error);
+  item.hash = xxh3_128(item.transaction_id);
+  return item;
+}
+
+void mint_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Random& random) {
+  for (machine::AckItem& item : command.items)
+    if (item.status != machine::AckStatus::completed) item.dlq_id = make_uuid_v7(wall_us, random);
+}
+
+broker::RequestResult<AckRequest> parse_ack(std::string_view body) {
+  const auto value = body_value(body);
+  if (!value) return tl::unexpected(value.error());
+  const auto top = JsonFields::of(*value);
+  if (!top) return tl::unexpected(bad_body("the body must be an object"));
+  machine::AckCommand command;
+  std::string group;
+  if (!optional_string(*top, "consumerGroup", group))
+    return tl::unexpected(bad_body("consumerGroup must be a string"));
+  if (!group.empty()) command.group = std::move(group);
+  std::string answer;
+  if (!optional_string(*top, "answer", answer) || !(answer.empty() || answer == "counts"))
+    return tl::unexpected(bad_body("answer must be counts, or absent for one result per acknowledgment"));
+  const auto batch = items_of(*top);
+  if (!batch) return tl::unexpected(batch.error());
+  if (batch->empty()) {
+    auto item = parse_ack_item(*top);
+    if (!item) return tl::unexpected(item.error());
+    command.items.push_back(*std::move(item));
+  }
+  for (const JsonFields& fields : *batch) {
+    auto item = parse_ack_item(fields);
+    if (!item) return tl::unexpected(item.error());
+    command.items.push_back(*std::move(item));
+  }
+  return AckRequest{std::move(command), answer == "counts", ignored_ack_fields(*top, *batch)};
+}
+
+std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome) {
+  std::string text;
+  text.reserve(2 + 192 * outcome.items.size());
+  JsonWriter out(text);
+  out.open('[');
+  for (std::size_t i = 0; i < outcome.items.size(); ++i) {
+    const machine::AckItemOutcome& item = outcome.items[i];
+    out.open('{').name("index").number(i).name("transactionId").text(transaction_ids[i]);
+    out.name("success").boolean(item.success).name("error");
+    if (item.error.empty()) {
+      out.null();
+    } else {
+      out.text(item.error);
+    }
+    out.name("leaseReleased").boolean(item.lease_released).name("dlq").boolean(item.dlq);
+    out.name("noop").boolean(item.noop).close('}');
+  }
+  out.close(']');
+  return text;
+}
+
+void handle_ack(const SharedContext& context, Inbound inbound) {
+  auto parsed = parse_ack(inbound.request.body);
+  if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
+  report_ignored(*context, inbound.request, inbound.reply, parsed->ignored);
+  if (!names_fit(inbound.tenant, {}, {}, parsed->command.group))
+    return inbound.reply->send(request_error_response(name_too_long()));
+  const std::int64_t now = context->clock.wall_us();
+  mint_dead_letter_ids(parsed->command, now, context->random);
+  std::vector<std::string> ids;
+  ids.reserve(parsed->command.items.size());
+  for (const machine::AckItem& item : parsed->command.items) ids.push_back(item.transaction_id);
+  machine::Command command{std::move(inbound.tenant), make_uuid_v7(now, context->random),
+                           std::move(parsed->command)};
+  submit_command<machine::AckOutcome>(
+      context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
+      [&broker = context->broker](machine::Command ack, auto done) {
+        broker.writes().ack(std::move(ack), std::move(done));
+      },
+      [ids = std::move(ids), counts_only = parsed->counts_only](const machine::AckOutcome& outcome) {
+        return json_response(200, counts_only ? render_ack_counts(outcome) : render_ack(ids, outcome));
+      },
+      request_error_response);
+}
+
+}  // namespace queen::api

@@ -1,0 +1,18 @@
+// POST /api/v1/lease/:leaseId/extend.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "api/common/context.h"
+
+namespace queen::api {
+
+// Never refuses: whatever names no whole number of seconds means 60, and is added to `ignored`.
+std::int64_t parse_renewal_seconds(std::string_view body, IgnoredInput& ignored);
+std::string render_renewal(std::string_view lease_id, const machine::RenewOutcome& outcome);
+
+void handle_lease_extend(const SharedContext& context, Inbound inbound);
+
+}  // namespace queen::api

@@ -1,0 +1,80 @@
+#include "broker/maintenance/compactor.h"
+
+#include "base/invariant.h"
+#include "store/schema/keys.h"
+#include "store/schema/rows.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::int64_t kIdlePassUs = 5'000'000;
+constexpr std::int64_t kReclaimPassUs = 1'000'000;
+
+qlog::CompactionSettings with_clock(qlog::CompactionSettings settings, Executor& executor) {
+  settings.clock = &executor.clock();
+  return settings;
+}
+
+}  // namespace
+
+Compactor::Compactor(qlog::QueueLogs& logs, store::Store& store, Checkpointer& checkpointer,
+                     Executor& executor, qlog::CompactionSettings settings, CompactionFailure failure,
+                     Logger log)
+    : logs_(logs),
+      store_(store),
+      checkpointer_(checkpointer),
+      executor_(executor),
+      failure_(std::move(failure)),
+      log_(std::move(log)),
+      compaction_(logs.make_compaction(*this, with_clock(settings, executor))) {}
+
+void Compactor::start() {
+  executor_.post_after(kIdlePassUs, [this] { tick_idle(); });
+  executor_.post_after(kReclaimPassUs, [this] { tick_reclaim(); });
+}
+
+// After a failure of the node the files stay as they are, for whoever looks into it.
+bool Compactor::go_on() {
+  return !stopping_.load(std::memory_order_relaxed) && failure_.node_is_sound();
+}
+
+std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) const {
+  const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(pid));
+  if (!bytes) return std::nullopt;
+  const auto row = store::PartitionRow::decode(*bytes);
+  INVARIANT(row.has_value(), "partition row {} does not decode", pid.value);
+  INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
+  const LogId queue = qlog::Layout::queue_id(row->tenant, row->queue);
+  return Partition{.log = logs_.layout().of_partition(queue, pid),
+                   .txns_start = static_cast<std::uint64_t>(row->txns_start)};
+}
+
+std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(std::span<const Pid> pids) {
+  std::vector<std::optional<Partition>> partitions;
+  partitions.reserve(pids.size());
+  const auto store_lock = store_.read_lock();
+  for (const Pid pid : pids) partitions.push_back(partition_of(pid));
+  return partitions;
+}
+
+void Compactor::tick_idle() {
+  if (!go_on()) return;
+  const auto report = compaction_->idle_pass(executor_.clock().wall_us());
+  if (!report) return failure_.stop_node(report.error());
+  if (report->sealed + report->removed > 0)
+    log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});
+  executor_.post_after(kIdlePassUs, [this] { tick_idle(); });
+}
+
+void Compactor::tick_reclaim() {
+  if (!go_on()) return;
+  const auto report = compaction_->reclaim_pass();
+  if (report.unlinked + report.rewritten > 0)
+    log_.info("reclaimed", {{"unlinked", report.unlinked},
+                            {"rewritten", report.rewritten},
+                            {"looked_at", report.looked_at},
+                            {"bytes", report.freed_bytes}});
+  executor_.post_after(kReclaimPassUs, [this] { tick_reclaim(); });
+}
+
+}  // namespace queen::broker

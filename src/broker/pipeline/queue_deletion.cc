@@ -1,0 +1,19 @@
+#include "broker/pipeline/queue_deletion.h"
+
+namespace queen::broker {
+
+void delete_queue(Submit submit, machine::Command first, Clock& clock, Random& random,
+                  Callback<machine::Outcome> done) {
+  machine::Command step = first;
+  step.request_id = make_uuid_v7(clock.wall_us(), random);
+  submit(std::move(step), [submit, first = std::move(first), &clock, &random,
+                           done = std::move(done)](RequestResult<machine::Outcome> answer) mutable {
+    const auto* outcome =
+        answer && answer->code.empty() ? std::get_if<machine::QueueDeleteOutcome>(&answer->body) : nullptr;
+    if (outcome == nullptr || outcome->done) return done(std::move(answer));
+    std::get<machine::QueueDeleteCommand>(first.body).pid_end = outcome->pid_end;
+    delete_queue(std::move(submit), std::move(first), clock, random, std::move(done));
+  });
+}
+
+}  // namespace queen::broker

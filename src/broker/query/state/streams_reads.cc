@@ -1,0 +1,94 @@
+#include "broker/query/state/streams_reads.h"
+
+#include <algorithm>
+
+#include "broker/query/partition_lookup.h"
+#include "broker/query/store_scan.h"
+
+namespace queen::broker {
+namespace {
+
+using store::Keyspace;
+
+}  // namespace
+
+// With a read gate held.
+bool StreamsReads::there(const std::string& tenant, const Uuid& query, Pid pid) const {
+  if (!store_.get(Keyspace::streams_queries, store::streams_query_key(tenant, query))) return false;
+  const auto partition = store_.get(Keyspace::partitions, store::partition_key(pid));
+  return partition && decode_row<store::PartitionRow>(*partition).tenant == tenant;
+}
+
+std::optional<Pid> StreamsReads::place(const std::string& tenant, const Uuid& query,
+                                       std::string_view text) const {
+  const auto pid = find_partition(store_, tenant, text);
+  if (!pid) return std::nullopt;
+  const auto store_lock = store_.read_lock();
+  return there(tenant, query, *pid) ? pid : std::nullopt;
+}
+
+std::optional<std::vector<StreamsState>> StreamsReads::state(const std::string& tenant, const Uuid& query,
+                                                             Pid pid,
+                                                             const StreamsStateFilter& filter) const {
+  std::vector<std::string> keys = filter.keys;
+  std::erase_if(keys, [&](const std::string& key) { return !key.starts_with(filter.key_prefix); });
+  std::ranges::sort(keys);
+  keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
+
+  std::vector<StreamsState> out;
+  const auto store_lock = store_.read_lock();
+  if (!there(tenant, query, pid)) return std::nullopt;
+  if (!filter.keys.empty()) {
+    for (std::string& key : keys)
+      if (const auto row = store_.get(Keyspace::streams_state, store::streams_state_key(query, pid, key)))
+        out.push_back({std::move(key), decode_row<store::StreamsStateRow>(*row)});
+    return out;
+  }
+  // A name in a key is its bytes, escaped, and then its end: two bytes.
+  Bytes start = store::streams_state_key(query, pid, filter.key_prefix);
+  start.resize(start.size() - 2);
+  store_.scan(Keyspace::streams_state, start, {}, [&](BytesView key, BytesView value) {
+    auto name = store::parse_streams_state_key(key);
+    INVARIANT(name.has_value(), "a key of streams_state is damaged");
+    out.push_back({std::move(name->key), decode_row<store::StreamsStateRow>(value)});
+    return true;
+  });
+  return out;
+}
+
+std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& tenant, const Uuid& query,
+                                                             const StreamsPartitionFilter& filter) const {
+  if (const auto store_lock = store_.read_lock();
+      !store_.get(Keyspace::streams_queries, store::streams_query_key(tenant, query)))
+    return std::nullopt;
+  StreamsPartitionPage page;
+  std::optional<Pid> skipped = filter.after;
+  const auto visit = [&](BytesView key, BytesView value) {
+    const auto parsed = store::parse_streams_state_key(key);
+    INVARIANT(parsed.has_value(), "a key of streams_state is damaged");
+    const Pid pid = parsed->pid;
+    if (pid == skipped) return true;
+    if (page.partitions.empty() || page.partitions.back().pid != pid) {
+      page.more = page.partitions.size() == filter.limit;
+      if (page.more) return false;
+      const auto stored = store_.get(Keyspace::partitions, store::partition_key(pid));
+      if (!stored) return true;  // its queue is being deleted
+      auto row = decode_row<store::PartitionRow>(*stored);
+      page.partitions.push_back({pid, std::move(row.queue), std::move(row.partition), 0});
+    }
+    std::int64_t& newest = page.partitions.back().updated_us;
+    newest = std::max(newest, decode_row<store::StreamsStateRow>(value).updated);
+    if (filter.untouched_since_us && newest > *filter.untouched_since_us) {
+      page.partitions.pop_back();
+      skipped = pid;
+    }
+    return true;
+  };
+  RowWalk walk(store_, Keyspace::streams_state, store::streams_state_prefix(query), kRowsPerStep);
+  if (filter.after) walk.start_at(store::streams_state_prefix(query, *filter.after));
+  while (walk.step(visit)) {
+  }
+  return page;
+}
+
+}  // namespace queen::broker

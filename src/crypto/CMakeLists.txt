@@ -1,0 +1,11 @@
+queen_add_module(crypto
+  envelope.cc
+  payload_cipher.cc)
+target_link_libraries(queen_crypto
+  PUBLIC queen_base
+  PRIVATE OpenSSL::Crypto simdjson::simdjson)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(crypto
+    tests/payload_cipher_test.cc)
+endif()

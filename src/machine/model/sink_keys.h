@@ -1,0 +1,48 @@
+// KV keys that the S3 sink shares with the broker (docs/formats/bucket.md).
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/hash.h"
+#include "base/text.h"
+#include "store/schema/keyspace.h"
+
+namespace queen::machine {
+
+inline constexpr std::string_view kSinkNamespace = "queen-s3";
+inline constexpr std::size_t kSinkNameBytesMax = 64;
+
+// A store key also holds the tenant (36 bytes) and the namespace `queen-s3`, each with a 2-byte terminator.
+inline constexpr std::size_t kSinkKeyBytesMax = store::kKeyBytesMax - (36 + 2) - (8 + 2);
+
+// `before`, the percent-encoded `name`, `after`. If that exceeds kSinkKeyBytesMax, the name is replaced by
+// `~` and its hash. No encoded name contains `~`, so the two forms cannot collide.
+inline std::string sink_key(const std::string& before, std::string_view name, const std::string& after) {
+  std::string encoded = percent_encode_name(name);
+  if (before.size() + encoded.size() + after.size() > kSinkKeyBytesMax)
+    encoded = "~" + hex_lower(xxh3_128(encoded).view());
+  return before + encoded + after;
+}
+
+// `s3:<sink>:<queue>:<document>`. A sink name has at most 64 bytes.
+inline std::string sink_document_key(std::string_view sink, std::string_view queue,
+                                     std::string_view document) {
+  return sink_key("s3:" + std::string(sink) + ":", queue, ":" + std::string(document));
+}
+
+// A sink registers for tombstones with a row at one of these prefixes, followed by its name.
+inline constexpr std::string_view kMirrorAllPrefix = "mirror:*:";
+inline std::string mirror_prefix(std::string_view queue) {
+  return "mirror:" + hex_lower(xxh3_128(queue).view()) + ":";
+}
+
+inline std::string tombstone_prefix(std::string_view sink) {
+  return "deleted:" + std::string(sink) + ":";
+}
+// The keys under this prefix sort in the order in which they were written.
+inline std::string tombstone_prefix(std::string_view sink, std::string_view queue) {
+  return tombstone_prefix(sink) + hex_lower(xxh3_128(queue).view()) + ":";
+}
+
+}  // namespace queen::machine

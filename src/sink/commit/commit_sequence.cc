@@ -1,0 +1,413 @@
+#include "sink/commit/commit_sequence.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/invariant.h"
+#include "base/planted_bugs.h"
+
+namespace queen::sink {
+namespace {
+
+// Repeats of one key are at least a second apart, also in a drain (HD-6).
+constexpr std::int64_t kStoreWaitUs = kSecondUs;
+constexpr int kCheckpointAttempts = 3;
+
+RunStop lost_lease() {
+  return {QueueState::fenced, "the lease was lost"};
+}
+RunStop crashed(CrashPoint point) {
+  return {QueueState::crashed, std::string(name_of(point))};
+}
+
+// Adds the objects kept from an earlier attempt, and leaves in `lost` only the records that are in no object.
+void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
+                         const std::map<std::string, StoredObject>& kept) {
+  OffsetRanges present;
+  for (const auto& [partition, object] : kept) {
+    add_object(manifest, object.entry);
+    append_ranges(present, object.offsets);
+    if (!object.min_ts) continue;
+    manifest.min_ts = std::min(manifest.min_ts.value_or(*object.min_ts), *object.min_ts);
+    manifest.max_ts = std::max(manifest.max_ts, object.max_ts);
+  }
+  manifest.lost = subtract(manifest.lost, present);
+  append_ranges(present, offsets_of(*action.plan));
+  std::set<std::string_view> partitions;
+  for (const OffsetRange& range : present) partitions.insert(range.partition);
+  manifest.partitions = partitions.size();
+  // The log alone does not show what is missing before its start, or from a deleted partition.
+  if (const auto& details = action.redo->details)
+    append_ranges(manifest.lost, subtract(subtract(details->offsets, present), manifest.lost));
+}
+
+}  // namespace
+
+void CommitSequence::restored(const Restored& restored) {
+  committed_version_ = restored.committed_version;
+  intent_version_ = restored.intent_version;
+  restored_at_us_ = context_.now_us();
+  if (restored.point.committed) last_manifest_ = restored.point.committed->manifest;
+  if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
+}
+
+void CommitSequence::adopt(const Manifest& manifest) {
+  finished_ = Finished{.manifest = manifest_key(context_.redo_path, manifest.bounds.k),
+                       .format = lake::parse_format(manifest.format).value_or(lake::Format::jsonl),
+                       .records = manifest.records,
+                       .bytes = manifest.bytes,
+                       .lost = manifest.lost};
+  context_.log.info("redo_from_finished_upload", {{"k", manifest.bounds.k}, {"records", manifest.records}});
+}
+
+bool CommitSequence::crash_here(CrashPoint point) {
+  if (context_.world.node.crash_at != point) return false;
+  context_.world.crash(point);
+  return true;
+}
+
+std::optional<RunStop> CommitSequence::refuse_redo(const Intent& intent) const {
+  const auto format = format_of(intent);
+  const std::string key = intent_key(context_.world.unit.sink, context_.queue);
+  if (!format)
+    return RunStop{QueueState::failed,
+                   fmt::format("the intent {} cannot be redone by this build: {}", key, format.error().what)};
+  return std::nullopt;
+}
+
+// One fenced write of one row, repeated until it is applied; gives the row's new version.
+Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char* what, std::string key,
+                                                                      std::string value,
+                                                                      std::uint64_t expect) {
+  Backoff backoff;
+  while (true) {
+    if (lease_.lost()) co_return tl::unexpected(lost_lease());
+    std::vector<machine::KvOp> ops{kv_put_required(key, value, std::nullopt, expect)};
+    if (planted(PlantedBug::sink_drops_fence)) ops.front() = kv_put(key, value, std::nullopt);
+    const std::uint64_t rolled_back = lease_.batches_rolled_back();
+    auto written = co_await lease_.fenced(std::move(ops));
+    if (lease_.batches_rolled_back() > rolled_back)
+      context_.world.shared.metrics.count_precondition_lost(context_.world.tenant);
+    if (written) {
+      const bool readable = written->size() == 1 && (*written)[0].applied && (*written)[0].row;
+      if (readable) co_return (*written)[0].row->version;
+      co_return tl::unexpected(RunStop{QueueState::fenced, fmt::format("{}: {} was not written", what, key)});
+    }
+    const CallError error = written.error();
+    const std::string message = sentence(what, error);
+    if (error.cls == CallClass::precondition) co_return tl::unexpected(RunStop{QueueState::fenced, message});
+    if (lease_.lost()) co_return tl::unexpected(lost_lease());
+    context_.note_error("kv_failed", message);
+    if (!error.retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
+    co_await context_.interrupt.pause(backoff.next_us(context_.world.random, error.retry_after_us));
+  }
+}
+
+Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
+  auto version = co_await fenced_put("kv start", start_key(context_.world.unit.sink, context_.queue),
+                                     encode_start(t_start), 0);
+  if (!version) co_return std::move(version.error());
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
+  auto version = co_await fenced_put("kv baseline", baseline_key(context_.world.unit.sink, context_.queue),
+                                     encode_baseline(baseline), 0);
+  if (!version) co_return std::move(version.error());
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
+  context_.set_state(QueueState::intent);
+  const WindowFormat format = running_format();
+  const std::string writer = lake::writer_string(format.kind, context_.world.version);
+  const std::string key = intent_key(context_.world.unit.sink, context_.queue);
+  Intent intent = make_intent(action.bounds, format, writer);
+  intent.details = IntentDetails{.bucket = context_.world.unit.bucket,
+                                 .prefix = context_.path.prefix,
+                                 .align = std::string(name_of(context_.world.unit.align)),
+                                 .records = action.records,
+                                 .offsets = std::move(action.offsets)};
+  const std::string value = encode(intent);
+  auto version = co_await fenced_put("kv intent", key, value, intent_version_);
+  if (!version) co_return std::move(version.error());
+  intent_version_ = *version;
+  if (crash_here(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> CommitSequence::put_until_done(std::string key,
+                                                            std::shared_ptr<const Bytes> body,
+                                                            std::string content_type) {
+  Backoff backoff;
+  while (true) {
+    if (lease_.lost()) co_return lost_lease();
+    // The next owner waits only for requests that began while the lease was valid.
+    if (lease_.overdue()) {
+      const auto refreshed = co_await lease_.refresh();
+      if (!refreshed) co_await context_.interrupt.pause(kStoreWaitUs, kStoreWaitUs);
+      continue;
+    }
+    s3::PutOptions options;
+    options.content_type = content_type;
+    if (context_.world.node.crash_at == CrashPoint::mid_upload)
+      options.between_parts = [crash = context_.world.crash] { crash(CrashPoint::mid_upload); };
+    auto put = co_await context_.world.store.put(key, body, std::move(options));
+    if (put.ok()) co_return std::nullopt;
+    if (lease_.lost()) co_return lost_lease();
+    const s3::S3Error error = *put.error;
+    const std::string message = sentence("put " + key, error);
+    context_.note_error("put_failed", message);
+    if (!error.retriable && error.failure != s3::Failure::cancelled)
+      co_return RunStop{QueueState::failed, message};
+    const std::int64_t wait =
+        std::max(kStoreWaitUs, backoff.next_us(context_.world.random, error.retry_after_us));
+    co_await context_.interrupt.pause(wait, kStoreWaitUs);
+  }
+}
+
+Task<Result<BuiltObject>> CommitSequence::build(std::shared_ptr<const WindowPlan> plan, std::size_t index,
+                                                ObjectFrame frame) {
+  using Value = Result<BuiltObject>;
+  Executor& builder = context_.world.builder();
+  auto start = [&](UniqueFunction<void(Value)> done) {
+    auto job = [plan, index, frame = std::move(frame), done = std::move(done)]() mutable {
+      done(guarded([&] { return build_object(*plan, index, frame); }));
+    };
+    builder.post(std::move(job));
+  };
+  auto awaiter = callback_result<Value>(context_.world.executor, start);
+  co_return co_await awaiter;
+}
+
+Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
+  const WindowFormat format = upload.frame.format;
+  const SinkWorld& world = context_.world;
+  Manifest manifest = begin_manifest(*action.plan, format, world.unit.sink, context_.path,
+                                     lake::writer_string(format.kind, world.version));
+  if (action.redo) add_earlier_attempt(manifest, action, upload.kept);
+  const bool merged = format.layout == Layout::merged;
+  const std::size_t count = object_count(*action.plan, format.layout);
+  for (std::size_t index = 0; index < count; ++index) {
+    if (lease_.lost()) co_return lost_lease();
+    if (upload.kept.contains(merged ? "" : action.plan->partitions[index].name)) continue;
+    auto built = co_await build(action.plan, index, upload.frame);
+    if (!built)
+      co_return RunStop{QueueState::failed, fmt::format("queue {}: {}", context_.queue, built.error().what)};
+    if (index + 1 == count) {
+      action.plan.reset();
+      // Only the objects in the slots of the node are outside the budget.
+      context_.report_memory(context_.row.buffered_bytes + (upload.reserved_slot ? built->entry.bytes : 0));
+    }
+    const std::string key = built->entry.key;
+    auto stop = co_await put_until_done(key, std::move(built->body), std::move(built->content_type));
+    if (stop) co_return stop;
+    add_object(manifest, std::move(built->entry));
+    if (index == 0 && crash_here(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
+  }
+  if (!merged)
+    std::ranges::sort(manifest.objects, {},
+                      [](const ManifestObject& object) { return std::string_view(object.run->partition); });
+  co_return co_await put_manifest(std::move(manifest), upload.frame);
+}
+
+Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectFrame frame) {
+  if (last_manifest_ != manifest_key(frame.path, manifest.bounds.k - 1)) manifest.previous = last_manifest_;
+  manifest.committed_at_us = context_.world.executor.clock().wall_us();
+  const std::string key = manifest_key(frame.path, manifest.bounds.k);
+  auto body = std::make_shared<const Bytes>(encode(manifest));
+  const Finished done{.manifest = key,
+                      .format = frame.format.kind.format,
+                      .records = manifest.records,
+                      .bytes = manifest.bytes,
+                      .lost = manifest.lost};
+  if (planted(PlantedBug::sink_commits_before_manifest)) {
+    finished_ = done;
+    const CommitAction early{.k = manifest.bounds.k, .t_end = manifest.bounds.t_end};
+    auto failed = co_await commit(early);
+    if (failed) co_return failed;
+  }
+  auto stop = co_await put_until_done(key, std::move(body), "application/json");
+  if (stop) co_return stop;
+  finished_ = done;
+  if (crash_here(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);
+  co_return std::nullopt;
+}
+
+// At the end of an hour every queue of every node has a window to upload (HD-6).
+Task<void> CommitSequence::spread_boundary(const UploadAction& action) {
+  const Align align = context_.world.unit.align;
+  const std::int64_t end = action.plan->bounds.t_end;
+  if (action.redo || align == Align::none || align_floor(align, end) != end) co_return;
+  co_await context_.interrupt.pause(spread_us(context_.world.random, kBoundarySpreadUs));
+}
+
+Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bounds, Align align,
+                                                                 Upload& upload) {
+  auto keys = co_await list_keys(context_, lease_, window_prefix(upload.frame.path, align, bounds));
+  if (!keys) co_return std::move(keys.error());
+  for (const std::string& key : *keys) {
+    auto object = co_await read_object(context_, lease_, key, upload.frame.format.layout);
+    if (!object) co_return std::move(object.error());
+    upload.frame.align = align;
+    StoredObject& kept = upload.kept[object->entry.run ? object->entry.run->partition : ""];
+    if (object->entry.records >= kept.entry.records) kept = std::move(*object);
+  }
+  co_return std::nullopt;
+}
+
+bool CommitSequence::repeats_objects(const UploadAction& action) const {
+  const Intent& intent = *action.redo;
+  return intent.details && action.plan->records >= intent.details->records &&
+         intent.writer == lake::writer_string(format_of(intent)->kind, context_.world.version);
+}
+
+// A PUT of an earlier attempt may still reach the bucket. That is harmless only if this attempt writes the
+// same objects and neither names a loss. Otherwise the bucket is not examined until such requests have ended.
+Task<std::optional<RunStop>> CommitSequence::outwait_earlier_attempts(const UploadAction& action) {
+  if (repeats_objects(action) && action.plan->lost.empty()) {
+    const OffsetRanges& first = action.redo->details->offsets;
+    const OffsetRanges now = offsets_of(*action.plan);
+    if (std::ranges::mismatch(first, now).in1 == first.end()) co_return std::nullopt;
+  }
+  const std::int64_t until = restored_at_us_ + context_.world.node.redo_wait_us;
+  if (context_.now_us() < until)
+    context_.log.info("redo_waits",
+                      {{"k", action.redo->bounds.k}, {"ms", (until - context_.now_us()) / 1000}});
+  while (context_.now_us() < until) {
+    if (lease_.lost()) co_return lost_lease();
+    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    co_await context_.interrupt.pause(std::min(kSecondUs, until - context_.now_us()));
+  }
+  co_return std::nullopt;
+}
+
+// A redo overwrites the first attempt's objects only if it produces the same keys and bytes.
+Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& action, Upload& upload) {
+  const Intent& intent = *action.redo;
+  ObjectFrame& frame = upload.frame;
+  frame.format = *format_of(intent);
+  frame.path = context_.redo_path;
+  if (intent.details) {
+    frame.align = *parse_align(intent.details->align);
+    redo_records_ = intent.details->records;
+    if (repeats_objects(action)) co_return std::nullopt;
+  }
+  auto stop = co_await keep_stored_objects(intent.bounds, frame.align, upload);
+  // An intent of an earlier version does not say whether its keys have `hour=`.
+  const Align other = frame.align == Align::day ? Align::hour : Align::day;
+  if (!stop && !intent.details && upload.kept.empty())
+    stop = co_await keep_stored_objects(intent.bounds, other, upload);
+  if (!stop)
+    context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
+  co_return stop;
+}
+
+Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& adopted) {
+  context_.set_state(QueueState::upload);
+  adopted = false;
+  Upload upload;
+  upload.frame = {running_format(), context_.path, context_.world.unit.align, context_.world.version};
+  // The records stay in the budget until the last object is built, so that a bucket that hangs cannot fill
+  // the memory.
+  context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
+  co_await spread_boundary(action);
+  if (action.redo) {
+    auto stop = refuse_redo(*action.redo);
+    if (!stop) stop = co_await outwait_earlier_attempts(action);
+    if (stop) co_return stop;
+  }
+  const AsyncPermits::Permit of_sink = co_await context_.world.windows.take();
+  AsyncPermits& slots = context_.world.window_slots();
+  upload.reserved_slot = &slots == &context_.world.reserved_window;
+  const AsyncPermits::Permit of_node = co_await slots.take();
+  if (action.redo) {
+    const Intent intent = *action.redo;
+    auto found = co_await find_finished(context_, lease_, intent);
+    if (!found) co_return std::move(found.error());
+    if (*found) {
+      adopt(**found);
+      adopted = true;
+      co_return std::nullopt;
+    }
+    auto stop = co_await prepare_redo(action, upload);
+    if (stop) co_return stop;
+  }
+  co_return co_await put_objects(std::move(action), std::move(upload));
+}
+
+Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
+  context_.set_state(QueueState::commit);
+  INVARIANT(finished_.has_value(), "window {} has no finished upload to commit", action.k);
+  if (crash_here(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
+  const Committed pointer{.k = action.k,
+                          .t_end = action.t_end,
+                          .manifest = finished_->manifest,
+                          .records = finished_->records,
+                          .bytes = finished_->bytes,
+                          .committed_at_ms = context_.world.executor.clock().wall_us() / 1000};
+  const std::string key = committed_key(context_.world.unit.sink, context_.queue);
+  const std::string value = encode(pointer);
+  auto version = co_await fenced_put("kv commit", key, value, committed_version_);
+  if (!version) co_return std::move(version.error());
+  committed_version_ = *version;
+  co_return std::nullopt;
+}
+
+void CommitSequence::committed(const EngineStatus& status) {
+  INVARIANT(finished_.has_value(), "window {} was committed without an upload", status.k);
+  const Finished done = std::move(*finished_);
+  finished_.reset();
+  last_manifest_ = done.manifest;
+  // An intent with many partitions does not list all offsets, so a redo may miss more records than it can
+  // name.
+  const std::uint64_t expected = std::max(std::exchange(redo_records_, 0), done.records);
+  const std::uint64_t lost = std::max(count_of(done.lost), expected - done.records);
+  context_.count_lost(lost);
+  context_.lost_counted -= lost;
+  QueueRow& row = context_.row;
+  row.windows_committed += 1;
+  row.records += done.records;
+  row.bytes += done.bytes;
+  if (checkpoint_k_) row.checkpoint_age_windows = status.k - std::min(status.k, *checkpoint_k_);
+  context_.world.shared.metrics.count_window(context_.world.tenant, context_.queue, done.format,
+                                             {.records = done.records, .bytes = done.bytes});
+  const double lag = static_cast<double>(status.lag_us.value_or(0)) / 1e6;
+  context_.log.info("window committed", {{"k", status.k},
+                                         {"records", done.records},
+                                         {"bytes", done.bytes},
+                                         {"t_end", status.t_end.value_or(0)},
+                                         {"lag_seconds", lag},
+                                         {"lost", lost}});
+  for (const LostRange& range : done.lost)
+    context_.log.warn(
+        "records_lost",
+        {{"k", status.k}, {"partition", range.partition}, {"from", range.from}, {"to", range.to}});
+}
+
+Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpoint) {
+  const std::uint64_t k = checkpoint.k;
+  const std::string key = checkpoint_key(context_.path, k);
+  auto body = std::make_shared<const Bytes>(encode_checkpoint(std::move(checkpoint)));
+  for (int attempt = 1; attempt <= kCheckpointAttempts; ++attempt) {
+    if (lease_.lost()) co_return lost_lease();
+    s3::PutOptions options;
+    options.content_type = kCheckpointContentType;
+    auto put = co_await context_.world.store.put(key, body, std::move(options));
+    if (put.ok()) {
+      checkpoint_k_ = k;
+      context_.row.checkpoint_age_windows = 0;
+      co_return std::nullopt;
+    }
+    const bool last = attempt == kCheckpointAttempts;
+    if (last)
+      context_.log.warn("checkpoint_not_written", {{"k", k}, {"error", sentence("put " + key, *put.error)}});
+    if (!last) co_await context_.interrupt.pause(attempt * kSecondUs, kStoreWaitUs);
+  }
+  co_return std::nullopt;
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,157 @@
+#include "sink/commit/loss_check.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+namespace queen::sink {
+namespace {
+
+// How far back a partition without a checkpoint position is searched for.
+constexpr std::uint64_t kWindowsSearchedMax = 256;
+constexpr int kWindowReadAttempts = 5;
+
+}  // namespace
+
+void LossCheck::restored(const Restored& restored) {
+  const RestorePoint& point = restored.point;
+  if (point.committed) inherit({point.committed->k, point.committed->t_end}, point.committed->manifest);
+  floor_k_ = newest_k_ - std::min(newest_k_, kWindowsSearchedMax);
+  if (point.checkpoint) {
+    checkpoint_k_ = point.checkpoint->k;
+    floor_k_ = std::min(floor_k_, checkpoint_k_);
+  }
+  mirrored_since_ = restored.mirrored_since;
+  baseline_ = restored.baseline.value_or(Baseline());
+  if (!point.intent || !point.intent->details) return;
+  // The intent shows where a partition that the baseline lacks was read from.
+  Baseline read_from;
+  for (const OffsetRange& range : point.intent->details->offsets) {
+    std::uint64_t& from = read_from.try_emplace(range.partition, range.from).first->second;
+    from = std::min(from, range.from);
+  }
+  baseline_.merge(read_from);
+}
+
+void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
+  newest_k_ = window.k;
+  newest_end_ = window.t_end;
+  newest_key_ = std::move(manifest_key);
+}
+
+void LossCheck::apply(const OffsetRanges& committed, Candidates& open) {
+  for (const OffsetRange& range : committed) {
+    for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
+      Candidate& candidate = at->second;
+      if (!candidate.range.overlaps_in_time(range)) continue;
+      candidate.found = true;
+      candidate.range.from = std::max(candidate.range.from, range.to + 1);
+    }
+  }
+}
+
+Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::string key, Candidates& open) {
+  const AsyncPermits::Permit sink_slot = co_await context_.world.windows.take();
+  AsyncPermits& slots = context_.world.window_slots();
+  const AsyncPermits::Permit node_slot = co_await slots.take();
+  if (!manifests_.contains(k)) {
+    auto read = co_await read_manifest(context_, lease_, key);
+    if (!read) co_return std::move(read.error());
+    manifests_[k] = std::move(*read);
+  }
+  const Manifest& manifest = manifests_[k];
+  apply(manifest.lost, open);
+  for (const ManifestObject& object : manifest.objects) {
+    if (object.run) {
+      // The manifest suffices if the partition existed throughout the window.
+      const auto [first, end] = open.equal_range(object.run->partition);
+      if (std::all_of(first, end, [&](const auto& one) {
+            return one.second.range.ts_min <= manifest.bounds.t_start &&
+                   one.second.range.ts_max >= manifest.bounds.t_end;
+          })) {
+        apply({{object.run->partition, object.run->first_offset, object.run->last_offset}}, open);
+        continue;
+      }
+    }
+    if (!objects_.contains(object.key)) {
+      auto read = co_await read_object(context_, lease_, object.key, Layout::merged);
+      if (!read) co_return std::move(read.error());
+      objects_[object.key] = std::move(read->offsets);
+    }
+    apply(objects_[object.key], open);
+  }
+  co_return std::nullopt;
+}
+
+// An expired or archived window must not stop the queue: the search ends above it.
+Task<std::optional<RunStop>> LossCheck::search_with_retries(std::uint64_t k, std::string key,
+                                                            Candidates& open) {
+  for (int attempt = 1;; ++attempt) {
+    if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
+    auto stop = co_await search_window(k, key, open);
+    if (!stop || stop->state != QueueState::failed) co_return stop;
+    if (attempt == kWindowReadAttempts) {
+      context_.log.warn("window_unreadable", {{"k", k}, {"error", stop->why}});
+      floor_k_ = k;
+      co_return std::nullopt;
+    }
+    co_await context_.interrupt.pause(kSecondUs);
+  }
+}
+
+void LossCheck::warn_unknown(const OffsetRange& range) {
+  if (const auto suppressed = context_.world.limit.pass("loss_unknown", context_.now_us(), kRepeatLogUs))
+    context_.log.warn("loss_unknown", {{"partition", range.partition},
+                                       {"from", range.from},
+                                       {"to", range.to},
+                                       {"suppressed", *suppressed}});
+}
+
+void LossCheck::settle(const Candidate& candidate, OffsetRanges& lost) {
+  OffsetRange range = candidate.range;
+  if (!candidate.found && !candidate.after_checkpoint && range.ts_min < mirrored_since_) {
+    if (const auto first = baseline_.find(range.partition); first != baseline_.end()) {
+      range.from = std::max(range.from, first->second);
+    } else if (candidate.mirrored_from > range.from) {
+      if (newest_k_ > 0) warn_unknown({range.partition, range.from, candidate.mirrored_from - 1});
+      range.from = candidate.mirrored_from;
+    }
+  }
+  if (range.from <= range.to) lost.push_back(std::move(range));
+}
+
+Task<tl::expected<OffsetRanges, RunStop>> LossCheck::lost_of(std::vector<RemovedRange> removed) {
+  Candidates open;
+  for (const RemovedRange& one : removed) open.emplace(one.range.partition, Candidate{one});
+  OffsetRanges lost;
+  std::string key = newest_key_;
+  std::int64_t end = newest_end_;  // window k ends at or before it
+  for (std::uint64_t k = newest_k_;; --k) {
+    std::erase_if(open, [&](const auto& entry) {
+      const Candidate& one = entry.second;
+      const bool searched =
+          one.found || k <= (one.after_checkpoint ? checkpoint_k_ : 0) || one.range.ts_min >= end;
+      if (searched) settle(one, lost);
+      return searched;
+    });
+    if (open.empty() || k <= floor_k_) break;
+    auto stop = co_await search_with_retries(k, key, open);
+    if (stop) co_return tl::unexpected(std::move(*stop));
+    if (k == floor_k_) break;
+    const Manifest& manifest = manifests_.at(k);
+    end = manifest.bounds.t_start;
+    key = manifest.previous.empty() ? fmt::format("{}/{:010}.json", key.substr(0, key.rfind('/')), k - 1)
+                                    : manifest.previous;
+  }
+  for (const auto& [partition, candidate] : open) {
+    if (candidate.after_checkpoint || candidate.found) {
+      settle(candidate, lost);
+    } else {
+      warn_unknown(candidate.range);
+    }
+  }
+  co_return lost;
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,57 @@
+// Decides which of the offsets that have left the log are lost: those that no committed window holds or
+// already names as lost.
+//
+// Committed windows account for a prefix of each partition's offsets (PartitionTable::cut). So the newest
+// window that mentions a partition settles it, and windows are read backwards only as far as needed.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "sink/commit/restore.h"
+#include "sink/commit/stored_window.h"
+
+namespace queen::sink {
+
+// Of one run of a queue; `context` and `lease` outlive it.
+class LossCheck {
+ public:
+  LossCheck(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
+  void restored(const Restored& restored);
+  // A redo has committed a window of an earlier run.
+  void inherit(const CommitAction& window, std::string manifest_key);
+  // See Restored::mirrored_since.
+  std::int64_t mirrored_since() const { return mirrored_since_; }
+  void set_mirrored_since(std::int64_t us) { mirrored_since_ = us; }
+
+  // Fails only if the lease is lost or the task is told to stop.
+  Task<tl::expected<OffsetRanges, RunStop>> lost_of(std::vector<RemovedRange> removed);
+
+ private:
+  struct Candidate : RemovedRange {
+    bool found = false;  // in a window; range.from is now the offset after that
+  };
+  using Candidates = std::multimap<std::string, Candidate>;  // by partition
+
+  static void apply(const OffsetRanges& committed, Candidates& open);
+  Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);
+  Task<std::optional<RunStop>> search_with_retries(std::uint64_t k, std::string key, Candidates& open);
+  void settle(const Candidate& candidate, OffsetRanges& lost);
+  void warn_unknown(const OffsetRange& range);
+
+  QueueContext& context_;
+  Lease& lease_;
+  std::uint64_t newest_k_ = 0, checkpoint_k_ = 0;
+  std::uint64_t floor_k_ = 0;  // windows up to this one are not read
+  std::string newest_key_;
+  std::int64_t newest_end_ = 0;
+  std::int64_t mirrored_since_ = INT64_MAX;
+  Baseline baseline_;
+  // What has been downloaded.
+  std::map<std::uint64_t, Manifest> manifests_;
+  std::map<std::string, OffsetRanges> objects_;
+};
+
+}  // namespace queen::sink

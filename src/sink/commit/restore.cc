@@ -1,0 +1,364 @@
+#include "sink/commit/restore.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "sink/commit/stored_window.h"
+#include "sink/commit/tombstones.h"
+
+namespace queen::sink {
+namespace {
+
+constexpr int kListPage = 1000;
+
+using Rows = std::vector<machine::KvFound>;
+
+// Nothing is in flight yet, so a signal simply ends the run.
+std::optional<RunStop> interrupted(const QueueContext& context, const Lease& lease) {
+  if (lease.lost()) return RunStop{QueueState::fenced, "the lease was lost"};
+  if (context.interrupt.any()) return RunStop{QueueState::drained, ""};
+  return std::nullopt;
+}
+
+Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& lease) {
+  machine::KvOp op;
+  op.kind = machine::KvKind::get_many;
+  op.ns = kKvNamespace;
+  op.keys = {intent_key(context.world.unit.sink, context.queue),
+             committed_key(context.world.unit.sink, context.queue),
+             start_key(context.world.unit.sink, context.queue),
+             first_start_key(context.world.unit.sink),
+             baseline_key(context.world.unit.sink, context.queue),
+             mirror_key(context.world.unit.sink, context.queue),
+             mirror_all_key(context.world.unit.sink)};
+  Backoff backoff;
+  while (true) {
+    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
+    std::vector<machine::KvOp> ops{op};
+    auto answer = co_await context.world.calls.kv(std::move(ops));
+    if (answer && !answer->ops.empty()) co_return std::move(answer->ops[0].rows);
+    const CallError error = answer ? make_call_error(CallClass::body, 0, "no result") : answer.error();
+    const std::string message = sentence("kv restore", error);
+    context.note_error("kv_failed", message);
+    if (!error.retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
+    co_await context.interrupt.pause(backoff.next_us(context.world.random, error.retry_after_us));
+  }
+}
+
+// Fills in what the rows say. Nothing, or why the queue cannot run.
+std::optional<RunStop> take_pointers(QueueContext& context, const Rows& rows, Restored& out) {
+  const std::string intent_name = intent_key(context.world.unit.sink, context.queue);
+  const std::string committed_name = committed_key(context.world.unit.sink, context.queue);
+  for (const machine::KvFound& row : rows) {
+    if (row.key == intent_name) {
+      out.intent_version = row.version;
+      auto intent = parse_intent(row.value);
+      if (intent) out.point.intent = std::move(*intent);
+      if (!intent) context.log.warn("intent_unreadable", {{"error", intent.error().what}});
+    }
+    if (row.key == committed_name) {
+      out.committed_version = row.version;
+      auto committed = parse_committed(row.value);
+      if (!committed)
+        return RunStop{QueueState::failed,
+                       fmt::format("the commit pointer {} cannot be read ({}); numbering never "
+                                   "restarts by itself",
+                                   committed_name, committed.error().what)};
+      out.point.committed = std::move(*committed);
+    }
+  }
+  return std::nullopt;
+}
+
+std::optional<RunStop> take_start(const Rows& rows, const std::string& key,
+                                  std::optional<std::int64_t>& out) {
+  const auto row = std::ranges::find(rows, key, &machine::KvFound::key);
+  if (row == rows.end()) return std::nullopt;
+  const auto start = parse_start(row->value);
+  if (!start)
+    return RunStop{QueueState::failed, fmt::format("cannot read the KV row {}: {}", key, start.error().what)};
+  out = *start;
+  return std::nullopt;
+}
+
+void take_coverage(QueueContext& context, const Rows& rows, Restored& out) {
+  const std::string& sink = context.world.unit.sink;
+  Result<std::int64_t> start = Error{Errc::not_found, ""};
+  for (const machine::KvFound& row : rows) {
+    if (row.key == mirror_key(sink, context.queue) || row.key == mirror_all_key(sink))
+      out.mirrored_since = std::min(out.mirrored_since, row.updated_at + 1);
+    if (row.key == start_key(sink, context.queue)) start = parse_start(row.value);
+    if (row.key != baseline_key(sink, context.queue)) continue;
+    const auto baseline = parse_baseline(row.value);
+    if (!baseline) context.log.warn("baseline_unreadable", {{"error", baseline.error().what}});
+    out.baseline = baseline.value_or(Baseline());
+  }
+  if (start) out.mirrored_since = *start;
+}
+
+// The intent of the window after the committed one; null if there is none.
+const Intent* pending_intent(const RestorePoint& point) {
+  const std::uint64_t committed_k = point.committed ? point.committed->k : 0;
+  return point.intent && point.intent->bounds.k == committed_k + 1 ? &*point.intent : nullptr;
+}
+
+Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, const Rows& rows,
+                                           Restored& out) {
+  const UnitSettings& unit = context.world.unit;
+  if (unit.start == StartFrom::earliest) out.start = StartFrom::earliest;
+  if (unit.start == StartFrom::earliest || out.point.committed) co_return std::nullopt;
+  if (auto stop = take_start(rows, start_key(unit.sink, context.queue), out.point.start)) co_return stop;
+  if (unit.start == StartFrom::latest || out.point.start) co_return std::nullopt;
+  std::optional<std::int64_t> first_start;
+  if (auto stop = take_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
+  ChangedRequest request;
+  request.limit = 1;
+  request.with_queue_created_at = true;
+  Backoff backoff;
+  while (true) {
+    if (auto stop = interrupted(context, lease)) co_return stop;
+    const auto page = co_await context.world.calls.changed(context.queue, request);
+    if (page) {
+      // A queue that does not exist yet can only be created after the first start.
+      const bool old = page->queue_created_at && first_start && *page->queue_created_at < *first_start;
+      out.start = old ? StartFrom::latest : StartFrom::earliest;
+      co_return std::nullopt;
+    }
+    context.note_error("discovery_failed", sentence("discovery", page.error()));
+    co_await context.interrupt.pause(backoff.next_us(context.world.random, page.error().retry_after_us));
+  }
+}
+
+// A queue that an earlier version wrote under a segment of more than 255 bytes stays there.
+Task<std::optional<RunStop>> resolve_paths(QueueContext& context, Lease& lease, const RestorePoint& point) {
+  const Intent* intent = pending_intent(point);
+  const std::optional<LakePath> full = unshortened(context.path);
+  if (full && point.committed) {
+    if (queue_segment_of(point.committed->manifest) == queue_segment(*full)) context.path = *full;
+  } else if (full && intent != nullptr && !intent->details) {
+    const std::string data_prefix = queue_prefixes(*full).front();
+    const auto keys = co_await list_keys(context, lease, data_prefix);
+    // A store that rejects the prefix has nothing under it.
+    if (!keys && keys.error().state != QueueState::failed) co_return keys.error();
+    if (keys && !keys->empty()) context.path = *full;
+  }
+  context.redo_path = context.path;
+  if (intent != nullptr && intent->details && intent->details->bucket == context.world.unit.bucket)
+    context.redo_path.prefix = intent->details->prefix;
+  context.row.key_segment = queue_segment(context.path);
+  context.publish();
+  co_return std::nullopt;
+}
+
+RunStop bucket_ahead(const LakePath& path, const std::string& key) {
+  return {QueueState::failed,
+          fmt::format("the bucket is ahead of the data directory: the bucket holds windows of this queue "
+                      "under the prefix {} that the data directory has no record of ({}). Nothing is "
+                      "written. Set another QUEEN_S3_PREFIX, or restore the data directory that wrote them",
+                      path.prefix, key)};
+}
+
+// The window number in the key of a data object; 0 for any other key.
+std::uint64_t window_number(std::string_view key) {
+  key.remove_prefix(key.rfind('/') + 1);
+  std::uint64_t k = 0;
+  if (key.starts_with("w-")) std::from_chars(key.data() + 2, key.data() + key.size(), k);
+  return k;
+}
+
+// The key of a data object of window `k` or later, under any alignment; empty if there is none. Such a window
+// starts at or after `t_end`, and keys sort by day, hour and window, so one request usually suffices.
+Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
+                                                           std::uint64_t k, std::int64_t t_end) {
+  const auto first_beside = [k](const std::string& key) {
+    return fmt::format("{}/w-{:010}", key.substr(0, key.rfind('/')), k);
+  };
+  const std::string prefix = queue_prefixes(context.path).front();
+  std::string after = first_beside(window_prefix(context.path, Align::hour, {k, t_end, t_end}));
+  Backoff backoff;
+  while (true) {
+    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
+    const auto page = co_await context.world.store.list(prefix, after, kListPage);
+    if (!page.ok()) {
+      auto stop = co_await wait_to_retry(context, lease, backoff, "list " + prefix, *page.error);
+      if (stop) co_return tl::unexpected(std::move(*stop));
+      continue;
+    }
+    const std::vector<std::string>& keys = page.value->keys;
+    for (const std::string& key : keys)
+      if (window_number(key) >= k) co_return key;
+    if (!page.value->truncated || keys.empty() || keys.back() <= after) co_return std::string();
+    after = window_number(keys.back()) == 0 ? keys.back() : std::max(keys.back(), first_beside(keys.back()));
+  }
+}
+
+// A manifest or data object that neither the pointer nor the intent explains was written from a later state
+// of the data directory, or from another one. Continuing would overwrite or duplicate its records.
+Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease& lease, std::uint64_t k,
+                                                    std::int64_t t_end) {
+  Backoff backoff;
+  std::string key = manifest_key(context.path, k);
+  if (auto stop = interrupted(context, lease)) co_return stop;
+  auto manifest = co_await context.world.store.head(key);
+  while (!manifest.ok()) {
+    auto stop = co_await wait_to_retry(context, lease, backoff, "head " + key, *manifest.error);
+    if (!stop) stop = interrupted(context, lease);
+    if (stop) co_return stop;
+    manifest = co_await context.world.store.head(key);
+  }
+  if (!*manifest.value) {
+    auto object = co_await find_later_object(context, lease, k, t_end);
+    if (!object) co_return std::move(object.error());
+    if (object->empty()) co_return std::nullopt;
+    key = std::move(*object);
+  }
+  // Another node may have taken the lease and written the window since the pointer was read.
+  const auto refreshed = co_await lease.refresh();
+  if (!refreshed) co_return RunStop{QueueState::fenced, sentence("lease refresh", refreshed.error())};
+  co_return bucket_ahead(context.path, key);
+}
+
+void warn_checkpoint(QueueContext& context, const std::string& why) {
+  context.log.warn("checkpoint_unreadable", {{"error", why}});
+}
+
+// True: the request is to be made again. A store that asks to slow down gets its time (HD-6): going on
+// without the checkpoint would make it many more requests to come.
+Task<bool> waited_out(QueueContext& context, Lease& lease, Backoff& backoff, const s3::S3Error& error) {
+  if (!error.throttled || interrupted(context, lease)) co_return false;
+  context.note_error("get_failed", sentence("checkpoint", error));
+  const std::int64_t wait = backoff.next_us(context.world.random, error.retry_after_us);
+  co_await context.interrupt.pause(std::max(kSecondUs, wait));
+  co_return !interrupted(context, lease);
+}
+
+// The highest checkpoint at or below `k_max`. Any failure costs a longer read and nothing else.
+Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease,
+                                                     std::uint64_t k_max) {
+  std::optional<std::uint64_t> newest;
+  std::string after;
+  Backoff backoff;
+  while (true) {
+    if (interrupted(context, lease)) co_return std::nullopt;
+    auto page = co_await context.world.store.list(checkpoint_prefix(context.path), after, kListPage);
+    if (!page.ok()) {
+      const bool again = co_await waited_out(context, lease, backoff, *page.error);
+      if (again) continue;
+      warn_checkpoint(context, sentence("list", *page.error));
+      co_return std::nullopt;
+    }
+    if (page.value->stuck) co_return std::nullopt;  // the store's client has warned
+    for (const std::string& key : page.value->keys) {
+      const auto k = parse_checkpoint_key(context.path, key);
+      if (k && *k <= k_max) newest = std::max(newest.value_or(0), *k);
+    }
+    if (!page.value->truncated) co_return newest;
+    if (page.value->keys.empty() || page.value->keys.back() <= after) {
+      warn_checkpoint(context, "a page of the listing does not advance");
+      co_return std::nullopt;
+    }
+    after = page.value->keys.back();
+  }
+}
+
+Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max) {
+  const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, k_max);
+  if (!k || interrupted(context, lease)) co_return std::nullopt;
+  const std::string key = checkpoint_key(context.path, *k);
+  Backoff backoff;
+  auto object = co_await context.world.store.get(key, kCheckpointBytesMax);
+  while (!object.ok()) {
+    const bool again = co_await waited_out(context, lease, backoff, *object.error);
+    if (!again) break;
+    object = co_await context.world.store.get(key, kCheckpointBytesMax);
+  }
+  if (!object.ok()) {
+    warn_checkpoint(context, sentence("get " + key, *object.error));
+    co_return std::nullopt;
+  }
+  if (!*object.value) {
+    warn_checkpoint(context, key + " is listed but not there");
+    co_return std::nullopt;
+  }
+  auto decoded = decode_checkpoint(**object.value);
+  if (decoded && decoded->k <= k_max) co_return std::move(*decoded);
+  warn_checkpoint(context, key + ": " + (decoded ? "is of another window" : decoded.error().what));
+  co_return std::nullopt;
+}
+
+}  // namespace
+
+Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease) {
+  Restored out;
+  auto rows = co_await read_pointers(context, lease);
+  if (!rows) co_return tl::unexpected(std::move(rows.error()));
+  if (auto damaged = take_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*damaged));
+  take_coverage(context, *rows, out);
+  auto stop = co_await resolve_start(context, lease, *rows, out);
+  if (!stop) stop = co_await resolve_paths(context, lease, out.point);
+  if (stop) co_return tl::unexpected(std::move(*stop));
+  const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
+  // A pending intent explains one more manifest, under its own prefix.
+  const bool pending = pending_intent(out.point) != nullptr;
+  const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
+  // A queue that does not exist starts a run every few seconds.
+  const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
+  if (committed_k > 0 || !checked)
+    co_await context.interrupt.pause(spread_us(context.world.random, kRestoreSpreadUs));
+  if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, committed_k);
+  const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
+  if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
+  if (stop) co_return tl::unexpected(std::move(*stop));
+  context.absent_manifest_k = unexplained_k;
+  co_return out;
+}
+
+Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
+                                                                   Intent intent) {
+  const std::string key = manifest_key(context.redo_path, intent.bounds.k);
+  Backoff backoff;
+  while (true) {
+    if (lease.lost()) co_return tl::unexpected(RunStop{QueueState::fenced, "the lease was lost"});
+    auto object = co_await context.world.store.get(key, kManifestBytesMax);
+    if (object.ok()) {
+      if (!*object.value) co_return std::optional<Manifest>();
+      auto manifest = parse_manifest(**object.value);
+      if (!manifest)
+        context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
+      if (manifest && manifest->bounds != intent.bounds)
+        co_return tl::unexpected(bucket_ahead(context.redo_path, key));
+      if (!manifest || !matches(*manifest, intent, context.world.unit.sink, context.path))
+        co_return std::optional<Manifest>();
+      co_return std::optional<Manifest>(std::move(*manifest));
+    }
+    auto stop = co_await wait_to_retry(context, lease, backoff, "get " + key, *object.error);
+    if (stop) co_return tl::unexpected(std::move(*stop));
+  }
+}
+
+Task<void> compare_paths(QueueContext& context, Committed last) {
+  if (std::exchange(context.paths_compared, true)) co_return;
+  auto object = co_await context.world.store.get(last.manifest, kManifestBytesMax);
+  if (!object.ok() || !*object.value) co_return;
+  auto manifest = parse_manifest(**object.value);
+  if (!manifest || manifest->objects.empty()) co_return;
+  const std::string& key = manifest->objects.front().key;
+  const auto day = key.rfind("/dt=");
+  if (day == std::string::npos) co_return;
+  const auto next = key.find('/', day + 1);
+  const bool by_hour = next != std::string::npos && key.compare(next, 6, "/hour=") == 0;
+  if (by_hour == (context.world.unit.align != Align::day)) co_return;
+  context.log.warn(
+      "alignment_changed",
+      {{"prefix", context.path.prefix},
+       {"align", name_of(context.world.unit.align)},
+       {"why", by_hour ? "windows with hour= in their path are under this prefix, new ones have none: "
+                         "readers see two forms; set another QUEEN_S3_PREFIX"
+                       : "windows without hour= in their path are under this prefix, new ones have it: "
+                         "readers see two forms; set another QUEEN_S3_PREFIX"}});
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,63 @@
+#include "sink/commit/tombstones.h"
+
+#include <algorithm>
+
+#include "machine/model/sink_keys.h"
+#include "sink/format/json_fields.h"
+
+namespace queen::sink {
+
+std::string mirror_key(std::string_view sink, std::string_view queue) {
+  return machine::mirror_prefix(queue).append(sink);
+}
+std::string mirror_all_key(std::string_view sink) {
+  return std::string(machine::kMirrorAllPrefix).append(sink);
+}
+
+Tombstone parse_tombstone(std::string key, std::string_view json) {
+  Tombstone damaged{key, {}, {}};
+  simdjson::dom::parser parser;
+  const auto document = detail::parse_json(parser, json, "the tombstone");
+  if (!document) return damaged;
+  detail::JsonFields fields("the tombstone", *document);
+  Tombstone out{std::move(key), fields.text("queue"), {}};
+  const auto partitions = fields.array("partitions");
+  if (!partitions) return damaged;
+  for (const simdjson::dom::element element : *partitions) {
+    detail::JsonFields item("a partition", element);
+    ChangedRow row{.name = item.text("name"),
+                   .id = Uuid::parse(item.text("id")),
+                   .last_offset = item.integer("lastOffset"),
+                   .log_start = item.count("logStart"),
+                   .last_write_at = item.integer("lastWriteAt"),
+                   .created_at = item.integer("createdAt")};
+    if (!item.ok() || !row.id || row.last_offset < 0 || row.last_offset == INT64_MAX) return damaged;
+    if (row.log_start > static_cast<std::uint64_t>(row.last_offset) + 1) return damaged;
+    out.partitions.push_back(std::move(row));
+  }
+  return out;
+}
+
+Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& calls, std::string sink) {
+  machine::KvOp op;
+  op.kind = machine::KvKind::get_prefix;
+  op.ns = kKvNamespace;
+  op.prefix = machine::tombstone_prefix(sink);
+  op.limit = 1;
+  std::vector<std::string> queues;
+  while (true) {
+    std::vector<machine::KvOp> ops{op};
+    const auto answer = co_await calls.kv(std::move(ops));
+    if (!answer) co_return tl::unexpected(answer.error());
+    if (answer->ops.empty() || answer->ops[0].rows.empty()) co_return queues;
+    const machine::KvFound& row = answer->ops[0].rows.front();
+    std::string queue = parse_tombstone(row.key, row.value).queue;
+    const std::string prefix = machine::tombstone_prefix(sink, queue);
+    op.after = row.key;
+    if (queue.empty() || !row.key.starts_with(prefix)) continue;
+    op.after = std::max(row.key, prefix + "~");
+    queues.push_back(std::move(queue));
+  }
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,175 @@
+#include "sink/format/documents.h"
+
+#include <fmt/format.h>
+
+#include "base/text.h"
+#include "sink/format/json_fields.h"
+
+namespace queen::sink {
+namespace {
+
+std::int64_t committed_end(detail::JsonFields& fields) {
+  const auto raw = fields.raw("tEnd");
+  std::string_view text;
+  if (!raw || raw->get(text) != simdjson::SUCCESS) return fields.integer("tEnd");
+  const auto us = parse_iso_micros_strict(text);
+  if (!us) fields.fail("has a tEnd that is no UTC time");
+  return us.value_or(0);
+}
+
+std::string encode_details(const IntentDetails& details) {
+  constexpr std::size_t kOffsetsBytesMax = 16 << 10;
+  std::string offsets;
+  for (const OffsetRange& range : details.offsets) {
+    const std::string item =
+        fmt::format(R"({}{{"partition": {}, "from": {}, "to": {}}})", offsets.empty() ? "" : ", ",
+                    json_string(range.partition), range.from, range.to);
+    if (offsets.size() + item.size() > kOffsetsBytesMax) break;
+    offsets += item;
+  }
+  return fmt::format(R"(, "bucket": {}, "prefix": {}, "align": {}, "records": {}, "offsets": [{}])",
+                     json_string(details.bucket), json_string(details.prefix), json_string(details.align),
+                     details.records, offsets);
+}
+
+IntentDetails parse_details(detail::JsonFields& fields) {
+  IntentDetails details{
+      fields.text("bucket"), fields.text("prefix"), fields.text("align"), fields.count("records"), {}};
+  const auto offsets = fields.array("offsets");
+  if (!offsets) return details;
+  for (const simdjson::dom::element element : *offsets) {
+    detail::JsonFields item("an offset range", element);
+    OffsetRange range{item.text("partition"), item.count("from"), item.count("to")};
+    if (!item.ok() || range.to < range.from) fields.fail("has an invalid offset range");
+    details.offsets.push_back(std::move(range));
+  }
+  return details;
+}
+
+}  // namespace
+
+Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer) {
+  return Intent{bounds, std::string(lake::name_of(format.kind.format)),
+                std::string(lake::name_of(format.kind.codec)), std::string(name_of(format.layout)),
+                std::move(writer)};
+}
+
+Result<WindowFormat> format_of(const Intent& intent) {
+  const auto refuse = [](std::string_view field, const std::string& value) {
+    return Error{Errc::invalid, fmt::format("this build cannot write {} {}", field, json_string(value))};
+  };
+  const auto format = lake::parse_format(intent.format);
+  if (!format) return refuse("format", intent.format);
+  const auto codec = lake::parse_codec(intent.compression);
+  if (!codec || !lake::can_write({*format, *codec})) return refuse("compression", intent.compression);
+  const auto layout = parse_layout(intent.layout);
+  if (!layout) return refuse("layout", intent.layout);
+  if (intent.details && !parse_align(intent.details->align)) return refuse("align", intent.details->align);
+  return WindowFormat{{*format, *codec}, *layout};
+}
+
+std::string encode(const LeaseRow& row) {
+  return fmt::format(R"({{"instance": {}, "incarnation": {}, "sinceMs": {}}})", json_string(row.instance),
+                     json_string(row.incarnation), row.since_ms);
+}
+
+std::string encode(const Intent& intent) {
+  return fmt::format(
+      R"({{"k": {}, "tStart": {}, "tEnd": {}, "format": {}, "compression": {}, "layout": {}, "writer": {}{}}})",
+      intent.bounds.k, intent.bounds.t_start, intent.bounds.t_end, json_string(intent.format),
+      json_string(intent.compression), json_string(intent.layout), json_string(intent.writer),
+      intent.details ? encode_details(*intent.details) : "");
+}
+
+std::string encode(const Committed& committed) {
+  return fmt::format(
+      R"({{"k": {}, "tEnd": "{}", "manifest": {}, "records": {}, "bytes": {}, "committedAtMs": {}}})",
+      committed.k, iso_micros(committed.t_end), json_string(committed.manifest), committed.records,
+      committed.bytes, committed.committed_at_ms);
+}
+
+Result<LeaseRow> parse_lease_row(std::string_view json) {
+  simdjson::dom::parser parser;
+  auto document = detail::parse_json(parser, json, "the lease row");
+  if (!document) return std::move(document).error();
+  detail::JsonFields fields("the lease row", *document);
+  LeaseRow row{fields.text("instance"), fields.text("incarnation"), fields.integer("sinceMs")};
+  if (auto status = fields.status(); !status) return std::move(status).error();
+  return row;
+}
+
+Result<Intent> parse_intent(std::string_view json) {
+  simdjson::dom::parser parser;
+  auto document = detail::parse_json(parser, json, "the intent");
+  if (!document) return std::move(document).error();
+  detail::JsonFields fields("the intent", *document);
+  Intent intent;
+  intent.bounds = {fields.count("k"), fields.integer("tStart"), fields.integer("tEnd")};
+  intent.format = fields.text("format");
+  intent.compression = fields.text("compression");
+  intent.layout = fields.text("layout");
+  intent.writer = fields.text("writer");
+  if (fields.has("prefix")) intent.details = parse_details(fields);
+  if (intent.bounds.k == 0 || intent.bounds.t_start >= intent.bounds.t_end)
+    fields.fail("names no window: k starts at 1 and tStart lies below tEnd");
+  if (auto status = fields.status(); !status) return std::move(status).error();
+  return intent;
+}
+
+Result<Committed> parse_committed(std::string_view json) {
+  simdjson::dom::parser parser;
+  auto document = detail::parse_json(parser, json, "the commit pointer");
+  if (!document) return std::move(document).error();
+  detail::JsonFields fields("the commit pointer", *document);
+  Committed committed;
+  committed.k = fields.count("k");
+  committed.t_end = committed_end(fields);
+  committed.manifest = fields.text("manifest");
+  committed.records = fields.count("records");
+  committed.bytes = fields.count("bytes");
+  committed.committed_at_ms = fields.integer("committedAtMs");
+  if (committed.k == 0) fields.fail("has k 0, but windows are numbered from 1");
+  if (auto status = fields.status(); !status) return std::move(status).error();
+  return committed;
+}
+
+std::string encode_start(std::int64_t t_start) {
+  return fmt::format(R"({{"tStart": {}}})", t_start);
+}
+
+Result<std::int64_t> parse_start(std::string_view json) {
+  simdjson::dom::parser parser;
+  auto document = detail::parse_json(parser, json, "the start document");
+  if (!document) return std::move(document).error();
+  detail::JsonFields fields("the start document", *document);
+  const std::int64_t t_start = fields.integer("tStart");
+  if (auto status = fields.status(); !status) return std::move(status).error();
+  return t_start;
+}
+
+std::string encode_baseline(const Baseline& baseline) {
+  constexpr std::size_t kBaselineBytesMax = 60 << 10;
+  std::string out = "{";
+  for (const auto& [partition, offset] : baseline) {
+    const std::string item =
+        fmt::format("{}{}: {}", out.size() == 1 ? "" : ", ", json_string(partition), offset);
+    if (out.size() + item.size() >= kBaselineBytesMax) break;
+    out += item;
+  }
+  return out + "}";
+}
+
+Result<Baseline> parse_baseline(std::string_view json) {
+  simdjson::dom::parser parser;
+  simdjson::dom::object fields;
+  if (parser.parse(json.data(), json.size()).get(fields) != simdjson::SUCCESS)
+    return Error{Errc::corrupt, "the baseline is not a JSON object"};
+  Baseline out;
+  for (const auto [partition, offset] : fields) {
+    if (offset.get(out[std::string(partition)]) != simdjson::SUCCESS)
+      return Error{Errc::corrupt, "the baseline has an invalid offset"};
+  }
+  return out;
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,196 @@
+#include "sink/monitoring/metrics.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/ids.h"
+#include "base/metrics_page.h"
+
+namespace queen::sink {
+namespace {
+
+using Type = MetricsPage::Type;
+using Counters = std::map<std::string, TenantCounters>;
+
+// Tenants in the order of their series: `queue` sorts before `tenant`, so the default tenant is first.
+template <class Map, class Visit>
+void each_tenant(const Map& tenants, const Visit& visit) {
+  const std::string first(kDefaultTenant);
+  if (const auto found = tenants.find(first); found != tenants.end()) visit(found->first, found->second);
+  for (const auto& [tenant, value] : tenants) {
+    if (tenant != first) visit(tenant, value);
+  }
+}
+
+// Adds one sample for each queue for which `value` returns one.
+void gauge_of_queues(MetricsPage& out, const SinkQueues& running, const auto& value) {
+  each_tenant(running, [&](const std::string& tenant, const auto& queues) {
+    for (const auto& [queue, row] : queues) {
+      if (!row.owned_here && !row.failing) continue;
+      if (const auto found = value(row)) out.sample(tenant_labels(tenant, {{"queue", queue}}), *found);
+    }
+  });
+}
+
+void counter_of_queues(MetricsPage& out, const Counters& counters, const auto& value) {
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    for (const auto& [queue, counted] : of.queues)
+      out.sample(tenant_labels(tenant, {{"queue", queue}}), value(counted));
+  });
+}
+
+void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_us) {
+  out.family("queen_s3_lag_seconds", Type::Gauge, "How far the lake of a queue is behind the applied log.");
+  gauge_of_queues(out, running, [](const QueueRow& row) {
+    return row.lag_us ? std::optional(static_cast<double>(*row.lag_us) / 1e6) : std::nullopt;
+  });
+  out.family("queen_s3_healthy", Type::Gauge,
+             "0 if a queue has failed or lags beyond the limit, otherwise 1.");
+  gauge_of_queues(out, running, [](const QueueRow& row) {
+    return row.healthy ? std::optional<std::uint64_t>(*row.healthy ? 1 : 0) : std::nullopt;
+  });
+  out.family("queen_s3_safe_lag_seconds", Type::Gauge,
+             "How far the applied log is behind the clock of this node.");
+  std::optional<std::int64_t> safe;
+  for (const auto& [tenant, queues] : running) {
+    for (const auto& [queue, row] : queues) {
+      if (row.owned_here && row.safe_time) safe = std::max(safe.value_or(*row.safe_time), *row.safe_time);
+    }
+  }
+  if (safe) out.sample({}, static_cast<double>(wall_us - *safe) / 1e6);
+}
+
+void write_windows(MetricsPage& out, const Counters& counters) {
+  out.family("queen_s3_windows_committed_total", Type::Counter, "Windows committed.");
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.windows; });
+  out.family("queen_s3_records_written_total", Type::Counter, "Records in committed windows.");
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.records; });
+  out.family("queen_s3_bytes_written_total", Type::Counter, "Bytes of the objects of committed windows.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    for (const auto& [queue, counted] : of.queues) {
+      for (const auto& [format, bytes] : counted.bytes)
+        out.sample(tenant_labels(tenant, {{"queue", queue}, {"format", format}}), bytes);
+    }
+  });
+  out.family("queen_s3_records_lost_total", Type::Counter,
+             "Records that retention or a deletion removed before they reached the bucket.");
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.lost; });
+  out.family("queen_s3_window_records", Type::Histogram, "Records of a committed window.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.histogram(tenant_labels(tenant), kWindowRecordBounds, of.window_records.counts,
+                  of.window_records.sum);
+  });
+  out.family("queen_s3_window_bytes", Type::Histogram, "Bytes of the objects of a committed window.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.histogram(tenant_labels(tenant), kWindowByteBounds, of.window_bytes.counts, of.window_bytes.sum);
+  });
+}
+
+void write_reads(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
+  out.family("queen_s3_fetch_calls_total", Type::Counter, "Reads of the log.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    for (const auto& [queue, counted] : of.queues) {
+      out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "error"}}), counted.fetch_failed);
+      out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "ok"}}), counted.fetch_ok);
+    }
+  });
+  out.family("queen_s3_discovery_partitions", Type::Gauge, "Partitions that the last complete sweep found.");
+  gauge_of_queues(out, running, [](const QueueRow& row) { return row.swept_partitions; });
+  out.family("queen_s3_s3_requests_total", Type::Counter,
+             "Attempts of requests to the bucket; code 0 is no answer.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    for (const auto& [request, count] : of.requests) {
+      const std::string code = fmt::format("{}", request.second);
+      out.sample(tenant_labels(tenant, {{"op", request.first}, {"code", code}}), count);
+    }
+  });
+}
+
+void write_placement(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
+  out.family("queen_s3_commit_precondition_lost_total", Type::Counter,
+             "Intents and commits that lost a precondition, because another node owns the queue.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.sample(tenant_labels(tenant), of.precondition_lost);
+  });
+  out.family("queen_s3_checkpoint_age_windows", Type::Gauge, "Windows committed since the last checkpoint.");
+  gauge_of_queues(out, running, [](const QueueRow& row) { return row.checkpoint_age_windows; });
+  out.family("queen_s3_queues_given_back_total", Type::Counter, "Queues given back to other nodes.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
+    out.sample(tenant_labels(tenant), of.given_back);
+  });
+}
+
+}  // namespace
+
+void MetricRegistry::begin_tenant(const std::string& tenant) {
+  const std::lock_guard lock(mutex_);
+  tenants_.try_emplace(tenant);
+}
+
+void MetricRegistry::begin_queue(const std::string& tenant, const std::string& queue, lake::Format format) {
+  const std::lock_guard lock(mutex_);
+  tenants_[tenant].queues[queue].bytes.try_emplace(std::string(lake::name_of(format)), 0);
+}
+
+void MetricRegistry::count_window(const std::string& tenant, const std::string& queue, lake::Format format,
+                                  const CommittedWindow& window) {
+  const std::lock_guard lock(mutex_);
+  TenantCounters& of = tenants_[tenant];
+  QueueCounters& counted = of.queues[queue];
+  ++counted.windows;
+  counted.records += window.records;
+  counted.bytes[std::string(lake::name_of(format))] += window.bytes;
+  of.window_records.observe(kWindowRecordBounds, window.records);
+  of.window_bytes.observe(kWindowByteBounds, window.bytes);
+}
+
+void MetricRegistry::count_lost(const std::string& tenant, const std::string& queue, std::uint64_t records) {
+  const std::lock_guard lock(mutex_);
+  tenants_[tenant].queues[queue].lost += records;
+}
+
+void MetricRegistry::count_fetch(const std::string& tenant, const std::string& queue, bool answered) {
+  const std::lock_guard lock(mutex_);
+  QueueCounters& counted = tenants_[tenant].queues[queue];
+  ++(answered ? counted.fetch_ok : counted.fetch_failed);
+}
+
+void MetricRegistry::count_request(const std::string& tenant, std::string_view op, int status) {
+  const std::lock_guard lock(mutex_);
+  ++tenants_[tenant].requests[{std::string(op), status}];
+}
+
+void MetricRegistry::count_precondition_lost(const std::string& tenant) {
+  const std::lock_guard lock(mutex_);
+  ++tenants_[tenant].precondition_lost;
+}
+
+void MetricRegistry::count_given_back(const std::string& tenant) {
+  const std::lock_guard lock(mutex_);
+  ++tenants_[tenant].given_back;
+}
+
+void MetricRegistry::forget(const std::string& tenant) {
+  const std::lock_guard lock(mutex_);
+  tenants_.erase(tenant);
+}
+
+std::map<std::string, TenantCounters> MetricRegistry::snapshot() const {
+  const std::lock_guard lock(mutex_);
+  return tenants_;
+}
+
+std::string metrics_text(const std::map<std::string, TenantCounters>& counters, const SinkQueues& running,
+                         std::uint64_t buffered_bytes, std::int64_t wall_us) {
+  MetricsPage out;
+  write_lags(out, running, wall_us);
+  write_windows(out, counters);
+  out.family("queen_s3_buffer_bytes", Type::Gauge, "Weight of the buffered records of all sinks.");
+  out.sample({}, buffered_bytes);
+  write_reads(out, counters, running);
+  write_placement(out, counters, running);
+  return out.text();
+}
+
+}  // namespace queen::sink

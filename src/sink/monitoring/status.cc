@@ -1,0 +1,178 @@
+#include "sink/monitoring/status.h"
+
+#include <fmt/format.h>
+
+#include "json/writer.h"
+#include "lake/record_writer.h"
+
+namespace queen::sink {
+namespace {
+
+std::string queue_json(const std::string& name, const QueueRow& row) {
+  JsonObject out;
+  out.text("name", name).add("ownedHere", row.owned_here).text_or_null("heldBy", row.held_by);
+  out.text("state", name_of(row.state)).add("k", row.k).time("tEnd", row.t_end);
+  out.time("completeThrough", row.complete_through).time("safeTime", row.safe_time);
+  out.raw("lagSeconds", row.lag_us ? fmt::format("{}", static_cast<double>(*row.lag_us) / 1e6) : "null");
+  out.add("redo", row.redo).add("bufferedBytes", row.buffered_bytes).add("partitions", row.partitions);
+  out.add("windowsCommitted", row.windows_committed).add("records", row.records).add("bytes", row.bytes);
+  out.add("recordsLost", row.records_lost).add("recordsSkipped", row.records_skipped);
+  std::string error = "null";
+  if (row.last_error) {
+    JsonObject last;
+    error = last.time("at", row.last_error->at_us).text("message", row.last_error->message).str();
+  }
+  return out.raw("lastError", error).str();
+}
+
+std::string bucket_json(const UnitSettings& settings, const BucketState& bucket) {
+  JsonObject out;
+  out.raw("reachable", !bucket.reachable ? "null" : *bucket.reachable ? "true" : "false");
+  out.text_or_null("error", bucket.error).time("checkedAt", bucket.checked_at_us);
+  out.text("name", settings.bucket).text("endpoint", settings.endpoint).text("region", settings.region);
+  return out.text("prefix", settings.prefix).str();
+}
+
+std::string health_json(const HealthVerdict& health) {
+  JsonObject out;
+  out.add("ok", health.ok);
+  if (health.ok) return out.add("queues", health.queues).str();
+  out.text("queue", health.queue).add("staleMs", health.stale_us / 1000);
+  return out.add("limitMs", health.limit_us / 1000).str();
+}
+
+std::string placement_json(const PlacementState& placement) {
+  JsonObject out;
+  out.add("nodes", placement.nodes).add("queues", placement.queues).add("share", placement.share);
+  return out.add("held", placement.held).text_or_null("givingBack", placement.giving_back.value_or("")).str();
+}
+
+}  // namespace
+
+std::string_view name_of(QueueState state) {
+  switch (state) {
+    case QueueState::claiming:
+      return "claiming";
+    case QueueState::held:
+      return "held";
+    case QueueState::restoring:
+      return "restoring";
+    case QueueState::filling:
+      return "filling";
+    case QueueState::intent:
+      return "intent";
+    case QueueState::upload:
+      return "upload";
+    case QueueState::commit:
+      return "commit";
+    case QueueState::drained:
+      return "drained";
+    case QueueState::fenced:
+      return "fenced";
+    case QueueState::failed:
+      return "failed";
+    case QueueState::missing:
+      return "missing";
+    case QueueState::crashed:
+      return "crashed";
+    case QueueState::released:
+      return "released";
+  }
+  return "";
+}
+
+void StatusBoard::set_queue(const std::string& queue, const QueueRow& row) {
+  const std::lock_guard lock(mutex_);
+  queues_[queue] = row;
+}
+
+void StatusBoard::set_bucket(BucketState bucket) {
+  const std::lock_guard lock(mutex_);
+  bucket_ = std::move(bucket);
+}
+
+void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us) {
+  if (attempt.error != nullptr && attempt.error->failure == s3::Failure::cancelled) return;
+  const std::string_view segment = queue_segment_of(attempt.key);
+  const std::lock_guard lock(mutex_);
+  bucket_.error = error;
+  bucket_.checked_at_us = wall_us;
+  // Any response for an object shows that the bucket is reachable. The probe evaluates its listing itself.
+  if (attempt.status == 0 || !segment.empty()) bucket_.reachable = attempt.status != 0;
+  if (!error.empty() && !segment.empty()) attempt_errors_[std::string(segment)] = {wall_us, error};
+}
+
+void StatusBoard::set_placement(PlacementState placement) {
+  const std::lock_guard lock(mutex_);
+  placement_ = std::move(placement);
+}
+
+void StatusBoard::health_begin(const std::string& queue, std::int64_t now_us) {
+  const std::lock_guard lock(mutex_);
+  health_.begin(queue, now_us);
+}
+
+void StatusBoard::health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us) {
+  const std::lock_guard lock(mutex_);
+  health_.report(queue, lag_us, now_us);
+}
+
+void StatusBoard::health_forget(const std::string& queue) {
+  const std::lock_guard lock(mutex_);
+  health_.forget(queue);
+}
+
+StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
+  const std::lock_guard lock(mutex_);
+  Snapshot out{
+      .queues = queues_, .bucket = bucket_, .placement = placement_, .health = health_.verdict(now_us)};
+  for (auto& [name, row] : out.queues) {
+    const auto attempt = attempt_errors_.find(row.key_segment);
+    if (attempt != attempt_errors_.end() &&
+        (!row.last_error || row.last_error->at_us < attempt->second.at_us))
+      row.last_error = attempt->second;
+    const auto stale_us = health_.stale_us(name, now_us);
+    if (!stale_us) continue;
+    const bool stale = *stale_us > out.health.limit_us;
+    row.healthy = !row.failing && !stale;
+    if (row.failing && out.health.ok) {
+      out.health.ok = false;
+      out.health.queue = name;
+      out.health.stale_us = *stale_us;
+    }
+    // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
+    if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
+  }
+  return out;
+}
+
+std::string unit_json(const UnitState& unit, const UnitSettings* settings, const NodeState& node,
+                      const StatusBoard::Snapshot& now) {
+  JsonObject out;
+  out.text("tenant", unit.tenant).text("source", unit.source).text_or_null("cluster", unit.cluster);
+  out.text("phase", unit.phase).text_or_null("error", unit.error).add("restarts", unit.restarts);
+  out.text_or_null("lastExit", unit.last_exit).add("uptimeMs", unit.uptime_us / 1000);
+  out.add("backoffMs", unit.backoff_us / 1000);
+  const bool running = unit.phase == "running";
+  out.add("ok", settings != nullptr && now.health.ok && now.bucket.reachable.value_or(true));
+  if (settings != nullptr) out.text("sink", settings->sink);
+  out.text("instance", node.node.instance).text("version", node.version).add("running", running);
+  if (settings != nullptr) {
+    out.raw("bucket", bucket_json(*settings, now.bucket));
+    out.text("format", lake::name_of(settings->kind.format));
+    out.text("compression", lake::name_of(settings->kind.codec));
+    out.text("layout", name_of(settings->layout)).text("align", name_of(settings->align));
+  }
+  out.raw("health", health_json(now.health)).raw("placement", placement_json(now.placement));
+  JsonObject memory;
+  memory.add("bufferedBytes", node.buffered_bytes).add("limitBytes", node.node.memory_bytes);
+  out.raw("memory", memory.str());
+  std::string rows = "[";
+  for (const auto& [name, row] : now.queues) {
+    if (rows.size() > 1) rows += ',';
+    rows += queue_json(name, row);
+  }
+  return out.raw("queues", rows + "]").str();
+}
+
+}  // namespace queen::sink

@@ -1,0 +1,423 @@
+#include "sink/window/partition_table.h"
+
+#include <algorithm>
+
+#include "base/planted_bugs.h"
+
+namespace queen::sink::detail {
+namespace {
+
+// Partitions not written for this long before T(prev) have no record of the window: read from their head,
+// unseen.
+constexpr std::int64_t kColdUs = 1'000'000;
+
+std::uint64_t after(std::int64_t last_offset) {
+  return static_cast<std::uint64_t>(last_offset + 1);
+}
+
+bool other_incarnation(const std::optional<Uuid>& known, const std::optional<Uuid>& named) {
+  return known && named && *known != *named && !planted(PlantedBug::sink_misses_new_incarnation);
+}
+
+// The partition was deleted since discovery named it: the answer is of its successor, or of nothing.
+bool is_gone(const Partition& partition, const FetchedEntry& entry) {
+  if (entry.error == kErrorUnknown) return true;
+  if (!partition.id || (!entry.error.empty() && entry.error != kErrorOutOfRange)) return false;
+  return entry.id ? other_incarnation(partition.id, entry.id) : entry.high_watermark == 0;
+}
+
+}  // namespace
+
+void PartitionTable::restore_positions(const Checkpoint& checkpoint) {
+  for (const CheckpointPosition& position : checkpoint.positions)
+    restored_.insert_or_assign(position.partition, position);
+}
+
+void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
+  auto [at, is_new] = partitions_.try_emplace(row.name);
+  Partition& partition = at->second;
+  partition.last_seen_k = page.k;
+  if (is_new) {
+    partition.name = row.name;
+    partition.created_at = row.created_at;
+    partition.last_write_at = row.last_write_at;
+    partition.id = row.id;
+    partition.last_offset = row.last_offset;
+    partition.log_start = row.log_start;
+    partition.first_seen_attempt = page.attempt;
+    set_position(partition, row, page);
+    if (!partition.from_checkpoint) {
+      partition.replaying = (page.inherited && !partition.caught_up()) || partition.position_pending;
+      if (page.t_prev && row.last_write_at >= *page.t_prev) check_trimmed(row);
+    }
+    count_skipped(partition);
+  } else if (other_incarnation(partition.id, row.id)) {
+    begin_incarnation(partition, row, page);
+  } else {
+    if (!partition.id) partition.id = row.id;
+    partition.last_write_at = std::max(partition.last_write_at, row.last_write_at);
+    partition.last_offset = std::max(partition.last_offset, row.last_offset);
+    partition.log_start = std::max(partition.log_start, row.log_start);
+    // A read in flight may still bring what was trimmed meanwhile; its answer settles the matter.
+    if (!partition.in_flight) skip_trimmed(partition);
+  }
+  if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, page.safe_time);
+  open_.insert(&partition);
+}
+
+// The rules of s3-sink.md 8.5, in their order.
+void PartitionTable::set_position(Partition& partition, const ChangedRow& row, const PageContext& page) {
+  if (position_from_checkpoint(partition, row)) return;
+  if (page.from_log_start) {
+    partition.next = row.log_start;
+    return;
+  }
+  if (!page.t_prev) {
+    partition.next = after(row.last_offset);
+    return;
+  }
+  const bool cold = row.last_write_at < *page.t_prev - kColdUs;
+  const bool empty = row.last_offset < static_cast<std::int64_t>(row.log_start);
+  partition.next = cold ? after(row.last_offset) : row.log_start;
+  partition.position_pending = !cold && !empty;
+}
+
+bool PartitionTable::position_from_checkpoint(Partition& partition, const ChangedRow& row) {
+  const auto found = restored_.find(row.name);
+  if (found == restored_.end() || other_incarnation(found->second.id, row.id)) return false;
+  partition.next = found->second.offset;
+  partition.from_checkpoint = true;
+  restored_.erase(found);
+  partition.replaying = !partition.caught_up();
+  skip_trimmed(partition);
+  return true;
+}
+
+void PartitionTable::count_skipped(const Partition& partition) {
+  if (partition.next > partition.log_start) skipped_ += partition.next - partition.log_start;
+}
+
+void PartitionTable::lose_unread(Partition& partition) {
+  if (static_cast<std::int64_t>(partition.next) <= partition.last_offset)
+    lose(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
+  ++partition.generation;
+  partition.position_pending = false;
+  partition.replaying = false;
+}
+
+void PartitionTable::drop_unread(std::int64_t safe_time) {
+  for (auto& [name, partition] : partitions_) {
+    lose_unread(partition);
+    partition.next = partition.log_start = after(partition.last_offset);
+    partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
+  }
+}
+
+void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page) {
+  lose_unread(partition);
+  replaced_[partition.id->str()] = after(partition.last_offset);
+  check_trimmed(row);
+  partition.id = row.id;
+  partition.created_at = row.created_at;
+  partition.last_write_at = row.last_write_at;
+  partition.next = row.log_start;
+  partition.last_offset = row.last_offset;
+  partition.log_start = row.log_start;
+  partition.read_up_to = kNever;
+  partition.caught_up_at = kNever;
+  partition.first_seen_attempt = page.attempt;
+  partition.parked = false;
+  if (!partition.buffer.empty()) partition.own_from = partition.buffer.back().ts + 1;
+}
+
+void PartitionTable::skip_trimmed(Partition& partition) {
+  if (partition.position_pending || partition.next >= partition.log_start) return;
+  lose(partition, partition.next, partition.log_start - 1);
+  partition.next = partition.log_start;
+  partition.read_up_to = kNever;
+}
+
+void PartitionTable::absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
+                            std::int64_t issued_at) {
+  partition.in_flight = false;
+  if (entry.deferred || generation != partition.generation) return;
+  if (is_gone(partition, entry)) {
+    // A successor is left to discovery: all of it is stamped above the last complete pass.
+    partition.log_start = after(partition.last_offset);
+    skip_trimmed(partition);
+  } else if (entry.error == kErrorOutOfRange) {
+    out_of_range(partition, entry);
+  } else if (!entry.error.empty()) {
+    partition.parked = true;
+  } else {
+    const bool progress = take_records(partition, std::move(entry.records), wanted);
+    partition.last_offset =
+        std::max(partition.last_offset, static_cast<std::int64_t>(entry.high_watermark) - 1);
+    partition.log_start = std::max(partition.log_start, entry.log_start);
+    const std::uint64_t before = partition.next;
+    skip_trimmed(partition);
+    if (!progress && partition.next == before && !partition.caught_up()) partition.parked = true;
+  }
+  // Discovery may have named later records while the call was out; then this answer is no observation of the
+  // end.
+  if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
+  open_.insert(&partition);
+}
+
+void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entry) {
+  partition.log_start = std::max(partition.log_start, entry.log_start);
+  if (entry.log_start > partition.next) {
+    skip_trimmed(partition);
+    partition.last_offset =
+        std::max(partition.last_offset, static_cast<std::int64_t>(entry.high_watermark) - 1);
+    return;
+  }
+  if (partition.next > entry.high_watermark) {
+    // The log shrank under what discovery told: the partition was made again and discovery has not said so
+    // yet. (A position from a node ahead of this one lies above last_offset and is not read at all.)
+    if (partition.last_offset >= static_cast<std::int64_t>(partition.next))
+      lose(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
+    partition.next = entry.high_watermark;
+    partition.last_offset = static_cast<std::int64_t>(entry.high_watermark) - 1;
+    partition.read_up_to = kNever;
+    return;
+  }
+  partition.parked = true;
+}
+
+bool PartitionTable::take_records(Partition& partition, RecordList records, Stamps wanted) {
+  const auto unread = [&](const RecordView& record) { return record.offset >= partition.next; };
+  records = records.split_off(std::find_if(records.begin(), records.end(), unread));
+  if (records.empty()) return false;
+  for (const RecordView record : records) {
+    // A gap below the filter was shipped by the window that is closed already.
+    if (record.offset > partition.next && record.ts >= wanted.from)
+      lose(partition, partition.next, record.offset - 1);
+    partition.read_up_to = std::max(partition.read_up_to, record.ts);
+    partition.next = record.offset;
+    partition.last_write_at = std::max(partition.last_write_at, record.ts);
+    if (record.ts >= wanted.from) partition.replaying = false;
+    if (record.ts >= wanted.end) break;
+    ++partition.next;
+  }
+  records.split_off(records.stamped_from(wanted.end));
+  records = records.split_off(records.stamped_from(wanted.from));
+  if (!records.empty()) buffered_.insert(&partition);
+  weight_ += records.weight(partition.name);
+  partition.buffer.append(std::move(records));
+  return true;
+}
+
+void PartitionTable::lose(const Partition& partition, std::uint64_t from, std::uint64_t to) {
+  if (planted(PlantedBug::sink_hides_lost_range)) return;
+  LostRange range{partition.name, from, to, partition.created_at, partition.last_write_at};
+  if (partition.replaying) {
+    unverified_lost_.push_back({std::move(range), from, partition.from_checkpoint});
+  } else {
+    lost_.push_back(std::move(range));
+  }
+}
+
+void PartitionTable::release(Partition& partition) {
+  partition.in_flight = false;
+}
+
+void PartitionTable::place(Partition& partition, std::uint32_t generation,
+                           std::optional<std::uint64_t> offset, std::int64_t issued_at) {
+  partition.in_flight = false;
+  if (generation != partition.generation) return;
+  partition.position_pending = false;
+  partition.next = offset.value_or(partition.next);
+  partition.replaying = !offset;
+  skip_trimmed(partition);
+  count_skipped(partition);
+  partition.read_up_to = kNever;
+  if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
+  open_.insert(&partition);
+}
+
+void PartitionTable::unpark_all() {
+  for (Partition* partition : open_) partition->parked = false;
+}
+
+std::int64_t PartitionTable::frontier(const Partition& partition, const CompletePass& pass) const {
+  if (partition.position_pending) return kNever;
+  if (!partition.caught_up()) return partition.read_up_to;
+  // A complete pass that began after the partition was first seen would have named any record at or above its
+  // `since`; whatever is newer lies above the pass's own safeTime.
+  const bool covered = partition.first_seen_attempt < pass.attempt;
+  return covered ? std::max(partition.caught_up_at, pass.safe_time) : partition.caught_up_at;
+}
+
+std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& pass) {
+  if (partitions_.empty()) return std::nullopt;
+  std::int64_t smallest = kForever;
+  for (auto at = open_.begin(); at != open_.end();) {
+    const std::int64_t own = frontier(**at, pass);
+    const bool ignored = planted(PlantedBug::sink_ignores_slow_partition) && (*at)->in_flight;
+    if (!ignored) smallest = std::min(smallest, own);
+    const bool settled = (*at)->caught_up() && !(*at)->in_flight && own >= pass.safe_time;
+    at = settled ? open_.erase(at) : std::next(at);
+  }
+  // Those left out stay at or above every later pass: they are covered by it. Nothing ever compares above
+  // safeTime.
+  const bool some_settled = open_.size() < partitions_.size();
+  return some_settled ? std::min(smallest, pass.safe_time) : smallest;
+}
+
+std::optional<std::int64_t> PartitionTable::reading_from(const CompletePass& pass) const {
+  std::optional<std::int64_t> smallest;
+  for (const Partition* partition : open_) {
+    if (partition->caught_up() || partition->parked) continue;
+    const std::int64_t own = frontier(*partition, pass);
+    smallest = std::min(smallest.value_or(own), own);
+  }
+  return smallest;
+}
+
+std::vector<Partition*> PartitionTable::wanting_seek() const {
+  std::vector<Partition*> out;
+  for (Partition* partition : open_)
+    if (partition->position_pending && !partition->in_flight) out.push_back(partition);
+  std::sort(out.begin(), out.end(), [](const auto* a, const auto* b) { return a->name < b->name; });
+  return out;
+}
+
+std::vector<std::pair<std::int64_t, Partition*>> PartitionTable::wanting_fetch(
+    const CompletePass& pass) const {
+  std::vector<std::pair<std::int64_t, Partition*>> out;
+  for (Partition* partition : open_) {
+    const bool busy = partition->in_flight || partition->position_pending || partition->parked;
+    if (!busy && !partition->caught_up()) out.emplace_back(frontier(*partition, pass), partition);
+  }
+  std::sort(out.begin(), out.end(), [](const auto& a, const auto& b) {
+    return a.first != b.first ? a.first < b.first : a.second->name < b.second->name;
+  });
+  return out;
+}
+
+std::optional<std::int64_t> PartitionTable::smallest_stamp() const {
+  std::optional<std::int64_t> smallest;
+  for (const Partition* partition : buffered_) {
+    const std::int64_t ts = partition->buffer.front().ts;
+    smallest = std::min(smallest.value_or(ts), ts);
+  }
+  return smallest;
+}
+
+std::optional<std::int64_t> PartitionTable::median_stamp() const {
+  std::uint64_t sum = 0;
+  for (const auto& [ts, weight] : weights_below(kForever)) {
+    sum += weight;
+    if (2 * sum >= weight_) return ts;
+  }
+  return std::nullopt;
+}
+
+std::vector<std::pair<std::int64_t, std::uint64_t>> PartitionTable::weights_below(std::int64_t cap) const {
+  std::vector<std::pair<std::int64_t, std::uint64_t>> out;
+  for (const Partition* partition : buffered_) {
+    for (const RecordView record : partition->buffer) {
+      if (record.ts >= cap) break;
+      if (out.empty() || out.back().first != record.ts) out.emplace_back(record.ts, 0);
+      out.back().second += weight_of(partition->name, record);
+    }
+  }
+  std::sort(out.begin(), out.end());
+  return out;
+}
+
+WindowPlan PartitionTable::cut(const WindowBounds& bounds) {
+  WindowPlan plan;
+  plan.bounds = bounds;
+  for (auto at = buffered_.begin(); at != buffered_.end();) {
+    Partition& partition = **at;
+    auto& buffer = partition.buffer;
+    const std::int64_t above = bounds.t_end + (planted(PlantedBug::sink_takes_window_end) ? 1 : 0);
+    RecordList rest = buffer.split_off(buffer.stamped_from(above));
+    plan.weight += buffer.weight(partition.name);
+    plan.records += buffer.size();
+    if (!buffer.empty()) plan.partitions.push_back({partition.name, std::move(buffer)});
+    buffer = std::move(rest);
+    at = buffer.empty() ? buffered_.erase(at) : std::next(at);
+  }
+  std::sort(plan.partitions.begin(), plan.partitions.end(),
+            [](const auto& a, const auto& b) { return a.name < b.name; });
+  weight_ -= plan.weight;
+  for (RemovedRange& removed : take_unverified_lost()) {
+    removed.range.from = removed.mirrored_from;
+    if (removed.range.from <= removed.range.to) lost_.push_back(std::move(removed.range));
+  }
+  for (LostRange& range : std::exchange(lost_, {})) {
+    const bool later = range.ts_min >= bounds.t_end || follows_buffered(range);
+    (later ? lost_ : plan.lost).push_back(std::move(range));
+  }
+  return plan;
+}
+
+void PartitionTable::give_back(std::int64_t from) {
+  for (Partition* partition : buffered_) {
+    if (partition->in_flight) continue;  // its answer goes on from the position as it is
+    RecordList& buffer = partition->buffer;
+    RecordList later = buffer.split_off(buffer.stamped_from(std::max(from, partition->own_from)));
+    if (later.empty()) continue;
+    const RecordView first = later.front();
+    const bool in_log =
+        first.offset >= partition->log_start && first.offset + later.size() == partition->next;
+    if (!in_log) {
+      buffer.append(std::move(later));
+      continue;
+    }
+    partition->next = first.offset;
+    partition->read_up_to = first.ts;
+    weight_ -= later.weight(partition->name);
+    open_.insert(partition);
+  }
+  std::erase_if(buffered_, [](const Partition* partition) { return partition->buffer.empty(); });
+}
+
+bool PartitionTable::buffers_removed_records() const {
+  return std::ranges::any_of(buffered_, [](const Partition* partition) {
+    const RecordView first = partition->buffer.front();
+    return first.offset < partition->log_start || first.ts < partition->own_from;
+  });
+}
+
+void PartitionTable::keep_lost(std::vector<LostRange> lost) {
+  lost_.insert(lost_.begin(), std::make_move_iterator(lost.begin()), std::make_move_iterator(lost.end()));
+}
+
+void PartitionTable::prune(std::uint64_t committed_k, std::uint64_t after_windows) {
+  for (auto at = partitions_.begin(); at != partitions_.end();) {
+    Partition& partition = at->second;
+    const bool unseen = partition.last_seen_k + after_windows <= committed_k;
+    const bool done = partition.caught_up() && partition.buffer.empty() && !partition.in_flight;
+    if (!unseen || !done) {
+      ++at;
+      continue;
+    }
+    open_.erase(&partition);
+    at = partitions_.erase(at);
+  }
+}
+
+Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const {
+  Checkpoint checkpoint{k, t_end, {}};
+  checkpoint.positions.reserve(partitions_.size());
+  for (const auto& [name, partition] : partitions_) {
+    // Without a position the next owner seeks again, as this one would have.
+    if (partition.position_pending) continue;
+    // Its position may be past a loss that cut() has kept for a later window.
+    if (partition.created_at >= t_end && partition.log_start > 0) continue;
+    const auto own = partition.buffer.stamped_from(partition.own_from);
+    const bool waiting =
+        own != partition.buffer.end() && !planted(PlantedBug::sink_checkpoint_skips_buffered);
+    const std::uint64_t offset = waiting ? (*own).offset : partition.next;
+    checkpoint.positions.push_back({name, offset, partition.id});
+  }
+  std::sort(checkpoint.positions.begin(), checkpoint.positions.end(),
+            [](const auto& a, const auto& b) { return a.partition < b.partition; });
+  return checkpoint;
+}
+
+}  // namespace queen::sink::detail
