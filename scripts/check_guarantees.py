@@ -1,4 +1,4 @@
-"""Checks docs/guarantees.md and docs/contract.md: every rule has a test, and each named test ran and passed.
+"""Checks docs/internals/guarantees.md and docs/internals/contract.md: every rule has a test, and each named test ran and passed.
 
 The arguments are directories of JUnit reports, as scripts/test leaves them in build/test-results. A test that was
 skipped, disabled or not run counts as missing, unless it was skipped because it needs root or a setting of the machine."""
@@ -14,7 +14,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 
 @dataclasses.dataclass
 class Page:
-    """A page of tables headed `| Rule | In short | Tests |`, or `| Call | Tests |` for names that are no numbered rules."""
+    """A page of tables headed `| Rule | In short | Tests |`, or `| Call | Tests |` for names that are not numbered rules."""
 
     name: str
     families: dict[str, int]  # how many rules each family has; a rule is the family's key and a number from 1
@@ -51,7 +51,7 @@ PAGES = [
 
 
 def read_page(page):
-    """Rule or call -> (tests, reason): one of the two is empty; with the rules alone and what is wrong with the tables."""
+    """Returns (rows, rule ids, errors). `rows` maps each rule or call to (tests, reason), one of which is empty."""
     rows, rules, errors, heading = {}, set(), [], None
     for line in (ROOT / "docs" / page.name).read_text().splitlines():
         if not line.startswith("|"):
@@ -76,7 +76,7 @@ def read_page(page):
 
 
 def read_results(directories):
-    """Name -> passed. Parameters are folded: a test passed when all its instances did."""
+    """Returns test name -> passed. A parametrized test passed when all its instances did."""
     results = {}
 
     def note(name, passed):
@@ -105,7 +105,7 @@ def check(page, results):
     rows, rules, errors = read_page(page)
     wanted = page.rules()
     errors += [f"{rule} has no row" for rule in sorted(wanted - rules)]
-    errors += [f"{rule} is no rule" for rule in sorted(rules - wanted)]
+    errors += [f"{rule} is not a known rule" for rule in sorted(rules - wanted)]
     errors += [f"{key}: neither a test nor a reason" for key, (tests, why) in rows.items() if not tests and len(why) < 8]
     named = {(key, test) for key, (tests, _) in rows.items() for test in tests}
     for key, test in sorted(named):

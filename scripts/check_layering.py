@@ -1,4 +1,4 @@
-"""The rooms' order, read from the #include lines (docs/architecture.md: layers point down only)."""
+"""Checks that modules include only lower layers (docs/internals/architecture.md) and that every source file is built."""
 
 import pathlib
 import re
@@ -9,7 +9,7 @@ LAYER = {
     "app": 7, "cli": 7, "tenancy": 6, "ops": 6, "api": 5, "sink": 5, "broker": 4, "ephemeral": 4, "replica": 3, "machine": 3,
     "store": 2, "qlog": 2, "lake": 2, "s3": 2, "http": 2, "crypto": 2, "disk": 1, "config": 1, "json": 1, "base": 0,
 }
-SIDEWAYS = set()  # pairs (room, room of the same layer) that are allowed: none so far
+SAME_LAYER_INCLUDES = set()  # allowed (module, included module) pairs within one layer
 INCLUDE = re.compile(r'^\s*#\s*include\s*"([a-z0-9_]+)/')
 LINES_MAX = 500
 
@@ -19,26 +19,26 @@ def violations(source: pathlib.Path) -> list[str]:
     for path in sorted(source.rglob("*")):
         if path.suffix not in (".h", ".cc"):
             continue
-        room = path.relative_to(source).parts[0]
-        if room not in LAYER:
-            found.append(f"{path}: {room} is not a room of the design")
+        module = path.relative_to(source).parts[0]
+        if module not in LAYER:
+            found.append(f"{path}: {module} is not a known module; add it to LAYER")
             continue
         lines = path.read_text(encoding="utf-8").splitlines()
         if len(lines) > LINES_MAX:
-            found.append(f"{path}: {len(lines)} lines, more than {LINES_MAX}: split it by idea")
+            found.append(f"{path}: {len(lines)} lines, more than {LINES_MAX}: split the file")
         for number, line in enumerate(lines, 1):
             match = INCLUDE.match(line)
             if not match:
                 continue
             other = match.group(1)
-            if other == room:
+            if other == module:
                 continue
             if other not in LAYER:
-                found.append(f"{path}:{number}: {other} is not a room of the design")
-            elif LAYER[other] > LAYER[room]:
-                found.append(f"{path}:{number}: {room} (layer {LAYER[room]}) includes {other} (layer {LAYER[other]}): arrows point down only")
-            elif LAYER[other] == LAYER[room] and (room, other) not in SIDEWAYS:
-                found.append(f"{path}:{number}: {room} includes {other} of its own layer")
+                found.append(f"{path}:{number}: {other} is not a known module; add it to LAYER")
+            elif LAYER[other] > LAYER[module]:
+                found.append(f"{path}:{number}: {module} (layer {LAYER[module]}) includes {other} (layer {LAYER[other]}): only lower layers may be included")
+            elif LAYER[other] == LAYER[module] and (module, other) not in SAME_LAYER_INCLUDES:
+                found.append(f"{path}:{number}: {module} includes {other} of its own layer")
     return found
 
 
@@ -61,7 +61,7 @@ def self_test() -> int:
         (source / "qlog" / "CMakeLists.txt").write_text("queen_add_module(qlog detail/record.cc)")
         found = violations(source) + unbuilt(source)
         for line in found:
-            print("found as it should be:", line)
+            print("expected violation:", line)
         return 0 if len(found) == 3 else 1
 
 

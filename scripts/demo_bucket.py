@@ -1,4 +1,4 @@
-"""What the demo looks at in the bucket. Commands: list, snapshot, lines K, check, query, ids."""
+"""Inspects the bucket for scripts/demo. Commands: list, snapshot, lines K, check, query, ids."""
 
 import hashlib
 import json
@@ -28,7 +28,7 @@ def lines(data: bytes) -> list[str]:
 
 
 def check(found: dict[str, bytes]) -> str:
-    """Each manifest names objects that are there with its size, hash and records; no object is without a manifest."""
+    """Checks that every object is listed in a manifest and has the listed size, hash and record count."""
     named = set()
     for key, data in found.items():
         if "/windows/" not in key:
@@ -38,7 +38,7 @@ def check(found: dict[str, bytes]) -> str:
             if body is None:
                 return f"{item['key']} is missing"
             if (len(body), hashlib.sha256(body).hexdigest(), len(lines(body))) != (item["bytes"], item["sha256"], item["records"]):
-                return f"{item['key']} is not what its manifest says"
+                return f"{item['key']} does not match its manifest"
             named.add(item["key"])
     orphans = [key for key in found if "/_queen/" not in key and key not in named]
     return "ok" if not orphans else f"no manifest names {orphans}"

@@ -3,8 +3,8 @@
     s3_server.py BUCKET [PORT] [--kind minio|moto]
 
 `minio` (the default) is MinIO on a temporary directory; `moto` is moto's server with IAM authentication switched on.
-Makes an access key and the bucket, prints one JSON line {"endpoint", "accessKey", "secretKey", "bucket"} and serves on
-127.0.0.1 until its standard input closes or it is killed. A request signed with another secret is answered 403.
+Creates an access key and the bucket, prints one JSON line {"endpoint", "accessKey", "secretKey", "bucket"} and serves on
+127.0.0.1 until its standard input closes or it is killed. A request signed with another secret gets 403.
 """
 
 import argparse
@@ -25,7 +25,7 @@ import time
 import boto3
 from botocore.config import Config
 
-SETUP_CALLS = 4  # create_user, create_access_key, put_user_policy, create_bucket: free of authentication
+SETUP_CALLS = 4  # create_user, create_access_key, put_user_policy, create_bucket: these need no authentication
 TOOLS = pathlib.Path(sys.executable).parent
 START_SECONDS = 120
 PR_SET_PDEATHSIG = 1
@@ -60,7 +60,7 @@ def free_port() -> int:
 
 @contextlib.contextmanager
 def running(command: list, port: int, environment: dict[str, str], ready_path: str):
-    """Yields the server's endpoint once `ready_path` answers 200. The kernel kills the server if the calling thread ends first."""
+    """Yields the server's endpoint once `ready_path` returns 200. The kernel kills the server if the calling thread ends first."""
     try:
         socket.create_server(("127.0.0.1", port)).close()
     except OSError as error:
@@ -124,10 +124,10 @@ def main() -> None:
     parser.add_argument("bucket")
     parser.add_argument("port", type=int, nargs="?")
     parser.add_argument("--kind", choices=KINDS, default="minio")
-    asked = parser.parse_args()
+    options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda number, _frame: sys.exit(128 + number))
-    with KINDS[asked.kind](asked.bucket, asked.port or free_port()) as about:
-        print(json.dumps({**about, "bucket": asked.bucket}), flush=True)
+    with KINDS[options.kind](options.bucket, options.port or free_port()) as server:
+        print(json.dumps({**server, "bucket": options.bucket}), flush=True)
         sys.stdin.read()
 
 

@@ -1,4 +1,4 @@
-# The modules, lowest layer first (docs/architecture.md).
+# The modules, lowest layer first (docs/internals/architecture.md).
 add_subdirectory(base)
 add_subdirectory(config)
 add_subdirectory(disk)

@@ -80,10 +80,11 @@ target_sources(queen_api PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/components.cc)
 if(BUILD_TESTING)
   queen_add_unit_tests(api
     tests/ack_configure_test.cc
+    tests/analytics_test.cc
     tests/deadlines_test.cc
     tests/dlq_traces_test.cc
+    tests/encryption_test.cc
     tests/ephemeral_test.cc
-    tests/figures_test.cc
     tests/groups_test.cc
     tests/ignored_input_test.cc
     tests/kv_console_test.cc
@@ -95,7 +96,6 @@ if(BUILD_TESTING)
     tests/reads_test.cc
     tests/resources_test.cc
     tests/routes_test.cc
-    tests/seal_test.cc
     tests/streams_test.cc
     tests/switches_test.cc
     tests/timers_test.cc

@@ -1,4 +1,4 @@
-// The HTTP API: one file per resource, each turning a request into a command and an outcome into an answer.
+// The HTTP API. Handlers parse requests into broker commands and render the outcomes as responses.
 #pragma once
 
 #include <cstdint>
@@ -22,8 +22,8 @@ class PayloadCipher;
 namespace queen::api {
 
 struct ApiSettings {
-  std::int64_t default_timeout_ms = 30'000;  // DEFAULT_TIMEOUT; used within 1..60,000
-  std::int64_t stmt_timeout_ms = 30'000;     // QUEEN_STMT_TIMEOUT_MS; used within 1..60,000
+  std::int64_t default_timeout_ms = 30'000;  // DEFAULT_TIMEOUT; clamped to 1..60,000
+  std::int64_t stmt_timeout_ms = 30'000;     // QUEEN_STMT_TIMEOUT_MS; clamped to 1..60,000
   // DEFAULT_SUBSCRIPTION_MODE: `all` or `fresh`.
   machine::Subscription::Mode default_subscription = machine::Subscription::Mode::fresh;
   bool tenancy_header = false;               // QUEEN_TENANCY_HEADER
@@ -37,18 +37,18 @@ struct ApiSettings {
   std::int64_t timers_payload_bytes_max = 1 << 20;  // decoded
   const crypto::PayloadCipher* cipher = nullptr;    // outlives the routes; null = no key
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
-  // Payload bytes that one fetch call collects; above it the remaining entries answer one record each.
+  // Payload budget of one fetch. Once it is spent, each remaining entry returns at most one record.
   std::uint64_t fetch_bytes_max = 64ULL << 20;
   std::uint64_t body_bytes_max = 64ULL << 20;  // QUEEN_MAX_BODY_BYTES: also the limit after decompression
-  std::string node_name;                       // as the figures of nodes name this one
-  std::uint16_t port = 0;                      // that it serves on, for the same
-  std::string version = "0";                   // of the product, as /openapi.json names it
+  std::string node_name;                       // reported by the analytics routes
+  std::uint16_t port = 0;                      // reported by the analytics routes
+  std::string version = "0";                   // product version reported in /openapi.json
 };
 
-// Adds every route of the API, its OpenAPI document at /openapi.json, and a fallback that answers 404
-// `no_such_route` to everything else. Deadlines run on `timers`, large requests on `parsers`. All references
-// must outlive the last answer; handlers do not block beyond short reads of the disk. What it gives answers
-// every parked pop of in-memory queues and lets none wait from then on: SIGTERM.
+// Adds the API routes, /openapi.json, and a 404 `no_such_route` fallback. Deadlines run on `timers` and large
+// requests on `parsers`. All references must outlive the last response. Handlers block only for short disk
+// reads. Returns a function to call at shutdown, which completes all waiting ephemeral pops and prevents new
+// ones from waiting.
 std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, Clock& clock, Random& random,
                                  Executor& timers, Pool& parsers, ApiSettings settings, Logger log);
 

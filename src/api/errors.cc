@@ -8,7 +8,7 @@
 namespace queen::api {
 namespace {
 
-// 429 may name 1 to 5 seconds: 2 gives a full budget time to drain and still feels prompt.
+// Retry-After for a 429 must be 1 to 5 seconds. Two seconds gives a full write budget time to drain.
 constexpr std::array kErrors = {
     ErrorRow{"bad_body", 400, 0},
     ErrorRow{"bad_request", 400, 0},

@@ -1,4 +1,4 @@
-// The route table of the API, and what every route goes through before its handler.
+// The route table, and the checks that run before every handler.
 #include <array>
 
 #include "api/admin/analytics.h"
@@ -106,7 +106,7 @@ constexpr std::array kRoutes = {
     Route{Method::del, "/api/v1/timers/:queue/*timerKey", Access::read_write, handle_timer_cancel},
     Route{Method::get, "/api/v1/system/kv-timers", Access::admin, handle_kv_timers},
     Route{Method::post, "/api/v1/system/kv-timers", Access::admin, handle_kv_timers_switch},
-    Route{Method::get, "/api/v1/system/ephemeral", Access::admin, handle_ephemeral_switch_shown},
+    Route{Method::get, "/api/v1/system/ephemeral", Access::admin, handle_get_ephemeral_switch},
     Route{Method::post, "/api/v1/system/ephemeral", Access::admin, handle_ephemeral_switch},
     Route{Method::post, "/api/v1/system/quota", Access::admin, handle_quota},
     Route{Method::post, "/api/v1/system/quotas", Access::admin, handle_quota},
@@ -173,8 +173,8 @@ http::Response json_response(int status, std::string body) {
   return response;
 }
 
-http::Response request_error_response(const broker::RequestError& refusal) {
-  return error_response(refusal.code, refusal.error);
+http::Response request_error_response(const broker::RequestError& error) {
+  return error_response(error.code, error.error);
 }
 
 http::Response timeout_response() {
@@ -185,7 +185,7 @@ http::Response no_such_route(std::string_view path) {
   http::Response response;
   response.status = error_row("no_such_route").status;
   JsonWriter out(response.body);
-  // The path is as sent, and a client may send any bytes.
+  // The path comes from the client and may not be valid UTF-8.
   out.open('{').name("code").text("no_such_route").name("error").text("not found");
   out.name("path").text(to_valid_utf8(path)).close('}');
   return response;
@@ -204,7 +204,7 @@ std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, C
                                  Executor& timers, Pool& parsers, ApiSettings settings, Logger log) {
   const SharedContext context(
       new Context{broker, clock, random, timers, std::move(settings), std::move(log)});
-  keep_counting(context);
+  start_usage_refresh(context);
   const auto large = std::make_shared<LargeRequests>(parsers, clock);
   std::vector<KnownInput> inputs = KnownInput::of_all_routes();
   for (std::size_t i = 0; i < kRoutes.size(); ++i) {

@@ -1,6 +1,6 @@
 queen_add_module(app
   descriptors.cc
-  heap_trim.cc
+  heap_trimmer.cc
   node.cc
   process_use.cc
   settings.cc
@@ -14,6 +14,6 @@ install(TARGETS queen)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(app
-    tests/heap_trim_test.cc
+    tests/heap_trimmer_test.cc
     tests/settings_test.cc)
 endif()

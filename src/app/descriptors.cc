@@ -32,7 +32,7 @@ DescriptorLimit raise_descriptor_limit() {
   return out;
 }
 
-std::optional<std::string> DescriptorWatch::warning() {
+std::optional<std::string> DescriptorMonitor::warning() {
   const std::lock_guard lock(mutex_);
   const std::int64_t now = clock_.mono_us();
   if (!counted_at_ || now >= *counted_at_ + kCountEveryUs) {

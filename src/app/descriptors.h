@@ -1,4 +1,4 @@
-// How many descriptors this process has open, against its limit (HD-28, HD-38).
+// Monitors the number of open file descriptors.
 #pragma once
 
 #include <cstdint>
@@ -10,17 +10,17 @@
 
 namespace queen::app {
 
-// Raises the soft limit to the hard one. What it was and is now.
+// Soft limits before and after raise_descriptor_limit(), which raises them to the hard limit.
 struct DescriptorLimit {
   std::uint64_t before = 0, now = 1024;
 };
 DescriptorLimit raise_descriptor_limit();
 
-// Thread-safe. Counts at most every few seconds.
-class DescriptorWatch {
+// Thread-safe. The count is cached for five seconds.
+class DescriptorMonitor {
  public:
-  DescriptorWatch(Clock& clock, std::uint64_t limit) : clock_(clock), limit_(limit) {}
-  // A sentence once four fifths of the limit are in use.
+  DescriptorMonitor(Clock& clock, std::uint64_t limit) : clock_(clock), limit_(limit) {}
+  // Returns a warning if at least 80% of the limit is in use.
   std::optional<std::string> warning();
 
  private:

@@ -1,4 +1,4 @@
-// queen: one broker node.
+// Entry point of the broker.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -41,20 +41,20 @@ std::string host_name() {
   return gethostname(name, sizeof name - 1) == 0 ? name : "";
 }
 
-// Descriptors that clients never get: the store, pipes, the sink's connections, files being rolled.
-constexpr std::uint64_t kOwnDescriptors = 128;
+// Descriptors reserved for the store, pipes, S3 connections and log rotation.
+constexpr std::uint64_t kReservedDescriptors = 128;
 
-constexpr int kRefused = 1;
-constexpr int kUnknownFault = 2;  // BR-20
+constexpr int kExitStartupError = 1;
+constexpr int kExitUnknownCrashPoint = 2;
 
-// Memory maps that this process may have; the kernel's default where it does not say.
+// Returns vm.max_map_count, or the kernel's default if it cannot be read.
 std::uint64_t map_limit() {
   std::uint64_t limit = 0;
   std::ifstream("/proc/sys/vm/max_map_count") >> limit;
   return limit > 0 ? limit : 65530;
 }
 
-int fatal(Logger log, const std::string& text, int status = kRefused) {
+int fatal(Logger log, const std::string& text, int status = kExitStartupError) {
   log.error("FATAL: " + text);
   return status;
 }
@@ -68,7 +68,7 @@ CLI::Option* add_override(CLI::App& app, Overrides& overrides, const char* optio
   const auto set = [&overrides, variable](const std::string& value) { overrides[variable] = value; };
   return app
       .add_option_function<std::string>(option, set, fmt::format("{} Overrides {}.", row->help, variable))
-      ->default_str(row->fallback)
+      ->default_str(row->default_value)
       ->check([](const std::string& value) { return trim(value).empty() ? "must not be empty" : ""; });
 }
 
@@ -109,26 +109,26 @@ int run(const Overrides& overrides) {
   Logger boot(*log_sink, "boot");
   boot.info("queen", {{"version", kVersion}, {"pid", getpid()}});
   for (const auto& warning : settings->warnings) {
-    boot.warn("setting", {{"name", warning.name}, {"value", warning.value}, {"why", warning.text}});
+    boot.warn("setting", {{"name", warning.name}, {"value", warning.value}, {"reason", warning.text}});
   }
-  for (const auto& [heading, line] : settings->shown)
-    boot.info("settings", {{"of", heading}, {"values", line}});
-  boot.info("config: security", {{"encryption_key", settings->encryption_key_shown},
+  for (const auto& [heading, line] : settings->summary)
+    boot.info("settings", {{"section", heading}, {"values", line}});
+  boot.info("config: security", {{"encryption_key", settings->masked_encryption_key},
                                  {"tenancy_header", settings->api.tenancy_header}});
   if (settings->cipher) boot.with_target("encryption").info("encryption service initialized (AES-256-GCM)");
   CrashPoints crash_points(kill_this_process);
   if (!settings->test_faults.empty()) {
     if (auto armed = crash_points.arm(settings->test_faults); !armed)
-      return fatal(boot, "QUEEN_TEST_FAULTS: " + armed.error().what, kUnknownFault);
+      return fatal(boot, "QUEEN_TEST_FAULTS: " + armed.error().what, kExitUnknownCrashPoint);
     settings->broker.crash_points = &crash_points;
   }
-  // Many queues are many files, and every client is a descriptor (HD-28).
+  // Every queue log and every connection needs a descriptor.
   const DescriptorLimit limit = raise_descriptor_limit();
   boot.info("descriptors", {{"soft", limit.before}, {"raised_to", limit.now}});
-  // A small limit keeps fewer files open; as many again are between their write and their sync.
+  // Shrink the cache under a low limit. Budget twice its size: files awaiting fsync also stay open.
   auto& fd_cache = settings->broker.logs.fd_cache;
   fd_cache = std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit.now / 8, 8)));
-  const std::uint64_t for_files = 2 * std::uint64_t{settings->broker.logs.fd_cache} + kOwnDescriptors;
+  const std::uint64_t for_files = 2 * std::uint64_t{settings->broker.logs.fd_cache} + kReservedDescriptors;
   settings->http.connections_max = limit.now > for_files + 16 ? limit.now - for_files : 16;
   settings->descriptors_max = limit.now;
 
@@ -136,13 +136,13 @@ int run(const Overrides& overrides) {
   settings->broker.logs.pause = [](std::int64_t us) {
     std::this_thread::sleep_for(std::chrono::microseconds(us));
   };
-  disk::end_process_on_bus_errors();
+  disk::install_bus_error_handler();
   scrub_secrets_on_fatal_signals();
 
   Node node(std::move(*settings), clock, random, *log_sink);
   if (auto started = node.start(); !started) return fatal(boot, started.error().what);
   wait_for_stop(signals);
-  stop_at_once_on_next(signals);
+  exit_on_next_signal(signals);
   node.stop();
   return 0;
 }

@@ -16,7 +16,7 @@
 namespace queen::app {
 namespace {
 
-// Waits for one event that another thread sets.
+// A one-shot event with a timed wait.
 class Event {
  public:
   void set() {
@@ -36,7 +36,7 @@ class Event {
   bool set_ = false;
 };
 
-constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the longest deadline that a call can have
+constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the maximum request deadline
 
 }  // namespace
 
@@ -62,7 +62,7 @@ Status Node::start() {
   return {};
 }
 
-// The port opens early: whoever asks while the log is replayed is told so (HD-32).
+// Opens the port before recovery, so that clients get 503 "starting" during log replay.
 Status Node::listen() {
   auto server = http::Server::listen(settings_.http, clock_, Logger(log_sink_, "http"),
                                      ops::starting_routes([this] { return progress_.load(); }));
@@ -91,11 +91,11 @@ void Node::start_sink() {
     builders_.back()->post([] { run_in_background(); });
     parts.builders.push_back(builders_.back().get());
   }
-  // Not the readers of pops: unpacking a backlog would stand in their way. Few, because each has a heap of
-  // its own, which keeps the most that it ever held.
-  feeders_ = std::make_unique<ThreadPool>("queen-feed", node.threads);
+  // The sink has its own readers so that decompressing a backlog does not delay pops. The pool is small
+  // because each thread's malloc arena retains its peak size.
+  sink_readers_ = std::make_unique<ThreadPool>("queen-feed", node.threads);
   const auto feed = [this](UniqueFunction<void()> fetch) {
-    feeders_->post([fetch = std::move(fetch)]() mutable {
+    sink_readers_->post([fetch = std::move(fetch)]() mutable {
       run_in_background();
       fetch();
     });
@@ -103,10 +103,10 @@ void Node::start_sink() {
   parts.broker = [this, feed](const std::string& tenant) {
     return sink::make_broker_port(*broker_, tenant, clock_, random_, feed);
   };
-  const auto cap = std::make_shared<s3::RequestCap>(s3::kNodeRequestsMax);
+  const auto cap = std::make_shared<s3::RequestLimiter>(s3::kNodeRequestsMax);
   parts.store = [this, log, cap](s3::ClientSettings client) {
     client.ca_file = settings_.ca_file;
-    client.node_cap = cap;
+    client.node_limiter = cap;
     return s3::make_s3_client(std::move(client), clock_, random_, log);
   };
   sink_ = sink::make_sink(*settings_.sink, std::move(parts), *sink_executor_, random_, log,
@@ -114,15 +114,15 @@ void Node::start_sink() {
   sink_->start();
 }
 
-// On a thread of its own: a trim takes as long as the heap is large.
+// Runs on a dedicated thread because a trim takes time proportional to the heap size.
 void Node::watch_heap() {
   heap_.tick();
-  keeper_->post_after(HeapTrim::kEveryUs, [this] { watch_heap(); });
+  heap_executor_->post_after(HeapTrimmer::kIntervalUs, [this] { watch_heap(); });
 }
 
 void Node::serve() {
-  keeper_ = std::make_unique<ThreadExecutor>("queen-keeper", clock_);
-  keeper_->post([this] { watch_heap(); });
+  heap_executor_ = std::make_unique<ThreadExecutor>("queen-heap", clock_);
+  heap_executor_->post([this] { watch_heap(); });
   api_timers_ = std::make_unique<ThreadExecutor>("queen-calls", clock_);
   parsers_ = std::make_unique<ThreadPool>("queen-parse", settings_.http.threads);
   auto routes = std::make_shared<http::Routes>();
@@ -131,13 +131,13 @@ void Node::serve() {
   api.port = server_->port();
   release_ephemeral_ = api::add_routes(*routes, *broker_, clock_, random_, *api_timers_, *parsers_,
                                        std::move(api), Logger(log_sink_, "api"));
-  ops::Additions additions;
-  additions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
-  additions.metrics = [this] { return sink_ ? sink_->metrics_text() : std::string(); };
-  additions.warnings = [this](auto& warnings) {
+  ops::Extensions extensions;
+  extensions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
+  extensions.metrics = [this] { return sink_ ? sink_->metrics_text() : std::string(); };
+  extensions.warnings = [this](auto& warnings) {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
   };
-  ops::add_routes(*routes, *broker_, std::string(kVersion), std::move(additions));
+  ops::add_routes(*routes, *broker_, std::string(kVersion), std::move(extensions));
   server_->set_routes(std::move(routes));
   boot_.info("ready", {{"address", settings_.http.bind_address},
                        {"port", server_->port()},
@@ -147,19 +147,19 @@ void Node::serve() {
 void Node::stop() {
   const std::int64_t signal_at = clock_.mono_us();
   shutdown_.info("stopping");
-  if (keeper_) keeper_->stop();
+  if (heap_executor_) heap_executor_->stop();
   const auto sink_drained = std::make_shared<Event>();
   if (sink_) sink_->drain([sink_drained] { sink_drained->set(); });
   drain_http();
   if (sink_) {
-    // It calls back within its grace; the rest is for a slow machine.
+    // The sink finishes within its grace period. Allow five more seconds for a slow machine.
     sink_drained->wait_for_us(signal_at + settings_.sink->node.shutdown_grace_us + 5'000'000 -
                               clock_.mono_us());
     sink_executor_->stop();
     for (auto& builder : builders_) builder->stop();
-    feeders_->stop();
+    sink_readers_->stop();
   }
-  server_->stop();  // before what its handlers use
+  server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();
   broker_->stop();
   sink_.reset();
@@ -167,7 +167,7 @@ void Node::stop() {
   shutdown_.info("stopped", {{"ms", (clock_.mono_us() - signal_at) / 1000}});
 }
 
-// Parked pops answer at once; what is owed is answered; then the listener's connections close.
+// Completes long polls immediately, sends outstanding responses and closes the connections.
 void Node::drain_http() {
   const auto drained = std::make_shared<Event>();  // the server may call back after the wait has ended
   server_->drain(kHttpDrainUs, [drained] { drained->set(); });

@@ -1,4 +1,4 @@
-// A running node: the rooms wired, and the order in which they start and stop (operations.md 16).
+// Wires the modules together and starts and stops them in order.
 #pragma once
 
 #include <atomic>
@@ -6,7 +6,7 @@
 #include <memory>
 
 #include "app/descriptors.h"
-#include "app/heap_trim.h"
+#include "app/heap_trimmer.h"
 #include "app/process_use.h"
 #include "app/settings.h"
 #include "base/async/executor.h"
@@ -21,9 +21,9 @@ class Node {
  public:
   Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log);
   ~Node();
-  // Listens, recovers, serves. Blocks until ready. Errors: the text behind `FATAL: `.
+  // Binds the port, recovers and starts serving. Blocks until ready. Any error is fatal.
   Status start();
-  // Drains and stops everything; blocks, at most as long as the graces allow.
+  // Drains requests and stops all modules. Blocks; draining is bounded by the grace periods.
   void stop();
 
  private:
@@ -40,18 +40,18 @@ class Node {
   LogSink& log_sink_;
   Logger boot_, shutdown_;
   std::atomic<double> progress_{0};
-  DescriptorWatch descriptors_;
+  DescriptorMonitor descriptors_;
   SystemProcessProbe process_;
-  HeapTrim heap_{resident_anonymous_bytes, trim_heap};
+  HeapTrimmer heap_{resident_anonymous_bytes, trim_heap};
   std::unique_ptr<disk::Disk> disk_;
-  std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, keeper_;  // keeper_: the heap
-  std::vector<std::unique_ptr<ThreadExecutor>> builders_;                // encode the sink's objects
+  std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, heap_executor_;
+  std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
   std::unique_ptr<broker::Broker> broker_;
-  std::unique_ptr<ThreadPool> feeders_;  // read the log for the sink
+  std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
   std::unique_ptr<ThreadPool> parsers_;  // handle large requests
   std::unique_ptr<http::Server> server_;
-  std::function<void()> release_ephemeral_;  // parked pops of in-memory queues answer
+  std::function<void()> release_ephemeral_;  // completes long polls on ephemeral queues
 };
 
 }  // namespace queen::app

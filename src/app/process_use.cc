@@ -14,8 +14,8 @@ std::int64_t micros(const timeval& time) {
 
 }  // namespace
 
-broker::ProcessUse SystemProcessProbe::use() {
-  broker::ProcessUse out;
+broker::ProcessUsage SystemProcessProbe::use() {
+  broker::ProcessUsage out;
   rusage used{};
   if (::getrusage(RUSAGE_SELF, &used) == 0) {
     out.cpu_user_us = micros(used.ru_utime);

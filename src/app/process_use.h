@@ -1,4 +1,4 @@
-// Memory and processor time of this process, from the system.
+// Reads the memory and CPU usage of this process from the OS.
 #pragma once
 
 #include "broker/metrics/metrics.h"
@@ -7,7 +7,7 @@ namespace queen::app {
 
 class SystemProcessProbe final : public broker::ProcessProbe {
  public:
-  broker::ProcessUse use() override;
+  broker::ProcessUsage use() override;
 };
 
 }  // namespace queen::app

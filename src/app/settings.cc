@@ -15,13 +15,13 @@ namespace {
 using config::Values;
 
 constexpr const char* kEncryptionKey = "QUEEN_ENCRYPTION_KEY";
-constexpr std::uint64_t kReserveBytes = 64ULL << 20;  // HD-30
+constexpr std::uint64_t kReserveBytes = 64ULL << 20;  // disk space reserved for when the volume fills up
 
 Error fatal(std::string text) {
   return Error{Errc::invalid, std::move(text)};
 }
 
-// `ordinal` is the trailing number of HOSTNAME plus 1 (configuration.md 3).
+// The value `ordinal` means the trailing number of HOSTNAME plus 1.
 Result<std::uint64_t> node_id(const std::string& raw, const std::string& host_name) {
   const std::string value = lower_ascii(trim(raw));
   std::string digits = value;
@@ -34,18 +34,17 @@ Result<std::uint64_t> node_id(const std::string& raw, const std::string& host_na
   const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), id);
   if (digits.empty() || error != std::errc{} || end != digits.data() + digits.size() || id + add == 0) {
     return fatal(fmt::format(
-        "QUEEN_RAFT_NODE_ID={} is not a number from 1, nor ordinal with a HOSTNAME that ends in a number",
-        raw));
+        "QUEEN_RAFT_NODE_ID={} must be a positive integer, or ordinal if HOSTNAME ends in a number", raw));
   }
   return id + add;
 }
 
-// What must not be guessed (configuration.md 1.3).
-Status check_crosswise(const Values& values) {
+// Rejects values and combinations that have no safe fallback.
+Status validate_values(const Values& values) {
   const std::string replicator = lower_ascii(trim(values.text("QUEEN_RAFT_REPLICATOR")));
   if (replicator == "raft" || replicator == "openraft") {
     return fatal(
-        fmt::format("QUEEN_RAFT_REPLICATOR={}: this build has the local replicator only", replicator));
+        fmt::format("QUEEN_RAFT_REPLICATOR={}: this build supports only the local replicator", replicator));
   }
   if (!replicator.empty() && replicator != "local") {
     return fatal(fmt::format("QUEEN_RAFT_REPLICATOR={} is not a replicator: use local", replicator));
@@ -56,11 +55,11 @@ Status check_crosswise(const Values& values) {
   }
   if (values.flag("QUEEN_TENANCY_HEADER") && !values.flag("QUEEN_KV_TRUSTED_PROXY")) {
     return fatal(
-        "QUEEN_TENANCY_HEADER is on without QUEEN_KV_TRUSTED_PROXY: whoever reaches this port could name any "
+        "QUEEN_TENANCY_HEADER is on without QUEEN_KV_TRUSTED_PROXY: any client could impersonate any "
         "tenant");
   }
   if (values.flag("JWT_ENABLED")) {
-    return fatal("JWT_ENABLED is on, and this build has no authentication: it would serve everybody");
+    return fatal("JWT_ENABLED is on, but this build has no authentication; unset it to run unauthenticated");
   }
   const std::string bind = trim(values.text("QUEEN_BIND_ADDR"));
   const bool one_colon = std::count(bind.begin(), bind.end(), ':') == 1;
@@ -73,7 +72,7 @@ Status check_crosswise(const Values& values) {
   return {};
 }
 
-// Unset: enough that planning never runs dry.
+// The default is large enough to keep the planning pipeline full.
 std::uint64_t admission_bytes(const Values& values) {
   const auto set = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_ADMIT_MAX_MB")) << 20;
   if (values.is_set("QUEEN_RAFT_ADMIT_MAX_MB")) return set;
@@ -222,17 +221,17 @@ http::ServerSettings http_settings(const Values& values, unsigned cores) {
   return out;
 }
 
-// Read apart from the table's values, so that no copy of the key stays anywhere but in the cipher.
+// The key bypasses config::Values so that only the cipher keeps a copy.
 Status read_encryption_key(const config::Lookup& lookup, NodeSettings& out) {
   auto raw = lookup(kEncryptionKey);
   if (!raw) return {};
   std::string key = trim(*raw);
   crypto::wipe(*raw);
   if (key.empty()) return {};
-  out.encryption_key_shown = fmt::format("<set:{} chars>", key.size());
+  out.masked_encryption_key = fmt::format("<set:{} chars>", key.size());
   auto cipher = crypto::PayloadCipher::from_hex(key);
   crypto::wipe(key);
-  if (!cipher) return fatal(fmt::format("{} is not a key: {}", kEncryptionKey, cipher.error().what));
+  if (!cipher) return fatal(fmt::format("{} is invalid: {}", kEncryptionKey, cipher.error().what));
   out.cipher = std::move(*cipher);
   out.api.cipher = out.broker.cipher = out.cipher.get();
   return {};
@@ -248,10 +247,10 @@ Result<bool> sink_enabled(const config::Lookup& lookup) {
   return *value;
 }
 
-std::vector<std::pair<std::string, std::string>> shown_by_heading(const Values& values) {
+std::vector<std::pair<std::string, std::string>> summarize_by_section(const Values& values) {
   std::vector<std::pair<std::string, std::string>> out;
   for (const config::Row& row : config::engine_rows()) {
-    if (row.kind == config::Kind::own) continue;  // has a line of its own
+    if (row.kind == config::Kind::custom) continue;  // logged separately
     if (out.empty() || out.back().first != row.section) out.emplace_back(row.section, "");
     auto& line = out.back().second;
     if (!line.empty()) line += ' ';
@@ -267,7 +266,7 @@ std::vector<config::Row> all_rows() {
   std::vector<config::Row> out(engine.begin(), engine.end());
   for (const auto& row : sink::kSettingRows) {
     const bool unset = std::string_view(row.fallback) == "unset";
-    config::Row added{row.name, config::Kind::own, unset ? "" : row.fallback};
+    config::Row added{row.name, config::Kind::custom, unset ? "" : row.fallback};
     added.section = "S3 sink";
     added.help = row.help;
     added.choices = row.range;
@@ -280,7 +279,7 @@ Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vect
                                    unsigned cores, const std::string& host_name, std::uint64_t random_bits) {
   auto values = Values::read(config::engine_rows(), lookup);
   if (!values) return std::move(values).error();
-  if (auto crosswise = check_crosswise(*values); !crosswise) return std::move(crosswise).error();
+  if (auto valid = validate_values(*values); !valid) return std::move(valid).error();
   NodeSettings out;
   out.log_level = values->text("LOG_LEVEL");
   out.log_json = values->flag("QUEEN_LOG_JSON");
@@ -295,11 +294,11 @@ Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vect
     out.warnings.push_back(
         {"METRICS_FLUSH_MS", std::to_string(ms), fmt::format("below 1000; {} is used", kFlushMsDefault)});
   out.api.node_name = lookup("HOSTNAME").value_or(host_name);
-  out.shown = shown_by_heading(*values);
+  out.summary = summarize_by_section(*values);
 
   std::vector<std::string> known;
   for (const auto& row : all_rows()) known.emplace_back(row.name);
-  // The sink names them itself: two are ignored, one stops the boot.
+  // The sink reports these itself: it ignores the first two and rejects the third.
   for (const char* name : {"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT", "QUEEN_S3_PARTITIONS"})
     known.emplace_back(name);
   for (auto& warning : config::unknown_names(names, known)) out.warnings.push_back(std::move(warning));
@@ -310,11 +309,11 @@ Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vect
   if (!enabled) return enabled.error();
   if (!*enabled && !trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {
     out.warnings.push_back({"QUEEN_S3_QUEUES", lookup("QUEEN_S3_QUEUES").value_or(""),
-                            "QUEEN_S3_EMBEDDED is off: this node copies nothing"});
+                            "QUEEN_S3_EMBEDDED is off, so no queue is exported to S3"});
   }
   if (*enabled && trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {
     out.warnings.push_back(
-        {"QUEEN_S3_EMBEDDED", "true", "QUEEN_S3_QUEUES names no queue: this node copies nothing"});
+        {"QUEEN_S3_EMBEDDED", "true", "QUEEN_S3_QUEUES is empty, so it selects no queue for export to S3"});
   }
   if (*enabled) {
     auto sink = sink::read_settings(lookup, {*id, cores, host_name, random_bits});

@@ -24,7 +24,7 @@ int wait_for_stop(const sigset_t& signals) {
   return number;
 }
 
-void stop_at_once_on_next(const sigset_t& signals) {
+void exit_on_next_signal(const sigset_t& signals) {
   std::thread([signals] {
     wait_for_stop(signals);
     _exit(1);

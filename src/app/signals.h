@@ -1,16 +1,15 @@
-// SIGTERM and SIGINT as a wait, instead of handlers.
+// Synchronous handling of SIGTERM and SIGINT.
 #pragma once
 
 #include <csignal>
 
 namespace queen::app {
 
-// Blocks both signals in this thread and every thread it starts. Call before any other thread exists; SIGPIPE
-// is ignored.
+// Blocks both signals and ignores SIGPIPE. Call before starting any thread, so that all inherit the mask.
 sigset_t block_stop_signals();
-// Waits for one of them; returns its number.
+// Waits for one of `signals` and returns its number.
 int wait_for_stop(const sigset_t& signals);
-// From now on a further stop signal ends the process at once, status 1.
-void stop_at_once_on_next(const sigset_t& signals);
+// Makes the next stop signal exit the process immediately with status 1.
+void exit_on_next_signal(const sigset_t& signals);
 
 }  // namespace queen::app

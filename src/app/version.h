@@ -1,4 +1,4 @@
-// The product's version, in one place.
+// The product version, set by the build.
 #pragma once
 
 #include <string_view>

@@ -1,5 +1,4 @@
-// Explicit loads and stores, and a reader that cannot run over the end. Bytes are held in std::string
-// (owned) and std::string_view (borrowed): chars are bytes here, never text of a locale.
+// Fixed-width integer encoding and a bounds-checked reader. Bytes owns its data; BytesView borrows it.
 #pragma once
 
 #include <array>
@@ -60,8 +59,8 @@ T load_be(const char* from) {
   return value;
 }
 
-// Reads fields off the front of borrowed bytes. After the first field that does not fit, every further
-// read gives zero or empty and ok() is false: decode everything, then check once.
+// Reads fields from borrowed bytes. Errors are sticky: after a failed read, ok() is false and all reads
+// return zero or empty, so callers can decode everything and check once.
 class ByteReader {
  public:
   explicit ByteReader(BytesView bytes) : rest_(bytes) {}
@@ -76,7 +75,7 @@ class ByteReader {
     const BytesView raw = take(sizeof(T));
     return raw.size() == sizeof(T) ? load_be<T>(raw.data()) : T{};
   }
-  // A byte that must be 0 or 1.
+  // Fails unless the byte is 0 or 1.
   bool boolean() {
     const auto raw = le<std::uint8_t>();
     if (raw > 1) ok_ = false;
@@ -106,7 +105,7 @@ class ByteReader {
 
   void fail() { ok_ = false; }
   bool ok() const { return ok_; }
-  // All fields fitted and nothing is left over.
+  // Returns true if all reads succeeded and the input is exhausted.
   bool done() const { return ok_ && rest_.empty(); }
   std::size_t left() const { return rest_.size(); }
   BytesView rest() const { return rest_; }

@@ -1,4 +1,4 @@
-// Time is passed in. µs throughout.
+// Injectable time source.
 #pragma once
 
 #include <cstdint>
@@ -8,9 +8,9 @@ namespace queen {
 class Clock {
  public:
   virtual ~Clock() = default;
-  // µs since the epoch (UTC); may jump. Thread-safe.
+  // Returns microseconds since the Unix epoch. May jump. Thread-safe.
   virtual std::int64_t wall_us() = 0;
-  // µs since some start; never goes back. Thread-safe.
+  // Returns monotonic microseconds since an unspecified origin. Thread-safe.
   virtual std::int64_t mono_us() = 0;
 };
 

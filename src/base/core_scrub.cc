@@ -19,22 +19,22 @@ namespace {
 constexpr std::size_t kSecretsMax = 64;
 constexpr std::size_t kSecretBytesMin = 8;
 constexpr std::size_t kSecretBytesMax = 256;
-constexpr std::size_t kHalvedFromBytes = 24;            // from here on each half is looked for by itself
-constexpr std::uint64_t kRegionBytesMax = 64ULL << 30;  // larger ones are a sanitizer's, and in no core file
+constexpr std::size_t kSplitThresholdBytes = 24;        // longer secrets are matched by halves
+constexpr std::uint64_t kRegionBytesMax = 64ULL << 30;  // larger regions are sanitizer shadow memory
 constexpr std::uint64_t kPageBytes = 4096;
 constexpr int kUnreadablePagesMax = 1024;
 constexpr int kPassesMax = 4;
 constexpr unsigned char kMask = 0xA7;
 
-// A signal handler reaches nothing but what stands still, so this is one of the few globals there are.
-// Masked, or it would be the copy that stays.
+// The table is global because a signal handler reads it. Entries are XOR-masked so that the table itself
+// holds no plaintext copy.
 struct Secret {
   std::size_t size = 0;
   unsigned char masked[kSecretBytesMax] = {};
 };
 Secret g_secrets[kSecretsMax];
 std::size_t g_next = 0;
-std::mutex g_mutex;  // guards the writing of both; a handler reads without it
+std::mutex g_mutex;  // serializes writers of g_secrets and g_next; the signal handler reads without it
 char g_window[64 << 10];
 std::atomic<int> g_parked{0};
 std::atomic<bool> g_dying{false};
@@ -49,14 +49,14 @@ unsigned char at(const Secret& secret, std::size_t index) {
   return static_cast<unsigned char>(secret.masked[index] ^ kMask);
 }
 
-// Whether `text` holds the bytes of `secret` from `from` to before `to`.
-bool holds(const char* text, const Secret& secret, std::size_t from, std::size_t to) {
+// Returns true if `text` starts with bytes [from, to) of `secret`.
+bool matches(const char* text, const Secret& secret, std::size_t from, std::size_t to) {
   for (std::size_t i = from; i < to; ++i)
     if (static_cast<unsigned char>(text[i - from]) != at(secret, i)) return false;
   return true;
 }
 
-// The number after `text`, in hex; moves behind it.
+// Parses a hexadecimal number and advances `text` past it.
 std::uint64_t read_hex(const char*& text, const char* end) {
   std::uint64_t value = 0;
   for (; text < end; ++text) {
@@ -70,7 +70,7 @@ std::uint64_t read_hex(const char*& text, const char* end) {
 
 class Scrubber {
  public:
-  // Through this file a page that another thread unmaps meanwhile is an error, not a fault.
+  // With /proc/self/mem, accessing a concurrently unmapped page returns an error instead of SIGSEGV.
   Scrubber() : memory_(::open("/proc/self/mem", O_RDWR | O_CLOEXEC)) {}
   ~Scrubber() {
     std::memset(g_window, 0, sizeof g_window);
@@ -81,7 +81,7 @@ class Scrubber {
 
   std::size_t found() const { return found_; }
 
-  // A line of /proc/self/maps: `begin-end rw-p …`.
+  // Scrubs the region described by one line of /proc/self/maps: `begin-end rw-p ...`.
   void region(const char* line, const char* end) {
     std::uint64_t from = read_hex(line, end);
     if (line + 5 >= end || *line != '-') return;
@@ -102,7 +102,7 @@ class Scrubber {
       const auto size = static_cast<std::size_t>(got);
       for (const Secret& secret : g_secrets)
         if (secret.size != 0) search(from, size, secret);
-      // What stands across the end of this window is whole in the next one.
+      // Windows overlap so that a secret spanning a boundary is found.
       const bool last = from + size >= to;
       if (last || size <= kSecretBytesMax) return;
       from += size - kSecretBytesMax;
@@ -111,10 +111,10 @@ class Scrubber {
 
  private:
   void search(std::uint64_t base, std::size_t size, const Secret& secret) {
-    // A freed block has lost its head to the allocator, and a vector register that was saved on a stack holds
-    // 16 or 32 bytes of what it last copied.
+    // Copies may be partial: the allocator overwrites the start of a freed block, and a spilled vector
+    // register holds only 16 or 32 bytes.
     const std::size_t middle = secret.size / 2;
-    if (secret.size < kHalvedFromBytes) return find(base, size, secret, 0, secret.size);
+    if (secret.size < kSplitThresholdBytes) return find(base, size, secret, 0, secret.size);
     find(base, size, secret, 0, middle);
     find(base, size, secret, middle, secret.size);
   }
@@ -127,7 +127,7 @@ class Scrubber {
       next = static_cast<const char*>(
           std::memchr(next, at(secret, from), static_cast<std::size_t>(end - next) - length + 1));
       if (next == nullptr) return;
-      if (holds(next, secret, from, to)) overwrite(base, static_cast<std::size_t>(next - g_window), length);
+      if (matches(next, secret, from, to)) overwrite(base, static_cast<std::size_t>(next - g_window), length);
       ++next;
     }
   }
@@ -141,7 +141,7 @@ class Scrubber {
 
   int memory_;
   std::size_t found_ = 0;
-  int unreadable_ = 0;  // pages of this region
+  int unreadable_ = 0;  // unreadable pages in the current region
 };
 
 std::size_t scrub_once() {
@@ -150,11 +150,11 @@ std::size_t scrub_once() {
   Scrubber scrubber;
   char line[512];
   std::size_t length = 0;
-  char piece[1024];
-  for (ssize_t got = 0; (got = ::read(maps, piece, sizeof piece)) > 0;) {
+  char chunk[1024];
+  for (ssize_t got = 0; (got = ::read(maps, chunk, sizeof chunk)) > 0;) {
     for (ssize_t i = 0; i < got; ++i) {
-      if (piece[i] != '\n') {
-        if (length < sizeof line) line[length++] = piece[i];
+      if (chunk[i] != '\n') {
+        if (length < sizeof line) line[length++] = chunk[i];
         continue;
       }
       scrubber.region(line, line + length);
@@ -170,9 +170,8 @@ void park(int /*number*/) {
   for (;;) ::pause();
 }
 
-// Stops every other thread where its registers stand on its stack, in reach of the search, and where it
-// copies nothing any more. Waits for them a fifth of a second at most: one that takes no signal is not waited
-// for.
+// Suspends all other threads in a signal handler. This stops them from making new copies and spills their
+// registers to the stack, where they can be scrubbed. Waits at most 200 ms, as a thread may block signals.
 void park_other_threads() {
   struct sigaction action = {};
   action.sa_handler = park;
@@ -181,7 +180,7 @@ void park_other_threads() {
   const int tasks = ::open("/proc/self/task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (tasks < 0) return;
   const auto self = static_cast<pid_t>(::syscall(SYS_gettid));
-  int asked = 0;
+  int signalled = 0;
   alignas(8) char entries[4096];
   for (long got = 0; (got = ::syscall(SYS_getdents64, tasks, entries, sizeof entries)) > 0;) {
     for (long at = 0; at < got;) {
@@ -192,34 +191,35 @@ void park_other_threads() {
       pid_t thread = 0;
       for (const char* c = entry + 19; *c >= '0' && *c <= '9'; ++c) thread = thread * 10 + (*c - '0');
       if (thread == 0 || thread == self) continue;
-      if (::syscall(SYS_tgkill, ::getpid(), thread, kParkSignal) == 0) ++asked;
+      if (::syscall(SYS_tgkill, ::getpid(), thread, kParkSignal) == 0) ++signalled;
     }
   }
   ::close(tasks);
   const timespec millisecond{0, 1'000'000};
-  for (int waited = 0; waited < 200 && g_parked.load() < asked; ++waited) ::nanosleep(&millisecond, nullptr);
+  for (int waited = 0; waited < 200 && g_parked.load() < signalled; ++waited)
+    ::nanosleep(&millisecond, nullptr);
 }
 
 void on_fatal_signal(int number) {
-  if (g_dying.exchange(true)) park(0);  // another thread is at it
-  const int kept_errno = errno;
+  if (g_dying.exchange(true)) park(0);  // another thread is already scrubbing
+  const int saved_errno = errno;
   if (any_secret()) {
     park_other_threads();
     scrub_secrets();
   }
-  errno = kept_errno;
+  errno = saved_errno;
   std::signal(number, SIG_DFL);
   std::raise(number);  // arrives when this handler returns
 }
 
 }  // namespace
 
-void keep_out_of_core(std::string_view secret) {
+void register_secret(std::string_view secret) {
   secret = secret.substr(0, kSecretBytesMax);
   if (secret.size() < kSecretBytesMin) return;
   const std::lock_guard lock(g_mutex);
   for (const Secret& known : g_secrets)
-    if (known.size == secret.size() && holds(secret.data(), known, 0, known.size)) return;
+    if (known.size == secret.size() && matches(secret.data(), known, 0, known.size)) return;
   Secret& slot = g_secrets[g_next++ % kSecretsMax];
   slot.size = 0;
   for (std::size_t i = 0; i < secret.size(); ++i)
@@ -230,8 +230,7 @@ void keep_out_of_core(std::string_view secret) {
 std::size_t scrub_secrets() {
   if (!any_secret()) return 0;
   std::size_t found = 0;
-  // Another thread may have copied a secret, from where the pass had not been yet to where it had been. After
-  // the first pass there is nothing left to copy from.
+  // Repeat, because another thread may have copied a secret into memory that was already scanned.
   for (int pass = 0; pass < kPassesMax; ++pass) {
     const std::size_t more = scrub_once();
     found += more;

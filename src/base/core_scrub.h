@@ -1,6 +1,5 @@
-// Keeps secrets out of core files. A copy of a secret may stand anywhere: in the environment, in a string of
-// a library, in memory that was freed. So nothing tries to keep track of them: when a fatal signal is about
-// to dump the process, its memory is searched and every copy is overwritten first.
+// Keeps secrets out of core dumps. Copies cannot be tracked (environment, library buffers, freed memory), so
+// on a fatal signal the process searches its memory and overwrites every copy before dumping core.
 #pragma once
 
 #include <cstddef>
@@ -8,18 +7,17 @@
 
 namespace queen {
 
-// From now on scrub_secrets() overwrites `secret`. Thread-safe. Ignored: shorter than 8 bytes (that would hit
-// what is no secret), or known already. Of a longer one than 256 bytes the first 256 count. The latest 64 are
-// kept.
-void keep_out_of_core(std::string_view secret);
+// Registers `secret` with scrub_secrets(). Secrets under 8 bytes are ignored to avoid false matches. Only the
+// first 256 bytes and the latest 64 distinct secrets are kept. Thread-safe.
+void register_secret(std::string_view secret);
 
-// Overwrites every copy in the writable private memory of this process, and each half of one that has 24
-// bytes or more. Returns how many pieces. Async-signal-safe; other threads may run meanwhile.
+// Overwrites registered secrets in all private writable memory and returns the number of matches. The halves
+// of a secret of 24 bytes or more match separately. Async-signal-safe; other threads may be running.
 std::size_t scrub_secrets();
 
-// Handlers for SIGABRT, SIGSEGV, SIGILL, SIGFPE, SIGTRAP, SIGSYS and SIGQUIT: when there are secrets the
-// other threads are stopped for good and scrub_secrets() runs; then comes what the signal does by default.
-// Once, at boot. A stack that has overflown has no room for one, so its core file is written as it is.
+// Installs handlers for SIGABRT, SIGSEGV, SIGILL, SIGFPE, SIGTRAP, SIGSYS and SIGQUIT that suspend other
+// threads, scrub any secrets and re-raise the signal. Call once at startup. The handler cannot run after a
+// stack overflow, so that core dump is not scrubbed.
 void scrub_secrets_on_fatal_signals();
 
 }  // namespace queen

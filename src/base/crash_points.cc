@@ -27,7 +27,7 @@ std::optional<std::size_t> position_of(std::string_view name) {
   return std::nullopt;
 }
 
-std::optional<std::int64_t> times_of(std::string_view text) {
+std::optional<std::int64_t> parse_hit_count(std::string_view text) {
   std::int64_t times = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), times);
   if (error != std::errc{} || end != text.data() + text.size() || times < 1) return std::nullopt;
@@ -48,25 +48,26 @@ Status CrashPoints::arm(std::string_view list) {
     const std::size_t colon = item.find(':');
     const auto point = position_of(std::string_view(item).substr(0, colon));
     const auto times =
-        colon == std::string::npos ? std::optional<std::int64_t>(1) : times_of(item.substr(colon + 1));
+        colon == std::string::npos ? std::optional<std::int64_t>(1) : parse_hit_count(item.substr(colon + 1));
     if (!point || !times) {
-      return Error{Errc::invalid, fmt::format("{} is not point[:n] with n from 1 and one of the points {}",
-                                              item, fmt::join(kNames, ", "))};
+      return Error{Errc::invalid,
+                   fmt::format("invalid crash point {}: expected point[:n] with n >= 1 and point one of {}",
+                               item, fmt::join(kNames, ", "))};
     }
-    left_[*point].store(*times, std::memory_order_relaxed);
+    hits_left_[*point].store(*times, std::memory_order_relaxed);
   }
   return {};
 }
 
 void CrashPoints::reach(CrashPoint point) {
-  auto& left = left_[static_cast<std::size_t>(point)];
+  auto& left = hits_left_[static_cast<std::size_t>(point)];
   if (left.load(std::memory_order_relaxed) == 0) return;
   if (left.fetch_sub(1, std::memory_order_relaxed) == 1) fire_(name_of(point));
 }
 
 void kill_this_process(std::string_view point) {
   const std::string line = fmt::format("fault: crash point {} fired\n", point);
-  // Straight to the descriptor: nothing that is buffered may survive, or hold this up.
+  // Bypass stdio, which could block or flush other buffered output.
   [[maybe_unused]] const auto written = ::write(STDERR_FILENO, line.data(), line.size());
   ::kill(::getpid(), SIGKILL);
   for (;;) ::pause();

@@ -1,4 +1,4 @@
-// What a check of a data directory found: the words of recovery, of the scrubs and of `queenctl data verify`.
+// Results of integrity checks, shared by recovery, the scrubbers and `queenctl data verify`.
 #pragma once
 
 #include <cstdint>
@@ -10,31 +10,30 @@
 namespace queen {
 
 enum class Severity : std::uint8_t {
-  note,    // unusual, and nothing is lost: what a crash may leave, what is made again
-  damage,  // bytes that must be right are wrong, or missing
+  note,    // no data is lost, such as crash leftovers or a file that can be rebuilt
+  damage,  // required data is corrupt or missing
 };
-// Whether a node would refuse to boot for it.
+// Whether the finding prevents the node from starting.
 enum class Boot : bool { starts, refused };
 
 struct Finding {
   Severity severity = Severity::damage;
   Boot boot = Boot::starts;
-  std::string rule;                       // of storage.md that the place breaks: `BR-1`, `CR-6`, `QL-15`
-  std::string what;                       // one sentence for a person
-  std::string path;                       // of the file; empty when it is about several
-  std::optional<std::uint64_t> position;  // byte in that file
-  std::string keyspace;                   // of a row; empty when it is about none
-  std::string key;                        // of a row, raw
+  std::string rule;                       // machine-readable id of the failed check
+  std::string what;                       // human-readable description
+  std::string path;                       // empty if several files are affected
+  std::optional<std::uint64_t> position;  // byte offset in the file
+  std::string keyspace;                   // empty unless a row is affected
+  std::string key;                        // raw key of that row
 };
 
-// Takes findings in the order of the check. Called from one thread.
+// Receives findings in the order they are detected. Called from one thread.
 class Findings {
  public:
   virtual ~Findings() = default;
   virtual void add(Finding finding) = 0;
 };
 
-// Keeps all of them.
 class FindingList final : public Findings {
  public:
   void add(Finding finding) override { all.push_back(std::move(finding)); }

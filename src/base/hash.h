@@ -1,5 +1,5 @@
-// XXH3 as the formats use it: seed 0 unless one is named; 128-bit hashes in canonical (big-endian) form.
-// Source: https://github.com/Cyan4973/xxHash/blob/dev/doc/xxhash_spec.md
+// XXH3 as used by the on-disk formats. 128-bit hashes are in canonical (big-endian) form.
+// See https://github.com/Cyan4973/xxHash/blob/dev/doc/xxhash_spec.md
 #pragma once
 
 #include <array>
@@ -28,7 +28,7 @@ struct Hash128 {
 
 Hash128 xxh3_128(std::string_view bytes);
 
-// Same result as xxh3_64 over the pieces joined, without joining them.
+// Computes xxh3_64() incrementally.
 class Xxh3Stream {
  public:
   Xxh3Stream();

@@ -1,4 +1,4 @@
-// Identifiers. Numbers that mean different things are different types.
+// Strongly typed identifiers, UUIDs and random number sources.
 #pragma once
 
 #include <array>
@@ -17,9 +17,9 @@ struct Id {
   auto operator<=>(const Id&) const = default;
 };
 
-using EntryIndex = Id<struct EntryIndexTag>;  // of an entry in the replicated log, gapless from 1; 0 = none
-using LogId = Id<struct LogIdTag>;            // of a queue log; 0 = the system log
-using Pid = Id<struct PidTag>;                // of a partition, assigned once, never reused
+using EntryIndex = Id<struct EntryIndexTag>;  // position in the replicated log, from 1; 0 = none
+using LogId = Id<struct LogIdTag>;            // queue log id; 0 = the system log
+using Pid = Id<struct PidTag>;                // partition id; never reused
 
 inline constexpr LogId kSystemLog{0};
 
@@ -30,21 +30,20 @@ struct Uuid {
   std::string str() const;
   void append_to(std::string& out) const;
   std::string_view view() const { return {reinterpret_cast<const char*>(bytes.data()), bytes.size()}; }
-  // Accepts the 36-character hyphenated form in any case; nothing else.
+  // Accepts only the 36-character hyphenated form, case-insensitively.
   static std::optional<Uuid> parse(std::string_view text);
 };
 
 inline constexpr std::string_view kDefaultTenant = "00000000-0000-0000-0000-000000000001";
 
-// Randomness is passed in, so that one seed replays a run. Implementations are thread-safe unless they say
-// not.
+// Injectable random source, so that a seed reproduces a run. Thread-safe unless documented otherwise.
 class Random {
  public:
   virtual ~Random() = default;
   virtual std::uint64_t next() = 0;
 };
 
-// getrandom(2)-seeded, one generator per calling thread inside. Thread-safe.
+// A per-thread generator seeded by getrandom(2). Thread-safe, but not cryptographically secure.
 class SystemRandom final : public Random {
  public:
   std::uint64_t next() override;

@@ -1,5 +1,5 @@
-// Assertions that stay on in production. Never for input: bytes from a client, a peer, a file or a bucket are
-// checked and answered with an Error.
+// Assertions that stay enabled in production. Do not use them to validate input from clients, peers, files or
+// buckets; return an Error instead.
 #pragma once
 
 #include <fmt/format.h>
@@ -14,7 +14,7 @@ namespace queen {
 
 }  // namespace queen
 
-// INVARIANT(cond, "format", values…): one condition, no side effects.
+// Usage: INVARIANT(cond, "format", args...). `cond` must have no side effects.
 #define INVARIANT(cond, ...)                                                            \
   do {                                                                                  \
     if (!(cond)) [[unlikely]]                                                           \

@@ -86,7 +86,7 @@ class StdoutLog final : public LogSink {
   }
 
  private:
-  // A value can never begin a line of its own.
+  // Replaces control characters to prevent log injection.
   static std::string one_line(std::string text) {
     for (char& c : text) {
       if (static_cast<unsigned char>(c) < 0x20) c = ' ';

@@ -1,5 +1,5 @@
-// Log lines: an event name plus fields, on a target (operations.md 17). Never a secret, never a payload,
-// never one per message.
+// Structured logging: each line has a target, an event and fields. Never log secrets or payloads, and never
+// log once per message.
 #pragma once
 
 #include <fmt/format.h>
@@ -16,7 +16,7 @@ namespace queen {
 
 enum class LogLevel : int { trace, debug, info, warn, error };
 
-// One field of a line. Numbers and booleans stay what they are in JSON lines.
+// A key/value pair. Numbers and booleans are unquoted in JSON output.
 struct LogField {
   template <class T>
   LogField(std::string_view name, const T& value)  // NOLINT: built in braces at every call
@@ -26,7 +26,7 @@ struct LogField {
   bool quoted;
 };
 
-// Where lines go. Implementations are thread-safe.
+// Destination of log lines. Implementations are thread-safe.
 class LogSink {
  public:
   virtual ~LogSink() = default;
@@ -35,20 +35,20 @@ class LogSink {
                      std::span<const LogField> fields) = 0;
 };
 
-// To stdout through spdlog: `<RFC 3339 UTC> <LEVEL> <target>: <event> key=value …`, or one flat JSON object
-// per line. `filter` is `level` and `target=level` items, comma separated (`info,rsm=debug`); a filter that
-// does not parse acts as `info`.
+// Writes `<RFC 3339 UTC> <LEVEL> <target>: <event> key=value ...` or one JSON object per line to stdout.
+// `filter` is a comma-separated list of `level` and `target=level`, such as `info,rsm=debug`. An invalid
+// filter is treated as `info`.
 std::unique_ptr<LogSink> make_stdout_log(std::string_view filter, bool json);
-// Drops everything: for tests.
+// Returns a sink that discards all lines.
 LogSink& null_log();
 
-// A sink, a target and the fields of a scope; cheap to copy. One per room.
+// Writes to one target of a sink, which must outlive the logger. Cheap to copy.
 class Logger {
  public:
   Logger(LogSink& sink, std::string target) : sink_(&sink), target_(std::move(target)) {}
   Logger with_target(std::string target) const { return {*sink_, std::move(target)}; }
-  // A scope inside this one: every line of it begins with `field`.
-  Logger inside(LogField field) const {
+  // Returns a logger that adds `field` to every line.
+  Logger with_field(LogField field) const {
     Logger out = *this;
     auto fields = scope_ ? *scope_ : std::vector<LogField>();
     fields.push_back(std::move(field));
@@ -79,7 +79,7 @@ class Logger {
   }
   LogSink* sink_;
   std::string target_;
-  std::shared_ptr<const std::vector<LogField>> scope_;  // shared by the copies of a logger; null: none
+  std::shared_ptr<const std::vector<LogField>> scope_;  // fields added to every line; may be null
 };
 
 }  // namespace queen

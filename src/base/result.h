@@ -1,4 +1,4 @@
-// What a call that can fail gives back. docs/decisions.md "Errors" says why there are no exceptions.
+// Error handling without exceptions.
 #pragma once
 
 #include <cstdint>
@@ -8,21 +8,21 @@
 
 namespace queen {
 
-// What the caller should do next, not where it happened.
+// Error categories, chosen by how the caller should react.
 enum class Errc : std::uint8_t {
-  invalid,      // the input is wrong: fix it, do not repeat
-  not_found,    // the thing named does not exist
-  conflict,     // somebody else's change won: look again
-  busy,         // not now: repeat
-  full,         // no space: free some, then repeat
-  corrupt,      // bytes that must be right are wrong: stop and say so
-  unavailable,  // a peer, disk or service does not answer: repeat later
+  invalid,      // the input is invalid; do not retry
+  not_found,    // the object does not exist
+  conflict,     // a concurrent change won; re-read and retry
+  busy,         // temporarily overloaded; retry
+  full,         // out of space; retry after freeing some
+  corrupt,      // stored data is corrupt; stop and report it
+  unavailable,  // a peer, disk or service failed; retry later
 };
 
 struct Error {
   Errc code = Errc::invalid;
-  std::string what;   // one sentence for a person: names the field or file, the value and the limit
-  int sys_errno = 0;  // errno of the call that failed, 0 when none did
+  std::string what;   // human-readable; names the field or file, the value and the limit
+  int sys_errno = 0;  // errno of the failed system call, or 0
 };
 
 template <class T>
@@ -34,7 +34,7 @@ struct [[nodiscard]] Result : tl::expected<T, Error> {
 
 using Status = Result<void>;
 
-// For the rare result that may be dropped; `why` is for the reader.
+// Explicitly discards a result. `why` documents the reason at the call site.
 template <class T>
 void ignore(const Result<T>&, const char* /*why*/) {}
 

@@ -24,7 +24,7 @@ void put_digits(char* at, int count, std::uint64_t value) {
   }
 }
 
-// Takes `count` digits off the front; -1 when they are not there.
+// Consumes exactly `count` digits. Returns -1 if there are fewer.
 std::int64_t take_digits(std::string_view& text, std::size_t count) {
   if (text.size() < count) return -1;
   std::int64_t value = 0;
@@ -209,7 +209,7 @@ std::string percent_decode(std::string_view text, PlusIs plus) {
       out.push_back(static_cast<char>(hex_value(text[i + 1]) * 16 + hex_value(text[i + 2])));
       i += 2;
     } else {
-      out.push_back(text[i] == '+' && plus == PlusIs::blank ? ' ' : text[i]);
+      out.push_back(text[i] == '+' && plus == PlusIs::space ? ' ' : text[i]);
     }
   }
   return out;

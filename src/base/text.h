@@ -1,4 +1,4 @@
-// Text forms that several rooms share: ISO times, hex, base64, percent-encoding, JSON strings.
+// Text encodings: ISO 8601 timestamps, hex, base64, percent-encoding and JSON strings.
 #pragma once
 
 #include <cstdint>
@@ -8,18 +8,17 @@
 
 namespace queen {
 
-// `2031-04-05T06:07:08.000123Z`: always six fractional digits. µs since the epoch; years 0000 to 9999.
+// Formats microseconds since the epoch as `2031-04-05T06:07:08.000123Z`. Supports years 0000 to 9999.
 std::string iso_micros(std::int64_t us);
 void append_iso_micros(std::string& out, std::int64_t us);
-// `2026-10-02T09:14:03.5129+00:00`: trailing zeros of the fraction trimmed, no fraction when zero (KV
-// answers).
+// Formats as `2026-10-02T09:14:03.5129+00:00`, omitting trailing fractional zeros. Used in KV responses.
 std::string iso_trimmed_offset(std::int64_t us);
 // `20130524T000000Z` (SigV4).
 std::string basic_utc_seconds(std::int64_t us);
-// Strict: `YYYY-MM-DDTHH:MM:SS[.f{1,6}]Z`, a real calendar date, nothing else.
+// Accepts only `YYYY-MM-DDTHH:MM:SS[.f{1,6}]Z` with a valid date.
 std::optional<std::int64_t> parse_iso_micros_strict(std::string_view text);
-// As clients send instants: the strict form, or with 1..9 fractional digits (digits past the sixth are
-// dropped), or a `+hh:mm` / `-hh:mm` offset, or a blank instead of `T`, or a bare date.
+// Also accepts up to nine fractional digits (truncated to six), a numeric or missing UTC offset, a space
+// instead of `T`, or a date without a time.
 std::optional<std::int64_t> parse_iso_micros(std::string_view text);
 
 constexpr bool is_digit(char c) {
@@ -36,26 +35,26 @@ std::string hex_lower(std::string_view bytes);
 std::optional<std::string> hex_decode(std::string_view text);
 std::string base64(std::string_view bytes);
 void append_base64(std::string& out, std::string_view bytes);
-// RFC 4648, section 4, with its padding; nothing else, no unused bits set.
+// Accepts only canonical, padded base64 (RFC 4648, section 4).
 std::optional<std::string> base64_decode(std::string_view text);
 
-// Every byte outside `A-Z a-z 0-9 . _ -` becomes %XX, upper-case hex (s3-sink.md 14.1).
+// Encodes every byte outside `A-Z a-z 0-9 . _ -` as upper-case %XX.
 std::string percent_encode_name(std::string_view name);
-// %XX decoded; a `%` not followed by two hex digits is kept as it stands. `plus_is_blank` for query values.
-enum class PlusIs : bool { plus, blank };
+// Whether `+` decodes to a space, as in query strings. Malformed `%` escapes are left unchanged.
+enum class PlusIs : bool { plus, space };
 std::string percent_decode(std::string_view text, PlusIs plus);
 
-// Appends `text` as a JSON string with its quotes: `"` and `\` escaped, \b \f \n \r \t, other bytes below
-// 0x20 as \u00xx in lower-case hex; everything else as it is.
+// Appends `text` as a quoted JSON string. Escapes only quotes, backslashes and control characters, using \b
+// \f \n \r \t where possible and lower-case \u00xx otherwise.
 void append_json_string(std::string& out, std::string_view text);
 std::string json_string(std::string_view text);
 
 // RFC 3629: no overlong forms, no surrogates, at most U+10FFFF.
 bool is_utf8(std::string_view bytes);
-// Invalid sequences replaced by U+FFFD.
+// Replaces invalid sequences with U+FFFD.
 std::string to_valid_utf8(std::string_view bytes);
 
-std::string trim(std::string_view text);  // blanks and tabs, CR, LF at both ends
+std::string trim(std::string_view text);  // strips spaces, tabs, CR and LF from both ends
 std::string lower_ascii(std::string_view text);
 
 }  // namespace queen

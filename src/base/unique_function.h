@@ -1,4 +1,4 @@
-// A callable that may own move-only things (std::move_only_function arrives with C++23).
+// A move-only function wrapper, like C++23's std::move_only_function.
 #pragma once
 
 #include <memory>

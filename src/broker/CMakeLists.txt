@@ -68,31 +68,31 @@ target_link_libraries(queen_broker
 if(BUILD_TESTING)
   queen_add_unit_tests(broker
     tests/admission_test.cc
+    tests/boot_test.cc
     tests/broker_test.cc
-    tests/call_counts_test.cc
     tests/checkpointer_test.cc
-    tests/cold_rows_test.cc
+    tests/cold_log_test.cc
+    tests/compactor_test.cc
+    tests/core_test.cc
     tests/dead_letters_test.cc
-    tests/disk_gate_test.cc
-    tests/figure_files_test.cc
+    tests/disk_watermark_test.cc
     tests/growth_test.cc
+    tests/history_files_test.cc
     tests/kv_reads_test.cc
     tests/leader_tasks_test.cc
     tests/log_clock_test.cc
     tests/log_scrub_test.cc
     tests/message_reads_test.cc
-    tests/node_meter_test.cc
-    tests/payload_opener_test.cc
+    tests/node_metrics_test.cc
+    tests/payload_decryptor_test.cc
     tests/placement_test.cc
-    tests/planning_test.cc
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
+    tests/request_metrics_test.cc
     tests/retention_scanner_test.cc
     tests/sink_pointer_test.cc
-    tests/store_refusal_test.cc
     tests/store_scrub_test.cc
     tests/tenant_limiter_test.cc
-    tests/timer_fire_test.cc
-    tests/traces_test.cc
-    tests/upkeep_test.cc)
+    tests/timer_firing_test.cc
+    tests/traces_test.cc)
 endif()

@@ -24,15 +24,15 @@ struct QueueSummary {
   std::int64_t total = 0, pending = 0, processing = 0, completed = 0, dead_letter = 0, retained_bytes = 0;
 };
 enum class QueueDetail : std::uint8_t {
-  names,    // nothing but the names and rows
-  lanes,    // and the number of partitions
-  figures,  // and every figure of the queues
-  counts,   // and of the key/value store and the timers
+  names,       // names and rows only
+  partitions,  // also the number of partitions
+  stats,       // also message statistics
+  counts,      // also KV and timer totals
 };
 struct QueuesResponse {
   std::vector<QueueSummary> queues;               // newest first
-  std::uint64_t kv_rows = 0, kv_bytes = 0;        // of keys and values
-  std::uint64_t timer_rows = 0, timer_bytes = 0;  // of pending ones: of keys and what is stored under them
+  std::uint64_t kv_rows = 0, kv_bytes = 0;        // bytes of keys and values
+  std::uint64_t timer_rows = 0, timer_bytes = 0;  // pending timers; bytes of keys and rows
 };
 
 // Thread-safe and read-only. The objects that it returns live as long as the broker.

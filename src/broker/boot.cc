@@ -17,7 +17,7 @@ using store::Keyspace;
 
 constexpr std::uint64_t kBootBytesMin = 8ULL << 20;
 
-Error refuse(std::string text) {
+Error boot_error(std::string text) {
   return Error{Errc::corrupt, std::move(text)};
 }
 
@@ -28,16 +28,16 @@ std::string parent_of(const std::string& directory) {
   return slash == 0 ? "/" : directory.substr(0, slash);
 }
 
-// Makes the directory when it is new, durably, and locks it for the life of the process (DIR-6).
-Result<std::unique_ptr<disk::LockHeld>> lock_directory(const std::string& directory, disk::Disk& disk) {
+// Creates the directory durably if it does not exist, and locks it.
+Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk) {
   const auto failed = [&](const Error& error) {
-    return refuse(fmt::format("{}: {}", directory, error.what));
+    return boot_error(fmt::format("{}: {}", directory, error.what));
   };
   const auto existed = disk.exists(directory);
   if (!existed) return failed(existed.error());
-  if (auto made = disk.make_dirs(directory + "/store"); !made)
-    return refuse(failed(made.error()).what +
-                  "; choose a writable directory with --data-dir or QUEEN_RAFT_DIR");
+  if (auto created = disk.make_dirs(directory + "/store"); !created)
+    return boot_error(failed(created.error()).what +
+                      "; choose a writable directory with --data-dir or QUEEN_RAFT_DIR");
   if (auto synced = disk.sync_dir(directory); !synced) return failed(synced.error());
   if (!*existed) {
     if (auto synced = disk.sync_dir(parent_of(directory)); !synced) return failed(synced.error());
@@ -45,24 +45,24 @@ Result<std::unique_ptr<disk::LockHeld>> lock_directory(const std::string& direct
   auto lock = disk.lock(directory + "/LOCK");
   if (lock) return std::move(*lock);
   if (lock.error().code != Errc::busy) return failed(lock.error());
-  return refuse(fmt::format("{} is locked by another process", directory));
+  return boot_error(fmt::format("{} is locked by another process", directory));
 }
 
-// On a volume without a byte left even a lock file that is mapped cannot be written: the reserve goes first.
-void make_room(const Settings& settings, disk::Disk& disk, const Logger& log) {
+// On a completely full volume even LMDB's mapped lock file cannot be written.
+void release_reserve_if_full(const Settings& settings, disk::Disk& disk, const Logger& log) {
   const auto use = disk.volume(settings.directory);
   if (use && use->free_bytes < kBootBytesMin)
-    Reserve(disk, settings.directory, settings.reserve_bytes, log).release();
+    DiskReserve(disk, settings.directory, settings.reserve_bytes, log).release();
 }
 
-// What is promised rests on locks, syncs and renames that these are known to fake or lose (HD-33).
+// Durability depends on locks, syncs and renames, which some file systems do not implement reliably.
 void warn_of_file_system(const std::string& directory, disk::Disk& disk, Logger log) {
-  const std::string kind = disk.doubtful_file_system(directory);
+  const std::string kind = disk.unreliable_file_system(directory);
   if (kind.empty()) return;
   log.warn("DATA_DIRECTORY_ON_A_DOUBTFUL_FILE_SYSTEM",
            {{"directory", directory},
             {"file_system", kind},
-            {"why", "syncs and locks there may not hold what a log needs; use a local file system"}});
+            {"reason", "fsync and file locks may be unreliable there; use a local file system"}});
 }
 
 }  // namespace
@@ -71,7 +71,7 @@ Status check_owner(const std::string& directory, disk::Disk& disk) {
   const auto state = disk.exists(directory + "/raft/state.json");
   if (!state) return state.error();
   if (!*state) return {};
-  return refuse(
+  return boot_error(
       fmt::format("{} was written by the cluster replicator (it holds raft/state.json): start it with "
                   "QUEEN_RAFT_REPLICATOR=raft (openraft is another name of it), or use an empty directory",
                   directory));
@@ -85,34 +85,34 @@ Result<qlog::DurableState> durable_state(const store::Store& store) {
   };
   out.durable_index = number(store::kMetaDurableIndex);
   out.qlog_durable_index = number(store::kMetaQlogDurableIndex);
-  bool sound = true;
+  bool valid = true;
   store.scan(Keyspace::meta, store::kMetaQlogTailPrefix, {}, [&](BytesView key, BytesView value) {
     const auto log = store::meta_log_id(store::kMetaQlogTailPrefix, key);
     const auto tail = store::decode_meta_u64(value);
-    sound = sound && log && tail;
-    if (sound) out.tails[*log] = *tail;
-    return sound;
+    valid = valid && log && tail;
+    if (valid) out.tails[*log] = *tail;
+    return valid;
   });
   store.scan(Keyspace::meta, store::kMetaQlogFilesPrefix, {}, [&](BytesView key, BytesView value) {
     const auto log = store::meta_log_id(store::kMetaQlogFilesPrefix, key);
     auto files = store::decode_meta_u32_list(value);
-    sound = sound && log && files;
-    if (sound) out.files[*log] = std::move(*files);
-    return sound;
+    valid = valid && log && files;
+    if (valid) out.files[*log] = std::move(*files);
+    return valid;
   });
   if (const auto bytes = store.get(Keyspace::meta, store::kMetaQlogLayout)) {
     const auto numbers = store::decode_meta_u32_list(*bytes);
-    sound = sound && numbers && numbers->size() == 2;
-    if (sound) out.layout = qlog::Layout{.shards = (*numbers)[0], .lanes = (*numbers)[1]};
+    valid = valid && numbers && numbers->size() == 2;
+    if (valid) out.layout = qlog::Layout{.shards = (*numbers)[0], .lanes = (*numbers)[1]};
   }
-  if (!sound)
-    return refuse(
+  if (!valid)
+    return boot_error(
         "store keyspace meta: a qlog_layout, qlog_tail or qlog_files row does not parse; restore a backup of "
         "the "
         "directory");
   const auto applied = number(store::kMetaAppliedIndex);
   if (applied != out.durable_index) {
-    return refuse(
+    return boot_error(
         fmt::format("store keyspace meta: applied_index {} and durable_index {} disagree; restore a backup "
                     "of the directory",
                     applied, out.durable_index));
@@ -125,9 +125,10 @@ Status check_version(const store::Store& store) {
   if (!bytes) return {};
   const auto found = store::decode_meta_u64(*bytes);
   if (!found)
-    return refuse("store keyspace meta: cluster_version does not parse; restore a backup of the directory");
+    return boot_error(
+        "store keyspace meta: cluster_version does not parse; restore a backup of the directory");
   if (*found <= kClusterVersion) return {};
-  return refuse(
+  return boot_error(
       fmt::format("the store has cluster_version {} and this build supports {}: start the build that wrote "
                   "it, or a newer one",
                   *found, kClusterVersion));
@@ -135,41 +136,41 @@ Status check_version(const store::Store& store) {
 
 namespace {
 
-Status replay(Opened& opened, CrashPoints* crash_points, Clock& clock,
+Status replay(OpenedStorage& opened, CrashPoints* crash_points, Clock& clock,
               const std::function<void(double)>& progress, Logger log) {
   const auto& report = opened.logs->recovery();
   std::uint64_t done = 0;
-  std::int64_t said_at = clock.mono_us();
+  std::int64_t logged_at = clock.mono_us();
   auto status = opened.logs->replay([&](const qlog::RecoveredEntry& recovered) -> Status {
     auto entry = machine::decode_entry(recovered.entry);
     if (!entry)
-      return refuse(
+      return boot_error(
           fmt::format("entry {} cannot be replayed: {}", recovered.index.value, entry.error().what));
     auto applied = machine::apply_entry(*opened.store, recovered.index, recovered.term, *entry, crash_points);
     if (!applied)
-      return refuse(
+      return boot_error(
           fmt::format("entry {} cannot be replayed: {}", recovered.index.value, applied.error().what));
     ++done;
-    const double share =
+    const double fraction =
         static_cast<double>(done) / static_cast<double>(std::max<std::uint64_t>(report.entries_to_replay, 1));
-    if (progress) progress(share);
-    if (clock.mono_us() - said_at >= 5'000'000) {
-      said_at = clock.mono_us();
+    if (progress) progress(fraction);
+    if (clock.mono_us() - logged_at >= 5'000'000) {
+      logged_at = clock.mono_us();
       log.info("replaying", {{"index", recovered.index.value},
                              {"of", report.last_index},
-                             {"percent", static_cast<int>(share * 100)}});
+                             {"percent", static_cast<int>(fraction * 100)}});
     }
     return {};
   });
   if (!status) return status;
   const auto applied = machine::applied_index(*opened.store).value;
   if (applied == report.last_index) return {};
-  return refuse(fmt::format("replay ended at entry {}, the logs at {}", applied, report.last_index));
+  return boot_error(fmt::format("replay ended at entry {}, the logs at {}", applied, report.last_index));
 }
 
-// Data of an older build takes this one's version, so that the older one refuses it from now on. Data without
-// a version was just made, or by the first builds.
-Status agree_on_version(store::Store& store) {
+// Marks the data with this build's version, so that older builds reject it from now on. New directories, and
+// those of the earliest builds, have no version yet.
+Status upgrade_version(store::Store& store) {
   if (auto known = check_version(store); !known) return known;
   const Bytes ours = store::encode_meta_u64(kClusterVersion);
   if (store.get(Keyspace::meta, store::kMetaClusterVersion) != ours)
@@ -177,7 +178,7 @@ Status agree_on_version(store::Store& store) {
   return {};
 }
 
-Result<bool> checkpoint_there(const Settings& settings) {
+Result<bool> has_checkpoint(const Settings& settings) {
   const std::string directory = settings.directory + "/store";
   return settings.checkpoint_home != nullptr ? settings.checkpoint_home->exists(directory)
                                              : store::checkpoint_exists(directory);
@@ -201,7 +202,7 @@ Error with_remedy(Error error, const std::string& directory) {
   return error;
 }
 
-Status load_store(const Settings& settings, Opened& opened, Clock& clock, const Logger& log) {
+Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock, const Logger& log) {
   auto checkpoint = open_checkpoint(settings, log);
   if (!checkpoint) return std::move(checkpoint).error();
   opened.checkpoint = std::move(*checkpoint);
@@ -218,8 +219,8 @@ Status load_store(const Settings& settings, Opened& opened, Clock& clock, const 
   return {};
 }
 
-// Into the next checkpoint: the files that hold the layout have no checksum.
-void note_layout(Opened& opened) {
+// Records the layout in the next checkpoint, because the layout files have no checksum.
+void record_layout(OpenedStorage& opened) {
   if (opened.durable.layout) return;
   const auto& layout = opened.logs->layout();
   const auto store_lock = opened.store->write_lock();
@@ -227,31 +228,31 @@ void note_layout(Opened& opened) {
                     store::encode_meta_u32_list({layout.shards, layout.lanes}));
 }
 
-// A first checkpoint, without entries, before any record is written: from now on a missing file means that
-// somebody removed it.
-Status make_store(const Settings& settings, Opened& opened, const Logger& log) {
+// Writes an empty checkpoint before any log record exists, so that a missing checkpoint file can later only
+// mean that it was deleted.
+Status create_store(const Settings& settings, OpenedStorage& opened, const Logger& log) {
   if (!opened.checkpoint) {
     auto checkpoint = open_checkpoint(settings, log);
     if (!checkpoint) return std::move(checkpoint).error();
     opened.checkpoint = std::move(*checkpoint);
   }
-  return opened.checkpoint->write(opened.store->cut());
+  return opened.checkpoint->write(opened.store->take_delta());
 }
 
 }  // namespace
 
-Result<Opened> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
-                              Clock& clock, const std::function<void(double)>& progress, Logger log) {
-  Opened opened;
+Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
+                                     Clock& clock, const std::function<void(double)>& progress, Logger log) {
+  OpenedStorage opened;
   auto lock = lock_directory(settings.directory, disk);
   if (!lock) return std::move(lock).error();
-  make_room(settings, disk, log);
+  release_reserve_if_full(settings, disk, log);
   warn_of_file_system(settings.directory, disk, log);
   opened.lock = std::move(*lock);
   if (auto owned = check_owner(settings.directory, disk); !owned) return std::move(owned).error();
 
   const std::int64_t started = clock.mono_us();
-  const auto existed = checkpoint_there(settings);
+  const auto existed = has_checkpoint(settings);
   if (!existed) return existed.error();
   using store::Store;
   opened.store =
@@ -260,8 +261,8 @@ Result<Opened> open_directory(const Settings& settings, disk::Disk& disk, qlog::
     if (auto loaded = load_store(settings, opened, clock, log); !loaded)
       return with_remedy(std::move(loaded).error(), settings.directory);
   }
-  if (auto agreed = agree_on_version(*opened.store); !agreed) return std::move(agreed).error();
-  // Opening makes the file, and a refusal must not: a missing store stays missing until the logs were found
+  if (auto upgraded = upgrade_version(*opened.store); !upgraded) return std::move(upgraded).error();
+  // A failed boot must not create the checkpoint file, so it is created only after the logs have been found
   // complete.
   opened.durable.store_missing = !*existed || opened.checkpoint->fresh();
 
@@ -272,9 +273,9 @@ Result<Opened> open_directory(const Settings& settings, disk::Disk& disk, qlog::
   auto logs = qlog::QueueLogs::open(disk, runner, options, opened.durable, appends_of_entry(), log);
   if (!logs) return std::move(logs).error();
   opened.logs = std::move(*logs);
-  note_layout(opened);
+  record_layout(opened);
   if (opened.durable.store_missing) {
-    if (auto made = make_store(settings, opened, log); !made) return std::move(made).error();
+    if (auto created = create_store(settings, opened, log); !created) return std::move(created).error();
   }
   if (auto replayed = replay(opened, settings.crash_points, clock, progress, log); !replayed)
     return std::move(replayed).error();
@@ -283,7 +284,7 @@ Result<Opened> open_directory(const Settings& settings, disk::Disk& disk, qlog::
   log.info("recovered", {{"applied", report.last_index},
                          {"durable", opened.durable.durable_index},
                          {"replayed", report.entries_to_replay},
-                         {"cut", report.entries_truncated},
+                         {"truncated", report.entries_truncated},
                          {"logs", report.logs},
                          {"files", report.files},
                          {"scanned_bytes", report.bytes_scanned},

@@ -1,5 +1,5 @@
-// Opening a data directory: lock, store, logs, replay (storage.md 13). Every refusal is an Error whose text
-// is what stands behind `FATAL: `.
+// Opens a data directory: locks it, loads the store, opens the logs and replays them. Error texts are written
+// for the operator, who sees them after `FATAL: `.
 #pragma once
 
 #include <functional>
@@ -12,25 +12,25 @@
 
 namespace queen::broker {
 
-struct Opened {
-  std::unique_ptr<disk::LockHeld> lock;
+struct OpenedStorage {
+  std::unique_ptr<disk::FileLock> lock;
   std::unique_ptr<store::Store> store;
   std::unique_ptr<store::CheckpointFile> checkpoint;
   std::unique_ptr<qlog::QueueLogs> logs;
   qlog::DurableState durable;
-  EntryIndex last;  // the next entry takes the index after it
+  EntryIndex last;  // the last entry in the log
 };
 
-// Whether the local replicator may open `directory` (BR-13). Errors: corrupt (it may not), unavailable.
+// Checks that `directory` does not belong to the cluster replicator. Errors: corrupt (it does), unavailable.
 Status check_owner(const std::string& directory, disk::Disk& disk);
-// What the checkpoint in `store` says about the logs. Errors: corrupt (BR-5: rows that do not parse or
-// contradict each other).
+// Returns the state of the logs as recorded by the checkpoint loaded into `store`. Errors: corrupt (the meta
+// rows are malformed or inconsistent).
 Result<qlog::DurableState> durable_state(const store::Store& store);
 
-// Whether this build may read the store (BR-7). Errors: corrupt.
+// Checks that the store was not written by a newer build. Errors: corrupt.
 Status check_version(const store::Store& store);
 
-Result<Opened> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
-                              Clock& clock, const std::function<void(double)>& progress, Logger log);
+Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
+                                     Clock& clock, const std::function<void(double)>& progress, Logger log);
 
 }  // namespace queen::broker

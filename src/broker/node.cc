@@ -14,7 +14,7 @@ namespace {
 struct NodeResources {
   Settings settings;
   std::unique_ptr<Pool> fsync_pool;
-  Opened storage;
+  OpenedStorage storage;
   NodeThreads threads;
 };
 

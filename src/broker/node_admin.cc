@@ -41,7 +41,7 @@ Health NodeAdmin::health() {
 
 void NodeAdmin::add_warnings(Health& out) const {
   if (sources_.pipeline.watermark().closed())
-    out.warnings.emplace_back("disk", "the volume of the data directory is above its high mark");
+    out.warnings.emplace_back("disk", "disk usage of the data directory is above the high watermark");
   if (const auto usage = node_.checkpoint.usage(); usage.nearly_full())
     out.warnings.emplace_back("map", fmt::format("the store's file uses {} of the {} bytes of its map",
                                                  usage.used_bytes, usage.map_bytes));

@@ -1,5 +1,7 @@
 #include "broker/node_writes.h"
 
+#include <fmt/format.h>
+
 #include "broker/pipeline/queue_deletion.h"
 #include "broker/query/browse/dead_letters.h"
 
@@ -25,7 +27,9 @@ void NodeWrites::submit(machine::Command command, Callback<machine::Outcome> don
                                std::move(done));
   if (!std::holds_alternative<machine::PushCommand>(command.body) &&
       machine::estimated_bytes(command) > node_.settings.entry_bytes_max) {
-    return done(tl::unexpected(RequestError{"bad_request", "the call is larger than an entry may be"}));
+    return done(tl::unexpected(RequestError{
+        "bad_request", fmt::format("the request ({} bytes) exceeds QUEEN_RAFT_ENTRY_MAX_BYTES ({})",
+                                   machine::estimated_bytes(command), node_.settings.entry_bytes_max)}));
   }
   if (std::holds_alternative<machine::QueueDeleteCommand>(command.body))
     return delete_queue(pipeline_.direct(), std::move(command), node_.clock, node_.random, std::move(done));

@@ -22,8 +22,8 @@ class NodeWrites final : public WriteService {
             Callback<PopResponse> done) override;
   void cancel_pop(PopId id) override { pops_.cancel(id); }
   void release(const std::string& tenant, const std::string& group, Uuid lease_id,
-               const PopResponse& answer) override {
-    pops_.release(tenant, group, lease_id, answer);
+               const PopResponse& response) override {
+    pops_.release(tenant, group, lease_id, response);
   }
   void delete_group(std::string tenant, GroupDeletion deletion, Callback<GroupDeleted> done) override {
     groups_.erase(std::move(tenant), std::move(deletion), std::move(done));

@@ -17,14 +17,14 @@ struct FetchEntry {
   std::string queue, partition;
   std::uint64_t offset = 0;
   std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB
-  bool whole_appends = false;            // the append that reaches `bytes_max` is not cut there
+  bool whole_appends = false;            // do not split the append that reaches `bytes_max`
   bool bounds_only = false;              // no message is read
 };
 struct FetchEntryResponse {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE
   Messages messages;
   std::uint64_t high_watermark = 0, log_start = 0;
-  std::optional<Uuid> partition_id = {};  // as changed() names it; nothing: there is no such partition
+  std::optional<Uuid> partition_id = {};  // empty if the partition does not exist
 };
 
 struct OffsetEntry {
@@ -33,7 +33,7 @@ struct OffsetEntry {
 };
 struct OffsetEntryResponse {
   std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION
-  // The first message stamped at or after since_us and its stamp; nothing when none is so late (O-6).
+  // The offset and timestamp of the first message at or after since_us; empty if there is none.
   std::optional<std::uint64_t> offset;
   std::int64_t ts_us = 0;
   std::uint64_t high_watermark = 0, log_start = 0;

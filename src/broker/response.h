@@ -14,7 +14,7 @@
 
 namespace queen::broker {
 
-// Why a request failed. api/errors.cc maps the code to an HTTP status.
+// Why a request failed. The API maps the code to an HTTP status.
 struct RequestError {
   std::string code;  // retry, timeout, storage_full, overloaded, internal, bad_request, name_too_long …
   std::string error;
@@ -27,7 +27,7 @@ using RequestResult = tl::expected<T, RequestError>;
 template <class T>
 using Callback = UniqueFunction<void(RequestResult<T>)>;
 
-// One message as readers get it; views borrow from the answer's buffers.
+// A message read from the log. The views point into Messages::buffers.
 struct Message {
   std::uint64_t offset = 0;
   std::int64_t ts_us = 0;
@@ -36,9 +36,9 @@ struct Message {
   std::optional<Uuid> trace_id;
   std::optional<std::string_view> producer_sub;
   bool null_payload = false;
-  bool encrypted = false;    // stored encrypted and not decrypted here
-  std::string_view payload;  // JSON text as the producer wrote it; the envelope while `encrypted`
-  bool sealed = false;       // stored encrypted, whether or not it was decrypted here (EN-11)
+  bool encrypted = false;         // stored encrypted and not decrypted here
+  std::string_view payload;       // JSON text as the producer wrote it; the envelope while `encrypted`
+  bool stored_encrypted = false;  // stays true after decryption
 };
 struct Messages {
   std::vector<Message> messages;

@@ -24,15 +24,14 @@ struct PopResponse {
 struct PushItemResponse {
   enum class Status : std::uint8_t { queued, duplicate, error };
   Status status = Status::queued;
-  std::optional<Uuid>
-      message_id;  // duplicates: the original's, nothing when its frame is gone; else as sent with the item
+  std::optional<Uuid> message_id;  // set for duplicates: the original's id, if it is still in the log
   std::uint64_t offset = 0;
 };
 struct PushResponse {
   std::vector<std::vector<PushItemResponse>> batches;  // aligned with the command's batches and items
 };
 
-// Of a group's cursors, on one queue or on all of the tenant's.
+// A request to delete a group's cursors on one queue, or on all queues of the tenant.
 struct GroupDeletion {
   std::string group;
   std::optional<std::string> queue;
@@ -69,7 +68,7 @@ class WriteService {
   virtual void cancel_pop(PopId id) = 0;
   // Releases the leases of a response that was not delivered. The delivery attempt is not counted.
   virtual void release(const std::string& tenant, const std::string& group, Uuid lease_id,
-                       const PopResponse& answer) = 0;
+                       const PopResponse& response) = 0;
 
   // Deletes a group's cursors in steps, as submit() does. Messages and dead letters remain.
   virtual void delete_group(std::string tenant, GroupDeletion deletion, Callback<GroupDeleted> done) = 0;

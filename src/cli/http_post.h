@@ -1,4 +1,4 @@
-// One JSON request over HTTP and its answer.
+// A minimal blocking HTTP client for JSON POST requests.
 #pragma once
 
 #include <memory>
@@ -13,16 +13,16 @@ struct HttpReply {
   std::string body;
 };
 
-// Keeps its connection. Follows no redirect. Blocks for at most 5 s to connect and 60 s for an answer.
+// Reuses its connection and follows no redirects. Times out after 5 s to connect and 60 s in total.
 class HttpPoster {
  public:
-  // `base` is http(s)://host[:port]; `header` is sent along when it is not empty.
+  // `base` is http(s)://host[:port]. A non-empty `header` is added to every request.
   HttpPoster(std::string base, const std::string& header);
   ~HttpPoster();
   HttpPoster(const HttpPoster&) = delete;
   HttpPoster& operator=(const HttpPoster&) = delete;
 
-  // Errors: unavailable (no whole answer), naming the address.
+  // Errors: unavailable (no complete response).
   Result<HttpReply> post(const std::string& path, const std::string& body);
 
  private:

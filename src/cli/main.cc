@@ -1,5 +1,5 @@
-// queenctl: looks after a Queen installation. Exit status: 0 all is well, 1 damage was found, 2 wrong usage
-// or something that cannot be read.
+// queenctl, the administration tool. Exit status: 0 success, 1 damage found, 2 usage error or unreadable
+// input.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -17,7 +17,7 @@ namespace {
 
 constexpr int kHealthy = 0, kDamaged = 1, kUnusable = 2;
 
-// Progress goes to stderr, so that stdout holds the answer alone.
+// Progress goes to stderr, so that stdout contains only the result.
 class StderrLog final : public LogSink {
  public:
   bool enabled(LogLevel level, std::string_view) const override { return level >= LogLevel::info; }
@@ -51,35 +51,35 @@ struct DumpArguments {
   bool json = false, payloads = false;
 };
 
-Result<DumpWhat> what_of(const DumpArguments& arguments, disk::Disk& disk) {
-  DumpWhat what;
-  what.json = arguments.json;
-  what.payloads = arguments.payloads ? Payloads::shown : Payloads::hidden;
-  what.from_seq = arguments.from;
+Result<DumpOptions> dump_options(const DumpArguments& arguments, disk::Disk& disk) {
+  DumpOptions options;
+  options.json = arguments.json;
+  options.payloads = arguments.payloads ? Payloads::shown : Payloads::hidden;
+  options.from_seq = arguments.from;
   const bool of_logs = arguments.log || !arguments.queue.empty() || arguments.from > 0;
-  what.logs = of_logs || arguments.keyspace.empty();
-  what.store = !of_logs || !arguments.keyspace.empty();
-  if (arguments.log) what.only_logs.push_back(LogId{*arguments.log});
+  options.logs = of_logs || arguments.keyspace.empty();
+  options.store = !of_logs || !arguments.keyspace.empty();
+  if (arguments.log) options.only_logs.push_back(LogId{*arguments.log});
   if (!arguments.queue.empty()) {
     auto logs = logs_of_queue(disk, arguments.directory, arguments.tenant, arguments.queue);
     if (!logs) return std::move(logs).error();
-    what.only_logs.insert(what.only_logs.end(), logs->begin(), logs->end());
+    options.only_logs.insert(options.only_logs.end(), logs->begin(), logs->end());
   }
-  if (arguments.keyspace.empty()) return what;
+  if (arguments.keyspace.empty()) return options;
   const auto found = std::ranges::find(store::kKeyspaceNames, arguments.keyspace);
   if (found == store::kKeyspaceNames.end())
-    return Error{Errc::invalid, fmt::format("{} is no keyspace; they are {}", arguments.keyspace,
+    return Error{Errc::invalid, fmt::format("unknown keyspace {}; expected one of {}", arguments.keyspace,
                                             fmt::join(store::kKeyspaceNames, ", "))};
-  what.keyspace = static_cast<store::Keyspace>(found - store::kKeyspaceNames.begin());
-  return what;
+  options.keyspace = static_cast<store::Keyspace>(found - store::kKeyspaceNames.begin());
+  return options;
 }
 
 int dump(const DumpArguments& arguments) {
   const auto disk = disk::make_posix_disk();
-  const auto what = what_of(arguments, *disk);
-  if (!what) return unusable(what.error());
+  const auto options = dump_options(arguments, *disk);
+  if (!options) return unusable(options.error());
   bool damaged = false;
-  const auto done = dump_directory(*disk, arguments.directory, *what, [&](const std::string& line) {
+  const auto done = dump_directory(*disk, arguments.directory, *options, [&](const std::string& line) {
     damaged = damaged || line.starts_with("damage ") || line.starts_with(R"({"line":"damage")");
     fmt::print("{}\n", line);
   });
@@ -88,17 +88,16 @@ int dump(const DumpArguments& arguments) {
 }
 
 int run(int argc, char** argv) {
-  CLI::App app{"queenctl: looks after a Queen installation"};
+  CLI::App app{"queenctl: the Queen administration tool"};
   app.set_version_flag("--version", "queenctl " QUEEN_VERSION);
   app.require_subcommand(1);
   const auto run_lake = add_lake_commands(app);
-  auto* data =
-      app.add_subcommand("data", "Look into the data directory of a node that is stopped; never changes it");
+  auto* data = app.add_subcommand("data", "Inspect the data directory of a stopped node (read-only)");
   data->require_subcommand(1);
 
   std::string directory;
   bool json = false;
-  auto* verifying = data->add_subcommand("verify", "Run every check of a boot and of the scrubs");
+  auto* verifying = data->add_subcommand("verify", "Run all startup and scrub integrity checks");
   verifying->add_option("DIR", directory, "The data directory (QUEEN_RAFT_DIR)")->required();
   verifying->add_flag("--json", json, "One JSON document instead of text");
 
@@ -107,11 +106,11 @@ int run(int argc, char** argv) {
   dumping->add_option("DIR", arguments.directory, "The data directory (QUEEN_RAFT_DIR)")->required();
   auto* log = dumping->add_option("--log", arguments.log, "Only this log, by its number");
   dumping->add_option("--queue", arguments.queue, "Only the logs of this queue")->excludes(log);
-  dumping->add_option("--tenant", arguments.tenant, "The tenant of --queue; the default one without it");
+  dumping->add_option("--tenant", arguments.tenant, "The tenant of --queue, if not the default tenant");
   dumping->add_option("--from", arguments.from, "Only records of this entry and later ones");
   dumping->add_option("--keyspace", arguments.keyspace, "Only rows of this table of the store");
   dumping->add_flag("--json", arguments.json, "One JSON object per line");
-  dumping->add_flag("--payloads", arguments.payloads, "Show what producers and clients stored, too");
+  dumping->add_flag("--payloads", arguments.payloads, "Include message payloads and stored values");
 
   try {
     app.parse(argc, argv);
@@ -127,7 +126,7 @@ int run(int argc, char** argv) {
 
 // NOLINTNEXTLINE(bugprone-exception-escape): an unexpected exception should abort with a core dump
 int main(int argc, char** argv) {
-  queen::disk::end_process_on_bus_errors();
+  queen::disk::install_bus_error_handler();
   const int status = queen::cli::run(argc, argv);
   return std::fflush(stdout) == 0 ? status : 2;
 }

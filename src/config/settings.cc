@@ -27,8 +27,8 @@ std::optional<double> parse_number(std::string_view text) {
   return value;
 }
 
-// Letters to change to turn one name into the other (Levenshtein).
-std::size_t distance(std::string_view a, std::string_view b) {
+// Returns the Levenshtein distance.
+std::size_t edit_distance(std::string_view a, std::string_view b) {
   std::vector<std::size_t> row(b.size() + 1);
   std::iota(row.begin(), row.end(), 0U);
   for (std::size_t i = 1; i <= a.size(); ++i) {
@@ -62,7 +62,7 @@ std::string range_text(const Row& row) {
       return std::string(row.choices);
     case Kind::text:
       return "text";
-    case Kind::own:
+    case Kind::custom:
       return std::string(row.choices);
   }
   return "";
@@ -79,34 +79,34 @@ std::optional<bool> parse_boolean(std::string_view text) {
 
 namespace {
 
-struct Reading {
+struct ParsedValue {
   std::int64_t integer = 0;
   double percent = 0;
   std::string text;
-  std::string warning;  // not empty: what is used instead
+  std::string warning;  // set if the given value was replaced
 };
 
-Reading default_of(const Row& row) {
-  Reading out;
-  out.text = row.fallback;
-  if (row.kind == Kind::integer) out.integer = parse_integer(row.fallback).value_or(0);
-  if (row.kind == Kind::percent) out.percent = parse_number(row.fallback).value_or(0);
+ParsedValue default_of(const Row& row) {
+  ParsedValue out;
+  out.text = row.default_value;
+  if (row.kind == Kind::integer) out.integer = parse_integer(row.default_value).value_or(0);
+  if (row.kind == Kind::percent) out.percent = parse_number(row.default_value).value_or(0);
   if (row.kind == Kind::boolean || row.kind == Kind::on_switch || row.kind == Kind::off_switch) {
-    out.integer = parse_boolean(row.fallback).value_or(false) ? 1 : 0;
+    out.integer = parse_boolean(row.default_value).value_or(false) ? 1 : 0;
   }
   return out;
 }
 
-Reading read_integer(const Row& row, const std::string& raw) {
-  Reading out = default_of(row);
+ParsedValue read_integer(const Row& row, const std::string& raw) {
+  ParsedValue out = default_of(row);
   const auto value = parse_integer(trim(raw));
   if (!value) {
-    out.warning = fmt::format("not a number; {} is used", row.fallback);
+    out.warning = fmt::format("not a number; {} is used", row.default_value);
     return out;
   }
-  // Zero where only positive numbers make sense is a mistake, not a wish for the smallest.
+  // A non-positive value for a positive setting is probably a mistake, so use the default, not the minimum.
   if (*value <= 0 && row.min > 0) {
-    out.warning = fmt::format("not in {}; {} is used", range_text(row), row.fallback);
+    out.warning = fmt::format("not in {}; {} is used", range_text(row), row.default_value);
     return out;
   }
   out.integer = std::clamp(*value, row.min, row.max);
@@ -115,8 +115,8 @@ Reading read_integer(const Row& row, const std::string& raw) {
   return out;
 }
 
-Reading read_other(const Row& row, const std::string& raw) {
-  Reading out = default_of(row);
+ParsedValue read_other(const Row& row, const std::string& raw) {
+  ParsedValue out = default_of(row);
   const std::string value = trim(raw);
   switch (row.kind) {
     case Kind::on_switch:
@@ -130,15 +130,15 @@ Reading read_other(const Row& row, const std::string& raw) {
         out.percent = *number;
         out.text = value;
       } else {
-        out.warning =
-            fmt::format("not in 1..100; {} is used", *row.fallback == 0 ? "no value" : row.fallback);
+        out.warning = fmt::format("not in 1..100; {} is used",
+                                  *row.default_value == 0 ? "no value" : row.default_value);
       }
       break;
     case Kind::choice:
       if (has_choice(row.choices, lower_ascii(value))) {
         out.text = lower_ascii(value);
       } else {
-        out.warning = fmt::format("not one of {}; {} is used", row.choices, row.fallback);
+        out.warning = fmt::format("not one of {}; {} is used", row.choices, row.default_value);
       }
       break;
     default:
@@ -152,12 +152,12 @@ Reading read_other(const Row& row, const std::string& raw) {
 Result<Values> Values::read(std::span<const Row> rows, const Lookup& lookup) {
   Values out;
   for (const Row& row : rows) {
-    if (row.kind == Kind::own) continue;
+    if (row.kind == Kind::custom) continue;
     const auto raw = lookup(row.name);
     const bool blank = !raw || trim(*raw).empty();
-    Reading reading = default_of(row);
+    ParsedValue parsed = default_of(row);
     if (raw && row.kind == Kind::text) {
-      reading.text = *raw;  // an empty text is a value; who reads it decides
+      parsed.text = *raw;  // an empty string is a value; the caller validates it
     } else if (!blank && row.kind == Kind::boolean) {
       const auto value = parse_boolean(*raw);
       if (!value) {
@@ -165,14 +165,13 @@ Result<Values> Values::read(std::span<const Row> rows, const Lookup& lookup) {
             Errc::invalid,
             fmt::format("{}={} is not a boolean: use true, 1, yes, on or false, 0, no, off", row.name, *raw)};
       }
-      reading.integer = *value ? 1 : 0;
-      reading.text = *value ? "true" : "false";
+      parsed.integer = *value ? 1 : 0;
+      parsed.text = *value ? "true" : "false";
     } else if (!blank) {
-      reading = row.kind == Kind::integer ? read_integer(row, *raw) : read_other(row, *raw);
+      parsed = row.kind == Kind::integer ? read_integer(row, *raw) : read_other(row, *raw);
     }
-    if (!reading.warning.empty())
-      out.warnings_.push_back({row.name, row.secret ? "" : *raw, reading.warning});
-    out.values_[row.name] = Value{reading.integer, reading.percent, reading.text, !blank};
+    if (!parsed.warning.empty()) out.warnings_.push_back({row.name, row.secret ? "" : *raw, parsed.warning});
+    out.values_[row.name] = Value{parsed.integer, parsed.percent, parsed.text, !blank};
   }
   return out;
 }
@@ -203,9 +202,10 @@ std::vector<Warning> unknown_names(std::span<const std::string> environment,
   std::vector<Warning> out;
   for (const std::string& name : environment) {
     if (!name.starts_with("QUEEN_") || std::find(known.begin(), known.end(), name) != known.end()) continue;
-    const auto nearest = std::min_element(
-        known.begin(), known.end(),
-        [&](const std::string& a, const std::string& b) { return distance(name, a) < distance(name, b); });
+    const auto nearest =
+        std::min_element(known.begin(), known.end(), [&](const std::string& a, const std::string& b) {
+          return edit_distance(name, a) < edit_distance(name, b);
+        });
     out.push_back(
         {name, "",
          fmt::format("no such setting; the nearest name is {}", nearest == known.end() ? "none" : *nearest)});
@@ -220,14 +220,13 @@ std::string masked(const Row& row, const std::string& value) {
 
 std::string as_markdown(std::span<const Row> rows) {
   std::string out =
-      "# Configuration\n\nEvery setting is an environment variable, read once at boot. A bad number is "
-      "replaced by the default and a\n"
-      "number outside its range is clamped, each with one WARN line; what cannot be guessed stops the boot "
-      "with one line that\n"
-      "names the variable. With the S3 sink on, any wrong `QUEEN_S3_*` value stops the boot. `HOSTNAME` "
-      "(node id, instance name) and\n"
-      "`SSL_CERT_FILE` (certificates of the bucket) are read too. This page is made by `queen "
-      "--settings-markdown`.\n";
+      "# Configuration\n\n"
+      "Every setting is an environment variable that is read once at startup. A malformed number\n"
+      "falls back to the default and an out-of-range number is clamped; both log a warning. A value\n"
+      "with no safe fallback prevents startup, and the error names the variable. When the S3 sink is\n"
+      "enabled, any invalid `QUEEN_S3_*` value prevents startup. Queen also reads `HOSTNAME` (node id\n"
+      "and instance name) and `SSL_CERT_FILE` (CA certificates for the S3 endpoint).\n\n"
+      "This page is generated by `queen --settings-markdown`.\n";
   std::string section;
   for (const Row& row : rows) {
     if (section != row.section) {
@@ -235,8 +234,10 @@ std::string as_markdown(std::span<const Row> rows) {
       out += fmt::format("\n## {}\n\n| Variable | Default | Range | Meaning |\n|---|---|---|---|\n", section);
     }
     const std::string unit = *row.unit == 0 ? "" : fmt::format(" {}", row.unit);
-    const std::string fallback = *row.fallback == 0 ? "unset" : fmt::format("`{}`", row.fallback);
-    out += fmt::format("| `{}` | {} | {}{} | {} |\n", row.name, fallback, range_text(row), unit, row.help);
+    const std::string default_value =
+        *row.default_value == 0 ? "unset" : fmt::format("`{}`", row.default_value);
+    out +=
+        fmt::format("| `{}` | {} | {}{} | {} |\n", row.name, default_value, range_text(row), unit, row.help);
   }
   return out;
 }
@@ -249,9 +250,9 @@ std::string as_help(std::span<const Row> rows) {
       section = row.section;
       out += fmt::format("\n  {}\n", section);
     }
-    const std::string fallback = *row.fallback == 0 ? "unset" : std::string(row.fallback);
-    out += fmt::format("    {}={}{}{}\n        {}\n", row.name, fallback, *row.unit == 0 ? "" : " ", row.unit,
-                       row.help);
+    const std::string default_value = *row.default_value == 0 ? "unset" : std::string(row.default_value);
+    out += fmt::format("    {}={}{}{}\n        {}\n", row.name, default_value, *row.unit == 0 ? "" : " ",
+                       row.unit, row.help);
   }
   return out;
 }

@@ -1,5 +1,5 @@
-// The one table of settings: parsing, `queen --help`, the boot log and docs/configuration.md are made from
-// it. Classes of bad values: configuration.md 1.1, with the rulings (nothing is ignored silently).
+// Setting definitions. One table drives parsing, `queen --help`, the startup log and docs/reference/configuration.md.
+// An invalid value always causes a warning or an error.
 #pragma once
 
 #include <cstdint>
@@ -16,29 +16,29 @@
 namespace queen::config {
 
 enum class Kind : std::uint8_t {
-  boolean,     // true/1/yes/on, false/0/no/off, any case; blank = default; others stop the boot
+  boolean,     // true/1/yes/on or false/0/no/off, in any case; other values are fatal
   on_switch,   // on unless 0, false, off, no
   off_switch,  // off unless 1, true, on, yes
-  integer,     // decimal; one that does not parse = default, outside the range = clamped, each with a warning
-  percent,     // 1..100, fractions allowed; others = default with a warning
-  text,        // as given
-  choice,      // one of `choices`; others = default with a warning
-  own,         // read by the room that owns it, by rules of its own
+  integer,     // warns and uses the default if malformed; warns and clamps if out of range
+  percent,     // 1..100, fractions allowed; otherwise warns and uses the default
+  text,        // not validated
+  choice,      // one of `choices`; otherwise warns and uses the default
+  custom,      // parsed by the module that uses it
 };
 
 struct Row {
   const char* name;
   Kind kind;
-  const char* fallback;           // the default, as text; "" = unset
-  std::int64_t min = 0, max = 0;  // integers
+  const char* default_value;      // the default, as text; "" = unset
+  std::int64_t min = 0, max = 0;  // inclusive range of an integer
   const char* unit = "";
   const char* section = "";  // heading in the documentation
-  const char* help = "";     // one sentence
+  const char* help = "";
   const char* choices = "";  // comma separated
   bool secret = false;       // shown as <unset> or <set:N chars>
 };
 
-// Rows of everything but the S3 sink, whose rows its room brings (sink/config/settings_table.h).
+// Returns all settings except the S3 sink's, which are in sink/config/settings_table.h.
 std::span<const Row> engine_rows();
 
 using Lookup = std::function<std::optional<std::string>(std::string_view name)>;
@@ -49,14 +49,14 @@ struct Warning {
 
 class Values {
  public:
-  // Reads every row but `own` ones. Errors: invalid, naming variable and value (a boot refusal).
+  // Parses all rows except Kind::custom. Fails with Errc::invalid, naming the variable and its value.
   static Result<Values> read(std::span<const Row> rows, const Lookup& lookup);
 
   bool flag(std::string_view name) const;
   std::int64_t integer(std::string_view name) const;
   double percent(std::string_view name) const;
   const std::string& text(std::string_view name) const;
-  // The variable was set to something that is not blank.
+  // Returns true if the variable has a non-blank value.
   bool is_set(std::string_view name) const;
   const std::vector<Warning>& warnings() const { return warnings_; }
 
@@ -72,17 +72,17 @@ class Values {
   std::vector<Warning> warnings_;
 };
 
-// true/1/yes/on or false/0/no/off, any case, trimmed.
+// Accepts true/1/yes/on and false/0/no/off, ignoring case and surrounding whitespace.
 std::optional<bool> parse_boolean(std::string_view text);
 
-// One warning per `QUEEN_*` name of `environment` that no row has, with the nearest name that one has.
+// Returns a warning for each unknown `QUEEN_*` variable, suggesting the closest known name.
 std::vector<Warning> unknown_names(std::span<const std::string> environment,
                                    std::span<const std::string> known);
 
-// `docs/configuration.md`, and the settings part of --help.
+// These generate docs/reference/configuration.md and the settings section of --help.
 std::string as_markdown(std::span<const Row> rows);
 std::string as_help(std::span<const Row> rows);
-// `<unset>`, `<set:N chars>` or the value.
+// Returns `<unset>` or `<set:N chars>` for a secret, and `value` otherwise.
 std::string masked(const Row& row, const std::string& value);
 
 }  // namespace queen::config

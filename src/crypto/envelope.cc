@@ -14,7 +14,7 @@ constexpr std::string_view kHead = R"({"encrypted":")", kIv = R"(","iv":")", kTa
 constexpr std::size_t kDigits = 24;  // base64 of 16 bytes
 constexpr std::size_t kTailBytes = kIv.size() + kDigits + kTag.size() + kDigits + kEnd.size();
 
-struct Texts {
+struct EncodedFields {
   std::string_view encrypted, iv, tag;
 };
 
@@ -26,17 +26,17 @@ bool decode_into(std::string_view text, std::array<std::uint8_t, N>& to) {
   return true;
 }
 
-std::optional<Envelope> decode(const Texts& texts) {
+std::optional<Envelope> decode(const EncodedFields& fields) {
   Envelope out;
-  if (!decode_into(texts.iv, out.iv) || !decode_into(texts.tag, out.tag)) return std::nullopt;
-  auto ciphertext = base64_decode(texts.encrypted);
+  if (!decode_into(fields.iv, out.iv) || !decode_into(fields.tag, out.tag)) return std::nullopt;
+  auto ciphertext = base64_decode(fields.encrypted);
   if (!ciphertext) return std::nullopt;
   out.ciphertext = *std::move(ciphertext);
   return out;
 }
 
-// As write_envelope() makes it: the places of everything are known, and no parser is needed.
-std::optional<Envelope> read_own(BytesView text) {
+// Fast path for the exact layout that write_envelope() produces.
+std::optional<Envelope> read_canonical(BytesView text) {
   if (text.size() < kHead.size() + kTailBytes || !text.starts_with(kHead)) return std::nullopt;
   const std::size_t end = text.size() - kTailBytes;
   BytesView tail = text.substr(end);
@@ -47,7 +47,7 @@ std::optional<Envelope> read_own(BytesView text) {
                  tail.substr(kDigits + kTag.size(), kDigits)});
 }
 
-// A key is spelled out, or with escapes.
+// Cheap prefilter. The "authTag" key may be written literally or with Unicode escapes.
 bool may_be_envelope(BytesView text) {
   const std::size_t first = text.find_first_not_of(" \t\r\n");
   if (first == BytesView::npos || text[first] != '{') return false;
@@ -58,7 +58,7 @@ std::optional<Envelope> read_any(BytesView text) {
   simdjson::dom::parser parser;
   simdjson::dom::object object;
   if (parser.parse(text.data(), text.size()).get(object) != simdjson::SUCCESS) return std::nullopt;
-  // A repeated member replaces the one before, as in every body.
+  // The last duplicate member wins, as in request bodies.
   std::optional<std::string_view> encrypted, iv, tag;
   for (const auto field : object) {
     std::string_view value;
@@ -92,7 +92,7 @@ Bytes write_envelope(const Envelope& envelope) {
 }
 
 std::optional<Envelope> read_envelope(BytesView text) {
-  if (auto own = read_own(text)) return own;
+  if (auto canonical = read_canonical(text)) return canonical;
   return may_be_envelope(text) ? read_any(text) : std::nullopt;
 }
 

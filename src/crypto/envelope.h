@@ -1,4 +1,4 @@
-// What a sealed payload looks like at rest (api-state.md EN-3):
+// Storage format of an encrypted payload:
 // `{"encrypted":"<base64>","iv":"<base64 of 16 bytes>","authTag":"<base64 of 16 bytes>"}`.
 #pragma once
 
@@ -11,19 +11,19 @@
 
 namespace queen::crypto {
 
-using SealedIv = std::array<std::uint8_t, 16>;
-using SealedTag = std::array<std::uint8_t, 16>;
+using EnvelopeIv = std::array<std::uint8_t, 16>;
+using EnvelopeTag = std::array<std::uint8_t, 16>;
 
 struct Envelope {
   Bytes ciphertext;
-  SealedIv iv{};
-  SealedTag tag{};
+  EnvelopeIv iv{};
+  EnvelopeTag tag{};
 };
 
-// Compact JSON, members in that order.
+// Returns compact JSON with the members in the order above.
 Bytes write_envelope(const Envelope& envelope);
-// Any JSON object that has those three string members, in any order and among others, whose base64 and
-// lengths are right. Nothing for every other text. Cheap for texts that are none.
+// Accepts any JSON object in which the three members are valid, regardless of order or extra members. Returns
+// nullopt otherwise, usually without parsing.
 std::optional<Envelope> read_envelope(BytesView text);
 
 }  // namespace queen::crypto

@@ -1,4 +1,4 @@
-// AES-256-GCM of payloads at rest (api-state.md 12). One key per process; without one there is no cipher.
+// Encrypts payloads at rest with AES-256-GCM, using one key per process.
 #pragma once
 
 #include <array>
@@ -12,31 +12,30 @@
 
 namespace queen::crypto {
 
-// Thread-safe. Keeps the one copy of the key that the process needs, and wipes it at the end.
+// Owns the key and wipes it on destruction. Thread-safe.
 class PayloadCipher {
  public:
-  // `hex`: 64 hex digits, the key. Errors: invalid; the text says what is wrong and never quotes the key.
+  // Fails with Errc::invalid unless `hex` is 64 hex digits. Error messages never contain the key.
   static Result<std::unique_ptr<PayloadCipher>> from_hex(std::string_view hex);
   ~PayloadCipher();
   PayloadCipher(const PayloadCipher&) = delete;
   PayloadCipher& operator=(const PayloadCipher&) = delete;
 
-  // The envelope of `payload`, under 16 fresh random bytes: from OpenSSL, not from base::Random, since a
-  // nonce that comes twice gives the key stream away. Errors: unavailable (the library failed).
-  Result<Bytes> seal(BytesView payload) const;
-  // As seal(), under a given iv, of which the first 12 bytes are the nonce. Never twice under one key.
-  Result<Bytes> seal_with(const SealedIv& iv, BytesView payload) const;
-  // What was sealed. Nothing for a text that is no envelope, or that another key made, or that was changed.
-  std::optional<Bytes> open(BytesView stored) const;
+  // Returns the envelope of `payload`. The IV comes from OpenSSL's CSPRNG rather than Random, because nonce
+  // reuse reveals the keystream. Fails with Errc::unavailable if OpenSSL fails.
+  Result<Bytes> encrypt(BytesView payload) const;
+  // Like encrypt(), with an explicit IV. Its first 12 bytes are the nonce and must never repeat for a key.
+  Result<Bytes> encrypt_with_iv(const EnvelopeIv& iv, BytesView payload) const;
+  // Returns the plaintext, or nullopt if `stored` is not an envelope or fails authentication.
+  std::optional<Bytes> decrypt(BytesView stored) const;
 
  private:
-  struct Library;
-  explicit PayloadCipher(std::unique_ptr<Library> library);
-  std::unique_ptr<Library> library_;
+  struct Impl;
+  explicit PayloadCipher(std::unique_ptr<Impl> impl);
+  std::unique_ptr<Impl> impl_;
 };
 
-// Overwrites the characters of `text`, so that they are in no core dump and no freed memory; then it is
-// empty.
+// Zeroes and clears `text`, so that its contents do not remain in freed memory or core dumps.
 void wipe(std::string& text);
 
 }  // namespace queen::crypto

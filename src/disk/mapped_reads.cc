@@ -19,9 +19,9 @@ struct Slot {
   std::atomic<const char*> path{nullptr};
 };
 
-// The two things of the process that cannot be passed in: a signal handler has no other way to its data.
+// These are global because a signal handler cannot be passed any state.
 constinit std::array<Slot, kSlots> slots;
-constinit struct sigaction segv_before{};
+constinit struct sigaction previous_segv_action{};
 
 // Everything below runs inside a signal handler: no allocation, no lock, no stdio.
 class Line {
@@ -39,7 +39,7 @@ class Line {
   }
   void write() {
     text_[used_++] = '\n';
-    // There is nobody to tell when stderr is gone.
+    // A failed write to stderr cannot be reported.
     if (::write(STDERR_FILENO, text_, used_) < 0) return;
   }
 
@@ -60,8 +60,8 @@ void on_fault(int signal, siginfo_t* info, void* /*context*/) {
   const auto* address = static_cast<const char*>(info->si_addr);
   const Slot* slot = slot_of(address);
   if (slot == nullptr && signal == SIGSEGV) {
-    // Not ours: the instruction is tried again and meets the handler that was there before.
-    ::sigaction(SIGSEGV, &segv_before, nullptr);
+    // Not a mapped read: restore the previous handler, which runs when the instruction faults again.
+    ::sigaction(SIGSEGV, &previous_segv_action, nullptr);
     return;
   }
   Line line;
@@ -71,25 +71,25 @@ void on_fault(int signal, siginfo_t* info, void* /*context*/) {
     line.add(" at byte ");
     line.add(static_cast<std::size_t>(address - slot->begin.load()));
   }
-  line.add(": the device failed or the file was cut; the process ends");
+  line.add(": I/O error or truncated file; exiting");
   line.write();
   ::_exit(1);
 }
 
 }  // namespace
 
-void end_process_on_bus_errors() {
+void install_bus_error_handler() {
   struct sigaction action{};
   action.sa_sigaction = on_fault;
   action.sa_flags = SA_SIGINFO | SA_ONSTACK;
   ::sigemptyset(&action.sa_mask);
   ::sigaction(SIGBUS, &action, nullptr);
-  ::sigaction(SIGSEGV, &action, &segv_before);
+  ::sigaction(SIGSEGV, &action, &previous_segv_action);
 }
 
-ReadingMapped::ReadingMapped(const Mapping& mapping) : slot_(kNoSlot) {
+MappedReadGuard::MappedReadGuard(const Mapping& mapping) : slot_(kNoSlot) {
   const BytesView bytes = mapping.bytes();
-  // Threads start at different places, so that they seldom meet.
+  // Each thread starts at a different slot to reduce contention.
   const std::size_t start = reinterpret_cast<std::uintptr_t>(this) / 4096;
   for (std::size_t i = 0; i < kSlots; ++i) {
     Slot& slot = slots[(start + i) % kSlots];
@@ -99,13 +99,13 @@ ReadingMapped::ReadingMapped(const Mapping& mapping) : slot_(kNoSlot) {
     slot.path.store(mapping.path(), std::memory_order_relaxed);
     slot.size.store(bytes.size(), std::memory_order_relaxed);
     slot.begin.store(bytes.data(), std::memory_order_release);
-    // The handler runs in this very thread: only the compiler could move a read before the declaration.
+    // The handler runs on this thread, so a compiler fence is enough to order the reads after the stores.
     std::atomic_signal_fence(std::memory_order_seq_cst);
     return;
   }
 }
 
-ReadingMapped::~ReadingMapped() {
+MappedReadGuard::~MappedReadGuard() {
   if (slot_ == kNoSlot) return;
   std::atomic_signal_fence(std::memory_order_seq_cst);
   slots[slot_].begin.store(nullptr, std::memory_order_relaxed);

@@ -1,25 +1,24 @@
-// What happens when a mapped file cannot be read: storage.md CR-4.
+// Reports I/O errors in memory-mapped files.
 #pragma once
 
 #include "disk/disk.h"
 
 namespace queen::disk {
 
-// A device error under a mapping arrives as a signal in the thread that reads, where no error can be
-// returned. From this call on SIGBUS, and SIGSEGV inside a range that ReadingMapped declared, print one line
-// with the file and the position on stderr and end the process with status 1, without unwinding. A SIGSEGV
-// elsewhere goes to whoever handled it before. Once per process, before threads that read mappings start.
-void end_process_on_bus_errors();
+// An I/O error in a mapping raises a signal, so it cannot be returned as an error. After this call SIGBUS,
+// and SIGSEGV in a range registered by a MappedReadGuard, print the file and position to stderr and exit with
+// status 1 without unwinding. Any other SIGSEGV goes to the previous handler. Call once per process, before
+// starting threads that read mappings.
+void install_bus_error_handler();
 
-// Declares for its lifetime that this thread reads `mapping` (borrowed). Lock-free, 256 slots for the
-// process; a read that finds none is not declared, and its bus error ends the process without the file's
-// name.
-class ReadingMapped {
+// Registers `mapping`, which must outlive the guard, with the signal handler. Lock-free. The process has 256
+// slots; if none is free, a bus error is reported without the file name.
+class MappedReadGuard {
  public:
-  explicit ReadingMapped(const Mapping& mapping);
-  ReadingMapped(const ReadingMapped&) = delete;
-  ReadingMapped& operator=(const ReadingMapped&) = delete;
-  ~ReadingMapped();
+  explicit MappedReadGuard(const Mapping& mapping);
+  MappedReadGuard(const MappedReadGuard&) = delete;
+  MappedReadGuard& operator=(const MappedReadGuard&) = delete;
+  ~MappedReadGuard();
 
  private:
   std::size_t slot_;

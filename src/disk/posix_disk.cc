@@ -1,4 +1,4 @@
-// Disk over the system calls of Linux. Every failure carries the errno and the path.
+// Implements Disk with Linux system calls. Every error carries the errno and the path.
 #include <dirent.h>
 #include <fcntl.h>
 #include <fmt/format.h>
@@ -39,8 +39,8 @@ Errc code_of(int error) {
   }
 }
 
-// Reads errno, so it is called before anything else that may set it.
-Error failed(const char* call, const std::string& path) {
+// Reads errno, so call it immediately after the failed system call.
+Error errno_error(const char* call, const std::string& path) {
   const int error = errno;
   return {code_of(error), fmt::format("{} {}: {}", call, path, std::generic_category().message(error)),
           error};
@@ -71,7 +71,7 @@ class PosixFile final : public File {
       const auto got =
           ::pread(fd_.get(), into.data() + done, into.size() - done, static_cast<off_t>(offset + done));
       if (got < 0 && errno == EINTR) continue;
-      if (got < 0) return failed("pread", path_);
+      if (got < 0) return errno_error("pread", path_);
       if (got == 0) break;
       done += static_cast<std::size_t>(got);
     }
@@ -82,7 +82,7 @@ class PosixFile final : public File {
     while (!bytes.empty()) {
       const auto put = ::pwrite(fd_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
       if (put < 0 && errno == EINTR) continue;
-      if (put < 0) return failed("pwrite", path_);
+      if (put < 0) return errno_error("pwrite", path_);
       bytes.remove_prefix(static_cast<std::size_t>(put));
       offset += static_cast<std::uint64_t>(put);
     }
@@ -91,25 +91,25 @@ class PosixFile final : public File {
 
   Status sync() override {
     if (sync_delay_us_ > 0) std::this_thread::sleep_for(std::chrono::microseconds(sync_delay_us_));
-    if (::fdatasync(fd_.get()) != 0) return failed("fdatasync", path_);
+    if (::fdatasync(fd_.get()) != 0) return errno_error("fdatasync", path_);
     return {};
   }
 
   Result<std::uint64_t> size() override {
-    struct stat about{};
-    if (::fstat(fd_.get(), &about) != 0) return failed("fstat", path_);
-    return static_cast<std::uint64_t>(about.st_size);
+    struct stat info{};
+    if (::fstat(fd_.get(), &info) != 0) return errno_error("fstat", path_);
+    return static_cast<std::uint64_t>(info.st_size);
   }
 
   Status truncate(std::uint64_t size) override {
-    if (::ftruncate(fd_.get(), static_cast<off_t>(size)) != 0) return failed("ftruncate", path_);
+    if (::ftruncate(fd_.get(), static_cast<off_t>(size)) != 0) return errno_error("ftruncate", path_);
     return {};
   }
 
   Status allocate(std::uint64_t bytes) override {
     if (::fallocate(fd_.get(), 0, 0, static_cast<off_t>(bytes)) == 0) return {};
     if (errno == EOPNOTSUPP) return File::allocate(bytes);
-    return failed("fallocate", path_);
+    return errno_error("fallocate", path_);
   }
 
   void read_ahead(std::uint64_t offset, std::uint64_t bytes) override {
@@ -121,7 +121,7 @@ class PosixFile final : public File {
 
  private:
   void advise(std::uint64_t offset, std::uint64_t bytes, int advice) {
-    // A file system that knows no advice is no failure.
+    // The advice is only a hint, so errors are ignored.
     (void)::posix_fadvise(fd_.get(), static_cast<off_t>(offset), static_cast<off_t>(bytes), advice);
   }
 
@@ -140,8 +140,8 @@ class PosixMapping final : public Mapping {
   }
   BytesView bytes() const override { return {static_cast<const char*>(at_), size_}; }
   const char* path() const override { return path_.c_str(); }
-  void let_go() const override {
-    // The mapping is of a file and never written, so nothing is lost; where it is refused, nothing is gained.
+  void release_pages() const override {
+    // The mapping is file-backed and read-only, so MADV_DONTNEED loses no data. Failure is harmless.
     if (size_ > 0) (void)::madvise(at_, size_, MADV_DONTNEED);
   }
 
@@ -151,12 +151,12 @@ class PosixMapping final : public Mapping {
   std::string path_;
 };
 
-class PosixLock final : public LockHeld {
+class PosixLock final : public FileLock {
  public:
   explicit PosixLock(UniqueFd fd) : fd_(std::move(fd)) {}
 
  private:
-  UniqueFd fd_;  // closing it lets the lock go
+  UniqueFd fd_;  // closing it releases the lock
 };
 
 int flags_of(Open mode) {
@@ -186,26 +186,26 @@ class PosixDisk final : public Disk {
 
   Result<std::unique_ptr<File>> open(const std::string& path, Open mode) override {
     UniqueFd fd(open_retrying(path, flags_of(mode)));
-    if (fd.get() < 0) return failed("open", path);
+    if (fd.get() < 0) return errno_error("open", path);
     return std::unique_ptr<File>(std::make_unique<PosixFile>(std::move(fd), path, sync_delay_us_));
   }
 
   Result<bool> exists(const std::string& path) override {
-    struct stat about{};
-    if (::stat(path.c_str(), &about) == 0) return true;
+    struct stat info{};
+    if (::stat(path.c_str(), &info) == 0) return true;
     if (errno == ENOENT || errno == ENOTDIR) return false;
-    return failed("stat", path);
+    return errno_error("stat", path);
   }
 
   Result<std::vector<DirEntry>> list(const std::string& directory) override {
     const std::unique_ptr<DIR, int (*)(DIR*)> stream(::opendir(directory.c_str()), ::closedir);
-    if (!stream) return failed("opendir", directory);
+    if (!stream) return errno_error("opendir", directory);
     std::vector<DirEntry> entries;
     for (;;) {
       errno = 0;
       // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has this stream
       const dirent* found = ::readdir(stream.get());
-      if (found == nullptr && errno != 0) return failed("readdir", directory);
+      if (found == nullptr && errno != 0) return errno_error("readdir", directory);
       if (found == nullptr) break;
       const std::string name = found->d_name;
       if (name != "." && name != "..") entries.push_back({name, is_directory(directory, *found)});
@@ -216,13 +216,13 @@ class PosixDisk final : public Disk {
 
   Result<std::unique_ptr<Mapping>> map(const std::string& path) override {
     const UniqueFd fd(open_retrying(path, O_RDONLY));
-    if (fd.get() < 0) return failed("open", path);
-    struct stat about{};
-    if (::fstat(fd.get(), &about) != 0) return failed("fstat", path);
-    const auto size = static_cast<std::size_t>(about.st_size);
+    if (fd.get() < 0) return errno_error("open", path);
+    struct stat info{};
+    if (::fstat(fd.get(), &info) != 0) return errno_error("fstat", path);
+    const auto size = static_cast<std::size_t>(info.st_size);
     void* at = size == 0 ? nullptr : ::mmap(nullptr, size, PROT_READ, MAP_SHARED, fd.get(), 0);
     if (at == MAP_FAILED) {
-      Error error = failed("mmap", path);
+      Error error = errno_error("mmap", path);
       if (error.sys_errno == ENOMEM) error.code = Errc::full;
       return error;
     }
@@ -234,47 +234,47 @@ class PosixDisk final : public Disk {
       end = directory.find('/', end + 1);
       const std::string part = directory.substr(0, end);
       if (::mkdir(part.c_str(), kDirectoryMode) == 0 || errno == EEXIST) continue;
-      return failed("mkdir", part);
+      return errno_error("mkdir", part);
     }
-    struct stat about{};
-    if (::stat(directory.c_str(), &about) != 0) return failed("stat", directory);
-    if (S_ISDIR(about.st_mode)) return {};
+    struct stat info{};
+    if (::stat(directory.c_str(), &info) != 0) return errno_error("stat", directory);
+    if (S_ISDIR(info.st_mode)) return {};
     errno = ENOTDIR;
-    return failed("mkdir", directory);
+    return errno_error("mkdir", directory);
   }
 
   Status rename(const std::string& from, const std::string& to) override {
-    if (::rename(from.c_str(), to.c_str()) != 0) return failed("rename", from);
+    if (::rename(from.c_str(), to.c_str()) != 0) return errno_error("rename", from);
     return {};
   }
   Status remove_file(const std::string& path) override {
-    if (::unlink(path.c_str()) != 0) return failed("unlink", path);
+    if (::unlink(path.c_str()) != 0) return errno_error("unlink", path);
     return {};
   }
   Status remove_dir(const std::string& directory) override {
-    if (::rmdir(directory.c_str()) != 0) return failed("rmdir", directory);
+    if (::rmdir(directory.c_str()) != 0) return errno_error("rmdir", directory);
     return {};
   }
   Status sync_dir(const std::string& directory) override {
     const UniqueFd fd(open_retrying(directory, O_RDONLY | O_DIRECTORY));
-    if (fd.get() < 0) return failed("open", directory);
-    if (::fsync(fd.get()) != 0) return failed("fsync", directory);
+    if (fd.get() < 0) return errno_error("open", directory);
+    if (::fsync(fd.get()) != 0) return errno_error("fsync", directory);
     return {};
   }
 
   Result<VolumeUse> volume(const std::string& path) override {
     struct statvfs use{};
-    if (::statvfs(path.c_str(), &use) != 0) return failed("statvfs", path);
+    if (::statvfs(path.c_str(), &use) != 0) return errno_error("statvfs", path);
     return VolumeUse{.total_bytes = std::uint64_t{use.f_blocks} * use.f_frsize,
                      .free_bytes = std::uint64_t{use.f_bavail} * use.f_frsize};
   }
 
-  std::string doubtful_file_system(const std::string& path) override {
+  std::string unreliable_file_system(const std::string& path) override {
     // From statfs(2). <linux/magic.h> has these only since Linux 5.17.
     constexpr std::uint32_t kSmb2 = 0xfe534d42, kCifs = 0xff534d42, kFuse = 0x65735546;
-    struct statfs about{};
-    if (::statfs(path.c_str(), &about) != 0) return {};
-    switch (static_cast<std::uint32_t>(about.f_type)) {
+    struct statfs info{};
+    if (::statfs(path.c_str(), &info) != 0) return {};
+    switch (static_cast<std::uint32_t>(info.f_type)) {
       case NFS_SUPER_MAGIC:
         return "nfs";
       case SMB_SUPER_MAGIC:
@@ -290,21 +290,21 @@ class PosixDisk final : public Disk {
     }
   }
 
-  Result<std::unique_ptr<LockHeld>> lock(const std::string& path) override {
+  Result<std::unique_ptr<FileLock>> lock(const std::string& path) override {
     UniqueFd fd(open_retrying(path, O_RDWR | O_CREAT));
-    if (fd.get() < 0) return failed("open", path);
+    if (fd.get() < 0) return errno_error("open", path);
     if (::flock(fd.get(), LOCK_EX | LOCK_NB) != 0) {
       if (errno == EWOULDBLOCK) return Error{Errc::busy, path + " is locked by another process", errno};
-      return failed("flock", path);
+      return errno_error("flock", path);
     }
-    return std::unique_ptr<LockHeld>(std::make_unique<PosixLock>(std::move(fd)));
+    return std::unique_ptr<FileLock>(std::make_unique<PosixLock>(std::move(fd)));
   }
 
  private:
   static bool is_directory(const std::string& parent, const dirent& entry) {
     if (entry.d_type != DT_UNKNOWN && entry.d_type != DT_LNK) return entry.d_type == DT_DIR;
-    struct stat about{};
-    return ::stat((parent + "/" + entry.d_name).c_str(), &about) == 0 && S_ISDIR(about.st_mode);
+    struct stat info{};
+    return ::stat((parent + "/" + entry.d_name).c_str(), &info) == 0 && S_ISDIR(info.st_mode);
   }
 
   const std::int64_t sync_delay_us_;

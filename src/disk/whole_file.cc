@@ -1,4 +1,4 @@
-// Small files, read and replaced as a whole.
+// Reads and atomically replaces small files.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,7 +18,7 @@ std::string parent_of(const std::string& path) {
 Status write_synced(Disk& disk, const std::string& path, BytesView bytes) {
   auto file = disk.open(path, Open::create);
   if (!file) return std::move(file).error();
-  // A temporary that a crash left may be longer than what is written now.
+  // A crash may have left a longer temporary file.
   if (auto done = (*file)->truncate(0); !done) return done;
   if (auto done = (*file)->pwrite(0, bytes); !done) return done;
   return (*file)->sync();
@@ -58,7 +58,8 @@ Result<Bytes> read_file(Disk& disk, const std::string& path, std::uint64_t bytes
   const auto size = (*file)->size();
   if (!size) return size.error();
   if (*size > bytes_max)
-    return Error{Errc::invalid, fmt::format("{} has {} bytes, more than {}", path, *size, bytes_max)};
+    return Error{Errc::invalid,
+                 fmt::format("{} has {} bytes, which exceeds the limit of {}", path, *size, bytes_max)};
   Bytes bytes(*size, '\0');
   const auto got = (*file)->pread(0, bytes);
   if (!got) return got.error();

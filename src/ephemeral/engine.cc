@@ -8,18 +8,18 @@
 namespace queen::ephemeral {
 
 using detail::Ring;
-using detail::Settled;
+using detail::SettleResult;
 
 namespace {
 
-// Holds the engine's mutex; answers that came up meanwhile run when it is gone.
-class Turn {
+// Locks the engine. On destruction, unlocks it and then runs the callbacks queued in the meantime.
+class EngineLock {
  public:
-  explicit Turn(Engine::State& state) : state_(state), lock_(state.mutex) {}
-  ~Turn() {
-    auto answers = std::exchange(state_.ready, {});
+  explicit EngineLock(Engine::State& state) : state_(state), lock_(state.mutex) {}
+  ~EngineLock() {
+    auto callbacks = std::exchange(state_.ready, {});
     lock_.unlock();
-    for (auto& one : answers) one();
+    for (auto& one : callbacks) one();
   }
   std::unique_lock<std::mutex>& lock() { return lock_; }
 
@@ -28,14 +28,14 @@ class Turn {
   std::unique_lock<std::mutex> lock_;
 };
 
-detail::Verdict verdict_of(Status status) {
+detail::AckAction action_of(Status status) {
   switch (status) {
     case Status::done:
-      return detail::Verdict::done;
+      return detail::AckAction::done;
     case Status::retry:
-      return detail::Verdict::retry;
+      return detail::AckAction::retry;
     default:
-      return detail::Verdict::failed;
+      return detail::AckAction::failed;
   }
 }
 
@@ -45,8 +45,9 @@ Engine::Engine(Settings settings, Executor& executor, Random& random, Lookup loo
     : state_(std::make_shared<State>(settings, executor, random, std::move(lookup))) {}
 Engine::~Engine() = default;
 
-tl::expected<std::size_t, Refused> Engine::push(const QueueName& name, std::string_view partition,
-                                                std::vector<std::string> payloads, const TenantMax& max) {
+tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std::string_view partition,
+                                                      std::vector<std::string> payloads,
+                                                      const TenantQuota& max) {
   if (payloads.empty()) return 0U;
   const std::size_t count = payloads.size();
   std::vector<detail::Payload> ready;
@@ -58,36 +59,36 @@ tl::expected<std::size_t, Refused> Engine::push(const QueueName& name, std::stri
     largest = std::max(largest, size);
     ready.push_back(std::make_shared<const std::string>(std::move(payload)));
   }
-  Turn turn(*state_);
+  EngineLock guard(*state_);
   State& state = *state_;
-  auto found = state.find_or_make(turn.lock(), name, max);
+  auto found = state.find_or_create(guard.lock(), name, max);
   if (!found) return tl::unexpected(found.error());
   State::Queue& queue = **found;
   const std::int64_t now = state.now();
-  state.freshen(queue, now);
+  state.expire_overdue(queue, now);
   queue.used_at = now;
   const Declaration& options = queue.options;
   const bool fits = queue.bytes + bytes <= options.max_bytes &&
                     queue.length + count <= static_cast<std::uint64_t>(options.max_length);
-  std::optional<Refused> refused;
+  std::optional<CapacityError> rejection;
   if (largest > options.max_bytes || (options.policy == Policy::reject && !fits))
-    refused = Refused::queue_full;
+    rejection = CapacityError::queue_full;
   else if (max.bytes > 0 && state.tenants.at(name.tenant).bytes + bytes > max.bytes)
-    refused = Refused::tenant_full;
-  else if (state.held + bytes > state.settings.node_bytes_max)
-    refused = Refused::node_full;
-  if (refused) {
+    rejection = CapacityError::tenant_full;
+  else if (state.memory_bytes + bytes > state.settings.node_bytes_max)
+    rejection = CapacityError::node_full;
+  if (rejection) {
     state.reschedule(queue);
-    return tl::unexpected(*refused);
+    return tl::unexpected(*rejection);
   }
   Ring& ring = state.ring_of(queue, partition);
   for (detail::Payload& payload : ready) {
     state.append(queue, ring, std::move(payload), now);
-    // The oldest of the queue goes, whichever partition has it.
+    // Evict the queue's oldest messages, from any partition.
     while (queue.bytes > options.max_bytes || queue.length > static_cast<std::uint64_t>(options.max_length)) {
       Ring& oldest = *queue.heads.begin()->second;
       state.drop(queue, oldest, true);
-      state.free_passed(queue, oldest);
+      state.free_settled(queue, oldest);
       ++queue.drops.bounds;
       ++state.drops.bounds;
     }
@@ -97,12 +98,13 @@ tl::expected<std::size_t, Refused> Engine::push(const QueueName& name, std::stri
   return count;
 }
 
-Engine::PopId Engine::pop(PopRequest request, const TenantMax& max, PopDone done) {
-  Turn turn(*state_);
+Engine::PopId Engine::pop(PopRequest request, const TenantQuota& max, PopDone done) {
+  EngineLock guard(*state_);
   State& state = *state_;
-  auto found = state.find_or_make(turn.lock(), request.name, max);
-  if (found && state.held >= state.settings.node_bytes_max && !(*found)->groups.contains(request.group))
-    found = tl::unexpected(Refused::node_full);
+  auto found = state.find_or_create(guard.lock(), request.name, max);
+  if (found && state.memory_bytes >= state.settings.node_bytes_max &&
+      !(*found)->groups.contains(request.group))
+    found = tl::unexpected(CapacityError::node_full);
   if (!found) {
     state.ready.emplace_back(
         [done = std::move(done), error = found.error()]() mutable { done(tl::unexpected(error)); });
@@ -110,9 +112,9 @@ Engine::PopId Engine::pop(PopRequest request, const TenantMax& max, PopDone done
   }
   State::Queue& queue = **found;
   const std::int64_t now = state.now();
-  state.freshen(queue, now);
+  state.expire_overdue(queue, now);
   queue.used_at = now;
-  state.meet_group(queue, request);
+  state.register_group(queue, request);
   const bool waits = request.wait_until_us && !state.released && *request.wait_until_us > now;
   const std::uint64_t ticket = ++state.tickets;
   if (!waits) {
@@ -121,29 +123,29 @@ Engine::PopId Engine::pop(PopRequest request, const TenantMax& max, PopDone done
         [done = std::move(done), messages = std::move(messages)]() mutable { done(std::move(messages)); });
   } else {
     state.park(queue, std::move(request), std::move(done), ticket);
-    const State::Place place = state.places.at(ticket);
-    // Whoever waits in the same line goes first.
-    if (place.at == place.list->begin()) state.try_serve(queue, *place.at, nullptr, now);
+    const State::WaiterRef ref = state.parked_pops.at(ticket);
+    // Earlier waiters in the same list have priority.
+    if (ref.at == ref.list->begin()) state.try_serve(queue, *ref.at, nullptr, now);
     state.prune(queue);
   }
-  const bool parked = state.places.contains(ticket);
+  const bool parked = state.parked_pops.contains(ticket);
   state.reschedule(queue);
   return parked ? ticket : 0;
 }
 
 bool Engine::cancel_pop(PopId id) {
-  PopDone forgotten;  // destroyed without the lock
+  PopDone cancelled;  // destroyed without the lock
   State& state = *state_;
-  Turn turn(state);
-  const auto at = state.places.find(id);
-  if (at == state.places.end()) return false;
-  const State::Place place = at->second;
-  const bool first = place.at == place.list->begin();
-  forgotten = std::move(place.at->done);
-  state.unpark(place);
-  State::Queue& queue = *place.queue;
+  EngineLock guard(state);
+  const auto at = state.parked_pops.find(id);
+  if (at == state.parked_pops.end()) return false;
+  const State::WaiterRef ref = at->second;
+  const bool first = ref.at == ref.list->begin();
+  cancelled = std::move(ref.at->done);
+  state.unpark(ref);
+  State::Queue& queue = *ref.queue;
   state.prune(queue);
-  // What a window had gathered is for the next in line.
+  // The next waiter takes over any messages buffered by the window.
   if (first) state.serve(queue, nullptr, state.now());
   state.reschedule(queue);
   return true;
@@ -152,14 +154,14 @@ bool Engine::cancel_pop(PopId id) {
 std::vector<AckOutcome> Engine::ack(const QueueName& name, std::string_view group,
                                     std::span<const Ack> acks) {
   std::vector<AckOutcome> out(acks.size(), AckOutcome::stale);
-  Turn turn(*state_);
+  EngineLock guard(*state_);
   State& state = *state_;
   State::Queue* queue = state.find(name);
   if (queue == nullptr) return out;
   const std::int64_t now = state.now();
-  state.freshen(*queue, now);
+  state.expire_overdue(*queue, now);
   queue->used_at = now;
-  std::set<Ring*> changed, again;
+  std::set<Ring*> changed, to_redeliver;
   for (std::size_t i = 0; i < acks.size(); ++i) {
     const auto id = parse_message_id(acks[i].id);
     const auto at = id ? queue->rings.find(id->partition) : queue->rings.end();
@@ -167,48 +169,48 @@ std::vector<AckOutcome> Engine::ack(const QueueName& name, std::string_view grou
     Ring& ring = *at->second;
     detail::Cursor* cursor = ring.find(group);
     const auto limit = static_cast<std::uint32_t>(queue->options.retry_limit);
-    const Settled settled = cursor == nullptr
-                                ? Settled::unknown
-                                : ring.settle(*cursor, id->seq, verdict_of(acks[i].status), limit);
-    if (settled == Settled::given_up) state.count_retry_drop(*queue);
-    if (settled == Settled::redelivered) again.insert(&ring);
+    const SettleResult settled = cursor == nullptr
+                                     ? SettleResult::unknown
+                                     : ring.settle(*cursor, id->seq, action_of(acks[i].status), limit);
+    if (settled == SettleResult::exhausted) state.count_retry_drop(*queue);
+    if (settled == SettleResult::redelivered) to_redeliver.insert(&ring);
     changed.insert(&ring);
-    out[i] = settled == Settled::unknown       ? AckOutcome::unknown
-             : settled == Settled::redelivered ? AckOutcome::redelivered
-                                               : AckOutcome::acked;
+    out[i] = settled == SettleResult::unknown       ? AckOutcome::unknown
+             : settled == SettleResult::redelivered ? AckOutcome::redelivered
+                                                    : AckOutcome::acked;
   }
-  for (Ring* ring : changed) state.free_passed(*queue, *ring);
-  for (Ring* ring : again) state.serve(*queue, ring, now);
+  for (Ring* ring : changed) state.free_settled(*queue, *ring);
+  for (Ring* ring : to_redeliver) state.serve(*queue, ring, now);
   state.reschedule(*queue);
   return out;
 }
 
-bool Engine::may_declare(const QueueName& name, const TenantMax& max) const {
-  Turn turn(*state_);
+bool Engine::may_declare(const QueueName& name, const TenantQuota& max) const {
+  EngineLock guard(*state_);
   const auto tenant = state_->tenants.find(name.tenant);
   return state_->find(name) != nullptr || max.queues == 0 || tenant == state_->tenants.end() ||
          tenant->second.queues < max.queues;
 }
 
-tl::expected<void, Refused> Engine::declare(const QueueName& name, const Declaration& declaration,
-                                            const TenantMax& max) {
-  if (!may_declare(name, max)) return tl::unexpected(Refused::tenant_full);
-  Turn turn(*state_);
+tl::expected<void, CapacityError> Engine::declare(const QueueName& name, const Declaration& declaration,
+                                                  const TenantQuota& max) {
+  if (!may_declare(name, max)) return tl::unexpected(CapacityError::tenant_full);
+  EngineLock guard(*state_);
   State& state = *state_;
   ++state.declarations;
   State::Queue* queue = state.find(name);
-  if (queue == nullptr) queue = &state.make(name, declaration);
+  if (queue == nullptr) queue = &state.create(name, declaration);
   queue->declared = true;
   queue->options = effective(declaration, state.settings);
   const std::int64_t now = state.now();
-  state.freshen(*queue, now);
+  state.expire_overdue(*queue, now);
   state.serve(*queue, nullptr, now);
   state.reschedule(*queue);
   return {};
 }
 
 std::uint64_t Engine::reset(const QueueName& name) {
-  Turn turn(*state_);
+  EngineLock guard(*state_);
   State& state = *state_;
   State::Queue* queue = state.find(name);
   if (queue == nullptr) return 0;
@@ -223,7 +225,7 @@ std::uint64_t Engine::reset(const QueueName& name) {
 }
 
 bool Engine::remove(const QueueName& name) {
-  Turn turn(*state_);
+  EngineLock guard(*state_);
   ++state_->declarations;
   State::Queue* queue = state_->find(name);
   if (queue == nullptr) return false;
@@ -233,13 +235,13 @@ bool Engine::remove(const QueueName& name) {
 
 std::vector<QueueView> Engine::queues(std::string_view tenant) {
   std::vector<QueueView> out;
-  Turn turn(*state_);
+  EngineLock guard(*state_);
   State& state = *state_;
   const std::int64_t now = state.now();
   for (auto at = state.queues.lower_bound(tenant); at != state.queues.end(); ++at) {
     State::Queue& queue = *at->second;
     if (queue.name.tenant != tenant) break;
-    state.freshen(queue, now);
+    state.expire_overdue(queue, now);
     state.reschedule(queue);
     std::set<std::string_view> groups;
     for (const auto& [name, ring] : queue.rings)
@@ -252,11 +254,11 @@ std::vector<QueueView> Engine::queues(std::string_view tenant) {
 }
 
 std::optional<DepthView> Engine::depth(const QueueName& name, std::string_view group) {
-  Turn turn(*state_);
+  EngineLock guard(*state_);
   State& state = *state_;
   State::Queue* queue = state.find(name);
   if (queue == nullptr) return std::nullopt;
-  state.freshen(*queue, state.now());
+  state.expire_overdue(*queue, state.now());
   state.reschedule(*queue);
   DepthView out;
   out.declared = queue->declared;
@@ -268,12 +270,12 @@ std::optional<DepthView> Engine::depth(const QueueName& name, std::string_view g
     out.pending += pending;
     if (pending > 0) ++out.partitions_pending;
     out.partitions.push_back({partition, pending, ring->bytes()});
-    for (const auto& [of, cursor] : ring->cursors()) groups[of];
+    for (const auto& [group_name, cursor] : ring->cursors()) groups[group_name];
   }
-  for (auto& [of, view] : groups) {
-    view.name = of;
+  for (auto& [group_name, view] : groups) {
+    view.name = group_name;
     for (const auto& [partition, ring] : queue->rings) {
-      const detail::Cursor* cursor = ring->find(of);
+      const detail::Cursor* cursor = ring->find(group_name);
       view.pending += ring->pending(cursor);
       if (cursor != nullptr) view.skipped += cursor->skipped;
     }
@@ -284,7 +286,7 @@ std::optional<DepthView> Engine::depth(const QueueName& name, std::string_view g
 
 std::int64_t Engine::bytes() const {
   const std::scoped_lock lock(state_->mutex);
-  return state_->held;
+  return state_->memory_bytes;
 }
 
 Drops Engine::drops() const {
@@ -294,21 +296,20 @@ Drops Engine::drops() const {
 
 std::size_t Engine::parked() const {
   const std::scoped_lock lock(state_->mutex);
-  return state_->places.size();
+  return state_->parked_pops.size();
 }
 
 void Engine::release_parked() {
-  Turn turn(*state_);
+  EngineLock guard(*state_);
   State& state = *state_;
   state.released = true;
-  while (!state.places.empty()) {
-    const State::Place place = state.places.begin()->second;
-    State::Queue& queue = *place.queue;
-    const bool first = place.at == place.list->begin();
-    // What a window has gathered is given, as at the end of the wait.
-    auto messages =
-        first ? state.take(queue, place.at->request, state.now(), nullptr) : std::vector<Message>();
-    state.answer(place, std::move(messages));
+  while (!state.parked_pops.empty()) {
+    const State::WaiterRef ref = state.parked_pops.begin()->second;
+    State::Queue& queue = *ref.queue;
+    const bool first = ref.at == ref.list->begin();
+    // Deliver the messages buffered by the window, as on a timeout.
+    auto messages = first ? state.take(queue, ref.at->request, state.now(), nullptr) : std::vector<Message>();
+    state.complete(ref, std::move(messages));
     state.prune(queue);
     state.reschedule(queue);
   }

@@ -1,4 +1,4 @@
-// In-memory queues of one node (api-state.md 6): nothing of them is written anywhere but their declarations.
+// Ephemeral queues. Their messages exist only in one node's memory; only their declarations are persisted.
 #pragma once
 
 #include <cstdint>
@@ -19,20 +19,20 @@
 
 namespace queen::ephemeral {
 
-// The cursor of pops without a group.
+// The group used by pops that specify none.
 inline constexpr std::string_view kSharedGroup = "__QUEUE_MODE__";
 inline constexpr std::string_view kDefaultPartition = "Default";
 
 struct QueueName {
   std::string tenant, queue;
 };
-// What the tenant may hold on this node; 0 = no limit.
-struct TenantMax {
+// A tenant's limits on this node; 0 = unlimited.
+struct TenantQuota {
   std::int64_t bytes = 0, queues = 0;
 };
-enum class Refused : std::uint8_t {
-  queue_full,   // policy reject, or a message larger than the queue
-  tenant_full,  // bytes or queues of the tenant
+enum class CapacityError : std::uint8_t {
+  queue_full,   // full under Policy::reject, or a message exceeds max_bytes
+  tenant_full,  // the tenant's byte or queue limit
   node_full,    // Settings::node_bytes_max
 };
 
@@ -41,15 +41,15 @@ struct PopRequest {
   std::optional<std::string> partition;  // none: every partition, in name order
   std::string group{kSharedGroup};
   std::uint32_t batch = 1;
-  bool commit = false;                        // settled when given: no lease
-  std::optional<std::int64_t> wait_until_us;  // of the executor's clock; none: answer at once
+  bool commit = false;                        // settle on delivery, without a lease
+  std::optional<std::int64_t> wait_until_us;  // on the executor's clock; nullopt: do not wait
 };
 struct Message {
   std::string id, partition;
   std::uint32_t attempts = 1;
   std::shared_ptr<const std::string> payload;
 };
-using PopDone = UniqueFunction<void(tl::expected<std::vector<Message>, Refused>)>;
+using PopDone = UniqueFunction<void(tl::expected<std::vector<Message>, CapacityError>)>;
 
 enum class Status : std::uint8_t { done, retry, failed };
 struct Ack {
@@ -65,14 +65,14 @@ struct QueueView {
   std::string queue;
   bool declared = false;
   std::uint64_t depth = 0;  // messages in memory
-  std::int64_t bytes = 0;   // of payloads
+  std::int64_t bytes = 0;   // payloads only
   std::uint64_t partitions = 0, groups = 0;
   Drops drops;
   Declaration options;  // effective
 };
 struct DepthView {
   bool declared = false;
-  std::uint64_t pending = 0, partitions_pending = 0;  // of the group: not settled
+  std::uint64_t pending = 0, partitions_pending = 0;  // unsettled by the requested group
   std::int64_t bytes = 0;
   struct Partition {
     std::string name;
@@ -87,49 +87,49 @@ struct DepthView {
   std::vector<Group> groups;  // by name
 };
 
-// Thread-safe. Nothing blocks on more than the engine's own mutex; `done` runs on the thread that brings the
-// outcome, which may be the caller's, with no lock held.
+// Thread-safe. A pop's `done` callback runs without the lock, on whichever thread completes the pop, possibly
+// before pop() returns.
 class Engine {
  public:
   struct State;
-  // The declaration of a queue; may read the store. Thread-safe.
+  // Returns a queue's declaration, if any. Must be thread-safe; may read the store.
   using Lookup = std::function<std::optional<Declaration>(const QueueName& name)>;
-  // `executor` and `random` outlive the engine. Timers left on the executor do nothing once it is gone.
+  // `executor` and `random` must outlive the engine. Timers that fire after its destruction do nothing.
   Engine(Settings settings, Executor& executor, Random& random, Lookup lookup);
   ~Engine();
 
-  // All messages or none, in order. Returns how many are in. A queue that nobody has named is made.
-  tl::expected<std::size_t, Refused> push(const QueueName& name, std::string_view partition,
-                                          std::vector<std::string> payloads, const TenantMax& max);
+  // Appends all messages in order, or none, and returns their count. Creates the queue if needed.
+  tl::expected<std::size_t, CapacityError> push(const QueueName& name, std::string_view partition,
+                                                std::vector<std::string> payloads, const TenantQuota& max);
 
-  using PopId = std::uint64_t;  // 0: answered already
-  PopId pop(PopRequest request, const TenantMax& max, PopDone done);
-  // A parked pop is forgotten, its `done` with it. False when it is answered or being answered.
+  using PopId = std::uint64_t;  // 0: the pop has already completed
+  PopId pop(PopRequest request, const TenantQuota& max, PopDone done);
+  // Cancels a parked pop without calling `done`. Returns false if it has completed or is completing.
   bool cancel_pop(PopId id);
-  // Aligned with `acks`.
+  // Returns one outcome per ack, in order.
   std::vector<AckOutcome> ack(const QueueName& name, std::string_view group, std::span<const Ack> acks);
 
-  // A queue is declared, or its declaration has changed. Errors: tenant_full, for a queue that was not there.
-  tl::expected<void, Refused> declare(const QueueName& name, const Declaration& declaration,
-                                      const TenantMax& max);
-  // Whether declare() would be refused.
-  bool may_declare(const QueueName& name, const TenantMax& max) const;
-  // Messages that went. 0 for a queue that is not there.
+  // Creates a declared queue or updates its options. Errors: tenant_full, for a new queue only.
+  tl::expected<void, CapacityError> declare(const QueueName& name, const Declaration& declaration,
+                                            const TenantQuota& max);
+  // Returns whether declare() would succeed.
+  bool may_declare(const QueueName& name, const TenantQuota& max) const;
+  // Drops all messages and returns their count, which is 0 for an unknown queue.
   std::uint64_t reset(const QueueName& name);
-  // Messages, cursors and declaration go from memory; parked pops answer empty. False: it was not there.
+  // Removes the queue from memory; its parked pops complete empty. Returns false for an unknown queue.
   bool remove(const QueueName& name);
 
-  // Of a tenant, by name. Declared queues that nobody has used since the start are not in memory.
+  // Lists the tenant's queues by name. Omits declared queues that have not been used since startup.
   std::vector<QueueView> queues(std::string_view tenant);
-  // Nothing: no such queue in memory.
+  // Returns nullopt if the queue is not in memory.
   std::optional<DepthView> depth(const QueueName& name, std::string_view group);
-  // Held by all queues: payloads, and what stands around them.
+  // Returns the memory used by all queues, including estimated overhead.
   std::int64_t bytes() const;
-  // Since the start, of all queues.
+  // Returns the totals for all queues since startup.
   Drops drops() const;
   std::size_t parked() const;
 
-  // Parked pops answer empty, and no pop waits from now on: SIGTERM.
+  // Completes all parked pops and stops later pops from waiting. Called at shutdown.
   void release_parked();
 
  private:

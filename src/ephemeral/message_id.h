@@ -1,4 +1,4 @@
-// `e:<epoch hex>:<partition>:<seq>` (EP-9). A partition's name may contain colons.
+// Message ids have the form `e:<epoch hex>:<partition>:<seq>`. The partition name may contain colons.
 #pragma once
 
 #include <cstdint>
@@ -9,12 +9,12 @@
 namespace queen::ephemeral {
 
 struct MessageId {
-  std::uint64_t epoch = 0;  // of the ring's incarnation
+  std::uint64_t epoch = 0;  // see Ring::epoch()
   std::string_view partition;
   std::uint64_t seq = 0;
 };
 std::string to_text(const MessageId& id);
-// Nothing when it is no id of ours. `partition` borrows from `text`.
+// Returns nullopt if `text` is malformed. `partition` points into `text`.
 std::optional<MessageId> parse_message_id(std::string_view text);
 
 }  // namespace queen::ephemeral

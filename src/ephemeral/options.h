@@ -1,4 +1,4 @@
-// What an in-memory queue is declared with (api-state.md EP-12), and what of it counts on this node.
+// Per-queue options and node-wide settings for ephemeral queues.
 #pragma once
 
 #include <algorithm>
@@ -9,8 +9,8 @@ namespace queen::ephemeral {
 
 enum class Policy : std::uint8_t { reject, drop_oldest };
 
-// As asked. 0: this node's default for max_bytes, max_length, lease_seconds and retry_limit; off for the
-// rest.
+// The options requested for a queue. 0 selects the node's default for max_bytes, max_length, lease_seconds
+// and retry_limit, and disables the others.
 struct Declaration {
   std::int64_t max_bytes = 0, max_length = 0;
   Policy policy = Policy::reject;
@@ -26,18 +26,18 @@ inline constexpr std::int64_t kWindowCountMax = 10'000;
 
 struct Settings {
   std::int64_t node_bytes_max = 256LL << 20;
-  std::int64_t queue_bytes_max = 16LL << 20;  // default, and the most that a declaration may have
-  std::int64_t queue_length_max = 10'000;     // the same, in messages
+  std::int64_t queue_bytes_max = 16LL << 20;  // default and upper bound for max_bytes
+  std::int64_t queue_length_max = 10'000;     // default and upper bound for max_length
   std::int64_t lease_seconds = 30;
   std::int64_t retry_limit = 5;
-  std::int64_t idle_seconds = 300;  // an undeclared queue that is empty and unused so long goes; 0 = never
+  std::int64_t idle_seconds = 300;  // empty undeclared queues are removed after this idle time; 0 = never
 };
 
-// The declaration within the node's bounds. None is a queue that nobody declared.
+// Applies the node's defaults and limits. `declared` is nullopt for an implicitly created queue.
 inline Declaration effective(const std::optional<Declaration>& declared, const Settings& settings) {
   Declaration out = declared.value_or(Declaration{});
-  const auto within = [](std::int64_t asked, std::int64_t otherwise, std::int64_t most) {
-    return std::min(asked == 0 ? otherwise : asked, most);
+  const auto within = [](std::int64_t requested, std::int64_t otherwise, std::int64_t limit) {
+    return std::min(requested == 0 ? otherwise : requested, limit);
   };
   out.max_bytes = within(out.max_bytes, settings.queue_bytes_max, settings.queue_bytes_max);
   out.max_length = within(out.max_length, settings.queue_length_max, settings.queue_length_max);

@@ -20,7 +20,7 @@ target_compile_definitions(beast PUBLIC
 if(BUILD_TESTING)
   queen_add_unit_tests(http
     tests/body_budget_test.cc
-    tests/life_test.cc
+    tests/lifecycle_test.cc
     tests/limits_test.cc
     tests/request_parser_test.cc
     tests/routes_test.cc

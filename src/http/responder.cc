@@ -6,10 +6,10 @@ namespace queen::http {
 
 namespace {
 
-Response unanswered() {
+Response dropped_response() {
   Response response;
   response.status = 500;
-  response.body = R"({"error":"the request was dropped without an answer","code":"internal"})";
+  response.body = R"({"error":"the request was dropped without a response","code":"internal"})";
   return response;
 }
 
@@ -21,39 +21,39 @@ Responder::Responder(Responder&&) noexcept = default;
 // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder& Responder::operator=(Responder&& other) noexcept {
   if (this == &other) return *this;
-  if (impl_) send(unanswered());
+  if (impl_) send(dropped_response());
   impl_ = std::move(other.impl_);
   return *this;
 }
 
 // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder::~Responder() {
-  if (impl_) send(unanswered());
+  if (impl_) send(dropped_response());
 }
 
 void Responder::send(Response response) {
   const std::shared_ptr<Impl> impl = std::move(impl_);
   if (!impl) return;
   if (impl->worker->on_own_thread() && impl->dispatching) {
-    impl->inline_answer = std::move(response);
+    impl->inline_response = std::move(response);
     return;
   }
-  impl->worker->post_answer(impl, std::move(response));
+  impl->worker->post_response(impl, std::move(response));
 }
 
-void Responder::on_disconnect(UniqueFunction<void()> gone) {
+void Responder::on_disconnect(UniqueFunction<void()> callback) {
   if (!impl_) return;
   {
     const std::lock_guard lock(impl_->mutex);
-    impl_->on_gone = std::move(gone);
+    impl_->disconnect_callback = std::move(callback);
     impl_->body_charge.reset();
   }
-  // Whoever stores second sees the other: the connection sets `gone` before it looks for the function.
-  if (impl_->gone.load()) impl_->worker->post_gone(impl_);
+  // The connection sets `disconnected` before reading the callback, so at least one side sees the other.
+  if (impl_->disconnected.load()) impl_->worker->post_disconnect(impl_);
 }
 
 bool Responder::reserve_body(std::uint64_t bytes) {
-  if (bytes <= detail::kBodyUnseenBytesMax) return true;
+  if (bytes <= detail::kInitialBodyBytesMax) return true;
   const std::lock_guard lock(impl_->mutex);
   if (!impl_->body_charge)
     impl_->body_charge = std::make_unique<detail::BodyCharge>(impl_->worker->shared().body_budget);
@@ -61,7 +61,7 @@ bool Responder::reserve_body(std::uint64_t bytes) {
 }
 
 bool Responder::client_gone() const {
-  return impl_ && impl_->gone.load();
+  return impl_ && impl_->disconnected.load();
 }
 
 }  // namespace queen::http

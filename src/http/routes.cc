@@ -1,6 +1,5 @@
-// The route table: a tree of path segments. A lookup tries the literal child before the `:name` child and
-// that before the `*name` leaf, and steps back when a branch has no handler for the method, so its cost is
-// bounded by the table, never by the path.
+// The route table is a trie of path segments. A lookup tries the literal child, then `:name`, then `*name`,
+// and backtracks if a branch has no handler for the method. The nodes visited are bounded by the table size.
 #include <array>
 #include <map>
 
@@ -14,7 +13,7 @@ namespace {
 
 constexpr std::size_t kMethods = static_cast<std::size_t>(Method::other) + 1;
 
-// Cuts the first segment off `rest`, which starts with `/`.
+// Removes and returns the first segment of `rest`, which must start with `/`.
 std::string_view next_segment(std::string_view& rest) {
   rest.remove_prefix(1);
   const std::size_t end = std::min(rest.find('/'), rest.size());
@@ -30,7 +29,7 @@ struct Routes::Node {
   std::unique_ptr<Node> param;
   using Leaves = std::array<Handler, kMethods>;
   Leaves leaves;
-  std::unique_ptr<Leaves> catch_all;  // of everything below this node
+  std::unique_ptr<Leaves> catch_all;  // matches any path below this node
 
   static const Handler* at(const Leaves& leaves, Method method) {
     const Handler& leaf = leaves[static_cast<std::size_t>(method)];
@@ -70,7 +69,7 @@ void Routes::add(Method method, std::string_view pattern, Handler handler) {
   while (!rest.empty()) {
     const std::string_view segment = next_segment(rest);
     if (segment.starts_with('*')) {
-      INVARIANT(rest.empty(), "route pattern '{}' goes on after its catch-all", pattern);
+      INVARIANT(rest.empty(), "route pattern '{}' has segments after its catch-all", pattern);
       if (!node->catch_all) node->catch_all = std::make_unique<Node::Leaves>();
       leaves = node->catch_all.get();
       break;
@@ -107,9 +106,9 @@ std::optional<std::string> Request::query_value(std::string_view name) const {
     const std::size_t equals = std::min(item.find('='), item.size());
     const std::string_view key = item.substr(0, equals);
     const bool same = key == name || (key.find_first_of("%+") != std::string_view::npos &&
-                                      percent_decode(key, PlusIs::blank) == name);
+                                      percent_decode(key, PlusIs::space) == name);
     if (!same || item.empty()) continue;
-    return percent_decode(item.substr(std::min(equals + 1, item.size())), PlusIs::blank);
+    return percent_decode(item.substr(std::min(equals + 1, item.size())), PlusIs::space);
   }
   return std::nullopt;
 }

@@ -1,5 +1,5 @@
-// Binding, accepting, and the life of the threads. One acceptor hands sockets round-robin to the workers: a
-// few keep-alive connections then spread evenly, which SO_REUSEPORT's hash does not promise.
+// Listener and worker lifecycle. A single acceptor distributes sockets round-robin. Unlike SO_REUSEPORT
+// hashing, this spreads even a few keep-alive connections evenly.
 #include "http/server.h"
 
 #include <boost/asio/ip/tcp.hpp>
@@ -21,10 +21,10 @@ using detail::Worker;
 using ErrorCode = boost::system::error_code;
 using Acceptor = boost::asio::basic_socket_acceptor<tcp, boost::asio::io_context::executor_type>;
 
-// No descriptors or no memory for a socket: others must close first, so there is a wait between tries.
+// Delay before accepting again when out of descriptors or memory.
 constexpr std::chrono::milliseconds kAcceptRetry{100};
 
-bool is_shortage(const ErrorCode& error) {
+bool is_resource_exhausted(const ErrorCode& error) {
   using boost::system::errc::errc_t;
   return error == errc_t::too_many_files_open || error == errc_t::too_many_files_open_in_system ||
          error == errc_t::no_buffer_space || error == errc_t::not_enough_memory;
@@ -67,11 +67,11 @@ class BeastServer final : public Server {
   std::uint16_t port_ = 0;
   bool stopped_ = false;
 
-  // The rest belongs to the first worker's thread once start() has run.
+  // After start(), only the first worker's thread uses the remaining members.
   std::unique_ptr<Acceptor> acceptor_;
   std::unique_ptr<boost::asio::steady_timer> accept_timer_;
   std::size_t next_worker_ = 0;
-  bool short_of_descriptors_ = false;
+  bool accept_paused_ = false;
 };
 
 BeastServer::BeastServer(ServerSettings settings, Clock& clock, Logger log)
@@ -116,10 +116,10 @@ void BeastServer::accept_next() {
 
 void BeastServer::on_accept(const ErrorCode& error, Socket socket) {
   if (!acceptor_->is_open()) return;
-  if (is_shortage(error)) return accept_later(error.message());
-  // Other errors are the peer's, who went before it was accepted.
+  if (is_resource_exhausted(error)) return accept_later(error.message());
+  // Other errors mean that the client disconnected before the accept.
   if (!error) {
-    short_of_descriptors_ = false;
+    accept_paused_ = false;
     shared_->connections.fetch_add(1);
     workers_[next_worker_]->post_connection(std::move(socket));
     next_worker_ = (next_worker_ + 1) % workers_.size();
@@ -127,10 +127,10 @@ void BeastServer::on_accept(const ErrorCode& error, Socket socket) {
   accept_next();
 }
 
-// Whoever connects meanwhile waits in the kernel's queue.
+// New connections wait in the listen backlog in the meantime.
 void BeastServer::accept_later(std::string_view cause) {
-  if (!short_of_descriptors_) shared_->log.warn("http_accept_waits", {{"cause", cause}});
-  short_of_descriptors_ = true;
+  if (!accept_paused_) shared_->log.warn("http_accept_paused", {{"cause", cause}});
+  accept_paused_ = true;
   accept_timer_->expires_after(kAcceptRetry);
   accept_timer_->async_wait([this](const ErrorCode& cancelled) {
     if (!cancelled && acceptor_->is_open()) accept_next();
@@ -159,7 +159,7 @@ void BeastServer::drain(std::int64_t grace_us, UniqueFunction<void()> drained) {
   }
   const std::int64_t deadline_us = shared_->clock.mono_us() + grace_us;
   boost::asio::post(workers_.front()->context(), [this, deadline_us] {
-    // In this order: after it no connection can be added, so none is left when the count is zero.
+    // Close the acceptor first, so that a connection count of zero is final.
     close_acceptor();
     shared_->draining.store(true);
     for (const auto& worker : workers_) worker->post_drain(deadline_us);

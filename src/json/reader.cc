@@ -14,22 +14,22 @@
 namespace queen {
 namespace {
 
-bool is_blank(char c) {
+bool is_whitespace(char c) {
   return c == ' ' || c == '\n' || c == '\r' || c == '\t';
 }
 
-// Walks over one value. Every step gives the place after what it read, or null at a fault or the end of the
-// text.
-class Walker {
+// Validates one value without recursion. Each method returns the position after the input it consumed, or
+// null if the input is malformed or truncated.
+class Validator {
  public:
-  explicit Walker(const char* end) : end_(end) {}
+  explicit Validator(const char* end) : end_(end) {}
 
-  const char* blanks(const char* at) const {
-    while (at < end_ && is_blank(*at)) ++at;
+  const char* whitespace(const char* at) const {
+    while (at < end_ && is_whitespace(*at)) ++at;
     return at;
   }
 
-  // `at` stands after the opening quote; the result after the closing one.
+  // Consumes a string through its closing quote. `at` points past the opening quote.
   const char* string_rest(const char* at, bool& escaped) const {
     for (;;) {
       at = find_json_escape(at, end_);
@@ -41,7 +41,7 @@ class Walker {
     }
   }
 
-  // One value from its first character; blanks before it are the caller's.
+  // Consumes one value. The caller must skip leading whitespace.
   const char* value(const char* at) {
     depth_ = 0;
     at = begin_value(at);
@@ -84,25 +84,24 @@ class Walker {
     return std::memcmp(at, word.data(), word.size()) == 0 ? at + word.size() : nullptr;
   }
 
-  // A field's name and colon, up to its value.
+  // Consumes a field name and its colon.
   const char* name(const char* at) const {
-    at = blanks(at);
+    at = whitespace(at);
     if (at == end_ || *at != '"') return nullptr;
     bool escaped = false;
     at = string_rest(at + 1, escaped);
     if (at == nullptr) return nullptr;
-    at = blanks(at);
-    return at < end_ && *at == ':' ? blanks(at + 1) : nullptr;
+    at = whitespace(at);
+    return at < end_ && *at == ':' ? whitespace(at + 1) : nullptr;
   }
 
-  // A scalar whole, or a container up to the first value inside it (which it begins), or an empty container
-  // whole.
+  // Descends into containers until it has consumed a scalar or an empty container.
   const char* begin_value(const char* at) {
     while (at != nullptr && at < end_) {
       if (*at != '{' && *at != '[') return scalar(at);
       const bool object = *at == '{';
       if (!push(object)) return nullptr;
-      at = blanks(at + 1);
+      at = whitespace(at + 1);
       if (at < end_ && *at == (object ? '}' : ']')) {
         --depth_;
         return at + 1;
@@ -128,12 +127,12 @@ class Walker {
     }
   }
 
-  // Inside a container after one of its values: the next one, or the closing bracket.
+  // Consumes the closing bracket, or a comma and the start of the next value.
   const char* after_value(const char* at) {
-    at = blanks(at);
+    at = whitespace(at);
     if (at == end_) return nullptr;
     const bool object = in_object();
-    if (*at == ',') return begin_value(object ? name(at + 1) : blanks(at + 1));
+    if (*at == ',') return begin_value(object ? name(at + 1) : whitespace(at + 1));
     if (*at != (object ? '}' : ']')) return nullptr;
     --depth_;
     return at + 1;
@@ -172,15 +171,15 @@ JsonKind kind_of(char first) {
   }
 }
 
-// Four hex digits; the caller knows that they are there.
+// Requires four valid hex digits at `at`.
 std::uint32_t unit_at(std::string_view text, std::size_t at) {
   std::uint32_t unit = 0;
   for (std::size_t i = 0; i < 4; ++i) unit = unit << 4 | static_cast<std::uint32_t>(hex_value(text[at + i]));
   return unit;
 }
 
-// `at` stands on the first hex digit after `\u` and is moved past the escape, or past both of a pair.
-// Nothing for a surrogate without its partner.
+// Decodes the escape or surrogate pair whose first hex digit is at `at`, and advances `at` past it. Returns
+// nullopt for a lone surrogate.
 std::optional<std::uint32_t> code_point(std::string_view text, std::size_t& at) {
   const std::uint32_t unit = unit_at(text, at);
   at += 4;
@@ -224,7 +223,7 @@ bool unescape(std::string_view text, LoneSurrogate lone, std::string& out) {
       continue;
     }
     const auto point = code_point(text, at);
-    if (!point && lone == LoneSurrogate::refuse) return false;
+    if (!point && lone == LoneSurrogate::reject) return false;
     boost::locale::utf::utf_traits<char>::encode(point.value_or(kReplacement), std::back_inserter(out));
   }
   return true;
@@ -232,20 +231,20 @@ bool unescape(std::string_view text, LoneSurrogate lone, std::string& out) {
 
 }  // namespace
 
-void JsonScanner::skip_blanks() {
-  at_ = Walker(end_).blanks(at_);
+void JsonScanner::skip_whitespace() {
+  at_ = Validator(end_).whitespace(at_);
 }
 
 bool JsonScanner::value(JsonValue& out) {
   if (!ok_) return false;
-  skip_blanks();
+  skip_whitespace();
   if (at_ == end_) return fail();
   const char* from = at_;
   out.kind = kind_of(*from);
   out.escaped = false;
-  Walker walker(end_);
+  Validator validator(end_);
   const char* after =
-      out.kind == JsonKind::string ? walker.string_rest(from + 1, out.escaped) : walker.value(from);
+      out.kind == JsonKind::string ? validator.string_rest(from + 1, out.escaped) : validator.value(from);
   if (after == nullptr) return fail();
   out.text = {from, static_cast<std::size_t>(after - from)};
   at_ = after;
@@ -254,7 +253,7 @@ bool JsonScanner::value(JsonValue& out) {
 
 bool JsonScanner::enter(char bracket) {
   if (!ok_) return false;
-  skip_blanks();
+  skip_whitespace();
   if (at_ == end_ || *at_ != bracket) return fail();
   ++at_;
   first_ = true;
@@ -263,7 +262,7 @@ bool JsonScanner::enter(char bracket) {
 
 bool JsonScanner::next(char closing) {
   if (!ok_) return false;
-  skip_blanks();
+  skip_whitespace();
   if (at_ == end_) return fail();
   const bool first = std::exchange(first_, false);
   if (*at_ == closing) {
@@ -273,8 +272,8 @@ bool JsonScanner::next(char closing) {
   if (first) return true;
   if (*at_ != ',') return fail();
   ++at_;
-  skip_blanks();
-  // A closing bracket after a comma is no value, and the caller's read of one refuses it.
+  skip_whitespace();
+  // A trailing comma is rejected when the caller reads the next value.
   return at_ < end_ || fail();
 }
 
@@ -286,14 +285,14 @@ bool JsonScanner::next_field(JsonValue& key) {
   if (!next('}')) return false;
   if (*at_ != '"') return fail();
   if (!value(key)) return false;
-  skip_blanks();
+  skip_whitespace();
   if (at_ == end_ || *at_ != ':') return fail();
   ++at_;
   return true;
 }
 
 bool JsonScanner::done() {
-  skip_blanks();
+  skip_whitespace();
   return ok_ && at_ == end_;
 }
 
@@ -305,14 +304,14 @@ bool is_json(std::string_view text) {
 
 std::optional<std::string> string_of(const JsonValue& value, LoneSurrogate lone) {
   if (value.kind != JsonKind::string) return std::nullopt;
-  if (!value.escaped) return std::string(value.bare());
+  if (!value.escaped) return std::string(value.unquoted());
   std::string out;
-  if (!unescape(value.bare(), lone, out)) return std::nullopt;
+  if (!unescape(value.unquoted(), lone, out)) return std::nullopt;
   return out;
 }
 
 std::optional<std::string_view> view_of(const JsonValue& value, std::deque<std::string>& arena) {
-  if (value.kind == JsonKind::string && !value.escaped) return value.bare();
+  if (value.kind == JsonKind::string && !value.escaped) return value.unquoted();
   auto text = string_of(value);
   if (!text) return std::nullopt;
   return arena.emplace_back(std::move(*text));
@@ -333,7 +332,7 @@ std::optional<std::int64_t> integral_of(const JsonValue& value) {
   double out = 0;
   const char* end = value.text.data() + value.text.size();
   const auto parsed = std::from_chars(value.text.data(), end, out);
-  // Above 2^53 a double no longer tells neighbours apart, so such a text is not known to be integral.
+  // Above 2^53 a double cannot represent every integer.
   constexpr double kExactMax = 9007199254740992.0;
   if (parsed.ec != std::errc{} || std::abs(out) > kExactMax || out != std::floor(out)) return std::nullopt;
   return static_cast<std::int64_t>(out);
@@ -391,7 +390,7 @@ std::size_t compact_bytes(std::string_view json) {
   bool in_string = false;
   for (std::size_t at = 0; at < json.size(); ++at) {
     const char c = json[at];
-    if (!in_string && is_blank(c)) continue;
+    if (!in_string && is_whitespace(c)) continue;
     ++bytes;
     if (c == '"') in_string = !in_string;
     if (in_string && c == '\\') {

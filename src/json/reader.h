@@ -11,46 +11,44 @@
 
 namespace queen {
 
-// Deepest nesting of one value. A payload may have it whole: the levels of the request around it do not
-// count.
+// Maximum nesting depth of one value. The request levels that enclose a payload do not count.
 inline constexpr std::uint32_t kNestingMax = 1024;
 
 enum class JsonKind : std::uint8_t { null, boolean, number, string, array, object };
 
-// One value, borrowed from the text that was scanned. Known to be well formed.
+// A well-formed value that borrows from the input.
 struct JsonValue {
   JsonKind kind = JsonKind::null;
   bool escaped = false;   // a string with at least one backslash
-  std::string_view text;  // as sent, without the blanks around it; strings with their quotes
+  std::string_view text;  // raw text without surrounding whitespace; includes a string's quotes
 
   bool is_null() const { return kind == JsonKind::null; }
   bool is_true() const { return text == "true"; }
-  // A string's characters when it has no escapes.
-  std::string_view bare() const { return text.substr(1, text.size() - 2); }
+  // Returns a string's text without its quotes. Escapes are not decoded.
+  std::string_view unquoted() const { return text.substr(1, text.size() - 2); }
 };
 
-// Reads values one after the other. After the first fault every call gives false and ok() is false.
+// A pull parser. After the first error, ok() and all other methods return false.
 class JsonScanner {
  public:
   explicit JsonScanner(std::string_view text) : at_(text.data()), end_(text.data() + text.size()) {}
 
-  // Reads one whole value, whatever is inside it.
+  // Reads one complete value, including nested values.
   bool value(JsonValue& out);
-  // Steps into the object or array that comes next; a fault when something else comes.
+  // Enters an object or array. Fails if the next value has another type.
   bool enter_object() { return enter('{'); }
   bool enter_array() { return enter('['); }
-  // Of the container entered last: moves to the next field's value, or the next element; false at the closing
-  // bracket, which is consumed.
+  // Advances to the next value of the current container. At the end, consumes the bracket and returns false.
   bool next_field(JsonValue& key);
   bool next_element();
-  // True when nothing but blanks is left.
+  // Returns true if there was no error and only whitespace remains.
   bool done();
   bool ok() const { return ok_; }
 
  private:
   bool enter(char bracket);
   bool next(char closing);
-  void skip_blanks();
+  void skip_whitespace();
   bool fail() {
     ok_ = false;
     return false;
@@ -58,37 +56,37 @@ class JsonScanner {
 
   const char* at_;
   const char* end_;
-  bool first_ = true;  // nothing of the container entered last was read yet
+  bool first_ = true;  // at the start of the current container
   bool ok_ = true;
 };
 
-// True when `text` is exactly one JSON value. UTF-8 is not judged here.
+// Returns true if `text` is exactly one JSON value. Does not validate UTF-8.
 bool is_json(std::string_view text);
 
-// What to do with an escaped surrogate that has no partner: it has no UTF-8 form.
-enum class LoneSurrogate : bool { refuse, replace };
-// The characters of a string value. Nothing when it is no string, or for a refused lone surrogate.
-std::optional<std::string> string_of(const JsonValue& value, LoneSurrogate lone = LoneSurrogate::refuse);
-// The same as a view: into the text scanned, or into a string added to `arena` when there are escapes.
+// How to handle an unpaired surrogate escape, which has no UTF-8 encoding.
+enum class LoneSurrogate : bool { reject, replace };
+// Returns the unescaped string, or nullopt for another type or a rejected lone surrogate.
+std::optional<std::string> string_of(const JsonValue& value, LoneSurrogate lone = LoneSurrogate::reject);
+// Like string_of(), but returns a view into the input, or into `arena` if the string has escapes.
 std::optional<std::string_view> view_of(const JsonValue& value, std::deque<std::string>& arena);
 
-// An integer written as one: no fraction, no exponent, within 64 bits.
+// Accepts only 64-bit integer literals, without a fraction or exponent.
 std::optional<std::int64_t> integer_of(const JsonValue& value);
-// The same, also for integral values written otherwise (`30.0`, `3e1`).
+// Like integer_of(), but also accepts forms such as `30.0` and `3e1`.
 std::optional<std::int64_t> integral_of(const JsonValue& value);
 
-// The fields of one object by name; of fields with the same name the last one counts.
+// Looks up the fields of an object by name. The last duplicate wins.
 class JsonFields {
  public:
-  // Nothing when `value` is no object or a name has a lone surrogate.
+  // Returns nullopt if `value` is not an object or a name has a lone surrogate.
   static std::optional<JsonFields> of(const JsonValue& value);
-  // Null when there is no such field.
+  // Returns null if the field is absent.
   const JsonValue* find(std::string_view name) const;
-  // The same, but a field that holds null counts as absent.
+  // Like find(), but treats a JSON null as absent.
   const JsonValue* find_set(std::string_view name) const;
-  // Of all fields, decoded; borrowed from this and from the text.
+  // Returns the unescaped field names, which borrow from this object and the input.
   std::vector<std::string_view> names() const;
-  // The same without allocating.
+  // Visits the field names without allocating.
   template <class Visit>
   void each_name(const Visit& visit) const {
     for (const Field& field : fields_) visit(field.name);
@@ -103,10 +101,10 @@ class JsonFields {
   std::deque<std::string> arena_;
 };
 
-// The elements of an array value; nothing when it is no array.
+// Returns the elements, or nullopt if `value` is not an array.
 std::optional<std::vector<JsonValue>> elements_of(const JsonValue& value);
 
-// Bytes of the value without insignificant blanks.
+// Returns the size of `json` without insignificant whitespace.
 std::size_t compact_bytes(std::string_view json);
 
 }  // namespace queen

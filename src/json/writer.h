@@ -23,12 +23,12 @@ class JsonWriter {
   JsonWriter& open(char bracket) {
     comma();
     out_ += bracket;
-    fresh_ = true;
+    omit_comma_ = true;
     return *this;
   }
   JsonWriter& close(char bracket) {
     out_ += bracket;
-    fresh_ = false;
+    omit_comma_ = false;
     return *this;
   }
   // Starts a field whose name needs no escaping.
@@ -37,14 +37,14 @@ class JsonWriter {
     out_ += '"';
     out_ += name;
     out_ += "\":";
-    fresh_ = true;
+    omit_comma_ = true;
     return *this;
   }
   // Starts a field with an arbitrary name.
   JsonWriter& key(std::string_view name) {
     text(name);
     out_ += ':';
-    fresh_ = true;
+    omit_comma_ = true;
     return *this;
   }
   JsonWriter& raw(std::string_view json) {
@@ -82,25 +82,25 @@ class JsonWriter {
     out_ += '"';
     return *this;
   }
-  // `2031-04-05T06:07:08.000Z`: what is below a millisecond is cut off.
+  // Truncates to milliseconds: `2031-04-05T06:07:08.000Z`.
   JsonWriter& instant_ms(std::int64_t us) {
     instant(us);
     out_.replace(out_.size() - 5, 3, "");
     return *this;
   }
-  // `2031-04-05T06:07:08Z`: what is below a second is cut off.
+  // Truncates to seconds: `2031-04-05T06:07:08Z`.
   JsonWriter& instant_s(std::int64_t us) {
     instant(us);
     out_.erase(out_.size() - 9, 7);
     return *this;
   }
-  // Rounded to two places, without zeros at its end.
+  // Rounds to two decimal places and omits trailing zeros.
   JsonWriter& decimal(double value);
-  // A number as a string of decimal digits.
+  // Writes the number as a JSON string.
   JsonWriter& digits(std::uint64_t value) {
     comma();
     out_ += '"';
-    fresh_ = true;
+    omit_comma_ = true;
     number(value);
     out_ += '"';
     return *this;
@@ -108,11 +108,11 @@ class JsonWriter {
 
  private:
   void comma() {
-    if (!fresh_) out_ += ',';
-    fresh_ = false;
+    if (!omit_comma_) out_ += ',';
+    omit_comma_ = false;
   }
   std::string& out_;
-  bool fresh_ = true;
+  bool omit_comma_ = true;
 };
 
 // A JSON string, or {"hex":"..."} if `bytes` is not valid UTF-8.

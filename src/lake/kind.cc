@@ -1,4 +1,4 @@
-// What the lake can write: names, extensions, the writer string, and which writer makes it.
+// The supported formats and codecs: names, extensions and the writer factory.
 #include <fmt/format.h>
 
 #include <utility>

@@ -7,18 +7,18 @@
 namespace queen::lake {
 namespace {
 
-struct Ending {
+struct Extension {
   std::string_view text;
-  Kind kind;  // of Parquet any codec: it is in the file
+  Kind kind;  // for Parquet, the codec is read from the footer instead
 };
-constexpr Ending kEndings[] = {{".jsonl.zst", {Format::jsonl, Codec::zstd}},
-                               {".jsonl.gz", {Format::jsonl, Codec::gzip}},
-                               {".jsonl", {Format::jsonl, Codec::none}},
-                               {".parquet", {Format::parquet, Codec::zstd}}};
+constexpr Extension kExtensions[] = {{".jsonl.zst", {Format::jsonl, Codec::zstd}},
+                                     {".jsonl.gz", {Format::jsonl, Codec::gzip}},
+                                     {".jsonl", {Format::jsonl, Codec::none}},
+                                     {".parquet", {Format::parquet, Codec::zstd}}};
 
 std::optional<Kind> kind_of_key(std::string_view key) {
-  for (const Ending& ending : kEndings)
-    if (key.ends_with(ending.text)) return ending.kind;
+  for (const Extension& candidate : kExtensions)
+    if (key.ends_with(candidate.text)) return candidate.kind;
   return std::nullopt;
 }
 
@@ -31,7 +31,9 @@ std::optional<Format> format_of_key(std::string_view key) {
 
 Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object) {
   const auto kind = kind_of_key(key);
-  if (!kind) return Error{Errc::invalid, fmt::format("{} has no extension of a lake object", key)};
+  if (!kind)
+    return Error{Errc::invalid,
+                 fmt::format("{} does not end in .jsonl, .jsonl.zst, .jsonl.gz or .parquet", key)};
   return kind->format == Format::parquet ? open_parquet(object) : open_jsonl(kind->codec, object);
 }
 

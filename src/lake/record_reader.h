@@ -1,5 +1,5 @@
-// Object bytes back into records: for whoever checks or shows a lake (docs/formats/lake.md). The bytes come
-// from a bucket and are hostile: every length is checked, nothing is inflated past a limit.
+// Decodes lake objects (docs/formats/lake.md). Input is untrusted: lengths are checked and decompression is
+// bounded.
 #pragma once
 
 #include <cstdint>
@@ -14,29 +14,29 @@
 
 namespace queen::lake {
 
-// One record as it stands in the object.
+// A decoded record that owns its data.
 struct ReadRecord {
   std::string partition;
   std::uint64_t offset = 0;
   std::string transaction_id;
   std::int64_t ts = 0;                 // µs
-  std::optional<std::string> payload;  // JSON text; nothing for null
+  std::optional<std::string> payload;  // JSON text; unset for null
 };
 
-// Reads one object from front to back. Not thread-safe. Memory: one decoded row group or one block of text.
+// Reads one object sequentially, buffering one page per column or one block of text. Not thread-safe.
 class RecordReader {
  public:
   virtual ~RecordReader() = default;
-  // The next record, nothing after the last one. Errors: corrupt (damaged, cut off, or not an object that our
-  // writers make), which every later call repeats.
+  // Returns the next record, or nullopt at the end. Errors: corrupt (damaged, truncated or not written by
+  // Queen). Later calls repeat the error.
   virtual Result<std::optional<ReadRecord>> next() = 0;
 };
 
-// By the extension of a key: `jsonl.zst`, `jsonl.gz`, `jsonl`, `parquet` (whose codec is in the file).
+// Returns the format for a key that ends in `.jsonl.zst`, `.jsonl.gz`, `.jsonl` or `.parquet`.
 std::optional<Format> format_of_key(std::string_view key);
 
-// `object` is borrowed for the life of the reader; `key` says the format. Reads what our writers write, of
-// any codec. Errors: invalid (an extension that is none of ours), corrupt (the footer).
+// The extension of `key` selects the format. `object` must outlive the reader. Errors: invalid (unknown
+// extension), corrupt (bad footer), unavailable (out of memory).
 Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object);
 
 }  // namespace queen::lake

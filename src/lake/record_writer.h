@@ -1,4 +1,4 @@
-// Records in, deterministic object bytes out (s3-sink.md 15; docs/formats/lake.md).
+// Encodes records into a lake object. The output is deterministic. See docs/formats/lake.md.
 #pragma once
 
 #include <cstdint>
@@ -12,8 +12,7 @@
 
 namespace queen::lake {
 
-// Raised by whoever changes a byte that any writer produces; a golden-bytes test guards it (rulings, S3 sink
-// 5).
+// Must be incremented whenever the output of any writer changes. Golden-file tests enforce this.
 inline constexpr int kWriterGeneration = 2;
 
 enum class Format : std::uint8_t { jsonl, parquet };
@@ -27,17 +26,16 @@ struct Kind {
   Format format = Format::jsonl;
   Codec codec = Codec::zstd;
 };
-// Whether there is a writer for it: JSONL with zstd, gzip, none; Parquet with zstd, snappy.
+// Returns true for JSONL with zstd, gzip or none, and for Parquet with zstd or snappy.
 bool can_write(Kind kind);
 std::string_view extension(Kind kind);     // `jsonl.zst`, `jsonl.gz`, `jsonl`, `parquet`
 std::string_view content_type(Kind kind);  // `application/x-ndjson`, `application/vnd.apache.parquet`
-// `queen-s3/<product version> jsonl+zstd/<generation>`; without codec `queen-s3/<product version>
-// jsonl/<generation>`; Parquet as JSONL.
+// Returns `queen-s3/<product version> <format>[+<codec>]/<generation>`.
 std::string writer_string(Kind kind, std::string_view product_version);
 
-// How the payload of a record stands in the lake.
+// How a payload is encoded in the lake.
 enum class Payload : std::uint8_t {
-  json,      // one JSON document: written byte for byte, raw LF and CR as one blank each
+  json,      // written verbatim, except that JSONL replaces LF and CR with spaces
   null,      // written `null`
   raw_bytes  // not JSON, or not decryptable here: written as a JSON string, invalid UTF-8 as U+FFFD
 };
@@ -55,22 +53,21 @@ struct Record {  // views borrowed until push() returns
 class RecordWriter {
  public:
   virtual ~RecordWriter() = default;
-  // Order: (partition bytes, offset) strictly ascending; offsets may restart only where `ts` is greater than
-  // the record before (a partition made again). Errors: invalid (disorder, or after finish()), naming
-  // partition and offset; unavailable (the codec has no memory), after which the object is lost.
+  // Appends a record. (partition, offset) must strictly increase, but offsets may restart at a greater `ts`,
+  // as in a recreated partition. Errors: invalid (out of order, too large or after finish()); unavailable
+  // (the codec ran out of memory; discard the writer).
   virtual Status push(const Record& record) = 0;
-  // The whole object. Zero records give a valid empty object. Errors: invalid on a second call,
-  // unavailable as push().
+  // Returns the object, which is valid even without records. Errors: invalid (already finished), unavailable.
   virtual Result<Bytes> finish() = 0;
   virtual std::uint64_t records() const = 0;
 };
 
-// What a Parquet file says about itself in its footer; JSONL says nothing. Copied by make_writer().
+// Metadata for the Parquet footer. JSONL ignores it.
 struct Origin {
-  std::string queue, tenant;    // a file of zero records names neither
-  std::string product_version;  // `created_by` (HD-24)
+  std::string queue, tenant;    // omitted from empty files
+  std::string product_version;  // written to `created_by`
 };
-// `kind` is one that can_write().
+// Requires can_write(kind).
 std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin);
 
 }  // namespace queen::lake

@@ -49,7 +49,7 @@ if(BUILD_TESTING)
     tests/ack_test.cc
     tests/check_state_test.cc
     tests/cold_test.cc
-    tests/cut_claim_test.cc
+    tests/partial_delivery_test.cc
     tests/decimal_test.cc
     tests/delete_test.cc
     tests/discovery_test.cc

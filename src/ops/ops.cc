@@ -10,7 +10,7 @@
 namespace queen::ops {
 namespace {
 
-// Rounded down, so that 1.00 is told only when the replay is over.
+// Rounds down, so that 1.00 is reported only when replay is complete.
 std::string two_decimals(double value) {
   const double kept = std::isfinite(value) ? std::clamp(value, 0.0, 1.0) : 0.0;
   return fmt::format("{:.2f}", std::floor(kept * 100) / 100);
@@ -20,7 +20,7 @@ bool knows_leader(replica::Role role) {
   return role == replica::Role::leader || role == replica::Role::follower;
 }
 
-// A node that lost its disk keeps serving reads and takes no more writes: stopped, and not healthy.
+// After a disk failure the node serves reads but rejects writes, and is reported as stopped.
 replica::Role role_of(const broker::Health& health) {
   return health.stopped_cause.empty() ? health.role : replica::Role::stopped;
 }
@@ -54,7 +54,7 @@ http::Response health_response(const broker::Health& health, std::string_view ve
   if (stopped) out.name("cause").text(health.stopped_cause);
   out.name("clockLeadMs").number(health.clock_lead_us / 1000);
   out.name("storage").open('{').name("damaged").open('[');
-  // Log ids have 64 bits, more than a number of JSON keeps.
+  // Log ids are strings because JSON parsers lose precision on 64-bit numbers.
   for (const auto& file : health.damaged) {
     out.open('{').name("log").text(std::to_string(file.log.value)).name("file").text(file.path);
     out.name("position").number(file.position).name("what").text(file.what).close('}');
@@ -119,28 +119,28 @@ http::Response starting_response(double progress) {
   return response;
 }
 
-void add_routes(http::Routes& routes, broker::Broker& broker, std::string version, Additions additions) {
-  // HEAD for probes; everywhere else it is no route, so that a look never takes messages.
+void add_routes(http::Routes& routes, broker::Broker& broker, std::string version, Extensions extensions) {
+  // Probes may use HEAD. API routes do not accept it, because it must never consume messages.
   const auto add = [&routes](std::string_view path, const http::Handler& handler) {
     for (const http::Method method : {http::Method::get, http::Method::head})
       routes.add(method, path, handler);
   };
-  add("/health", [&broker, version = std::move(version), more = std::move(additions.warnings)](
+  add("/health", [&broker, version = std::move(version), more = std::move(extensions.warnings)](
                      const http::Request&, http::Responder responder) {
     broker::Health health = broker.admin().health();
     if (more) more(health.warnings);
     responder.send(health_response(health, version));
   });
-  add("/status",
-      [&broker, s3_status = std::move(additions.s3_status)](const http::Request&, http::Responder responder) {
-        responder.send(status_response(s3_status ? s3_status() : std::string(),
-                                       broker.admin().health().retention_holds));
-      });
+  add("/status", [&broker, s3_status = std::move(extensions.s3_status)](const http::Request&,
+                                                                        http::Responder responder) {
+    responder.send(
+        status_response(s3_status ? s3_status() : std::string(), broker.admin().health().retention_holds));
+  });
   add("/metrics", [&broker](const http::Request&, http::Responder responder) {
     responder.send(metrics_response(broker.admin().metrics(), broker.admin().health()));
   });
   add("/metrics/prometheus",
-      [&broker, metrics = std::move(additions.metrics)](const http::Request&, http::Responder responder) {
+      [&broker, metrics = std::move(extensions.metrics)](const http::Request&, http::Responder responder) {
         broker.admin().post([&broker, more = metrics ? metrics() : std::string(),
                              responder = std::move(responder)]() mutable {
           responder.send(prometheus_response(broker, more));

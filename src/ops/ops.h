@@ -1,4 +1,4 @@
-// The operator's routes of a node: health, status, and what a node answers while it starts.
+// Operational endpoints: health, status, metrics and startup progress.
 #pragma once
 
 #include <functional>
@@ -10,26 +10,27 @@
 
 namespace queen::ops {
 
-// What other parts of the node add. Called on a server thread or the broker's; must not block. Any may be
-// empty.
-struct Additions {
-  // The sink's block of the status as JSON text; an empty text when this node runs no sink.
+// Optional callbacks through which other modules extend the responses. They run on a server or broker thread
+// and must not block.
+struct Extensions {
+  // Returns the sink's status as JSON, or an empty string if there is no sink.
   std::function<std::string()> s3_status;
-  // Whole families of Prometheus text.
+  // Returns complete metric families in the Prometheus text format.
   std::function<std::string()> metrics;
-  // What the process as a whole has to warn of.
+  // Appends process-level health warnings as (code, text) pairs.
   std::function<void(std::vector<std::pair<std::string, std::string>>&)> warnings;
 };
 
 // Adds `GET /health`, `GET /status`, `GET /metrics` and `GET /metrics/prometheus`. References must outlive
 // the routes.
-void add_routes(http::Routes& routes, broker::Broker& broker, std::string version, Additions additions = {});
+void add_routes(http::Routes& routes, broker::Broker& broker, std::string version,
+                Extensions extensions = {});
 
-// The table of a node that still replays: every route answers 503 `{"status":"starting","progress":0.42}`
-// with `Retry-After: 1`. `progress` is within 0..1 and may be called from any server thread.
+// Returns the routes used during recovery. Every request gets 503 `{"status":"starting","progress":0.42}`
+// with `Retry-After: 1`. `progress` returns 0..1 and must be thread-safe.
 std::shared_ptr<http::Routes> starting_routes(std::function<double()> progress);
 
-// The answers themselves.
+// Response builders, exposed for tests.
 http::Response health_response(const broker::Health& health, std::string_view version);
 http::Response status_response(std::string_view s3_status, const std::vector<broker::RetentionHold>& holds);
 http::Response metrics_response(const broker::Metrics& metrics, const broker::Health& health);

@@ -20,48 +20,48 @@ void write_process(MetricsPage& out, const broker::Metrics& metrics) {
     out.family(name, Type::Counter, help);
     out.sample({}, value);
   };
-  counter("queen_process_push_requests_total", "Pushes answered.", total[Op::push_requests]);
-  counter("queen_process_pop_requests_total", "Pops answered.", total[Op::pop_requests]);
-  counter("queen_process_ack_requests_total", "Acks answered.", total[Op::ack_requests]);
+  counter("queen_process_push_requests_total", "Push requests completed.", total[Op::push_requests]);
+  counter("queen_process_pop_requests_total", "Pop requests completed.", total[Op::pop_requests]);
+  counter("queen_process_ack_requests_total", "Ack requests completed.", total[Op::ack_requests]);
   counter("queen_process_push_messages_total", "Messages stored.", total[Op::push_messages]);
   counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
   counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
   std::map<std::string, std::uint64_t> parked;
   for (const auto& pops : metrics.parked()) parked[pops.queue] += pops.count;
-  out.family("queen_parked_long_polls", Type::Gauge, "Long polls that wait, over all tenants.");
+  out.family("queen_parked_long_polls", Type::Gauge, "Waiting long polls across all tenants.");
   for (const auto& [queue, count] : parked) out.sample({{"queue", queue}}, count);
   const broker::LagSum loop = metrics.loop_lag();
   const double average =
       loop.count == 0 ? 0 : static_cast<double>(loop.sum_us) / static_cast<double>(loop.count) / 1000;
   out.family("queen_event_loop_lag_avg_milliseconds", Type::Gauge,
-             "How much too late a timer of 100 ms comes, on average since the start.");
+             "Average lateness of a 100 ms timer since startup.");
   out.sample({}, average);
 }
 
 void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
-  out.family("queen_raft_index", Type::Gauge, "Entries of the log, by how far they came.");
+  out.family("queen_raft_index", Type::Gauge, "Last log index at each stage.");
   out.sample({{"kind", "log"}}, now.log_index);
   out.sample({{"kind", "committed"}}, now.committed);
   out.sample({{"kind", "applied"}}, now.applied);
   out.sample({{"kind", "durable"}}, now.durable);
   out.family("queen_raft_inflight", Type::Gauge, "Entries proposed or committed and not applied.");
   out.sample({}, now.inflight);
-  out.family("queen_raft_log_storage", Type::Gauge, "Record files of the logs, and what they take on disk.");
+  out.family("queen_raft_log_storage", Type::Gauge, "Number and total size of the log files.");
   out.sample({{"kind", "files"}}, now.log_files);
   out.sample({{"kind", "bytes"}}, now.log_bytes);
-  out.family("queen_raft_storage_full", Type::Gauge, "1 while writes that need space are refused.");
+  out.family("queen_raft_storage_full", Type::Gauge, "1 while writes are rejected for lack of disk space.");
   out.sample({}, std::uint64_t{now.storage_full ? 1U : 0U});
   out.family("queen_consume_cold_claims_total", Type::Counter,
-             "Claims that began with a message whose row had left RAM.");
+             "Claims whose first message had been evicted from the in-memory index.");
   out.sample({}, health.cold_claims);
-  out.family("queen_clock_lead_milliseconds", Type::Gauge, "Of log time over the clock of this machine.");
+  out.family("queen_clock_lead_milliseconds", Type::Gauge, "How far log time is ahead of the wall clock.");
   out.sample({}, static_cast<double>(health.clock_lead_us) / 1000);
 }
 
 void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health& health) {
   const auto rows = broker.admin().metrics().last_rows();
   out.family("queen_queue_pop_lag_milliseconds", Type::Gauge,
-             "Delivery minus creation, over the last metrics bucket.");
+             "Time from message creation to delivery in the last metrics interval.");
   for (const auto& row : rows) {
     const broker::LagSum& lag = row.ops.lag;
     if (lag.count == 0) continue;
@@ -74,19 +74,18 @@ void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health
   for (const auto& depth : broker.admin().metrics().dead_letters())
     out.sample(tenant_labels(depth.tenant, {{"queue", depth.queue}}), depth.count);
   out.family("queen_queue_conflated_per_minute", Type::Gauge,
-             "Messages that conflating groups passed over in the last metrics bucket.");
+             "Messages skipped by conflation in the last metrics interval.");
   for (const auto& row : rows)
     if (row.ops[Op::conflated] > 0)
       out.sample(tenant_labels(row.tenant, {{"queue", row.queue}}), row.ops[Op::conflated]);
-  out.family(
-      "queen_retention_hold_bytes", Type::Gauge,
-      "Messages that only the retention hold of a sink keeps, about, as of the last round of retention.");
+  out.family("queen_retention_hold_bytes", Type::Gauge,
+             "Approximate bytes kept only by a sink's retention hold, as of the last retention scan.");
   for (const auto& hold : health.retention_holds)
     out.sample(tenant_labels(hold.tenant, {{"queue", hold.queue}}), hold.bytes);
   const auto of_group = [&out](const broker::Health::ExpiredLeases& of, std::uint64_t value) {
     out.sample(tenant_labels(of.tenant, {{"queue", of.queue}, {"group", of.group}}), value);
   };
-  out.family("queen_expired_leases", Type::Gauge, "Leases of a group that ran out since the start.");
+  out.family("queen_expired_leases", Type::Gauge, "Leases expired since startup, per group.");
   for (const auto& expired : health.expired_leases) of_group(expired, expired.count);
   out.family("queen_repeated_lease_expiries_total", Type::Counter,
              "Expired leases whose first message had expired before.");

@@ -1,4 +1,4 @@
-// The figures of a node as Prometheus reads them.
+// Prometheus exposition of the broker's metrics.
 #pragma once
 
 #include <string_view>
@@ -8,8 +8,8 @@
 
 namespace queen::ops {
 
-// The exposition of this node; `more` is added as it stands: whole families of another room. Walks over all
-// queues: on AdminService::post().
+// Renders the metrics and appends `more`, which holds complete families, verbatim. Scans all queues, so call
+// it through AdminService::post().
 http::Response prometheus_response(broker::Broker& broker, std::string_view more);
 
 }  // namespace queen::ops

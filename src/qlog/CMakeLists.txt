@@ -42,6 +42,8 @@ target_link_libraries(queen_qlog
 
 if(BUILD_TESTING)
   queen_add_unit_tests(qlog
+    tests/compaction_crash_test.cc
+    tests/corruption_test.cc
     tests/crash_test.cc
     tests/directory_test.cc
     tests/directory_verify_test.cc
@@ -55,10 +57,8 @@ if(BUILD_TESTING)
     tests/reclaim_test.cc
     tests/record_test.cc
     tests/recovery_test.cc
-    tests/refusal_test.cc
     tests/rewrite_test.cc
     tests/scrub_test.cc
-    tests/upkeep_crash_test.cc
     tests/verify_test.cc
     tests/write_read_test.cc)
 endif()

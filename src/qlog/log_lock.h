@@ -1,4 +1,4 @@
-// The right to change a log's files, held by one thread at a time and across I/O.
+// The exclusive lock that protects changes to a log's files. It is held across I/O.
 #pragma once
 
 #include <condition_variable>
@@ -6,29 +6,27 @@
 
 namespace queen::qlog::detail {
 
-// Lockable, as std::unique_lock takes it; any thread may give it back. Not a mutex: a group holds the turns
-// of all its logs, in the order in which it met them, and there may be thousands. That cannot lock up, as
-// nobody else waits for a turn, but ThreadSanitizer knows neither that rule nor more than 64 mutexes held at
-// a time.
-class Turn {
+// Satisfies Lockable; any thread may unlock it. The writer locks every log of a group, possibly thousands, in
+// no fixed order. That cannot deadlock because all other threads use try_lock(). This is not a std::mutex
+// because ThreadSanitizer would report the lock order and supports only 64 held mutexes.
+class LogLock {
  public:
-  // Blocks until the turn is free.
   void lock() {
-    std::unique_lock held(mutex_);
-    freed_.wait(held, [this] { return !taken_; });
+    std::unique_lock guard(mutex_);
+    freed_.wait(guard, [this] { return !taken_; });
     taken_ = true;
   }
 
   bool try_lock() {
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     if (taken_) return false;
     taken_ = true;
     return true;
   }
 
   void unlock() {
-    // Told with the mutex held: who waits may be the last to keep this object alive.
-    const std::lock_guard held(mutex_);
+    // Notify under the mutex, because the woken thread may destroy this object.
+    const std::lock_guard guard(mutex_);
     taken_ = false;
     freed_.notify_one();
   }

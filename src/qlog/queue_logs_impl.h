@@ -1,4 +1,4 @@
-// QueueLogs over detail::Log.
+// Implements QueueLogs as a collection of Log objects.
 #pragma once
 
 #include <atomic>
@@ -15,22 +15,22 @@
 
 namespace queen::qlog::detail {
 
-// Lock order: turns of logs, then sync_mutex_, then logs_mutex_, then a log's own, then changed_mutex_. Only
-// turns and sync_mutex_ are held across I/O. The writer holds the turns of all logs of its group; everybody
-// else takes one, by a try.
+// Lock order: LogLocks, sync_mutex_, logs_mutex_, Log::mutex_, changed_mutex_. Only LogLocks and sync_mutex_
+// are held across I/O. The writer holds the LogLock of every log in its group; other threads try-lock one at
+// a time.
 class QueueLogsImpl final : public QueueLogs {
  public:
   struct Recovered {
     Layout layout;
-    // Shared: a log that is removed lives on until its last reader is done.
+    // Shared ownership keeps a removed log alive until its last reader finishes.
     std::unordered_map<LogId, std::shared_ptr<Log>> logs;
-    std::set<LogId> changed_files;  // not as the checkpoint lists them
+    std::set<LogId> changed_files;  // logs whose files differ from the checkpoint's list
     std::vector<ReplayEntry> replay;
     RecoveryReport report;
   };
 
   // `recovered.logs` use `shared`.
-  QueueLogsImpl(std::unique_ptr<Shared> shared, ParallelRunner& runner, Recovered recovered);
+  QueueLogsImpl(std::unique_ptr<SharedState> shared, ParallelRunner& runner, Recovered recovered);
 
   const RecoveryReport& recovery() const override { return recovered_.report; }
   Status replay(const std::function<Status(const RecoveredEntry&)>& apply) override;
@@ -38,10 +38,10 @@ class QueueLogsImpl final : public QueueLogs {
   Result<WrittenGroup> write_group(std::span<const EntryToWrite> group) override;
   Status sync(const WrittenGroup& group) override;
   Result<ReadBatch> read(LogId log, Pid pid, std::uint64_t from_offset, const ReadLimits& limits) override;
-  Result<std::vector<AppendPlace>> locate(LogId log, Pid pid, std::uint64_t from_offset,
-                                          std::size_t appends_max) override;
-  Result<std::uint64_t> first_stamped_at_or_after(LogId log, Pid pid, std::uint64_t from_offset,
-                                                  std::uint64_t end_offset, std::int64_t since_us) override;
+  Result<std::vector<AppendInfo>> locate(LogId log, Pid pid, std::uint64_t from_offset,
+                                         std::size_t appends_max) override;
+  Result<std::uint64_t> offset_for_timestamp(LogId log, Pid pid, std::uint64_t from_offset,
+                                             std::uint64_t end_offset, std::int64_t since_us) override;
   Result<std::optional<AppendHashes>> hashes_at(LogId log, Pid pid, std::uint64_t offset) override;
   std::map<LogId, std::vector<std::uint32_t>> files() const override;
   bool exists(LogId log) const override { return find(log) != nullptr; }
@@ -55,85 +55,83 @@ class QueueLogsImpl final : public QueueLogs {
   void stop_waiting() override { shared_->stop_waiting(); }
   Status close() override;
 
-  // --- For upkeep ---
-  Shared& shared() { return *shared_; }
+  // --- Compaction ---
+  SharedState& shared() { return *shared_; }
   std::vector<LogId> log_ids() const;  // ascending
   std::shared_ptr<Log> find(LogId log) const;
-  // The next checkpoint lists the files of `log` anew.
+  // Makes the next checkpoint rewrite the file list of `log`.
   void mark_changed(LogId log);
-  // The index the next entry takes at the earliest, and the last one that is synced in all of its logs.
+  // A lower bound on the next entry's index, and the last index that is synced in all of its logs.
   std::uint64_t next_index() const { return last_index_.load(std::memory_order_acquire) + 1; }
   std::uint64_t synced_index() const { return synced_index_.load(std::memory_order_acquire); }
   bool poisoned() const { return poisoned_; }
   Error poison(Error cause);
-  void remove(const Log& log);  // from the map; with its turn
+  void remove(const Log& log);  // removes it from the map; requires its LogLock
 
  private:
-  // What a group brings to one log. Kept and used again by the next group.
-  struct Share {
+  // The part of a group that goes to one log. The buffers are reused by the next group.
+  struct LogBatch {
     std::shared_ptr<Log> log;
-    std::unique_lock<Turn> turn;  // of the log, while the group is placed and written
+    std::unique_lock<LogLock> log_lock;  // held while the group is written
     Bytes bytes;
     std::vector<IndexRecord> index;  // positions from the start of `bytes`
     std::uint64_t last_seq = 0;
     Status written;
   };
 
-  // The log with its turn, made when it is not there.
-  Status take_turn(Share& share, LogId log, const EntryToWrite& first);
+  // Finds or creates the log and locks it.
+  Status lock_log(LogBatch& batch, LogId log, const EntryToWrite& first);
   Status check_group(std::span<const EntryToWrite> group) const;
-  Status place(std::span<const EntryToWrite> group);
+  Status prepare_logs(std::span<const EntryToWrite> group);
   Status roll_full_logs(const EntryToWrite& first);
-  Result<WrittenGroup> write_in_turn(std::span<const EntryToWrite> group);
-  Share& share_of(LogId log);
+  Result<WrittenGroup> lock_and_write(std::span<const EntryToWrite> group);
+  LogBatch& batch_for(LogId log);
   void encode(const EntryToWrite& entry);
   void encode_message(const EntryToWrite& entry, const MessageToWrite& message);
-  Status write_shares();
-  Status write_slice(std::span<Share> shares);
-  Status sync_early(std::span<Share> shares);
+  Status write_batches();
+  Status write_slice(std::span<LogBatch> batches);
+  Status sync_early(std::span<LogBatch> batches);
   Error undo(Error cause);
-  void give_back_memory();
-  Status refuse_when_poisoned() const;
+  void release_large_buffers();
+  Status check_not_poisoned() const;
   Status sync_logs(std::vector<std::shared_ptr<Log>> logs);
   std::vector<std::shared_ptr<Log>> all_logs() const;
 
-  std::unique_ptr<Shared> shared_;
+  std::unique_ptr<SharedState> shared_;
   ParallelRunner& runner_;
   Recovered recovered_;  // its logs are guarded by logs_mutex_; the rest does not change
   mutable std::shared_mutex logs_mutex_;
 
-  std::atomic<std::uint64_t> last_index_;    // written; the writer changes it
+  std::atomic<std::uint64_t> last_index_;    // last entry written; updated only by the writer
   std::atomic<std::uint64_t> synced_index_;  // everything up to it is synced in all of its logs
 
   mutable std::mutex changed_mutex_;  // guards changed_files_
   std::set<LogId> changed_files_;
 
-  // Of the writer alone.
-  std::vector<Share> shares_;
-  std::size_t shares_used_ = 0;
-  std::unordered_map<LogId, std::size_t> share_by_log_;
+  // Used only by the writer thread.
+  std::vector<LogBatch> batches_;
+  std::size_t batches_used_ = 0;
+  std::unordered_map<LogId, std::size_t> batch_by_log_;
 
-  std::mutex
-      sync_mutex_;  // one sync at a time: an error is reported to one caller only, and all must learn of it
+  std::mutex sync_mutex_;  // serialises syncs: the kernel reports a write error to only one caller
   std::atomic<bool> poisoned_{false};
 };
 
-// Asks, and asks again when the question failed while a file of `log` was replaced or removed: it may have
-// gone to a file that readers are no longer sent to.
-template <class Ask>
-auto asking_again(const Log& log, const Ask& ask) {
+// Calls `operation`, and retries it if it failed while a file of `log` was being replaced or removed.
+template <class Operation>
+auto retry_on_file_swap(const Log& log, const Operation& operation) {
   for (;;) {
     const std::uint64_t swaps = log.swaps();
-    auto answer = ask();
-    if (answer || log.swaps() == swaps) return answer;
+    auto result = operation();
+    if (result || log.swaps() == swaps) return result;
   }
 }
 
-// One entry record from its log. Errors: corrupt, unavailable.
-Result<RecoveredEntry> read_entry_record(Shared& shared, const ReplayEntry& at);
+// Reads one entry record. Errors: corrupt, unavailable.
+Result<RecoveredEntry> read_entry_record(SharedState& shared, const ReplayEntry& at);
 
-// Messages of one partition from one log: QueueLogs::read.
-Result<ReadBatch> read_messages(Shared& shared, Log& log, Pid pid, std::uint64_t from_offset,
+// Implements QueueLogs::read for one log.
+Result<ReadBatch> read_messages(SharedState& shared, Log& log, Pid pid, std::uint64_t from_offset,
                                 const ReadLimits& limits);
 
 }  // namespace queen::qlog::detail

@@ -1,4 +1,4 @@
-// What the logs tell about themselves, and the scrub that looks for more: storage.md 15.
+// The statistics and damage reports of the queue logs.
 #include <algorithm>
 
 #include "qlog/format/paths.h"
@@ -10,13 +10,13 @@ LogStats QueueLogsImpl::stats() const {
   const IndexMaps maps = shared_->indexes.maps();
   std::uint64_t directories = 0, uncovered = 0, files = 0, bytes = 0;
   for (const auto& log : all_logs()) {
-    const auto made = log->directories();
-    directories += made->size();
+    const auto built = log->directories();
+    directories += built->size();
     const auto sealed = log->sealed_files();
-    files += sealed->size() + 1;  // and the one being written
+    files += sealed->size() + 1;  // plus the active file
     bytes += log->bytes_on_disk();
     uncovered += static_cast<std::uint64_t>(std::ranges::count_if(*sealed, [&](const auto& file) {
-      return std::ranges::none_of(*made, [&](const auto& one) { return one->covers(file.id); });
+      return std::ranges::none_of(*built, [&](const auto& one) { return one->covers(file.id); });
     }));
   }
   return {.maps = maps.mapped,
@@ -37,20 +37,21 @@ std::unique_ptr<LogScrub> QueueLogsImpl::make_scrub() {
 }
 
 std::vector<DamagedFile> QueueLogsImpl::damaged_files() const {
-  std::vector<DamagedFile> there;
+  std::vector<DamagedFile> existing;
   for (auto& damaged : shared_->damage.files()) {
     const auto log = find(damaged.file.log);
     if (!log || !log->has(damaged.file)) {
-      shared_->damage.good(damaged.file);
+      shared_->damage.clear(damaged.file);
       continue;
     }
-    there.push_back({.log = damaged.file.log,
-                     .file_id = damaged.file.file_id,
-                     .path = record_file(shared_->options.directory, damaged.file.log, damaged.file.file_id),
-                     .position = damaged.position,
-                     .what = std::move(damaged.what)});
+    existing.push_back(
+        {.log = damaged.file.log,
+         .file_id = damaged.file.file_id,
+         .path = record_file(shared_->options.directory, damaged.file.log, damaged.file.file_id),
+         .position = damaged.position,
+         .what = std::move(damaged.what)});
   }
-  return there;
+  return existing;
 }
 
 }  // namespace queen::qlog::detail

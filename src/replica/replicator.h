@@ -1,5 +1,5 @@
-// Where an entry becomes durable and gets its place in the log. `local` is one node; a cluster is a second
-// implementation of the same face (cluster.md 5, 12).
+// The interface that assigns log indexes to entries and makes them durable. local/ implements it for one
+// node.
 #pragma once
 
 #include <cstdint>
@@ -18,17 +18,16 @@
 
 namespace queen::replica {
 
-// An entry on its way, with the bytes of its messages. Shared: the log reads it while apply waits for it.
+// A proposed entry and its message records, shared by the log writer and apply.
 struct Proposal {
-  EntryIndex index;  // given by propose()
+  EntryIndex index;  // assigned by propose()
   std::int64_t now_us = 0;
   Bytes entry;  // payload-free encoding
   std::vector<qlog::MessageToWrite> messages;
   std::vector<LogId> touched;                       // ascending
-  std::vector<std::shared_ptr<const Bytes>> owned;  // payloads that were compressed on the way
-  std::shared_ptr<const void>
-      decoded;  // what `entry` encodes, handed through to on_committed; owns what `messages` borrow
-  std::uint64_t bytes = 0;  // for batching
+  std::vector<std::shared_ptr<const Bytes>> owned;  // payloads compressed after planning
+  std::shared_ptr<const void> decoded;  // the decoded `entry`, for on_committed; owns the data of `messages`
+  std::uint64_t bytes = 0;              // for batching
 };
 
 struct Committed {
@@ -37,29 +36,26 @@ struct Committed {
   std::shared_ptr<Proposal> proposal;
 };
 
-// What the replicator tells its owner. Calls come from one thread of the replicator, in order, and must not
-// block for long.
+// Callbacks to the owner. They run on the replicator's threads and must not block for long.
 struct Events {
-  // Committed and durable on this node, in index order, each once.
+  // Delivers each entry once, in index order, when it is committed and durable on this node.
   std::function<void(std::vector<Committed>)> on_committed;
-  // The entries from `first` on were not written and never will be; nothing changed. `full`: the disk is;
-  // `busy`: no descriptors while the node stops. The planner must forget them before it proposes again.
+  // The entries from `first` on were not written and never will be. The cause is `full` (no disk space) or
+  // `busy` (no file descriptors during shutdown). The owner must discard them and call accept_loss().
   std::function<void(EntryIndex first, Error cause)> on_lost;
-  // A write or fsync failed: the node takes no more writes (GC-9). Once.
+  // Called once if a write or fsync fails. The node accepts no more writes.
   std::function<void(Error cause)> on_stopped;
 };
 
 class Replicator {
  public:
   virtual ~Replicator() = default;
-  // Hands an entry over. Index: the one after the last proposed. Never waits for the disk. Only from the
-  // planner's thread. Errors: unavailable (not leading, stopped); full (entries were lost and not yet
-  // accepted as such).
+  // Queues an entry and returns its index, without waiting for the disk. Call it only on the planner thread.
+  // Errors: unavailable (not the leader, or stopped), full (accept_loss() has not been called after a loss).
   virtual Result<EntryIndex> propose(std::shared_ptr<Proposal> proposal) = 0;
-  // The owner has forgotten what on_lost() named; proposals are taken again. Until then propose() answers
-  // `full`.
+  // Confirms that the entries reported by on_lost were discarded. Their indexes are then reused.
   virtual void accept_loss() = 0;
-  // The index the next propose() gives.
+  // Returns the index that the next propose() will assign.
   virtual EntryIndex next_index() const = 0;
   virtual Role role() const = 0;
   virtual std::uint64_t term() const = 0;
@@ -72,15 +68,15 @@ class Replicator {
     bool voter = true;
   };
   virtual std::vector<Member> members() const = 0;
-  // The owner is about to stop: what cannot be written for want of descriptors is tried for two more seconds
-  // and then lost (on_lost with Errc::busy) instead of waited out. Any thread.
+  // Prepares for shutdown: a write that lacks file descriptors is retried for two more seconds, then reported
+  // through on_lost with Errc::busy. Thread-safe.
   virtual void stop_waiting() = 0;
-  // Returns once what was proposed is written and synced; nothing is taken any more. Idempotent.
+  // Rejects new proposals and blocks until the queued ones are written and synced. Idempotent.
   virtual void stop() = 0;
 };
 
-// What a node gives its replicator. The references outlive it, and the executors are stopped between its
-// stop() and its destruction.
+// A replicator's dependencies. The references outlive it, and the executors are stopped between its stop()
+// and its destruction.
 struct Host {
   qlog::QueueLogs& logs;
   EntryIndex next_index;  // the first index after the recovered log

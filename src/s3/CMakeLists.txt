@@ -1,7 +1,7 @@
 queen_add_module(s3
   client.cc
   digests.cc
-  request_cap.cc
+  request_limiter.cc
   sigv4.cc
   detail/call.cc
   detail/errors.cc

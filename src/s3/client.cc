@@ -1,4 +1,4 @@
-// The ObjectStore over HTTP: hands calls to the engine's thread and keeps the switch that cancel() turns.
+// Implements ObjectStore over HTTP by posting calls to the engine's thread.
 #include <algorithm>
 #include <memory>
 #include <mutex>
@@ -25,10 +25,10 @@ class Client final : public ObjectStore {
         context_{settings_, RequestBuilder(settings_), clock, random, std::move(log), nullptr, {}},
         engine_(std::make_unique<HttpEngine>(
             HttpSettings{settings_.user_agent, settings_.ca_file, settings_.requests_in_flight_max,
-                         settings_.node_cap, settings_.progress_timeout_us},
+                         settings_.node_limiter, settings_.progress_timeout_us},
             clock)) {
     context_.engine = engine_.get();
-    keep_out_of_core(settings_.secret_key);
+    register_secret(settings_.secret_key);
   }
 
   ~Client() override { Client::cancel(); }
@@ -71,24 +71,23 @@ class Client final : public ObjectStore {
   }
 
  private:
-  // What was begun before a cancel() reaches the engine before it and is ended by it; the lock keeps that
-  // order.
+  // Posts under the lock, so that a call started before cancel() reaches the engine first and is cancelled.
   void begin(std::shared_ptr<Call> call) {
     const std::lock_guard lock(mutex_);
     engine_->post([call = std::move(call), admitted = open_] {
       if (admitted) {
         call->begin();
       } else {
-        call->refuse();
+        call->reject();
       }
     });
   }
 
   const ClientSettings settings_;
-  CallContext context_;  // belongs to the engine's thread
+  CallContext context_;  // used only on the engine's thread
   std::mutex mutex_;     // guards open_ and the order of posts
   bool open_ = true;
-  std::unique_ptr<HttpEngine> engine_;  // last: its thread ends first
+  std::unique_ptr<HttpEngine> engine_;  // declared last so that its thread stops first
 };
 
 }  // namespace

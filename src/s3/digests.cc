@@ -13,7 +13,7 @@ Bytes digest(const EVP_MD* kind, BytesView bytes) {
   unsigned char out[EVP_MAX_MD_SIZE];
   unsigned size = 0;
   const int done = EVP_Digest(bytes.data(), bytes.size(), out, &size, kind, nullptr);
-  INVARIANT(done == 1, "OpenSSL computes no {}", EVP_MD_get0_name(kind));
+  INVARIANT(done == 1, "OpenSSL failed to compute {}", EVP_MD_get0_name(kind));
   return {reinterpret_cast<const char*>(out), size};
 }
 
@@ -33,7 +33,7 @@ Bytes hmac_sha256(BytesView key, BytesView bytes) {
   const auto* const done =
       HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()),
            reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(), out, &size);
-  INVARIANT(done != nullptr, "OpenSSL computes no HMAC-SHA256");
+  INVARIANT(done != nullptr, "OpenSSL failed to compute HMAC-SHA256");
   return {reinterpret_cast<const char*>(out), size};
 }
 

@@ -1,4 +1,4 @@
-// Hashes of OpenSSL behind plain functions. Binary results are raw bytes; none of them can fail on input.
+// Wrappers for OpenSSL hash functions. They accept any input.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// An object store that speaks the S3 API, or a double of one (s3-sink.md 17; hardening HD-1 to HD-11).
+// The asynchronous object store interface and its S3 client.
 #pragma once
 
 #include <cstdint>
@@ -14,15 +14,15 @@
 #include "base/ids.h"
 #include "base/log.h"
 #include "base/unique_function.h"
-#include "s3/request_cap.h"
+#include "s3/request_limiter.h"
 
 namespace queen::s3 {
 
-// Why a request failed (s3-sink.md 3.3), after the client's own attempts.
+// Why a request failed after the client's own retries.
 enum class Failure : std::uint8_t {
-  transport,  // no answer: DNS, connect, TLS, time-out, reset
-  status,     // an HTTP status that is no success
-  body,       // a success whose content cannot be read
+  transport,  // no response: DNS, connect, TLS, timeout or reset
+  status,     // an HTTP error status
+  body,       // a successful response with invalid content
   integrity,  // ETag or checksum mismatch
   cancelled,  // cancel() was called
 };
@@ -30,13 +30,11 @@ enum class Failure : std::uint8_t {
 struct S3Error {
   Failure failure = Failure::transport;
   bool retriable = true;
-  int status = 0;        // HTTP, 0 when none
-  std::string s3_code;   // S3's <Code>, empty when none
-  std::string sentence;  // for bucket.error and lastError: operation, status, code, message, request
-                         // id, and the setting or permission to change (HD-8); never a secret
+  int status = 0;       // HTTP, 0 when none
+  std::string s3_code;  // S3's <Code>, empty when none
+  std::string message;  // operation, status, code, request id and remedy; never a secret
   std::optional<std::int64_t> retry_after_us;
-  bool throttled =
-      false;  // the store asks to slow down (503, 429): it passes by itself and ends no state (HD-6)
+  bool throttled = false;  // SlowDown, 503 or 429; always transient
 };
 
 template <class T>
@@ -52,40 +50,38 @@ struct PutDone {
 struct Listing {
   std::vector<std::string> keys;
   bool truncated = false;  // more after keys.back()
-  bool stuck = false;      // the store has more but its page does not advance: the listing ends here (HD-10)
+  bool stuck = false;      // the listing ended early because the store's pagination made no progress
 };
 
 struct PutOptions {
   std::string content_type;
-  // Called between two parts of a multipart upload, never before the first part: for crash tests. May end the
-  // process.
+  // Crash test hook, called between the parts of a multipart upload. It may terminate the process.
   std::function<void()> between_parts;
 };
 
-// Requests of one sink to one bucket. Every call returns at once and gives its outcome to `done` exactly
-// once, on an unspecified thread. Thread-safe.
+// A client for one bucket. Every request returns immediately and calls `done` exactly once, on an unspecified
+// thread. Thread-safe.
 class ObjectStore {
  public:
   template <class T>
   using Done = UniqueFunction<void(Outcome<T>)>;
 
   virtual ~ObjectStore() = default;
-  // `body` lives until `done`. Above the multipart threshold it goes up in 16 MiB parts. On success the
-  // object is durable in the store and its content is `body`.
+  // Stores `body`, in 16 MiB parts if it exceeds the multipart threshold. On success the object is durable.
   virtual void put(std::string key, std::shared_ptr<const Bytes> body, PutOptions options,
                    Done<PutDone> done) = 0;
-  // nullopt inside the value: there is no such key. An object above `bytes_max` is a body failure.
+  // Returns the object, or nullopt if the key is absent. Fails with Failure::body above `bytes_max`.
   virtual void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) = 0;
-  // Size, or nullopt when there is no such key.
+  // Returns the size in bytes, or nullopt if the key is absent.
   virtual void head(std::string key, Done<std::optional<std::uint64_t>> done) = 0;
-  // Keys that start with `prefix` and are above `start_after`, in key order, at most `max_keys` (1..1000).
+  // Lists, in order, up to `max_keys` (1..1000) keys that start with `prefix` and follow `start_after`.
   virtual void list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) = 0;
-  // Ends requests in flight with `cancelled` and refuses further ones likewise (HD-13). Idempotent.
+  // Fails in-flight and future requests with `cancelled`. Idempotent.
   virtual void cancel() = 0;
-  // Lets the next requests through again.
+  // Accepts requests again after cancel().
   virtual void resume() = 0;
-  // Ends the requests in flight whose key (a listing's prefix) starts with one of `prefixes`, with
-  // `cancelled`; later ones pass. A store that cannot tell them apart ends all of them.
+  // Cancels the in-flight requests whose key or listing prefix starts with one of `prefixes`. Later requests
+  // are unaffected. The default implementation cancels all in-flight requests.
   virtual void cancel_keys(const std::vector<std::string>& /*prefixes*/) {
     cancel();
     resume();
@@ -94,11 +90,11 @@ class ObjectStore {
 
 enum class Sse : std::uint8_t { off, aes256, aws_kms };
 
-// One attempt of one request, for the counters by `op` and `code` (s3-sink.md 17.5).
+// One attempt of a request, reported for metrics and status.
 struct Attempt {
   std::string_view op;  // `put`, `multipart_create`, `multipart_part`, `multipart_complete`,
                         // `multipart_abort`, `head`, `get`, `list`; a literal
-  int status = 0;       // HTTP, 0 = no answer
+  int status = 0;       // HTTP status; 0 if there was no response
   // Both are borrowed until the callback returns.
   std::string_view key = {};       // empty for a listing
   const S3Error* error = nullptr;  // null on success
@@ -114,25 +110,23 @@ struct ClientSettings {
   Sse sse = Sse::off;
   std::string sse_kms_key_id;
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
-  int requests_in_flight_max = 16;       // of this client
-  std::shared_ptr<RequestCap> node_cap;  // of all clients of the node (HD-6); null = none
+  int requests_in_flight_max = 16;               // per client
+  std::shared_ptr<RequestLimiter> node_limiter;  // shared by the node's clients; may be null
   std::string user_agent = "queen-s3";
-  // A PEM file trusted beside the system's store (`SSL_CERT_FILE`), empty = none. Certificates are always
-  // checked.
+  // Optional PEM file (`SSL_CERT_FILE`) trusted in addition to the system store. Certificates are always
+  // verified.
   std::string ca_file;
-  // Called on the client's thread for every attempt; must be short.
+  // Called on the client's thread after every attempt. Must not block.
   std::function<void(const Attempt&)> on_attempt;
-  // The second of every wait between attempts, and how long no byte may pass before a request is given up:
-  // µs, tests make them short.
+  // The base retry delay, and how long a request may go without transferring a byte. Tests shorten both.
   std::int64_t retry_unit_us = 1'000'000;
   std::int64_t progress_timeout_us = 30'000'000;
 };
 
-// The real one: libcurl, HTTP/1.1, signed with SigV4 on every attempt, pooled connections, one thread of its
-// own named `queen-s3-http`. Attempts, waits and error classes: s3-sink.md 17.5 with HD-4, HD-5, HD-6.
-// Destroying it ends requests in flight as cancelled; not from inside a `done`. `clock` must move with real
-// time: it dates the signatures and times the waits. Proxies come from the usual environment variables, which
-// libcurl reads. `clock` and `random` outlive the client.
+// Creates a libcurl client with SigV4 signing, pooled HTTP/1.1 connections, retries (see detail/retry.h) and
+// one thread, `queen-s3-http`. It honours the usual proxy environment variables. Destroying it cancels
+// in-flight requests and is not allowed from a `done` callback. `clock` must follow real time, because it
+// dates signatures and times retries. `clock` and `random` must outlive the client.
 std::unique_ptr<ObjectStore> make_s3_client(ClientSettings settings, Clock& clock, Random& random,
                                             Logger log);
 

@@ -34,7 +34,7 @@ std::string encode(std::string_view text, Slash slash) {
   return out;
 }
 
-// Trimmed, inner runs of blanks and tabs as one blank.
+// Trims the value and collapses each run of spaces and tabs into one space.
 std::string canonical_value(std::string_view value) {
   std::string out;
   for (const char c : trim(value)) {

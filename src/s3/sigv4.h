@@ -1,4 +1,4 @@
-// Signature version 4 of S3 requests, as pure functions (s3-sink.md 17.1, 17.2). Source:
+// AWS Signature Version 4, as pure functions. See
 // https://docs.aws.amazon.com/AmazonS3/latest/API/sig-v4-header-based-auth.html
 #pragma once
 
@@ -17,8 +17,8 @@ struct NamedValue {
 
 // Every byte outside `A-Z a-z 0-9 - . _ ~ /` becomes %XX, upper-case hex, once; nothing is normalised.
 std::string encode_path(std::string_view path);
-// Names and values encoded likewise, `/` too; sorted by encoded name, then value; a parameter without a value
-// is `name=`. The same text is signed and sent.
+// Encodes names and values like encode_path(), including `/`, and sorts by name, then value. An empty value
+// gives `name=`. The result is both signed and sent.
 std::string canonical_query(const std::vector<NamedValue>& parameters);
 
 struct SigningKey {  // views borrowed for the call
@@ -31,7 +31,7 @@ struct UnsignedRequest {
   std::string method;
   std::string path;                 // encoded, starts with `/`
   std::string query;                // canonical, may be empty
-  std::vector<NamedValue> headers;  // all to be signed, any case and order; host and x-amz-* among them
+  std::vector<NamedValue> headers;  // all are signed; must include host and x-amz-*
   std::string payload_sha256_hex;
 };
 
@@ -41,7 +41,7 @@ struct SignedText {
   std::string authorization;  // the value of the header
 };
 
-// `wall_us`: µs since the epoch; the same instant must stand in `x-amz-date`.
+// `wall_us` is in µs since the epoch and must match the `x-amz-date` header.
 SignedText sign(const UnsignedRequest& request, const SigningKey& key, std::int64_t wall_us);
 
 }  // namespace queen::s3

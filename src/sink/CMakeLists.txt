@@ -26,7 +26,7 @@ queen_add_module(sink
   ownership/presence.cc
   runtime/backoff.cc
   runtime/calls.cc
-  runtime/hosted_unit.cc
+  runtime/sink_supervisor.cc
   runtime/memory_budget.cc
   runtime/queue_run.cc
   runtime/queue_task.cc

@@ -16,7 +16,7 @@ struct CodeStatus {
   std::string_view code;
   int status;
 };
-// Codes that a repeat may get past, or that have a status of their own; every other code is 400.
+// Error codes whose HTTP status is not 400.
 constexpr std::array<CodeStatus, 10> kStatuses = {{{"retry", 503},
                                                    {"no_leader", 503},
                                                    {"timeout", 503},
@@ -36,19 +36,19 @@ RecordView record_of(const broker::Message& message) {
           message.encrypted ? lake::Payload::raw_bytes : lake::Payload::json};
 }
 
-// What a call needs on the broker's thread. Shared with the calls, because the port may go before the last of
-// them runs.
+// Executes calls on the broker's threads. Pending calls share ownership, because they may outlive the port.
 class Caller {
  public:
   Caller(broker::Broker& broker, std::string tenant) : broker_(broker), tenant_(std::move(tenant)) {}
 
-  // Entry by entry, and no further than the call's bytes go: each may bring an append of any size.
+  // Reads one entry at a time and defers the rest once the byte limit is exceeded, because an entry may
+  // return an append of any size.
   CallOutcome<FetchResponse> fetch_now(const std::string& queue, const std::vector<FetchRequest>& requests) {
-    std::uint64_t asked = 0, taken = 0;
-    for (const FetchRequest& request : requests) asked += request.bytes_max;
+    std::uint64_t requested = 0, fetched_bytes = 0;
+    for (const FetchRequest& request : requests) requested += request.bytes_max;
     FetchResponse out;
     for (const FetchRequest& request : requests) {
-      if (taken > asked) {
+      if (fetched_bytes > requested) {
         out.entries.emplace_back().deferred = true;
         continue;
       }
@@ -57,15 +57,15 @@ class Caller {
                                      .offset = request.offset,
                                      .bytes_max = request.bytes_max,
                                      .whole_appends = true};
-      const auto answer = broker_.queries().fetch(tenant_, {&entry, 1});
-      if (!answer) return tl::unexpected(call_error_of(answer.error()));
-      const broker::FetchEntryResponse& read = answer->front();
+      const auto response = broker_.queries().fetch(tenant_, {&entry, 1});
+      if (!response) return tl::unexpected(call_error_of(response.error()));
+      const broker::FetchEntryResponse& read = response->front();
       out.entries.push_back({.error = read.error,
                              .records = records_of(read.messages),
                              .high_watermark = read.high_watermark,
                              .log_start = read.log_start,
                              .id = read.partition_id});
-      taken += out.entries.back().records.weight(request.partition);
+      fetched_bytes += out.entries.back().records.weight(request.partition);
     }
     return out;
   }
@@ -73,13 +73,14 @@ class Caller {
   CallOutcome<ChangedPage> changed_now(const std::string& queue, const ChangedRequest& request) {
     const std::array<broker::ChangedEntry, 1> entries = {
         {{.queue = queue, .since_us = request.since_us, .after = request.after, .limit = request.limit}}};
-    broker::ChangedResponse answer = broker_.queries().changed(tenant_, entries);
-    if (answer.entries.size() != 1)
-      return tl::unexpected(make_call_error(CallClass::body, 0, "an answer without its entry"));
-    broker::ChangedEntryResponse& entry = answer.entries[0];
+    broker::ChangedResponse response = broker_.queries().changed(tenant_, entries);
+    if (response.entries.size() != 1)
+      return tl::unexpected(
+          make_call_error(CallClass::body, 0, "expected exactly one entry in the response"));
+    broker::ChangedEntryResponse& entry = response.entries[0];
     ChangedPage page;
     page.error = std::move(entry.error);
-    page.safe_time = answer.safe_time_us;
+    page.safe_time = response.safe_time_us;
     page.next = std::move(entry.next);
     for (broker::ChangedPartition& partition : entry.partitions)
       page.partitions.push_back({.name = std::move(partition.name),
@@ -95,10 +96,10 @@ class Caller {
   }
 
   void kv(machine::Command command, CallDone<machine::KvOutcome> done) {
-    auto answered = [done = std::move(done)](broker::RequestResult<machine::Outcome> answer) mutable {
-      done(kv_outcome(std::move(answer)));
+    auto on_result = [done = std::move(done)](broker::RequestResult<machine::Outcome> response) mutable {
+      done(kv_outcome(std::move(response)));
     };
-    broker_.writes().submit(std::move(command), std::move(answered));
+    broker_.writes().submit(std::move(command), std::move(on_result));
   }
 
   std::vector<std::string> queues() {
@@ -131,13 +132,13 @@ class Caller {
     return std::nullopt;
   }
 
-  static CallOutcome<machine::KvOutcome> kv_outcome(broker::RequestResult<machine::Outcome> answer) {
-    if (!answer) return tl::unexpected(call_error_of(answer.error()));
-    if (!answer->code.empty())
-      return tl::unexpected(call_error_of({.code = answer->code, .error = answer->error}));
-    auto* outcome = std::get_if<machine::KvOutcome>(&answer->body);
+  static CallOutcome<machine::KvOutcome> kv_outcome(broker::RequestResult<machine::Outcome> response) {
+    if (!response) return tl::unexpected(call_error_of(response.error()));
+    if (!response->code.empty())
+      return tl::unexpected(call_error_of({.code = response->code, .error = response->error}));
+    auto* outcome = std::get_if<machine::KvOutcome>(&response->body);
     if (outcome == nullptr)
-      return tl::unexpected(make_call_error(CallClass::body, 0, "an answer of another kind"));
+      return tl::unexpected(make_call_error(CallClass::body, 0, "the response is not a KV result"));
     return std::move(*outcome);
   }
 
@@ -191,11 +192,11 @@ class BrokerAdapter final : public BrokerPort {
 
 }  // namespace
 
-CallError call_error_of(const broker::RequestError& refusal) {
+CallError call_error_of(const broker::RequestError& error) {
   const auto* known = std::find_if(kStatuses.begin(), kStatuses.end(),
-                                   [&](const CodeStatus& one) { return one.code == refusal.code; });
+                                   [&](const CodeStatus& one) { return one.code == error.code; });
   const int status = known == kStatuses.end() ? 400 : known->status;
-  std::string text = refusal.code + ": " + refusal.error;
+  std::string text = error.code + ": " + error.error;
   if (text.size() > kBodyCharactersMax) text.resize(kBodyCharactersMax);
   return make_call_error(CallClass::status, status, std::move(text));
 }

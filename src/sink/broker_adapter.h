@@ -1,4 +1,4 @@
-// The broker as the sink's port: no call runs on a thread of the sink.
+// Implements BrokerPort on the in-process broker. No call executes on a sink thread.
 #pragma once
 
 #include <functional>
@@ -10,19 +10,18 @@
 
 namespace queen::sink {
 
-// Runs a fetch on a thread that may block on the disk, and ends before the broker does. Thread-safe.
+// Runs a fetch on a thread that may block on disk I/O and stops before the broker. Thread-safe.
 using FetchThreads = std::function<void(UniqueFunction<void()>)>;
 
-// Calls of one tenant. `broker` outlives every answer that the port owes; the port itself may go before, and
-// `clock` and `random` with it. `random` is used on the caller's threads. KV batches go straight to the state
-// machine, past the tenant's rate limit.
+// Creates a port for one tenant. `broker` must outlive all pending calls; the port, `clock` and `random` need
+// not. `random` is used on the calling thread. KV batches bypass the tenant's rate limit.
 std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string tenant, Clock& clock,
                                              Random& random, FetchThreads fetch_threads);
 
-// A refusal of the broker as the status that a client of the public route would get (api-messaging.md 1.4).
-CallError call_error_of(const broker::RequestError& refusal);
+// Converts a broker error, using the status that the public HTTP API would return.
+CallError call_error_of(const broker::RequestError& error);
 
-// A copy of what the lake takes of `messages`: their buffers hold whole appends with all their frames.
+// Copies the records, so that the buffers of `messages`, which hold whole appends, can be freed.
 RecordList records_of(const broker::Messages& messages);
 
 }  // namespace queen::sink

@@ -5,13 +5,13 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::string_view kKeyPrefix = "#";  // of a cluster id
+constexpr std::string_view kKeyPrefix = "#";  // precedes the cluster id
 constexpr std::uint32_t kPage = 1000;
 
 class KvControlPlane final : public ControlPlanePort {
  public:
-  KvControlPlane(BrokerPort& proxy, Executor& executor, StandingOf standing)
-      : calls_(proxy, executor), standing_(std::move(standing)) {}
+  KvControlPlane(BrokerPort& proxy, Executor& executor, ClusterStatusLookup cluster_status)
+      : calls_(proxy, executor), cluster_status_(std::move(cluster_status)) {}
 
   Task<CallOutcome<SinkRowPage>> page(std::string after) override {
     machine::KvOp op;
@@ -21,15 +21,16 @@ class KvControlPlane final : public ControlPlanePort {
     op.after = std::move(after);
     op.limit = kPage;
     std::vector<machine::KvOp> ops{std::move(op)};
-    auto answer = co_await calls_.kv(std::move(ops));
-    if (!answer) co_return tl::unexpected(answer.error());
-    if (answer->ops.empty())
-      co_return tl::unexpected(make_call_error(CallClass::body, 0, "a page without rows"));
-    machine::KvOpOutcome& found = answer->ops[0];
+    auto response = co_await calls_.kv(std::move(ops));
+    if (!response) co_return tl::unexpected(response.error());
+    if (response->ops.empty())
+      co_return tl::unexpected(make_call_error(CallClass::body, 0, "the KV scan returned no result"));
+    machine::KvOpOutcome& found = response->ops[0];
     SinkRowPage out;
     for (machine::KvFound& row : found.rows) {
       const std::string cluster_id = row.key.substr(kKeyPrefix.size());
-      out.rows.push_back({.key = row.key, .value = std::move(row.value), .standing = standing_(cluster_id)});
+      out.rows.push_back(
+          {.key = row.key, .value = std::move(row.value), .cluster_status = cluster_status_(cluster_id)});
     }
     if (found.truncated) out.next = found.next_after;
     co_return out;
@@ -37,16 +38,16 @@ class KvControlPlane final : public ControlPlanePort {
 
  private:
   BrokerCalls calls_;
-  StandingOf standing_;
+  ClusterStatusLookup cluster_status_;
 };
 
 }  // namespace
 
 Result<StoredSink> parse_sink_row(std::string_view json) {
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, json, "the row of a sink");
+  auto document = detail::parse_json(parser, json, "the sink row");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the row of a sink", *document);
+  detail::JsonFields fields("the sink row", *document);
   StoredSink out;
   out.cluster_id = fields.text("cluster_id");
   out.tenant = fields.text("broker_tenant");
@@ -57,7 +58,7 @@ Result<StoredSink> parse_sink_row(std::string_view json) {
   } else {
     fields.fail("has no field config that is an object");
   }
-  out.secret_key_sealed = fields.text("secret_key_sealed");
+  out.encrypted_secret_key = fields.text("secret_key_sealed");
   out.updated_at_us = fields.integer("updated_at_us");
   if (out.tenant.empty() || out.cluster_id.empty()) fields.fail("names no cluster or no tenant");
   if (auto status = fields.status(); !status) return std::move(status).error();
@@ -65,8 +66,8 @@ Result<StoredSink> parse_sink_row(std::string_view json) {
 }
 
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,
-                                                        StandingOf standing) {
-  return std::make_unique<KvControlPlane>(proxy, executor, std::move(standing));
+                                                        ClusterStatusLookup cluster_status) {
+  return std::make_unique<KvControlPlane>(proxy, executor, std::move(cluster_status));
 }
 
 }  // namespace queen::sink

@@ -1,4 +1,4 @@
-// The sinks of tenants that the control plane stores, as a node reads them (s3-sink.md 21.2, 21.3).
+// Reads the tenant sink definitions that the control plane stores.
 #pragma once
 
 #include <cstdint>
@@ -16,52 +16,52 @@
 
 namespace queen::sink {
 
-// Where the rows are: namespace and tenant of the proxy's own KV.
+// The KV namespace and tenant in which the proxy stores the rows.
 inline constexpr std::string_view kSinkRowNamespace = "px.s3sinks";
 inline constexpr std::string_view kProxyTenant = "00000000-0000-0000-0000-00000000fffe";
 
-// How a cluster, or the tenant that owns it, stands; from best to worst.
-enum class Standing : std::uint8_t { active, push_blocked, suspended, deleting, unknown };
-struct ClusterStanding {
+// The status of a cluster or its owner, ordered from least to most restricted.
+enum class AccountStatus : std::uint8_t { active, push_blocked, suspended, deleting, unknown };
+struct ClusterStatus {
   std::string slug;  // empty when unknown
-  Standing cluster = Standing::unknown;
-  Standing owner = Standing::unknown;
+  AccountStatus cluster = AccountStatus::unknown;
+  AccountStatus owner = AccountStatus::unknown;
 };
 
-// One sink of a tenant as it is stored.
+// The stored definition of a tenant's sink.
 struct StoredSink {
   std::string cluster_id;
-  std::string tenant;  // of the broker
+  std::string tenant;  // broker tenant id
   bool enabled = true;
-  std::string config;             // one JSON object: see tenant_document.h
-  std::string secret_key_sealed;  // envelope of crypto::PayloadCipher
+  std::string config;                // one JSON object: see tenant_document.h
+  std::string encrypted_secret_key;  // envelope of crypto::PayloadCipher
   std::int64_t updated_at_us = 0;
 };
-// Errors: corrupt, naming the field; never a value.
+// Errors: corrupt. The message names the field but never its value.
 Result<StoredSink> parse_sink_row(std::string_view json);
 
 struct SinkRow {
   std::string key;
   std::string value;
-  ClusterStanding standing;
+  ClusterStatus cluster_status;
 };
 struct SinkRowPage {
   std::vector<SinkRow> rows;
   std::optional<std::string> next;  // `after` of the next page
 };
 
-// Rows and standings, on the sink's executor. Nothing of a failed read is used.
+// Provides sink rows and their cluster status. Used on the sink's executor.
 class ControlPlanePort {
  public:
   virtual ~ControlPlanePort() = default;
-  // The rows with a key above `after`, in key order.
+  // Returns a page of the rows that follow the key `after`, in key order.
   virtual Task<CallOutcome<SinkRowPage>> page(std::string after) = 0;
 };
 
-using StandingOf = std::function<ClusterStanding(const std::string& cluster_id)>;
-// Reads the rows in pages of 1000 through `proxy`, the port of kProxyTenant. `standing` is asked on the
-// executor and must not block. Both outlive it.
+using ClusterStatusLookup = std::function<ClusterStatus(const std::string& cluster_id)>;
+// Reads pages of 1000 rows through `proxy`, the port for kProxyTenant, which must outlive the result.
+// `cluster_status` is called on the executor and must not block.
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,
-                                                        StandingOf standing);
+                                                        ClusterStatusLookup cluster_status);
 
 }  // namespace queen::sink

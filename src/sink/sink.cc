@@ -18,8 +18,8 @@ void abort_here(CrashPoint /*point*/) {
   std::abort();
 }
 
-HostParts host_parts(const SinkSettings& settings, SinkParts& parts, SinkNode& shared, Executor& executor,
-                     Random& random, const Logger& log, std::string version) {
+SupervisorParts supervisor_parts(const SinkSettings& settings, SinkParts& parts, SinkNode& shared,
+                                 Executor& executor, Random& random, const Logger& log, std::string version) {
   if (parts.builders.empty()) parts.builders.push_back(&executor);
   if (!parts.crash) parts.crash = abort_here;
   return {.node = settings.node,
@@ -42,10 +42,10 @@ class Manager final : public SinkManager {
         executor_(executor),
         log_(std::move(log)),
         shared_(executor, settings_.node),
-        parts_(host_parts(settings_, parts, shared_, executor, random, log_, std::move(version))),
+        parts_(supervisor_parts(settings_, parts, shared_, executor, random, log_, std::move(version))),
         units_(executor) {
     if (settings_.environment)
-      environment_ = std::make_unique<HostedUnit>(
+      environment_ = std::make_unique<SinkSupervisor>(
           parts_, UnitOwner{.tenant = std::string(kDefaultTenant), .source = "env", .cluster = ""},
           *settings_.environment);
     if (parts.control_plane != nullptr)
@@ -76,7 +76,7 @@ class Manager final : public SinkManager {
         R"({{"mode":"in-process","phase":"{}","threads":{},"controlPlane":{{"error":{}}},"sinks":[)", phase(),
         settings_.node.threads, error.empty() ? "null" : json_string(error));
     bool first = true;
-    each_unit([&](const HostedUnit& unit) {
+    each_unit([&](const SinkSupervisor& unit) {
       if (!first) out += ',';
       first = false;
       out += unit.status_json();
@@ -86,14 +86,14 @@ class Manager final : public SinkManager {
 
   std::string metrics_text() const override {
     SinkQueues running;
-    each_unit([&](const HostedUnit& unit) { running[unit.tenant()] = unit.running_queues(); });
+    each_unit([&](const SinkSupervisor& unit) { running[unit.tenant()] = unit.running_queues(); });
     return sink::metrics_text(shared_.metrics.snapshot(), running, shared_.memory.total(),
                               executor_.clock().wall_us());
   }
 
   bool healthy() const override {
     bool healthy = true;
-    each_unit([&](const HostedUnit& unit) { healthy = healthy && unit.healthy(); });
+    each_unit([&](const SinkSupervisor& unit) { healthy = healthy && unit.healthy(); });
     return healthy;
   }
 
@@ -117,13 +117,13 @@ class Manager final : public SinkManager {
   Task<void> run_all() {
     if (environment_) units_.start(environment_->run());
     if (tenants_) units_.start(tenants_->run());
-    co_await units_.all_ended();
+    co_await units_.join();
   }
 
-  // The environment's first, then the tenants in their order.
-  void each_unit(const std::function<void(const HostedUnit&)>& look) const {
-    if (environment_) look(*environment_);
-    if (tenants_) tenants_->visit(look);
+  // Visits the default tenant's sink, then the others in tenant order.
+  void each_unit(const std::function<void(const SinkSupervisor&)>& visitor) const {
+    if (environment_) visitor(*environment_);
+    if (tenants_) tenants_->visit(visitor);
   }
 
   void finish(const char* phase) {
@@ -146,9 +146,9 @@ class Manager final : public SinkManager {
   Executor& executor_;
   Logger log_;
   SinkNode shared_;
-  HostParts parts_;
+  SupervisorParts parts_;
   TaskGroup units_;
-  std::unique_ptr<HostedUnit> environment_;
+  std::unique_ptr<SinkSupervisor> environment_;
   std::unique_ptr<TenantSinks> tenants_;
   bool running_ = false;            // on the executor
   UniqueFunction<void()> drained_;  // on the executor

@@ -1,4 +1,5 @@
-// The S3 sink of a node: one manager, which runs the environment's sink and those of tenants (s3-sink.md 20).
+// The entry point of the S3 sink. A node has one manager, which runs the sinks configured by the environment
+// and by the control plane.
 #pragma once
 
 #include <functional>
@@ -22,37 +23,36 @@ namespace queen::sink {
 
 class ControlPlanePort;
 
-// The world of a node's sinks. What it points to outlives the manager.
+// The manager's dependencies. Objects that they point to must outlive it.
 struct SinkParts {
-  // The broker for one tenant, and a client for one bucket. Called on the executor, at each start of a sink.
+  // Factories for a tenant's broker port and bucket client. Called on the executor whenever a sink starts.
   std::function<std::unique_ptr<BrokerPort>(const std::string& tenant)> broker;
   std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
-  // Threads that encode objects, NodeSettings::threads of them; without any, objects are encoded on the
-  // executor.
+  // NodeSettings::threads executors that encode objects. If empty, the sink's executor is used.
   std::vector<Executor*> builders;
-  // Called where QUEEN_S3_CRASH_AT says; without one the process aborts on the spot, nothing flushed.
+  // Called at the QUEEN_S3_CRASH_AT point. Defaults to std::abort().
   std::function<void(CrashPoint)> crash;
-  // Rows of the sinks of tenants, and what opens their secrets. Null: only the environment's sink runs.
+  // Tenant sink definitions and the cipher for their secrets. Without a control plane, no tenant sink runs.
   ControlPlanePort* control_plane = nullptr;
   const crypto::PayloadCipher* cipher = nullptr;
 };
 
-// Thread-safe. Everything it does runs on its executor. The executor and the random source outlive it.
-// Destroy it after drain() called back and the executor has stopped: work that a cut-short drain left behind
-// is dropped with the executor.
+// Thread-safe. All work runs on the executor, which must outlive the manager, as must the random source.
+// Destroy the manager only after drain() has called back and the executor has stopped, because a drain that
+// times out leaves work queued.
 class SinkManager {
  public:
   virtual ~SinkManager() = default;
-  // Once. Touches no network before it returns.
+  // Starts the sinks asynchronously. Call it once.
   virtual void start() = 0;
-  // Starts the drain: finishes what is worth it, releases the leases. `done` runs once on the executor, when
-  // all is released or QUEEN_S3_SHUTDOWN_GRACE_MS have passed since this call, whichever comes first. Once.
+  // Commits in-progress, old or large windows and releases the leases. Calls `done` on the executor when
+  // finished, or after QUEEN_S3_SHUTDOWN_GRACE_MS. Call it once.
   virtual void drain(UniqueFunction<void()> done) = 0;
-  // The `s3` block of the status: one JSON object. Never a key or a secret.
+  // Returns the `s3` JSON object of the status response. It contains no credentials.
   virtual std::string status_json() const = 0;
-  // The sink's families for GET /metrics/prometheus.
+  // Returns the sink's metrics for GET /metrics/prometheus.
   virtual std::string metrics_text() const = 0;
-  // Whether every queue that this node runs keeps up and the buckets answer.
+  // Returns whether every queue on this node keeps up and every bucket is reachable.
   virtual bool healthy() const = 0;
 };
 

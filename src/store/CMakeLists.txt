@@ -1,5 +1,5 @@
 queen_add_module(store
-  damage.cc
+  integrity.cc
   overlay.cc
   scrub.cc
   store.cc

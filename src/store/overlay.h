@@ -1,5 +1,5 @@
-// Rows planned and not applied yet, in front of the rows of a base view. The planner decides against it, so
-// that entries in flight see each other's effects; apply then brings the same rows to the base.
+// Layers planned but unapplied changes over a base view. The planner reads through it, so each in-flight
+// entry sees the effects of earlier ones. Apply later writes the same rows to the base.
 #pragma once
 
 #include <array>
@@ -12,8 +12,8 @@
 
 namespace queen::store {
 
-// One thread. Reads take the base's rows as they are at that moment: the caller holds whatever gate the base
-// asks for.
+// Not thread-safe. Reads see the current state of the base, so the caller must hold any lock that it
+// requires.
 class Overlay final : public View {
  public:
   // `base` must outlive the overlay.
@@ -25,28 +25,28 @@ class Overlay final : public View {
   void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
 
-  // Changes made from now on belong to `epoch` (the index of the entry that is being planned). Never falls,
-  // except to any value after clear().
+  // Tags subsequent changes with `epoch`, the index of the entry being planned. It must not decrease, except
+  // after clear().
   void set_epoch(std::uint64_t epoch);
-  // Forgets changes whose epoch is at or below `applied`: the base has them. A row changed again later stays.
+  // Drops changes with an epoch up to `applied`, which the base now has. Rows changed again later are kept.
   void prune(std::uint64_t applied);
-  // Forgets all changes: the entries that were planned will not be applied.
+  // Drops all changes. Used when the planned entries will not be applied.
   void clear();
   // Sets the point that rollback() returns to. It lasts until the next savepoint(), prune() or clear().
   void savepoint();
   // Undoes every change made since the savepoint.
   void rollback();
-  // Rows that shadow the base.
+  // Returns the number of rows that shadow the base.
   std::size_t changes() const;
 
  private:
   struct Change {
-    std::optional<Bytes> value;  // nothing: deleted
+    std::optional<Bytes> value;  // nullopt is a tombstone
     std::uint64_t epoch = 0;
   };
   using Changes = std::map<Bytes, Change, std::less<>>;
-  // In the order they were made, so that prune() touches only what it forgets.
-  struct Made {
+  // Kept in epoch order, so that prune() visits only the changes that it drops.
+  struct JournalEntry {
     std::uint64_t epoch = 0;
     Keyspace keyspace{};
     Bytes key;
@@ -55,7 +55,7 @@ class Overlay final : public View {
   struct Undo {
     Keyspace keyspace{};
     Changes::iterator row;
-    std::optional<Change> before;  // nothing: the overlay did not have the row
+    std::optional<Change> before;  // nullopt if the overlay did not have the row
   };
 
   void drop_savepoint();
@@ -65,9 +65,9 @@ class Overlay final : public View {
 
   const View& base_;
   std::array<Changes, kKeyspaceCount> changes_;
-  std::deque<Made> made_;
+  std::deque<JournalEntry> journal_;
   std::uint64_t epoch_ = 0;
-  std::optional<std::size_t> made_at_savepoint_;
+  std::optional<std::size_t> journal_size_at_savepoint_;
   std::vector<Undo> undo_;
 };
 

@@ -1,5 +1,5 @@
-// A pass over everything that the store holds, in steps: first the rows of the checkpoint file, then those in
-// RAM (CR-2). What was right in RAM and is wrong in the file is found here, not by the restart that needs it.
+// Incrementally verifies all rows, first in the checkpoint file and then in memory. This detects on-disk
+// corruption before a restart depends on the file.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace queen::store {
 
-// One thread: that of the checkpoint file. The caller paces the steps.
+// Must run on the thread that uses the checkpoint file. The caller controls the rate.
 class Scrub {
  public:
   // Both must outlive the scrub.
@@ -19,8 +19,8 @@ class Scrub {
     std::size_t rows = 0;
     bool pass_done = false;  // the next step begins another pass
   };
-  // Verifies at most `rows_max` rows (at least 1) under one read transaction of the file or one read gate.
-  // Errors: corrupt: names keyspace, key and what failed; others: the file cannot be read.
+  // Verifies up to `rows_max` rows (must be positive) under one read transaction or read lock. Errc::corrupt
+  // names the keyspace, key and cause; other errors mean that the file could not be read.
   Result<Step> step(std::size_t rows_max);
 
  private:
@@ -29,7 +29,7 @@ class Scrub {
   const Store& store_;
   CheckpointFile& file_;
   Part part_ = Part::file;
-  RowPlace place_;
+  ScanPosition position_;
 };
 
 }  // namespace queen::store

@@ -16,35 +16,35 @@
 namespace queen::store {
 namespace {
 
-// Rows taken under one gate while a cut is collected: some 100 µs for which apply may have to wait.
+// Rows copied per lock acquisition while collecting a delta. Blocks apply for about 100 microseconds.
 constexpr std::size_t kRowsPerSlice = 256;
 
 constexpr auto kMeta = static_cast<std::size_t>(Keyspace::meta);
 constexpr auto kKv = static_cast<std::size_t>(Keyspace::kv);
 constexpr auto kTimersDue = static_cast<std::size_t>(Keyspace::timers_due);
 
-// std::shared_mutex of libstdc++ prefers readers: apply would wait for ever under steady reads.
-class Gate {
+// A writer-preferring lock. libstdc++'s std::shared_mutex prefers readers, which would starve apply.
+class RwLock {
  public:
-  Gate() {
+  RwLock() {
     pthread_rwlockattr_t attributes;
     pthread_rwlockattr_init(&attributes);
     pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
     pthread_rwlock_init(&lock_, &attributes);
     pthread_rwlockattr_destroy(&attributes);
   }
-  ~Gate() { pthread_rwlock_destroy(&lock_); }
-  Gate(const Gate&) = delete;
-  Gate& operator=(const Gate&) = delete;
+  ~RwLock() { pthread_rwlock_destroy(&lock_); }
+  RwLock(const RwLock&) = delete;
+  RwLock& operator=(const RwLock&) = delete;
 
   void lock() {
     waiting_.fetch_add(1);
     check(pthread_rwlock_wrlock(&lock_));
     if (waiting_.fetch_sub(1) == 1) waiting_.notify_all();
   }
-  // As lock(), but a writer that waits goes first: an unlocked gate could otherwise be taken again and again
-  // by the thread that gave it up, which is awake already.
-  void lock_behind_others() {
+  // Like lock(), but yields to waiting writers. Otherwise the running thread could keep reacquiring the lock
+  // before they wake up.
+  void lock_low_priority() {
     for (int waiting = waiting_.load(); waiting != 0; waiting = waiting_.load()) waiting_.wait(waiting);
     check(pthread_rwlock_wrlock(&lock_));
   }
@@ -52,8 +52,8 @@ class Gate {
   void unlock() { check(pthread_rwlock_unlock(&lock_)); }
 
  private:
-  // A thread that holds the gate and asks again is a bug of ours (EDEADLK).
-  static void check(int error) { INVARIANT(error == 0, "store gate: error {}", error); }
+  // EDEADLK means that a thread tried to lock recursively.
+  static void check(int error) { INVARIANT(error == 0, "store lock failed: error {}", error); }
   pthread_rwlock_t lock_;
   std::atomic<int> waiting_{0};  // writers in lock()
 };
@@ -68,13 +68,13 @@ std::size_t Delta::count() const {
 
 struct Store::State {
   std::array<detail::Table, kKeyspaceCount> tables;
-  std::array<detail::KeyList, kKeyspaceCount> changed;  // by the cut that was begun and is not collected
-  std::atomic<bool> cutting{false};
-  mutable Gate gate;
+  std::array<detail::KeyList, kKeyspaceCount> changed;  // keys of the pending delta
+  std::atomic<bool> delta_pending{false};
+  mutable RwLock mutex;
   const VerifyReads verify_reads;
 
   explicit State(VerifyReads verify) : verify_reads(verify) {}
-  void verify_read(Keyspace keyspace, BytesView key, const detail::Table::Found& row) const;
+  void verify_read(Keyspace keyspace, BytesView key, const detail::Table::RowRef& row) const;
   void take(std::size_t table, std::span<const BytesView> keys, std::vector<DeltaRow>& rows);
 
   detail::Table& table(Keyspace keyspace) { return tables[static_cast<std::size_t>(keyspace)]; }
@@ -92,21 +92,21 @@ Store::WriteLock Store::write_lock() {
 }
 
 Store::ReadLock::ReadLock(const Store& store) : store_(&store) {
-  store.state_->gate.lock_shared();
+  store.state_->mutex.lock_shared();
 }
 Store::ReadLock::~ReadLock() {
-  if (store_ != nullptr) store_->state_->gate.unlock();
+  if (store_ != nullptr) store_->state_->mutex.unlock();
 }
 Store::WriteLock::WriteLock(Store& store) : store_(&store) {
-  store.state_->gate.lock();
+  store.state_->mutex.lock();
 }
 Store::WriteLock::~WriteLock() {
-  if (store_ != nullptr) store_->state_->gate.unlock();
+  if (store_ != nullptr) store_->state_->mutex.unlock();
 }
 
-void Store::State::verify_read(Keyspace keyspace, BytesView key, const detail::Table::Found& row) const {
+void Store::State::verify_read(Keyspace keyspace, BytesView key, const detail::Table::RowRef& row) const {
   if (verify_reads == VerifyReads::no || row_checksum(keyspace, key, row.value) == row.checksum) return;
-  INVARIANT(false, "{}", row_damage(keyspace, key, "checksum does not match in memory").what);
+  INVARIANT(false, "{}", row_corruption(keyspace, key, "checksum does not match in memory").what);
 }
 
 std::optional<Bytes> Store::get(Keyspace keyspace, BytesView key) const {
@@ -132,7 +132,7 @@ bool Store::erase(Keyspace keyspace, BytesView key) {
 
 void Store::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const {
   if (state_->verify_reads == VerifyReads::no) return state_->table(keyspace).scan(prefix, from, visit);
-  state_->table(keyspace).scan_rows(prefix, from, [&](BytesView key, const detail::Table::Found& row) {
+  state_->table(keyspace).scan_rows(prefix, from, [&](BytesView key, const detail::Table::RowRef& row) {
     state_->verify_read(keyspace, key, row);
     return visit(key, row.value);
   });
@@ -160,9 +160,9 @@ std::size_t Store::bytes(Keyspace keyspace) const {
 }
 
 void Store::begin_delta() {
-  INVARIANT(!state_->cutting, "a cut while another is on its way");
-  state_->cutting = true;
-  for (std::size_t i = 0; i < kKeyspaceCount; ++i) state_->changed[i] = state_->tables[i].end_round();
+  INVARIANT(!state_->delta_pending, "the previous delta has not been collected");
+  state_->delta_pending = true;
+  for (std::size_t i = 0; i < kKeyspaceCount; ++i) state_->changed[i] = state_->tables[i].end_generation();
 }
 
 void Store::State::take(std::size_t table, std::span<const BytesView> keys, std::vector<DeltaRow>& rows) {
@@ -183,7 +183,7 @@ void Store::State::take(std::size_t table, std::span<const BytesView> keys, std:
 }
 
 Delta Store::collect_delta() {
-  INVARIANT(state_->cutting, "no cut was begun");
+  INVARIANT(state_->delta_pending, "collect_delta() called without begin_delta()");
   Delta out;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
@@ -192,58 +192,59 @@ Delta Store::collect_delta() {
     out.rows[i].reserve(keys.size());
     for (std::size_t from = 0; from < keys.size(); from += kRowsPerSlice) {
       const std::size_t count = std::min(kRowsPerSlice, keys.size() - from);
-      state_->gate.lock_behind_others();
+      state_->mutex.lock_low_priority();
       state_->take(i, std::span(keys).subspan(from, count), out.rows[i]);
-      state_->gate.unlock();
+      state_->mutex.unlock();
     }
     if (missed) out.rows[i].clear();
   }
-  state_->cutting = false;
+  state_->delta_pending = false;
   return out;
 }
 
-Delta Store::cut() {
+Delta Store::take_delta() {
   begin_delta();
   Delta out;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
     state_->take(i, changed.sorted(), out.rows[i]);
   }
-  state_->cutting = false;
+  state_->delta_pending = false;
   return out;
 }
 
-// The store always holds the newest value, so putting back a cut is noting its keys again.
-void Store::put_back(const Delta& cut) {
+// The store always has the newest values, so it suffices to mark the keys dirty again.
+void Store::requeue_delta(const Delta& delta) {
   for (std::size_t i = 0; i < kKeyspaceCount; ++i)
-    for (const DeltaRow& row : cut.rows[i]) state_->tables[i].mark_dirty(row.key);
+    for (const DeltaRow& row : delta.rows[i]) state_->tables[i].mark_dirty(row.key);
 }
 
-Result<Verified> Store::verify(const RowPlace& from, std::size_t rows_max) const {
+Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_max) const {
   const auto store_lock = read_lock();
-  Verified out;
+  VerifyProgress out;
   std::optional<Error> damage;
   Bytes last;
-  state_->table(from.keyspace).scan_rows({}, from.after, [&](BytesView key, const detail::Table::Found& row) {
-    if (key == from.after) return true;
-    if (out.rows == rows_max) {
-      out.next = RowPlace{from.keyspace, last};
-      return false;
-    }
-    if (row_checksum(from.keyspace, key, row.value) != row.checksum)
-      damage = row_damage(from.keyspace, key, "checksum does not match in memory");
-    else if (key <= last)
-      damage = row_damage(from.keyspace, key, "keys are out of order in memory");
-    if (++out.rows == rows_max) last = Bytes(key);
-    return !damage;
-  });
+  state_->table(from.keyspace)
+      .scan_rows({}, from.after, [&](BytesView key, const detail::Table::RowRef& row) {
+        if (key == from.after) return true;
+        if (out.rows == rows_max) {
+          out.next = ScanPosition{from.keyspace, last};
+          return false;
+        }
+        if (row_checksum(from.keyspace, key, row.value) != row.checksum)
+          damage = row_corruption(from.keyspace, key, "checksum does not match in memory");
+        else if (key <= last)
+          damage = row_corruption(from.keyspace, key, "keys are out of order in memory");
+        if (++out.rows == rows_max) last = Bytes(key);
+        return !damage;
+      });
   if (damage) return std::move(*damage);
-  if (!out.next) out.next = table_behind(from.keyspace);
+  if (!out.next) out.next = next_table(from.keyspace);
   return out;
 }
 
 void Store::poison() {
-  state_->gate.lock();
+  state_->mutex.lock();
 }
 
 std::uint64_t Store::digest() const {
@@ -253,7 +254,7 @@ std::uint64_t Store::digest() const {
     const auto keyspace = static_cast<Keyspace>(i);
     state_->tables[i].scan({}, {}, [&](BytesView key, BytesView value) {
       if (keyspace == Keyspace::meta && meta_is_node_local(key)) return true;
-      // Lengths go in too, so that bytes cannot move from a key to its value unseen.
+      // Hash the lengths so that the boundary between key and value is unambiguous.
       lengths.assign(1, static_cast<char>(i));
       append_le(lengths, static_cast<std::uint32_t>(key.size()));
       append_le(lengths, static_cast<std::uint32_t>(value.size()));

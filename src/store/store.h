@@ -1,4 +1,4 @@
-// All state that is not message bytes, in RAM. One writer (apply); any number of readers.
+// In-memory store for all state except message payloads. Has one writer (apply) and any number of readers.
 #pragma once
 
 #include <array>
@@ -9,28 +9,28 @@
 #include <vector>
 
 #include "base/result.h"
-#include "store/damage.h"
+#include "store/integrity.h"
 #include "store/view.h"
 
 namespace queen::store {
 
-// One changed row of a cut: its value and checksum, or nothing when it was deleted.
+// A changed row. `value` is nullopt if the row was deleted.
 struct DeltaRow {
   Bytes key;
   std::optional<Bytes> value;
   std::uint64_t checksum = 0;
 };
-// Everything that changed since the cut before, rows in key order.
+// The rows changed since the previous delta, per table and in key order.
 struct Delta {
   std::array<std::vector<DeltaRow>, kKeyspaceCount> rows;
   std::size_t count() const;
 };
 
-// A reader sees whole entries only while it holds read_lock(); the writer holds write_lock() while it runs
-// one entry (AP-3). Neither is held across I/O. Writers are preferred, so readers cannot starve apply.
+// The writer holds write_lock() while it applies an entry, so a holder of read_lock() never sees a partial
+// entry. Neither lock may be held across I/O. Writers have priority, so readers cannot starve apply.
 class Store final : public View {
  public:
-  // With VerifyReads::yes a damaged row that is read ends the process (CK-3, CR-1).
+  // With VerifyReads::yes, reading a corrupt row aborts the process.
   enum class VerifyReads : bool { no, yes };
   explicit Store(VerifyReads verify_reads = VerifyReads::no);
   ~Store() override;
@@ -40,43 +40,43 @@ class Store final : public View {
   [[nodiscard]] ReadLock read_lock() const;
   [[nodiscard]] WriteLock write_lock();
 
-  // View. get/scan need a read gate (or the writer's own thread); put/erase need the write gate.
+  // Reads require the read lock, except on the writer's thread. put() and erase() require the write lock.
   std::optional<Bytes> get(Keyspace keyspace, BytesView key) const override;
   void put(Keyspace keyspace, BytesView key, BytesView value) override;
-  // The same for who knows row_checksum() of the row already (a wrong one is found as damage).
+  // Takes a precomputed row_checksum(). A wrong one is later reported as corruption.
   void put(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
   bool erase(Keyspace keyspace, BytesView key) override;
   void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
 
-  // A row as the checkpoint file holds it: not dirty afterwards. For loading an empty store only: keys of 1
-  // to kKeyBytesMax bytes, ascending in each table; `checksum` is taken as it is. Calls for different tables
-  // may come from different threads.
+  // Bulk-loads a checkpoint row into an initially empty store without marking it dirty. Keys must be 1 to
+  // kKeyBytesMax bytes and ascend within each table. `checksum` is not verified. Different tables may be
+  // loaded concurrently.
   void load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
   std::size_t rows(Keyspace keyspace) const;
-  // Memory that the rows of a table take, without the allocator's own.
+  // Returns the memory allocated for a table's blocks, excluding out-of-line values and allocator overhead.
   std::size_t bytes(Keyspace keyspace) const;
 
-  // Says that the changes until now are the cut: costs nothing per row. Needs the write gate, between two
-  // entries. One cut at a time.
+  // Snapshots the changes so far in constant time. Requires the write lock and must be called between
+  // entries. The previous delta must have been collected.
   void begin_delta();
-  // The changed rows as they were at begin_delta(), while the writer goes on. Any thread that holds no gate;
-  // takes the write gate for a few rows at a time, behind writers that wait for it.
+  // Returns the changed rows as of begin_delta(). May run on any thread that does not hold the lock. Takes
+  // the write lock for small batches and yields to waiting writers.
   Delta collect_delta();
-  // Both at once. Needs the write gate.
-  Delta cut();
-  // Puts a cut that could not be written back: a newer value of a key wins. Needs the write gate.
-  void put_back(const Delta& cut);
+  // Combines begin_delta() and collect_delta(). Requires the write lock.
+  Delta take_delta();
+  // Includes the keys of a delta that failed to write in the next one. Requires the write lock.
+  void requeue_delta(const Delta& delta);
 
-  // Verifies the checksums of at most `rows_max` rows from `from` on, under one read gate of its own. Errors:
-  // corrupt: names keyspace, key and what failed; then end the process (CR-1).
-  Result<Verified> verify(const RowPlace& from, std::size_t rows_max) const;
-  // From now on nobody gets a gate: no call is served from a store that is known to be damaged. The caller
-  // ends the process. Any thread that holds no gate.
+  // Takes the read lock and verifies up to `rows_max` rows after `from`. On Errc::corrupt, which names the
+  // keyspace, key and cause, the caller must terminate the process.
+  Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) const;
+  // Takes the write lock permanently so that a corrupt store serves no more requests. The caller must not
+  // hold the lock, and must terminate the process.
   void poison();
 
-  // xxh3 over all replicated rows in order: equal on two nodes at one applied index. Slow; for tests. Leaves
-  // out the node-local meta rows (durable_index, qlog_durable_index, qlog_tail/, qlog_files/, rows/).
+  // Hashes all replicated rows (see meta_is_node_local()). Nodes at the same applied index have equal
+  // digests. Slow; intended for tests.
   std::uint64_t digest() const;
 
  private:

@@ -1,5 +1,4 @@
-// Rows by key, as the planner and apply see them: the store itself, or the store under an overlay of what is
-// planned and not applied yet.
+// The ordered key/value interface used by the planner and apply. Implemented by Store and Overlay.
 #pragma once
 
 #include <functional>
@@ -15,13 +14,13 @@ class View {
   virtual ~View() = default;
   virtual std::optional<Bytes> get(Keyspace keyspace, BytesView key) const = 0;
   virtual void put(Keyspace keyspace, BytesView key, BytesView value) = 0;
-  // False when there was no such row.
+  // Returns false if the row did not exist.
   virtual bool erase(Keyspace keyspace, BytesView key) = 0;
-  // Visits rows whose key starts with `prefix` and is at or above `from` (which may be empty), in byte order,
-  // until `visit` gives false. `visit` must not write to this view.
+  // Visits the rows whose key starts with `prefix` and is >= `from` (which may be empty) in byte order, until
+  // `visit` returns false. `visit` must not modify this view.
   using Visit = std::function<bool(BytesView key, BytesView value)>;
   virtual void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const = 0;
-  // The last row whose key starts with `prefix` and is at or below `to`; nothing when there is none.
+  // last_at_or_below() returns the last row whose key starts with `prefix` and is <= `to`, if any.
   struct Row {
     Bytes key;
     Bytes value;

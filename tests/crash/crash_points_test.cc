@@ -1,6 +1,6 @@
-// The power goes off before every change of the disk, in several ways, while a node does all that it can do.
-// What was answered is there afterwards, what was not is there wholly or not at all, and recovery comes to
-// the same state however often it is interrupted.
+// Simulates several kinds of power loss before every disk mutation of a full workload. Acknowledged entries
+// must survive, other entries must be atomic, and recovery must reach the same state however often it is
+// interrupted.
 #include <gtest/gtest.h>
 
 #include "crash/long_run.h"
@@ -20,26 +20,26 @@ struct Recovered {
 
 class CrashEverywhere {
  public:
-  CrashEverywhere(const Shape& shape, std::uint64_t seed)
-      : options_(shape.options), seed_(seed), work_(disk_, shape.options, seed) {}
+  CrashEverywhere(const LogConfig& log_config, std::uint64_t seed)
+      : options_(log_config.options), seed_(seed), work_(disk_, log_config.options, seed) {}
 
-  // Only runs the workload, to find what differs before any crash.
-  void without_crashes() { look_ = false; }
+  // Runs only the workload and its model checks.
+  void without_crashes() { inject_crashes_ = false; }
   void run(int steps) {
     SCOPED_TRACE(seed_);
-    // The directory that a node is given is there.
+    // A node expects its data directory to exist.
     ASSERT_TRUE(disk_.make_dirs("/data"));
     ASSERT_TRUE(disk_.sync_dir("/"));
-    if (look_) disk_.before_change([this] { at_change(); });
+    if (inject_crashes_) disk_.before_change([this] { at_change(); });
     const auto started = work_.start();
     ASSERT_TRUE(started) << started.error().what;
     work_.run_every_kind();
     work_.run(steps);
     disk_.before_change({});
-    EXPECT_EQ(work_.wrong(), "");
-    EXPECT_EQ(work_.refused_boot(), "");
+    EXPECT_EQ(work_.violation(), "");
+    EXPECT_EQ(work_.boot_error(), "");
     EXPECT_FALSE(work_.node().stopped()) << work_.node().cause();
-    for (const auto& [index, digest] : unanswered_) {
+    for (const auto& [index, digest] : unacknowledged_) {
       if (const auto live = work_.digest_at(index)) {
         EXPECT_EQ(*live, digest) << "entry " << index;
       }
@@ -47,7 +47,7 @@ class CrashEverywhere {
   }
   std::uint64_t points() const { return points_; }
   std::uint64_t changes() const { return changes_; }
-  const std::map<std::string, int>& did() const { return work_.did(); }
+  const std::map<std::string, int>& step_counts() const { return work_.step_counts(); }
 
  private:
   void at_change() {
@@ -58,7 +58,7 @@ class CrashEverywhere {
       SeededRandom random(seed_ * 1'000'003 + changes_ * 8 + static_cast<std::uint64_t>(variant));
       if (variant == 0) disk->crash();
       if (variant > 0 && variant < kKilled) disk->crash_any(random);
-      // kKilled: the process is killed and the power goes off later, once it has served what it found.
+      // kKilled simulates kill -9: unsynced data survives until the power loss after the first recovery.
       crash_point(*disk, variant);
       if (!testing::Test::HasFailure()) continue;
       ADD_FAILURE() << "change " << changes_ << " variant " << variant;
@@ -72,24 +72,24 @@ class CrashEverywhere {
     std::unique_ptr<disk::RamDisk> before;
     if (deep) before = disk.copy();
     Recovered first;
-    recover(disk, first, deep ? Look::at_all : Look::at_what_is_there);
+    recover(disk, first, deep ? CheckLevel::contents_and_pop : CheckLevel::contents);
     if (testing::Test::HasFailure()) return;
-    // RC-6: once more, after another power loss.
+    // Recovery must reach the same state after another power loss.
     disk.crash();
     Recovered second;
-    recover(disk, second, Look::away);
+    recover(disk, second, CheckLevel::index_only);
     if (testing::Test::HasFailure()) return;
     EXPECT_EQ(first.index, second.index);
     EXPECT_EQ(first.digest, second.digest);
-    if (variant == 1 || variant == 2) go_on(disk, first.index, variant);
+    if (variant == 1 || variant == 2) write_after_recovery(disk, first.index, variant);
     if (!deep || testing::Test::HasFailure()) return;
-    // What a killed process had not synced may still be lost before the first recovery is over.
+    // After a kill, a power loss during recovery may still drop unsynced entries, so the state can differ.
     crash_in_recovery(*before, variant == kKilled ? std::nullopt : std::optional(first));
   }
 
-  // RC-4: the next entry takes the index behind what was found, and nothing that was cut comes back. It is
-  // answered, so the power may go off in any way.
-  void go_on(disk::RamDisk& disk, std::uint64_t found, int variant) {
+  // Writes one more entry after recovery and crashes again. The entry must take the next index and survive,
+  // and no truncated entry may reappear.
+  void write_after_recovery(disk::RamDisk& disk, std::uint64_t found, int variant) {
     Model model = work_.model_at(found);
     ManualClock clock;
     clock.advance(3'600'000'000);
@@ -119,7 +119,7 @@ class CrashEverywhere {
     ASSERT_EQ(difference(model, node), "");
   }
 
-  // RC-6: at each change that recovery itself makes.
+  // Simulates a power loss before every disk mutation that recovery makes.
   void crash_in_recovery(disk::RamDisk& disk, const std::optional<Recovered>& want) {
     std::vector<std::unique_ptr<disk::RamDisk>> crashed;
     SeededRandom random(seed_ + points_);
@@ -132,39 +132,39 @@ class CrashEverywhere {
       }
     });
     Recovered whole;
-    recover(disk, whole, Look::away);
+    recover(disk, whole, CheckLevel::index_only);
     disk.before_change({});
     for (auto& each : crashed) {
       if (testing::Test::HasFailure()) return;
       ++points_;
       Recovered again;
-      recover(*each, again, Look::at_what_is_there);
+      recover(*each, again, CheckLevel::contents);
       if (!want) continue;
       EXPECT_EQ(again.index, want->index);
       EXPECT_EQ(again.digest, want->digest);
     }
   }
 
-  enum class Look : std::uint8_t { away, at_what_is_there, at_all };
+  enum class CheckLevel : std::uint8_t { index_only, contents, contents_and_pop };
 
-  void recover(disk::RamDisk& disk, Recovered& found, Look look) {
+  void recover(disk::RamDisk& disk, Recovered& found, CheckLevel level) {
     ManualClock clock;
     MiniNode node(disk, clock, options_);
     const auto opened = node.open();
     ASSERT_TRUE(opened) << opened.error().what;
     found = {node.applied(), node.store().digest()};
-    ASSERT_GE(found.index, work_.answered());
+    ASSERT_GE(found.index, work_.acknowledged());
     ASSERT_LE(found.index, work_.written());
-    if (look == Look::away) return;
+    if (level == CheckLevel::index_only) return;
     ASSERT_EQ(difference(work_.model_at(found.index), node), "") << "entry " << found.index;
     if (const auto live = work_.digest_at(found.index)) {
       ASSERT_EQ(*live, found.digest) << "entry " << found.index;
     } else if (found.index > 0) {
-      const auto known = unanswered_.try_emplace(found.index, found.digest);
+      const auto known = unacknowledged_.try_emplace(found.index, found.digest);
       ASSERT_EQ(known.first->second, found.digest);
     }
-    // Last, because the node then knows of plans that are not written.
-    if (look == Look::at_all) {
+    // This check comes last because it leaves unwritten entries in the planner.
+    if (level == CheckLevel::contents_and_pop) {
       ASSERT_EQ(late_group_differs(work_.model_at(found.index), node), "") << "entry " << found.index;
     }
   }
@@ -173,27 +173,26 @@ class CrashEverywhere {
   const std::uint64_t seed_;
   disk::RamDisk disk_;
   Workload work_;
-  std::map<std::uint64_t, std::uint64_t> unanswered_;
+  std::map<std::uint64_t, std::uint64_t> unacknowledged_;
   std::uint64_t points_ = 0, changes_ = 0;
-  bool look_ = true;
+  bool inject_crashes_ = true;
 };
 
-// DUR-3, DUR-8, RC-1, RC-3, RC-4, RC-6, CP-2
-TEST(CrashPoints, WhatWasAnsweredIsThereAfterPowerLossAtEveryChangeOfTheDisk) {
+TEST(CrashPoints, AcknowledgedEntriesSurvivePowerLossAtEveryMutation) {
   std::uint64_t points = 0, seed = 0;
-  std::map<std::string, int> did;
-  for (const Shape& shape : shapes()) {
-    SCOPED_TRACE(shape.name);
-    CrashEverywhere crash(shape, ++seed);
+  std::map<std::string, int> step_counts;
+  for (const LogConfig& log_config : log_configs()) {
+    SCOPED_TRACE(log_config.name);
+    CrashEverywhere crash(log_config, ++seed);
     crash.run(50);
     points += crash.points();
-    for (const auto& [what, times] : crash.did()) did[what] += times;
-    std::printf("%s: %llu changes, %llu crash points\n", shape.name.c_str(),
+    for (const auto& [what, times] : crash.step_counts()) step_counts[what] += times;
+    std::printf("%s: %llu changes, %llu crash points\n", log_config.name.c_str(),
                 static_cast<unsigned long long>(crash.changes()),
                 static_cast<unsigned long long>(crash.points()));
     if (HasFailure()) return;
   }
-  for (const auto& [what, times] : did) {
+  for (const auto& [what, times] : step_counts) {
     std::printf("  %s: %d\n", what.c_str(), times);
     EXPECT_GT(times, 0) << what;
   }
@@ -201,10 +200,10 @@ TEST(CrashPoints, WhatWasAnsweredIsThereAfterPowerLossAtEveryChangeOfTheDisk) {
   EXPECT_GE(points, 20'000u);
 }
 
-// The script itself, over many seeds: cheap, and a difference here is no matter of crashes.
-TEST(CrashPoints, TheLiveNodeHoldsTheModelAtEveryStepOfManySeeds) {
+// Validates the workload and the model without any crashes.
+TEST(CrashPoints, LiveNodeMatchesModelAcrossSeeds) {
   for (std::uint64_t seed = 1; seed <= 60 && !HasFailure(); ++seed) {
-    CrashEverywhere crash(shapes()[seed % 4], seed);
+    CrashEverywhere crash(log_configs()[seed % 4], seed);
     crash.without_crashes();
     crash.run(200);
   }
@@ -215,15 +214,15 @@ class LongRun : public testing::Test {
   LongRun(std::uint64_t seed, std::uint64_t points) : seed_(seed), points_wanted_(points) {}
   void TestBody() override {
     std::uint64_t points = 0;
-    const auto all = shapes();
+    const auto all = log_configs();
     for (std::uint64_t round = 0; points < points_wanted_ && !HasFailure(); ++round) {
       SCOPED_TRACE("QUEEN_CRASH_SEED=" + std::to_string(seed_ + round));
-      const Shape& shape = all[(seed_ + round) % all.size()];
-      CrashEverywhere crash(shape, seed_ + round);
+      const LogConfig& log_config = all[(seed_ + round) % all.size()];
+      CrashEverywhere crash(log_config, seed_ + round);
       crash.run(200);
       points += crash.points();
       std::printf("seed %llu, %s: %llu crash points in all\n", static_cast<unsigned long long>(seed_ + round),
-                  shape.name.c_str(), static_cast<unsigned long long>(points));
+                  log_config.name.c_str(), static_cast<unsigned long long>(points));
       std::fflush(stdout);
     }
   }

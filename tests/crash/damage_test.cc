@@ -1,5 +1,5 @@
-// One bit of a data directory is another one: the node refuses to start, or gives out nothing but what was
-// written.
+// Flips one bit in each byte of a data directory in turn. The node must either fail to start or return only
+// data that was written.
 #include <gtest/gtest.h>
 
 #include "crash/workload.h"
@@ -19,18 +19,18 @@ void flip(disk::RamDisk& disk, const std::string& path, std::uint64_t at) {
 }
 
 struct Counts {
-  std::uint64_t refused = 0, served = 0;
+  std::uint64_t rejected = 0, served = 0;
 };
 
-void damage_every_byte(const Shape& shape, bool orderly, Counts& counts) {
+void damage_every_byte(const LogConfig& log_config, bool graceful, Counts& counts) {
   disk::RamDisk disk;
   ASSERT_TRUE(disk.make_dirs("/data"));
-  Workload work(disk, shape.options, 5);
+  Workload work(disk, log_config.options, 5);
   ASSERT_TRUE(work.start());
   work.run_every_kind();
   work.run(40);
-  ASSERT_EQ(work.wrong(), "");
-  if (orderly) {
+  ASSERT_EQ(work.violation(), "");
+  if (graceful) {
     ASSERT_TRUE(work.node().stop());
   }
   work.node().kill();
@@ -39,15 +39,15 @@ void damage_every_byte(const Shape& shape, bool orderly, Counts& counts) {
       const auto damaged = disk.copy();
       flip(*damaged, path, at);
       ManualClock clock;
-      MiniNode node(*damaged, clock, shape.options);
+      MiniNode node(*damaged, clock, log_config.options);
       if (const auto opened = node.open(); !opened) {
-        ++counts.refused;
+        ++counts.rejected;
         continue;
       }
       ++counts.served;
-      // Behind the last checkpoint a damaged end of a log is what a write that was cut off leaves.
-      if (orderly) {
-        ASSERT_EQ(node.applied(), work.answered()) << path << " byte " << at;
+      // After a kill, damage above the last checkpoint looks like a torn write and may be truncated.
+      if (graceful) {
+        ASSERT_EQ(node.applied(), work.acknowledged()) << path << " byte " << at;
       }
       ASSERT_EQ(difference(work.model_at(node.applied()), node, Reads::may_fail), "")
           << path << " byte " << at;
@@ -55,24 +55,23 @@ void damage_every_byte(const Shape& shape, bool orderly, Counts& counts) {
   }
 }
 
-// CR-5, BR-8
-TEST(Damage, AFlippedBitAtAnyByteOfAStoppedNodesDirectoryIsRefusedOrHarmless) {
-  for (const Shape& shape : shapes()) {
+TEST(Damage, BitFlipAfterCleanStopIsDetectedOrHarmless) {
+  for (const LogConfig& log_config : log_configs()) {
     Counts counts;
-    SCOPED_TRACE(shape.name);
-    damage_every_byte(shape, true, counts);
-    std::printf("%s: %llu refused, %llu served\n", shape.name.c_str(),
-                static_cast<unsigned long long>(counts.refused),
+    SCOPED_TRACE(log_config.name);
+    damage_every_byte(log_config, true, counts);
+    std::printf("%s: %llu rejected, %llu served\n", log_config.name.c_str(),
+                static_cast<unsigned long long>(counts.rejected),
                 static_cast<unsigned long long>(counts.served));
-    EXPECT_GT(counts.refused, 1'000u);
+    EXPECT_GT(counts.rejected, 1'000u);
     EXPECT_GT(counts.served, 1'000u);
   }
 }
 
-TEST(Damage, AFlippedBitAtAnyByteOfAKilledNodesDirectoryIsRefusedOrCutOrHarmless) {
+TEST(Damage, BitFlipAfterKillIsDetectedTruncatedOrHarmless) {
   Counts counts;
-  damage_every_byte(shapes()[0], false, counts);
-  EXPECT_GT(counts.refused, 1'000u);
+  damage_every_byte(log_configs()[0], false, counts);
+  EXPECT_GT(counts.rejected, 1'000u);
   EXPECT_GT(counts.served, 1'000u);
 }
 

@@ -1,5 +1,5 @@
-// Bytes: magic, then rows (u8 table, u32 key bytes, u32 value bytes, u64 row checksum, key, value), then
-// xxh3_64 of all before it. Little-endian; read by the process that wrote them only.
+// File format: magic, rows (u8 table, u32 key size, u32 value size, u64 row checksum, key, value), then the
+// xxh3_64 of all preceding bytes. Uses native byte order, since only the writing process reads it.
 #include "crash/disk_checkpoint.h"
 
 #include <cstring>
@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/hash.h"
-#include "store/damage.h"
+#include "store/integrity.h"
 
 namespace queen::crash {
 namespace {
@@ -69,15 +69,15 @@ Result<Tables> decode(const std::string& path, BytesView bytes) {
     std::uint32_t key_bytes = 0, value_bytes = 0;
     DeltaRow row;
     if (!take(rest, table) || !take(rest, key_bytes) || !take(rest, value_bytes) || !take(rest, row.checksum))
-      return damaged(path, "a row is cut");
+      return damaged(path, "truncated row");
     if (table >= kKeyspaceCount || rest.size() < std::size_t{key_bytes} + value_bytes)
-      return damaged(path, "a row is cut");
+      return damaged(path, "truncated row");
     row.key = rest.substr(0, key_bytes);
     row.value = Bytes(rest.substr(key_bytes, value_bytes));
     rest.remove_prefix(std::size_t{key_bytes} + value_bytes);
     const auto keyspace = static_cast<Keyspace>(table);
     if (store::row_checksum(keyspace, row.key, *row.value) != row.checksum)
-      return store::row_damage(keyspace, row.key, "checksum does not match");
+      return store::row_corruption(keyspace, row.key, "checksum does not match");
     auto& rows = tables[table];
     if (!rows.empty() && rows.rbegin()->first >= row.key) return damaged(path, "keys do not ascend");
     rows.emplace_hint(rows.end(), row.key, row);
@@ -110,8 +110,8 @@ class DiskCheckpoint final : public store::CheckpointFile {
     return {};
   }
 
-  Status write(const Delta& cut) override {
-    const Delta undo = put_rows(cut);
+  Status write(const Delta& delta) override {
+    const Delta undo = put_rows(delta);
     if (auto done = replace(encode(tables_)); !done) {
       put_rows(undo);
       return done;
@@ -119,14 +119,14 @@ class DiskCheckpoint final : public store::CheckpointFile {
     fresh_ = false;
     return {};
   }
-  // All of it at once: the file has one checksum besides those of its rows.
-  Result<store::Verified> verify(const store::RowPlace&, std::size_t) override {
-    if (fresh_) return store::Verified{};
+  // Verifies all rows in one step, because the file checksum covers the whole file.
+  Result<store::VerifyProgress> verify(const store::ScanPosition&, std::size_t) override {
+    if (fresh_) return store::VerifyProgress{};
     const auto bytes = disk::read_file(disk_, path_, kBytesMax);
     if (!bytes) return bytes.error();
     const auto tables = decode(path_, *bytes);
     if (!tables) return tables.error();
-    store::Verified verified;
+    store::VerifyProgress verified;
     for (const auto& table : *tables) verified.rows += table.size();
     return verified;
   }
@@ -134,11 +134,11 @@ class DiskCheckpoint final : public store::CheckpointFile {
   Usage usage() const override { return {}; }
 
  private:
-  // Gives the rows as they were.
-  Delta put_rows(const Delta& cut) {
+  // Applies `delta` and returns the delta that undoes it.
+  Delta put_rows(const Delta& delta) {
     Delta before;
     for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-      for (const DeltaRow& row : cut.rows[i]) {
+      for (const DeltaRow& row : delta.rows[i]) {
         before.rows[i].emplace_back(std::exchange(tables_[i][row.key], row)).key = row.key;
         if (!row.value) tables_[i].erase(row.key);
       }

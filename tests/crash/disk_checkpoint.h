@@ -1,4 +1,4 @@
-// A checkpoint file on any disk, for nodes in simulation: the whole store in one file that is replaced.
+// A checkpoint implementation on top of Disk, for simulated nodes. The whole store is kept in one file.
 #pragma once
 
 #include "disk/disk.h"
@@ -6,9 +6,9 @@
 
 namespace queen::crash {
 
-// Keeps `directory`/checkpoint. A write makes the new file beside the old one in several writes, syncs it,
-// renames it over and syncs the directory. Outlives what it opened.
-class DiskCheckpoints final : public store::CheckpointHome {
+// Stores the checkpoint in `<directory>/checkpoint` and replaces it atomically. The new file is written in
+// several pieces, so that a crash can interrupt it. Must outlive the checkpoints that it opens.
+class DiskCheckpoints final : public store::CheckpointFactory {
  public:
   explicit DiskCheckpoints(disk::Disk& disk) : disk_(disk) {}
   Result<bool> exists(const std::string& directory) override;

@@ -1,5 +1,5 @@
-// A call of the disk fails once: the node goes on or stops, and whatever it answered is there when it is
-// opened again; what it refused is not.
+// Makes one disk call fail. Whether the node continues or stops, a restart must find every acknowledged entry
+// and no rejected one.
 #include <execinfo.h>
 #include <gtest/gtest.h>
 
@@ -42,7 +42,7 @@ std::vector<Fault> short_writes() {
   return {{RamOp::pwrite, Errc::unavailable, EIO, true}, {RamOp::pwrite, Errc::full, ENOSPC, true}};
 }
 
-// The directory that a node is given is there.
+// A node expects its data directory to exist.
 void make_directory(disk::RamDisk& disk) {
   ASSERT_TRUE(disk.make_dirs("/data"));
   ASSERT_TRUE(disk.sync_dir("/"));
@@ -51,13 +51,13 @@ void run_script(Workload& work) {
   if (work.start()) work.run_every_kind();
 }
 
-// The calls of each operation that the script makes, each by the way through the program that leads to it.
+// For each operation, the hash of the call stack of every call that the workload makes.
 using CallPaths = std::map<RamOp, std::vector<std::uint64_t>>;
-CallPaths call_paths(const Shape& shape) {
+CallPaths call_paths(const LogConfig& log_config) {
   CallPaths paths;
   disk::RamDisk disk;
   make_directory(disk);
-  Workload work(disk, shape.options, 3);
+  Workload work(disk, log_config.options, 3);
   disk.on_call([&](RamOp op) {
     std::array<void*, 48> frames{};
     const int depth = backtrace(frames.data(), static_cast<int>(frames.size()));
@@ -69,11 +69,11 @@ CallPaths call_paths(const Shape& shape) {
 }
 
 enum class Calls : bool {
-  of_every_path,  // the first call and the last one that each way through the program leads to
+  of_every_path,  // the first and last call from each distinct call stack
   all,
 };
 
-// Which calls fail, counted from the start of the script.
+// Returns the 1-based numbers of the calls to fail.
 std::set<std::uint64_t> chosen(const std::vector<std::uint64_t>& paths, Calls calls) {
   std::set<std::uint64_t> numbers;
   std::map<std::uint64_t, std::uint64_t> last;
@@ -88,14 +88,14 @@ std::set<std::uint64_t> chosen(const std::vector<std::uint64_t>& paths, Calls ca
 void reopen_and_check(const disk::RamDisk& left, const NodeOptions& options, const Workload& work,
                       int variant) {
   const auto disk = left.copy();
-  SeededRandom random(work.answered() + static_cast<std::uint64_t>(variant));
+  SeededRandom random(work.acknowledged() + static_cast<std::uint64_t>(variant));
   if (variant == 1) disk->crash();
   if (variant == 2) disk->crash_any(random);
   ManualClock clock;
   MiniNode node(*disk, clock, options);
   const auto opened = node.open();
   ASSERT_TRUE(opened) << opened.error().what;
-  ASSERT_GE(node.applied(), work.answered());
+  ASSERT_GE(node.applied(), work.acknowledged());
   ASSERT_LE(node.applied(), work.written());
   ASSERT_EQ(difference(work.model_at(node.applied()), node), "");
   if (const auto live = work.digest_at(node.applied())) {
@@ -103,10 +103,10 @@ void reopen_and_check(const disk::RamDisk& left, const NodeOptions& options, con
   }
 }
 
-void fail_once(const Shape& shape, const Fault& fault, std::uint64_t nth) {
+void fail_once(const LogConfig& log_config, const Fault& fault, std::uint64_t nth) {
   disk::RamDisk disk;
   make_directory(disk);
-  Workload work(disk, shape.options, 3);
+  Workload work(disk, log_config.options, 3);
   work.reads = Reads::may_fail;
   if (fault.half_written) {
     disk.fail_half_written(nth, fault.code, fault.sys_errno);
@@ -115,23 +115,23 @@ void fail_once(const Shape& shape, const Fault& fault, std::uint64_t nth) {
   }
   run_script(work);
   EXPECT_EQ(disk.failures_left(), 0U);
-  EXPECT_EQ(work.wrong(), "");
+  EXPECT_EQ(work.violation(), "");
   work.node().kill();
   for (int variant = 0; variant < 3; ++variant)
-    if (!testing::Test::HasFailure()) reopen_and_check(disk, shape.options, work, variant);
+    if (!testing::Test::HasFailure()) reopen_and_check(disk, log_config.options, work, variant);
 }
 
 // Returns how many calls failed.
 std::uint64_t fail_each(const std::vector<Fault>& faults, Calls calls) {
   std::uint64_t failed = 0;
-  for (const Shape& shape : shapes()) {
-    CallPaths paths = call_paths(shape);
+  for (const LogConfig& log_config : log_configs()) {
+    CallPaths paths = call_paths(log_config);
     for (const Fault& fault : faults) {
       for (const std::uint64_t nth : chosen(paths[fault.op], calls)) {
         ++failed;
-        fail_once(shape, fault, nth);
+        fail_once(log_config, fault, nth);
         if (!testing::Test::HasFailure()) continue;
-        ADD_FAILURE() << shape.name << ": call " << nth << " of operation " << static_cast<int>(fault.op)
+        ADD_FAILURE() << log_config.name << ": call " << nth << " of operation " << static_cast<int>(fault.op)
                       << (fault.half_written ? ", half written" : "");
         return failed;
       }
@@ -140,41 +140,40 @@ std::uint64_t fail_each(const std::vector<Fault>& faults, Calls calls) {
   return failed;
 }
 
-// DUR-10, GC-9: no operation is left out.
-TEST(Faults, AnyCallThatFailsOnceLosesNothingThatWasAnswered) {
+TEST(Faults, IoErrorLosesNoAcknowledgedEntry) {
   const std::uint64_t failed = fail_each(errors(), Calls::of_every_path);
   std::printf("calls that failed: %llu\n", static_cast<unsigned long long>(failed));
   EXPECT_GT(failed, 1'000u);
 }
 
-TEST(Faults, AFullVolumeRefusesAndNothingRefusedExists) {
+TEST(Faults, FullVolumeLeavesNoRejectedEntry) {
   const std::uint64_t failed = fail_each(full_volumes(), Calls::of_every_path);
   std::printf("calls on a full volume: %llu\n", static_cast<unsigned long long>(failed));
   EXPECT_GT(failed, 500u);
 }
 
-TEST(Faults, AWriteThatEndsHalfWayLeavesNothingThatWasRefused) {
+TEST(Faults, PartialWriteLeavesNoRejectedEntry) {
   const std::uint64_t failed = fail_each(short_writes(), Calls::of_every_path);
   std::printf("writes that ended half way: %llu\n", static_cast<unsigned long long>(failed));
   EXPECT_GT(failed, 300u);
 }
 
-// What is sampled above is all that a node does with a disk.
+// Checks that the tests above cover every disk operation.
 TEST(Faults, TheScriptUsesEveryOperation) {
-  std::map<RamOp, std::size_t> ways;
+  std::map<RamOp, std::size_t> stacks;
   std::size_t calls = 0;
-  for (const Shape& shape : shapes()) {
-    for (const auto& [op, paths] : call_paths(shape)) {
-      ways[op] += std::set<std::uint64_t>(paths.begin(), paths.end()).size();
+  for (const LogConfig& log_config : log_configs()) {
+    for (const auto& [op, paths] : call_paths(log_config)) {
+      stacks[op] += std::set<std::uint64_t>(paths.begin(), paths.end()).size();
       calls += paths.size();
     }
   }
   std::size_t sum = 0;
   for (const RamOp op : kOperations) {
-    EXPECT_GT(ways[op], 0U) << static_cast<int>(op);
-    sum += ways[op];
+    EXPECT_GT(stacks[op], 0U) << static_cast<int>(op);
+    sum += stacks[op];
   }
-  std::printf("%zu calls of the disk by %zu ways through the program\n", calls, sum);
+  std::printf("%zu disk calls from %zu call stacks\n", calls, sum);
   EXPECT_GT(sum, 500U);
 }
 
@@ -188,35 +187,34 @@ class EveryCall : public testing::Test {
   }
 };
 
-// The last write before the volume is full is a short one. Space comes back, as it does when retention frees
-// some.
-TEST(Faults, AVolumeThatIsFullAtAnyByteRefusesAndGoesOnOnceThereIsRoom) {
-  std::uint64_t refused = 0;
-  for (const Shape& shape : shapes()) {
-    SCOPED_TRACE(shape.name);
-    for (std::uint64_t room = 0; room < 30'000; room += 691) {
-      SCOPED_TRACE(room);
+// The write that fills the volume is partial. Space is then freed, as retention would do.
+TEST(Faults, WritesResumeAfterSpaceIsFreed) {
+  std::uint64_t rejected = 0;
+  for (const LogConfig& log_config : log_configs()) {
+    SCOPED_TRACE(log_config.name);
+    for (std::uint64_t free_bytes = 0; free_bytes < 30'000; free_bytes += 691) {
+      SCOPED_TRACE(free_bytes);
       disk::RamDisk disk;
       make_directory(disk);
-      Workload work(disk, shape.options, 3);
-      disk.set_free_bytes(room);
+      Workload work(disk, log_config.options, 3);
+      disk.set_free_bytes(free_bytes);
       run_script(work);
-      refused += work.refused();
+      rejected += work.rejected();
       disk.set_free_bytes(std::nullopt);
       if (work.node().is_open() && !work.node().stopped()) {
-        const std::uint64_t before = work.answered();
+        const std::uint64_t before = work.acknowledged();
         work.run(20);
-        EXPECT_GT(work.answered(), before);
+        EXPECT_GT(work.acknowledged(), before);
       }
-      ASSERT_EQ(work.wrong(), "");
+      ASSERT_EQ(work.violation(), "");
       work.node().kill();
       for (int variant = 0; variant < 3; ++variant) {
-        reopen_and_check(disk, shape.options, work, variant);
+        reopen_and_check(disk, log_config.options, work, variant);
         if (HasFailure()) return;
       }
     }
   }
-  EXPECT_GT(refused, 300u);
+  EXPECT_GT(rejected, 300u);
 }
 
 }  // namespace

@@ -5,8 +5,8 @@
 
 #include "crash/long_run.h"
 
-// QUEEN_CRASH_SEED adds a run of QUEEN_CRASH_POINTS (100,000) crash points from that seed on,
-// QUEEN_CRASH_POINTS also a fault at every single call of the disk.
+// Setting QUEEN_CRASH_SEED (default 1) or QUEEN_CRASH_POINTS (default 100,000) adds a long run of that many
+// crash points from that seed. QUEEN_CRASH_POINTS also adds exhaustive fault injection.
 int main(int argc, char** argv) {
   testing::InitGoogleTest(&argc, argv);
   const char* seed = std::getenv("QUEEN_CRASH_SEED");

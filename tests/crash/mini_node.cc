@@ -49,7 +49,7 @@ Status MiniNode::open() {
   checkpointer_->start(EntryIndex{opened_->durable.durable_index});
   for (const auto& [log, tail] : logs().recovery().replayed_tails)
     checkpointer_->applied(EntryIndex{tail}, {log}, 0);
-  checkpointer_->applied(opened_->last, {}, 0);  // the tails are in the order of the logs
+  checkpointer_->applied(opened_->last, {}, 0);  // the tails above are ordered by log, not by index
   compaction_ = std::make_unique<broker::Compactor>(
       logs(), store(), *checkpointer_, *compaction_executor_, settings_.compaction,
       broker::CompactionFailure{[this] { return cause_.empty(); },
@@ -106,7 +106,7 @@ Status MiniNode::write_and_sync(const std::vector<Planned>& group) {
 
 Status MiniNode::apply(const std::vector<Planned>& group) {
   for (const auto& planned : group) {
-    // What a restart would see of it: the payload-free bytes.
+    // Apply the decoded bytes, exactly as replay would.
     const auto entry = machine::decode_entry(planned.proposal->entry);
     if (!entry) return entry.error();
     const auto done = machine::apply_entry(store(), EntryIndex{planned.index}, 0, *entry);

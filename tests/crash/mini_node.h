@@ -1,5 +1,5 @@
-// A node without threads: recovery, planner, logs, apply, checkpoints and upkeep as they run in a broker, one
-// step at a time, so that a test decides what stands between two changes of the disk.
+// A single-threaded node built from the broker's recovery, planner, logs, checkpointer and compactor. The
+// test runs each step explicitly, so the order of disk mutations is deterministic.
 #pragma once
 
 #include <memory>
@@ -24,7 +24,7 @@
 namespace queen::crash {
 
 struct NodeOptions {
-  qlog::Options logs;  // its directory is filled in
+  qlog::Options logs;  // the directory is set by the node
   qlog::CompactionSettings compaction;
 };
 
@@ -42,28 +42,28 @@ class MiniNode {
   MiniNode(const MiniNode&) = delete;
   MiniNode& operator=(const MiniNode&) = delete;
 
-  // Recovers; what was open is dropped as a killed process drops it.
+  // Kills the node if it is open, then runs recovery.
   Status open();
   void kill();
-  // A last checkpoint, and the files closed.
+  // Takes a final checkpoint and closes the logs.
   Status stop();
 
-  // The next entry. Several may be planned before they are written; each call goes on from the one before.
+  // Plans the next entry. Several may be planned before any is written; each sees the effects of the last.
   Planned plan(const std::vector<machine::Command>& commands);
-  // Errors: full (nothing was written; the plans are forgotten), others: the node has stopped.
+  // After full or busy, nothing was written and the planned entries are discarded. Other errors stop the
+  // node.
   Status write_and_sync(const std::vector<Planned>& group);
   Status apply(const std::vector<Planned>& group);
 
   void begin_checkpoint();
-  void run_checkpoint();  // what was begun goes to the disk
+  void run_checkpoint();  // writes the checkpoint in progress
   void checkpoint() {
     begin_checkpoint();
     run_checkpoint();
   }
-  // A pass of the store's scrub and a round of the logs'. Errors: corrupt (damage was found), others: the
-  // checkpoint cannot be read.
+  // Scrubs the whole store and all logs. Errors: corrupt (damage was found), or an I/O error.
   Status scrub();
-  // Lets `us` pass for upkeep, of which a reclaim pass wants 1 s and an idle pass 5 s.
+  // Runs the compactor for `us` of virtual time. Reclaim passes run every 1 s and idle passes every 5 s.
   void compaction(std::int64_t us);
 
   bool stopped() const { return !cause_.empty(); }
@@ -84,7 +84,7 @@ class MiniNode {
   DiskCheckpoints checkpoints_;
   qlog::InlineRunner runner_;
   qlog::CompressorPool compressors_;
-  std::optional<broker::Opened> opened_;
+  std::optional<broker::OpenedStorage> opened_;
   std::optional<ManualExecutor> apply_executor_, writer_executor_, compaction_executor_;
   std::unique_ptr<broker::Checkpointer> checkpointer_;
   std::unique_ptr<broker::Compactor> compaction_;

@@ -69,7 +69,7 @@ void Model::planned(const Command& command, const Outcome& outcome,
       const std::uint64_t pid = std::stoull(body.items[i].partition_id);
       auto& done = committed.try_emplace({pid, body.group}, -1).first->second;
       const auto& row = partitions.at(pid);
-      // The first one behind what was acknowledged: a repeat long after it is a message of its own.
+      // Find the first unacknowledged match: a push repeated after the dedup window is a separate message.
       for (auto offset = std::max(done + 1, row.log_start); offset < std::ssize(row.numbers); ++offset) {
         const std::uint32_t number = row.numbers[static_cast<std::size_t>(offset)];
         if (xxh3_128(transaction_id(number)) != body.items[i].hash) continue;
@@ -106,7 +106,7 @@ void Model::planned(const Command& command, const Outcome& outcome,
   }
 }
 
-// Whole or not at all: the model of an entry has all parts of its transactions, or none.
+// A transaction is atomic, so the model applies all of its parts or none.
 void Model::transaction(const Command& command, const machine::TransactionOutcome& outcome,
                         const std::vector<std::vector<std::uint32_t>>& numbers) {
   if (!outcome.reason.empty() || outcome.undecided) return;
@@ -117,7 +117,7 @@ void Model::transaction(const Command& command, const machine::TransactionOutcom
   planned({command.tenant, {}, body.kv}, {{}, {}, outcome.kv}, {});
 }
 
-// What no answer told of yet is what timers became.
+// Messages that no push outcome accounts for must come from fired timers.
 void Model::appended(const machine::Append& append) {
   if (!partitions.contains(append.pid.value)) return;
   ModelPartition& partition = partitions[append.pid.value];
@@ -137,10 +137,10 @@ void Model::entry(const machine::Entry& entry) {
   for (const auto& effect : entry.effects) {
     if (const auto* append = std::get_if<machine::Append>(&effect)) {
       appended(*append);
-    } else if (const auto* made = std::get_if<machine::PartitionCreate>(&effect)) {
-      auto& partition = partitions[made->pid.value];
-      partition.queue = made->queue;
-      partition.partition = made->partition;
+    } else if (const auto* created = std::get_if<machine::PartitionCreate>(&effect)) {
+      auto& partition = partitions[created->pid.value];
+      partition.queue = created->queue;
+      partition.partition = created->partition;
     } else if (const auto* timer = std::get_if<machine::TimerUpsert>(&effect)) {
       const auto number = static_cast<std::uint32_t>(std::stoul(timer->row.transaction_id.substr(1)));
       timers[{timer->queue, timer->key}] = {number, timer->row.deliver_at};
@@ -151,9 +151,9 @@ void Model::entry(const machine::Entry& entry) {
       if (found == partitions.end()) continue;
       found->second.log_start = mark->log_start;
       found->second.rows_start = mark->rows_start;
-    } else if (const auto* gone = std::get_if<machine::PartitionDelete>(&effect)) {
-      partitions.erase(gone->pid.value);
-      std::erase_if(committed, [&](const auto& row) { return row.first.first == gone->pid.value; });
+    } else if (const auto* deleted = std::get_if<machine::PartitionDelete>(&effect)) {
+      partitions.erase(deleted->pid.value);
+      std::erase_if(committed, [&](const auto& row) { return row.first.first == deleted->pid.value; });
     }
   }
 }
@@ -167,7 +167,7 @@ std::string messages_differ(std::uint64_t pid, const ModelPartition& want, MiniN
   while (next < want.numbers.size()) {
     const auto batch = node.logs().read(log, id, next, {want.numbers.size(), 1000, 1U << 20});
     if (!batch && reads == Reads::may_fail) {
-      ++next;  // nothing is given out from a damaged record; what is behind it may be sound
+      ++next;  // skip the damaged record; later ones may be intact
       continue;
     }
     if (!batch) return fmt::format("pid {} offset {}: {}", pid, next, batch.error().what);
@@ -178,14 +178,14 @@ std::string messages_differ(std::uint64_t pid, const ModelPartition& want, MiniN
       const std::uint32_t number = want.numbers[next];
       if (message.frame.payload != message_text(number) ||
           message.frame.transaction_id != transaction_id(number))
-        return fmt::format("pid {} offset {}: other bytes", pid, next);
+        return fmt::format("pid {} offset {}: wrong contents", pid, next);
       ++next;
     }
   }
   return {};
 }
 
-// RT-9: exactly the rows of what ends at or above rows_start.
+// The store must have a row for exactly the appends that end above rows_start.
 std::string rows_differ(std::uint64_t pid, const ModelPartition& want, MiniNode& node) {
   std::vector<std::int64_t> wanted, found;
   for (const auto& append : want.appends)
@@ -251,7 +251,7 @@ std::string difference(const Model& model, MiniNode& node, Reads reads) {
   for (const auto& [of, offset] : model.committed) {
     const auto bytes = node.store().get(Keyspace::cursors, store::cursor_key(Pid{of.first}, of.second));
     const auto row = bytes ? store::CursorRow::decode(*bytes) : Error{Errc::not_found, "no cursor"};
-    // A pop passes over what retention took.
+    // The cursor may be ahead of the model, because a pop skips messages removed by retention.
     const auto log_start = model.partitions.at(of.first).log_start;
     if (!row || row->committed < offset || (row->committed > offset && row->committed >= log_start))
       return fmt::format("cursor of pid {}: {} instead of {}", of.first, row ? row->committed : -9, offset);
@@ -268,7 +268,8 @@ std::string difference(const Model& model, MiniNode& node, Reads reads) {
 
 namespace {
 
-// Of one pop. It ends where only the log knows more once it has claimed something: another goes on.
+// Plans one pop and returns its claims. Once it has a claim, a pop stops at a partition that needs a cold
+// read, so the caller pops repeatedly.
 Result<std::vector<machine::PopClaim>> claims_of(MiniNode& node, const std::string& queue, std::uint8_t nth) {
   constexpr int kRoundsMax = 8;
   machine::PopCommand pop;
@@ -283,11 +284,12 @@ Result<std::vector<machine::PopClaim>> claims_of(MiniNode& node, const std::stri
     const auto planned = node.plan({command});
     const auto* popped = std::get_if<machine::PopOutcome>(&planned.outcomes.at(0).body);
     if (popped == nullptr) return Error{Errc::invalid, planned.outcomes[0].code};
-    if (popped->cold_asks.empty()) return popped->claims;
+    if (popped->cold_reads.empty()) return popped->claims;
     auto& facts = std::get<machine::PopCommand>(command.body).cold;
-    if (auto told = broker::ColdLog(node.logs()).read(popped->cold_asks, facts); !told) return told.error();
+    if (auto status = broker::ColdLog(node.logs()).read(popped->cold_reads, facts); !status)
+      return status.error();
   }
-  return Error{Errc::busy, "asks without end"};
+  return Error{Errc::busy, "too many cold read retries"};
 }
 
 }  // namespace

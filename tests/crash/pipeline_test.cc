@@ -1,6 +1,5 @@
-// One history of entries through the replicator, each waiting for the one before, and all at once, so that a
-// group is written while the one before it is synced: the logs hold the same bytes and the store the same
-// state.
+// Writes the same entries through the replicator serially and pipelined (one group is written while the
+// previous one is synced). Both must produce the same log bytes and the same store.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -12,7 +11,7 @@
 #include "crash/workload.h"
 #include "machine/apply/apply.h"
 #include "qlog/format/record.h"
-#include "support/gated_disk.h"
+#include "support/blocking_disk.h"
 #include "support/manual_clock.h"
 
 namespace queen::crash {
@@ -20,24 +19,24 @@ namespace {
 
 struct History {
   std::vector<Planned> entries;
-  std::uint64_t digest = 0;  // of the node that planned it
+  std::uint64_t digest = 0;  // the store digest of the node that planned the entries
 };
 
-History history_of(const Shape& shape, std::uint64_t seed) {
+History history_of(const LogConfig& log_config, std::uint64_t seed) {
   History history;
   disk::RamDisk disk;
   EXPECT_TRUE(disk.make_dirs("/data"));
-  Workload work(disk, shape.options, seed);
+  Workload work(disk, log_config.options, seed);
   work.on_planned = [&](const Planned& planned) { history.entries.push_back(planned); };
   EXPECT_TRUE(work.start());
   work.run_every_kind();
   work.run(100);
-  EXPECT_EQ(work.wrong(), "");
-  history.digest = work.digest_at(work.answered()).value_or(0);
+  EXPECT_EQ(work.violation(), "");
+  history.digest = work.digest_at(work.acknowledged()).value_or(0);
   return history;
 }
 
-struct Left {
+struct FinalState {
   std::map<std::string, Bytes> logs;  // files and indexes
   std::uint64_t digest = 0, recovered = 0;
 };
@@ -45,13 +44,13 @@ struct Left {
 enum class Pace : std::uint8_t {
   one_at_a_time,
   pipelined,
-  pipelined_for_sure,  // the syncs of the second half wait until two groups are written
+  pipelined_forced,  // blocks the syncs of the second half until two writes have happened
 };
 
-// A node of which only the writer, the syncer and apply run.
-class Writing {
+// A node that runs only the writer, the syncer and apply.
+class WriterNode {
  public:
-  Writing(NodeOptions options, std::size_t group_entries_max) {
+  WriterNode(NodeOptions options, std::size_t group_entries_max) {
     EXPECT_TRUE(ram_.make_dirs("/data"));
     settings_.directory = "/data";
     settings_.logs = std::move(options.logs);
@@ -64,31 +63,31 @@ class Writing {
     replicator_ = replica::local_replicator({group_entries_max, 4U << 20})(
         {*opened_->logs, EntryIndex{1}, writer_, syncer_, std::move(events), log_});
   }
-  ~Writing() {
-    gate_.open();
+  ~WriterNode() {
+    controller_.unblock();
     replicator_->stop();
     writer_.stop();
     syncer_.stop();
   }
 
-  Left write(const History& history, Pace pace) {
+  FinalState write(const History& history, Pace pace) {
     const std::size_t half = history.entries.size() / 2;
-    std::size_t shut_at = 0;
+    std::size_t blocked_at = 0;
     for (const Planned& planned : history.entries) {
-      if (pace == Pace::pipelined_for_sure && planned.index == half) {
+      if (pace == Pace::pipelined_forced && planned.index == half) {
         EXPECT_TRUE(wait_until(planned.index - 1));
-        gate_.shut();
-        shut_at = gate_.writes();
+        controller_.block();
+        blocked_at = controller_.writes();
       }
       EXPECT_TRUE(replicator_->propose(std::make_shared<replica::Proposal>(*planned.proposal)));
       if (pace == Pace::one_at_a_time) {
         EXPECT_TRUE(wait_until(planned.index));
       }
     }
-    if (pace == Pace::pipelined_for_sure) {
-      EXPECT_TRUE(gate_.wait_for_writes(shut_at + 2));
+    if (pace == Pace::pipelined_forced) {
+      EXPECT_TRUE(controller_.wait_for_writes(blocked_at + 2));
       EXPECT_EQ(replicator_->committed().value, half - 1);
-      gate_.open();
+      controller_.unblock();
     }
     EXPECT_TRUE(wait_until(history.entries.size()));
     return stop();
@@ -107,17 +106,17 @@ class Writing {
       const auto done = machine::apply_entry(*opened_->store, each.index, 0, *entry);
       ASSERT_TRUE(done) << done.error().what;
     }
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     applied_ = entries.back().index.value;
     changed_.notify_all();
   }
   bool wait_until(std::uint64_t index) {
-    std::unique_lock held(mutex_);
-    return changed_.wait_for(held, std::chrono::seconds(60), [&] { return applied_ >= index; });
+    std::unique_lock guard(mutex_);
+    return changed_.wait_for(guard, std::chrono::seconds(60), [&] { return applied_ >= index; });
   }
-  Left stop() {
+  FinalState stop() {
     replicator_->stop();
-    Left left;
+    FinalState left;
     left.digest = opened_->store->digest();
     EXPECT_TRUE(opened_->logs->close());
     opened_.reset();
@@ -129,14 +128,14 @@ class Writing {
   }
 
   disk::RamDisk ram_;
-  disk::SyncGate gate_;
-  disk::GatedDisk disk_{ram_, gate_};
+  disk::DiskController controller_;
+  disk::BlockingDisk disk_{ram_, controller_};
   DiskCheckpoints checkpoints_{ram_};
   ManualClock clock_;
   qlog::InlineRunner runner_;
   Logger log_{null_log(), "crash"};
   broker::Settings settings_;
-  std::optional<broker::Opened> opened_;
+  std::optional<broker::OpenedStorage> opened_;
   std::mutex mutex_;  // guards applied_
   std::condition_variable changed_;
   std::uint64_t applied_ = 0;
@@ -145,11 +144,12 @@ class Writing {
   std::unique_ptr<replica::Replicator> replicator_;
 };
 
-Left write(const History& history, const NodeOptions& options, std::size_t group_entries_max, Pace pace) {
-  return Writing(options, group_entries_max).write(history, pace);
+FinalState write(const History& history, const NodeOptions& options, std::size_t group_entries_max,
+                 Pace pace) {
+  return WriterNode(options, group_entries_max).write(history, pace);
 }
 
-void expect_same(const Left& left, const Left& right) {
+void expect_same(const FinalState& left, const FinalState& right) {
   EXPECT_EQ(left.digest, right.digest);
   EXPECT_EQ(left.recovered, right.recovered);
   ASSERT_EQ(left.logs.size(), right.logs.size());
@@ -159,15 +159,15 @@ void expect_same(const Left& left, const Left& right) {
   }
 }
 
-// GC-6, GC-7: with the same groups also the rolls are at the same places.
-TEST(Pipeline, LeavesTheBytesAndTheStateOfAWriterThatTakesOneGroupAtATime) {
-  for (const Shape& shape : shapes()) {
+// With identical groups, the files also roll at the same positions.
+TEST(Pipeline, MatchesSerialWriter) {
+  for (const LogConfig& log_config : log_configs()) {
     for (std::uint64_t seed = 21; seed < 24; ++seed) {
-      SCOPED_TRACE(shape.name + ", seed " + std::to_string(seed));
-      const History history = history_of(shape, seed);
+      SCOPED_TRACE(log_config.name + ", seed " + std::to_string(seed));
+      const History history = history_of(log_config, seed);
       ASSERT_GT(history.entries.size(), 50U);
-      const Left serial = write(history, shape.options, 1, Pace::one_at_a_time);
-      const Left pipelined = write(history, shape.options, 1, Pace::pipelined);
+      const FinalState serial = write(history, log_config.options, 1, Pace::one_at_a_time);
+      const FinalState pipelined = write(history, log_config.options, 1, Pace::pipelined);
       EXPECT_EQ(serial.digest, history.digest);
       EXPECT_EQ(serial.recovered, history.digest);
       EXPECT_GT(serial.logs.size(), 10U);
@@ -176,7 +176,7 @@ TEST(Pipeline, LeavesTheBytesAndTheStateOfAWriterThatTakesOneGroupAtATime) {
   }
 }
 
-// The records of a file, in an order that does not depend on where groups end.
+// Returns the records of a file, sorted so that the result does not depend on group boundaries.
 std::vector<Bytes> records_of(const Bytes& file) {
   std::vector<Bytes> records;
   for (std::size_t at = qlog::kFileHeaderBytes; at < file.size();) {
@@ -189,18 +189,18 @@ std::vector<Bytes> records_of(const Bytes& file) {
   return records;
 }
 
-// GC-1, GC-6, DUR-4: a group's messages come before its entries, so that only the order of records tells of
-// groups.
-TEST(Pipeline, LeavesTheSameRecordsHoweverEntriesAreGroupedWhileTheyWaitForASync) {
-  for (Shape shape : shapes()) {
-    SCOPED_TRACE(shape.name);
-    shape.options.logs.segment_bytes = 1U << 20;
-    const History history = history_of(shape, 25);
-    const Left serial = write(history, shape.options, 1, Pace::one_at_a_time);
+// Grouping may affect the order of the records, but not their contents.
+TEST(Pipeline, RecordsDoNotDependOnGrouping) {
+  for (LogConfig log_config : log_configs()) {
+    SCOPED_TRACE(log_config.name);
+    log_config.options.logs.segment_bytes = 1U << 20;
+    const History history = history_of(log_config, 25);
+    const FinalState serial = write(history, log_config.options, 1, Pace::one_at_a_time);
     EXPECT_EQ(serial.recovered, history.digest);
     for (const auto& [entries_max, pace] :
-         {std::pair{4096, Pace::pipelined_for_sure}, std::pair{3, Pace::pipelined}}) {
-      const Left grouped = write(history, shape.options, static_cast<std::size_t>(entries_max), pace);
+         {std::pair{4096, Pace::pipelined_forced}, std::pair{3, Pace::pipelined}}) {
+      const FinalState grouped =
+          write(history, log_config.options, static_cast<std::size_t>(entries_max), pace);
       EXPECT_EQ(serial.digest, grouped.digest);
       EXPECT_EQ(serial.recovered, grouped.recovered);
       ASSERT_EQ(serial.logs.size(), grouped.logs.size());

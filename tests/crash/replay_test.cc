@@ -1,4 +1,4 @@
-// The logs alone bring the store back to where it was, from whichever checkpoint they start.
+// Tests that replaying the logs from any checkpoint reproduces the store.
 #include <gtest/gtest.h>
 
 #include "crash/workload.h"
@@ -9,18 +9,17 @@ namespace {
 
 constexpr const char* kCheckpoint = "/data/store/checkpoint";
 
-// Every file of the logs stays.
-NodeOptions keeping(NodeOptions options) {
+// Disables reclaim and sealing by age, so that no log file is removed.
+NodeOptions without_reclaim(NodeOptions options) {
   options.compaction.reclaim = false;
   options.compaction.seal_age_us = 0;
   return options;
 }
 
-// RC-5
-TEST(Replay, FromAnyOlderCheckpointWhoseLogsAreThereComesToTheSameStore) {
-  for (const Shape& shape : shapes()) {
-    SCOPED_TRACE(shape.name);
-    const NodeOptions options = keeping(shape.options);
+TEST(Replay, ReproducesStoreFromAnyOlderCheckpoint) {
+  for (const LogConfig& log_config : log_configs()) {
+    SCOPED_TRACE(log_config.name);
+    const NodeOptions options = without_reclaim(log_config.options);
     disk::RamDisk disk;
     ASSERT_TRUE(disk.make_dirs("/data"));
     Workload work(disk, options, 7);
@@ -29,7 +28,7 @@ TEST(Replay, FromAnyOlderCheckpointWhoseLogsAreThereComesToTheSameStore) {
     ASSERT_TRUE(work.start());
     work.run_every_kind();
     work.run(60);
-    ASSERT_EQ(work.wrong(), "");
+    ASSERT_EQ(work.violation(), "");
     ASSERT_GT(checkpoints.size(), 5u);
     work.node().kill();
     for (const Bytes& old : checkpoints) {
@@ -39,28 +38,27 @@ TEST(Replay, FromAnyOlderCheckpointWhoseLogsAreThereComesToTheSameStore) {
       MiniNode node(*rolled_back, clock, options);
       const auto opened = node.open();
       ASSERT_TRUE(opened) << opened.error().what;
-      ASSERT_EQ(node.applied(), work.answered());
+      ASSERT_EQ(node.applied(), work.acknowledged());
       ASSERT_EQ(node.store().digest(), work.digest_at(node.applied()));
       ASSERT_EQ(difference(work.model_at(node.applied()), node), "");
     }
   }
 }
 
-// AP-7: what replay makes of the logs is what the live node had, at each of its checkpoints.
-TEST(Replay, GivesTheDigestOfTheLiveNodeAtEveryCheckpoint) {
-  for (const Shape& shape : shapes()) {
-    SCOPED_TRACE(shape.name);
+TEST(Replay, MatchesLiveDigestAtEveryCheckpoint) {
+  for (const LogConfig& log_config : log_configs()) {
+    SCOPED_TRACE(log_config.name);
     disk::RamDisk disk;
     ASSERT_TRUE(disk.make_dirs("/data"));
     ASSERT_TRUE(disk.sync_dir("/"));
-    Workload work(disk, shape.options, 11);
+    Workload work(disk, log_config.options, 11);
     int checkpoints = 0;
     work.on_checkpoint = [&] {
       ++checkpoints;
       const auto other = disk.copy();
       other->crash();
       ManualClock clock;
-      MiniNode node(*other, clock, shape.options);
+      MiniNode node(*other, clock, log_config.options);
       const auto opened = node.open();
       ASSERT_TRUE(opened) << opened.error().what;
       EXPECT_EQ(node.store().digest(), work.node().store().digest());
@@ -68,7 +66,7 @@ TEST(Replay, GivesTheDigestOfTheLiveNodeAtEveryCheckpoint) {
     ASSERT_TRUE(work.start());
     work.run_every_kind();
     work.run(100);
-    EXPECT_EQ(work.wrong(), "");
+    EXPECT_EQ(work.violation(), "");
     EXPECT_GT(checkpoints, 10);
   }
 }

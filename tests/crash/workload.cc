@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
 constexpr std::string_view kNamespace = "ns";
-constexpr std::uint64_t kKinds = 120;  // of steps
+constexpr std::uint64_t kKinds = 120;  // step() maps ranges of [0, kKinds) to kinds of step
 
 NodeOptions small_files() {
   NodeOptions options;
@@ -25,11 +25,11 @@ NodeOptions small_files() {
 
 }  // namespace
 
-std::vector<Shape> shapes() {
-  std::vector<Shape> all{{"log per queue", small_files()},
-                         {"two shards", small_files()},
-                         {"two lanes, copies of entries", small_files()},
-                         {"nothing ahead, no descriptors kept", small_files()}};
+std::vector<LogConfig> log_configs() {
+  std::vector<LogConfig> all{{"log per queue", small_files()},
+                             {"two shards", small_files()},
+                             {"two lanes, copies of entries", small_files()},
+                             {"no preallocation, no descriptor cache", small_files()}};
   all[1].options.logs.layout_if_new.shards = 2;
   all[2].options.logs.layout_if_new.lanes = 2;
   all[2].options.logs.entry_copies = true;
@@ -47,8 +47,8 @@ void CountingLog::write(LogLevel, std::string_view, std::string_view event,
 }
 
 Workload::Workload(disk::RamDisk& disk, NodeOptions options, std::uint64_t seed)
-    : did_{{"committed", 0}, {"rolled back", 0}, {"rewritten", 0},   {"unlinked", 0}, {"sealed", 0},
-           {"removed", 0},   {"asked", 0},       {"looked back", 0}, {"fired", 0}},
+    : step_counts_{{"committed", 0}, {"rolled back", 0}, {"rewritten", 0},   {"unlinked", 0}, {"sealed", 0},
+                   {"removed", 0},   {"cold read", 0},   {"looked back", 0}, {"fired", 0}},
       node_(disk, clock_, std::move(options), log_),
       random_(seed) {
   models_[0] = std::make_shared<Model>();
@@ -71,20 +71,20 @@ Uuid Workload::uuid() {
   return id;
 }
 
-std::vector<Outcome> Workload::submit(std::vector<Asks> entries) {
+std::vector<Outcome> Workload::submit(std::vector<Requests> entries) {
   std::vector<Planned> group;
   std::vector<Outcome> outcomes;
-  for (auto& asks : entries) {
+  for (auto& requests : entries) {
     std::vector<Command> commands;
-    for (const auto& one : asks) commands.push_back(one.command);
+    for (const auto& one : requests) commands.push_back(one.command);
     auto planned = node_.plan(commands);
     outcomes = planned.outcomes;
     if (planned.index == 0) continue;
     auto model = std::make_shared<Model>(*models_.at(planned.index - 1));
-    for (std::size_t i = 0; i < asks.size(); ++i) {
+    for (std::size_t i = 0; i < requests.size(); ++i) {
       if (!planned.outcomes[i].code.empty())
-        wrong_ = planned.outcomes[i].code + ": " + planned.outcomes[i].error;
-      model->planned(commands[i], planned.outcomes[i], asks[i].numbers);
+        violation_ = planned.outcomes[i].code + ": " + planned.outcomes[i].error;
+      model->planned(commands[i], planned.outcomes[i], requests[i].numbers);
     }
     model->entry(*planned.entry);
     models_[planned.index] = std::move(model);
@@ -95,42 +95,42 @@ std::vector<Outcome> Workload::submit(std::vector<Asks> entries) {
   if (group.empty()) return outcomes;
   if (auto done = node_.write_and_sync(group); !done) {
     if (node_.stopped()) return {};
-    ++refused_;
-    written_ = answered_;
-    models_.erase(models_.upper_bound(answered_), models_.end());
+    ++rejected_;
+    written_ = acknowledged_;
+    models_.erase(models_.upper_bound(acknowledged_), models_.end());
     return {};
   }
-  answer(group);
+  apply_group(group);
   return outcomes;
 }
 
-void Workload::answer(const std::vector<Planned>& group) {
+void Workload::apply_group(const std::vector<Planned>& group) {
   for (const auto& planned : group) {
     if (auto done = node_.apply({planned}); !done) {
-      wrong_ = "apply: " + done.error().what;
+      violation_ = "apply: " + done.error().what;
       return;
     }
-    answered_ = planned.index;
+    acknowledged_ = planned.index;
     digests_[planned.index] = node_.store().digest();
   }
 }
 
-Workload::Ask Workload::push(std::vector<std::pair<std::string, std::string>> places, int items) {
+Workload::Request Workload::push(std::vector<std::pair<std::string, std::string>> targets, int items) {
   machine::PushCommand command;
   std::vector<std::vector<std::uint32_t>> numbers;
-  for (const auto& [queue, partition] : places) {
+  for (const auto& [queue, partition] : targets) {
     std::vector<std::uint32_t> own;
     for (int i = 0; i < items; ++i) own.push_back(++numbers_);
     command.batches.push_back(message_batch(queue, partition, own));
     numbers.push_back(std::move(own));
   }
-  Ask made = ask(std::move(command));
-  made.numbers = std::move(numbers);
-  return made;
+  Request request = make_request(std::move(command));
+  request.numbers = std::move(numbers);
+  return request;
 }
 
-// One key is put, counted up or deleted; beside it a check that holds, or one that is lost and told so.
-Workload::Ask Workload::put_kv() {
+// Puts, increments or deletes one key, along with a required check that passes or an optional one that fails.
+Workload::Request Workload::put_kv() {
   using machine::KvKind;
   constexpr std::array kKvKinds = {KvKind::put, KvKind::put, KvKind::incr, KvKind::incr, KvKind::del};
   machine::KvCommand command;
@@ -147,16 +147,16 @@ Workload::Ask Workload::put_kv() {
   check.expect = pick(2);
   check.required = check.expect == 0U;
   command.ops.push_back(std::move(check));
-  return ask(std::move(command));
+  return make_request(std::move(command));
 }
 
 void Workload::push_some() {
   submit({{push({{queue(), partition()}}, 1 + static_cast<int>(pick(4)))}});
 }
 
-// Several entries in one group, one of them into two queues.
+// Submits three entries in one group; two of them push to two queues each.
 void Workload::push_group() {
-  std::vector<Asks> entries;
+  std::vector<Requests> entries;
   entries.push_back({push({{"q0", "p0"}, {"q1", "p1"}}, 2)});
   entries.push_back({put_kv(), push({{queue(), partition()}}, 1)});
   entries.push_back({push({{"q1", "p1"}, {"q2", "p0"}}, 1)});
@@ -164,15 +164,15 @@ void Workload::push_group() {
 }
 
 void Workload::push_again() {
-  const Model& model = model_at(answered_);
+  const Model& model = model_at(acknowledged_);
   for (const auto& [pid, row] : model.partitions) {
     if (row.numbers.empty()) continue;
     const std::uint32_t last = row.numbers.back();
     machine::PushCommand command;
     command.batches.push_back(message_batch(row.queue, row.partition, {last, ++numbers_}));
-    Ask made = ask(std::move(command));
-    made.numbers = {{last, numbers_}};
-    submit({{std::move(made)}});
+    Request request = make_request(std::move(command));
+    request.numbers = {{last, numbers_}};
+    submit({{std::move(request)}});
     return;
   }
 }
@@ -186,15 +186,15 @@ machine::AckCommand Workload::pop_some() {
   pop.queue_uuid = uuid();
   pop.group_uuid = uuid();
   const std::string lease = pop.lease_id.str();
-  const auto outcomes = submit_with_facts(ask(pop));
+  const auto outcomes = submit_with_cold_reads(make_request(pop));
   machine::AckCommand ack;
   if (outcomes.empty() || node_.stopped()) return ack;
   const auto* popped = std::get_if<machine::PopOutcome>(&outcomes[0].body);
   if (popped == nullptr) return ack;
-  judge_claims(pop, *popped);
-  if (!wrong_.empty()) return ack;
+  check_claims(pop, *popped);
+  if (!violation_.empty()) return ack;
   for (const auto& claim : popped->claims) {
-    const auto& numbers = model_at(answered_).partitions.at(claim.pid.value).numbers;
+    const auto& numbers = model_at(acknowledged_).partitions.at(claim.pid.value).numbers;
     for (std::uint64_t offset = claim.first; offset <= claim.last; ++offset) {
       machine::AckItem item;
       item.partition_id = std::to_string(claim.pid.value);
@@ -211,16 +211,17 @@ machine::AckCommand Workload::pop_some() {
 void Workload::pop_and_ack() {
   const machine::AckCommand ack = pop_some();
   if (ack.items.empty()) return;
-  const auto answers = submit_with_facts(ask(ack));
-  if (!answers.empty() && !node_.stopped()) judge_ack(ack, std::get<machine::AckOutcome>(answers[0].body));
+  const auto ack_outcomes = submit_with_cold_reads(make_request(ack));
+  if (!ack_outcomes.empty() && !node_.stopped())
+    check_ack(ack, std::get<machine::AckOutcome>(ack_outcomes[0].body));
 }
 
-// Watermarks over half or all of a partition; one in which nothing is left goes.
+// Expires half of one partition, or everything in all partitions with retention. Removes emptied partitions.
 void Workload::retain(bool all) {
   clock_.advance(20 * kSecond);
   machine::RetentionCommand command;
   command.cleanup_us = 1;
-  const Model& model = model_at(answered_);
+  const Model& model = model_at(acknowledged_);
   for (const auto& [pid, row] : model.partitions) {
     const auto configured = model.retention_seconds.find(row.queue);
     if (configured == model.retention_seconds.end() || configured->second == 0 || row.appends.empty())
@@ -234,16 +235,16 @@ void Workload::retain(bool all) {
     const std::size_t left = row.appends.size() - live;
     const std::size_t until = live + (all ? left : (left + 1) / 2);
     if (until > live) {
-      const AppendFact& last = row.appends[until - 1];
+      const ModelAppend& last = row.appends[until - 1];
       move.log_start = move.txns_start = move.rows_start = last.end;
-      move.log_stamp = move.txns_stamp = move.rows_stamp = last.created_at;
+      move.log_timestamp = move.txns_timestamp = move.rows_timestamp = last.created_at;
       for (std::size_t i = live; i < until; ++i) move.retained_bytes += row.appends[i].raw_bytes;
       if (until < row.appends.size()) move.oldest_live_at = row.appends[until].created_at;
     }
     command.moves.push_back(std::move(move));
     if (!all) break;
   }
-  if (!command.moves.empty()) submit({{ask(std::move(command))}});
+  if (!command.moves.empty()) submit({{make_request(std::move(command))}});
 }
 
 void Workload::configure() {
@@ -254,77 +255,77 @@ void Workload::configure() {
                       {"dedupWindowSeconds", 10},
                       {"leaseTime", 5}};
   command.queue_uuid = uuid();
-  submit({{ask(std::move(command))}});
+  submit({{make_request(std::move(command))}});
 }
 
 void Workload::delete_queue() {
   machine::QueueDeleteCommand command;
   command.queue = queue();
-  submit({{ask(std::move(command))}});
-  if (!node_.stopped()) submit({{ask(machine::GarbageCommand{})}});
+  submit({{make_request(std::move(command))}});
+  if (!node_.stopped()) submit({{make_request(machine::GarbageCommand{})}});
 }
 
-void Workload::restart(bool orderly) {
-  if (orderly) {
+void Workload::restart(bool graceful) {
+  if (graceful) {
     if (auto done = node_.stop(); !done) return node_.kill();
   } else {
     node_.kill();
   }
-  if (auto done = node_.open(); !done) refused_boot_ = done.error().what;
+  if (auto done = node_.open(); !done) boot_error_ = done.error().what;
 }
 
 void Workload::step(int kind) {
   clock_.advance(kSecond / 3);
-  const auto did = [this](const char* what) { ++did_[what]; };
-  const std::uint64_t cuts = node_.checkpointer().checkpoints_durable();
+  const auto count = [this](const char* what) { ++step_counts_[what]; };
+  const std::uint64_t checkpoints_before = node_.checkpointer().checkpoints_durable();
   if (kind < 19) {
-    did("push"), push_some();
+    count("push"), push_some();
   } else if (kind < 25) {
-    did("transaction"), transact();
+    count("transaction"), transact();
   } else if (kind < 33) {
-    did("group"), push_group();
+    count("group"), push_group();
   } else if (kind < 37) {
-    did("repeat"), push_again();
+    count("repeat"), push_again();
   } else if (kind < 43) {
-    did("kv"), submit({{put_kv()}});
+    count("kv"), submit({{put_kv()}});
   } else if (kind < 55) {
-    did("pop"), pop_and_ack();
+    count("pop"), pop_and_ack();
   } else if (kind < 61) {
-    did("configure"), configure();
+    count("configure"), configure();
   } else if (kind < 69) {
-    did("retain"), retain(false);
+    count("retain"), retain(false);
   } else if (kind < 72) {
-    did("retain all"), retain(true);
+    count("retain all"), retain(true);
   } else if (kind < 74) {
-    did("delete"), delete_queue();
+    count("delete"), delete_queue();
   } else if (kind < 80) {
-    did("cut"), node_.begin_checkpoint();
+    count("begin checkpoint"), node_.begin_checkpoint();
   } else if (kind < 88) {
-    did("checkpoint"), node_.begin_checkpoint(), node_.run_checkpoint();
+    count("checkpoint"), node_.begin_checkpoint(), node_.run_checkpoint();
   } else if (kind < 97) {
-    did("upkeep"), node_.compaction(65 * kSecond);
+    count("compaction"), node_.compaction(65 * kSecond);
   } else if (kind < 100) {
-    did("restart"), restart(kind < 99);
+    count("restart"), restart(kind < 99);
     return;
   } else if (kind < 103) {
-    did("scrub"), scrub();
+    count("scrub"), scrub();
   } else if (kind < 108) {
-    did("drop rows"), drop_rows();
+    count("drop rows"), drop_rows();
   } else if (kind < 110) {
-    did("ack again"), ack_again();
+    count("ack again"), ack_again();
   } else if (kind < 115) {
-    did("timers"), schedule_timers();
+    count("timers"), schedule_timers();
   } else {
     fire_timers();
   }
-  if (node_.stopped() || !wrong_.empty()) return;
-  if (const auto differs = difference(model_at(answered_), node_, reads); !differs.empty())
-    wrong_ = "while running, step " + std::to_string(kind) + ": " + differs;
-  if (node_.checkpointer().checkpoints_durable() != cuts && on_checkpoint) on_checkpoint();
+  if (node_.stopped() || !violation_.empty()) return;
+  if (const auto differs = difference(model_at(acknowledged_), node_, reads); !differs.empty())
+    violation_ = "while running, step " + std::to_string(kind) + ": " + differs;
+  if (node_.checkpointer().checkpoints_durable() != checkpoints_before && on_checkpoint) on_checkpoint();
 }
 
 void Workload::run(int steps) {
-  for (int i = 0; i < steps && !node_.stopped() && node_.is_open() && wrong_.empty(); ++i)
+  for (int i = 0; i < steps && !node_.stopped() && node_.is_open() && violation_.empty(); ++i)
     step(static_cast<int>(pick(kKinds)));
 }
 
@@ -335,7 +336,7 @@ void Workload::run_every_kind() {
       93, 73, 85, 93, 85, 93,  99,  5,  6,  39, 35,  46, 63,  85,  93, 7,   26,  103, 8,   47,  109, 104,
       85, 98, 48, 49, 50, 109, 100, 71, 85, 93, 101, 20, 21,  26,  22, 103, 23,  85,  93,  98};
   for (const int kind : kinds)
-    if (!node_.stopped() && node_.is_open() && wrong_.empty()) step(kind);
+    if (!node_.stopped() && node_.is_open() && violation_.empty()) step(kind);
 }
 
 }  // namespace queen::crash

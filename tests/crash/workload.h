@@ -1,4 +1,4 @@
-// A script of steps over a node, made from a seed: the same seed does the same.
+// A deterministic, seeded workload for a MiniNode.
 #pragma once
 
 #include <functional>
@@ -12,14 +12,14 @@
 
 namespace queen::crash {
 
-// One way of laying out logs, all with files of a few hundred bytes.
-struct Shape {
+// A named log configuration. All use very small files, so that they roll often.
+struct LogConfig {
   std::string name;
   NodeOptions options;
 };
-std::vector<Shape> shapes();
+std::vector<LogConfig> log_configs();
 
-// Sums the numbers that log lines carry under these names.
+// Adds up the fields of compaction log events whose names are keys of `sums`.
 class CountingLog final : public LogSink {
  public:
   explicit CountingLog(std::map<std::string, int>& sums) : sums_(sums) {}
@@ -35,70 +35,71 @@ class Workload {
   Workload(disk::RamDisk& disk, NodeOptions options, std::uint64_t seed);
 
   Status start();
-  // Steps until `steps` are done or the node has stopped.
+  // Runs `steps` random steps, or fewer if the node stops or a check fails.
   void run(int steps);
-  // One step of each kind at least, in this order: so that every kind of file is there.
+  // Runs a fixed sequence that includes every kind of step and creates every kind of file.
   void run_every_kind();
 
   MiniNode& node() { return node_; }
-  // The highest entry that was answered; those up to written() may be there as well.
-  std::uint64_t answered() const { return answered_; }
+  // Returns the last acknowledged entry. Entries up to written() may also survive a crash.
+  std::uint64_t acknowledged() const { return acknowledged_; }
   std::uint64_t written() const { return written_; }
   const Model& model_at(std::uint64_t index) const { return *models_.at(index); }
   std::optional<std::uint64_t> digest_at(std::uint64_t index) const;
-  std::uint64_t refused() const { return refused_; }
-  const std::map<std::string, int>& did() const { return did_; }
-  // A step that answered something else than it must.
-  const std::string& wrong() const { return wrong_; }
-  // Why a restart in between did not come up.
-  const std::string& refused_boot() const { return refused_boot_; }
+  std::uint64_t rejected() const { return rejected_; }
+  const std::map<std::string, int>& step_counts() const { return step_counts_; }
+  // Describes a result that contradicted the model; empty if there was none.
+  const std::string& violation() const { return violation_; }
+  // Returns the error of a failed restart; empty if there was none.
+  const std::string& boot_error() const { return boot_error_; }
 
-  // Whether a read on the way may meet a failure of the disk.
+  // Set to may_fail when disk faults are injected.
   Reads reads = Reads::must_succeed;
-  // Before each entry that is written goes to the disk.
+  // Called for each entry before it is written.
   std::function<void(const Planned&)> on_planned;
-  // After each checkpoint that reached the disk.
+  // Called after each durable checkpoint.
   std::function<void()> on_checkpoint;
 
  private:
-  struct Ask {
+  struct Request {
     machine::Command command;
     std::vector<std::vector<std::uint32_t>> numbers;
   };
-  using Asks = std::vector<Ask>;
+  using Requests = std::vector<Request>;
 
   void step(int kind);
-  // One entry of each list, all in one group. The outcomes of the last one; nothing when refused.
-  std::vector<machine::Outcome> submit(std::vector<Asks> entries);
-  void answer(const std::vector<Planned>& group);
+  // Plans one entry per list and writes them as a group. Returns the last entry's outcomes, or none on
+  // failure.
+  std::vector<machine::Outcome> submit(std::vector<Requests> entries);
+  void apply_group(const std::vector<Planned>& group);
 
-  Ask push(std::vector<std::pair<std::string, std::string>> places, int items);
-  Ask put_kv();
+  Request push(std::vector<std::pair<std::string, std::string>> targets, int items);
+  Request put_kv();
   void push_some();
   void push_group();
   void push_again();
   void pop_and_ack();
-  // The ack of all that a pop got; without items when that is nothing.
+  // Pops messages and returns a command that acknowledges all of them.
   machine::AckCommand pop_some();
-  // Of workload_transact.cc.
+  // Defined in workload_transact.cc.
   void transact();
-  // Of workload_timers.cc.
+  // Defined in workload_timers.cc.
   machine::TimerOp timer_op();
   void schedule_timers();
   void fire_timers();
-  // Steps of workload_cold.cc: append rows that left RAM, what must then be asked of the log, and scrubs.
-  std::vector<machine::Outcome> submit_with_facts(Ask made);
-  void judge_claims(const machine::PopCommand& pop, const machine::PopOutcome& popped);
-  void judge_ack(machine::AckCommand ack, machine::AckOutcome acked);
+  // Defined in workload_cold.cc.
+  std::vector<machine::Outcome> submit_with_cold_reads(Request request);
+  void check_claims(const machine::PopCommand& pop, const machine::PopOutcome& popped);
+  void check_ack(machine::AckCommand ack, machine::AckOutcome acked);
   void drop_rows();
   void ack_again();
   void scrub();
   void retain(bool all);
   void configure();
   void delete_queue();
-  void restart(bool orderly);
+  void restart(bool graceful);
   template <class Body>
-  Ask ask(Body body) {
+  Request make_request(Body body) {
     return {machine::Command{std::string(kDefaultTenant), uuid(), std::move(body)}, {}};
   }
   Uuid uuid();
@@ -106,16 +107,16 @@ class Workload {
   std::string queue() { return "q" + std::to_string(pick(3)); }
   std::string partition() { return "p" + std::to_string(pick(2)); }
 
-  std::map<std::string, int> did_;
-  CountingLog log_{did_};
+  std::map<std::string, int> step_counts_;
+  CountingLog log_{step_counts_};
   ManualClock clock_;
   MiniNode node_;
   SeededRandom random_;
   std::map<std::uint64_t, std::shared_ptr<const Model>> models_;
   std::map<std::uint64_t, std::uint64_t> digests_;
-  std::uint64_t answered_ = 0, written_ = 0, refused_ = 0, uuids_ = 0;
+  std::uint64_t acknowledged_ = 0, written_ = 0, rejected_ = 0, uuids_ = 0;
   std::uint32_t numbers_ = 0, transactions_ = 0;
-  std::string wrong_, refused_boot_;
+  std::string violation_, boot_error_;
 };
 
 }  // namespace queen::crash

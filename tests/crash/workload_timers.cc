@@ -1,5 +1,4 @@
-// Timers: scheduled, scheduled anew, cancelled and fired as a broker does it, two at a time
-// (api-state.md 3.4).
+// Workload steps that schedule, reschedule, cancel and fire timers, two at a time.
 #include <fmt/format.h>
 
 #include "broker/leader/due_timers.h"
@@ -32,10 +31,10 @@ void Workload::schedule_timers() {
   TimerOp other = timer_op();
   other.key = "other";
   command.ops.push_back(std::move(other));
-  const Model& before = model_at(answered_);
+  const Model& before = model_at(acknowledged_);
   std::vector<bool> pending;
   for (const TimerOp& op : command.ops) pending.push_back(before.timers.contains({op.queue, op.key}));
-  const auto outcomes = submit({{ask(command)}});
+  const auto outcomes = submit({{make_request(command)}});
   if (outcomes.empty() || node_.stopped()) return;
   const auto& out = std::get<machine::TimersOutcome>(outcomes[0].body).ops;
   using Status = machine::TimerOpOutcome::Status;
@@ -44,7 +43,7 @@ void Workload::schedule_timers() {
     const Status want = schedules ? (pending[i] ? Status::rescheduled : Status::scheduled)
                                   : (pending[i] ? Status::cancelled : Status::absent);
     if (out[i].status != want)
-      wrong_ = fmt::format("timer {} answers {}", i, static_cast<int>(out[i].status));
+      violation_ = fmt::format("timer {} has unexpected status {}", i, static_cast<int>(out[i].status));
   }
 }
 
@@ -55,19 +54,19 @@ void Workload::fire_timers() {
   const std::int64_t now = clock_.wall_us();
   auto due = broker::due_timers(node_.store(), now, settings, 96ULL << 20);
   std::size_t waiting = 0;
-  for (const auto& [name, timer] : model_at(answered_).timers) waiting += timer.deliver_at <= now ? 1 : 0;
+  for (const auto& [name, timer] : model_at(acknowledged_).timers) waiting += timer.deliver_at <= now ? 1 : 0;
   const std::size_t read = due.tenants.empty() ? 0 : due.tenants.at(0).fire.timers.size();
   if (read != std::min<std::size_t>(waiting, 2)) {
-    wrong_ = fmt::format("{} timers are due, and {} were read", waiting, read);
+    violation_ = fmt::format("{} timers are due, and {} were read", waiting, read);
     return;
   }
   if (read == 0) return;
-  const auto outcomes = submit({{ask(std::move(due.tenants[0].fire))}});
+  const auto outcomes = submit({{make_request(std::move(due.tenants[0].fire))}});
   if (outcomes.empty() || node_.stopped()) return;
   const auto& out = std::get<machine::TimerFireOutcome>(outcomes[0].body);
-  ++did_["fired"];
-  // Their numbers are new ones: none is known to its partition.
-  if (out.fired != read) wrong_ = fmt::format("{} of {} timers fired", out.fired, read);
+  ++step_counts_["fired"];
+  // Every timer has a fresh transaction id, so none is deduplicated.
+  if (out.fired != read) violation_ = fmt::format("{} of {} timers fired", out.fired, read);
 }
 
 }  // namespace queen::crash

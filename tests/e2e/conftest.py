@@ -11,7 +11,7 @@ from harness import Broker, Bucket
 os.environ["no_proxy"] = "127.0.0.1,localhost"
 
 
-def has_room(directory: str) -> bool:
+def has_capacity(directory: str) -> bool:
     """Whether the directory can hold the data of all workers, core files and a shared library included."""
     return (os.access(directory, os.W_OK) and not os.statvfs(directory).f_flag & os.ST_NOEXEC
             and shutil.disk_usage(directory).free >= 4 << 30)
@@ -20,7 +20,7 @@ def has_room(directory: str) -> bool:
 # A busy disk can delay a sync for longer than the one-second leases and lifetimes that many tests use, so temporary files
 # go to RAM where possible. Tests marked `on_disk` keep the ordinary temporary directory.
 DISK_DIRECTORY = tempfile.gettempdir()
-if has_room("/dev/shm"):
+if has_capacity("/dev/shm"):
     tempfile.tempdir = "/dev/shm"
 
 
@@ -32,7 +32,7 @@ def pytest_collection_modifyitems(config, items):
 
 @pytest.fixture
 def work(request):
-    """A directory of the test's own."""
+    """A temporary directory for one test."""
     parent = DISK_DIRECTORY if request.node.get_closest_marker("on_disk") else None
     path = pathlib.Path(tempfile.mkdtemp(prefix="queen-e2e-", dir=parent))
     yield path
@@ -75,7 +75,7 @@ def bucket_servers():
 
 @pytest.fixture
 def bucket(bucket_servers, request):
-    """The bucket, emptied. On MinIO, unless the test is run by `s3_servers.on_both` or names another one."""
+    """An empty bucket. The server is MinIO unless the test is parametrized with another, as by `s3_servers.on_both`."""
     server = bucket_servers(getattr(request, "param", "minio"))
     server.clear()
     return server

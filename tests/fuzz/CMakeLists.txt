@@ -22,4 +22,4 @@ queen_add_fuzzer(lake_object_fuzz queen_lake)
 # Not instrumented for coverage: only new behaviour of the broker should make an input interesting.
 add_library(request_generator STATIC request_generator.cc)
 target_link_libraries(request_generator PUBLIC test_support queen_api simdjson::simdjson)
-queen_add_fuzzer(requests_fuzz request_generator crash_support sim_world)
+queen_add_fuzzer(requests_fuzz request_generator crash_support sim_scheduler)

@@ -1,5 +1,5 @@
-// Bytes as a binary push or transaction. Whatever is accepted must be safe to splice into JSON, and must have
-// reserved the memory that it decompressed into.
+// Fuzzes binary push and transaction bodies. Accepted input must be safe to splice into JSON, and its
+// decompression memory must have been reserved.
 #include <cstdint>
 #include <string_view>
 

@@ -1,6 +1,5 @@
-// Bytes of a payload into the reader of envelopes, which every read of a message goes through: it refuses
-// them or understands them, and what it understands has one compact text, which reads back the same. Bytes
-// that a key never sealed do not open.
+// Fuzzes the encryption envelope parser. Accepted envelopes must round-trip, and other input must not
+// decrypt.
 #include <cstddef>
 #include <cstdint>
 
@@ -21,20 +20,20 @@ const crypto::PayloadCipher& cipher() {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const BytesView bytes(reinterpret_cast<const char*>(data), size);
   const auto envelope = crypto::read_envelope(bytes);
-  const auto opened = cipher().open(bytes);
-  INVARIANT(envelope || !opened, "a text of {} bytes that is no envelope was opened", size);
+  const auto decrypted = cipher().decrypt(bytes);
+  INVARIANT(envelope || !decrypted, "a text of {} bytes that is not an envelope was decrypted", size);
   if (envelope) {
     const Bytes text = crypto::write_envelope(*envelope);
     const auto again = crypto::read_envelope(text);
     INVARIANT(again && again->ciphertext == envelope->ciphertext && again->iv == envelope->iv &&
                   again->tag == envelope->tag,
-              "an envelope of {} bytes comes back different", size);
-    // Another spelling of the same members goes the general way and must mean the same.
+              "an envelope of {} bytes does not round-trip", size);
+    // Leading whitespace selects the general parser, which must agree with the fast path.
     const auto spaced = crypto::read_envelope(" " + text);
     INVARIANT(spaced && spaced->ciphertext == envelope->ciphertext, "the two readers differ on {} bytes",
               size);
   }
-  const auto sealed = cipher().seal(bytes);
-  INVARIANT(sealed && cipher().open(*sealed) == bytes, "{} bytes do not come back", size);
+  const auto encrypted = cipher().encrypt(bytes);
+  INVARIANT(encrypted && cipher().decrypt(*encrypted) == bytes, "{} bytes do not round-trip", size);
   return 0;
 }

@@ -1,6 +1,5 @@
-// The way of a client's bytes from the socket to a handler, without the socket: request head and body,
-// routing, percent and query decoding. The first byte chooses how the rest is cut into reads; the result must
-// not depend on it, and what is taken must obey the limits.
+// Fuzzes HTTP parsing, routing, and percent and query decoding. The first byte selects the read size, which
+// must not affect the result. Accepted requests must be within the limits.
 #include <cstdint>
 #include <cstdlib>
 #include <optional>
@@ -23,36 +22,36 @@ constexpr detail::ParserLimits kLimits{.body_bytes_max = 4096, .header_bytes_max
 
 struct Outcome {
   std::vector<Request> requests;
-  int refused_status = 0;
+  int error_status = 0;
 };
 
 void check(const Request& request) {
   INVARIANT(request.body.size() <= kLimits.body_bytes_max, "body of {} bytes", request.body.size());
-  INVARIANT(request.body.capacity() >= request.body.size() + detail::kBodySpareBytes, "no spare bytes");
+  INVARIANT(request.body.capacity() >= request.body.size() + detail::kBodyPaddingBytes, "no spare bytes");
   INVARIANT(!request.path.empty(), "empty path");
   INVARIANT(request.path.find('?') == std::string::npos, "query left in the path");
 }
 
-// Feeds as a connection does: reads of `piece` bytes, into the body where the parser offers room.
-Outcome run(std::string_view input, std::size_t piece, bool into_body) {
+// Feeds `piece` bytes at a time, directly into the body buffer where possible, as a connection does.
+Outcome run(std::string_view input, std::size_t read_size, bool into_body) {
   Outcome outcome;
   detail::RequestParser parser(kLimits);
   std::string buffer;
-  while (!input.empty() && outcome.refused_status == 0) {
-    const auto room = into_body && buffer.empty() ? parser.body_room() : std::span<char>{};
+  while (!input.empty() && outcome.error_status == 0) {
+    const auto space = into_body && buffer.empty() ? parser.body_buffer() : std::span<char>{};
     const std::size_t size =
-        std::min(piece, room.empty() ? input.size() : std::min(input.size(), room.size()));
-    if (room.empty()) {
+        std::min(read_size, space.empty() ? input.size() : std::min(input.size(), space.size()));
+    if (space.empty()) {
       buffer.append(input.substr(0, size));
     } else {
-      input.copy(room.data(), size);
+      input.copy(space.data(), size);
       parser.commit_body(size);
     }
     input.remove_prefix(size);
     do {
       buffer.erase(0, parser.feed(buffer));
       if (parser.state() == detail::ParseState::failed) {
-        outcome.refused_status = parser.failure().status;
+        outcome.error_status = parser.failure().status;
         break;
       }
       if (parser.state() != detail::ParseState::done) break;
@@ -60,7 +59,7 @@ Outcome run(std::string_view input, std::size_t piece, bool into_body) {
       check(outcome.requests.back());
       parser.reset();
     } while (!buffer.empty());
-    INVARIANT(buffer.size() <= kLimits.header_bytes_max + piece, "{} bytes kept", buffer.size());
+    INVARIANT(buffer.size() <= kLimits.header_bytes_max + read_size, "{} bytes kept", buffer.size());
   }
   return outcome;
 }
@@ -68,8 +67,7 @@ Outcome run(std::string_view input, std::size_t piece, bool into_body) {
 void compare(const Outcome& one, const Outcome& other) {
   INVARIANT(one.requests.size() == other.requests.size(), "{} requests or {}", one.requests.size(),
             other.requests.size());
-  // When a wrong head is refused may depend on the cuts: one that came in pieces is read to its end first.
-  // What becomes a request may not.
+  // The read size may affect when an invalid header is rejected, but not which requests are accepted.
   for (std::size_t i = 0; i < one.requests.size(); ++i) {
     INVARIANT(one.requests[i].path == other.requests[i].path, "paths differ");
     INVARIANT(one.requests[i].query == other.requests[i].query, "queries differ");
@@ -109,9 +107,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   static const Routes routes = make_routes();
   if (size == 0) return 0;
   const std::string_view input(reinterpret_cast<const char*>(data) + 1, size - 1);
-  const std::size_t piece = 1 + data[0] % 64;
+  const std::size_t read_size = 1 + data[0] % 64;
   const Outcome whole = run(input, std::max<std::size_t>(input.size(), 1), false);
-  compare(whole, run(input, piece, true));
+  compare(whole, run(input, read_size, true));
   for (const Request& request : whole.requests) route(routes, request);
   Request query;
   query.path = "/";

@@ -1,6 +1,5 @@
-// Bytes of a bucket into the reader of lake objects: the first byte chooses the extension, the rest is the
-// object. The reader refuses it or gives records; records that a writer takes, in order and as text, come
-// back the same out of a Parquet object of small row groups and out of JSONL.
+// Fuzzes the lake reader. The first byte selects the extension and the rest is the object. Decoded records
+// that a writer accepts must round-trip through Parquet and JSONL.
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -17,7 +16,7 @@ using namespace queen;
 
 constexpr std::string_view kKeys[] = {"w.jsonl.zst", "w.jsonl.gz", "w.jsonl", "w.parquet"};
 
-// What is read before the end or the first error.
+// Returns the records before the end or the first error.
 std::vector<lake::ReadRecord> read_all(std::string_view key, BytesView object) {
   std::vector<lake::ReadRecord> records;
   auto reader = lake::open_object(key, object);
@@ -35,33 +34,33 @@ bool same(const lake::ReadRecord& a, const lake::ReadRecord& b) {
 }
 
 lake::Record as_pushed(const lake::ReadRecord& record) {
-  // JSONL shows no difference between nothing and a payload that reads `null` or is empty.
+  // JSONL does not distinguish absent, empty and `null` payloads.
   const bool null = !record.payload || record.payload->empty() || *record.payload == "null";
   const auto kind = null ? lake::Payload::null : lake::Payload::json;
   return {record.partition, record.offset, record.transaction_id,
           record.ts,        kind,          null ? std::string_view() : std::string_view(*record.payload)};
 }
 
-void expect_back(lake::RecordWriter& writer, std::string_view key,
-                 const std::vector<lake::ReadRecord>& records) {
-  std::vector<lake::ReadRecord> taken;
+void expect_round_trip(lake::RecordWriter& writer, std::string_view key,
+                       const std::vector<lake::ReadRecord>& records) {
+  std::vector<lake::ReadRecord> accepted;
   for (const lake::ReadRecord& record : records) {
     const lake::Record pushed = as_pushed(record);
     if (!writer.push(pushed)) continue;
-    taken.push_back(record);
-    if (pushed.payload_kind == lake::Payload::null) taken.back().payload.reset();
+    accepted.push_back(record);
+    if (pushed.payload_kind == lake::Payload::null) accepted.back().payload.reset();
   }
   const auto object = writer.finish();
-  INVARIANT(object.has_value(), "{} records give no object", taken.size());
+  INVARIANT(object.has_value(), "{} records could not be encoded", accepted.size());
   const auto again = read_all(key, *object);
-  INVARIANT(again.size() == taken.size(), "{} records of {} come back from {}", again.size(), taken.size(),
-            key);
-  for (std::size_t i = 0; i < taken.size(); ++i)
-    INVARIANT(same(again[i], taken[i]), "record {} of {} comes back different", i, key);
+  INVARIANT(again.size() == accepted.size(), "{} records of {} were read from {}", again.size(),
+            accepted.size(), key);
+  for (std::size_t i = 0; i < accepted.size(); ++i)
+    INVARIANT(same(again[i], accepted[i]), "record {} of {} does not round-trip", i, key);
 }
 
-// JSONL writes years 0 to 9999, and a raw line end as a blank.
-bool has_a_line(const lake::ReadRecord& record) {
+// JSONL supports only years 0 to 9999 and replaces raw line breaks with spaces.
+bool representable_in_jsonl(const lake::ReadRecord& record) {
   const bool raw_end = record.payload && record.payload->find_first_of("\r\n") != std::string::npos;
   return !raw_end && parse_iso_micros_strict(iso_micros(record.ts)) == record.ts;
 }
@@ -72,8 +71,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (size == 0) return 0;
   const BytesView object(reinterpret_cast<const char*>(data) + 1, size - 1);
   auto records = read_all(kKeys[data[0] % std::size(kKeys)], object);
-  expect_back(*lake::make_parquet_writer(lake::Codec::snappy, {}, {3, 100}), "w.parquet", records);
-  std::erase_if(records, [](const lake::ReadRecord& record) { return !has_a_line(record); });
-  expect_back(*lake::make_writer({lake::Format::jsonl, lake::Codec::none}, {}), "w.jsonl", records);
+  expect_round_trip(*lake::make_parquet_writer(lake::Codec::snappy, {}, {3, 100}), "w.parquet", records);
+  std::erase_if(records, [](const lake::ReadRecord& record) { return !representable_in_jsonl(record); });
+  expect_round_trip(*lake::make_writer({lake::Format::jsonl, lake::Codec::none}, {}), "w.jsonl", records);
   return 0;
 }

@@ -1,6 +1,5 @@
-// Feeds any bytes to the readers of index files and of directory files, and asks what they accept. Nothing
-// may crash, read beyond the input or allocate beyond it. Both are guarded by checksums that keep almost
-// every mutation out, so the bytes are also tried with the checksums made right.
+// Fuzzes the index and directory file readers and queries the files that they accept. Checksums reject most
+// mutations, so each input is also tried with corrected checksums.
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -16,9 +15,9 @@ using queen::Bytes;
 using queen::BytesView;
 using queen::qlog::detail::IndexQuery;
 
-class Held final : public queen::disk::Mapping {
+class MemoryMapping final : public queen::disk::Mapping {
  public:
-  explicit Held(Bytes bytes) : bytes_(std::move(bytes)) {}
+  explicit MemoryMapping(Bytes bytes) : bytes_(std::move(bytes)) {}
   BytesView bytes() const override { return bytes_; }
   const char* path() const override { return "fuzz"; }
 
@@ -33,8 +32,9 @@ void put(Bytes& bytes, std::size_t at, std::uint64_t value) {
 void read_index(const Bytes& bytes) {
   const auto header = queen::qlog::detail::verify_index_file(bytes);
   if (!header) return;
-  const auto index = queen::qlog::detail::SealedIndex::over(
-      std::make_unique<Held>(bytes), static_cast<std::uint32_t>(header->file_id), header->file_bytes);
+  const auto index = queen::qlog::detail::SealedIndex::from_mapping(
+      std::make_unique<MemoryMapping>(bytes), static_cast<std::uint32_t>(header->file_id),
+      header->file_bytes);
   if (!index) return;
   INVARIANT((*index)->count() == header->count, "{} records of {}", (*index)->count(), header->count);
   (*index)->for_each(0, header->count, [&](const auto& record) {
@@ -47,14 +47,14 @@ void read_index(const Bytes& bytes) {
 void read_directory(const Bytes& bytes) {
   const auto header = queen::qlog::detail::verify_directory_file(bytes);
   if (!header) return;
-  const auto directory = queen::qlog::detail::SealedDirectory::over(
-      std::make_unique<Held>(bytes), header->log, header->files.front(), header->files.back());
+  const auto directory = queen::qlog::detail::SealedDirectory::from_mapping(
+      std::make_unique<MemoryMapping>(bytes), header->log, header->files.front(), header->files.back());
   INVARIANT(directory.has_value(), "a directory that verifies does not open");
-  for (std::uint64_t place = 0; place < header->rows; ++place) {
-    const auto row = (*directory)->at(place);
+  for (std::uint64_t row_index = 0; row_index < header->rows; ++row_index) {
+    const auto row = (*directory)->at(row_index);
     const auto found = (*directory)->find({.pid = row.pid, .offset = row.first_offset});
-    INVARIANT(found.place <= header->rows, "place {} of {}", found.place, header->rows);
-    (void)(*directory)->at(found.place, row.pid);
+    INVARIANT(found.row_index <= header->rows, "place {} of {}", found.row_index, header->rows);
+    (void)(*directory)->at(found.row_index, row.pid);
   }
 }
 

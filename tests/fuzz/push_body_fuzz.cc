@@ -1,5 +1,5 @@
-// Bytes as request bodies, to every body parser of the API. Whatever is accepted must be JSON, and a push
-// that is accepted must survive its way into frames and back.
+// Fuzzes the API's body parsers. Accepted bodies must be JSON, and accepted pushes must round-trip through
+// log frames.
 #include <cstdint>
 #include <cstdlib>
 #include <string_view>
@@ -23,7 +23,7 @@ namespace {
 void check_push(std::string_view body) {
   const auto parsed = queen::api::parse_push(body);
   if (!parsed) return;
-  INVARIANT(queen::is_json(body), "a push that is no JSON was accepted");
+  INVARIANT(queen::is_json(body), "a push that is not JSON was accepted");
   queen::SeededRandom random(1);
   queen::qlog::CompressorPool compressors;
   const auto prepared = queen::broker::encode_push(parsed->items, {0, random, compressors, 1, 96ULL << 20});
@@ -32,7 +32,7 @@ void check_push(std::string_view body) {
     const auto frames = queen::qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items()));
     INVARIANT(frames.has_value(), "frames of an accepted push do not decode");
     for (const auto& frame : *frames)
-      INVARIANT(frame.null_payload || queen::is_json(frame.payload), "a payload is no JSON");
+      INVARIANT(frame.null_payload || queen::is_json(frame.payload), "a payload is not JSON");
     items += batch.items();
   }
   INVARIANT(items == parsed->items.size(), "{} items became {}", parsed->items.size(), items);
@@ -40,14 +40,14 @@ void check_push(std::string_view body) {
 
 const queen::api::TimerLimits kTimers{256, 7'776'000, 1 << 20, 4 << 20, nullptr};
 
-// As a batch, and as the body of one key's route.
+// Tries the body on both the batch route and the single-key route.
 bool accepts_kv(std::string_view body) {
   const auto batch = queen::api::read_kv_batch(body);
-  const bool as_batch = batch && !queen::api::check_kv_ceilings(*batch, {}) &&
+  const bool as_batch = batch && !queen::api::check_kv_limits(*batch, {}) &&
                         queen::api::parse_kv(*batch, queen::kDefaultTenant, {});
   const auto one = queen::api::read_kv_path({queen::machine::KvKind::put, "ns", "key"}, body);
-  const bool as_one = one && !queen::api::check_kv_ceilings(*one, {}) &&
-                      queen::api::parse_kv(*one, queen::kDefaultTenant, {});
+  const bool as_one =
+      one && !queen::api::check_kv_limits(*one, {}) && queen::api::parse_kv(*one, queen::kDefaultTenant, {});
   return as_batch || as_one;
 }
 
@@ -69,6 +69,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                         queen::api::parse_ephemeral_acks(body).has_value() ||
                         queen::api::parse_ephemeral_configure(body).has_value() ||
                         queen::api::parse_timers(body, queen::kDefaultTenant, kTimers).has_value();
-  INVARIANT(json || !accepted, "a body that is no JSON was accepted");
+  INVARIANT(json || !accepted, "a body that is not JSON was accepted");
   return 0;
 }

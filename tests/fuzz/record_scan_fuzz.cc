@@ -1,6 +1,5 @@
-// Feeds any bytes to everything that reads a queue log's formats: records, message frames, compressed
-// payloads, file headers, index files. Nothing may crash, read beyond the input or allocate beyond the
-// limits.
+// Fuzzes the log decoders: records, message frames, compressed payloads, file headers and index files. None
+// may crash, read out of bounds or exceed its allocation limit.
 #include <cstddef>
 #include <cstdint>
 
@@ -12,8 +11,7 @@ namespace {
 
 using queen::BytesView;
 
-// A content size is the frame's own claim, up to 256 MiB: larger ones than this are left out here for speed
-// only.
+// A frame may declare up to 256 MiB of content. Larger inputs skip decompression, only for speed.
 constexpr std::size_t kDecompressFromBytesMax = 64 << 10;
 
 void read_payload(const queen::qlog::Record& record) {
@@ -39,8 +37,7 @@ void scan_all(BytesView bytes) {
   }
 }
 
-// The checksum keeps almost every mutation out, so the same bytes are also tried as the body of a good
-// record.
+// The checksum rejects most mutations, so also try the input as the body of a valid record.
 void scan_as_body(BytesView bytes) {
   if (bytes.empty()) return;
   const auto kind = static_cast<std::uint8_t>(bytes.front());

@@ -11,7 +11,7 @@
 #include "crypto/payload_cipher.h"
 #include "fuzz/request_generator.h"
 #include "machine/verify/check_state.h"
-#include "sim/runtime/world.h"
+#include "sim/runtime/scheduler.h"
 #include "store/store.h"
 #include "support/ram_disk.h"
 
@@ -19,7 +19,7 @@ namespace queen::fuzz {
 namespace {
 
 constexpr int kActionsMax = 48;
-constexpr std::uint64_t kStepsMax = 1'000'000;  // of one wait; more is an endless loop
+constexpr std::uint64_t kStepsMax = 1'000'000;  // per wait; more indicates a livelock
 
 struct Exchange {
   std::optional<http::Response> response;
@@ -65,12 +65,13 @@ class FuzzedNode {
     context_.reset(new api::Context{*broker_, clock_, random_, *timers_, api, Logger(null_log(), "api")});
   }
 
-  // Nothing for a long poll that found nothing: its client disconnects.
+  // Returns nullopt for an idle long poll, after disconnecting its client.
   std::optional<http::Response> call(const api::Route& route, http::Request request) {
     const auto exchange = std::make_shared<Exchange>();
     api::serve(context_, route.handler, std::move(request), std::make_unique<RecordedReply>(exchange));
-    const std::int64_t patience_us = world_.now_us() + 200 * kMsUs;
-    run_until([&] { return exchange->response || (exchange->disconnect && world_.now_us() > patience_us); });
+    const std::int64_t deadline_us = scheduler_.now_us() + 200 * kMsUs;
+    run_until(
+        [&] { return exchange->response || (exchange->disconnect && scheduler_.now_us() > deadline_us); });
     auto disconnect = std::exchange(exchange->disconnect, nullptr);
     if (exchange->response) return exchange->response;
     exchange->gone = true;
@@ -80,9 +81,9 @@ class FuzzedNode {
 
   // Jumps ahead, then runs long enough for timers, retention and a checkpoint.
   void pass_time(std::int64_t us) {
-    world_.pass(us);
-    const std::int64_t until_us = world_.now_us() + 1'100 * kMsUs;
-    run_until([&] { return world_.now_us() >= until_us; });
+    scheduler_.pass(us);
+    const std::int64_t until_us = scheduler_.now_us() + 1'100 * kMsUs;
+    run_until([&] { return scheduler_.now_us() >= until_us; });
   }
 
   void stop() {
@@ -102,7 +103,7 @@ class FuzzedNode {
     disk_.crash();
   }
 
-  // After stop().
+  // Requires stop().
   void check_checkpoint() {
     store::Store store;
     INVARIANT(checkpoints_.open("/data/store").value()->load(store).has_value(),
@@ -115,12 +116,12 @@ class FuzzedNode {
 
  private:
   void run_until(const std::function<bool()>& done) {
-    INVARIANT(world_.run_until(done, kStepsMax), "no progress");
+    INVARIANT(scheduler_.run_until(done, kStepsMax), "no progress");
   }
 
-  sim::World world_{1};
-  sim::SimClock clock_{world_, 0};
-  sim::Process process_{world_, clock_, 0};
+  sim::Scheduler scheduler_{1};
+  sim::SimClock clock_{scheduler_, 0};
+  sim::Process process_{scheduler_, clock_, 0};
   SeededRandom random_{1};
   disk::RamDisk disk_;
   crash::DiskCheckpoints checkpoints_{disk_};
@@ -151,7 +152,7 @@ void send_request(FuzzedNode& node, RequestGenerator& generator, const api::Rout
   if (trace) fmt::print(stderr, "< {} {}\n", response->status, response->body);
   // The analytics routes document 500 as their response to a query that does not parse.
   const bool documented =
-      std::ranges::count(api::find_doc(route)->answers, 500, &api::ResponseDoc::status) > 0;
+      std::ranges::count(api::find_doc(route)->responses, 500, &api::ResponseDoc::status) > 0;
   INVARIANT(response->status != 500 || documented, "{}: {}", route.pattern, response->body);
   INVARIANT(is_utf8(response->body), "{}: the response is not UTF-8", route.pattern);
   if (simdjson::dom::element body; parser.parse(response->body).get(body) == simdjson::SUCCESS)

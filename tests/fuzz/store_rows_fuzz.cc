@@ -1,5 +1,4 @@
-// Bytes of a file into the decoders of the store's rows and keys: they refuse or understand them, and what
-// they understand has this one encoding.
+// Fuzzes the store's row and key decoders. Accepted input must re-encode to the same bytes.
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -16,13 +15,13 @@ using namespace queen::store;
 template <class Row>
 void decode_row(BytesView bytes) {
   const auto row = Row::decode(bytes);
-  if (row) INVARIANT(row->encode() == bytes, "a row of {} bytes comes back different", bytes.size());
+  if (row) INVARIANT(row->encode() == bytes, "a row of {} bytes does not round-trip", bytes.size());
 }
 
 template <class Decode, class Encode>
 void decode_small(BytesView bytes, Decode decode, Encode encode) {
   const auto value = decode(bytes);
-  if (value) INVARIANT(encode(*value) == bytes, "a value of {} bytes comes back different", bytes.size());
+  if (value) INVARIANT(encode(*value) == bytes, "a value of {} bytes does not round-trip", bytes.size());
 }
 
 void decode_small_rows(BytesView bytes) {
@@ -36,7 +35,7 @@ void decode_small_rows(BytesView bytes) {
   if (append)
     INVARIANT(
         encode_append_row(append->end, append->created_at, append->hashes, append->retained_bytes) == bytes,
-        "an append row of {} bytes comes back different", bytes.size());
+        "an append row of {} bytes does not round-trip", bytes.size());
 }
 
 void parse_keys(BytesView bytes) {
@@ -54,8 +53,8 @@ void parse_keys(BytesView bytes) {
               bytes.size());
 }
 
-using Take = void (*)(BytesView);
-constexpr std::array<Take, 13> kTakers = {
+using Decoder = void (*)(BytesView);
+constexpr std::array<Decoder, 13> kDecoders = {
     decode_row<QueueRow>,        decode_row<GroupRow>, decode_row<PartitionRow>,  decode_row<CursorRow>,
     decode_row<AppendRow>,       decode_row<KvRow>,    decode_row<DeadLetterRow>, decode_row<TimerRow>,
     decode_row<StreamsQueryRow>, decode_row<QuotaRow>, decode_row<GarbageRow>,    decode_row<RequestIdRow>,
@@ -67,7 +66,7 @@ constexpr std::array<Take, 13> kTakers = {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size == 0) return 0;
   const BytesView bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
-  kTakers[data[0] % kTakers.size()](bytes);
+  kDecoders[data[0] % kDecoders.size()](bytes);
   parse_keys(bytes);
   return 0;
 }

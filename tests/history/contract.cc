@@ -20,31 +20,31 @@ std::string Contract::pushed(const machine::PushCommand& push,
     const auto known = pids_.find({batch.queue, batch.partition});
     PartitionLog fresh{batch.queue, batch.partition, {}};
     PartitionLog& log = known == pids_.end() ? fresh : partitions_.at(known->second);
-    const std::int64_t stamp =
-        log.messages.empty() ? now : std::max(now, log.messages.back().stamp + 1);  // P-3
+    const std::int64_t timestamp =
+        log.messages.empty() ? now : std::max(now, log.messages.back().timestamp + 1);
     const std::int64_t window = rules(batch.queue).dedup_window * kSecondUs;
     const std::size_t before = log.messages.size();
     for (std::size_t i = 0; i < ids[b].size(); ++i) {
-      std::set<std::uint64_t> originals;  // P-8, P-9
+      std::set<std::uint64_t> originals;
       for (std::size_t at = 0; at < log.messages.size(); ++at) {
-        const bool inside = at >= before || log.messages[at].stamp >= now - window;
+        const bool inside = at >= before || log.messages[at].timestamp >= now - window;
         if (log.messages[at].id == ids[b][i] && (at >= before || (window > 0 && inside)))
           originals.insert(at);
       }
       const auto& item = result.items.at(i);
       const bool duplicate = item.status == Status::duplicate;
       if (duplicate != !originals.empty() || item.status == Status::too_large)
-        return fmt::format("push of {}: duplicate {} where {} originals are", ids[b][i], duplicate,
+        return fmt::format("push of {}: duplicate {} but {} originals exist", ids[b][i], duplicate,
                            originals.size());
       if (duplicate && !originals.contains(item.offset))
         return fmt::format("push of {}: a duplicate of offset {}", ids[b][i], item.offset);
       if (duplicate) continue;
       if (item.offset != log.messages.size())
-        return fmt::format("push: offset {} where {} is next", item.offset, log.messages.size());  // P-1, P-2
-      log.messages.push_back({ids[b][i], stamp});
+        return fmt::format("push: offset {}, expected {}", item.offset, log.messages.size());
+      log.messages.push_back({ids[b][i], timestamp});
     }
     if (known != pids_.end()) {
-      if (result.pid.value != known->second) return "push: another partition id than before";
+      if (result.pid.value != known->second) return "push: the partition id changed";
     } else if (!log.messages.empty()) {
       pids_[{batch.queue, batch.partition}] = result.pid.value;
       partitions_[result.pid.value] = std::move(fresh);
@@ -59,16 +59,16 @@ std::int64_t Contract::deliverable_to(const PartitionLog& partition, const Group
   const QueueRules rules = found == queues_.end() ? QueueRules() : found->second;
   const auto oldest = static_cast<std::size_t>(cursor.committed + 1);
   if (oldest >= partition.messages.size() || now < cursor.retry_at) return -1;
-  if (rules.window > 0 && now - partition.messages[oldest].stamp < rules.window * kSecondUs) return -1;
+  if (rules.window > 0 && now - partition.messages[oldest].timestamp < rules.window * kSecondUs) return -1;
   auto last = std::ssize(partition.messages) - 1;
   while (last >= 0 &&
-         now - partition.messages[static_cast<std::size_t>(last)].stamp < rules.delay * kSecondUs)
+         now - partition.messages[static_cast<std::size_t>(last)].timestamp < rules.delay * kSecondUs)
     --last;
   return last;
 }
 
-void Contract::contact(const machine::PopCommand& pop, std::int64_t now) {
-  // F-1: queue pops register; F-5: plain pinned pops do not.
+void Contract::register_group(const machine::PopCommand& pop, std::int64_t now) {
+  // Pinned pops do not register the group.
   if (pop.partition) return;
   queues_[pop.queue];
   groups_.try_emplace({pop.queue, pop.group},
@@ -79,17 +79,17 @@ void Contract::contact(const machine::PopCommand& pop, std::int64_t now) {
 
 GroupCursor& Contract::cursor_of(std::uint64_t pid, const machine::PopCommand& pop, std::int64_t now) {
   const CursorKey key{pid, pop.group};
-  if (const auto found = cursors_.find(key); found != cursors_.end()) return found->second;  // F-6
+  if (const auto found = cursors_.find(key); found != cursors_.end()) return found->second;
   GroupCursor cursor;
   const auto& messages = partitions_.at(pid).messages;
   const auto group = groups_.find({pop.queue, pop.group});
   const bool all = pop.group == machine::kQueueMode ||
                    (group != groups_.end() ? group->second.all
                                            : pop.subscription.mode == machine::Subscription::Mode::all);
-  if (!all && group == groups_.end()) cursor.committed = std::ssize(messages) - 1;  // F-5
-  if (!all && group != groups_.end())                                               // F-3
+  if (!all && group == groups_.end()) cursor.committed = std::ssize(messages) - 1;
+  if (!all && group != groups_.end())
     cursor.committed = std::count_if(messages.begin(), messages.end(),
-                                     [&](const auto& m) { return m.stamp < group->second.at; }) -
+                                     [&](const auto& m) { return m.timestamp < group->second.at; }) -
                        1;
   (void)now;
   return cursors_[key] = cursor;
@@ -104,22 +104,21 @@ void Contract::forget_unset(const std::function<bool(const CursorKey&)>& unset) 
 }
 
 std::string Contract::check_claim(const machine::PopCommand& pop, const machine::PopClaim& claim,
-                                  std::int64_t now, std::uint32_t& room) {
+                                  std::int64_t now, std::uint32_t& capacity) {
   const auto partition = partitions_.find(claim.pid.value);
   if (partition == partitions_.end() || partition->second.queue != pop.queue)
     return fmt::format("claim of pid {}: not a partition of {}", claim.pid.value, pop.queue);
-  if (pop.partition && *pop.partition != partition->second.name)
-    return "claim of another partition than asked";
+  if (pop.partition && *pop.partition != partition->second.name) return "claim outside the pinned partition";
   GroupCursor& cursor = cursor_of(claim.pid.value, pop, now);
-  if (cursor.lease && cursor.lease->live_at(now)) return "claim of a leased partition";  // L-1
+  if (cursor.lease && cursor.lease->live_at(now)) return "claim of a leased partition";
   const std::int64_t first = cursor.committed + 1;
-  const std::int64_t last =
-      std::min(deliverable_to(partition->second, cursor, now), first + static_cast<std::int64_t>(room) - 1);
+  const std::int64_t last = std::min(deliverable_to(partition->second, cursor, now),
+                                     first + static_cast<std::int64_t>(capacity) - 1);
   if (last < first) return fmt::format("claim of pid {} where nothing is deliverable", claim.pid.value);
   if (static_cast<std::int64_t>(claim.first) != first || static_cast<std::int64_t>(claim.last) != last)
     return fmt::format("claim of {}..{} instead of {}..{}", claim.first, claim.last, first, last);
-  room -= static_cast<std::uint32_t>(last - first + 1);
-  if (pop.commit_on_delivery) {  // L-10
+  capacity -= static_cast<std::uint32_t>(last - first + 1);
+  if (pop.commit_on_delivery) {
     if (claim.delivery_attempt != 1) return "an attempt above 1 with commit at delivery";
     cursor.committed = last;
     cursor.lease.reset();
@@ -128,7 +127,7 @@ std::string Contract::check_claim(const machine::PopCommand& pop, const machine:
   }
   before_[{{claim.pid.value, pop.group}, pop.lease_id.str()}] = {cursor.attempt_offset, cursor.attempts,
                                                                  cursor.attempts_known};
-  const std::uint32_t attempt = cursor.attempt_offset == first ? cursor.attempts + 1 : 1;  // L-8
+  const std::uint32_t attempt = cursor.attempt_offset == first ? cursor.attempts + 1 : 1;
   if (cursor.attempts_known && claim.delivery_attempt != attempt)
     return fmt::format("attempt {} instead of {}", claim.delivery_attempt, attempt);
   cursor.attempt_offset = first;
@@ -142,17 +141,17 @@ std::string Contract::check_claim(const machine::PopCommand& pop, const machine:
 
 std::string Contract::popped(const machine::PopCommand& pop, const machine::PopOutcome& outcome,
                              std::int64_t now) {
-  contact(pop, now);
-  std::uint32_t room = pop.batch;
+  register_group(pop, now);
+  std::uint32_t capacity = pop.batch;
   std::set<std::uint64_t> claimed;
   for (const auto& claim : outcome.claims) {
     if (!claimed.insert(claim.pid.value).second) return "a partition claimed twice";
-    if (auto text = check_claim(pop, claim, now, room); !text.empty()) return text;
+    if (auto text = check_claim(pop, claim, now, capacity); !text.empty()) return text;
   }
-  const std::size_t most = pop.partition ? 1 : pop.partitions_max;
-  if (claimed.size() > most) return "more partitions than asked for";
-  // Nothing that is ready is left behind while there is room for it (W-1, S-2).
-  if (room == 0 || claimed.size() == most) return {};
+  const std::size_t limit = pop.partition ? 1 : pop.partitions_max;
+  if (claimed.size() > limit) return "more partitions than requested";
+  // A pop that is not full must have claimed every ready partition.
+  if (capacity == 0 || claimed.size() == limit) return {};
   for (const auto& [pid, partition] : partitions_) {
     if (partition.queue != pop.queue || claimed.contains(pid)) continue;
     if (pop.partition && *pop.partition != partition.name) continue;
@@ -164,7 +163,7 @@ std::string Contract::popped(const machine::PopCommand& pop, const machine::PopO
   return {};
 }
 
-void Contract::handed_back(const std::string& group, const std::string& lease_id) {
+void Contract::on_release(const std::string& group, const std::string& lease_id) {
   for (auto& [key, cursor] : cursors_) {
     if (key.second != group || !cursor.lease || cursor.lease->id != lease_id) continue;
     cursor.lease.reset();
@@ -175,23 +174,23 @@ void Contract::handed_back(const std::string& group, const std::string& lease_id
   }
 }
 
-std::string Contract::sought(const machine::SeekCommand& seek, const machine::SeekOutcome& outcome) {
+std::string Contract::on_seek(const machine::SeekCommand& seek, const machine::SeekOutcome& outcome) {
   std::uint32_t count = 0;
   for (const auto& [pid, partition] : partitions_) {
     if (partition.queue != seek.queue || (seek.partition && *seek.partition != partition.name)) continue;
     ++count;
     const auto& messages = partition.messages;
     const auto wanted = std::find_if(messages.begin(), messages.end(), [&](const StoredMessage& message) {
-      return seek.since_us && message.stamp >= *seek.since_us;
+      return seek.since_us && message.timestamp >= *seek.since_us;
     });
-    GroupCursor& cursor = cursors_[{pid, seek.group}];  // G-2
-    cursor.committed = wanted - messages.begin() - 1;   // G-1
-    cursor.lease.reset();                               // G-3
+    GroupCursor& cursor = cursors_[{pid, seek.group}];
+    cursor.committed = wanted - messages.begin() - 1;
+    cursor.lease.reset();
     cursor.retry_at = 0;
     cursor.retries_known = cursor.attempts_known = false;
   }
   if (outcome.found != (count > 0) && !(count == 0 && !seek.partition))
-    return fmt::format("seek: found {} where {} partitions are", outcome.found, count);
+    return fmt::format("seek: found {} but {} partitions exist", outcome.found, count);
   return outcome.partitions == count
              ? ""
              : fmt::format("seek: {} partitions instead of {}", outcome.partitions, count);
@@ -203,12 +202,12 @@ std::string Contract::renewed(const machine::RenewCommand& renew, const machine:
   std::optional<std::int64_t> earliest;
   for (auto& [key, cursor] : cursors_) {
     if (!cursor.lease || cursor.lease->id != renew.lease_id || !cursor.lease->live_at(now)) continue;
-    cursor.lease->expires = std::max(cursor.lease->expires, now + renew.seconds * kSecondUs);
+    cursor.lease->expires = std::max(cursor.lease->expires, now + renew.seconds * kSecondUs);
     earliest = std::min(earliest.value_or(cursor.lease->expires), cursor.lease->expires);
     ++count;
   }
   if (outcome.renewed != count) return fmt::format("renewed {} instead of {}", outcome.renewed, count);
-  return outcome.expires_at == earliest ? "" : "renewed until another time";
+  return outcome.expires_at == earliest ? "" : "wrong expiry after renewal";
 }
 
 void Contract::group_deleted(const machine::GroupDeleteCommand& deletion) {
@@ -228,13 +227,13 @@ namespace {
 
 constexpr std::string_view kLease = "lease", kUnresolvable = "unresolvable";
 
-int strength(AckStatus status) {
+int precedence(AckStatus status) {
   return status == AckStatus::dlq ? 3 : status == AckStatus::failed ? 2 : status == AckStatus::retry ? 1 : 0;
 }
 
-// What one item must be answered.
+// The expected outcome of one ack item.
 struct Expected {
-  std::string_view error;  // a word of it, empty = success
+  std::string_view error;  // a substring of the error; empty for success
   bool dlq = false, noop = false;
 };
 
@@ -247,12 +246,12 @@ std::string compare(const machine::AckItemOutcome& got, const Expected& want, bo
   return {};
 }
 
-// for a leased batch: where the cursor ends and what is filed.
+// The result of acking a leased batch.
 struct Settled {
   std::int64_t cursor = -1;
   bool released = false, fresh_start = false;
   std::uint32_t retries = 0;
-  std::vector<std::int64_t> filed, dropped;
+  std::vector<std::int64_t> dead_lettered, dropped;
 };
 Settled settle(const GroupCursor& cursor, const QueueRules& rules,
                const std::map<std::int64_t, AckStatus>& named) {
@@ -273,7 +272,7 @@ Settled settle(const GroupCursor& cursor, const QueueRules& rules,
   }
   out.fresh_start = true;
   const auto give_up = [&](std::int64_t offset, AckStatus status) {
-    (status == AckStatus::dlq || rules.dead_letters ? out.filed : out.dropped).push_back(offset);
+    (status == AckStatus::dlq || rules.dead_letters ? out.dead_lettered : out.dropped).push_back(offset);
     out.cursor = offset;
   };
   give_up(head->first, head->second);
@@ -284,7 +283,7 @@ Settled settle(const GroupCursor& cursor, const QueueRules& rules,
           : std::find_if(named.rbegin(), named.rend(), [](const auto& item) {
               return item.second == AckStatus::completed;
             })->first;
-  for (std::int64_t offset = head->first + 1; offset <= cursor.lease->last; ++offset) {
+  for (std::int64_t offset = head->first + 1; offset <= cursor.lease->last; ++offset) {
     const auto item = named.find(offset);
     if (item == named.end() && offset > covered) break;
     if (item == named.end() || item->second == AckStatus::completed) {
@@ -302,7 +301,7 @@ Settled settle(const GroupCursor& cursor, const QueueRules& rules,
 std::string Contract::check_target(const Target& target, const machine::AckCommand& ack,
                                    const std::vector<std::uint32_t>& ids, const machine::AckOutcome& outcome,
                                    std::int64_t now) {
-  const auto answer_all = [&](std::string_view error) {
+  const auto expect_all = [&](std::string_view error) {
     std::string text;
     for (const std::size_t item : target.items)
       if (text.empty()) text = compare(outcome.items[item], {error, false, false}, false);
@@ -317,7 +316,7 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
   GroupCursor& cursor = found->second;
   const auto& messages = partitions_.at(target.pid).messages;
   const bool live = cursor.lease && cursor.lease->live_at(now);
-  // The message with the id in [from, to]: the `mention`-th of them from 0, or the last one there is.
+  // Returns the offset of the id's `mention`-th occurrence (from 0) in [from, to], or else of its last one.
   const auto find = [&](std::uint32_t id, std::int64_t from, std::int64_t to,
                         std::size_t mention = 0) -> std::optional<std::int64_t> {
     std::optional<std::int64_t> at;
@@ -330,12 +329,12 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
     return at;
   };
   if (!target.lease_id.empty() && !(live && cursor.lease->id == target.lease_id)) {
-    if (!cursor.settled || cursor.settled->id != target.lease_id) return answer_all(kLease);
-    for (const std::size_t item : target.items) {
+    if (!cursor.settled || cursor.settled->id != target.lease_id) return expect_all(kLease);
+    for (const std::size_t item : target.items) {  // a retried ack
       const bool inside = find(ids[item], cursor.settled->first, cursor.settled->last).has_value();
       const auto& got = outcome.items[item];
       if (got.success != inside || (inside && !got.lease_released))
-        return "the repeat of an ack is answered otherwise";
+        return "a retried ack has a different outcome";
     }
     return {};
   }
@@ -348,14 +347,14 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
     if (!offset) continue;
     offsets[item] = *offset;
     auto& status = named.try_emplace(*offset, ack.items[item].status).first->second;
-    if (strength(ack.items[item].status) > strength(status)) status = ack.items[item].status;
+    if (precedence(ack.items[item].status) > precedence(status)) status = ack.items[item].status;
   }
   const std::int64_t committed = cursor.committed;
   Settled settled{committed, false, false, cursor.retries, {}, {}};
   if (live && !named.empty()) {
-    // The counter may be unknown to the contract; then its node says what it is (see history.cc).
+    // If the retry count was unspecified, History::compare_rows() has copied it from the node.
     settled = settle(cursor, rules(partitions_.at(target.pid).queue), named);
-  } else if (!named.empty()) {
+  } else if (!named.empty()) {  // no live lease
     for (const auto& [offset, status] : named) {
       if (status != AckStatus::completed) break;
       settled.cursor = offset;
@@ -366,16 +365,17 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
     const auto offset = offsets.find(item);
     if (offset != offsets.end())
       want.dlq = ack.items[item].status != AckStatus::completed &&
-                 std::find(settled.filed.begin(), settled.filed.end(), offset->second) != settled.filed.end();
+                 std::find(settled.dead_lettered.begin(), settled.dead_lettered.end(), offset->second) !=
+                     settled.dead_lettered.end();
     else if (ack.items[item].status == AckStatus::completed && find(ids[item], 0, committed))
-      want.noop = true;
+      want.noop = true;
     else
       want.error = kUnresolvable;
     if (auto text = compare(outcome.items[item], want, settled.released); !text.empty())
       return fmt::format("{} (item {} of id {})", text, item, ids[item]);
   }
-  for (const std::int64_t offset : settled.filed)
-    filed_.insert({target.pid, ack.group, offset, cursor.retries});
+  for (const std::int64_t offset : settled.dead_lettered)
+    dead_lettered_.insert({target.pid, ack.group, offset, cursor.retries});
   const bool moved = settled.cursor != committed;
   cursor.committed = settled.cursor;
   if (moved && cursor.attempt_offset) cursor.attempt_offset = settled.cursor + 1;

@@ -1,5 +1,4 @@
-// The contract of push, pop, ack and dead letters (api-messaging.md 3 to 5) as a model: what a node must
-// answer, kept apart from how the node decides it.
+// A reference model of push, pop, ack and dead-lettering, written independently of the planner.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +15,7 @@ namespace queen::history {
 
 struct StoredMessage {
   std::uint32_t id = 0;  // its transaction id, as a number
-  std::int64_t stamp = 0;
+  std::int64_t timestamp = 0;
 };
 
 struct HeldLease {
@@ -28,15 +27,15 @@ struct HeldLease {
 
 struct GroupCursor {
   std::int64_t committed = -1;
-  bool stored = false;             // else the node only knows where it will start
+  bool stored = false;             // whether the node has written a cursor row
   std::optional<HeldLease> lease;  // may have expired
-  std::int64_t retry_at = 0;       // nothing is delivered before
+  std::int64_t retry_at = 0;       // no delivery before this time
   std::uint32_t retries = 0;
-  bool retries_known = true;  // the contract says what the counter is
+  bool retries_known = true;  // false if the model does not specify the count
   std::optional<std::int64_t> attempt_offset;
   std::uint32_t attempts = 0;
   bool attempts_known = true;
-  std::optional<HeldLease> settled;  // the last lease that an ack ended by settling its whole batch
+  std::optional<HeldLease> settled;  // the last lease whose whole batch was acked
 };
 
 struct QueueRules {
@@ -55,26 +54,26 @@ struct Registration {
   std::int64_t at = 0;
 };
 
-struct FiledMessage {
+struct DeadLetter {
   std::uint64_t pid = 0;
   std::string group;
   std::int64_t offset = 0;
   std::uint32_t retries = 0;
-  auto operator<=>(const FiledMessage&) const = default;
+  auto operator<=>(const DeadLetter&) const = default;
 };
 
 class Contract {
  public:
-  // Each compares an answer with what the contract allows and takes it over; the text of the first
-  // difference, or nothing. `now` is the log time of the entry.
+  // Each function checks an outcome and updates the model. It returns the first violation, or an empty
+  // string. `now` is the entry's log time.
   std::string pushed(const machine::PushCommand& push, const std::vector<std::vector<std::uint32_t>>& ids,
                      const machine::PushOutcome& outcome, std::int64_t now);
   std::string popped(const machine::PopCommand& pop, const machine::PopOutcome& outcome, std::int64_t now);
   std::string acked(const machine::AckCommand& ack, const std::vector<std::uint32_t>& ids,
                     const machine::AckOutcome& outcome, std::int64_t now);
-  // The claims of the pop with this lease were given back (L-9).
-  void handed_back(const std::string& group, const std::string& lease_id);
-  std::string sought(const machine::SeekCommand& seek, const machine::SeekOutcome& outcome);
+  // Records that the claims of this lease were released undelivered.
+  void on_release(const std::string& group, const std::string& lease_id);
+  std::string on_seek(const machine::SeekCommand& seek, const machine::SeekOutcome& outcome);
   std::string renewed(const machine::RenewCommand& renew, const machine::RenewOutcome& outcome,
                       std::int64_t now);
   void group_deleted(const machine::GroupDeleteCommand& deletion);
@@ -84,19 +83,19 @@ class Contract {
   using CursorKey = std::pair<std::uint64_t, std::string>;  // pid, group
   const std::map<CursorKey, GroupCursor>& cursors() const { return cursors_; }
   std::map<CursorKey, GroupCursor>& cursors() { return cursors_; }
-  // A pinned pop that got nothing need not have left a cursor at the start of the partition (F-5).
+  // Drops initial cursors that the node did not store. An empty pinned pop is not required to store one.
   void forget_unset(const std::function<bool(const CursorKey&)>& unset);
-  const std::multiset<FiledMessage>& filed() const { return filed_; }
+  const std::multiset<DeadLetter>& dead_lettered() const { return dead_lettered_; }
   const QueueRules& rules(const std::string& queue) { return queues_[queue]; }
 
  private:
   std::string check_claim(const machine::PopCommand& pop, const machine::PopClaim& claim, std::int64_t now,
-                          std::uint32_t& room);
-  // The last offset that the group may get now; below its next one when there is nothing.
+                          std::uint32_t& capacity);
+  // Returns the last deliverable offset, which is at most the committed offset if nothing is deliverable.
   std::int64_t deliverable_to(const PartitionLog& partition, const GroupCursor& cursor,
                               std::int64_t now) const;
   GroupCursor& cursor_of(std::uint64_t pid, const machine::PopCommand& pop, std::int64_t now);
-  void contact(const machine::PopCommand& pop, std::int64_t now);
+  void register_group(const machine::PopCommand& pop, std::int64_t now);
   struct Target;
   std::string check_target(const Target& target, const machine::AckCommand& ack,
                            const std::vector<std::uint32_t>& ids, const machine::AckOutcome& outcome,
@@ -107,14 +106,14 @@ class Contract {
   std::map<std::pair<std::string, std::string>, std::uint64_t> pids_;   // by queue and partition
   std::map<std::pair<std::string, std::string>, Registration> groups_;  // by queue and group
   std::map<CursorKey, GroupCursor> cursors_;
-  // What each claim replaced, for L-9: by pid, group and lease id.
+  // The attempt state before each claim, restored if the claim is released.
   struct Attempts {
     std::optional<std::int64_t> offset;
     std::uint32_t count = 0;
     bool known = true;
   };
   std::map<std::pair<CursorKey, std::string>, Attempts> before_;
-  std::multiset<FiledMessage> filed_;
+  std::multiset<DeadLetter> dead_lettered_;
 };
 
 }  // namespace queen::history

@@ -16,8 +16,7 @@ using store::Keyspace;
 
 namespace {
 
-// Waits are whole tenths that no lease, delay or window is a multiple of: what the contract leaves to the
-// microsecond does not come up.
+// No lease, delay or window is a multiple of this, so no result depends on a microsecond boundary.
 constexpr std::int64_t kWaitUs = 300'000;
 
 std::string queue_name(int number) {
@@ -41,7 +40,7 @@ crash::NodeOptions small_files() {
 }  // namespace
 
 std::string to_string(const Step& step) {
-  constexpr std::array kNames = {"push",      "pop",     "ack",  "wait",  "hand back",
+  constexpr std::array kNames = {"push",      "pop",     "ack",  "wait",  "release",
                                  "configure", "restart", "seek", "renew", "delete group"};
   return fmt::format("{}({},{},{},{})", kNames.at(static_cast<std::size_t>(step.kind)), step.a, step.b,
                      step.c, step.d);
@@ -61,7 +60,7 @@ std::string History::submit(machine::Command command, machine::Outcome& outcome,
   const auto planned = node_.plan({command});
   now = planned.entry ? planned.entry->now_us : clock_.wall_us();
   outcome = planned.outcomes.at(0);
-  if (!outcome.code.empty()) return "refused: " + outcome.code + ": " + outcome.error;
+  if (!outcome.code.empty()) return "rejected: " + outcome.code + ": " + outcome.error;
   if (planned.index == 0) return {};
   if (auto done = node_.write_and_sync({planned}); !done) return done.error().what;
   if (auto done = node_.apply({planned}); !done) return done.error().what;
@@ -105,8 +104,8 @@ std::string History::pop(const Step& step) {
   if (auto text = submit(command(body), outcome, now); !text.empty()) return text;
   const auto& popped = std::get<machine::PopOutcome>(outcome.body);
   if (!popped.claims.empty() && !body.commit_on_delivery)
-    held_.push_back({body.group, body.lease_id.str(), popped.claims});
-  // As a broker that has read the claims before it answers.
+    past_pops_.push_back({body.group, body.lease_id.str(), popped.claims});
+  // Commit the claims, as the broker does after reading their messages.
   if (body.commit_on_delivery && !popped.claims.empty()) {
     machine::ReleaseCommand settle;
     settle.group = body.group;
@@ -120,17 +119,17 @@ std::string History::pop(const Step& step) {
   return contract_.popped(body, popped, now);
 }
 
-// Acks messages of one of the last claims, or of some partition without a lease; sometimes more than there
-// is.
+// Acks messages of a recent claim, sometimes without the lease id or with an unknown transaction id.
 std::string History::ack(const Step& step) {
-  if (held_.empty()) return {};
-  const Held& held =
-      held_[held_.size() - 1 - static_cast<std::size_t>(step.a) % std::min<std::size_t>(held_.size(), 3)];
+  if (past_pops_.empty()) return {};
+  const PastPop& held =
+      past_pops_[past_pops_.size() - 1 -
+                 static_cast<std::size_t>(step.a) % std::min<std::size_t>(past_pops_.size(), 3)];
   machine::AckCommand body;
   body.group = held.group;
   std::vector<std::uint32_t> ids;
   const bool fenced = step.b % 5 != 0;
-  // Without a lease what is said of a batch is one thing: mixtures are left open by the contract.
+  // Without a lease all items get the same status, because mixed statuses are unspecified.
   const auto status_of = [&](int item) {
     const int draw = step.c % 2 == 0 ? 0 : (step.d + (fenced ? item * (1 + step.b % 3) : 0)) % 8;
     return draw < 4    ? AckStatus::completed
@@ -156,7 +155,7 @@ std::string History::ack(const Step& step) {
       body.items.push_back(std::move(item));
     }
   }
-  // What the contract does not say of a counter, the node does: taken over before it is needed.
+  // Copy unspecified retry counts from the node before the model needs them.
   if (auto text = compare_rows(); !text.empty()) return text;
   machine::Outcome outcome;
   std::int64_t now = 0;
@@ -166,9 +165,10 @@ std::string History::ack(const Step& step) {
 }
 
 std::string History::release(const Step& step) {
-  if (held_.empty()) return {};
-  const Held held =
-      held_[held_.size() - 1 - static_cast<std::size_t>(step.a) % std::min<std::size_t>(held_.size(), 2)];
+  if (past_pops_.empty()) return {};
+  const PastPop held =
+      past_pops_[past_pops_.size() - 1 -
+                 static_cast<std::size_t>(step.a) % std::min<std::size_t>(past_pops_.size(), 2)];
   machine::ReleaseCommand body;
   body.group = held.group;
   for (const auto& claim : held.claims) body.pids.push_back(claim.pid);
@@ -176,7 +176,7 @@ std::string History::release(const Step& step) {
   body.lease_id = Uuid::parse(number).value();
   machine::Outcome outcome;
   std::int64_t now = 0;
-  // Only an answer that nobody got is handed back: nothing of it was acked.
+  // Only undelivered claims are released, so skip those that were acked or have expired.
   for (const auto& claim : held.claims) {
     const auto found = contract_.cursors().find({claim.pid.value, held.group});
     if (found == contract_.cursors().end()) return {};
@@ -186,7 +186,7 @@ std::string History::release(const Step& step) {
       return {};
   }
   if (auto text = submit(command(body), outcome, now); !text.empty()) return text;
-  contract_.handed_back(held.group, held.lease_id);
+  contract_.on_release(held.group, held.lease_id);
   return {};
 }
 
@@ -219,23 +219,24 @@ std::string History::seek(const Step& step) {
   body.group = group_name(step.b);
   if (step.d % 3 == 1) body.partition = partition_name(step.c);
   if (step.d % 2 == 0) {
-    // The stamp of some message there: it is wanted itself.
+    // Seek to an existing message's timestamp, to test that the bound is inclusive.
     body.since_us = 0;
     for (const auto& [pid, partition] : contract_.partitions())
       if (partition.queue == body.queue && !partition.messages.empty())
         body.since_us =
-            partition.messages[static_cast<std::size_t>(step.c) % partition.messages.size()].stamp;
+            partition.messages[static_cast<std::size_t>(step.c) % partition.messages.size()].timestamp;
   }
   machine::Outcome outcome;
   std::int64_t now = 0;
   if (auto text = submit(command(body), outcome, now); !text.empty()) return text;
-  return contract_.sought(body, std::get<machine::SeekOutcome>(outcome.body));
+  return contract_.on_seek(body, std::get<machine::SeekOutcome>(outcome.body));
 }
 
 std::string History::renew(const Step& step) {
-  if (held_.empty()) return {};
+  if (past_pops_.empty()) return {};
   machine::RenewCommand body;
-  body.lease_id = held_[held_.size() - 1 - static_cast<std::size_t>(step.a) % held_.size()].lease_id;
+  body.lease_id =
+      past_pops_[past_pops_.size() - 1 - static_cast<std::size_t>(step.a) % past_pops_.size()].lease_id;
   body.seconds = std::array{1, 2, 4, 5}.at(static_cast<std::size_t>(step.b % 4));
   machine::Outcome outcome;
   std::int64_t now = 0;
@@ -258,7 +259,7 @@ std::string History::delete_group(const Step& step) {
 std::string History::restart(bool checkpoint) {
   if (checkpoint) node_.checkpoint();
   node_.kill();
-  if (auto done = node_.open(); !done) return "boot refused: " + done.error().what;
+  if (auto done = node_.open(); !done) return "boot failed: " + done.error().what;
   return {};
 }
 
@@ -288,7 +289,7 @@ std::string History::step(const Step& step) {
   }
 }
 
-// Cursors, leases, counters and dead letters as the node holds them.
+// Compares the node's cursors, leases, retry counts and dead letters with the model.
 std::string History::compare_rows() {
   contract_.forget_unset([&](const Contract::CursorKey& key) {
     return !node_.store().get(Keyspace::cursors, store::cursor_key(Pid{key.first}, key.second)).has_value();
@@ -296,7 +297,7 @@ std::string History::compare_rows() {
   for (auto& [key, cursor] : contract_.cursors()) {
     const auto bytes = node_.store().get(Keyspace::cursors, store::cursor_key(Pid{key.first}, key.second));
     cursor.stored = bytes.has_value();
-    if (!bytes) continue;  // not looked at yet: where it starts is known
+    if (!bytes) continue;  // the node creates cursors lazily
     const auto row = store::CursorRow::decode(*bytes);
     if (!row) return row.error().what;
     const std::string where = fmt::format("pid {} group {}: ", key.first, key.second);
@@ -304,7 +305,7 @@ std::string History::compare_rows() {
       return fmt::format("{}cursor {} instead of {}", where, row->committed, cursor.committed);
     const std::int64_t now = clock_.wall_us();
     const bool live = cursor.lease && cursor.lease->live_at(now);
-    if (live != (row->worker && *row->lease_expires > now)) return where + "another lease";
+    if (live != (row->worker && *row->lease_expires > now)) return where + "lease liveness differs";
     if (live && (*row->worker != cursor.lease->id || *row->batch_end != cursor.lease->last))
       return where + "the lease differs";
     if (cursor.retries_known && row->batch_retry_count != cursor.retries)
@@ -312,14 +313,15 @@ std::string History::compare_rows() {
     cursor.retries = row->batch_retry_count;
     cursor.retries_known = true;
   }
-  std::multiset<FiledMessage> filed;
+  std::multiset<DeadLetter> dead_lettered;
   node_.store().scan(Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
     if (const auto row = store::DeadLetterRow::decode(value))
-      filed.insert({row->pid.value, row->group, row->offset, row->retry_count});
+      dead_lettered.insert({row->pid.value, row->group, row->offset, row->retry_count});
     return true;
   });
-  if (filed != contract_.filed())
-    return fmt::format("{} dead letters instead of {}", filed.size(), contract_.filed().size());
+  if (dead_lettered != contract_.dead_lettered())
+    return fmt::format("{} dead letters instead of {}", dead_lettered.size(),
+                       contract_.dead_lettered().size());
   return {};
 }
 
@@ -331,12 +333,12 @@ std::string History::compare_messages() {
     for (std::uint64_t next = 0; next < end;) {
       const auto batch = node_.logs().read(log, Pid{pid}, next, {end, 1000, 1U << 20});
       if (!batch) return batch.error().what;
-      if (batch->messages.empty()) return fmt::format("pid {}: offset {} is not there", pid, next);
+      if (batch->messages.empty()) return fmt::format("pid {}: offset {} is missing", pid, next);
       for (const auto& message : batch->messages) {
         const StoredMessage& want = partition.messages.at(next);
         if (message.offset != next || message.frame.payload != crash::message_text(want.id) ||
-            message.created_at != want.stamp)
-          return fmt::format("pid {} offset {}: another message", pid, next);
+            message.created_at != want.timestamp)
+          return fmt::format("pid {} offset {}: wrong message", pid, next);
         ++next;
       }
     }

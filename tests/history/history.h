@@ -1,4 +1,4 @@
-// A history: random steps over a node, each judged by the contract.
+// Runs a sequence of random steps on a node and checks each against the reference model.
 #pragma once
 
 #include <memory>
@@ -12,7 +12,7 @@
 
 namespace queen::history {
 
-// One step as numbers, so that a failing history shrinks: fewer steps, smaller numbers.
+// Steps are plain numbers so that RapidCheck can shrink a failing history.
 struct Step {
   int kind = 0, a = 0, b = 0, c = 0, d = 0;
 };
@@ -23,13 +23,13 @@ class History {
   History();
   ~History();
 
-  // The first thing that the contract does not allow; empty when there is none. Ends with a restart and a
-  // last look at everything.
+  // Runs the steps, restarts the node and checks its final state. Returns the first violation, or an empty
+  // string.
   std::string run(const std::vector<Step>& steps);
 
  private:
-  // A claim that somebody was given, alive or not.
-  struct Held {
+  // The claims of an earlier pop, whose lease may have ended.
+  struct PastPop {
     std::string group, lease_id;
     std::vector<machine::PopClaim> claims;
   };
@@ -44,7 +44,7 @@ class History {
   std::string renew(const Step& step);
   std::string delete_group(const Step& step);
   std::string restart(bool checkpoint);
-  // Plans, writes and applies; the log time of the entry, or of the clock when there was none.
+  // Plans, logs and applies a command. Sets `now` to the entry's time, or the clock's if there is no entry.
   std::string submit(machine::Command command, machine::Outcome& outcome, std::int64_t& now);
   std::string compare_rows();
   std::string compare_messages();
@@ -58,7 +58,7 @@ class History {
   disk::RamDisk disk_;
   crash::MiniNode node_;
   Contract contract_;
-  std::vector<Held> held_;
+  std::vector<PastPop> past_pops_;
   std::uint64_t uuids_ = 0;
   std::uint32_t ids_ = 1000;
 };

@@ -1,6 +1,5 @@
-// Random histories against the contract: leases, cursors, dedup, dead letters, order per partition, with
-// restarts in between (issue: the property test of the message plane). QUEEN_HISTORIES sets how many,
-// QUEEN_HISTORY_SEED where they start.
+// Checks random histories with restarts against the reference model: leases, cursors, deduplication, dead
+// letters and per-partition order. QUEEN_HISTORIES sets their number and QUEEN_HISTORY_SEED the seed.
 #include "history/history.h"
 
 #include <fmt/format.h>
@@ -17,7 +16,7 @@ struct Arbitrary<queen::history::Step> {
   static Gen<queen::history::Step> arbitrary() {
     using queen::history::Step;
     const auto small = [] { return gen::inRange(0, 64); };
-    // Pushes, pops and acks are what most of a history is made of.
+    // Favour pushes, pops and acks.
     const auto kind = gen::weightedElement<int>(
         {{6, 0}, {8, 1}, {9, 2}, {5, 3}, {2, 4}, {2, 5}, {1, 6}, {1, 7}, {1, 8}, {1, 9}});
     return gen::build<Step>(gen::set(&Step::kind, kind), gen::set(&Step::a, small()),
@@ -36,12 +35,12 @@ std::ostream& operator<<(std::ostream& out, const Step& step) {
 
 namespace {
 
-TEST(Histories, NothingIsAnsweredThatTheContractDoesNotAllow) {
-  const bool held = rc::check("every answer of a random history is one that the contract allows", [] {
+TEST(Histories, OutcomesMatchReferenceModel) {
+  const bool held = rc::check("outcomes match the model", [] {
     const auto steps = *rc::gen::container<std::vector<Step>>(rc::gen::arbitrary<Step>());
     History history;
-    const std::string wrong = history.run(steps);
-    if (!wrong.empty()) RC_FAIL(wrong);
+    const std::string violation = history.run(steps);
+    if (!violation.empty()) RC_FAIL(violation);
   });
   EXPECT_TRUE(held);
 }

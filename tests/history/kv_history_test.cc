@@ -1,6 +1,6 @@
-// Random histories of the key/value store and of locks made of it, with time, sweeps, checkpoints, kills and
-// restarts in between: calls are whole or not at all, versions only rise, no permit has two holders, and a
-// guard holds for the holder alone (api-state.md KV-1 to KV-17, LK-1 to LK-13).
+// Runs random histories of KV and lock operations, with expiry, checkpoints and restarts. Checks that
+// commands are atomic, versions increase, a permit has one holder, and only the holder's guarded writes
+// apply.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -22,7 +22,7 @@ using machine::KvOp;
 using machine::KvOpOutcome;
 using machine::KvOutcome;
 
-// No lifetime is a multiple of it, so that nothing hangs on the microsecond.
+// No TTL is a multiple of this, so no result depends on a microsecond boundary.
 constexpr std::int64_t kKvWaitUs = 370'001;
 
 using Numbers = std::array<int, 4>;
@@ -35,7 +35,7 @@ crash::NodeOptions small_kv_files() {
   return options;
 }
 
-// A node that answers one call after the other, and forgets nothing it answered.
+// A node that executes commands one at a time and syncs each before returning.
 class Server {
  public:
   Server() : node_(disk_, clock_, small_kv_files()) { clock_.advance(1'000'000'000'000); }
@@ -44,7 +44,7 @@ class Server {
     if (auto done = node_.open(); !done) return done.error().what;
     return {};
   }
-  // The outcome, and the log time of the call.
+  // Returns the outcome and sets `now` to the command's log time.
   KvOutcome call(std::vector<KvOp> ops, std::int64_t& now) {
     const auto outcome = submit(machine::KvCommand{std::move(ops)}, now);
     return std::get<KvOutcome>(outcome.body);
@@ -54,7 +54,7 @@ class Server {
     submit(machine::KvSweepCommand{2}, now);
   }
   void wait(int times) { clock_.advance(kKvWaitUs * times); }
-  // Kills or ends the node and starts it again, at times behind a checkpoint.
+  // Restarts the node. `how` selects whether it checkpoints first, and whether it is stopped or killed.
   std::string restart(int how) {
     if (how % 2 == 0) node_.checkpoint();
     if (how % 3 == 0) {
@@ -96,28 +96,28 @@ struct Row {
 };
 using Rows = std::map<std::string, Row>;
 
-// Why the operation does not apply, by the contract; empty when it does, and then `rows` are as after it.
+// Applies the operation to the model and returns "", or returns the reason that it fails.
 std::string apply(Rows& rows, const KvOp& op, std::int64_t now, std::uint64_t version) {
   const auto at = rows.find(op.key);
-  const bool there = at != rows.end() && at->second.live_at(now);
+  const bool exists = at != rows.end() && at->second.live_at(now);
   if (op.expect || op.kind == KvKind::put_if_absent) {
     const std::uint64_t expect = op.expect.value_or(0);
-    if (expect == 0 && there) return "exists";
-    if (expect != 0 && !there) return "absent";
+    if (expect == 0 && exists) return "exists";
+    if (expect != 0 && !exists) return "absent";
     if (expect != 0 && at->second.version != expect) return "version";
   }
   if (op.kind == KvKind::check) return {};
   if (op.kind == KvKind::del) {
-    if (!there && !op.expect) return "absent";
+    if (!exists && !op.expect) return "absent";
     rows.erase(op.key);
     return {};
   }
   Row next{0, version, std::nullopt};
   if (op.ttl_seconds) next.expires = now + *op.ttl_seconds * kSecondUs;
   if (op.kind == KvKind::incr) {
-    next.number = (there ? at->second.number : 0) + std::stoll(op.delta);
+    next.number = (exists ? at->second.number : 0) + std::stoll(op.delta);
     if (!op.max.empty() && next.number > std::stoll(op.max)) return "limit";
-    if (there) next.expires = at->second.expires;
+    if (exists) next.expires = at->second.expires;
   } else {
     next.number = std::stoll(op.value);
   }
@@ -141,7 +141,7 @@ class KvHistory {
       }
     }
     RC_ASSERT(server_.restart(1) == "");
-    look();
+    check_all_keys();
   }
 
  private:
@@ -179,21 +179,21 @@ class KvHistory {
     ops.push_back(all);
     std::int64_t now = 0;
     const KvOutcome out = server_.call(ops, now);
-    judge(ops, out, now);
+    check_outcome(ops, out, now);
   }
 
-  // In the order of keys: each is named once.
-  void judge(const std::vector<KvOp>& ops, const KvOutcome& out, std::int64_t now) {
+  // Checks the operations in key order. Each key occurs once.
+  void check_outcome(const std::vector<KvOp>& ops, const KvOutcome& out, std::int64_t now) {
     Rows after = rows_;
     std::map<std::string, std::size_t> order;
     for (std::size_t i = 0; i + 1 < ops.size(); ++i) order[ops[i].key] = i;
-    std::optional<std::uint32_t> lost;
+    std::optional<std::uint32_t> failed_at;
     for (const auto& [key, i] : order) {
-      if (lost || ops[i].kind == KvKind::get) continue;
+      if (failed_at || ops[i].kind == KvKind::get) continue;
       const KvOpOutcome got = out.failed_index ? KvOpOutcome() : out.ops.at(i);
       const std::uint64_t version = got.row ? got.row->version : 0;
       const std::string reason = apply(after, ops[i], now, version);
-      if (!reason.empty() && ops[i].required) lost = static_cast<std::uint32_t>(i);
+      if (!reason.empty() && ops[i].required) failed_at = static_cast<std::uint32_t>(i);
       if (out.failed_index) continue;
       RC_ASSERT(got.applied == reason.empty());
       RC_ASSERT(got.reason == reason);
@@ -201,13 +201,13 @@ class KvHistory {
       RC_ASSERT(version > highest_);
       highest_ = version;
     }
-    RC_ASSERT(out.failed_index == lost);
-    if (lost) return look();
+    RC_ASSERT(out.failed_index == failed_at);
+    if (failed_at) return check_all_keys();
     rows_ = std::move(after);
     compare(out.ops.back(), now);
   }
 
-  void look() {
+  void check_all_keys() {
     KvOp all = op(KvKind::get_many, "");
     all.keys = {"a", "b", "c", "d"};
     std::int64_t now = 0;
@@ -230,15 +230,14 @@ class KvHistory {
 
 // ---- locks ----
 
-// What the node answered last about a permit.
+// The last acknowledged state of a permit.
 struct Permit {
   int client = 0;
   std::uint64_t token = 0;
   std::int64_t expires = 0;
 };
 
-// Clients whose operations advance one call to the store at a time, in any order. A restart in between is
-// what makes a client send its operation again.
+// Interleaves the clients' lock operations, one KV command at a time. A restart abandons those in progress.
 class LocksHistory {
  public:
   void run(const std::vector<Numbers>& steps) {
@@ -262,7 +261,7 @@ class LocksHistory {
   struct Client {
     std::optional<broker::LockStep> step;
     broker::LockOp op;
-    std::optional<std::uint32_t> slot;  // of the permit it was given
+    std::optional<std::uint32_t> slot;  // the slot of its permit, if any
     std::uint64_t token = 0;
   };
 
@@ -287,41 +286,41 @@ class LocksHistory {
   }
 
   void advance(int number, Client& client) {
-    const bool writes = client.step->wants() == broker::LockStep::Wants::write;
-    const KvOp ask = client.step->ask(random_);
+    const bool writes = client.step->phase() == broker::LockStep::Phase::write;
+    const KvOp request = client.step->next_op(random_);
     std::int64_t now = 0;
-    const KvOutcome out = server_.call({ask}, now);
-    const KvOpOutcome& told = out.ops.at(0);
-    if (writes && told.applied) written(number, ask, told, now);
-    client.step->told(told);
-    if (client.step->wants() == broker::LockStep::Wants::nothing) ended(number, client, now);
+    const KvOutcome out = server_.call({request}, now);
+    const KvOpOutcome& response = out.ops.at(0);
+    if (writes && response.applied) written(number, request, response, now);
+    client.step->on_outcome(response);
+    if (client.step->phase() == broker::LockStep::Phase::done) ended(number, client, now);
   }
 
-  // A row of a permit was written: nobody else may have it.
-  void written(int number, const KvOp& ask, const KvOpOutcome& told, std::int64_t now) {
-    const auto slot = static_cast<std::uint32_t>(std::stoul(ask.key.substr(2)));
+  // Checks that a successful write did not take a permit from another client.
+  void written(int number, const KvOp& request, const KvOpOutcome& response, std::int64_t now) {
+    const auto slot = static_cast<std::uint32_t>(std::stoul(request.key.substr(2)));
     RC_ASSERT(slot < kLimit);
     const auto before = permits_.find(slot);
     const bool live = before != permits_.end() && before->second.expires > now;
-    if (ask.kind == KvKind::del) {
-      RC_ASSERT(live && before->second.client == number && before->second.token == *ask.expect);
+    if (request.kind == KvKind::del) {
+      RC_ASSERT(live && before->second.client == number && before->second.token == *request.expect);
       permits_.erase(before);
       return;
     }
-    RC_ASSERT(live == (ask.kind == KvKind::put));
+    RC_ASSERT(live == (request.kind == KvKind::put));
     if (live) RC_ASSERT(before->second.client == number);
-    RC_ASSERT(told.row->version > tokens_[slot]);  // a fencing token only rises
-    tokens_[slot] = told.row->version;
-    permits_[slot] = {number, told.row->version, now + *ask.ttl_seconds * kSecondUs};
+    RC_ASSERT(response.row->version > tokens_[slot]);  // fencing tokens increase
+    tokens_[slot] = response.row->version;
+    permits_[slot] = {number, response.row->version, now + *request.ttl_seconds * kSecondUs};
   }
 
-  // What the client is told agrees with who has the permit.
+  // Checks the client's result against the model's permit holders.
   void ended(int number, Client& client, std::int64_t now) {
     const broker::LockResult result = client.step->result();
     const bool release = client.op.kind == broker::LockKind::release;
     client.step.reset();
     client.slot.reset();
-    if (release) return;  // a stale token gives nothing back: the next acquire is told what is still held
+    if (release) return;  // a stale token releases nothing; the next acquire returns that permit
     for (const auto& [slot, permit] : permits_) {
       if (permit.client != number || permit.expires <= now) continue;
       client.slot = slot;
@@ -332,7 +331,7 @@ class LocksHistory {
     RC_ASSERT(result.success == client.slot.has_value());
   }
 
-  // A write under the guard applies for who holds the permit with this token, and for nobody else.
+  // A guarded write must apply exactly when the client holds the permit with this token.
   void guard(int number, const Client& client) {
     KvOp check;
     check.kind = KvKind::check;
@@ -357,7 +356,7 @@ class LocksHistory {
   SeededRandom random_{3};
   std::array<Client, 4> clients_;
   std::map<std::uint32_t, Permit> permits_;        // by slot
-  std::map<std::uint32_t, std::uint64_t> tokens_;  // highest of each slot
+  std::map<std::uint32_t, std::uint64_t> tokens_;  // highest token by slot
 };
 
 rc::Gen<std::vector<Numbers>> histories() {
@@ -365,14 +364,14 @@ rc::Gen<std::vector<Numbers>> histories() {
   return rc::gen::container<std::vector<Numbers>>(rc::gen::container<Numbers>(small));
 }
 
-TEST(KvHistories, CallsAreWholeAndVersionsRiseOverRestarts) {
-  EXPECT_TRUE(rc::check("every answer of the store is one that the contract allows", [] {
+TEST(KvHistories, CommandsAreAtomicAndVersionsIncreaseAcrossRestarts) {
+  EXPECT_TRUE(rc::check("KV outcomes match the model", [] {
     KvHistory history;
     history.run(*histories());
   }));
 }
 
-TEST(LockHistories, APermitHasOneHolderAndItsTokenRises) {
+TEST(LockHistories, PermitsAreExclusiveAndTokensIncrease) {
   EXPECT_TRUE(rc::check("permits are exclusive and fenced", [] {
     LocksHistory history;
     history.run(*histories());

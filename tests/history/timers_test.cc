@@ -1,5 +1,5 @@
-// Random histories of timers (cluster.md W10): each fires at most once, not before it is due, never when it
-// was cancelled or scheduled anew before; nothing that is pending is lost, whatever restarts come in between.
+// Runs random timer histories with restarts. Each timer must fire exactly once and not early, unless it was
+// cancelled or rescheduled first.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <rapidcheck.h>
@@ -59,7 +59,7 @@ class TimerHistory {
     if (auto done = node_.open(); !done) return done.error().what;
     for (const TimerStep& each : steps)
       if (auto text = step(each); !text.empty()) return text;
-    // Everything that is pending fires in the end.
+    // Every pending timer must eventually fire.
     clock_.advance(10 * kUnitUs);
     for (int i = 0; i < 50 && !pending_.empty(); ++i) {
       read(3);
@@ -114,7 +114,8 @@ class TimerHistory {
     if (auto text = submit(body, outcome); !text.empty()) return text;
     const auto& out = std::get<machine::TimersOutcome>(outcome.body).ops.at(0);
     const bool again = pending_.contains(op.key);
-    if (out.status != (again ? Status::rescheduled : Status::scheduled)) return op.key + ": another status";
+    if (out.status != (again ? Status::rescheduled : Status::scheduled))
+      return op.key + ": wrong schedule status";
     pending_[op.key] = {number, out.deliver_at};
     return {};
   }
@@ -130,18 +131,18 @@ class TimerHistory {
     if (auto text = submit(body, outcome); !text.empty()) return text;
     const bool was = pending_.erase(op.key) > 0;
     const auto& out = std::get<machine::TimersOutcome>(outcome.body).ops.at(0);
-    return out.status == (was ? Status::cancelled : Status::absent) ? "" : op.key + ": another cancel";
+    return out.status == (was ? Status::cancelled : Status::absent) ? "" : op.key + ": wrong cancel status";
   }
 
-  void read(std::size_t most) {
+  void read(std::size_t limit) {
     broker::TimerSettings settings;
-    settings.fire_batch = most;
+    settings.fire_batch = limit;
     auto due = broker::due_timers(node_.store(), clock_.wall_us(), settings, 96ULL << 20);
     read_.clear();
     for (auto& one : due.tenants) read_.push_back(std::move(one.fire));
   }
 
-  // What was read, perhaps long ago: it may be submitted more than once.
+  // Submits the commands from the last read(), which may be stale or already submitted.
   std::string submit_read() {
     for (const auto& fire : read_) {
       machine::Outcome outcome;
@@ -160,7 +161,7 @@ class TimerHistory {
         ++fired;
       }
       const auto& out = std::get<machine::TimerFireOutcome>(outcome.body);
-      if (out.fired != fired || out.passed != fire.timers.size() - fired)
+      if (out.fired != fired || out.skipped != fire.timers.size() - fired)
         return fmt::format("{} fired instead of {}", out.fired, fired);
     }
     return {};
@@ -169,16 +170,16 @@ class TimerHistory {
   std::string restart(bool checkpoint) {
     if (checkpoint) node_.checkpoint();
     node_.kill();
-    if (auto done = node_.open(); !done) return "boot refused: " + done.error().what;
+    if (auto done = node_.open(); !done) return "boot failed: " + done.error().what;
     return {};
   }
 
-  // The log holds what fired, once each and in that order.
+  // Checks that the log contains the fired messages in order.
   std::string compare() {
     for (const auto& [partition, numbers] : messages_) {
       const auto bytes = node_.store().get(store::Keyspace::partitions_by_key,
                                            store::partition_by_key(kDefaultTenant, "q", partition));
-      if (!bytes) return partition + " is not there";
+      if (!bytes) return partition + " is missing";
       const Pid pid = store::decode_pid_row(*bytes).value();
       const LogId log = node_.logs().layout().of_partition(qlog::Layout::queue_id(kDefaultTenant, "q"), pid);
       std::vector<std::uint32_t> found;
@@ -189,7 +190,7 @@ class TimerHistory {
         for (const auto& message : batch->messages) {
           const std::uint32_t number = numbers.at(found.size());
           if (message.frame.transaction_id != crash::transaction_id(number))
-            return partition + " has another order";
+            return partition + " is out of order";
           found.push_back(number);
         }
       }
@@ -227,10 +228,10 @@ class TimerHistory {
 };
 
 TEST(Timers, FireAtMostOnceNotEarlyAndNeverAfterACancelOverRestarts) {
-  const bool held = rc::check("every timer that was answered fires once, or was cancelled", [] {
+  const bool held = rc::check("every acknowledged timer fires once, or was cancelled", [] {
     const auto steps = *rc::gen::container<std::vector<TimerStep>>(rc::gen::arbitrary<TimerStep>());
-    const std::string wrong = TimerHistory().run(steps);
-    if (!wrong.empty()) RC_FAIL(wrong);
+    const std::string violation = TimerHistory().run(steps);
+    if (!violation.empty()) RC_FAIL(violation);
   });
   EXPECT_TRUE(held);
 }

@@ -1,3 +1,3 @@
-# Writes the sample lakes that tests/e2e/test_readers.py reads.
+# Writes the sample lakes that tests/e2e/sink/test_readers.py reads.
 add_executable(lake_sample lake_sample.cc)
 target_link_libraries(lake_sample PRIVATE queen_sink)

@@ -1,8 +1,7 @@
-// Writes sample lakes to disk for tests/e2e/test_readers.py, which knows the same formulas: under the
-// directory named, one lake for each format and codec,
-// `<directory>/<format>-<codec>/tenant=…/queue=…/dt=…/hour=…/w-….<extension>`. `rides` and `a/b c` are two
-// queues of three partitions and two hours, in small row groups; `steady` is one partition of 25,000
-// consecutive offsets with one stamp, as the product writes it: its first pages are full.
+// Writes one sample lake per format and codec to `<directory>/<format>-<codec>/`, for
+// tests/e2e/sink/test_readers.py, which computes the same rows. Queues `rides` and `a/b c` have three
+// partitions, two hours and small row groups. `steady` has 25,000 consecutive offsets with one timestamp and
+// uses the production limits, so its first pages are full.
 #include <fmt/format.h>
 
 #include <filesystem>
@@ -39,7 +38,7 @@ struct Row {
   std::string payload;  // empty: null
 };
 
-// Row `i` of an hour, dealt out to the three partitions in turn; a partition's offsets go on over the hours.
+// Rows go to the three partitions round-robin. Offsets continue across hours.
 Row row_of(std::uint64_t hour, std::uint64_t i) {
   static const std::string kPartitions[] = {"a/b", "bike 7", "caff\xC3\xA8"};
   const std::uint64_t n = hour * kRowsOfHour + i;

@@ -1,9 +1,9 @@
-# The deterministic simulator (docs/simulation.md): `scripts/test sim`.
+# The deterministic simulator (docs/internals/simulation.md): `scripts/test sim`.
 add_subdirectory(checkers)
 
 # Virtual time and executors. The request fuzzer uses them too.
-add_library(sim_world STATIC runtime/world.cc)
-target_link_libraries(sim_world PUBLIC test_support queen_base)
+add_library(sim_scheduler STATIC runtime/scheduler.cc)
+target_link_libraries(sim_scheduler PUBLIC test_support queen_base)
 
 add_executable(sim
   history.cc
@@ -26,7 +26,7 @@ add_executable(sim
   runtime/bucket.cc
   runtime/damage.cc
   runtime/faulty_broker.cc
-  runtime/lmdb_home.cc
+  runtime/lmdb_directory.cc
   runtime/log_time.cc
   runtime/network.cc
   runtime/node.cc
@@ -47,7 +47,7 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE crash_support sim_checkers sim_world queen_cli CLI11::CLI11)
+target_link_libraries(sim PRIVATE crash_support sim_checkers sim_scheduler queen_cli CLI11::CLI11)
 if(NOT QUEEN_SANITIZE)
   # A history creates and destroys several nodes; glibc's allocator would take a fifth of its time.
   target_link_libraries(sim PRIVATE mimalloc)

@@ -1,4 +1,4 @@
-// One history: a node with its clients from the first boot to the last look, and what it broke.
+// Runs one history: a node and its clients, from the first boot to the final checks.
 #pragma once
 
 #include <cstdint>
@@ -11,14 +11,14 @@ namespace queen::sim {
 
 struct Verdict {
   std::uint64_t digest = 0;
-  std::string rule, what;  // empty: nothing was broken
-  std::string story;       // its end, when events were kept
-  std::uint64_t steps = 0, lives = 0, messages = 0, calls = 0, answers = 0;
+  std::string rule, what;  // the violation; empty if none
+  std::string trace;       // the last events, if kept
+  std::uint64_t steps = 0, boots = 0, messages = 0, calls = 0, responses = 0;
   std::int64_t virtual_us = 0;
-  SinkFigures sink_figures;
+  SinkScenarioCounts sink_scenarios;
   bool failed() const { return !rule.empty(); }
 };
 
-Verdict run_history(const HistoryPlan& plan, Story::Keep keep, std::size_t story_lines = 60);
+Verdict run_history(const HistoryPlan& plan, Trace::Keep keep, std::size_t trace_lines = 60);
 
 }  // namespace queen::sim

@@ -1,4 +1,4 @@
-// The simulator's program; docs/simulation.md says how to use it.
+// The simulator's command line. See docs/internals/simulation.md.
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::uint64_t kSeedsByDefault = 10'000, kSeedMax = 999'999'999'999;
 constexpr int kShrinkTries = 400;
-constexpr std::size_t kStoryLines = 40;
+constexpr std::size_t kTraceLines = 40;
 
 #ifdef QUEEN_PLANTED_BUGS
 constexpr bool kPlanted = true;
@@ -37,12 +37,12 @@ struct Arguments {
   std::string seeds;
   double minutes = 0;
   std::int64_t replay = -1;
-  std::string cuts;
+  std::string reductions;
   std::string bug;
   Only only = Only::all;
   bool trace = false, no_shrink = false, bugs = false;
   int jobs = 2;
-  std::uint64_t twice_every = 101;  // a prime: histories of every size
+  std::uint64_t twice_every = 101;  // prime, so that histories of every size are rerun
 };
 
 std::vector<std::string> split(const std::string& text) {
@@ -58,66 +58,67 @@ std::string join(const std::vector<std::string>& names) {
   return out;
 }
 
-void tell(const HistoryPlan& plan, const Verdict& verdict, std::size_t lines) {
+void print_verdict(const HistoryPlan& plan, const Verdict& verdict, std::size_t lines) {
   std::printf("the plan: %zu queues, %ld producers of %ld pushes, %ld ms of work, %zu faults\n",
               plan.messages.queues.size(), plan.messages.producers, plan.messages.pushes,
               plan.active_us / 1000, plan.faults.size());
   for (const auto& fault : plan.faults) std::printf("  fault: %s\n", to_string(fault).c_str());
-  std::string story = verdict.story;
-  std::size_t from = story.size();
+  std::string trace = verdict.trace;
+  std::size_t from = trace.size();
   for (std::size_t i = 0; i <= lines && from != std::string::npos && from > 0; ++i)
-    from = story.rfind('\n', from - 1);
-  if (lines != SIZE_MAX && from != std::string::npos) story.erase(0, from + 1);
-  std::printf("%s", story.c_str());
+    from = trace.rfind('\n', from - 1);
+  if (lines != SIZE_MAX && from != std::string::npos) trace.erase(0, from + 1);
+  std::printf("%s", trace.c_str());
   if (verdict.failed())
-    std::printf("BROKEN: %s: %s\n", verdict.rule.c_str(), verdict.what.c_str());
+    std::printf("VIOLATED: %s: %s\n", verdict.rule.c_str(), verdict.what.c_str());
   else
     std::printf("ok, digest %016lx\n", verdict.digest);
 }
 
 int replay(const Arguments& arguments) {
   HistoryPlan plan = plan_of(static_cast<std::uint64_t>(arguments.replay));
-  if (const auto unknown = apply_cuts(plan, split(arguments.cuts)); !unknown.empty()) {
-    std::fprintf(stderr, "sim: no cut named %s here\n", unknown.c_str());
+  if (const auto unknown = apply_reductions(plan, split(arguments.reductions)); !unknown.empty()) {
+    std::fprintf(stderr, "sim: unknown or inapplicable reduction %s\n", unknown.c_str());
     return 2;
   }
-  const std::size_t lines = arguments.trace ? SIZE_MAX : kStoryLines;
-  const Verdict verdict = arguments.trace ? run_history(plan, Story::Keep::events, SIZE_MAX / 2)
-                                          : run_apart(plan, Story::Keep::events, 100'000);
-  tell(plan, verdict, lines);
+  const std::size_t lines = arguments.trace ? SIZE_MAX : kTraceLines;
+  const Verdict verdict = arguments.trace ? run_history(plan, Trace::Keep::events, SIZE_MAX / 2)
+                                          : run_in_subprocess(plan, Trace::Keep::events, 100'000);
+  print_verdict(plan, verdict, lines);
   return verdict.failed() ? 1 : 0;
 }
 
 void explain(const Failure& failure, const Arguments& arguments) {
   HistoryPlan plan = plan_of(failure.seed);
-  std::vector<std::string> cuts;
-  // What is left breaks the same rule: a smaller history that breaks another would tell another story.
+  std::vector<std::string> reductions;
+  // Require the same violation, because a different one may be a different bug.
   const auto fails = [&failure](const HistoryPlan& smaller) {
-    const Verdict verdict = run_apart(smaller, Story::Keep::nothing, 0);
+    const Verdict verdict = run_in_subprocess(smaller, Trace::Keep::nothing, 0);
     return verdict.failed() && verdict.rule.starts_with(failure.rule);
   };
-  if (!arguments.no_shrink) cuts = shrink(plan, fails, kShrinkTries);
-  apply_cuts(plan, cuts);
-  tell(plan, run_apart(plan, Story::Keep::events, 100'000), kStoryLines);
-  std::printf("again: scripts/test sim --replay %lu%s%s%s%s\n", failure.seed, cuts.empty() ? "" : " --cuts ",
-              join(cuts).c_str(), arguments.bug.empty() ? "" : " --bug ", arguments.bug.c_str());
+  if (!arguments.no_shrink) reductions = shrink(plan, fails, kShrinkTries);
+  apply_reductions(plan, reductions);
+  print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
+  std::printf("again: scripts/test sim --replay %lu%s%s%s%s\n", failure.seed,
+              reductions.empty() ? "" : " --reductions ", join(reductions).c_str(),
+              arguments.bug.empty() ? "" : " --bug ", arguments.bug.c_str());
 }
 
 void print(const RunReport& report) {
-  const SinkFigures& sink = report.sink_figures;
+  const SinkScenarioCounts& sink = report.sink_scenarios;
   std::printf(
-      "%lu histories in %.1f s (%.1f s of CPU: %.0f a second and core), %.0f times real time\n"
+      "%lu histories in %.1f s (%.1f s of CPU: %.0f per core-second), %.0f times real time\n"
       "  %lu with a sink: %lu with a deleted queue, %lu with changed settings (%lu the prefix),\n"
       "    %lu with a restored backup (%lu behind the bucket), %lu with lost records,\n"
       "    %lu with a redo that waited, %lu with records removed before a baseline was stored\n"
-      "  %lu lives of nodes, %lu messages, %lu calls, %lu answers, %lu steps; %lu ran "
+      "  %lu boots, %lu messages, %lu calls, %lu responses, %lu steps; %lu ran "
       "twice\n"
       "  digest of all: %016lx\n",
       report.histories, report.seconds, report.cpu_seconds,
       static_cast<double>(report.histories) / report.cpu_seconds,
       static_cast<double>(report.virtual_us) / 1e6 / report.cpu_seconds, report.with_sink, sink.queue_deleted,
       sink.settings_changed, sink.prefix_changed, sink.backup_restored, sink.bucket_ahead, sink.records_lost,
-      sink.redo_waited, sink.before_baseline, report.lives, report.messages, report.calls, report.answers,
+      sink.redo_waited, sink.before_baseline, report.boots, report.messages, report.calls, report.responses,
       report.steps, report.twice, report.digest);
 }
 
@@ -128,8 +129,8 @@ std::optional<std::uint64_t> seed_of(std::string_view text) {
   return seed;
 }
 
-// `A..B` or `A`; without either, as many as the minutes allow. False: it is no such range.
-bool take_seeds(const Arguments& arguments, RunOptions& options) {
+// Parses `A..B` or `A`, or applies the default range. Returns false if the text is invalid.
+bool parse_seeds(const Arguments& arguments, RunOptions& options) {
   const std::string_view text = arguments.seeds;
   options.last = arguments.minutes > 0 ? kSeedMax : kSeedsByDefault;
   if (text.empty()) return true;
@@ -144,7 +145,7 @@ bool take_seeds(const Arguments& arguments, RunOptions& options) {
 
 int run(const Arguments& arguments) {
   RunOptions options;
-  if (!take_seeds(arguments, options)) {
+  if (!parse_seeds(arguments, options)) {
     std::fprintf(stderr, "sim: --seeds %s is not A..B with A <= B <= %lu\n", arguments.seeds.c_str(),
                  kSeedMax);
     return 2;
@@ -207,17 +208,17 @@ int main(int argc, char** argv) {
   Arguments arguments;
   app.add_option("--seeds", arguments.seeds,
                  "A..B, both inclusive; else 1..10000, or as many as --minutes allow");
-  app.add_option("--minutes", arguments.minutes, "Stop after so many minutes; 0: when all seeds have run");
-  app.add_option("--replay", arguments.replay, "Run this seed alone and tell its story");
-  app.add_option("--cuts", arguments.cuts, "With --replay: what a failing run cut away, as it printed it");
-  app.add_flag("--trace", arguments.trace, "With --replay: the whole story");
-  app.add_flag("--no-shrink", arguments.no_shrink, "Tell the first failing seed as it is");
+  app.add_option("--minutes", arguments.minutes, "Stop after this many minutes; 0: when all seeds have run");
+  app.add_option("--replay", arguments.replay, "Run one seed and print the end of its trace");
+  app.add_option("--reductions", arguments.reductions,
+                 "With --replay: the reductions printed by a failing run");
+  app.add_flag("--trace", arguments.trace, "With --replay: print the whole trace");
+  app.add_flag("--no-shrink", arguments.no_shrink, "Do not shrink the first failing history");
   app.add_option("--jobs", arguments.jobs, "Processes")->capture_default_str()->check(CLI::Range(1, 64));
-  app.add_option("--twice", arguments.twice_every, "Every so many seeds run twice; 0: none")
+  app.add_option("--twice", arguments.twice_every, "Rerun every Nth seed to check determinism; 0 disables")
       ->capture_default_str();
   const std::map<std::string, Only> kinds{{"all", Only::all}, {"small", Only::small}, {"sink", Only::sink}};
-  app.add_option("--only", arguments.only,
-                 "Pass over the seeds of other histories: small (a node alone), sink, all")
+  app.add_option("--only", arguments.only, "Run only histories of this kind: small (a node alone), sink, all")
       ->transform(CLI::CheckedTransformer(kinds));
   app.add_flag("--bugs", arguments.bugs, "How many seeds find each planted bug, in a build that has them");
   app.add_option("--bug", arguments.bug, "With --bugs: this one alone; else: run with it");

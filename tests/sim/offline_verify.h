@@ -1,23 +1,21 @@
-// `queenctl data verify` over a node that stands still: the program's own check of every byte, as an oracle
-// beside the clients' books.
+// Runs `queenctl data verify` on a stopped node, as an oracle in addition to the models.
 #pragma once
 
 #include <optional>
 #include <string_view>
 
 #include "cli/data/verify.h"
-#include "sim/runtime/lmdb_home.h"
+#include "sim/runtime/lmdb_directory.h"
 #include "sim/runtime/trace.h"
 #include "support/ram_disk.h"
 
 namespace queen::sim {
 
-// What it finds in the node's directory of `disk` and its store at `home`. Nothing: there is no store yet.
-std::optional<cli::VerifyReport> verify_offline(const disk::RamDisk& disk, const StoreHome& home,
+// Verifies the logs on `disk` and the store in `home`. Returns nullopt if there is no store yet.
+std::optional<cli::VerifyReport> verify_offline(const disk::RamDisk& disk, const LmdbDirectory& home,
                                                 Clock& clock);
-// No damage is in what a node made, whenever its power went, and the next boot takes it. `when` goes into the
-// story.
-void expect_sound(Story& story, const disk::RamDisk& disk, const StoreHome& home, Clock& clock,
-                  std::string_view when);
+// Reports a violation if the data is damaged or would not boot. `when` labels the trace event.
+void expect_undamaged(Trace& trace, const disk::RamDisk& disk, const LmdbDirectory& home, Clock& clock,
+                      std::string_view when);
 
 }  // namespace queen::sim

@@ -10,7 +10,7 @@ namespace {
 
 using FaultKind = Fault::Kind;
 
-constexpr std::int64_t kIdleTickUs = 2 * kSecondUs;  // of the timers, in a history that sets none
+constexpr std::int64_t kIdleTickUs = 2 * kSecondUs;  // timer tick in histories without timers
 
 broker::Settings broker_settings(Rng& rng) {
   broker::Settings out;
@@ -61,7 +61,7 @@ MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted) {
   out.producers = small ? rng.pick({1, 2, 4}) : rng.between(1, 5);
   out.pushes = small ? rng.pick({2, 5, 10}) : rng.pick({10, 30, 100});
   out.pause_us_max = rng.pick({kMsUs, 50 * kMsUs, 400 * kMsUs});
-  out.twins_pct = rng.pick<std::uint64_t>({0, 0, 30});
+  out.concurrent_duplicate_pct = rng.pick<std::uint64_t>({0, 0, 30});
   return out;
 }
 
@@ -109,7 +109,7 @@ LakePlan lake_plan(Rng& rng, MessagesPlan& messages) {
   return out;
 }
 
-// Now and then a bucket so slow that retention is faster, or would be without a hold.
+// Sometimes makes the bucket so slow that retention overtakes the sink unless a hold prevents it.
 BucketFaults bucket_faults(Rng& rng, HistoryPlan& plan) {
   BucketFaults out;
   out.delay_us_max = rng.pick({kMsUs, 20 * kMsUs, 300 * kMsUs});
@@ -122,7 +122,7 @@ BucketFaults bucket_faults(Rng& rng, HistoryPlan& plan) {
   plan.messages.pause_us_max = 800 * kMsUs;
   plan.messages.pushes = 25;
   plan.messages.producers = std::min<std::int64_t>(plan.messages.producers, 2);
-  // From the start, or under a run that has shipped already.
+  // The bucket is slow either from the start or after the sink has shipped some records.
   if (rng.chance(50)) {
     out.slow_pct = 40;
   } else {
@@ -131,7 +131,7 @@ BucketFaults bucket_faults(Rng& rng, HistoryPlan& plan) {
   return out;
 }
 
-// Two sinks, one of which stands still for longer than its leases live, and goes on.
+// Runs two sinks and suspends them for longer than their lease TTL.
 void share_queues(Rng& rng, HistoryPlan& plan) {
   plan.node.sinks = 2;
   plan.lake.sink->node.lease_ttl_us = kSecondUs;
@@ -142,7 +142,7 @@ void share_queues(Rng& rng, HistoryPlan& plan) {
                            rng.between(kSecondUs, 3 * kSecondUs), static_cast<std::uint32_t>(rng.below(2))});
 }
 
-// Within `changes_max` changes of the disk from `at_us` on.
+// Returns a power loss within `changes_max` disk changes after `at_us`.
 Fault power_loss(Rng& rng, std::int64_t at_us, std::uint64_t changes_max) {
   return {FaultKind::power, at_us, rng.below(changes_max), 0,
           static_cast<std::uint32_t>(rng.below(kPowerLosses))};
@@ -150,13 +150,14 @@ Fault power_loss(Rng& rng, std::int64_t at_us, std::uint64_t changes_max) {
 
 Fault fault(Rng& rng, std::int64_t active_us) {
   Fault out;
-  constexpr std::array kKinds = {
-      FaultKind::power,   FaultKind::power,  FaultKind::power,  FaultKind::power,      FaultKind::power_twice,
-      FaultKind::stop,    FaultKind::freeze, FaultKind::clock,  FaultKind::disk_full,  FaultKind::disk_error,
-      FaultKind::network, FaultKind::cut,    FaultKind::bucket, FaultKind::short_write};
+  constexpr std::array kKinds = {FaultKind::power,      FaultKind::power,       FaultKind::power,
+                                 FaultKind::power,      FaultKind::power_twice, FaultKind::stop,
+                                 FaultKind::freeze,     FaultKind::clock,       FaultKind::disk_full,
+                                 FaultKind::disk_error, FaultKind::network,     FaultKind::disconnect,
+                                 FaultKind::bucket,     FaultKind::short_write};
   out.kind = kKinds[rng.below(kKinds.size())];
   out.at_us = rng.between(0, active_us);
-  out.flavour = static_cast<std::uint32_t>(rng.below(kPowerLosses));
+  out.variant = static_cast<std::uint32_t>(rng.below(kPowerLosses));
   out.us = rng.pick({100 * kMsUs, kSecondUs, 4 * kSecondUs});
   switch (out.kind) {
     case FaultKind::power:
@@ -171,7 +172,7 @@ Fault fault(Rng& rng, std::int64_t active_us) {
       break;
     case FaultKind::disk_error:
       out.count = 1 + rng.below(20);
-      out.flavour = static_cast<std::uint32_t>(rng.pick({0, 1, 1, 2, 3, 3, 5, 8, 9, 11}));
+      out.variant = static_cast<std::uint32_t>(rng.pick({0, 1, 1, 2, 3, 3, 5, 8, 9, 11}));
       break;
     case FaultKind::short_write:
       out.count = 1 + rng.below(20);
@@ -182,8 +183,8 @@ Fault fault(Rng& rng, std::int64_t active_us) {
   return out;
 }
 
-// One history in 32 has the LMDB file of the program, every boot and every end of a life looked over by the
-// offline check, and its disk damaged in the end.
+// One history in 32 uses real LMDB, is verified offline after every stop and crash, and ends with disk
+// corruption.
 void draw_store(std::uint64_t seed, HistoryPlan& plan) {
   Rng rng(seed, "store");
   if (rng.below(32) != 0) return;
@@ -200,7 +201,7 @@ void draw_backup(std::uint64_t seed, HistoryPlan& plan) {
       {FaultKind::backup, rng.between(0, plan.active_us), 0, rng.between(0, 5 * kSecondUs), 0});
 }
 
-// What only the variables and the client of the bucket see.
+// Generates settings that affect only the parser and the S3 client.
 void draw_access(std::uint64_t seed, HistoryPlan& plan) {
   Rng rng(seed, "access");
   auto& unit = *plan.lake.sink->environment;
@@ -210,9 +211,8 @@ void draw_access(std::uint64_t seed, HistoryPlan& plan) {
   if (rng.chance(25)) plan.sink_mistake = rng.next();
 }
 
-// Entries in every stage at once: many producers without a pause, a slow disk, and the power goes in the
-// thick of it.
-void draw_rush(std::uint64_t seed, HistoryPlan& plan) {
+// Loses power while many producers and a slow disk keep entries in every pipeline stage.
+void draw_burst(std::uint64_t seed, HistoryPlan& plan) {
   Rng rng(seed, "rush");
   plan.stall_us_max = rng.pick<std::int64_t>({0, 2 * kMsUs, 20 * kMsUs});
   if (plan.messages.queues.empty() || plan.lake.sink || !rng.chance(25)) return;
@@ -231,12 +231,12 @@ void draw_rush(std::uint64_t seed, HistoryPlan& plan) {
   plan.faults.push_back(power_loss(rng, rng.between(300 * kMsUs, kSecondUs), 30));
 }
 
-// Files die, are rewritten and unlinked between checkpoints that are far apart, and the power goes meanwhile.
+// Loses power while files are compacted and unlinked between infrequent checkpoints.
 void draw_reclaim(std::uint64_t seed, HistoryPlan& plan) {
   Rng rng(seed, "reclaim");
   if (plan.messages.queues.empty() || plan.lake.sink || !rng.chance(12)) return;
   plan.messages.short_dedup = true;
-  plan.messages.twins_pct = 0;
+  plan.messages.concurrent_duplicate_pct = 0;
   plan.messages.producers = 1;
   plan.messages.pushes = 15;
   plan.messages.pause_us_max = 600 * kMsUs;
@@ -256,29 +256,29 @@ void draw_reclaim(std::uint64_t seed, HistoryPlan& plan) {
   plan.faults = {power_loss(rng, rng.between(14 * kSecondUs, 15 * kSecondUs), 2)};
 }
 
-// The log moves between what discovery tells and what a read finds.
+// Delays the sink's calls, so that the log changes between discovery and fetch.
 void draw_sink_calls(std::uint64_t seed, HistoryPlan& plan) {
   Rng rng(seed, "sink calls");
   plan.page_rows_max = rng.pick<std::uint32_t>({2, 1000, 1000});
   if (rng.chance(40))
     plan.sink_calls = {rng.pick({5 * kMsUs, 100 * kMsUs}), rng.pick<std::uint64_t>({0, 10})};
   if (!rng.chance(15)) return;
-  // A queue that is deleted and made again under the sink.
-  RecreatePlan& reborn = plan.state.reborn.emplace();
-  reborn.partitions = rng.pick({1, 2, 6});
-  reborn.consumers = 0;
-  reborn.pushes = 40;
-  reborn.deletions = rng.pick({2, 5});
-  reborn.pause_us_max = 200 * kMsUs;
-  reborn.life_us_max = 8 * kSecondUs / reborn.deletions;
+  // Mirror a queue that is repeatedly deleted and recreated.
+  RecreatePlan& recreate = plan.state.recreate.emplace();
+  recreate.partitions = rng.pick({1, 2, 6});
+  recreate.consumers = 0;
+  recreate.pushes = 40;
+  recreate.deletions = rng.pick({2, 5});
+  recreate.pause_us_max = 200 * kMsUs;
+  recreate.deletion_interval_us_max = 8 * kSecondUs / recreate.deletions;
   plan.active_us = std::max(plan.active_us, 4 * kSecondUs);
   plan.sink_calls.delay_us_max = 150 * kMsUs;
-  plan.lake.reborn = reborn;
-  plan.lake.sink->environment->queues = {reborn.queue};
+  plan.lake.recreate = recreate;
+  plan.lake.sink->environment->queues = {recreate.queue};
   plan.messages.queues.clear();
 }
 
-// Secrets of tenants are sealed, so that the node has a key.
+// Tenant secrets are encrypted, so the node needs a key.
 void draw_tenant_sinks(std::uint64_t seed, Size size, HistoryPlan& plan) {
   Rng rng(seed, "tenants");
   if (!rng.chance(size != Size::large ? 2 : 8)) return;
@@ -287,7 +287,7 @@ void draw_tenant_sinks(std::uint64_t seed, Size size, HistoryPlan& plan) {
   plan.active_us = std::max(plan.active_us, kSecondUs);
 }
 
-// Pushes and pops under any settings, cut short at some change of the disk.
+// Plans a few pushes and pops, interrupted by a power loss.
 void make_small(Rng& rng, HistoryPlan& plan) {
   plan.messages.producers = rng.pick({1, 2, 3});
   plan.messages.pushes = rng.pick({2, 3});
@@ -303,12 +303,12 @@ void make_small(Rng& rng, HistoryPlan& plan) {
 }  // namespace
 
 std::string to_string(const Fault& fault) {
-  constexpr std::array kNames = {"power",       "power_twice", "stop",    "freeze", "clock",
-                                 "disk_full",   "disk_error",  "network", "cut",    "bucket",
+  constexpr std::array kNames = {"power",       "power_twice", "stop",    "freeze",     "clock",
+                                 "disk_full",   "disk_error",  "network", "disconnect", "bucket",
                                  "sink_freeze", "short_write", "backup"};
-  return fmt::format("{} at {} us (count {}, {} us, flavour {})",
+  return fmt::format("{} at {} us (count {}, {} us, variant {})",
                      kNames.at(static_cast<std::size_t>(fault.kind)), fault.at_us, fault.count, fault.us,
-                     fault.flavour);
+                     fault.variant);
 }
 
 HistoryPlan make_plan(std::uint64_t seed, Size size) {
@@ -327,7 +327,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   }
   out.state = draw_state_plans(seed, small, out.encrypted);
   if (!out.state.timers && !out.state.transactions) out.node.broker.timers.tick_us = kIdleTickUs;
-  // A medium history has time for one kind of use or two.
+  // A medium history has time for only one or two workloads.
   if (small && out.state.any() && rng.chance(70)) out.messages.queues.clear();
   if (small && out.state.any_rare() && Rng(seed, "rare").chance(70)) out.messages.queues.clear();
   if (!out.messages.queues.empty() && rng.chance(small ? 35 : 60)) out.lake = lake_plan(rng, out.messages);
@@ -344,14 +344,13 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   const std::int64_t faults = small ? rng.pick({1, 1, 2}) : rng.between(0, 8);
   for (std::int64_t i = 0; i < faults; ++i) {
     out.faults.push_back(fault(rng, out.active_us));
-    // What comes together makes the most of it: a full disk or a jumped clock, and a loss of power soon
-    // behind.
+    // Combined faults find more bugs, so often follow a full disk or a clock jump with a power loss.
     const Fault& last = out.faults.back();
     const bool pairs = last.kind == FaultKind::disk_full || last.kind == FaultKind::clock;
     if (!pairs || !rng.chance(50)) continue;
     out.faults.push_back(power_loss(rng, last.at_us + rng.between(kMsUs, 500 * kMsUs), 30));
   }
-  draw_rush(seed, out);
+  draw_burst(seed, out);
   draw_reclaim(seed, out);
   draw_tenant_sinks(seed, size, out);
   draw_store(seed, out);

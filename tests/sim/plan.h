@@ -1,5 +1,5 @@
-// What a history does: settings, clients and faults, all of it drawn from its seed and held as data, so that
-// a failing history can be made smaller.
+// The settings, workloads and faults of a history. They are generated from the seed and stored as data, so
+// that a failing history can be shrunk.
 #pragma once
 
 #include <cstdint>
@@ -20,53 +20,53 @@ namespace queen::sim {
 
 struct Fault {
   enum class Kind : std::uint8_t {
-    power,        // lost after `count` more changes of the disk; `flavour` a PowerLoss
+    power,        // lost after `count` more changes of the disk; `variant` a PowerLoss
     power_twice,  // and again while the node recovers, after `count` changes of the boot
     stop,         // a graceful stop
-    freeze,       // nothing of the node runs for `us`
+    freeze,       // the node is suspended for `us`
     clock,        // its wall clock jumps by `us`
-    disk_full,    // no more than `count` bytes, for `us`
-    disk_error,   // the `count`th call of kind `flavour` (a disk::RamOp) fails with EIO
-    network,      // bad for `us`
-    cut,          // the clients are cut off for `us`
-    bucket,       // bad for `us`
-    sink_freeze,  // nothing of the `flavour`th sink runs for `us`
-    short_write,  // the `count`th write ends halfway: with ENOSPC, or with EIO when `flavour` is odd
-    backup,       // the disk is copied, and restored after `us` beside the bucket as it is then (backup.h)
+    disk_full,    // only `count` bytes are free, for `us`
+    disk_error,   // the `count`th call of kind `variant` (a disk::RamOp) fails with EIO
+    network,      // degraded for `us`
+    disconnect,   // the clients are disconnected for `us`
+    bucket,       // degraded for `us`
+    sink_freeze,  // sink number `variant` is suspended for `us`
+    short_write,  // the `count`th write ends halfway: with ENOSPC, or with EIO when `variant` is odd
+    backup,       // the disk is copied, and later restored against the bucket as of `us` later
   };
   Kind kind = Kind::power;
   std::int64_t at_us = 0;
   std::uint64_t count = 0;
   std::int64_t us = 0;
-  std::uint32_t flavour = 0;
+  std::uint32_t variant = 0;
 };
 std::string to_string(const Fault& fault);
 
 struct HistoryPlan {
   std::uint64_t seed = 0;
-  std::uint64_t salt = 0;  // another order of events under the same plan
+  std::uint64_t salt = 0;  // varies the schedule of the same plan
   NodePlan node;
   std::int64_t drift_ppm = 0;
-  MessagesPlan messages;  // none without queues
+  MessagesPlan messages;  // disabled if it has no queues
   LakePlan lake;
   StatePlans state;
   std::optional<TenantsPlan> tenants;
-  std::int64_t active_us = 5 * kSecondUs;  // while clients work and faults come
+  std::int64_t active_us = 5 * kSecondUs;  // duration of traffic and faults
   bool encrypted = false;
   LinkFaults network;
   BucketFaults bucket;
   BrokerFaults sink_calls;
-  std::uint32_t page_rows_max = 1000;  // of the sink's discovery
+  std::uint32_t page_rows_max = 1000;  // the sink's discovery page size
   std::int64_t stall_us_max = 0;       // of the node's slow lanes
   std::vector<Fault> faults;
-  std::uint64_t sink_mistake = 0;    // in the settings of the sink: which one; 0 = none
-  std::optional<DamagePlan> damage;  // done once everything was judged
+  std::uint64_t sink_mistake = 0;    // selects an invalid sink setting; 0 for none
+  std::optional<DamagePlan> damage;  // applied after all other checks
 };
 
 enum class Size : std::uint8_t {
-  small,   // a few messages, and a crash among them
-  medium,  // one kind of use or two, or a sink; a fault or two
-  large,   // many of both at once
+  small,   // a few messages and one crash
+  medium,  // one or two workloads or a sink, and one or two faults
+  large,   // many workloads and faults
 };
 HistoryPlan make_plan(std::uint64_t seed, Size size);
 

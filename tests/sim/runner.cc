@@ -15,7 +15,7 @@
 #include "base/invariant.h"
 
 #ifdef QUEEN_COVERAGE
-extern "C" void __gcov_dump();  // of libgcov: the counts of a process that ends by _exit()
+extern "C" void __gcov_dump();  // writes coverage data, which _exit() skips
 #endif
 
 namespace queen::sim {
@@ -30,11 +30,11 @@ namespace {
 }
 
 constexpr std::uint64_t kChunk = 32;              // seeds that a worker takes at a time
-constexpr std::uint64_t kSeedsPerProcess = 4000;  // lives that were cut short leave memory behind
-constexpr double kTellEverySeconds = 60;
+constexpr std::uint64_t kSeedsPerProcess = 4000;  // simulated crashes leak memory
+constexpr double kProgressEverySeconds = 60;
 constexpr std::size_t kTextMax = 600;
 constexpr std::size_t kFailuresKept = 64;
-constexpr const char* kEnded = "the process ends";
+constexpr const char* kCrashRule = "the process does not crash";
 
 struct SharedFailure {
   std::uint64_t seed = 0;
@@ -42,13 +42,13 @@ struct SharedFailure {
   char what[kTextMax] = {};
 };
 
-// In memory that all processes share. Counters are added to by the workers, each in its own part.
-struct Part {
-  std::uint64_t histories = 0, with_sink = 0, lives = 0, messages = 0, calls = 0, answers = 0, steps = 0,
+// One worker's progress and counters, in shared memory.
+struct WorkerState {
+  std::uint64_t histories = 0, with_sink = 0, boots = 0, messages = 0, calls = 0, responses = 0, steps = 0,
                 twice = 0, digest = 0;
-  SinkFigures sink_figures;
+  SinkScenarioCounts sink_scenarios;
   std::int64_t virtual_us = 0;
-  std::uint64_t seed = 0;  // that runs now; 0 = none
+  std::uint64_t seed = 0;  // currently running; 0 if none
   std::uint64_t chunk_next = 0, chunk_end = 0;
   bool done = false;
 };
@@ -57,7 +57,7 @@ struct Shared {
   std::atomic<std::uint64_t> failures{0};
   std::atomic<bool> stop{false};
   SharedFailure failed[kFailuresKept];
-  Part parts[64];
+  WorkerState workers[64];
 };
 
 template <std::size_t N>
@@ -75,46 +75,46 @@ void add_failure(Shared& shared, std::uint64_t seed, const std::string& rule, co
   copy_text(shared.failed[at].what, what);
 }
 
-void run_one(Shared& shared, Part& part, std::uint64_t seed, const RunOptions& options) {
+void run_one(Shared& shared, WorkerState& worker, std::uint64_t seed, const RunOptions& options) {
   if (options.only == Only::small && size_of(seed) != Size::small) return;
   const HistoryPlan plan = plan_of(seed);
   if (options.only == Only::sink && !plan.lake.sink) return;
-  part.seed = seed;
-  const Verdict verdict = run_history(plan, Story::Keep::nothing);
+  worker.seed = seed;
+  const Verdict verdict = run_history(plan, Trace::Keep::nothing);
   if (verdict.failed()) add_failure(shared, seed, verdict.rule, verdict.what);
   if (options.twice_every != 0 && seed % options.twice_every == 0) {
-    ++part.twice;
-    const Verdict again = run_history(plan, Story::Keep::nothing);
+    ++worker.twice;
+    const Verdict again = run_history(plan, Trace::Keep::nothing);
     if (again.digest != verdict.digest)
-      add_failure(shared, seed, "the same seed, the same end",
+      add_failure(shared, seed, "histories are deterministic",
                   fmt::format("{:016x} and {:016x}", verdict.digest, again.digest));
   }
-  ++part.histories;
-  part.with_sink += plan.lake.sink ? 1 : 0;
-  part.sink_figures += verdict.sink_figures;
-  part.lives += verdict.lives;
-  part.messages += verdict.messages;
-  part.calls += verdict.calls;
-  part.answers += verdict.answers;
-  part.steps += verdict.steps;
-  part.virtual_us += verdict.virtual_us;
-  part.digest += (verdict.digest ^ seed) * 0x9E3779B97F4A7C15ULL;
-  part.seed = 0;
+  ++worker.histories;
+  worker.with_sink += plan.lake.sink ? 1 : 0;
+  worker.sink_scenarios += verdict.sink_scenarios;
+  worker.boots += verdict.boots;
+  worker.messages += verdict.messages;
+  worker.calls += verdict.calls;
+  worker.responses += verdict.responses;
+  worker.steps += verdict.steps;
+  worker.virtual_us += verdict.virtual_us;
+  worker.digest += (verdict.digest ^ seed) * 0x9E3779B97F4A7C15ULL;
+  worker.seed = 0;
 }
 
-void work(Shared& shared, Part& part, const RunOptions& options) {
+void work(Shared& shared, WorkerState& worker, const RunOptions& options) {
   for (std::uint64_t ran = 0; ran < kSeedsPerProcess && !shared.stop;) {
-    if (part.chunk_next == part.chunk_end) {
-      part.chunk_next = shared.next.fetch_add(kChunk);
-      part.chunk_end = std::min(part.chunk_next + kChunk, options.last + 1);
-      if (part.chunk_next > options.last) {
-        part.chunk_next = part.chunk_end;
-        part.done = true;
+    if (worker.chunk_next == worker.chunk_end) {
+      worker.chunk_next = shared.next.fetch_add(kChunk);
+      worker.chunk_end = std::min(worker.chunk_next + kChunk, options.last + 1);
+      if (worker.chunk_next > options.last) {
+        worker.chunk_next = worker.chunk_end;
+        worker.done = true;
         return;
       }
     }
-    // Taken before it runs: the next process goes on behind it.
-    run_one(shared, part, part.chunk_next++, options);
+    // Advance first, so that a replacement worker skips a seed that crashes.
+    run_one(shared, worker, worker.chunk_next++, options);
     ++ran;
   }
 }
@@ -125,7 +125,7 @@ Shared* make_shared_memory() {
   return new (memory) Shared;
 }
 
-pid_t start_worker(Shared& shared, Part& part, const RunOptions& options,
+pid_t start_worker(Shared& shared, WorkerState& worker, const RunOptions& options,
                    const std::function<void()>& before) {
   std::fflush(nullptr);
   const pid_t pid = fork();
@@ -134,25 +134,25 @@ pid_t start_worker(Shared& shared, Part& part, const RunOptions& options,
   const rlimit no_core{0, 0};
   setrlimit(RLIMIT_CORE, &no_core);
   if (before) before();
-  work(shared, part, options);
+  work(shared, worker, options);
   end_process();
 }
 
 RunReport report_of(const Shared& shared, int jobs) {
   RunReport report;
   for (int i = 0; i < jobs; ++i) {
-    const Part& part = shared.parts[i];
-    report.histories += part.histories;
-    report.with_sink += part.with_sink;
-    report.sink_figures += part.sink_figures;
-    report.lives += part.lives;
-    report.messages += part.messages;
-    report.calls += part.calls;
-    report.answers += part.answers;
-    report.steps += part.steps;
-    report.twice += part.twice;
-    report.digest += part.digest;
-    report.virtual_us += part.virtual_us;
+    const WorkerState& worker = shared.workers[i];
+    report.histories += worker.histories;
+    report.with_sink += worker.with_sink;
+    report.sink_scenarios += worker.sink_scenarios;
+    report.boots += worker.boots;
+    report.messages += worker.messages;
+    report.calls += worker.calls;
+    report.responses += worker.responses;
+    report.steps += worker.steps;
+    report.twice += worker.twice;
+    report.digest += worker.digest;
+    report.virtual_us += worker.virtual_us;
   }
   for (std::size_t i = 0; i < std::min<std::size_t>(shared.failures, kFailuresKept); ++i)
     report.failures.push_back({shared.failed[i].seed, shared.failed[i].rule, shared.failed[i].what});
@@ -161,8 +161,8 @@ RunReport report_of(const Shared& shared, int jobs) {
   return report;
 }
 
-// A seed that failed can be replayed while a long run goes on.
-void tell_progress(const Shared& shared, double seconds) {
+// Prints failed seeds early, so that they can be replayed during a long run.
+void print_progress(const Shared& shared, double seconds) {
   std::printf("  %.0f s: at seed %lu", seconds, shared.next.load());
   for (std::size_t i = 0; i < std::min<std::size_t>(shared.failures, kFailuresKept); ++i)
     std::printf("%s %lu", i == 0 ? ", failed:" : "", shared.failed[i].seed);
@@ -185,19 +185,19 @@ RunReport run_seeds(const RunOptions& options, const std::function<void()>& befo
   Shared& shared = *make_shared_memory();
   shared.next = options.first;
   const auto begin = std::chrono::steady_clock::now();
-  const auto passed = [&] {
+  const auto elapsed = [&] {
     return std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
   };
   std::vector<pid_t> workers(static_cast<std::size_t>(options.jobs));
   for (std::size_t i = 0; i < workers.size(); ++i)
-    workers[i] = start_worker(shared, shared.parts[i], options, before);
+    workers[i] = start_worker(shared, shared.workers[i], options, before);
   rusage used{};
-  double told = 0;
+  double reported_at = 0;
   double cpu = 0;
   for (std::size_t alive = workers.size(); alive > 0;) {
-    if (options.seconds_max && passed() > static_cast<double>(*options.seconds_max)) shared.stop = true;
+    if (options.seconds_max && elapsed() > static_cast<double>(*options.seconds_max)) shared.stop = true;
     if (shared.failures >= options.failures_max) shared.stop = true;
-    if (passed() > told + kTellEverySeconds) tell_progress(shared, told = passed());
+    if (elapsed() > reported_at + kProgressEverySeconds) print_progress(shared, reported_at = elapsed());
     int status = 0;
     const pid_t ended = wait4(-1, &status, WNOHANG, &used);
     if (ended <= 0) {
@@ -208,26 +208,26 @@ RunReport run_seeds(const RunOptions& options, const std::function<void()>& befo
            static_cast<double>(used.ru_utime.tv_usec + used.ru_stime.tv_usec) / 1e6;
     const auto at =
         static_cast<std::size_t>(std::find(workers.begin(), workers.end(), ended) - workers.begin());
-    Part& part = shared.parts[at];
+    WorkerState& worker = shared.workers[at];
     if (status != 0) {
-      add_failure(shared, part.seed, kEnded,
+      add_failure(shared, worker.seed, kCrashRule,
                   fmt::format("signal {}, exit status {}", WTERMSIG(status), WEXITSTATUS(status)));
-      ++part.histories;
+      ++worker.histories;
     }
-    if (part.done || shared.stop) {
+    if (worker.done || shared.stop) {
       --alive;
     } else {
-      workers[at] = start_worker(shared, part, options, before);
+      workers[at] = start_worker(shared, worker, options, before);
     }
   }
   RunReport report = report_of(shared, options.jobs);
-  report.seconds = passed();
+  report.seconds = elapsed();
   report.cpu_seconds = cpu;
   munmap(&shared, sizeof(Shared));
   return report;
 }
 
-Verdict run_apart(const HistoryPlan& plan, Story::Keep keep, std::size_t story_lines) {
+Verdict run_in_subprocess(const HistoryPlan& plan, Trace::Keep keep, std::size_t trace_lines) {
   int ends[2];
   INVARIANT(pipe(ends) == 0, "no pipe");
   std::fflush(nullptr);
@@ -237,9 +237,9 @@ Verdict run_apart(const HistoryPlan& plan, Story::Keep keep, std::size_t story_l
     close(ends[0]);
     const rlimit no_core{0, 0};
     setrlimit(RLIMIT_CORE, &no_core);
-    const Verdict verdict = run_history(plan, keep, story_lines);
+    const Verdict verdict = run_history(plan, keep, trace_lines);
     const std::string text =
-        fmt::format("{:016x}\n{}\n{}\n{}", verdict.digest, verdict.rule, verdict.what, verdict.story);
+        fmt::format("{:016x}\n{}\n{}\n{}", verdict.digest, verdict.rule, verdict.what, verdict.trace);
     for (std::size_t at = 0; at < text.size();) {
       const ssize_t wrote = write(ends[1], text.data() + at, text.size() - at);
       if (wrote <= 0) break;
@@ -257,7 +257,7 @@ Verdict run_apart(const HistoryPlan& plan, Story::Keep keep, std::size_t story_l
   waitpid(pid, &status, 0);
   Verdict verdict;
   if (status != 0) {
-    verdict.rule = kEnded;
+    verdict.rule = kCrashRule;
     verdict.what = fmt::format("signal {}, exit status {}", WTERMSIG(status), WEXITSTATUS(status));
     return verdict;
   }
@@ -270,7 +270,7 @@ Verdict run_apart(const HistoryPlan& plan, Story::Keep keep, std::size_t story_l
   verdict.digest = std::stoull(line(), nullptr, 16);
   verdict.rule = line();
   verdict.what = line();
-  verdict.story = std::move(text);
+  verdict.trace = std::move(text);
   return verdict;
 }
 

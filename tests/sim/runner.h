@@ -1,4 +1,4 @@
-// Many histories, spread over processes: a history that ends its process is a failing history, and no more.
+// Runs histories in worker processes, so that a crash fails only one history.
 #pragma once
 
 #include <cstdint>
@@ -23,30 +23,30 @@ enum class Only : std::uint8_t {
 
 struct RunOptions {
   std::uint64_t first = 1, last = 1;
-  Only only = Only::all;                    // the other seeds are passed over
+  Only only = Only::all;                    // other seeds are skipped
   std::optional<std::int64_t> seconds_max;  // stops early
   int jobs = 1;
-  std::uint64_t twice_every = 0;    // every so many seeds run twice and must end alike; 0 = none
-  std::uint64_t failures_max = 10;  // stops then
+  std::uint64_t twice_every = 0;    // rerun every Nth seed to check determinism; 0 disables
+  std::uint64_t failures_max = 10;  // stop after this many
 };
 struct Failure {
   std::uint64_t seed = 0;
   std::string rule, what;
 };
 struct RunReport {
-  std::uint64_t histories = 0, with_sink = 0, lives = 0, messages = 0, calls = 0, answers = 0, steps = 0,
+  std::uint64_t histories = 0, with_sink = 0, boots = 0, messages = 0, calls = 0, responses = 0, steps = 0,
                 twice = 0;
-  SinkFigures sink_figures;
-  std::uint64_t digest = 0;  // of all histories that ran; no order in it
+  SinkScenarioCounts sink_scenarios;
+  std::uint64_t digest = 0;  // order-independent hash of all histories
   std::int64_t virtual_us = 0;
   double seconds = 0, cpu_seconds = 0;
   std::vector<Failure> failures;  // by seed
 };
 
-// `before` runs in each process that runs histories, before the first.
+// Calls `before` at the start of each worker process.
 RunReport run_seeds(const RunOptions& options, const std::function<void()>& before = nullptr);
 
-// One history in a process of its own. The rule is "the process ends" when it does.
-Verdict run_apart(const HistoryPlan& plan, Story::Keep keep, std::size_t story_lines);
+// Runs one history in a child process. A crash is reported as a violation.
+Verdict run_in_subprocess(const HistoryPlan& plan, Trace::Keep keep, std::size_t trace_lines);
 
 }  // namespace queen::sim

@@ -7,15 +7,15 @@
 namespace queen::sim {
 namespace {
 
-constexpr int kSalts = 4;  // a smaller plan runs in another order: a few of them are tried
+constexpr int kSalts = 4;  // schedules tried per reduction, since a reduction reorders events
 
-struct Delta {
+struct Reduction {
   const char* name;
-  bool (*can)(const HistoryPlan&);
-  void (*cut)(HistoryPlan&);
+  bool (*applicable)(const HistoryPlan&);
+  void (*apply)(HistoryPlan&);
 };
 
-constexpr Delta kCuts[] = {
+constexpr Reduction kReductions[] = {
     {"no-encryption", [](const HistoryPlan& p) { return p.encrypted && !p.tenants; },
      [](HistoryPlan& p) {
        p.encrypted = false;
@@ -27,18 +27,18 @@ constexpr Delta kCuts[] = {
      [](HistoryPlan& p) { p.node.sinks = 1; }},
     {"no-messages", [](const HistoryPlan& p) { return !p.messages.queues.empty() && !p.lake.sink; },
      [](HistoryPlan& p) { p.messages.queues.clear(); }},
-    {"no-attic", [](const HistoryPlan& p) { return p.state.cold_reads.has_value(); },
+    {"no-cold-reads", [](const HistoryPlan& p) { return p.state.cold_reads.has_value(); },
      [](HistoryPlan& p) { p.state.cold_reads.reset(); }},
-    {"no-desk", [](const HistoryPlan& p) { return p.state.desk.has_value(); },
-     [](HistoryPlan& p) { p.state.desk.reset(); }},
+    {"no-admin", [](const HistoryPlan& p) { return p.state.admin.has_value(); },
+     [](HistoryPlan& p) { p.state.admin.reset(); }},
     {"no-keys", [](const HistoryPlan& p) { return p.state.keys.has_value(); },
      [](HistoryPlan& p) { p.state.keys.reset(); }},
-    {"no-letters", [](const HistoryPlan& p) { return p.state.letters.has_value(); },
-     [](HistoryPlan& p) { p.state.letters.reset(); }},
+    {"no-dead-letters", [](const HistoryPlan& p) { return p.state.dead_letters.has_value(); },
+     [](HistoryPlan& p) { p.state.dead_letters.reset(); }},
     {"no-locks", [](const HistoryPlan& p) { return p.state.locks.has_value(); },
      [](HistoryPlan& p) { p.state.locks.reset(); }},
-    {"no-reborn", [](const HistoryPlan& p) { return p.state.reborn.has_value(); },
-     [](HistoryPlan& p) { p.state.reborn.reset(); }},
+    {"no-recreate", [](const HistoryPlan& p) { return p.state.recreate.has_value(); },
+     [](HistoryPlan& p) { p.state.recreate.reset(); }},
     {"no-streams", [](const HistoryPlan& p) { return p.state.streams.has_value(); },
      [](HistoryPlan& p) { p.state.streams.reset(); }},
     {"no-timers", [](const HistoryPlan& p) { return p.state.timers.has_value(); },
@@ -114,7 +114,7 @@ constexpr Delta kCuts[] = {
      [](HistoryPlan& p) { p.node.broker.zstd_level = 0; }},
 };
 
-std::optional<std::uint64_t> number_behind(std::string_view text, std::string_view prefix) {
+std::optional<std::uint64_t> number_after(std::string_view text, std::string_view prefix) {
   if (!text.starts_with(prefix)) return std::nullopt;
   std::uint64_t value = 0;
   const char* end = text.data() + text.size();
@@ -122,36 +122,36 @@ std::optional<std::uint64_t> number_behind(std::string_view text, std::string_vi
   return value;
 }
 
-bool apply_cut(HistoryPlan& plan, const std::string& name) {
-  if (const auto fault = number_behind(name, "fault=")) {
+bool apply_reduction(HistoryPlan& plan, const std::string& name) {
+  if (const auto fault = number_after(name, "fault=")) {
     if (*fault >= plan.faults.size()) return false;
     plan.faults.erase(plan.faults.begin() + static_cast<std::ptrdiff_t>(*fault));
     return true;
   }
-  if (const auto salt = number_behind(name, "salt=")) {
+  if (const auto salt = number_after(name, "salt=")) {
     plan.salt = *salt;
     return true;
   }
-  const auto* found =
-      std::find_if(std::begin(kCuts), std::end(kCuts), [&](const Delta& cut) { return name == cut.name; });
-  if (found == std::end(kCuts)) return false;
-  found->cut(plan);
+  const auto* found = std::find_if(std::begin(kReductions), std::end(kReductions),
+                                   [&](const Reduction& reduction) { return name == reduction.name; });
+  if (found == std::end(kReductions)) return false;
+  found->apply(plan);
   return true;
 }
 
 }  // namespace
 
-std::string apply_cuts(HistoryPlan& plan, const std::vector<std::string>& cuts) {
-  for (const auto& cut : cuts)
-    if (!apply_cut(plan, cut)) return cut;
+std::string apply_reductions(HistoryPlan& plan, const std::vector<std::string>& reductions) {
+  for (const auto& reduction : reductions)
+    if (!apply_reduction(plan, reduction)) return reduction;
   return {};
 }
 
-std::vector<std::string> cuts_of(const HistoryPlan& plan) {
+std::vector<std::string> applicable_reductions(const HistoryPlan& plan) {
   std::vector<std::string> names;
   for (std::size_t i = 0; i < plan.faults.size(); ++i) names.push_back("fault=" + std::to_string(i));
-  for (const Delta& cut : kCuts)
-    if (cut.can(plan)) names.emplace_back(cut.name);
+  for (const Reduction& reduction : kReductions)
+    if (reduction.applicable(plan)) names.emplace_back(reduction.name);
   return names;
 }
 
@@ -161,13 +161,13 @@ std::vector<std::string> shrink(const HistoryPlan& plan, const std::function<boo
   HistoryPlan smallest = plan;
   for (bool smaller = true; smaller;) {
     smaller = false;
-    for (const auto& name : cuts_of(smallest)) {
+    for (const auto& name : applicable_reductions(smallest)) {
       for (int salt = 0; salt < kSalts && !smaller; ++salt) {
         if (--tries_max < 0) return taken;
         HistoryPlan next = smallest;
         std::vector<std::string> steps{name};
         if (salt > 0) steps.push_back("salt=" + std::to_string(salt));
-        if (!apply_cuts(next, steps).empty() || !fails(next)) continue;
+        if (!apply_reductions(next, steps).empty() || !fails(next)) continue;
         smallest = std::move(next);
         taken.insert(taken.end(), steps.begin(), steps.end());
         smaller = true;

@@ -1,5 +1,4 @@
-// Making a failing history smaller: fewer faults, fewer clients, fewer calls, plainer settings, still
-// failing.
+// Shrinks a failing history by removing faults, clients, calls and settings while it still fails.
 #pragma once
 
 #include <functional>
@@ -10,14 +9,14 @@
 
 namespace queen::sim {
 
-// Applies the steps in turn, each by its name; an empty string when all are known, else the name that is not.
-// `salt=N` gives the same plan another order of events.
-std::string apply_cuts(HistoryPlan& plan, const std::vector<std::string>& cuts);
+// Applies the named reductions in order. Returns the first invalid name, or an empty string. `salt=N`
+// reorders the events of the same plan.
+std::string apply_reductions(HistoryPlan& plan, const std::vector<std::string>& reductions);
 
-// The names of the steps that `plan` still allows, the ones that cut most first.
-std::vector<std::string> cuts_of(const HistoryPlan& plan);
+// Returns the reductions applicable to `plan`, largest first.
+std::vector<std::string> applicable_reductions(const HistoryPlan& plan);
 
-// Tries steps until none leaves a failing history; gives those that were taken. `fails` runs a plan.
+// Greedily applies reductions for which `fails` stays true, within `tries_max` runs. Returns those applied.
 std::vector<std::string> shrink(const HistoryPlan& plan, const std::function<bool(const HistoryPlan&)>& fails,
                                 int tries_max);
 

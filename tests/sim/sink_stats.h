@@ -1,18 +1,18 @@
-// How many histories exercised each hazard of the sink. Of a single history, each is 0 or 1.
+// Counts the histories that exercised each sink scenario. For a single history, each is 0 or 1.
 #pragma once
 
 #include <cstdint>
 
 namespace queen::sim {
 
-struct SinkFigures {
-  std::uint64_t queue_deleted = 0;  // a mirrored one, with records
+struct SinkScenarioCounts {
+  std::uint64_t queue_deleted = 0;  // a mirrored queue with records
   std::uint64_t settings_changed = 0, prefix_changed = 0;
   std::uint64_t backup_restored = 0, bucket_ahead = 0;
   std::uint64_t records_lost = 0, redo_waited = 0;
-  std::uint64_t before_baseline = 0;  // see LakeResponse
+  std::uint64_t before_baseline = 0;  // see LakeCheckResult
 
-  void operator+=(const SinkFigures& other) {
+  void operator+=(const SinkScenarioCounts& other) {
     queue_deleted += other.queue_deleted;
     settings_changed += other.settings_changed;
     prefix_changed += other.prefix_changed;

@@ -1,4 +1,4 @@
-// The kinds of use beside plain messages: what of them a history has.
+// Plans of the optional workloads that run beside the message workload.
 #pragma once
 
 #include <cstdint>
@@ -20,21 +20,21 @@ namespace queen::sim {
 
 struct StatePlans {
   std::optional<ColdReadsPlan> cold_reads;
-  std::optional<DeskPlan> desk;
-  std::optional<KeysPlan> keys;
-  std::optional<LettersPlan> letters;
+  std::optional<AdminPlan> admin;
+  std::optional<KvPlan> keys;
+  std::optional<DeadLettersPlan> dead_letters;
   std::optional<LocksPlan> locks;
-  std::optional<RecreatePlan> reborn;
+  std::optional<RecreatePlan> recreate;
   std::optional<StreamsPlan> streams;
   std::optional<TimersPlan> timers;
   std::optional<TransactionsPlan> transactions;
-  bool any() const { return keys || letters || locks || reborn || timers || transactions; }
-  bool any_rare() const { return cold_reads || desk || streams; }
+  bool any() const { return keys || dead_letters || locks || recreate || timers || transactions; }
+  bool any_rare() const { return cold_reads || admin || streams; }
 };
 
-// Each from dice of its own.
+// Generates each plan from its own random stream.
 StatePlans draw_state_plans(std::uint64_t seed, bool small, bool encrypted);
-void make_state_workloads(Scene& scene, const StatePlans& plans,
+void make_state_workloads(Harness& harness, const StatePlans& plans,
                           std::vector<std::unique_ptr<Workload>>& workloads);
 
 }  // namespace queen::sim

@@ -1,4 +1,4 @@
-// A clock that only moves when told to. Not thread-safe.
+// A clock that the test advances explicitly. Not thread-safe.
 #pragma once
 
 #include "base/clock.h"

@@ -30,7 +30,7 @@ std::size_t ManualExecutor::run_ready() {
 void ManualExecutor::run_until(const std::function<bool()>& done) {
   while (!done()) {
     if (run_one()) continue;
-    INVARIANT(!timers_.empty(), "nothing left to run, and what is waited for has not come");
+    INVARIANT(!timers_.empty(), "no tasks remain, but the condition is still false");
     clock_.advance(timers_.begin()->first - clock_.mono_us());
   }
 }

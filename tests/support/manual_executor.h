@@ -16,11 +16,11 @@ class ManualExecutor final : public Executor {
     ready_.clear();
     timers_.clear();
   }
-  // Moves the clock from timer to timer.
+  // Runs tasks until `done` returns true, advancing the clock to the next timer whenever none is ready.
   void run_until(const std::function<bool()>& done) override;
-  // Runs what is ready until nothing is; returns the number of pieces run.
+  // Runs tasks until none is ready. Returns the number run.
   std::size_t run_ready();
-  // Runs what is ready, then moves the clock to each timer in turn until `us` have passed.
+  // Advances the clock by `us`, running each task when it is due.
   void run_for(std::int64_t us);
   bool idle() const { return ready_.empty() && timers_.empty(); }
 

@@ -13,23 +13,24 @@ class MemoryCheckpoint final : public CheckpointFile {
         store.load(static_cast<Keyspace>(i), key, *row.value, row.checksum);
     return {};
   }
-  Result<Verified> verify(const RowPlace& from, std::size_t rows_max) override {
+  Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) override {
     const auto& table = tables_[static_cast<std::size_t>(from.keyspace)];
-    Verified out;
+    VerifyProgress out;
     for (auto at = table.upper_bound(from.after); at != table.end(); ++at) {
-      if (out.rows++ == rows_max) return Verified{rows_max, RowPlace{from.keyspace, std::prev(at)->first}};
+      if (out.rows++ == rows_max)
+        return VerifyProgress{rows_max, ScanPosition{from.keyspace, std::prev(at)->first}};
       if (row_checksum(from.keyspace, at->first, *at->second.value) != at->second.checksum)
-        return row_damage(from.keyspace, at->first, "checksum does not match");
+        return row_corruption(from.keyspace, at->first, "checksum does not match");
     }
-    out.next = table_behind(from.keyspace);
+    out.next = next_table(from.keyspace);
     return out;
   }
-  Status write(const Delta& cut) override {
+  Status write(const Delta& delta) override {
     for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-      if (auto checked = check(static_cast<Keyspace>(i), cut.rows[i]); !checked) return checked;
+      if (auto checked = check(static_cast<Keyspace>(i), delta.rows[i]); !checked) return checked;
     }
     for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
-      for (const DeltaRow& row : cut.rows[i]) {
+      for (const DeltaRow& row : delta.rows[i]) {
         if (row.value)
           tables_[i].insert_or_assign(row.key, row);
         else
@@ -46,7 +47,7 @@ class MemoryCheckpoint final : public CheckpointFile {
   static Status check(Keyspace keyspace, const std::vector<DeltaRow>& rows) {
     for (const DeltaRow& row : rows) {
       if (!row.value || row_checksum(keyspace, row.key, *row.value) == row.checksum) continue;
-      return row_damage(keyspace, row.key, "checksum does not match in memory");
+      return row_corruption(keyspace, row.key, "checksum does not match in memory");
     }
     return {};
   }

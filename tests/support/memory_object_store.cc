@@ -19,22 +19,22 @@ constexpr std::uint64_t kSimulatedPartBytes = 16 << 20;
 S3Error cancelled() {
   S3Error error;
   error.failure = Failure::cancelled;
-  error.sentence = "the request was cancelled here";
+  error.message = "the request was cancelled locally";
   return error;
 }
 
-S3Error refused(int status) {
+S3Error put_rejected(int status) {
   S3Error error;
   error.failure = Failure::status;
   error.status = status;
   error.retriable = status == 408 || status == 429 || status >= 500;
   error.s3_code = status == 403 ? "AccessDenied" : status == 503 ? "SlowDown" : "";
   error.throttled = status == 429 || status == 503;
-  error.sentence = fmt::format("put: status {}{}{}", status, error.s3_code.empty() ? "" : " ", error.s3_code);
+  error.message = fmt::format("put: status {}{}{}", status, error.s3_code.empty() ? "" : " ", error.s3_code);
   return error;
 }
 
-struct Failing {
+struct InjectedFailure {
   S3Error error;
   MemoryObjectStore::Effect effect;
 };
@@ -42,16 +42,16 @@ struct Failing {
 }  // namespace
 
 struct MemoryObjectStore::State {
-  // One operation under way.
+  // An operation in flight.
   struct Pending {
     Pending(Kind of_kind, std::string of_subject) : kind(of_kind), subject(std::move(of_subject)) {}
     virtual ~Pending() = default;
-    virtual void apply(State& state) = 0;  // under the lock
+    virtual void apply(State& state) = 0;  // called with the mutex held
     virtual void deliver(std::optional<S3Error> error) = 0;
     const Kind kind;
     const std::string subject;      // the key, or the prefix of a listing
-    bool over = false;              // its outcome is given, or about to be
-    UniqueFunction<void()> before;  // outside the lock, when due
+    bool finished = false;          // completed or cancelled
+    UniqueFunction<void()> before;  // called without the mutex, just before apply()
   };
   template <class T>
   struct PendingFor;
@@ -60,20 +60,20 @@ struct MemoryObjectStore::State {
   static void begin(const std::shared_ptr<State>& state, const std::shared_ptr<Pending>& pending);
   static void due(const std::shared_ptr<State>& state, const std::shared_ptr<Pending>& pending);
   static void post_cancelled(State& state, const std::shared_ptr<Pending>& pending);
-  std::optional<Failing> failure_of(Kind kind);
+  std::optional<InjectedFailure> failure_of(Kind kind);
   bool hides_read();
   PutDone store(const std::string& key, const Bytes& body);
   Listing find(const std::string& prefix, const std::string& start_after, int max_keys);
 
   Executor& executor;
-  mutable std::mutex mutex;  // guards everything below, and the pending ones
+  mutable std::mutex mutex;  // guards the members below and every Pending
   std::map<std::string, Bytes, std::less<>> objects;
-  std::vector<PutSeen> puts;
+  std::vector<PutRecord> puts;
   std::array<std::uint64_t, 4> calls{};
   std::vector<std::shared_ptr<Pending>> in_flight;
   std::deque<std::shared_ptr<Pending>> held;
-  std::array<std::deque<Failing>, 4> failures;
-  std::optional<int> put_refusal;
+  std::array<std::deque<InjectedFailure>, 4> failures;
+  std::optional<int> put_error_status;
   std::int64_t delay_us = 0;
   std::uint64_t threshold_bytes = 64 << 20;
   int puts_to_drop = 0;
@@ -98,7 +98,7 @@ struct MemoryObjectStore::State::PendingFor final : Pending {
 };
 
 void MemoryObjectStore::State::post_cancelled(State& state, const std::shared_ptr<Pending>& pending) {
-  pending->over = true;
+  pending->finished = true;
   state.executor.post([pending] { pending->deliver(cancelled()); });
 }
 
@@ -117,13 +117,13 @@ void MemoryObjectStore::State::due(const std::shared_ptr<State>& state,
                                    const std::shared_ptr<Pending>& pending) {
   std::unique_lock lock(state->mutex);
   if (state->hanging) return state->held.push_back(pending);
-  if (pending->over) {
+  if (pending->finished) {
     if (pending->kind == Kind::put && state->cancelled_puts_land) pending->apply(*state);
     return;
   }
   std::erase(state->in_flight, pending);
-  pending->over = true;
-  std::optional<Failing> failing = state->failure_of(pending->kind);
+  pending->finished = true;
+  std::optional<InjectedFailure> failing = state->failure_of(pending->kind);
   if (!failing && pending->before) {
     lock.unlock();
     pending->before();
@@ -134,14 +134,15 @@ void MemoryObjectStore::State::due(const std::shared_ptr<State>& state,
   pending->deliver(failing ? std::optional(std::move(failing->error)) : std::nullopt);
 }
 
-std::optional<Failing> MemoryObjectStore::State::failure_of(Kind kind) {
+std::optional<InjectedFailure> MemoryObjectStore::State::failure_of(Kind kind) {
   auto& waiting = failures[static_cast<std::size_t>(kind)];
   if (!waiting.empty()) {
-    Failing next = std::move(waiting.front());
+    InjectedFailure next = std::move(waiting.front());
     waiting.pop_front();
     return next;
   }
-  if (kind == Kind::put && put_refusal) return Failing{refused(*put_refusal), Effect::none};
+  if (kind == Kind::put && put_error_status)
+    return InjectedFailure{put_rejected(*put_error_status), Effect::none};
   return std::nullopt;
 }
 
@@ -166,7 +167,7 @@ Listing MemoryObjectStore::State::find(const std::string& prefix, const std::str
   const auto limit = static_cast<std::size_t>(std::clamp(max_keys, 1, 1000));
   auto at = std::max(prefix, start_after) == prefix ? objects.lower_bound(prefix)
                                                     : objects.upper_bound(start_after);
-  if (at != objects.end() && at->first == start_after) ++at;  // the prefix itself was asked to be skipped
+  if (at != objects.end() && at->first == start_after) ++at;  // start_after equals the prefix
   for (; at != objects.end() && at->first.starts_with(prefix); ++at) {
     if (listing.keys.size() == limit) {
       listing.truncated = true;
@@ -212,7 +213,7 @@ void MemoryObjectStore::get(std::string key, std::uint64_t bytes_max, Done<std::
     error.failure = Failure::body;
     error.status = 200;
     error.retriable = false;
-    error.sentence = fmt::format("get of {}: the object is larger than it may be", key);
+    error.message = fmt::format("get of {}: the object exceeds the size limit", key);
     return {std::nullopt, std::move(error)};
   };
   State::begin(state_, std::make_shared<State::PendingFor<std::optional<Bytes>>>(Kind::get, key, effect,
@@ -247,11 +248,11 @@ void MemoryObjectStore::cancel() {
 void MemoryObjectStore::cancel_keys(const std::vector<std::string>& prefixes) {
   const std::lock_guard lock(state_->mutex);
   std::erase_if(state_->in_flight, [&](const std::shared_ptr<State::Pending>& pending) {
-    const bool meant = std::any_of(prefixes.begin(), prefixes.end(), [&](const std::string& prefix) {
+    const bool matches = std::any_of(prefixes.begin(), prefixes.end(), [&](const std::string& prefix) {
       return pending->subject.starts_with(prefix);
     });
-    if (meant) State::post_cancelled(*state_, pending);
-    return meant;
+    if (matches) State::post_cancelled(*state_, pending);
+    return matches;
   });
 }
 
@@ -266,9 +267,9 @@ void MemoryObjectStore::fail_next(Kind kind, int count, const S3Error& error, Ef
   for (int i = 0; i < count; ++i) waiting.push_back({error, effect});
 }
 
-void MemoryObjectStore::refuse_puts(std::optional<int> status) {
+void MemoryObjectStore::reject_puts(std::optional<int> status) {
   const std::lock_guard lock(state_->mutex);
-  state_->put_refusal = status;
+  state_->put_error_status = status;
 }
 
 void MemoryObjectStore::delay(std::int64_t us) {
@@ -319,7 +320,7 @@ std::optional<Bytes> MemoryObjectStore::object(std::string_view key) const {
   return at == state_->objects.end() ? std::nullopt : std::optional(at->second);
 }
 
-std::vector<MemoryObjectStore::PutSeen> MemoryObjectStore::puts() const {
+std::vector<MemoryObjectStore::PutRecord> MemoryObjectStore::puts() const {
   const std::lock_guard lock(state_->mutex);
   return state_->puts;
 }

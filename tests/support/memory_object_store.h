@@ -1,5 +1,4 @@
-// A bucket in memory that fails on demand: for tests of the sink and for the simulation. Same interface and
-// same promises as the real client, except where it is told to break them.
+// An in-memory ObjectStore with fault injection, for sink tests and the simulator.
 #pragma once
 
 #include <cstdint>
@@ -15,14 +14,14 @@
 
 namespace queen::s3 {
 
-// Outcomes arrive on `executor`, which outlives the store; so does every call made to it. Thread-safe.
+// Callbacks run on `executor`, which must outlive the store. Thread-safe.
 class MemoryObjectStore final : public ObjectStore {
  public:
   enum class Kind : std::uint8_t { put, get, head, list };
-  // Whether an operation that is told to fail did its work all the same (its answer was lost).
+  // Whether a failed operation still takes effect, as when only its response is lost.
   enum class Effect : bool { none, happened };
 
-  struct PutSeen {  // one PUT that took effect (or was dropped by a lie, as `dropped` says)
+  struct PutRecord {  // a PUT that was stored, or discarded by drop_next_puts()
     std::string key;
     std::string sha256_hex;
     std::uint64_t size = 0;
@@ -41,38 +40,38 @@ class MemoryObjectStore final : public ObjectStore {
   void resume() override;
   void cancel_keys(const std::vector<std::string>& prefixes) override;
 
-  // Faults. They are judged when an operation is due, in this order: hang, failure, refusal, lie.
-  // The next `count` operations of `kind` end with `error`.
+  // Faults apply when an operation is due, in this order: hang, fail_next, reject_puts, drop or hide.
+  // Makes the next `count` operations of `kind` fail with `error`.
   void fail_next(Kind kind, int count, const S3Error& error, Effect effect = Effect::none);
-  // While set, every PUT ends with this status (503 is retriable, 403 is not); nullopt ends it.
-  void refuse_puts(std::optional<int> status);
-  // Every operation that begins from now on is due `us` after it began.
+  // Makes every PUT fail with this HTTP status (503 is retriable, 403 is not). nullopt clears the fault.
+  void reject_puts(std::optional<int> status);
+  // Delays every subsequent operation by `us`.
   void delay(std::int64_t us);
-  // While hanging, operations that become due wait for release(), in order; cancel() ends them.
+  // Suspends operations as they become due, until release() resumes them in order or cancel() ends them.
   void hang();
   void release();
-  // The next `count` PUTs are acknowledged and forgotten.
+  // The next `count` PUTs succeed without storing anything.
   void drop_next_puts(int count);
   // The next `count` HEADs, GETs and LISTs find nothing.
   void hide_next_reads(int count);
-  // A PUT cancelled under way lands in the bucket all the same: its bytes were out already. Off at first.
+  // Sets whether a PUT cancelled in flight is stored anyway. Defaults to false.
   void cancelled_puts_land(bool land);
-  // Bodies above this go up in 16 MiB parts: between_parts is called between them. 64 MiB at first.
+  // Larger bodies are treated as 16 MiB parts, with a call to between_parts between them. Defaults to 64 MiB.
   void multipart_threshold(std::uint64_t bytes);
 
-  // What is there.
+  // Inspection.
   std::map<std::string, Bytes> objects() const;
   std::optional<Bytes> object(std::string_view key) const;
-  std::vector<PutSeen> puts() const;     // in the order they took effect
-  std::uint64_t calls(Kind kind) const;  // begun so far, refused and cancelled ones too
+  std::vector<PutRecord> puts() const;   // in the order they took effect
+  std::uint64_t calls(Kind kind) const;  // includes failed and cancelled calls
   std::size_t in_flight() const;
-  // Behind the clients' back.
+  // Modify the bucket directly, bypassing faults and counters.
   void insert(std::string key, Bytes bytes);
   void erase(std::string_view key);
 
  private:
   struct State;
-  std::shared_ptr<State> state_;  // shared with what waits on the executor, which may outlive the store
+  std::shared_ptr<State> state_;  // shared with queued tasks, which may outlive the store
 };
 
 }  // namespace queen::s3

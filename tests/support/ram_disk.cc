@@ -37,16 +37,16 @@ struct RamDisk::State {
   std::optional<std::uint64_t> changes_left;
   std::uint64_t changes = 0;
   std::optional<std::uint64_t> capacity;
-  std::uint64_t epoch = 0;  // of the power: files opened before a crash are dead
+  std::uint64_t epoch = 0;  // incremented by a crash, which invalidates open files
   std::set<std::string> locks;
   std::function<void()> before_change;  // set before the disk is used; called without the mutex
-  std::function<void(RamOp)> on_call;   // likewise, but called with it
+  std::function<void(RamOp)> on_call;   // likewise, but called with the mutex held
 
-  void look() const {
+  void run_change_hook() const {
     if (before_change) before_change();
   }
 
-  enum class Kind : bool { look, change };
+  enum class Kind : bool { read, change };
 
   Status enter(RamOp op, Kind kind, const std::string& path) {
     if (on_call) on_call(op);
@@ -60,13 +60,13 @@ struct RamDisk::State {
       failures.erase(it);
       return error;
     }
-    if (kind == Kind::look) return {};
+    if (kind == Kind::read) return {};
     ++changes;
     if (changes_left) --*changes_left;
     return {};
   }
 
-  // What ends this write after half of its bytes.
+  // Returns the injected error if this write must fail after half of its bytes.
   std::optional<Error> write_ends_halfway() {
     if (!half_written || --half_written->left > 0) return std::nullopt;
     Error error = std::move(half_written->error);
@@ -112,7 +112,7 @@ struct RamDisk::State {
     return in_use < total ? total - in_use : 0;
   }
 
-  // `names` decides which changes of names come before the durable ones are looked at.
+  // `names` chooses which unsynced directory changes survive.
   template <class Names, class Settle>
   static void back_to_durable(Directory& directory, const Names& names, const Settle& settle) {
     names(directory);
@@ -129,11 +129,11 @@ struct RamDisk::State {
   }
   template <class Names, class Settle>
   void crash(const Names& names, const Settle& settle) {
-    const std::lock_guard held(mutex);
+    const std::lock_guard guard(mutex);
     back_to_durable(*root, names, settle);
     end_process();
   }
-  // With the mutex held.
+  // Requires the mutex.
   void end_process() {
     ++epoch;
     changes_left.reset();
@@ -157,15 +157,15 @@ class RamFile final : public File {
       : state_(std::move(state)), inode_(std::move(inode)), path_(std::move(path)), epoch_(state_->epoch) {}
 
   Result<std::size_t> pread(std::uint64_t offset, std::span<char> into) override {
-    const std::lock_guard held(state_->mutex);
-    if (auto ok = enter(RamOp::pread, State::Kind::look); !ok) return std::move(ok).error();
+    const std::lock_guard guard(state_->mutex);
+    if (auto ok = enter(RamOp::pread, State::Kind::read); !ok) return std::move(ok).error();
     if (offset >= inode_->now.size()) return std::size_t{0};
     return inode_->now.copy(into.data(), into.size(), offset);
   }
 
   Status pwrite(std::uint64_t offset, BytesView bytes) override {
-    state_->look();
-    const std::lock_guard held(state_->mutex);
+    state_->run_change_hook();
+    const std::lock_guard guard(state_->mutex);
     if (auto ok = enter(RamOp::pwrite, State::Kind::change); !ok) return ok;
     const std::size_t wanted = offset + bytes.size();
     std::size_t end = wanted;
@@ -184,26 +184,26 @@ class RamFile final : public File {
   }
 
   Status sync() override {
-    state_->look();
-    const std::lock_guard held(state_->mutex);
+    state_->run_change_hook();
+    const std::lock_guard guard(state_->mutex);
     if (auto ok = enter(RamOp::sync, State::Kind::change); !ok) return ok;
     inode_->sync();
     return {};
   }
 
   Result<std::uint64_t> size() override {
-    const std::lock_guard held(state_->mutex);
-    if (auto ok = enter(RamOp::size, State::Kind::look); !ok) return std::move(ok).error();
+    const std::lock_guard guard(state_->mutex);
+    if (auto ok = enter(RamOp::size, State::Kind::read); !ok) return std::move(ok).error();
     return std::uint64_t{inode_->now.size()};
   }
 
   Status truncate(std::uint64_t size) override {
-    state_->look();
-    const std::lock_guard held(state_->mutex);
+    state_->run_change_hook();
+    const std::lock_guard guard(state_->mutex);
     if (auto ok = enter(RamOp::truncate, State::Kind::change); !ok) return ok;
     const std::size_t before = inode_->now.size();
     inode_->now.resize(size);
-    // Bytes cut and grown again are zeros now, whatever the durable image holds there.
+    // A truncated range reads as zeros if the file grows again, so it differs from the durable image.
     inode_->mark(std::min<std::size_t>(before, size), std::max<std::size_t>(before, size));
     return {};
   }
@@ -214,18 +214,18 @@ class RamFile final : public File {
     return state_->enter(op, kind, path_);
   }
 
-  std::shared_ptr<State> state_;  // the disk's; shared so that an open file may outlive it
+  std::shared_ptr<State> state_;  // shared so that an open file can outlive the disk
   std::shared_ptr<RamDisk::Inode> inode_;
   std::string path_;
   std::uint64_t epoch_;
 };
 
-class RamLock final : public LockHeld {
+class RamLock final : public FileLock {
  public:
   RamLock(std::shared_ptr<State> state, std::string path)
       : state_(std::move(state)), path_(std::move(path)), epoch_(state_->epoch) {}
   ~RamLock() override {
-    const std::lock_guard held(state_->mutex);
+    const std::lock_guard guard(state_->mutex);
     if (epoch_ == state_->epoch) state_->locks.erase(path_);
   }
 
@@ -241,16 +241,18 @@ RamDisk::RamDisk() : state_(std::make_shared<State>()) {}
 RamDisk::~RamDisk() = default;
 
 Result<std::unique_ptr<File>> RamDisk::open(const std::string& path, Open mode) {
-  if (mode == Open::create || mode == Open::create_new) state_->look();
-  const std::lock_guard held(state_->mutex);
-  const auto* there = state_->find(path);
+  if (mode == Open::create || mode == Open::create_new) state_->run_change_hook();
+  const std::lock_guard guard(state_->mutex);
+  const auto* existing = state_->find(path);
   const bool creates = mode == Open::create || mode == Open::create_new;
-  const auto kind = creates && there == nullptr ? State::Kind::change : State::Kind::look;
+  const auto kind = creates && existing == nullptr ? State::Kind::change : State::Kind::read;
   if (auto ok = state_->enter(RamOp::open, kind, path); !ok) return std::move(ok).error();
-  if (there != nullptr && mode == Open::create_new)
+  if (existing != nullptr && mode == Open::create_new)
     return Error{Errc::conflict, path + ": file exists", EEXIST};
-  if (there != nullptr && !there->file) return Error{Errc::unavailable, path + ": is a directory", EISDIR};
-  if (there != nullptr) return std::unique_ptr<File>(std::make_unique<RamFile>(state_, there->file, path));
+  if (existing != nullptr && !existing->file)
+    return Error{Errc::unavailable, path + ": is a directory", EISDIR};
+  if (existing != nullptr)
+    return std::unique_ptr<File>(std::make_unique<RamFile>(state_, existing->file, path));
   const auto parts = split(path);
   const auto directory = state_->parent(parts);
   if (!creates || !directory) return no_such(path);
@@ -260,14 +262,14 @@ Result<std::unique_ptr<File>> RamDisk::open(const std::string& path, Open mode) 
 }
 
 Result<bool> RamDisk::exists(const std::string& path) {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   if (state_->changes_left == 0U) return Error{Errc::unavailable, path + ": the power is off", EIO};
   return split(path).empty() || state_->find(path) != nullptr;
 }
 
 Result<std::vector<DirEntry>> RamDisk::list(const std::string& path) {
-  const std::lock_guard held(state_->mutex);
-  if (auto ok = state_->enter(RamOp::list, State::Kind::look, path); !ok) return std::move(ok).error();
+  const std::lock_guard guard(state_->mutex);
+  if (auto ok = state_->enter(RamOp::list, State::Kind::read, path); !ok) return std::move(ok).error();
   const auto parts = split(path);
   const auto directory = state_->walk(parts, parts.size());
   if (!directory) return no_such(path);
@@ -277,8 +279,8 @@ Result<std::vector<DirEntry>> RamDisk::list(const std::string& path) {
 }
 
 Status RamDisk::make_dirs(const std::string& path) {
-  state_->look();
-  const std::lock_guard held(state_->mutex);
+  state_->run_change_hook();
+  const std::lock_guard guard(state_->mutex);
   if (auto ok = state_->enter(RamOp::make_dirs, State::Kind::change, path); !ok) return ok;
   auto at = state_->root;
   for (const auto& part : split(path)) {
@@ -291,8 +293,8 @@ Status RamDisk::make_dirs(const std::string& path) {
 }
 
 Status RamDisk::rename(const std::string& from, const std::string& to) {
-  state_->look();
-  const std::lock_guard held(state_->mutex);
+  state_->run_change_hook();
+  const std::lock_guard guard(state_->mutex);
   if (auto ok = state_->enter(RamOp::rename, State::Kind::change, from); !ok) return ok;
   const auto* source = state_->find(from);
   const auto target_parts = split(to);
@@ -311,8 +313,8 @@ Status RamDisk::rename(const std::string& from, const std::string& to) {
 }
 
 Status RamDisk::remove_file(const std::string& path) {
-  state_->look();
-  const std::lock_guard held(state_->mutex);
+  state_->run_change_hook();
+  const std::lock_guard guard(state_->mutex);
   if (auto ok = state_->enter(RamOp::remove_file, State::Kind::change, path); !ok) return ok;
   const auto* found = state_->find(path);
   if (found == nullptr) return no_such(path);
@@ -323,8 +325,8 @@ Status RamDisk::remove_file(const std::string& path) {
 }
 
 Status RamDisk::remove_dir(const std::string& path) {
-  state_->look();
-  const std::lock_guard held(state_->mutex);
+  state_->run_change_hook();
+  const std::lock_guard guard(state_->mutex);
   if (auto ok = state_->enter(RamOp::remove_dir, State::Kind::change, path); !ok) return ok;
   const auto* found = state_->find(path);
   if (found == nullptr || !found->directory) return no_such(path);
@@ -336,8 +338,8 @@ Status RamDisk::remove_dir(const std::string& path) {
 }
 
 Status RamDisk::sync_dir(const std::string& path) {
-  state_->look();
-  const std::lock_guard held(state_->mutex);
+  state_->run_change_hook();
+  const std::lock_guard guard(state_->mutex);
   if (auto ok = state_->enter(RamOp::sync_dir, State::Kind::change, path); !ok) return ok;
   const auto parts = split(path);
   const auto directory = state_->walk(parts, parts.size());
@@ -347,22 +349,22 @@ Status RamDisk::sync_dir(const std::string& path) {
 }
 
 Result<VolumeUse> RamDisk::volume(const std::string& /*path*/) {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   return VolumeUse{.total_bytes = state_->capacity.value_or(kVolumeBytes),
                    .free_bytes = state_->free_bytes()};
 }
 
-Result<std::unique_ptr<LockHeld>> RamDisk::lock(const std::string& path) {
+Result<std::unique_ptr<FileLock>> RamDisk::lock(const std::string& path) {
   {
-    const std::lock_guard held(state_->mutex);
+    const std::lock_guard guard(state_->mutex);
     if (state_->locks.contains(path))
       return Error{Errc::busy, path + " is locked by another process", EWOULDBLOCK};
   }
   auto file = open(path, Open::create);
   if (!file) return std::move(file).error();
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   state_->locks.insert(path);
-  return std::unique_ptr<LockHeld>(std::make_unique<RamLock>(state_, path));
+  return std::unique_ptr<FileLock>(std::make_unique<RamLock>(state_, path));
 }
 
 void RamDisk::crash() {
@@ -389,74 +391,74 @@ void RamDisk::crash_any(Random& random) {
 }
 
 void RamDisk::end_process() {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   state_->end_process();
 }
 
 std::unique_ptr<RamDisk> RamDisk::copy() const {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   auto other = std::make_unique<RamDisk>();
   other->state_->root = Copy{}.of(state_->root);
   return other;
 }
 
-void RamDisk::before_change(std::function<void()> look) {
-  state_->before_change = std::move(look);
+void RamDisk::before_change(std::function<void()> hook) {
+  state_->before_change = std::move(hook);
 }
 
 void RamDisk::fail(RamOp op, std::uint64_t nth, Errc code, int sys_errno) {
-  const std::lock_guard held(state_->mutex);
-  state_->failures.emplace(op, State::Failure{nth, {code, "a failure asked for by the test", sys_errno}});
+  const std::lock_guard guard(state_->mutex);
+  state_->failures.emplace(op, State::Failure{nth, {code, "injected failure", sys_errno}});
 }
 
 void RamDisk::fail_half_written(std::uint64_t nth, Errc code, int sys_errno) {
-  const std::lock_guard held(state_->mutex);
-  state_->half_written = State::Failure{nth, {code, "a failure asked for by the test, half way", sys_errno}};
+  const std::lock_guard guard(state_->mutex);
+  state_->half_written = State::Failure{nth, {code, "injected failure after a partial write", sys_errno}};
 }
 
-void RamDisk::on_call(std::function<void(RamOp)> look) {
-  state_->on_call = std::move(look);
+void RamDisk::on_call(std::function<void(RamOp)> hook) {
+  state_->on_call = std::move(hook);
 }
 
 std::size_t RamDisk::failures_left() const {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   return state_->failures.size() + (state_->half_written ? 1 : 0);
 }
 
 void RamDisk::power_off_after(std::uint64_t count) {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   state_->changes_left = count;
 }
 
 bool RamDisk::power_is_off() const {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   return state_->changes_left == 0U;
 }
 
 std::optional<std::uint64_t> RamDisk::changes_left() const {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   return state_->changes_left;
 }
 
-void RamDisk::forget_failures() {
-  const std::lock_guard held(state_->mutex);
+void RamDisk::clear_failures() {
+  const std::lock_guard guard(state_->mutex);
   state_->failures.clear();
   state_->half_written.reset();
 }
 
 std::uint64_t RamDisk::changes() const {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   return state_->changes;
 }
 
 void RamDisk::set_free_bytes(std::optional<std::uint64_t> bytes) {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   state_->capacity.reset();
   if (bytes) state_->capacity = state_->used() + *bytes;
 }
 
 std::map<std::string, Bytes> RamDisk::files() const {
-  const std::lock_guard held(state_->mutex);
+  const std::lock_guard guard(state_->mutex);
   std::map<std::string, Bytes> all;
   State::each_file(*state_->root, "",
                    [&](const std::string& path, const Inode& file) { all[path] = file.now; });

@@ -1,4 +1,4 @@
-// A disk in memory for tests and simulation: it forgets what was not synced, fails on demand and fills up.
+// An in-memory Disk for tests and simulation. It can lose unsynced data, fail on demand and run out of space.
 #pragma once
 
 #include <functional>
@@ -44,52 +44,49 @@ class RamDisk final : public Disk {
   Status remove_dir(const std::string& directory) override;
   Status sync_dir(const std::string& directory) override;
   Result<VolumeUse> volume(const std::string& path) override;
-  Result<std::unique_ptr<LockHeld>> lock(const std::string& path) override;
+  Result<std::unique_ptr<FileLock>> lock(const std::string& path) override;
 
-  // Power loss and return of power: file contents are those of each file's last sync(), directory entries
-  // those of each directory's last sync_dir(). Open files and locks are dead from then on.
+  // Simulates a power loss: files revert to their last sync() and directories to their last sync_dir(). Open
+  // files become invalid and locks are released.
   void crash();
-  // As crash(), but each 512-byte sector written since the last sync is kept or lost by the toss of a coin,
-  // and so is the length of each file.
+  // Like crash(), but randomly keeps or loses each unsynced 512-byte sector and each change of file length.
   void crash_torn(Random& random);
-  // As a careless file system would: each change of names since the last sync_dir() of its directory is kept
-  // or lost by the toss of a coin (a rename within a directory as one), and each file either loses sectors or
-  // all that was written behind some byte.
+  // Like crash_torn(), but also randomly keeps each unsynced directory change (a rename within a directory is
+  // atomic). A file may lose all unsynced data after a random byte instead of losing sectors.
   void crash_any(Random& random);
-  // The process dies and the machine does not (kill -9): open files and locks are dead, and what was not
-  // synced can be read but is still lost by the next crash().
+  // Simulates kill -9: open files become invalid and locks are released. Unsynced data remains readable until
+  // the next crash().
   void end_process();
 
-  // Another disk with the same contents, synced as far as this one, with nothing open and no failure asked
-  // for.
+  // Returns a deep copy of the synced and unsynced state, without open files or injected failures.
   std::unique_ptr<RamDisk> copy() const;
-  // Runs before each call that may change the disk or make it durable; may copy(). Set it before the disk is
-  // used by several threads.
-  void before_change(std::function<void()> look);
+  // Sets a hook that runs before each mutation or sync. It may call copy(). Set it before sharing the disk
+  // between threads.
+  void before_change(std::function<void()> hook);
 
-  // Runs at the start of each call that can be made to fail. Must not use the disk; set it as
-  // before_change().
-  void on_call(std::function<void(RamOp)> look);
+  // Sets a hook that runs at the start of each RamOp. It must not use the disk. Set it before sharing the
+  // disk.
+  void on_call(std::function<void(RamOp)> hook);
 
-  // Lets the `nth` call of `op` from now (1 = the next) fail, without effect, once.
+  // Makes the `nth` next call of `op` (1 = the next) fail without any effect.
   void fail(RamOp op, std::uint64_t nth, Errc code, int sys_errno = 0);
-  // Lets the `nth` pwrite() from now fail, once, after it has written the first half of its bytes.
+  // Makes the `nth` next pwrite() fail after writing half of its bytes.
   void fail_half_written(std::uint64_t nth, Errc code, int sys_errno = 0);
-  // How many of these are still to come.
+  // Returns the number of injected failures that have not yet happened.
   std::size_t failures_left() const;
-  // After `count` more calls that change the disk (or make it durable) every call fails, until crash().
+  // After `count` more mutations or syncs, every call fails until crash().
   void power_off_after(std::uint64_t count);
   bool power_is_off() const;
-  // Calls until the power goes; nothing: it will not.
+  // Returns the remaining count of power_off_after(), or nullopt if none is set.
   std::optional<std::uint64_t> changes_left() const;
-  // Takes back what fail() and fail_half_written() asked for and has not come.
-  void forget_failures();
-  // Calls that changed the disk or made it durable, since construction.
+  // Cancels the pending failures of fail() and fail_half_written().
+  void clear_failures();
+  // Returns the number of mutations and syncs since construction.
   std::uint64_t changes() const;
-  // Growth of files by more than `bytes` from now on fails with `full`, after writing what fits; nullopt: no
-  // limit.
+  // Limits further file growth to `bytes`. A write beyond that stores what fits and fails with `full`.
+  // nullopt removes the limit.
   void set_free_bytes(std::optional<std::uint64_t> bytes);
-  // Every file with its contents: to compare before and after.
+  // Returns the current contents of every file, by path.
   std::map<std::string, Bytes> files() const;
 
   struct Inode;

@@ -1,4 +1,4 @@
-// Files and directories of the disk in memory, as they are and as the last sync left them.
+// The files and directories of a RamDisk, each with a current and a durable state.
 #pragma once
 
 #include <algorithm>
@@ -18,7 +18,7 @@ inline constexpr std::size_t kRamSectorBytes = 512;
 struct RamDisk::Inode {
   Bytes now;
   Bytes durable;
-  std::size_t dirty_from = std::numeric_limits<std::size_t>::max();  // of `now`, since the last sync
+  std::size_t dirty_from = std::numeric_limits<std::size_t>::max();  // the range written since the last sync
   std::size_t dirty_to = 0;
 
   void mark(std::size_t from, std::size_t to) {
@@ -51,14 +51,15 @@ struct RamDisk::Inode {
     now = durable = std::move(kept);
     make_clean();
   }
-  // Everything before some byte of what was written since the last sync, nothing behind it.
+  // Keeps the unsynced data before a random byte and loses the rest.
   void tear_at_a_byte(Random& random) {
     Bytes kept = durable;
     if (dirty_from < dirty_to) {
-      std::size_t cut = dirty_from + random.next() % (dirty_to - dirty_from + 1);
-      cut = std::min(cut, now.size());
-      if (kept.size() < cut) kept.resize(cut);
-      if (dirty_from < cut) kept.replace(dirty_from, cut - dirty_from, now, dirty_from, cut - dirty_from);
+      std::size_t tear_at = dirty_from + random.next() % (dirty_to - dirty_from + 1);
+      tear_at = std::min(tear_at, now.size());
+      if (kept.size() < tear_at) kept.resize(tear_at);
+      if (dirty_from < tear_at)
+        kept.replace(dirty_from, tear_at - dirty_from, now, dirty_from, tear_at - dirty_from);
     }
     now = durable = std::move(kept);
     make_clean();
@@ -70,7 +71,7 @@ struct RamDisk::Directory {
     std::shared_ptr<Inode> file;  // exactly one of the two is set
     std::shared_ptr<Directory> directory;
   };
-  // What one call did to names; an entry with nothing in it: the name went away.
+  // An atomic change to the directory. An empty Entry removes the name.
   using Change = std::vector<std::pair<std::string, Entry>>;
 
   std::map<std::string, Entry> now, durable;
@@ -95,7 +96,7 @@ struct RamDisk::Directory {
   }
 };
 
-// A copy in which everything that was one file or directory is one again.
+// Makes a deep copy that preserves sharing between entries.
 struct RamDisk::Copy {
   std::map<const Inode*, std::shared_ptr<Inode>> files;
   std::map<const Directory*, std::shared_ptr<Directory>> directories;

@@ -1,10 +1,10 @@
-// Where the sources are, for tests that read golden files or pages of docs/.
+// Locates the source tree, for tests that read golden files or documentation.
 #pragma once
 
 #include <string>
 
 namespace queen {
 
-std::string source_dir();  // absolute, without a slash at its end
+std::string source_dir();  // absolute, without a trailing slash
 
 }  // namespace queen

@@ -1,4 +1,4 @@
-// Ranges, buckets and sums of the figures (operations.md 6.2).
+// Time ranges, buckets and aggregation for the analytics routes.
 #include "api/admin/analytics.h"
 
 #include <fmt/format.h>
@@ -30,17 +30,17 @@ std::int64_t bucket_minutes(std::int64_t from_us, std::int64_t to_us, Span span)
   return kWidest;
 }
 
-// The minute, floored to the width inside its hour.
-std::int64_t FigureRange::bucket_of(std::int64_t us) const {
+// Rounds down to a multiple of the bucket width within the hour, so no bucket spans more than an hour.
+std::int64_t AnalyticsRange::bucket_of(std::int64_t us) const {
   const std::int64_t hour = us - ((us % kHourUs) + kHourUs) % kHourUs;
   const std::int64_t minute = (us - hour) / kMinuteUs;
   return hour + minute / bucket_minutes * bucket_minutes * kMinuteUs;
 }
 
-std::optional<FigureRange> figure_range(const Query& query, std::int64_t now_us, Span span) {
-  FigureRange out{now_us - kHourUs, now_us, 1};
+std::optional<AnalyticsRange> parse_analytics_range(const Query& query, std::int64_t now_us, Span span) {
+  AnalyticsRange out{now_us - kHourUs, now_us, 1};
   const auto read = [&](std::string_view name, std::int64_t& into) {
-    const auto text = query.filled(name);
+    const auto text = query.non_empty(name);
     if (!text) return true;
     const auto instant = parse_instant_ms(*text);
     into = instant.value_or(0);
@@ -51,66 +51,67 @@ std::optional<FigureRange> figure_range(const Query& query, std::int64_t now_us,
   return out;
 }
 
-http::Response figures_fault(std::string_view text) {
+http::Response analytics_error(std::string_view text) {
   return error_response("bad_request", text);
 }
 
-void FigureSum::add(const broker::NodeRow& row) {
+void BucketStats::add(const broker::NodeRow& row) {
   ops += row.ops;
   loop += row.loop;
   gauges += row.gauges;
   last_seen_us = std::max(last_seen_us, row.until_us);
-  of_node = true;
+  has_node_row = true;
 }
 
-void FigureSum::add(const broker::QueueOpsRow& row) {
+void BucketStats::add(const broker::QueueOpsRow& row) {
   ops += row.ops;
   parked = std::max(parked, row.parked);
 }
 
-FigureBuckets buckets_of(std::vector<broker::NodeRow> rows, const FigureRange& range) {
-  std::ranges::stable_sort(rows, {}, &broker::NodeRow::from_us);  // so that the last look is the last
-  FigureBuckets out;
+StatsByBucket buckets_of(std::vector<broker::NodeRow> rows, const AnalyticsRange& range) {
+  std::ranges::stable_sort(rows, {}, &broker::NodeRow::from_us);  // GaugeRange::last needs time order
+  StatsByBucket out;
   for (const broker::NodeRow& row : rows) out[range.bucket_of(row.from_us)].add(row);
   return out;
 }
 
-std::vector<broker::QueueOpsRow> living(std::vector<broker::QueueOpsRow> rows, const QueueAges& ages) {
+std::vector<broker::QueueOpsRow> drop_stale_rows(std::vector<broker::QueueOpsRow> rows,
+                                                 const QueueCreationTimes& creation_times) {
   std::erase_if(rows, [&](const broker::QueueOpsRow& row) {
-    const auto age = ages.find(row.queue);
-    return age == ages.end() || broker::minute_of(row.from_us) < broker::minute_of(age->second);
+    const auto age = creation_times.find(row.queue);
+    return age == creation_times.end() || broker::minute_of(row.from_us) < broker::minute_of(age->second);
   });
   return rows;
 }
 
-QueueAges ages_of(broker::Broker& broker, const std::string& tenant) {
-  QueueAges out;
+QueueCreationTimes queue_creation_times(broker::Broker& broker, const std::string& tenant) {
+  QueueCreationTimes out;
   for (auto& queue : broker.admin().queues(tenant, broker::QueueDetail::names).queues)
     out.emplace(std::move(queue.name), queue.row.created_at);
   return out;
 }
 
-void write_time_range(JsonWriter& out, const FigureRange& range) {
+void write_time_range(JsonWriter& out, const AnalyticsRange& range) {
   out.name("timeRange").open('{').name("from").instant_ms(range.from_us).name("to").instant_ms(range.to_us);
   out.close('}');
 }
 
-void write_rate(JsonWriter& out, std::string_view name, std::uint64_t count, const FigureRange& range) {
+void write_rate(JsonWriter& out, std::string_view name, std::uint64_t count, const AnalyticsRange& range) {
   out.name(name).decimal(static_cast<double>(count) / range.seconds());
 }
 
-void write_lag_ms(JsonWriter& out, std::string_view average, std::string_view most, const broker::LagSum& lag,
-                  NoLag none) {
+void write_lag_ms(JsonWriter& out, std::string_view average, std::string_view maximum,
+                  const broker::LagSum& lag, NoLag none) {
   if (lag.count == 0) {
     const std::string_view empty = none == NoLag::null ? "null" : "0";
-    out.name(average).raw(empty).name(most).raw(empty);
+    out.name(average).raw(empty).name(maximum).raw(empty);
     return;
   }
   out.name(average).decimal(static_cast<double>(lag.sum_us) / static_cast<double>(lag.count) / 1000);
-  out.name(most).decimal(static_cast<double>(lag.max_us) / 1000);
+  out.name(maximum).decimal(static_cast<double>(lag.max_us) / 1000);
 }
 
-void write_worker(JsonWriter& out, const std::string& node_name, const FigureSum& sum) {
+void write_worker(JsonWriter& out, const std::string& node_name, const BucketStats& sum) {
   using broker::Op;
   out.open('{').name("hostname").text(node_name).name("workerId").number(0);
   write_lag_ms(out, "avgEventLoopLagMs", "maxEventLoopLagMs", sum.loop, NoLag::zero);
@@ -119,9 +120,9 @@ void write_worker(JsonWriter& out, const std::string& node_name, const FigureSum
       .number(sum.ops[Op::push_messages] + sum.ops[Op::pop_messages] + sum.ops.acks());
 }
 
-std::optional<FigureSum> seen_since(const broker::Metrics& metrics, std::int64_t since_us) {
-  std::optional<FigureSum> out;
-  // The period that runs may have begun so long ago (METRICS_FLUSH_MS).
+std::optional<BucketStats> node_stats_since(const broker::Metrics& metrics, std::int64_t since_us) {
+  std::optional<BucketStats> out;
+  // Rows are selected by their start, which can be one flush period (METRICS_FLUSH_MS) before their end.
   constexpr std::int64_t kPeriodUsMax = kHourUs + kMinuteUs;
   for (const broker::NodeRow& row : metrics.node_rows(since_us - kPeriodUsMax, since_us + kPeriodUsMax)) {
     if (row.until_us < since_us) continue;

@@ -1,4 +1,4 @@
-// What the routes of operations.md 6 share: the range of a query, its buckets, and figures as JSON.
+// The status and analytics routes, and their shared time ranges, buckets and JSON writers.
 #pragma once
 
 #include <cstdint>
@@ -16,56 +16,57 @@
 
 namespace queen::api {
 
-struct FigureRange {
+struct AnalyticsRange {
   std::int64_t from_us = 0, to_us = 0;  // both inclusive
   std::int64_t bucket_minutes = 1;
 
   std::int64_t bucket_of(std::int64_t us) const;
   double seconds() const { return static_cast<double>(bucket_minutes) * 60; }
 };
-// Whether a span is rounded to whole minutes before it chooses the width of the buckets.
+// Whether a range is rounded to whole minutes before its bucket width is chosen.
 enum class Span : bool { exact, whole_minutes };
 std::int64_t bucket_minutes(std::int64_t from_us, std::int64_t to_us, Span span);
 
-// `from` and `to`; the last hour of `now_us` when absent. Nothing when one does not parse: figures_fault().
-std::optional<FigureRange> figure_range(const Query& query, std::int64_t now_us,
-                                        Span span = Span::whole_minutes);
-// 400 with the error.
-http::Response figures_fault(std::string_view text);
+// Parses `from` and `to`, which default to the hour before `now_us`. Returns nullopt if either is invalid.
+std::optional<AnalyticsRange> parse_analytics_range(const Query& query, std::int64_t now_us,
+                                                    Span span = Span::whole_minutes);
+// Returns a 400 `bad_request` response.
+http::Response analytics_error(std::string_view text);
 
-// Of rows of nodes, or of queues: what a bucket has in all.
-struct FigureSum {
+// The aggregate of the node rows or queue rows in one bucket.
+struct BucketStats {
   broker::OpCounts ops;
   broker::LagSum loop;
-  broker::GaugeLooks gauges;
-  std::uint64_t parked = 0;  // the most of any row
+  broker::GaugeSamples gauges;
+  std::uint64_t parked = 0;  // maximum over the rows
   std::int64_t last_seen_us = 0;
-  bool of_node = false;
+  bool has_node_row = false;
 
   void add(const broker::NodeRow& row);
   void add(const broker::QueueOpsRow& row);
 };
-using FigureBuckets = std::map<std::int64_t, FigureSum>;  // by the start of the bucket
-FigureBuckets buckets_of(std::vector<broker::NodeRow> rows, const FigureRange& range);
+using StatsByBucket = std::map<std::int64_t, BucketStats>;  // keyed by bucket start
+StatsByBucket buckets_of(std::vector<broker::NodeRow> rows, const AnalyticsRange& range);
 
-// Rows of queues that are there and of their time: a queue that was made again starts anew. `created_at` by
-// name.
-using QueueAges = std::map<std::string, std::int64_t, std::less<>>;
-std::vector<broker::QueueOpsRow> living(std::vector<broker::QueueOpsRow> rows, const QueueAges& ages);
-QueueAges ages_of(broker::Broker& broker, const std::string& tenant);
+// Queue creation times in microseconds, by queue name.
+using QueueCreationTimes = std::map<std::string, std::int64_t, std::less<>>;
+// Removes the rows of deleted queues, including those from before a queue was recreated.
+std::vector<broker::QueueOpsRow> drop_stale_rows(std::vector<broker::QueueOpsRow> rows,
+                                                 const QueueCreationTimes& creation_times);
+QueueCreationTimes queue_creation_times(broker::Broker& broker, const std::string& tenant);
 
-void write_time_range(JsonWriter& out, const FigureRange& range);
-void write_rate(JsonWriter& out, std::string_view name, std::uint64_t count, const FigureRange& range);
-// Milliseconds of `lag`; what stands where there is none: null or 0.
+void write_time_range(JsonWriter& out, const AnalyticsRange& range);
+void write_rate(JsonWriter& out, std::string_view name, std::uint64_t count, const AnalyticsRange& range);
+// What write_lag_ms() writes when there are no samples.
 enum class NoLag : bool { null, zero };
-void write_lag_ms(JsonWriter& out, std::string_view average, std::string_view most, const broker::LagSum& lag,
-                  NoLag none);
-// A node that was seen lately: hostname, workerId and so on, left open.
-void write_worker(JsonWriter& out, const std::string& node_name, const FigureSum& sum);
-// Of the rows of this node that were still running at `since_us`.
-std::optional<FigureSum> seen_since(const broker::Metrics& metrics, std::int64_t since_us);
+void write_lag_ms(JsonWriter& out, std::string_view average, std::string_view maximum,
+                  const broker::LagSum& lag, NoLag none);
+// Writes the object that describes a node. The caller must close it.
+void write_worker(JsonWriter& out, const std::string& node_name, const BucketStats& sum);
+// Aggregates this node's rows that end at or after `since_us`. Returns nullopt if there are none.
+std::optional<BucketStats> node_stats_since(const broker::Metrics& metrics, std::int64_t since_us);
 
-// An error text with what differs from letter to letter folded away: `job <n> died at <date>`.
+// Replaces the numbers, dates and ids in an error message with placeholders: `job <n> died at <date>`.
 std::string error_signature(std::string_view error);
 std::string render_signatures(std::string_view queue, const broker::DeadLetterPage& page);
 

@@ -1,4 +1,4 @@
-// What the nodes counted and how they were: system-metrics and worker-metrics (operations.md 6.5, 6.6).
+// Per-node analytics: the system-metrics and worker-metrics routes.
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -15,31 +15,33 @@ using broker::Op;
 constexpr std::int64_t kWorkerListedUs = 5LL * 60 * 1'000'000;
 constexpr std::string_view kWorker = "worker-0";
 
-struct Leaf {
+struct GaugeField {
   std::string_view name;
   Gauge gauge;
 };
-constexpr std::array kCpu = {Leaf{"user_us", Gauge::cpu_user}, Leaf{"system_us", Gauge::cpu_system}};
-constexpr std::array kMemory = {Leaf{"rss_bytes", Gauge::rss_bytes},
-                                Leaf{"virtual_bytes", Gauge::virtual_bytes}};
-constexpr std::array kRegistries = {Leaf{"response", Gauge::waiting_pops}};
-constexpr std::array kRaft = {Leaf{"inflight", Gauge::inflight}, Leaf{"applied_lag", Gauge::applied_lag},
-                              Leaf{"log_bytes", Gauge::log_bytes}, Leaf{"log_files", Gauge::log_files},
-                              Leaf{"map_used_pct", Gauge::map_used_pct}};
+constexpr std::array kCpu = {GaugeField{"user_us", Gauge::cpu_user},
+                             GaugeField{"system_us", Gauge::cpu_system}};
+constexpr std::array kMemory = {GaugeField{"rss_bytes", Gauge::rss_bytes},
+                                GaugeField{"virtual_bytes", Gauge::virtual_bytes}};
+constexpr std::array kRegistries = {GaugeField{"response", Gauge::waiting_pops}};
+constexpr std::array kRaft = {
+    GaugeField{"inflight", Gauge::inflight}, GaugeField{"applied_lag", Gauge::applied_lag},
+    GaugeField{"log_bytes", Gauge::log_bytes}, GaugeField{"log_files", Gauge::log_files},
+    GaugeField{"map_used_pct", Gauge::map_used_pct}};
 
-// Groups that nodes with a database and a pool of threads fill.
+// Fields kept for compatibility. They describe a database and thread pools that this broker does not have.
 constexpr std::string_view kAbsent =
     R"("database":{"pool_size":null,"pool_idle":null,"pool_active":null},)"
     R"("threadpool":{"db":{"pool_size":null,"queue_size":null},"system":{"pool_size":null,"queue_size":null}},)"
     R"("shared_state":{"enabled":null})";
 
-void write_group(JsonWriter& out, std::string_view name, std::span<const Leaf> leaves,
-                 const broker::GaugeLooks& looks) {
+void write_group(JsonWriter& out, std::string_view name, std::span<const GaugeField> fields,
+                 const broker::GaugeSamples& samples) {
   out.name(name).open('{');
-  for (const Leaf& leaf : leaves) {
-    const broker::GaugeRange& range = looks[leaf.gauge];
-    out.name(leaf.name).open('{').name("avg");
-    out.decimal(static_cast<double>(range.sum) / static_cast<double>(looks.looks));
+  for (const GaugeField& field : fields) {
+    const broker::GaugeRange& range = samples[field.gauge];
+    out.name(field.name).open('{').name("avg");
+    out.decimal(static_cast<double>(range.sum) / static_cast<double>(samples.samples));
     out.name("min")
         .number(range.min)
         .name("max")
@@ -51,10 +53,10 @@ void write_group(JsonWriter& out, std::string_view name, std::span<const Leaf> l
   out.close('}');
 }
 
-std::string render_system(const FigureRange& range, const FigureBuckets& buckets,
+std::string render_system(const AnalyticsRange& range, const StatsByBucket& buckets,
                           const ApiSettings& settings) {
   std::size_t points = 0;
-  for (const auto& [bucket, sum] : buckets) points += sum.gauges.looks > 0 ? 1 : 0;
+  for (const auto& [bucket, sum] : buckets) points += sum.gauges.samples > 0 ? 1 : 0;
   std::string text;
   JsonWriter out(text);
   out.open('{');
@@ -64,8 +66,8 @@ std::string render_system(const FigureRange& range, const FigureBuckets& buckets
     out.open('{').name("hostname").text(settings.node_name).name("port").number(settings.port);
     out.name("workerId").text(kWorker).name("timeSeries").open('[');
     for (const auto& [bucket, sum] : buckets) {
-      if (sum.gauges.looks == 0) continue;
-      out.open('{').name("timestamp").instant_ms(bucket).name("sampleCount").number(sum.gauges.looks);
+      if (sum.gauges.samples == 0) continue;
+      out.open('{').name("timestamp").instant_ms(bucket).name("sampleCount").number(sum.gauges.samples);
       out.name("metrics").open('{');
       write_group(out, "cpu", kCpu, sum.gauges);
       write_group(out, "memory", kMemory, sum.gauges);
@@ -81,17 +83,17 @@ std::string render_system(const FigureRange& range, const FigureBuckets& buckets
   return text;
 }
 
-struct WorkerFacts {
-  FigureRange range;
-  FigureBuckets buckets;
+struct WorkerReport {
+  AnalyticsRange range;
+  StatsByBucket buckets;
   std::vector<std::pair<std::string, broker::LagSum>> queues;  // most pops first
-  std::optional<FigureSum> worker;
+  std::optional<BucketStats> worker;
   std::int64_t pending = 0;
   std::string node_name;
 };
 
-void write_worker_point(JsonWriter& out, std::int64_t bucket, const FigureSum& sum,
-                        const FigureRange& range) {
+void write_worker_point(JsonWriter& out, std::int64_t bucket, const BucketStats& sum,
+                        const AnalyticsRange& range) {
   const broker::OpCounts& ops = sum.ops;
   out.open('{').name("timestamp").instant_s(bucket).name("pushMessages").number(ops[Op::push_messages]);
   out.name("popMessages").number(ops[Op::pop_messages]).name("ackMessages").number(ops.acks());
@@ -121,49 +123,50 @@ void write_summary(JsonWriter& out, const broker::OpCounts& ops, std::int64_t pe
   out.name("pendingMessages").number(pending).close('}');
 }
 
-std::string render_workers(const WorkerFacts& facts) {
+std::string render_workers(const WorkerReport& report) {
   std::string text;
   JsonWriter out(text);
   out.open('{');
-  write_time_range(out, facts.range);
-  out.name("bucketMinutes").number(facts.range.bucket_minutes);
-  out.name("pointCount").number(facts.buckets.size()).name("timeSeries").open('[');
+  write_time_range(out, report.range);
+  out.name("bucketMinutes").number(report.range.bucket_minutes);
+  out.name("pointCount").number(report.buckets.size()).name("timeSeries").open('[');
   broker::OpCounts total;
-  for (auto at = facts.buckets.rbegin(); at != facts.buckets.rend(); ++at) {
-    write_worker_point(out, at->first, at->second, facts.range);
+  for (auto at = report.buckets.rbegin(); at != report.buckets.rend(); ++at) {
+    write_worker_point(out, at->first, at->second, report.range);
     total += at->second.ops;
   }
   out.close(']').name("workers").open('[');
-  if (facts.worker) {
-    write_worker(out, facts.node_name, *facts.worker);
-    out.name("lastSeen").instant_s(facts.worker->last_seen_us).close('}');
+  if (report.worker) {
+    write_worker(out, report.node_name, *report.worker);
+    out.name("lastSeen").instant_s(report.worker->last_seen_us).close('}');
   }
   out.close(']').name("queues").open('[');
-  for (const auto& [name, lag] : facts.queues) {
+  for (const auto& [name, lag] : report.queues) {
     out.open('{').name("queueName").text(name).name("popCount").number(lag.count);
     write_lag_ms(out, "avgLagMs", "maxLagMs", lag, NoLag::null);
     out.close('}');
   }
   out.close(']');
-  write_summary(out, total, facts.pending);
+  write_summary(out, total, report.pending);
   out.close('}');
   return text;
 }
 
-WorkerFacts worker_facts(const SharedContext& context, const std::string& tenant, const FigureRange& range,
-                         std::int64_t now, bool this_node) {
+WorkerReport collect_worker_report(const SharedContext& context, const std::string& tenant,
+                                   const AnalyticsRange& range, std::int64_t now, bool this_node) {
   const broker::Metrics& metrics = context->broker.admin().metrics();
-  WorkerFacts out{range, {}, {}, {}, 0, context->settings.node_name};
-  QueueAges ages;
-  for (const auto& queue : context->broker.admin().resources().standing(tenant, {}).queues) {
-    out.pending += queue.figures.unconsumed;
-    ages.emplace(queue.name, queue.row.created_at);
+  WorkerReport out{range, {}, {}, {}, 0, context->settings.node_name};
+  QueueCreationTimes creation_times;
+  for (const auto& queue : context->broker.admin().resources().queue_status(tenant, {}).queues) {
+    out.pending += queue.stats.unconsumed;
+    creation_times.emplace(queue.name, queue.row.created_at);
   }
   if (!this_node) return out;
   out.buckets = buckets_of(metrics.node_rows(range.from_us, range.to_us), range);
-  out.worker = seen_since(metrics, now - kWorkerListedUs);
+  out.worker = node_stats_since(metrics, now - kWorkerListedUs);
   std::map<std::string, broker::LagSum> queues;
-  for (const auto& row : living(metrics.queue_rows(tenant, range.from_us, range.to_us), ages))
+  for (const auto& row :
+       drop_stale_rows(metrics.queue_rows(tenant, range.from_us, range.to_us), creation_times))
     if (row.ops.lag.count > 0) queues[row.queue] += row.ops.lag;
   out.queues.assign(queues.begin(), queues.end());
   std::ranges::stable_sort(out.queues, std::greater<>(),
@@ -175,13 +178,13 @@ WorkerFacts worker_facts(const SharedContext& context, const std::string& tenant
 
 void handle_system_metrics(const SharedContext& context, Inbound inbound) {
   const Query query([&](std::string_view name) { return inbound.request.query_value(name); });
-  const auto range = figure_range(query, context->clock.wall_us());
-  if (!range) return inbound.reply->send(figures_fault("from and to must be timestamps"));
+  const auto range = parse_analytics_range(query, context->clock.wall_us());
+  if (!range) return inbound.reply->send(analytics_error("from and to must be timestamps"));
   const bool this_node =
-      query.filled("hostname").value_or(context->settings.node_name) == context->settings.node_name &&
-      query.filled("workerId").value_or(std::string(kWorker)) == kWorker;
-  answer_from_look(context, std::move(inbound.reply), [context, this_node, range = *range] {
-    FigureBuckets buckets;
+      query.non_empty("hostname").value_or(context->settings.node_name) == context->settings.node_name &&
+      query.non_empty("workerId").value_or(std::string(kWorker)) == kWorker;
+  respond_on_admin_thread(context, std::move(inbound.reply), [context, this_node, range = *range] {
+    StatsByBucket buckets;
     if (this_node)
       buckets = buckets_of(context->broker.admin().metrics().node_rows(range.from_us, range.to_us), range);
     return json_response(200, render_system(range, buckets, context->settings));
@@ -191,22 +194,22 @@ void handle_system_metrics(const SharedContext& context, Inbound inbound) {
 void handle_worker_metrics(const SharedContext& context, Inbound inbound) {
   const Query query([&](std::string_view name) { return inbound.request.query_value(name); });
   const std::int64_t now = context->clock.wall_us();
-  const auto range = figure_range(query, now);
-  if (!range) return inbound.reply->send(figures_fault("from and to must be timestamps"));
+  const auto range = parse_analytics_range(query, now);
+  if (!range) return inbound.reply->send(analytics_error("from and to must be timestamps"));
   std::int64_t worker = 0;
-  if (const auto text = query.filled("workerId")) {
+  if (const auto text = query.non_empty("workerId")) {
     const char* end = text->data() + text->size();
     const auto parsed = std::from_chars(text->data(), end, worker);
     if (parsed.ec != std::errc{} || parsed.ptr != end)
-      return inbound.reply->send(figures_fault("workerId must be an integer"));
+      return inbound.reply->send(analytics_error("workerId must be an integer"));
   }
-  const bool this_node = worker == 0 && query.filled("hostname").value_or(context->settings.node_name) ==
+  const bool this_node = worker == 0 && query.non_empty("hostname").value_or(context->settings.node_name) ==
                                             context->settings.node_name;
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, now, this_node, range = *range, tenant = std::move(inbound.tenant)] {
-                     return json_response(
-                         200, render_workers(worker_facts(context, tenant, range, now, this_node)));
-                   });
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, now, this_node, range = *range, tenant = std::move(inbound.tenant)] {
+                            return json_response(200, render_workers(collect_worker_report(
+                                                          context, tenant, range, now, this_node)));
+                          });
 }
 
 }  // namespace queen::api

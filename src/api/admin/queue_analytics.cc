@@ -1,4 +1,4 @@
-// What the queues did: queue-ops, queue-lag and queue-parked-replicas (operations.md 6.3, 6.7).
+// Per-queue analytics: the queue-ops, queue-lag and queue-parked-replicas routes.
 #include <algorithm>
 #include <set>
 
@@ -10,35 +10,35 @@ namespace {
 
 using broker::Op;
 
-struct Place {
+struct SeriesKey {
   std::int64_t bucket = 0;
   std::string queue;
-  auto operator<=>(const Place&) const = default;
+  auto operator<=>(const SeriesKey&) const = default;
 };
-using QueueSeries = std::map<Place, FigureSum>;  // by bucket, then queue
+using QueueSeries = std::map<SeriesKey, BucketStats>;  // by bucket, then queue
 
 QueueSeries series_of(const SharedContext& context, const std::string& tenant,
-                      const std::optional<std::string>& queue, const FigureRange& range) {
-  QueueAges ages = ages_of(context->broker, tenant);
-  if (queue) std::erase_if(ages, [&](const auto& age) { return age.first != *queue; });
+                      const std::optional<std::string>& queue, const AnalyticsRange& range) {
+  QueueCreationTimes creation_times = queue_creation_times(context->broker, tenant);
+  if (queue) std::erase_if(creation_times, [&](const auto& age) { return age.first != *queue; });
   QueueSeries out;
-  for (const auto& row :
-       living(context->broker.admin().metrics().queue_rows(tenant, range.from_us, range.to_us), ages))
+  for (const auto& row : drop_stale_rows(
+           context->broker.admin().metrics().queue_rows(tenant, range.from_us, range.to_us), creation_times))
     out[{range.bucket_of(row.from_us), row.queue}].add(row);
   return out;
 }
 
-std::string render_ops(const FigureRange& range, const QueueSeries& series) {
+std::string render_ops(const AnalyticsRange& range, const QueueSeries& series) {
   std::set<std::string_view> names;
   std::string text;
   JsonWriter out(text);
   out.open('{');
   write_time_range(out, range);
   out.name("bucketMinutes").number(range.bucket_minutes).name("series").open('[');
-  for (const auto& [place, sum] : series) {
+  for (const auto& [key, sum] : series) {
     const broker::OpCounts& ops = sum.ops;
-    names.insert(place.queue);
-    out.open('{').name("bucket").instant_s(place.bucket).name("queueName").text(place.queue);
+    names.insert(key.queue);
+    out.open('{').name("bucket").instant_s(key.bucket).name("queueName").text(key.queue);
     out.name("pushRequests")
         .number(ops[Op::push_requests])
         .name("pushMessages")
@@ -61,7 +61,7 @@ std::string render_ops(const FigureRange& range, const QueueSeries& series) {
   return text;
 }
 
-std::string render_lag(const FigureRange& range, const QueueSeries& series) {
+std::string render_lag(const AnalyticsRange& range, const QueueSeries& series) {
   std::vector<const QueueSeries::value_type*> rows;
   for (const auto& row : series) rows.push_back(&row);
   std::ranges::stable_sort(rows, std::greater<>(), [](const auto* row) { return row->first.bucket; });
@@ -79,14 +79,15 @@ std::string render_lag(const FigureRange& range, const QueueSeries& series) {
   return text;
 }
 
-std::string render_parked(const FigureRange& range, const QueueSeries& series, const std::string& node_name) {
+std::string render_parked(const AnalyticsRange& range, const QueueSeries& series,
+                          const std::string& node_name) {
   std::string text;
   JsonWriter out(text);
   out.open('{');
   write_time_range(out, range);
   out.name("bucketMinutes").number(range.bucket_minutes).name("series").open('[');
-  for (const auto& [place, sum] : series) {
-    out.open('{').name("bucket").instant_s(place.bucket).name("queueName").text(place.queue);
+  for (const auto& [key, sum] : series) {
+    out.open('{').name("bucket").instant_s(key.bucket).name("queueName").text(key.queue);
     out.name("hostname").text(node_name).name("workerId").number(0);
     out.name("parkedCount").number(sum.parked).close('}');
   }
@@ -97,32 +98,33 @@ std::string render_parked(const FigureRange& range, const QueueSeries& series, c
 }
 
 template <class Render>
-void answer_series(const SharedContext& context, Inbound inbound, Span span, Render render) {
+void respond_with_series(const SharedContext& context, Inbound inbound, Span span, Render render) {
   const Query query([&](std::string_view name) { return inbound.request.query_value(name); });
-  const auto range = figure_range(query, context->clock.wall_us(), span);
-  if (!range) return inbound.reply->send(figures_fault("from and to must be timestamps"));
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, render = std::move(render), range = *range, queue = query.filled("queue"),
-                    tenant = std::move(inbound.tenant)] {
-                     return json_response(200, render(range, series_of(context, tenant, queue, range)));
-                   });
+  const auto range = parse_analytics_range(query, context->clock.wall_us(), span);
+  if (!range) return inbound.reply->send(analytics_error("from and to must be timestamps"));
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, render = std::move(render), range = *range,
+                           queue = query.non_empty("queue"), tenant = std::move(inbound.tenant)] {
+                            return json_response(200,
+                                                 render(range, series_of(context, tenant, queue, range)));
+                          });
 }
 
 }  // namespace
 
 void handle_queue_ops(const SharedContext& context, Inbound inbound) {
-  answer_series(context, std::move(inbound), Span::whole_minutes, render_ops);
+  respond_with_series(context, std::move(inbound), Span::whole_minutes, render_ops);
 }
 
 void handle_queue_lag(const SharedContext& context, Inbound inbound) {
-  answer_series(context, std::move(inbound), Span::exact, render_lag);
+  respond_with_series(context, std::move(inbound), Span::exact, render_lag);
 }
 
 void handle_parked_replicas(const SharedContext& context, Inbound inbound) {
-  answer_series(context, std::move(inbound), Span::whole_minutes,
-                [context](const FigureRange& range, const QueueSeries& series) {
-                  return render_parked(range, series, context->settings.node_name);
-                });
+  respond_with_series(context, std::move(inbound), Span::whole_minutes,
+                      [context](const AnalyticsRange& range, const QueueSeries& series) {
+                        return render_parked(range, series, context->settings.node_name);
+                      });
 }
 
 }  // namespace queen::api

@@ -1,4 +1,4 @@
-// Grants and limits of a tenant (operations.md 8).
+// The route that sets a tenant's quota, and the periodic refresh of quota usage.
 #include <array>
 
 #include "api/admin/switches.h"
@@ -43,7 +43,7 @@ std::string text_of(const JsonValue* value) {
   return value != nullptr ? string_of(*value).value_or("") : "";
 }
 
-// Nothing: the body names none. Empty: one that no request can have.
+// Returns nullopt if the body has no tenant, and an empty string if the tenant is malformed or reserved.
 std::optional<std::string> tenant_of(const JsonFields& fields) {
   const JsonValue* value = either(fields, "tenant", "tenantId");
   if (value == nullptr) value = fields.find_set("tenant_id");
@@ -68,8 +68,7 @@ tl::expected<QuotaRequest, std::string> parse_quota(std::string_view body, std::
   if (known == nullptr) return tl::unexpected(std::string("kind must be kv, ephemeral or streams"));
   out.kind = known->kind;
   out.tenant = tenant_of(*fields).value_or(std::string(tenant));
-  if (out.tenant.empty())
-    return tl::unexpected(std::string("tenant must be the UUID of a tenant that may be served"));
+  if (out.tenant.empty()) return tl::unexpected(std::string("tenant must be a UUID that is not reserved"));
   out.row.enabled = true;
   if (const JsonValue* enabled = fields->find_set("enabled")) {
     if (enabled->kind != JsonKind::boolean)
@@ -99,7 +98,7 @@ std::string render_quota(const QuotaRequest& quota) {
   return text;
 }
 
-http::Response operator_fault(std::string_view what) {
+http::Response operator_error(std::string_view what) {
   http::Response response;
   response.status = 400;
   JsonWriter out(response.body);
@@ -109,20 +108,20 @@ http::Response operator_fault(std::string_view what) {
 
 void handle_quota(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_quota(inbound.request.body, inbound.tenant);
-  if (!parsed) return inbound.reply->send(operator_fault(parsed.error()));
+  if (!parsed) return inbound.reply->send(operator_error(parsed.error()));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            machine::QuotaCommand{parsed->kind, parsed->tenant, parsed->row}};
   submit_command<machine::Nothing>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
-      // The tenant's use is counted before the answer, so that its next call is judged by the new limits.
+      // Recount the tenant's usage before responding, so that the new limits apply to its next request.
       [context, tenant = parsed->tenant](machine::Command quota, auto done) {
         context->broker.writes().submit(
-            std::move(quota), [context, tenant, done = std::move(done)](auto answer) mutable {
-              context->limiter.forget();
+            std::move(quota), [context, tenant, done = std::move(done)](auto result) mutable {
+              context->limiter.invalidate_cache();
               context->broker.admin().post(
-                  [context, tenant, done = std::move(done), answer = std::move(answer)]() mutable {
+                  [context, tenant, done = std::move(done), result = std::move(result)]() mutable {
                     context->limiter.count_now(tenant);
-                    done(std::move(answer));
+                    done(std::move(result));
                   });
             });
       },
@@ -130,13 +129,13 @@ void handle_quota(const SharedContext& context, Inbound inbound) {
       request_error_response);
 }
 
-void keep_counting(const SharedContext& context) {
+void start_usage_refresh(const SharedContext& context) {
   context->broker.admin().post([weak = std::weak_ptr(context)] {
     const auto held = weak.lock();
     if (!held) return;
     held->limiter.count_due();
     held->timers.post_after(broker::TenantLimiter::kTickUs, [weak] {
-      if (const auto again = weak.lock()) keep_counting(again);
+      if (const auto again = weak.lock()) start_usage_refresh(again);
     });
   });
 }

@@ -1,4 +1,4 @@
-// Operator's switches (operations.md 8): flags of the replicated state.
+// Operator switches, which are stored as flags in the replicated state.
 #include "api/admin/switches.h"
 
 #include <array>
@@ -35,20 +35,20 @@ tl::expected<std::vector<SwitchSetting>, std::string> parse_switches(std::string
       return tl::unexpected(std::string(one.field) + " must be true or false");
     out.push_back({one.flag, given->is_true()});
   }
-  if (out.empty()) return tl::unexpected("at least one of " + names + " is needed");
+  if (out.empty()) return tl::unexpected("at least one of " + names + " is required");
   return out;
 }
 
-using Render = std::string (*)(const broker::TenantLimiter::Shown& shown);
+using Render = std::string (*)(const broker::TenantLimiter::Snapshot& status);
 
-// One flag after the other: each is an entry of its own.
+// Sets the flags one at a time. Each is a separate log entry, so the update is not atomic.
 void set_next(const SharedContext& context, std::unique_ptr<Reply> reply, std::vector<SwitchSetting> left,
               Render render) {
   if (left.empty()) {
-    context->limiter.forget();
-    // On a thread that may wait for the store.
-    return answer_from_look(context, std::move(reply), [context, render] {
-      return json_response(200, render(context->limiter.shown()));
+    context->limiter.invalidate_cache();
+    // Reading the switches may block on the store.
+    return respond_on_admin_thread(context, std::move(reply), [context, render] {
+      return json_response(200, render(context->limiter.snapshot()));
     });
   }
   const SwitchSetting one = left.front();
@@ -59,21 +59,21 @@ void set_next(const SharedContext& context, std::unique_ptr<Reply> reply, std::v
   machine::Command command{std::string(kDefaultTenant),
                            make_uuid_v7(context->clock.wall_us(), context->random), std::move(flag)};
   command.deadline_mono_us = context->deadline_us(context->settings.stmt_timeout_ms);
-  pending->set_deadline(command.deadline_mono_us, [pending] { pending->answer(timeout_response()); });
+  pending->set_deadline(command.deadline_mono_us, [pending] { pending->respond(timeout_response()); });
   context->broker.writes().submit(std::move(command),
                                   [context, pending, one, left = std::move(left),
-                                   render](const broker::RequestResult<machine::Outcome>& answer) mutable {
+                                   render](const broker::RequestResult<machine::Outcome>& result) mutable {
                                     if (!pending->claim()) return;
-                                    if (const auto refusal = refusal_of(answer))
-                                      return pending->send(request_error_response(*refusal));
+                                    if (const auto error = outcome_error(result))
+                                      return pending->send(request_error_response(*error));
                                     context->log.warn("switch", {{"name", one.name}, {"on", one.on}});
                                     set_next(context, pending->release(), std::move(left), render);
                                   });
 }
 
-std::string render_ephemeral(const broker::TenantLimiter::Shown& shown) {
-  return shown.ephemeral ? R"({"ephemeralEnabled":true,"mirrored":true})"
-                         : R"({"ephemeralEnabled":false,"mirrored":true})";
+std::string render_ephemeral(const broker::TenantLimiter::Snapshot& status) {
+  return status.ephemeral ? R"({"ephemeralEnabled":true,"mirrored":true})"
+                          : R"({"ephemeralEnabled":false,"mirrored":true})";
 }
 
 }  // namespace
@@ -85,37 +85,37 @@ tl::expected<std::vector<SwitchSetting>, std::string> parse_ephemeral_switch(std
   return parse_switches(body, kEphemeral);
 }
 
-std::string render_kv_timers(const broker::TenantLimiter::Shown& shown) {
+std::string render_kv_timers(const broker::TenantLimiter::Snapshot& status) {
   std::string text;
   JsonWriter out(text);
-  out.open('{').name("kvEnabled").boolean(shown.kv);
-  out.name("timersScheduleEnabled").boolean(shown.timers_schedule);
-  out.name("timersFireEnabled").boolean(shown.timers_fire);
-  out.name("quotaTenants").number(shown.quota_tenants);
-  out.name("quotaAgeMs").number(shown.quota_age_us / 1000).name("quotaHot").boolean(shown.quota_hot);
+  out.open('{').name("kvEnabled").boolean(status.kv);
+  out.name("timersScheduleEnabled").boolean(status.timers_schedule);
+  out.name("timersFireEnabled").boolean(status.timers_fire);
+  out.name("quotaTenants").number(status.quota_tenants);
+  out.name("quotaAgeMs").number(status.quota_age_us / 1000).name("quotaHot").boolean(status.quota_hot);
   out.close('}');
   return text;
 }
 
 void handle_kv_timers(const SharedContext& context, Inbound inbound) {
-  inbound.reply->send(json_response(200, render_kv_timers(context->limiter.shown())));
+  inbound.reply->send(json_response(200, render_kv_timers(context->limiter.snapshot())));
 }
 
 void handle_kv_timers_switch(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_kv_timers(inbound.request.body);
-  if (!parsed) return inbound.reply->send(operator_fault(parsed.error()));
+  if (!parsed) return inbound.reply->send(operator_error(parsed.error()));
   set_next(context, std::move(inbound.reply), *std::move(parsed), render_kv_timers);
 }
 
-void handle_ephemeral_switch_shown(const SharedContext& context, Inbound inbound) {
-  const bool on = context->limiter.shown().ephemeral;
+void handle_get_ephemeral_switch(const SharedContext& context, Inbound inbound) {
+  const bool on = context->limiter.snapshot().ephemeral;
   inbound.reply->send(
       json_response(200, on ? R"({"ephemeralEnabled":true})" : R"({"ephemeralEnabled":false})"));
 }
 
 void handle_ephemeral_switch(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_ephemeral_switch(inbound.request.body);
-  if (!parsed) return inbound.reply->send(operator_fault(parsed.error()));
+  if (!parsed) return inbound.reply->send(operator_error(parsed.error()));
   set_next(context, std::move(inbound.reply), *std::move(parsed), render_ephemeral);
 }
 

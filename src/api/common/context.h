@@ -1,4 +1,4 @@
-// What every handler of this room works with.
+// State and helpers shared by all route handlers.
 #pragma once
 
 #include <algorithm>
@@ -34,7 +34,7 @@ struct Context {
   qlog::CompressorPool compressors{};
   WarningLimiter ignored_warnings{};
 
-  // `tenant` must outlive the encryptor, and the encryptor the options.
+  // `tenant` must outlive the encryptor, and the encryptor must outlive the EncodeOptions made from it.
   broker::PayloadEncryptor encryptor_for(std::string_view tenant) const {
     return {settings.cipher, broker.queries().state(), tenant, log};
   }
@@ -43,15 +43,15 @@ struct Context {
     return {clock.wall_us(), random, compressors, options.zstd_level, options.entry_bytes_max, &encryptor};
   }
 
-  // Deadlines are clamped to 1 ms..60 s (api "Names, ids, limits").
+  // Clamps a timeout to between 1 ms and 60 s.
   static std::int64_t clamp_ms(std::int64_t ms) { return std::clamp<std::int64_t>(ms, 1, 60'000); }
   std::int64_t deadline_us(std::int64_t timeout_ms) const {
     return deadlines.now_us() + clamp_ms(timeout_ms) * 1000;
   }
 };
-using SharedContext = std::shared_ptr<Context>;  // held by routes and by every request on its way
+using SharedContext = std::shared_ptr<Context>;  // held by the routes and by every request in flight
 
-// A request with its tenant settled.
+// A request whose tenant has been resolved.
 struct Inbound {
   http::Request request;
   std::string tenant;
@@ -59,8 +59,7 @@ struct Inbound {
 };
 using RouteHandler = void (*)(const SharedContext& context, Inbound inbound);
 
-// Who may call a route once tokens are checked. Sets, not a ladder: `write_only` grants pushes alone
-// (api-messaging.md 1.2).
+// The access level that a route declares. Levels are not ordered: `write_only` does not include `read_only`.
 enum class Access : std::uint8_t { read_only, write_only, read_write, admin };
 
 struct Route {
@@ -71,15 +70,15 @@ struct Route {
 };
 std::span<const Route> api_routes();
 
-// Settles the tenant, then runs the handler; a tenant that may not be served is answered here.
+// Resolves the tenant and runs the handler. Rejects a malformed tenant with 400 and a reserved one with 403.
 void serve(const SharedContext& context, RouteHandler handler, http::Request request,
            std::unique_ptr<Reply> reply);
 http::Response no_such_route(std::string_view path);
 
 http::Response json_response(int status, std::string body);
-// A refusal in the engine's envelope.
-http::Response request_error_response(const broker::RequestError& refusal);
-// What a passed deadline answers.
+// Renders a broker error with error_response().
+http::Response request_error_response(const broker::RequestError& error);
+// Returns the 503 response for an expired deadline.
 http::Response timeout_response();
 
 }  // namespace queen::api

@@ -7,17 +7,17 @@ constexpr std::string_view kRequired = "encryption_required";
 
 }  // namespace
 
-bool requires_encryption(const broker::RequestResult<machine::Outcome>& answer) {
-  if (!answer) return false;
-  if (const auto* transaction = std::get_if<machine::TransactionOutcome>(&answer->body))
+bool requires_encryption(const broker::RequestResult<machine::Outcome>& result) {
+  if (!result) return false;
+  if (const auto* transaction = std::get_if<machine::TransactionOutcome>(&result->body))
     return transaction->reason == kRequired;
-  if (const auto* cycle = std::get_if<machine::StreamsCycleOutcome>(&answer->body))
+  if (const auto* cycle = std::get_if<machine::StreamsCycleOutcome>(&result->body))
     return cycle->reason == kRequired;
-  return answer->code == kRequired;
+  return result->code == kRequired;
 }
 
-bool requires_encryption(const broker::RequestResult<broker::PushResponse>& answer) {
-  return !answer && answer.error().code == kRequired;
+bool requires_encryption(const broker::RequestResult<broker::PushResponse>& result) {
+  return !result && result.error().code == kRequired;
 }
 
 }  // namespace queen::api

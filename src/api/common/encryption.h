@@ -1,5 +1,5 @@
-// Sealing what a request is going to store (api-state.md EN-4): while its command is prepared, so that no log
-// and no other node ever sees the plaintext.
+// Payloads are encrypted while the command is prepared, so that plaintext never reaches a log or another
+// node.
 #pragma once
 
 #include <optional>
@@ -12,24 +12,23 @@
 
 namespace queen::api {
 
-// Whether the planner missed sealed payloads.
-bool requires_encryption(const broker::RequestResult<machine::Outcome>& answer);
-bool requires_encryption(const broker::RequestResult<broker::PushResponse>& answer);
+// Returns true if the planner rejected the command because its payloads were not encrypted.
+bool requires_encryption(const broker::RequestResult<machine::Outcome>& result);
+bool requires_encryption(const broker::RequestResult<broker::PushResponse>& result);
 
-// `call(command, done)`. A queue may come to ask for sealed payloads after the request was prepared: then
-// once more with the command that `again()` prepares, on a thread of the broker's own. `call` is copied, and
-// may run twice.
+// Runs `call(command, done)`. If encryption was enabled on a queue after the command was prepared, retries
+// once on a broker thread with the command that `again()` returns. `call` is copied and may run twice.
 template <class T, class Call, class Again>
 void submit_encrypting(const SharedContext& context, machine::Command command, Call call, Again again,
                        broker::Callback<T> done) {
   if (context->settings.cipher == nullptr) return call(std::move(command), std::move(done));
-  auto judge = [context, call, again = std::move(again),
-                done = std::move(done)](broker::RequestResult<T> answer) mutable {
-    if (!requires_encryption(answer)) return done(std::move(answer));
+  auto retry_if_needed = [context, call, again = std::move(again),
+                          done = std::move(done)](broker::RequestResult<T> result) mutable {
+    if (!requires_encryption(result)) return done(std::move(result));
     context->broker.queries().post([call = std::move(call), again = std::move(again),
                                     done = std::move(done)]() mutable { call(again(), std::move(done)); });
   };
-  call(std::move(command), broker::Callback<T>(std::move(judge)));
+  call(std::move(command), broker::Callback<T>(std::move(retry_if_needed)));
 }
 
 }  // namespace queen::api

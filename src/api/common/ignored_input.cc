@@ -46,11 +46,11 @@ bool checks_own_body(const Route& route) {
 }  // namespace
 
 void IgnoredInput::add(std::string_view parent, std::string_view name) {
-  constexpr std::size_t kNamesMax = 16, kShownBytesMax = 64;
+  constexpr std::size_t kNamesMax = 16, kReportedBytesMax = 64;
   if (names_.size() == kNamesMax) return;
   std::string path = std::string(parent) + '.';
   for (const char c : name) {
-    if (path.size() > parent.size() + kShownBytesMax) break;
+    if (path.size() > parent.size() + kReportedBytesMax) break;
     const auto byte = static_cast<unsigned char>(c);
     if (std::isalnum(byte) != 0 || c == '_' || c == '-')
       path += c;
@@ -88,35 +88,35 @@ std::vector<KnownInput> KnownInput::of_all_routes() {
     known.reports_body_ = !checks_own_body(route);
     if (route.handler == handle_push) continue;  // its single pass also counts the items
     known.fields_.try_emplace("body");
-    if (!doc->body.empty()) known.learn(schemas, body_value(doc->body).value(), "body");
+    if (!doc->body.empty()) known.add_schema(schemas, body_value(doc->body).value(), "body");
   }
   return out;
 }
 
 // Alternatives are merged, and the elements of an array share its path.
-void KnownInput::learn(const JsonFields& schemas, const JsonValue& schema, const std::string& path) {
+void KnownInput::add_schema(const JsonFields& schemas, const JsonValue& schema, const std::string& path) {
   const JsonFields keywords = JsonFields::of(schema).value();
   if (const JsonValue* reference = keywords.find("$ref")) {
-    const std::string_view target = reference->bare();
+    const std::string_view target = reference->unquoted();
     const JsonValue* found = schemas.find(target.substr(target.rfind('/') + 1));
     INVARIANT(found != nullptr, "no schema {}", target);
-    learn(schemas, *found, path);
+    add_schema(schemas, *found, path);
   }
   if (const JsonValue* items = keywords.find("items")) {
     lists_.try_emplace(path);
-    learn(schemas, *items, path);
+    add_schema(schemas, *items, path);
   }
   for (const std::string_view keyword : {"anyOf", "oneOf", "allOf"}) {
     const JsonValue* list = keywords.find(keyword);
     if (list == nullptr) continue;
     const std::vector<JsonValue> alternatives = elements_of(*list).value();
-    for (const JsonValue& alternative : alternatives) learn(schemas, alternative, path);
+    for (const JsonValue& alternative : alternatives) add_schema(schemas, alternative, path);
   }
   if (const JsonValue* value = keywords.find("properties")) {
     const JsonFields properties = JsonFields::of(*value).value();
     for (const std::string_view name : properties.names()) {
       fields_[path].emplace(name);
-      learn(schemas, *properties.find(name), fmt::format("{}.{}", path, name));
+      add_schema(schemas, *properties.find(name), fmt::format("{}.{}", path, name));
     }
   }
 }
@@ -128,7 +128,7 @@ void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
     const std::string_view item = query.substr(0, query.find('&'));
     query.remove_prefix(std::min(item.size() + 1, query.size()));
     if (item.empty()) continue;
-    const std::string name = percent_decode(item.substr(0, item.find('=')), PlusIs::blank);
+    const std::string name = percent_decode(item.substr(0, item.find('=')), PlusIs::space);
     const auto index = static_cast<std::size_t>(std::ranges::find(query_, name) - query_.begin());
     if (index == query_.size() || seen[index])
       out.add("query", name);

@@ -51,9 +51,9 @@ class WarningLimiter {
 // The query parameters and body fields that the OpenAPI document lists for a route.
 class KnownInput {
  public:
-  // One for each of api_routes(), in the same order.
+  // Returns one element for each of api_routes(), in the same order.
   static std::vector<KnownInput> of_all_routes();
-  // A malformed body is left for the handler to refuse.
+  // A malformed body is left for the handler to reject.
   IgnoredInput unknown_in(const http::Request& request) const;
   // Limits the elements of each list and the fields of each object before a handler allocates memory for
   // them. Payloads and values are exempt. Errors: body_too_large.
@@ -63,7 +63,7 @@ class KnownInput {
   using ElementCounts = std::map<std::string, std::size_t>;
   std::optional<broker::RequestError> check_limits(const JsonValue& value, const std::string& path,
                                                    ElementCounts& counts) const;
-  void learn(const JsonFields& schemas, const JsonValue& schema, const std::string& path);
+  void add_schema(const JsonFields& schemas, const JsonValue& schema, const std::string& path);
   void check_query(std::string_view query, IgnoredInput& out) const;
   void check_body(const JsonValue& value, const std::string& path, IgnoredInput& out) const;
 

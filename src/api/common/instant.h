@@ -1,4 +1,4 @@
-// Instants as requests send them.
+// Parsing of timestamps in requests.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 namespace queen::api {
 
-// To the millisecond: fractions of one are dropped, downwards also before 1970. µs since the epoch.
+// Parses an ISO 8601 timestamp. Returns microseconds since the epoch, rounded down to a whole millisecond.
 inline std::optional<std::int64_t> parse_instant_ms(std::string_view text) {
   const auto instant = parse_iso_micros(trim(text));
   if (!instant) return std::nullopt;

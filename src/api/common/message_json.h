@@ -1,4 +1,4 @@
-// The payload of a stored message as JSON text, on every route that returns one.
+// Renders the payload of a stored message as JSON.
 #pragma once
 
 #include <string>
@@ -8,8 +8,7 @@
 
 namespace queen::api {
 
-// The producer's own text. Of a payload that is stored encrypted and cannot be read here, the envelope
-// (EN-8).
+// Appends the payload as it was pushed, or its encryption envelope if this node cannot decrypt it.
 inline void append_payload(std::string& out, const broker::Message& message) {
   if (message.null_payload) {
     out += "null";
@@ -18,8 +17,8 @@ inline void append_payload(std::string& out, const broker::Message& message) {
   }
 }
 
-// For readers that copy messages elsewhere, as the S3 sink does: what cannot be read here must not look like
-// a message's own object, so it is a string of the stored bytes.
+// Like append_payload(), but writes an undecryptable payload as a JSON string, so that readers that copy
+// messages, such as the S3 sink, cannot mistake the envelope for the payload.
 inline void append_copied_payload(std::string& out, const broker::Message& message) {
   if (message.encrypted) {
     append_json_string(out, to_valid_utf8(message.payload));

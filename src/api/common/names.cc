@@ -56,9 +56,9 @@ std::optional<machine::Subscription::Mode> subscription_mode(std::string_view te
   return std::nullopt;
 }
 
-TenantChoice choose_tenant(bool header_counts, std::string_view header) {
+TenantChoice choose_tenant(bool header_enabled, std::string_view header) {
   using Verdict = TenantChoice::Verdict;
-  if (!header_counts || header.empty()) return {std::string(kDefaultTenant), Verdict::served};
+  if (!header_enabled || header.empty()) return {std::string(kDefaultTenant), Verdict::served};
   const auto id = Uuid::parse(header);
   if (!id) return {{}, Verdict::malformed};
   std::string tenant = id->str();

@@ -1,4 +1,4 @@
-// Names and the request values that several resources share.
+// Validation of names, bodies and tenants, shared by several routes.
 #pragma once
 
 #include <cstdint>
@@ -16,28 +16,28 @@ inline constexpr std::size_t kNameBudgetBytes = 447;
 inline constexpr std::size_t kTransactionIdBytesMax = 65'535;
 inline constexpr std::string_view kDefaultPartition = "Default";
 
-// tenant + queue + the longer of partition and group, at most 447 bytes. A NUL counts two, as the store's
-// keys write it. The group of queue mode is free.
+// Returns true if tenant, queue and the longer of partition and group total at most kNameBudgetBytes. A NUL
+// counts as two bytes because store keys escape it. The queue-mode group counts as zero.
 bool names_fit(std::string_view tenant, std::string_view queue, std::string_view partition,
                std::string_view group = {});
 broker::RequestError name_too_long();
 broker::RequestError bad_body(std::string what);
 broker::RequestError bad_request(std::string what);
-// The start of a client's text, in quotes, for an error message.
+// Truncates and quotes client input for use in an error message.
 std::string quoted_excerpt(std::string_view text);
 
-// The one value of a request body: UTF-8, one JSON value, nothing after it. Errors: bad_body.
+// Checks that `body` is exactly one UTF-8 JSON value and returns a view of it. Errors: bad_body.
 broker::RequestResult<JsonValue> body_value(std::string_view body);
 
-// `new`, `all` and their aliases; `fallback` for an empty text; nothing for any other.
+// Parses `new`, `all` and their aliases. Returns `fallback` if `text` is empty and nullopt if it is unknown.
 std::optional<machine::Subscription::Mode> subscription_mode(std::string_view text,
                                                              machine::Subscription::Mode fallback);
 
-// The tenant a request belongs to.
+// The result of resolving the x-queen-tenant header.
 struct TenantChoice {
   std::string tenant;
   enum class Verdict : std::uint8_t { served, malformed, reserved } verdict = Verdict::served;
 };
-TenantChoice choose_tenant(bool header_counts, std::string_view header);
+TenantChoice choose_tenant(bool header_enabled, std::string_view header);
 
 }  // namespace queen::api

@@ -1,4 +1,4 @@
-// What the paged lists share: `limit` and `offset` of the query, `pagination` of the answer.
+// Pagination: the `limit` and `offset` parameters, and the `pagination` object of the response.
 #pragma once
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 
 namespace queen::api {
 
-// `limit` within 1..1000, `offset` from 0; what does not parse is the query's fault().
+// Clamps `limit` to 1..1000 and `offset` to at least 0. Parse errors are recorded in query.error().
 inline broker::PageRange page_of(Query& query, std::int64_t limit_default) {
   constexpr std::int64_t kLimitMax = 1000;
   constexpr std::int64_t kOffsetMax = std::numeric_limits<std::int64_t>::max() / 2;

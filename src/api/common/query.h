@@ -1,4 +1,4 @@
-// Typed query parameters. One that does not parse fails the request with a plain text 400.
+// Typed query parameters. Accessors return nullopt for an absent or invalid value; check error() afterwards.
 #pragma once
 
 #include <charconv>
@@ -20,8 +20,8 @@ class Query {
   explicit Query(Lookup lookup) : lookup_(std::move(lookup)) {}
 
   std::optional<std::string> text(std::string_view name) const { return lookup_(name); }
-  // The same, with an empty value counted as absent.
-  std::optional<std::string> filled(std::string_view name) const {
+  // Like text(), but treats an empty value as absent.
+  std::optional<std::string> non_empty(std::string_view name) const {
     auto value = lookup_(name);
     if (value && value->empty()) return std::nullopt;
     return value;
@@ -46,32 +46,32 @@ class Query {
     return fail(name, "true or false");
   }
 
-  // µs since the epoch, without fractions of a millisecond.
+  // Returns microseconds since the epoch, rounded down to a whole millisecond.
   std::optional<std::int64_t> instant(std::string_view name) {
-    const auto value = filled(name);
+    const auto value = non_empty(name);
     if (!value) return std::nullopt;
     if (const auto us = parse_instant_ms(*value)) return us;
     return fail(name, "an ISO-8601 instant");
   }
 
-  // A value that the caller cannot use: the first such fault stays.
-  std::nullopt_t fail(std::string_view name, std::string_view wanted) {
-    if (fault_.empty()) fault_ = std::string(name) + " must be " + std::string(wanted);
+  // Records that `name` has an invalid value. Only the first error is kept.
+  std::nullopt_t fail(std::string_view name, std::string_view expected) {
+    if (error_.empty()) error_ = std::string(name) + " must be " + std::string(expected);
     return std::nullopt;
   }
-  // What did not parse first; empty when everything did.
-  const std::string& fault() const { return fault_; }
+  // Returns the first error, or an empty string.
+  const std::string& error() const { return error_; }
 
  private:
   Lookup lookup_;
-  std::string fault_;
+  std::string error_;
 };
 
-inline http::Response query_fault_response(const std::string& fault) {
+inline http::Response query_error_response(const std::string& error) {
   http::Response response;
   response.status = 400;
   response.content_type = "text/plain";
-  response.body = "invalid query: " + fault;
+  response.body = "invalid query: " + error;
   return response;
 }
 

@@ -1,4 +1,4 @@
-// A queue's labels and options as JSON: the same in the answers of configure and of the queue lists.
+// Renders a queue's labels and options for the configure and queue listing routes.
 #pragma once
 
 #include "json/writer.h"
@@ -6,7 +6,7 @@
 
 namespace queen::api {
 
-// `namespace` and `task`; a label that the queue does not have is null.
+// Writes `namespace` and `task`. An unset label is null.
 void write_queue_labels(JsonWriter& out, const store::QueueRow& row);
 void write_queue_options(JsonWriter& out, const store::QueueRow& row);
 

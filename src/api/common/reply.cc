@@ -29,7 +29,7 @@ std::unique_ptr<Reply> reply_to(http::Responder responder) {
 struct Deadlines::State : std::enable_shared_from_this<State> {
   struct Call {
     Ticket ticket = 0;
-    UniqueFunction<void()> late;
+    UniqueFunction<void()> on_expiry;
   };
   explicit State(Executor& on) : executor(on) {}
 
@@ -39,9 +39,9 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
   ByTime by_time;
   std::unordered_map<Ticket, ByTime::iterator> calls;
   Ticket last = 0;
-  std::set<std::int64_t> armed;  // every timer of ours that has not fired: an executor cannot cancel one
+  std::set<std::int64_t> armed;  // times of the pending executor timers, which cannot be cancelled
 
-  // Under the mutex.
+  // Requires the mutex.
   void arm(std::int64_t at) {
     if (!armed.empty() && *armed.begin() <= at) return;
     armed.insert(at);
@@ -50,38 +50,38 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
     });
   }
 
-  // Under the mutex.
+  // Requires the mutex.
   UniqueFunction<void()> take(ByTime::iterator call) {
     calls.erase(call->second.ticket);
-    return std::move(by_time.extract(call).mapped().late);
+    return std::move(by_time.extract(call).mapped().on_expiry);
   }
 
   void fire(std::int64_t at) {
-    std::vector<UniqueFunction<void()>> late;
+    std::vector<UniqueFunction<void()>> expired;
     {
       const std::lock_guard lock(mutex);
       armed.erase(at);
       const std::int64_t now = executor.clock().mono_us();
-      while (!by_time.empty() && by_time.begin()->first <= now) late.push_back(take(by_time.begin()));
+      while (!by_time.empty() && by_time.begin()->first <= now) expired.push_back(take(by_time.begin()));
       if (!by_time.empty()) arm(by_time.begin()->first);
     }
-    for (auto& call : late) call();
+    for (auto& call : expired) call();
   }
 };
 
 Deadlines::Deadlines(Executor& executor) : state_(std::make_shared<State>(executor)) {}
 Deadlines::~Deadlines() = default;
 
-Deadlines::Ticket Deadlines::add(std::int64_t mono_us, UniqueFunction<void()> late) {
+Deadlines::Ticket Deadlines::add(std::int64_t mono_us, UniqueFunction<void()> on_expiry) {
   const std::lock_guard lock(state_->mutex);
   const Ticket ticket = ++state_->last;
-  state_->calls.emplace(ticket, state_->by_time.emplace(mono_us, State::Call{ticket, std::move(late)}));
+  state_->calls.emplace(ticket, state_->by_time.emplace(mono_us, State::Call{ticket, std::move(on_expiry)}));
   state_->arm(mono_us);
   return ticket;
 }
 
 bool Deadlines::cancel(Ticket ticket) {
-  UniqueFunction<void()> dropped;  // destroyed after the lock: it may own the last reference to a request
+  UniqueFunction<void()> dropped;  // destroyed after unlocking: it may own the last reference to a request
   const std::lock_guard lock(state_->mutex);
   const auto call = state_->calls.find(ticket);
   if (call == state_->calls.end()) return false;
@@ -110,7 +110,7 @@ std::unique_ptr<Reply> Pending::release() {
   return std::move(reply_);
 }
 
-bool Pending::answer(http::Response response) {
+bool Pending::respond(http::Response response) {
   if (!claim()) return false;
   send(std::move(response));
   return true;

@@ -1,4 +1,5 @@
-// One answer per request, from whoever comes first: the broker, or the request's deadline.
+// Ensures that a request gets exactly one response, whether the broker finishes or the deadline expires
+// first.
 #pragma once
 
 #include <atomic>
@@ -13,7 +14,7 @@
 
 namespace queen::api {
 
-// Where an answer goes. Over a connection it is an http::Responder.
+// The destination of a response. In production it wraps an http::Responder.
 class Reply {
  public:
   virtual ~Reply() = default;
@@ -25,24 +26,23 @@ class Reply {
 };
 std::unique_ptr<Reply> reply_to(http::Responder responder);
 
-// Calls that run at a time unless cancelled first. One timer of the executor is armed for the nearest of
-// them, so that thousands of requests with the same deadline cost one wake-up and a cancelled one frees its
-// memory at once. Thread-safe.
+// Cancellable timers. Only the earliest deadline arms an executor timer, so requests with the same deadline
+// share one wake-up, and cancelling frees the callback immediately. Thread-safe.
 class Deadlines {
  public:
   using Ticket = std::uint64_t;  // 0 = none
   explicit Deadlines(Executor& executor);
   ~Deadlines();
-  // `late` runs on the executor once its clock has reached `mono_us`.
-  Ticket add(std::int64_t mono_us, UniqueFunction<void()> late);
-  // False when `late` has run, is running or was cancelled.
+  // Runs `on_expiry` on the executor when its clock reaches `mono_us`.
+  Ticket add(std::int64_t mono_us, UniqueFunction<void()> on_expiry);
+  // Returns false if the callback has run, is running or was already cancelled.
   bool cancel(Ticket ticket);
   std::size_t waiting() const;
   std::int64_t now_us() const;
 
  private:
   struct State;
-  std::shared_ptr<State> state_;  // timers on the executor hold it weakly: they may outlive this object
+  std::shared_ptr<State> state_;  // executor timers may outlive this object, so they hold a weak_ptr
 };
 
 // A request that is waiting for the broker. Thread-safe.
@@ -51,17 +51,17 @@ class Pending {
   Pending(Deadlines& deadlines, std::unique_ptr<Reply> reply)
       : deadlines_(deadlines), reply_(std::move(reply)) {}
 
-  // `late` runs if nothing has been answered by `mono_us`. Before the request is handed to the broker, at
-  // most once.
-  void set_deadline(std::int64_t mono_us, UniqueFunction<void()> late) {
-    ticket_ = deadlines_.add(mono_us, std::move(late));
+  // Runs `on_expiry` if no response has been sent by `mono_us`. Call at most once, before submitting the
+  // request to the broker.
+  void set_deadline(std::int64_t mono_us, UniqueFunction<void()> on_expiry) {
+    ticket_ = deadlines_.add(mono_us, std::move(on_expiry));
   }
-  // True for exactly one caller: the one who may call send().
+  // Returns true for exactly one caller, which may then call send() or release().
   bool claim() { return !claimed_.exchange(true); }
   void send(http::Response response);
-  // claim() and send() in one; false when somebody else answered.
-  bool answer(http::Response response);
-  // After a claim() that was true: the request is answered later by somebody else.
+  // Combines claim() and send(). Returns false if the request was already claimed.
+  bool respond(http::Response response);
+  // Cancels the deadline and transfers the reply to the caller. Requires a successful claim().
   std::unique_ptr<Reply> release();
   void on_disconnect(UniqueFunction<void()> gone) { reply_->on_disconnect(std::move(gone)); }
   bool client_gone() const { return reply_->client_gone(); }

@@ -1,4 +1,4 @@
-// Commands whose answer is one outcome: parked under a deadline, rendered when the broker has decided.
+// Submits a command under a deadline and renders its outcome.
 #pragma once
 
 #include <memory>
@@ -9,30 +9,31 @@
 
 namespace queen::api {
 
-// What the planner refused, or nothing.
-inline std::optional<broker::RequestError> refusal_of(const broker::RequestResult<machine::Outcome>& answer) {
-  if (!answer) return answer.error();
-  if (!answer->code.empty()) return broker::RequestError{answer->code, answer->error};
+// Returns the error from the broker or the planner, or nullopt on success.
+inline std::optional<broker::RequestError> outcome_error(
+    const broker::RequestResult<machine::Outcome>& result) {
+  if (!result) return result.error();
+  if (!result->code.empty()) return broker::RequestError{result->code, result->error};
   return std::nullopt;
 }
 
-// Hands `command` to the broker through `call(command, done)`. The answer is `render(outcome body of type
-// T)`, or `refuse(refusal)`; a passed deadline is a refusal with code `timeout`.
-template <class T, class Call, class Render, class Refuse>
+// Submits `command` through `call(command, done)`. Responds with `render(body)`, where the outcome's body has
+// type T, or with `reject(error)`. An expired deadline is an error with the code `timeout`.
+template <class T, class Call, class Render, class Reject>
 void submit_command(const SharedContext& context, std::unique_ptr<Reply> reply, std::int64_t timeout_ms,
-                    machine::Command command, const Call& call, Render render, Refuse refuse) {
+                    machine::Command command, const Call& call, Render render, Reject reject) {
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(reply));
   command.deadline_mono_us = context->deadline_us(timeout_ms);
-  pending->set_deadline(command.deadline_mono_us, [pending, refuse] {
-    pending->answer(
-        refuse(broker::RequestError{"timeout", "the deadline passed; the call may still take effect"}));
+  pending->set_deadline(command.deadline_mono_us, [pending, reject] {
+    pending->respond(
+        reject(broker::RequestError{"timeout", "the deadline passed; the call may still take effect"}));
   });
-  call(std::move(command), [context, pending, render = std::move(render), refuse = std::move(refuse)](
-                               broker::RequestResult<machine::Outcome> answer) mutable {
+  call(std::move(command), [context, pending, render = std::move(render), reject = std::move(reject)](
+                               broker::RequestResult<machine::Outcome> result) mutable {
     if (!pending->claim()) return;
-    if (const auto refusal = refusal_of(answer)) return pending->send(refuse(*refusal));
-    if (const T* body = std::get_if<T>(&answer->body)) return pending->send(render(*body));
-    pending->send(refuse(broker::RequestError{"internal", "the engine gave an answer of another kind"}));
+    if (const auto error = outcome_error(result)) return pending->send(reject(*error));
+    if (const T* body = std::get_if<T>(&result->body)) return pending->send(render(*body));
+    pending->send(reject(broker::RequestError{"internal", "the broker returned an unexpected outcome type"}));
   });
 }
 

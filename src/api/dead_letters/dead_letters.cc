@@ -1,5 +1,4 @@
-// Dead letters: the list, the purge of a queue, the deletion of a message's. Sending one back is
-// dlq_replay.cc.
+// Listing, purging and deleting dead letters. Replay is in replay.cc.
 #include "api/dead_letters/dead_letters.h"
 
 #include "api/common/names.h"
@@ -11,10 +10,10 @@
 namespace queen::api {
 namespace {
 
-void write_letter(JsonWriter& out, const broker::DeadLetter& letter) {
-  const store::DeadLetterRow& row = letter.row;
-  out.open('{').name("id").uuid(letter.id).name("queue").text(letter.queue).name("partition");
-  out.text_or_null(letter.partition);
+void write_dead_letter(JsonWriter& out, const broker::DeadLetter& dead_letter) {
+  const store::DeadLetterRow& row = dead_letter.row;
+  out.open('{').name("id").uuid(dead_letter.id).name("queue").text(dead_letter.queue).name("partition");
+  out.text_or_null(dead_letter.partition);
   out.name("partitionId").digits(row.pid.value).name("createdAt").instant(row.failed_at);
   out.name("consumerGroup").text(row.group).name("offset").number(row.offset).name("messageId");
   if (row.message_id) {
@@ -29,7 +28,7 @@ void write_letter(JsonWriter& out, const broker::DeadLetter& letter) {
 
 http::Response queue_required() {
   return json_response(400, R"({"success":false,"error":"queue is required",)"
-                            R"("message":"name the queue whose dead letters shall go"})");
+                            R"("message":"set the queue parameter to the queue to purge"})");
 }
 
 std::string render_purged(std::string_view queue, const std::optional<std::string>& group,
@@ -42,8 +41,7 @@ std::string render_purged(std::string_view queue, const std::optional<std::strin
   return text;
 }
 
-// Of DELETE /api/v1/messages/…: `partition` and `transaction_id` are as sent, and a client may send any
-// bytes.
+// `partition` and `transaction_id` come from the request path and may not be valid UTF-8.
 http::Response render_deleted(std::string_view partition, std::string_view transaction_id,
                               std::uint64_t removed) {
   std::string text;
@@ -55,14 +53,14 @@ http::Response render_deleted(std::string_view partition, std::string_view trans
     return json_response(200, std::move(text));
   }
   out.name("error").text("Message not found");
-  out.name("message").text("no dead letter is filed for it; the log itself is never edited").close('}');
+  out.name("message").text("the message has no dead letter; only dead letters can be deleted").close('}');
   return json_response(404, std::move(text));
 }
 
-// Removes dead letters and answers `render(how many)`. With none there is nothing to ask the planner.
+// Removes dead letters and responds with `render(count)`. Submits no command if there are none.
 template <class Render>
-void remove_letters(const SharedContext& context, Inbound inbound, machine::DeadLetterDeleteCommand body,
-                    Render render) {
+void remove_dead_letters(const SharedContext& context, Inbound inbound, machine::DeadLetterDeleteCommand body,
+                         Render render) {
   if (body.ids.empty()) return inbound.reply->send(render(0));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            std::move(body)};
@@ -83,7 +81,7 @@ std::string render_dlq_page(const broker::DeadLetterPage& page, const broker::Pa
   std::string text;
   JsonWriter out(text);
   out.open('{').name("messages").open('[');
-  for (const broker::DeadLetter& letter : page.letters) write_letter(out, letter);
+  for (const broker::DeadLetter& dead_letter : page.dead_letters) write_dead_letter(out, dead_letter);
   out.close(']');
   write_total(out, page.total, range);
   out.close('}');
@@ -93,31 +91,32 @@ std::string render_dlq_page(const broker::DeadLetterPage& page, const broker::Pa
 void handle_dlq_list(const SharedContext& context, Inbound inbound) {
   Query query = query_of(inbound.request);
   const broker::PageRange range = page_of(query, 100);
-  broker::DeadLetterFilter filter{query.filled("queue"), query.filled("consumerGroup"),
-                                  query.filled("partition"), query.instant("from"), query.instant("to")};
+  broker::DeadLetterFilter filter{query.non_empty("queue"), query.non_empty("consumerGroup"),
+                                  query.non_empty("partition"), query.instant("from"), query.instant("to")};
   if (filter.to_us) *filter.to_us += kMsUs - 1;  // includes that whole millisecond
-  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, tenant = std::move(inbound.tenant), filter = std::move(filter), range] {
-                     const auto page = context->broker.admin().dead_letters().page(tenant, filter, range);
-                     return json_response(200, render_dlq_page(page, range));
-                   });
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, tenant = std::move(inbound.tenant), filter = std::move(filter), range] {
+                            const auto page =
+                                context->broker.admin().dead_letters().page(tenant, filter, range);
+                            return json_response(200, render_dlq_page(page, range));
+                          });
 }
 
 void handle_dlq_purge(const SharedContext& context, Inbound inbound) {
   const Query query = query_of(inbound.request);
-  auto queue = query.filled("queue");
-  auto group = query.filled("consumerGroup");
+  auto queue = query.non_empty("queue");
+  auto group = query.non_empty("consumerGroup");
   if (!queue) return inbound.reply->send(queue_required());
   if (!is_utf8(*queue) || !is_utf8(group.value_or("")))
     return inbound.reply->send(request_error_response(bad_request("queue and consumerGroup must be UTF-8")));
   context->broker.admin().post(
       [context, inbound = std::move(inbound), queue = *std::move(queue), group = std::move(group)]() mutable {
         auto ids = context->broker.admin().dead_letters().of_queue(inbound.tenant, queue, group);
-        remove_letters(context, std::move(inbound), {queue, std::move(ids)},
-                       [queue, group](std::uint64_t removed) {
-                         return json_response(200, render_purged(queue, group, removed));
-                       });
+        remove_dead_letters(context, std::move(inbound), {queue, std::move(ids)},
+                            [queue, group](std::uint64_t removed) {
+                              return json_response(200, render_purged(queue, group, removed));
+                            });
       });
 }
 
@@ -128,10 +127,10 @@ void handle_message_delete(const SharedContext& context, Inbound inbound) {
     auto found = context->broker.admin().dead_letters().of_message(inbound.tenant, partition, transaction_id);
     machine::DeadLetterDeleteCommand body;
     if (found) body = {std::move(found->queue), std::move(found->ids)};
-    remove_letters(context, std::move(inbound), std::move(body),
-                   [partition, transaction_id](std::uint64_t removed) {
-                     return render_deleted(partition, transaction_id, removed);
-                   });
+    remove_dead_letters(context, std::move(inbound), std::move(body),
+                        [partition, transaction_id](std::uint64_t removed) {
+                          return render_deleted(partition, transaction_id, removed);
+                        });
   });
 }
 

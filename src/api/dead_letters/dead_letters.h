@@ -1,4 +1,4 @@
-// Dead letters: list, purge, delete, replay (api-messaging.md 12 and 11.3).
+// The dead-letter routes: list, purge, delete and replay.
 #pragma once
 
 #include <optional>
@@ -12,20 +12,20 @@ namespace queen::api {
 
 std::string render_dlq_page(const broker::DeadLetterPage& page, const broker::PageRange& range);
 
-// Where a replay shall go instead of where the message came from.
+// Overrides the destination of a replay, which defaults to the original queue and partition.
 struct ReplayTarget {
   std::optional<std::string> queue, partition;
 };
-// An empty body is none. Errors: bad_body, bad_request (an empty name).
+// An empty body overrides nothing. Errors: bad_body, bad_request (an empty name).
 broker::RequestResult<ReplayTarget> parse_replay(std::string_view body);
 
-// What the answer of a replay tells.
+// The fields needed to render a replay response.
 struct ReplayEcho {
-  std::string queue, partition;  // where the copy goes
-  std::string group;             // that gave up on the message
-  std::string transaction_id;    // of the message
+  std::string queue, partition;  // destination of the copy
+  std::string group;             // the group that dead-lettered the message
+  std::string transaction_id;    // the original message's id
   Uuid dlq_id;
-  Uuid message_id;  // of the copy
+  Uuid message_id;  // the copy's id
 };
 http::Response render_replay(const ReplayEcho& echo, const machine::DeadLetterReplayOutcome& outcome);
 

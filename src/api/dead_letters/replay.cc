@@ -1,5 +1,5 @@
-// Sending a dead letter back: it is read, its copy is prepared as a push would, and one command moves it
-// (D-1).
+// Dead-letter replay. The handler encodes a copy of the message, and one command appends the copy and removes
+// the dead letter atomically.
 #include "api/common/names.h"
 #include "api/common/submit.h"
 #include "api/dead_letters/dead_letters.h"
@@ -19,16 +19,16 @@ http::Response gone() {
   return json_response(404, R"({"success":false,"result":"gone","error":"Message not found"})");
 }
 
-http::Response target_refused(const broker::RequestError& refusal) {
+http::Response replay_target_error(const broker::RequestError& error) {
   std::string text;
   JsonWriter(text)
       .open('{')
       .name("success")
       .boolean(false)
       .name("error")
-      .text(refusal.error)
+      .text(error.error)
       .name("code")
-      .text(refusal.code)
+      .text(error.code)
       .close('}');
   return json_response(400, std::move(text));
 }
@@ -41,64 +41,64 @@ http::Response replay_conflict(std::string_view reason, std::string_view error) 
   return json_response(409, std::move(text));
 }
 
-// What the engine will not take is a conflict; what may be tried again, and a full disk, answer as
-// everywhere.
-http::Response replay_refused(const broker::RequestError& refusal) {
-  if (error_row(refusal.code).status != 400) return request_error_response(refusal);
-  return replay_conflict(refusal.code, refusal.error);
+// Reports the broker's 400 errors as 409 conflicts. Other errors keep their usual response.
+http::Response replay_error_response(const broker::RequestError& error) {
+  if (error_row(error.code).status != 400) return request_error_response(error);
+  return replay_conflict(error.code, error.error);
 }
 
-// What a replay keeps from its reading until its answer.
+// The state of a replay in flight.
 struct ReplayJob {
   std::string tenant;
-  broker::DeadLetter letter;
+  broker::DeadLetter dead_letter;
   ReplayEcho echo;
 };
 
-// A timer that could not become a message was refused for what it is: its copy would be refused as well, and
-// its dead letter may show it as another text than the one that was scheduled (TM-9).
-bool was_timer(const broker::DeadLetter& letter) {
-  return letter.row.offset < 0;
+// Dead-lettered timers cannot be replayed: the copy would be rejected for the same reason as the timer, and
+// the stored payload may differ from the scheduled one.
+bool was_timer(const broker::DeadLetter& dead_letter) {
+  return dead_letter.row.offset < 0;
 }
 
-ReplayEcho replay_echo_of(const broker::DeadLetter& letter, ReplayTarget target) {
+ReplayEcho replay_echo_of(const broker::DeadLetter& dead_letter, ReplayTarget target) {
   ReplayEcho echo;
-  echo.queue = std::move(target.queue).value_or(letter.queue);
+  echo.queue = std::move(target.queue).value_or(dead_letter.queue);
   echo.partition =
-      std::move(target.partition).value_or(letter.partition.value_or(std::string(kDefaultPartition)));
-  echo.group = letter.row.group;
-  echo.transaction_id = letter.row.transaction_id;
-  echo.dlq_id = letter.id;
+      std::move(target.partition).value_or(dead_letter.partition.value_or(std::string(kDefaultPartition)));
+  echo.group = dead_letter.row.group;
+  echo.transaction_id = dead_letter.row.transaction_id;
+  echo.dlq_id = dead_letter.id;
   return echo;
 }
 
 machine::Command prepare(Context& context, ReplayJob& job) {
-  const std::string transaction_id = copy_id(job.letter.id);
+  const std::string transaction_id = copy_id(job.dead_letter.id);
   broker::PushItem item;
   item.queue = job.echo.queue;
   item.partition = job.echo.partition;
-  item.null_payload = job.letter.row.payload == "null";
-  if (!item.null_payload) item.payload = job.letter.row.payload;
+  item.null_payload = job.dead_letter.row.payload == "null";
+  if (!item.null_payload) item.payload = job.dead_letter.row.payload;
   item.transaction_id = transaction_id;
   PushBody body;
   body.items.push_back(item);
   const broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
-  const broker::EncodeOptions mint = context.encode_options(encryptor);
-  broker::EncodedPush push = broker::encode_push(body.items, mint);
+  const broker::EncodeOptions options = context.encode_options(encryptor);
+  broker::EncodedPush push = broker::encode_push(body.items, options);
   job.echo.message_id = push.places.at(0).id;
-  return {job.tenant, make_uuid_v7(mint.wall_us, mint.random),
-          machine::DeadLetterReplayCommand{job.letter.queue, job.letter.id, std::move(push.command)}};
+  return {
+      job.tenant, make_uuid_v7(options.wall_us, options.random),
+      machine::DeadLetterReplayCommand{job.dead_letter.queue, job.dead_letter.id, std::move(push.command)}};
 }
 
-// On a thread that may wait for the store.
-void replay(const SharedContext& context, Inbound inbound, std::optional<broker::DeadLetter> letter,
+// May block on the store, so it must not run on an HTTP thread.
+void replay(const SharedContext& context, Inbound inbound, std::optional<broker::DeadLetter> dead_letter,
             ReplayTarget target) {
-  if (!letter) return inbound.reply->send(gone());
-  if (was_timer(*letter))
+  if (!dead_letter) return inbound.reply->send(gone());
+  if (was_timer(*dead_letter))
     return inbound.reply->send(
-        replay_conflict("timer_dead_letter", "a dead timer is scheduled again, not replayed"));
+        replay_conflict("timer_dead_letter", "a dead-lettered timer cannot be replayed; schedule it again"));
   auto job = std::make_shared<ReplayJob>(
-      ReplayJob{std::move(inbound.tenant), *letter, replay_echo_of(*letter, std::move(target))});
+      ReplayJob{std::move(inbound.tenant), *dead_letter, replay_echo_of(*dead_letter, std::move(target))});
   if (!names_fit(job->tenant, job->echo.queue, job->echo.partition))
     return inbound.reply->send(request_error_response(name_too_long()));
   submit_command<machine::DeadLetterReplayOutcome>(
@@ -118,18 +118,18 @@ void replay(const SharedContext& context, Inbound inbound, std::optional<broker:
             std::move(done));
       },
       [job](const machine::DeadLetterReplayOutcome& outcome) { return render_replay(job->echo, outcome); },
-      replay_refused);
+      replay_error_response);
 }
 
 std::optional<std::string> name_of(const JsonFields& fields, std::string_view name,
-                                   std::optional<broker::RequestError>& refusal) {
+                                   std::optional<broker::RequestError>& error) {
   const JsonValue* value = fields.find_set(name);
-  if (value == nullptr || refusal) return std::nullopt;
+  if (value == nullptr || error) return std::nullopt;
   auto text = string_of(*value);
   if (!text)
-    refusal = bad_body(std::string(name) + " must be a string");
+    error = bad_body(std::string(name) + " must be a string");
   else if (text->empty())
-    refusal = bad_request(std::string(name) + " must not be empty");
+    error = bad_request(std::string(name) + " must not be empty");
   return text;
 }
 
@@ -142,10 +142,10 @@ broker::RequestResult<ReplayTarget> parse_replay(std::string_view body) {
   if (!value) return tl::unexpected(value.error());
   const auto fields = JsonFields::of(*value);
   if (!fields) return tl::unexpected(bad_body("the body must be an object"));
-  std::optional<broker::RequestError> refusal;
-  target.queue = name_of(*fields, "queue", refusal);
-  target.partition = name_of(*fields, "partition", refusal);
-  if (refusal) return tl::unexpected(*std::move(refusal));
+  std::optional<broker::RequestError> error;
+  target.queue = name_of(*fields, "queue", error);
+  target.partition = name_of(*fields, "partition", error);
+  if (error) return tl::unexpected(*std::move(error));
   return target;
 }
 
@@ -167,34 +167,34 @@ http::Response render_replay(const ReplayEcho& echo, const machine::DeadLetterRe
 
 void handle_dlq_replay(const SharedContext& context, Inbound inbound) {
   auto target = parse_replay(inbound.request.body);
-  if (!target) return inbound.reply->send(target_refused(target.error()));
+  if (!target) return inbound.reply->send(replay_target_error(target.error()));
   const auto id = Uuid::parse(inbound.request.params.at(0));
   if (!id) return inbound.reply->send(gone());
   context->broker.admin().post(
       [context, inbound = std::move(inbound), id = *id, target = *std::move(target)]() mutable {
-        auto letter = context->broker.admin().dead_letters().by_id(inbound.tenant, id);
-        replay(context, std::move(inbound), std::move(letter), std::move(target));
+        auto dead_letter = context->broker.admin().dead_letters().by_id(inbound.tenant, id);
+        replay(context, std::move(inbound), std::move(dead_letter), std::move(target));
       });
 }
 
-// Several groups may have given up on the message: the oldest dead letter goes first, the next call takes the
-// next. Dead timers of that id stand in nobody's way.
+// Several groups may have dead-lettered the same message. Each call replays the oldest dead letter, skipping
+// dead-lettered timers with the same id.
 void handle_message_retry(const SharedContext& context, Inbound inbound) {
   auto target = parse_replay(inbound.request.body);
-  if (!target) return inbound.reply->send(target_refused(target.error()));
-  context->broker.admin().post(
-      [context, inbound = std::move(inbound), target = *std::move(target)]() mutable {
-        const broker::DeadLetters& letters = context->broker.admin().dead_letters();
-        const auto found =
-            letters.of_message(inbound.tenant, inbound.request.params.at(0), inbound.request.params.at(1));
-        std::optional<broker::DeadLetter> letter;
-        for (const Uuid& id : found ? found->ids : std::vector<Uuid>()) {
-          auto one = letters.by_id(inbound.tenant, id);
-          if (one && (!letter || was_timer(*letter))) letter = std::move(one);
-          if (letter && !was_timer(*letter)) break;
-        }
-        replay(context, std::move(inbound), std::move(letter), std::move(target));
-      });
+  if (!target) return inbound.reply->send(replay_target_error(target.error()));
+  context->broker.admin().post([context, inbound = std::move(inbound),
+                                target = *std::move(target)]() mutable {
+    const broker::DeadLetters& dead_letters = context->broker.admin().dead_letters();
+    const auto found =
+        dead_letters.of_message(inbound.tenant, inbound.request.params.at(0), inbound.request.params.at(1));
+    std::optional<broker::DeadLetter> dead_letter;
+    for (const Uuid& id : found ? found->ids : std::vector<Uuid>()) {
+      auto one = dead_letters.by_id(inbound.tenant, id);
+      if (one && (!dead_letter || was_timer(*dead_letter))) dead_letter = std::move(one);
+      if (dead_letter && !was_timer(*dead_letter)) break;
+    }
+    replay(context, std::move(inbound), std::move(dead_letter), std::move(target));
+  });
 }
 
 }  // namespace queen::api

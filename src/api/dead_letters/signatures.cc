@@ -1,4 +1,4 @@
-// What the dead letters of a queue have in common (operations.md 6.9).
+// Summarizes a queue's dead letters by normalized error message, group, retry count and day.
 #include <algorithm>
 #include <map>
 
@@ -14,8 +14,8 @@ constexpr std::int64_t kSampleDefault = 200, kSampleMax = 1000;
 constexpr std::size_t kSignaturesMax = 8;
 constexpr std::size_t kSignatureCharactersMax = 120;
 constexpr std::size_t kHexWordMin = 20;
-constexpr std::string_view kUuidShape = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
-constexpr std::string_view kDateShape = "dddd-dd-dd";
+constexpr std::string_view kUuidPattern = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+constexpr std::string_view kDatePattern = "dddd-dd-dd";
 
 bool is_hex(char c) {
   return is_digit(c) || (c >= 'a' && c <= 'f') || (c >= 'A' && c <= 'F');
@@ -27,13 +27,13 @@ bool is_space(char c) {
   return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-// `x` stands for a hex digit, `d` for a digit, all else for itself.
-bool has_shape(std::string_view text, std::string_view shape) {
-  if (text.size() < shape.size()) return false;
-  for (std::size_t i = 0; i < shape.size(); ++i) {
-    const bool fits = shape[i] == 'x'   ? is_hex(text[i])
-                      : shape[i] == 'd' ? is_digit(text[i])
-                                        : text[i] == shape[i];
+// Matches a prefix of `text`. In the pattern, `x` is a hex digit, `d` is a digit, and the rest is literal.
+bool matches_pattern(std::string_view text, std::string_view pattern) {
+  if (text.size() < pattern.size()) return false;
+  for (std::size_t i = 0; i < pattern.size(); ++i) {
+    const bool fits = pattern[i] == 'x'   ? is_hex(text[i])
+                      : pattern[i] == 'd' ? is_digit(text[i])
+                                          : text[i] == pattern[i];
     if (!fits) return false;
   }
   return true;
@@ -42,16 +42,17 @@ bool ends_at(std::string_view text, std::size_t size) {
   return size == text.size() || !is_word(text[size]);
 }
 
-struct Folded {
-  std::size_t size = 0;  // of what is folded; 0 = nothing is
-  std::string_view into;
+struct Placeholder {
+  std::size_t size = 0;  // bytes replaced; 0 if nothing matched
+  std::string_view replacement;
 };
 
-// Of a text that begins with a word.
-Folded fold_word(std::string_view text) {
-  if (has_shape(text, kUuidShape) && ends_at(text, kUuidShape.size())) return {kUuidShape.size(), "<id>"};
-  if (has_shape(text, kDateShape)) {
-    std::size_t size = kDateShape.size();
+// Matches an id, date or number at the start of `text`, which must be at a word boundary.
+Placeholder match_placeholder(std::string_view text) {
+  if (matches_pattern(text, kUuidPattern) && ends_at(text, kUuidPattern.size()))
+    return {kUuidPattern.size(), "<id>"};
+  if (matches_pattern(text, kDatePattern)) {
+    std::size_t size = kDatePattern.size();
     if (size + 1 < text.size() && text[size] == 'T' && is_digit(text[size + 1])) {
       ++size;
       while (size < text.size() && (is_digit(text[size]) || text[size] == ':' || text[size] == '.')) ++size;
@@ -84,12 +85,12 @@ std::string error_signature(std::string_view error) {
       continue;
     }
     const bool begins = is_word(error[at]) && (at == 0 || !is_word(error[at - 1]));
-    const Folded folded = begins ? fold_word(error.substr(at)) : Folded{};
-    if (folded.size > 0)
-      out += folded.into;
+    const Placeholder placeholder = begins ? match_placeholder(error.substr(at)) : Placeholder{};
+    if (placeholder.size > 0)
+      out += placeholder.replacement;
     else
       out += error[at];
-    at += std::max<std::size_t>(folded.size, 1);
+    at += std::max<std::size_t>(placeholder.size, 1);
   }
   if (!out.empty() && out.back() == ' ') out.pop_back();
   return out.empty() ? "(no message)" : first_characters(out, kSignatureCharactersMax);
@@ -99,17 +100,17 @@ std::string render_signatures(std::string_view queue, const broker::DeadLetterPa
   std::map<std::uint32_t, std::uint64_t> retries;
   std::map<std::string, std::uint64_t> groups, texts, days;
   std::uint64_t bytes = 0;
-  for (const broker::DeadLetter& letter : page.letters) {
-    ++retries[letter.row.retry_count];
-    ++groups[letter.row.group];
-    ++texts[error_signature(letter.row.error)];
-    ++days[iso_micros(letter.row.failed_at).substr(0, kDateShape.size())];
-    bytes += letter.row.payload.size();
+  for (const broker::DeadLetter& dead_letter : page.dead_letters) {
+    ++retries[dead_letter.row.retry_count];
+    ++groups[dead_letter.row.group];
+    ++texts[error_signature(dead_letter.row.error)];
+    ++days[iso_micros(dead_letter.row.failed_at).substr(0, kDatePattern.size())];
+    bytes += dead_letter.row.payload.size();
   }
-  std::vector<std::pair<std::string, std::uint64_t>> most(texts.begin(), texts.end());
-  std::ranges::stable_sort(most, std::greater<>(), &std::pair<std::string, std::uint64_t>::second);
-  most.resize(std::min(most.size(), kSignaturesMax));
-  const std::size_t sample = page.letters.size();
+  std::vector<std::pair<std::string, std::uint64_t>> ranked(texts.begin(), texts.end());
+  std::ranges::stable_sort(ranked, std::greater<>(), &std::pair<std::string, std::uint64_t>::second);
+  ranked.resize(std::min(ranked.size(), kSignaturesMax));
+  const std::size_t sample = page.dead_letters.size();
   std::string text;
   JsonWriter out(text);
   out.open('{').name("queue").text(queue).name("rowsNow").number(page.total).name("sample").number(sample);
@@ -120,11 +121,11 @@ std::string render_signatures(std::string_view queue, const broker::DeadLetterPa
   for (const auto& [group, n] : groups)
     out.open('{').name("group").text(group).name("n").number(n).close('}');
   out.close(']').name("oldest");
-  sample > 0 ? out.instant_s(page.letters.back().row.failed_at) : out.null();
+  sample > 0 ? out.instant_s(page.dead_letters.back().row.failed_at) : out.null();
   out.name("newest");
-  sample > 0 ? out.instant_s(page.letters.front().row.failed_at) : out.null();
+  sample > 0 ? out.instant_s(page.dead_letters.front().row.failed_at) : out.null();
   out.name("avgBytes").number(sample > 0 ? bytes / sample : 0).name("signatures").open('[');
-  for (const auto& [signature, n] : most) {
+  for (const auto& [signature, n] : ranked) {
     out.open('{').name("text").text(signature).name("n").number(n).name("share");
     out.decimal(static_cast<double>(n) / static_cast<double>(sample)).close('}');
   }
@@ -136,18 +137,18 @@ std::string render_signatures(std::string_view queue, const broker::DeadLetterPa
 
 void handle_dlq_signatures(const SharedContext& context, Inbound inbound) {
   Query query([&](std::string_view name) { return inbound.request.query_value(name); });
-  auto queue = query.filled("queue");
+  auto queue = query.non_empty("queue");
   if (!queue) return inbound.reply->send(json_response(400, R"({"error":"queue required"})"));
   const auto limit = std::clamp<std::int64_t>(query.integer("limit").value_or(kSampleDefault), 1, kSampleMax);
-  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, queue = *std::move(queue), limit, tenant = std::move(inbound.tenant)] {
-                     broker::PageRange range;
-                     range.limit = static_cast<std::size_t>(limit);
-                     const auto page =
-                         context->broker.admin().dead_letters().page(tenant, {queue, {}}, range);
-                     return json_response(200, render_signatures(to_valid_utf8(queue), page));
-                   });
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, queue = *std::move(queue), limit, tenant = std::move(inbound.tenant)] {
+                            broker::PageRange range;
+                            range.limit = static_cast<std::size_t>(limit);
+                            const auto page =
+                                context->broker.admin().dead_letters().page(tenant, {queue, {}}, range);
+                            return json_response(200, render_signatures(to_valid_utf8(queue), page));
+                          });
 }
 
 }  // namespace queen::api

@@ -1,4 +1,4 @@
-// In-memory queues: declarations, reset, deletion and what is shown of them.
+// Ephemeral queues: configure, reset, delete, list and depth.
 #include "api/common/submit.h"
 #include "api/ephemeral/ephemeral.h"
 #include "api/queues/resources.h"
@@ -23,11 +23,12 @@ void write_options(JsonWriter& out, const Declaration& options) {
   out.close('}').close('}');
 }
 
-// A declared queue that nobody has used since the start comes into memory, empty.
-void bring(const SharedContext& context, const ephemeral::QueueName& name, const store::EphemeralRow& row) {
-  // Without bounds it cannot be refused.
+// Loads a stored declaration into the engine, creating an empty queue if it is not in memory yet.
+void load_declared_queue(const SharedContext& context, const ephemeral::QueueName& name,
+                         const store::EphemeralRow& row) {
+  // This cannot fail because no tenant limits are passed.
   static_cast<void>(context->ephemeral.declare(name, declaration_of(row), {}));
-  // Deleted since the row was read: it must not come back.
+  // Do not recreate a queue that was deleted after its row was read.
   if (!context->broker.queries().state().ephemeral(name.tenant, name.queue)) context->ephemeral.remove(name);
 }
 
@@ -116,7 +117,7 @@ void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
     return inbound.reply->send(ephemeral_denied(*denied));
   const ephemeral::QueueName name{inbound.tenant, parsed->queue};
   if (!context->ephemeral.may_declare(name, ephemeral_max(context, inbound.tenant)))
-    return inbound.reply->send(ephemeral_refused(ephemeral::Refused::tenant_full));
+    return inbound.reply->send(ephemeral_capacity_error(ephemeral::CapacityError::tenant_full));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            machine::EphemeralConfigureCommand{parsed->queue, row_of(parsed->declaration)}};
   submit_command<machine::EphemeralConfigureOutcome>(
@@ -124,12 +125,12 @@ void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
       [context, name](machine::Command configure, auto done) {
         context->broker.writes().submit(
             std::move(configure),
-            [context, name, done = std::move(done)](broker::RequestResult<machine::Outcome> answer) mutable {
-              // Also when nobody waits for the answer any more: the row is there.
-              if (answer)
-                if (const auto* stored = std::get_if<machine::EphemeralConfigureOutcome>(&answer->body))
-                  bring(context, name, stored->row);
-              done(std::move(answer));
+            [context, name, done = std::move(done)](broker::RequestResult<machine::Outcome> result) mutable {
+              // The row is committed, so load it even if the request has timed out.
+              if (result)
+                if (const auto* stored = std::get_if<machine::EphemeralConfigureOutcome>(&result->body))
+                  load_declared_queue(context, name, stored->row);
+              done(std::move(result));
             });
       },
       [name](const machine::EphemeralConfigureOutcome& outcome) {
@@ -151,8 +152,8 @@ void handle_ephemeral_reset(const SharedContext& context, Inbound inbound) {
 
 void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
   const ephemeral::QueueName name{inbound.tenant, inbound.request.params.at(0)};
-  if (const auto fault = ephemeral_name_fault("queue", name.queue); !fault.empty())
-    return inbound.reply->send(ephemeral_bad_request(fault));
+  if (const auto error = ephemeral_name_error("queue", name.queue); !error.empty())
+    return inbound.reply->send(ephemeral_bad_request(error));
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
@@ -163,9 +164,9 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
       [context, name, removed](machine::Command del, auto done) {
         context->broker.writes().submit(
             std::move(del), [context, name, removed,
-                             done = std::move(done)](broker::RequestResult<machine::Outcome> answer) mutable {
-              if (answer && answer->code.empty()) *removed = context->ephemeral.remove(name);
-              done(std::move(answer));
+                             done = std::move(done)](broker::RequestResult<machine::Outcome> result) mutable {
+              if (result && result->code.empty()) *removed = context->ephemeral.remove(name);
+              done(std::move(result));
             });
       },
       [name, removed](const machine::EphemeralDeleteOutcome& outcome) {
@@ -180,9 +181,9 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_ephemeral_queues(const SharedContext& context, Inbound inbound) {
-  answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
+  respond_on_admin_thread(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
     for (const auto& [queue, row] : context->broker.queries().state().ephemerals(tenant))
-      bring(context, {tenant, queue}, row);
+      load_declared_queue(context, {tenant, queue}, row);
     return json_response(
         200, render_ephemeral_queues(context->ephemeral.queues(tenant), context->ephemeral.bytes()));
   });
@@ -194,24 +195,24 @@ void handle_ephemeral_depth(const SharedContext& context, Inbound inbound) {
   if (group.empty()) group = ephemeral::kSharedGroup;
   for (const auto& [what, text] :
        {std::pair<std::string_view, std::string_view>{"queue", name.queue}, {"group", group}})
-    if (const auto fault = ephemeral_name_fault(what, text); !fault.empty())
-      return inbound.reply->send(ephemeral_bad_request(fault));
-  answer_from_look(context, std::move(inbound.reply), [context, name, group = std::move(group)] {
+    if (const auto error = ephemeral_name_error(what, text); !error.empty())
+      return inbound.reply->send(ephemeral_bad_request(error));
+  respond_on_admin_thread(context, std::move(inbound.reply), [context, name, group = std::move(group)] {
     auto depth = context->ephemeral.depth(name, group);
     if (!depth) {
       const auto row = context->broker.queries().state().ephemeral(name.tenant, name.queue);
-      if (!row) return ephemeral_fault(404, "ephemeral_queue_not_found", "there is no such queue");
-      bring(context, name, *row);
+      if (!row) return ephemeral_error(404, "ephemeral_queue_not_found", "ephemeral queue not found");
+      load_declared_queue(context, name, *row);
       depth = context->ephemeral.depth(name, group);
     }
-    if (!depth) return ephemeral_fault(404, "ephemeral_queue_not_found", "there is no such queue");
+    if (!depth) return ephemeral_error(404, "ephemeral_queue_not_found", "ephemeral queue not found");
     return json_response(200, render_ephemeral_depth(name.queue, group, *depth));
   });
 }
 
 void handle_ephemeral_peer(const SharedContext&, Inbound inbound) {
-  inbound.reply->send(ephemeral_fault(403, "ephemeral_peer_only",
-                                      "a call between the nodes of a cluster, with its mark and token"));
+  inbound.reply->send(
+      ephemeral_error(403, "ephemeral_peer_only", "this route is reserved for authenticated cluster nodes"));
 }
 
 }  // namespace queen::api

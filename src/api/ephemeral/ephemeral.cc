@@ -1,4 +1,4 @@
-// In-memory queues: push, pop and ack.
+// Ephemeral queues: push, pop and ack.
 #include "api/ephemeral/ephemeral.h"
 
 #include <atomic>
@@ -10,19 +10,19 @@ namespace {
 
 using ephemeral::Message;
 
-// What a pop keeps from the request until its answer.
+// The state of a pop in flight.
 struct Job {
   std::unique_ptr<Reply> reply;
   ephemeral::QueueName name;
   std::string group;
   bool commit = false;
-  std::atomic<ephemeral::Engine::PopId> id = 0;  // 0 until the engine has named it
+  std::atomic<ephemeral::Engine::PopId> id = 0;  // 0 until Engine::pop() returns
   std::atomic<bool> gone = false;
 };
 
-// Nobody received what this pop was given: others may have it, and no attempt is spent.
-void give_back(const SharedContext& context, const ephemeral::QueueName& name, const std::string& group,
-               const std::vector<std::string>& ids) {
+// Makes undelivered messages available again without counting a delivery attempt.
+void release_messages(const SharedContext& context, const ephemeral::QueueName& name,
+                      const std::string& group, const std::vector<std::string>& ids) {
   std::vector<ephemeral::Ack> acks;
   acks.reserve(ids.size());
   for (const std::string& id : ids) acks.push_back({id, ephemeral::Status::retry});
@@ -37,15 +37,16 @@ std::vector<std::string> ids_of(const std::vector<Message>& messages) {
 }
 
 void finish_pop(const SharedContext& context, const std::shared_ptr<Job>& job,
-                tl::expected<std::vector<Message>, ephemeral::Refused> answer) {
-  if (!answer) return job->reply->send(ephemeral_refused(answer.error()));
+                tl::expected<std::vector<Message>, ephemeral::CapacityError> result) {
+  if (!result) return job->reply->send(ephemeral_capacity_error(result.error()));
   const bool gone = job->gone || job->reply->client_gone();
-  if (gone && !job->commit) give_back(context, job->name, job->group, ids_of(std::exchange(*answer, {})));
-  http::Response response = json_response(200, render_ephemeral_messages(job->name.queue, *answer));
-  if (!job->commit && !answer->empty())
+  if (gone && !job->commit)
+    release_messages(context, job->name, job->group, ids_of(std::exchange(*result, {})));
+  http::Response response = json_response(200, render_ephemeral_messages(job->name.queue, *result));
+  if (!job->commit && !result->empty())
     response.undelivered = std::make_shared<http::Undelivered>(
-        [context, name = job->name, group = job->group, ids = ids_of(*answer)] {
-          give_back(context, name, group, ids);
+        [context, name = job->name, group = job->group, ids = ids_of(*result)] {
+          release_messages(context, name, group, ids);
         });
   job->reply->send(std::move(response));
 }
@@ -71,7 +72,7 @@ std::string render_ephemeral_messages(std::string_view queue, const std::vector<
 
 std::string render_ephemeral_acks(const EphemeralAcks& acks,
                                   const std::vector<ephemeral::AckOutcome>& outcomes) {
-  constexpr std::array kNames = {"acked", "redelivered", "stale", "unknown"};  // as AckOutcome
+  constexpr std::array kNames = {"acked", "redelivered", "stale", "unknown"};  // indexed by AckOutcome
   std::string text;
   JsonWriter out(text);
   out.open('{').name("results").open('[');
@@ -83,7 +84,7 @@ std::string render_ephemeral_acks(const EphemeralAcks& acks,
   return text;
 }
 
-http::Response ephemeral_fault(int status, std::string_view code, std::string_view text,
+http::Response ephemeral_error(int status, std::string_view code, std::string_view text,
                                std::int64_t retry_after_s) {
   http::Response response;
   response.status = status;
@@ -94,28 +95,29 @@ http::Response ephemeral_fault(int status, std::string_view code, std::string_vi
 }
 
 http::Response ephemeral_bad_request(std::string_view text) {
-  return ephemeral_fault(400, "ephemeral_bad_request", text);
+  return ephemeral_error(400, "ephemeral_bad_request", text);
 }
 
 http::Response ephemeral_denied(const broker::Denied& denied) {
-  return ephemeral_fault(status_of(denied), denied.error, denied.detail, denied.retry_after_s);
+  return ephemeral_error(status_of(denied), denied.error, denied.detail, denied.retry_after_s);
 }
 
-http::Response ephemeral_refused(ephemeral::Refused refused) {
-  switch (refused) {
-    case ephemeral::Refused::queue_full:
-      return ephemeral_fault(429, "queue_full", "the queue is at its maxBytes or maxLength");
-    case ephemeral::Refused::tenant_full:
-      return ephemeral_fault(403, "ephemeral_quota_exceeded",
-                             "the tenant's allowance of in-memory queues or their bytes is used up");
+http::Response ephemeral_capacity_error(ephemeral::CapacityError reason) {
+  switch (reason) {
+    case ephemeral::CapacityError::queue_full:
+      return ephemeral_error(429, "queue_full", "the queue is at its maxBytes or maxLength");
+    case ephemeral::CapacityError::tenant_full:
+      return ephemeral_error(403, "ephemeral_quota_exceeded",
+                             "the tenant's ephemeral quota (maxQueues or maxBytes) is exhausted");
     default:
-      return ephemeral_fault(503, "ephemeral_unavailable", "in-memory queues hold all that this node may", 1);
+      return ephemeral_error(503, "ephemeral_unavailable",
+                             "this node's ephemeral queue capacity is exhausted; retry later", 1);
   }
 }
 
-ephemeral::TenantMax ephemeral_max(const SharedContext& context, const std::string& tenant) {
+ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const std::string& tenant) {
   const auto row = context->limiter.quota(store::QuotaKind::ephemeral, tenant);
-  return row ? ephemeral::TenantMax{row->max_bytes, row->max_queues} : ephemeral::TenantMax{};
+  return row ? ephemeral::TenantQuota{row->max_bytes, row->max_queues} : ephemeral::TenantQuota{};
 }
 
 void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
@@ -127,7 +129,7 @@ void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
   const auto max = ephemeral_max(context, inbound.tenant);
   const auto pushed = context->ephemeral.push({inbound.tenant, std::move(parsed->queue)}, parsed->partition,
                                               std::move(parsed->payloads), max);
-  if (!pushed) return inbound.reply->send(ephemeral_refused(pushed.error()));
+  if (!pushed) return inbound.reply->send(ephemeral_capacity_error(pushed.error()));
   inbound.reply->send(json_response(201, fmt::format(R"({{"pushed":{}}})", *pushed)));
 }
 
@@ -147,7 +149,7 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
   job->name = request.name;
   job->group = request.group;
   job->commit = request.commit;
-  // It may run before the engine has named the pop; then the thread that gets the name cancels.
+  // The client may disconnect before the pop has an id. The check after pop() covers that case.
   job->reply->on_disconnect([context, weak = std::weak_ptr(job)] {
     const auto left = weak.lock();
     if (!left) return;
@@ -155,7 +157,7 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
     if (const auto id = left->id.load(); id != 0) context->ephemeral.cancel_pop(id);
   });
   job->id = context->ephemeral.pop(
-      std::move(request), max, [context, job](auto answer) { finish_pop(context, job, std::move(answer)); });
+      std::move(request), max, [context, job](auto result) { finish_pop(context, job, std::move(result)); });
   if (job->gone && job->id != 0) context->ephemeral.cancel_pop(job->id);
 }
 

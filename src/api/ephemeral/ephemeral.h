@@ -1,4 +1,4 @@
-// In-memory queues over HTTP (api-state.md 6).
+// The routes for ephemeral (in-memory) queues.
 #pragma once
 
 #include <optional>
@@ -12,7 +12,7 @@
 
 namespace queen::api {
 
-// Errors of the parsers: a sentence for the client, sent as ephemeral_bad_request.
+// A parse error is a message for ephemeral_bad_request().
 template <class T>
 using EphemeralParse = tl::expected<T, std::string>;
 
@@ -23,7 +23,7 @@ struct EphemeralPush {
 EphemeralParse<EphemeralPush> parse_ephemeral_push(std::string_view body);
 
 struct EphemeralPop {
-  ephemeral::PopRequest request;  // without tenant and end of the wait
+  ephemeral::PopRequest request;  // the handler sets the tenant and the deadline
   bool wait = false;
   std::int64_t timeout_ms = 0;
 };
@@ -44,10 +44,10 @@ struct EphemeralOptions {
   ephemeral::Declaration declaration;
 };
 EphemeralParse<EphemeralOptions> parse_ephemeral_configure(std::string_view body);
-// The body of a reset: nothing but its queue.
+// Returns the queue name.
 EphemeralParse<std::string> parse_ephemeral_reset(std::string_view body);
-// "" or what is wrong with it.
-std::string ephemeral_name_fault(std::string_view what, std::string_view name);
+// Returns why `name` is invalid, or an empty string. `what` is the field name used in the message.
+std::string ephemeral_name_error(std::string_view what, std::string_view name);
 
 std::string render_ephemeral_messages(std::string_view queue,
                                       const std::vector<ephemeral::Message>& messages);
@@ -58,18 +58,18 @@ std::string render_ephemeral_queues(const std::vector<ephemeral::QueueView>& que
 std::string render_ephemeral_depth(std::string_view queue, std::string_view group,
                                    const ephemeral::DepthView& depth);
 
-// `{"error":…,"code":…}`.
-http::Response ephemeral_fault(int status, std::string_view code, std::string_view text,
+// Returns a response with the body `{"error":text,"code":code}`.
+http::Response ephemeral_error(int status, std::string_view code, std::string_view text,
                                std::int64_t retry_after_s = 0);
 http::Response ephemeral_bad_request(std::string_view text);
-http::Response ephemeral_refused(ephemeral::Refused refused);
+http::Response ephemeral_capacity_error(ephemeral::CapacityError reason);
 http::Response ephemeral_denied(const broker::Denied& denied);
 
-// Declarations are rows of the replicated state.
+// Conversions between a declaration and its row in the replicated state.
 ephemeral::Declaration declaration_of(const store::EphemeralRow& row);
 store::EphemeralRow row_of(const ephemeral::Declaration& declaration);
-// What the tenant may hold, as far as this node knows.
-ephemeral::TenantMax ephemeral_max(const SharedContext& context, const std::string& tenant);
+// Returns the tenant's limits according to this node's view of its quota.
+ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const std::string& tenant);
 
 void handle_ephemeral_push(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_pop(const SharedContext& context, Inbound inbound);
@@ -79,7 +79,7 @@ void handle_ephemeral_reset(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_delete(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_queues(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_depth(const SharedContext& context, Inbound inbound);
-// Calls of one node to another: refused, as this node is alone.
+// Rejects node-to-node requests with 403, because clustering is not implemented.
 void handle_ephemeral_peer(const SharedContext& context, Inbound inbound);
 
 }  // namespace queen::api

@@ -1,4 +1,4 @@
-// In-memory queues: bodies and queries to what the engine takes.
+// Request parsing for ephemeral queues.
 #include <algorithm>
 #include <array>
 
@@ -16,33 +16,33 @@ constexpr std::size_t kItemsMax = 10'000;
 constexpr std::int64_t kBatchMax = 10'000;
 constexpr std::int64_t kTimeoutMsMax = 300'000;
 
-tl::unexpected<std::string> wrong(std::string what) {
+tl::unexpected<std::string> parse_failure(std::string what) {
   return tl::unexpected<std::string>(std::move(what));
 }
 
 EphemeralParse<JsonFields> object_of(std::string_view body) {
   const auto value = body_value(body);
   auto fields = value ? JsonFields::of(*value) : std::nullopt;
-  if (!fields) return wrong("the body must be a JSON object");
+  if (!fields) return parse_failure("the body must be a JSON object");
   return *std::move(fields);
 }
 
-// A name that must be there.
+// Parses a required name.
 EphemeralParse<std::string> name_of(std::string_view what, const JsonValue* value) {
   const auto text = value != nullptr ? string_of(*value) : std::nullopt;
-  if (!text) return wrong(std::string(what) + " must be a string");
-  if (auto fault = ephemeral_name_fault(what, *text); !fault.empty()) return wrong(std::move(fault));
+  if (!text) return parse_failure(std::string(what) + " must be a string");
+  if (auto error = ephemeral_name_error(what, *text); !error.empty()) return parse_failure(std::move(error));
   return *text;
 }
 
-// One that may be absent or null.
+// Parses an optional name.
 EphemeralParse<std::string> name_or(std::string_view what, const JsonValue* value,
                                     std::string_view otherwise) {
   if (value == nullptr) return std::string(otherwise);
   return name_of(what, value);
 }
 
-// An empty group is an absent one.
+// Treats an empty group as absent.
 EphemeralParse<std::string> group_of(const JsonValue* value) {
   if (value != nullptr && value->text == R"("")") value = nullptr;
   return name_or("group", value, ephemeral::kSharedGroup);
@@ -50,17 +50,17 @@ EphemeralParse<std::string> group_of(const JsonValue* value) {
 
 EphemeralParse<std::vector<JsonValue>> items_of(std::string_view what, const JsonValue* value) {
   auto items = value != nullptr ? elements_of(*value) : std::nullopt;
-  if (!items) return wrong(std::string(what) + " must be an array");
-  if (items->size() > kItemsMax) return wrong(fmt::format("at most {} {} per call", kItemsMax, what));
+  if (!items) return parse_failure(std::string(what) + " must be an array");
+  if (items->size() > kItemsMax) return parse_failure(fmt::format("at most {} {} per call", kItemsMax, what));
   return *std::move(items);
 }
 
 EphemeralParse<ephemeral::Status> ephemeral_status_of(const JsonValue* value) {
   if (value == nullptr) return ephemeral::Status::done;
   const auto text = string_of(*value);
-  if (!text || text->empty()) return wrong("status must be completed, failed or retry");
+  if (!text || text->empty()) return parse_failure("status must be completed, failed or retry");
   const auto status = parse_ack_status(*text);
-  if (!status) return wrong(status.error().error);
+  if (!status) return parse_failure(status.error().error);
   if (*status == machine::AckStatus::completed) return ephemeral::Status::done;
   return *status == machine::AckStatus::retry ? ephemeral::Status::retry : ephemeral::Status::failed;
 }
@@ -76,17 +76,17 @@ constexpr std::array kOptions = {OptionName{"maxBytes", &ephemeral::Declaration:
                                  OptionName{"retryLimit", &ephemeral::Declaration::retry_limit}};
 constexpr std::array kWindow = {OptionName{"ms", &ephemeral::Declaration::window_ms},
                                 OptionName{"count", &ephemeral::Declaration::window_count}};
-// Far beyond every bound, and far from what arithmetic of times could overflow on.
+// Larger than any real limit, but small enough that time arithmetic cannot overflow.
 constexpr std::int64_t kOptionMax = 1LL << 40;
 
-// Reads one integer option. False: it is not one of `known`. A fault goes to `fault`.
+// Reads one integer option. Returns false if `name` is not in `known`. Sets `error` if the value is invalid.
 bool read_option(std::span<const OptionName> known, std::string_view name, const JsonValue& value,
-                 ephemeral::Declaration& out, std::string& fault) {
+                 ephemeral::Declaration& out, std::string& error) {
   for (const OptionName& option : known) {
     if (option.name != name) continue;
     const auto number = integer_of(value);
     if (!number || *number < 0)
-      fault = std::string(name) + " must be an integer, at least 0";
+      error = std::string(name) + " must be an integer, at least 0";
     else
       out.*option.member = std::min(*number, kOptionMax);
     return true;
@@ -94,7 +94,7 @@ bool read_option(std::span<const OptionName> known, std::string_view name, const
   return false;
 }
 
-// Calls `read(name, value)` for each field until it gives a fault; that, or "".
+// Calls `read(name, value)` for each field. Returns the first error, or an empty string.
 template <class Read>
 std::string each_field(const JsonValue& object, const Read& read) {
   JsonScanner scanner(object.text);
@@ -103,8 +103,8 @@ std::string each_field(const JsonValue& object, const Read& read) {
     JsonValue value;
     scanner.value(value);
     const auto name = string_of(key);
-    if (!name) return "a name is not text";
-    if (std::string fault = read(*name, value); !fault.empty()) return fault;
+    if (!name) return "a field name is not valid Unicode";
+    if (std::string error = read(*name, value); !error.empty()) return error;
   }
   return "";
 }
@@ -112,18 +112,18 @@ std::string each_field(const JsonValue& object, const Read& read) {
 std::string read_window(const JsonValue& value, ephemeral::Declaration& out) {
   if (value.kind != JsonKind::object) return "windowBuffer must be an object";
   return each_field(value, [&](std::string_view name, const JsonValue& one) {
-    std::string fault;
-    if (!read_option(kWindow, name, one, out, fault))
-      fault = "unknown option windowBuffer." + std::string(name);
-    return fault;
+    std::string error;
+    if (!read_option(kWindow, name, one, out, error))
+      error = "unknown option windowBuffer." + std::string(name);
+    return error;
   });
 }
 
 std::string read_options(const JsonValue& value, ephemeral::Declaration& out) {
   if (value.kind != JsonKind::object) return "options must be an object";
   return each_field(value, [&](std::string_view name, const JsonValue& one) {
-    std::string fault;
-    if (read_option(kOptions, name, one, out, fault)) return fault;
+    std::string error;
+    if (read_option(kOptions, name, one, out, error)) return error;
     if (name == "windowBuffer") return read_window(one, out);
     if (name != "policy") return "unknown option " + std::string(name);
     const auto policy = string_of(one);
@@ -136,10 +136,10 @@ std::string read_options(const JsonValue& value, ephemeral::Declaration& out) {
 
 }  // namespace
 
-std::string ephemeral_name_fault(std::string_view what, std::string_view name) {
+std::string ephemeral_name_error(std::string_view what, std::string_view name) {
   if (name.empty()) return std::string(what) + " must not be empty";
   if (name.size() > kEphemeralNameBytesMax)
-    return fmt::format("{} may have {} bytes", what, kEphemeralNameBytesMax);
+    return fmt::format("{} must be at most {} bytes", what, kEphemeralNameBytesMax);
   const auto control = [](char c) { return static_cast<unsigned char>(c) < 0x20 || c == 0x7F; };
   if (std::any_of(name.begin(), name.end(), control))
     return std::string(what) + " must have no control characters";
@@ -149,19 +149,19 @@ std::string ephemeral_name_fault(std::string_view what, std::string_view name) {
 
 EphemeralParse<EphemeralPush> parse_ephemeral_push(std::string_view body) {
   const auto fields = object_of(body);
-  if (!fields) return wrong(fields.error());
+  if (!fields) return parse_failure(fields.error());
   auto queue = name_of("queue", fields->find("queue"));
-  if (!queue) return wrong(std::move(queue).error());
+  if (!queue) return parse_failure(std::move(queue).error());
   auto partition = name_or("partition", fields->find_set("partition"), ephemeral::kDefaultPartition);
-  if (!partition) return wrong(std::move(partition).error());
+  if (!partition) return parse_failure(std::move(partition).error());
   const auto items = items_of("messages", fields->find("messages"));
-  if (!items) return wrong(items.error());
+  if (!items) return parse_failure(items.error());
   EphemeralPush out{*std::move(queue), *std::move(partition), {}};
   out.payloads.reserve(items->size());
   for (const JsonValue& item : *items) {
     const auto message = JsonFields::of(item);
     const JsonValue* payload = message ? message->find("payload") : nullptr;
-    if (payload == nullptr) return wrong("a message must be an object with a payload");
+    if (payload == nullptr) return parse_failure("a message must be an object with a payload");
     out.payloads.emplace_back(payload->text);
   }
   return out;
@@ -172,7 +172,7 @@ EphemeralParse<EphemeralPop> parse_ephemeral_pop(Query query, const ApiSettings&
   ephemeral::PopRequest& request = out.request;
   request.name.queue = query.text("queue").value_or("");
   request.partition = query.text("partition");
-  request.group = query.filled("group").value_or(std::string(ephemeral::kSharedGroup));
+  request.group = query.non_empty("group").value_or(std::string(ephemeral::kSharedGroup));
   request.batch =
       static_cast<std::uint32_t>(std::clamp<std::int64_t>(query.integer("batch").value_or(1), 1, kBatchMax));
   out.wait = query.boolean("wait").value_or(false);
@@ -180,33 +180,33 @@ EphemeralParse<EphemeralPop> parse_ephemeral_pop(Query query, const ApiSettings&
                                             kTimeoutMsMax);
   const bool commit = query.boolean("commitOnDelivery").value_or(false);
   request.commit = query.boolean("autoAck").value_or(false) || commit;
-  if (!query.fault().empty()) return wrong(query.fault());
+  if (!query.error().empty()) return parse_failure(query.error());
   const std::string_view partition = request.partition ? std::string_view(*request.partition) : "none";
   for (const auto& [what, name] : {std::pair<std::string_view, std::string_view>{"queue", request.name.queue},
                                    {"partition", partition},
                                    {"group", request.group}})
-    if (auto fault = ephemeral_name_fault(what, name); !fault.empty()) return wrong(std::move(fault));
+    if (auto error = ephemeral_name_error(what, name); !error.empty()) return parse_failure(std::move(error));
   return out;
 }
 
 EphemeralParse<EphemeralAcks> parse_ephemeral_acks(std::string_view body) {
   const auto fields = object_of(body);
-  if (!fields) return wrong(fields.error());
+  if (!fields) return parse_failure(fields.error());
   auto queue = name_of("queue", fields->find("queue"));
-  if (!queue) return wrong(std::move(queue).error());
+  if (!queue) return parse_failure(std::move(queue).error());
   auto group = group_of(fields->find_set("group"));
-  if (!group) return wrong(std::move(group).error());
+  if (!group) return parse_failure(std::move(group).error());
   const auto items = items_of("acks", fields->find("acks"));
-  if (!items) return wrong(items.error());
+  if (!items) return parse_failure(items.error());
   EphemeralAcks out{*std::move(queue), *std::move(group), {}};
   out.acks.reserve(items->size());
   for (const JsonValue& item : *items) {
     const auto ack = JsonFields::of(item);
     const JsonValue* id = ack ? ack->find("id") : nullptr;
     auto text = id != nullptr ? string_of(*id) : std::nullopt;
-    if (!text) return wrong("an ack must be an object with an id");
+    if (!text) return parse_failure("an ack must be an object with an id");
     const auto status = ephemeral_status_of(ack->find_set("status"));
-    if (!status) return wrong(status.error());
+    if (!status) return parse_failure(status.error());
     out.acks.push_back({*std::move(text), *status});
   }
   return out;
@@ -214,23 +214,23 @@ EphemeralParse<EphemeralAcks> parse_ephemeral_acks(std::string_view body) {
 
 EphemeralParse<EphemeralOptions> parse_ephemeral_configure(std::string_view body) {
   const auto fields = object_of(body);
-  if (!fields) return wrong(fields.error());
+  if (!fields) return parse_failure(fields.error());
   auto queue = name_of("queue", fields->find("queue"));
-  if (!queue) return wrong(std::move(queue).error());
+  if (!queue) return parse_failure(std::move(queue).error());
   EphemeralOptions out{*std::move(queue), {}};
-  std::string fault =
+  std::string error =
       each_field(*body_value(body), [&](std::string_view name, const JsonValue& value) -> std::string {
         if (name == "queue" || (name == "options" && value.is_null())) return "";
         if (name == "options") return read_options(value, out.declaration);
         return "unknown field " + std::string(name);
       });
-  if (!fault.empty()) return wrong(std::move(fault));
+  if (!error.empty()) return parse_failure(std::move(error));
   return out;
 }
 
 EphemeralParse<std::string> parse_ephemeral_reset(std::string_view body) {
   const auto fields = object_of(body);
-  if (!fields) return wrong(fields.error());
+  if (!fields) return parse_failure(fields.error());
   return name_of("queue", fields->find("queue"));
 }
 

@@ -18,14 +18,14 @@ namespace queen::api {
 namespace {
 
 constexpr std::int64_t kLaggingSeconds = 300;         // a group that is further behind is `Lagging`
-constexpr std::int64_t kMinLagSecondsDefault = 3600;  // of the list of lagging cursors
+constexpr std::int64_t kMinLagSecondsDefault = 3600;  // default for `minLagSeconds`
 
 std::string_view state_of(const broker::GroupOnQueue& group) {
   if (group.lag_us_max / kSecondUs > kLaggingSeconds) return "Lagging";
   return group.consumed ? "Stable" : "Dead";
 }
 
-// Where the group starts in partitions that it did not read. Queue mode has no policy (F-4).
+// Writes where the group starts in partitions that it has not read. Queue mode has no subscription.
 void write_subscription(JsonWriter& out, const broker::GroupOnQueue& group) {
   const bool has_policy = group.registration && group.group != machine::kQueueMode;
   if (!has_policy) {
@@ -71,26 +71,26 @@ void write_lease(JsonWriter& out, std::string_view name, const broker::GroupCurs
   }
 }
 
-// `2031-04-05T04:07:08.000Z`
+// Formats a timestamp as `2031-04-05T04:07:08.000Z`.
 std::string iso_millis(std::int64_t us) {
   std::string text = iso_micros(us);
   return text.erase(text.size() - 4, 3);
 }
 
 // Errors: bad_request.
-broker::RequestResult<broker::PositionAsk> parse_entry(const JsonValue& value) {
+broker::RequestResult<broker::PositionRequest> parse_entry(const JsonValue& value) {
   const auto fields = JsonFields::of(value);
   if (!fields) return tl::unexpected(bad_request("an entry must be an object"));
   const JsonValue* queue = fields->find("queue");
   auto name = queue != nullptr ? string_of(*queue) : std::nullopt;
-  if (!name || name->empty()) return tl::unexpected(bad_request("queue must be a string that is not empty"));
-  broker::PositionAsk ask{*std::move(name), std::string(kDefaultPartition)};
+  if (!name || name->empty()) return tl::unexpected(bad_request("queue must be a non-empty string"));
+  broker::PositionRequest entry{*std::move(name), std::string(kDefaultPartition)};
   const JsonValue* partition = fields->find_set("partition");
-  if (partition == nullptr) return ask;
+  if (partition == nullptr) return entry;
   name = string_of(*partition);
   if (!name) return tl::unexpected(bad_request("partition must be a string"));
-  if (!name->empty()) ask.partition = *std::move(name);
-  return ask;
+  if (!name->empty()) entry.partition = *std::move(name);
+  return entry;
 }
 
 }  // namespace
@@ -110,7 +110,7 @@ std::string render_group(const std::vector<broker::GroupOnQueue>& queues) {
   out.open('{');
   bool first = true;
   for (const broker::GroupOnQueue& queue : queues) {
-    // A field name that is the user's: escaped.
+    // The key is a queue name, so it must be escaped.
     if (!std::exchange(first, false)) text += ',';
     append_json_string(text, queue.queue);
     text += ":{";
@@ -156,8 +156,7 @@ broker::RequestResult<PositionsRequest> parse_positions(std::string_view body) {
   PositionsRequest out;
   const JsonValue* group = fields->find("consumerGroup");
   auto name = group != nullptr ? string_of(*group) : std::nullopt;
-  if (!name || name->empty())
-    return tl::unexpected(bad_request("consumerGroup must be a string that is not empty"));
+  if (!name || name->empty()) return tl::unexpected(bad_request("consumerGroup must be a non-empty string"));
   out.group = *std::move(name);
   const JsonValue* entries = fields->find_set("entries");
   if (entries == nullptr) return out;
@@ -200,13 +199,13 @@ std::string render_positions(std::string_view group, const std::vector<broker::P
 }
 
 void handle_groups(const SharedContext& context, Inbound inbound) {
-  answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
+  respond_on_admin_thread(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
     return json_response(200, render_groups(context->broker.admin().groups().all(tenant)));
   });
 }
 
 void handle_group(const SharedContext& context, Inbound inbound) {
-  answer_from_look(
+  respond_on_admin_thread(
       context, std::move(inbound.reply),
       [context, tenant = std::move(inbound.tenant), group = std::move(inbound.request.params.at(0))] {
         const auto queues = context->broker.admin().groups().one(tenant, group);
@@ -218,14 +217,14 @@ void handle_group(const SharedContext& context, Inbound inbound) {
 void handle_lagging(const SharedContext& context, Inbound inbound) {
   Query query([&](std::string_view name) { return inbound.request.query_value(name); });
   const std::int64_t seconds = query.integer("minLagSeconds").value_or(kMinLagSecondsDefault);
-  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
   constexpr std::int64_t kSecondsMax = std::numeric_limits<std::int64_t>::max() / kSecondUs;
   const std::int64_t longer_than = std::clamp(seconds, -kSecondsMax, kSecondsMax) * kSecondUs;
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, longer_than, tenant = std::move(inbound.tenant)] {
-                     return json_response(
-                         200, render_lagging(context->broker.admin().groups().lagging(tenant, longer_than)));
-                   });
+  respond_on_admin_thread(
+      context, std::move(inbound.reply), [context, longer_than, tenant = std::move(inbound.tenant)] {
+        return json_response(200,
+                             render_lagging(context->broker.admin().groups().lagging(tenant, longer_than)));
+      });
 }
 
 void handle_positions(const SharedContext& context, Inbound inbound) {
@@ -233,19 +232,21 @@ void handle_positions(const SharedContext& context, Inbound inbound) {
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms),
-                        [pending] { pending->answer(timeout_response()); });
-  context->broker.queries().barrier([context, pending, tenant = std::move(inbound.tenant),
-                                     asked = *std::move(parsed)](
-                                        const broker::RequestResult<void>& passed) mutable {
-    if (!passed) {
-      pending->answer(request_error_response(passed.error()));
-      return;
-    }
-    context->broker.admin().post([context, pending, tenant = std::move(tenant), asked = std::move(asked)] {
-      const auto positions = context->broker.admin().groups().positions(tenant, asked.group, asked.entries);
-      pending->answer(json_response(200, render_positions(asked.group, positions)));
-    });
-  });
+                        [pending] { pending->respond(timeout_response()); });
+  context->broker.queries().barrier(
+      [context, pending, tenant = std::move(inbound.tenant),
+       request = *std::move(parsed)](const broker::RequestResult<void>& barrier) mutable {
+        if (!barrier) {
+          pending->respond(request_error_response(barrier.error()));
+          return;
+        }
+        context->broker.admin().post(
+            [context, pending, tenant = std::move(tenant), request = std::move(request)] {
+              const auto positions =
+                  context->broker.admin().groups().positions(tenant, request.group, request.entries);
+              pending->respond(json_response(200, render_positions(request.group, positions)));
+            });
+      });
 }
 
 }  // namespace queen::api

@@ -1,4 +1,4 @@
-// What consumer groups have read (api-messaging.md 9.1).
+// Read-only consumer group routes: lists, lag and positions.
 #pragma once
 
 #include <optional>
@@ -12,14 +12,14 @@
 namespace queen::api {
 
 std::string render_groups(const std::vector<broker::GroupOnQueue>& groups);
-// Of one group.
+// Renders one group, keyed by queue.
 std::string render_group(const std::vector<broker::GroupOnQueue>& queues);
 std::string render_lagging(const std::vector<broker::GroupCursor>& cursors);
 
 inline constexpr std::size_t kPositionsMax = 65'536;
 struct PositionsRequest {
   std::string group;
-  std::optional<std::vector<broker::PositionAsk>> entries;  // nothing: every position there is
+  std::optional<std::vector<broker::PositionRequest>> entries;  // nullopt selects all positions
 };
 // Errors: bad_body, bad_request.
 broker::RequestResult<PositionsRequest> parse_positions(std::string_view body);

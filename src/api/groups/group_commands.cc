@@ -10,13 +10,12 @@
 namespace queen::api {
 namespace {
 
-constexpr std::string_view kSeekNeeds = "Must specify toEnd=true or a timestamp";
+constexpr std::string_view kSeekTargetRequired = "Must specify toEnd=true or a timestamp";
 
 struct GroupPath {
   std::string group, queue, partition;
 };
-// The names in the path; a queue and a partition only where the route has them. Errors: bad_request,
-// name_too_long.
+// Parses the group and, if the route has them, the queue and partition. Errors: bad_request, name_too_long.
 broker::RequestResult<GroupPath> parse_path(const Inbound& inbound) {
   const auto& params = inbound.request.params;
   for (const std::string& name : params) {
@@ -29,13 +28,13 @@ broker::RequestResult<GroupPath> parse_path(const Inbound& inbound) {
   return path;
 }
 
-http::Response seek_refusal(int status, std::string_view error) {
+http::Response seek_error_response(int status, std::string_view error) {
   std::string text;
   JsonWriter(text).open('{').name("success").boolean(false).name("error").text(error).close('}');
   return json_response(status, std::move(text));
 }
 
-http::Response nothing_to_seek(const machine::SeekCommand& seek) {
+http::Response seek_not_found(const machine::SeekCommand& seek) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("success").boolean(false).name("error");
@@ -49,8 +48,8 @@ void seek(const SharedContext& context, Inbound inbound) {
   auto path = parse_path(inbound);
   if (!path) return inbound.reply->send(request_error_response(path.error()));
   const auto since = parse_seek(inbound.request.body);
-  if (!since && since.error().error == kSeekNeeds)
-    return inbound.reply->send(seek_refusal(400, since.error().error));
+  if (!since && since.error().error == kSeekTargetRequired)
+    return inbound.reply->send(seek_error_response(400, since.error().error));
   if (!since) return inbound.reply->send(request_error_response(since.error()));
   machine::SeekCommand body;
   body.group = std::move(path->group);
@@ -61,11 +60,11 @@ void seek(const SharedContext& context, Inbound inbound) {
                            body};
   submit_command<machine::SeekOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
-      [&broker = context->broker](machine::Command asked, auto done) {
-        broker.writes().submit(std::move(asked), std::move(done));
+      [&broker = context->broker](machine::Command request, auto done) {
+        broker.writes().submit(std::move(request), std::move(done));
       },
       [body = std::move(body)](const machine::SeekOutcome& outcome) {
-        return outcome.found ? json_response(200, render_seek(body, outcome)) : nothing_to_seek(body);
+        return outcome.found ? json_response(200, render_seek(body, outcome)) : seek_not_found(body);
       },
       request_error_response);
 }
@@ -78,15 +77,15 @@ void erase(const SharedContext& context, Inbound inbound) {
   if (inbound.request.params.size() > 1) deletion.queue = std::move(path->queue);
   Query query = query_of(inbound.request);
   deletion.keep_registration = !query.boolean("deleteMetadata").value_or(true);
-  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms),
-                        [pending] { pending->answer(timeout_response()); });
+                        [pending] { pending->respond(timeout_response()); });
   context->broker.writes().delete_group(
       std::move(inbound.tenant), deletion,
       [context, pending, deletion](const broker::RequestResult<broker::GroupDeleted>& deleted) {
-        pending->answer(deleted ? json_response(200, render_group_deleted(deletion, *deleted))
-                                : request_error_response(deleted.error()));
+        pending->respond(deleted ? json_response(200, render_group_deleted(deletion, *deleted))
+                                 : request_error_response(deleted.error()));
       });
 }
 
@@ -110,7 +109,7 @@ broker::RequestResult<std::optional<std::int64_t>> parse_seek(std::string_view b
   const JsonValue* timestamp = fields->find_set("timestamp");
   const auto text = timestamp != nullptr ? string_of(*timestamp) : std::nullopt;
   const auto instant = text ? parse_instant_ms(*text) : std::nullopt;
-  if (!instant) return tl::unexpected(bad_request(std::string(kSeekNeeds)));
+  if (!instant) return tl::unexpected(bad_request(std::string(kSeekTargetRequired)));
   return instant;
 }
 
@@ -183,8 +182,8 @@ void handle_subscription(const SharedContext& context, Inbound inbound) {
                            machine::SubscribeCommand{path->group, body->from_us, {}}};
   submit_command<machine::SubscribeOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
-      [&broker = context->broker](machine::Command asked, auto done) {
-        broker.writes().submit(std::move(asked), std::move(done));
+      [&broker = context->broker](machine::Command request, auto done) {
+        broker.writes().submit(std::move(request), std::move(done));
       },
       [group = std::move(path->group),
        as_sent = std::move(body->as_sent)](const machine::SubscribeOutcome& outcome) {

@@ -1,4 +1,4 @@
-// What changes a consumer group: both seeks, the subscription, both deletions (api-messaging.md 9.2 to 9.4).
+// Routes that modify a consumer group: seek, set the subscription and delete.
 #pragma once
 
 #include <string>
@@ -8,8 +8,8 @@
 
 namespace queen::api {
 
-// Where a seek goes: the stamp of the first message wanted, or nothing for the end. Errors: bad_body;
-// bad_request when the body names neither.
+// Returns the seek target in microseconds since the epoch, or nullopt for the end of the partition. Errors:
+// bad_body, bad_request.
 broker::RequestResult<std::optional<std::int64_t>> parse_seek(std::string_view body);
 std::string render_seek(const machine::SeekCommand& seek, const machine::SeekOutcome& outcome);
 

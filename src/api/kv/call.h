@@ -1,4 +1,4 @@
-// A KV call on its way to the engine: of the KV routes, and of locks, which are made of such calls.
+// Submits KV commands to the broker. Used by the KV and lock routes.
 #pragma once
 
 #include <cstdint>
@@ -12,16 +12,16 @@ namespace queen::api {
 
 struct KvCaller {
   std::string tenant;
-  std::int64_t deadline_mono_us = 0;  // nothing is planned after it
-  // Given back when the call wrote nothing; null: the caller settles it.
+  std::int64_t deadline_mono_us = 0;  // the command is not planned after this time
+  // Released if the command is known to have written nothing. Null if the caller manages the charge.
   std::shared_ptr<broker::TenantLimiter::Charge> charge = nullptr;
 };
 
-// What a passed deadline is refused with.
-broker::RequestError kv_too_late();
+// Returns the error for an expired deadline.
+broker::RequestError kv_timeout_error();
 
-// Submits the call; `done` runs once, on an engine thread, with one outcome per operation or a lost
-// precondition, or with the refusal to answer.
+// Submits `command`. `done` runs once with one outcome per operation, a failed precondition, or an error
+// response. It runs on a broker thread, or inline if the command is too large.
 void run_kv(const SharedContext& context, const KvCaller& caller, machine::KvCommand command,
             UniqueFunction<void(tl::expected<machine::KvOutcome, http::Response>)> done);
 

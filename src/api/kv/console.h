@@ -1,5 +1,4 @@
-// What the console asks of the key/value store: GET /api/v1/resources/kv/namespaces, POST
-// /api/v1/resources/kv/list.
+// GET /api/v1/resources/kv/namespaces and POST /api/v1/resources/kv/list.
 #pragma once
 
 #include <string>
@@ -11,7 +10,7 @@
 
 namespace queen::api {
 
-tl::expected<broker::KvListQuery, KvFault> parse_kv_list(std::string_view body);
+tl::expected<broker::KvListQuery, KvError> parse_kv_list(std::string_view body);
 std::string render_kv_list(const broker::KvListQuery& query, const broker::KvListPage& page);
 
 void handle_kv_namespaces(const SharedContext& context, Inbound inbound);

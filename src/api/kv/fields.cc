@@ -1,4 +1,3 @@
-// Fields that the routes of the key/value store read alike.
 #include "api/kv/fields.h"
 
 #include <algorithm>
@@ -12,11 +11,11 @@ constexpr std::size_t kNamespaceBytesMax = 64;
 
 }  // namespace
 
-KvFault kv_bad_request(std::string_view reason, std::string detail) {
+KvError kv_bad_request(std::string_view reason, std::string detail) {
   return {400, "kv_bad_request", std::string(reason), std::move(detail)};
 }
 
-std::optional<KvFault> kv_query_fault(const http::Request& request) {
+std::optional<KvError> check_no_query_string(const http::Request& request) {
   if (request.query.empty()) return std::nullopt;
   return kv_bad_request("kv_no_query_string", "this route takes no query string");
 }
@@ -38,14 +37,14 @@ KvScalar kv_scalar_of(const JsonValue* value) {
   return {!text.has_value(), std::move(text)};
 }
 
-std::optional<KvFault> kv_tenant_fault(const JsonFields& fields) {
+std::optional<KvError> check_no_tenant_field(const JsonFields& fields) {
   for (const std::string_view name : {"tenant", "tenantId", "_tenant"})
     if (fields.find(name) != nullptr)
       return kv_bad_request("kv_tenant_not_an_input", "the tenant comes from the request, not from its body");
   return std::nullopt;
 }
 
-std::optional<KvFault> read_kv_limit(const JsonFields& fields, std::uint32_t& out) {
+std::optional<KvError> read_kv_limit(const JsonFields& fields, std::uint32_t& out) {
   const JsonValue* value = fields.find_set("limit");
   const auto limit = value != nullptr ? integral_of(*value) : std::optional(kKvPageDefault);
   if (!limit) return kv_bad_request("kv_bad_request", "limit must be an integer");
@@ -53,7 +52,7 @@ std::optional<KvFault> read_kv_limit(const JsonFields& fields, std::uint32_t& ou
   return std::nullopt;
 }
 
-std::optional<KvFault> read_kv_flag(const JsonFields& fields, std::string_view name, bool& out) {
+std::optional<KvError> read_kv_flag(const JsonFields& fields, std::string_view name, bool& out) {
   const JsonValue* value = fields.find_set(name);
   if (value == nullptr) return std::nullopt;
   if (value->kind != JsonKind::boolean)

@@ -1,4 +1,4 @@
-// KV: the routes of batches and of single keys.
+// Handlers for KV batches and single keys.
 #include "api/kv/kv.h"
 
 #include "api/kv/call.h"
@@ -9,14 +9,14 @@ namespace {
 
 using machine::KvKind;
 
-// Hands an accepted call to the engine and renders its outcome.
+// Submits an accepted request and renders its outcome.
 template <class Render>
-void answer_kv(const SharedContext& context, Inbound inbound, AcceptedKv accepted, Render render) {
+void submit_kv(const SharedContext& context, Inbound inbound, AcceptedKv accepted, Render render) {
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   const KvCaller caller{std::move(inbound.tenant), context->deadline_us(context->settings.default_timeout_ms),
                         std::move(accepted.charge)};
   pending->set_deadline(caller.deadline_mono_us,
-                        [pending] { pending->answer(kv_request_error_response(kv_too_late())); });
+                        [pending] { pending->respond(kv_request_error_response(kv_timeout_error())); });
   run_kv(context, caller, std::move(accepted.command),
          [pending, render = std::move(render)](tl::expected<machine::KvOutcome, http::Response> outcome) {
            if (!pending->claim()) return;
@@ -26,13 +26,14 @@ void answer_kv(const SharedContext& context, Inbound inbound, AcceptedKv accepte
 
 void handle_path(const SharedContext& context, Inbound inbound, KvKind kind) {
   http::Request& request = inbound.request;
-  if (const auto fault = kv_query_fault(request)) return inbound.reply->send(kv_fault_response(*fault));
+  if (const auto error = check_no_query_string(request))
+    return inbound.reply->send(kv_error_response(*error));
   const auto text = read_kv_path({kind, request.params.at(0), request.params.at(1)}, request.body);
-  if (!text) return inbound.reply->send(kv_fault_response(text.error()));
+  if (!text) return inbound.reply->send(kv_error_response(text.error()));
   auto accepted = accept_kv(context, inbound.tenant, *text);
-  if (!accepted) return inbound.reply->send(kv_fault_response(accepted.error()));
+  if (!accepted) return inbound.reply->send(kv_error_response(accepted.error()));
   auto echo = echo_of(accepted->command);
-  answer_kv(context, std::move(inbound), *std::move(accepted),
+  submit_kv(context, std::move(inbound), *std::move(accepted),
             [echo = std::move(echo)](const machine::KvOutcome& outcome) {
               return kv_path_response(echo.at(0), outcome);
             });
@@ -40,30 +41,30 @@ void handle_path(const SharedContext& context, Inbound inbound, KvKind kind) {
 
 }  // namespace
 
-tl::expected<AcceptedKv, KvFault> accept_kv(const SharedContext& context, const std::string& tenant,
-                                            const KvText& text) {
+tl::expected<AcceptedKv, KvError> accept_kv(const SharedContext& context, const std::string& tenant,
+                                            const RawKvRequest& text) {
   const ApiSettings& settings = context->settings;
   const KvLimits limits{settings.kv_ops_max, settings.kv_keys_max, settings.kv_value_bytes_max, true};
-  if (auto fault = check_kv_ceilings(text, limits)) return tl::unexpected(*std::move(fault));
-  const KvAsk ask = kv_ask(text);
-  auto pass = context->limiter.kv(tenant, ask.writes, ask.adds);
-  if (!pass) return tl::unexpected(kv_denied(pass.error()));
+  if (auto error = check_kv_limits(text, limits)) return tl::unexpected(*std::move(error));
+  const KvCost cost = kv_cost(text);
+  auto charge = context->limiter.kv(tenant, cost.writes, cost.adds);
+  if (!charge) return tl::unexpected(kv_denied(charge.error()));
   auto command = parse_kv(text, tenant, limits);
   if (!command) {
-    pass->give_back();
+    charge->refund();
     return tl::unexpected(std::move(command).error());
   }
-  return AcceptedKv{*std::move(command), std::make_shared<broker::TenantLimiter::Charge>(*std::move(pass))};
+  return AcceptedKv{*std::move(command), std::make_shared<broker::TenantLimiter::Charge>(*std::move(charge))};
 }
 
 void handle_kv(const SharedContext& context, Inbound inbound) {
   const auto text = read_kv_batch(inbound.request.body);
-  if (!text) return inbound.reply->send(kv_fault_response(text.error()));
+  if (!text) return inbound.reply->send(kv_error_response(text.error()));
   auto accepted = accept_kv(context, inbound.tenant, *text);
-  if (!accepted) return inbound.reply->send(kv_fault_response(accepted.error()));
+  if (!accepted) return inbound.reply->send(kv_error_response(accepted.error()));
   if (accepted->command.ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
   auto echo = echo_of(accepted->command);
-  answer_kv(context, std::move(inbound), *std::move(accepted),
+  submit_kv(context, std::move(inbound), *std::move(accepted),
             [echo = std::move(echo)](const machine::KvOutcome& outcome) {
               return json_response(200, render_kv(echo, outcome));
             });

@@ -1,5 +1,5 @@
-// KV: the body to a command. Order of refusals: the body's shape, the number of operations, the number of
-// keys, the sizes of values, then operation by operation the rows of the contract's validation table.
+// Parses KV requests. Validation order: body structure, operation count, key count, value sizes, then each
+// operation.
 #include <algorithm>
 #include <array>
 #include <set>
@@ -17,7 +17,7 @@ namespace {
 
 using machine::KvKind;
 using machine::KvOp;
-using KvError = std::optional<KvFault>;
+using MaybeKvError = std::optional<KvError>;
 
 constexpr std::size_t kKvKeyBytesMax = 512;
 
@@ -36,7 +36,7 @@ constexpr std::array kKvOps = {
     KvOpName{"check", KvKind::check},
 };
 
-KvFault too_large(std::string_view reason, std::string detail) {
+KvError too_large(std::string_view reason, std::string detail) {
   return {413, "payload_too_large", std::string(reason), std::move(detail)};
 }
 
@@ -48,7 +48,7 @@ std::optional<KvKind> kind_of(const JsonFields& fields) {
   return std::nullopt;
 }
 
-// What has a precondition, and so may be required.
+// Returns true for operations that can be `required`. This includes check.
 bool is_write(KvKind kind) {
   return kind != KvKind::get && kind != KvKind::get_many && kind != KvKind::get_prefix;
 }
@@ -59,7 +59,7 @@ bool has_expiry(KvKind kind) {
   return has_value(kind) || kind == KvKind::incr;
 }
 
-// Keys that one operation may look at.
+// Returns the maximum number of keys that an operation can access.
 std::uint64_t keys_of(const JsonValue& element) {
   const auto fields = JsonFields::of(element);
   const auto kind = fields ? kind_of(*fields) : std::nullopt;
@@ -74,12 +74,13 @@ std::uint64_t keys_of(const JsonValue& element) {
   return static_cast<std::uint64_t>(std::clamp<std::int64_t>(count.value_or(kKvPageDefault), 1, kKvPageMax));
 }
 
-KvError check_value(const JsonValue& value, const KvLimits& limits) {
+MaybeKvError check_value(const JsonValue& value, const KvLimits& limits) {
   if (compact_bytes(value.text) <= static_cast<std::uint64_t>(limits.value_bytes_max)) return std::nullopt;
-  return too_large("kv_value_too_large", fmt::format("a value may have {} bytes", limits.value_bytes_max));
+  return too_large("kv_value_too_large",
+                   fmt::format("a value must be at most {} bytes", limits.value_bytes_max));
 }
 
-KvError check_ceilings(const std::vector<JsonValue>& elements, const KvLimits& limits) {
+MaybeKvError check_batch_limits(const std::vector<JsonValue>& elements, const KvLimits& limits) {
   if (elements.size() > limits.ops_max)
     return kv_bad_request("kv_too_many_ops", fmt::format("at most {} operations per call", limits.ops_max));
   std::uint64_t keys = 0;
@@ -90,17 +91,17 @@ KvError check_ceilings(const std::vector<JsonValue>& elements, const KvLimits& l
     const auto fields = JsonFields::of(element);
     const JsonValue* value = fields ? fields->find("value") : nullptr;
     if (value == nullptr || !has_value(kind_of(*fields).value_or(KvKind::get))) continue;
-    if (auto fault = check_value(*value, limits)) return fault;
+    if (auto error = check_value(*value, limits)) return error;
   }
   return std::nullopt;
 }
 
-// Reads one operation, table row by table row.
+// Parses one operation. The order of the steps determines which error is reported.
 class KvOpReader {
  public:
   KvOpReader(const JsonFields& fields, std::string_view tenant) : fields_(fields), tenant_(tenant) {}
 
-  tl::expected<KvOp, KvFault> run() {
+  tl::expected<KvOp, KvError> run() {
     const auto kind = kind_of(fields_);
     if (!kind) return tl::unexpected(kv_bad_request("kv_unknown_op", "op is missing or unknown"));
     op_.kind = *kind;
@@ -109,8 +110,8 @@ class KvOpReader {
                 &KvOpReader::read_delta, &KvOpReader::read_required, &KvOpReader::read_page});
   }
 
-  // The operation of a path: its body has neither kind nor name.
-  tl::expected<KvOp, KvFault> run(const KvPath& path) {
+  // Parses a single-key request, whose kind, namespace and key come from `path`.
+  tl::expected<KvOp, KvError> run(const KvPath& path) {
     op_.kind = path.kind;
     ns_ = path.ns;
     key_ = path.key;
@@ -120,46 +121,47 @@ class KvOpReader {
   }
 
  private:
-  using Step = KvError (KvOpReader::*)();
-  tl::expected<KvOp, KvFault> run(std::initializer_list<Step> steps) {
+  using Step = MaybeKvError (KvOpReader::*)();
+  tl::expected<KvOp, KvError> run(std::initializer_list<Step> steps) {
     for (const Step step : steps)
-      if (auto fault = (this->*step)()) return tl::unexpected(*std::move(fault));
+      if (auto error = (this->*step)()) return tl::unexpected(*std::move(error));
     return std::move(op_);
   }
 
-  KvError check_tenant() { return kv_tenant_fault(fields_); }
+  MaybeKvError check_tenant() { return check_no_tenant_field(fields_); }
 
-  KvError read_namespace() {
+  MaybeKvError read_namespace() {
     auto name = kv_scalar_of(fields_.find("ns"));
     if (name.wrong_type) return kv_bad_request("kv_bad_request", "ns must be a string");
     ns_ = std::move(name.text).value_or("");
     return check_namespace();
   }
-  KvError check_namespace() {
+  MaybeKvError check_namespace() {
     if (!is_kv_namespace(ns_))
       return kv_bad_request("kv_bad_namespace", "ns must match ^[a-z0-9][a-z0-9._-]{0,63}$");
     op_.ns = std::move(ns_);
     return std::nullopt;
   }
 
-  KvError read_keys() {
+  MaybeKvError read_keys() {
     if (op_.kind == KvKind::get_many) return read_key_list();
     if (op_.kind == KvKind::get_prefix) return read_prefix();
     return read_key(fields_.find("key"), op_.key);
   }
 
-  KvError read_key(const JsonValue* value, std::string& out) {
+  MaybeKvError read_key(const JsonValue* value, std::string& out) {
     auto key = kv_scalar_of(value);
     if (key.wrong_type) return kv_bad_request("kv_bad_request", "a key must be a string");
     key_ = std::move(key.text).value_or("");
     return check_key(out);
   }
-  KvError check_key() { return check_key(op_.key); }
-  KvError check_key(std::string& out) {
+  MaybeKvError check_key() { return check_key(op_.key); }
+  MaybeKvError check_key(std::string& out) {
     if (key_.empty() || key_.find('\0') != std::string::npos || !is_utf8(key_))
       return kv_bad_request("kv_bad_key", "a key must be UTF-8, and not be empty, missing or contain NUL");
     if (!key_fits(key_))
-      return too_large("kv_key_too_large", "a key may have 512 bytes, and 511 with tenant and namespace");
+      return too_large("kv_key_too_large",
+                       "key, tenant and namespace must total at most 511 bytes when encoded");
     out = std::move(key_);
     return std::nullopt;
   }
@@ -168,21 +170,21 @@ class KvOpReader {
     return key.size() <= kKvKeyBytesMax && store::kv_key(tenant_, op_.ns, key).size() <= store::kKeyBytesMax;
   }
 
-  KvError read_key_list() {
+  MaybeKvError read_key_list() {
     const JsonValue* keys = fields_.find("keys");
     if (keys == nullptr) return std::nullopt;
     const auto elements = elements_of(*keys);
     if (!elements) return kv_bad_request("kv_bad_request", "keys must be an array");
     for (const JsonValue& element : *elements)
-      if (auto fault = read_key(&element, op_.keys.emplace_back())) return fault;
+      if (auto error = read_key(&element, op_.keys.emplace_back())) return error;
     return std::nullopt;
   }
 
-  KvError read_prefix() {
+  MaybeKvError read_prefix() {
     auto prefix = kv_scalar_of(fields_.find("prefix"));
     if (prefix.wrong_type) return kv_bad_request("kv_bad_request", "prefix must be a string");
     if (!prefix.text || prefix.text->empty())
-      return kv_bad_request("kv_prefix_required", "getPrefix needs a prefix that is not empty");
+      return kv_bad_request("kv_prefix_required", "getPrefix needs a non-empty prefix");
     auto after = kv_scalar_of(fields_.find("after"));
     if (after.wrong_type) return kv_bad_request("kv_bad_request", "after must be a string");
     op_.prefix = *std::move(prefix.text);
@@ -190,8 +192,8 @@ class KvOpReader {
     return std::nullopt;
   }
 
-  // Exactly one of `ttlSeconds` and `forever:true`: an expiry is never a silent default.
-  KvError read_expiry() {
+  // Requires exactly one of `ttlSeconds` and `forever:true`. There is deliberately no default.
+  MaybeKvError read_expiry() {
     if (!has_expiry(op_.kind)) return std::nullopt;
     const JsonValue* forever = fields_.find_set("forever");
     if (forever != nullptr && forever->kind != JsonKind::boolean)
@@ -200,7 +202,7 @@ class KvOpReader {
     const bool lasts = forever != nullptr && forever->is_true();
     if (lasts == (ttl != nullptr))
       return kv_bad_request("kv_expiry_not_specified",
-                            "exactly one of ttlSeconds and forever:true is needed");
+                            "exactly one of ttlSeconds and forever:true is required");
     if (lasts) return std::nullopt;
     op_.ttl_seconds = integral_of(*ttl);
     if (op_.ttl_seconds.value_or(0) <= 0 || *op_.ttl_seconds > kTtlSecondsMax)
@@ -209,7 +211,7 @@ class KvOpReader {
     return std::nullopt;
   }
 
-  KvError read_value() {
+  MaybeKvError read_value() {
     if (!has_value(op_.kind)) return std::nullopt;
     const JsonValue* value = fields_.find("value");
     if (value == nullptr) return kv_bad_request("kv_bad_request", "value is missing");
@@ -217,11 +219,11 @@ class KvOpReader {
     return std::nullopt;
   }
 
-  KvError read_expect() {
+  MaybeKvError read_expect() {
     if (!is_write(op_.kind)) return std::nullopt;
     const JsonValue* value = fields_.find("expect");
     if (value != nullptr && op_.kind == KvKind::incr)
-      return kv_bad_request("kv_bad_request", "incr has no expect: it applies to what is there");
+      return kv_bad_request("kv_bad_request", "incr does not support expect");
     if (value == nullptr && op_.kind == KvKind::check)
       return kv_bad_request("kv_bad_expect", "check needs expect");
     if (value == nullptr) return std::nullopt;
@@ -234,7 +236,7 @@ class KvOpReader {
     return std::nullopt;
   }
 
-  KvError read_delta() {
+  MaybeKvError read_delta() {
     if (op_.kind != KvKind::incr) return std::nullopt;
     if (fields_.find("delta") == nullptr) return kv_bad_request("kv_bad_request", "incr needs a delta");
     for (const auto& [name, to] : {std::pair("delta", &op_.delta), {"min", &op_.min}, {"max", &op_.max}}) {
@@ -248,7 +250,7 @@ class KvOpReader {
     return std::nullopt;
   }
 
-  KvError read_required() {
+  MaybeKvError read_required() {
     const JsonValue* value = fields_.find("required");
     if (value == nullptr) return std::nullopt;
     if (value->kind != JsonKind::boolean)
@@ -257,27 +259,27 @@ class KvOpReader {
     return std::nullopt;
   }
 
-  KvError read_page() {
+  MaybeKvError read_page() {
     if (op_.kind != KvKind::get_prefix) return std::nullopt;
-    if (auto fault = read_kv_limit(fields_, op_.limit)) return fault;
+    if (auto error = read_kv_limit(fields_, op_.limit)) return error;
     return read_kv_flag(fields_, "keysOnly", op_.keys_only);
   }
 
   const JsonFields& fields_;
   std::string_view tenant_;
-  std::string ns_, key_;  // while they are judged
+  std::string ns_, key_;  // moved to op_ once validated
   KvOp op_;
 };
 
-// Nothing of what the path says may be said again.
-KvError check_path_fields(const JsonFields& fields) {
+// Rejects body fields that the method and path already specify.
+MaybeKvError check_path_fields(const JsonFields& fields) {
   for (const std::string_view name : {"op", "ns", "namespace", "key"})
     if (fields.find(name) != nullptr)
       return kv_bad_request("kv_field_in_path", std::string(name) + " is given by the path and the method");
   return std::nullopt;
 }
 
-tl::expected<machine::KvCommand, KvFault> read_ops(const std::vector<JsonValue>& elements,
+tl::expected<machine::KvCommand, KvError> read_ops(const std::vector<JsonValue>& elements,
                                                    std::string_view tenant, const KvLimits& limits) {
   machine::KvCommand out;
   std::set<std::pair<std::string, std::string>> written;
@@ -297,60 +299,60 @@ tl::expected<machine::KvCommand, KvFault> read_ops(const std::vector<JsonValue>&
   return out;
 }
 
-void weigh(const JsonFields& fields, std::optional<KvKind> kind, KvAsk& ask) {
+void add_cost(const JsonFields& fields, std::optional<KvKind> kind, KvCost& cost) {
   const bool adds = kind == KvKind::put || kind == KvKind::put_if_absent || kind == KvKind::incr;
-  ask.writes = ask.writes || adds || kind == KvKind::del || kind == KvKind::check;
+  cost.writes = cost.writes || adds || kind == KvKind::del || kind == KvKind::check;
   if (!adds) return;
-  ++ask.adds.rows;
+  ++cost.adds.rows;
   const JsonValue* value = fields.find("value");
-  if (value != nullptr) ask.adds.bytes += static_cast<std::int64_t>(compact_bytes(value->text));
+  if (value != nullptr) cost.adds.bytes += static_cast<std::int64_t>(compact_bytes(value->text));
 }
 
 }  // namespace
 
-KvAsk kv_ask(const std::vector<JsonValue>& operations) {
-  KvAsk out;
+KvCost kv_cost(const std::vector<JsonValue>& operations) {
+  KvCost out;
   for (const JsonValue& operation : operations)
-    if (const auto fields = JsonFields::of(operation)) weigh(*fields, kind_of(*fields), out);
+    if (const auto fields = JsonFields::of(operation)) add_cost(*fields, kind_of(*fields), out);
   return out;
 }
 
-KvAsk kv_ask(const KvText& text) {
-  if (!text.path) return kv_ask(text.operations);
-  KvAsk out;
-  if (const auto fields = JsonFields::of(text.operations.at(0))) weigh(*fields, text.path->kind, out);
+KvCost kv_cost(const RawKvRequest& text) {
+  if (!text.path) return kv_cost(text.operations);
+  KvCost out;
+  if (const auto fields = JsonFields::of(text.operations.at(0))) add_cost(*fields, text.path->kind, out);
   return out;
 }
 
-tl::expected<KvText, KvFault> read_kv_batch(std::string_view body) {
+tl::expected<RawKvRequest, KvError> read_kv_batch(std::string_view body) {
   auto operations = operations_of(body);
   if (!operations)
     return tl::unexpected(
         kv_bad_request("kv_bad_body", R"(the body must be an array, or {"operations":[...]})"));
-  return KvText{*std::move(operations), std::nullopt};
+  return RawKvRequest{*std::move(operations), std::nullopt};
 }
 
-tl::expected<KvText, KvFault> read_kv_path(KvPath path, std::string_view body) {
+tl::expected<RawKvRequest, KvError> read_kv_path(KvPath path, std::string_view body) {
   constexpr JsonValue kNothing{JsonKind::object, false, "{}"};
   const bool may_be_empty = path.kind != KvKind::put;
   const bool empty = body.find_first_not_of(" \t\r\n") == std::string_view::npos;
-  if (path.kind == KvKind::get || (may_be_empty && empty)) return KvText{{kNothing}, std::move(path)};
+  if (path.kind == KvKind::get || (may_be_empty && empty)) return RawKvRequest{{kNothing}, std::move(path)};
   auto value = body_value(body);
   if (value && value->is_null() && may_be_empty) *value = kNothing;
   const auto fields = value ? JsonFields::of(*value) : std::nullopt;
   if (!fields) return tl::unexpected(kv_bad_request("kv_bad_body", "the body must be an object"));
-  if (auto fault = check_path_fields(*fields)) return tl::unexpected(*std::move(fault));
-  return KvText{{*value}, std::move(path)};
+  if (auto error = check_path_fields(*fields)) return tl::unexpected(*std::move(error));
+  return RawKvRequest{{*value}, std::move(path)};
 }
 
-KvError check_kv_ceilings(const KvText& text, const KvLimits& limits) {
-  if (!text.path) return check_ceilings(text.operations, limits);
+MaybeKvError check_kv_limits(const RawKvRequest& text, const KvLimits& limits) {
+  if (!text.path) return check_batch_limits(text.operations, limits);
   const auto fields = JsonFields::of(text.operations.at(0));
   const JsonValue* value = fields ? fields->find("value") : nullptr;
   return value != nullptr && has_value(text.path->kind) ? check_value(*value, limits) : std::nullopt;
 }
 
-tl::expected<machine::KvCommand, KvFault> parse_kv(const KvText& text, std::string_view tenant,
+tl::expected<machine::KvCommand, KvError> parse_kv(const RawKvRequest& text, std::string_view tenant,
                                                    const KvLimits& limits) {
   if (!text.path) return read_ops(text.operations, tenant, limits);
   auto op = KvOpReader(*JsonFields::of(text.operations.at(0)), tenant).run(*text.path);
@@ -360,9 +362,9 @@ tl::expected<machine::KvCommand, KvFault> parse_kv(const KvText& text, std::stri
   return out;
 }
 
-tl::expected<machine::KvCommand, KvFault> parse_kv_ops(const std::vector<JsonValue>& elements,
+tl::expected<machine::KvCommand, KvError> parse_kv_ops(const std::vector<JsonValue>& elements,
                                                        std::string_view tenant, const KvLimits& limits) {
-  if (auto fault = check_ceilings(elements, limits)) return tl::unexpected(*std::move(fault));
+  if (auto error = check_batch_limits(elements, limits)) return tl::unexpected(*std::move(error));
   return read_ops(elements, tenant, limits);
 }
 

@@ -1,4 +1,4 @@
-// KV: outcomes and refusals to answers.
+// Renders KV outcomes and errors.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -49,7 +49,7 @@ void write_value_and_version(JsonWriter& out, const std::optional<KvFound>& row)
   out.name("version").number(row ? row->version : 0);
 }
 
-// The fields of a row that was read, without its key.
+// Writes the fields of a row, except its key.
 void write_found(JsonWriter& out, const KvFound& row, bool with_value) {
   if (with_value) out.name("value").raw(row.value);
   out.name("version").number(row.version).name("expiresAt");
@@ -86,20 +86,20 @@ void write_rows(JsonWriter& out, const KvEcho& echo, const KvOpOutcome& outcome)
   }
 }
 
-void write_verdict(JsonWriter& out, const KvEcho& echo, const KvOpOutcome& outcome) {
+void write_mutation_result(JsonWriter& out, const KvEcho& echo, const KvOpOutcome& outcome) {
   out.name("applied").boolean(outcome.applied);
   if (!outcome.applied) out.name("reason").text(outcome.reason);
   out.name("key").text(echo.key);
-  // A check that held read no value (1.3).
+  // A successful check returns no value.
   if (echo.kind == KvKind::check && outcome.applied)
     out.name("version").number(outcome.row ? outcome.row->version : 0);
   else
     write_value_and_version(out, outcome.row);
 }
 
-// A `required` operation lost: nothing was written. A detail of more than 4,096 characters is left out, and
-// then only what happened is told.
-std::string render_lost(const machine::KvOutcome& outcome) {
+// Renders the failure of a `required` operation, after which nothing was written. The details are omitted if
+// they exceed 4,096 characters.
+std::string render_failed_precondition(const machine::KvOutcome& outcome) {
   constexpr std::size_t kDetailCharsMax = 4096;
   std::string detail;
   JsonWriter out(detail);
@@ -115,7 +115,7 @@ std::string render_lost(const machine::KvOutcome& outcome) {
 }
 
 struct KvErrorRow {
-  std::string_view code;  // of the engine
+  std::string_view code;  // broker error code
   int status;
   std::string_view error, reason;
 };
@@ -130,28 +130,28 @@ constexpr std::array kKvErrorRows = {
 
 }  // namespace
 
-http::Response kv_fault_response(const KvFault& fault) {
+http::Response kv_error_response(const KvError& error) {
   http::Response response;
-  response.status = fault.status;
+  response.status = error.status;
   JsonWriter out(response.body);
-  out.open('{').name("error").text(fault.error);
-  if (!fault.reason.empty()) out.name("reason").text(fault.reason);
-  if (!fault.detail.empty()) out.name("detail").text(fault.detail);
+  out.open('{').name("error").text(error.error);
+  if (!error.reason.empty()) out.name("reason").text(error.reason);
+  if (!error.detail.empty()) out.name("detail").text(error.detail);
   out.close('}');
-  const std::int64_t wait = fault.retry_after_s == 0 && fault.status == 503 ? 1 : fault.retry_after_s;
+  const std::int64_t wait = error.retry_after_s == 0 && error.status == 503 ? 1 : error.retry_after_s;
   if (wait > 0) response.headers.emplace_back("Retry-After", std::to_string(wait));
   return response;
 }
 
-KvFault kv_denied(const broker::Denied& denied) {
+KvError kv_denied(const broker::Denied& denied) {
   return {status_of(denied), denied.error, "", denied.detail, denied.retry_after_s};
 }
 
-http::Response kv_request_error_response(const broker::RequestError& refusal) {
+http::Response kv_request_error_response(const broker::RequestError& error) {
   for (const KvErrorRow& row : kKvErrorRows)
-    if (row.code == refusal.code)
-      return kv_fault_response({row.status, std::string(row.error), std::string(row.reason), refusal.error});
-  return request_error_response(refusal);
+    if (row.code == error.code)
+      return kv_error_response({row.status, std::string(row.error), std::string(row.reason), error.error});
+  return request_error_response(error);
 }
 
 std::vector<KvEcho> echo_of(const machine::KvCommand& command) {
@@ -170,7 +170,7 @@ void write_kv_result(JsonWriter& out, const KvEcho& echo, const KvOpOutcome& out
     case KvKind::get_prefix:
       return write_rows(out, echo, outcome);
     default:
-      return write_verdict(out, echo, outcome);
+      return write_mutation_result(out, echo, outcome);
   }
 }
 
@@ -185,7 +185,7 @@ void write_element(JsonWriter& out, std::size_t index, const KvEcho& echo, const
 }  // namespace
 
 std::string render_kv(const std::vector<KvEcho>& echo, const machine::KvOutcome& outcome) {
-  if (outcome.failed_index) return render_lost(outcome);
+  if (outcome.failed_index) return render_failed_precondition(outcome);
   std::string text;
   JsonWriter out(text);
   out.open('{').name("results").open('[');
@@ -195,7 +195,7 @@ std::string render_kv(const std::vector<KvEcho>& echo, const machine::KvOutcome&
 }
 
 http::Response kv_path_response(const KvEcho& echo, const machine::KvOutcome& outcome) {
-  if (outcome.failed_index) return json_response(200, render_lost(outcome));
+  if (outcome.failed_index) return json_response(200, render_failed_precondition(outcome));
   const KvOpOutcome& element = outcome.ops.at(0);
   http::Response response = json_response(200, {});
   JsonWriter out(response.body);

@@ -1,5 +1,5 @@
-// Locks: the route. A call is one read, one write with all rows, and then what was lost to somebody
-// meanwhile.
+// The lock handler. It issues one batched read and one batched write, then retries operations that lost a
+// race.
 #include "api/locks/locks.h"
 
 #include <algorithm>
@@ -17,10 +17,10 @@ struct LocksJob {
   std::shared_ptr<broker::TenantLimiter::Charge> charge;
 };
 
-std::vector<std::size_t> steps_that_want(const LocksJob& job, broker::LockStep::Wants wants) {
+std::vector<std::size_t> steps_that_want(const LocksJob& job, broker::LockStep::Phase wants) {
   std::vector<std::size_t> out;
   for (std::size_t i = 0; i < job.steps.size(); ++i)
-    if (job.steps[i].wants() == wants) out.push_back(i);
+    if (job.steps[i].phase() == wants) out.push_back(i);
   return out;
 }
 
@@ -116,25 +116,26 @@ std::string render(const LocksJob& job) {
   return text;
 }
 
-// Asks the store for all that is wanted: reads first, so that the writes of all operations are one call.
+// Submits the next KV batch, or responds if all steps are done. Reads go first so that writes share a batch.
 void advance(const std::shared_ptr<LocksJob>& job) {
-  auto asked = steps_that_want(*job, broker::LockStep::Wants::read);
-  if (asked.empty()) asked = steps_that_want(*job, broker::LockStep::Wants::write);
-  if (asked.empty()) {
+  auto indexes = steps_that_want(*job, broker::LockStep::Phase::read);
+  if (indexes.empty()) indexes = steps_that_want(*job, broker::LockStep::Phase::write);
+  if (indexes.empty()) {
     const auto added = [](const broker::LockStep& step) { return step.added_row(); };
-    if (std::none_of(job->steps.begin(), job->steps.end(), added)) job->charge->give_back();
-    job->pending->answer(json_response(200, render(*job)));
+    if (std::none_of(job->steps.begin(), job->steps.end(), added)) job->charge->refund();
+    job->pending->respond(json_response(200, render(*job)));
     return;
   }
   machine::KvCommand command;
-  for (const std::size_t i : asked) command.ops.push_back(job->steps[i].ask(job->context->random));
+  for (const std::size_t i : indexes) command.ops.push_back(job->steps[i].next_op(job->context->random));
   run_kv(job->context, job->caller, std::move(command),
-         [job, asked = std::move(asked)](tl::expected<machine::KvOutcome, http::Response> outcome) {
+         [job, indexes = std::move(indexes)](tl::expected<machine::KvOutcome, http::Response> outcome) {
            if (!outcome) {
-             job->pending->answer(std::move(outcome).error());
+             job->pending->respond(std::move(outcome).error());
              return;
            }
-           for (std::size_t i = 0; i < asked.size(); ++i) job->steps[asked[i]].told(outcome->ops[i]);
+           for (std::size_t i = 0; i < indexes.size(); ++i)
+             job->steps[indexes[i]].on_outcome(outcome->ops[i]);
            advance(job);
          });
 }
@@ -143,24 +144,24 @@ void advance(const std::shared_ptr<LocksJob>& job) {
 
 void handle_locks(const SharedContext& context, Inbound inbound) {
   auto operations = parse_locks(inbound.request.body);
-  if (!operations) return inbound.reply->send(kv_fault_response(operations.error()));
+  if (!operations) return inbound.reply->send(kv_error_response(operations.error()));
   const auto acquires = std::count_if(operations->begin(), operations->end(), [](const broker::LockOp& op) {
     return op.kind == broker::LockKind::acquire;
   });
   const bool writes = std::any_of(operations->begin(), operations->end(),
                                   [](const broker::LockOp& op) { return op.kind != broker::LockKind::get; });
-  auto pass = context->limiter.kv(inbound.tenant, writes, {.rows = acquires});
-  if (!pass) return inbound.reply->send(kv_fault_response(kv_denied(pass.error())));
+  auto charge = context->limiter.kv(inbound.tenant, writes, {.rows = acquires});
+  if (!charge) return inbound.reply->send(kv_error_response(kv_denied(charge.error())));
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   auto job = std::make_shared<LocksJob>(
       LocksJob{context,
                {std::move(inbound.tenant), context->deadline_us(context->settings.default_timeout_ms)},
                {},
                pending,
-               std::make_shared<broker::TenantLimiter::Charge>(*std::move(pass))});
+               std::make_shared<broker::TenantLimiter::Charge>(*std::move(charge))});
   for (broker::LockOp& op : *operations) job->steps.emplace_back(std::move(op));
   pending->set_deadline(job->caller.deadline_mono_us,
-                        [pending] { pending->answer(kv_request_error_response(kv_too_late())); });
+                        [pending] { pending->respond(kv_request_error_response(kv_timeout_error())); });
   advance(job);
 }
 

@@ -1,6 +1,5 @@
-// POST /api/v1/locks: locks and semaphores, as leases with a fencing token (api-state.md 2). They are
-// key/value rows and nothing else: this node turns each operation into reads and writes of rows in
-// `queen-locks`.
+// POST /api/v1/locks: locks and semaphores, implemented as leases with a fencing token. They are stored as KV
+// rows in the `queen-locks` namespace. The protocol is in broker/locks.
 #pragma once
 
 #include <cstdint>
@@ -16,8 +15,8 @@
 
 namespace queen::api {
 
-// Errors: what the contract's table names, the first in its order.
-tl::expected<std::vector<broker::LockOp>, KvFault> parse_locks(std::string_view body);
+// Parses the operations in order and returns the first validation error.
+tl::expected<std::vector<broker::LockOp>, KvError> parse_locks(std::string_view body);
 
 void handle_locks(const SharedContext& context, Inbound inbound);
 

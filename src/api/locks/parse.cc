@@ -1,4 +1,4 @@
-// Locks: the body to operations, by the contract's validation table (api-state.md 2.3).
+// Parses and validates lock requests.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -12,10 +12,10 @@
 namespace queen::api {
 namespace {
 
-using LockError = std::optional<KvFault>;
+using MaybeLockError = std::optional<KvError>;
 
 constexpr std::size_t kOpsMax = 64;
-constexpr std::uint64_t kRowsMax = 4096;  // slots that one call may look at
+constexpr std::uint64_t kRowsMax = 4096;  // slots that one request may access
 constexpr std::uint64_t kGetRows = 1000;
 constexpr std::size_t kLockNameBytesMax = 256;
 
@@ -27,11 +27,11 @@ constexpr std::array kLockOps = {
     LockOpName{"acquire", broker::LockKind::acquire}, LockOpName{"renew", broker::LockKind::renew},
     LockOpName{"release", broker::LockKind::release}, LockOpName{"get", broker::LockKind::get}};
 
-KvFault bad_lock_op(std::string_view reason, std::string detail) {
+KvError bad_lock_op(std::string_view reason, std::string detail) {
   return {400, "locks_bad_request", std::string(reason), std::move(detail)};
 }
 
-// C0, DEL and, as UTF-8 writes them, C1.
+// Returns true if the UTF-8 text contains a C0 or C1 control character or DEL.
 bool has_control(std::string_view text) {
   for (std::size_t i = 0; i < text.size(); ++i) {
     const auto byte = static_cast<unsigned char>(text[i]);
@@ -45,22 +45,22 @@ bool is_label(const std::optional<std::string>& text) {
   return text && !text->empty() && text->size() <= kLockNameBytesMax && !has_control(*text);
 }
 
-// Reads one operation, table row by table row.
+// Parses one operation. The order of the steps determines which error is reported.
 class LockOpReader {
  public:
   explicit LockOpReader(const JsonFields& fields) : fields_(fields) {}
 
-  tl::expected<broker::LockOp, KvFault> run() {
-    using Step = LockError (LockOpReader::*)();
+  tl::expected<broker::LockOp, KvError> run() {
+    using Step = MaybeLockError (LockOpReader::*)();
     for (const Step step : {&LockOpReader::read_op, &LockOpReader::check_tenant, &LockOpReader::read_name,
                             &LockOpReader::read_ttl, &LockOpReader::read_owner, &LockOpReader::read_token,
                             &LockOpReader::read_slot, &LockOpReader::read_limit})
-      if (auto fault = (this->*step)()) return tl::unexpected(*std::move(fault));
+      if (auto error = (this->*step)()) return tl::unexpected(*std::move(error));
     return std::move(op_);
   }
 
  private:
-  LockError read_op() {
+  MaybeLockError read_op() {
     const JsonValue* value = fields_.find("op");
     const auto name = value != nullptr ? string_of(*value) : std::nullopt;
     for (const LockOpName& known : kLockOps) {
@@ -71,13 +71,13 @@ class LockOpReader {
     return bad_lock_op("locks_unknown_op", "op must be acquire, renew, release or get");
   }
 
-  LockError check_tenant() {
-    if (!kv_tenant_fault(fields_)) return std::nullopt;
+  MaybeLockError check_tenant() {
+    if (!check_no_tenant_field(fields_)) return std::nullopt;
     return bad_lock_op("locks_tenant_not_an_input",
                        "the tenant comes from the request, not from an operation");
   }
 
-  LockError read_name() {
+  MaybeLockError read_name() {
     const JsonValue* value = fields_.find("name");
     auto name = value != nullptr ? string_of(*value) : std::nullopt;
     if (!is_label(name) || name->find('#') != std::string::npos)
@@ -86,18 +86,18 @@ class LockOpReader {
     return std::nullopt;
   }
 
-  LockError read_ttl() {
+  MaybeLockError read_ttl() {
     if (op_.kind != broker::LockKind::acquire && op_.kind != broker::LockKind::renew) return std::nullopt;
     const JsonValue* ttl = fields_.find("ttlSeconds");
     if (ttl == nullptr || fields_.find("forever") != nullptr)
-      return bad_lock_op("locks_ttl_required", "ttlSeconds is needed: nothing is locked forever");
+      return bad_lock_op("locks_ttl_required", "ttlSeconds is required and forever is not supported");
     op_.ttl_seconds = integral_of(*ttl).value_or(0);
     if (op_.ttl_seconds > 0 && op_.ttl_seconds <= kTtlSecondsMax) return std::nullopt;
     return bad_lock_op("locks_bad_ttl",
                        fmt::format("ttlSeconds must be an integer within 1..{}", kTtlSecondsMax));
   }
 
-  LockError read_owner() {
+  MaybeLockError read_owner() {
     const JsonValue* value = fields_.find_set("owner");
     if (value == nullptr || (op_.kind != broker::LockKind::acquire && op_.kind != broker::LockKind::renew))
       return std::nullopt;
@@ -110,17 +110,17 @@ class LockOpReader {
     return op_.kind == broker::LockKind::renew || op_.kind == broker::LockKind::release;
   }
 
-  LockError read_token() {
+  MaybeLockError read_token() {
     if (!has_token()) return std::nullopt;
     const JsonValue* value = fields_.find("token");
-    if (value == nullptr) return bad_lock_op("locks_token_required", "the permit's token is needed");
+    if (value == nullptr) return bad_lock_op("locks_token_required", "the permit's token is required");
     const std::int64_t token = integral_of(*value).value_or(0);
     if (token <= 0) return bad_lock_op("locks_bad_token", "token must be an integer above 0");
     op_.token = static_cast<std::uint64_t>(token);
     return std::nullopt;
   }
 
-  LockError read_slot() {
+  MaybeLockError read_slot() {
     const JsonValue* value = fields_.find("slot");
     if (value == nullptr || !has_token()) return std::nullopt;
     const std::int64_t slot = integral_of(*value).value_or(-1);
@@ -130,7 +130,7 @@ class LockOpReader {
     return std::nullopt;
   }
 
-  LockError read_limit() {
+  MaybeLockError read_limit() {
     const JsonValue* value = fields_.find("limit");
     if (value == nullptr || op_.kind != broker::LockKind::acquire) return std::nullopt;
     const std::int64_t limit = integral_of(*value).value_or(0);
@@ -151,7 +151,7 @@ std::uint64_t rows_of(const broker::LockOp& op) {
 
 }  // namespace
 
-tl::expected<std::vector<broker::LockOp>, KvFault> parse_locks(std::string_view body) {
+tl::expected<std::vector<broker::LockOp>, KvError> parse_locks(std::string_view body) {
   const auto elements = operations_of(body);
   if (!elements)
     return tl::unexpected(
@@ -174,7 +174,7 @@ tl::expected<std::vector<broker::LockOp>, KvFault> parse_locks(std::string_view 
   }
   if (rows > kRowsMax)
     return tl::unexpected(
-        bad_lock_op("locks_too_many_keys", fmt::format("a call may look at {} permits in all", kRowsMax)));
+        bad_lock_op("locks_too_many_keys", fmt::format("a request can access at most {} permits", kRowsMax)));
   return out;
 }
 

@@ -1,4 +1,4 @@
-// Ack: body to command, item outcomes to the answer.
+// Parses ack requests and renders their results.
 #include "api/messages/ack.h"
 
 #include "api/common/names.h"
@@ -9,7 +9,7 @@
 namespace queen::api {
 namespace {
 
-// A string field that may be absent or null; false when it holds something else.
+// Reads a string that may be absent or null. Returns false if the field has another type.
 bool optional_string(const JsonFields& fields, std::string_view name, std::string& out) {
   const JsonValue* value = fields.find_set(name);
   if (value == nullptr) return true;
@@ -75,32 +75,32 @@ broker::RequestResult<machine::AckStatus> parse_ack_status(std::string_view text
 }
 
 broker::RequestResult<machine::AckItem> parse_ack_item(const JsonFields& fields) {
-  const auto fault = [](std::string_view name) {
+  const auto failure = [](std::string_view name) {
     return tl::unexpected(bad_body(std::string(name) + " must be a string"));
   };
   machine::AckItem item;
   const JsonValue* id = fields.find("transactionId");
   auto text = id != nullptr ? string_of(*id) : std::nullopt;
-  if (!text) return fault("transactionId");
+  if (!text) return failure("transactionId");
   item.transaction_id = *std::move(text);
   const JsonValue* partition = fields.find("partitionId");
   text = partition != nullptr ? string_of(*partition) : std::nullopt;
-  if (!text) return fault("partitionId");
+  if (!text) return failure("partitionId");
   item.partition_id = *std::move(text);
-  if (!optional_string(fields, "leaseId", item.lease_id)) return fault("leaseId");
+  if (!optional_string(fields, "leaseId", item.lease_id)) return failure("leaseId");
   std::string word;
-  if (!optional_string(fields, "status", word)) return fault("status");
+  if (!optional_string(fields, "status", word)) return failure("status");
   const auto status = parse_ack_status(word);
   if (!status) return tl::unexpected(status.error());
   item.status = *status;
   std::string error;
-  if (!optional_string(fields, "error", error)) return fault("error");
+  if (!optional_string(fields, "error", error)) return failure("error");
   if (fields.find_set("error") != nullptr) item.error = std::move(error);
   item.hash = xxh3_128(item.transaction_id);
   return item;
 }
 
-void mint_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Random& random) {
+void assign_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, Random& random) {
   for (machine::AckItem& item : command.items)
     if (item.status != machine::AckStatus::completed) item.dlq_id = make_uuid_v7(wall_us, random);
 }
@@ -115,8 +115,9 @@ broker::RequestResult<AckRequest> parse_ack(std::string_view body) {
   if (!optional_string(*top, "consumerGroup", group))
     return tl::unexpected(bad_body("consumerGroup must be a string"));
   if (!group.empty()) command.group = std::move(group);
-  std::string answer;
-  if (!optional_string(*top, "answer", answer) || !(answer.empty() || answer == "counts"))
+  std::string response_mode;
+  if (!optional_string(*top, "answer", response_mode) ||
+      !(response_mode.empty() || response_mode == "counts"))
     return tl::unexpected(bad_body("answer must be counts, or absent for one result per acknowledgment"));
   const auto batch = items_of(*top);
   if (!batch) return tl::unexpected(batch.error());
@@ -130,7 +131,7 @@ broker::RequestResult<AckRequest> parse_ack(std::string_view body) {
     if (!item) return tl::unexpected(item.error());
     command.items.push_back(*std::move(item));
   }
-  return AckRequest{std::move(command), answer == "counts", ignored_ack_fields(*top, *batch)};
+  return AckRequest{std::move(command), response_mode == "counts", ignored_ack_fields(*top, *batch)};
 }
 
 std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome) {
@@ -161,7 +162,7 @@ void handle_ack(const SharedContext& context, Inbound inbound) {
   if (!names_fit(inbound.tenant, {}, {}, parsed->command.group))
     return inbound.reply->send(request_error_response(name_too_long()));
   const std::int64_t now = context->clock.wall_us();
-  mint_dead_letter_ids(parsed->command, now, context->random);
+  assign_dead_letter_ids(parsed->command, now, context->random);
   std::vector<std::string> ids;
   ids.reserve(parsed->command.items.size());
   for (const machine::AckItem& item : parsed->command.items) ids.push_back(item.transaction_id);

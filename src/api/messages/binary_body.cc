@@ -22,9 +22,9 @@ class BinaryBodyParser {
     read_header(in);
     const auto groups = in.le<std::uint32_t>();
     if (groups > kCountMax) too_large("groups", kCountMax);
-    for (std::uint32_t i = 0; i < groups && in.ok() && !refusal_; ++i) read_group(in);
+    for (std::uint32_t i = 0; i < groups && in.ok() && !error_; ++i) read_group(in);
     expect_end(in, "the binary body");
-    if (refusal_) return tl::unexpected(*std::move(refusal_));
+    if (error_) return tl::unexpected(*std::move(error_));
     return std::move(out_);
   }
 
@@ -41,7 +41,7 @@ class BinaryBodyParser {
     flags_ = in.le<std::uint8_t>();
     const unsigned allowed = transaction ? kCountsOnly : kCompressed | kCountsOnly | kWithIds | kFramed;
     if ((flags_ & ~allowed) != 0)
-      return refuse(
+      return reject(
           bad_body(fmt::format("flags {:#x} are not supported; use only the bits {:#x}", flags_, allowed)));
     out_.counts_only = (flags_ & kCountsOnly) != 0;
     if (transaction) {
@@ -50,8 +50,8 @@ class BinaryBodyParser {
     } else if ((flags_ & kCompressed) != 0) {
       const auto bytes = in.le<std::uint32_t>();
       if (!in.ok() || !admit_decompressed(bytes)) return;
-      in = ByteReader(keep(qlog::decompress_foreign(in.rest(), bytes)));
-      if (in.left() != bytes) refuse(bad_body("the decompressed body is shorter than its declared length"));
+      in = ByteReader(keep(qlog::decompress_client_data(in.rest(), bytes)));
+      if (in.left() != bytes) reject(bad_body("the decompressed body is shorter than its declared length"));
     }
   }
 
@@ -61,13 +61,13 @@ class BinaryBodyParser {
     group.partition = read_text(in, "partition");
     const std::uint64_t count = in.le<std::uint32_t>();
     if (!in.ok()) return;
-    if (group.queue.empty()) return refuse(bad_request("queue must not be empty"));
+    if (group.queue.empty()) return reject(bad_request("queue must not be empty"));
     if (group.partition.empty()) group.partition = kDefaultPartition;
     if (out_.items.size() + count > kCountMax) return too_large("messages", kCountMax);
     // Every result repeats the queue name, at up to six bytes of JSON for each of its bytes.
     if (!reserve(count * (kMessageOverheadBytes + 6 * group.queue.size()))) return;
     if ((flags_ & kFramed) != 0) return read_frames(in, group, count);
-    for (std::uint64_t i = 0; i < count && in.ok() && !refusal_; ++i) {
+    for (std::uint64_t i = 0; i < count && in.ok() && !error_; ++i) {
       const std::string_view id = (flags_ & kWithIds) != 0 ? read_text(in, "transactionId") : "";
       const std::string_view payload = in.sized32();
       if (in.ok()) add_message(group, id, payload);
@@ -81,13 +81,13 @@ class BinaryBodyParser {
     if (!bytes) return cannot_decompress(bytes.error());
     if (!admit_decompressed(*bytes)) return;
     ByteReader frames(keep(qlog::decompress_payload(compressed.body)));
-    for (std::uint64_t i = 0; i < count && !refusal_; ++i) {
+    for (std::uint64_t i = 0; i < count && !error_; ++i) {
       ByteReader frame(frames.sized32());
       // Other flags would let a client mark a payload as encrypted, or name another producer.
-      if (frame.le<std::uint8_t>() != 0) return refuse(bad_body("the flags of a message frame must be 0"));
+      if (frame.le<std::uint8_t>() != 0) return reject(bad_body("the flags of a message frame must be 0"));
       item.message_id = Uuid{frame.array<16>()};
       const std::string_view id = read_text(frame, "transactionId");
-      if (!frame.ok()) return refuse(bad_body("a message frame is truncated or missing"));
+      if (!frame.ok()) return reject(bad_body("a message frame is truncated or missing"));
       add_message(item, id, frame.rest());
     }
     expect_end(frames, "a group");
@@ -97,7 +97,7 @@ class BinaryBodyParser {
   void add_message(broker::PushItem item, std::string_view transaction_id, std::string_view payload) {
     const auto value = body_value(payload);
     if (!value)
-      return refuse(
+      return reject(
           bad_body(fmt::format("the payload of message {} must be one UTF-8 JSON value of at most {} levels",
                                out_.items.size(), kNestingMax)));
     item.null_payload = value->is_null();
@@ -108,7 +108,7 @@ class BinaryBodyParser {
 
   std::string_view read_text(ByteReader& in, std::string_view field) {
     const std::string_view text = in.sized16();
-    if (!text.empty() && !is_utf8(text)) refuse(bad_body(fmt::format("{} must be UTF-8", field)));
+    if (!text.empty() && !is_utf8(text)) reject(bad_body(fmt::format("{} must be UTF-8", field)));
     return text;
   }
 
@@ -121,9 +121,9 @@ class BinaryBodyParser {
 
   bool reserve(std::uint64_t bytes) {
     reserved_bytes_ += bytes;
-    if (!refusal_ && !limits_.reserve(reserved_bytes_))
-      refuse({"overloaded", "request bodies fill QUEEN_HTTP_BODY_BUDGET_MB; retry later"});
-    return !refusal_;
+    if (!error_ && !limits_.reserve(reserved_bytes_))
+      reject({"overloaded", "request bodies fill QUEEN_HTTP_BODY_BUDGET_MB; retry later"});
+    return !error_;
   }
 
   std::string_view keep(Result<Bytes> decompressed) {
@@ -134,24 +134,24 @@ class BinaryBodyParser {
 
   void expect_end(const ByteReader& in, std::string_view what) {
     if (!in.done())
-      refuse(bad_body(fmt::format("{} {}", what, in.ok() ? "has trailing bytes" : "is truncated")));
+      reject(bad_body(fmt::format("{} {}", what, in.ok() ? "has trailing bytes" : "is truncated")));
   }
   void cannot_decompress(const Error& error) {
-    refuse(bad_body("cannot decompress the body: " + error.what));
+    reject(bad_body("cannot decompress the body: " + error.what));
   }
   void too_large(std::string_view what, std::uint64_t limit) {
-    refuse({"body_too_large",
+    reject({"body_too_large",
             fmt::format("the body has more than {} {}; split it into smaller requests", limit, what)});
   }
-  void refuse(broker::RequestError refusal) {
-    if (!refusal_) refusal_ = std::move(refusal);
+  void reject(broker::RequestError failure) {
+    if (!error_) error_ = std::move(failure);
   }
 
   const BinaryLimits& limits_;
   unsigned flags_ = 0;
   std::uint64_t decompressed_bytes_ = 0, reserved_bytes_ = 0;
   PushBody out_;
-  std::optional<broker::RequestError> refusal_;  // the first one
+  std::optional<broker::RequestError> error_;  // the first one
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Browsing messages and one message in detail (api-messaging.md 11.1, 11.2).
+// Message listing and message details.
 #include "api/messages/browse.h"
 
 #include <algorithm>
@@ -52,7 +52,7 @@ void write_millis_or_null(JsonWriter& out, std::string_view name, std::optional<
     out.null();
 }
 
-// The payload twice, under the names of old and new clients.
+// Writes the payload as both `data` and `payload`, because client versions differ in which they read.
 void write_payload(JsonWriter& out, const broker::MessageView& view) {
   std::string json = "null";
   if (view.payload_available) {
@@ -65,7 +65,7 @@ void write_payload(JsonWriter& out, const broker::MessageView& view) {
   out.name("data").raw(json).name("payload").raw(json);
 }
 
-// id, transactionId: unknown when the record is damaged.
+// Both ids are null if the record is corrupt.
 void write_ids(JsonWriter& out, const broker::MessageView& view) {
   write_uuid_or_null(out, "id", view.id);
   write_text_or_null(out, "transactionId", view.id ? std::optional(view.transaction_id) : std::nullopt);
@@ -123,11 +123,11 @@ std::int64_t floor_minute(std::int64_t us) {
 
 broker::RequestResult<broker::MessageQuery> parse_browse(Query& query, std::int64_t now_us) {
   broker::MessageQuery out;
-  out.queue = query.filled("queue");
-  out.partition = query.filled("partition");
-  out.namespace_name = query.filled("namespace");
-  out.task = query.filled("task");
-  if (const auto status = query.filled("status")) {
+  out.queue = query.non_empty("queue");
+  out.partition = query.non_empty("partition");
+  out.namespace_name = query.non_empty("namespace");
+  out.task = query.non_empty("task");
+  if (const auto status = query.non_empty("status")) {
     for (const StatusName& one : kStatuses)
       if (one.name == *status) out.status = one.status;
     if (!out.status) query.fail("status", "pending, processing, completed or dead_letter");
@@ -192,19 +192,19 @@ std::string render_message(const broker::MessageDetail& detail) {
 void handle_messages(const SharedContext& context, Inbound inbound) {
   Query query([&](std::string_view name) { return inbound.request.query_value(name); });
   auto parsed = parse_browse(query, context->clock.wall_us());
-  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, tenant = std::move(inbound.tenant), query = *std::move(parsed)] {
-                     const auto view = context->broker.admin().resources().messages(tenant, query);
-                     return view ? json_response(200, render_messages(query, *view))
-                                 : request_error_response(view.error());
-                   });
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, tenant = std::move(inbound.tenant), query = *std::move(parsed)] {
+                            const auto view = context->broker.admin().resources().messages(tenant, query);
+                            return view ? json_response(200, render_messages(query, *view))
+                                        : request_error_response(view.error());
+                          });
 }
 
 void handle_message(const SharedContext& context, Inbound inbound) {
   const std::int64_t deadline = context->deadline_us(context->settings.default_timeout_ms);
-  answer_from_look(
+  respond_on_admin_thread(
       context, std::move(inbound.reply),
       [context, deadline, tenant = std::move(inbound.tenant), params = std::move(inbound.request.params)] {
         const auto detail =

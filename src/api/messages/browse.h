@@ -9,8 +9,8 @@
 
 namespace queen::api {
 
-// The query of a browse; `now_us` stands for what is not given. `query` knows what did not parse; another
-// refusal is the answer's error.
+// The time range defaults to the hour before `now_us`. Parse errors are recorded in query.error(). Errors:
+// bad_request (offset too large).
 broker::RequestResult<broker::MessageQuery> parse_browse(Query& query, std::int64_t now_us);
 
 std::string render_messages(const broker::MessageQuery& query, const broker::MessagesView& view);

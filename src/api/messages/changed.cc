@@ -1,4 +1,4 @@
-// Which partitions of a queue were written to: body to entries, pages to the answer.
+// Lists the partitions of a queue that were written since a given time.
 #include "api/messages/changed.h"
 
 #include <algorithm>
@@ -10,9 +10,9 @@ namespace queen::api {
 namespace {
 
 constexpr std::int64_t kChangedPageMax = 1000;
-// Stands for a cursor that is no string: the broker issued none like it, and says BAD_CURSOR at its place in
-// the order.
-constexpr std::string_view kForeignCursor{"\0", 1};
+// Substituted for a cursor that is not a string. The broker never issues this value, so it reports BAD_CURSOR
+// for that entry.
+constexpr std::string_view kInvalidCursor{"\0", 1};
 
 std::optional<broker::RequestError> read_changed_entry(const JsonFields& fields,
                                                        broker::ChangedEntry& entry) {
@@ -27,7 +27,7 @@ std::optional<broker::RequestError> read_changed_entry(const JsonFields& fields,
     entry.limit = static_cast<std::uint32_t>(std::clamp<std::int64_t>(*count, 1, kChangedPageMax));
   }
   if (const JsonValue* after = fields.find_set("after"))
-    entry.after = string_of(*after).value_or(std::string(kForeignCursor));
+    entry.after = string_of(*after).value_or(std::string(kInvalidCursor));
   return std::nullopt;
 }
 
@@ -55,17 +55,17 @@ broker::RequestResult<std::vector<broker::ChangedEntry>> parse_changed(std::stri
 }
 
 std::string render_changed(const std::vector<broker::ChangedEntry>& entries,
-                           const broker::ChangedResponse& answer) {
+                           const broker::ChangedResponse& result) {
   std::string text;
   JsonWriter out(text);
-  out.open('{').name("safeTime").instant(answer.safe_time_us).name("safeTimeDegraded").boolean(false);
+  out.open('{').name("safeTime").instant(result.safe_time_us).name("safeTimeDegraded").boolean(false);
   out.name("entries").open('[');
-  for (std::size_t i = 0; i < answer.entries.size(); ++i) {
+  for (std::size_t i = 0; i < result.entries.size(); ++i) {
     out.open('{').name("queue").text(entries[i].queue);
-    if (answer.entries[i].error.empty()) {
-      write_page(out, answer.entries[i]);
+    if (result.entries[i].error.empty()) {
+      write_page(out, result.entries[i]);
     } else {
-      out.name("error").text(answer.entries[i].error);
+      out.name("error").text(result.entries[i].error);
     }
     out.close('}');
   }
@@ -76,8 +76,8 @@ std::string render_changed(const std::vector<broker::ChangedEntry>& entries,
 void handle_changed(const SharedContext& context, Inbound inbound) {
   const auto parsed = parse_changed(inbound.request.body);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
-  const broker::ChangedResponse answer = context->broker.queries().changed(inbound.tenant, *parsed);
-  inbound.reply->send(json_response(200, render_changed(*parsed, answer)));
+  const broker::ChangedResponse result = context->broker.queries().changed(inbound.tenant, *parsed);
+  inbound.reply->send(json_response(200, render_changed(*parsed, result)));
 }
 
 }  // namespace queen::api

@@ -12,7 +12,7 @@ namespace queen::api {
 // Errors: bad_body.
 broker::RequestResult<std::vector<broker::ChangedEntry>> parse_changed(std::string_view body);
 std::string render_changed(const std::vector<broker::ChangedEntry>& entries,
-                           const broker::ChangedResponse& answer);
+                           const broker::ChangedResponse& result);
 
 void handle_changed(const SharedContext& context, Inbound inbound);
 

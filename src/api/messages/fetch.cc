@@ -1,4 +1,4 @@
-// Fetch: body to entries (parse), records to the answer (render), and the wait in between.
+// Fetch: parsing, rendering and long polling.
 #include "api/messages/fetch.h"
 
 #include <algorithm>
@@ -16,7 +16,7 @@ constexpr std::int64_t kEntryBytesMax = 8 << 20;
 constexpr std::int64_t kEntryBytesDefault = 1 << 20;
 constexpr std::int64_t kWaitMsMax = 30'000;
 
-// An integer field with a default; nothing when it holds something else.
+// Reads an optional integer. Returns nullopt if the field has another type.
 std::optional<std::int64_t> integer_or(const JsonFields& fields, std::string_view name,
                                        std::int64_t fallback) {
   const JsonValue* value = fields.find_set(name);
@@ -38,31 +38,30 @@ std::optional<broker::RequestError> read_fetch_entry(const JsonFields& fields, b
   return std::nullopt;
 }
 
-std::uint64_t payload_bytes(const broker::FetchEntryResponse& answer) {
+std::uint64_t payload_bytes(const broker::FetchEntryResponse& result) {
   std::uint64_t bytes = 0;
-  for (const broker::Message& message : answer.messages.messages)
+  for (const broker::Message& message : result.messages.messages)
     bytes += std::max<std::size_t>(message.payload.size(), 1);
   return bytes;
 }
 
 void write_entry(std::string& text, JsonWriter& out, const broker::FetchEntry& entry,
-                 const broker::FetchEntryResponse& answer) {
+                 const broker::FetchEntryResponse& result) {
   out.open('{').name("queue").text(entry.queue).name("partition").text(entry.partition);
-  if (!answer.error.empty()) out.name("error").text(answer.error);
+  if (!result.error.empty()) out.name("error").text(result.error);
   out.name("records").open('[');
-  for (const broker::Message& message : answer.messages.messages) {
+  for (const broker::Message& message : result.messages.messages) {
     out.open('{').name("offset").number(message.offset).name("transactionId").text(message.transaction_id);
     out.name("payload").raw("");
     append_copied_payload(text, message);
     out.name("ts").instant(message.ts_us).close('}');
   }
-  out.close(']').name("highWatermark").number(answer.high_watermark);
-  out.name("logStartOffset").number(answer.log_start).close('}');
+  out.close(']').name("highWatermark").number(result.high_watermark);
+  out.name("logStartOffset").number(result.log_start).close('}');
 }
 
-// A fetch on its way: read, and if that is not enough, wait for an append and read again. `wake` comes on an
-// engine thread and the deadline on the timers' thread; both only ask for a read on one of the broker's own
-// threads.
+// A fetch in flight. If a read returns too little, it waits for an append and reads again. The append and
+// deadline callbacks run on threads that must not block, so they post the read to a query thread.
 class FetchJob : public std::enable_shared_from_this<FetchJob> {
  public:
   FetchJob(SharedContext context, Inbound inbound, FetchRequest request)
@@ -73,7 +72,7 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
 
   void start() {
     if (request_.wait_ms == 0 || request_.bytes_min == 0) return read(Last::yes);
-    pending_.on_disconnect([self = shared_from_this()] { self->give_up(); });
+    pending_.on_disconnect([self = shared_from_this()] { self->cancel(); });
     pending_.set_deadline(context_->deadlines.now_us() + request_.wait_ms * 1000,
                           [self = shared_from_this()] {
                             self->context_->broker.queries().post([self] { self->read(Last::yes); });
@@ -85,16 +84,16 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   enum class Last : bool { no, yes };
 
   void read(Last last) {
-    // The wait begins before the read: an append between the two must not be missed.
+    // Register the wait before reading, so that no append is missed.
     if (last == Last::no) begin_wait();
-    auto answers = read_entries(context_->broker, tenant_, request_, context_->settings.fetch_bytes_max);
-    // Asked after the wait began: whoever releases either sees the wait or is seen here.
+    auto results = read_entries(context_->broker, tenant_, request_, context_->settings.fetch_bytes_max);
+    // Check for a drain after registering: a concurrent drain either wakes the wait or is seen here.
     const bool waits = last == Last::no && !context_->broker.draining();
-    if (answers && waits && !fetch_satisfied(request_, *answers)) return;
+    if (results && waits && !fetch_satisfied(request_, *results)) return;
     if (!pending_.claim()) return;
     end_wait();
-    pending_.send(answers ? json_response(200, render_fetch(request_, *answers))
-                          : request_error_response(answers.error()));
+    pending_.send(results ? json_response(200, render_fetch(request_, *results))
+                          : request_error_response(results.error()));
   }
 
   void begin_wait() {
@@ -103,10 +102,9 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     for (const broker::FetchEntry& entry : request_.entries) queues.push_back(entry.queue);
     std::sort(queues.begin(), queues.end());
     queues.erase(std::unique(queues.begin(), queues.end()), queues.end());
-    // Under the mutex, so that a wake-up that comes at once finds this wait stored before it begins the next
-    // one.
+    // Hold the mutex so that an immediate wake-up cannot start the next wait before this one is stored.
     const std::lock_guard lock(mutex_);
-    if (over_) return;
+    if (finished_) return;
     wait_ = context_->broker.queries().on_append(tenant_, std::move(queues), [self = shared_from_this()] {
       self->context_->broker.queries().post([self] { self->read_again(); });
     });
@@ -115,7 +113,7 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   void read_again() {
     {
       const std::lock_guard lock(mutex_);
-      if (over_) return;
+      if (finished_) return;
     }
     read(Last::no);
   }
@@ -124,17 +122,17 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     std::optional<broker::QueryService::WaitId> wait;
     {
       const std::lock_guard lock(mutex_);
-      over_ = true;
+      finished_ = true;
       wait = std::exchange(wait_, std::nullopt);
     }
     if (wait) context_->broker.queries().cancel_wait(*wait);
   }
 
-  void give_up() {
+  void cancel() {
     if (!pending_.claim()) return;
     end_wait();
     pending_.send(
-        json_response(200, R"({"entries":[]})"));  // to nobody: frees the deadline and the connection
+        json_response(200, R"({"entries":[]})"));  // the client is gone; frees the deadline and connection
   }
 
   SharedContext context_;
@@ -143,7 +141,7 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   Pending pending_;
   std::mutex mutex_;  // guards what follows
   std::optional<broker::QueryService::WaitId> wait_;
-  bool over_ = false;
+  bool finished_ = false;
 };
 
 }  // namespace
@@ -168,10 +166,10 @@ broker::RequestResult<FetchRequest> parse_fetch(std::string_view body) {
   if (!bytes) return tl::unexpected(bad_body("minBytes must be an integer"));
   out.bytes_min = std::max<std::int64_t>(*bytes, 0);
   if (const JsonValue* value = top->find_set("maxBytes")) {
-    const std::int64_t most = integer_of(*value).value_or(0);
-    if (most < 1) return tl::unexpected(bad_body("maxBytes must be an integer of at least 1"));
-    out.bytes_max = static_cast<std::uint64_t>(most);
-    out.bytes_min = std::min(out.bytes_min, most);
+    const std::int64_t maximum = integer_of(*value).value_or(0);
+    if (maximum < 1) return tl::unexpected(bad_body("maxBytes must be an integer of at least 1"));
+    out.bytes_max = static_cast<std::uint64_t>(maximum);
+    out.bytes_min = std::min(out.bytes_min, maximum);
   }
   auto entries = read_entries_of<broker::FetchEntry>(*top, read_fetch_entry);
   if (!entries) return tl::unexpected(entries.error());
@@ -179,25 +177,25 @@ broker::RequestResult<FetchRequest> parse_fetch(std::string_view body) {
   return out;
 }
 
-bool fetch_satisfied(const FetchRequest& request, const std::vector<broker::FetchEntryResponse>& answers) {
+bool fetch_satisfied(const FetchRequest& request, const std::vector<broker::FetchEntryResponse>& results) {
   std::uint64_t bytes = 0;
-  for (const broker::FetchEntryResponse& answer : answers) {
-    if (!answer.error.empty()) return true;
-    bytes += payload_bytes(answer);
+  for (const broker::FetchEntryResponse& result : results) {
+    if (!result.error.empty()) return true;
+    bytes += payload_bytes(result);
   }
   return bytes >= static_cast<std::uint64_t>(request.bytes_min);
 }
 
 std::string render_fetch(const FetchRequest& request,
-                         const std::vector<broker::FetchEntryResponse>& answers) {
+                         const std::vector<broker::FetchEntryResponse>& results) {
   std::string text;
   std::size_t bytes = 64;
-  for (const broker::FetchEntryResponse& answer : answers)
-    bytes += payload_bytes(answer) + 160 + 140 * answer.messages.messages.size();
+  for (const broker::FetchEntryResponse& result : results)
+    bytes += payload_bytes(result) + 160 + 140 * result.messages.messages.size();
   text.reserve(bytes);
   JsonWriter out(text);
   out.open('{').name("entries").open('[');
-  for (std::size_t i = 0; i < answers.size(); ++i) write_entry(text, out, request.entries[i], answers[i]);
+  for (std::size_t i = 0; i < results.size(); ++i) write_entry(text, out, request.entries[i], results[i]);
   out.close(']').close('}');
   return text;
 }
@@ -207,21 +205,21 @@ broker::RequestResult<std::vector<broker::FetchEntryResponse>> read_entries(brok
                                                                             const FetchRequest& request,
                                                                             std::uint64_t bytes_max) {
   bytes_max = std::min(bytes_max, request.bytes_max.value_or(bytes_max));
-  std::uint64_t asked = 0;
-  for (const broker::FetchEntry& entry : request.entries) asked += entry.bytes_max;
-  if (asked <= bytes_max && !request.bytes_max) return broker.queries().fetch(tenant, request.entries);
+  std::uint64_t requested = 0;
+  for (const broker::FetchEntry& entry : request.entries) requested += entry.bytes_max;
+  if (requested <= bytes_max && !request.bytes_max) return broker.queries().fetch(tenant, request.entries);
 
-  // Entries may ask for 8 GiB together. They are read one by one against one budget; past it each answers its
-  // first record, as an entry with a small `maxBytes` does, or none when the client set the budget.
+  // The entries may request up to 8 GiB in total, so they are read one at a time against a shared budget.
+  // Once it is spent, each returns only its first record, or none if the client set the budget.
   std::vector<broker::FetchEntryResponse> out;
   std::uint64_t left = bytes_max;
   for (broker::FetchEntry entry : request.entries) {
     entry.bytes_max = std::clamp<std::uint64_t>(left, 1, entry.bytes_max);
     entry.bounds_only = left == 0 && request.bytes_max;
-    auto answer = broker.queries().fetch(tenant, std::span(&entry, 1));
-    if (!answer) return answer;
-    left -= std::min(left, payload_bytes(answer->front()));
-    out.push_back(std::move(answer->front()));
+    auto result = broker.queries().fetch(tenant, std::span(&entry, 1));
+    if (!result) return result;
+    left -= std::min(left, payload_bytes(result->front()));
+    out.push_back(std::move(result->front()));
   }
   return out;
 }

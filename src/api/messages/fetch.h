@@ -16,19 +16,18 @@ struct FetchRequest {
   std::vector<broker::FetchEntry> entries;
   std::int64_t wait_ms = 0;                // 0..30,000
   std::int64_t bytes_min = 1;              // 0 = never wait
-  std::optional<std::uint64_t> bytes_max;  // of the whole call; entries past it return no records
+  std::optional<std::uint64_t> bytes_max;  // request total; entries past it return no records
 };
-// Errors: bad_body; its text is what §8 of the contract names.
+// Errors: bad_body.
 broker::RequestResult<FetchRequest> parse_fetch(std::string_view body);
 
-// A partition's name: a string, or a number whose text is the name; `Default` when there is none. Nothing for
-// any other value.
+// Reads `partition`, a string or a number, which defaults to `Default`. Returns nullopt for other types.
 std::optional<std::string> partition_of(const JsonFields& fields);
 
-// O-3: an entry has an error, or enough bytes are there.
-bool fetch_satisfied(const FetchRequest& request, const std::vector<broker::FetchEntryResponse>& answers);
-std::string render_fetch(const FetchRequest& request, const std::vector<broker::FetchEntryResponse>& answers);
-// Reads all entries; at most about `bytes_max` payload bytes beyond the first record of each.
+// Returns true if the long poll can end: an entry has an error, or `bytes_min` bytes were read.
+bool fetch_satisfied(const FetchRequest& request, const std::vector<broker::FetchEntryResponse>& results);
+std::string render_fetch(const FetchRequest& request, const std::vector<broker::FetchEntryResponse>& results);
+// Reads all entries. Payloads total about `bytes_max` at most, not counting the first record of each entry.
 broker::RequestResult<std::vector<broker::FetchEntryResponse>> read_entries(broker::Broker& broker,
                                                                             const std::string& tenant,
                                                                             const FetchRequest& request,

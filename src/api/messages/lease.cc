@@ -1,4 +1,4 @@
-// Lease renewal (api-messaging.md 6).
+// Lease renewal.
 #include "api/messages/lease.h"
 
 #include <algorithm>
@@ -25,7 +25,7 @@ std::int64_t parse_renewal_seconds(std::string_view body, IgnoredInput& ignored)
   return std::clamp<std::int64_t>(number.value_or(kSecondsDefault), 1, kSecondsMax);
 }
 
-// Three clients read the expiry under three names.
+// The expiry is written under three names because clients differ in which they read.
 std::string render_renewal(std::string_view lease_id, const machine::RenewOutcome& outcome) {
   std::string text;
   JsonWriter out(text);

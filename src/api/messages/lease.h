@@ -9,7 +9,7 @@
 
 namespace queen::api {
 
-// Never refuses: whatever names no whole number of seconds means 60, and is added to `ignored`.
+// Never fails. A missing or invalid `seconds` means 60, and an invalid one is added to `ignored`.
 std::int64_t parse_renewal_seconds(std::string_view body, IgnoredInput& ignored);
 std::string render_renewal(std::string_view lease_id, const machine::RenewOutcome& outcome);
 

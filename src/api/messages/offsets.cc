@@ -1,4 +1,4 @@
-// Offsets by time: body to entries, offsets to the answer.
+// Offset lookup by timestamp.
 #include "api/messages/offsets.h"
 
 #include <limits>
@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::int64_t kMillisMax = std::numeric_limits<std::int64_t>::max() / kMsUs;
 
-// Epoch milliseconds, or ISO-8601 read to the millisecond; nothing for anything else.
+// Converts epoch milliseconds or an ISO 8601 string to microseconds. Returns nullopt for other values.
 std::optional<std::int64_t> instant_of(const JsonValue& value) {
   if (value.kind == JsonKind::number) {
     const auto millis = integer_of(value);
@@ -23,7 +23,7 @@ std::optional<std::int64_t> instant_of(const JsonValue& value) {
   const auto text = string_of(value);
   const auto micros = text ? parse_iso_micros(*text) : std::nullopt;
   if (!micros) return std::nullopt;
-  // The remainder is taken so that instants before 1970 are rounded down, too.
+  // Round down to a whole millisecond, including before 1970.
   return *micros - (*micros % kMsUs + kMsUs) % kMsUs;
 }
 
@@ -39,16 +39,16 @@ std::optional<broker::RequestError> read_offset_entry(const JsonFields& fields, 
 }
 
 void write_entry(JsonWriter& out, const broker::OffsetEntry& entry,
-                 const broker::OffsetEntryResponse& answer) {
+                 const broker::OffsetEntryResponse& result) {
   out.open('{').name("queue").text(entry.queue).name("partition").text(entry.partition);
-  if (!answer.error.empty()) out.name("error").text(answer.error);
-  if (answer.offset) {
-    out.name("offset").number(*answer.offset).name("ts").instant(answer.ts_us);
+  if (!result.error.empty()) out.name("error").text(result.error);
+  if (result.offset) {
+    out.name("offset").number(*result.offset).name("ts").instant(result.ts_us);
   } else {
     out.name("offset").null().name("ts").null();
   }
-  out.name("highWatermark").number(answer.high_watermark);
-  out.name("logStartOffset").number(answer.log_start).close('}');
+  out.name("highWatermark").number(result.high_watermark);
+  out.name("logStartOffset").number(result.log_start).close('}');
 }
 
 }  // namespace
@@ -60,11 +60,11 @@ broker::RequestResult<std::vector<broker::OffsetEntry>> parse_offsets(std::strin
 }
 
 std::string render_offsets(const std::vector<broker::OffsetEntry>& entries,
-                           const std::vector<broker::OffsetEntryResponse>& answers) {
+                           const std::vector<broker::OffsetEntryResponse>& results) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("entries").open('[');
-  for (std::size_t i = 0; i < answers.size(); ++i) write_entry(out, entries[i], answers[i]);
+  for (std::size_t i = 0; i < results.size(); ++i) write_entry(out, entries[i], results[i]);
   out.close(']').close('}');
   return text;
 }
@@ -72,12 +72,12 @@ std::string render_offsets(const std::vector<broker::OffsetEntry>& entries,
 void handle_fetch_offsets(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_offsets(inbound.request.body);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
-  // The logs' index may have to be read from the disk.
+  // The lookup may read a log index from disk.
   context->broker.queries().post([context, tenant = std::move(inbound.tenant), entries = *std::move(parsed),
                                   reply = std::move(inbound.reply)] {
-    const auto answers = context->broker.queries().offsets(tenant, entries);
-    reply->send(answers ? json_response(200, render_offsets(entries, *answers))
-                        : request_error_response(answers.error()));
+    const auto results = context->broker.queries().offsets(tenant, entries);
+    reply->send(results ? json_response(200, render_offsets(entries, *results))
+                        : request_error_response(results.error()));
   });
 }
 

@@ -9,10 +9,10 @@
 
 namespace queen::api {
 
-// Errors: bad_body; its text is what §8 of the contract names.
+// Errors: bad_body.
 broker::RequestResult<std::vector<broker::OffsetEntry>> parse_offsets(std::string_view body);
 std::string render_offsets(const std::vector<broker::OffsetEntry>& entries,
-                           const std::vector<broker::OffsetEntryResponse>& answers);
+                           const std::vector<broker::OffsetEntryResponse>& results);
 
 void handle_fetch_offsets(const SharedContext& context, Inbound inbound);
 

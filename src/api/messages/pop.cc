@@ -1,5 +1,4 @@
-// Pop: parameters to command (parse), claims to the answer (render), and what happens when nobody is there to
-// take it.
+// Pop: parsing, rendering, and releasing the leases of responses that are not delivered.
 #include "api/messages/pop.h"
 
 #include <limits>
@@ -18,10 +17,10 @@ using Mode = machine::Subscription::Mode;
 
 constexpr std::int64_t kPartitionsMax = 64;
 constexpr std::int64_t kBatchDefault = 200;
-// A parked pop is answered by the broker before its timeout. This much later the request gives up by itself.
+// The broker completes a long poll by its timeout. The handler's own deadline is this much later.
 constexpr std::int64_t kParkedGraceMs = 250;
 
-http::Response pop_refusal(std::string_view text) {
+http::Response pop_bad_request(std::string_view text) {
   http::Response response;
   response.status = 400;
   JsonWriter out(response.body);
@@ -42,7 +41,7 @@ machine::Subscription subscription_of(Query& query, Mode fallback) {
     out.mode = Mode::timestamp;
     out.from_now = true;
   } else if (const auto instant = parse_iso_micros(text)) {
-    // Read to the millisecond; the remainder is taken so that instants before 1970 are rounded down, too.
+    // Round down to a whole millisecond, including before 1970.
     const std::int64_t rest = (*instant % kMsUs + kMsUs) % kMsUs;
     out.mode = Mode::timestamp;
     out.from_us = *instant - rest;
@@ -52,13 +51,13 @@ machine::Subscription subscription_of(Query& query, Mode fallback) {
   return out;
 }
 
-// At most what one request can acknowledge.
+// A batch is limited to the number of messages that one request can acknowledge.
 std::uint32_t clamp_batch(std::int64_t batch) {
   return static_cast<std::uint32_t>(std::clamp<std::int64_t>(batch, 1, kListElementsMax));
 }
 
-// `batch`, `partitions` and the autopilot, which picks what the request did not send.
 enum class PopKind : std::uint8_t { queue, pinned, discovery };
+// Reads `batch` and `partitions`. With `autopilot`, the broker chooses whichever of them is absent.
 void read_sizes(Query& query, PopKind kind, PopRequest& out) {
   machine::PopCommand& command = out.command;
   const auto batch = query.integer("batch");
@@ -69,15 +68,15 @@ void read_sizes(Query& query, PopKind kind, PopRequest& out) {
   command.partitions_max = static_cast<std::uint32_t>(
       std::clamp<std::int64_t>(partitions.value_or(partitions_default), 1, kPartitionsMax));
   if (kind == PopKind::pinned) command.partitions_max = 1;
-  const bool asked = query.boolean("autopilot").value_or(false);
-  const bool autopilot = asked && kind == PopKind::queue && !conflating;
+  const bool requested = query.boolean("autopilot").value_or(false);
+  const bool autopilot = requested && kind == PopKind::queue && !conflating;
   command.autopilot_batch = autopilot && !batch;
   command.autopilot_partitions = autopilot && !partitions;
 }
 
 void read_common(Query& query, PopKind kind, const ApiSettings& settings, PopRequest& out) {
   machine::PopCommand& command = out.command;
-  command.group = query.filled("consumerGroup").value_or(std::string(machine::kQueueMode));
+  command.group = query.non_empty("consumerGroup").value_or(std::string(machine::kQueueMode));
   command.conflation = query.boolean("conflation");
   read_sizes(query, kind, out);
   out.timeout_ms = Context::clamp_ms(query.integer("timeout").value_or(settings.default_timeout_ms));
@@ -87,38 +86,38 @@ void read_common(Query& query, PopKind kind, const ApiSettings& settings, PopReq
   const bool auto_ack = query.boolean("autoAck").value_or(false);
   command.commit_on_delivery = commit || auto_ack;
   command.subscription = subscription_of(query, settings.default_subscription);
-  out.group_named = query.filled("consumerGroup").has_value();
+  out.group_named = query.non_empty("consumerGroup").has_value();
   out.frames = query.boolean("frames").value_or(false);
   // Without a group, delivery always starts at the oldest message.
   if (!out.group_named && command.subscription.mode != Mode::all)
     for (const std::string_view name : {"subscriptionMode", "subscriptionFrom"})
-      if (query.filled(name)) out.ignored.add("query", name);
+      if (query.non_empty(name)) out.ignored.add("query", name);
 }
 
-// What a pop is refused for, whatever it reads from.
-std::optional<http::Response> pop_fault(const PopRequest& request, std::string_view tenant) {
+// Runs the validation shared by all kinds of pop. Returns the error response, if any.
+std::optional<http::Response> validate_pop(const PopRequest& request, std::string_view tenant) {
   const machine::PopCommand& command = request.command;
   const std::string_view pinned =
       command.partition ? std::string_view(*command.partition) : std::string_view{};
-  // A pop may create its queue and group, and no name may break a file.
+  // A pop may create its queue and group, so the names must be valid for storage.
   if (!is_utf8(command.queue) || !is_utf8(pinned) || !is_utf8(command.group))
     return request_error_response(bad_request("a name is not UTF-8"));
   if (!names_fit(tenant, command.queue, pinned, command.group))
     return request_error_response(name_too_long());
   if (command.conflation.value_or(false) && !request.group_named)
-    return pop_refusal("conflation=true needs a consumerGroup");
+    return pop_bad_request("conflation=true needs a consumerGroup");
   if (command.conflation.value_or(false) && command.commit_on_delivery)
-    return pop_refusal("conflation=true cannot be used with commitOnDelivery or autoAck");
+    return pop_bad_request("conflation=true cannot be used with commitOnDelivery or autoAck");
   return std::nullopt;
 }
 
-std::size_t message_count(const broker::PopResponse& answer) {
+std::size_t message_count(const broker::PopResponse& result) {
   std::size_t count = 0;
-  for (const broker::PopPart& part : answer.parts) count += part.messages.messages.size();
+  for (const broker::PopPart& part : result.parts) count += part.messages.messages.size();
   return count;
 }
 
-// Fields that are the same for every message of one part, rendered once.
+// Renders the fields that all messages of one claim share.
 std::string part_tail(const PopEcho& echo, const machine::PopClaim& claim) {
   std::string text;
   text += R"(,"partitionId":")" + std::to_string(claim.pid.value) + R"(","partition":)";
@@ -156,9 +155,9 @@ void render_popped_message(std::string& text, const broker::Message& message, st
   text += '}';
 }
 
-void render_popped_messages(std::string& text, const PopEcho& echo, const broker::PopResponse& answer) {
+void render_popped_messages(std::string& text, const PopEcho& echo, const broker::PopResponse& result) {
   bool first = true;
-  for (const broker::PopPart& part : answer.parts) {
+  for (const broker::PopPart& part : result.parts) {
     const std::string tail = part_tail(echo, part.claim);
     for (const broker::Message& message : part.messages.messages) {
       if (!first) text += ',';
@@ -168,54 +167,53 @@ void render_popped_messages(std::string& text, const PopEcho& echo, const broker
   }
 }
 
-std::size_t rendered_bytes(const PopEcho& echo, const broker::PopResponse& answer) {
+std::size_t rendered_bytes(const PopEcho& echo, const broker::PopResponse& result) {
   constexpr std::size_t kMessageBytes = 420;
   std::size_t bytes = 512;
-  for (const broker::PopPart& part : answer.parts)
+  for (const broker::PopPart& part : result.parts)
     for (const broker::Message& message : part.messages.messages)
       bytes += kMessageBytes + message.payload.size() + message.transaction_id.size() +
                part.claim.partition.size() + echo.group.size();
   return bytes;
 }
 
-void write_pop_metadata(JsonWriter& out, const PopEcho& echo, const broker::PopResponse& answer) {
-  if (answer.conflation) out.name("conflation").boolean(true);
-  if (answer.conflation_conflict) out.name("conflationConflict").boolean(true);
+void write_pop_metadata(JsonWriter& out, const PopEcho& echo, const broker::PopResponse& result) {
+  if (result.conflation) out.name("conflation").boolean(true);
+  if (result.conflation_conflict) out.name("conflationConflict").boolean(true);
   if (echo.autopilot) {
-    out.name("autopilot").open('{').name("partitions").number(answer.partitions_max);
-    out.name("batch").number(answer.batch).close('}');
+    out.name("autopilot").open('{').name("partitions").number(result.partitions_max);
+    out.name("batch").number(result.batch).close('}');
   }
 }
 
-// What a pop keeps from the request until its answer.
+// The state of a pop in flight.
 struct PopJob {
   PopJob(Deadlines& deadlines, std::unique_ptr<Reply> reply) : pending(deadlines, std::move(reply)) {}
   Pending pending;
   PopEcho echo;
   std::string tenant;
-  std::atomic<broker::WriteService::PopId> id = 0;  // 0 until the broker has named it
-  std::atomic<bool> unwanted = false;               // nobody waits for the answer any more
+  std::atomic<broker::WriteService::PopId> id = 0;  // 0 until WriteService::pop() returns
+  std::atomic<bool> abandoned = false;              // the client disconnected or the deadline expired
 };
 
-// Nobody will receive what this pop claims. It may run before the broker has named the pop; then the thread
-// that gets the name sees `unwanted` and cancels.
+// Cancels the pop. If it has no id yet, start_pop() sees `abandoned` and cancels it.
 void abandon(const SharedContext& context, const std::shared_ptr<PopJob>& job) {
-  job->unwanted = true;
+  job->abandoned = true;
   const auto id = job->id.load();
   if (id != 0) context->broker.writes().cancel_pop(id);
 }
 
-void give_back(const SharedContext& context, const PopJob& job, const broker::PopResponse& answer) {
-  // Commit at delivery holds no lease: a lost answer loses the run (L-10).
-  if (answer.parts.empty() || job.echo.commit_on_delivery) return;
-  context->broker.writes().release(job.tenant, job.echo.group, job.echo.lease_id, answer);
+void release_lease(const SharedContext& context, const PopJob& job, const broker::PopResponse& result) {
+  // With commitOnDelivery there is no lease, so the messages of a lost response are not redelivered.
+  if (result.parts.empty() || job.echo.commit_on_delivery) return;
+  context->broker.writes().release(job.tenant, job.echo.group, job.echo.lease_id, result);
 }
 
-// The same for later, without the messages: for an answer that was sent and never read (L-9).
-UniqueFunction<void()> take_back(const SharedContext& context, const PopJob& job,
-                                 const broker::PopResponse& answer) {
+// Returns a callback that releases the lease if the response is not delivered. It retains no payloads.
+UniqueFunction<void()> release_callback(const SharedContext& context, const PopJob& job,
+                                        const broker::PopResponse& result) {
   broker::PopResponse claims;
-  for (const broker::PopPart& part : answer.parts) claims.parts.push_back({part.claim, {}});
+  for (const broker::PopPart& part : result.parts) claims.parts.push_back({part.claim, {}});
   return [context, tenant = job.tenant, group = job.echo.group, lease = job.echo.lease_id,
           commit = job.echo.commit_on_delivery, claims = std::move(claims)] {
     if (!commit) context->broker.writes().release(tenant, group, lease, claims);
@@ -223,14 +221,14 @@ UniqueFunction<void()> take_back(const SharedContext& context, const PopJob& job
 }
 
 void finish_pop(const SharedContext& context, const std::shared_ptr<PopJob>& job,
-                const broker::RequestResult<broker::PopResponse>& answer) {
-  const bool mine = job->pending.claim();
-  if (answer && (!mine || job->pending.client_gone())) give_back(context, *job, *answer);
-  if (!mine) return;
-  if (!answer) return job->pending.send(request_error_response(answer.error()));
-  http::Response response = render_pop(job->echo, *answer);
-  if (!answer->parts.empty())
-    response.undelivered = std::make_shared<http::Undelivered>(take_back(context, *job, *answer));
+                const broker::RequestResult<broker::PopResponse>& result) {
+  const bool owned = job->pending.claim();
+  if (result && (!owned || job->pending.client_gone())) release_lease(context, *job, *result);
+  if (!owned) return;
+  if (!result) return job->pending.send(request_error_response(result.error()));
+  http::Response response = render_pop(job->echo, *result);
+  if (!result->parts.empty())
+    response.undelivered = std::make_shared<http::Undelivered>(release_callback(context, *job, *result));
   job->pending.send(std::move(response));
 }
 
@@ -246,18 +244,18 @@ void start_pop(const SharedContext& context, Inbound& inbound, PopRequest reques
   const std::int64_t deadline = context->deadline_us(request.timeout_ms);
   const std::int64_t grace = request.wait ? kParkedGraceMs * kMsUs : 0;
   job->pending.set_deadline(deadline + grace, [context, job] {
-    if (job->pending.answer(timeout_response())) abandon(context, job);
+    if (job->pending.respond(timeout_response())) abandon(context, job);
   });
-  // Before the broker has the pop: the answer may be sent from another thread while this one is still here.
+  // Register before submitting, because another thread may send the response before pop() returns.
   job->pending.on_disconnect([context, job] { abandon(context, job); });
   machine::Command command{inbound.tenant, make_uuid_v7(now, context->random), std::move(request.command)};
   const auto id =
       context->broker.writes().pop(std::move(command), request.wait, deadline,
-                                   [context, job](const broker::RequestResult<broker::PopResponse>& answer) {
-                                     finish_pop(context, job, answer);
+                                   [context, job](const broker::RequestResult<broker::PopResponse>& result) {
+                                     finish_pop(context, job, result);
                                    });
   job->id = id;
-  if (job->unwanted) context->broker.writes().cancel_pop(id);
+  if (job->abandoned) context->broker.writes().cancel_pop(id);
 }
 
 void handle_pop(const SharedContext& context, Inbound inbound, std::optional<std::string> partition) {
@@ -278,23 +276,23 @@ PopParse parse_pop(Query query, std::string queue, std::optional<std::string> pa
   command.partition = std::move(partition);
   read_common(query, command.partition ? PopKind::pinned : PopKind::queue, settings, out);
   out.wait = query.boolean("wait").value_or(false);
-  if (!query.fault().empty()) return tl::unexpected(query_fault_response(query.fault()));
+  if (!query.error().empty()) return tl::unexpected(query_error_response(query.error()));
   if (command.queue.empty())
     return tl::unexpected(request_error_response(bad_request("queue must not be empty")));
-  if (auto refusal = pop_fault(out, tenant)) return tl::unexpected(*std::move(refusal));
+  if (auto error = validate_pop(out, tenant)) return tl::unexpected(*std::move(error));
   return out;
 }
 
 PopParse parse_discovery(Query query, std::string_view tenant, const ApiSettings& settings) {
   PopRequest out;
   machine::PopCommand& command = out.command;
-  command.labels = machine::PopLabels{query.filled("namespace"), query.filled("task")};
+  command.labels = machine::PopLabels{query.non_empty("namespace"), query.non_empty("task")};
   read_common(query, PopKind::discovery, settings, out);
   if (query.boolean("wait").value_or(false)) out.ignored.add("query", "wait");
-  if (!query.fault().empty()) return tl::unexpected(query_fault_response(query.fault()));
+  if (!query.error().empty()) return tl::unexpected(query_error_response(query.error()));
   if (!command.labels->namespace_name && !command.labels->task)
-    return tl::unexpected(pop_refusal("a discovery needs a namespace or a task"));
-  if (auto refusal = pop_fault(out, tenant)) return tl::unexpected(*std::move(refusal));
+    return tl::unexpected(pop_bad_request("a discovery pop requires a namespace or a task"));
+  if (auto error = validate_pop(out, tenant)) return tl::unexpected(*std::move(error));
   return out;
 }
 
@@ -306,28 +304,28 @@ PopEcho echo_of(const PopRequest& request) {
       request.frames};
 }
 
-http::Response render_pop(const PopEcho& echo, const broker::PopResponse& answer) {
-  const bool empty = message_count(answer) == 0;
+http::Response render_pop(const PopEcho& echo, const broker::PopResponse& result) {
+  const bool empty = message_count(result) == 0;
   http::Response response;
-  if (empty && !answer.conflation && !answer.conflation_conflict) {
+  if (empty && !result.conflation && !result.conflation_conflict) {
     response.status = 204;
     return response;
   }
   if (echo.frames && !empty) {
     std::string metadata;
     JsonWriter out(metadata);
-    write_pop_metadata(out.open('{').name("frames").boolean(true), echo, answer);
+    write_pop_metadata(out.open('{').name("frames").boolean(true), echo, result);
     out.close('}');
     response.content_type = "application/x-queen-pop";
-    response.body = render_pop_frames(echo, answer, metadata);
+    response.body = render_pop_frames(echo, result, metadata);
     return response;
   }
   std::string& text = response.body;
-  text.reserve(rendered_bytes(echo, answer));
+  text.reserve(rendered_bytes(echo, result));
   JsonWriter out(text);
   out.open('{').name("success").boolean(true).name("queue").text(echo.queue).name("partition");
   if (!empty) {
-    out.text(answer.parts[0].claim.partition).name("partitionId").digits(answer.parts[0].claim.pid.value);
+    out.text(result.parts[0].claim.partition).name("partitionId").digits(result.parts[0].claim.pid.value);
   } else {
     out.text(echo.partition.value_or("")).name("partitionId").text("");
   }
@@ -338,9 +336,9 @@ http::Response render_pop(const PopEcho& echo, const broker::PopResponse& answer
     out.uuid(echo.lease_id);
   }
   out.name("consumerGroup").text(echo.group).name("messages").open('[');
-  render_popped_messages(text, echo, answer);
-  out.close(']').name("partitionsClaimed").number(empty ? 0 : answer.parts.size());
-  write_pop_metadata(out, echo, answer);
+  render_popped_messages(text, echo, result);
+  out.close(']').name("partitionsClaimed").number(empty ? 0 : result.parts.size());
+  write_pop_metadata(out, echo, result);
   out.close('}');
   return response;
 }

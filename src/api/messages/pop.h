@@ -11,22 +11,22 @@
 namespace queen::api {
 
 struct PopRequest {
-  machine::PopCommand command;  // without its minted ids
+  machine::PopCommand command;  // ids are not assigned yet
   bool wait = false;
   std::int64_t timeout_ms = 0;  // clamped
   bool group_named = false;
   bool frames = false;
   IgnoredInput ignored{};
 };
-// What a request is refused with before it reaches the broker.
+// A parsed request, or the error response to send.
 using PopParse = tl::expected<PopRequest, http::Response>;
-// `partition`: of a pinned pop. Errors: the response to send.
+// `partition` is set for a pop from one specific partition.
 PopParse parse_pop(Query query, std::string queue, std::optional<std::string> partition,
                    std::string_view tenant, const ApiSettings& settings);
-// Of a discovery: every queue with the labels that the query names.
+// Parses a discovery pop, which reads from all queues with the given namespace and task labels.
 PopParse parse_discovery(Query query, std::string_view tenant, const ApiSettings& settings);
 
-// What the answer needs of the request.
+// The request fields needed to render the response.
 struct PopEcho {
   std::string queue;
   std::optional<std::string> partition;
@@ -37,10 +37,10 @@ struct PopEcho {
   bool frames = false;     // messages are returned in the binary format
 };
 PopEcho echo_of(const PopRequest& request);
-// 200 with messages, 204 without; 200 without messages when a conflation flag must be told (C-4).
-http::Response render_pop(const PopEcho& echo, const broker::PopResponse& answer);
-// The binary response of docs/formats/wire.md. `metadata` is a JSON object.
-std::string render_pop_frames(const PopEcho& echo, const broker::PopResponse& answer,
+// Returns 200 with the messages. If there are none, returns 204 unless a conflation flag must be reported.
+http::Response render_pop(const PopEcho& echo, const broker::PopResponse& result);
+// Encodes the binary response (docs/formats/wire.md). `metadata` is a JSON object.
+std::string render_pop_frames(const PopEcho& echo, const broker::PopResponse& result,
                               std::string_view metadata);
 
 void handle_pop_discovery(const SharedContext& context, Inbound inbound);

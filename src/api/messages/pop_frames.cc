@@ -53,15 +53,15 @@ std::vector<std::span<const broker::Message>> split_into_records(std::span<const
 
 }  // namespace
 
-std::string render_pop_frames(const PopEcho& echo, const broker::PopResponse& answer,
+std::string render_pop_frames(const PopEcho& echo, const broker::PopResponse& result,
                               std::string_view metadata) {
   Bytes out = "QPF1\x01";
   append_sized32(out, metadata);
   append_sized16(out, echo.queue);
   append_sized16(out, echo.commit_on_delivery ? std::string() : echo.lease_id.str());
   append_sized16(out, echo.group);
-  append_le(out, static_cast<std::uint32_t>(answer.parts.size()));
-  for (const auto& [claim, read] : answer.parts) {
+  append_le(out, static_cast<std::uint32_t>(result.parts.size()));
+  for (const auto& [claim, read] : result.parts) {
     append_le<std::uint64_t>(out, claim.pid.value);
     append_sized16(out, claim.partition);
     append_le<std::uint64_t>(out, claim.deliver_from);

@@ -1,4 +1,4 @@
-// Push: body to items (parse), items to frames by partition (prepare), outcomes to the answer (render).
+// Parses push requests and renders their results. Frames are encoded by broker::encode_push().
 #include "api/messages/push.h"
 
 #include <algorithm>
@@ -14,7 +14,7 @@ namespace {
 
 class PushParser {
  public:
-  // Room for items of some hundred bytes each; a body of smaller ones grows it a few times.
+  // Reserves capacity assuming about 256 bytes per item.
   explicit PushParser(std::string_view body) : scanner_(body) {
     out_.items.reserve(std::min<std::size_t>(body.size() / 256 + 1, 1024));
   }
@@ -25,18 +25,18 @@ class PushParser {
     for (JsonValue key; scanner_.next_field(key);) {
       if (!is_named(key, "items")) {
         scanner_.value(scratch_);
-        out_.ignored.add("body", key.bare());
+        out_.ignored.add("body", key.unquoted());
         continue;
       }
-      // A repeated field replaces the one before, as everywhere in this room.
+      // If a field is repeated, the last value wins, as in all other routes.
       out_.items.clear();
       items_seen = true;
       read_items();
-      if (refusal_) return tl::unexpected(*std::move(refusal_));
+      if (error_) return tl::unexpected(*std::move(error_));
     }
     if (!scanner_.done())
       return tl::unexpected(
-          bad_body("the body is not the JSON of a push, or is nested deeper than 1024 levels"));
+          bad_body("the body is not a valid JSON push request, or is nested deeper than 1024 levels"));
     if (!items_seen) return tl::unexpected(bad_body("items is missing"));
     return std::move(out_);
   }
@@ -44,22 +44,22 @@ class PushParser {
  private:
   void read_items() {
     if (!scanner_.enter_array()) return;
-    while (!refusal_ && scanner_.next_element()) read_item();
+    while (!error_ && scanner_.next_element()) read_item();
   }
 
   void read_item() {
     broker::PushItem item;
     queue_seen_ = payload_seen_ = false;
     if (!scanner_.enter_object()) return;
-    for (JsonValue key; !refusal_ && scanner_.next_field(key);) {
+    for (JsonValue key; !error_ && scanner_.next_field(key);) {
       if (scanner_.value(scratch_)) read_field(key, item);
     }
-    if (refusal_ || !scanner_.ok()) return;
-    if (!queue_seen_) return refuse(bad_body("an item has no queue"));
-    if (!payload_seen_) return refuse(bad_body("an item has no payload"));
-    if (item.queue.empty()) return refuse(bad_request("queue must not be empty"));
+    if (error_ || !scanner_.ok()) return;
+    if (!queue_seen_) return reject(bad_body("an item has no queue"));
+    if (!payload_seen_) return reject(bad_body("an item has no payload"));
+    if (item.queue.empty()) return reject(bad_request("queue must not be empty"));
     if (item.partition.empty()) item.partition = kDefaultPartition;
-    if (out_.items.size() == kListElementsMax) return refuse(too_many_elements("body.items"));
+    if (out_.items.size() == kListElementsMax) return reject(too_many_elements("body.items"));
     out_.items.push_back(item);
   }
 
@@ -76,20 +76,20 @@ class PushParser {
     } else if (is_named(key, "transactionId")) {
       item.transaction_id = optional_text("transactionId");
       if (item.transaction_id && item.transaction_id->size() > kTransactionIdBytesMax)
-        refuse(bad_body("transactionId is longer than 65535 bytes"));
+        reject(bad_body("transactionId is longer than 65535 bytes"));
     } else if (is_named(key, "traceId")) {
-      // Whatever is no UUID is ignored, of whatever type it is.
+      // A traceId that is not a UUID is ignored.
       const auto text = view_of(scratch_, out_.arena);
       item.trace_id = text ? Uuid::parse(*text) : std::nullopt;
       if (!item.trace_id && !scratch_.is_null()) out_.ignored.add("body.items", "traceId");
     } else {
-      out_.ignored.add("body.items", key.bare());
+      out_.ignored.add("body.items", key.unquoted());
     }
   }
 
   std::optional<std::string_view> text_of(std::string_view field) {
     const auto text = view_of(scratch_, out_.arena);
-    if (!text) refuse(bad_body(fmt::format("{} must be a string", field)));
+    if (!text) reject(bad_body(fmt::format("{} must be a string", field)));
     return text;
   }
   std::optional<std::string_view> optional_text(std::string_view field) {
@@ -98,18 +98,18 @@ class PushParser {
   }
 
   bool is_named(const JsonValue& key, std::string_view name) {
-    if (!key.escaped) return key.bare() == name;
+    if (!key.escaped) return key.unquoted() == name;
     return string_of(key, LoneSurrogate::replace) == name;
   }
 
-  void refuse(broker::RequestError refusal) {
-    if (!refusal_) refusal_ = std::move(refusal);
+  void reject(broker::RequestError error) {
+    if (!error_) error_ = std::move(error);
   }
 
   JsonScanner scanner_;
   JsonValue scratch_;
   PushBody out_;
-  std::optional<broker::RequestError> refusal_;
+  std::optional<broker::RequestError> error_;
   bool queue_seen_ = false, payload_seen_ = false;
 };
 
@@ -119,45 +119,45 @@ std::string_view name_of(broker::PushItemResponse::Status status) {
   return status == Status::duplicate ? "duplicate" : "error";
 }
 
-// In few large pieces: this runs once per pushed message.
-void render_item(std::string& text, const broker::PushItem& item, std::size_t position, const Uuid& minted,
-                 const broker::PushItemResponse& answer) {
+// Runs once per pushed message, so it appends a few large fragments instead of one field at a time.
+void render_item(std::string& text, const broker::PushItem& item, std::size_t position,
+                 const Uuid& generated_id, const broker::PushItemResponse& result) {
   using Status = broker::PushItemResponse::Status;
   text += position == 0 ? R"({"index":)" : R"(,{"index":)";
   JsonWriter(text).number(position);
-  if (!answer.message_id && answer.status == Status::duplicate) {
+  if (!result.message_id && result.status == Status::duplicate) {
     text += R"(,"message_id":null,"transaction_id":)";  // the original's frame is gone
   } else {
     text += R"(,"message_id":")";
-    answer.message_id.value_or(minted).append_to(text);
+    result.message_id.value_or(generated_id).append_to(text);
     text += R"(","transaction_id":)";
   }
   if (item.transaction_id) {
     append_json_string(text, *item.transaction_id);
   } else {
-    JsonWriter(text).uuid(minted);
+    JsonWriter(text).uuid(generated_id);
   }
   text += R"(,"queueName":)";
   append_json_string(text, item.queue);
   text += R"(,"status":")";
-  text += name_of(answer.status);
-  if (answer.status == Status::error) {
+  text += name_of(result.status);
+  if (result.status == Status::error) {
     text += "\"}";
     return;
   }
   text += R"(","offset":)";
-  JsonWriter(text).number(answer.offset);
+  JsonWriter(text).number(result.offset);
   text += '}';
 }
 
-std::string render_push_counts(std::size_t count, const broker::PushResponse& answer) {
+std::string render_push_counts(std::size_t count, const broker::PushResponse& result) {
   using Status = broker::PushItemResponse::Status;
   std::string text;
   JsonWriter out(text);
   out.open('{').name("count").number(count);
   for (const Status status : {Status::queued, Status::duplicate, Status::error}) {
     std::int64_t total = 0;
-    for (const auto& batch : answer.batches)
+    for (const auto& batch : result.batches)
       total += std::ranges::count(batch, status, &broker::PushItemResponse::status);
     out.name(name_of(status)).number(total);
   }
@@ -165,21 +165,21 @@ std::string render_push_counts(std::size_t count, const broker::PushResponse& an
   return text;
 }
 
-// What a push keeps from the request until its answer.
+// The state of a push in flight.
 struct PushJob {
   std::optional<Pending> pending;  // set once the body is accepted
   std::string body;                // the items' views point into it
   PushBody push;
-  std::vector<broker::PushPlace> places;
+  std::vector<broker::PushItemRef> places;
 };
 
 machine::Command push_command(Context& context, PushJob& job, const std::string& tenant,
                               std::int64_t deadline) {
   const broker::PayloadEncryptor encryptor = context.encryptor_for(tenant);
-  const broker::EncodeOptions mint = context.encode_options(encryptor);
-  broker::EncodedPush prepared = broker::encode_push(job.push.items, mint);
+  const broker::EncodeOptions options = context.encode_options(encryptor);
+  broker::EncodedPush prepared = broker::encode_push(job.push.items, options);
   job.places = std::move(prepared.places);
-  return {tenant, make_uuid_v7(mint.wall_us, mint.random), std::move(prepared.command), deadline};
+  return {tenant, make_uuid_v7(options.wall_us, options.random), std::move(prepared.command), deadline};
 }
 
 }  // namespace
@@ -196,16 +196,16 @@ std::optional<broker::RequestError> check_push_names(const PushBody& body, std::
   return std::nullopt;
 }
 
-std::string render_push(const PushBody& body, const std::vector<broker::PushPlace>& places,
-                        const broker::PushResponse& answer) {
-  if (body.counts_only) return render_push_counts(body.items.size(), answer);
+std::string render_push(const PushBody& body, const std::vector<broker::PushItemRef>& places,
+                        const broker::PushResponse& result) {
+  if (body.counts_only) return render_push_counts(body.items.size(), result);
   constexpr std::size_t kItemBytes = 256;
   std::string text;
   text.reserve(2 + kItemBytes * body.items.size());
   text += '[';
   for (std::size_t i = 0; i < body.items.size(); ++i) {
-    const broker::PushPlace& place = places[i];
-    render_item(text, body.items[i], i, place.id, answer.batches[place.batch][place.index]);
+    const broker::PushItemRef& place = places[i];
+    render_item(text, body.items[i], i, place.id, result.batches[place.batch][place.index]);
   }
   text += ']';
   return text;
@@ -221,19 +221,19 @@ void handle_push(const SharedContext& context, Inbound inbound) {
   job->push = *std::move(parsed);
   report_ignored(*context, inbound.request, inbound.reply, job->push.ignored);
   if (job->push.items.empty()) return inbound.reply->send(json_response(201, render_push(job->push, {}, {})));
-  if (auto refusal = check_push_names(job->push, inbound.tenant))
-    return inbound.reply->send(request_error_response(*refusal));
+  if (auto error = check_push_names(job->push, inbound.tenant))
+    return inbound.reply->send(request_error_response(*error));
 
   const std::int64_t deadline = context->deadline_us(context->settings.default_timeout_ms);
   job->pending.emplace(context->deadlines, std::move(inbound.reply));
-  job->pending->set_deadline(deadline, [job] { job->pending->answer(timeout_response()); });
+  job->pending->set_deadline(deadline, [job] { job->pending->respond(timeout_response()); });
   const auto prepare = [context, job, tenant = inbound.tenant, deadline] {
     return push_command(*context, *job, tenant, deadline);
   };
-  auto done = [context, job](broker::RequestResult<broker::PushResponse> answer) {
+  auto done = [context, job](broker::RequestResult<broker::PushResponse> result) {
     if (!job->pending->claim()) return;
-    job->pending->send(answer ? json_response(201, render_push(job->push, job->places, *answer))
-                              : request_error_response(answer.error()));
+    job->pending->send(result ? json_response(201, render_push(job->push, job->places, *result))
+                              : request_error_response(result.error()));
   };
   submit_encrypting<broker::PushResponse>(
       context, prepare(),

@@ -15,7 +15,7 @@
 
 namespace queen::api {
 
-// Frames add up to some 60 bytes to an item of 25, and the ends of frames are 32-bit numbers.
+// Keeps frame offsets within 32 bits. Framing can add about 60 bytes to an item as small as 25 bytes.
 inline constexpr std::size_t kPushBodyBytesMax = std::size_t{1} << 30;
 
 struct PushBody {
@@ -24,13 +24,13 @@ struct PushBody {
   bool counts_only = false;       // the response has totals instead of one result for each item
   IgnoredInput ignored{};
 };
-// `body` must outlive the result and stay where it is. Errors: bad_body, bad_request (empty queue name).
+// The result holds views into `body`. Errors: bad_body, bad_request (empty queue name).
 broker::RequestResult<PushBody> parse_push(std::string_view body);
 // Errors: name_too_long.
 std::optional<broker::RequestError> check_push_names(const PushBody& body, std::string_view tenant);
 
-std::string render_push(const PushBody& body, const std::vector<broker::PushPlace>& places,
-                        const broker::PushResponse& answer);
+std::string render_push(const PushBody& body, const std::vector<broker::PushItemRef>& places,
+                        const broker::PushResponse& result);
 
 void handle_push(const SharedContext& context, Inbound inbound);
 

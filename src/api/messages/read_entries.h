@@ -1,4 +1,4 @@
-// What the reads by offset have in common: a body with `entries`, each of which names a queue.
+// Parses the `entries` array shared by the fetch, offsets and changed-partitions routes.
 #pragma once
 
 #include <optional>
@@ -14,7 +14,7 @@ namespace queen::api {
 
 inline constexpr std::size_t kReadEntriesMax = 1024;
 
-// The fields of the body; it must be an object. Errors: bad_body.
+// Parses the body as a JSON object. Errors: bad_body.
 inline broker::RequestResult<JsonFields> body_fields(std::string_view body) {
   const auto value = body_value(body);
   if (!value) return tl::unexpected(value.error());
@@ -23,8 +23,8 @@ inline broker::RequestResult<JsonFields> body_fields(std::string_view body) {
   return *std::move(top);
 }
 
-// `entries` of the body, each read by `read(fields, entry)`, which gives a refusal or nothing; none when the
-// body has none. Errors: bad_body.
+// Parses each entry's queue, then calls `read(fields, entry)`, which returns an error or nullopt. An absent
+// `entries` is treated as empty. Errors: bad_body.
 template <class Entry, class Read>
 broker::RequestResult<std::vector<Entry>> read_entries_of(const JsonFields& top, Read read) {
   std::vector<Entry> out;
@@ -41,7 +41,7 @@ broker::RequestResult<std::vector<Entry>> read_entries_of(const JsonFields& top,
     if (!name) return tl::unexpected(bad_body("queue must be a string"));
     Entry entry;
     entry.queue = *std::move(name);
-    if (auto refusal = read(*fields, entry)) return tl::unexpected(*std::move(refusal));
+    if (auto error = read(*fields, entry)) return tl::unexpected(*std::move(error));
     out.push_back(std::move(entry));
   }
   return out;

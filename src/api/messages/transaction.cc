@@ -1,4 +1,4 @@
-// Transactions: outcomes to the answer, and the route.
+// The transaction handler and its response.
 #include "api/messages/transaction.h"
 
 #include "api/common/names.h"
@@ -13,21 +13,21 @@ namespace {
 
 using machine::TransactionOutcome;
 
-JsonWriter& open_answer(JsonWriter& out, const Uuid& id, bool success) {
+JsonWriter& open_response(JsonWriter& out, const Uuid& id, bool success) {
   return out.open('{').name("transactionId").uuid(id).name("success").boolean(success);
 }
 
-// The ids of the items that were stored, by their place in the command: a repeat tells the first one's.
+// Maps pushed items to stored message ids. A duplicate within the request maps to its first occurrence.
 class StoredIds {
  public:
-  StoredIds(const std::vector<broker::PushPlace>& places, const machine::PushOutcome& outcome)
+  StoredIds(const std::vector<broker::PushItemRef>& places, const machine::PushOutcome& outcome)
       : places_(places), outcome_(outcome), ids_(outcome.batches.size()) {
     for (std::size_t i = 0; i < ids_.size(); ++i) ids_[i].resize(outcome.batches[i].items.size());
-    for (const broker::PushPlace& place : places) ids_[place.batch][place.index] = place.id;
+    for (const broker::PushItemRef& place : places) ids_[place.batch][place.index] = place.id;
   }
   bool is_repeat(std::size_t item) const { return outcome_of(item).first_in_batch.has_value(); }
   const Uuid& of(std::size_t item) const {
-    const broker::PushPlace& place = places_[item];
+    const broker::PushItemRef& place = places_[item];
     return ids_[place.batch][outcome_of(item).first_in_batch.value_or(place.index)];
   }
 
@@ -35,12 +35,12 @@ class StoredIds {
   const machine::PushItemOutcome& outcome_of(std::size_t item) const {
     return outcome_.batches[places_[item].batch].items[places_[item].index];
   }
-  const std::vector<broker::PushPlace>& places_;
+  const std::vector<broker::PushItemRef>& places_;
   const machine::PushOutcome& outcome_;
   std::vector<std::vector<Uuid>> ids_;
 };
 
-// The results, one after the other in one index space: operations, KV, timers, positions.
+// Writes the results, numbered consecutively in this order: operations, KV, timers, positions.
 class Results {
  public:
   Results(JsonWriter& out, const TransactionEcho& echo, const TransactionOutcome& outcome)
@@ -117,12 +117,12 @@ class Results {
 };
 
 void write_rollback(JsonWriter& out, const Uuid& id, std::string_view reason, std::string_view error) {
-  open_answer(out, id, false).name("reason").text(reason);
+  open_response(out, id, false).name("reason").text(reason);
   out.name("error").text(fmt::format("{}; transaction rolled back", error));
   out.name("results").raw("[]");
 }
 
-// Takes the pushed items and the parts; the command stays.
+// Moves `push` and `parts` out of `body` and leaves `command` intact.
 TransactionEcho take_echo(TransactionBody& body, const Uuid& id) {
   TransactionEcho echo;
   echo.id = id;
@@ -137,46 +137,46 @@ TransactionEcho take_echo(TransactionBody& body, const Uuid& id) {
   return echo;
 }
 
-// What a transaction keeps from the request until its answer: the items' views point into the body.
+// The state of a transaction in flight. The items hold views into `body`.
 struct TransactionJob {
   std::string tenant;
   std::string body;
   PushBody attached;  // the messages of a binary body
   TransactionEcho echo;
-  TimerCharge timers_charge;                               // null: it schedules none
-  std::optional<broker::TenantLimiter::Charge> kv_charge;  // nothing: it has no KV operations
+  TimerCharge timers_charge;                               // null if no timers are scheduled
+  std::optional<broker::TenantLimiter::Charge> kv_charge;  // nullopt if there are no KV operations
 
-  // Nothing of it took place.
-  void give_back() {
-    if (timers_charge) timers_charge->give_back();
-    if (kv_charge) kv_charge->give_back();
+  // Releases the quota charges. Call only if the transaction is known to have had no effect.
+  void release_charges() {
+    if (timers_charge) timers_charge->refund();
+    if (kv_charge) kv_charge->refund();
   }
 };
 
-// The KV operations' place in the allowance of the tenant: no rate counts them here.
+// Charges the KV operations to the tenant's storage quota. Rate limits do not apply in a transaction.
 std::optional<broker::Denied> charge_kv(broker::TenantLimiter& limiter, const machine::KvCommand& kv,
                                         TransactionJob& job) {
   if (kv.ops.empty()) return std::nullopt;
-  broker::Weight adds;
+  broker::UsageDelta adds;
   for (const machine::KvOp& op : kv.ops) {
     using machine::KvKind;
     if (op.kind != KvKind::put && op.kind != KvKind::put_if_absent && op.kind != KvKind::incr) continue;
     ++adds.rows;
     adds.bytes += static_cast<std::int64_t>(op.value.size());
   }
-  auto pass = limiter.kv_in_transaction(job.tenant, adds);
-  if (!pass) return std::move(pass).error();
-  job.kv_charge.emplace(*std::move(pass));
+  auto charge = limiter.kv_in_transaction(job.tenant, adds);
+  if (!charge) return std::move(charge).error();
+  job.kv_charge.emplace(*std::move(charge));
   return std::nullopt;
 }
 
-void refuse(Reply& reply, const Uuid& id, const TransactionError& refusal) {
-  if (const auto* engine = std::get_if<broker::RequestError>(&refusal))
+void reject(Reply& reply, const Uuid& id, const TransactionError& error) {
+  if (const auto* engine = std::get_if<broker::RequestError>(&error))
     return reply.send(request_error_response(*engine));
-  reply.send(rolled_back_response(id, std::get<RolledBack>(refusal)));
+  reply.send(rolled_back_response(id, std::get<RolledBack>(error)));
 }
 
-// A horizon of the tenant's own rolls back as the node's does (D3).
+// Exceeding the tenant's timer horizon is a rollback with status 200, as it is for the node's horizon.
 http::Response denied_transaction(const Uuid& id, const broker::Denied& denied) {
   const bool horizon = denied.error == "timer_horizon_exceeded";
   http::Response response = horizon
@@ -190,26 +190,27 @@ http::Response denied_transaction(const Uuid& id, const broker::Denied& denied) 
 machine::TransactionCommand prepare(const SharedContext& context, TransactionBody body, TransactionJob& job,
                                     const Uuid& id) {
   const broker::PayloadEncryptor encryptor = context->encryptor_for(job.tenant);
-  const broker::EncodeOptions mint = context->encode_options(encryptor);
+  const broker::EncodeOptions options = context->encode_options(encryptor);
   job.echo = take_echo(body, id);
   machine::TransactionCommand command = std::move(body.command);
-  for (machine::AckCommand& ack : command.acks) mint_dead_letter_ids(ack, mint.wall_us, mint.random);
-  broker::EncodedPush push = broker::encode_push(job.echo.push.items, mint);
+  for (machine::AckCommand& ack : command.acks) assign_dead_letter_ids(ack, options.wall_us, options.random);
+  broker::EncodedPush push = broker::encode_push(job.echo.push.items, options);
   job.echo.places = std::move(push.places);
   command.push = std::move(push.command);
-  prepare_timers(command.timers, mint.wall_us, mint.random, encryptor);
-  command.positions_bytes_max = mint.batch_bytes_max;
+  prepare_timers(command.timers, options.wall_us, options.random, encryptor);
+  command.positions_bytes_max = options.batch_bytes_max;
   return command;
 }
 
-// The body was parsed once already, and is what it was.
-machine::Command prepared_again(const SharedContext& context, TransactionJob& job, const Uuid& id,
-                                std::int64_t deadline) {
+// Rebuilds the command for an encryption retry. The body was already parsed once, so parsing cannot fail.
+machine::Command rebuild_command(const SharedContext& context, TransactionJob& job, const Uuid& id,
+                                 std::int64_t deadline) {
   TimerLimits timers = timer_limits(context, job.tenant);
   timers.ops_max = SIZE_MAX;
-  timers.encrypts = nullptr;  // what the body may say of that was judged by the queues of then
+  timers.encrypts = nullptr;  // the `encrypted` field was checked on the first attempt
   auto parsed = parse_transaction(json_part(job.body), job.tenant, context->settings, timers, job.attached);
-  INVARIANT(parsed.has_value(), "a body of {} bytes was a transaction and is none", job.body.size());
+  INVARIANT(parsed.has_value(), "a body of {} bytes failed to parse on the encryption retry",
+            job.body.size());
   return {job.tenant, id, prepare(context, *std::move(parsed), job, id), deadline};
 }
 
@@ -235,7 +236,7 @@ std::string render_transaction(const TransactionEcho& echo, const TransactionOut
       out.name("value").raw(row ? std::string_view(row->value) : "null");
     }
   } else {
-    open_answer(out, echo.id, true);
+    open_response(out, echo.id, true);
     Results(out, echo, outcome).write();
   }
   out.close('}');
@@ -256,13 +257,13 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
   }
   auto parsed =
       parse_transaction(json_part(job->body), job->tenant, context->settings, timers, job->attached);
-  if (!parsed) return refuse(*inbound.reply, id, parsed.error());
+  if (!parsed) return reject(*inbound.reply, id, parsed.error());
   report_ignored(*context, inbound.request, inbound.reply, parsed->push.ignored);
   auto charge = charge_timers(context->limiter, job->tenant, parsed->command.timers, Within::transaction);
   if (!charge) return inbound.reply->send(denied_transaction(id, charge.error()));
   job->timers_charge = *std::move(charge);
   if (const auto denied = charge_kv(context->limiter, parsed->command.kv, *job)) {
-    job->give_back();
+    job->release_charges();
     return inbound.reply->send(denied_transaction(id, *denied));
   }
   machine::Command command{job->tenant, id, prepare(context, *std::move(parsed), *job, id)};
@@ -275,16 +276,16 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
             [&broker = context->broker](machine::Command prepared, auto then) {
               broker.writes().ack(std::move(prepared), std::move(then));
             },
-            [context, job, id, deadline] { return prepared_again(context, *job, id, deadline); },
+            [context, job, id, deadline] { return rebuild_command(context, *job, id, deadline); },
             std::move(done));
       },
       [job](const TransactionOutcome& outcome) {
-        if (!outcome.reason.empty()) job->give_back();
+        if (!outcome.reason.empty()) job->release_charges();
         return json_response(200, render_transaction(job->echo, outcome));
       },
-      [job](const broker::RequestError& refusal) {
-        if (is_certain(refusal)) job->give_back();
-        return request_error_response(refusal);
+      [job](const broker::RequestError& error) {
+        if (had_no_effect(error)) job->release_charges();
+        return request_error_response(error);
       });
 }
 

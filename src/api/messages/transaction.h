@@ -1,5 +1,4 @@
-// POST /api/v1/transaction: acks, pushes, positions, KV operations and timers that take place together or not
-// at all.
+// POST /api/v1/transaction: applies acks, pushes, positions, KV operations and timers atomically.
 #pragma once
 
 #include <cstdint>
@@ -14,40 +13,40 @@
 
 namespace queen::api {
 
-// Nothing took place, and why (api-messaging.md 7.4).
+// The reason why a transaction had no effect.
 struct RolledBack {
   int status = 200;
   std::string reason, error;
 };
-// What a body is refused with: its own shape, or the engine's envelope.
+// A parse error, rendered either as a rollback or in the standard error format.
 using TransactionError = std::variant<RolledBack, broker::RequestError>;
 
 // One result of `operations`: a pushed item or an ack.
 struct TransactionPart {
   enum class Kind : std::uint8_t { push, ack } kind = Kind::push;
-  // push: of the items. ack: of the command's `acks`, and of the items there.
+  // For a push, refers to push.items[index]. For an ack, refers to command.acks[index].items[item].
   std::size_t index = 0, item = 0;
 };
 struct TransactionBody {
   PushBody push;                        // the items of all operations
-  machine::TransactionCommand command;  // without `push`, and without minted ids
+  machine::TransactionCommand command;  // `push` and generated ids are not set yet
   std::vector<TransactionPart> parts;   // in order of the results
 };
-// `body` must outlive the result and stay where it is. `timers`: what one alone may be; nothing counts them.
-// `attached`: the messages of a binary body, which follow the operations; borrowed like `body`.
+// The result holds views into `body` and `attached`. `attached` contains the messages of a binary body, which
+// are ordered after the operations.
 tl::expected<TransactionBody, TransactionError> parse_transaction(std::string_view body,
                                                                   std::string_view tenant,
                                                                   const ApiSettings& settings,
                                                                   const TimerLimits& timers,
                                                                   const PushBody& attached = {});
 
-// What the answer needs of a transaction once its command is on its way.
+// The request fields needed to render the response.
 struct TransactionEcho {
   Uuid id;
   PushBody push;
-  std::vector<broker::PushPlace> places;  // aligned with the items
+  std::vector<broker::PushItemRef> places;  // one per pushed item
   std::vector<TransactionPart> parts;
-  std::vector<std::string> ack_ids;  // of the acks among `parts`, in order
+  std::vector<std::string> ack_ids;  // transaction ids of the acks in `parts`, in order
   std::vector<KvEcho> kv;
   std::vector<TimerEcho> timers;
   std::size_t positions = 0;

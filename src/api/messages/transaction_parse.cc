@@ -1,5 +1,5 @@
-// Transactions: the body to a command. What makes no sense in any state is refused here: broken shapes with
-// 400, values that a part cannot have as a rollback (api-messaging.md 7.4).
+// Parses a transaction and runs the checks that need no state. A malformed body is rejected with 400. An
+// invalid value is reported as a rollback with status 200.
 #include <algorithm>
 #include <array>
 #include <map>
@@ -19,7 +19,7 @@ constexpr KvLimits kKvLimits{64, 256, 0, false};
 
 using TransactionParseError = std::optional<TransactionError>;
 
-TransactionParseError broken(std::string error) {
+TransactionParseError malformed(std::string error) {
   return RolledBack{400, "bad_request", std::move(error)};
 }
 
@@ -30,7 +30,7 @@ class TransactionParser {
 
   tl::expected<TransactionBody, TransactionError> run(const JsonFields& top, const PushBody& attached) {
     out_.push.counts_only = attached.counts_only;
-    if (auto fault = read(top, attached.items)) return tl::unexpected(*std::move(fault));
+    if (auto failure = read(top, attached.items)) return tl::unexpected(*std::move(failure));
     return std::move(out_);
   }
 
@@ -42,18 +42,18 @@ class TransactionParser {
     for (std::size_t i = 0; i < kArrays.size(); ++i) {
       const JsonValue* value = top.find_set(kArrays[i]);
       auto elements = value != nullptr ? elements_of(*value) : std::vector<JsonValue>();
-      if (!elements) return broken(std::string(kArrays[i]) + " must be an array");
+      if (!elements) return malformed(std::string(kArrays[i]) + " must be an array");
       lists[i] = *std::move(elements);
     }
     const auto& [operations, leases, kv, timers, positions] = lists;
     for (const JsonValue& operation : operations)
-      if (auto fault = read_operation(operation)) return fault;
+      if (auto failure = read_operation(operation)) return failure;
     for (const broker::PushItem& item : attached) add_item(item);
-    if (auto fault = lend_lease(leases)) return fault;
-    if (auto fault = read_kv(kv)) return fault;
-    if (auto fault = read_timers(timers)) return fault;
+    if (auto failure = infer_lease(leases)) return failure;
+    if (auto failure = read_kv(kv)) return failure;
+    if (auto failure = read_timers(timers)) return failure;
     for (const JsonValue& position : positions) read_position(position);
-    if (auto refusal = check_push_names(out_.push, tenant_)) return *std::move(refusal);
+    if (auto failure = check_push_names(out_.push, tenant_)) return *std::move(failure);
     if (operations.empty() && attached.empty() && kv.empty() && timers.empty() && positions.empty())
       roll_back("bad_request", "a transaction needs operations, kv, timers or positions");
     if (positions.size() > kTransactionPositionsMax)
@@ -61,34 +61,34 @@ class TransactionParser {
     return std::move(rolled_back_);
   }
 
-  // The first of the refusals that answer 200; broken shapes behind it still come first.
+  // Records the first rollback reason. Parsing continues, because a malformed body takes precedence.
   void roll_back(std::string_view reason, std::string error) {
     if (!rolled_back_) rolled_back_ = RolledBack{200, std::string(reason), std::move(error)};
   }
 
   TransactionParseError read_operation(const JsonValue& operation) {
     const auto fields = JsonFields::of(operation);
-    if (!fields) return broken("an operation must be an object");
+    if (!fields) return malformed("an operation must be an object");
     const JsonValue* type = fields->find("type");
     const auto name = type != nullptr ? string_of(*type) : std::nullopt;
     if (name == "push") return read_push(*fields);
     if (name == "ack") return read_ack(*fields);
     if (name == "kv" || name == "timer" || name == "timers")
-      return broken(*name + " operations belong into their own array");
-    return broken("the type of an operation must be push or ack");
+      return malformed(*name + " operations belong in their own array");
+    return malformed("the type of an operation must be push or ack");
   }
 
   TransactionParseError read_push(const JsonFields& fields) {
     const JsonValue* items = fields.find_set("items");
     if (items == nullptr) return read_inline_item(fields);
     const auto elements = elements_of(*items);
-    if (!elements) return broken("items must be an array");
+    if (!elements) return malformed("items must be an array");
     for (const JsonValue& element : *elements) {
       const auto item = JsonFields::of(element);
-      if (!item) return broken("an item must be an object");
-      if (item->find("queue") == nullptr) return broken("an item has no queue");
-      if (item->find("payload") == nullptr) return broken("an item has no payload");
-      if (auto fault = read_item(*item)) return fault;
+      if (!item) return malformed("an item must be an object");
+      if (item->find("queue") == nullptr) return malformed("an item has no queue");
+      if (item->find("payload") == nullptr) return malformed("an item has no payload");
+      if (auto failure = read_item(*item)) return failure;
     }
     return std::nullopt;
   }
@@ -102,13 +102,13 @@ class TransactionParser {
   TransactionParseError read_item(const JsonFields& fields) {
     broker::PushItem item;
     const auto queue = view_of(*fields.find("queue"), out_.push.arena);
-    if (!queue) return broken("queue must be a string");
-    if (queue->empty()) return broken("queue must not be empty");
+    if (!queue) return malformed("queue must be a string");
+    if (queue->empty()) return malformed("queue must not be empty");
     item.queue = *queue;
     std::optional<std::string_view> partition;
-    if (!optional_view(fields, "partition", partition)) return broken("partition must be a string");
+    if (!optional_view(fields, "partition", partition)) return malformed("partition must be a string");
     if (!optional_view(fields, "transactionId", item.transaction_id))
-      return broken("transactionId must be a string");
+      return malformed("transactionId must be a string");
     item.partition = partition.value_or(std::string_view{});
     if (item.partition.empty()) item.partition = kDefaultPartition;
     if (item.transaction_id.value_or("").size() > kTransactionIdBytesMax)
@@ -116,7 +116,7 @@ class TransactionParser {
     const JsonValue* payload = fields.find("payload");
     item.null_payload = payload->is_null();
     if (!item.null_payload) item.payload = payload->text;
-    // Whatever is no UUID is ignored, of whatever type it is.
+    // A traceId that is not a UUID is ignored.
     const JsonValue* trace = fields.find("traceId");
     const auto trace_text = trace != nullptr ? view_of(*trace, out_.push.arena) : std::nullopt;
     if (trace_text) item.trace_id = Uuid::parse(*trace_text);
@@ -131,21 +131,21 @@ class TransactionParser {
     out_.push.items.push_back(item);
   }
 
-  // A string that may be absent or null; false when it is something else.
+  // Reads a string that may be absent or null. Returns false if the field has another type.
   bool optional_view(const JsonFields& fields, std::string_view name, std::optional<std::string_view>& out) {
     const JsonValue* value = fields.find_set(name);
     if (value != nullptr) out = view_of(*value, out_.push.arena);
     return value == nullptr || out.has_value();
   }
 
-  // One command per group: the acks of one partition and lease in it are one target (T-3).
+  // Builds one command per group, so that acks of the same partition and lease are planned together.
   TransactionParseError read_ack(const JsonFields& fields) {
     auto item = parse_ack_item(fields);
-    if (!item) return broken(item.error().error);
+    if (!item) return malformed(item.error().error);
     std::string group(machine::kQueueMode);
     if (const JsonValue* value = fields.find_set("consumerGroup")) {
       const auto text = string_of(*value, LoneSurrogate::replace);
-      if (!text) return broken("consumerGroup must be a string");
+      if (!text) return malformed("consumerGroup must be a string");
       if (!text->empty()) group = *text;
     }
     const auto digit = [](char c) { return c >= '0' && c <= '9'; };
@@ -162,11 +162,11 @@ class TransactionParser {
     return std::nullopt;
   }
 
-  // 7.3: an ack without a lease takes the one that the whole call agrees on.
-  TransactionParseError lend_lease(const std::vector<JsonValue>& required) {
+  // If the request mentions exactly one lease, acks without a lease id use it.
+  TransactionParseError infer_lease(const std::vector<JsonValue>& required) {
     for (const JsonValue& element : required) {
       auto lease = string_of(element, LoneSurrogate::replace);
-      if (!lease) return broken("requiredLeases must hold strings");
+      if (!lease) return malformed("requiredLeases must hold strings");
       if (!lease->empty()) leases_.insert(*std::move(lease));
     }
     if (leases_.size() != 1) return std::nullopt;
@@ -180,32 +180,33 @@ class TransactionParser {
     limits.value_bytes_max = settings_.kv_value_bytes_max;
     auto parsed = parse_kv_ops(elements, tenant_, limits);
     if (!parsed) {
-      KvFault& fault = parsed.error();
-      return RolledBack{fault.status, std::move(fault.reason), std::move(fault.detail)};
+      KvError& failure = parsed.error();
+      return RolledBack{failure.status, std::move(failure.reason), std::move(failure.detail)};
     }
     out_.command.kv = *std::move(parsed);
     return std::nullopt;
   }
 
-  // A value that no timer may have rolls back (D3); the shape of an operation is the shape of the body.
+  // An invalid timer value or name is a rollback. A malformed operation is a 400.
   TransactionParseError read_timers(const std::vector<JsonValue>& elements) {
     auto parsed = parse_timer_ops(elements, tenant_, timer_limits_);
     if (parsed) {
       out_.command.timers = *std::move(parsed);
       return std::nullopt;
     }
-    const TimerFault& fault = parsed.error();
-    std::string error = fault.detail.empty() ? fault.reason : fault.detail;
-    if (fault.kind == TimerFault::Kind::name) {
-      roll_back(fault.error, std::move(error));
+    const TimerError& failure = parsed.error();
+    std::string error = failure.detail.empty() ? failure.reason : failure.detail;
+    if (failure.kind == TimerError::Kind::name) {
+      roll_back(failure.error, std::move(error));
       return std::nullopt;
     }
-    if (fault.kind == TimerFault::Kind::value) {
+    if (failure.kind == TimerError::Kind::value) {
       roll_back("bad_request", std::move(error));
       return std::nullopt;
     }
-    if (fault.reason == "timers_server_owned_field") return RolledBack{400, fault.reason, std::move(error)};
-    return broken("timers: " + error);
+    if (failure.reason == "timers_server_owned_field")
+      return RolledBack{400, failure.reason, std::move(error)};
+    return malformed("timers: " + error);
   }
 
   void read_position(const JsonValue& element) {
@@ -240,7 +241,7 @@ class TransactionParser {
     if (!mode) return roll_back("bad_request", "the subscriptionMode of a position must be new or all");
     position.subscription.mode = *mode;
     if (position.metadata.size() > kMetadataBytesMax)
-      return roll_back("too_large", fmt::format("metadata may have {} bytes", kMetadataBytesMax));
+      return roll_back("too_large", fmt::format("metadata must be at most {} bytes", kMetadataBytesMax));
     if (!names_fit(tenant_, position.queue, position.partition, position.group))
       return roll_back("name_too_long", name_too_long().error);
     out_.command.positions.push_back(std::move(position));
@@ -265,7 +266,7 @@ tl::expected<TransactionBody, TransactionError> parse_transaction(std::string_vi
   const auto value = body_value(body);
   if (!value) return tl::unexpected(TransactionError(value.error()));
   const auto top = JsonFields::of(*value);
-  if (!top) return tl::unexpected(*broken("the body must be an object"));
+  if (!top) return tl::unexpected(*malformed("the body must be an object"));
   return TransactionParser(tenant, settings, timers).run(*top, attached);
 }
 

@@ -1,5 +1,4 @@
-// The schemas and error answers that the OpenAPI document shares: the text of components.json beside this
-// file.
+// The shared OpenAPI schemas and error responses, embedded from components.json at build time.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// Dead letters and traces (api-messaging.md 11.3, 12, 13).
+// OpenAPI descriptions of the dead-letter and trace routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -8,47 +8,49 @@ namespace dead_letter_routes {
 
 using http::Method;
 
-constexpr std::array kGrowing = {507};
+constexpr std::array kWriteErrors = {507};
 constexpr QueryDoc kLimit{"limit", R"({"type":"integer","default":100})",
-                          "Rows of the page, used within 1 and 1000."};
+                          "Page size, clamped to between 1 and 1000."};
 constexpr QueryDoc kOffset{"offset", R"({"type":"integer","default":0})", "Rows to skip."};
 constexpr std::array kListQuery = {
-    QueryDoc{"queue", R"({"type":"string"})", "Dead letters of this queue alone."},
-    QueryDoc{"consumerGroup", R"({"type":"string"})", "Of this group alone."},
+    QueryDoc{"queue", R"({"type":"string"})", "Only dead letters of this queue."},
+    QueryDoc{"consumerGroup", R"({"type":"string"})", "Only this consumer group."},
     QueryDoc{"partition", R"({"type":"string"})", "Only from partitions with this name."},
     QueryDoc{"from", R"({"type":"string","format":"date-time"})", "Failed at or after this time."},
     QueryDoc{"to", R"({"type":"string","format":"date-time"})", "Failed at or before this time."},
     kLimit,
     kOffset};
 constexpr std::array kListResponses = {
-    ResponseDoc{200, "The newest first.", R"({"$ref":"#/components/schemas/DeadLettersAnswer"})"}};
+    ResponseDoc{200, "One page, newest first.", R"({"$ref":"#/components/schemas/DeadLettersResponse"})"}};
 constexpr std::array kPurgeQuery = {
     QueryDoc{"queue", R"({"type":"string"})", "Dead letters of this queue.", true},
-    QueryDoc{"consumerGroup", R"({"type":"string"})", "Of this group alone."}};
+    QueryDoc{"consumerGroup", R"({"type":"string"})", "Only this consumer group."}};
 constexpr std::array kPurgeResponses = {
-    ResponseDoc{200, "How many went.", R"({"$ref":"#/components/schemas/DeadLettersPurged"})"},
-    ResponseDoc{400, "No queue is named.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{200, "The number of dead letters deleted.",
+                R"({"$ref":"#/components/schemas/DeadLettersPurged"})"},
+    ResponseDoc{400, "The queue parameter is missing.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kReplayResponses = {
-    ResponseDoc{200, "The message stands at the end of the partition.",
-                R"({"$ref":"#/components/schemas/ReplayAnswer"})"},
-    ResponseDoc{400, "An override is refused.", R"({"$ref":"#/components/schemas/Refusal"})"},
-    ResponseDoc{404, "No such dead letter.", R"({"$ref":"#/components/schemas/Refusal"})"},
-    ResponseDoc{409, "The engine refused it.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{200, "The message was appended to the partition, or was a duplicate.",
+                R"({"$ref":"#/components/schemas/ReplayResponse"})"},
+    ResponseDoc{400, "An override is invalid.", R"({"$ref":"#/components/schemas/RouteError"})"},
+    ResponseDoc{404, "No such dead letter.", R"({"$ref":"#/components/schemas/RouteError"})"},
+    ResponseDoc{409, "The broker rejected the replay.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kDeleteResponses = {
-    ResponseDoc{200, "How many went.", R"({"$ref":"#/components/schemas/MessageDeleted"})"},
-    ResponseDoc{404, "No dead letter of that message.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{200, "The number of dead letters deleted.",
+                R"({"$ref":"#/components/schemas/MessageDeleted"})"},
+    ResponseDoc{404, "No dead letter of that message.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kTraceResponses = {
     ResponseDoc{201, "The event is stored.", R"({"$ref":"#/components/schemas/TraceStored"})"},
-    ResponseDoc{400, "A field is refused.", R"({"$ref":"#/components/schemas/Refusal"})"},
-    ResponseDoc{404, "No such partition.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{400, "A field is invalid.", R"({"$ref":"#/components/schemas/RouteError"})"},
+    ResponseDoc{404, "No such partition.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kTracesQuery = {
-    QueryDoc{"limit", R"({"type":"integer","default":200})", "Rows of the page, used within 1 and 1000."},
+    QueryDoc{"limit", R"({"type":"integer","default":200})", "Page size, clamped to between 1 and 1000."},
     kOffset};
 constexpr std::array kNamesQuery = {kLimit, kOffset};
 constexpr std::array kTracesResponses = {
-    ResponseDoc{200, "The newest first.", R"({"$ref":"#/components/schemas/TracesAnswer"})"}};
+    ResponseDoc{200, "One page, newest first.", R"({"$ref":"#/components/schemas/TracesResponse"})"}};
 constexpr std::array kNamesResponses = {
-    ResponseDoc{200, "By name.", R"({"$ref":"#/components/schemas/TraceNamesAnswer"})"}};
+    ResponseDoc{200, "The list, sorted by name.", R"({"$ref":"#/components/schemas/TraceNamesResponse"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::get,
@@ -75,22 +77,22 @@ constexpr std::array kDocs = {
              "/api/v1/dlq/:id/replay",
              "replayDeadLetter",
              "dead letters",
-             "Put a dead letter back into a queue",
+             "Replay a dead letter",
              {},
              R"({"$ref":"#/components/schemas/ReplayRequest"})",
              false,
              kReplayResponses,
-             kGrowing},
+             kWriteErrors},
     RouteDoc{Method::post,
              "/api/v1/messages/:partitionId/:transactionId/retry",
              "retryMessage",
              "dead letters",
-             "Put a dead letter back into a queue",
+             "Replay a dead letter",
              {},
              R"({"$ref":"#/components/schemas/ReplayRequest"})",
              false,
              kReplayResponses,
-             kGrowing},
+             kWriteErrors},
     RouteDoc{Method::del,
              "/api/v1/messages/:partitionId/:transactionId",
              "deleteMessage",
@@ -110,7 +112,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/TraceRequest"})",
              true,
              kTraceResponses,
-             kGrowing},
+             kWriteErrors},
     RouteDoc{Method::get,
              "/api/v1/traces/:partitionId/:transactionId",
              "tracesOfMessage",

@@ -12,7 +12,7 @@
 namespace queen::api {
 namespace {
 
-constexpr std::array kEveryRoute = {400, 403, 413, 500, 503};
+constexpr std::array kCommonErrors = {400, 403, 413, 500, 503};
 
 std::string_view method_name(http::Method method) {
   switch (method) {
@@ -93,14 +93,14 @@ void write_body(JsonWriter& out, const RouteDoc& doc) {
   out.close('}').close('}');
 }
 
-void write_answer(JsonWriter& out, const ResponseDoc& answer) {
-  const auto& [status, text, schema, binary_type] = answer;
+void write_response(JsonWriter& out, const ResponseDoc& response) {
+  const auto& [status, text, schema, binary_type] = response;
   out.name(std::to_string(status)).open('{').name("description").text(text);
   if (!schema.empty()) {
     out.name("content").open('{').name("application/json").open('{').name("schema").raw(schema);
     out.close('}');
     write_binary_type(out, binary_type);
-    // Typed query parameters that do not parse and bodies above the limit are refused in plain text.
+    // Invalid query parameters and oversized bodies are rejected in plain text.
     if (status == 400 || status == 413)
       out.name("text/plain").open('{').name("schema").raw(R"({"type":"string"})").close('}');
     out.close('}');
@@ -108,23 +108,23 @@ void write_answer(JsonWriter& out, const ResponseDoc& answer) {
   out.close('}');
 }
 
-// A component of its own: the same answer stands under dozens of routes.
+// Writes a reference to a shared error response.
 void write_error(JsonWriter& out, int status) {
   out.name(std::to_string(status)).open('{').name("$ref");
   out.text("#/components/responses/Error" + std::to_string(status)).close('}');
 }
 
-void write_answers(JsonWriter& out, const RouteDoc& doc) {
-  std::map<int, const ResponseDoc*> answers;
-  for (const int status : kEveryRoute) answers[status] = nullptr;
-  for (const int status : doc.errors) answers[status] = nullptr;
-  for (const ResponseDoc& answer : doc.answers) answers[answer.status] = &answer;
+void write_responses(JsonWriter& out, const RouteDoc& doc) {
+  std::map<int, const ResponseDoc*> responses;
+  for (const int status : kCommonErrors) responses[status] = nullptr;
+  for (const int status : doc.errors) responses[status] = nullptr;
+  for (const ResponseDoc& response : doc.responses) responses[response.status] = &response;
   out.name("responses").open('{');
-  for (const auto& [status, answer] : answers) {
-    if (answer == nullptr)
+  for (const auto& [status, response] : responses) {
+    if (response == nullptr)
       write_error(out, status);
     else
-      write_answer(out, *answer);
+      write_response(out, *response);
   }
   out.close('}');
 }
@@ -137,7 +137,7 @@ void write_operation(JsonWriter& out, const Route& route, const Pattern& pattern
   out.name("x-queen-access").text(access_name(route.access));
   write_parameters(out, pattern, *doc);
   write_body(out, *doc);
-  write_answers(out, *doc);
+  write_responses(out, *doc);
   out.close('}');
 }
 
@@ -147,7 +147,7 @@ std::vector<const RouteDoc*> all_docs() {
   std::vector<const RouteDoc*> out;
   for (const auto docs :
        {message_docs(), read_docs(), group_docs(), queue_docs(), dead_letter_docs(), state_docs(),
-        operator_docs(), kv_docs(), timer_docs(), streams_docs(), ephemeral_docs(), figure_docs()})
+        operator_docs(), kv_docs(), timer_docs(), streams_docs(), ephemeral_docs(), analytics_docs()})
     for (const RouteDoc& doc : docs) out.push_back(&doc);
   return out;
 }
@@ -164,7 +164,7 @@ std::string openapi_document(std::span<const Route> routes, std::string_view ver
   out.open('{').name("openapi").text("3.1.0").name("info").open('{').name("title").text("Queen");
   out.name("version").text(version).name("license").open('{').name("name").text("Apache-2.0");
   out.name("identifier").text("Apache-2.0").close('}').close('}');
-  // A path's methods stand together, in the order of its first route.
+  // Group the routes by path, in order of first appearance.
   std::vector<std::pair<std::string_view, std::vector<const Route*>>> paths;
   for (const Route& route : routes) {
     const auto at = std::find_if(paths.begin(), paths.end(),

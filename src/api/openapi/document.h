@@ -11,12 +11,12 @@
 
 namespace queen::api {
 
-// The document of `route`, or null.
+// Returns the description of `route`, or null.
 const RouteDoc* find_doc(const Route& route);
-// Every document there is, of all resources.
+// Returns the descriptions of all routes.
 std::vector<const RouteDoc*> all_docs();
 
-// The whole document as JSON. Every route must have a document.
+// Returns the document as JSON. Every route must have a RouteDoc.
 std::string openapi_document(std::span<const Route> routes, std::string_view version);
 
 }  // namespace queen::api

@@ -1,4 +1,4 @@
-// In-memory queues (api-state.md 6).
+// OpenAPI descriptions of the ephemeral queue routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -12,31 +12,32 @@ constexpr std::array kLimited = {429};
 constexpr std::array kPopQuery = {
     QueryDoc{"queue", R"({"type":"string","minLength":1,"maxLength":512})", "The queue.", true},
     QueryDoc{"partition", R"({"type":"string","minLength":1,"maxLength":512})",
-             "This partition alone; else all in name order."},
+             "Only this partition. Defaults to all partitions, in name order."},
     QueryDoc{"group", R"({"type":"string","maxLength":512})",
-             "The consumer group; none: the cursor that all such pops share."},
-    QueryDoc{"batch", R"({"type":"integer","default":1})", "Most messages, used within 1 and 10,000."},
+             "The consumer group. Pops without a group share one cursor."},
+    QueryDoc{"batch", R"({"type":"integer","default":1})",
+             "Maximum messages, clamped to between 1 and 10,000."},
     QueryDoc{"wait", R"({"type":"boolean","default":false})", "Wait for a message."},
-    QueryDoc{"timeout", R"({"type":"integer"})", "Longest wait in ms, used within 0 and 300,000."},
+    QueryDoc{"timeout", R"({"type":"integer"})", "Longest wait in ms, clamped to between 0 and 300,000."},
     QueryDoc{"commitOnDelivery", R"({"type":"boolean","default":false})",
-             "No lease: given messages are settled."},
-    QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Older name of commitOnDelivery."}};
+             "Acknowledge messages on delivery, without a lease."},
+    QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Legacy alias of commitOnDelivery."}};
 constexpr std::array kDepthQuery = {
     QueryDoc{"group", R"({"type":"string"})", "The group whose pending messages are counted."}};
 constexpr std::array kPushResponses = {
-    ResponseDoc{201, "How many are in: all.", R"({"$ref":"#/components/schemas/EphemeralPushed"})"}};
+    ResponseDoc{201, "All messages were accepted.", R"({"$ref":"#/components/schemas/EphemeralPushed"})"}};
 constexpr std::array kPopResponses = {ResponseDoc{200, "The messages; an empty list when there are none.",
                                                   R"({"$ref":"#/components/schemas/EphemeralMessages"})"}};
-constexpr std::array kAckResponses = {
-    ResponseDoc{200, "What became of each.", R"({"$ref":"#/components/schemas/EphemeralAcked"})"}};
+constexpr std::array kAckResponses = {ResponseDoc{200, "The outcome of each acknowledgment.",
+                                                  R"({"$ref":"#/components/schemas/EphemeralAcked"})"}};
 constexpr std::array kConfigureResponses = {ResponseDoc{
     201, "The declaration as stored.", R"({"$ref":"#/components/schemas/EphemeralDeclaration"})"}};
 constexpr std::array kResetResponses = {
-    ResponseDoc{200, "How many messages went.", R"({"$ref":"#/components/schemas/EphemeralReset"})"}};
-constexpr std::array kDeleteResponses = {ResponseDoc{200, "Whether there was something, and a declaration.",
+    ResponseDoc{200, "The number of messages dropped.", R"({"$ref":"#/components/schemas/EphemeralReset"})"}};
+constexpr std::array kDeleteResponses = {ResponseDoc{200, "Whether the queue existed and was declared.",
                                                      R"({"$ref":"#/components/schemas/EphemeralDeleted"})"}};
 constexpr std::array kQueuesResponses = {
-    ResponseDoc{200, "By name.", R"({"$ref":"#/components/schemas/EphemeralQueues"})"}};
+    ResponseDoc{200, "The list, sorted by name.", R"({"$ref":"#/components/schemas/EphemeralQueues"})"}};
 constexpr std::array kDepthResponses = {
     ResponseDoc{200, "Messages of the queue on this node.",
                 R"({"$ref":"#/components/schemas/EphemeralDepth"})"},
@@ -57,7 +58,7 @@ constexpr std::array kDocs = {
              "/api/v1/ephemeral/pop",
              "ephemeralPop",
              "in-memory queues",
-             "Take messages of an in-memory queue",
+             "Pop messages from an in-memory queue",
              kPopQuery,
              "",
              false,
@@ -67,7 +68,7 @@ constexpr std::array kDocs = {
              "/api/v1/ephemeral/ack",
              "ephemeralAck",
              "in-memory queues",
-             "Settle messages of an in-memory queue",
+             "Acknowledge messages of an in-memory queue",
              {},
              R"({"$ref":"#/components/schemas/EphemeralAcks"})",
              true,
@@ -127,7 +128,7 @@ constexpr std::array kDocs = {
              "/api/v1/ephemeral/_adopt",
              "ephemeralAdopt",
              "in-memory queues",
-             "Between nodes of a cluster",
+             "Reserved for cluster nodes",
              {},
              "",
              false,
@@ -137,7 +138,7 @@ constexpr std::array kDocs = {
              "/api/v1/ephemeral/_leaving",
              "ephemeralLeaving",
              "in-memory queues",
-             "Between nodes of a cluster",
+             "Reserved for cluster nodes",
              {},
              "",
              false,
@@ -147,7 +148,7 @@ constexpr std::array kDocs = {
              "/api/v1/ephemeral/_ready",
              "ephemeralReady",
              "in-memory queues",
-             "Between nodes of a cluster",
+             "Reserved for cluster nodes",
              {},
              "",
              false,

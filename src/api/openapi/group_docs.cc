@@ -1,4 +1,4 @@
-// Consumer groups (api-messaging.md 9).
+// OpenAPI descriptions of the consumer group routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -14,25 +14,26 @@ constexpr std::array kListResponses = {
 constexpr std::array kGroupResponses = {
     ResponseDoc{200, "The group's partitions by queue.",
                 R"({"$ref":"#/components/schemas/ConsumerGroupDetail"})"},
-    ResponseDoc{404, "The group has no cursor.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{404, "The group has no cursor.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kLaggingQuery = {
     QueryDoc{"minLagSeconds", R"({"type":"integer","default":3600})", "Cursors that lag by more than this."}};
 constexpr std::array kLaggingResponses = {
     ResponseDoc{200, "The largest lag first.",
                 R"({"type":"array","items":{"$ref":"#/components/schemas/LaggingCursor"}})"}};
 constexpr std::array kPositionsResponses = {ResponseDoc{
-    200, "One answer for each entry, in their order.", R"({"$ref":"#/components/schemas/PositionsAnswer"})"}};
+    200, "One result per entry, in request order.", R"({"$ref":"#/components/schemas/PositionsResponse"})"}};
 constexpr std::array kSeekResponses = {
-    ResponseDoc{200, "The cursors moved.", R"({"$ref":"#/components/schemas/SeekAnswer"})"},
-    ResponseDoc{400, "Neither toEnd nor a timestamp.", R"({"anyOf":[{"$ref":"#/components/schemas/Refusal"},
+    ResponseDoc{200, "The cursors moved.", R"({"$ref":"#/components/schemas/SeekResponse"})"},
+    ResponseDoc{400, "Neither toEnd nor a timestamp.",
+                R"({"anyOf":[{"$ref":"#/components/schemas/RouteError"},
 {"$ref":"#/components/schemas/Error"}]})"},
-    ResponseDoc{404, "No such queue or partition.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{404, "No such queue or partition.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kSubscriptionResponses = {
-    ResponseDoc{200, "The policy is stored.", R"({"$ref":"#/components/schemas/SubscriptionAnswer"})"}};
+    ResponseDoc{200, "The policy is stored.", R"({"$ref":"#/components/schemas/SubscriptionResponse"})"}};
 constexpr std::array kDeleteQuery = {
     QueryDoc{"deleteMetadata", R"({"type":"boolean","default":true})", "false keeps the registration."}};
-constexpr std::array kDeleteResponses = {ResponseDoc{200, "The group's cursors are gone.",
-                                                     R"({"$ref":"#/components/schemas/GroupDeleteAnswer"})"}};
+constexpr std::array kDeleteResponses = {ResponseDoc{
+    200, "The group's cursors were deleted.", R"({"$ref":"#/components/schemas/GroupDeleteResponse"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::get,
@@ -69,7 +70,7 @@ constexpr std::array kDocs = {
              "/api/v1/consumer-groups/positions",
              "positions",
              "consumer groups",
-             "Where a group stands",
+             "Get a group's positions",
              {},
              R"({"$ref":"#/components/schemas/PositionsRequest"})",
              true,
@@ -99,7 +100,7 @@ constexpr std::array kDocs = {
              "/api/v1/consumer-groups/:group/subscription",
              "setSubscription",
              "consumer groups",
-             "Where partitions without a cursor start",
+             "Set the start time for partitions without a cursor",
              {},
              R"({"$ref":"#/components/schemas/SubscriptionRequest"})",
              true,

@@ -1,4 +1,4 @@
-// Single keys by their paths, the console's view of the key/value store, locks (api-state.md 1 and 2).
+// OpenAPI descriptions of the single-key, KV console and lock routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -8,28 +8,28 @@ namespace kv_routes {
 
 using http::Method;
 
-constexpr std::string_view kRefusal = R"({"$ref":"#/components/schemas/KvRefusal"})";
-constexpr std::array kGrowing = {507};
+constexpr std::string_view kErrorSchema = R"({"$ref":"#/components/schemas/KvError"})";
+constexpr std::array kWriteErrors = {507};
 
-// `Element` and what every route of the store may be refused with.
-constexpr std::array<ResponseDoc, 6> answers(std::string_view text, std::string_view schema) {
+// Returns the given 200 response followed by the errors common to these routes.
+constexpr std::array<ResponseDoc, 6> responses(std::string_view text, std::string_view schema) {
   return {ResponseDoc{200, text, schema},
-          ResponseDoc{400, "The request is refused.", kRefusal},
-          ResponseDoc{403, "The tenant may not do this.", kRefusal},
-          ResponseDoc{413, "A key or a value is too large.", kRefusal},
-          ResponseDoc{500, "A fault of the broker.", kRefusal},
-          ResponseDoc{503, "Not served; a write may have taken effect. See Retry-After.", kRefusal}};
+          ResponseDoc{400, "The request is invalid.", kErrorSchema},
+          ResponseDoc{403, "The tenant may not do this.", kErrorSchema},
+          ResponseDoc{413, "A key or a value is too large.", kErrorSchema},
+          ResponseDoc{500, "Internal broker error.", kErrorSchema},
+          ResponseDoc{503, "Unavailable; a write may have taken effect. See Retry-After.", kErrorSchema}};
 }
-constexpr auto kGetResponses = answers("The row, with its version as ETag, or that there is none.",
-                                       R"({"$ref":"#/components/schemas/KvRead"})");
+constexpr auto kGetResponses = responses("The row, with its version as the ETag, or found: false.",
+                                         R"({"$ref":"#/components/schemas/KvRead"})");
 constexpr auto kWriteResponses =
-    answers("The result, or the precondition that was lost.", R"({"$ref":"#/components/schemas/KvWritten"})");
-constexpr auto kNamespacesResponses = answers("Namespaces in byte order, with the rows stored in each.",
-                                              R"({"$ref":"#/components/schemas/KvNamespaces"})");
+    responses("The result, or the precondition that failed.", R"({"$ref":"#/components/schemas/KvWritten"})");
+constexpr auto kNamespacesResponses = responses("Namespaces in byte order, with the rows stored in each.",
+                                                R"({"$ref":"#/components/schemas/KvNamespaces"})");
 constexpr auto kListResponses =
-    answers("A page of rows in byte order of their keys.", R"({"$ref":"#/components/schemas/KvList"})");
+    responses("A page of rows in byte order of their keys.", R"({"$ref":"#/components/schemas/KvList"})");
 constexpr auto kLocksResponses =
-    answers("One result for each operation.", R"({"$ref":"#/components/schemas/LocksAnswer"})");
+    responses("One result for each operation.", R"({"$ref":"#/components/schemas/LocksResponse"})");
 
 constexpr std::array kDocs = {
     RouteDoc{
@@ -43,7 +43,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/KvPut"})",
              true,
              kWriteResponses,
-             kGrowing},
+             kWriteErrors},
     RouteDoc{Method::del,
              "/api/v1/kv/:ns/*key",
              "kvDelete",
@@ -78,12 +78,12 @@ constexpr std::array kDocs = {
              "/api/v1/locks",
              "locks",
              "state",
-             "Acquire, renew, release and look at locks and semaphores",
+             "Acquire, renew, release and inspect locks and semaphores",
              {},
              R"({"$ref":"#/components/schemas/LocksRequest"})",
              true,
              kLocksResponses,
-             kGrowing},
+             kWriteErrors},
 };
 
 }  // namespace kv_routes

@@ -1,4 +1,4 @@
-// Push, pop, ack, leases, transactions (api-messaging.md 3 to 7).
+// OpenAPI descriptions of the push, pop, ack, lease and transaction routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -8,30 +8,32 @@ namespace message_routes {
 
 using http::Method;
 
-constexpr std::array kGrowing = {429, 507};
+constexpr std::array kWriteErrors = {429, 507};
 
 #define QUEEN_POP_QUERY                                                                                     \
   QueryDoc{"batch", R"({"type":"integer","default":200})",                                                  \
-           "Messages of the whole answer, over all partitions; values below 1 act as 1."},                  \
+           "Maximum messages across all partitions. Values below 1 are treated as 1."},                     \
       QueryDoc{"wait", R"({"type":"boolean","default":false})", "Long poll: hold the request."},            \
       QueryDoc{"timeout", R"({"type":"integer","default":30000})",                                          \
-               "Milliseconds, used within 1 and 60000; the deadline of the request."},                      \
-      QueryDoc{"consumerGroup", R"({"type":"string"})", "Absent or empty: the queue's own mode."},          \
+               "Milliseconds, clamped to between 1 and 60000; the deadline of the request."},               \
+      QueryDoc{"consumerGroup", R"({"type":"string"})", "Absent or empty selects queue mode."},             \
       QueryDoc{"leaseSeconds", R"({"type":"integer","default":0})",                                         \
-               "Length of the lease; 0: the queue's leaseTime."},                                           \
+               "Lease duration. 0 uses the queue's leaseTime."},                                            \
       QueryDoc{"commitOnDelivery", R"({"type":"boolean","default":false})",                                 \
-               "No lease: the cursor moves when the messages are handed out."},                             \
-      QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Older name of commitOnDelivery."},      \
+               "Acknowledge messages on delivery, without a lease."},                                       \
+      QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Legacy alias of commitOnDelivery."},    \
       QueryDoc{"subscriptionMode", R"({"type":"string"})",                                                  \
-               "Where a group starts that is new here: new, or all."},                                      \
+               "Where a new consumer group starts: new or all."},                                           \
       QueryDoc{"subscriptionFrom", R"({"type":"string"})", "now or an ISO instant; wins over the mode."},   \
       QueryDoc{"frames", R"({"type":"boolean","default":false})", "Return messages in the binary format."}, \
-      QueryDoc{"conflation", R"({"type":"boolean"})", "Deliver the newest message of each partition alone."}
+      QueryDoc{"conflation", R"({"type":"boolean"})", "Deliver only the newest message of each partition."}
 constexpr std::array kPinnedQuery = {QUEEN_POP_QUERY};
 constexpr std::array kDiscoveryQuery = {
     QUEEN_POP_QUERY,
-    QueryDoc{"namespace", R"({"type":"string"})", "Label that the queues must have; this or task is needed."},
-    QueryDoc{"task", R"({"type":"string"})", "Label that the queues must have; this or namespace is needed."},
+    QueryDoc{"namespace", R"({"type":"string"})",
+             "Label that the queues must have; this or task is required."},
+    QueryDoc{"task", R"({"type":"string"})",
+             "Label that the queues must have; this or namespace is required."},
     QueryDoc{"partitions", R"({"type":"integer","default":1})", "Partitions to claim at most, 1 to 64."}};
 constexpr std::array kQueueQuery = {
     QUEEN_POP_QUERY,
@@ -41,28 +43,28 @@ constexpr std::array kQueueQuery = {
 #undef QUEEN_POP_QUERY
 
 constexpr std::array kPopResponses = {
-    ResponseDoc{200, "Messages, under one lease.", R"({"$ref":"#/components/schemas/PopAnswer"})",
+    ResponseDoc{200, "Messages, under one lease.", R"({"$ref":"#/components/schemas/PopResponse"})",
                 "application/x-queen-pop"},
     ResponseDoc{204, "Nothing is available.", ""},
-    ResponseDoc{400, "A parameter is refused.", R"({"$ref":"#/components/schemas/PopRefusal"})"}};
+    ResponseDoc{400, "A parameter is invalid.", R"({"$ref":"#/components/schemas/PopError"})"}};
 constexpr std::array kPushResponses = {
-    ResponseDoc{201, "One result for each item, in their order, or the totals.",
+    ResponseDoc{201, "One result for each item, in request order, or the totals.",
                 R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/PushResult"}},)"
                 R"({"$ref":"#/components/schemas/PushCounts"}]})"}};
 constexpr std::array kAckResponses = {
-    ResponseDoc{200, "One result for each acknowledgment, in their order, or the totals.",
+    ResponseDoc{200, "One result for each acknowledgment, in request order, or the totals.",
                 R"({"anyOf":[{"type":"array","items":{"$ref":"#/components/schemas/AckResult"}},)"
                 R"({"$ref":"#/components/schemas/AckCounts"}]})"}};
 constexpr std::array kExtendResponses = {ResponseDoc{200, "How many leases were extended, and until when.",
-                                                     R"({"$ref":"#/components/schemas/ExtendAnswer"})"}};
+                                                     R"({"$ref":"#/components/schemas/ExtendResponse"})"}};
 constexpr std::array kTransactionResponses = {
     ResponseDoc{200, "Committed, or rolled back for the reason that is named.",
-                R"({"$ref":"#/components/schemas/TransactionAnswer"})"},
-    ResponseDoc{400, "The body is refused.", R"({"anyOf":[{"$ref":"#/components/schemas/TransactionAnswer"},
+                R"({"$ref":"#/components/schemas/TransactionResponse"})"},
+    ResponseDoc{400, "The body is invalid.", R"({"anyOf":[{"$ref":"#/components/schemas/TransactionResponse"},
 {"$ref":"#/components/schemas/Error"}]})"},
     ResponseDoc{
         413, "A name, a key or a value is too large.",
-        R"({"anyOf":[{"$ref":"#/components/schemas/TransactionAnswer"},{"$ref":"#/components/schemas/Error"}]})"}};
+        R"({"anyOf":[{"$ref":"#/components/schemas/TransactionResponse"},{"$ref":"#/components/schemas/Error"}]})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -74,7 +76,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/PushRequest"})",
              true,
              kPushResponses,
-             kGrowing,
+             kWriteErrors,
              "application/x-queen-push"},
     RouteDoc{Method::get,
              "/api/v1/pop/queue/:queue",
@@ -145,7 +147,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/TransactionRequest"})",
              true,
              kTransactionResponses,
-             kGrowing,
+             kWriteErrors,
              "application/x-queen-push"},
 };
 

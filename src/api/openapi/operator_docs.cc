@@ -1,4 +1,4 @@
-// Switches, grants and limits: what an operator sets (operations.md 8).
+// OpenAPI descriptions of the switch and quota routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -10,12 +10,12 @@ using http::Method;
 
 constexpr std::string_view kQuotaBody = R"({"$ref":"#/components/schemas/QuotaRequest"})";
 constexpr std::array kKvTimersResponses = {
-    ResponseDoc{200, "The switches, and how fresh the counts of limited tenants are.",
-                R"({"$ref":"#/components/schemas/KvTimersAnswer"})"}};
+    ResponseDoc{200, "The switches and the age of the quota usage counts.",
+                R"({"$ref":"#/components/schemas/KvTimersResponse"})"}};
 constexpr std::array kEphemeralResponses = {
-    ResponseDoc{200, "The switch.", R"({"$ref":"#/components/schemas/EphemeralSwitchAnswer"})"}};
+    ResponseDoc{200, "The switch.", R"({"$ref":"#/components/schemas/EphemeralSwitchResponse"})"}};
 constexpr std::array kQuotaResponses = {ResponseDoc{200, "The grant and the limits as stored.",
-                                                    R"({"$ref":"#/components/schemas/QuotaAnswer"})"}};
+                                                    R"({"$ref":"#/components/schemas/QuotaResponse"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::get,
@@ -62,7 +62,7 @@ constexpr std::array kDocs = {
              "/api/v1/system/quota",
              "setQuota",
              "system",
-             "Set a grant and limits of a tenant",
+             "Set a tenant's quota",
              {},
              kQuotaBody,
              true,
@@ -72,7 +72,7 @@ constexpr std::array kDocs = {
              "/api/v1/system/quotas",
              "setQuotas",
              "system",
-             "Set a grant and limits of a tenant",
+             "Set a tenant's quota",
              {},
              kQuotaBody,
              true,
@@ -82,7 +82,7 @@ constexpr std::array kDocs = {
              "/api/v1/resources/quota",
              "setResourceQuota",
              "system",
-             "Set a grant and limits of a tenant",
+             "Set a tenant's quota",
              {},
              kQuotaBody,
              true,

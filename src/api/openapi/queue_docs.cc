@@ -1,4 +1,4 @@
-// Queues and the figures of the dashboard (api-messaging.md 10).
+// OpenAPI descriptions of the queue configuration and statistics routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -9,46 +9,47 @@ namespace queue_routes {
 using http::Method;
 
 constexpr std::array kConfigureResponses = {
-    ResponseDoc{200, "The queue as it is now.", R"({"$ref":"#/components/schemas/ConfigureAnswer"})"},
-    ResponseDoc{400, "A field is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{200, "The resulting configuration.", R"({"$ref":"#/components/schemas/ConfigureResponse"})"},
+    ResponseDoc{400, "A field is invalid.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kQueuesQuery = {
     QueryDoc{"stats", R"({"type":"string"})", "lanes: the cheap form, without message counts."}};
 constexpr std::array kQueuesResponses = {
-    ResponseDoc{200, "The newest queue first.", R"({"$ref":"#/components/schemas/QueuesAnswer"})"}};
-constexpr ResponseDoc kNoQueue{404, "No such queue.", R"({"$ref":"#/components/schemas/Refusal"})"};
+    ResponseDoc{200, "The newest queue first.", R"({"$ref":"#/components/schemas/QueuesResponse"})"}};
+constexpr ResponseDoc kNoQueue{404, "No such queue.", R"({"$ref":"#/components/schemas/RouteError"})"};
 constexpr std::array kQueueResponses = {
     ResponseDoc{200, "The queue with its partitions.", R"({"$ref":"#/components/schemas/QueueDetail"})"},
     kNoQueue};
 constexpr std::array kDepthQuery = {
-    QueryDoc{"group", R"({"type":"string"})", "Absent: the worst named group."}};
-constexpr std::array kDepthResponses = {
-    ResponseDoc{200, "What is pending for the group.", R"({"$ref":"#/components/schemas/DepthAnswer"})"},
-    kNoQueue};
+    QueryDoc{"group", R"({"type":"string"})", "Defaults to the named group that is furthest behind."}};
+constexpr std::array kDepthResponses = {ResponseDoc{200, "The group's pending message counts.",
+                                                    R"({"$ref":"#/components/schemas/DepthResponse"})"},
+                                        kNoQueue};
 constexpr std::array kSizesResponses = {
-    ResponseDoc{200, "Retained bytes by partition.", R"({"$ref":"#/components/schemas/SizesAnswer"})"},
+    ResponseDoc{200, "Retained bytes by partition.", R"({"$ref":"#/components/schemas/SizesResponse"})"},
     kNoQueue};
 constexpr std::array kQueueDeleteResponses = {
-    ResponseDoc{200, "The queue is gone.", R"({"$ref":"#/components/schemas/QueueDeleteAnswer"})"}};
+    ResponseDoc{200, "The queue was deleted or did not exist.",
+                R"({"$ref":"#/components/schemas/QueueDeleteResponse"})"}};
 constexpr std::array kPartitionsQuery = {
-    QueryDoc{"queue", R"({"type":"string"})", "Partitions of this queue alone."},
-    QueryDoc{"limit", R"({"type":"integer","default":610})", "Rows, used within 1 and 5000."}};
+    QueryDoc{"queue", R"({"type":"string"})", "Only partitions of this queue."},
+    QueryDoc{"limit", R"({"type":"integer","default":610})", "Maximum rows, clamped to between 1 and 5000."}};
 constexpr std::array kPartitionsResponses = {
     ResponseDoc{200, "The partitions with most pending messages first.",
-                R"({"$ref":"#/components/schemas/PartitionsAnswer"})"},
+                R"({"$ref":"#/components/schemas/PartitionsResponse"})"},
     kNoQueue};
 constexpr std::array kNamespacesResponses = {
-    ResponseDoc{200, "Figures by label.", R"({"$ref":"#/components/schemas/NamespacesAnswer"})"}};
+    ResponseDoc{200, "Statistics by label.", R"({"$ref":"#/components/schemas/NamespacesResponse"})"}};
 constexpr std::array kTasksResponses = {
-    ResponseDoc{200, "Figures by label.", R"({"$ref":"#/components/schemas/TasksAnswer"})"}};
+    ResponseDoc{200, "Statistics by label.", R"({"$ref":"#/components/schemas/TasksResponse"})"}};
 constexpr std::array kOverviewResponses = {
-    ResponseDoc{200, "Figures of everything.", R"({"$ref":"#/components/schemas/OverviewAnswer"})"}};
+    ResponseDoc{200, "Totals over all queues.", R"({"$ref":"#/components/schemas/OverviewResponse"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
              "/api/v1/configure",
              "configure",
              "queues",
-             "Make or change a queue",
+             "Create or update a queue",
              {},
              R"({"$ref":"#/components/schemas/ConfigureRequest"})",
              true,
@@ -68,7 +69,7 @@ constexpr std::array kDocs = {
              "/api/v1/resources/queues/:queue",
              "getQueue",
              "queues",
-             "One queue",
+             "Get a queue",
              {},
              "",
              false,
@@ -118,7 +119,7 @@ constexpr std::array kDocs = {
              "/api/v1/resources/namespaces",
              "listNamespaces",
              "queues",
-             "Figures by namespace",
+             "Statistics by namespace",
              {},
              "",
              false,
@@ -128,7 +129,7 @@ constexpr std::array kDocs = {
              "/api/v1/resources/tasks",
              "listTasks",
              "queues",
-             "Figures by task",
+             "Statistics by task",
              {},
              "",
              false,
@@ -138,7 +139,7 @@ constexpr std::array kDocs = {
              "/api/v1/resources/overview",
              "overview",
              "queues",
-             "Figures of everything",
+             "Get totals over all queues",
              {},
              "",
              false,

@@ -1,4 +1,4 @@
-// Reads by offset and of single messages (api-messaging.md 8, 11).
+// OpenAPI descriptions of the fetch and message browsing routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -9,34 +9,34 @@ namespace read_routes {
 using http::Method;
 
 constexpr std::array kFetchResponses = {
-    ResponseDoc{200, "One answer for each entry, in their order.",
-                R"({"$ref":"#/components/schemas/FetchAnswer"})"},
-    ResponseDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{200, "One result per entry, in request order.",
+                R"({"$ref":"#/components/schemas/FetchResponse"})"},
+    ResponseDoc{400, "The body is invalid.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kOffsetsResponses = {
-    ResponseDoc{200, "One answer for each entry, in their order.",
-                R"({"$ref":"#/components/schemas/OffsetsAnswer"})"},
-    ResponseDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{200, "One result per entry, in request order.",
+                R"({"$ref":"#/components/schemas/OffsetsResponse"})"},
+    ResponseDoc{400, "The body is invalid.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kChangedResponses = {
     ResponseDoc{200, "A page of partitions for each entry.",
-                R"({"$ref":"#/components/schemas/ChangedAnswer"})"},
-    ResponseDoc{400, "The body is refused.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+                R"({"$ref":"#/components/schemas/ChangedResponse"})"},
+    ResponseDoc{400, "The body is invalid.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 constexpr std::array kMessagesQuery = {
-    QueryDoc{"queue", R"({"type":"string"})", "Messages of this queue alone."},
-    QueryDoc{"partition", R"({"type":"string"})", "Messages of partitions of this name alone."},
-    QueryDoc{"namespace", R"({"type":"string"})", "Messages of queues with this label alone."},
-    QueryDoc{"task", R"({"type":"string"})", "Messages of queues with this label alone."},
+    QueryDoc{"queue", R"({"type":"string"})", "Only messages of this queue."},
+    QueryDoc{"partition", R"({"type":"string"})", "Only messages of partitions of this name."},
+    QueryDoc{"namespace", R"({"type":"string"})", "Only messages of queues with this label."},
+    QueryDoc{"task", R"({"type":"string"})", "Only messages of queues with this label."},
     QueryDoc{"status", R"({"type":"string","enum":["pending","processing","completed","dead_letter"]})",
-             "Messages of this status alone."},
-    QueryDoc{"from", R"({"type":"string","format":"date-time"})", "Inclusive; an hour ago when absent."},
+             "Only messages of this status."},
+    QueryDoc{"from", R"({"type":"string","format":"date-time"})", "Inclusive. Defaults to one hour ago."},
     QueryDoc{"to", R"({"type":"string","format":"date-time"})",
              "Its whole minute is included; now when absent."},
-    QueryDoc{"limit", R"({"type":"integer","default":200})", "Rows of the page, used within 1 and 1000."},
+    QueryDoc{"limit", R"({"type":"integer","default":200})", "Page size, clamped to between 1 and 1000."},
     QueryDoc{"offset", R"({"type":"integer","default":0})", "Rows to skip."}};
 constexpr std::array kMessagesResponses = {
-    ResponseDoc{200, "The newest messages first.", R"({"$ref":"#/components/schemas/MessagesAnswer"})"}};
+    ResponseDoc{200, "The newest messages first.", R"({"$ref":"#/components/schemas/MessagesResponse"})"}};
 constexpr std::array kMessageResponses = {
     ResponseDoc{200, "The message.", R"({"$ref":"#/components/schemas/MessageDetail"})"},
-    ResponseDoc{404, "No such message.", R"({"$ref":"#/components/schemas/Refusal"})"}};
+    ResponseDoc{404, "No such message.", R"({"$ref":"#/components/schemas/RouteError"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,

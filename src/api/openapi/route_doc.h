@@ -1,5 +1,4 @@
-// What the OpenAPI document says of each route. The route table (detail/context.h) says which routes there
-// are.
+// The OpenAPI description of a route. The routes themselves are listed in api/routes.cc.
 #pragma once
 
 #include <span>
@@ -14,7 +13,7 @@ struct QueryDoc {
   std::string_view name, schema, text;
   bool required = false;
 };
-// An answer with a body of its own; `schema` is JSON text, empty for an answer without a body.
+// A route-specific response. `schema` is JSON text, or empty if there is no body.
 struct ResponseDoc {
   int status = 200;
   std::string_view text, schema;
@@ -25,15 +24,15 @@ struct RouteDoc {
   std::string_view pattern;  // as in the route table
   std::string_view id, tag, summary;
   std::span<const QueryDoc> query;
-  std::string_view body;  // schema of the request body as JSON text; empty: the route reads none
+  std::string_view body;  // JSON schema of the request body; empty if there is none
   bool body_required = true;
-  std::span<const ResponseDoc> answers;
-  // Statuses of the engine's error envelope beyond those that every route may give (400, 403, 413, 500, 503).
+  std::span<const ResponseDoc> responses;
+  // Standard error statuses in addition to those of every route (400, 403, 413, 500, 503).
   std::span<const int> errors;
   std::string_view binary_type{};  // media type of a binary alternative to the request body
 };
 
-// By resource; every document of them all is of another route.
+// Descriptions by resource. Each route appears in exactly one list.
 std::span<const RouteDoc> message_docs();
 std::span<const RouteDoc> read_docs();
 std::span<const RouteDoc> group_docs();
@@ -45,6 +44,6 @@ std::span<const RouteDoc> operator_docs();
 std::span<const RouteDoc> ephemeral_docs();
 std::span<const RouteDoc> kv_docs();
 std::span<const RouteDoc> streams_docs();
-std::span<const RouteDoc> figure_docs();
+std::span<const RouteDoc> analytics_docs();
 
 }  // namespace queen::api

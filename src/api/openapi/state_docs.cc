@@ -1,4 +1,4 @@
-// The key/value store (api-state.md 1).
+// OpenAPI description of the KV batch route.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -8,17 +8,18 @@ namespace state_routes {
 
 using http::Method;
 
-constexpr std::array kGrowing = {507};
+constexpr std::array kWriteErrors = {507};
 constexpr std::array kKvResponses = {
-    ResponseDoc{200, "One result for each operation, or the precondition that was lost.",
-                R"({"$ref":"#/components/schemas/KvAnswer"})"},
-    ResponseDoc{400, "An operation is refused.", R"({"$ref":"#/components/schemas/KvRefusal"})"},
-    ResponseDoc{403, "The tenant may not, or its allowance is used up.",
-                R"({"$ref":"#/components/schemas/KvRefusal"})"},
-    ResponseDoc{413, "A key or a value is too large.", R"({"$ref":"#/components/schemas/KvRefusal"})"},
-    ResponseDoc{429, "The tenant's rate, or the broker's.", R"({"$ref":"#/components/schemas/KvRefusal"})"},
-    ResponseDoc{503, "Not served, or paused by an operator; a write may have taken effect. See Retry-After.",
-                R"({"$ref":"#/components/schemas/KvRefusal"})"}};
+    ResponseDoc{200, "One result for each operation, or the precondition that failed.",
+                R"({"$ref":"#/components/schemas/KvResponse"})"},
+    ResponseDoc{400, "An operation is invalid.", R"({"$ref":"#/components/schemas/KvError"})"},
+    ResponseDoc{403, "The tenant has no grant or has exceeded its quota.",
+                R"({"$ref":"#/components/schemas/KvError"})"},
+    ResponseDoc{413, "A key or a value is too large.", R"({"$ref":"#/components/schemas/KvError"})"},
+    ResponseDoc{429, "A tenant or broker rate limit was exceeded.",
+                R"({"$ref":"#/components/schemas/KvError"})"},
+    ResponseDoc{503, "Unavailable, or paused by an operator; a write may have taken effect. See Retry-After.",
+                R"({"$ref":"#/components/schemas/KvError"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -30,7 +31,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/KvRequest"})",
              true,
              kKvResponses,
-             kGrowing},
+             kWriteErrors},
 };
 
 }  // namespace state_routes

@@ -1,4 +1,4 @@
-// Streams (api-state.md 5).
+// OpenAPI descriptions of the streams routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -8,22 +8,22 @@ namespace streams_routes {
 
 using http::Method;
 
-constexpr std::array kGrowing = {507};
+constexpr std::array kWriteErrors = {507};
 constexpr std::array kQueryResponses = {
-    ResponseDoc{200, "The query is there, new or known.", R"({"$ref":"#/components/schemas/StreamsQuery"})"},
-    ResponseDoc{403, "The tenant may have no more queries.",
-                R"({"$ref":"#/components/schemas/StreamsRefusal"})"},
-    ResponseDoc{409, "The name is known with another config_hash.",
-                R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
+    ResponseDoc{200, "The new or existing query.", R"({"$ref":"#/components/schemas/StreamsQuery"})"},
+    ResponseDoc{403, "The tenant has reached its query limit.",
+                R"({"$ref":"#/components/schemas/StreamsError"})"},
+    ResponseDoc{409, "The query exists with a different config_hash.",
+                R"({"$ref":"#/components/schemas/StreamsError"})"}};
 constexpr std::array kStateResponses = {
     ResponseDoc{200, "The rows that match, by key.", R"({"$ref":"#/components/schemas/StreamsState"})"},
-    ResponseDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
+    ResponseDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsError"})"}};
 constexpr std::array kCycleResponses = {
-    ResponseDoc{200, "What was committed, or why nothing was.",
+    ResponseDoc{200, "The committed results, or the reason for the rollback.",
                 R"({"anyOf":[{"$ref":"#/components/schemas/StreamsCycle"},)"
-                R"({"$ref":"#/components/schemas/StreamsRefusal"}]})"},
-    ResponseDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"}};
-constexpr ResponseDoc kNoQuery{404, "No such query.", R"({"$ref":"#/components/schemas/StreamsRefusal"})"};
+                R"({"$ref":"#/components/schemas/StreamsError"}]})"},
+    ResponseDoc{404, "No such query or partition.", R"({"$ref":"#/components/schemas/StreamsError"})"}};
+constexpr ResponseDoc kNoQuery{404, "No such query.", R"({"$ref":"#/components/schemas/StreamsError"})"};
 constexpr std::array kPartitionsResponses = {
     ResponseDoc{200, "One page, by partition id.", R"({"$ref":"#/components/schemas/StreamsPartitions"})"},
     kNoQuery};
@@ -41,7 +41,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/StreamsQueryRequest"})",
              true,
              kQueryResponses,
-             kGrowing},
+             kWriteErrors},
     RouteDoc{Method::post,
              "/streams/v1/state/get",
              "getStreamsState",
@@ -61,7 +61,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/StreamsCycleRequest"})",
              true,
              kCycleResponses,
-             kGrowing},
+             kWriteErrors},
     RouteDoc{Method::post,
              "/streams/v1/state/partitions",
              "listStreamsPartitions",

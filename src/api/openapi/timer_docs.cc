@@ -1,4 +1,4 @@
-// Timers (api-state.md 3).
+// OpenAPI descriptions of the timer routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -8,33 +8,31 @@ namespace timer_routes {
 
 using http::Method;
 
-constexpr std::array kGrowing = {429, 507};
-constexpr std::string_view kRefusal = R"({"$ref":"#/components/schemas/TimerRefusal"})";
-constexpr ResponseDoc kBad{400, "Refused, with its reason.", kRefusal};
-constexpr ResponseDoc kUnavailable{503, "Not completed; a write may still take effect.", kRefusal};
+constexpr std::array kWriteErrors = {429, 507};
+constexpr std::string_view kErrorSchema = R"({"$ref":"#/components/schemas/TimerError"})";
+constexpr ResponseDoc kBad{400, "The request is invalid.", kErrorSchema};
+constexpr ResponseDoc kUnavailable{503, "Not completed; a write may still take effect.", kErrorSchema};
 
 constexpr std::array kTimersResponses = {
-    ResponseDoc{200, "One result for each operation.", R"({"$ref":"#/components/schemas/TimersAnswer"})"},
-    kBad, ResponseDoc{413, "A payload or a name is too large.", kRefusal}, kUnavailable};
+    ResponseDoc{200, "One result for each operation.", R"({"$ref":"#/components/schemas/TimersResponse"})"},
+    kBad, ResponseDoc{413, "A payload or a name is too large.", kErrorSchema}, kUnavailable};
 constexpr std::array kCancelResponses = {ResponseDoc{200, "Whether a pending timer was cancelled.",
                                                      R"({"$ref":"#/components/schemas/TimerResult"})"},
                                          kBad, kUnavailable};
-constexpr std::array kPeekResponses = {ResponseDoc{200, "The timer, or that none is pending.",
+constexpr std::array kPeekResponses = {ResponseDoc{200, "The pending timer, or found: false.",
                                                    R"({"$ref":"#/components/schemas/PendingTimer"})"},
                                        kBad, kUnavailable};
-constexpr std::array kListResponses = {
-    ResponseDoc{200, "A page in the order of the keys, or the count that was asked for.",
-                R"({"$ref":"#/components/schemas/TimerPage"})"},
-    kBad, kUnavailable};
+constexpr std::array kListResponses = {ResponseDoc{200, "One page in key order, or the count for mode=count.",
+                                                   R"({"$ref":"#/components/schemas/TimerPage"})"},
+                                       kBad, kUnavailable};
 
 constexpr std::array kCancelQuery = {
-    QueryDoc{"txn", R"({"type":"string"})", "Told in the answer when nothing is pending."}};
+    QueryDoc{"txn", R"({"type":"string"})", "Echoed in the response if no timer is pending."}};
 constexpr std::array kListQuery = {
-    QueryDoc{"after", R"({"type":"string"})", "Key behind which the page begins."},
-    QueryDoc{"limit", R"({"type":"string"})", "Timers of a page, 1 to 1000; 100 when it is no number."},
-    QueryDoc{"mode", R"({"type":"string","enum":["count"]})", "count: only how many there are."},
-    QueryDoc{"prefix", R"({"type":"string","minLength":1,"maxLength":128})",
-             "Of the keys that are counted."}};
+    QueryDoc{"after", R"({"type":"string"})", "The page starts after this key."},
+    QueryDoc{"limit", R"({"type":"string"})", "Page size, 1 to 1000. Defaults to 100 if absent or invalid."},
+    QueryDoc{"mode", R"({"type":"string","enum":["count"]})", "Return only the number of timers."},
+    QueryDoc{"prefix", R"({"type":"string","minLength":1,"maxLength":128})", "Key prefix for mode=count."}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -46,7 +44,7 @@ constexpr std::array kDocs = {
              R"({"$ref":"#/components/schemas/TimersRequest"})",
              true,
              kTimersResponses,
-             kGrowing},
+             kWriteErrors},
     RouteDoc{Method::get,
              "/api/v1/timers/:queue",
              "listTimers",
@@ -61,7 +59,7 @@ constexpr std::array kDocs = {
              "/api/v1/timers/:queue/*timerKey",
              "peekTimer",
              "state",
-             "Look at a pending timer",
+             "Get a pending timer",
              {},
              {},
              false,

@@ -1,4 +1,4 @@
-// Configure: options by their table, the queue's row to the answer.
+// Parses queue options and renders the resulting configuration.
 #include "api/queues/configure.h"
 
 #include <algorithm>
@@ -17,15 +17,15 @@ namespace {
 constexpr std::int64_t kInt32Min = std::numeric_limits<std::int32_t>::min();
 constexpr std::int64_t kInt32Max = std::numeric_limits<std::int32_t>::max();
 
-enum class Beyond : bool { refuse, clamp };  // what to do with a value outside the option's own range
+enum class OutOfRange : bool { reject, clamp };  // how to treat an out-of-range value
 struct IntegerOption {
   std::string_view name;
   std::string_view stored_as;
   std::int64_t min = kInt32Min;
   std::int64_t max = kInt32Max;
-  Beyond beyond = Beyond::refuse;
+  OutOfRange out_of_range = OutOfRange::reject;
 };
-// `maxQueueSize` is an older name of `maxSize`: one stored number, shown under both.
+// `maxQueueSize` is a legacy alias of `maxSize`. Responses include both.
 constexpr std::array kIntegers = {
     IntegerOption{"leaseTime", "leaseTime"},
     IntegerOption{"retryLimit", "retryLimit"},
@@ -43,7 +43,7 @@ constexpr std::array kIntegers = {
     IntegerOption{"ttl", "ttl"},
     IntegerOption{"maxQueueSize", "maxSize"},
     IntegerOption{"maxSize", "maxSize"},
-    IntegerOption{"minPopWaitTime", "minPopWaitTime", 0, 60'000, Beyond::clamp},
+    IntegerOption{"minPopWaitTime", "minPopWaitTime", 0, 60'000, OutOfRange::clamp},
 };
 constexpr std::array<std::string_view, 4> kBooleans = {"deadLetterQueue", "dlqAfterMaxRetries",
                                                        "retentionEnabled", "encryptionEnabled"};
@@ -71,7 +71,7 @@ OptionError read_integer(const IntegerOption& option, const JsonValue& value,
   if (!number || *number < kInt32Min || *number > kInt32Max)
     return bad_request(fmt::format("{} must be an integer within 32 bits", option.name));
   const std::int64_t kept = std::clamp(*number, option.min, option.max);
-  if (kept != *number && option.beyond == Beyond::refuse)
+  if (kept != *number && option.out_of_range == OutOfRange::reject)
     return bad_request(fmt::format("{} must be within {}..{}", option.name, option.min, option.max));
   slot = kept;
   return std::nullopt;
@@ -102,22 +102,22 @@ OptionError read_options(const JsonFields& options, machine::ConfigureCommand& o
   for (const IntegerOption& option : kIntegers) {
     const JsonValue* value = options.find(option.name);
     if (value == nullptr) continue;
-    if (auto fault = read_integer(option, *value, out)) return fault;
+    if (auto error = read_integer(option, *value, out)) return error;
   }
   for (const std::string_view name : kBooleans) {
     const JsonValue* value = options.find(name);
     if (value == nullptr) continue;
-    if (auto fault = read_boolean(name, *value, out)) return fault;
+    if (auto error = read_boolean(name, *value, out)) return error;
   }
   for (const std::string_view name : kTexts) {
     const JsonValue* value = options.find(name);
     if (value == nullptr) continue;
-    if (auto fault = read_text(name, *value, out)) return fault;
+    if (auto error = read_text(name, *value, out)) return error;
   }
   return std::nullopt;
 }
 
-// Labels beside `queue` count when they are filled; inside `options` they win.
+// Reads a top-level label if it is not empty. A label in `options` overrides it.
 OptionError read_top_label(const JsonFields& top, std::string_view name, machine::ConfigureCommand& out) {
   const JsonValue* value = top.find_set(name);
   if (value == nullptr) return std::nullopt;
@@ -139,26 +139,26 @@ OptionError read_mode(const JsonFields& top, machine::ConfigureCommand& out) {
 OptionError read_queue(const JsonFields& top, std::string_view tenant, machine::ConfigureCommand& out) {
   const JsonValue* queue = top.find("queue");
   auto name = queue != nullptr ? string_of(*queue) : std::nullopt;
-  if (!name || name->empty()) return bad_request("queue must be a string that is not empty");
+  if (!name || name->empty()) return bad_request("queue must be a non-empty string");
   if (!names_fit(tenant, *name, {})) return name_too_long();
   out.queue = *std::move(name);
   return std::nullopt;
 }
 
 OptionError read_command(const JsonFields& top, std::string_view tenant, machine::ConfigureCommand& out) {
-  if (auto fault = read_queue(top, tenant, out)) return fault;
-  if (auto fault = read_mode(top, out)) return fault;
+  if (auto error = read_queue(top, tenant, out)) return error;
+  if (auto error = read_mode(top, out)) return error;
   const JsonValue* options = top.find_set("options");
   if (options != nullptr && options->kind != JsonKind::object)
     return bad_request("options must be an object");
   if (options == nullptr) {
-    if (auto fault = read_options(top, out)) return fault;
-    // Beside `queue` an empty or null label says nothing.
+    if (auto error = read_options(top, out)) return error;
+    // An empty or null top-level label is ignored.
     out.texts.erase("namespace");
     out.texts.erase("task");
   }
   for (const std::string_view name : {"namespace", "task"})
-    if (auto fault = read_top_label(top, name, out)) return fault;
+    if (auto error = read_top_label(top, name, out)) return error;
   if (options == nullptr) return std::nullopt;
   const auto fields = JsonFields::of(*options);
   if (!fields) return bad_body("an option's name has a lone surrogate");
@@ -171,7 +171,7 @@ bool is_option(std::string_view name) {
          0;
 }
 
-// What a valid request asks for and does not get. These are not errors, because published clients send them.
+// Lists the fields that have no effect. These are not errors, because published clients send them.
 std::vector<std::string> configure_warnings(std::string_view body, const machine::ConfigureCommand& command) {
   constexpr std::size_t kWarningsMax = 32;
   constexpr auto kTopFields =
@@ -209,7 +209,7 @@ broker::RequestResult<machine::ConfigureCommand> parse_configure(std::string_vie
   const auto top = JsonFields::of(*value);
   if (!top) return tl::unexpected(bad_body("the body must be an object"));
   machine::ConfigureCommand out;
-  if (auto fault = read_command(*top, tenant, out)) return tl::unexpected(*std::move(fault));
+  if (auto error = read_command(*top, tenant, out)) return tl::unexpected(*std::move(error));
   for (const auto& [name, text] : out.texts)
     if (text && text->size() > kLabelBytesMax)
       return tl::unexpected(bad_request(

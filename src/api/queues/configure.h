@@ -8,7 +8,7 @@
 
 namespace queen::api {
 
-// Without the minted id. Errors: bad_body (no JSON object), bad_request, name_too_long.
+// The caller assigns `queue_uuid`. Errors: bad_body, bad_request, name_too_long.
 broker::RequestResult<machine::ConfigureCommand> parse_configure(std::string_view body,
                                                                  std::string_view tenant);
 std::string render_configure(std::string_view queue, const store::QueueRow& row,

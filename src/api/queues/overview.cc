@@ -1,4 +1,4 @@
-// Sums over queues: the overview, namespaces and tasks, and the partitions with most to do.
+// Aggregates over queues: the overview, namespaces, tasks and the partitions with the largest backlog.
 #include <algorithm>
 #include <map>
 
@@ -13,16 +13,17 @@ namespace {
 constexpr std::int64_t kPartitionsDefault = 610;
 constexpr std::int64_t kOverviewPartitionsMax = 5000;
 
-void write_lag(JsonWriter& out, std::string_view name, std::int64_t average, std::int64_t most) {
+void write_lag(JsonWriter& out, std::string_view name, std::int64_t average, std::int64_t maximum) {
   out.name(name).open('{').name("avg").number(average).name("median").number(0).name("min").number(0);
-  out.name("max").number(most).close('}');
+  out.name("max").number(maximum).close('}');
 }
 
 void handle_labels(const SharedContext& context, Inbound inbound, Label label) {
-  answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant), label] {
-    const auto queues = context->broker.admin().queues(tenant, broker::QueueDetail::figures);
-    return json_response(200, render_labels(label, queues));
-  });
+  respond_on_admin_thread(
+      context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant), label] {
+        const auto queues = context->broker.admin().queues(tenant, broker::QueueDetail::stats);
+        return json_response(200, render_labels(label, queues));
+      });
 }
 
 }  // namespace
@@ -66,8 +67,8 @@ std::string render_overview(const broker::OverviewView& overview) {
   out.name("processing").number(overview.totals.processing);
   out.name("completed").number(overview.totals.completed()).name("failed").number(0);
   out.name("deadLetter").number(overview.totals.dead_letter).close('}').name("lag").open('{');
-  write_lag(out, "time", overview.time_us.sum / lagging / kSecondUs, overview.time_us.most / kSecondUs);
-  write_lag(out, "offset", overview.offsets.sum / lagging, overview.offsets.most);
+  write_lag(out, "time", overview.time_us.sum / lagging / kSecondUs, overview.time_us.max / kSecondUs);
+  write_lag(out, "offset", overview.offsets.sum / lagging, overview.offsets.max);
   out.close('}').name("timestamp").instant(overview.now_us).name("statsAge").number(0).close('}');
   return text;
 }
@@ -96,14 +97,15 @@ void handle_partitions(const SharedContext& context, Inbound inbound) {
   Query query([&](std::string_view name) { return inbound.request.query_value(name); });
   const auto limit = static_cast<std::size_t>(std::clamp<std::int64_t>(
       query.integer("limit").value_or(kPartitionsDefault), 1, kOverviewPartitionsMax));
-  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, limit, tenant = std::move(inbound.tenant), queue = query.filled("queue")] {
-                     const auto busy = context->broker.admin().resources().busiest(
-                         tenant, queue, limit, context->settings.partitions_listed_max);
-                     if (!busy) return request_error_response(busy.error());
-                     return *busy ? json_response(200, render_busiest(**busy)) : queue_not_found();
-                   });
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
+  respond_on_admin_thread(
+      context, std::move(inbound.reply),
+      [context, limit, tenant = std::move(inbound.tenant), queue = query.non_empty("queue")] {
+        const auto busy = context->broker.admin().resources().busiest(
+            tenant, queue, limit, context->settings.partitions_listed_max);
+        if (!busy) return request_error_response(busy.error());
+        return *busy ? json_response(200, render_busiest(**busy)) : queue_not_found();
+      });
 }
 
 void handle_namespaces(const SharedContext& context, Inbound inbound) {
@@ -114,7 +116,7 @@ void handle_tasks(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_overview(const SharedContext& context, Inbound inbound) {
-  answer_from_look(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
+  respond_on_admin_thread(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
     const auto overview = context->broker.admin().resources().overview(tenant);
     return overview ? json_response(200, render_overview(*overview))
                     : request_error_response(overview.error());

@@ -1,4 +1,4 @@
-// One queue in detail, its depth for a group, the sizes of its partitions.
+// Routes for one queue: details, depth and partition sizes.
 #include "api/common/names.h"
 #include "api/common/query.h"
 #include "api/common/queue_json.h"
@@ -8,16 +8,16 @@
 namespace queen::api {
 namespace {
 
-void write_figures(JsonWriter& out, std::string_view name, const broker::Figures& figures) {
-  out.name(name).open('{').name("total").number(figures.total).name("pending").number(figures.unconsumed);
-  out.name("processing").number(figures.processing).name("completed").number(figures.completed());
-  out.name("failed").null().name("deadLetter").number(figures.dead_letter).close('}');
+void write_message_counts(JsonWriter& out, std::string_view name, const broker::MessageStats& counts) {
+  out.name(name).open('{').name("total").number(counts.total).name("pending").number(counts.unconsumed);
+  out.name("processing").number(counts.processing).name("completed").number(counts.completed());
+  out.name("failed").null().name("deadLetter").number(counts.dead_letter).close('}');
 }
 
-void write_optional_instant(JsonWriter& out, std::string_view name, std::optional<std::int64_t> stamp) {
+void write_optional_instant(JsonWriter& out, std::string_view name, std::optional<std::int64_t> timestamp) {
   out.name(name);
-  if (stamp)
-    out.instant(*stamp);
+  if (timestamp)
+    out.instant(*timestamp);
   else
     out.null();
 }
@@ -25,13 +25,13 @@ void write_optional_instant(JsonWriter& out, std::string_view name, std::optiona
 void write_partition(JsonWriter& out, const broker::PartitionView& partition) {
   out.open('{').name("id").uuid(partition.id).name("name").text(partition.name);
   out.name("createdAt").instant(partition.created_at);
-  write_figures(out, "messages", partition.figures);
-  write_figures(out, "stats", partition.figures);
+  write_message_counts(out, "messages", partition.stats);
+  write_message_counts(out, "stats", partition.stats);
   out.name("cursor").open('{').name("totalConsumed").number(partition.consumed);
   out.name("batchesConsumed").number(0).close('}').name("lastActivity").instant(partition.last_write_at);
   write_optional_instant(out, "oldestMessage", partition.oldest_at);
   write_optional_instant(out, "newestMessage", partition.newest_at);
-  out.name("retainedBytes").number(partition.figures.retained_bytes).close('}');
+  out.name("retainedBytes").number(partition.stats.retained_bytes).close('}');
 }
 
 }  // namespace
@@ -53,7 +53,7 @@ std::string render_queue(std::string_view name, const broker::QueueView& queue) 
   if (queue.truncated) out.name("partitionsTruncated").boolean(true);
   out.name("segments").open('{').name("segments").number(queue.segments);
   out.name("messages").number(queue.totals.total).close('}');
-  write_figures(out, "totals", queue.totals);
+  write_message_counts(out, "totals", queue.totals);
   out.name("retainedBytes").number(queue.totals.retained_bytes).close('}');
   return text;
 }
@@ -71,12 +71,12 @@ std::string render_queue_status(std::string_view name, const broker::QueueView& 
   out.close(']');
   if (queue.truncated) out.name("partitionsTruncated").boolean(true);
   out.name("totals").open('{');
-  write_figures(out, "messages", queue.totals);
+  write_message_counts(out, "messages", queue.totals);
   out.close('}').close('}');
   return text;
 }
 
-// A conflating group gets one message of each partition that has some: its work is counted in partitions.
+// A conflating group receives one message per partition, so its effective depth counts partitions.
 std::string render_depth(std::string_view queue, const std::optional<std::string>& group,
                          const broker::DepthView& depth) {
   broker::DepthView::Partition sum;
@@ -120,44 +120,44 @@ std::string render_sizes(std::string_view queue, const broker::SizesView& sizes)
 }
 
 void handle_queue(const SharedContext& context, Inbound inbound) {
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
-                     const auto queue = context->broker.admin().resources().queue(
-                         tenant, name, context->settings.partitions_listed_max);
-                     return queue ? json_response(200, render_queue(name, *queue)) : queue_not_found();
-                   });
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
+                            const auto queue = context->broker.admin().resources().queue(
+                                tenant, name, context->settings.partitions_listed_max);
+                            return queue ? json_response(200, render_queue(name, *queue)) : queue_not_found();
+                          });
 }
 
 void handle_sizes(const SharedContext& context, Inbound inbound) {
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
-                     const auto sizes = context->broker.admin().resources().sizes(
-                         tenant, name, context->settings.partitions_listed_max);
-                     return sizes ? json_response(200, render_sizes(name, *sizes)) : queue_not_found();
-                   });
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
+                            const auto sizes = context->broker.admin().resources().sizes(
+                                tenant, name, context->settings.partitions_listed_max);
+                            return sizes ? json_response(200, render_sizes(name, *sizes)) : queue_not_found();
+                          });
 }
 
 void handle_depth(const SharedContext& context, Inbound inbound) {
   const Query query([&](std::string_view name) { return inbound.request.query_value(name); });
-  std::optional<std::string> group = query.filled("group");
-  if (!is_utf8(group.value_or(""))) return inbound.reply->send(query_fault_response("group must be UTF-8"));
+  std::optional<std::string> group = query.non_empty("group");
+  if (!is_utf8(group.value_or(""))) return inbound.reply->send(query_error_response("group must be UTF-8"));
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   pending->set_deadline(context->deadline_us(context->settings.default_timeout_ms),
-                        [pending] { pending->answer(timeout_response()); });
+                        [pending] { pending->respond(timeout_response()); });
   context->broker.queries().barrier([context, pending, group = std::move(group),
                                      tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)](
-                                        broker::RequestResult<void> passed) mutable {
-    if (!passed) {
-      pending->answer(request_error_response(passed.error()));
+                                        broker::RequestResult<void> barrier) mutable {
+    if (!barrier) {
+      pending->respond(request_error_response(barrier.error()));
       return;
     }
     context->broker.admin().post([context, pending, group = std::move(group), tenant = std::move(tenant),
                                   name = std::move(name)] {
       const auto depth = context->broker.admin().resources().depth(tenant, name, group);
       if (!depth)
-        pending->answer(request_error_response(depth.error()));
+        pending->respond(request_error_response(depth.error()));
       else
-        pending->answer(*depth ? json_response(200, render_depth(name, group, **depth)) : queue_not_found());
+        pending->respond(*depth ? json_response(200, render_depth(name, group, **depth)) : queue_not_found());
     });
   });
 }

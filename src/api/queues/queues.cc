@@ -1,4 +1,4 @@
-// The list of queues, and deleting one.
+// Listing and deleting queues.
 #include "api/queues/queues.h"
 
 #include "api/common/names.h"
@@ -26,30 +26,30 @@ void write_queue(JsonWriter& out, const broker::QueueSummary& queue) {
 
 }  // namespace
 
-std::string render_queues(const broker::QueuesResponse& answer) {
+std::string render_queues(const broker::QueuesResponse& result) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("queues").open('[');
-  for (const broker::QueueSummary& queue : answer.queues) write_queue(out, queue);
-  out.close(']').name("kvRows").number(answer.kv_rows).name("kvBytes").number(answer.kv_bytes);
-  out.name("timerRows").number(answer.timer_rows).name("timerBytes").number(answer.timer_bytes).close('}');
+  for (const broker::QueueSummary& queue : result.queues) write_queue(out, queue);
+  out.close(']').name("kvRows").number(result.kv_rows).name("kvBytes").number(result.kv_bytes);
+  out.name("timerRows").number(result.timer_rows).name("timerBytes").number(result.timer_bytes).close('}');
   return text;
 }
 
-std::string render_queue_rows(const broker::QueuesResponse& answer) {
+std::string render_queue_rows(const broker::QueuesResponse& result) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("queues").open('[');
-  for (const broker::QueueSummary& queue : answer.queues) write_queue(out, queue);
+  for (const broker::QueueSummary& queue : result.queues) write_queue(out, queue);
   out.close(']').close('}');
   return text;
 }
 
-std::string render_queue_lanes(const broker::QueuesResponse& answer) {
+std::string render_queue_lanes(const broker::QueuesResponse& result) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("queues").open('[');
-  for (const broker::QueueSummary& queue : answer.queues) {
+  for (const broker::QueueSummary& queue : result.queues) {
     out.open('{')
         .name("id")
         .uuid(queue.row.uuid)
@@ -64,7 +64,7 @@ std::string render_queue_lanes(const broker::QueuesResponse& answer) {
   return text;
 }
 
-// Clients delete before they create: a queue that is not there is no error.
+// Deleting a missing queue succeeds, because clients commonly delete a queue before creating it.
 std::string render_queue_deleted(std::string_view queue, const machine::QueueDeleteOutcome& outcome) {
   std::string text;
   JsonWriter out(text);
@@ -100,12 +100,12 @@ void handle_queues(const SharedContext& context, Inbound inbound) {
   IgnoredInput ignored;
   if (stats && !lanes) ignored.add("query", "stats");
   report_ignored(*context, inbound.request, inbound.reply, ignored);
-  const auto detail = lanes ? broker::QueueDetail::lanes : broker::QueueDetail::counts;
-  answer_from_look(context, std::move(inbound.reply),
-                   [context, detail, lanes, tenant = std::move(inbound.tenant)] {
-                     const broker::QueuesResponse answer = context->broker.admin().queues(tenant, detail);
-                     return json_response(200, lanes ? render_queue_lanes(answer) : render_queues(answer));
-                   });
+  const auto detail = lanes ? broker::QueueDetail::partitions : broker::QueueDetail::counts;
+  respond_on_admin_thread(
+      context, std::move(inbound.reply), [context, detail, lanes, tenant = std::move(inbound.tenant)] {
+        const broker::QueuesResponse result = context->broker.admin().queues(tenant, detail);
+        return json_response(200, lanes ? render_queue_lanes(result) : render_queues(result));
+      });
 }
 
 }  // namespace queen::api

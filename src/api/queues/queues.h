@@ -8,11 +8,11 @@
 
 namespace queen::api {
 
-std::string render_queues(const broker::QueuesResponse& answer);
-// Their rows alone, as `GET /api/v1/status/queues` has them.
-std::string render_queue_rows(const broker::QueuesResponse& answer);
-// The cheap form, `?stats=lanes`.
-std::string render_queue_lanes(const broker::QueuesResponse& answer);
+std::string render_queues(const broker::QueuesResponse& result);
+// Renders GET /api/v1/status/queues, which omits the KV and timer totals.
+std::string render_queue_rows(const broker::QueuesResponse& result);
+// Renders `?stats=lanes`, which omits message counts and is cheaper to compute.
+std::string render_queue_lanes(const broker::QueuesResponse& result);
 
 std::string render_queue_deleted(std::string_view queue, const machine::QueueDeleteOutcome& outcome);
 

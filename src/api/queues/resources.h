@@ -1,4 +1,4 @@
-// The reads of 10.3 that show one queue, its partitions, its depth and sizes, and the sums over queues.
+// Read-only routes under /api/v1/resources: queue details, depth, sizes and aggregates.
 #pragma once
 
 #include <optional>
@@ -14,7 +14,7 @@ namespace queen::api {
 enum class Label : bool { namespace_name, task };
 
 std::string render_queue(std::string_view name, const broker::QueueView& queue);
-// The same as `GET /api/v1/status/queues/:queue` has it.
+// Renders GET /api/v1/status/queues/:queue.
 std::string render_queue_status(std::string_view name, const broker::QueueView& queue);
 std::string render_depth(std::string_view queue, const std::optional<std::string>& group,
                          const broker::DepthView& depth);
@@ -33,9 +33,9 @@ void handle_overview(const SharedContext& context, Inbound inbound);
 
 http::Response queue_not_found();
 
-// Sends what `make()` gives, which walks more than a thread that serves connections has time for.
+// Runs `make()` on an admin thread and sends its response. Use it for reads too slow for an HTTP thread.
 template <class Make>
-void answer_from_look(const SharedContext& context, std::unique_ptr<Reply> reply, Make make) {
+void respond_on_admin_thread(const SharedContext& context, std::unique_ptr<Reply> reply, Make make) {
   context->broker.admin().post(
       [reply = std::move(reply), make = std::move(make)]() mutable { reply->send(make()); });
 }

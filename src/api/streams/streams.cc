@@ -1,4 +1,4 @@
-// Streams: the routes, and what they answer.
+// Streams handlers and their responses.
 #include "api/streams/streams.h"
 
 #include <array>
@@ -15,7 +15,7 @@ constexpr const char* kNotFound = R"({"error":"not found"})";
 constexpr const char* kQueryNotFound = R"({"success":false,"error":"query not found"})";
 constexpr const char* kCycleNotFound = R"({"success":false,"error":"query or partition not found"})";
 
-// ST-6
+// Returns true if `value` is an object with an integer `windowEnd` of at most `at_or_before_ms`.
 bool ripe(const Bytes& value, std::int64_t at_or_before_ms) {
   JsonScanner scanner(value);
   JsonValue whole;
@@ -29,9 +29,9 @@ bool ripe(const Bytes& value, std::int64_t at_or_before_ms) {
 void write_push_results(JsonWriter& out, const StreamsCycleEcho& echo, const machine::PushOutcome& outcome) {
   out.name("push_results").open('[');
   for (std::size_t i = 0; i < echo.push.items.size(); ++i) {
-    const broker::PushPlace& place = echo.places[i];
+    const broker::PushItemRef& place = echo.places[i];
     const auto& item = outcome.batches[place.batch].items[place.index];
-    // Of a repeat within the cycle, the id of the one that was stored.
+    // A duplicate within the cycle reports the id of its first occurrence.
     Uuid id = place.id;
     for (std::size_t j = 0; item.first_in_batch && j < i; ++j)
       if (echo.places[j].batch == place.batch && echo.places[j].index == *item.first_in_batch)
@@ -47,7 +47,7 @@ void write_push_results(JsonWriter& out, const StreamsCycleEcho& echo, const mac
   out.close(']');
 }
 
-// What a cycle keeps from the request until its answer: views point into the body.
+// The state of a cycle in flight. The items hold views into `body`.
 struct CycleJob {
   std::string tenant, body;
   StreamsCycleBody parsed;
@@ -56,13 +56,13 @@ struct CycleJob {
 
 machine::Command cycle_command(Context& context, CycleJob& job) {
   const broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
-  const broker::EncodeOptions mint = context.encode_options(encryptor);
+  const broker::EncodeOptions options = context.encode_options(encryptor);
   machine::StreamsCycleCommand command = job.parsed.command;
   command.pid = job.echo.pid;
-  broker::EncodedPush push = broker::encode_push(job.echo.push.items, mint);
+  broker::EncodedPush push = broker::encode_push(job.echo.push.items, options);
   job.echo.places = std::move(push.places);
   command.push = std::move(push.command);
-  return {job.tenant, make_uuid_v7(mint.wall_us, mint.random), std::move(command)};
+  return {job.tenant, make_uuid_v7(options.wall_us, options.random), std::move(command)};
 }
 
 void submit_cycle(const SharedContext& context, std::unique_ptr<Reply> reply,
@@ -95,12 +95,12 @@ template <class Read>
 void read_streams(const SharedContext& context, std::unique_ptr<Reply> reply, Read read) {
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(reply));
   pending->set_deadline(context->deadline_us(context->settings.stmt_timeout_ms),
-                        [pending] { pending->answer(timeout_response()); });
+                        [pending] { pending->respond(timeout_response()); });
   context->broker.queries().barrier(
-      [context, pending, read = std::move(read)](const broker::RequestResult<void>& passed) mutable {
-        if (!passed) return void(pending->answer(request_error_response(passed.error())));
+      [context, pending, read = std::move(read)](const broker::RequestResult<void>& barrier) mutable {
+        if (!barrier) return void(pending->respond(request_error_response(barrier.error())));
         context->broker.admin().post([context, pending, read = std::move(read)] {
-          pending->answer(read(broker::StreamsReads(context->broker.queries().state())));
+          pending->respond(read(broker::StreamsReads(context->broker.queries().state())));
         });
       });
 }
@@ -153,7 +153,7 @@ http::Response render_streams_query(const StreamsRegisterEcho& echo,
   JsonWriter out(text);
   if (outcome.denied) {
     out.open('{').name("success").boolean(false).name("denied").boolean(true).name("error");
-    out.text("the tenant has no streams grant, or as many queries as it may have").close('}');
+    out.text("the tenant has no streams grant, or has reached its maxQueries limit").close('}');
     return json_response(403, std::move(text));
   }
   out.open('{').name("success").boolean(!outcome.mismatch).name("query_id").uuid(outcome.query_id);
@@ -167,12 +167,13 @@ http::Response render_streams_query(const StreamsRegisterEcho& echo,
   return json_response(200, std::move(text));
 }
 
-std::string render_streams_state(const StreamsStateAsk& ask, const std::vector<broker::StreamsState>& rows) {
+std::string render_streams_state(const StreamsStateRequest& request,
+                                 const std::vector<broker::StreamsState>& rows) {
   std::string text;
   JsonWriter out(text);
   out.open('{').name("success").boolean(true).name("rows").open('[');
   for (const broker::StreamsState& state : rows) {
-    if (ask.ripe_at_or_before && !ripe(state.row.value, *ask.ripe_at_or_before)) continue;
+    if (request.ripe_at_or_before && !ripe(state.row.value, *request.ripe_at_or_before)) continue;
     out.open('{').name("key").text(state.key).name("value").raw(state.row.value);
     out.name("updated_at").instant(state.row.updated).close('}');
   }
@@ -228,10 +229,11 @@ void handle_streams_state(const SharedContext& context, Inbound inbound) {
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   read_streams(
       context, std::move(inbound.reply),
-      [tenant = std::move(inbound.tenant), ask = *std::move(parsed)](const broker::StreamsReads& reads) {
-        const auto pid = reads.place(tenant, ask.query_id, ask.partition);
-        const auto rows = pid ? reads.state(tenant, ask.query_id, *pid, ask.filter) : std::nullopt;
-        return rows ? json_response(200, render_streams_state(ask, *rows)) : json_response(404, kNotFound);
+      [tenant = std::move(inbound.tenant), request = *std::move(parsed)](const broker::StreamsReads& reads) {
+        const auto pid = reads.resolve_partition(tenant, request.query_id, request.partition);
+        const auto rows = pid ? reads.state(tenant, request.query_id, *pid, request.filter) : std::nullopt;
+        return rows ? json_response(200, render_streams_state(request, *rows))
+                    : json_response(404, kNotFound);
       });
 }
 
@@ -275,10 +277,11 @@ void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
   report_ignored(*context, inbound.request, inbound.reply, job->parsed.push.ignored);
   if (const auto pid = parse_partition_number(job->parsed.partition))
     return submit_cycle(context, std::move(inbound.reply), job, *pid);
-  // A UUID is looked for among all partitions.
+  // Resolving a partition UUID scans all partitions, so it runs on an admin thread.
   context->broker.admin().post([context, reply = std::move(inbound.reply), job]() mutable {
     const broker::StreamsReads reads(context->broker.queries().state());
-    const auto pid = reads.place(job->tenant, job->parsed.command.query_id, job->parsed.partition);
+    const auto pid =
+        reads.resolve_partition(job->tenant, job->parsed.command.query_id, job->parsed.partition);
     if (!pid) return reply->send(json_response(404, kCycleNotFound));
     submit_cycle(context, std::move(reply), job, *pid);
   });

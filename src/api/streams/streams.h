@@ -1,6 +1,6 @@
-// Streams: the registry of queries, a query's state, and the cycle that commits state, sink pushes and the
-// ack of the source together (api-state.md 5). Windows and operators are the client's. The bodies are in
-// snake_case, but for `ack` and `push_items`.
+// The streams routes: query registration, state reads, and the cycle, which atomically commits state, sink
+// pushes and the source ack. Windows and operators run in the client. Field names are in snake_case, except
+// inside `ack` and `push_items`.
 #pragma once
 
 #include <cstdint>
@@ -15,29 +15,29 @@
 
 namespace queen::api {
 
-// Errors of all three: bad_body, bad_request; a cycle's also name_too_long.
+// Errors: bad_body, bad_request.
 broker::RequestResult<machine::StreamsRegisterCommand> parse_streams_query(std::string_view body);
 
-struct StreamsStateAsk {
+struct StreamsStateRequest {
   Uuid query_id;
-  std::string partition;  // its number or UUID
+  std::string partition;  // numeric id or UUID
   broker::StreamsStateFilter filter;
   std::optional<std::int64_t> ripe_at_or_before;  // ms since the epoch
 };
-broker::RequestResult<StreamsStateAsk> parse_streams_state(std::string_view body);
+broker::RequestResult<StreamsStateRequest> parse_streams_state(std::string_view body);
 
 struct StreamsCycleBody {
   std::string partition;
-  machine::StreamsCycleCommand command;  // without pid and push
+  machine::StreamsCycleCommand command;  // `pid` and `push` are not set yet
   PushBody push;
 };
-// `body` must outlive the result and stay where it is.
+// The result holds views into `body`. Errors: bad_body, bad_request, name_too_long.
 broker::RequestResult<StreamsCycleBody> parse_streams_cycle(std::string_view body, std::string_view tenant);
 
-// Nothing unless `text` is a decimal number.
+// Returns nullopt unless `text` is a decimal number.
 std::optional<Pid> parse_partition_number(std::string_view text);
 
-// Without the lease id. Errors: bad_body, bad_request, name_too_long.
+// The caller assigns the lease id. Errors: bad_body, bad_request, name_too_long.
 broker::RequestResult<machine::StreamsClaimCommand> parse_streams_claim(std::string_view body);
 
 struct StreamsPartitionsRequest {
@@ -48,22 +48,23 @@ struct StreamsPartitionsRequest {
 broker::RequestResult<StreamsPartitionsRequest> parse_streams_partitions(std::string_view body,
                                                                          std::int64_t now_us);
 
-// How many queries the tenant may have, nothing for no limit: the default tenant is free, others need a grant
-// (ST-4).
+// Returns the tenant's query limit, or nullopt if unlimited. The default tenant is unlimited. Other tenants
+// have a limit of 0 unless they have an enabled streams quota.
 std::optional<std::uint64_t> streams_queries_max(const broker::StateReads& state, std::string_view tenant);
 
-// What an answer tells of the request.
+// The request fields needed to render the response.
 struct StreamsRegisterEcho {
   std::string name, config_hash;
 };
 http::Response render_streams_query(const StreamsRegisterEcho& echo,
                                     const machine::StreamsRegisterOutcome& outcome);
-std::string render_streams_state(const StreamsStateAsk& ask, const std::vector<broker::StreamsState>& rows);
+std::string render_streams_state(const StreamsStateRequest& request,
+                                 const std::vector<broker::StreamsState>& rows);
 struct StreamsCycleEcho {
   Uuid query_id;
   Pid pid;
   PushBody push;
-  std::vector<broker::PushPlace> places;  // aligned with the items
+  std::vector<broker::PushItemRef> places;  // one per pushed item
 };
 http::Response render_streams_cycle(const StreamsCycleEcho& echo,
                                     const machine::StreamsCycleOutcome& outcome);

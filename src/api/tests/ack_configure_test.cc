@@ -1,4 +1,4 @@
-// Ack and configure: every 400 of their tables, what reaches the broker, the answers.
+// Tests validation, commands and responses of the ack and configure routes.
 #include <gtest/gtest.h>
 
 #include "api/messages/ack.h"
@@ -11,7 +11,7 @@ namespace {
 
 using Status = machine::AckStatus;
 
-TEST(AckParse, RefusesWhatIsNotItsShape) {
+TEST(AckParse, RejectsMalformedBodies) {
   for (const std::string_view body :
        {"", "[]", "{}", "null", R"({"transactionId":"t"})", R"({"partitionId":"1"})",
         R"({"transactionId":7,"partitionId":"1"})", R"({"transactionId":"t","partitionId":318})",
@@ -63,51 +63,51 @@ TEST(AckParse, TakesTheSingleFormWhenTheListIsEmpty) {
   }
 }
 
-TEST(AckRoute, AnswersOneObjectPerItem) {
-  Rig rig;
-  const auto sent = rig.post(
+TEST(AckRoute, ReturnsOneObjectPerItem) {
+  ApiHarness harness;
+  const auto sent = harness.post(
       handle_ack,
       R"({"acknowledgments":[{"transactionId":"a","partitionId":"1"},{"transactionId":"b","partitionId":"1","status":"failed"}]})");
-  ASSERT_EQ(rig.broker.commands.size(), 1U);
-  const auto& command = std::get<machine::AckCommand>(rig.broker.commands[0].body);
+  ASSERT_EQ(harness.broker.commands.size(), 1U);
+  const auto& command = std::get<machine::AckCommand>(harness.broker.commands[0].body);
   EXPECT_EQ(command.items[0].dlq_id, Uuid{});
   EXPECT_NE(command.items[1].dlq_id, Uuid{});
   machine::Outcome outcome;
   outcome.body = machine::AckOutcome{
       {{true, "", true, false, true}, {false, "invalid or expired lease", false, true, false}}, {}, {}};
-  rig.broker.outcomes[0](outcome);
+  harness.broker.outcomes[0](outcome);
   EXPECT_EQ(
-      answer_of(sent),
+      response_of(sent),
       R"(200 [{"index":0,"transactionId":"a","success":true,"error":null,"leaseReleased":true,"dlq":false,"noop":true},)"
       R"({"index":1,"transactionId":"b","success":false,"error":"invalid or expired lease","leaseReleased":false,"dlq":true,"noop":false}])");
 }
 
-TEST(AckRoute, RefusesAGroupOverBudget) {
-  Rig rig;
-  const auto sent = rig.post(handle_ack, R"({"transactionId":"a","partitionId":"1","consumerGroup":")" +
-                                             std::string(412, 'g') + R"("})");
+TEST(AckRoute, RejectsAGroupOverBudget) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_ack, R"({"transactionId":"a","partitionId":"1","consumerGroup":")" +
+                                                 std::string(412, 'g') + R"("})");
   EXPECT_EQ(sent->responses.at(0).status, 413);
 }
 
-TEST(AckRoute, PassesThePlannersRefusalOn) {
-  Rig rig;
-  const auto sent = rig.post(handle_ack, R"({"transactionId":"a","partitionId":"1"})");
+TEST(AckRoute, ForwardsPlannerErrors) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_ack, R"({"transactionId":"a","partitionId":"1"})");
   machine::Outcome outcome;
   outcome.code = "outcome_unknown";
   outcome.error = "leader changed";
-  rig.broker.outcomes[0](outcome);
-  EXPECT_EQ(answer_of(sent), R"(503 {"error":"leader changed","code":"outcome_unknown"})");
+  harness.broker.outcomes[0](outcome);
+  EXPECT_EQ(response_of(sent), R"(503 {"error":"leader changed","code":"outcome_unknown"})");
   EXPECT_EQ(header_of(sent->responses[0], "Retry-After"), "1");
 }
 
-TEST(AckRoute, AnswersTimeoutAtItsDeadline) {
-  Rig rig;
-  const auto sent = rig.post(handle_ack, R"({"transactionId":"a","partitionId":"1"})");
-  rig.timers.run_for(30'000'000);
-  EXPECT_NE(answer_of(sent).find(R"("code":"timeout")"), std::string::npos);
+TEST(AckRoute, ReturnsTimeoutAtItsDeadline) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_ack, R"({"transactionId":"a","partitionId":"1"})");
+  harness.timers.run_for(30'000'000);
+  EXPECT_NE(response_of(sent).find(R"("code":"timeout")"), std::string::npos);
 }
 
-std::string refusal(std::string_view body) {
+std::string validation_error(std::string_view body) {
   const auto parsed = parse_configure(body, kDefaultTenant);
   return parsed ? "accepted" : parsed.error().code;
 }
@@ -115,12 +115,12 @@ std::string with_options(const std::string& options) {
   return R"({"queue":"q","options":{)" + options + "}}";
 }
 
-TEST(ConfigureParse, RefusesBodiesThatAreNoObjects) {
+TEST(ConfigureParse, RejectsNonObjectBodies) {
   for (const std::string_view body : {"", "[]", "7", R"({"queue":"q",})"})
-    EXPECT_EQ(refusal(body), "bad_body") << body;
+    EXPECT_EQ(validation_error(body), "bad_body") << body;
 }
 
-TEST(ConfigureParse, RefusesByItsTable) {
+TEST(ConfigureParse, RejectsInvalidFields) {
   for (const std::string& body :
        std::vector<std::string>{"{}",
                                 R"({"queue":""})",
@@ -146,8 +146,8 @@ TEST(ConfigureParse, RefusesByItsTable) {
                                 with_options(R"("namespace":7)"),
                                 with_options(R"("task":[])"),
                                 R"({"queue":"q","leaseTime":"x"})"})
-    EXPECT_EQ(refusal(body), "bad_request") << body;
-  EXPECT_EQ(refusal(R"({"queue":")" + std::string(412, 'q') + R"("})"), "name_too_long");
+    EXPECT_EQ(validation_error(body), "bad_request") << body;
+  EXPECT_EQ(validation_error(R"({"queue":")" + std::string(412, 'q') + R"("})"), "name_too_long");
 }
 
 TEST(ConfigureParse, ReadsOptionsAndTheirNulls) {
@@ -179,9 +179,9 @@ TEST(ConfigureParse, TakesTopLevelFieldsAsOptionsWhenThereAreNone) {
   EXPECT_EQ(parsed->texts.at("task"), "t");
 }
 
-TEST(ConfigureAnswer, HasTheDocumentedShape) {
-  Rig rig;
-  const auto sent = rig.post(handle_configure, R"({"queue":"meters","options":{"leaseTime":30}})");
+TEST(ConfigureResponse, HasTheDocumentedShape) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_configure, R"({"queue":"meters","options":{"leaseTime":30}})");
   store::QueueRow row = store::QueueRow::configure_defaults();
   row.uuid = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
   row.namespace_name = "acme";
@@ -190,9 +190,9 @@ TEST(ConfigureAnswer, HasTheDocumentedShape) {
   row.retry_limit = 5;
   machine::Outcome outcome;
   outcome.body = machine::ConfigureOutcome{row};
-  rig.broker.outcomes.at(0)(outcome);
+  harness.broker.outcomes.at(0)(outcome);
   EXPECT_EQ(
-      answer_of(sent),
+      response_of(sent),
       R"(200 {"configured":true,"queueId":"01b7c0de-0001-7aaa-8bbb-000000000001","partitionId":null,"queue":"meters","namespace":"acme","task":null,"storage":"segments","options":{"priority":0,"leaseTime":30,"retryLimit":5,"retryDelay":1000,"maxDeliveries":0,"maxSize":0,"maxQueueSize":0,"ttl":3600,"deadLetterQueue":true,"dlqAfterMaxRetries":true,"delayedProcessing":0,"windowBuffer":0,"windowBufferMaxSeconds":0,"retentionSeconds":0,"completedRetentionSeconds":0,"retentionEnabled":false,"encryptionEnabled":false,"maxWaitTimeSeconds":0,"minPopWaitTime":0,"dedupWindowSeconds":3600,"retentionSinkHold":"","retentionSinkHoldMaxSeconds":604800}})");
 }
 

@@ -1,4 +1,4 @@
-// In-memory queues: bodies, answers, and a pop whose client is gone.
+// Tests the ephemeral queue routes, including pops whose client disconnects.
 #include "api/ephemeral/ephemeral.h"
 
 #include <gtest/gtest.h>
@@ -8,118 +8,118 @@
 namespace queen::api::ephemeral_test {
 namespace {
 
-std::shared_ptr<Sent> pop(Rig& rig, std::string query) {
+std::shared_ptr<RecordedReply> pop(ApiHarness& harness, std::string query) {
   http::Request request;
   request.query = std::move(query);
-  return rig.call(handle_ephemeral_pop, std::move(request));
+  return harness.call(handle_ephemeral_pop, std::move(request));
 }
-std::string push(Rig& rig, const std::string& payload) {
-  return answer_of(
-      rig.post(handle_ephemeral_push, R"({"queue":"q","messages":[{"payload":)" + payload + "}]}"));
+std::string push(ApiHarness& harness, const std::string& payload) {
+  return response_of(
+      harness.post(handle_ephemeral_push, R"({"queue":"q","messages":[{"payload":)" + payload + "}]}"));
 }
-std::string payloads(const std::shared_ptr<Sent>& sent) {
-  const std::string answer = answer_of(sent);
+std::string payloads(const std::shared_ptr<RecordedReply>& sent) {
+  const std::string response = response_of(sent);
   std::string out;
-  for (std::size_t at = 0; (at = answer.find(R"("payload":)", at)) != std::string::npos;) {
+  for (std::size_t at = 0; (at = response.find(R"("payload":)", at)) != std::string::npos;) {
     at += 10;
-    out += answer.substr(at, answer.find('}', at) - at) + ";";
+    out += response.substr(at, response.find('}', at) - at) + ";";
   }
   return out;
 }
 
 TEST(EphemeralRoutes, PushAndPopByteForByte) {
-  Rig rig;
-  EXPECT_EQ(push(rig, "[1,  2.0]"), R"(201 {"pushed":1})");
-  const std::string answer = answer_of(pop(rig, "queue=q"));
-  EXPECT_EQ(answer.substr(0, 38), R"(200 {"queue":"q","messages":[{"id":"e:)");
-  EXPECT_NE(answer.find(R"(:Default:0","partition":"Default","attempts":1,"payload":[1,  2.0]}]})"),
+  ApiHarness harness;
+  EXPECT_EQ(push(harness, "[1,  2.0]"), R"(201 {"pushed":1})");
+  const std::string response = response_of(pop(harness, "queue=q"));
+  EXPECT_EQ(response.substr(0, 38), R"(200 {"queue":"q","messages":[{"id":"e:)");
+  EXPECT_NE(response.find(R"(:Default:0","partition":"Default","attempts":1,"payload":[1,  2.0]}]})"),
             std::string::npos)
-      << answer;
+      << response;
 }
 
 TEST(EphemeralRoutes, AnAbandonedPopTakesNothing) {
-  Rig rig;
-  const auto parked = pop(rig, "queue=q&wait=true&timeout=1000");
+  ApiHarness harness;
+  const auto parked = pop(harness, "queue=q&wait=true&timeout=1000");
   EXPECT_TRUE(parked->responses.empty());
-  EXPECT_EQ(rig.context->ephemeral.parked(), 1U);
+  EXPECT_EQ(harness.context->ephemeral.parked(), 1U);
   parked->gone();
-  EXPECT_EQ(rig.context->ephemeral.parked(), 0U);
-  push(rig, "1");
-  EXPECT_EQ(payloads(pop(rig, "queue=q")), "1;");
+  EXPECT_EQ(harness.context->ephemeral.parked(), 0U);
+  push(harness, "1");
+  EXPECT_EQ(payloads(pop(harness, "queue=q")), "1;");
 }
 
-TEST(EphemeralRoutes, AnAnswerThatNobodyReadIsGivenBackWithoutSpendingAnAttempt) {
-  Rig rig;
-  push(rig, "1");
+TEST(EphemeralRoutes, UndeliveredResponseDoesNotCountAsAnAttempt) {
+  ApiHarness harness;
+  push(harness, "1");
   for (int i = 0; i < 10; ++i) {  // more than the retry limit
-    auto unread = std::make_shared<Sent>();
-    unread->taken = false;
+    auto unread = std::make_shared<RecordedReply>();
+    unread->delivered = false;
     http::Request request;
     request.query = "queue=q";
-    serve(rig.context, handle_ephemeral_pop, std::move(request), std::make_unique<FakeReply>(unread));
+    serve(harness.context, handle_ephemeral_pop, std::move(request), std::make_unique<FakeReply>(unread));
     EXPECT_EQ(payloads(unread), "1;") << i;
-    unread->responses.clear();  // as the server does with an answer that it could not send
+    unread->responses.clear();  // the server drops a response that it cannot send
   }
-  EXPECT_EQ(payloads(pop(rig, "queue=q")), "1;");
+  EXPECT_EQ(payloads(pop(harness, "queue=q")), "1;");
 }
 
 TEST(EphemeralRoutes, APopWaitsForItsTimeoutAndNoLonger) {
-  Rig rig;
-  const auto parked = pop(rig, "queue=q&wait=true&timeout=300001");  // used within 300,000 ms
-  rig.timers.run_for(299'999'000);
+  ApiHarness harness;
+  const auto parked = pop(harness, "queue=q&wait=true&timeout=300001");  // clamped to 300,000 ms
+  harness.timers.run_for(299'999'000);
   EXPECT_TRUE(parked->responses.empty());
-  rig.timers.run_for(1'000);
-  EXPECT_EQ(answer_of(parked), R"(200 {"queue":"q","messages":[]})");
+  harness.timers.run_for(1'000);
+  EXPECT_EQ(response_of(parked), R"(200 {"queue":"q","messages":[]})");
 }
 
 TEST(EphemeralRoutes, DeclarationsGoThroughTheLogAndThenToTheEngine) {
-  Rig rig;
-  const auto sent = rig.post(handle_ephemeral_configure,
-                             R"({"queue":"q","options":{"maxLength":2,"policy":"dropOldest"}})");
-  const auto& command = std::get<machine::EphemeralConfigureCommand>(rig.broker.commands.at(0).body);
+  ApiHarness harness;
+  const auto sent = harness.post(handle_ephemeral_configure,
+                                 R"({"queue":"q","options":{"maxLength":2,"policy":"dropOldest"}})");
+  const auto& command = std::get<machine::EphemeralConfigureCommand>(harness.broker.commands.at(0).body);
   EXPECT_EQ(command.queue, "q");
   EXPECT_EQ(command.row.max_length, 2);
   {
-    const auto store_lock = rig.broker.store.write_lock();
-    rig.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
-                         command.row.encode());
+    const auto store_lock = harness.broker.store.write_lock();
+    harness.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
+                             command.row.encode());
   }
   machine::Outcome outcome;
   outcome.body = machine::EphemeralConfigureOutcome{command.row};
-  rig.broker.outcomes.at(0)(std::move(outcome));
-  EXPECT_EQ(answer_of(sent), R"(201 {"queue":"q","tier":"declared","options":{"maxBytes":0,"maxLength":2,)"
-                             R"("policy":"dropOldest","ttlSeconds":0,"leaseSeconds":0,"retryLimit":0,)"
-                             R"("windowBuffer":{"ms":0,"count":0}}})");
-  push(rig, "1");
-  push(rig, "2");
-  push(rig, "3");
-  EXPECT_EQ(payloads(pop(rig, "queue=q&batch=9")), "2;3;");
+  harness.broker.outcomes.at(0)(std::move(outcome));
+  EXPECT_EQ(response_of(sent), R"(201 {"queue":"q","tier":"declared","options":{"maxBytes":0,"maxLength":2,)"
+                               R"("policy":"dropOldest","ttlSeconds":0,"leaseSeconds":0,"retryLimit":0,)"
+                               R"("windowBuffer":{"ms":0,"count":0}}})");
+  push(harness, "1");
+  push(harness, "2");
+  push(harness, "3");
+  EXPECT_EQ(payloads(pop(harness, "queue=q&batch=9")), "2;3;");
 }
 
-TEST(EphemeralRoutes, ADeclaredQueueIsKnownAfterAStart) {
-  Rig rig;
+TEST(EphemeralRoutes, LoadsDeclaredQueuesFromTheStore) {
+  ApiHarness harness;
   store::EphemeralRow row;
   row.max_length = 1;
   {
-    const auto store_lock = rig.broker.store.write_lock();
-    rig.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
-                         row.encode());
+    const auto store_lock = harness.broker.store.write_lock();
+    harness.broker.store.put(store::Keyspace::eph_config, store::eph_config_key(kDefaultTenant, "q"),
+                             row.encode());
   }
   http::Request request;
   request.params = {"q"};
-  EXPECT_EQ(answer_of(rig.call(handle_ephemeral_depth, std::move(request))),
+  EXPECT_EQ(response_of(harness.call(handle_ephemeral_depth, std::move(request))),
             R"(200 {"queue":"q","group":"__QUEUE_MODE__","tier":"declared","pending":0,)"
             R"("partitionsPending":0,"bytes":0,"partitions":[],"groups":[]})");
-  push(rig, "1");
-  EXPECT_EQ(push(rig, "2"),
+  push(harness, "1");
+  EXPECT_EQ(push(harness, "2"),
             R"(429 {"error":"the queue is at its maxBytes or maxLength","code":"queue_full"})");
 }
 
 TEST(EphemeralRoutes, AnEmptyGroupIsAnAbsentOne) {
-  Rig rig;
-  push(rig, "1");
-  EXPECT_EQ(payloads(pop(rig, "queue=q&group=")), "1;");
-  EXPECT_EQ(payloads(pop(rig, "queue=q")), "");
+  ApiHarness harness;
+  push(harness, "1");
+  EXPECT_EQ(payloads(pop(harness, "queue=q&group=")), "1;");
+  EXPECT_EQ(payloads(pop(harness, "queue=q")), "");
 }
 
 }  // namespace

@@ -1,5 +1,4 @@
-// A broker that records what it is asked and answers when the test says so, and a reply that keeps what it is
-// sent.
+// A fake broker that records calls and lets the test complete them, and a Reply that records responses.
 #pragma once
 
 #include <deque>
@@ -18,22 +17,22 @@
 
 namespace queen::api {
 
-// Answers what a test has put there.
+// Returns the values that the test has set.
 class FakeResources final : public broker::Resources {
  public:
   template <class T>
-  broker::RequestResult<T> given(T value) const {
-    if (refused) return tl::unexpected(broker::RequestError{"internal", "damaged"});
+  broker::RequestResult<T> result_or_error(T value) const {
+    if (fail_reads) return tl::unexpected(broker::RequestError{"internal", "damaged"});
     return value;
   }
   std::optional<broker::QueueView> queue(const std::string&, const std::string& queue, std::size_t) override {
-    asked = queue;
+    last_request = queue;
     return queue_view;
   }
   broker::RequestResult<std::optional<broker::DepthView>> depth(
       const std::string&, const std::string& queue, const std::optional<std::string>& group) override {
-    asked = queue + "/" + group.value_or("-");
-    return given(depth_view);
+    last_request = queue + "/" + group.value_or("-");
+    return result_or_error(depth_view);
   }
   std::optional<broker::SizesView> sizes(const std::string&, const std::string&, std::size_t) override {
     return sizes_view;
@@ -41,40 +40,40 @@ class FakeResources final : public broker::Resources {
   broker::RequestResult<std::optional<broker::BusyView>> busiest(const std::string&,
                                                                  const std::optional<std::string>& queue,
                                                                  std::size_t limit, std::size_t) override {
-    asked = queue.value_or("-") + " " + std::to_string(limit);
-    return given(busy_view);
+    last_request = queue.value_or("-") + " " + std::to_string(limit);
+    return result_or_error(busy_view);
   }
   broker::RequestResult<broker::OverviewView> overview(const std::string&) override {
-    return given(overview_view);
+    return result_or_error(overview_view);
   }
-  broker::StatusView standing(const std::string&, const broker::QueueFilter& filter) override {
+  broker::StatusView queue_status(const std::string&, const broker::QueueFilter& filter) override {
     filtered = filter;
-    broker::StatusView out = standing_view;
+    broker::StatusView out = status_view;
     std::erase_if(out.queues, [&](const auto& queue) { return !filter.matches(queue.name, queue.row); });
     return out;
   }
   broker::RequestResult<broker::MessagesView> messages(const std::string&,
                                                        const broker::MessageQuery& query) override {
     browsed = query;
-    return given(messages_view);
+    return result_or_error(messages_view);
   }
   broker::RequestResult<std::optional<broker::MessageDetail>> message(const std::string&,
                                                                       std::string_view partition,
                                                                       std::string_view transaction_id,
                                                                       std::int64_t) override {
-    asked = std::string(partition) + " " + std::string(transaction_id);
-    return given(message_view);
+    last_request = std::string(partition) + " " + std::string(transaction_id);
+    return result_or_error(message_view);
   }
 
-  bool refused = false;
-  std::string asked;
+  bool fail_reads = false;
+  std::string last_request;
   std::optional<broker::QueueView> queue_view;
   std::optional<broker::DepthView> depth_view;
   std::optional<broker::SizesView> sizes_view;
   std::optional<broker::BusyView> busy_view;
   broker::OverviewView overview_view;
   std::optional<broker::QueueFilter> filtered;
-  broker::StatusView standing_view;
+  broker::StatusView status_view;
   std::optional<broker::MessageQuery> browsed;
   broker::MessagesView messages_view;
   std::optional<broker::MessageDetail> message_view;
@@ -85,21 +84,21 @@ class FakeGroups final : public broker::Groups {
   std::vector<broker::GroupOnQueue> all(const std::string&) override { return found; }
   std::vector<broker::GroupOnQueue> one(const std::string&, const std::string&) override { return found; }
   std::vector<broker::GroupCursor> lagging(const std::string&, std::int64_t longer_than_us) override {
-    lagging_asked.push_back(longer_than_us);
+    lagging_requests.push_back(longer_than_us);
     return cursors;
   }
   std::vector<broker::PositionResponse> positions(
       const std::string&, const std::string& group,
-      const std::optional<std::vector<broker::PositionAsk>>& asked) override {
-    positions_asked.emplace_back(group, asked);
-    return standing;
+      const std::optional<std::vector<broker::PositionRequest>>& last_request) override {
+    positions_requests.emplace_back(group, last_request);
+    return stored_positions;
   }
 
   std::vector<broker::GroupOnQueue> found;
-  std::vector<std::int64_t> lagging_asked;
+  std::vector<std::int64_t> lagging_requests;
   std::vector<broker::GroupCursor> cursors;
-  std::vector<std::pair<std::string, std::optional<std::vector<broker::PositionAsk>>>> positions_asked;
-  std::vector<broker::PositionResponse> standing;
+  std::vector<std::pair<std::string, std::optional<std::vector<broker::PositionRequest>>>> positions_requests;
+  std::vector<broker::PositionResponse> stored_positions;
 };
 
 class FakeMetrics final : public broker::Metrics {
@@ -108,7 +107,7 @@ class FakeMetrics final : public broker::Metrics {
   std::int64_t uptime_us() const override { return 61'000'000; }
   broker::LagSum loop_lag() const override { return loop; }
   broker::NodeGauges gauges() const override { return now; }
-  broker::ProcessUse process() const override { return {}; }
+  broker::ProcessUsage process() const override { return {}; }
   std::vector<broker::ParkedPops> parked() const override { return {}; }
   std::vector<broker::QueueOpsRow> last_rows() const override { return {}; }
   std::optional<std::int64_t> written_until_us() const override { return written_until; }
@@ -165,7 +164,7 @@ class FakeBroker final : public broker::Broker,
   }
   void cancel_pop(PopId id) override { cancelled_pops.push_back(id); }
   void release(const std::string&, const std::string& group, Uuid, const broker::PopResponse&) override {
-    handed_back.push_back(group);
+    released_groups.push_back(group);
   }
   void drain() override { released = true; }
   bool draining() const override { return released; }
@@ -176,32 +175,32 @@ class FakeBroker final : public broker::Broker,
   broker::RequestResult<std::vector<broker::FetchEntryResponse>> fetch(
       const std::string&, std::span<const broker::FetchEntry> entries) override {
     fetched.emplace_back(entries.begin(), entries.end());
-    if (refuse_reads) return tl::unexpected(broker::RequestError{"internal", "damaged"});
+    if (reads_fail) return tl::unexpected(broker::RequestError{"internal", "damaged"});
     std::vector<broker::FetchEntryResponse> out;
-    for (std::size_t i = 0; i < entries.size(); ++i) out.push_back(fetch_answer);
+    for (std::size_t i = 0; i < entries.size(); ++i) out.push_back(fetch_response);
     return out;
   }
   broker::RequestResult<std::vector<broker::OffsetEntryResponse>> offsets(
       const std::string&, std::span<const broker::OffsetEntry> entries) override {
-    offsets_asked.assign(entries.begin(), entries.end());
-    if (refuse_reads) return tl::unexpected(broker::RequestError{"internal", "damaged"});
-    return offsets_answer;
+    offsets_requests.assign(entries.begin(), entries.end());
+    if (reads_fail) return tl::unexpected(broker::RequestError{"internal", "damaged"});
+    return offsets_response;
   }
   broker::ChangedResponse changed(const std::string&,
                                   std::span<const broker::ChangedEntry> entries) override {
-    changed_asked.assign(entries.begin(), entries.end());
-    return changed_answer;
+    changed_requests.assign(entries.begin(), entries.end());
+    return changed_response;
   }
   broker::QueuesResponse queues(const std::string&, broker::QueueDetail detail) override {
     queues_detail = detail;
-    return queues_answer;
+    return queues_response;
   }
   void delete_group(std::string, broker::GroupDeletion deletion,
                     broker::Callback<broker::GroupDeleted> done) override {
     group_deletions.push_back(std::move(deletion));
     done(group_deleted);
   }
-  const broker::DeadLetters& dead_letters() const override { return letters; }
+  const broker::DeadLetters& dead_letters() const override { return dead_letter_reads; }
   const broker::Traces& traces() const override { return stored_traces; }
   const broker::StateReads& state() const override { return state_reads; }
   WaitId on_append(const std::string&, std::vector<std::string> queues,
@@ -212,20 +211,20 @@ class FakeBroker final : public broker::Broker,
   }
   void cancel_wait(WaitId id) override { cancelled_waits.push_back(id); }
   void barrier(broker::Callback<void> done) override { barriers.push_back(std::move(done)); }
-  broker::Resources& resources() override { return shown; }
+  broker::Resources& resources() override { return fake_resources; }
   broker::Groups& groups() override { return group_reads; }
   void post(UniqueFunction<void()> work) override { work(); }
-  const broker::Metrics& metrics() const override { return figures; }
+  const broker::Metrics& metrics() const override { return fake_metrics; }
   broker::Health health() override { return {}; }
   Options options() const override { return {entry_bytes, 1}; }
   void stop() override {}
 
-  FakeResources shown;
+  FakeResources fake_resources;
   FakeGroups group_reads;
-  FakeMetrics figures;
+  FakeMetrics fake_metrics;
   std::deque<broker::Callback<void>> barriers;
-  store::Store store;  // of dead letters and traces; filled by the test
-  broker::DeadLetters letters{store};
+  store::Store store;  // populated by the test
+  broker::DeadLetters dead_letter_reads{store};
   broker::Traces stored_traces{store};
   broker::StateReads state_reads{store};
   std::vector<machine::Command> commands;
@@ -236,17 +235,17 @@ class FakeBroker final : public broker::Broker,
   std::vector<bool> pop_waits;
   std::vector<std::int64_t> pop_deadlines;
   std::vector<PopId> cancelled_pops;
-  std::vector<std::string> handed_back;
+  std::vector<std::string> released_groups;
   std::vector<std::vector<broker::FetchEntry>> fetched;
-  broker::FetchEntryResponse fetch_answer;
-  bool refuse_reads = false;
-  std::vector<broker::OffsetEntry> offsets_asked;
-  std::vector<broker::OffsetEntryResponse> offsets_answer;
+  broker::FetchEntryResponse fetch_response;
+  bool reads_fail = false;
+  std::vector<broker::OffsetEntry> offsets_requests;
+  std::vector<broker::OffsetEntryResponse> offsets_response;
   bool released = false;
-  std::vector<broker::ChangedEntry> changed_asked;
-  broker::ChangedResponse changed_answer;
+  std::vector<broker::ChangedEntry> changed_requests;
+  broker::ChangedResponse changed_response;
   broker::QueueDetail queues_detail = broker::QueueDetail::counts;
-  broker::QueuesResponse queues_answer;
+  broker::QueuesResponse queues_response;
   std::vector<broker::GroupDeletion> group_deletions;
   broker::GroupDeleted group_deleted;
   std::vector<std::vector<std::string>> waited_queues;
@@ -254,49 +253,49 @@ class FakeBroker final : public broker::Broker,
   std::vector<WaitId> cancelled_waits;
 };
 
-struct Sent {
+struct RecordedReply {
   std::vector<http::Response> responses;
   UniqueFunction<void()> gone;
   bool client_gone = false;
-  bool taken = true;  // the client reads its answers
+  bool delivered = true;  // false simulates an undelivered response
 };
 class FakeReply final : public Reply {
  public:
-  explicit FakeReply(std::shared_ptr<Sent> sent) : sent_(std::move(sent)) {}
+  explicit FakeReply(std::shared_ptr<RecordedReply> sent) : sent_(std::move(sent)) {}
   void send(http::Response response) override {
-    if (response.undelivered && sent_->taken) response.undelivered->run = nullptr;
+    if (response.undelivered && sent_->delivered) response.undelivered->run = nullptr;
     sent_->responses.push_back(std::move(response));
   }
   void on_disconnect(UniqueFunction<void()> gone) override { sent_->gone = std::move(gone); }
   bool client_gone() const override { return sent_->client_gone; }
 
  private:
-  std::shared_ptr<Sent> sent_;
+  std::shared_ptr<RecordedReply> sent_;
 };
 
-// Handlers over the fake broker, in virtual time.
-struct Rig {
-  // A job that was never answered holds its reply, and the reply what to do when the client goes: the job.
-  ~Rig() {
-    for (const auto& sent : all_sent) {
+// Runs handlers against the fake broker in virtual time.
+struct ApiHarness {
+  // Breaks the reference cycle between an unfinished job and its reply's disconnect callback.
+  ~ApiHarness() {
+    for (const auto& sent : replies) {
       sent->gone = nullptr;
       sent->responses.clear();
     }
   }
-  std::vector<std::shared_ptr<Sent>> all_sent;
+  std::vector<std::shared_ptr<RecordedReply>> replies;
   ManualClock clock;
   ManualExecutor timers{clock};
   SeededRandom random{7};
   FakeBroker broker;
   SharedContext context{new Context{broker, clock, random, timers, {}, Logger(null_log(), "api")}};
 
-  std::shared_ptr<Sent> call(RouteHandler handler, http::Request request) {
-    auto sent = std::make_shared<Sent>();
-    all_sent.push_back(sent);
+  std::shared_ptr<RecordedReply> call(RouteHandler handler, http::Request request) {
+    auto sent = std::make_shared<RecordedReply>();
+    replies.push_back(sent);
     serve(context, handler, std::move(request), std::make_unique<FakeReply>(sent));
     return sent;
   }
-  std::shared_ptr<Sent> post(RouteHandler handler, std::string body) {
+  std::shared_ptr<RecordedReply> post(RouteHandler handler, std::string body) {
     http::Request request;
     request.method = http::Method::post;
     request.body = std::move(body);
@@ -304,9 +303,9 @@ struct Rig {
   }
 };
 
-// The one answer of a request, `status body`.
-inline std::string answer_of(const std::shared_ptr<Sent>& sent) {
-  if (sent->responses.size() != 1) return std::to_string(sent->responses.size()) + " answers";
+// Formats the only response as `status body`.
+inline std::string response_of(const std::shared_ptr<RecordedReply>& sent) {
+  if (sent->responses.size() != 1) return std::to_string(sent->responses.size()) + " responses";
   return std::to_string(sent->responses[0].status) + " " + sent->responses[0].body;
 }
 inline std::string header_of(const http::Response& response, std::string_view name) {

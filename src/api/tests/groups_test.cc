@@ -1,4 +1,4 @@
-// Consumer groups and lease renewal: bodies in, answers out (api-messaging.md 6 and 9).
+// Tests the consumer group and lease renewal routes.
 #include <gtest/gtest.h>
 
 #include "api/groups/consumer_groups.h"
@@ -10,22 +10,23 @@
 namespace queen::api::groups_test {
 namespace {
 
-std::shared_ptr<Sent> call(Rig& rig, RouteHandler handler, std::vector<std::string> params,
-                           std::string body = {}, std::string query = {}) {
+std::shared_ptr<RecordedReply> call(ApiHarness& harness, RouteHandler handler,
+                                    std::vector<std::string> params, std::string body = {},
+                                    std::string query = {}) {
   http::Request request;
   request.params = std::move(params);
   request.body = std::move(body);
   request.query = std::move(query);
-  return rig.call(handler, std::move(request));
+  return harness.call(handler, std::move(request));
 }
 template <class Out>
-void answer(Rig& rig, Out out) {
-  rig.broker.outcomes.at(0)(machine::Outcome{{}, {}, std::move(out)});
-  rig.broker.outcomes.pop_front();
+void complete(ApiHarness& harness, Out out) {
+  harness.broker.outcomes.at(0)(machine::Outcome{{}, {}, std::move(out)});
+  harness.broker.outcomes.pop_front();
 }
 
-// 6: a missing or unreadable body and missing seconds are 60, below 1 is 1.
-TEST(LeaseExtend, ReadsSecondsAndNeverRefuses) {
+// A missing or invalid value means 60. Values below 1 mean 1.
+TEST(LeaseExtend, ReadsSecondsAndNeverRejects) {
   const std::vector<std::pair<std::string, std::int64_t>> rows = {
       {"", 60},
       {"{", 60},
@@ -45,38 +46,36 @@ TEST(LeaseExtend, ReadsSecondsAndNeverRefuses) {
   for (const auto& [body, seconds] : rows) EXPECT_EQ(parse_renewal_seconds(body, ignored), seconds) << body;
 }
 
-// X-2, X-3
-TEST(LeaseExtend, AnswersTheEarliestExpiryUnderThreeNamesOrNulls) {
-  Rig rig;
-  auto sent = call(rig, handle_lease_extend, {"01b7"}, R"({"seconds":45})");
-  const auto& asked = std::get<machine::RenewCommand>(rig.broker.commands.at(0).body);
-  EXPECT_EQ(asked.lease_id, "01b7");
-  EXPECT_EQ(asked.seconds, 45);
-  answer(rig, machine::RenewOutcome{3, *parse_iso_micros_strict("2031-04-05T06:08:53.000123Z")});
+TEST(LeaseExtend, ReturnsTheEarliestExpiryUnderThreeNamesOrNulls) {
+  ApiHarness harness;
+  auto sent = call(harness, handle_lease_extend, {"01b7"}, R"({"seconds":45})");
+  const auto& request = std::get<machine::RenewCommand>(harness.broker.commands.at(0).body);
+  EXPECT_EQ(request.lease_id, "01b7");
+  EXPECT_EQ(request.seconds, 45);
+  complete(harness, machine::RenewOutcome{3, *parse_iso_micros_strict("2031-04-05T06:08:53.000123Z")});
   EXPECT_EQ(
-      answer_of(sent),
+      response_of(sent),
       R"(200 {"leaseId":"01b7","success":true,"renewed":3,"newExpiresAt":"2031-04-05T06:08:53.000123Z",)"
       R"("expiresAt":"2031-04-05T06:08:53.000123Z","lease_expires_at":"2031-04-05T06:08:53.000123Z"})");
-  sent = call(rig, handle_lease_extend, {"no\xFF"});
-  answer(rig, machine::RenewOutcome{});
-  EXPECT_EQ(answer_of(sent),
+  sent = call(harness, handle_lease_extend, {"no\xFF"});
+  complete(harness, machine::RenewOutcome{});
+  EXPECT_EQ(response_of(sent),
             "200 {\"leaseId\":\"no\xEF\xBF\xBD\",\"success\":false,\"renewed\":0,"
             "\"newExpiresAt\":null,\"expiresAt\":null,\"lease_expires_at\":null}");
 }
 
-// 9.2: where it goes, and what is refused.
 TEST(SeekBody, NamesTheEndOrATimestamp) {
   const std::string neither = R"(400 {"success":false,"error":"Must specify toEnd=true or a timestamp"})";
   for (const char* body :
        {"{}", R"({"toEnd":false})", R"({"toEnd":"true"})", R"({"toEnd":null,"timestamp":null})",
         R"({"timestamp":"yesterday"})", R"({"timestamp":1700000000000})", R"({"timestamp":""})"}) {
-    Rig rig;
-    EXPECT_EQ(answer_of(call(rig, handle_seek_queue, {"g", "q"}, body)), neither) << body;
-    EXPECT_TRUE(rig.broker.commands.empty());
+    ApiHarness harness;
+    EXPECT_EQ(response_of(call(harness, handle_seek_queue, {"g", "q"}, body)), neither) << body;
+    EXPECT_TRUE(harness.broker.commands.empty());
   }
   for (const char* body : {"{", "[]", "7", "\"x\"", "{\"toEnd\":true} x", "\xFF"}) {
-    Rig rig;
-    const auto sent = call(rig, handle_seek_queue, {"g", "q"}, body);
+    ApiHarness harness;
+    const auto sent = call(harness, handle_seek_queue, {"g", "q"}, body);
     EXPECT_EQ(sent->responses.at(0).status, 400) << body;
     EXPECT_NE(sent->responses[0].body.find("bad_body"), std::string::npos) << body;
   }
@@ -89,33 +88,32 @@ TEST(SeekBody, NamesTheEndOrATimestamp) {
   EXPECT_EQ(*parse_seek(R"({"timestamp":"1970-01-01T00:00:00.001999Z","toEnd":false})"), Since(1'000));
 }
 
-// 9.2
-TEST(SeekRoute, AnswersWhatWasDone) {
-  Rig rig;
-  auto sent = call(rig, handle_seek_queue, {"billing", "meters"}, R"({"timestamp":"2031-04-05T00:00:00Z"})");
-  answer(rig, machine::SeekOutcome{true, 12, {}, 0, {}});
+TEST(SeekRoute, ReportsUpdatedPartitions) {
+  ApiHarness harness;
+  auto sent =
+      call(harness, handle_seek_queue, {"billing", "meters"}, R"({"timestamp":"2031-04-05T00:00:00Z"})");
+  complete(harness, machine::SeekOutcome{true, 12, {}, 0, {}});
   EXPECT_EQ(
-      answer_of(sent),
+      response_of(sent),
       R"(200 {"success":true,"consumerGroup":"billing","queueName":"meters","partitionName":null,)"
       R"("seekToEnd":false,"targetTimestamp":"2031-04-05T00:00:00.000000Z","partitionsUpdated":12,"updated":true})");
-  sent = call(rig, handle_seek_partition, {"billing", "meters", "unit-7"});
-  EXPECT_EQ(std::get<machine::SeekCommand>(rig.broker.commands.at(1).body).partition, "unit-7");
-  answer(rig, machine::SeekOutcome{true, 1, {}, 0, {}});
-  EXPECT_EQ(answer_of(sent),
+  sent = call(harness, handle_seek_partition, {"billing", "meters", "unit-7"});
+  EXPECT_EQ(std::get<machine::SeekCommand>(harness.broker.commands.at(1).body).partition, "unit-7");
+  complete(harness, machine::SeekOutcome{true, 1, {}, 0, {}});
+  EXPECT_EQ(response_of(sent),
             R"(200 {"success":true,"consumerGroup":"billing","queueName":"meters","partitionName":"unit-7",)"
             R"("seekToEnd":true,"targetTimestamp":null,"partitionsUpdated":1,"updated":true})");
-  sent = call(rig, handle_seek_queue, {"billing", "none"});
-  answer(rig, machine::SeekOutcome{});
-  EXPECT_EQ(answer_of(sent), R"(404 {"success":false,"error":"Queue not found or without partitions",)"
-                             R"("consumerGroup":"billing","queueName":"none","partitionsUpdated":0})");
+  sent = call(harness, handle_seek_queue, {"billing", "none"});
+  complete(harness, machine::SeekOutcome{});
+  EXPECT_EQ(response_of(sent), R"(404 {"success":false,"error":"Queue not found or without partitions",)"
+                               R"("consumerGroup":"billing","queueName":"none","partitionsUpdated":0})");
 }
 
-// 1.4, 1.5: names in paths.
 TEST(GroupPaths, AreBoundedAndMustBeNames) {
   const auto status = [](RouteHandler handler, std::vector<std::string> params) {
-    Rig rig;
+    ApiHarness harness;
     const auto sent =
-        call(rig, handler, std::move(params), R"({"subscriptionTimestamp":"2031-04-05T00:00:00Z"})");
+        call(harness, handler, std::move(params), R"({"subscriptionTimestamp":"2031-04-05T00:00:00Z"})");
     return sent->responses.empty() ? 0 : sent->responses[0].status;
   };
   const std::string longest(411, 'n');
@@ -133,41 +131,39 @@ TEST(GroupPaths, AreBoundedAndMustBeNames) {
   EXPECT_EQ(status(handle_group_delete, {longest}), 200);
 }
 
-// 9.3
-TEST(SubscriptionRoute, WantsATimestampAndEchoesIt) {
+TEST(SubscriptionRoute, RequiresAndEchoesATimestamp) {
   for (const char* body : {"", "{}", R"({"subscriptionTimestamp":null})", R"({"subscriptionTimestamp":7})",
                            R"({"subscriptionTimestamp":"soon"})"}) {
-    Rig rig;
-    const auto sent = call(rig, handle_subscription, {"g"}, body);
+    ApiHarness harness;
+    const auto sent = call(harness, handle_subscription, {"g"}, body);
     EXPECT_EQ(sent->responses.at(0).status, 400) << body;
     EXPECT_NE(sent->responses[0].body.find("bad_request"), std::string::npos) << body;
   }
-  Rig rig;
+  ApiHarness harness;
   const auto sent =
-      call(rig, handle_subscription, {"g"}, R"({"subscriptionTimestamp":"1970-01-01T00:00:01Z"})");
-  EXPECT_EQ(std::get<machine::SubscribeCommand>(rig.broker.commands.at(0).body).from_us, 1'000'000);
-  answer(rig, machine::SubscribeOutcome{2, {}});
-  EXPECT_EQ(answer_of(sent),
+      call(harness, handle_subscription, {"g"}, R"({"subscriptionTimestamp":"1970-01-01T00:00:01Z"})");
+  EXPECT_EQ(std::get<machine::SubscribeCommand>(harness.broker.commands.at(0).body).from_us, 1'000'000);
+  complete(harness, machine::SubscribeOutcome{2, {}});
+  EXPECT_EQ(response_of(sent),
             R"(200 {"success":true,"consumerGroup":"g","newTimestamp":"1970-01-01T00:00:01Z",)"
             R"("rowsUpdated":2})");
 }
 
-// 9.4: only the exact word keeps the registration.
-TEST(GroupDeleteRoute, SaysWhatWentAndKeepsTheRegistrationOnlyWhenTold) {
-  Rig rig;
-  rig.broker.group_deleted = {12, {"meters"}};
-  EXPECT_EQ(answer_of(call(rig, handle_group_delete, {"billing"})),
+TEST(GroupDeleteRoute, ReportsDeletionsAndHonorsDeleteMetadata) {
+  ApiHarness harness;
+  harness.broker.group_deleted = {12, {"meters"}};
+  EXPECT_EQ(response_of(call(harness, handle_group_delete, {"billing"})),
             R"(200 {"success":true,"consumerGroup":"billing","queueName":null,"deletedPartitions":12,)"
             R"("metadataDeleted":true,"queues":["meters"]})");
-  EXPECT_EQ(
-      answer_of(call(rig, handle_group_delete_queue, {"billing", "meters"}, "", "deleteMetadata=false")),
-      R"(200 {"success":true,"consumerGroup":"billing","queueName":"meters","deletedPartitions":12,)"
-      R"("metadataDeleted":false,"queues":["meters"]})");
-  EXPECT_EQ(rig.broker.group_deletions.at(1).queue, "meters");
-  EXPECT_TRUE(rig.broker.group_deletions.at(1).keep_registration);
+  EXPECT_EQ(response_of(
+                call(harness, handle_group_delete_queue, {"billing", "meters"}, "", "deleteMetadata=false")),
+            R"(200 {"success":true,"consumerGroup":"billing","queueName":"meters","deletedPartitions":12,)"
+            R"("metadataDeleted":false,"queues":["meters"]})");
+  EXPECT_EQ(harness.broker.group_deletions.at(1).queue, "meters");
+  EXPECT_TRUE(harness.broker.group_deletions.at(1).keep_registration);
   for (const char* query : {"deleteMetadata=True", "deleteMetadata=1", "deleteMetadata=true"}) {
-    call(rig, handle_group_delete, {"billing"}, "", query);
-    EXPECT_FALSE(rig.broker.group_deletions.back().keep_registration) << query;
+    call(harness, handle_group_delete, {"billing"}, "", query);
+    EXPECT_FALSE(harness.broker.group_deletions.back().keep_registration) << query;
   }
 }
 
@@ -186,7 +182,6 @@ broker::GroupOnQueue billing() {
   return group;
 }
 
-// 9.1
 TEST(GroupList, HasARowPerGroupAndQueue) {
   EXPECT_EQ(render_groups({}), "[]");
   EXPECT_EQ(
@@ -197,7 +192,7 @@ TEST(GroupList, HasARowPerGroupAndQueue) {
       R"("subscriptionCreatedAt":"2031-04-01T00:00:00.000000Z","conflation":false}])");
 }
 
-TEST(GroupList, TellsStateAndPolicy) {
+TEST(GroupList, ReportsStateAndPolicy) {
   const auto has = [](const broker::GroupOnQueue& group, std::string_view part) {
     return render_groups({group}).find(part) != std::string::npos;
   };
@@ -228,8 +223,9 @@ TEST(GroupList, TellsStateAndPolicy) {
 }
 
 TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
-  Rig rig;
-  EXPECT_EQ(answer_of(call(rig, handle_group, {"nobody"})), R"(404 {"error":"Consumer group not found"})");
+  ApiHarness harness;
+  EXPECT_EQ(response_of(call(harness, handle_group, {"nobody"})),
+            R"(404 {"error":"Consumer group not found"})");
   auto first = billing();
   broker::GroupCursor cursor;
   cursor.partition = "unit-7";
@@ -241,17 +237,17 @@ TEST(GroupDetail, IsKeyedByQueueAndEscapesItsName) {
   cursor.lag = 3;
   cursor.lag_us = 2'500'000;
   second.cursors = {cursor};
-  rig.broker.group_reads.found = {first, second};
+  harness.broker.group_reads.found = {first, second};
   EXPECT_EQ(
-      answer_of(call(rig, handle_group, {"billing"})),
+      response_of(call(harness, handle_group, {"billing"})),
       R"(200 {"meters":{"conflation":false,"kind":"queen","partitions":[{"partition":"unit-7","workerId":null,)"
       R"("lastConsumedAt":null,"totalConsumed":41,"offsetLag":0,"timeLagSeconds":0,"leaseActive":false}]},)"
       R"("a\"b":{"conflation":false,"kind":"queen","partitions":[{"partition":"unit-7","workerId":"01b7",)"
       R"("lastConsumedAt":null,"totalConsumed":41,"offsetLag":3,"timeLagSeconds":2,"leaseActive":true}]}})");
 }
 
-TEST(Lagging, AsksForMoreThanTheMinimumAndRendersCursors) {
-  Rig rig;
+TEST(Lagging, PassesTheThresholdAndRendersCursors) {
+  ApiHarness harness;
   broker::GroupCursor cursor;
   cursor.queue = "meters";
   cursor.group = "billing";
@@ -259,23 +255,22 @@ TEST(Lagging, AsksForMoreThanTheMinimumAndRendersCursors) {
   cursor.lag = 4;
   cursor.lag_us = 7'200'400'000;
   cursor.oldest_us = *parse_iso_micros_strict("2031-04-05T04:07:08.000999Z");
-  rig.broker.group_reads.cursors = {cursor};
+  harness.broker.group_reads.cursors = {cursor};
   EXPECT_EQ(
-      answer_of(call(rig, handle_lagging, {})),
+      response_of(call(harness, handle_lagging, {})),
       R"(200 [{"consumer_group":"billing","queue_name":"meters","partition_name":"unit-9",)"
       R"("partition_id":"00000000-0000-0000-0000-000000000000","worker_id":null,"kind":"queen","offset_lag":4,)"
       R"("time_lag_seconds":7200,"lag_hours":2.0,"oldest_unconsumed_at":"2031-04-05T04:07:08.000Z",)"
       R"("last_consumed_at":null}])");
-  call(rig, handle_lagging, {}, "", "minLagSeconds=5");
-  call(rig, handle_lagging, {}, "", "minLagSeconds=9223372036854775807");
-  EXPECT_EQ(rig.broker.group_reads.lagging_asked,
+  call(harness, handle_lagging, {}, "", "minLagSeconds=5");
+  call(harness, handle_lagging, {}, "", "minLagSeconds=9223372036854775807");
+  EXPECT_EQ(harness.broker.group_reads.lagging_requests,
             (std::vector<std::int64_t>{3'600'000'000, 5'000'000, 9'223'372'036'854'000'000}));
-  const auto refused = call(rig, handle_lagging, {}, "", "minLagSeconds=soon");
-  EXPECT_EQ(answer_of(refused), "400 invalid query: minLagSeconds must be an integer");
+  const auto rejected = call(harness, handle_lagging, {}, "", "minLagSeconds=soon");
+  EXPECT_EQ(response_of(rejected), "400 invalid query: minLagSeconds must be an integer");
 }
 
-// 9.1: what is no list of positions is refused with the code of the rule.
-TEST(Positions, RefusesWhatIsNoRequest) {
+TEST(Positions, RejectsInvalidRequests) {
   const std::vector<std::pair<std::string, std::string>> rows = {
       {"", "bad_body"},
       {"{", "bad_body"},
@@ -301,32 +296,32 @@ TEST(Positions, RefusesWhatIsNoRequest) {
   EXPECT_EQ(parse_positions(many + R"(,{"queue":"q"}]})").error().code, "bad_request");
 }
 
-TEST(Positions, AnswersInOrderAndWithoutMetadataWhereThereIsNone) {
-  Rig rig;
+TEST(Positions, PreservesOrderAndOmitsMissingMetadata) {
+  ApiHarness harness;
   broker::PositionResponse known{"meters", "unit-7", 42, "at noon"};
-  rig.broker.group_reads.standing = {known, {"meters", "Default", {}, {}}};
+  harness.broker.group_reads.stored_positions = {known, {"meters", "Default", {}, {}}};
   const auto sent = call(
-      rig, handle_positions, {},
+      harness, handle_positions, {},
       R"({"consumerGroup":"audit","entries":[{"queue":"meters","partition":"unit-7"},{"queue":"meters","partition":""}]})");
   EXPECT_TRUE(sent->responses.empty());
-  rig.broker.barriers.back()({});
-  EXPECT_EQ(rig.broker.group_reads.positions_asked.at(0).second->at(1).partition, "Default");
-  EXPECT_EQ(answer_of(sent),
+  harness.broker.barriers.back()({});
+  EXPECT_EQ(harness.broker.group_reads.positions_requests.at(0).second->at(1).partition, "Default");
+  EXPECT_EQ(response_of(sent),
             R"(200 {"consumerGroup":"audit","entries":[{"queue":"meters","partition":"unit-7","offset":42,)"
             R"("metadata":"at noon"},{"queue":"meters","partition":"Default","offset":null}]})");
-  call(rig, handle_positions, {}, R"({"consumerGroup":"audit","entries":null})");
-  rig.broker.barriers.back()({});
-  EXPECT_FALSE(rig.broker.group_reads.positions_asked.at(1).second);
+  call(harness, handle_positions, {}, R"({"consumerGroup":"audit","entries":null})");
+  harness.broker.barriers.back()({});
+  EXPECT_FALSE(harness.broker.group_reads.positions_requests.at(1).second);
 }
 
-TEST(Positions, AnswerARefusedBarrierAndADeadline) {
-  Rig rig;
-  const auto refused = call(rig, handle_positions, {}, R"({"consumerGroup":"audit"})");
-  rig.broker.barriers.back()(tl::unexpected(broker::RequestError{"no_leader", "no leader is known"}));
-  EXPECT_TRUE(answer_of(refused).starts_with("503 ")) << answer_of(refused);
-  const auto late = call(rig, handle_positions, {}, R"({"consumerGroup":"audit"})");
-  rig.timers.run_for(60'000'000);
-  EXPECT_TRUE(answer_of(late).starts_with("503 ")) << answer_of(late);
+TEST(Positions, ReportsBarrierErrorsAndTimeouts) {
+  ApiHarness harness;
+  const auto rejected = call(harness, handle_positions, {}, R"({"consumerGroup":"audit"})");
+  harness.broker.barriers.back()(tl::unexpected(broker::RequestError{"no_leader", "no leader is known"}));
+  EXPECT_TRUE(response_of(rejected).starts_with("503 ")) << response_of(rejected);
+  const auto late = call(harness, handle_positions, {}, R"({"consumerGroup":"audit"})");
+  harness.timers.run_for(60'000'000);
+  EXPECT_TRUE(response_of(late).starts_with("503 ")) << response_of(late);
 }
 
 }  // namespace

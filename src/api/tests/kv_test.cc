@@ -1,4 +1,4 @@
-// KV: the contract's validation table row by row, and every result element.
+// Tests KV validation and responses.
 #include "api/kv/kv.h"
 
 #include <gmock/gmock.h>
@@ -12,14 +12,14 @@ namespace {
 
 using machine::KvKind;
 
-tl::expected<machine::KvCommand, KvFault> parse(std::string_view body) {
+tl::expected<machine::KvCommand, KvError> parse(std::string_view body) {
   const auto text = read_kv_batch(body);
   if (!text) return tl::unexpected(text.error());
-  if (auto fault = check_kv_ceilings(*text, KvLimits{})) return tl::unexpected(*fault);
+  if (auto error = check_kv_limits(*text, KvLimits{})) return tl::unexpected(*error);
   return parse_kv(*text, kDefaultTenant, KvLimits{});
 }
-// `status error reason` of a refusal.
-std::string verdict(std::string_view body) {
+// Returns "accepted", or the error as `status error reason`.
+std::string validate(std::string_view body) {
   const auto parsed = parse(body);
   if (parsed) return "accepted";
   return std::to_string(parsed.error().status) + " " + parsed.error().error + " " + parsed.error().reason;
@@ -34,7 +34,7 @@ std::string incr(const std::string& fields) {
   return op(R"("op":"incr","ns":"n","key":"k",)" + fields);
 }
 
-TEST(KvValidation, FollowsItsTable) {
+TEST(KvValidation, ReportsTheReasonForEachInvalidInput) {
   const std::vector<std::pair<std::string, std::string>> rows = {
       {"", "kv_bad_body"},
       {"{", "kv_bad_body"},
@@ -106,22 +106,22 @@ TEST(KvValidation, FollowsItsTable) {
        "kv_duplicate_key_in_call"},
       {R"([{"op":"check","ns":"n","key":"k","expect":0},{"op":"incr","ns":"n","key":"k","delta":1,"forever":true}])",
        "kv_duplicate_key_in_call"}};
-  for (const auto& [body, reason] : rows) EXPECT_EQ(verdict(body), "400 kv_bad_request " + reason) << body;
+  for (const auto& [body, reason] : rows) EXPECT_EQ(validate(body), "400 kv_bad_request " + reason) << body;
 }
 
-TEST(KvValidation, RefusesWhatIsTooLargeWith413) {
+TEST(KvValidation, RejectsOversizedKeysAndValues) {
   const auto get = [](std::size_t bytes) {
     return op(R"("op":"get","ns":"n","key":")" + std::string(bytes, 'k') + '"');
   };
-  // 511 bytes of store key hold the tenant's 36, the namespace, two ends of two bytes each, and the key.
-  EXPECT_EQ(verdict(get(470)), "accepted");
-  EXPECT_EQ(verdict(get(471)), "413 payload_too_large kv_key_too_large");
-  EXPECT_EQ(verdict(get(513)), "413 payload_too_large kv_key_too_large");
+  // A 511-byte store key holds the 36-byte tenant, the namespace, two 2-byte terminators and the key.
+  EXPECT_EQ(validate(get(470)), "accepted");
+  EXPECT_EQ(validate(get(471)), "413 payload_too_large kv_key_too_large");
+  EXPECT_EQ(validate(get(513)), "413 payload_too_large kv_key_too_large");
   const auto store = [](std::size_t bytes) {
     return put(R"("forever":true,"value": [ ")" + std::string(bytes - 4, 'v') + R"(" ])");
   };
-  EXPECT_EQ(verdict(store(65'536)), "accepted");
-  EXPECT_EQ(verdict(store(65'537)), "413 payload_too_large kv_value_too_large");
+  EXPECT_EQ(validate(store(65'536)), "accepted");
+  EXPECT_EQ(validate(store(65'537)), "413 payload_too_large kv_value_too_large");
 }
 
 std::string many(std::size_t count, const std::string& fields) {
@@ -132,20 +132,20 @@ std::string many(std::size_t count, const std::string& fields) {
 
 TEST(KvValidation, CountsOperationsAndKeysFirst) {
   const std::string get = R"("op":"get","ns":"n","key":"k")";
-  EXPECT_EQ(verdict(many(256, get)), "accepted");
-  EXPECT_EQ(verdict(many(257, get)), "400 kv_bad_request kv_too_many_ops");
-  EXPECT_EQ(verdict(many(257, R"("op":"nothing")")), "400 kv_bad_request kv_too_many_ops");
+  EXPECT_EQ(validate(many(256, get)), "accepted");
+  EXPECT_EQ(validate(many(257, get)), "400 kv_bad_request kv_too_many_ops");
+  EXPECT_EQ(validate(many(257, R"("op":"nothing")")), "400 kv_bad_request kv_too_many_ops");
   const std::string page = R"("op":"getPrefix","ns":"n","prefix":"p","limit":)";
-  EXPECT_EQ(verdict("[{" + page + "5000},{" + page + "24}]"), "accepted");
-  EXPECT_EQ(verdict("[{" + page + "5000},{" + page + "25}]"), "400 kv_bad_request kv_too_many_keys");
+  EXPECT_EQ(validate("[{" + page + "5000},{" + page + "24}]"), "accepted");
+  EXPECT_EQ(validate("[{" + page + "5000},{" + page + "25}]"), "400 kv_bad_request kv_too_many_keys");
   std::string keys = R"("a")";
   for (int i = 0; i < 1024; ++i) keys += R"(,"a")";
-  EXPECT_EQ(verdict(op(R"("op":"getMany","ns":"n","keys":[)" + keys + "]")),
+  EXPECT_EQ(validate(op(R"("op":"getMany","ns":"n","keys":[)" + keys + "]")),
             "400 kv_bad_request kv_too_many_keys");
 }
 
 TEST(KvValidation, NamesTheFirstFailingOperation) {
-  EXPECT_EQ(verdict(R"([{"op":"get","ns":"N","key":"k"},{"op":"x"}])"),
+  EXPECT_EQ(validate(R"([{"op":"get","ns":"N","key":"k"},{"op":"x"}])"),
             "400 kv_bad_request kv_bad_namespace");
 }
 
@@ -224,7 +224,7 @@ TEST(KvResponse, HasOneElementPerOperation) {
       R"({"index":6,"op":"getPrefix","rows":[{"key":"a","version":3,"expiresAt":null,"updatedAt":"2026-11-29T10:00:00.25+00:00"}],"truncated":true,"nextAfter":"a"}]})");
 }
 
-TEST(KvResponse, ACheckThatHeldHasNoValue) {
+TEST(KvResponse, SuccessfulCheckHasNoValue) {
   machine::KvOutcome outcome;
   outcome.ops.resize(4);
   outcome.ops[0].applied = true;
@@ -245,7 +245,7 @@ TEST(KvResponse, ACheckThatHeldHasNoValue) {
             R"({"index":3,"op":"incr","applied":false,"reason":"limit","key":"d","value":0,"version":0}]})");
 }
 
-TEST(KvResponse, TellsALostPrecondition) {
+TEST(KvResponse, ReportsAFailedPrecondition) {
   machine::KvOutcome outcome;
   outcome.failed_index = 1;
   outcome.failed_reason = "exists";
@@ -257,13 +257,13 @@ TEST(KvResponse, TellsALostPrecondition) {
   EXPECT_EQ(render_kv({}, outcome), R"({"ok":false,"reason":"kv_precondition"})");
 }
 
-TEST(KvRoute, AnswersNothingForNothing) {
-  Rig rig;
-  EXPECT_EQ(answer_of(rig.post(handle_kv, "[]")), R"(200 {"results":[]})");
-  EXPECT_TRUE(rig.broker.commands.empty());
+TEST(KvRoute, EmptyBatchSubmitsNothing) {
+  ApiHarness harness;
+  EXPECT_EQ(response_of(harness.post(handle_kv, "[]")), R"(200 {"results":[]})");
+  EXPECT_TRUE(harness.broker.commands.empty());
 }
 
-TEST(KvRoute, PutsEngineRefusalsIntoTheRightEnvelope) {
+TEST(KvRoute, MapsBrokerErrors) {
   const std::vector<std::pair<std::string, std::string>> rows = {
       {"timeout", R"(503 {"error":"kv_unavailable","reason":"kv_timeout","detail":"x"})"},
       {"retry", R"(503 {"error":"kv_unavailable","reason":"kv_retry","detail":"x"})"},
@@ -274,94 +274,95 @@ TEST(KvRoute, PutsEngineRefusalsIntoTheRightEnvelope) {
       {"overloaded", R"(429 {"error":"x","code":"overloaded"})"},
       {"standby", R"(503 {"error":"x","code":"standby"})"}};
   for (const auto& [code, expected] : rows) {
-    Rig rig;
-    const auto sent = rig.post(handle_kv, op(R"("op":"get","ns":"n","key":"k")"));
-    rig.broker.outcomes.at(0)(tl::unexpected(broker::RequestError{code, "x"}));
-    EXPECT_EQ(answer_of(sent), expected);
+    ApiHarness harness;
+    const auto sent = harness.post(handle_kv, op(R"("op":"get","ns":"n","key":"k")"));
+    harness.broker.outcomes.at(0)(tl::unexpected(broker::RequestError{code, "x"}));
+    EXPECT_EQ(response_of(sent), expected);
     EXPECT_EQ(header_of(sent->responses[0], "Retry-After").empty(),
               sent->responses[0].status != 503 && sent->responses[0].status != 429)
         << code;
   }
 }
 
-TEST(KvRoute, AnswersFaultsOfTheEngineAsSuch) {
+TEST(KvRoute, MalformedOutcomeIs500) {
   const std::string get = op(R"("op":"get","ns":"n","key":"k")");
-  const auto answer = [&](auto body) {
-    Rig rig;
-    const auto sent = rig.post(handle_kv, get);
-    rig.broker.outcomes.at(0)(machine::Outcome{{}, {}, std::move(body)});
-    return answer_of(sent);
+  const auto response_for = [&](auto body) {
+    ApiHarness harness;
+    const auto sent = harness.post(handle_kv, get);
+    harness.broker.outcomes.at(0)(machine::Outcome{{}, {}, std::move(body)});
+    return response_of(sent);
   };
-  EXPECT_THAT(answer(machine::ConfigureOutcome{}),
+  EXPECT_THAT(response_for(machine::ConfigureOutcome{}),
               ::testing::StartsWith(R"(500 {"error":"kv_error","reason":"kv_result_missing")"));
   machine::KvOutcome outcome;
-  EXPECT_THAT(answer(outcome),
+  EXPECT_THAT(response_for(outcome),
               ::testing::StartsWith(R"(500 {"error":"kv_error","reason":"kv_result_missing")"));
   outcome.ops.resize(2);
-  EXPECT_THAT(answer(outcome),
+  EXPECT_THAT(response_for(outcome),
               ::testing::StartsWith(R"(500 {"error":"kv_error","reason":"kv_result_misaligned")"));
 }
 
-TEST(KvRoute, RefusesWhatIsLargerThanAnEntry) {
-  Rig rig;
-  rig.context->settings.kv_value_bytes_max = 200 << 20;
-  rig.broker.entry_bytes = 4096;
-  const auto sent = rig.post(handle_kv, put(R"("forever":true,"value":")" + std::string(5000, 'v') + '"'));
-  EXPECT_THAT(answer_of(sent),
+TEST(KvRoute, RejectsCommandsLargerThanALogEntry) {
+  ApiHarness harness;
+  harness.context->settings.kv_value_bytes_max = 200 << 20;
+  harness.broker.entry_bytes = 4096;
+  const auto sent =
+      harness.post(handle_kv, put(R"("forever":true,"value":")" + std::string(5000, 'v') + '"'));
+  EXPECT_THAT(response_of(sent),
               ::testing::StartsWith(R"(413 {"error":"payload_too_large","reason":"too_large")"));
-  EXPECT_TRUE(rig.broker.commands.empty());
+  EXPECT_TRUE(harness.broker.commands.empty());
 }
 
 TEST(KvRoute, ADeadlineThatPassesIsATimeoutWithAnUnknownOutcome) {
-  Rig rig;
-  const auto sent = rig.post(handle_kv, op(R"("op":"get","ns":"n","key":"k")"));
-  rig.timers.run_for(31'000'000);
-  EXPECT_THAT(answer_of(sent),
+  ApiHarness harness;
+  const auto sent = harness.post(handle_kv, op(R"("op":"get","ns":"n","key":"k")"));
+  harness.timers.run_for(31'000'000);
+  EXPECT_THAT(response_of(sent),
               ::testing::StartsWith(R"(503 {"error":"kv_unavailable","reason":"kv_timeout")"));
 }
 
-// ---- one key by its path ----
+// Single-key routes.
 
 struct PathCall {
   RouteHandler handler = handle_kv_get;
   std::string ns = "n", key = "a/b", body = {}, query = {};
 };
-std::shared_ptr<Sent> call(Rig& rig, const PathCall& path) {
+std::shared_ptr<RecordedReply> call(ApiHarness& harness, const PathCall& path) {
   http::Request request;
   request.params = {path.ns, path.key};
   request.body = path.body;
   request.query = path.query;
-  return rig.call(path.handler, std::move(request));
+  return harness.call(path.handler, std::move(request));
 }
-std::string refusal(const PathCall& path) {
-  Rig rig;
-  const std::string text = answer_of(call(rig, path));
-  if (!rig.broker.commands.empty()) return "accepted";
+std::string validation_error(const PathCall& path) {
+  ApiHarness harness;
+  const std::string text = response_of(call(harness, path));
+  if (!harness.broker.commands.empty()) return "accepted";
   const std::size_t at = text.find(R"("reason":")") + 10;
   return text.substr(0, 4) + text.substr(at, text.find('"', at) - at);
 }
-const machine::KvOp& sent_op(const Rig& rig) {
-  return std::get<machine::KvCommand>(rig.broker.commands.back().body).ops.at(0);
+const machine::KvOp& sent_op(const ApiHarness& harness) {
+  return std::get<machine::KvCommand>(harness.broker.commands.back().body).ops.at(0);
 }
 
 TEST(KvPathRoutes, TakeTheirKeyFromThePathAndTheRestFromTheBody) {
-  Rig rig;
-  call(rig, {handle_kv_get});
-  EXPECT_EQ(sent_op(rig).key, "a/b");
-  call(rig,
+  ApiHarness harness;
+  call(harness, {handle_kv_get});
+  EXPECT_EQ(sent_op(harness).key, "a/b");
+  call(harness,
        {handle_kv_put, "n", "k", R"({"value":1.50,"ttlSeconds":5,"expect":0,"required":true,"other":7})"});
-  EXPECT_EQ(sent_op(rig).kind, KvKind::put);
-  EXPECT_EQ(sent_op(rig).value, "1.50");
-  EXPECT_EQ(sent_op(rig).expect, 0U);
-  EXPECT_TRUE(sent_op(rig).required);
+  EXPECT_EQ(sent_op(harness).kind, KvKind::put);
+  EXPECT_EQ(sent_op(harness).value, "1.50");
+  EXPECT_EQ(sent_op(harness).expect, 0U);
+  EXPECT_TRUE(sent_op(harness).required);
   for (const char* body : {"", " ", "null", "{}", R"({"expect":7})"}) {
-    call(rig, {handle_kv_delete, "n", "k", body});
-    EXPECT_EQ(sent_op(rig).kind, KvKind::del) << body;
+    call(harness, {handle_kv_delete, "n", "k", body});
+    EXPECT_EQ(sent_op(harness).kind, KvKind::del) << body;
   }
-  EXPECT_EQ(sent_op(rig).expect, 7U);
+  EXPECT_EQ(sent_op(harness).expect, 7U);
 }
 
-TEST(KvPathRoutes, RefuseWhatTheTableRefuses) {
+TEST(KvPathRoutes, RejectInvalidRequests) {
   const std::string forever = R"("forever":true)";
   const std::vector<std::pair<PathCall, std::string>> rows = {
       {{handle_kv_get, "n", "k", "", "a=1"}, "400 kv_no_query_string"},
@@ -388,33 +389,33 @@ TEST(KvPathRoutes, RefuseWhatTheTableRefuses) {
       {{handle_kv_put, "n", "k", "{" + forever + R"(,"value":")" + std::string(70'000, 'v') + R"("})"},
        "413 kv_value_too_large"}};
   for (const auto& [path, expected] : rows)
-    EXPECT_EQ(refusal(path), expected) << path.key << " " << path.body.substr(0, 80);
+    EXPECT_EQ(validation_error(path), expected) << path.key << " " << path.body.substr(0, 80);
 }
 
-TEST(KvPathRoutes, AnswerTheElementAlone) {
-  Rig rig;
+TEST(KvPathRoutes, ReturnASingleResult) {
+  ApiHarness harness;
   machine::KvOutcome found;
   found.ops.resize(1);
   found.ops[0].row = row("a/b", "1", 7);
-  const auto got = call(rig, {handle_kv_get});
-  rig.broker.outcomes.back()(machine::Outcome{{}, {}, found});
+  const auto got = call(harness, {handle_kv_get});
+  harness.broker.outcomes.back()(machine::Outcome{{}, {}, found});
   EXPECT_EQ(
-      answer_of(got),
+      response_of(got),
       R"(200 {"index":0,"op":"get","found":true,"key":"a/b","value":1,"version":7,"expiresAt":null,"updatedAt":"2026-11-29T10:00:00.25+00:00"})");
   EXPECT_EQ(header_of(got->responses[0], "ETag"), R"("7")");
   found.ops[0].row.reset();
-  const auto missed = call(rig, {handle_kv_get});
-  rig.broker.outcomes.back()(machine::Outcome{{}, {}, found});
-  EXPECT_EQ(answer_of(missed), R"(200 {"index":0,"op":"get","found":false,"key":"a/b"})");
+  const auto missed = call(harness, {handle_kv_get});
+  harness.broker.outcomes.back()(machine::Outcome{{}, {}, found});
+  EXPECT_EQ(response_of(missed), R"(200 {"index":0,"op":"get","found":false,"key":"a/b"})");
   EXPECT_EQ(header_of(missed->responses[0], "ETag"), "");
   machine::KvOutcome lost;
   lost.failed_index = 0;
   lost.failed_reason = "absent";
   const auto put =
-      call(rig, {handle_kv_put, "n", "k", R"({"value":1,"forever":true,"expect":7,"required":true})"});
-  rig.broker.outcomes.back()(machine::Outcome{{}, {}, lost});
+      call(harness, {handle_kv_put, "n", "k", R"({"value":1,"forever":true,"expect":7,"required":true})"});
+  harness.broker.outcomes.back()(machine::Outcome{{}, {}, lost});
   EXPECT_EQ(
-      answer_of(put),
+      response_of(put),
       R"(200 {"ok":false,"reason":"kv_precondition","failedIndex":0,"kvReason":"absent","version":0,"value":null})");
 }
 

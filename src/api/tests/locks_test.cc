@@ -1,4 +1,4 @@
-// Locks: the validation table, and what each operation asks of its rows and answers.
+// Tests lock validation, the KV operations that each lock operation issues, and the responses.
 #include "api/locks/locks.h"
 
 #include <gmock/gmock.h>
@@ -14,7 +14,7 @@ using machine::KvKind;
 using machine::KvOp;
 using machine::KvOpOutcome;
 
-std::string verdict(const std::string& body) {
+std::string validate(const std::string& body) {
   const auto parsed = parse_locks(body);
   if (parsed) return "accepted";
   return std::to_string(parsed.error().status) + " " + parsed.error().error + " " + parsed.error().reason;
@@ -32,7 +32,7 @@ std::string named(const std::string& name) {
   return op(R"("op":"get","name":")" + name + '"');
 }
 
-TEST(LocksValidation, FollowsItsTable) {
+TEST(LocksValidation, ReportsTheReasonForEachInvalidInput) {
   const std::vector<std::pair<std::string, std::string>> rows = {
       {"", "locks_bad_body"},
       {"7", "locks_bad_body"},
@@ -74,7 +74,8 @@ TEST(LocksValidation, FollowsItsTable) {
       {acquire(R"("limit":1025)"), "locks_bad_limit"},
       {acquire(R"("limit":null)"), "locks_bad_limit"},
       {R"([{"op":"get","name":"n"},{"op":"release","name":"n","token":1}])", "locks_duplicate_in_call"}};
-  for (const auto& [body, reason] : rows) EXPECT_EQ(verdict(body), "400 locks_bad_request " + reason) << body;
+  for (const auto& [body, reason] : rows)
+    EXPECT_EQ(validate(body), "400 locks_bad_request " + reason) << body;
 }
 
 TEST(LocksValidation, CountsOperationsAndRows) {
@@ -84,12 +85,12 @@ TEST(LocksValidation, CountsOperationsAndRows) {
       body += (i == 0 ? "" : ",") + std::string(R"({"name":"n)") + std::to_string(i) + R"(",)" + fields + "}";
     return body + "]";
   };
-  EXPECT_EQ(verdict(many(64, R"("op":"release","token":1)")), "accepted");
-  EXPECT_EQ(verdict(many(65, R"("op":"release","token":1)")), "400 locks_bad_request locks_too_many_ops");
-  EXPECT_EQ(verdict(many(4, R"("op":"get")")), "accepted");
-  EXPECT_EQ(verdict(many(5, R"("op":"get")")), "400 locks_bad_request locks_too_many_keys");
-  EXPECT_EQ(verdict(many(4, R"("op":"acquire","ttlSeconds":1,"limit":1024)")), "accepted");
-  EXPECT_EQ(verdict(many(5, R"("op":"acquire","ttlSeconds":1,"limit":1024)")),
+  EXPECT_EQ(validate(many(64, R"("op":"release","token":1)")), "accepted");
+  EXPECT_EQ(validate(many(65, R"("op":"release","token":1)")), "400 locks_bad_request locks_too_many_ops");
+  EXPECT_EQ(validate(many(4, R"("op":"get")")), "accepted");
+  EXPECT_EQ(validate(many(5, R"("op":"get")")), "400 locks_bad_request locks_too_many_keys");
+  EXPECT_EQ(validate(many(4, R"("op":"acquire","ttlSeconds":1,"limit":1024)")), "accepted");
+  EXPECT_EQ(validate(many(5, R"("op":"acquire","ttlSeconds":1,"limit":1024)")),
             "400 locks_bad_request locks_too_many_keys");
 }
 
@@ -102,80 +103,80 @@ KvOpOutcome applied(std::optional<KvFound> stored) {
   out.row = std::move(stored);
   return out;
 }
-KvOpOutcome lost(std::optional<KvFound> there) {
+KvOpOutcome lost(std::optional<KvFound> existing) {
   KvOpOutcome out;
-  out.reason = there ? "version" : "absent";
-  out.row = std::move(there);
+  out.reason = existing ? "version" : "absent";
+  out.row = std::move(existing);
   return out;
 }
-KvOpOutcome found(std::optional<KvFound> there) {
+KvOpOutcome found(std::optional<KvFound> existing) {
   KvOpOutcome out;
-  out.row = std::move(there);
+  out.row = std::move(existing);
   return out;
 }
 
-// A call to the locks route whose store calls the test answers one by one.
+// Calls the lock route and lets the test complete its KV commands one at a time.
 class Locks : public ::testing::Test {
  protected:
-  void call(const std::string& body) { sent_ = rig_.post(handle_locks, body); }
-  // The operations of the call that waits for its answer, as `kind key`.
-  std::vector<std::string> asked() {
+  void call(const std::string& body) { sent_ = harness_.post(handle_locks, body); }
+  // Returns the operations of the pending KV command as `kind key`.
+  std::vector<std::string> pending_ops() {
     constexpr std::array kNames = {"get",         "getMany", "getPrefix", "put",
                                    "putIfAbsent", "delete",  "incr",      "check"};
     std::vector<std::string> out;
-    if (rig_.broker.outcomes.empty()) return out;
+    if (harness_.broker.outcomes.empty()) return out;
     for (const KvOp& one : ops())
       out.push_back(std::string(kNames.at(static_cast<std::size_t>(one.kind))) + " " +
                     (one.kind == KvKind::get_many ? std::to_string(one.keys.size()) + " keys" : one.key));
     return out;
   }
   const std::vector<KvOp>& ops() {
-    return std::get<machine::KvCommand>(rig_.broker.commands.back().body).ops;
+    return std::get<machine::KvCommand>(harness_.broker.commands.back().body).ops;
   }
-  void answer(std::vector<KvOpOutcome> outcomes) {
-    auto done = std::move(rig_.broker.outcomes.front());
-    rig_.broker.outcomes.pop_front();
+  void complete(std::vector<KvOpOutcome> outcomes) {
+    auto done = std::move(harness_.broker.outcomes.front());
+    harness_.broker.outcomes.pop_front();
     machine::KvOutcome body;
     body.ops = std::move(outcomes);
     done(machine::Outcome{{}, {}, std::move(body)});
   }
   std::string result() {
-    const std::string text = answer_of(sent_);
+    const std::string text = response_of(sent_);
     const std::string head = R"(200 {"results":[{"index":0,)";
     return text.starts_with(head) ? text.substr(head.size(), text.size() - head.size() - 3) : text;
   }
 
-  Rig rig_;
-  std::shared_ptr<Sent> sent_;
+  ApiHarness harness_;
+  std::shared_ptr<RecordedReply> sent_;
 };
-using Asked = std::vector<std::string>;
+using OpList = std::vector<std::string>;
 
 const std::string kGuard =
     R"("guard":{"op":"check","ns":"queen-locks","key":"n#0","expect":7,"required":true})";
 
 TEST_F(Locks, ALockIsOneWrite) {
   call(acquire(R"("owner":"me")"));
-  EXPECT_EQ(asked(), Asked{"putIfAbsent n#0"});
+  EXPECT_EQ(pending_ops(), OpList{"putIfAbsent n#0"});
   EXPECT_EQ(ops()[0].ns, "queen-locks");
   EXPECT_EQ(ops()[0].value, R"({"owner":"me"})");
   EXPECT_EQ(ops()[0].ttl_seconds, 5);
-  answer({applied(row("n#0", R"({"owner":"me"})", 7))});
+  complete({applied(row("n#0", R"({"owner":"me"})", 7))});
   EXPECT_EQ(result(),
             R"("op":"acquire","name":"n","acquired":true,"slot":0,"token":7,"owner":"me",)" + kGuard);
 }
 
-TEST_F(Locks, ALockWithoutAnOwnerIsNobodys) {
+TEST_F(Locks, OwnerlessAcquireIsNotReentrant) {
   call(acquire(R"("owner":null)"));
   EXPECT_EQ(ops()[0].value, R"({"owner":null})");
-  answer({lost(row("n#0", R"({"owner":null})", 7))});
+  complete({lost(row("n#0", R"({"owner":null})", 7))});
   EXPECT_EQ(
       result(),
       R"("op":"acquire","name":"n","acquired":false,"reason":"held","holders":[{"slot":0,"owner":null}])");
 }
 
-TEST_F(Locks, TheSameOwnerIsToldWhatItHolds) {
+TEST_F(Locks, SameOwnerGetsItsExistingLock) {
   call(acquire(R"("owner":"me")"));
-  answer({lost(row("n#0", R"({"owner":"me","since":"x"})", 7))});
+  complete({lost(row("n#0", R"({"owner":"me","since":"x"})", 7))});
   EXPECT_EQ(result(), R"("op":"acquire","name":"n","acquired":true,"slot":0,"token":7,"owner":"me",)" +
                           kGuard + R"(,"already":true)");
 }
@@ -191,27 +192,27 @@ TEST_F(Locks, ASemaphoreReadsItsSlotsAndTakesAFreeOne) {
   std::set<std::string> taken;
   for (int i = 0; i < 40; ++i) {
     call(acquire(R"("owner":"me","limit":3)"));
-    EXPECT_EQ(asked(), Asked{"getMany 3 keys"});
-    answer({slots({row("n#1", R"({"owner":"a"})", 4)}, {"n#0", "n#2"})});
-    taken.insert(asked().at(0));
-    answer({applied(row("n#2", "{}", 9))});
+    EXPECT_EQ(pending_ops(), OpList{"getMany 3 keys"});
+    complete({slots({row("n#1", R"({"owner":"a"})", 4)}, {"n#0", "n#2"})});
+    taken.insert(pending_ops().at(0));
+    complete({applied(row("n#2", "{}", 9))});
   }
   EXPECT_EQ(taken, (std::set<std::string>{"putIfAbsent n#0", "putIfAbsent n#2"}));
 }
 
 TEST_F(Locks, ASemaphoreWhoseSlotsAreAllLiveIsHeld) {
   call(acquire(R"("limit":3)"));
-  // What the bytes of the read had no room for is held too, by somebody.
-  answer({slots({row("n#1", R"({"owner":"b"})", 4), row("n#0", "7", 3)}, {})});
+  // A slot omitted because of the read's byte limit counts as held by an unknown owner.
+  complete({slots({row("n#1", R"({"owner":"b"})", 4), row("n#0", "7", 3)}, {})});
   EXPECT_EQ(
       result(),
       R"("op":"acquire","name":"n","acquired":false,"reason":"held","holders":[{"slot":0,"owner":null},)"
       R"({"slot":1,"owner":"b"},{"slot":2,"owner":null}])");
 }
 
-TEST_F(Locks, ASemaphoreTellsItsOwnerThePermitItHolds) {
+TEST_F(Locks, SameOwnerGetsItsExistingPermit) {
   call(acquire(R"("owner":"b","limit":3)"));
-  answer({slots({row("n#1", R"({"owner":"b"})", 4), row("n#2", R"({"owner":"b"})", 5)}, {"n#0"})});
+  complete({slots({row("n#1", R"({"owner":"b"})", 4), row("n#2", R"({"owner":"b"})", 5)}, {"n#0"})});
   EXPECT_THAT(result(), ::testing::HasSubstr(R"("slot":1,"token":4,"owner":"b")"));
   EXPECT_THAT(result(), ::testing::EndsWith(R"("already":true)"));
 }
@@ -219,10 +220,10 @@ TEST_F(Locks, ASemaphoreTellsItsOwnerThePermitItHolds) {
 TEST_F(Locks, ARaceForASlotIsTriedFourTimes) {
   call(acquire(R"("owner":"me","limit":2)"));
   for (int i = 0; i < 4; ++i) {
-    EXPECT_EQ(asked(), Asked{"getMany 2 keys"});
-    answer({slots({row("n#1", R"({"owner":"b"})", 4)}, {"n#0"})});
-    EXPECT_EQ(asked(), Asked{"putIfAbsent n#0"});
-    answer({lost(row("n#0", R"({"owner":"c"})", 5))});
+    EXPECT_EQ(pending_ops(), OpList{"getMany 2 keys"});
+    complete({slots({row("n#1", R"({"owner":"b"})", 4)}, {"n#0"})});
+    EXPECT_EQ(pending_ops(), OpList{"putIfAbsent n#0"});
+    complete({lost(row("n#0", R"({"owner":"c"})", 5))});
   }
   EXPECT_EQ(
       result(),
@@ -231,13 +232,13 @@ TEST_F(Locks, ARaceForASlotIsTriedFourTimes) {
 
 TEST_F(Locks, ARenewKeepsTheValueAndNotesTheAcquire) {
   call(renew(R"("token":7)"));
-  EXPECT_EQ(asked(), Asked{"get n#0"});
-  answer({found(row("n#0", R"({"owner":"me","x":1})", 7))});
-  EXPECT_EQ(asked(), Asked{"put n#0"});
+  EXPECT_EQ(pending_ops(), OpList{"get n#0"});
+  complete({found(row("n#0", R"({"owner":"me","x":1})", 7))});
+  EXPECT_EQ(pending_ops(), OpList{"put n#0"});
   EXPECT_EQ(ops()[0].expect, 7U);
   EXPECT_EQ(ops()[0].ttl_seconds, 5);
   EXPECT_EQ(ops()[0].value, R"({"owner":"me","x":1,"since":"2001-08-28T12:00:00.5+00:00"})");
-  answer({applied(row("n#0", "{}", 9))});
+  complete({applied(row("n#0", "{}", 9))});
   EXPECT_EQ(result(), R"("op":"renew","name":"n","renewed":true,"slot":0,"token":9,)"
                       R"("guard":{"op":"check","ns":"queen-locks","key":"n#0","expect":9,"required":true})");
 }
@@ -246,41 +247,41 @@ TEST_F(Locks, ALaterRenewCarriesTheTimeOfTheAcquire) {
   const std::string value = R"({"owner":"me","since":"2001-01-01T00:00:00+00:00"})";
   for (const std::string& kept : {value, std::string("7"), std::string(R"("text")"), std::string("[]")}) {
     call(renew(R"("token":7,"slot":3)"));
-    answer({found(row("n#3", kept, 7))});
+    complete({found(row("n#3", kept, 7))});
     EXPECT_EQ(ops()[0].value, kept);
-    answer({applied(row("n#3", kept, 9))});
+    complete({applied(row("n#3", kept, 9))});
   }
   call(renew(R"("token":7)"));
-  answer({found(row("n#0", "{ }", 7))});
+  complete({found(row("n#0", "{ }", 7))});
   EXPECT_EQ(ops()[0].value, R"({ "since":"2001-08-28T12:00:00.5+00:00"})");
-  answer({applied(row("n#0", "{}", 9))});
+  complete({applied(row("n#0", "{}", 9))});
 }
 
 TEST_F(Locks, AStaleTokenRenewsForItsOwnerOnly) {
   call(renew(R"("token":5,"owner":"me")"));
-  answer({found(row("n#0", R"({"owner":"me"})", 7))});
+  complete({found(row("n#0", R"({"owner":"me"})", 7))});
   EXPECT_EQ(ops()[0].expect, 7U);
-  answer({applied(row("n#0", "{}", 9))});
+  complete({applied(row("n#0", "{}", 9))});
   call(renew(R"("token":5,"owner":"you")"));
-  answer({found(row("n#0", R"({"owner":"me"})", 7))});
+  complete({found(row("n#0", R"({"owner":"me"})", 7))});
   EXPECT_EQ(
       result(),
       R"("op":"renew","name":"n","renewed":false,"reason":"lost","slot":0,"holders":[{"slot":0,"owner":"me"}])");
   call(renew(R"("token":5)"));
-  answer({found(row("n#0", R"({"owner":null})", 7))});
+  complete({found(row("n#0", R"({"owner":null})", 7))});
   EXPECT_THAT(result(), ::testing::HasSubstr("lost"));
   call(renew(R"("token":5)"));
-  answer({found(std::nullopt)});
+  complete({found(std::nullopt)});
   EXPECT_EQ(result(), R"("op":"renew","name":"n","renewed":false,"reason":"lost","slot":0,"holders":[])");
 }
 
 TEST_F(Locks, ARenewThatLosesARaceIsTriedOnceMore) {
   call(renew(R"("token":7,"owner":"me")"));
-  answer({found(row("n#0", R"({"owner":"me"})", 7))});
-  answer({lost(row("n#0", R"({"owner":"me"})", 8))});
-  EXPECT_EQ(asked(), Asked{"get n#0"});
-  answer({found(row("n#0", R"({"owner":"me"})", 8))});
-  answer({lost(row("n#0", R"({"owner":"you"})", 9))});
+  complete({found(row("n#0", R"({"owner":"me"})", 7))});
+  complete({lost(row("n#0", R"({"owner":"me"})", 8))});
+  EXPECT_EQ(pending_ops(), OpList{"get n#0"});
+  complete({found(row("n#0", R"({"owner":"me"})", 8))});
+  complete({lost(row("n#0", R"({"owner":"you"})", 9))});
   EXPECT_EQ(
       result(),
       R"("op":"renew","name":"n","renewed":false,"reason":"lost","slot":0,"holders":[{"slot":0,"owner":"you"}])");
@@ -288,25 +289,25 @@ TEST_F(Locks, ARenewThatLosesARaceIsTriedOnceMore) {
 
 TEST_F(Locks, AReleaseIsADeleteOfItsToken) {
   call(op(R"("op":"release","name":"n","token":7,"slot":2)"));
-  EXPECT_EQ(asked(), Asked{"delete n#2"});
+  EXPECT_EQ(pending_ops(), OpList{"delete n#2"});
   EXPECT_EQ(ops()[0].expect, 7U);
-  answer({applied(row("n#2", "{}", 7))});
+  complete({applied(row("n#2", "{}", 7))});
   EXPECT_EQ(result(), R"("op":"release","name":"n","released":true,"slot":2)");
   call(op(R"("op":"release","name":"n","token":7)"));
-  answer({lost(std::nullopt)});
+  complete({lost(std::nullopt)});
   EXPECT_EQ(result(), R"("op":"release","name":"n","released":false,"reason":"lost","slot":0,"holders":[])");
 }
 
-TEST_F(Locks, AGetReadsPagesOfTheLocksRowsAndPassesOverOthers) {
+TEST_F(Locks, GetPaginatesAndSkipsUnrelatedRows) {
   call(named("n"));
   EXPECT_EQ(ops()[0].prefix, "n#");
   EXPECT_EQ(ops()[0].limit, 1000U);
   KvOpOutcome first = slots({row("n#01", "{}", 1), row("n#10", R"({"owner":"a"})", 2)}, {});
   first.truncated = true;
   first.next_after = "n#10";
-  answer({first});
+  complete({first});
   EXPECT_EQ(ops()[0].after, "n#10");
-  answer(
+  complete(
       {slots({row("n#1024", "{}", 3), row("n#2", R"({"owner":"b","since":"2001-01-01T00:00:00+00:00"})", 4),
               row("n#x", "{}", 5), row("n#", "{}", 6)},
              {})});
@@ -317,40 +318,39 @@ TEST_F(Locks, AGetReadsPagesOfTheLocksRowsAndPassesOverOthers) {
             R"({"slot":10,"owner":"a","token":2,"since":"2001-08-28T12:00:00.5+00:00",)"
             R"("expiresAt":"2001-09-09T01:46:40+00:00","renewedAt":"2001-08-28T12:00:00.5+00:00"}])");
   call(named("n"));
-  answer({slots({}, {})});
+  complete({slots({}, {})});
   EXPECT_EQ(result(), R"("op":"get","name":"n","held":false,"holders":[])");
 }
 
-// LK-8: one read, one write with all rows, then what was lost.
 TEST_F(Locks, ACallIsOneReadAndOneWrite) {
   call(R"([{"op":"acquire","name":"a","ttlSeconds":1},{"op":"acquire","name":"b","ttlSeconds":1,"limit":2},
            {"op":"renew","name":"c","ttlSeconds":1,"token":5},{"op":"release","name":"d","token":6},{"op":"get","name":"e"}])");
-  EXPECT_EQ(asked(), (Asked{"getMany 2 keys", "get c#0", "getPrefix e#0"}));
-  answer({slots({row("b#1", "{}", 1)}, {"b#0"}), found(row("c#0", "{}", 5)), slots({}, {})});
-  EXPECT_EQ(asked(), (Asked{"putIfAbsent a#0", "putIfAbsent b#0", "put c#0", "delete d#0"}));
-  answer({applied(row("a#0", "{}", 10)), applied(row("b#0", "{}", 11)), applied(row("c#0", "{}", 12)),
-          applied(row("d#0", "{}", 6))});
-  EXPECT_EQ(rig_.broker.commands.size(), 2U);
-  EXPECT_THAT(answer_of(sent_), ::testing::HasSubstr(R"({"index":4,"op":"get","name":"e","held":false)"));
+  EXPECT_EQ(pending_ops(), (OpList{"getMany 2 keys", "get c#0", "getPrefix e#0"}));
+  complete({slots({row("b#1", "{}", 1)}, {"b#0"}), found(row("c#0", "{}", 5)), slots({}, {})});
+  EXPECT_EQ(pending_ops(), (OpList{"putIfAbsent a#0", "putIfAbsent b#0", "put c#0", "delete d#0"}));
+  complete({applied(row("a#0", "{}", 10)), applied(row("b#0", "{}", 11)), applied(row("c#0", "{}", 12)),
+            applied(row("d#0", "{}", 6))});
+  EXPECT_EQ(harness_.broker.commands.size(), 2U);
+  EXPECT_THAT(response_of(sent_), ::testing::HasSubstr(R"({"index":4,"op":"get","name":"e","held":false)"));
 }
 
-TEST_F(Locks, NothingIsAskedForNothing) {
+TEST_F(Locks, EmptyBatchSubmitsNothing) {
   call("[]");
-  EXPECT_EQ(answer_of(sent_), R"(200 {"results":[]})");
-  EXPECT_TRUE(rig_.broker.commands.empty());
+  EXPECT_EQ(response_of(sent_), R"(200 {"results":[]})");
+  EXPECT_TRUE(harness_.broker.commands.empty());
 }
 
-TEST_F(Locks, EngineRefusalsAreThoseOfTheStore) {
+TEST_F(Locks, BrokerErrorsUseTheKvFormat) {
   call(named("n"));
-  rig_.broker.outcomes.front()(tl::unexpected(broker::RequestError{"retry", "x"}));
-  EXPECT_EQ(answer_of(sent_), R"(503 {"error":"kv_unavailable","reason":"kv_retry","detail":"x"})");
+  harness_.broker.outcomes.front()(tl::unexpected(broker::RequestError{"retry", "x"}));
+  EXPECT_EQ(response_of(sent_), R"(503 {"error":"kv_unavailable","reason":"kv_retry","detail":"x"})");
   EXPECT_EQ(header_of(sent_->responses[0], "Retry-After"), "1");
 }
 
 TEST_F(Locks, ADeadlineThatPassesIsATimeout) {
   call(named("n"));
-  rig_.timers.run_for(31'000'000);
-  EXPECT_THAT(answer_of(sent_),
+  harness_.timers.run_for(31'000'000);
+  EXPECT_THAT(response_of(sent_),
               ::testing::StartsWith(R"(503 {"error":"kv_unavailable","reason":"kv_timeout")"));
 }
 

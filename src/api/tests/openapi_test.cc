@@ -1,4 +1,4 @@
-// The OpenAPI document: complete, sound, and of the same routes that are served.
+// Tests that the OpenAPI document is consistent and matches the route table.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <simdjson.h>
@@ -66,7 +66,7 @@ TEST(OpenApi, ResolvesEveryReferenceAndUsesEverySchema) {
     EXPECT_TRUE(used.contains(std::string(name))) << name;
 }
 
-TEST(OpenApi, SaysTheAccessLevelAndTheVersion) {
+TEST(OpenApi, ReportsTheAccessLevelAndTheVersion) {
   Document document;
   EXPECT_EQ(std::string_view(document.root["info"]["version"]), "1.2.3");
   EXPECT_EQ(std::string_view(document.root["paths"]["/api/v1/push"]["post"]["x-queen-access"]), "write-only");

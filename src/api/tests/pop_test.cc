@@ -1,4 +1,4 @@
-// Pop: parameters, refusals, the answer's shape, and what happens when nobody is there to take it.
+// Tests pop parameters, responses, and lease release for undelivered responses.
 #include "api/messages/pop.h"
 
 #include <gtest/gtest.h>
@@ -55,7 +55,7 @@ TEST(PopParameters, AreClamped) {
   EXPECT_EQ(command({{"consumerGroup", ""}}).group, machine::kQueueMode);
 }
 
-TEST(PopParameters, ThatDoNotParseAnswerPlainText) {
+TEST(PopParameters, InvalidValuesReturnPlainText) {
   for (const auto& [name, value] : Params{{"batch", "abc"},
                                           {"wait", "maybe"},
                                           {"timeout", "1.5"},
@@ -91,7 +91,7 @@ TEST(PopParameters, ReadTheSubscription) {
   EXPECT_FALSE(parse({{"subscriptionMode", "all"}, {"subscriptionFrom", "soon"}}));
 }
 
-TEST(PopParameters, LeaveToTheAutopilotWhatWasNotSent) {
+TEST(PopParameters, AutopilotChoosesOnlyAbsentValues) {
   const auto both = command({{"autopilot", "true"}});
   EXPECT_TRUE(both.autopilot_batch && both.autopilot_partitions);
   const auto one = command({{"autopilot", "true"}, {"batch", "5"}});
@@ -108,7 +108,7 @@ TEST(PopParameters, LetConflationDefaultPartitionsToTheBatch) {
   EXPECT_EQ(command({{"conflation", "false"}}).conflation, false);
 }
 
-TEST(PopRefusals, HaveTheShapeOfAPopAnswer) {
+TEST(PopErrors, UseThePopResponseFormat) {
   for (const Params& params : {Params{{"conflation", "true"}},
                                Params{{"conflation", "true"}, {"consumerGroup", "g"}, {"autoAck", "true"}}}) {
     const auto parsed = parse(params);
@@ -123,7 +123,7 @@ TEST(PopRefusals, HaveTheShapeOfAPopAnswer) {
   EXPECT_NE(text.find("autoAck"), std::string::npos);
 }
 
-TEST(PopRefusals, CoverNames) {
+TEST(PopErrors, CoverNames) {
   EXPECT_EQ(parse({}, std::nullopt, std::string(412, 'q')).error().status, 413);
   EXPECT_TRUE(parse({}, std::nullopt, std::string(411, 'q')));
   EXPECT_EQ(parse({{"consumerGroup", std::string(411, 'g')}}).error().status, 413);
@@ -140,7 +140,6 @@ PopParse parse_labels(Params params) {
   return parse_discovery(std::move(query), kDefaultTenant, ApiSettings{});
 }
 
-// 4.1, S-8
 TEST(PopDiscovery, NeedsALabelThatIsNotEmpty) {
   for (const Params& params : {Params{}, Params{{"namespace", ""}, {"task", ""}}}) {
     const auto parsed = parse_labels(params);
@@ -168,7 +167,7 @@ TEST(PopDiscovery, NeitherWaitsNorHasAnAutopilot) {
   EXPECT_EQ(parse_labels({{"task", "bill"}, {"autopilot", "x"}}).error().content_type, "text/plain");
 }
 
-TEST(PopDiscovery, IsRefusedForWhatEveryPopIsRefused) {
+TEST(PopDiscovery, AppliesCommonPopValidation) {
   EXPECT_EQ(parse_labels({{"task", "b"}, {"conflation", "true"}}).error().status, 400);
   EXPECT_EQ(parse_labels({{"task", "b"}, {"consumerGroup", std::string(412, 'g')}}).error().status, 413);
   EXPECT_EQ(parse_labels({{"task", "b"}, {"consumerGroup", "\xFF"}}).error().status, 400);
@@ -183,7 +182,7 @@ PopEcho echo() {
 }
 
 broker::PopResponse one_message() {
-  broker::PopResponse answer;
+  broker::PopResponse response;
   broker::PopPart part;
   part.claim.pid = Pid{318};
   part.claim.partition = "unit-7";
@@ -194,10 +193,10 @@ broker::PopResponse one_message() {
   message.transaction_id = "read-7-0412";
   message.payload = R"({"kwh": 12.50})";
   part.messages.messages.push_back(message);
-  answer.parts.push_back(part);
-  answer.batch = 100;
-  answer.partitions_max = 4;
-  return answer;
+  response.parts.push_back(part);
+  response.batch = 100;
+  response.partitions_max = 4;
+  return response;
 }
 
 TEST(PopResponse, HasTheDocumentedShape) {
@@ -207,103 +206,105 @@ TEST(PopResponse, HasTheDocumentedShape) {
 }
 
 TEST(PopResponse, AppendsFlagsOnlyWhenTheyHold) {
-  auto answer = one_message();
-  answer.conflation = true;
-  auto asked = echo();
-  asked.autopilot = true;
+  auto response = one_message();
+  response.conflation = true;
+  auto request = echo();
+  request.autopilot = true;
   EXPECT_TRUE(
-      render_pop(asked, answer)
+      render_pop(request, response)
           .body.ends_with(
               R"("partitionsClaimed":1,"conflation":true,"autopilot":{"partitions":4,"batch":100}})"));
-  answer.conflation_conflict = true;
-  EXPECT_TRUE(render_pop(echo(), answer).body.ends_with(R"(,"conflation":true,"conflationConflict":true})"));
+  response.conflation_conflict = true;
+  EXPECT_TRUE(
+      render_pop(echo(), response).body.ends_with(R"(,"conflation":true,"conflationConflict":true})"));
 }
 
 TEST(PopResponse, ShowsNoLeaseWhenCommittedAtDelivery) {
-  auto asked = echo();
-  asked.commit_on_delivery = true;
-  const std::string body = render_pop(asked, one_message()).body;
+  auto request = echo();
+  request.commit_on_delivery = true;
+  const std::string body = render_pop(request, one_message()).body;
   EXPECT_EQ(body.find("01b7c0df"), std::string::npos);
   EXPECT_NE(body.find(R"("leaseId":"","consumerGroup")"), std::string::npos);
 }
 
-TEST(PopResponse, RendersNullAndTheEnvelopeOfWhatItCannotRead) {
-  auto answer = one_message();
-  answer.parts[0].messages.messages[0].null_payload = true;
-  EXPECT_NE(render_pop(echo(), answer).body.find(R"("data":null,)"), std::string::npos);
-  answer.parts[0].messages.messages[0].null_payload = false;
-  answer.parts[0].messages.messages[0].encrypted = true;
-  answer.parts[0].messages.messages[0].payload = R"({"encrypted":"x"})";
-  EXPECT_NE(render_pop(echo(), answer).body.find(R"("data":{"encrypted":"x"},)"), std::string::npos);
+TEST(PopResponse, RendersNullAndUndecryptablePayloads) {
+  auto response = one_message();
+  response.parts[0].messages.messages[0].null_payload = true;
+  EXPECT_NE(render_pop(echo(), response).body.find(R"("data":null,)"), std::string::npos);
+  response.parts[0].messages.messages[0].null_payload = false;
+  response.parts[0].messages.messages[0].encrypted = true;
+  response.parts[0].messages.messages[0].payload = R"({"encrypted":"x"})";
+  EXPECT_NE(render_pop(echo(), response).body.find(R"("data":{"encrypted":"x"},)"), std::string::npos);
 }
 
-TEST(PopResponse, Is204WhenEmptyUnlessAFlagMustBeTold) {
+TEST(PopResponse, Is204WhenEmptyUnlessConflating) {
   broker::PopResponse empty;
   EXPECT_EQ(render_pop(echo(), empty).status, 204);
   EXPECT_TRUE(render_pop(echo(), empty).body.empty());
   empty.conflation = true;
-  const auto told = render_pop(echo(), empty);
-  EXPECT_EQ(told.status, 200);
-  EXPECT_NE(told.body.find(R"("messages":[],"partitionsClaimed":0,"conflation":true})"), std::string::npos)
-      << told.body;
+  const auto response = render_pop(echo(), empty);
+  EXPECT_EQ(response.status, 200);
+  EXPECT_NE(response.body.find(R"("messages":[],"partitionsClaimed":0,"conflation":true})"),
+            std::string::npos)
+      << response.body;
 }
 
-// Without sockets and without a query: the defaults.
-std::shared_ptr<Sent> pop(Rig& rig) {
+// Starts a pop with default parameters.
+std::shared_ptr<RecordedReply> pop(ApiHarness& harness) {
   http::Request request;
   request.params = {"meters"};
-  return rig.call(handle_pop_queue, std::move(request));
+  return harness.call(handle_pop_queue, std::move(request));
 }
 
-TEST(PopRoute, AnswersWhatWasClaimed) {
-  Rig rig;
-  const auto sent = pop(rig);
-  ASSERT_EQ(rig.broker.pops.size(), 1U);
-  EXPECT_FALSE(rig.broker.pop_waits[0]);
-  EXPECT_EQ(rig.broker.pop_deadlines[0], 30'000'000);
-  rig.broker.pops[0](one_message());
+TEST(PopRoute, ReturnsClaimedMessages) {
+  ApiHarness harness;
+  const auto sent = pop(harness);
+  ASSERT_EQ(harness.broker.pops.size(), 1U);
+  EXPECT_FALSE(harness.broker.pop_waits[0]);
+  EXPECT_EQ(harness.broker.pop_deadlines[0], 30'000'000);
+  harness.broker.pops[0](one_message());
   EXPECT_EQ(sent->responses.at(0).status, 200);
-  EXPECT_TRUE(rig.broker.handed_back.empty());
+  EXPECT_TRUE(harness.broker.released_groups.empty());
 }
 
-TEST(PopRoute, HandsBackAnAnswerThatWasNeverTaken) {
-  Rig rig;
-  const auto sent = pop(rig);
-  sent->taken = false;
-  rig.broker.pops[0](one_message());
+TEST(PopRoute, ReleasesTheLeaseOfAnUndeliveredResponse) {
+  ApiHarness harness;
+  const auto sent = pop(harness);
+  sent->delivered = false;
+  harness.broker.pops[0](one_message());
   ASSERT_EQ(sent->responses.size(), 1U);
-  EXPECT_TRUE(rig.broker.handed_back.empty());
+  EXPECT_TRUE(harness.broker.released_groups.empty());
   sent->responses.clear();
-  EXPECT_EQ(rig.broker.handed_back.size(), 1U);
+  EXPECT_EQ(harness.broker.released_groups.size(), 1U);
 }
 
 TEST(PopRoute, CancelsWhenTheClientGoesAway) {
-  Rig rig;
-  const auto sent = pop(rig);
+  ApiHarness harness;
+  const auto sent = pop(harness);
   sent->client_gone = true;
   sent->gone();
-  EXPECT_EQ(rig.broker.cancelled_pops, (std::vector<broker::WriteService::PopId>{1}));
-  rig.broker.pops[0](one_message());
-  EXPECT_EQ(rig.broker.handed_back.size(), 1U);
+  EXPECT_EQ(harness.broker.cancelled_pops, (std::vector<broker::WriteService::PopId>{1}));
+  harness.broker.pops[0](one_message());
+  EXPECT_EQ(harness.broker.released_groups.size(), 1U);
 }
 
-TEST(PopRoute, HandsBackWhatComesAfterTheDeadline) {
-  Rig rig;
-  const auto sent = pop(rig);
-  rig.timers.run_for(30'000'000);
+TEST(PopRoute, ReleasesClaimsThatArriveAfterTheDeadline) {
+  ApiHarness harness;
+  const auto sent = pop(harness);
+  harness.timers.run_for(30'000'000);
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 503);
-  EXPECT_EQ(rig.broker.cancelled_pops.size(), 1U);
-  rig.broker.pops[0](one_message());
-  EXPECT_EQ(rig.broker.handed_back.size(), 1U);
+  EXPECT_EQ(harness.broker.cancelled_pops.size(), 1U);
+  harness.broker.pops[0](one_message());
+  EXPECT_EQ(harness.broker.released_groups.size(), 1U);
   EXPECT_EQ(sent->responses.size(), 1U);
 }
 
-TEST(PopRoute, PassesTheBrokersRefusalOn) {
-  Rig rig;
-  const auto sent = pop(rig);
-  rig.broker.pops[0](tl::unexpected(broker::RequestError{"retry", "later"}));
-  EXPECT_EQ(answer_of(sent), R"(503 {"error":"later","code":"retry"})");
+TEST(PopRoute, ForwardsBrokerErrors) {
+  ApiHarness harness;
+  const auto sent = pop(harness);
+  harness.broker.pops[0](tl::unexpected(broker::RequestError{"retry", "later"}));
+  EXPECT_EQ(response_of(sent), R"(503 {"error":"later","code":"retry"})");
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Push: every refusal, the frames that reach the broker, the answer, and the deadline.
+// Tests push validation, frame encoding, responses and deadlines.
 #include "api/messages/push.h"
 
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@ std::string item(const std::string& fields) {
   return R"({"items":[{)" + fields + "}]}";
 }
 
-TEST(PushParse, RefusesWhatIsNotItsShape) {
+TEST(PushParse, RejectsMalformedBodies) {
   for (const std::string_view body : {"",
                                       "null",
                                       "[]",
@@ -47,7 +47,7 @@ TEST(PushParse, RefusesWhatIsNotItsShape) {
     EXPECT_EQ(code_of(body), "bad_body") << body;
 }
 
-TEST(PushParse, RefusesAnEmptyQueueName) {
+TEST(PushParse, RejectsAnEmptyQueueName) {
   EXPECT_EQ(code_of(item(R"("queue":"","payload":1)")), "bad_request");
 }
 
@@ -67,7 +67,7 @@ TEST(PushParse, CountsNestingPerPayload) {
   EXPECT_EQ(code_of(nested(1025)), "bad_body");
 }
 
-TEST(PushParse, FillsDefaultsAndIgnoresWhatItDoesNotKnow) {
+TEST(PushParse, FillsDefaultsAndIgnoresUnknownFields) {
   const std::string body = item(
       R"("unknown":{"a":[1]},"queue":"a","partition":null,"payload":null,"transactionId":"","traceId":"not-a-uuid")");
   const auto parsed = parse_push(body);
@@ -83,7 +83,7 @@ TEST(PushParse, FillsDefaultsAndIgnoresWhatItDoesNotKnow) {
 TEST(PushParse, ReadsEscapedNamesAndKeepsTheLastOfARepeatedField) {
   const std::string body =
       R"({"items":[1],"items":[{"que\u0075e":"x","queue":"a\u00e9\/b","payload":1,"payload":"last"}]})";
-  EXPECT_EQ(code_of(body), "bad_body");  // a wrong type is wrong wherever it stands
+  EXPECT_EQ(code_of(body), "bad_body");  // an overridden field is still validated
   const std::string good =
       R"({"items":[{"queue":"x","que\u0075e":"a\u00e9\/b","payload":1,"payload":"last"}]})";
   const auto parsed = parse_push(good);
@@ -110,7 +110,7 @@ broker::EncodedPush prepare(const PushBody& body, Random& random) {
 }
 
 // Readers sort messages of one millisecond by their ids.
-TEST(PushPrepare, MintsIdsInTheOrderOfItemsAndOfTime) {
+TEST(PushPrepare, GeneratesIdsInTheOrderOfItemsAndOfTime) {
   std::string text = R"({"items":[)";
   for (int i = 0; i < 1000; ++i) text += std::string(i == 0 ? "" : ",") + R"({"queue":"q","payload":1})";
   text += "]}";
@@ -120,7 +120,7 @@ TEST(PushPrepare, MintsIdsInTheOrderOfItemsAndOfTime) {
   Uuid last;
   for (const std::int64_t wall_us : {1'700'000'000'000'000, 1'700'000'000'000'001, 1'700'000'000'000'999}) {
     const auto prepared = broker::encode_push(body.items, {wall_us, random, compressors, 1, 96ULL << 20});
-    for (const broker::PushPlace& place : prepared.places) {
+    for (const broker::PushItemRef& place : prepared.places) {
       EXPECT_LT(last, place.id);
       last = place.id;
       EXPECT_EQ(last.bytes[6] >> 4, 7);
@@ -184,30 +184,30 @@ TEST(PushPrepare, GroupsByPartitionInRequestOrder) {
   EXPECT_TRUE((*frames)[1].null_payload);
   EXPECT_EQ((*frames)[1].trace_id->str(), "01b7c0de-0001-7aaa-8bbb-000000000001");
   EXPECT_EQ(batches[0].hashes.substr(0, 16), xxh3_128("t0").view());
-  EXPECT_FALSE(batches[0].stored->compressed);  // too small to gain
+  EXPECT_FALSE(batches[0].stored->compressed);  // too small to compress
   EXPECT_EQ(batches[0].stored->bytes, batches[0].frames);
 }
 
-broker::PushItemResponse item_answer(broker::PushItemResponse::Status status, std::uint64_t offset,
-                                     std::optional<Uuid> id = std::nullopt) {
+broker::PushItemResponse item_response(broker::PushItemResponse::Status status, std::uint64_t offset,
+                                       std::optional<Uuid> id = std::nullopt) {
   return {status, id, offset};
 }
 
 TEST(PushResponse, HasOneObjectPerItemInRequestOrder) {
   using Status = broker::PushItemResponse::Status;
-  Rig rig;
-  const auto sent = rig.post(
+  ApiHarness harness;
+  const auto sent = harness.post(
       handle_push,
       R"({"items":[{"queue":"a","partition":"x","payload":1,"transactionId":"t\"0"},{"queue":"b","payload":2},
           {"queue":"a","partition":"x","payload":3,"transactionId":"t1"},{"queue":"a","partition":"x","payload":3,"transactionId":"t2"}]})");
-  ASSERT_EQ(rig.broker.pushes.size(), 1U);
-  EXPECT_EQ(rig.broker.commands[0].tenant, kDefaultTenant);
+  ASSERT_EQ(harness.broker.pushes.size(), 1U);
+  EXPECT_EQ(harness.broker.commands[0].tenant, kDefaultTenant);
   const auto original = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
-  broker::PushResponse answer;
-  answer.batches = {{item_answer(Status::duplicate, 41, original), item_answer(Status::error, 0),
-                     item_answer(Status::duplicate, 7)},
-                    {item_answer(Status::queued, 0, original)}};
-  rig.broker.pushes[0](answer);
+  broker::PushResponse response;
+  response.batches = {{item_response(Status::duplicate, 41, original), item_response(Status::error, 0),
+                       item_response(Status::duplicate, 7)},
+                      {item_response(Status::queued, 0, original)}};
+  harness.broker.pushes[0](response);
   ASSERT_EQ(sent->responses.size(), 1U);
   const std::string& body = sent->responses[0].body;
   EXPECT_EQ(sent->responses[0].status, 201);
@@ -227,40 +227,41 @@ TEST(PushResponse, HasOneObjectPerItemInRequestOrder) {
       << body;
 }
 
-TEST(PushRoute, AnswersAnEmptyListAtOnce) {
-  Rig rig;
-  EXPECT_EQ(answer_of(rig.post(handle_push, R"({"items":[]})")), "201 []");
-  EXPECT_TRUE(rig.broker.commands.empty());
+TEST(PushRoute, ReturnsAnEmptyListAtOnce) {
+  ApiHarness harness;
+  EXPECT_EQ(response_of(harness.post(handle_push, R"({"items":[]})")), "201 []");
+  EXPECT_TRUE(harness.broker.commands.empty());
 }
 
-TEST(PushRoute, RefusesNamesOverBudgetWhole) {
-  Rig rig;
-  const auto sent = rig.post(handle_push, R"({"items":[{"queue":"a","payload":1},{"queue":")" +
-                                              std::string(412, 'q') + R"(","payload":1}]})");
+TEST(PushRoute, RejectsNamesOverBudgetWhole) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_push, R"({"items":[{"queue":"a","payload":1},{"queue":")" +
+                                                  std::string(412, 'q') + R"(","payload":1}]})");
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 413);
   EXPECT_NE(sent->responses[0].body.find(R"("code":"name_too_long")"), std::string::npos);
-  EXPECT_TRUE(rig.broker.commands.empty());
+  EXPECT_TRUE(harness.broker.commands.empty());
 }
 
-TEST(PushRoute, PassesTheBrokersRefusalOn) {
-  Rig rig;
-  const auto sent = rig.post(handle_push, item(R"("queue":"a","payload":1)"));
-  rig.broker.pushes[0](tl::unexpected(broker::RequestError{"storage_full", "disk"}));
-  EXPECT_EQ(answer_of(sent), R"(507 {"error":"disk","code":"storage_full"})");
-  EXPECT_EQ(rig.context->deadlines.waiting(), 0U);
+TEST(PushRoute, ForwardsBrokerErrors) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_push, item(R"("queue":"a","payload":1)"));
+  harness.broker.pushes[0](tl::unexpected(broker::RequestError{"storage_full", "disk"}));
+  EXPECT_EQ(response_of(sent), R"(507 {"error":"disk","code":"storage_full"})");
+  EXPECT_EQ(harness.context->deadlines.waiting(), 0U);
 }
 
-TEST(PushRoute, AnswersTimeoutAtItsDeadlineAndNothingAfter) {
-  Rig rig;
-  const auto sent = rig.post(handle_push, item(R"("queue":"a","payload":1)"));
-  rig.timers.run_for(29'999'000);
+TEST(PushRoute, ReturnsTimeoutAtItsDeadlineAndNothingAfter) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_push, item(R"("queue":"a","payload":1)"));
+  harness.timers.run_for(29'999'000);
   EXPECT_TRUE(sent->responses.empty());
-  rig.timers.run_for(1'000);
+  harness.timers.run_for(1'000);
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 503);
   EXPECT_EQ(header_of(sent->responses[0], "Retry-After"), "1");
-  rig.broker.pushes[0](broker::PushResponse{{{item_answer(broker::PushItemResponse::Status::queued, 0)}}});
+  harness.broker.pushes[0](
+      broker::PushResponse{{{item_response(broker::PushItemResponse::Status::queued, 0)}}});
   EXPECT_EQ(sent->responses.size(), 1U);
 }
 

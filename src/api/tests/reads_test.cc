@@ -1,4 +1,4 @@
-// Fetch, changed and the list of queues: refusals, shapes, and the long poll of a fetch.
+// Tests the fetch, offsets, changed-partitions and queue listing routes.
 #include <gtest/gtest.h>
 
 #include "api/messages/changed.h"
@@ -17,7 +17,7 @@ std::string many_entries(std::size_t count, const std::string& entry) {
   return body + "]}";
 }
 
-TEST(FetchParse, RefusesByItsTable) {
+TEST(FetchParse, RejectsInvalidFields) {
   const std::vector<std::pair<std::string, std::string>> cases = {
       {"[]", "the body must be an object"},
       {R"({"entries":{}})", "entries must be an array"},
@@ -58,128 +58,128 @@ TEST(FetchParse, FillsDefaultsAndClamps) {
 }
 
 broker::FetchEntryResponse one_record() {
-  broker::FetchEntryResponse answer;
+  broker::FetchEntryResponse response;
   broker::Message message;
   message.offset = 40;
   message.ts_us = *parse_iso_micros_strict("2031-04-05T06:07:07.900001Z");
   message.transaction_id = "read-7-0411";
   message.payload = R"({"kwh": 12.50})";
-  answer.messages.messages.push_back(message);
-  answer.high_watermark = 42;
-  return answer;
+  response.messages.messages.push_back(message);
+  response.high_watermark = 42;
+  return response;
 }
 
-TEST(FetchRoute, AnswersRecordsWithTheirOwnText) {
-  Rig rig;
-  rig.broker.fetch_answer = one_record();
+TEST(FetchRoute, ReturnsPayloadsVerbatim) {
+  ApiHarness harness;
+  harness.broker.fetch_response = one_record();
   EXPECT_EQ(
-      answer_of(
-          rig.post(handle_fetch, R"({"entries":[{"queue":"meters","partition":"unit-7","offset":40}]})")),
+      response_of(
+          harness.post(handle_fetch, R"({"entries":[{"queue":"meters","partition":"unit-7","offset":40}]})")),
       R"(200 {"entries":[{"queue":"meters","partition":"unit-7","records":[{"offset":40,"transactionId":"read-7-0411","payload":{"kwh": 12.50},"ts":"2031-04-05T06:07:07.900001Z"}],"highWatermark":42,"logStartOffset":0}]})");
 }
 
-// A reader that copies messages must not take an envelope for a message's own object.
-TEST(FetchRoute, GivesWhatItCannotReadAsAString) {
-  Rig rig;
-  rig.broker.fetch_answer = one_record();
-  rig.broker.fetch_answer.messages.messages[0].encrypted = true;
-  EXPECT_NE(answer_of(rig.post(handle_fetch, R"({"entries":[{"queue":"meters","offset":40}]})"))
+// A reader that copies messages must not mistake an encryption envelope for the payload.
+TEST(FetchRoute, ReturnsUndecryptablePayloadsAsStrings) {
+  ApiHarness harness;
+  harness.broker.fetch_response = one_record();
+  harness.broker.fetch_response.messages.messages[0].encrypted = true;
+  EXPECT_NE(response_of(harness.post(handle_fetch, R"({"entries":[{"queue":"meters","offset":40}]})"))
                 .find(R"("payload":"{\"kwh\": 12.50}","ts")"),
             std::string::npos);
 }
 
-TEST(FetchRoute, AnswersErrorsPerEntryAndNothingForNothing) {
-  Rig rig;
-  rig.broker.fetch_answer.error = "OFFSET_OUT_OF_RANGE";
-  rig.broker.fetch_answer.high_watermark = 9;
+TEST(FetchRoute, ReportsErrorsPerEntryAndAcceptsEmptyRequests) {
+  ApiHarness harness;
+  harness.broker.fetch_response.error = "OFFSET_OUT_OF_RANGE";
+  harness.broker.fetch_response.high_watermark = 9;
   EXPECT_EQ(
-      answer_of(rig.post(handle_fetch, R"({"entries":[{"queue":"q","offset":10}],"maxWaitMs":1000})")),
+      response_of(harness.post(handle_fetch, R"({"entries":[{"queue":"q","offset":10}],"maxWaitMs":1000})")),
       R"(200 {"entries":[{"queue":"q","partition":"Default","error":"OFFSET_OUT_OF_RANGE","records":[],"highWatermark":9,"logStartOffset":0}]})");
   for (const std::string body : {"{}", R"({"entries":[]})", R"({"entries":null,"maxWaitMs":1000})"})
-    EXPECT_EQ(answer_of(rig.post(handle_fetch, body)), R"(200 {"entries":[]})");
+    EXPECT_EQ(response_of(harness.post(handle_fetch, body)), R"(200 {"entries":[]})");
 }
 
 constexpr const char* kWaiting =
     R"({"entries":[{"queue":"b","offset":0},{"queue":"a","offset":0},{"queue":"b","partition":"2","offset":0}],"maxWaitMs":2000})";
 
 TEST(FetchRoute, WaitsForAnAppendToAnyOfItsQueues) {
-  Rig rig;
-  const auto sent = rig.post(handle_fetch, kWaiting);
+  ApiHarness harness;
+  const auto sent = harness.post(handle_fetch, kWaiting);
   EXPECT_TRUE(sent->responses.empty());
-  EXPECT_EQ(rig.broker.waited_queues.at(0), (std::vector<std::string>{"a", "b"}));
-  rig.broker.wakes.at(0)();  // of another partition: nothing for us, so it waits again
+  EXPECT_EQ(harness.broker.waited_queues.at(0), (std::vector<std::string>{"a", "b"}));
+  harness.broker.wakes.at(0)();  // an append to another partition, so the fetch waits again
   EXPECT_TRUE(sent->responses.empty());
-  ASSERT_EQ(rig.broker.wakes.size(), 2U);
-  rig.broker.fetch_answer = one_record();
-  rig.broker.wakes.at(1)();
+  ASSERT_EQ(harness.broker.wakes.size(), 2U);
+  harness.broker.fetch_response = one_record();
+  harness.broker.wakes.at(1)();
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 200);
-  EXPECT_EQ(rig.context->deadlines.waiting(), 0U);
+  EXPECT_EQ(harness.context->deadlines.waiting(), 0U);
 }
 
-// A stop must not wait for the polls of readers.
-TEST(FetchRoute, AnswersWhatThereIsWhenTheNodeStops) {
-  Rig rig;
-  const auto sent = rig.post(handle_fetch, kWaiting);
-  rig.broker.drain();
-  rig.broker.wakes.at(0)();
+// Shutdown must not wait for long polls.
+TEST(FetchRoute, StopsWaitingAtShutdown) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_fetch, kWaiting);
+  harness.broker.drain();
+  harness.broker.wakes.at(0)();
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 200);
-  EXPECT_EQ(rig.post(handle_fetch, kWaiting)->responses.size(), 1U);
-  EXPECT_EQ(rig.context->deadlines.waiting(), 0U);
+  EXPECT_EQ(harness.post(handle_fetch, kWaiting)->responses.size(), 1U);
+  EXPECT_EQ(harness.context->deadlines.waiting(), 0U);
 }
 
-TEST(FetchRoute, AnswersEmptyWhenTheWaitEnds) {
-  Rig rig;
-  const auto sent = rig.post(handle_fetch, kWaiting);
-  rig.timers.run_for(1'999'000);
+TEST(FetchRoute, ReturnsEmptyWhenTheWaitEnds) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_fetch, kWaiting);
+  harness.timers.run_for(1'999'000);
   EXPECT_TRUE(sent->responses.empty());
-  rig.timers.run_for(1'000);
+  harness.timers.run_for(1'000);
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_NE(sent->responses[0].body.find(R"("records":[])"), std::string::npos);
-  EXPECT_EQ(rig.broker.cancelled_waits.size(), 1U);
+  EXPECT_EQ(harness.broker.cancelled_waits.size(), 1U);
 }
 
 TEST(FetchRoute, StopsWaitingWhenTheClientGoesAway) {
-  Rig rig;
-  const auto sent = rig.post(handle_fetch, kWaiting);
+  ApiHarness harness;
+  const auto sent = harness.post(handle_fetch, kWaiting);
   sent->gone();
-  EXPECT_EQ(rig.broker.cancelled_waits.size(), 1U);
-  EXPECT_EQ(rig.context->deadlines.waiting(), 0U);
-  const std::size_t reads = rig.broker.fetched.size();
-  rig.broker.wakes.at(0)();
-  EXPECT_EQ(rig.broker.fetched.size(), reads);
+  EXPECT_EQ(harness.broker.cancelled_waits.size(), 1U);
+  EXPECT_EQ(harness.context->deadlines.waiting(), 0U);
+  const std::size_t reads = harness.broker.fetched.size();
+  harness.broker.wakes.at(0)();
+  EXPECT_EQ(harness.broker.fetched.size(), reads);
 }
 
-TEST(FetchRoute, DoesNotWaitForNothing) {
-  Rig rig;
+TEST(FetchRoute, DoesNotWaitWhenMinBytesIsZero) {
+  ApiHarness harness;
   const auto sent =
-      rig.post(handle_fetch, R"({"entries":[{"queue":"q","offset":0}],"maxWaitMs":2000,"minBytes":0})");
+      harness.post(handle_fetch, R"({"entries":[{"queue":"q","offset":0}],"maxWaitMs":2000,"minBytes":0})");
   EXPECT_EQ(sent->responses.size(), 1U);
-  EXPECT_TRUE(rig.broker.wakes.empty());
+  EXPECT_TRUE(harness.broker.wakes.empty());
 }
 
-TEST(FetchRoute, AnswersADamagedRecordWith500) {
-  Rig rig;
-  rig.broker.refuse_reads = true;
-  EXPECT_EQ(answer_of(rig.post(handle_fetch, kWaiting)), R"(500 {"error":"damaged","code":"internal"})");
+TEST(FetchRoute, CorruptRecordIs500) {
+  ApiHarness harness;
+  harness.broker.reads_fail = true;
+  EXPECT_EQ(response_of(harness.post(handle_fetch, kWaiting)),
+            R"(500 {"error":"damaged","code":"internal"})");
 }
 
 TEST(FetchReads, ShareOneBudgetWhenEntriesAskForMore) {
-  Rig rig;
-  rig.broker.fetch_answer = one_record();
+  ApiHarness harness;
+  harness.broker.fetch_response = one_record();
   const auto request = parse_fetch(many_entries(3, R"({"queue":"q","offset":0,"maxBytes":20})"));
   ASSERT_TRUE(request);
-  const auto answers = read_entries(rig.broker, std::string(kDefaultTenant), *request, 30);
-  ASSERT_TRUE(answers);
-  EXPECT_EQ(answers->size(), 3U);
+  const auto results = read_entries(harness.broker, std::string(kDefaultTenant), *request, 30);
+  ASSERT_TRUE(results);
+  EXPECT_EQ(results->size(), 3U);
   std::vector<std::uint64_t> limits;
-  for (const auto& entries : rig.broker.fetched) limits.push_back(entries.at(0).bytes_max);
+  for (const auto& entries : harness.broker.fetched) limits.push_back(entries.at(0).bytes_max);
   EXPECT_EQ(limits, (std::vector<std::uint64_t>{20, 16, 2}));
 }
 
-// 8.2
-TEST(OffsetsParse, RefusesByItsTable) {
+TEST(OffsetsParse, RejectsInvalidFields) {
   const std::string time = "timestamp must be epoch milliseconds from 0, or an ISO-8601 instant";
   const std::vector<std::pair<std::string, std::string>> cases = {
       {"[]", "the body must be an object"},
@@ -220,7 +220,7 @@ TEST(OffsetsParse, ReadsBothKindsOfTimeToTheMillisecond) {
 }
 
 TEST(OffsetsRoute, HasTheDocumentedShape) {
-  Rig rig;
+  ApiHarness harness;
   broker::OffsetEntryResponse found;
   found.offset = 38;
   found.ts_us = *parse_iso_micros_strict("2031-04-05T06:00:00.250000Z");
@@ -230,22 +230,22 @@ TEST(OffsetsRoute, HasTheDocumentedShape) {
   late.log_start = 3;
   broker::OffsetEntryResponse unknown;
   unknown.error = "UNKNOWN_TOPIC_OR_PARTITION";
-  rig.broker.offsets_answer = {found, late, unknown};
+  harness.broker.offsets_response = {found, late, unknown};
   EXPECT_EQ(
-      answer_of(rig.post(
+      response_of(harness.post(
           handle_fetch_offsets,
           R"({"entries":[{"queue":"meters","partition":"unit-7","timestamp":"2031-04-05T06:00:00Z"},{"queue":"meters","timestamp":1},{"queue":"x","timestamp":0}]})")),
       R"(200 {"entries":[{"queue":"meters","partition":"unit-7","offset":38,"ts":"2031-04-05T06:00:00.250000Z","highWatermark":42,"logStartOffset":0},)"
       R"({"queue":"meters","partition":"Default","offset":null,"ts":null,"highWatermark":42,"logStartOffset":3},)"
       R"({"queue":"x","partition":"Default","error":"UNKNOWN_TOPIC_OR_PARTITION","offset":null,"ts":null,"highWatermark":0,"logStartOffset":0}]})");
-  rig.broker.offsets_answer.clear();
-  EXPECT_EQ(answer_of(rig.post(handle_fetch_offsets, "{}")), R"(200 {"entries":[]})");
-  rig.broker.refuse_reads = true;
-  EXPECT_TRUE(answer_of(rig.post(handle_fetch_offsets, R"({"entries":[{"queue":"q","timestamp":0}]})"))
+  harness.broker.offsets_response.clear();
+  EXPECT_EQ(response_of(harness.post(handle_fetch_offsets, "{}")), R"(200 {"entries":[]})");
+  harness.broker.reads_fail = true;
+  EXPECT_TRUE(response_of(harness.post(handle_fetch_offsets, R"({"entries":[{"queue":"q","timestamp":0}]})"))
                   .starts_with("500 "));
 }
 
-TEST(ChangedParse, RefusesByItsTable) {
+TEST(ChangedParse, RejectsInvalidFields) {
   for (const std::string& body : std::vector<std::string>{
            "[]", R"({"entries":1})", R"({"entries":[1]})", R"({"entries":[{}]})",
            R"({"entries":[{"queue":"q","since":5}]})", R"({"entries":[{"queue":"q","since":"soon"}]})",
@@ -268,23 +268,24 @@ TEST(ChangedParse, FillsDefaultsAndClamps) {
 }
 
 TEST(ChangedRoute, HasTheDocumentedShape) {
-  Rig rig;
-  const std::int64_t stamp = *parse_iso_micros_strict("2031-04-05T06:07:08.000123Z");
-  rig.broker.changed_answer.safe_time_us = stamp;
-  EXPECT_EQ(answer_of(rig.post(handle_changed, R"({"entries":[]})")),
+  ApiHarness harness;
+  const std::int64_t timestamp = *parse_iso_micros_strict("2031-04-05T06:07:08.000123Z");
+  harness.broker.changed_response.safe_time_us = timestamp;
+  EXPECT_EQ(response_of(harness.post(handle_changed, R"({"entries":[]})")),
             R"(200 {"safeTime":"2031-04-05T06:07:08.000123Z","safeTimeDegraded":false,"entries":[]})");
   broker::ChangedEntryResponse page;
-  page.partitions.push_back({"unit-7", *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001"), -1, 0, stamp});
+  page.partitions.push_back(
+      {"unit-7", *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001"), -1, 0, timestamp});
   broker::ChangedEntryResponse unknown;
   unknown.error = "UNKNOWN_TOPIC_OR_PARTITION";
-  rig.broker.changed_answer.entries = {page, unknown};
+  harness.broker.changed_response.entries = {page, unknown};
   EXPECT_EQ(
-      answer_of(rig.post(handle_changed, R"({"entries":[{"queue":"meters"},{"queue":"none"}]})")),
+      response_of(harness.post(handle_changed, R"({"entries":[{"queue":"meters"},{"queue":"none"}]})")),
       R"(200 {"safeTime":"2031-04-05T06:07:08.000123Z","safeTimeDegraded":false,"entries":[{"queue":"meters","partitions":[{"name":"unit-7","id":"01b7c0de-0001-7aaa-8bbb-000000000001","lastOffset":-1,"logStart":0,"lastWriteAt":"2031-04-05T06:07:08.000123Z"}],"next":null},{"queue":"none","error":"UNKNOWN_TOPIC_OR_PARTITION"}]})");
 }
 
 TEST(QueuesResponse, HasBothShapes) {
-  broker::QueuesResponse answer;
+  broker::QueuesResponse response;
   broker::QueueSummary queue;
   queue.name = "meters";
   queue.row.uuid = *Uuid::parse("01b7c0de-0001-7aaa-8bbb-000000000001");
@@ -297,10 +298,10 @@ TEST(QueuesResponse, HasBothShapes) {
   queue.completed = 3;
   queue.dead_letter = 1;
   queue.retained_bytes = 77;
-  answer.queues.push_back(queue);
-  answer.kv_rows = 5;
-  answer.kv_bytes = 6;
-  const std::string full = render_queues(answer);
+  response.queues.push_back(queue);
+  response.kv_rows = 5;
+  response.kv_bytes = 6;
+  const std::string full = render_queues(response);
   EXPECT_TRUE(full.starts_with(
       R"({"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"meters","queue":"meters","namespace":"meters","task":null,"storage":"segments","partitions":2,"segments":{"segments":3,"messages":9},"messages":{"total":9,"pending":4,"processing":1,"completed":3,"deadLetter":1},"retainedBytes":77,"options":{"priority":0,)"))
       << full;
@@ -308,7 +309,7 @@ TEST(QueuesResponse, HasBothShapes) {
       R"("createdAt":"1970-01-01T00:00:00.000000Z"}],"kvRows":5,"kvBytes":6,"timerRows":0,"timerBytes":0})"))
       << full;
   EXPECT_EQ(
-      render_queue_lanes(answer),
+      render_queue_lanes(response),
       R"({"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"meters","queue":"meters","partitions":2,"createdAt":"1970-01-01T00:00:00.000000Z"}],"stats":"lanes"})");
 }
 

@@ -1,5 +1,4 @@
-// What every route goes through: the tenant, the error table, unknown paths; and the table itself over a real
-// server.
+// Tests tenant resolution, the error table, and routing through a real HTTP server.
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
 #include <sys/socket.h>
@@ -18,31 +17,31 @@ namespace {
 
 constexpr std::string_view kTenant = "01b7c0de-0001-7aaa-8bbb-00000000000a";
 
-std::shared_ptr<Sent> push_as(Rig& rig, std::string header) {
+std::shared_ptr<RecordedReply> push_as(ApiHarness& harness, std::string header) {
   http::Request request;
   request.body = R"({"items":[{"queue":"q","payload":1}]})";
   request.tenant_header = std::move(header);
-  return rig.call(handle_push, std::move(request));
+  return harness.call(handle_push, std::move(request));
 }
 
 TEST(Tenancy, IgnoresTheHeaderWhenOff) {
-  Rig rig;
-  push_as(rig, "nonsense");
-  EXPECT_EQ(rig.broker.commands.at(0).tenant, kDefaultTenant);
+  ApiHarness harness;
+  push_as(harness, "nonsense");
+  EXPECT_EQ(harness.broker.commands.at(0).tenant, kDefaultTenant);
 }
 
 TEST(Tenancy, ReadsTheHeaderWhenOn) {
-  Rig rig;
-  rig.context->settings.tenancy_header = true;
-  push_as(rig, "01B7C0DE-0001-7AAA-8BBB-00000000000A");
-  push_as(rig, "");
-  EXPECT_EQ(rig.broker.commands.at(0).tenant, kTenant);
-  EXPECT_EQ(rig.broker.commands.at(1).tenant, kDefaultTenant);
-  EXPECT_EQ(answer_of(push_as(rig, "abc")),
+  ApiHarness harness;
+  harness.context->settings.tenancy_header = true;
+  push_as(harness, "01B7C0DE-0001-7AAA-8BBB-00000000000A");
+  push_as(harness, "");
+  EXPECT_EQ(harness.broker.commands.at(0).tenant, kTenant);
+  EXPECT_EQ(harness.broker.commands.at(1).tenant, kDefaultTenant);
+  EXPECT_EQ(response_of(push_as(harness, "abc")),
             R"x(400 {"error":"invalid x-queen-tenant header (must be a UUID)"})x");
-  EXPECT_EQ(answer_of(push_as(rig, "00000000-0000-0000-0000-00000000FFFE")),
+  EXPECT_EQ(response_of(push_as(harness, "00000000-0000-0000-0000-00000000FFFE")),
             R"(403 {"error":"this tenant is reserved: no route acts on it","code":"reserved_tenant"})");
-  EXPECT_EQ(rig.broker.commands.size(), 2U);
+  EXPECT_EQ(harness.broker.commands.size(), 2U);
 }
 
 TEST(Errors, HaveTheStatusAndHeaderOfTheirRow) {
@@ -77,7 +76,7 @@ TEST(NoSuchRoute, NamesThePathAsSent) {
             "{\"code\":\"no_such_route\",\"error\":\"not found\",\"path\":\"/api/v1/\\\"x\xEF\xBF\xBD\"}");
 }
 
-TEST(DeadlinesTest, RunWhatIsDueAndForgetWhatIsCancelled) {
+TEST(DeadlinesTest, RunInOrderUnlessCancelled) {
   ManualClock clock;
   ManualExecutor executor(clock);
   Deadlines deadlines(executor);
@@ -94,8 +93,8 @@ TEST(DeadlinesTest, RunWhatIsDueAndForgetWhatIsCancelled) {
   EXPECT_EQ(deadlines.waiting(), 0U);
 }
 
-// One request over a fresh connection; the server closes it after the answer.
-std::string talk(std::uint16_t port, const std::string& request) {
+// Sends one request on a new connection and reads until the server closes it.
+std::string round_trip(std::uint16_t port, const std::string& request) {
   const int fd = ::socket(AF_INET, SOCK_STREAM, 0);
   sockaddr_in address{};
   address.sin_family = AF_INET;
@@ -103,12 +102,12 @@ std::string talk(std::uint16_t port, const std::string& request) {
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   EXPECT_EQ(::connect(fd, reinterpret_cast<sockaddr*>(&address), sizeof address), 0);
   EXPECT_EQ(::send(fd, request.data(), request.size(), 0), static_cast<ssize_t>(request.size()));
-  std::string answer;
+  std::string response;
   char buffer[4096];
   for (ssize_t got = 0; (got = ::recv(fd, buffer, sizeof buffer, 0)) > 0;)
-    answer.append(buffer, static_cast<std::size_t>(got));
+    response.append(buffer, static_cast<std::size_t>(got));
   ::close(fd);
-  return answer;
+  return response;
 }
 std::string request_text(const std::string& line, const std::string& body) {
   return line +
@@ -116,7 +115,7 @@ std::string request_text(const std::string& line, const std::string& body) {
          "\r\n\r\n" + body;
 }
 
-TEST(RouteTable, ServesEveryRouteAndAnswers404Elsewhere) {
+TEST(RouteTable, ServesEveryRouteAndReturns404Elsewhere) {
   SystemClock clock;
   ManualClock still;
   ManualExecutor timers(still);
@@ -134,8 +133,8 @@ TEST(RouteTable, ServesEveryRouteAndAnswers404Elsewhere) {
   (*server)->set_routes(routes);
   const std::uint16_t port = (*server)->port();
   const auto served = [&](const std::string& line, const std::string& body, const std::string& expected) {
-    const std::string answer = talk(port, request_text(line, body));
-    EXPECT_NE(answer.find(expected), std::string::npos) << line << "\n" << answer;
+    const std::string response = round_trip(port, request_text(line, body));
+    EXPECT_NE(response.find(expected), std::string::npos) << line << "\n" << response;
   };
   served("POST /api/v1/push", R"({"items":[]})", " 201 ");
   served("GET /api/v1/pop/queue/a%2Fb?batch=x", "", "invalid query: batch");

@@ -1,4 +1,4 @@
-// Streams: what bodies become, every refusal, and the answers (api-state.md 5).
+// Tests validation, commands and responses of the streams routes.
 #include "api/streams/streams.h"
 
 #include <gtest/gtest.h>
@@ -16,11 +16,11 @@ const std::string kTarget = R"("query_id":"01b7c0df-1111-7222-8333-444455556666"
 std::string body(const std::string& fields = "") {
   return "{" + kTarget + (fields.empty() ? "" : ",") + fields + "}";
 }
-const machine::StreamsCycleCommand& cycle_of(const Rig& rig) {
-  return std::get<machine::StreamsCycleCommand>(rig.broker.commands.back().body);
+const machine::StreamsCycleCommand& cycle_of(const ApiHarness& harness) {
+  return std::get<machine::StreamsCycleCommand>(harness.broker.commands.back().body);
 }
 
-TEST(StreamsQuery, RefusesByNameWhatIsMissing) {
+TEST(StreamsQuery, NamesTheMissingField) {
   for (const char* missing : {"name", "source_queue", "config_hash"}) {
     for (const char* instead : {"", ":null", ":\"\""}) {
       std::string text = "{";
@@ -30,10 +30,10 @@ TEST(StreamsQuery, RefusesByNameWhatIsMissing) {
         text +=
             std::string(text.size() > 1 ? "," : "") + '"' + field + '"' + (is_missing ? instead : ":\"x\"");
       }
-      Rig rig;
-      EXPECT_EQ(answer_of(rig.post(handle_streams_query, text + "}")),
+      ApiHarness harness;
+      EXPECT_EQ(response_of(harness.post(handle_streams_query, text + "}")),
                 "400 {\"error\":\"" + std::string(missing) + R"( is required","code":"bad_request"})");
-      EXPECT_TRUE(rig.broker.commands.empty());
+      EXPECT_TRUE(harness.broker.commands.empty());
     }
   }
   const auto code = [](std::string_view text) {
@@ -49,26 +49,26 @@ TEST(StreamsQuery, RefusesByNameWhatIsMissing) {
             "accepted");
 }
 
-TEST(StreamsQuery, AnswersWhatBecameOfIt) {
-  Rig rig;
+TEST(StreamsQuery, RendersEachOutcome) {
+  ApiHarness harness;
   const auto sent =
-      rig.post(handle_streams_query, R"({"name":"n","source_queue":"s","config_hash":"h","reset":true})");
-  const auto& command = std::get<machine::StreamsRegisterCommand>(rig.broker.commands.at(0).body);
+      harness.post(handle_streams_query, R"({"name":"n","source_queue":"s","config_hash":"h","reset":true})");
+  const auto& command = std::get<machine::StreamsRegisterCommand>(harness.broker.commands.at(0).body);
   EXPECT_TRUE(command.reset);
-  EXPECT_FALSE(command.queries_max.has_value());  // the default tenant is free
+  EXPECT_FALSE(command.queries_max.has_value());  // the default tenant is unlimited
   machine::StreamsRegisterOutcome outcome;
   outcome.query_id = *Uuid::parse(kQuery);
   outcome.fresh = true;
-  rig.broker.outcomes.at(0)(machine::Outcome{{}, {}, outcome});
+  harness.broker.outcomes.at(0)(machine::Outcome{{}, {}, outcome});
   EXPECT_EQ(
-      answer_of(sent),
+      response_of(sent),
       R"(200 {"success":true,"query_id":"01b7c0df-1111-7222-8333-444455556666","name":"n","config_hash":"h","fresh":true,"reset":false})");
   outcome.fresh = false;
   outcome.mismatch = true;
-  const auto refused = render_streams_query({"n", "h"}, outcome);
-  EXPECT_EQ(refused.status, 409);
+  const auto rejected = render_streams_query({"n", "h"}, outcome);
+  EXPECT_EQ(rejected.status, 409);
   EXPECT_EQ(
-      refused.body,
+      rejected.body,
       R"({"success":false,"query_id":"01b7c0df-1111-7222-8333-444455556666","name":"n","error":"config_hash mismatch; retry with reset:true"})");
   outcome = {};
   outcome.denied = true;
@@ -77,30 +77,30 @@ TEST(StreamsQuery, AnswersWhatBecameOfIt) {
   EXPECT_TRUE(denied.body.starts_with(R"({"success":false,"denied":true,"error":")"));
 }
 
-// ST-4
 TEST(StreamsQuery, OtherTenantsNeedAGrant) {
-  Rig rig;
+  ApiHarness harness;
   const std::string tenant = kQuery;
   const auto grant = [&](std::optional<store::QuotaRow> row) {
-    const auto store_lock = rig.broker.store.write_lock();
-    ASSERT_TRUE(machine::run_effect(
-        rig.broker.store, machine::QuotaSet{store::QuotaKind::streams, tenant, row}, EntryIndex{1}, 0, 1));
+    const auto store_lock = harness.broker.store.write_lock();
+    ASSERT_TRUE(machine::run_effect(harness.broker.store,
+                                    machine::QuotaSet{store::QuotaKind::streams, tenant, row}, EntryIndex{1},
+                                    0, 1));
   };
-  EXPECT_EQ(streams_queries_max(rig.broker.state_reads, kDefaultTenant), std::nullopt);
-  EXPECT_EQ(streams_queries_max(rig.broker.state_reads, tenant), 0U);
+  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, kDefaultTenant), std::nullopt);
+  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), 0U);
   store::QuotaRow row;
   row.max_queries = 3;
   grant(row);
-  EXPECT_EQ(streams_queries_max(rig.broker.state_reads, tenant), 0U);  // not enabled
+  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), 0U);  // not enabled
   row.enabled = true;
   grant(row);
-  EXPECT_EQ(streams_queries_max(rig.broker.state_reads, tenant), 3U);
+  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), 3U);
   row.max_queries = 0;
   grant(row);
-  EXPECT_EQ(streams_queries_max(rig.broker.state_reads, tenant), std::nullopt);
+  EXPECT_EQ(streams_queries_max(harness.broker.state_reads, tenant), std::nullopt);
 }
 
-TEST(StreamsState, RefusesWhatIsNotItsShape) {
+TEST(StreamsState, RejectsMalformedBodies) {
   const auto code = [](const std::string& text) {
     const auto parsed = parse_streams_state(text);
     return parsed ? "accepted" : parsed.error().code;
@@ -117,11 +117,11 @@ TEST(StreamsState, RefusesWhatIsNotItsShape) {
 }
 
 TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
-  Rig rig;
+  ApiHarness harness;
   const Uuid query = *Uuid::parse(kQuery);
   const auto run = [&](const machine::Effect& effect) {
-    const auto store_lock = rig.broker.store.write_lock();
-    ASSERT_TRUE(machine::run_effect(rig.broker.store, effect, EntryIndex{1}, 0, 1'000'000));
+    const auto store_lock = harness.broker.store.write_lock();
+    ASSERT_TRUE(machine::run_effect(harness.broker.store, effect, EntryIndex{1}, 0, 1'000'000));
   };
   const std::string tenant(kDefaultTenant);
   run(machine::PartitionCreate{Pid{42}, Uuid{}, tenant, "q", "p", 1});
@@ -136,12 +136,12 @@ TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
                                                         {"", "1"}})
     run(machine::StreamsStatePut{query, Pid{42}, key, {value, 1'000'001}});
   const auto keys = [&](const std::string& fields) {
-    const auto sent = rig.post(handle_streams_state, body(fields));
+    const auto sent = harness.post(handle_streams_state, body(fields));
     EXPECT_TRUE(sent->responses.empty());
-    rig.broker.barriers.back()({});
-    rig.broker.barriers.pop_back();
+    harness.broker.barriers.back()({});
+    harness.broker.barriers.pop_back();
     std::string out;
-    const std::string text = answer_of(sent);
+    const std::string text = response_of(sent);
     for (std::size_t at = text.find("\"key\":\""); at != std::string::npos;
          at = text.find("\"key\":\"", at + 1))
       out += text.substr(at + 7, text.find('"', at + 7) - at - 7) + " ";
@@ -155,21 +155,21 @@ TEST(StreamsState, ReadsBehindABarrierWithAllFilters) {
   EXPECT_EQ(keys(R"("ripe_at_or_before":10)"), "a1 b1 ");
   EXPECT_EQ(keys(R"("ripe_at_or_before":20,"key_prefix":"a")"), "a1 a2 ");
 
-  const auto sent = rig.post(handle_streams_state, body(R"("keys":["a1"])"));
-  rig.broker.barriers.back()({});
+  const auto sent = harness.post(handle_streams_state, body(R"("keys":["a1"])"));
+  harness.broker.barriers.back()({});
   EXPECT_EQ(
-      answer_of(sent),
+      response_of(sent),
       R"(200 {"success":true,"rows":[{"key":"a1","value":{"windowEnd":10},"updated_at":"1970-01-01T00:00:01.000001Z"}]})");
   for (const char* nowhere : {R"({"query_id":"01b7c0df-1111-7222-8333-444455556667","partition_id":"42"})",
                               R"({"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"43"})",
                               R"({"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"-1"})"}) {
-    const auto missing = rig.post(handle_streams_state, nowhere);
-    rig.broker.barriers.back()({});
-    EXPECT_EQ(answer_of(missing), R"(404 {"error":"not found"})");
+    const auto missing = harness.post(handle_streams_state, nowhere);
+    harness.broker.barriers.back()({});
+    EXPECT_EQ(response_of(missing), R"(404 {"error":"not found"})");
   }
 }
 
-TEST(StreamsCycle, RefusesWhatIsNotItsShape) {
+TEST(StreamsCycle, RejectsMalformedBodies) {
   const auto code = [](const std::string& text) {
     const auto parsed = parse_streams_cycle(text, kDefaultTenant);
     return parsed ? "accepted" : parsed.error().code;
@@ -195,17 +195,16 @@ TEST(StreamsCycle, RefusesWhatIsNotItsShape) {
       "accepted");
 }
 
-// ST-10 to ST-17
 TEST(StreamsCycle, BecomesOneCommand) {
-  Rig rig;
-  rig.post(handle_streams_cycle, body(R"("consumer_group":"g","release_lease":false,
+  ApiHarness harness;
+  harness.post(handle_streams_cycle, body(R"("consumer_group":"g","release_lease":false,
     "state_ops":[{"key":"a","value":{ "n" : 1.50 }},{"type":"delete","key":"b","value":1},{"type":"upsert","key":"c"},
                  {"type":"upsert"},{"key":7}],
     "push_items":[{"queue":"s","payload":{"x":1},"data":2},{"queue":"s","partition":"p","data":[2]},{"payload":1},
                   {"queue":""},{"queue":"s","messageId":"01b7c0df-1111-7222-8333-444455556667"},
                   {"queue":"s","transactionId":"t","payload":null}],
     "ack":{"transactionId":"ignored","leaseId":"L","status":"acked","count":17})"));
-  const auto& cycle = cycle_of(rig);
+  const auto& cycle = cycle_of(harness);
   EXPECT_EQ(cycle.query_id, *Uuid::parse(kQuery));
   EXPECT_EQ(cycle.pid, Pid{42});
   EXPECT_EQ(cycle.group, "g");
@@ -227,25 +226,25 @@ TEST(StreamsCycle, BecomesOneCommand) {
   EXPECT_EQ(frames[2].transaction_id, "t");
   EXPECT_EQ(cycle.push.batches[1].partition, "p");
   EXPECT_EQ(qlog::decode_frames(cycle.push.batches[1].frames, 1)->front().payload, "[2]");
-  rig.post(handle_streams_cycle, body(R"("consumer_group":"","ack":{})"));
-  EXPECT_EQ(cycle_of(rig).group, machine::kQueueMode);
-  EXPECT_TRUE(cycle_of(rig).ack->completed && cycle_of(rig).release_lease);
+  harness.post(handle_streams_cycle, body(R"("consumer_group":"","ack":{})"));
+  EXPECT_EQ(cycle_of(harness).group, machine::kQueueMode);
+  EXPECT_TRUE(cycle_of(harness).ack->completed && cycle_of(harness).release_lease);
   for (const auto& [status, ok] : std::vector<std::pair<std::string, bool>>{{"completed", true},
                                                                             {"success", true},
                                                                             {"ok", true},
                                                                             {"", true},
                                                                             {"failed", false},
                                                                             {"Completed", true}}) {
-    rig.post(handle_streams_cycle, body(R"("ack":{"status":")" + status + R"("})"));
-    EXPECT_EQ(cycle_of(rig).ack->completed, ok) << status;
+    harness.post(handle_streams_cycle, body(R"("ack":{"status":")" + status + R"("})"));
+    EXPECT_EQ(cycle_of(harness).ack->completed, ok) << status;
   }
-  rig.post(handle_streams_cycle, body());
-  EXPECT_FALSE(cycle_of(rig).ack.has_value());
+  harness.post(handle_streams_cycle, body());
+  EXPECT_FALSE(cycle_of(harness).ack.has_value());
 }
 
-TEST(StreamsCycle, AnswersWhatWasCommitted) {
-  Rig rig;
-  const auto sent = rig.post(handle_streams_cycle, body(R"("push_items":[{"queue":"s","transactionId":"t",
+TEST(StreamsCycle, RendersEachOutcome) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_streams_cycle, body(R"("push_items":[{"queue":"s","transactionId":"t",
       "messageId":"01b7c0df-1111-7222-8333-444455556667"},{"queue":"s","transactionId":"t"}])"));
   machine::StreamsCycleOutcome outcome;
   outcome.found = true;
@@ -255,33 +254,33 @@ TEST(StreamsCycle, AnswersWhatWasCommitted) {
   outcome.push.batches[0].items.resize(2);
   outcome.push.batches[0].items[1] = {machine::PushItemOutcome::Status::duplicate, 0, 0};
   outcome.ack = machine::StreamsCycleOutcome::Acked{17, true};
-  rig.broker.outcomes.at(0)(machine::Outcome{{}, {}, outcome});
+  harness.broker.outcomes.at(0)(machine::Outcome{{}, {}, outcome});
   EXPECT_EQ(
-      answer_of(sent),
+      response_of(sent),
       R"(200 {"success":true,"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"42","queueName":"sales","state_ops_applied":2,"push_results":[{"queueName":"s","messageId":"01b7c0df-1111-7222-8333-444455556667","transactionId":"t","status":"created"},{"queueName":"s","messageId":"01b7c0df-1111-7222-8333-444455556667","transactionId":"t","status":"duplicate"}],"ack_result":{"success":true,"count":17,"lease_released":true,"dlq":false}})");
-  machine::StreamsCycleOutcome refused;
-  refused.found = true;
-  refused.reason = "bad_lease";
-  refused.error = "invalid or expired lease";
-  EXPECT_EQ(render_streams_cycle({}, refused).body,
+  machine::StreamsCycleOutcome rejected;
+  rejected.found = true;
+  rejected.reason = "bad_lease";
+  rejected.error = "invalid or expired lease";
+  EXPECT_EQ(render_streams_cycle({}, rejected).body,
             R"({"success":false,"error":"invalid or expired lease","reason":"bad_lease"})");
   EXPECT_EQ(render_streams_cycle({}, {}).status, 404);
   EXPECT_EQ(render_streams_cycle({}, {}).body, R"({"success":false,"error":"query or partition not found"})");
-  const auto nowhere = rig.post(
+  const auto nowhere = harness.post(
       handle_streams_cycle,
       R"({"query_id":"01b7c0df-1111-7222-8333-444455556666","partition_id":"01b7c0df-1111-7222-8333-444455556699"})");
-  EXPECT_EQ(answer_of(nowhere), R"(404 {"success":false,"error":"query or partition not found"})");
+  EXPECT_EQ(response_of(nowhere), R"(404 {"success":false,"error":"query or partition not found"})");
 }
 
-TEST(StreamsCycle, SealsWhatItPushesIntoAFlaggedQueueOnceAsked) {
-  Rig rig;
-  const auto sent = rig.post(handle_streams_cycle, body(R"("push_items":[{"queue":"s"}])"));
-  machine::StreamsCycleOutcome refused;
-  refused.found = true;
-  refused.reason = "encryption_required";
-  refused.error = "no key";
-  rig.broker.outcomes.at(0)(machine::Outcome{{}, {}, refused});
-  EXPECT_EQ(answer_of(sent), R"(200 {"success":false,"error":"no key","reason":"encryption_required"})");
+TEST(StreamsCycle, ReportsEncryptionRequiredWithoutAKey) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_streams_cycle, body(R"("push_items":[{"queue":"s"}])"));
+  machine::StreamsCycleOutcome rejected;
+  rejected.found = true;
+  rejected.reason = "encryption_required";
+  rejected.error = "no key";
+  harness.broker.outcomes.at(0)(machine::Outcome{{}, {}, rejected});
+  EXPECT_EQ(response_of(sent), R"(200 {"success":false,"error":"no key","reason":"encryption_required"})");
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Transactions: what the body becomes and what the answer looks like; tests/e2e has every refusal over HTTP.
+// Tests transaction parsing and responses. tests/e2e covers the validation errors over HTTP.
 #include "api/messages/transaction.h"
 
 #include <gtest/gtest.h>
@@ -14,47 +14,46 @@ using machine::TransactionOutcome;
 const std::string kAck = R"({"type":"ack","transactionId":"a","partitionId":"7")";
 const std::string kPush = R"({"type":"push","queue":"q","payload":1})";
 
-const TransactionCommand& sent_command(const Rig& rig) {
-  return std::get<TransactionCommand>(rig.broker.commands.back().body);
+const TransactionCommand& sent_command(const ApiHarness& harness) {
+  return std::get<TransactionCommand>(harness.broker.commands.back().body);
 }
 std::string ack(const std::string& more) {
   return kAck + more + "}";
 }
-void commit(Rig& rig, const std::string& body) {
-  const auto sent = rig.post(handle_transaction, body);
-  ASSERT_EQ(sent->responses.size(), 0U) << answer_of(sent);
+void commit(ApiHarness& harness, const std::string& body) {
+  const auto sent = harness.post(handle_transaction, body);
+  ASSERT_EQ(sent->responses.size(), 0U) << response_of(sent);
 }
-// The leases of all acks that the engine was given, in order.
+// Returns the lease ids of the submitted acks, in order.
 std::vector<std::string> leases(const std::string& operations, const std::string& required) {
-  Rig rig;
-  commit(rig, R"({"operations":[)" + operations + R"(],"requiredLeases":[)" + required + "]}");
+  ApiHarness harness;
+  commit(harness, R"({"operations":[)" + operations + R"(],"requiredLeases":[)" + required + "]}");
   std::vector<std::string> out;
-  for (const auto& group : sent_command(rig).acks)
+  for (const auto& group : sent_command(harness).acks)
     for (const auto& item : group.items) out.push_back(item.lease_id);
   return out;
 }
 
-// 7.3
-TEST(TransactionParse, LendsTheOneLeaseThatTheCallAgreesOn) {
+TEST(TransactionParse, InfersTheLeaseWhenUnambiguous) {
   using List = std::vector<std::string>;
   const std::string bare = ack("");
-  const std::string mine = ack(R"(,"leaseId":"L1")");
+  const std::string owned = ack(R"(,"leaseId":"L1")");
   EXPECT_EQ(leases(bare, ""), List{""});
   EXPECT_EQ(leases(bare, R"("L1")"), List{"L1"});
   EXPECT_EQ(leases(bare, R"("L1","L1","")"), List{"L1"});
   EXPECT_EQ(leases(bare, R"("L1","L2")"), List{""});
-  EXPECT_EQ(leases(mine + "," + bare, ""), (List{"L1", "L1"}));
-  EXPECT_EQ(leases(bare + "," + mine, R"("L1")"), (List{"L1", "L1"}));
-  EXPECT_EQ(leases(bare + "," + mine, R"("L2")"), (List{"", "L1"}));
+  EXPECT_EQ(leases(owned + "," + bare, ""), (List{"L1", "L1"}));
+  EXPECT_EQ(leases(bare + "," + owned, R"("L1")"), (List{"L1", "L1"}));
+  EXPECT_EQ(leases(bare + "," + owned, R"("L2")"), (List{"", "L1"}));
 }
 
 TEST(TransactionParse, GroupsAcksByGroupAndPushesByPartitionInOrder) {
-  Rig rig;
-  commit(rig, R"({"operations":[)" + ack(R"(,"consumerGroup":"g")") + "," + kPush + "," +
-                  ack(R"(,"status":"dlq")") + "," +
-                  ack(R"(,"consumerGroup":"g","status":"FAILED","error":"e")") + "," +
-                  ack(R"(,"consumerGroup":"")") + "," + kPush + "]}");
-  const TransactionCommand& command = sent_command(rig);
+  ApiHarness harness;
+  commit(harness, R"({"operations":[)" + ack(R"(,"consumerGroup":"g")") + "," + kPush + "," +
+                      ack(R"(,"status":"dlq")") + "," +
+                      ack(R"(,"consumerGroup":"g","status":"FAILED","error":"e")") + "," +
+                      ack(R"(,"consumerGroup":"")") + "," + kPush + "]}");
+  const TransactionCommand& command = sent_command(harness);
   ASSERT_EQ(command.acks.size(), 2U);
   EXPECT_EQ(command.acks[0].group, "g");
   EXPECT_EQ(command.acks[0].items.at(1).status, machine::AckStatus::failed);
@@ -68,11 +67,11 @@ TEST(TransactionParse, GroupsAcksByGroupAndPushesByPartitionInOrder) {
 }
 
 TEST(TransactionParse, ReadsPositions) {
-  Rig rig;
-  rig.context->settings.default_subscription = machine::Subscription::Mode::all;
-  commit(rig, R"({"positions":[{"queue":"q","consumerGroup":"g","offset":42},
+  ApiHarness harness;
+  harness.context->settings.default_subscription = machine::Subscription::Mode::all;
+  commit(harness, R"({"positions":[{"queue":"q","consumerGroup":"g","offset":42},
       {"queue":"q","consumerGroup":"g","partition":"p","offset":null,"metadata":"m","subscriptionMode":" New "}]})");
-  const auto& positions = sent_command(rig).positions;
+  const auto& positions = sent_command(harness).positions;
   ASSERT_EQ(positions.size(), 2U);
   EXPECT_EQ(positions[0].partition, "Default");
   EXPECT_EQ(positions[0].offset, 42);
@@ -83,40 +82,40 @@ TEST(TransactionParse, ReadsPositions) {
   EXPECT_EQ(positions[1].subscription.mode, machine::Subscription::Mode::fresh);
 }
 
-// A broken shape is told before a value that cannot be, wherever it stands.
-TEST(TransactionParse, BrokenShapesComeFirst) {
-  Rig rig;
-  const auto sent = rig.post(handle_transaction, R"({"operations":[{"type":"push"},{"type":"pop"}]})");
+// A malformed operation takes precedence over an earlier invalid value.
+TEST(TransactionParse, MalformedOperationsTakePrecedence) {
+  ApiHarness harness;
+  const auto sent = harness.post(handle_transaction, R"({"operations":[{"type":"push"},{"type":"pop"}]})");
   ASSERT_EQ(sent->responses.size(), 1U);
   EXPECT_EQ(sent->responses[0].status, 400);
-  EXPECT_TRUE(rig.broker.commands.empty());
+  EXPECT_TRUE(harness.broker.commands.empty());
 }
 
-std::string answer_to(Rig& rig, const std::string& body, TransactionOutcome outcome) {
-  const auto sent = rig.post(handle_transaction, body);
-  rig.broker.outcomes.back()(machine::Outcome{{}, {}, std::move(outcome)});
-  std::string text = answer_of(sent);
+std::string response_to(ApiHarness& harness, const std::string& body, TransactionOutcome outcome) {
+  const auto sent = harness.post(handle_transaction, body);
+  harness.broker.outcomes.back()(machine::Outcome{{}, {}, std::move(outcome)});
+  std::string text = response_of(sent);
   const std::size_t id = text.find("transactionId") + 16;
   return text.replace(id, 36, "ID");
 }
 
 TEST(TransactionRender, PutsAllPartsIntoOneIndexSpace) {
-  Rig rig;
+  ApiHarness harness;
   TransactionOutcome outcome;
   outcome.acks.resize(1);
   outcome.acks[0].items.push_back({true, "", true, true, false});
   outcome.kv.ops.resize(1);
-  EXPECT_EQ(answer_to(rig, R"({"operations":[)" + ack("") + R"(],"kv":[{"op":"get","ns":"n","key":"k"}],
+  EXPECT_EQ(response_to(harness, R"({"operations":[)" + ack("") + R"(],"kv":[{"op":"get","ns":"n","key":"k"}],
                         "positions":[{"queue":"q","consumerGroup":"g","offset":0}]})",
-                      std::move(outcome)),
+                        std::move(outcome)),
             R"(200 {"transactionId":"ID","success":true,"results":[)"
             R"({"index":0,"type":"ack","success":true,"transactionId":"a","error":null,"dlq":true},)"
             R"({"index":1,"opIndex":0,"type":"kv","op":"get","found":false,"key":"k"},)"
             R"({"index":2,"opIndex":0,"type":"position","success":true}]})");
 }
 
-TEST(TransactionRender, TellsWhyItWasRolledBack) {
-  Rig rig;
+TEST(TransactionRender, ReportsWhyItWasRolledBack) {
+  ApiHarness harness;
   TransactionOutcome outcome;
   outcome.reason = "kv_precondition";
   outcome.error = "lost";
@@ -124,22 +123,21 @@ TEST(TransactionRender, TellsWhyItWasRolledBack) {
   outcome.kv.failed_reason = "exists";
   outcome.kv.failed_row = machine::KvFound{"k", R"({"a" : 1})", 9, {}, 0};
   EXPECT_EQ(
-      answer_to(rig, R"({"operations":[)" + kPush + "," + ack("") + "]}", std::move(outcome)),
+      response_to(harness, R"({"operations":[)" + kPush + "," + ack("") + "]}", std::move(outcome)),
       R"(200 {"transactionId":"ID","success":false,"reason":"kv_precondition","error":"lost; transaction rolled back",)"
       R"("results":[],)"
       R"("ok":false,"failedIndex":3,"kvReason":"exists","version":9,"value":{"a" : 1}})");
 }
 
-// 7.4, last line: what the engine refuses keeps its envelope.
-TEST(TransactionRoute, AnswersTheEnvelopeWhenTheEngineRefuses) {
-  Rig rig;
-  const auto refused = rig.post(handle_transaction, R"({"operations":[)" + kPush + "]}");
-  rig.broker.outcomes.back()(tl::unexpected(broker::RequestError{"overloaded", "full"}));
-  EXPECT_EQ(refused->responses.at(0).status, 429);
-  EXPECT_EQ(header_of(refused->responses[0], "Retry-After"), "2");
-  const auto late = rig.post(handle_transaction, R"({"operations":[)" + kPush + "]}");
-  rig.clock.advance(31'000'000);
-  rig.timers.run_ready();
+TEST(TransactionRoute, ForwardsBrokerErrors) {
+  ApiHarness harness;
+  const auto rejected = harness.post(handle_transaction, R"({"operations":[)" + kPush + "]}");
+  harness.broker.outcomes.back()(tl::unexpected(broker::RequestError{"overloaded", "full"}));
+  EXPECT_EQ(rejected->responses.at(0).status, 429);
+  EXPECT_EQ(header_of(rejected->responses[0], "Retry-After"), "2");
+  const auto late = harness.post(handle_transaction, R"({"operations":[)" + kPush + "]}");
+  harness.clock.advance(31'000'000);
+  harness.timers.run_ready();
   EXPECT_EQ(late->responses.at(0).status, 503);
   EXPECT_NE(late->responses[0].body.find(R"("code":"timeout")"), std::string::npos);
 }

@@ -1,5 +1,4 @@
-// Timers: the body to a command. Order of refusals: the body's shape, the number of operations, then
-// operation by operation the rules of api-state.md 3.2.
+// Parses timer requests. Validation order: body structure, operation count, then each operation.
 #include <algorithm>
 #include <array>
 #include <cmath>
@@ -18,18 +17,18 @@ namespace queen::api {
 namespace {
 
 using machine::TimerOp;
-using TimerError = std::optional<TimerFault>;
-using TimerFaultKind = TimerFault::Kind;
+using MaybeTimerError = std::optional<TimerError>;
+using TimerErrorKind = TimerError::Kind;
 
 constexpr std::array<std::string_view, 14> kServerOwned = {
     "producerSub", "producer_sub", "messageId", "message_id", "tenant",      "tenantId",     "tenant_id",
     "deliverAt",   "deliver_at",   "attempts",  "claimToken", "claim_token", "claimedUntil", "delaySeconds"};
 
-TimerFault bad_timer_op(std::string reason, std::string detail) {
-  return {TimerFaultKind::shape, 400, "timers_bad_request", std::move(reason), std::move(detail)};
+TimerError bad_timer_op(std::string reason, std::string detail) {
+  return {TimerErrorKind::shape, 400, "timers_bad_request", std::move(reason), std::move(detail)};
 }
-// A shape that the contract has no reason of its own for.
-TimerFault bad_timer_op(std::string reason) {
+// For errors that have no reason code. The message is sent as the `reason`.
+TimerError bad_timer_op(std::string reason) {
   return bad_timer_op(std::move(reason), {});
 }
 
@@ -38,7 +37,7 @@ bool is_server_owned(std::string_view name) {
          std::find(kServerOwned.begin(), kServerOwned.end(), name) != kServerOwned.end();
 }
 
-// µs from a number of milliseconds, as near as 64 bits allow.
+// Converts milliseconds to microseconds, saturating at a quarter of the int64 range.
 std::int64_t micros_of(const JsonValue& number) {
   constexpr std::int64_t kMost = std::numeric_limits<std::int64_t>::max() / 4;
   if (const auto whole = integral_of(number); whole && *whole >= -kMost / kMsUs && *whole <= kMost / kMsUs)
@@ -54,18 +53,18 @@ class TimerOpReader {
                 std::uint64_t& raw_bytes)
       : fields_(fields), tenant_(tenant), limits_(limits), raw_bytes_(raw_bytes) {}
 
-  tl::expected<TimerOp, TimerFault> run() {
-    using Step = TimerError (TimerOpReader::*)();
+  tl::expected<TimerOp, TimerError> run() {
+    using Step = MaybeTimerError (TimerOpReader::*)();
     for (const Step step :
          {&TimerOpReader::check_owned, &TimerOpReader::read_kind, &TimerOpReader::read_name,
           &TimerOpReader::read_delay, &TimerOpReader::read_transaction_id, &TimerOpReader::read_partition,
           &TimerOpReader::read_encrypted, &TimerOpReader::read_payload, &TimerOpReader::check_name})
-      if (auto fault = (this->*step)()) return tl::unexpected(*std::move(fault));
+      if (auto error = (this->*step)()) return tl::unexpected(*std::move(error));
     return std::move(op_);
   }
 
  private:
-  TimerError check_owned() {
+  MaybeTimerError check_owned() {
     for (const std::string_view name : fields_.names())
       if (is_server_owned(name))
         return bad_timer_op("timers_server_owned_field",
@@ -73,7 +72,7 @@ class TimerOpReader {
     return std::nullopt;
   }
 
-  TimerError read_kind() {
+  MaybeTimerError read_kind() {
     const JsonValue* value = fields_.find("op");
     const auto name = value != nullptr ? string_of(*value) : std::nullopt;
     if (name == "cancel")
@@ -83,7 +82,7 @@ class TimerOpReader {
     return std::nullopt;
   }
 
-  // Fills `out`; false when the field is absent, null, no string or empty.
+  // Reads a string into `out`. Returns false if the field is absent, null, empty or of another type.
   bool text(std::string_view name, std::string& out) {
     const JsonValue* value = fields_.find_set(name);
     auto given = value != nullptr ? string_of(*value) : std::nullopt;
@@ -91,46 +90,46 @@ class TimerOpReader {
     return !out.empty();
   }
 
-  TimerError read_name() {
+  MaybeTimerError read_name() {
     if (!text("queue", op_.queue))
-      return bad_timer_op("timers_queue_required", "queue must be a string, not empty");
-    if (!text("timerKey", op_.key)) return bad_timer_op("timerKey must be a string, not empty");
+      return bad_timer_op("timers_queue_required", "queue must be a non-empty string");
+    if (!text("timerKey", op_.key)) return bad_timer_op("timerKey must be a non-empty string");
     return std::nullopt;
   }
 
   bool schedules() const { return op_.kind == TimerOp::Kind::schedule; }
 
-  TimerError read_delay() {
+  MaybeTimerError read_delay() {
     if (!schedules()) return std::nullopt;
     const JsonValue* value = fields_.find_set("delayMs");
     if (value == nullptr) return bad_timer_op("timers_delay_required", "delayMs is missing");
     if (value->kind != JsonKind::number) return bad_timer_op("delayMs must be a number of milliseconds");
     op_.delay_us = micros_of(*value);
     if (op_.delay_us > limits_.horizon_s * kSecondUs)
-      return TimerFault{TimerFaultKind::value, 400, "timer_horizon_exceeded", "timers_horizon",
-                        fmt::format("a timer may be {} seconds ahead", limits_.horizon_s)};
+      return TimerError{TimerErrorKind::value, 400, "timer_horizon_exceeded", "timers_horizon",
+                        fmt::format("the delay must be at most {} seconds", limits_.horizon_s)};
     return std::nullopt;
   }
 
-  TimerError read_transaction_id() {
+  MaybeTimerError read_transaction_id() {
     const bool given = fields_.find_set("txn") != nullptr;
     if (!schedules() && !given) return std::nullopt;
-    if (!text("txn", op_.transaction_id)) return bad_timer_op("txn must be a string, not empty");
+    if (!text("txn", op_.transaction_id)) return bad_timer_op("txn must be a non-empty string");
     if (op_.transaction_id.size() > kTransactionIdBytesMax)
       return bad_timer_op("txn is longer than 65535 bytes");
     return std::nullopt;
   }
 
-  TimerError read_partition() {
+  MaybeTimerError read_partition() {
     if (!schedules()) return std::nullopt;
     op_.partition = kDefaultPartition;
     if (fields_.find_set("partition") == nullptr) return std::nullopt;
     op_.partition.clear();
-    if (!text("partition", op_.partition)) return bad_timer_op("partition must be a string, not empty");
+    if (!text("partition", op_.partition)) return bad_timer_op("partition must be a non-empty string");
     return std::nullopt;
   }
 
-  TimerError flag(std::string_view name, bool& out) {
+  MaybeTimerError flag(std::string_view name, bool& out) {
     const JsonValue* value = fields_.find_set(name);
     if (value == nullptr) return std::nullopt;
     if (value->kind != JsonKind::boolean) return bad_timer_op(std::string(name) + " must be true or false");
@@ -138,22 +137,22 @@ class TimerOpReader {
     return std::nullopt;
   }
 
-  TimerError read_encrypted() {
+  MaybeTimerError read_encrypted() {
     if (!schedules()) return std::nullopt;
-    if (auto fault = flag("encrypted", op_.encrypted)) return fault;
+    if (auto error = flag("encrypted", op_.encrypted)) return error;
     if (fields_.find_set("encrypted") != nullptr && limits_.encrypts && limits_.encrypts(op_.queue)) {
-      TimerFault fault =
-          bad_timer_op("timers_encrypted_conflict", "the broker encrypts what is sent to that queue");
-      fault.kind = TimerFaultKind::value;
-      return fault;
+      TimerError error = bad_timer_op("timers_encrypted_conflict",
+                                      "the broker encrypts this queue's payloads; omit the encrypted field");
+      error.kind = TimerErrorKind::value;
+      return error;
     }
     return std::nullopt;
   }
 
-  TimerError read_payload() {
+  MaybeTimerError read_payload() {
     if (!schedules()) return std::nullopt;
     bool zstd = false;
-    if (auto fault = flag("payloadZstd", zstd)) return fault;
+    if (auto error = flag("payloadZstd", zstd)) return error;
     const JsonValue* value = fields_.find_set("payload");
     if (value == nullptr) return bad_timer_op("timers_payload_required", "payload is missing");
     const auto text = string_of(*value);
@@ -162,15 +161,15 @@ class TimerOpReader {
     if (bytes->size() > static_cast<std::uint64_t>(limits_.payload_bytes_max)) return too_large();
     op_.payload = *std::move(bytes);
     if (zstd) {
-      if (auto fault = decompress()) return fault;
+      if (auto error = decompress()) return error;
     }
     op_.raw = !is_utf8(op_.payload) || !is_json(op_.payload);
     return std::nullopt;
   }
 
-  // What comes out may be many times what came in: all of a call together are bounded as an entry is.
-  TimerError decompress() {
-    auto plain = qlog::decompress_foreign(op_.payload, limits_.raw_bytes_max - raw_bytes_);
+  // The decompressed payloads of one request share a limit, which bounds decompression bombs.
+  MaybeTimerError decompress() {
+    auto plain = qlog::decompress_client_data(op_.payload, limits_.raw_bytes_max - raw_bytes_);
     if (!plain && plain.error().code == Errc::full) return too_large();
     if (!plain) return bad_timer_op("payload is not zstd");
     raw_bytes_ += plain->size();
@@ -178,12 +177,12 @@ class TimerOpReader {
     return std::nullopt;
   }
 
-  TimerFault too_large() const {
-    return {TimerFaultKind::value, 413, "payload_too_large", "timers_payload_too_large",
-            fmt::format("a payload may have {} bytes", limits_.payload_bytes_max)};
+  TimerError too_large() const {
+    return {TimerErrorKind::value, 413, "payload_too_large", "timers_payload_too_large",
+            fmt::format("a payload must be at most {} bytes", limits_.payload_bytes_max)};
   }
 
-  TimerError check_name() { return check_timer_name(tenant_, op_.queue, op_.key, op_.partition); }
+  MaybeTimerError check_name() { return check_timer_name(tenant_, op_.queue, op_.key, op_.partition); }
 
   const JsonFields& fields_;
   const std::string_view tenant_;
@@ -194,16 +193,16 @@ class TimerOpReader {
 
 }  // namespace
 
-TimerError check_timer_name(std::string_view tenant, std::string_view queue, std::string_view key,
-                            std::string_view partition) {
+MaybeTimerError check_timer_name(std::string_view tenant, std::string_view queue, std::string_view key,
+                                 std::string_view partition) {
   if (names_fit(tenant, queue, partition) &&
       store::timer_due_key(0, tenant, queue, key).size() <= store::kKeyBytesMax)
     return std::nullopt;
-  return TimerFault{
-      TimerFaultKind::name, 413, "name_too_long", {}, "queue, partition or timerKey is too long"};
+  return TimerError{
+      TimerErrorKind::name, 413, "name_too_long", {}, "queue, partition or timerKey is too long"};
 }
 
-tl::expected<machine::TimersCommand, TimerFault> parse_timer_ops(const std::vector<JsonValue>& elements,
+tl::expected<machine::TimersCommand, TimerError> parse_timer_ops(const std::vector<JsonValue>& elements,
                                                                  std::string_view tenant,
                                                                  const TimerLimits& limits) {
   if (elements.size() > limits.ops_max)
@@ -224,8 +223,8 @@ tl::expected<machine::TimersCommand, TimerFault> parse_timer_ops(const std::vect
   return out;
 }
 
-// The operations: the body itself when it is an array, else its `operations`.
-tl::expected<machine::TimersCommand, TimerFault> parse_timers(std::string_view body, std::string_view tenant,
+// Accepts either an array or an object with an `operations` array.
+tl::expected<machine::TimersCommand, TimerError> parse_timers(std::string_view body, std::string_view tenant,
                                                               const TimerLimits& limits) {
   const auto value = body_value(body);
   std::optional<std::vector<JsonValue>> elements;
@@ -246,11 +245,11 @@ void prepare_timers(machine::TimersCommand& command, std::int64_t wall_us, Rando
   for (TimerOp& op : command.ops) {
     if (op.kind != TimerOp::Kind::schedule) continue;
     op.message_id = make_uuid_v7(wall_us, random);
-    if (op.encrypted || !encryptor.wants(op.queue)) continue;
-    // An envelope holds the text that consumers get.
-    auto sealed = encryptor.seal(op.raw ? broker::raw_message(op.payload) : std::string(op.payload));
-    if (!sealed) continue;
-    op.payload = *std::move(sealed);
+    if (op.encrypted || !encryptor.should_encrypt(op.queue)) continue;
+    // Encrypt the JSON that consumers will receive, so wrap a raw payload first.
+    auto envelope = encryptor.encrypt(op.raw ? broker::raw_message(op.payload) : std::string(op.payload));
+    if (!envelope) continue;
+    op.payload = *std::move(envelope);
     op.raw = false;
     op.encrypted = true;
   }

@@ -1,4 +1,4 @@
-// Timers: scheduling and cancelling, outcomes to answers.
+// Handlers that schedule and cancel timers.
 #include "api/timers/timers.h"
 
 #include <algorithm>
@@ -13,7 +13,7 @@ namespace {
 using Status = machine::TimerOpOutcome::Status;
 
 struct TimerErrorRow {
-  std::string_view code;  // of the engine
+  std::string_view code;  // broker error code
   int status;
   std::string_view error, reason;
 };
@@ -22,7 +22,7 @@ constexpr std::array kTimerErrorRows = {
     TimerErrorRow{"outcome_unknown", 503, "timers_unavailable", "timers_retry"},
     TimerErrorRow{"retry", 503, "timers_unavailable", "timers_retry"},
     TimerErrorRow{"no_leader", 503, "timers_unavailable", "timers_no_leader"},
-    // The one thing that the engine finds wrong with a command that was parsed.
+    // The broker returns bad_request for a parsed command only if it is too large.
     TimerErrorRow{"bad_request", 413, "payload_too_large", "too_large"},
     TimerErrorRow{"internal", 500, "timers_error", ""},
 };
@@ -41,28 +41,28 @@ std::string_view name_of(Status status) {
   return "";
 }
 
-// Schedules beside cancels: what refuses the schedules refuses the cancels with them, which a route of their
-// own would take (TM-14).
+// Returns true if a batch both schedules and cancels. Rejecting the schedules also rejects the cancels, so
+// the client gets a hint to use the DELETE route.
 bool is_mixed(const std::vector<TimerEcho>& echo) {
   const auto schedules = [](const TimerEcho& one) { return one.schedules; };
   return std::any_of(echo.begin(), echo.end(), schedules) &&
          !std::all_of(echo.begin(), echo.end(), schedules);
 }
 http::Response with_hint(http::Response response) {
-  response.headers.emplace_back("x-queen-timers-hint",
-                                "cancels are never refused by DELETE /api/v1/timers/{queue}/{timerKey}");
+  response.headers.emplace_back(
+      "x-queen-timers-hint", "to cancel regardless of limits, use DELETE /api/v1/timers/{queue}/{timerKey}");
   return response;
 }
 
-// A call on its way. The operations are kept as they were sent: they may have to be sealed after all.
+// The state of a request in flight. It keeps the original operations for a possible encryption retry.
 struct TimersJob {
   std::string tenant;
   machine::TimersCommand timers;
   TimerCharge charge;
   bool mixed = false;
 
-  void refused(const broker::RequestError& refusal) const {
-    if (charge && is_certain(refusal)) charge->give_back();
+  void on_error(const broker::RequestError& error) const {
+    if (charge && had_no_effect(error)) charge->refund();
   }
 };
 
@@ -73,7 +73,7 @@ machine::Command prepare(Context& context, const TimersJob& job, std::int64_t de
   return {job.tenant, make_uuid_v7(wall_us, context.random), std::move(timers), deadline_mono_us};
 }
 
-// Hands the operations to the broker; `render` makes the answer of what became of them.
+// Submits the operations and responds with `render(outcome)`.
 template <class Render>
 void submit_timers(const SharedContext& context, std::unique_ptr<Reply> reply,
                    const std::shared_ptr<TimersJob>& job, Render render) {
@@ -89,10 +89,10 @@ void submit_timers(const SharedContext& context, std::unique_ptr<Reply> reply,
             [context, job, deadline] { return prepare(*context, *job, deadline); }, std::move(done));
       },
       std::move(render),
-      [job](const broker::RequestError& refusal) {
-        job->refused(refusal);
-        http::Response response = timer_request_error_response(refusal);
-        return job->mixed && refusal.code == "storage_full" ? with_hint(std::move(response)) : response;
+      [job](const broker::RequestError& error) {
+        job->on_error(error);
+        http::Response response = timer_request_error_response(error);
+        return job->mixed && error.code == "storage_full" ? with_hint(std::move(response)) : response;
       });
 }
 
@@ -106,26 +106,26 @@ TimerLimits timer_limits(const SharedContext& context, const std::string& tenant
           }};
 }
 
-http::Response timer_fault_response(const TimerFault& fault) {
-  if (fault.kind == TimerFault::Kind::name) return error_response(fault.error, fault.detail);
+http::Response timer_error_response(const TimerError& error) {
+  if (error.kind == TimerError::Kind::name) return error_response(error.error, error.detail);
   http::Response response;
-  response.status = fault.status;
+  response.status = error.status;
   JsonWriter out(response.body);
-  out.open('{').name("error").text(fault.error);
-  if (!fault.reason.empty()) out.name("reason").text(fault.reason);
-  if (!fault.detail.empty()) out.name("detail").text(fault.detail);
+  out.open('{').name("error").text(error.error);
+  if (!error.reason.empty()) out.name("reason").text(error.reason);
+  if (!error.detail.empty()) out.name("detail").text(error.detail);
   out.close('}');
-  if (fault.status == 503) response.headers.emplace_back("Retry-After", "1");
+  if (error.status == 503) response.headers.emplace_back("Retry-After", "1");
   return response;
 }
 
-http::Response timer_request_error_response(const broker::RequestError& refusal) {
+http::Response timer_request_error_response(const broker::RequestError& error) {
   for (const TimerErrorRow& row : kTimerErrorRows) {
-    if (row.code != refusal.code) continue;
-    return timer_fault_response({TimerFault::Kind::value, row.status, std::string(row.error),
-                                 std::string(row.reason), refusal.error});
+    if (row.code != error.code) continue;
+    return timer_error_response(
+        {TimerError::Kind::value, row.status, std::string(row.error), std::string(row.reason), error.error});
   }
-  return request_error_response(refusal);
+  return request_error_response(error);
 }
 
 std::vector<TimerEcho> echo_of(const machine::TimersCommand& command) {
@@ -139,7 +139,7 @@ std::vector<TimerEcho> echo_of(const machine::TimersCommand& command) {
 void write_timer_result(JsonWriter& out, const TimerEcho& echo, const machine::TimerOpOutcome& outcome) {
   out.name("ok").boolean(outcome.status != Status::absent).name("status").text(name_of(outcome.status));
   out.name("queue").text(echo.queue).name("timerKey").text(echo.key).name("txn");
-  // A timer's id is never empty: this is a cancel that sent none.
+  // The id is empty only for a cancel that sent no `txn` and found no timer.
   if (outcome.transaction_id.empty()) {
     out.null();
   } else {
@@ -166,7 +166,7 @@ tl::expected<TimerCharge, broker::Denied> charge_timers(broker::TenantLimiter& l
                                                         const std::string& tenant,
                                                         const machine::TimersCommand& command,
                                                         Within within) {
-  broker::Weight adds;
+  broker::UsageDelta adds;
   std::int64_t delay_us_max = 0;
   for (const machine::TimerOp& op : command.ops) {
     if (op.kind != machine::TimerOp::Kind::schedule) continue;
@@ -174,15 +174,15 @@ tl::expected<TimerCharge, broker::Denied> charge_timers(broker::TenantLimiter& l
     delay_us_max = std::max(delay_us_max, op.delay_us);
   }
   if (adds.timers == 0) return nullptr;
-  auto pass = within == Within::call ? limiter.timers(tenant, adds, delay_us_max)
-                                     : limiter.timers_in_transaction(tenant, adds, delay_us_max);
-  if (!pass) return tl::unexpected(std::move(pass).error());
-  return std::make_shared<broker::TenantLimiter::Charge>(*std::move(pass));
+  auto charge = within == Within::call ? limiter.timers(tenant, adds, delay_us_max)
+                                       : limiter.timers_in_transaction(tenant, adds, delay_us_max);
+  if (!charge) return tl::unexpected(std::move(charge).error());
+  return std::make_shared<broker::TenantLimiter::Charge>(*std::move(charge));
 }
 
 void handle_timers(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_timers(inbound.request.body, inbound.tenant, timer_limits(context, inbound.tenant));
-  if (!parsed) return inbound.reply->send(timer_fault_response(parsed.error()));
+  if (!parsed) return inbound.reply->send(timer_error_response(parsed.error()));
   if (parsed->ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
   auto echo = echo_of(*parsed);
   const bool mixed = is_mixed(echo);
@@ -199,18 +199,18 @@ void handle_timers(const SharedContext& context, Inbound inbound) {
                 });
 }
 
-// Nothing refuses a cancel: not the tenant's quota, not its rate, not the operator's switch.
+// Cancels are exempt from quotas, rate limits and the operator switch.
 void handle_timer_cancel(const SharedContext& context, Inbound inbound) {
   machine::TimerOp op;
   op.kind = machine::TimerOp::Kind::cancel;
   op.queue = inbound.request.params.at(0);
   op.key = inbound.request.params.at(1);
   op.transaction_id = inbound.request.query_value("txn").value_or("");
-  if (auto fault = check_timer_path(inbound.tenant, op.queue, op.key))
-    return inbound.reply->send(timer_fault_response(*fault));
+  if (auto error = check_timer_path(inbound.tenant, op.queue, op.key))
+    return inbound.reply->send(timer_error_response(*error));
   if (!is_utf8(op.transaction_id) || op.transaction_id.size() > kTransactionIdBytesMax)
     return inbound.reply->send(
-        timer_fault_response({{}, 400, "timers_bad_request", "txn must be UTF-8", {}}));
+        timer_error_response({{}, 400, "timers_bad_request", "txn must be UTF-8", {}}));
   auto job = std::make_shared<TimersJob>();
   job->tenant = std::move(inbound.tenant);
   job->timers.ops.push_back(std::move(op));

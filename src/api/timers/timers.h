@@ -1,4 +1,4 @@
-// /api/v1/timers: scheduling messages, taking them back, and looking at those that are pending.
+// /api/v1/timers: scheduling, cancelling and inspecting delayed messages.
 #pragma once
 
 #include <cstdint>
@@ -17,57 +17,55 @@
 
 namespace queen::api {
 
-// `{"error":error,"reason":reason,"detail":detail}`: the envelope of the state plane.
-struct TimerFault {
-  // What is wrong: the shape of the call, or a value that the shape allows (a transaction rolls back on it).
+// An error from the timer routes, rendered as `{"error":…,"reason":…,"detail":…}`.
+struct TimerError {
+  // In a transaction, a `shape` (malformed request) error is a 400, and the others are rollbacks.
   enum class Kind : std::uint8_t { shape, value, name } kind = Kind::shape;
   int status = 400;
   std::string error = "timers_bad_request";
   std::string reason, detail;
 };
-http::Response timer_fault_response(const TimerFault& fault);
-// A refusal of the engine underneath, in the envelope that the code calls for.
-http::Response timer_request_error_response(const broker::RequestError& refusal);
+http::Response timer_error_response(const TimerError& error);
+// Renders a broker error in the timer format if its code has a mapping, and in the standard format otherwise.
+http::Response timer_request_error_response(const broker::RequestError& error);
 
 struct TimerLimits {
   std::size_t ops_max = SIZE_MAX;
   std::int64_t horizon_s = 0, payload_bytes_max = 0;
-  std::uint64_t raw_bytes_max = 0;  // of all payloads together, decompressed
-  // Whether payloads of that queue are stored sealed; null = of none.
+  std::uint64_t raw_bytes_max = 0;  // total decompressed bytes per request
+  // Returns true if the queue encrypts payloads. If null, no queue does.
   std::function<bool(std::string_view queue)> encrypts;
 };
-// What one call of that tenant may hold; asks this node's queues.
+// Returns the per-request limits. `encrypts` reads this node's queue configuration.
 TimerLimits timer_limits(const SharedContext& context, const std::string& tenant);
-// Errors: what api-state.md 3.2 and 3.5 name, of the first operation that is wrong. Message ids are not
-// minted.
-tl::expected<machine::TimersCommand, TimerFault> parse_timer_ops(const std::vector<JsonValue>& elements,
+// Returns the first validation error. Message ids are assigned later by prepare_timers().
+tl::expected<machine::TimersCommand, TimerError> parse_timer_ops(const std::vector<JsonValue>& elements,
                                                                  std::string_view tenant,
                                                                  const TimerLimits& limits);
-tl::expected<machine::TimersCommand, TimerFault> parse_timers(std::string_view body, std::string_view tenant,
+tl::expected<machine::TimersCommand, TimerError> parse_timers(std::string_view body, std::string_view tenant,
                                                               const TimerLimits& limits);
-// Why no timer can have that name, or nothing; the second for names that came in a path.
-std::optional<TimerFault> check_timer_name(std::string_view tenant, std::string_view queue,
+// Returns an error if the names are too long. check_timer_path() also rejects empty and non-UTF-8 names.
+std::optional<TimerError> check_timer_name(std::string_view tenant, std::string_view queue,
                                            std::string_view key, std::string_view partition = {});
-std::optional<TimerFault> check_timer_path(std::string_view tenant, std::string_view queue,
+std::optional<TimerError> check_timer_path(std::string_view tenant, std::string_view queue,
                                            std::string_view key);
-// Gives every schedule its message id, and its payload the form that its queue wants stored.
+// Assigns a message id to each scheduled timer and encrypts its payload if the queue requires it.
 void prepare_timers(machine::TimersCommand& command, std::int64_t wall_us, Random& random,
                     const broker::PayloadEncryptor& encryptor);
-// What the ladder takes of the tenant for the schedules; null when there are none: nothing holds back
-// cancels.
+// The quota charged for scheduled timers. Null if the request only cancels.
 using TimerCharge = std::shared_ptr<broker::TenantLimiter::Charge>;
 enum class Within : std::uint8_t { call, transaction };
 tl::expected<TimerCharge, broker::Denied> charge_timers(broker::TenantLimiter& limiter,
                                                         const std::string& tenant,
                                                         const machine::TimersCommand& command, Within within);
 
-// What the answer tells of the operations themselves.
+// The request fields needed to render the result of one operation.
 struct TimerEcho {
   bool schedules = false;
   std::string queue, key;
 };
 std::vector<TimerEcho> echo_of(const machine::TimersCommand& command);
-// `"ok":…` and what belongs to it; into an object that is open.
+// Writes the fields of one result into an open JSON object.
 void write_timer_result(JsonWriter& out, const TimerEcho& echo, const machine::TimerOpOutcome& outcome);
 std::string render_timers(const std::vector<TimerEcho>& echo, const machine::TimersOutcome& outcome);
 

@@ -1,4 +1,4 @@
-// Traces: storing an event, and the three lists.
+// Handlers that store and list trace events.
 #include "api/traces/traces.h"
 
 #include "api/common/page.h"
@@ -73,26 +73,26 @@ void submit_trace(const SharedContext& context, Inbound inbound, TraceRequest re
         if (!outcome.stored) return partition_not_found();
         return json_response(201, R"({"success":true,"traceId":")" + trace_id.str() + "\"}");
       },
-      trace_refused);
+      trace_error_response);
 }
 
-// Answers a list: `read(tenant, range)` on a thread that may wait for the store.
+// Runs `read(tenant, range)` on an admin thread and responds with the body it returns.
 template <class Read>
-void answer_list(const SharedContext& context, Inbound inbound, std::int64_t limit_default, Read read) {
+void respond_with_page(const SharedContext& context, Inbound inbound, std::int64_t limit_default, Read read) {
   Query query = query_of(inbound.request);
   const broker::PageRange range = page_of(query, limit_default);
-  if (!query.fault().empty()) return inbound.reply->send(query_fault_response(query.fault()));
-  answer_from_look(context, std::move(inbound.reply),
-                   [tenant = std::move(inbound.tenant), range, read = std::move(read)] {
-                     return json_response(200, read(tenant, range));
-                   });
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [tenant = std::move(inbound.tenant), range, read = std::move(read)] {
+                            return json_response(200, read(tenant, range));
+                          });
 }
 
 }  // namespace
 
-http::Response trace_refused(const broker::RequestError& refusal) {
-  http::Response response = request_error_response(refusal);
-  if (refusal.code == "name_too_long") response.status = 400;
+http::Response trace_error_response(const broker::RequestError& error) {
+  http::Response response = request_error_response(error);
+  if (error.code == "name_too_long") response.status = 400;
   return response;
 }
 
@@ -127,7 +127,7 @@ std::string render_trace_names(const broker::TraceNamesPage& page, const broker:
 
 void handle_trace_append(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_trace(inbound.request.body, inbound.tenant);
-  if (!parsed) return inbound.reply->send(trace_refused(parsed.error()));
+  if (!parsed) return inbound.reply->send(trace_error_response(parsed.error()));
   parsed->row.id = make_uuid_v7(context->clock.wall_us(), context->random);
   parsed->row.trace_id = parsed->trace_id.value_or(parsed->row.id);
   if (!parsed->partition) return submit_trace(context, std::move(inbound), *std::move(parsed), std::nullopt);
@@ -142,29 +142,30 @@ void handle_trace_append(const SharedContext& context, Inbound inbound) {
 void handle_traces_of_message(const SharedContext& context, Inbound inbound) {
   std::string partition = inbound.request.params.at(0);
   std::string transaction_id = inbound.request.params.at(1);
-  answer_list(context, std::move(inbound), 200,
-              [context, partition = std::move(partition), transaction_id = std::move(transaction_id)](
-                  const std::string& tenant, const broker::PageRange& range) {
-                const broker::Traces& traces = context->broker.admin().traces();
-                const auto pid = traces.partition(tenant, partition);
-                if (!pid) return render_traces({}, range);
-                return render_traces(traces.of_message(tenant, *pid, transaction_id, range), range);
-              });
+  respond_with_page(context, std::move(inbound), 200,
+                    [context, partition = std::move(partition), transaction_id = std::move(transaction_id)](
+                        const std::string& tenant, const broker::PageRange& range) {
+                      const broker::Traces& traces = context->broker.admin().traces();
+                      const auto pid = traces.partition(tenant, partition);
+                      if (!pid) return render_traces({}, range);
+                      return render_traces(traces.of_message(tenant, *pid, transaction_id, range), range);
+                    });
 }
 
 void handle_traces_by_name(const SharedContext& context, Inbound inbound) {
   std::string name = inbound.request.params.at(0);
-  answer_list(context, std::move(inbound), 200,
-              [context, name = std::move(name)](const std::string& tenant, const broker::PageRange& range) {
-                return render_traces(context->broker.admin().traces().by_name(tenant, name, range), range);
-              });
+  respond_with_page(
+      context, std::move(inbound), 200,
+      [context, name = std::move(name)](const std::string& tenant, const broker::PageRange& range) {
+        return render_traces(context->broker.admin().traces().by_name(tenant, name, range), range);
+      });
 }
 
 void handle_trace_names(const SharedContext& context, Inbound inbound) {
-  answer_list(context, std::move(inbound), 100,
-              [context](const std::string& tenant, const broker::PageRange& range) {
-                return render_trace_names(context->broker.admin().traces().names(tenant, range), range);
-              });
+  respond_with_page(context, std::move(inbound), 100,
+                    [context](const std::string& tenant, const broker::PageRange& range) {
+                      return render_trace_names(context->broker.admin().traces().names(tenant, range), range);
+                    });
 }
 
 }  // namespace queen::api

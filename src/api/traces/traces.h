@@ -1,4 +1,4 @@
-// Traces: what workers tell of a message (api-messaging.md 13).
+// Traces: events that consumers record about a message.
 #pragma once
 
 #include <optional>
@@ -10,18 +10,18 @@
 
 namespace queen::api {
 
-// Names of one trace event; each is a row.
+// Maximum names per event. Each name adds an index row.
 inline constexpr std::size_t kTraceNamesMax = 256;
 
 struct TraceRequest {
   std::optional<std::string> partition;  // number or UUID, as sent
   std::string transaction_id;
   std::optional<Uuid> trace_id;
-  store::TraceRow row;  // without its ids and its stamp
+  store::TraceRow row;  // ids and timestamp are not set yet
 };
-// Errors: bad_body, bad_request, name_too_long (a store key above its limit), which is 400 here.
+// Errors: bad_body, bad_request, name_too_long (which this route reports with status 400).
 broker::RequestResult<TraceRequest> parse_trace(std::string_view body, std::string_view tenant);
-http::Response trace_refused(const broker::RequestError& refusal);
+http::Response trace_error_response(const broker::RequestError& error);
 
 std::string render_traces(const broker::TracePage& page, const broker::PageRange& range);
 std::string render_trace_names(const broker::TraceNamesPage& page, const broker::PageRange& range);

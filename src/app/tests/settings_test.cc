@@ -21,17 +21,17 @@ Result<NodeSettings> read(const std::map<std::string, std::string>& environment)
   return read_settings(lookup, names, 2, "host-4", 7);
 }
 
-std::string refusal(const std::map<std::string, std::string>& environment) {
+std::string error_of(const std::map<std::string, std::string>& environment) {
   const auto settings = read(environment);
   return settings ? "" : settings.error().what;
 }
 
-TEST(NodeSettings, DocumentationIsMadeFromTheTable) {
-  std::ifstream file(source_dir() + "/docs/configuration.md");
+TEST(NodeSettings, GeneratedDocumentationIsCurrent) {
+  std::ifstream file(source_dir() + "/docs/reference/configuration.md");
   std::stringstream text;
   text << file.rdbuf();
   EXPECT_EQ(text.str(), config::as_markdown(all_rows()))
-      << "run `queen --settings-markdown > docs/configuration.md`";
+      << "run `queen --settings-markdown > docs/reference/configuration.md`";
 }
 
 TEST(NodeSettings, NamesAreDistinct) {
@@ -39,7 +39,7 @@ TEST(NodeSettings, NamesAreDistinct) {
   for (const auto& row : all_rows()) EXPECT_EQ(++seen[row.name], 1) << row.name;
 }
 
-TEST(NodeSettings, RefusalsNameVariableAndValue) {
+TEST(NodeSettings, ErrorsNameVariableAndValue) {
   const std::vector<std::pair<std::map<std::string, std::string>, std::string>> cases = {
       {{{"QUEEN_BIND_ADDR", "0.0.0.0:7000"}}, "QUEEN_BIND_ADDR=0.0.0.0:7000"},
       {{{"QUEEN_BIND_ADDR", ""}}, "QUEEN_BIND_ADDR="},
@@ -52,12 +52,12 @@ TEST(NodeSettings, RefusalsNameVariableAndValue) {
       {{{"QUEEN_S3_EMBEDDED", "true"}, {"QUEEN_S3_PARTITIONS", "a"}}, "QUEEN_S3_PARTITIONS"},
   };
   for (const auto& [environment, wanted] : cases) {
-    EXPECT_NE(refusal(environment).find(wanted), std::string::npos)
-        << wanted << " in: " << refusal(environment);
+    EXPECT_NE(error_of(environment).find(wanted), std::string::npos)
+        << wanted << " in: " << error_of(environment);
   }
 }
 
-TEST(NodeSettings, ABucketOfMetricsBelowASecondTakesTheDefault) {
+TEST(NodeSettings, SubsecondMetricsIntervalUsesDefault) {
   const auto small = read({{"METRICS_FLUSH_MS", "500"}});
   ASSERT_TRUE(small);
   EXPECT_EQ(small->broker.metrics.flush_us, 60'000'000);
@@ -78,39 +78,39 @@ TEST(NodeSettings, EncryptionKeyIsReadOnceAndNeverQuoted) {
   EXPECT_NE(set->cipher, nullptr);
   EXPECT_EQ(set->api.cipher, set->cipher.get());
   EXPECT_EQ(set->broker.cipher, set->cipher.get());
-  EXPECT_EQ(set->encryption_key_shown, "<set:64 chars>");
-  for (const auto& [heading, line] : set->shown) EXPECT_EQ(line.find(key), std::string::npos) << heading;
+  EXPECT_EQ(set->masked_encryption_key, "<set:64 chars>");
+  for (const auto& [heading, line] : set->summary) EXPECT_EQ(line.find(key), std::string::npos) << heading;
   for (const char* blank : {"", "  "}) {
     const auto unset = read({{"QUEEN_ENCRYPTION_KEY", blank}});
     ASSERT_TRUE(unset.has_value());
     EXPECT_EQ(unset->cipher, nullptr);
-    EXPECT_EQ(unset->encryption_key_shown, "<unset>");
+    EXPECT_EQ(unset->masked_encryption_key, "<unset>");
   }
-  const std::string why = refusal({{"QUEEN_ENCRYPTION_KEY", key + "5"}});
+  const std::string why = error_of({{"QUEEN_ENCRYPTION_KEY", key + "5"}});
   EXPECT_NE(why.find("QUEEN_ENCRYPTION_KEY"), std::string::npos);
   EXPECT_EQ(why.find("5555"), std::string::npos) << why;
 }
 
-TEST(NodeSettings, SinkIsReadOnlyWhenItIsOn) {
+TEST(NodeSettings, ValidatesSinkSettingsOnlyWhenEnabled) {
   EXPECT_TRUE(read({{"QUEEN_S3_EMBEDDED", "false"}, {"QUEEN_S3_MAX_WINDOW_MS", "50"}}));
   const std::map<std::string, std::string> on = {
       {"QUEEN_S3_EMBEDDED", "true"}, {"QUEEN_S3_QUEUES", "orders"}, {"QUEEN_S3_ENDPOINT", "http://h"},
       {"QUEEN_S3_REGION", "r"},      {"QUEEN_S3_BUCKET", "lake"},   {"QUEEN_S3_ACCESS_KEY", "k"},
       {"QUEEN_S3_SECRET_KEY", "s"}};
-  EXPECT_TRUE(read(on)) << refusal(on);
+  EXPECT_TRUE(read(on)) << error_of(on);
   auto bad = on;
   bad["QUEEN_S3_MAX_WINDOW_MS"] = "50";
-  EXPECT_NE(refusal(bad).find("QUEEN_S3_MAX_WINDOW_MS=50"), std::string::npos);
-  EXPECT_NE(refusal(bad).find("100..=86400000"), std::string::npos);
+  EXPECT_NE(error_of(bad).find("QUEEN_S3_MAX_WINDOW_MS=50"), std::string::npos);
+  EXPECT_NE(error_of(bad).find("100..=86400000"), std::string::npos);
 }
 
-TEST(NodeSettings, OlderNameOfTheTimeoutYields) {
+TEST(NodeSettings, DefaultTimeoutOverridesLegacyName) {
   EXPECT_EQ(read({{"POP_DEFAULT_TIMEOUT_MS", "9000"}})->api.default_timeout_ms, 9000);
   EXPECT_EQ(read({{"DEFAULT_TIMEOUT", "1500"}, {"POP_DEFAULT_TIMEOUT_MS", "9000"}})->api.default_timeout_ms,
             1500);
 }
 
-TEST(NodeSettings, SubscriptionModeTakesItsSpellings) {
+TEST(NodeSettings, SubscriptionModeAcceptsAliases) {
   using Mode = machine::Subscription::Mode;
   EXPECT_EQ(read({})->api.default_subscription, Mode::fresh);
   EXPECT_EQ(read({{"DEFAULT_SUBSCRIPTION_MODE", " New-Only "}})->api.default_subscription, Mode::fresh);
@@ -119,11 +119,11 @@ TEST(NodeSettings, SubscriptionModeTakesItsSpellings) {
 
 TEST(NodeSettings, OrdinalNodeIdComesFromTheHostName) {
   EXPECT_TRUE(read({{"QUEEN_RAFT_NODE_ID", "ordinal"}}));
-  EXPECT_NE(refusal({{"QUEEN_RAFT_NODE_ID", "ordinal"}, {"HOSTNAME", "broker"}}).find("QUEEN_RAFT_NODE_ID"),
+  EXPECT_NE(error_of({{"QUEEN_RAFT_NODE_ID", "ordinal"}, {"HOSTNAME", "broker"}}).find("QUEEN_RAFT_NODE_ID"),
             std::string::npos);
 }
 
-TEST(NodeSettings, UnknownVariablesAreToldWithTheNearestName) {
+TEST(NodeSettings, WarnsAboutUnknownVariables) {
   const auto settings = read({{"QUEEN_RAFT_DIRECTORY", "/x"}});
   ASSERT_TRUE(settings);
   ASSERT_EQ(settings->warnings.size(), 1U);

@@ -18,7 +18,7 @@ void run_in_background() {
     std::uint64_t flags = 0;
     std::int32_t nice = std::min(::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid())) + 5, 19);
     std::uint32_t priority = 0;
-    // A thread is preempted by those with a shorter slice than its own; niceness alone moved no p99.
+    // Threads with a shorter slice preempt this one. A nice value alone did not improve p99 latency.
     std::uint64_t slice_ns = 20'000'000;
     std::uint64_t deadline = 0, period = 0;
   } attributes;

@@ -1,11 +1,10 @@
-// Threads whose work no client waits for.
+// Scheduling priority for background threads.
 #pragma once
 
 namespace queen {
 
-// From now on the calling thread, and each that it starts, gives way to the others: a third of their share of
-// a busy core, and one of them that wakes up takes the core at once (sched_setattr(2); the latter from
-// Linux 6.12 on). It never starves. Where the system refuses, the thread stays as it is.
+// Lowers the priority of the calling thread and of threads that it starts. They get a third of a normal
+// thread's CPU share and, since Linux 6.12, are preempted when one wakes up. Failures are ignored.
 void run_in_background();
 
 }  // namespace queen

@@ -43,8 +43,8 @@ void ThreadExecutor::post_at(std::int64_t mono_us, Work work) {
   wake_.notify_one();
 }
 
-// Moves timers that are due behind the ready work. Called with the lock held.
-bool ThreadExecutor::take_due() {
+// Appends due timers to the ready queue and returns whether it has work. Requires the lock.
+bool ThreadExecutor::enqueue_due_timers() {
   const std::int64_t now = clock_.mono_us();
   while (!timers_.empty() && timers_.begin()->first <= now) {
     ready_.push_back(std::move(timers_.begin()->second));
@@ -57,7 +57,7 @@ void ThreadExecutor::run(const std::string& name) {
   pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
   std::unique_lock lock(mutex_);
   while (!stopping_) {
-    if (!take_due()) {
+    if (!enqueue_due_timers()) {
       if (timers_.empty()) {
         wake_.wait(lock);
       } else {
@@ -71,8 +71,8 @@ void ThreadExecutor::run(const std::string& name) {
     work();
     work = nullptr;  // destroyed outside the lock: its captures may post
     lock.lock();
-    ++pieces_;
-    if (watchers_ != 0) ran_.notify_all();
+    ++tasks_run_;
+    if (waiters_ != 0) task_finished_.notify_all();
   }
   // Captures may post or take locks of their own when destroyed.
   auto ready = std::move(ready_);
@@ -80,19 +80,19 @@ void ThreadExecutor::run(const std::string& name) {
   lock.unlock();
 }
 
-// `done` is asked without the lock, which it may wait for under locks of its own.
+// `done` is called without mutex_ because it may take locks that callers of post() hold.
 void ThreadExecutor::run_until(const std::function<bool()>& done) {
   std::unique_lock lock(mutex_);
-  ++watchers_;
+  ++waiters_;
   while (true) {
-    const std::uint64_t seen = pieces_;
+    const std::uint64_t seen = tasks_run_;
     lock.unlock();
-    const bool holds = done();
+    const bool finished = done();
     lock.lock();
-    if (holds) break;
-    ran_.wait(lock, [&] { return pieces_ != seen; });
+    if (finished) break;
+    task_finished_.wait(lock, [&] { return tasks_run_ != seen; });
   }
-  --watchers_;
+  --waiters_;
 }
 
 }  // namespace queen

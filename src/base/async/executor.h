@@ -1,4 +1,4 @@
-// Where work runs. A component posts steps and never starts threads, sleeps or waits on its own.
+// Serial executors. Components post tasks instead of starting threads or sleeping, so they can be simulated.
 #pragma once
 
 #include <condition_variable>
@@ -17,7 +17,7 @@
 
 namespace queen {
 
-// Runs posted work one piece at a time, in the order posted. post and post_at are thread-safe.
+// Runs tasks one at a time in FIFO order. post() and post_at() are thread-safe.
 class Executor {
  public:
   using Work = UniqueFunction<void()>;
@@ -26,15 +26,15 @@ class Executor {
   // Runs `work` once mono_us() of the executor's clock has reached `mono_us`.
   virtual void post_at(std::int64_t mono_us, Work work) = 0;
   virtual Clock& clock() = 0;
-  // Drops what is queued; the piece that runs is finished. Idempotent. Not from a piece of its own.
+  // Finishes the running task and discards queued ones. Idempotent. Must not be called from this executor.
   virtual void stop() = 0;
-  // Returns once `done` holds, which is looked at now and after each piece of work that runs here. `done` may
-  // take locks under which others post. Not from a piece of its own, and not after stop().
+  // Blocks until `done` returns true, checking now and after each task. `done` may take locks that callers of
+  // post() hold. Must not be called from this executor or after stop().
   virtual void run_until(const std::function<bool()>& done) = 0;
   void post_after(std::int64_t us, Work work) { post_at(clock().mono_us() + us, std::move(work)); }
 };
 
-// What the parts of a node run on.
+// Factory for the executors and thread pools of a node.
 class Executors {
  public:
   virtual ~Executors() = default;
@@ -42,7 +42,7 @@ class Executors {
   virtual std::unique_ptr<Pool> pool(std::string name, std::size_t threads_max) = 0;
 };
 
-// One thread of its own, named `name` (at most 15 characters).
+// An executor with a dedicated thread. The thread name is truncated to 15 characters.
 class ThreadExecutor final : public Executor {
  public:
   ThreadExecutor(std::string name, Clock& clock);
@@ -56,21 +56,21 @@ class ThreadExecutor final : public Executor {
 
  private:
   void run(const std::string& name);
-  bool take_due();
+  bool enqueue_due_timers();
 
   Clock& clock_;
   std::mutex mutex_;  // guards everything below
   std::condition_variable wake_;
   std::deque<Work> ready_;
   std::multimap<std::int64_t, Work> timers_;
-  std::uint64_t pieces_ = 0;     // that have run
-  std::size_t watchers_ = 0;     // in run_until()
-  std::condition_variable ran_;  // them
+  std::uint64_t tasks_run_ = 0;
+  std::size_t waiters_ = 0;  // threads blocked in run_until()
+  std::condition_variable task_finished_;
   bool stopping_ = false;
   std::thread thread_;
 };
 
-// Threads of the process.
+// Creates executors and pools backed by OS threads.
 class ThreadExecutors final : public Executors {
  public:
   explicit ThreadExecutors(Clock& clock) : clock_(clock) {}

@@ -14,19 +14,19 @@ ThreadPool::~ThreadPool() {
   stop();
 }
 
-void ThreadPool::run_all(std::vector<UniqueFunction<void()>> pieces) {
-  if (pieces.size() > 1) {
-    auto left = std::make_shared<std::latch>(static_cast<std::ptrdiff_t>(pieces.size() - 1));
-    for (std::size_t i = 1; i < pieces.size(); ++i) {
-      post([piece = std::move(pieces[i]), left]() mutable {
-        piece();
+void ThreadPool::run_all(std::vector<UniqueFunction<void()>> tasks) {
+  if (tasks.size() > 1) {
+    auto left = std::make_shared<std::latch>(static_cast<std::ptrdiff_t>(tasks.size() - 1));
+    for (std::size_t i = 1; i < tasks.size(); ++i) {
+      post([task = std::move(tasks[i]), left]() mutable {
+        task();
         left->count_down();
       });
     }
-    pieces[0]();
+    tasks[0]();
     left->wait();
-  } else if (!pieces.empty()) {
-    pieces[0]();
+  } else if (!tasks.empty()) {
+    tasks[0]();
   }
 }
 

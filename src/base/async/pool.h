@@ -1,4 +1,4 @@
-// Blocking work spread over threads: fsyncs, and reads for answers.
+// Thread pools for blocking work such as fsync and log reads.
 #pragma once
 
 #include <condition_variable>
@@ -15,23 +15,22 @@ namespace queen {
 class ParallelRunner {
  public:
   virtual ~ParallelRunner() = default;
-  // Runs every piece exactly once; returns when all are done. The caller's thread may run some.
-  virtual void run_all(std::vector<UniqueFunction<void()>> pieces) = 0;
+  // Runs each task once and waits for all of them. Some may run on the calling thread.
+  virtual void run_all(std::vector<UniqueFunction<void()>> tasks) = 0;
 };
-// Inline, in order.
+// Runs the tasks in order on the calling thread.
 class InlineRunner final : public ParallelRunner {
  public:
-  void run_all(std::vector<UniqueFunction<void()>> pieces) override {
-    for (auto& piece : pieces) piece();
+  void run_all(std::vector<UniqueFunction<void()>> tasks) override {
+    for (auto& task : tasks) task();
   }
 };
 
 class Pool : public ParallelRunner {
  public:
-  // Runs `work` on some thread, later; after stop() on the caller's, at once: whoever waits is always
-  // answered.
+  // Schedules `work`. After stop() it runs inline, so that callers waiting for it never hang.
   virtual void post(UniqueFunction<void()> work) = 0;
-  // Finishes what runs and what is queued. Idempotent.
+  // Waits for running and queued tasks. Idempotent.
   virtual void stop() = 0;
 };
 
@@ -40,8 +39,8 @@ class ThreadPool final : public Pool {
  public:
   ThreadPool(std::string name, std::size_t threads_max);
   ~ThreadPool() override;
-  // The caller's thread runs the first piece.
-  void run_all(std::vector<UniqueFunction<void()>> pieces) override;
+  // The calling thread runs the first task.
+  void run_all(std::vector<UniqueFunction<void()>> tasks) override;
   void post(UniqueFunction<void()> work) override;
   void stop() override;
 

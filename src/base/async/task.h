@@ -1,6 +1,5 @@
-// Coroutines on an Executor: long-running work written as plain code, run in steps. A Task starts when it
-// is awaited or given to spawn(), and resumes only on the executor it was spawned on; so one spawned task
-// and everything it awaits never run in parallel with themselves.
+// Coroutines that run on an Executor. A Task starts when it is awaited or passed to spawn(). It resumes only
+// on the executor it was spawned on, so a task never runs concurrently with the tasks it awaits.
 #pragma once
 
 #include <coroutine>
@@ -32,7 +31,7 @@ struct TaskPromiseBase {
     void await_resume() noexcept {}
   };
   Final final_suspend() noexcept { return {}; }
-  // Nothing of ours throws, but memory runs out and libraries throw: whoever awaits the task gets it.
+  // Queen does not throw, but allocation and libraries can. The exception propagates to the awaiter.
   void unhandled_exception() noexcept { failure = std::current_exception(); }
 };
 
@@ -73,7 +72,7 @@ class [[nodiscard]] Task {
     handle_.promise().continuation = caller;
     return handle_;
   }
-  // Throws what the task ended with, if it threw.
+  // Rethrows the task's exception, if any.
   T await_resume() {
     if (handle_.promise().failure) std::rethrow_exception(handle_.promise().failure);
     if constexpr (!std::is_void_v<T>) return std::move(*handle_.promise().value);
@@ -110,9 +109,8 @@ inline Detached run_detached(Task<void> task, Executor::Work done) {
 
 }  // namespace detail
 
-// Runs `task` on `executor`, then `done` there. A task that throws ends the process: who can go on without it
-// catches inside. A task whose executor stops before it ends is never resumed and its frame is leaked; so
-// owners wait for `done` before they stop the executor.
+// Runs `task` and then `done` on `executor`. An uncaught exception terminates the process. Wait for `done`
+// before stopping the executor; otherwise the task is never resumed and its frame leaks.
 inline void spawn(Executor& executor, Task<void> task, Executor::Work done = nullptr) {
   auto held = std::make_shared<std::pair<Task<void>, Executor::Work>>(std::move(task), std::move(done));
   executor.post([held] { detail::run_detached(std::move(held->first), std::move(held->second)); });
@@ -162,7 +160,7 @@ inline SleepAwaiter sleep_for(Executor& executor, std::int64_t us) {
   return {executor, us};
 }
 
-// A latch that tasks of ONE executor wait for, with a time-out; set() wakes them all. Only on that executor.
+// An event with a timed wait; set() wakes all waiters. Must be used only on its executor.
 class Signal {
  public:
   explicit Signal(Executor& executor) : executor_(executor), state_(std::make_shared<State>()) {}
@@ -206,7 +204,7 @@ class Signal {
     std::shared_ptr<State> state_;
     std::int64_t us_;
   };
-  // co_await signal.wait_for(us): until set or `us` have passed; gives is_set().
+  // Suspends until the signal is set or `us` microseconds have passed. co_await yields is_set().
   Awaiter wait_for(std::int64_t us) { return {executor_, state_, us}; }
 
  private:

@@ -52,27 +52,27 @@ TEST(Uuid, RoundTripsAndCarriesVersionSevenAndTime) {
   EXPECT_FALSE(Uuid::parse("not-a-uuid"));
 }
 
-TEST(ThreadExecutor, RunUntilLooksAgainAfterEachPieceOfWork) {
+TEST(ThreadExecutor, RunUntilRechecksAfterEachTask) {
   SystemClock clock;
   ThreadExecutor executor("test", clock);
   std::mutex held_by_done;
-  int pieces = 0;
-  // `done` takes a lock under which others post, which must not end in a deadlock.
+  int tasks = 0;
+  // Must not deadlock when `done` takes a lock that is held around post().
   std::thread other([&] {
     for (int i = 0; i < 100; ++i) {
       const std::lock_guard lock(held_by_done);
       executor.post([&] {
-        const std::lock_guard in_piece(held_by_done);
-        ++pieces;
+        const std::lock_guard task_lock(held_by_done);
+        ++tasks;
       });
     }
   });
   executor.run_until([&] {
     const std::lock_guard lock(held_by_done);
-    return pieces == 100;
+    return tasks == 100;
   });
   other.join();
-  EXPECT_EQ(pieces, 100);
+  EXPECT_EQ(tasks, 100);
   executor.run_until([] { return true; });
 }
 
@@ -136,7 +136,7 @@ Task<void> wait_on(Signal& signal, int& state) {
   state = co_await signal.wait_for(1'000'000) ? 1 : 2;
 }
 
-TEST(Signal, WakesWaitersOnceByEitherWay) {
+TEST(Signal, WakesOnceOnSetOrTimeout) {
   ManualClock clock;
   ManualExecutor executor(clock);
   Signal signal(executor);

@@ -6,7 +6,7 @@ namespace queen::metrics_page_test {
 
 using Type = MetricsPage::Type;
 
-TEST(MetricsPage, TellsHelpAndTypeOnceBeforeTheFirstSample) {
+TEST(MetricsPage, WritesHelpAndTypeOncePerFamily) {
   MetricsPage out;
   out.family("a_total", Type::Counter, "As.");
   out.sample({}, std::uint64_t{1});
@@ -18,7 +18,7 @@ TEST(MetricsPage, TellsHelpAndTypeOnceBeforeTheFirstSample) {
             "# HELP b Bs.\n# TYPE b gauge\nb{kind=\"x\"} 2\nb{kind=\"y\",of=\"z\"} 0.5\n");
 }
 
-TEST(MetricsPage, ShowsNoFamilyWithoutSamples) {
+TEST(MetricsPage, DropsEmptyFamilies) {
   MetricsPage out;
   out.family("never", Type::Gauge, "Nothing.");
   out.family("b", Type::Gauge, "Bs.");

@@ -11,7 +11,7 @@ TEST(IsoMicros, RendersSixDigitsAndZ) {
   EXPECT_EQ(iso_micros(-1), "1969-12-31T23:59:59.999999Z");
 }
 
-TEST(IsoMicros, TrimsTheFractionForKvAnswers) {
+TEST(IsoMicros, TrimsTrailingFractionalZeros) {
   EXPECT_EQ(iso_trimmed_offset(1'794'042'291'512'900), "2026-11-07T09:04:51.5129+00:00");
   EXPECT_EQ(iso_trimmed_offset(1'794'042'291'000'000), "2026-11-07T09:04:51+00:00");
 }
@@ -26,7 +26,7 @@ TEST(ParseIso, StrictTakesOneToSixDigitsAndOnlyZ) {
   }
 }
 
-TEST(ParseIso, LooseTakesWhatClientsSend) {
+TEST(ParseIso, LenientAcceptsOffsetsAndSpaces) {
   EXPECT_EQ(parse_iso_micros("2026-11-07T10:04:51.004417999+01:00"), 1'794'042'291'004'417);
   EXPECT_EQ(parse_iso_micros("2026-11-07 09:04:51"), 1'794'042'291'000'000);
   EXPECT_FALSE(parse_iso_micros("now"));
@@ -35,11 +35,11 @@ TEST(ParseIso, LooseTakesWhatClientsSend) {
 TEST(PercentCode, EncodesEveryByteOutsideTheAlphabet) {
   EXPECT_EQ(percent_encode_name("a b/ü:c"), "a%20b%2F%C3%BC%3Ac");
   EXPECT_EQ(percent_decode("a%2Fb%zz%4", PlusIs::plus), "a/b%zz%4");
-  EXPECT_EQ(percent_decode("a+b", PlusIs::blank), "a b");
+  EXPECT_EQ(percent_decode("a+b", PlusIs::space), "a b");
 }
 
-// Plain text is looked at by words: each byte, at each place of a word and behind the last whole one.
-TEST(JsonString, EscapesTheSameAtEveryPlace) {
+// The scan is vectorized, so test every byte value at each position of a vector and of the scalar tail.
+TEST(JsonString, EscapesAtEveryPosition) {
   for (int byte = 0; byte < 256; ++byte) {
     const std::string one(1, static_cast<char>(byte));
     const std::string quoted = json_string(one);
@@ -73,13 +73,13 @@ TEST(Base64, DecodesWhatItEncodes) {
   }
 }
 
-TEST(Base64, RefusesEverythingElse) {
+TEST(Base64, RejectsNonCanonicalInput) {
   for (const char* bad :
        {"Zg", "Zg=", "Z===", "====", "Zh==", "Zm9=", "Zm9v\n", " Zm9", "Zm-_", "Zg==Zm9v", "=Zm9"})
     EXPECT_FALSE(base64_decode(bad)) << bad;
 }
 
-TEST(Utf8, RefusesOverlongSurrogatesAndTooLarge) {
+TEST(Utf8, RejectsOverlongSurrogatesAndTooLarge) {
   EXPECT_TRUE(is_utf8("plain ü € 𝄞"));
   for (const char* bad : {"\xC0\x80", "\xED\xA0\x80", "\xF4\x90\x80\x80", "\x80", "\xE2\x82"})
     EXPECT_FALSE(is_utf8(bad));

@@ -15,7 +15,7 @@ using machine::AckOutcome;
 using machine::TransactionCommand;
 using machine::TransactionOutcome;
 
-// The rows that a decision needs may leave RAM while the log is read; each time it is asked for more.
+// More rows may be evicted while the log is read, so the planner may need several lookups.
 constexpr int kRoundsMax = 8;
 
 std::span<AckCommand> acks_of(machine::Command& command) {
@@ -23,19 +23,19 @@ std::span<AckCommand> acks_of(machine::Command& command) {
   return {&std::get<AckCommand>(command.body), 1};
 }
 
-// Those of an outcome, aligned with the command's; none when it was refused.
+// Returns the ack outcomes in the command's order, or none if the command was rejected.
 std::span<const AckOutcome> acks_of(const machine::Outcome& outcome) {
   if (const auto* transaction = std::get_if<TransactionOutcome>(&outcome.body)) return transaction->acks;
   if (const auto* ack = std::get_if<AckOutcome>(&outcome.body)) return {ack, 1};
   return {};
 }
 
-bool asks(const machine::Outcome& outcome) {
+bool needs_lookup(const machine::Outcome& outcome) {
   const auto acks = acks_of(outcome);
-  return std::any_of(acks.begin(), acks.end(), [](const AckOutcome& ack) { return !ack.cold_asks.empty(); });
+  return std::any_of(acks.begin(), acks.end(), [](const AckOutcome& ack) { return !ack.cold_reads.empty(); });
 }
 
-bool may_file(const AckCommand& ack) {
+bool may_dead_letter(const AckCommand& ack) {
   return std::any_of(ack.items.begin(), ack.items.end(), [](const machine::AckItem& item) {
     return item.status == machine::AckStatus::failed || item.status == machine::AckStatus::dlq;
   });
@@ -50,16 +50,21 @@ struct AckFlow::Call {
   bool transaction = false;
   int rounds = 0;
 
-  // As an ack is told, and as a transaction is (7.4).
-  struct Why {
+  // An ack reports `code`; a transaction is rolled back with `reason`.
+  struct Failure {
     std::string code, reason, error;
   };
-  void refuse(Why why) {
-    if (!transaction) return done(tl::unexpected(RequestError{std::move(why.code), std::move(why.error)}));
+  void fail(Failure failure) {
+    if (!transaction)
+      return done(tl::unexpected(RequestError{std::move(failure.code), std::move(failure.error)}));
     TransactionOutcome rolled_back;
-    rolled_back.reason = std::move(why.reason);
-    rolled_back.error = std::move(why.error);
+    rolled_back.reason = std::move(failure.reason);
+    rolled_back.error = std::move(failure.error);
     done(machine::Outcome{{}, {}, std::move(rolled_back)});
+  }
+  void fail_read(const Error& error) {
+    const bool full = error.code == Errc::full;
+    fail({full ? "bad_request" : "internal", full ? "too_large" : "unavailable", error.what});
   }
 };
 
@@ -69,31 +74,23 @@ void AckFlow::ack(machine::Command command, Done done) {
   call->command = std::move(command);
   call->done = std::move(done);
   const auto acks = acks_of(call->command);
-  if (std::none_of(acks.begin(), acks.end(), may_file)) return submit(call);
+  if (std::none_of(acks.begin(), acks.end(), may_dead_letter)) return submit(call);
   // A dead letter carries its payload, which only the log has.
   readers_.post([this, call] { fill_and_submit(call); });
 }
 
 void AckFlow::fill_and_submit(const CallPtr& call) {
-  switch (fill_payloads(reads_, call->command.tenant, acks_of(call->command), entry_bytes_max_)) {
-    case Filing::too_large:
-      return call->refuse({"bad_request", "too_large",
-                           "the messages that this call may file are larger than an entry may be"});
-    case Filing::unreadable:
-      return call->refuse(
-          {"internal", "unavailable", "a message that this call may file cannot be read from the log"});
-    case Filing::ready:
-      break;
-  }
+  const Status status = fill_payloads(reads_, call->command.tenant, acks_of(call->command), entry_bytes_max_);
+  if (!status) return call->fail_read(status.error());
   submit(call);
 }
 
 void AckFlow::submit(const CallPtr& call) {
-  // The other parts of a transaction have bounds of their own.
+  // The other parts of a transaction have their own limits.
   std::uint64_t bytes = 0;
   for (const AckCommand& ack : acks_of(call->command)) bytes += machine::estimated_bytes(ack);
   if (bytes > entry_bytes_max_)
-    return call->refuse(
+    return call->fail(
         {"bad_request", "too_large",
          fmt::format("the acknowledgments and their dead letters ({} bytes) exceed "
                      "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); send fewer at a time, or a shorter error",
@@ -105,9 +102,9 @@ void AckFlow::submit(const CallPtr& call) {
 
 void AckFlow::on_outcome(const CallPtr& call, RequestResult<machine::Outcome> outcome) {
   if (!outcome || !outcome->code.empty()) return call->done(std::move(outcome));
-  if (asks(*outcome)) {
+  if (needs_lookup(*outcome)) {
     call->command = std::move(*call->kept);
-    return read_asked(call, *outcome);
+    return load_evicted_rows(call, *outcome);
   }
   const auto* acked = std::get_if<AckOutcome>(&outcome->body);
   if (acked == nullptr || acked->look_back.empty()) return call->done(std::move(outcome));
@@ -115,20 +112,17 @@ void AckFlow::on_outcome(const CallPtr& call, RequestResult<machine::Outcome> ou
   look_back(call, std::move(outcome));
 }
 
-// The decision hangs on appends whose rows left RAM: they are looked up and the call is planned again.
-void AckFlow::read_asked(const CallPtr& call, const machine::Outcome& outcome) {
+// Loads the evicted append rows that the planner requested, then resubmits the command.
+void AckFlow::load_evicted_rows(const CallPtr& call, const machine::Outcome& outcome) {
   if (++call->rounds > kRoundsMax)
-    return call->refuse({"retry", "unavailable", "the partition's rows keep moving"});
-  std::vector<std::vector<machine::ColdAsk>> asked;
-  for (const AckOutcome& ack : acks_of(outcome)) asked.push_back(ack.cold_asks);
-  readers_.post([this, call, asked = std::move(asked)] {
+    return call->fail({"retry", "unavailable", "partition changed during the read; retry"});
+  std::vector<std::vector<machine::ColdRead>> lookups;
+  for (const AckOutcome& ack : acks_of(outcome)) lookups.push_back(ack.cold_reads);
+  readers_.post([this, call, lookups = std::move(lookups)] {
     const auto acks = acks_of(call->command);
-    for (std::size_t i = 0; i < asked.size(); ++i) {
-      const Status status = reads_.cold().read(asked[i], acks[i].cold);
-      if (status) continue;
-      const bool full = status.error().code == Errc::full;
-      return call->refuse(
-          {full ? "bad_request" : "internal", full ? "too_large" : "unavailable", status.error().what});
+    for (std::size_t i = 0; i < lookups.size(); ++i) {
+      const Status status = reads_.cold().read(lookups[i], acks[i].cold);
+      if (!status) return call->fail_read(status.error());
     }
     submit(call);
   });
@@ -137,7 +131,7 @@ void AckFlow::read_asked(const CallPtr& call, const machine::Outcome& outcome) {
 void AckFlow::look_back(const CallPtr& call, RequestResult<machine::Outcome> outcome) {
   readers_.post([this, call, outcome = std::move(outcome)]() mutable {
     ignore(reads_.cold().look_back(acks_of(call->command).front(), std::get<AckOutcome>(outcome->body)),
-           "the items stay what the rows know of them");
+           "the items keep the planner's results");
     call->done(std::move(outcome));
   });
 }

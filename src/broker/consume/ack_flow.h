@@ -1,5 +1,5 @@
-// An ack, or a transaction with its acks, from the call to the answer: what it may file is read, it is
-// planned, and planned again when the planner had to ask the log.
+// Runs an ack or a transaction: reads the messages that it may dead-letter, submits it, and resubmits it if
+// the planner needs append rows that were evicted from RAM.
 #pragma once
 
 #include <cstdint>
@@ -16,21 +16,21 @@ namespace queen::broker {
 class AckFlow {
  public:
   using Done = Callback<machine::Outcome>;
-  // `admit` hands a command to the core, through the gates that are for it.
+  // `admit` submits a command through the disk watermark and admission control.
   AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers, std::uint64_t entry_bytes_max)
       : admit_(std::move(admit)), reads_(reads), readers_(readers), entry_bytes_max_(entry_bytes_max) {}
 
-  // An AckCommand or a TransactionCommand.
+  // `command` must hold an AckCommand or a TransactionCommand.
   void ack(machine::Command command, Done done);
 
  private:
   struct Call;
-  using CallPtr = std::shared_ptr<Call>;  // held by whatever step is next
+  using CallPtr = std::shared_ptr<Call>;  // owned by the pending step
 
   void fill_and_submit(const CallPtr& call);
   void submit(const CallPtr& call);
   void on_outcome(const CallPtr& call, RequestResult<machine::Outcome> outcome);
-  void read_asked(const CallPtr& call, const machine::Outcome& outcome);
+  void load_evicted_rows(const CallPtr& call, const machine::Outcome& outcome);
   void look_back(const CallPtr& call, RequestResult<machine::Outcome> outcome);
 
   const std::function<void(Pending)> admit_;

@@ -1,5 +1,7 @@
 #include "broker/consume/dead_lettering.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <charconv>
 #include <map>
@@ -8,10 +10,27 @@
 namespace queen::broker {
 namespace {
 
-// Beside its payload, what a dead letter adds to an entry.
-constexpr std::uint64_t kLetterBytes = 256;
-// Hashes of messages without rows that one call may take along.
+// The size of a dead letter in an entry, excluding its payload.
+constexpr std::uint64_t kDeadLetterOverheadBytes = 256;
+// The most hash bytes that one request may load for evicted rows.
 constexpr std::uint64_t kColdBytesMax = 16ULL * ColdLog::kMessagesMax;
+
+// Tracks one request's size limits.
+struct Budget {
+  std::uint64_t payload_bytes_max = 0;
+  std::uint64_t payload_bytes = 0;
+  std::uint64_t cold_bytes_left = kColdBytesMax;
+};
+
+Error unreadable_message() {
+  return Error{Errc::unavailable, "a message to be dead-lettered cannot be read from the log"};
+}
+
+Error dead_letters_too_large(const Budget& budget) {
+  return Error{Errc::full, fmt::format("dead-letter payloads (at least {} bytes) exceed "
+                                       "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); acknowledge fewer at a time",
+                                       budget.payload_bytes, budget.payload_bytes_max)};
+}
 
 std::optional<Pid> parse_pid(const std::string& text) {
   Pid pid;
@@ -20,85 +39,77 @@ std::optional<Pid> parse_pid(const std::string& text) {
   return pid;
 }
 
-bool may_file(const machine::AckItem& item, bool budget_left) {
+bool may_dead_letter(const machine::AckItem& item, bool has_retries_left) {
   if (item.status == machine::AckStatus::dlq) return true;
-  return item.status == machine::AckStatus::failed && !budget_left;
+  return item.status == machine::AckStatus::failed && !has_retries_left;
 }
 
-// One partition's items, by position in the command.
-Filing fill_partition(Reads& reads, const Reads::Named& named, machine::AckCommand& ack,
-                      const std::vector<std::size_t>& items, std::uint64_t& bytes_left) {
+// `items` are the indexes in `ack.items` that refer to one partition.
+Status fill_partition(Reads& reads, const Reads::ResolvedAcks& resolved, machine::AckCommand& ack,
+                      const std::vector<std::size_t>& items, Budget& budget) {
   std::multimap<std::uint64_t, std::size_t> wanted;
   for (std::size_t i = 0; i < items.size(); ++i) {
-    if (named.offsets[i] && may_file(ack.items[items[i]], named.budget_left))
-      wanted.emplace(*named.offsets[i], items[i]);
+    if (resolved.offsets[i] && may_dead_letter(ack.items[items[i]], resolved.has_retries_left))
+      wanted.emplace(*resolved.offsets[i], items[i]);
   }
   auto next = wanted.begin();
   while (next != wanted.end()) {
-    const Messages read = reads.some(named.pid, named.queue_id, next->first, wanted.rbegin()->first);
-    if (read.messages.empty()) return Filing::unreadable;
+    const Messages read =
+        reads.read_batch(resolved.pid, resolved.queue_id, next->first, wanted.rbegin()->first);
+    if (read.messages.empty()) return unreadable_message();
     for (const Message& message : read.messages) {
       for (; next != wanted.end() && next->first == message.offset; ++next) {
         machine::AckItem& item = ack.items[next->second];
         item.message_id = message.id;
         item.payload = message.null_payload ? Bytes("null") : Bytes(message.payload);
-        const std::uint64_t size = item.payload->size() + kLetterBytes;
-        if (size > bytes_left) return Filing::too_large;
-        bytes_left -= size;
+        budget.payload_bytes += item.payload->size() + kDeadLetterOverheadBytes;
+        if (budget.payload_bytes > budget.payload_bytes_max) return dead_letters_too_large(budget);
       }
       if (next != wanted.end() && next->first < message.offset)
-        return Filing::unreadable;  // a hole where it was
+        return unreadable_message();  // gap in the log
     }
   }
-  return Filing::ready;
+  return {};
 }
 
-// What is left of one call's bounds.
-struct Budget {
-  std::uint64_t payload_bytes = 0;
-  std::uint64_t cold_bytes = kColdBytesMax;
-};
-
-Filing fill_group(Reads& reads, const std::string& tenant, machine::AckCommand& ack, Budget& left) {
-  // All items, as the planner groups them: the k-th naming of an id means its k-th message.
+Status fill_group(Reads& reads, const std::string& tenant, machine::AckCommand& ack, Budget& budget) {
+  // Group all items as the planner does: the k-th occurrence of an id refers to the k-th message with it.
   std::map<std::pair<std::uint64_t, std::string_view>, std::vector<std::size_t>> by_target;
   for (std::size_t i = 0; i < ack.items.size(); ++i) {
     if (const auto pid = parse_pid(ack.items[i].partition_id))
       by_target[{pid->value, ack.items[i].lease_id}].push_back(i);
   }
   for (const auto& [target, items] : by_target) {
-    const bool files =
-        std::any_of(items.begin(), items.end(), [&](std::size_t i) { return may_file(ack.items[i], false); });
-    if (!files) continue;
+    const bool needs_payloads = std::any_of(
+        items.begin(), items.end(), [&](std::size_t i) { return may_dead_letter(ack.items[i], false); });
+    if (!needs_payloads) continue;
     std::vector<Hash128> hashes;
     hashes.reserve(items.size());
     for (const std::size_t item : items) hashes.push_back(ack.items[item].hash);
-    auto named = reads.named(tenant, Pid{target.first}, ack.group, hashes);
-    if (!named) return named.error().code == Errc::full ? Filing::too_large : Filing::unreadable;
-    if (!*named) continue;
-    const Filing filing = fill_partition(reads, **named, ack, items, left.payload_bytes);
-    if (filing != Filing::ready) return filing;
-    machine::ColdFacts& cold = (*named)->cold;
+    auto resolved = reads.resolve_acks(tenant, Pid{target.first}, ack.group, hashes);
+    if (!resolved) return resolved.error().code == Errc::full ? ColdLog::limit_error() : unreadable_message();
+    if (!*resolved) continue;
+    if (Status status = fill_partition(reads, **resolved, ack, items, budget); !status) return status;
+    machine::ColdData& cold = (*resolved)->cold;
     for (const auto& [key, append] : cold.appends) {
-      if (append.hashes.size() > left.cold_bytes) return Filing::too_large;
-      left.cold_bytes -= append.hashes.size();
+      if (append.hashes.size() > budget.cold_bytes_left) return ColdLog::limit_error();
+      budget.cold_bytes_left -= append.hashes.size();
     }
     ack.cold.appends.merge(cold.appends);
     ack.cold.covered.insert(ack.cold.covered.end(), cold.covered.begin(), cold.covered.end());
   }
-  return Filing::ready;
+  return {};
 }
 
 }  // namespace
 
-Filing fill_payloads(Reads& reads, const std::string& tenant, std::span<machine::AckCommand> acks,
+Status fill_payloads(Reads& reads, const std::string& tenant, std::span<machine::AckCommand> acks,
                      std::uint64_t bytes_max) {
-  Budget left{bytes_max};
+  Budget budget{bytes_max};
   for (machine::AckCommand& ack : acks) {
-    const Filing filing = fill_group(reads, tenant, ack, left);
-    if (filing != Filing::ready) return filing;
+    if (Status status = fill_group(reads, tenant, ack, budget); !status) return status;
   }
-  return Filing::ready;
+  return {};
 }
 
 }  // namespace queen::broker

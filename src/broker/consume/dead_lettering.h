@@ -1,5 +1,4 @@
-// What a dead letter needs of the log: the message that a nack may file, read before the command is planned,
-// because the planner reads no files.
+// Reads the messages that an ack may dead-letter. This precedes planning, because the planner does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -10,15 +9,10 @@
 
 namespace queen::broker {
 
-enum class Filing : std::uint8_t {
-  ready,
-  too_large,   // the payloads are more than one entry holds
-  unreadable,  // a message is there and cannot be read now
-};
-
-// Fills message_id and payload of the items that these acks of one call may file, and `cold` as far as they
-// have no rows. Blocks on the disk. `bytes_max`: of all payloads.
-Filing fill_payloads(Reads& reads, const std::string& tenant, std::span<machine::AckCommand> acks,
+// Sets message_id and payload of each item that may be dead-lettered, and adds evicted append rows to `cold`.
+// Blocks on the disk. `bytes_max` limits the total size of the dead letters.
+// Errors: full (a size limit was exceeded), unavailable (a message cannot be read from the log).
+Status fill_payloads(Reads& reads, const std::string& tenant, std::span<machine::AckCommand> acks,
                      std::uint64_t bytes_max);
 
 }  // namespace queen::broker

@@ -1,5 +1,5 @@
-// Calls about a consumer group that take several commands: seeks, policies, deletions. Every step is an entry
-// of its own, so that other commands come in between.
+// Runs consumer group requests that take several commands: seeks, subscription changes and deletions. Each
+// step is a separate log entry, so other commands can run in between.
 #pragma once
 
 #include <memory>
@@ -15,7 +15,7 @@
 
 namespace queen::broker {
 
-// Thread-safe. Outlives its calls.
+// Thread-safe. Must outlive its requests.
 class GroupFlow {
  public:
   using Done = Callback<machine::Outcome>;
@@ -23,13 +23,13 @@ class GroupFlow {
     GroupReads& reads;
     const ColdLog& cold;
     Pool& readers;
-    Pool& lookers;  // for walks over every partition
+    Pool& admin_readers;  // for scans of all partitions
     Clock& clock;
     Random& random;
   };
   GroupFlow(Submit submit, Parts parts) : submit_(std::move(submit)), parts_(parts) {}
 
-  // A SeekCommand or a SubscribeCommand to its end: the outcome counts all steps.
+  // Run a SeekCommand or a SubscribeCommand to completion. The outcome is the total of all steps.
   void seek(machine::Command first, Done done);
   void subscribe(machine::Command first, Done done);
   void erase(std::string tenant, GroupDeletion deletion, Callback<GroupDeleted> done);
@@ -37,12 +37,12 @@ class GroupFlow {
  private:
   struct Seek;
   struct Erase;
-  void seek_on(const std::shared_ptr<Seek>& call);
-  void on_sought(const std::shared_ptr<Seek>& call, RequestResult<machine::Outcome> answer);
-  void subscribe_on(machine::Command step, std::uint32_t rows, Done done);
+  void seek_step(const std::shared_ptr<Seek>& call);
+  void on_seek_step(const std::shared_ptr<Seek>& call, RequestResult<machine::Outcome> result);
+  void subscribe_step(machine::Command step, std::uint32_t rows, Done done);
   void erase_next(const std::shared_ptr<Erase>& call);
-  void on_erased(const std::shared_ptr<Erase>& call, const RequestResult<machine::Outcome>& answer);
-  Uuid mint() { return make_uuid_v7(parts_.clock.wall_us(), parts_.random); }
+  void on_erased(const std::shared_ptr<Erase>& call, const RequestResult<machine::Outcome>& result);
+  Uuid new_request_id() { return make_uuid_v7(parts_.clock.wall_us(), parts_.random); }
 
   Submit submit_;
   Parts parts_;

@@ -11,7 +11,7 @@ using machine::PopOutcome;
 
 namespace {
 constexpr std::int64_t kWakeStepUs = 100'000;
-// Rows may leave RAM, and other pops may claim, while the log is read; then there is more to ask.
+// During a log lookup, more rows may be evicted and other pops may claim, which requires another lookup.
 constexpr int kColdRoundsMax = 16;
 }  // namespace
 
@@ -24,7 +24,7 @@ std::uint64_t PopFlow::pop(machine::Command command, bool wait, std::int64_t dea
   call->group = body.group;
   call->pinned = body.partition.has_value();
   call->wait = wait;
-  // A claim is never made for an answer that could not be delivered any more (W-2).
+  // Stop claiming early enough for the response to be delivered before the deadline.
   const std::int64_t left = deadline_mono_us - clock_.mono_us();
   call->stop_claiming_at =
       deadline_mono_us - std::min<std::int64_t>(250'000, std::max<std::int64_t>(left, 0) / 4);
@@ -44,13 +44,13 @@ void PopFlow::attempt(const PopPtr& pop) {
                 }});
 }
 
-PopResponse PopFlow::empty_answer(const PopOutcome& outcome) {
-  PopResponse answer;
-  answer.conflation = outcome.conflation;
-  answer.conflation_conflict = outcome.conflation_conflict;
-  answer.batch = outcome.batch;
-  answer.partitions_max = outcome.partitions_max;
-  return answer;
+PopResponse PopFlow::empty_response(const PopOutcome& outcome) {
+  PopResponse response;
+  response.conflation = outcome.conflation;
+  response.conflation_conflict = outcome.conflation_conflict;
+  response.batch = outcome.batch;
+  response.partitions_max = outcome.partitions_max;
+  return response;
 }
 
 void PopFlow::on_outcome(const PopPtr& pop, std::uint64_t wakes_before,
@@ -58,7 +58,7 @@ void PopFlow::on_outcome(const PopPtr& pop, std::uint64_t wakes_before,
   if (!outcome) return finish(pop, tl::unexpected(outcome.error()));
   if (!outcome->code.empty()) return finish(pop, tl::unexpected(RequestError{outcome->code, outcome->error}));
   auto& body = std::get<PopOutcome>(outcome->body);
-  if (!body.cold_asks.empty()) return ask_log(pop, std::move(body));
+  if (!body.cold_reads.empty()) return load_evicted_rows(pop, std::move(body));
   if (body.claims.empty()) return park_or_end(pop, wakes_before, body);
   count_claims(*pop, body);
   // More may be ready than this pop took.
@@ -66,15 +66,15 @@ void PopFlow::on_outcome(const PopPtr& pop, std::uint64_t wakes_before,
   readers_.post([this, pop, body = std::move(body)]() mutable { deliver(pop, std::move(body)); });
 }
 
-// The claim hangs on appends whose rows left RAM (RT-10): they are looked up and the pop tries again.
-void PopFlow::ask_log(const PopPtr& pop, PopOutcome outcome) {
+// Loads the evicted append rows that the planner requested, then retries the pop.
+void PopFlow::load_evicted_rows(const PopPtr& pop, PopOutcome outcome) {
   if (clock_.mono_us() >= pop->stop_claiming_at || waiters_.cancelled(pop))
-    return finish(pop, empty_answer(outcome));
+    return finish(pop, empty_response(outcome));
   if (++pop->cold_rounds > kColdRoundsMax)
-    return finish(pop, tl::unexpected(RequestError{"retry", "the partitions' rows keep moving"}));
-  readers_.post([this, pop, asks = std::move(outcome.cold_asks)] {
+    return finish(pop, tl::unexpected(RequestError{"retry", "partitions changed during the read; retry"}));
+  readers_.post([this, pop, lookups = std::move(outcome.cold_reads)] {
     auto& body = std::get<PopCommand>(pop->command.body);
-    if (const Status status = reads_.cold().read(asks, body.cold); !status)
+    if (const Status status = reads_.cold().read(lookups, body.cold); !status)
       return finish(pop, tl::unexpected(RequestError{"internal", status.error().what}));
     attempt(pop);
   });
@@ -82,28 +82,29 @@ void PopFlow::ask_log(const PopPtr& pop, PopOutcome outcome) {
 
 void PopFlow::park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const PopOutcome& outcome) {
   const std::int64_t now = clock_.mono_us();
-  if (!pop->wait || now >= pop->stop_claiming_at) return finish(pop, empty_answer(outcome));
+  if (!pop->wait || now >= pop->stop_claiming_at) return finish(pop, empty_response(outcome));
   pop->cold_rounds = 0;
   std::get<PopCommand>(pop->command.body).cold = {};
-  std::int64_t look_at = pop->stop_claiming_at;
-  if (outcome.recheck_at) look_at = std::min(look_at, mono_at(*outcome.recheck_at));
-  std::uint64_t turn = 0;
-  switch (waiters_.park(pop, wakes_before, turn)) {
+  std::int64_t retry_at = pop->stop_claiming_at;
+  if (outcome.recheck_at) retry_at = std::min(retry_at, mono_at(*outcome.recheck_at));
+  std::uint64_t generation = 0;
+  switch (waiters_.park(pop, wakes_before, generation)) {
     case PopWaiters::Park::try_again:
       return attempt(pop);
-    case PopWaiters::Park::over:
-      return finish(pop, empty_answer(outcome));
+    case PopWaiters::Park::ended:
+      return finish(pop, empty_response(outcome));
     case PopWaiters::Park::parked:
       break;
   }
-  // The timer must not keep a pop that was answered long ago.
-  timers_.post_at(look_at, [this, weak = std::weak_ptr<PopCall>(pop), turn, empty = empty_answer(outcome)] {
-    const PopPtr parked = weak.lock();
-    if (!parked || !waiters_.unpark(parked, turn)) return;
-    if (clock_.mono_us() < parked->stop_claiming_at) return attempt(parked);
-    finish(parked, empty);
-    wake_next(*parked);
-  });
+  // The pointer is weak so that the timer does not keep a completed pop alive.
+  timers_.post_at(retry_at,
+                  [this, weak = std::weak_ptr<PopCall>(pop), generation, empty = empty_response(outcome)] {
+                    const PopPtr parked = weak.lock();
+                    if (!parked || !waiters_.unpark(parked, generation)) return;
+                    if (clock_.mono_us() < parked->stop_claiming_at) return attempt(parked);
+                    finish(parked, empty);
+                    wake_next(*parked);
+                  });
 }
 
 void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
@@ -114,17 +115,17 @@ void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
   }
 }
 
-// When that stamp is over: log time may be ahead of the wall clock. A millisecond more, so that it surely is.
-std::int64_t PopFlow::mono_at(std::int64_t stamp_us) const {
+// Converts log time to monotonic time, plus 1 ms to be sure that it has passed.
+std::int64_t PopFlow::mono_at(std::int64_t timestamp_us) const {
   const std::int64_t log_time = clock_.wall_us() + core_.clock_lead_us();
-  return clock_.mono_us() + std::max<std::int64_t>(stamp_us - log_time, 0) + 1000;
+  return clock_.mono_us() + std::max<std::int64_t>(timestamp_us - log_time, 0) + 1000;
 }
 
-// Pops that were parked before a claim know nothing of its lease; nor do those that no append woke of a hold.
-void PopFlow::wake_at(const QueueName& name, std::int64_t stamp_us) {
-  if (!waiters_.anyone_parked(name)) return;
-  // Rounded up, so that a busy queue has a few of these and not one per claim.
-  const std::int64_t at = (mono_at(stamp_us) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
+// Parked pops have no timer for leases and delays that began after they were parked.
+void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
+  if (!waiters_.has_parked(name)) return;
+  // Round up, so that a busy queue has a few timers instead of one per claim.
+  const std::int64_t at = (mono_at(timestamp_us) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
   if (!waiters_.arm_wake(name, at)) return;
   timers_.post_at(at, [this, name, at] {
     waiters_.disarm_wake(name, at);
@@ -133,31 +134,32 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t stamp_us) {
 }
 
 void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
-  PopResponse answer = empty_answer(outcome);
+  PopResponse response = empty_response(outcome);
   for (auto& claim : outcome.claims) {
     auto messages = reads_.range(claim.pid, claim.queue_id, claim.deliver_from, claim.last);
-    answer.parts.push_back({std::move(claim), std::move(messages)});
+    response.parts.push_back({std::move(claim), std::move(messages)});
   }
-  machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), answer);
-  if (exhausted.items.empty()) return complete(pop, std::move(answer));
+  machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), response);
+  if (exhausted.items.empty()) return complete(pop, std::move(response));
   // If the ack fails, the lease expires and the next pop tries again.
-  acks_.ack({pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(exhausted)},
-            [this, pop, answer = std::move(answer)](const RequestResult<machine::Outcome>& acked) mutable {
-              if (!answer.parts.empty()) return complete(pop, std::move(answer));
-              if (!acked) return finish(pop, tl::unexpected(acked.error()));
-              if (clock_.mono_us() >= pop->stop_claiming_at) return finish(pop, std::move(answer));
-              attempt(pop);
-            });
+  acks_.ack(
+      {pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(exhausted)},
+      [this, pop, response = std::move(response)](const RequestResult<machine::Outcome>& acked) mutable {
+        if (!response.parts.empty()) return complete(pop, std::move(response));
+        if (!acked) return finish(pop, tl::unexpected(acked.error()));
+        if (clock_.mono_us() >= pop->stop_claiming_at) return finish(pop, std::move(response));
+        attempt(pop);
+      });
 }
 
-// Removes the messages that reached maxDeliveries from `answer`, and returns the ack that dead-letters them.
-machine::AckCommand PopFlow::take_exhausted(const PopCommand& pop, PopResponse& answer) {
+// Removes the messages that reached maxDeliveries from `response`; returns the ack that dead-letters them.
+machine::AckCommand PopFlow::take_exhausted(const PopCommand& pop, PopResponse& response) {
   const auto is_exhausted = [](const PopPart& part) {
     return part.claim.exhausted && !part.messages.messages.empty();
   };
   machine::AckCommand ack;
   ack.group = pop.group;
-  for (const PopPart& part : answer.parts) {
+  for (const PopPart& part : response.parts) {
     if (!is_exhausted(part)) continue;
     machine::AckItem& item = ack.items.emplace_back();
     item.partition_id = std::to_string(part.claim.pid.value);
@@ -168,34 +170,35 @@ machine::AckCommand PopFlow::take_exhausted(const PopCommand& pop, PopResponse& 
     item.error = fmt::format("maxDeliveries reached: the lease expired {} times", part.claim.expiries);
     item.dlq_id = make_uuid_v7(clock_.wall_us(), random_);
   }
-  std::erase_if(answer.parts, is_exhausted);
+  std::erase_if(response.parts, is_exhausted);
   return ack;
 }
 
-void PopFlow::complete(const PopPtr& pop, PopResponse answer) {
+void PopFlow::complete(const PopPtr& pop, PopResponse response) {
   const auto& body = std::get<PopCommand>(pop->command.body);
   if (waiters_.cancelled(pop)) {
-    release(pop->command.tenant, body.group, body.lease_id, answer);
-    answer.parts.clear();
-    return finish(pop, std::move(answer));
+    release(pop->command.tenant, body.group, body.lease_id, response);
+    response.parts.clear();
+    return finish(pop, std::move(response));
   }
-  auto ends = ends_of(body, answer);
-  if (ends.pids.empty() && ends.cuts.empty() && ends.settled.empty()) return finish(pop, std::move(answer));
-  // Answered once the cursors say so: whoever comes next must meet the damage and not what was claimed here.
-  machine::Command command{pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(ends)};
-  core_.submit({std::move(command),
-                [this, pop, answer = std::move(answer)](const RequestResult<machine::Outcome>& done) mutable {
-                  hand_out(pop, std::move(answer), done);
+  auto trim = trim_claims(body, response);
+  if (trim.pids.empty() && trim.truncated.empty() && trim.settled.empty())
+    return finish(pop, std::move(response));
+  // Respond only after the cursors are updated, so that the next pop starts behind the delivered messages.
+  machine::Command command{pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(trim)};
+  core_.submit({std::move(command), [this, pop, response = std::move(response)](
+                                        const RequestResult<machine::Outcome>& done) mutable {
+                  on_trimmed(pop, std::move(response), done);
                 }});
 }
 
-// Each claim ends before its first message that cannot be read (L-11); one of commit on delivery is settled
-// up to there, and never before it was read.
-machine::ReleaseCommand PopFlow::ends_of(const PopCommand& pop, const PopResponse& answer) {
+// Returns the command that shortens each claim to end before its first unreadable message. With
+// commitOnDelivery, it commits the messages up to that point.
+machine::ReleaseCommand PopFlow::trim_claims(const PopCommand& pop, const PopResponse& response) {
   machine::ReleaseCommand out;
   out.group = pop.group;
   out.lease_id = pop.lease_id;
-  for (const auto& part : answer.parts) {
+  for (const auto& part : response.parts) {
     const auto& claim = part.claim;
     const auto& messages = part.messages.messages;
     const auto delivered =
@@ -205,38 +208,38 @@ machine::ReleaseCommand PopFlow::ends_of(const PopCommand& pop, const PopRespons
     else if (messages.empty())
       out.pids.push_back(claim.pid);
     else if (messages.back().offset != claim.last)
-      out.cuts.push_back({claim.pid, delivered});
+      out.truncated.push_back({claim.pid, delivered});
   }
   return out;
 }
 
-void PopFlow::hand_out(const PopPtr& pop, PopResponse answer,
-                       const RequestResult<machine::Outcome>& outcome) {
+void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
+                         const RequestResult<machine::Outcome>& outcome) {
   if (!outcome) return finish(pop, tl::unexpected(outcome.error()));
-  if (const auto* ends = std::get_if<machine::ReleaseOutcome>(&outcome->body)) {
-    // Their lease ran out while they were read, and somebody else may have them.
-    for (const Pid lost : ends->lost)
-      std::erase_if(answer.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
+  if (const auto* trim = std::get_if<machine::ReleaseOutcome>(&outcome->body)) {
+    // These leases expired during the read, and another consumer may hold the messages now.
+    for (const Pid lost : trim->lost)
+      std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
   std::string damaged;
-  for (const auto& part : answer.parts)
+  for (const auto& part : response.parts)
     if (part.messages.messages.empty())
       damaged = fmt::format("partition {} offset {}", part.claim.partition, part.claim.first);
-  std::erase_if(answer.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
-  if (!answer.parts.empty() || damaged.empty()) return finish(pop, std::move(answer));
+  std::erase_if(response.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
+  if (!response.parts.empty() || damaged.empty()) return finish(pop, std::move(response));
   finish(pop, tl::unexpected(RequestError{
                   "internal", "the claimed messages cannot be read from the log, first " + damaged}));
 }
 
-void PopFlow::finish(const PopPtr& pop, RequestResult<PopResponse> answer) {
+void PopFlow::finish(const PopPtr& pop, RequestResult<PopResponse> response) {
   waiters_.leave(pop);
   auto done = std::move(pop->done);
-  done(std::move(answer));
+  done(std::move(response));
 }
 
-// Whoever leaves the park empty-handed may have been the only one of its group that looked again in time.
-void PopFlow::wake_next(const PopCall& gone) {
-  for (const auto& next : waiters_.wake_next(gone.name, gone.group)) attempt(next);
+// A pop that ends empty may have held its group's only recheck timer, so another pop must take over.
+void PopFlow::wake_next(const PopCall& finished) {
+  for (const auto& next : waiters_.wake_next(finished.name, finished.group)) attempt(next);
 }
 
 void PopFlow::cancel(std::uint64_t id) {
@@ -247,11 +250,11 @@ void PopFlow::cancel(std::uint64_t id) {
 }
 
 void PopFlow::release(const std::string& tenant, const std::string& group, Uuid lease_id,
-                      const PopResponse& answer) {
+                      const PopResponse& response) {
   machine::ReleaseCommand body;
   body.group = group;
   body.lease_id = lease_id;
-  for (const auto& part : answer.parts) body.pids.push_back(part.claim.pid);
+  for (const auto& part : response.parts) body.pids.push_back(part.claim.pid);
   if (body.pids.empty()) return;
   machine::Command command{tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
   core_.submit({std::move(command), [](const RequestResult<machine::Outcome>&) {}});

@@ -1,4 +1,4 @@
-// A pop from the call to the answer: claim, park, claim again, read, hand back.
+// Runs a pop: claims messages, waits if there are none, reads them, and releases what was not delivered.
 #pragma once
 
 #include <atomic>
@@ -41,33 +41,34 @@ class PopFlow {
   std::uint64_t pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
                     Callback<PopResponse> done);
   void cancel(std::uint64_t id);
-  void release(const std::string& tenant, const std::string& group, Uuid lease_id, const PopResponse& answer);
+  void release(const std::string& tenant, const std::string& group, Uuid lease_id,
+               const PopResponse& response);
   void release_parked();
-  // Something of the queue may be deliverable now, or will be at that stamp.
+  // Retry the queue's parked pops now, or at the given log time.
   void wake(const QueueName& name);
-  void wake_at(const QueueName& name, std::int64_t stamp_us);
-  // Claims that began with a message whose append row has left RAM (CE-8).
+  void wake_at(const QueueName& name, std::int64_t timestamp_us);
+  // Counts claims whose first message's append row had been evicted from RAM.
   std::uint64_t cold_claims() const { return cold_claims_.load(std::memory_order_relaxed); }
   std::vector<ParkedPops> parked() const { return waiters_.parked(); }
   std::size_t waiting() const { return waiters_.waiting(); }
-  // Leases that ran out, by group: counted when somebody claims the partition next (HD-38).
+  // Returns expired leases by group. An expiry is counted when the partition is next claimed.
   std::vector<Health::ExpiredLeases> expired_leases() const { return expiries_.list(); }
 
  private:
   void attempt(const PopPtr& pop);
   void on_outcome(const PopPtr& pop, std::uint64_t wakes_before, RequestResult<machine::Outcome> outcome);
   void park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const machine::PopOutcome& outcome);
-  void ask_log(const PopPtr& pop, machine::PopOutcome outcome);
+  void load_evicted_rows(const PopPtr& pop, machine::PopOutcome outcome);
   void deliver(const PopPtr& pop, machine::PopOutcome outcome);
-  machine::AckCommand take_exhausted(const machine::PopCommand& pop, PopResponse& answer);
-  void complete(const PopPtr& pop, PopResponse answer);
-  static machine::ReleaseCommand ends_of(const machine::PopCommand& pop, const PopResponse& answer);
-  void hand_out(const PopPtr& pop, PopResponse answer, const RequestResult<machine::Outcome>& outcome);
+  machine::AckCommand take_exhausted(const machine::PopCommand& pop, PopResponse& response);
+  void complete(const PopPtr& pop, PopResponse response);
+  static machine::ReleaseCommand trim_claims(const machine::PopCommand& pop, const PopResponse& response);
+  void on_trimmed(const PopPtr& pop, PopResponse response, const RequestResult<machine::Outcome>& outcome);
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
-  std::int64_t mono_at(std::int64_t stamp_us) const;
-  void finish(const PopPtr& pop, RequestResult<PopResponse> answer);
-  void wake_next(const PopCall& gone);
-  static PopResponse empty_answer(const machine::PopOutcome& outcome);
+  std::int64_t mono_at(std::int64_t timestamp_us) const;
+  void finish(const PopPtr& pop, RequestResult<PopResponse> response);
+  void wake_next(const PopCall& finished);
+  static PopResponse empty_response(const machine::PopOutcome& outcome);
 
   Core& core_;
   AckFlow& acks_;

@@ -23,28 +23,28 @@ std::uint64_t PopWaiters::wakes(const QueueName& name) const {
   return found == queues_.end() ? 0 : found->second.wakes;
 }
 
-PopWaiters::Park PopWaiters::park(const PopPtr& pop, std::uint64_t wakes_before, std::uint64_t& turn) {
+PopWaiters::Park PopWaiters::park(const PopPtr& pop, std::uint64_t wakes_before, std::uint64_t& generation) {
   std::lock_guard lock(mutex_);
-  if (released_ || pop->cancelled) return Park::over;
+  if (released_ || pop->cancelled) return Park::ended;
   Queue& queue = queues_[pop->name];
   if (queue.wakes != wakes_before) return Park::try_again;
   pop->parked = true;
-  turn = pop->turn;
+  generation = pop->generation;
   (pop->pinned ? queue.pinned : queue.groups[pop->group]).push_back(pop);
   return Park::parked;
 }
 
-bool PopWaiters::unpark(const PopPtr& pop, std::uint64_t turn) {
+bool PopWaiters::unpark(const PopPtr& pop, std::uint64_t generation) {
   std::lock_guard lock(mutex_);
-  if (!pop->parked || pop->turn != turn) return false;
+  if (!pop->parked || pop->generation != generation) return false;
   remove(pop);
   return true;
 }
 
-// With the lock held.
+// Requires the mutex.
 void PopWaiters::remove(const PopPtr& pop) {
   pop->parked = false;
-  ++pop->turn;
+  ++pop->generation;
   const auto found = queues_.find(pop->name);
   if (found == queues_.end()) return;
   auto& list = pop->pinned ? found->second.pinned : found->second.groups[pop->group];
@@ -55,7 +55,7 @@ void PopWaiters::remove(const PopPtr& pop) {
 void PopWaiters::take(std::deque<PopPtr>& from, std::size_t count, std::vector<PopPtr>& to) {
   for (; count > 0 && !from.empty(); --count) {
     from.front()->parked = false;
-    ++from.front()->turn;
+    ++from.front()->generation;
     to.push_back(std::move(from.front()));
     from.pop_front();
   }
@@ -86,7 +86,7 @@ std::vector<PopPtr> PopWaiters::wake_next(const QueueName& name, const std::stri
   return woken;
 }
 
-bool PopWaiters::anyone_parked(const QueueName& name) const {
+bool PopWaiters::has_parked(const QueueName& name) const {
   std::lock_guard lock(mutex_);
   const auto queue = queues_.find(name);
   return queue != queues_.end() && (!queue->second.groups.empty() || !queue->second.pinned.empty());

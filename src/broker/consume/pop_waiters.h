@@ -1,4 +1,4 @@
-// Pops that wait for messages, by queue and group, and what wakes them (api-messaging.md 4.3).
+// The registry of long-polling pops, by queue and group.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@ struct QueueName {
   auto operator<=>(const QueueName&) const = default;
 };
 
-// One pop on its way. What changes after it was made is guarded by PopWaiters' mutex.
+// A pop in progress. PopWaiters' mutex guards `parked`, `cancelled` and `generation`.
 struct PopCall {
   std::uint64_t id = 0;
   machine::Command command;  // a PopCommand
@@ -27,47 +27,46 @@ struct PopCall {
   std::string group;
   bool pinned = false;
   bool wait = false;
-  std::int64_t stop_claiming_at = 0;  // monotonic µs (W-2)
+  std::int64_t stop_claiming_at = 0;  // monotonic µs
   Callback<PopResponse> done;
-  int cold_rounds = 0;  // times the log was asked since it last parked
+  int cold_rounds = 0;  // log lookups since it was last parked
 
   bool parked = false;
   bool cancelled = false;
-  std::uint64_t turn = 0;  // raised whenever it leaves the park: a timer of an earlier turn means nothing
+  std::uint64_t generation = 0;  // incremented on each unpark, to invalidate older timers
 };
 using PopPtr = std::shared_ptr<PopCall>;
 
-// Thread-safe. Gives pops back to the caller instead of acting on them, so that no lock is held while they
-// run.
+// Thread-safe. Returns pops to the caller instead of running them, so that they never run under the lock.
 class PopWaiters {
  public:
-  // Counts the pop in until leave(); so appends to its queue are counted too.
+  // Registers the pop until leave(). Wake-ups are counted only for queues with a registered pop.
   void enter(const PopPtr& pop);
   void leave(const PopPtr& pop);
-  // How often the queue was woken. Ask before the claim is tried.
+  // Returns the queue's wake-up count. Read it before attempting a claim, and pass it to park().
   std::uint64_t wakes(const QueueName& name) const;
-  // Parks the pop unless the queue was woken since `wakes_before` (then try again), or it was cancelled or
-  // everything was released (then answer it empty).
-  enum class Park : std::uint8_t { parked, try_again, over };
-  Park park(const PopPtr& pop, std::uint64_t wakes_before, std::uint64_t& turn);
-  // Takes it out of the park if it is still there in `turn`.
-  bool unpark(const PopPtr& pop, std::uint64_t turn);
-  // Something of the queue may be deliverable: the pops to try. Of each group at most kWokenMax; whoever of
-  // them claims something calls wake_next().
+  // Parks the pop. Returns try_again if the queue was woken since `wakes_before`, and `ended` if the pop was
+  // cancelled or release_all() was called.
+  enum class Park : std::uint8_t { parked, try_again, ended };
+  Park park(const PopPtr& pop, std::uint64_t wakes_before, std::uint64_t& generation);
+  // Unparks the pop and returns true if it is still parked in `generation`.
+  bool unpark(const PopPtr& pop, std::uint64_t generation);
+  // Unparks and returns the pops to retry: all that name a partition, and at most kWokenMax per group. Each
+  // one that claims messages must call wake_next().
   std::vector<PopPtr> wake(const QueueName& name);
   std::vector<PopPtr> wake_next(const QueueName& name, const std::string& group);
-  bool anyone_parked(const QueueName& name) const;
-  // Queues with parked pops, and pops on their way or parked in all.
+  bool has_parked(const QueueName& name) const;
+  // parked() counts parked pops by queue; waiting() counts all registered pops.
   std::vector<ParkedPops> parked() const;
   std::size_t waiting() const;
-  // True when the caller shall wake the queue at `mono_us`: nobody is to do so yet.
+  // Returns true if the caller must schedule the wake-up at `mono_us`, false if it is not needed.
   bool arm_wake(const QueueName& name, std::int64_t mono_us);
   void disarm_wake(const QueueName& name, std::int64_t mono_us);
 
-  // The pop if it was parked and now is the caller's to answer.
+  // Marks the pop as cancelled. Returns it if it was parked; the caller must then complete it.
   PopPtr cancel(std::uint64_t id);
   bool cancelled(const PopPtr& pop) const;
-  // All parked pops; from now on nothing parks.
+  // Unparks and returns all pops, and prevents further parking.
   std::vector<PopPtr> release_all();
 
  private:
@@ -83,7 +82,7 @@ class PopWaiters {
   void remove(const PopPtr& pop);
 
   mutable std::mutex mutex_;
-  std::map<QueueName, Queue> queues_;  // those with a pop on its way
+  std::map<QueueName, Queue> queues_;  // only queues with a registered pop
   std::map<std::uint64_t, PopPtr> by_id_;
   bool released_ = false;
 };

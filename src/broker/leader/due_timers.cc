@@ -14,22 +14,22 @@ namespace {
 
 using store::Keyspace;
 
-// What a frame, its hash and its place in a command take beside transactionId, subject and payload.
+// The size of a timer in a command, excluding its transactionId, subject and payload.
 constexpr std::uint64_t kTimerWeight = 32 + sizeof(Hash128) + machine::PushBatch::kItemWeight;
 
-// Sorts timers into the commands of their tenants and the batches of their partitions.
+// Groups timers into one command per tenant and one batch per partition.
 class Step {
  public:
-  Step(const TimerSettings& settings, std::uint64_t entry_bytes_max, const PayloadDecryptor& opener)
-      : settings_(settings), entry_bytes_max_(entry_bytes_max), opener_(opener) {}
+  Step(const TimerSettings& settings, std::uint64_t entry_bytes_max, const PayloadDecryptor& decryptor)
+      : settings_(settings), entry_bytes_max_(entry_bytes_max), decryptor_(decryptor) {}
 
-  // False when the timer has to wait for the next step.
+  // Returns false if the timer does not fit in this step.
   bool add(store::TimerKey name, const store::TimerRow& row) {
     std::string message = timer_message(row);
     const std::uint64_t weight = kTimerWeight + message.size() + row.transaction_id.size() +
                                  row.producer_sub.value_or(std::string()).size();
-    const std::uint64_t most = std::min(settings_.fire_bytes_max, entry_bytes_max_);
-    if (count_ > 0 && weight_ + weight > most) return false;
+    const std::uint64_t bytes_max = std::min(settings_.fire_bytes_max, entry_bytes_max_);
+    if (count_ > 0 && weight_ + weight > bytes_max) return false;
     weight_ += weight;
     ++count_;
     machine::TimerFireCommand& fire = command_of(name.tenant);
@@ -42,16 +42,17 @@ class Step {
     timer.message_id = row.message_id;
     timer.batch = batch;
     timer.item = item;
-    if (row.attempts + 1 >= settings_.attempts_max) timer.letter = letter_of(row, std::move(message));
+    if (row.attempts + 1 >= settings_.attempts_max)
+      timer.dead_letter_payload = dead_letter_payload(row, std::move(message));
     return true;
   }
   bool full() const { return count_ >= settings_.fire_batch; }
   DueTimers take() { return std::move(out_); }
 
  private:
-  Bytes letter_of(const store::TimerRow& row, std::string message) const {
-    auto opened = row.encrypted ? opener_.open_text(message) : std::nullopt;
-    return opened ? *std::move(opened) : Bytes(std::move(message));
+  Bytes dead_letter_payload(const store::TimerRow& row, std::string message) const {
+    auto decrypted = row.encrypted ? decryptor_.decrypt_text(message) : std::nullopt;
+    return decrypted ? *std::move(decrypted) : Bytes(std::move(message));
   }
 
   machine::TimerFireCommand& command_of(const std::string& tenant) {
@@ -73,7 +74,7 @@ class Step {
       machine::PushBatch& batch = batches.emplace_back();
       batch.queue = name.queue;
       batch.partition = partition;
-      batch.sealed = true;  // as it was when it was scheduled (TM-13)
+      batch.encrypted = true;  // encryption was decided when the timer was scheduled
     }
     return at->second;
   }
@@ -93,7 +94,7 @@ class Step {
 
   const TimerSettings& settings_;
   const std::uint64_t entry_bytes_max_;
-  const PayloadDecryptor& opener_;
+  const PayloadDecryptor& decryptor_;
   DueTimers out_;
   std::map<std::string, std::size_t> tenants_;
   std::map<std::tuple<std::string, std::string, std::string>, std::size_t> batches_;
@@ -112,8 +113,8 @@ std::string raw_message(BytesView payload) {
 }
 
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max, const PayloadDecryptor& opener) {
-  Step step(settings, entry_bytes_max, opener);
+                     std::uint64_t entry_bytes_max, const PayloadDecryptor& decryptor) {
+  Step step(settings, entry_bytes_max, decryptor);
   const auto store_lock = store.read_lock();
   store.scan(Keyspace::timers_due, {}, {}, [&](BytesView key, BytesView) {
     auto due = store::parse_timer_due_key(key);

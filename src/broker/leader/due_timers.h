@@ -1,4 +1,4 @@
-// The timers that are due, as the commands that fire them (api-state.md TM-8).
+// Collects due timers into the commands that fire them.
 #pragma once
 
 #include <cstdint>
@@ -13,22 +13,21 @@
 namespace queen::broker {
 
 struct DueTimers {
-  struct OfTenant {
+  struct TenantTimers {
     std::string tenant;
     machine::TimerFireCommand fire;
   };
-  std::vector<OfTenant> tenants;  // by their first due timer; timers of two tenants share no command
+  std::vector<TenantTimers> tenants;  // one command per tenant, ordered by earliest timer
 };
 
-// One step: the earliest that are due at `now_us` (stamp µs), at most as many and as large as `settings`
-// allow, and together no larger than a push to one partition may be; the first one always. Under one read
-// gate, and bounded, so that a thread with other duties may call it. `opener`: dead letters are stored opened
-// (EN-5).
+// Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
+// `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock once. `decryptor`
+// is needed because dead letters are stored decrypted.
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max,
-                     const PayloadDecryptor& opener = PayloadDecryptor(nullptr));
+                     const PayloadDecryptor& decryptor = PayloadDecryptor(nullptr));
 
-// What a timer's message holds: its payload, as a JSON text when it is none: `{"_raw_b64":"…"}`.
+// Returns a timer's payload as JSON. A raw payload is wrapped as `{"_raw_b64":"…"}`.
 std::string timer_message(const store::TimerRow& row);
 std::string raw_message(BytesView payload);
 

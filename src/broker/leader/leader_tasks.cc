@@ -102,7 +102,7 @@ void LeaderTasks::on_timer_scheduled(std::int64_t due_us) {
 
 std::vector<RetentionHold> LeaderTasks::retention_holds() const {
   const auto term = current();
-  return term ? term->retention.holds().shown() : std::vector<RetentionHold>{};
+  return term ? term->retention.holds().list() : std::vector<RetentionHold>{};
 }
 
 std::optional<std::string> LeaderTasks::retention_warning() const {

@@ -17,7 +17,7 @@ class LeaderTasks {
   struct Host {
     Submit submit;
     std::function<bool()> failed;                 // the node accepts no more writes
-    std::function<std::int64_t()> clock_lead_us;  // of log time over the wall clock
+    std::function<std::int64_t()> clock_lead_us;  // log time minus wall time
   };
   // `node` outlives it.
   LeaderTasks(const NodeContext& node, Host host) : node_(node), host_(std::move(host)) {}

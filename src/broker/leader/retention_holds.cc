@@ -19,19 +19,19 @@ void RetentionHolds::add(const std::string& tenant, const std::string& queue, co
 
 void RetentionHolds::end_round() {
   const std::lock_guard lock(mutex_);
-  shown_.swap(counting_);
+  published_.swap(counting_);
   counting_.clear();
 }
 
-std::vector<RetentionHold> RetentionHolds::shown() const {
+std::vector<RetentionHold> RetentionHolds::list() const {
   const std::lock_guard lock(mutex_);
   std::vector<RetentionHold> out;
-  for (const auto& [name, hold] : shown_) out.push_back(hold);
+  for (const auto& [name, hold] : published_) out.push_back(hold);
   return out;
 }
 
 std::optional<std::string> RetentionHolds::warning(std::uint64_t log_bytes) const {
-  const std::vector<RetentionHold> holds = shown();
+  const std::vector<RetentionHold> holds = list();
   std::uint64_t total = 0;
   for (const RetentionHold& hold : holds) total += hold.bytes;
   if (total == 0 || total < log_bytes / 2) return std::nullopt;

@@ -1,4 +1,4 @@
-// What the retention hold of sinks keeps on disk, queue by queue (s3-sink.md 13; HD-18).
+// Tracks, per queue, the bytes that are past retention but held for a sink.
 #pragma once
 
 #include <cstdint>
@@ -13,24 +13,24 @@
 
 namespace queen::broker {
 
-// Written by the scanner's rounds, read by whoever asks. Thread-safe.
+// Updated by the retention scanner. Thread-safe.
 class RetentionHolds {
  public:
-  // Of one partition in the round that goes on.
+  // Adds one partition's bytes to the current round.
   void add(const std::string& tenant, const std::string& queue, const std::string& sink, std::uint64_t bytes);
-  // The round has seen every partition: what it added is what is shown now.
+  // Publishes the current round's totals and starts a new round.
   void end_round();
 
-  // Queues of which something is kept, in the order of their names.
-  std::vector<RetentionHold> shown() const;
-  // Nothing while the holds keep less than half of `log_bytes`; otherwise a sentence that names the largest.
+  // Returns the totals of the last complete round, ordered by tenant and queue.
+  std::vector<RetentionHold> list() const;
+  // Returns a warning that names the largest hold if holds make up at least half of `log_bytes`.
   std::optional<std::string> warning(std::uint64_t log_bytes) const;
 
  private:
   using ByQueue = std::map<std::pair<std::string, std::string>, RetentionHold>;
   mutable std::mutex mutex_;  // guards everything below
   ByQueue counting_;          // bounded by the queues that have a hold
-  ByQueue shown_;
+  ByQueue published_;
 };
 
 }  // namespace queen::broker

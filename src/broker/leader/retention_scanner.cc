@@ -21,18 +21,18 @@ T must(Result<T> result) {
   return std::move(*result);
 }
 
-// Looked at under one gate, which apply and the planner wait for.
+// Limits how long the scan holds the store lock, which delays apply and the planner.
 constexpr std::size_t kPartitionsPerLock = 256;
 static_assert(RetentionScanner::kPartitionsPerStep % kPartitionsPerLock == 0);
 
-// The first append row of a partition: the oldest that is still in RAM.
-std::optional<std::int64_t> first_row_stamp(const store::Store& store, Pid pid) {
-  std::optional<std::int64_t> stamp;
+// Returns the timestamp of the partition's oldest append row in RAM.
+std::optional<std::int64_t> first_row_timestamp(const store::Store& store, Pid pid) {
+  std::optional<std::int64_t> timestamp;
   store.scan(Keyspace::txns, store::txns_prefix(pid), {}, [&](BytesView, BytesView value) {
-    stamp = must(store::AppendRowView::decode(value)).created_at;
+    timestamp = must(store::AppendRowView::decode(value)).created_at;
     return false;
   });
-  return stamp;
+  return timestamp;
 }
 
 std::int64_t retained_bytes(const store::Store& store, Pid pid) {
@@ -44,16 +44,16 @@ std::int64_t retained_bytes(const store::Store& store, Pid pid) {
 
 }  // namespace
 
-// What the partitions of one queue are judged by, in one step.
-struct RetentionScanner::Facts {
+// A queue's retention policy, cached for one step.
+struct RetentionScanner::Policy {
   Cutoffs cutoffs;
   std::vector<machine::RegisteredGroup> groups;
-  std::string sink;  // that the queue holds for, empty = none
+  std::string sink;  // the sink of the retention hold; empty = none
   Cutoffs without_hold;
   std::optional<machine::SinkProgress> sink_progress = {};
 };
 
-// A partition of which something seems due.
+// A partition that appears to have expired data.
 struct RetentionScanner::Candidate {
   Pid pid;
   std::uint64_t queue_id = 0;
@@ -65,7 +65,7 @@ struct RetentionScanner::Candidate {
   bool log = false, txns = false, rows = false, remove = false;
 };
 
-// A partition with messages that only the hold of a sink keeps; its cutoffs are those without the hold.
+// A partition whose messages are retained only for a sink. The candidate's cutoffs ignore the hold.
 struct RetentionScanner::Held {
   std::string tenant, queue, sink;
   Candidate candidate;
@@ -89,23 +89,22 @@ void RetentionScanner::start() {
 void RetentionScanner::begin_round() {
   round_began_ = executor_.clock().mono_us();
   next_pid_ = 0;
-  if (proposed_.empty() && again_.empty()) ++settled_rounds_;
+  if (proposed_.empty() && backlog_.empty()) ++settled_rounds_;
   step();
 }
 
-// RT-4. The gate is given back again and again: nothing here has to be as of one moment, for the planner
-// judges anew. Rows are only looked at while it is held.
+// Releases the store lock between batches. No snapshot is needed, because the planner checks each proposal.
 void RetentionScanner::step() {
   if (stopped_()) return;
   if (proposals_.size() + kPartitionsPerStep > kProposalsMax) {
-    executor_.post_after(kAgainUs, [this] { step(); });
+    executor_.post_after(kCatchUpUs, [this] { step(); });
     return;
   }
   std::vector<Candidate> candidates;
   std::vector<Held> held;
   std::size_t seen = 0;
   bool more = true;
-  FactsByQueue cache;
+  PolicyCache cache;
   while (more && seen < kPartitionsPerStep) {
     const std::size_t end = seen + kPartitionsPerLock;
     more = false;
@@ -116,7 +115,7 @@ void RetentionScanner::step() {
                   if (more) return false;
                   ++seen;
                   const auto pid = store::parse_partition_key(key);
-                  INVARIANT(pid.has_value(), "a partition row has a broken key");
+                  INVARIANT(pid.has_value(), "a partition row has a malformed key");
                   next_pid_ = pid->value + 1;
                   if (proposed_.contains(pid->value)) return true;
                   const auto row = must(store::PartitionRow::decode(value));
@@ -138,35 +137,35 @@ void RetentionScanner::step() {
   executor_.post_at(next, [this] { begin_round(); });
 }
 
-// The partitions that had more due than one step takes (RT-5).
+// Revisits the partitions that had more expired data than one step removes.
 void RetentionScanner::catch_up() {
-  again_armed_ = false;
+  catch_up_scheduled_ = false;
   if (stopped_()) return;
-  if (proposals_.size() + kPartitionsPerStep > kProposalsMax) return after_step();
+  if (proposals_.size() + kPartitionsPerStep > kProposalsMax) return schedule_catch_up();
   std::vector<Candidate> candidates;
-  const std::size_t count = std::min(again_.size(), kPartitionsPerStep);
-  FactsByQueue cache;
+  const std::size_t count = std::min(backlog_.size(), kPartitionsPerStep);
+  PolicyCache cache;
   for (std::size_t at = 0; at < count; at += kPartitionsPerLock) {
     const auto store_lock = store_.read_lock();
     for (std::size_t i = at; i < std::min(count, at + kPartitionsPerLock); ++i) {
-      const auto bytes = store_.get(Keyspace::partitions, store::partition_key(again_[i]));
-      if (!bytes || proposed_.contains(again_[i].value)) continue;
-      auto found = examine(again_[i], must(store::PartitionRow::decode(*bytes)), cache);
+      const auto bytes = store_.get(Keyspace::partitions, store::partition_key(backlog_[i]));
+      if (!bytes || proposed_.contains(backlog_[i].value)) continue;
+      auto found = examine(backlog_[i], must(store::PartitionRow::decode(*bytes)), cache);
       if (found) candidates.push_back(std::move(*found));
     }
   }
-  again_.erase(again_.begin(), again_.begin() + static_cast<std::ptrdiff_t>(count));
+  backlog_.erase(backlog_.begin(), backlog_.begin() + static_cast<std::ptrdiff_t>(count));
   propose(candidates);
-  after_step();
+  schedule_catch_up();
 }
 
-void RetentionScanner::after_step() {
-  if (again_.empty() || std::exchange(again_armed_, true)) return;
-  executor_.post_after(kAgainUs, [this] { catch_up(); });
+void RetentionScanner::schedule_catch_up() {
+  if (backlog_.empty() || std::exchange(catch_up_scheduled_, true)) return;
+  executor_.post_after(kCatchUpUs, [this] { catch_up(); });
 }
 
-const RetentionScanner::Facts* RetentionScanner::facts_of(const store::PartitionRow& partition,
-                                                          FactsByQueue& cache) const {
+const RetentionScanner::Policy* RetentionScanner::policy_of(const store::PartitionRow& partition,
+                                                            PolicyCache& cache) const {
   Bytes key = store::queue_key(partition.tenant, partition.queue);
   const auto found = cache.find(key);
   if (found != cache.end()) return &found->second;
@@ -175,26 +174,26 @@ const RetentionScanner::Facts* RetentionScanner::facts_of(const store::Partition
   const auto row = must(store::QueueRow::decode(*bytes));
   const std::int64_t now = executor_.clock().wall_us();
   const auto end = sink_end_us(store_, partition.tenant, partition.queue, row, now);
-  Facts facts{
+  Policy policy{
       machine::cutoffs_of(row, now, end, settings_.txn_window_min_us), {}, row.retention_sink_hold, {}};
-  if (end) facts.sink_progress = machine::SinkProgress{facts.sink, *end};
-  if (!facts.sink.empty()) {
+  if (end) policy.sink_progress = machine::SinkProgress{policy.sink, *end};
+  if (!policy.sink.empty()) {
     auto free = row;
     free.retention_sink_hold.clear();
-    facts.without_hold = machine::cutoffs_of(free, now, std::nullopt, settings_.txn_window_min_us);
+    policy.without_hold = machine::cutoffs_of(free, now, std::nullopt, settings_.txn_window_min_us);
   }
-  if (facts.cutoffs.completed != Cutoffs::kNever)
-    facts.groups = must(machine::registered_groups(store_, partition.tenant, partition.queue));
-  return &cache.emplace(std::move(key), std::move(facts)).first->second;
+  if (policy.cutoffs.completed != Cutoffs::kNever)
+    policy.groups = must(machine::registered_groups(store_, partition.tenant, partition.queue));
+  return &cache.emplace(std::move(key), std::move(policy)).first->second;
 }
 
-// With a read gate held. Cheap for a partition of which nothing is due: its own row and its first append row.
+// Requires the store's read lock. Usually reads only the partition row and its first append row.
 std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
                                                                      const store::PartitionRow& partition,
-                                                                     FactsByQueue& cache) const {
-  const Facts* facts = facts_of(partition, cache);
-  if (facts == nullptr) return std::nullopt;
-  const Cutoffs& cutoffs = facts->cutoffs;
+                                                                     PolicyCache& cache) const {
+  const Policy* policy = policy_of(partition, cache);
+  if (policy == nullptr) return std::nullopt;
+  const Cutoffs& cutoffs = policy->cutoffs;
   Candidate out;
   out.pid = pid;
   out.log_start = partition.log_start;
@@ -208,47 +207,47 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
       *partition.oldest_live_at < cutoffs.furthest()) {
     if (cutoffs.completed != Cutoffs::kNever)
-      out.completion = must(machine::completion_of(store_, pid, facts->groups));
+      out.completion = must(machine::completion_of(store_, pid, policy->groups));
     out.log = machine::message_due(cutoffs, out.completion, partition.log_start, *partition.oldest_live_at);
   }
-  std::optional<std::int64_t> row_stamp;
-  if (partition.rows_start <= partition.last_offset) row_stamp = first_row_stamp(store_, pid);
-  out.rows = settings_.rows_window && row_stamp && *row_stamp < cutoffs.rows;
-  // What has no row is old enough: it left by the same cutoff.
+  std::optional<std::int64_t> row_timestamp;
+  if (partition.rows_start <= partition.last_offset) row_timestamp = first_row_timestamp(store_, pid);
+  out.rows = settings_.rows_window && row_timestamp && *row_timestamp < cutoffs.rows;
+  // Evicted rows are old enough, because eviction uses the same cutoff.
   const bool old_list =
-      partition.rows_start > partition.txns_start || (row_stamp && *row_stamp < cutoffs.txns);
+      partition.rows_start > partition.txns_start || (row_timestamp && *row_timestamp < cutoffs.txns);
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);
   if (!out.log && !out.txns && !out.rows && !out.remove) return std::nullopt;
-  out.sink_progress = facts->sink_progress;
+  out.sink_progress = policy->sink_progress;
   out.queue_id = qlog::Layout::queue_id(partition.tenant, partition.queue).value;
   out.retained_bytes = retained_bytes(store_, pid);
   return out;
 }
 
-// With a read gate held. Cheap for a queue without a hold and for one whose sink keeps up.
+// Requires the store's read lock. Cheap if the queue has no hold or its sink is up to date.
 std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(Pid pid,
                                                                      const store::PartitionRow& partition,
-                                                                     FactsByQueue& cache) const {
-  const Facts* facts = facts_of(partition, cache);
-  if (facts == nullptr || facts->sink.empty() || !partition.oldest_live_at) return std::nullopt;
+                                                                     PolicyCache& cache) const {
+  const Policy* policy = policy_of(partition, cache);
+  if (policy == nullptr || policy->sink.empty() || !partition.oldest_live_at) return std::nullopt;
   const bool due = partition.log_start <= partition.last_offset &&
-                   *partition.oldest_live_at < facts->without_hold.furthest();
+                   *partition.oldest_live_at < policy->without_hold.furthest();
   if (!due) return std::nullopt;
-  Held out{.tenant = partition.tenant, .queue = partition.queue, .sink = facts->sink, .candidate = {}};
+  Held out{.tenant = partition.tenant, .queue = partition.queue, .sink = policy->sink, .candidate = {}};
   Candidate& at = out.candidate;
   at.pid = pid;
   at.queue_id = qlog::Layout::queue_id(partition.tenant, partition.queue).value;
   at.log_start = partition.log_start;
   at.rows_start = partition.rows_start;
   at.last_offset = partition.last_offset;
-  at.cutoffs = facts->without_hold;
+  at.cutoffs = policy->without_hold;
   if (at.cutoffs.completed != Cutoffs::kNever)
-    at.completion = must(machine::completion_of(store_, pid, facts->groups));
+    at.completion = must(machine::completion_of(store_, pid, policy->groups));
   at.retained_bytes = retained_bytes(store_, pid);
   return out;
 }
 
-// Stamps ascend with the offsets, so the first message that would stay is found by halving.
+// Timestamps increase with offsets, so a binary search finds the first message that has not expired.
 void RetentionScanner::count_held(const Held& held) {
   const Candidate& at = held.candidate;
   std::int64_t low = at.log_start, high = at.last_offset + 1;
@@ -271,92 +270,93 @@ void RetentionScanner::count_held(const Held& held) {
 
 void RetentionScanner::propose(const std::vector<Candidate>& candidates) {
   for (const Candidate& candidate : candidates) {
-    auto proposal = judge(candidate);
+    auto proposal = make_proposal(candidate);
     if (!proposal) {
-      log_.warn("retention_look_up_failed",
-                {{"partition", candidate.pid.value}, {"why", proposal.error().what}});
+      log_.warn("retention_lookup_failed",
+                {{"partition", candidate.pid.value}, {"reason", proposal.error().what}});
       continue;
     }
     const machine::RetentionMove& move = proposal->move;
-    if (!move.remove && move.log_stamp == 0 && move.txns_stamp == 0 && move.rows_stamp == 0) continue;
+    if (!move.remove && move.log_timestamp == 0 && move.txns_timestamp == 0 && move.rows_timestamp == 0)
+      continue;
     proposed_.insert(candidate.pid.value);
     proposals_.push_back(std::move(*proposal));
   }
   send();
 }
 
-Result<RetentionScanner::Proposal> RetentionScanner::judge(const Candidate& at) const {
+Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candidate& at) const {
   Proposal out;
   machine::RetentionMove& move = out.move;
   move.pid = at.pid;
   move.remove = at.remove;
   if (at.remove) return out;
   move.sink_progress = at.sink_progress;
-  const std::size_t most = settings_.batch_appends + 1;  // one more than a step takes
+  const std::size_t max_count = settings_.batch_appends + 1;  // one extra, to detect a backlog
   move.log_start_from = move.log_start = at.log_start;
   if (at.log) {
-    const auto appends = appends_from(at, at.log_start, most);
+    const auto appends = appends_from(at, at.log_start, max_count);
     if (!appends) return appends.error();
     const Walk log = walk(at, *appends, at.log_start, [&](const Append& append) {
       return machine::message_due(at.cutoffs, at.completion, append.end, append.created_at);
     });
     move.log_start = log.start;
-    move.log_stamp = log.stamp;
+    move.log_timestamp = log.timestamp;
     move.retained_bytes = log.bytes;
-    move.oldest_live_at = log.next_stamp;
+    move.oldest_live_at = log.next_timestamp;
     out.more = log.more;
   }
   if (at.txns) {
-    const auto appends = appends_from(at, at.txns_start, most);
+    const auto appends = appends_from(at, at.txns_start, max_count);
     if (!appends) return appends.error();
     const Walk txns = walk(at, *appends, at.txns_start, [&](const Append& append) {
       return append.created_at < at.cutoffs.txns && append.end < move.log_start;
     });
     move.txns_start = txns.start;
-    move.txns_stamp = txns.stamp;
+    move.txns_timestamp = txns.timestamp;
     out.more = out.more || txns.more;
   }
   if (at.rows) {
-    const auto appends = appends_from(at, at.rows_start, most);
+    const auto appends = appends_from(at, at.rows_start, max_count);
     if (!appends) return appends.error();
     const Walk rows = walk(at, *appends, at.rows_start,
                            [&](const Append& append) { return append.created_at < at.cutoffs.rows; });
     move.rows_start = rows.start;
-    move.rows_stamp = rows.stamp;
+    move.rows_timestamp = rows.timestamp;
     out.more = out.more || rows.more;
   }
   return out;
 }
 
-// The first `most` appends that end at or above `from`: by the log's index below rows_start
-// (RT-10), by rows from there.
+// Returns up to `max_count` appends that end at or above `from`. Uses the log index below rows_start, and the
+// append rows from there on.
 Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(const Candidate& at,
                                                                              std::int64_t from,
-                                                                             std::size_t most) const {
+                                                                             std::size_t max_count) const {
   std::vector<Append> out;
   if (from < at.rows_start) {
     const LogId log = logs_.layout().of_partition(LogId{at.queue_id}, at.pid);
-    const auto places = logs_.locate(log, at.pid, static_cast<std::uint64_t>(from), most);
-    if (!places) return places.error();
-    for (const qlog::AppendPlace& place : *places) {
-      if (static_cast<std::int64_t>(place.end) > at.rows_start) break;
-      out.push_back({static_cast<std::int64_t>(place.base_offset), static_cast<std::int64_t>(place.end) - 1,
-                     place.created_at, std::nullopt});
+    const auto locations = logs_.locate(log, at.pid, static_cast<std::uint64_t>(from), max_count);
+    if (!locations) return locations.error();
+    for (const qlog::AppendInfo& location : *locations) {
+      if (static_cast<std::int64_t>(location.end) > at.rows_start) break;
+      out.push_back({static_cast<std::int64_t>(location.base_offset),
+                     static_cast<std::int64_t>(location.end) - 1, location.created_at, std::nullopt});
     }
   }
-  if (out.size() == most) return out;
+  if (out.size() == max_count) return out;
   const auto store_lock = store_.read_lock();
   const Bytes first = store::txns_key(at.pid, std::max(from, at.rows_start));
   store_.scan(Keyspace::txns, store::txns_prefix(at.pid), first, [&](BytesView key, BytesView value) {
     const auto row = must(store::AppendRowView::decode(value));
     const std::int64_t base = store::parse_txns_key(key)->base_offset;
     out.push_back({base, row.end, row.created_at, row.retained_bytes.value_or(0)});
-    return out.size() < most;
+    return out.size() < max_count;
   });
   return out;
 }
 
-// Over whole appends, from the front, until the first that is not due (RT-8).
+// Advances over whole appends and stops at the first that is not due.
 RetentionScanner::Walk RetentionScanner::walk(const Candidate& at, const std::vector<Append>& appends,
                                               std::int64_t from,
                                               const std::function<bool(const Append&)>& due) const {
@@ -368,18 +368,18 @@ RetentionScanner::Walk RetentionScanner::walk(const Candidate& at, const std::ve
     const bool is_due = due(append);
     out.more = is_due && taken == settings_.batch_appends;
     if (!is_due || out.more) {
-      out.next_stamp = append.created_at;
+      out.next_timestamp = append.created_at;
       break;
     }
     ++taken;
-    // Only rows know their size; without one an append counts as the partition's messages do on average.
+    // The size of an evicted append is estimated from the partition's average message size.
     const std::int64_t count = append.end - append.base + 1;
     out.bytes += append.raw_bytes
                      ? *append.raw_bytes
                      : static_cast<std::uint64_t>(static_cast<double>(at.retained_bytes) *
                                                   static_cast<double>(count) / static_cast<double>(messages));
     out.start = append.end + 1;
-    out.stamp = append.created_at;
+    out.timestamp = append.created_at;
   }
   return out;
 }
@@ -395,18 +395,19 @@ void RetentionScanner::send() {
     command.moves.push_back(std::move(proposals_.front().move));
     proposals_.pop_front();
   }
-  submit_(std::move(command), [this](bool applied) { executor_.post([this, applied] { sent(applied); }); });
+  submit_(std::move(command),
+          [this](bool applied) { executor_.post([this, applied] { on_sent(applied); }); });
 }
 
-// A refused command is forgotten: the next round finds what is still due.
-void RetentionScanner::sent(bool applied) {
+// A rejected command is not retried; the next round finds the same data again.
+void RetentionScanner::on_sent(bool applied) {
   for (const auto& [pid, more] : sending_) {
     proposed_.erase(pid.value);
-    if (applied && more && again_.size() < kProposalsMax) again_.push_back(pid);
+    if (applied && more && backlog_.size() < kProposalsMax) backlog_.push_back(pid);
   }
   sending_.clear();
   if (!applied && stopped_()) return;
-  after_step();
+  schedule_catch_up();
   send();
 }
 

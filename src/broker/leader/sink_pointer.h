@@ -10,8 +10,8 @@
 
 namespace queen::broker {
 
-// tEnd of the commit pointer that the queue's hold names, in µs, cut to the millisecond. Nothing if the queue
-// has no hold, or if the KV row is absent, expired or invalid.
+// Returns tEnd of the commit pointer of the queue's sink, in µs, rounded down to the millisecond. Returns
+// nullopt if the queue has no hold, or if the KV row is absent, expired or invalid.
 std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_view tenant,
                                         std::string_view queue, const store::QueueRow& row,
                                         std::int64_t now_us);

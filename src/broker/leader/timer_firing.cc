@@ -4,72 +4,73 @@
 
 namespace queen::broker {
 
-TimerFiring::TimerFiring(Submit submit, World world, TimerSettings settings, std::uint64_t entry_bytes_max)
+TimerFiring::TimerFiring(Submit submit, Dependencies deps, TimerSettings settings,
+                         std::uint64_t entry_bytes_max)
     : submit_(std::move(submit)),
-      world_(std::move(world)),
+      deps_(std::move(deps)),
       settings_(settings),
       entry_bytes_max_(entry_bytes_max),
-      opener_(world_.cipher) {}
+      decryptor_(deps_.cipher) {}
 
 void TimerFiring::start() {
-  if (fires()) world_.timers.post([this] { tick(); });
+  if (enabled()) deps_.timers.post([this] { tick(); });
 }
 
 void TimerFiring::scheduled(std::int64_t due_us) {
-  if (!fires() || due_us > now_us() || woken_.exchange(true)) return;
-  world_.timers.post([this] {
+  if (!enabled() || due_us > now_us() || woken_.exchange(true)) return;
+  deps_.timers.post([this] {
     woken_ = false;
-    look();
+    poll();
   });
 }
 
 void TimerFiring::tick() {
-  look();
-  world_.timers.post_after(settings_.tick_us, [this] { tick(); });
+  poll();
+  deps_.timers.post_after(settings_.tick_us, [this] { tick(); });
 }
 
-void TimerFiring::look() {
-  if (in_flight_ > 0 || world_.clock.mono_us() < held_until_ || !world_.state.on(kTimersFireSwitch)) return;
+void TimerFiring::poll() {
+  if (in_flight_ > 0 || deps_.clock.mono_us() < retry_at_ || !deps_.state.on(kTimersFireSwitch)) return;
   submit_step();
 }
 
 void TimerFiring::submit_step() {
-  DueTimers due = due_timers(world_.state.rows(), now_us(), settings_, entry_bytes_max_, opener_);
+  DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_, decryptor_);
   in_flight_ = due.tenants.size();
-  moved_ = false;
+  progressed_ = false;
   for (auto& [tenant, fire] : due.tenants) {
-    machine::Command command{std::move(tenant), make_uuid_v7(world_.clock.wall_us(), world_.random),
+    machine::Command command{std::move(tenant), make_uuid_v7(deps_.clock.wall_us(), deps_.random),
                              std::move(fire)};
-    submit_(std::move(command), [this](const RequestResult<machine::Outcome>& answer) {
-      world_.timers.post([this, fired = judge(answer)] { settled(fired); });
+    submit_(std::move(command), [this](const RequestResult<machine::Outcome>& response) {
+      deps_.timers.post([this, result = classify(response)] { on_result(result); });
     });
   }
 }
 
-// Whatever keeps a whole command from being planned is a state of the node, not of its timers: no attempt is
-// spent. What a timer itself is refused for the planner has dealt with.
-TimerFiring::Fired TimerFiring::judge(const RequestResult<machine::Outcome>& answer) {
-  const auto* outcome = answer ? std::get_if<machine::TimerFireOutcome>(&answer->body) : nullptr;
+// The failure of a whole command is caused by the node, so it does not count against the timers' attempts.
+// The planner handles the failures of individual timers.
+TimerFiring::StepResult TimerFiring::classify(const RequestResult<machine::Outcome>& response) {
+  const auto* outcome = response ? std::get_if<machine::TimerFireOutcome>(&response->body) : nullptr;
   if (outcome == nullptr) {
-    const std::string& code = answer ? answer->code : answer.error().code;
-    world_.timers.post([this, code] {
-      if (held_for_ != code) world_.log.warn("timers_wait", {{"refused", code}});
-      held_for_ = code;
+    const std::string& code = response ? response->code : response.error().code;
+    deps_.timers.post([this, code] {
+      if (last_error_ != code) deps_.log.warn("timer_firing_delayed", {{"code", code}});
+      last_error_ = code;
     });
     return {true, false};
   }
-  if (outcome->filed > 0) world_.log.warn("timers_filed", {{"count", outcome->filed}});
-  return {false, outcome->fired + outcome->duplicates + outcome->refused + outcome->filed > 0};
+  if (outcome->dead_lettered > 0) deps_.log.warn("timers_dead_lettered", {{"count", outcome->dead_lettered}});
+  return {false, outcome->fired + outcome->duplicates + outcome->failed + outcome->dead_lettered > 0};
 }
 
-void TimerFiring::settled(Fired fired) {
-  if (fired.refused)
-    held_until_ = world_.clock.mono_us() + settings_.transient_backoff_us;
+void TimerFiring::on_result(StepResult result) {
+  if (result.failed)
+    retry_at_ = deps_.clock.mono_us() + settings_.transient_backoff_us;
   else
-    held_for_.clear();
-  moved_ = moved_ || fired.moved;
-  // A step that moved nothing read what was rescheduled since: the tick goes on with it.
-  if (--in_flight_ == 0 && moved_) look();
+    last_error_.clear();
+  progressed_ = progressed_ || result.progressed;
+  // A step without progress read timers that have since been rescheduled; wait for the next tick.
+  if (--in_flight_ == 0 && progressed_) poll();
 }
 
 }  // namespace queen::broker

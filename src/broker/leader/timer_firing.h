@@ -1,6 +1,5 @@
-// Fires timers (api-state.md 3.4): every tick those that are due become messages, step after step while there
-// are more; one that is scheduled when it is due already is not kept waiting for the tick (TM-5). The
-// operator's switch holds all of them back.
+// Turns due timers into messages on every tick, in as many steps as needed. A timer that is already due when
+// it is scheduled fires without waiting for the tick. The operator can pause firing with a switch.
 #pragma once
 
 #include <atomic>
@@ -17,50 +16,50 @@
 
 namespace queen::broker {
 
-// One step is on its way at a time: no timer is ever submitted twice, and those of one partition keep their
-// order. start() and scheduled() from any thread; everything else runs on `timers`, which is stopped before
-// this goes. All references outlive it.
+// Only one step is in flight, so no timer is submitted twice and the timers of a partition stay in order.
+// start() and scheduled() are thread-safe. Everything else runs on `timers`, which must be stopped before
+// this is destroyed. All references must outlive it.
 class TimerFiring {
  public:
-  struct World {
+  struct Dependencies {
     const StateReads& state;
     Executor& timers;
     Clock& clock;
     Random& random;
-    std::function<std::int64_t()> lead_us;  // of log time over the wall clock
+    std::function<std::int64_t()> lead_us;  // log time minus wall time
     const crypto::PayloadCipher* cipher;    // null = no key
     Logger log;
   };
-  TimerFiring(Submit submit, World world, TimerSettings settings, std::uint64_t entry_bytes_max);
+  TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max);
   void start();
-  // A timer that is due at `due_us` (stamp µs) is in the store now.
+  // Reports that a timer due at `due_us` (log time) has been applied.
   void scheduled(std::int64_t due_us);
 
  private:
-  struct Fired {
-    bool refused = false;  // the whole command, for now
-    bool moved = false;    // a timer went, or is due later
+  struct StepResult {
+    bool failed = false;      // the whole command failed; retry later
+    bool progressed = false;  // a timer was removed or rescheduled
   };
 
-  bool fires() const { return settings_.tick_us > 0; }
-  std::int64_t now_us() const { return world_.clock.wall_us() + world_.lead_us(); }
+  bool enabled() const { return settings_.tick_us > 0; }
+  std::int64_t now_us() const { return deps_.clock.wall_us() + deps_.lead_us(); }
   void tick();
-  void look();
+  void poll();
   void submit_step();
-  Fired judge(const RequestResult<machine::Outcome>& answer);
-  void settled(Fired fired);
+  StepResult classify(const RequestResult<machine::Outcome>& response);
+  void on_result(StepResult result);
 
   Submit submit_;
-  World world_;
+  Dependencies deps_;
   const TimerSettings settings_;
   const std::uint64_t entry_bytes_max_;
-  const PayloadDecryptor opener_;
+  const PayloadDecryptor decryptor_;
   std::atomic<bool> woken_{false};
-  // Of `timers` alone.
-  std::size_t in_flight_ = 0;  // commands of the step
-  bool moved_ = false;         // by one of them
-  std::int64_t held_until_ = 0;
-  std::string held_for_;  // the refusal that was logged; empty once a step went through
+  // Accessed only on the `timers` executor.
+  std::size_t in_flight_ = 0;  // commands of the current step
+  bool progressed_ = false;    // one of them made progress
+  std::int64_t retry_at_ = 0;
+  std::string last_error_;  // the error code last logged; cleared on success
 };
 
 }  // namespace queen::broker

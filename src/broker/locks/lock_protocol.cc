@@ -1,4 +1,4 @@
-// Locks: what one operation asks of the rows of its lock, and what their answers mean (LK-1 to LK-11).
+// The KV operations behind acquire, renew, release and get.
 #include "broker/locks/lock_protocol.h"
 
 #include <algorithm>
@@ -20,7 +20,7 @@ constexpr std::uint32_t kAcquireTries = 4;
 constexpr std::uint32_t kRenewTries = 2;
 constexpr std::uint32_t kPageRows = 1000;
 
-// The slot that a row's key names after the `#`: a number as we write it. Others are not ours.
+// Parses the slot number after the `#` of a key. Returns nullopt unless it is in canonical form.
 std::optional<std::uint32_t> slot_of(std::string_view key) {
   const std::string_view digits = key.substr(key.find('#') + 1);
   std::uint32_t slot = 0;
@@ -31,14 +31,14 @@ std::optional<std::uint32_t> slot_of(std::string_view key) {
   return slot;
 }
 
-// What the row's value says; whatever somebody else wrote there holds the slot too, for nobody (LK-11).
-struct Told {
+// The parsed value of a slot's row. A value in any other format still occupies the slot, with no owner.
+struct SlotValue {
   std::optional<std::string> owner;
   std::optional<std::int64_t> since;
   bool is_object = false;
 };
-Told value_of(const KvFound& row) {
-  Told out;
+SlotValue value_of(const KvFound& row) {
+  SlotValue out;
   JsonValue value;
   if (!JsonScanner(row.value).value(value)) return out;
   const auto fields = JsonFields::of(value);
@@ -52,15 +52,15 @@ Told value_of(const KvFound& row) {
 }
 
 LockPermit permit_of(std::uint32_t slot, const KvFound& row) {
-  Told told = value_of(row);
-  return {slot,           std::move(told.owner), row.version, told.since.value_or(row.updated_at),
+  SlotValue parsed = value_of(row);
+  return {slot,           std::move(parsed.owner), row.version, parsed.since.value_or(row.updated_at),
           row.updated_at, row.expires_at};
 }
 
-// The value as it was, with the time of the acquire once it is renewed (LK-4).
+// Returns the row's value; the first renewal adds the time of acquisition as `since`.
 std::string renewed_value(const KvFound& row) {
-  const Told told = value_of(row);
-  if (told.since || !told.is_object) return row.value;
+  const SlotValue parsed = value_of(row);
+  if (parsed.since || !parsed.is_object) return row.value;
   std::string out = row.value;
   const std::size_t end = out.rfind('}');
   const bool empty = out[out.find_last_not_of(" \t\r\n", end - 1)] == '{';
@@ -80,9 +80,9 @@ std::string owner_value(const std::optional<std::string>& owner) {
 
 LockStep::LockStep(LockOp op) : op_(std::move(op)) {
   result_.slot = op_.slot;
-  // A lock has one slot and a release its token: both are decided where they write.
+  // A release and a single-slot acquire need no read: the conditional write decides them.
   const bool writes = op_.kind == LockKind::release || (op_.kind == LockKind::acquire && op_.limit == 1);
-  wants_ = writes ? Wants::write : Wants::read;
+  phase_ = writes ? Phase::write : Phase::read;
   if (writes) free_ = {0};
 }
 
@@ -90,23 +90,23 @@ std::string LockStep::key(std::uint32_t slot) const {
   return op_.name + '#' + std::to_string(slot);
 }
 
-KvOp LockStep::ask(Random& random) {
+KvOp LockStep::next_op(Random& random) {
   KvOp out;
   out.ns = kLocksNamespace;
-  if (wants_ == Wants::write && op_.kind == LockKind::acquire)
+  if (phase_ == Phase::write && op_.kind == LockKind::acquire)
     result_.slot = free_.at(random.next() % free_.size());
   out.key = key(result_.slot);
   switch (op_.kind) {
     case LockKind::acquire:
-      out.kind = wants_ == Wants::read ? KvKind::get_many : KvKind::put_if_absent;
+      out.kind = phase_ == Phase::read ? KvKind::get_many : KvKind::put_if_absent;
       out.value = owner_value(op_.owner);
       out.ttl_seconds = op_.ttl_seconds;
-      if (wants_ == Wants::read)
+      if (phase_ == Phase::read)
         for (std::uint32_t slot = 0; slot < op_.limit; ++slot) out.keys.push_back(key(slot));
       break;
     case LockKind::renew:
-      out.kind = wants_ == Wants::read ? KvKind::get : KvKind::put;
-      if (wants_ == Wants::read) break;
+      out.kind = phase_ == Phase::read ? KvKind::get : KvKind::put;
+      if (phase_ == Phase::read) break;
       out.value = renewed_value(*read_);
       out.expect = read_->version;
       out.ttl_seconds = op_.ttl_seconds;
@@ -125,20 +125,20 @@ KvOp LockStep::ask(Random& random) {
   return out;
 }
 
-void LockStep::told(const KvOpOutcome& outcome) {
+void LockStep::on_outcome(const KvOpOutcome& outcome) {
   switch (op_.kind) {
     case LockKind::acquire:
-      return wants_ == Wants::read ? told_acquire_read(outcome) : told_acquire_write(outcome);
+      return phase_ == Phase::read ? on_acquire_read(outcome) : on_acquire_write(outcome);
     case LockKind::renew:
-      return wants_ == Wants::read ? told_renew_read(outcome) : told_write(outcome);
+      return phase_ == Phase::read ? on_renew_read(outcome) : on_write(outcome);
     case LockKind::release:
-      return told_write(outcome);
+      return on_write(outcome);
     case LockKind::get:
-      return told_page(outcome);
+      return on_page(outcome);
   }
 }
 
-bool LockStep::is_mine(const LockPermit& permit) const {
+bool LockStep::has_same_owner(const LockPermit& permit) const {
   return op_.owner && permit.owner == op_.owner;
 }
 
@@ -146,21 +146,20 @@ void LockStep::grant(std::uint32_t slot, std::uint64_t token) {
   result_.slot = slot;
   result_.token = token;
   result_.success = true;
-  wants_ = Wants::nothing;
+  phase_ = Phase::done;
 }
 
-void LockStep::refuse(std::string_view reason) {
+void LockStep::fail(std::string_view reason) {
   result_.reason = reason;
-  wants_ = Wants::nothing;
+  phase_ = Phase::done;
 }
 
-// The row in the way, or nobody.
-void LockStep::hold(const std::optional<KvFound>& row) {
+void LockStep::set_holder(const std::optional<KvFound>& row) {
   result_.holders.clear();
   if (row) result_.holders.push_back(permit_of(result_.slot, *row));
 }
 
-void LockStep::told_acquire_read(const KvOpOutcome& outcome) {
+void LockStep::on_acquire_read(const KvOpOutcome& outcome) {
   std::vector<std::optional<LockPermit>> slots(op_.limit);
   for (std::uint32_t slot = 0; slot < op_.limit; ++slot) slots[slot] = LockPermit{slot, {}, 0, 0, 0, {}};
   for (const std::string& missing : outcome.missing) slots.at(*slot_of(missing)).reset();
@@ -175,59 +174,59 @@ void LockStep::told_acquire_read(const KvOpOutcome& outcome) {
       free_.push_back(slot);
       continue;
     }
-    if (!result_.success && is_mine(*slots[slot])) {
+    if (!result_.success && has_same_owner(*slots[slot])) {
       result_.already = true;
       grant(slot, slots[slot]->token);
     }
     result_.holders.push_back(*std::move(slots[slot]));
   }
   if (result_.success) return;
-  if (free_.empty()) return refuse("held");
-  wants_ = Wants::write;
+  if (free_.empty()) return fail("held");
+  phase_ = Phase::write;
 }
 
-void LockStep::told_acquire_write(const KvOpOutcome& outcome) {
+void LockStep::on_acquire_write(const KvOpOutcome& outcome) {
   if (outcome.applied) return grant(result_.slot, outcome.row->version);
   const LockPermit winner = permit_of(result_.slot, *outcome.row);
-  if (is_mine(winner)) {
+  if (has_same_owner(winner)) {
     result_.already = true;
     return grant(winner.slot, winner.token);
   }
   if (op_.limit == 1) {
-    hold(outcome.row);
-    return refuse("held");
+    set_holder(outcome.row);
+    return fail("held");
   }
-  if (++tries_ == kAcquireTries) return refuse("contended");
-  wants_ = Wants::read;
+  if (++tries_ == kAcquireTries) return fail("contended");
+  phase_ = Phase::read;
 }
 
-void LockStep::told_renew_read(const KvOpOutcome& outcome) {
+void LockStep::on_renew_read(const KvOpOutcome& outcome) {
   read_ = outcome.row;
-  hold(read_);
-  const bool mine = read_ && (read_->version == op_.token || is_mine(result_.holders[0]));
-  if (!mine) return refuse("lost");
-  wants_ = Wants::write;
+  set_holder(read_);
+  const bool owned = read_ && (read_->version == op_.token || has_same_owner(result_.holders[0]));
+  if (!owned) return fail("lost");
+  phase_ = Phase::write;
 }
 
-// Of a renew or a release.
-void LockStep::told_write(const KvOpOutcome& outcome) {
+// Handles the write of a renew or a release.
+void LockStep::on_write(const KvOpOutcome& outcome) {
   if (outcome.applied) return grant(result_.slot, outcome.row ? outcome.row->version : 0);
   if (op_.kind == LockKind::renew && ++tries_ < kRenewTries) {
-    wants_ = Wants::read;
+    phase_ = Phase::read;
     return;
   }
-  hold(outcome.row);
-  refuse("lost");
+  set_holder(outcome.row);
+  fail("lost");
 }
 
-void LockStep::told_page(const KvOpOutcome& outcome) {
+void LockStep::on_page(const KvOpOutcome& outcome) {
   for (const KvFound& row : outcome.rows)
     if (const auto slot = slot_of(row.key)) result_.holders.push_back(permit_of(*slot, row));
   after_ = outcome.next_after.value_or("");
   if (outcome.truncated) return;
   std::sort(result_.holders.begin(), result_.holders.end(),
             [](const LockPermit& a, const LockPermit& b) { return a.slot < b.slot; });
-  wants_ = Wants::nothing;
+  phase_ = Phase::done;
 }
 
 }  // namespace queen::broker

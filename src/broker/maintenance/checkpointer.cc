@@ -35,25 +35,25 @@ void Checkpointer::applied(EntryIndex index, const std::vector<LogId>& logs, std
   for (const LogId log : logs) changed_tails_[log] = index.value;
 }
 
-// A cut that could not be written is a change as well: its rows are in no checkpoint.
+// A delta that failed to be written counts as a change, because its rows are in no checkpoint.
 bool Checkpointer::nothing_changed() const {
   return applied_ == durable_.load(std::memory_order_relaxed) && !logs_.files_changed() &&
          checkpoints_begun() == checkpoints_durable();
 }
 
 Checkpointer::Running Checkpointer::begin_delta() {
-  // Before anything is looked at: whoever reads the old number and waits for a higher one is waiting for a
-  // cut that sees what was there by then.
+  // Increment before reading any state: a caller that saw the old number relies on this delta to include its
+  // earlier changes.
   const std::uint64_t number = checkpoints_begun_.fetch_add(1, std::memory_order_acq_rel) + 1;
   const auto files = logs_.take_changed_files();
   const auto store_lock = store_.write_lock();
   put_log_rows(files);
   bytes_since_ = 0;
   store_.begin_delta();
-  return {.cut = {}, .index = applied_, .number = number, .status = {}};
+  return {.delta = {}, .index = applied_, .number = number, .status = {}};
 }
 
-// Apply sees an entry only after its fsyncs, so the logs are synced through applied_ (CP-2).
+// Entries are applied only after their fsync, so the logs are durable through applied_.
 void Checkpointer::put_log_rows(const std::vector<qlog::LogFiles>& files) {
   store_.put(Keyspace::meta, store::kMetaDurableIndex, store::encode_meta_u64(applied_));
   store_.put(Keyspace::meta, store::kMetaQlogDurableIndex, store::encode_meta_u64(applied_));
@@ -65,15 +65,15 @@ void Checkpointer::put_log_rows(const std::vector<qlog::LogFiles>& files) {
     store_.erase(Keyspace::meta, store::meta_qlog_files(log));
     store_.erase(Keyspace::meta, store::meta_qlog_tail(log));
   }
-  // Behind the removals: a log that was written to meanwhile is none.
+  // This follows the removals, because a removed log may have been written to again.
   for (const auto& [log, tail] : changed_tails_)
     store_.put(Keyspace::meta, store::meta_qlog_tail(log), store::encode_meta_u64(tail));
   changed_tails_.clear();
 }
 
-Status Checkpointer::write(const store::Delta& cut) {
+Status Checkpointer::write(const store::Delta& delta) {
   reach_point(crash_points_, CrashPoint::durable_files_synced);
-  if (auto status = file_.write(cut); !status) return status;
+  if (auto status = file_.write(delta); !status) return status;
   reach_point(crash_points_, CrashPoint::durable_store_committed);
   return {};
 }
@@ -84,33 +84,33 @@ void Checkpointer::begin() {
   const std::int64_t started = apply_.clock().mono_us();
   running_ = std::make_shared<Running>(begin_delta());
   writer_.post([this, running = running_, started] {
-    running->cut = store_.collect_delta();
-    running->status = write(running->cut);
+    running->delta = store_.collect_delta();
+    running->status = write(running->delta);
     apply_.post([this, running, started] { done(*running, *running->status, started); });
   });
 }
 
 void Checkpointer::done(const Running& running, const Status& status, std::int64_t started_us) {
-  const auto held = std::move(running_);  // `running` is it
+  const auto held = std::move(running_);  // keeps `running` alive
   busy_ = false;
   if (status) {
     durable_.store(running.index, std::memory_order_release);
     checkpoints_durable_.store(running.number, std::memory_order_release);
     log_.debug("checkpoint", {{"index", running.index},
-                              {"rows", running.cut.count()},
+                              {"rows", running.delta.count()},
                               {"ms", (apply_.clock().mono_us() - started_us) / 1000}});
     return;
   }
   if (!planted(PlantedBug::broker_drops_a_failed_cut)) {
     const auto store_lock = store_.write_lock();
-    store_.put_back(running.cut);
+    store_.requeue_delta(running.delta);
   }
   const bool full = status.error().code == Errc::full;
   if (full || status.error().code == Errc::busy) {
-    // The logs hold everything; the next tick tries again, and space or descriptors may have come by then.
+    // The logs have every entry. Retry on the next tick, when space or descriptors may be available.
     if (failures_++ % kFailuresPerLine == 0)
-      log_.warn(full ? "checkpoint_volume_full" : "checkpoint_waits", {{"why", status.error().what}});
-    // A full map is no full volume: only the system says that.
+      log_.warn(full ? "checkpoint_volume_full" : "checkpoint_deferred", {{"reason", status.error().what}});
+    // Without an errno it is the LMDB map that is full, not the volume.
     if (full && volume_full_ && status.error().sys_errno != 0) volume_full_();
     return;
   }
@@ -118,18 +118,18 @@ void Checkpointer::done(const Running& running, const Status& status, std::int64
 }
 
 Status Checkpointer::finish() {
-  // One was on its way when the executors stopped: it is done, or it never began.
-  if (busy_ && !running_->status) running_->cut = store_.collect_delta();
+  // A checkpoint that was pending when the executors stopped has either run completely or not at all.
+  if (busy_ && !running_->status) running_->delta = store_.collect_delta();
   if (busy_) {
     const Status tried = running_->status.value_or(Error{Errc::full, "stopped before it was written"});
     done(*running_, tried, 0);
-    // A sync that failed is not repeated as if it had not (DUR-10).
+    // A failed sync must not be retried: the retry could succeed although data was lost.
     if (!tried && tried.error().code != Errc::full && tried.error().code != Errc::busy) return tried;
   }
   if (nothing_changed()) return {};
   Running last = begin_delta();
-  last.cut = store_.collect_delta();
-  if (auto status = write(last.cut); !status) return status;
+  last.delta = store_.collect_delta();
+  if (auto status = write(last.delta); !status) return status;
   durable_.store(last.index, std::memory_order_release);
   checkpoints_durable_.store(last.number, std::memory_order_release);
   return {};

@@ -1,5 +1,5 @@
-// Store checkpoints: cut on the apply thread, written on a thread of their own, never waited for (storage.md
-// 12).
+// Writes store checkpoints. A delta is started on the apply thread and written on the checkpoint thread, so
+// apply never waits for the disk.
 #pragma once
 
 #include <atomic>
@@ -17,48 +17,47 @@
 
 namespace queen::broker {
 
-// All calls but those of the last three from the apply thread.
+// Use it on the apply thread. durable(), checkpoints_begun() and checkpoints_durable() are thread-safe.
 class Checkpointer {
  public:
   // `failed` runs on the apply executor, once, when a checkpoint cannot be written: the node must stop.
   Checkpointer(store::Store& store, store::CheckpointFile& file, qlog::QueueLogs& logs, Executor& apply,
                Executor& writer, std::function<void(Error)> failed, Logger log,
                CrashPoints* crash_points = nullptr);
-  // `full` runs on the apply executor when the volume has no space for a checkpoint. The logs hold
-  // everything, and the next tick tries again.
+  // `full` runs on the apply executor when the volume has no space for a checkpoint. Nothing is lost, because
+  // the logs have every entry; the next tick retries.
   void on_volume_full(std::function<void()> full) { volume_full_ = std::move(full); }
 
-  // What the file held at boot.
+  // `durable` is the index of the checkpoint that was loaded at boot.
   void start(EntryIndex durable);
-  // An entry was applied that touched `logs`.
+  // Records an applied entry and the logs that it touched.
   void applied(EntryIndex index, const std::vector<LogId>& logs, std::uint64_t bytes);
   std::uint64_t bytes_since() const { return bytes_since_; }
-  // Starts one unless one is on its way or nothing changed: neither the store nor the list of any log's
-  // files.
+  // Starts a checkpoint, unless one is running or neither the store nor any log's file list has changed.
   void begin();
-  // The last one, in this thread, after both executors have stopped. Everything must have been applied.
+  // Writes the final checkpoint on this thread. Requires that all entries are applied and both executors have
+  // stopped.
   Status finish();
 
   EntryIndex durable() const { return EntryIndex{durable_.load(std::memory_order_acquire)}; }
-  // Cuts are numbered from 1. One with a number above what checkpoints_begun() gives sees all that was true
-  // before that call; it is on disk once checkpoints_durable() has reached its number.
+  // Checkpoints are numbered from 1. One numbered above checkpoints_begun() includes every change made before
+  // that call. It is on disk once checkpoints_durable() reaches its number.
   std::uint64_t checkpoints_begun() const { return checkpoints_begun_.load(std::memory_order_acquire); }
   std::uint64_t checkpoints_durable() const { return checkpoints_durable_.load(std::memory_order_acquire); }
 
  private:
-  // A checkpoint on its way to the file; `status` once it was tried.
+  // A checkpoint in progress. `status` is set once the write was attempted.
   struct Running {
-    store::Delta cut;  // once it was collected
+    store::Delta delta;  // set by the checkpoint thread
     std::uint64_t index = 0;
     std::uint64_t number = 0;
     std::optional<Status> status;
   };
   bool nothing_changed() const;
-  // Puts the rows that describe the logs, and ends the round of changes: what changed is still to be
-  // collected.
+  // Writes the log metadata rows and starts a store delta, which the caller must collect.
   Running begin_delta();
   void put_log_rows(const std::vector<qlog::LogFiles>& files);
-  Status write(const store::Delta& cut);
+  Status write(const store::Delta& delta);
   void done(const Running& running, const Status& status, std::int64_t started_us);
 
   store::Store& store_;
@@ -76,7 +75,7 @@ class Checkpointer {
   bool busy_ = false;
   std::shared_ptr<Running> running_;
   std::uint64_t failures_ = 0;
-  std::map<LogId, std::uint64_t> changed_tails_;  // since the last cut
+  std::map<LogId, std::uint64_t> changed_tails_;  // since the last delta
 };
 
 }  // namespace queen::broker

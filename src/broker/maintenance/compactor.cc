@@ -33,9 +33,9 @@ void Compactor::start() {
   executor_.post_after(kReclaimPassUs, [this] { tick_reclaim(); });
 }
 
-// After a failure of the node the files stay as they are, for whoever looks into it.
-bool Compactor::go_on() {
-  return !stopping_.load(std::memory_order_relaxed) && failure_.node_is_sound();
+// After a node failure the files are left unchanged for diagnosis.
+bool Compactor::should_continue() {
+  return !stopping_.load(std::memory_order_relaxed) && failure_.node_is_healthy();
 }
 
 std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) const {
@@ -58,7 +58,7 @@ std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(s
 }
 
 void Compactor::tick_idle() {
-  if (!go_on()) return;
+  if (!should_continue()) return;
   const auto report = compaction_->idle_pass(executor_.clock().wall_us());
   if (!report) return failure_.stop_node(report.error());
   if (report->sealed + report->removed > 0)
@@ -67,12 +67,12 @@ void Compactor::tick_idle() {
 }
 
 void Compactor::tick_reclaim() {
-  if (!go_on()) return;
+  if (!should_continue()) return;
   const auto report = compaction_->reclaim_pass();
   if (report.unlinked + report.rewritten > 0)
     log_.info("reclaimed", {{"unlinked", report.unlinked},
                             {"rewritten", report.rewritten},
-                            {"looked_at", report.looked_at},
+                            {"examined", report.examined},
                             {"bytes", report.freed_bytes}});
   executor_.post_after(kReclaimPassUs, [this] { tick_reclaim(); });
 }

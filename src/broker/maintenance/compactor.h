@@ -1,5 +1,4 @@
-// Upkeep of the queue logs on a thread of its own: every 5 s the idle pass, every second a reclaim pass
-// (storage.md 18, 19).
+// Schedules log compaction on its own thread: an idle pass every 5 s and a reclaim pass every second.
 #pragma once
 
 #include <atomic>
@@ -14,21 +13,21 @@
 
 namespace queen::broker {
 
-// How upkeep and the node it belongs to fail.
+// Propagates failures between the compactor and its node.
 struct CompactionFailure {
-  std::function<bool()> node_is_sound;   // any thread; false: nothing may be changed any more
-  std::function<void(Error)> stop_node;  // a seal failed; on the upkeep thread
+  std::function<bool()> node_is_healthy;  // thread-safe; if false, files must not change
+  std::function<void(Error)> stop_node;   // called on the compaction thread if a seal fails
 };
 
-// start() and stop() from any thread; everything else happens on the executor.
+// start() and stop() are thread-safe; everything else runs on the executor.
 class Compactor final : public qlog::CompactionHost {
  public:
-  // All outlive it, and the executor has stopped before it is destroyed.
+  // The references must outlive it, and the executor must be stopped before it is destroyed.
   Compactor(qlog::QueueLogs& logs, store::Store& store, Checkpointer& checkpointer, Executor& executor,
             qlog::CompactionSettings settings, CompactionFailure failure, Logger log);
 
   void start();
-  // A pass that runs ends at its next step; none begins.
+  // Ends the current pass at its next step and prevents new ones.
   void stop() { stopping_.store(true, std::memory_order_relaxed); }
 
   // CompactionHost.
@@ -36,7 +35,7 @@ class Compactor final : public qlog::CompactionHost {
   EntryIndex recovery_floor() override { return checkpointer_.durable(); }
   std::uint64_t checkpoints_begun() override { return checkpointer_.checkpoints_begun(); }
   std::uint64_t checkpoints_durable() override { return checkpointer_.checkpoints_durable(); }
-  bool go_on() override;
+  bool should_continue() override;
 
  private:
   void tick_idle();

@@ -7,9 +7,9 @@
 namespace queen::broker {
 namespace {
 
-// Short steps: a disk that serves clients is never asked for much at once.
+// Short steps avoid bursts of I/O that would delay clients.
 constexpr std::int64_t kStepUs = 100'000;
-// A small directory is read in a moment; it need not be read all the time.
+// Prevents a small directory from being reread continuously.
 constexpr std::int64_t kBetweenRoundsUs = 600 * kSecondUs;
 
 }  // namespace
@@ -41,9 +41,9 @@ void LogScrub::tick() {
     round_began_us_ = began + kBetweenRoundsUs;
     return executor_.post_at(round_began_us_, [this] { tick(); });
   }
-  // A record is read whole: one that is longer than a step is paid for with a longer wait.
-  const auto paid_us = static_cast<std::int64_t>(step.bytes * kSecondUs / bytes_per_second_);
-  executor_.post_at(began + std::max(kStepUs, paid_us), [this] { tick(); });
+  // Records are read whole, so a step may exceed its budget; wait longer to keep the rate.
+  const auto wait_us = static_cast<std::int64_t>(step.bytes * kSecondUs / bytes_per_second_);
+  executor_.post_at(began + std::max(kStepUs, wait_us), [this] { tick(); });
 }
 
 }  // namespace queen::broker

@@ -1,4 +1,4 @@
-// The log scrub at its pace, on a thread of its own: storage.md CR-6.
+// Verifies the log files in the background at a limited rate.
 #pragma once
 
 #include <atomic>
@@ -10,10 +10,10 @@
 
 namespace queen::broker {
 
-// start() and stop() from any thread; everything else happens on the executor.
+// start() and stop() are thread-safe; everything else runs on the executor.
 class LogScrub {
  public:
-  // All outlive it, and the executor has stopped before it is destroyed. 0 bytes a second: it never runs.
+  // The references must outlive it, and the executor must be stopped first. A rate of 0 disables the scrub.
   LogScrub(qlog::QueueLogs& logs, Executor& executor, std::uint64_t bytes_per_second, Logger log);
 
   void start();

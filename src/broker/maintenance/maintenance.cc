@@ -16,7 +16,7 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
       store_scrub_(
           node.store, node.checkpoint, *node.threads.checkpoint,
           {node.settings.scrub_every_us, node.settings.scrub_rows_per_s},
-          [&node](const Error& damage) { end_damaged(node.store, damage); }, node.log) {}
+          [&node](const Error& damage) { abort_on_corruption(node.store, damage); }, node.log) {}
 
 void Maintenance::start() {
   compaction_.start();
@@ -34,7 +34,7 @@ void Maintenance::stop() {
 
 void Maintenance::check_disk() {
   watermark_.check();
-  watermark_.set_holder(disk_hint_().value_or(""));
+  watermark_.set_usage_hint(disk_hint_().value_or(""));
   node_.threads.timers->post_after(node_.settings.disk_check_us, [this] { check_disk(); });
 }
 

@@ -20,7 +20,7 @@ class Maintenance {
   void stop();
 
   // Thread-safe.
-  ScrubStats store_scrub_stats() const { return store_scrub_.figures(); }
+  ScrubStats store_scrub_stats() const { return store_scrub_.stats(); }
 
  private:
   void check_disk();

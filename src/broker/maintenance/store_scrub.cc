@@ -8,9 +8,9 @@
 namespace queen::broker {
 namespace {
 
-// A step holds the read gate, or the checkpoint thread, for some 50 µs.
+// A step holds the store's read lock, or the checkpoint thread, for about 50 µs.
 constexpr std::uint64_t kRowsPerStepMax = 256;
-// Ten steps a second at a low rate are smoother than one.
+// Spreads the work evenly at low rates.
 constexpr std::uint64_t kStepsPerSecond = 10;
 constexpr std::size_t kRowsAtOnce = 4096;
 
@@ -31,8 +31,9 @@ StoreScrub::StoreScrub(const store::Store& store, store::CheckpointFile& file, E
 
 void StoreScrub::start(Random& random) {
   if (limits_.every_us == 0) return;
-  const auto share = static_cast<std::int64_t>(random.next() % static_cast<std::uint64_t>(limits_.every_us));
-  checkpoint_.post_after(share, [this] { begin_pass(); });
+  const auto delay_us =
+      static_cast<std::int64_t>(random.next() % static_cast<std::uint64_t>(limits_.every_us));
+  checkpoint_.post_after(delay_us, [this] { begin_pass(); });
 }
 
 void StoreScrub::begin_pass() {
@@ -45,8 +46,8 @@ void StoreScrub::step() {
   const auto done = scrub_.step(rows_per_step_);
   if (!done && done.error().code == Errc::corrupt) return damaged_(done.error());
   if (!done) {
-    // The file cannot be read now; the next checkpoint will say so louder than this.
-    log_.warn("store_scrub_failed", {{"why", done.error().what}});
+    // The file is unreadable. If that persists, the next checkpoint reports it.
+    log_.warn("store_scrub_failed", {{"reason", done.error().what}});
     checkpoint_.post_after(limits_.every_us, [this] { begin_pass(); });
     return;
   }
@@ -67,7 +68,7 @@ void StoreScrub::pass_done() {
   checkpoint_.post_after(std::max<std::int64_t>(limits_.every_us - took, 0), [this] { begin_pass(); });
 }
 
-ScrubStats StoreScrub::figures() const {
+ScrubStats StoreScrub::stats() const {
   return {passes_.load(), rows_.load(), last_pass_wall_us_.load(), last_pass_took_us_.load()};
 }
 
@@ -91,7 +92,7 @@ Status verify_store(const store::Store& store, store::CheckpointFile& file, Cloc
   return {};
 }
 
-void end_damaged(store::Store& store, const Error& damage) {
+void abort_on_corruption(store::Store& store, const Error& damage) {
   store.poison();
   invariant_failed("the store's rows verify", __FILE__, __LINE__, damage.what);
 }

@@ -1,4 +1,4 @@
-// The store's scrub at its pace (CR-1, CR-2, CR-3), on the checkpoint thread, between checkpoints.
+// Verifies the store's checksums at a limited rate, on the checkpoint thread between checkpoints.
 #pragma once
 
 #include <atomic>
@@ -18,15 +18,15 @@ class StoreScrub {
     std::int64_t every_us = 0;  // 0 = off
     std::uint64_t rows_per_s = 1;
   };
-  // `damaged` runs on the checkpoint executor when a row does not verify: the process must end. All that is
-  // given must outlive the executor's work.
+  // `damaged` runs on the checkpoint executor when a row is corrupt, and must end the process. The references
+  // must stay valid until the executor has stopped.
   StoreScrub(const store::Store& store, store::CheckpointFile& file, Executor& checkpoint, Limits limits,
              std::function<void(Error)> damaged, Logger log);
 
-  // The first pass begins after a random share of the period, so that nodes do not scrub together.
+  // The first pass begins after a random fraction of the period, so that nodes do not scrub together.
   void start(Random& random);
-  // Any thread.
-  ScrubStats figures() const;
+  // Thread-safe.
+  ScrubStats stats() const;
 
  private:
   void begin_pass();
@@ -39,19 +39,17 @@ class StoreScrub {
   const std::size_t rows_per_step_;
   const std::function<void(Error)> damaged_;
   Logger log_;
-  std::int64_t began_us_ = 0;  // the running pass
+  std::int64_t began_us_ = 0;  // start of the current pass
   std::atomic<std::uint64_t> rows_{0};
   std::atomic<std::uint64_t> passes_{0};
   std::atomic<std::int64_t> last_pass_wall_us_{0};
   std::atomic<std::int64_t> last_pass_took_us_{0};
 };
 
-// Verifies everything at once (CK-4) and logs a report. Errors: corrupt, as the text of a refusal;
-// unavailable.
+// Verifies the whole store on this thread and logs a report. Errors: corrupt, unavailable.
 Status verify_store(const store::Store& store, store::CheckpointFile& file, Clock& clock, Logger log);
 
-// A row is damaged: nobody is served from this store any more, one line names the row, the process ends
-// (CR-1).
-[[noreturn]] void end_damaged(store::Store& store, const Error& damage);
+// Poisons the store so that it serves no more reads, reports the corrupt row and ends the process.
+[[noreturn]] void abort_on_corruption(store::Store& store, const Error& damage);
 
 }  // namespace queen::broker

@@ -41,29 +41,29 @@ OpCountersPtr QueueCounterTable::of(std::string_view tenant, std::string_view qu
   Shard& shard = shards_[Hash{}(name) % kShards];
   {
     const std::shared_lock lock(shard.mutex);
-    const auto found = shard.cells.find(name);
-    if (found != shard.cells.end()) return found->second;
+    const auto found = shard.counters.find(name);
+    if (found != shard.counters.end()) return found->second;
   }
   const std::unique_lock lock(shard.mutex);
-  const auto found = shard.cells.find(name);
-  if (found != shard.cells.end()) return found->second;
-  if (shard.cells.size() >= kQueuesMax / kShards) return nullptr;
-  auto made = std::make_shared<OpCounters>();
-  shard.cells.emplace(Name{std::string(tenant), std::string(queue)}, made);
-  return made;
+  const auto found = shard.counters.find(name);
+  if (found != shard.counters.end()) return found->second;
+  if (shard.counters.size() >= kQueuesMax / kShards) return nullptr;
+  auto created = std::make_shared<OpCounters>();
+  shard.counters.emplace(Name{std::string(tenant), std::string(queue)}, created);
+  return created;
 }
 
 std::vector<QueueOpsRow> QueueCounterTable::take() {
   std::vector<QueueOpsRow> out;
   for (Shard& shard : shards_) {
     const std::unique_lock lock(shard.mutex);
-    for (auto at = shard.cells.begin(); at != shard.cells.end();) {
-      // Nobody can take hold of the cells while the lock is held: what is counted later is not lost.
+    for (auto at = shard.counters.begin(); at != shard.counters.end();) {
+      // No new reference can be taken under the lock, so erasing unreferenced counters loses nothing.
       const bool in_use = at->second.use_count() > 1;
       OpCounts ops = at->second->take();
-      const bool told = !ops.empty();
-      if (told) out.push_back({0, at->first.tenant, at->first.queue, ops, 0});
-      at = told || in_use ? std::next(at) : shard.cells.erase(at);
+      const bool active = !ops.empty();
+      if (active) out.push_back({0, at->first.tenant, at->first.queue, ops, 0});
+      at = active || in_use ? std::next(at) : shard.counters.erase(at);
     }
   }
   return out;
@@ -73,8 +73,8 @@ std::vector<QueueOpsRow> QueueCounterTable::read() const {
   std::vector<QueueOpsRow> out;
   for (const Shard& shard : shards_) {
     const std::shared_lock lock(shard.mutex);
-    for (const auto& [name, cells] : shard.cells) {
-      OpCounts ops = cells->read();
+    for (const auto& [name, counters] : shard.counters) {
+      OpCounts ops = counters->read();
       if (!ops.empty()) out.push_back({0, name.tenant, name.queue, ops, 0});
     }
   }

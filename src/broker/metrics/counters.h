@@ -1,4 +1,4 @@
-// The counters that calls raise as they are answered: one set for the node, one for each queue in use.
+// Request counters: one set for the node, and one for each active queue.
 #pragma once
 
 #include <array>
@@ -15,7 +15,7 @@
 
 namespace queen::broker {
 
-// Any thread; no order between counters is promised.
+// Thread-safe. A read is not an atomic snapshot across counters.
 class OpCounters {
  public:
   void add(Op op, std::uint64_t n) {
@@ -23,23 +23,23 @@ class OpCounters {
   }
   void add(const LagSum& lag);
   OpCounts read() const;
-  // What came since the last take().
+  // Returns the counts and resets them.
   OpCounts take();
 
  private:
   std::array<std::atomic<std::uint64_t>, kOps> counts_{};
   std::atomic<std::uint64_t> lag_count_{0}, lag_sum_{0}, lag_max_{0};
 };
-using OpCountersPtr = std::shared_ptr<OpCounters>;  // held by calls on their way and by the table
+using OpCountersPtr = std::shared_ptr<OpCounters>;  // shared by the table and requests in flight
 
-// Thread-safe: a shared lock for a queue that is known.
+// Thread-safe. Looking up a known queue takes only a shared lock.
 class QueueCounterTable {
  public:
-  static constexpr std::size_t kQueuesMax = 100'000;  // beyond it new ones are counted for the node alone
+  static constexpr std::size_t kQueuesMax = 100'000;  // further queues count only in the node totals
 
-  // Null when there is no room.
+  // Returns the queue's counters, creating them if needed, or null if the table is full.
   OpCountersPtr of(std::string_view tenant, std::string_view queue);
-  // Of every queue with something to tell since the last take(). Queues that nobody uses leave the table.
+  // Returns and resets all non-zero counts. Removes idle queues from the table.
   std::vector<QueueOpsRow> take();
   std::vector<QueueOpsRow> read() const;
 
@@ -63,15 +63,15 @@ class QueueCounterTable {
     }
   };
   struct Shard {
-    mutable std::shared_mutex mutex;  // guards the table; the cells guard themselves
-    std::unordered_map<Name, OpCountersPtr, Hash, Equal> cells;
+    mutable std::shared_mutex mutex;  // guards the map; the counters are atomic
+    std::unordered_map<Name, OpCountersPtr, Hash, Equal> counters;
   };
   static constexpr std::size_t kShards = 16;
   std::array<Shard, kShards> shards_;
 };
 
-// Both sets of a call.
-struct Tally {
+// Updates the node's and a queue's counters together. `queue` may be null.
+struct CounterHandle {
   OpCounters* node = nullptr;
   OpCountersPtr queue;
   void add(Op op, std::uint64_t n) const {

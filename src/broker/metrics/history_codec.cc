@@ -51,13 +51,13 @@ void append_record(Bytes& to, BytesView body) {
   to.append(body);
 }
 
-bool read_node(ByteReader& in, const FigureVisitor& visitor) {
+bool read_node(ByteReader& in, const HistoryVisitor& visitor) {
   NodeRow row;
   row.from_us = in.le<std::int64_t>();
   row.until_us = in.le<std::int64_t>();
   row.ops = read_ops(in);
   row.loop = read_lag(in);
-  row.gauges.looks = take_varint(in);
+  row.gauges.samples = take_varint(in);
   const auto gauges = in.le<std::uint8_t>();
   for (std::size_t i = 0; i < gauges; ++i) {
     GaugeRange range;
@@ -72,7 +72,7 @@ bool read_node(ByteReader& in, const FigureVisitor& visitor) {
   return true;
 }
 
-bool read_queue(ByteReader& in, const FigureVisitor& visitor) {
+bool read_queue(ByteReader& in, const HistoryVisitor& visitor) {
   QueueOpsRow row;
   row.from_us = in.le<std::int64_t>();
   row.tenant = in.take(kTenantBytes);
@@ -86,21 +86,21 @@ bool read_queue(ByteReader& in, const FigureVisitor& visitor) {
 
 }  // namespace
 
-Bytes figure_file_header() {
+Bytes history_file_header() {
   Bytes out(kMagic);
   append_le(out, kVersion);
   append_le(out, std::uint32_t{0});
   return out;
 }
 
-void append_figure(Bytes& to, const NodeRow& row) {
+void append_history_row(Bytes& to, const NodeRow& row) {
   Bytes body;
   body.push_back(static_cast<char>(kNode));
   append_le(body, row.from_us);
   append_le(body, row.until_us);
   append_ops(body, row.ops);
   append_lag(body, row.loop);
-  append_varint(body, row.gauges.looks);
+  append_varint(body, row.gauges.samples);
   body.push_back(static_cast<char>(kGauges));
   for (const GaugeRange& range : row.gauges.gauges)
     for (const std::uint64_t value : {range.sum, range.min, range.max, range.last})
@@ -108,7 +108,7 @@ void append_figure(Bytes& to, const NodeRow& row) {
   append_record(to, body);
 }
 
-void append_figure(Bytes& to, const QueueOpsRow& row) {
+void append_history_row(Bytes& to, const QueueOpsRow& row) {
   Bytes body;
   body.push_back(static_cast<char>(kQueue));
   append_le(body, row.from_us);
@@ -119,13 +119,13 @@ void append_figure(Bytes& to, const QueueOpsRow& row) {
   append_record(to, body);
 }
 
-bool read_figures(BytesView bytes, const FigureVisitor& visitor) {
+bool read_history(BytesView bytes, const HistoryVisitor& visitor) {
   ByteReader in(bytes);
-  if (in.take(kFigureHeaderBytes) != figure_file_header()) return false;
+  if (in.take(kHistoryHeaderBytes) != history_file_header()) return false;
   while (in.left() > 0) {
     const auto size = in.le<std::uint32_t>();
     const auto check = in.le<std::uint32_t>();
-    if (size > kFigureRecordBytesMax) return false;
+    if (size > kHistoryRecordBytesMax) return false;
     const BytesView body = in.take(size);
     if (!in.ok() || static_cast<std::uint32_t>(xxh3_64(body)) != check) return false;
     ByteReader fields(body);

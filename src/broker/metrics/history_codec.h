@@ -1,4 +1,4 @@
-// The records of the files that keep figures. Bytes: docs/formats/metrics.md.
+// Encodes and decodes the metrics history files (docs/formats/metrics.md).
 #pragma once
 
 #include <cstdint>
@@ -9,20 +9,19 @@
 
 namespace queen::broker {
 
-inline constexpr std::size_t kFigureHeaderBytes = 16;
-inline constexpr std::size_t kFigureRecordBytesMax = 4096;
+inline constexpr std::size_t kHistoryHeaderBytes = 16;
+inline constexpr std::size_t kHistoryRecordBytesMax = 4096;
 
-Bytes figure_file_header();
-void append_figure(Bytes& to, const NodeRow& row);
-void append_figure(Bytes& to, const QueueOpsRow& row);
+Bytes history_file_header();
+void append_history_row(Bytes& to, const NodeRow& row);
+void append_history_row(Bytes& to, const QueueOpsRow& row);
 
-// Calls the visitors for the rows of a whole file, in order. False when it ends before the end of `bytes`,
-// because of a header or record that is not whole or not ours; the rows before that were given. Counters that
-// this build does not know are passed over, and those that an older one did not write are 0.
-struct FigureVisitor {
+// read_history() visits the rows of a file in order. It stops and returns false at a truncated or invalid
+// header or record. Unknown counters are skipped, and counters that an older build did not write are 0.
+struct HistoryVisitor {
   std::function<void(const NodeRow&)> node;
   std::function<void(QueueOpsRow)> queue;
 };
-bool read_figures(BytesView bytes, const FigureVisitor& visitor);
+bool read_history(BytesView bytes, const HistoryVisitor& visitor);
 
 }  // namespace queen::broker

@@ -10,8 +10,9 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::uint64_t kFileBytesMax = 256ULL << 20;  // no file of ours comes near it
-constexpr std::uint64_t kFilesOfRows = 8;  // at least so many when rows are at their most: whole files go
+constexpr std::uint64_t kFileBytesMax = 256ULL << 20;  // far above any valid file
+constexpr std::uint64_t kQueueFilesMin =
+    8;  // the row limit spans this many files, as only whole files are pruned
 constexpr std::string_view kNames[] = {"node", "queue"};
 
 std::int64_t hour_of(std::int64_t us) {
@@ -28,7 +29,7 @@ bool number(std::string_view text, auto& out) {
 
 void HistoryFiles::open() {
   const auto names = disk_.list(directory_);
-  if (!names) return;  // no rows yet, or none that can be read
+  if (!names) return;  // no history, or it is unreadable
   for (const auto& entry : *names) {
     // kind-hour-serial.rows
     std::string_view name = entry.name;
@@ -56,31 +57,31 @@ void HistoryFiles::open() {
     const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax);
     if (!bytes) continue;
     part.bytes = bytes->size();
-    const bool whole = read_figures(*bytes, {[&](const NodeRow& row) {
+    const bool whole = read_history(*bytes, {[&](const NodeRow& row) {
                                                ++part.rows;
                                                newest_us_ = std::max(newest_us_, row.until_us);
                                              },
                                              [&](const QueueOpsRow&) { ++part.rows; }});
-    if (!whole) log_.warn("figures_damaged", {{"file", part.path}, {"rows", part.rows}});
+    if (!whole) log_.warn("metrics_history_corrupt", {{"file", part.path}, {"rows", part.rows}});
   }
 }
 
 bool HistoryFiles::append(Kind kind, std::int64_t from_us, BytesView records, std::uint64_t rows) {
   if (rows == 0) return true;
   const Status status = write(kind, hour_of(from_us), records, rows);
-  if (!status && !failing_) log_.warn("figures_not_written", {{"why", status.error().what}});
+  if (!status && !failing_) log_.warn("metrics_history_write_failed", {{"reason", status.error().what}});
   failing_ = !status;
   return !failing_;
 }
 
 Status HistoryFiles::write(Kind kind, std::int64_t hour_us, BytesView records, std::uint64_t rows) {
   Writer& to = writer(kind);
-  const bool full = to.file && parts_[to.part].rows >= limits_.queue_rows_max / kFilesOfRows;
+  const bool full = to.file && parts_[to.part].rows >= limits_.queue_rows_max / kQueueFilesMin;
   if (!to.file || parts_[to.part].hour_us != hour_us || (kind == Kind::queue && full))
     if (Status status = begin_file(kind, hour_us); !status) return status;
   Part& part = parts_[to.part];
   if (Status status = to.file->pwrite(part.bytes, records); !status) {
-    // What cannot be cut back stays behind; the next rows go to a file of their own.
+    // If the partial write cannot be truncated, continue in a new file.
     if (!to.file->truncate(part.bytes)) to.file.reset();
     return status;
   }
@@ -89,11 +90,11 @@ Status HistoryFiles::write(Kind kind, std::int64_t hour_us, BytesView records, s
   return {};
 }
 
-// Never behind the rows of an earlier run: its last write may have ended in the middle of a record.
+// Never appends to a file of an earlier run, which may end in a partial record.
 Status HistoryFiles::begin_file(Kind kind, std::int64_t hour_us) {
   writer(kind).file.reset();
   if (Status status = disk_.make_dirs(directory_); !status) return status;
-  Part part{kind, hour_us, 1, 0, kFigureHeaderBytes, {}};
+  Part part{kind, hour_us, 1, 0, kHistoryHeaderBytes, {}};
   for (const Part& other : parts_)
     if (other.kind == kind && other.hour_us == hour_us) part.serial = std::max(part.serial, other.serial + 1);
   part.path = fmt::format("{}/{}-{}-{}.rows", directory_, kNames[static_cast<std::size_t>(kind)],
@@ -101,7 +102,7 @@ Status HistoryFiles::begin_file(Kind kind, std::int64_t hour_us) {
   auto file = disk_.open(part.path, disk::Open::create);
   if (!file) return file.error();
   if (Status status = (*file)->truncate(0); !status) return status;
-  if (Status status = (*file)->pwrite(0, figure_file_header()); !status) return status;
+  if (Status status = (*file)->pwrite(0, history_file_header()); !status) return status;
   parts_.push_back(std::move(part));
   writer(kind).file = std::move(*file);
   writer(kind).part = parts_.size() - 1;
@@ -139,10 +140,10 @@ void HistoryFiles::prune(std::int64_t now_us) {
 }
 
 void HistoryFiles::read(Kind kind, std::int64_t from_us, std::int64_t to_us,
-                        const FigureVisitor& visitor) const {
+                        const HistoryVisitor& visitor) const {
   for (const Part& part : parts_) {
     if (part.kind != kind || part.hour_us > to_us || part.hour_us + kHourUs <= from_us) continue;
-    if (const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax)) read_figures(*bytes, visitor);
+    if (const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax)) read_history(*bytes, visitor);
   }
 }
 

@@ -1,5 +1,5 @@
-// The files that keep figures, in a directory of their own (docs/formats/metrics.md). Nothing in them is
-// needed to boot or to serve: they are not synced, and what cannot be read or written is left out.
+// The metrics history files (docs/formats/metrics.md). The node does not depend on them: they are not synced,
+// and rows that cannot be read or written are dropped.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@
 
 namespace queen::broker {
 
-// Calls that change anything from one thread at a time, and not beside reads: the caller's lock.
+// Const methods may run concurrently. The others require external synchronisation.
 class HistoryFiles {
  public:
   enum class Kind : std::uint8_t { node, queue };
@@ -27,27 +27,27 @@ class HistoryFiles {
 
   // Finds the files of earlier runs and counts their rows. Blocks.
   void open();
-  // `records` are `rows` records whose periods began at `from_us`. What does not get to the disk is lost;
-  // false then.
+  // Appends `rows` encoded records of the period that began at `from_us`. Returns false, and drops them, if
+  // the write fails.
   bool append(Kind kind, std::int64_t from_us, BytesView records, std::uint64_t rows);
-  // Removes the files that are too old at `now_us`, and the oldest ones of too many rows.
+  // Removes expired files, then the oldest queue files until the row limit is met.
   void prune(std::int64_t now_us);
-  // Rows of the files that may have some of the range.
-  void read(Kind kind, std::int64_t from_us, std::int64_t to_us, const FigureVisitor& visitor) const;
+  // Visits every row of the files that overlap the time range.
+  void read(Kind kind, std::int64_t from_us, std::int64_t to_us, const HistoryVisitor& visitor) const;
   // End of the newest node row that open() found; 0 = none.
   std::int64_t newest_us() const { return newest_us_; }
 
  private:
   struct Part {
     Kind kind = Kind::node;
-    std::int64_t hour_us = 0;  // rows of this hour
-    std::uint32_t serial = 0;  // of several with the same hour
+    std::int64_t hour_us = 0;  // start of the hour that it covers
+    std::uint32_t serial = 0;  // distinguishes files of the same hour
     std::uint64_t rows = 0, bytes = 0;
     std::string path;
   };
   struct Writer {
-    std::unique_ptr<disk::File> file;  // none: the next rows begin a file
-    std::size_t part = 0;              // index into parts_ while there is a file
+    std::unique_ptr<disk::File> file;  // null: the next write starts a file
+    std::size_t part = 0;              // index into parts_; valid while `file` is set
   };
   Status write(Kind kind, std::int64_t hour_us, BytesView records, std::uint64_t rows);
   Status begin_file(Kind kind, std::int64_t hour_us);
@@ -60,7 +60,7 @@ class HistoryFiles {
   Logger log_;
   std::vector<Part> parts_;
   Writer writers_[2];
-  bool failing_ = false;  // the last write failed, and was told
+  bool failing_ = false;  // the last write failed and was logged
   std::int64_t newest_us_ = 0;
 };
 

@@ -17,17 +17,17 @@ OpCounts& OpCounts::operator+=(const OpCounts& other) {
   return *this;
 }
 
-void GaugeLooks::look(const std::array<std::uint64_t, kGauges>& values) {
-  GaugeLooks one;
-  one.looks = 1;
+void GaugeSamples::add_sample(const std::array<std::uint64_t, kGauges>& values) {
+  GaugeSamples one;
+  one.samples = 1;
   for (std::size_t i = 0; i < kGauges; ++i) one.gauges[i] = {values[i], values[i], values[i], values[i]};
   *this += one;
 }
 
-GaugeLooks& GaugeLooks::operator+=(const GaugeLooks& later) {
-  if (later.looks == 0) return *this;
-  if (looks == 0) return *this = later;
-  looks += later.looks;
+GaugeSamples& GaugeSamples::operator+=(const GaugeSamples& later) {
+  if (later.samples == 0) return *this;
+  if (samples == 0) return *this = later;
+  samples += later.samples;
   for (std::size_t i = 0; i < kGauges; ++i) {
     GaugeRange& mine = gauges[i];
     const GaugeRange& other = later.gauges[i];

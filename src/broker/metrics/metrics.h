@@ -1,4 +1,10 @@
-// What this node counted, in rows of one period each, and its gauges of now (operations.md 4 to 6).
+// A node's counters and gauges: their current values, and a history of one row per period.
+// To add a metric:
+// 1. Counter: append it to Op, increase kOps, and count it in request_metrics.cc.
+// 2. Gauge: add a field to NodeGauges and set it in Pipeline::gauges() or Node::gauges(). To keep its
+// history, also append it to Gauge, increase kGauges, and add it to NodeMetrics::sample_gauges().
+// 3. Export it in ops/prometheus.cc.
+// 4. If Op or Gauge changed, update docs/formats/metrics.md and tests/golden/figures/file.hex.
 #pragma once
 
 #include <array>
@@ -11,26 +17,26 @@
 
 namespace queen::broker {
 
-// What is counted where a call is answered. Kept in files (docs/formats/metrics.md): new ones go to the end.
+// Request counters. The values are stored in files (docs/formats/metrics.md), so only append.
 enum class Op : std::uint8_t {
   push_requests,
-  push_messages,  // stored; repeats are not
+  push_messages,  // stored; excludes duplicates
   pop_requests,
   pop_messages,
-  pop_empty,  // pops answered without a message
+  pop_empty,  // pops that returned no message
   ack_requests,
-  ack_success,  // items answered `success` whose message was completed
-  ack_failed,   // all other items: messages that failed, and acks that were not taken
+  ack_success,  // accepted items with status `completed`
+  ack_failed,   // all other items: nacks and rejected acks
   dead_letters,
-  transactions,  // that took place; on a queue: that pushed to it or acked of it
-  errors,        // calls that this node could not serve, not those it refused for what they asked
-  conflated,     // messages that a conflating group passed over
+  transactions,  // committed; per queue, those that pushed to it or acked from it
+  errors,        // server errors; excludes invalid requests
+  conflated,     // messages skipped by conflation
   partitions_created,
   partitions_deleted,
 };
 inline constexpr std::size_t kOps = 14;
 
-// Of delivered messages: from their creation to their delivery.
+// A summary of delays, such as the time from a message's creation to its delivery.
 struct LagSum {
   std::uint64_t count = 0, sum_us = 0, max_us = 0;
   LagSum& operator+=(const LagSum& other);
@@ -47,41 +53,41 @@ struct OpCounts {
   OpCounts& operator+=(const OpCounts& other);
 };
 
-// Gauges that are looked at every few seconds. Kept in files, as Op.
+// Gauges that are sampled every few seconds. The values are stored in files, so only append.
 enum class Gauge : std::uint8_t {
   cpu_user,    // percent of one core, times 100
   cpu_system,  // likewise
   rss_bytes,
   virtual_bytes,
-  waiting_pops,  // on their way or parked
+  waiting_pops,  // in flight or parked
   inflight,      // entries proposed and not applied
   applied_lag,   // entries committed and not applied
   log_bytes,
   log_files,
-  map_used_pct,  // of the store's map
+  map_used_pct,  // of the LMDB map
 };
 inline constexpr std::size_t kGauges = 10;
 
-// What the looks of a period saw.
+// A summary of one gauge's samples in a period.
 struct GaugeRange {
   std::uint64_t sum = 0, min = 0, max = 0, last = 0;
 };
-struct GaugeLooks {
-  std::uint64_t looks = 0;
+struct GaugeSamples {
+  std::uint64_t samples = 0;
   std::array<GaugeRange, kGauges> gauges{};
 
   const GaugeRange& operator[](Gauge gauge) const { return gauges[static_cast<std::size_t>(gauge)]; }
-  void look(const std::array<std::uint64_t, kGauges>& values);
-  // `later` was seen after this.
-  GaugeLooks& operator+=(const GaugeLooks& later);
+  void add_sample(const std::array<std::uint64_t, kGauges>& values);
+  // Merges samples that were taken after these.
+  GaugeSamples& operator+=(const GaugeSamples& later);
 };
 
-// A period of this node. The one that runs has no end yet: until_us is now.
+// The node's metrics for one period. For the current period, until_us is the present time.
 struct NodeRow {
   std::int64_t from_us = 0, until_us = 0;  // wall clock
   OpCounts ops;
-  LagSum loop;  // how much too late a timer of 100 ms came
-  GaugeLooks gauges;
+  LagSum loop;  // lateness of a 100 ms timer
+  GaugeSamples gauges;
 };
 struct QueueOpsRow {
   std::int64_t from_us = 0;
@@ -99,9 +105,9 @@ struct DeadLetterDepth {
   std::uint64_t count = 0;
 };
 
-// Of this moment.
+// Instantaneous values.
 struct NodeGauges {
-  std::uint64_t log_index = 0, committed = 0, applied = 0, durable = 0;  // entries
+  std::uint64_t log_index = 0, committed = 0, applied = 0, durable = 0;  // entry indexes
   std::uint64_t inflight = 0;
   std::uint64_t log_files = 0, log_bytes = 0;
   std::uint64_t map_used_pct = 0;
@@ -109,15 +115,15 @@ struct NodeGauges {
   bool storage_full = false;
 };
 
-struct ProcessUse {
+struct ProcessUsage {
   std::int64_t cpu_user_us = 0, cpu_system_us = 0;  // since the process started
   std::uint64_t rss_bytes = 0, virtual_bytes = 0;
 };
-// What the system knows of this process. Thread-safe.
+// Reads the process's resource usage from the operating system. Thread-safe.
 class ProcessProbe {
  public:
   virtual ~ProcessProbe() = default;
-  virtual ProcessUse use() = 0;
+  virtual ProcessUsage use() = 0;
 };
 
 struct MetricsSettings {
@@ -127,30 +133,30 @@ struct MetricsSettings {
   ProcessProbe* process = nullptr;  // outlives the broker; null: its gauges are 0
 };
 
-// Thread-safe. Rows are in no order and only of the range, by the minute in which their period began, with
-// those of the period that runs. Calls that give rows read files, and dead_letters() walks over all queues:
-// they belong on AdminService::post().
+// Thread-safe. Row queries return, in no particular order, the periods whose starting minute is in the range,
+// including the current period. They read files, and dead_letters() scans all queues, so call these through
+// AdminService::post().
 class Metrics {
  public:
   virtual ~Metrics() = default;
-  virtual OpCounts totals() const = 0;  // since the start
+  virtual OpCounts totals() const = 0;  // since startup
   virtual std::int64_t uptime_us() const = 0;
-  virtual LagSum loop_lag() const = 0;  // since the start
+  virtual LagSum loop_lag() const = 0;  // since startup
   virtual NodeGauges gauges() const = 0;
-  virtual ProcessUse process() const = 0;
+  virtual ProcessUsage process() const = 0;
   virtual std::vector<ParkedPops> parked() const = 0;
-  // Of the last period that ended.
+  // Returns the rows of the last completed period.
   virtual std::vector<QueueOpsRow> last_rows() const = 0;
-  // End of the newest row that was written, also before the last restart; nothing when there is none.
+  // Returns the end time of the newest row on disk, including rows from earlier runs.
   virtual std::optional<std::int64_t> written_until_us() const = 0;
 
   virtual std::vector<NodeRow> node_rows(std::int64_t from_us, std::int64_t to_us) const = 0;
   virtual std::vector<QueueOpsRow> queue_rows(const std::string& tenant, std::int64_t from_us,
                                               std::int64_t to_us) const = 0;
-  virtual std::vector<DeadLetterDepth> dead_letters() const = 0;  // queues that have some, of all tenants
+  virtual std::vector<DeadLetterDepth> dead_letters() const = 0;  // all tenants; non-zero counts only
 };
 
-// The minute of a stamp, as rows are found and merged by it.
+// Rounds a timestamp down to the minute, by which rows are selected and merged.
 constexpr std::int64_t minute_of(std::int64_t us) {
   return us - ((us % kMinuteUs) + kMinuteUs) % kMinuteUs;
 }

@@ -21,7 +21,7 @@ bool within(std::int64_t us, std::int64_t from_us, std::int64_t to_us) {
 }
 
 // Percent of a core, times 100.
-std::uint64_t share(std::int64_t used_us, std::int64_t passed_us) {
+std::uint64_t cpu_share(std::int64_t used_us, std::int64_t passed_us) {
   if (passed_us <= 0 || used_us <= 0) return 0;
   return static_cast<std::uint64_t>(used_us * 10'000 / passed_us);
 }
@@ -46,7 +46,7 @@ void NodeMetrics::start() {
     written_until_us_ = std::max(written_until_us_, files_.newest_us());
     files_.prune(parts_.clock.wall_us());
   });
-  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_look(); });
+  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_sample(); });
   parts_.files.post_after(next_flush_in_us(), [this] { tick_flush(); });
   const std::int64_t due = parts_.clock.mono_us() + kLoopUs;
   parts_.timers.post_at(due, [this, due] { tick_loop(due); });
@@ -62,12 +62,12 @@ void NodeMetrics::finish() {
   flush();
 }
 
-Tally NodeMetrics::of(std::string_view tenant, std::string_view queue) {
+CounterHandle NodeMetrics::of(std::string_view tenant, std::string_view queue) {
   return {&node_, queues_.of(tenant, queue)};
 }
 
-ProcessUse NodeMetrics::process() const {
-  return settings_.process != nullptr ? settings_.process->use() : ProcessUse{};
+ProcessUsage NodeMetrics::process() const {
+  return settings_.process != nullptr ? settings_.process->use() : ProcessUsage{};
 }
 
 OpCounts NodeMetrics::totals() const {
@@ -84,9 +84,9 @@ LagSum NodeMetrics::loop_lag() const {
   return out;
 }
 
-void NodeMetrics::tick_look() {
-  look();
-  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_look(); });
+void NodeMetrics::tick_sample() {
+  sample_gauges();
+  parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_sample(); });
 }
 
 void NodeMetrics::tick_loop(std::int64_t due_us) {
@@ -97,7 +97,7 @@ void NodeMetrics::tick_loop(std::int64_t due_us) {
   parts_.timers.post_at(next, [this, next] { tick_loop(next); });
 }
 
-// At whole multiples of the period by the wall clock, so that a period of a minute is a minute of the clock.
+// Aligns flushes to multiples of the period on the wall clock.
 std::int64_t NodeMetrics::next_flush_in_us() const {
   const std::int64_t passed = parts_.clock.wall_us() % settings_.flush_us;
   return settings_.flush_us - std::max<std::int64_t>(passed, 0);
@@ -105,22 +105,23 @@ std::int64_t NodeMetrics::next_flush_in_us() const {
 
 void NodeMetrics::tick_flush() {
   flush();
-  // A little too early by the wall clock is no period of its own.
+  // If the timer fired slightly early, do not start a tiny extra period.
   std::int64_t in = next_flush_in_us();
   if (in < settings_.flush_us / 10) in += settings_.flush_us;
   parts_.files.post_after(in, [this] { tick_flush(); });
 }
 
-void NodeMetrics::look() {
+void NodeMetrics::sample_gauges() {
   const NodeGauges now = parts_.gauges();
-  const ProcessUse use = process();
+  const ProcessUsage use = process();
   const std::int64_t mono = parts_.clock.mono_us();
   const std::lock_guard lock(last_mutex_);
   const std::int64_t passed = mono - used_mono_us_;
-  looks_.look({share(use.cpu_user_us - used_.cpu_user_us, passed),
-               share(use.cpu_system_us - used_.cpu_system_us, passed), use.rss_bytes, use.virtual_bytes,
-               now.waiting_pops, now.inflight, now.committed - std::min(now.applied, now.committed),
-               now.log_bytes, now.log_files, now.map_used_pct});
+  samples_.add_sample({cpu_share(use.cpu_user_us - used_.cpu_user_us, passed),
+                       cpu_share(use.cpu_system_us - used_.cpu_system_us, passed), use.rss_bytes,
+                       use.virtual_bytes, now.waiting_pops, now.inflight,
+                       now.committed - std::min(now.applied, now.committed), now.log_bytes, now.log_files,
+                       now.map_used_pct});
   used_ = use;
   used_mono_us_ = mono;
 }
@@ -132,7 +133,7 @@ bool NodeMetrics::exists(const QueueOpsRow& row) const {
 
 std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows) const {
   auto all_parked = parts_.parked();
-  rows.reserve(rows.size() + all_parked.size());  // the names below are borrowed from the rows
+  rows.reserve(rows.size() + all_parked.size());  // `known` points into `rows`
   std::map<std::pair<std::string_view, std::string_view>, std::uint64_t*> known;
   if (!all_parked.empty())
     for (QueueOpsRow& row : rows) known[{row.tenant, row.queue}] = &row.parked;
@@ -148,39 +149,39 @@ std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows)
 }
 
 void NodeMetrics::flush() {
-  look();
+  sample_gauges();
   const std::unique_lock lock(flush_mutex_);
   const std::int64_t now = parts_.clock.wall_us();
   NodeRow node{period_from_us_, now, {}, {}, {}};
   auto queues = with_parked(queues_.take());
-  // Of a queue that was asked for and never made, or is gone, no row is kept.
+  // Drop the rows of queues that do not exist.
   std::erase_if(queues, [&](const QueueOpsRow& row) { return !exists(row); });
   {
     const std::lock_guard last(last_mutex_);
     node.ops = node_.take();
     node.loop = loop_.take().lag;
-    node.gauges = std::exchange(looks_, {});
+    node.gauges = std::exchange(samples_, {});
     node_before_ += node.ops;
     loop_before_ += node.loop;
     last_rows_ = queues;
   }
   Bytes records;
-  append_figure(records, node);
+  append_history_row(records, node);
   if (files_.append(HistoryFiles::Kind::node, node.from_us, records, 1)) written_until_us_ = now;
   if (!parts_.storage_full()) {
     records.clear();
-    for (const QueueOpsRow& row : queues) append_figure(records, row);
+    for (const QueueOpsRow& row : queues) append_history_row(records, row);
     files_.append(HistoryFiles::Kind::queue, node.from_us, records, queues.size());
   }
   files_.prune(now);
-  // A tick that came a little early or late still begins the period that it was for.
+  // Snap to the period boundary if the timer fired close to it.
   const std::int64_t near = (now + settings_.flush_us / 10) / settings_.flush_us * settings_.flush_us;
   period_from_us_ = std::abs(now - near) < settings_.flush_us / 10 ? near : now;
 }
 
 NodeRow NodeMetrics::running_row() const {
   const std::lock_guard last(last_mutex_);
-  return {period_from_us_, parts_.clock.wall_us(), node_.read(), loop_.read().lag, looks_};
+  return {period_from_us_, parts_.clock.wall_us(), node_.read(), loop_.read().lag, samples_};
 }
 
 std::vector<QueueOpsRow> NodeMetrics::last_rows() const {

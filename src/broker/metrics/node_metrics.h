@@ -1,4 +1,4 @@
-// The meter of one node: cells that calls raise, a look at the gauges every few seconds, a row each period.
+// Implements Metrics: owns the counters, samples the gauges, and writes history rows once per period.
 #pragma once
 
 #include <functional>
@@ -20,34 +20,34 @@
 
 namespace queen::broker {
 
-// Thread-safe. Locks: flush_mutex_ is held shared by reads of rows and alone by a flush, both across reads
-// and writes of the files; no other lock is taken under last_mutex_.
+// Thread-safe. Row queries hold flush_mutex_ shared and a flush holds it exclusively, both across file I/O.
+// No other lock is taken under last_mutex_.
 class NodeMetrics final : public Metrics {
  public:
   struct Parts {
     const store::Store& store;
     disk::Disk& disk;
     Clock& clock;
-    Executor& files;   // looks at the gauges, writes the rows
-    Executor& timers;  // whose lateness is measured
+    Executor& files;   // samples the gauges and writes the rows
+    Executor& timers;  // its lateness is reported as loop lag
     std::function<NodeGauges()> gauges;
     std::function<std::vector<ParkedPops>()> parked;
-    std::function<bool()> storage_full;  // then rows of queues are not written
+    std::function<bool()> storage_full;  // if true, queue rows are not written
   };
   NodeMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings, const Logger& log);
 
   void start();
-  // The rows of the period so far, once both executors have stopped. Idempotent.
+  // Writes the current period's rows. Call it after both executors have stopped. Idempotent.
   void finish();
 
-  Tally of(std::string_view tenant, std::string_view queue);
+  CounterHandle of(std::string_view tenant, std::string_view queue);
   OpCounters& node() { return node_; }
 
   OpCounts totals() const override;
   std::int64_t uptime_us() const override { return parts_.clock.mono_us() - started_mono_us_; }
   LagSum loop_lag() const override;
   NodeGauges gauges() const override { return parts_.gauges(); }
-  ProcessUse process() const override;
+  ProcessUsage process() const override;
   std::vector<ParkedPops> parked() const override { return parts_.parked(); }
   std::vector<QueueOpsRow> last_rows() const override;
   std::optional<std::int64_t> written_until_us() const override;
@@ -57,13 +57,13 @@ class NodeMetrics final : public Metrics {
   std::vector<DeadLetterDepth> dead_letters() const override;
 
  private:
-  void tick_look();
+  void tick_sample();
   void tick_flush();
   void tick_loop(std::int64_t due_us);
-  void look();
+  void sample_gauges();
   void flush();
   std::int64_t next_flush_in_us() const;
-  // With flush_mutex_ held, shared or alone.
+  // Requires flush_mutex_, shared or exclusive.
   NodeRow running_row() const;
   std::vector<QueueOpsRow> with_parked(std::vector<QueueOpsRow> rows) const;
   bool exists(const QueueOpsRow& row) const;
@@ -71,7 +71,7 @@ class NodeMetrics final : public Metrics {
   const Parts parts_;
   const MetricsSettings settings_;
   const std::int64_t started_mono_us_;
-  OpCounters node_, loop_;  // of the period that runs; of loop_ the lag alone
+  OpCounters node_, loop_;  // current period; loop_ uses only the lag
   QueueCounterTable queues_;
 
   mutable std::shared_mutex flush_mutex_;  // guards what follows, down to finished_
@@ -81,10 +81,10 @@ class NodeMetrics final : public Metrics {
   bool finished_ = false;
 
   mutable std::mutex last_mutex_;  // guards what follows
-  GaugeLooks looks_;               // of the period that runs
-  OpCounts node_before_;           // of all periods that ended
+  GaugeSamples samples_;           // current period
+  OpCounts node_before_;           // total of completed periods
   LagSum loop_before_;
-  ProcessUse used_;  // at the look before
+  ProcessUsage used_;  // at the previous sample
   std::int64_t used_mono_us_ = 0;
   std::vector<QueueOpsRow> last_rows_;
 };

@@ -13,26 +13,26 @@ namespace {
 
 using machine::AckStatus;
 
-// What a node answers that cannot serve; other codes are about what was asked.
+// The codes of server errors. All other codes mean an invalid request.
 constexpr std::array<std::string_view, 7> kNodeErrors = {
     "internal", "retry", "no_leader", "timeout", "outcome_unknown", "storage_full", "overloaded"};
 bool is_node_error(std::string_view code) {
   return std::ranges::find(kNodeErrors, code) != kNodeErrors.end();
 }
 
-// The queues of a call, each once, in order of first appearance.
-class Places {
+// Numbers the distinct queues of a request in order of first appearance.
+class QueueIndex {
  public:
-  Places(NodeMetrics& metrics, const store::Store& store, std::string_view tenant)
+  QueueIndex(NodeMetrics& metrics, const store::Store& store, std::string_view tenant)
       : metrics_(metrics), store_(store), tenant_(tenant) {}
 
   std::uint32_t of_queue(std::string_view queue) {
     const auto [at, fresh] =
-        queues_.try_emplace(std::string(queue), static_cast<std::uint32_t>(tallies_.size()));
-    if (fresh) tallies_.push_back(metrics_.of(tenant_, queue));
+        queues_.try_emplace(std::string(queue), static_cast<std::uint32_t>(handles_.size()));
+    if (fresh) handles_.push_back(metrics_.of(tenant_, queue));
     return at->second;
   }
-  // Of an id as sent, borrowed: a partition that the tenant does not have is of no queue.
+  // `id` must outlive this. A partition that the tenant does not own maps to the empty queue name.
   std::uint32_t of_partition(std::string_view id) {
     if (!partitions_.empty() && id == last_id_) return last_;
     const auto [at, fresh] = partitions_.try_emplace(id, 0);
@@ -40,7 +40,7 @@ class Places {
     last_id_ = id;
     return last_ = at->second;
   }
-  std::vector<Tally> take() { return std::move(tallies_); }
+  std::vector<CounterHandle> take() { return std::move(handles_); }
 
  private:
   std::string queue_of(std::string_view id) const {
@@ -58,82 +58,82 @@ class Places {
   const store::Store& store_;
   const std::string_view tenant_;
   std::unordered_map<std::string, std::uint32_t, TableHash> queues_;
-  std::vector<Tally> tallies_;
+  std::vector<CounterHandle> handles_;
   std::unordered_map<std::string_view, std::uint32_t, TableHash> partitions_;
   std::string_view last_id_;
   std::uint32_t last_ = 0;
 };
 
 struct AckMark {
-  std::uint32_t place = 0;
+  std::uint32_t queue_index = 0;
   bool completes = false;
 };
-// What is counted of an ack or a transaction once its outcome is known.
-struct AckPlan {
+// The data needed to count an ack or a transaction once its outcome is known.
+struct AckContext {
   OpCounters* node = nullptr;
   bool transaction = false;
-  std::vector<Tally> places;
-  std::vector<AckMark> items;         // of all acks, one after the other
-  std::vector<std::uint32_t> pushes;  // place of each push batch
+  std::vector<CounterHandle> queues;
+  std::vector<AckMark> items;         // the items of all acks, in order
+  std::vector<std::uint32_t> pushes;  // queue index of each push batch
 
-  void count(const RequestResult<machine::Outcome>& answer) const;
+  void count(const RequestResult<machine::Outcome>& response) const;
   void count_items(std::span<const machine::AckOutcome> acks) const;
   void count_pushes(const machine::PushOutcome& push) const;
 };
 
-void AckPlan::count(const RequestResult<machine::Outcome>& answer) const {
+void AckContext::count(const RequestResult<machine::Outcome>& response) const {
   const Op call = transaction ? Op::transactions : Op::ack_requests;
-  if (!answer || !answer->code.empty()) {
-    node->add(Op::errors, is_node_error(answer ? answer->code : answer.error().code) ? 1 : 0);
+  if (!response || !response->code.empty()) {
+    node->add(Op::errors, is_node_error(response ? response->code : response.error().code) ? 1 : 0);
     if (!transaction) node->add(call, 1);
     return;
   }
-  const auto* whole = std::get_if<machine::TransactionOutcome>(&answer->body);
-  if (whole != nullptr && !whole->reason.empty()) return;  // nothing took place
+  const auto* whole = std::get_if<machine::TransactionOutcome>(&response->body);
+  if (whole != nullptr && !whole->reason.empty()) return;  // rolled back
   node->add(call, 1);
-  for (const Tally& place : places)
-    if (place.queue) place.queue->add(call, 1);
+  for (const CounterHandle& handle : queues)
+    if (handle.queue) handle.queue->add(call, 1);
   if (whole != nullptr) {
     count_items(whole->acks);
     count_pushes(whole->push);
-  } else if (const auto* ack = std::get_if<machine::AckOutcome>(&answer->body)) {
+  } else if (const auto* ack = std::get_if<machine::AckOutcome>(&response->body)) {
     count_items({ack, 1});
   }
 }
 
-void AckPlan::count_items(std::span<const machine::AckOutcome> acks) const {
+void AckContext::count_items(std::span<const machine::AckOutcome> acks) const {
   struct Sum {
     std::uint64_t success = 0, failed = 0, dead = 0;
   };
-  std::vector<Sum> sums(places.size());
+  std::vector<Sum> sums(queues.size());
   std::size_t next = 0;
   for (const machine::AckOutcome& ack : acks) {
     for (const machine::AckItemOutcome& item : ack.items) {
       if (next == items.size()) break;
       const AckMark& mark = items[next++];
-      Sum& sum = sums[mark.place];
+      Sum& sum = sums[mark.queue_index];
       ++(mark.completes && item.success ? sum.success : sum.failed);
       sum.dead += item.dlq ? 1 : 0;
     }
   }
   for (std::size_t i = 0; i < sums.size(); ++i) {
-    places[i].add(Op::ack_success, sums[i].success);
-    places[i].add(Op::ack_failed, sums[i].failed);
-    places[i].add(Op::dead_letters, sums[i].dead);
+    queues[i].add(Op::ack_success, sums[i].success);
+    queues[i].add(Op::ack_failed, sums[i].failed);
+    queues[i].add(Op::dead_letters, sums[i].dead);
   }
 }
 
-void AckPlan::count_pushes(const machine::PushOutcome& push) const {
+void AckContext::count_pushes(const machine::PushOutcome& push) const {
   for (std::size_t i = 0; i < std::min(push.batches.size(), pushes.size()); ++i) {
     const auto stored = std::ranges::count(push.batches[i].items, machine::PushItemOutcome::Status::queued,
                                            &machine::PushItemOutcome::status);
-    places[pushes[i]].add(Op::push_messages, static_cast<std::uint64_t>(stored));
+    queues[pushes[i]].add(Op::push_messages, static_cast<std::uint64_t>(stored));
   }
 }
 
-void mark_items(const machine::AckCommand& ack, Places& places, AckPlan& plan) {
+void mark_items(const machine::AckCommand& ack, QueueIndex& queues, AckContext& plan) {
   for (const machine::AckItem& item : ack.items)
-    plan.items.push_back({places.of_partition(item.partition_id), item.status == AckStatus::completed});
+    plan.items.push_back({queues.of_partition(item.partition_id), item.status == AckStatus::completed});
 }
 
 LagSum lag_of(const PopPart& part, std::int64_t now_us) {
@@ -150,51 +150,51 @@ LagSum lag_of(const PopPart& part, std::int64_t now_us) {
 }  // namespace
 
 Callback<PushResponse> RequestMetrics::push(const machine::Command& command, Callback<PushResponse> done) {
-  Places places(metrics_, store_, command.tenant);
+  QueueIndex queues(metrics_, store_, command.tenant);
   std::vector<std::uint32_t> of_batch;
   for (const auto& batch : std::get<machine::PushCommand>(command.body).batches)
-    of_batch.push_back(places.of_queue(batch.queue));
-  return [&node = metrics_.node(), tallies = places.take(), of_batch = std::move(of_batch),
-          done = std::move(done)](RequestResult<PushResponse> answer) mutable {
+    of_batch.push_back(queues.of_queue(batch.queue));
+  return [&node = metrics_.node(), handles = queues.take(), of_batch = std::move(of_batch),
+          done = std::move(done)](RequestResult<PushResponse> response) mutable {
     node.add(Op::push_requests, 1);
-    for (const Tally& tally : tallies)
-      if (tally.queue) tally.queue->add(Op::push_requests, 1);
-    if (!answer) {
-      node.add(Op::errors, is_node_error(answer.error().code) ? 1 : 0);
+    for (const CounterHandle& handle : handles)
+      if (handle.queue) handle.queue->add(Op::push_requests, 1);
+    if (!response) {
+      node.add(Op::errors, is_node_error(response.error().code) ? 1 : 0);
     } else {
-      for (std::size_t i = 0; i < std::min(answer->batches.size(), of_batch.size()); ++i) {
-        const auto stored = std::ranges::count(answer->batches[i], PushItemResponse::Status::queued,
+      for (std::size_t i = 0; i < std::min(response->batches.size(), of_batch.size()); ++i) {
+        const auto stored = std::ranges::count(response->batches[i], PushItemResponse::Status::queued,
                                                &PushItemResponse::status);
-        tallies[of_batch[i]].add(Op::push_messages, static_cast<std::uint64_t>(stored));
+        handles[of_batch[i]].add(Op::push_messages, static_cast<std::uint64_t>(stored));
       }
     }
-    done(std::move(answer));
+    done(std::move(response));
   };
 }
 
 Callback<PopResponse> RequestMetrics::pop(const machine::Command& command, Callback<PopResponse> done) {
   const auto& body = std::get<machine::PopCommand>(command.body);
-  Tally queue{&metrics_.node(), nullptr};
+  CounterHandle queue{&metrics_.node(), nullptr};
   if (!body.labels) queue = metrics_.of(command.tenant, body.queue);
   return [this, tenant = body.labels ? command.tenant : std::string(), queue = std::move(queue),
-          done = std::move(done)](RequestResult<PopResponse> answer) mutable {
-    count_pop(tenant, queue, answer);
-    done(std::move(answer));
+          done = std::move(done)](RequestResult<PopResponse> response) mutable {
+    count_pop(tenant, queue, response);
+    done(std::move(response));
   };
 }
 
-// `tenant` is that of a discovery, whose claims name their queues.
-void RequestMetrics::count_pop(const std::string& tenant, const Tally& queue,
-                               const RequestResult<PopResponse>& answer) {
+// `tenant` is set only for a pop by namespace or task, where each claim names its own queue.
+void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& queue,
+                               const RequestResult<PopResponse>& response) {
   queue.add(Op::pop_requests, 1);
-  if (!answer) {
-    queue.node->add(Op::errors, is_node_error(answer.error().code) ? 1 : 0);
+  if (!response) {
+    queue.node->add(Op::errors, is_node_error(response.error().code) ? 1 : 0);
     return;
   }
   const std::int64_t now = clock_.wall_us();
   std::uint64_t messages = 0;
-  for (const PopPart& part : answer->parts) {
-    const Tally of_part = part.claim.queue.empty() ? queue : metrics_.of(tenant, part.claim.queue);
+  for (const PopPart& part : response->parts) {
+    const CounterHandle of_part = part.claim.queue.empty() ? queue : metrics_.of(tenant, part.claim.queue);
     const LagSum lag = lag_of(part, now);
     messages += lag.count;
     of_part.add(Op::pop_messages, lag.count);
@@ -205,31 +205,31 @@ void RequestMetrics::count_pop(const std::string& tenant, const Tally& queue,
 }
 
 RequestMetrics::OutcomeDone RequestMetrics::ack(const machine::Command& command, OutcomeDone done) {
-  Places places(metrics_, store_, command.tenant);
-  AckPlan plan;
+  QueueIndex queues(metrics_, store_, command.tenant);
+  AckContext plan;
   plan.node = &metrics_.node();
   if (const auto* ack = std::get_if<machine::AckCommand>(&command.body)) {
     plan.items.reserve(ack->items.size());
-    mark_items(*ack, places, plan);
+    mark_items(*ack, queues, plan);
   } else if (const auto* whole = std::get_if<machine::TransactionCommand>(&command.body)) {
     plan.transaction = true;
-    for (const auto& part : whole->acks) mark_items(part, places, plan);
-    for (const auto& batch : whole->push.batches) plan.pushes.push_back(places.of_queue(batch.queue));
+    for (const auto& part : whole->acks) mark_items(part, queues, plan);
+    for (const auto& batch : whole->push.batches) plan.pushes.push_back(queues.of_queue(batch.queue));
   }
-  plan.places = places.take();
-  return [plan = std::move(plan), done = std::move(done)](RequestResult<machine::Outcome> answer) mutable {
-    plan.count(answer);
-    done(std::move(answer));
+  plan.queues = queues.take();
+  return [plan = std::move(plan), done = std::move(done)](RequestResult<machine::Outcome> response) mutable {
+    plan.count(response);
+    done(std::move(response));
   };
 }
 
 void RequestMetrics::entry(const machine::Entry& entry) {
   for (const machine::Effect& effect : entry.effects) {
-    if (const auto* made = std::get_if<machine::PartitionCreate>(&effect)) {
-      metrics_.of(made->tenant, made->queue).add(Op::partitions_created, 1);
-    } else if (const auto* gone = std::get_if<machine::PartitionDelete>(&effect)) {
+    if (const auto* created = std::get_if<machine::PartitionCreate>(&effect)) {
+      metrics_.of(created->tenant, created->queue).add(Op::partitions_created, 1);
+    } else if (const auto* deleted = std::get_if<machine::PartitionDelete>(&effect)) {
       const auto store_lock = store_.read_lock();
-      const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(gone->pid));
+      const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(deleted->pid));
       if (!bytes) continue;
       const auto row = decode_row<store::PartitionRow>(*bytes);
       metrics_.of(row.tenant, row.queue).add(Op::partitions_deleted, 1);

@@ -1,4 +1,4 @@
-// Counts pushes, pops, acks and transactions as they are answered (operations.md 6.1): wraps their callbacks.
+// Counts pushes, pops, acks and transactions by wrapping their callbacks.
 #pragma once
 
 #include "broker/broker.h"
@@ -7,7 +7,7 @@
 
 namespace queen::broker {
 
-// Thread-safe. Each call looks at the command before it is handed on.
+// Thread-safe. Call it before submitting a command, and submit with the returned callback.
 class RequestMetrics {
  public:
   using OutcomeDone = Callback<machine::Outcome>;
@@ -16,13 +16,14 @@ class RequestMetrics {
 
   Callback<PushResponse> push(const machine::Command& command, Callback<PushResponse> done);
   Callback<PopResponse> pop(const machine::Command& command, Callback<PopResponse> done);
-  // Of an AckCommand or a TransactionCommand.
+  // `command` must hold an AckCommand or a TransactionCommand.
   OutcomeDone ack(const machine::Command& command, OutcomeDone done);
-  // Partitions that an entry makes and removes, before it is applied.
+  // Counts the partitions that an entry creates and deletes. Call it before the entry is applied.
   void entry(const machine::Entry& entry);
 
  private:
-  void count_pop(const std::string& tenant, const Tally& queue, const RequestResult<PopResponse>& answer);
+  void count_pop(const std::string& tenant, const CounterHandle& queue,
+                 const RequestResult<PopResponse>& response);
 
   NodeMetrics& metrics_;
   const store::Store& store_;

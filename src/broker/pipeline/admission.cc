@@ -9,7 +9,7 @@ namespace queen::broker {
 namespace {
 
 constexpr std::int64_t kAdmissionPollUs = 100'000;
-constexpr std::uint64_t kRefusalsPerLine = 1000;
+constexpr std::uint64_t kRejectionsPerLine = 1000;
 
 }  // namespace
 
@@ -26,16 +26,16 @@ struct Admission::State : std::enable_shared_from_this<State> {
   bool fits(std::uint64_t bytes) const {
     return held == 0 || (bytes <= limits.bytes_max && held <= limits.bytes_max - bytes);
   }
-  // A quarter more or less, so that those who came together do not come back together.
+  // Adds ±25% jitter, so that clients that arrived together do not retry together.
   std::int64_t hold_us() {
     const std::int64_t quarter = limits.hold_us / 4;
     if (quarter == 0) return limits.hold_us;
     return limits.hold_us - quarter +
            static_cast<std::int64_t>(random.next() % static_cast<std::uint64_t>(2 * quarter));
   }
-  void give_back(std::uint64_t bytes);
+  void release(std::uint64_t bytes);
   void arm();
-  void look();
+  void expire_waiters();
 
   const Limits limits;
   Executor& timers;
@@ -45,10 +45,10 @@ struct Admission::State : std::enable_shared_from_this<State> {
   std::uint64_t held = 0;
   std::deque<Waiting> waiting;
   bool armed = false, closed = false;
-  std::uint64_t waited = 0, refused = 0;
+  std::uint64_t waited = 0, rejected = 0;
 };
 
-void Admission::State::give_back(std::uint64_t bytes) {
+void Admission::State::release(std::uint64_t bytes) {
   std::vector<Waiting> admitted;
   {
     const std::lock_guard lock(mutex);
@@ -62,17 +62,17 @@ void Admission::State::give_back(std::uint64_t bytes) {
   for (auto& next : admitted) next.decided(Permit(shared_from_this(), next.bytes));
 }
 
-// With the lock held.
+// Requires the mutex.
 void Admission::State::arm() {
   if (armed) return;
   armed = true;
   timers.post_after(kAdmissionPollUs, [weak = weak_from_this()] {
-    if (const auto state = weak.lock()) state->look();
+    if (const auto state = weak.lock()) state->expire_waiters();
   });
 }
 
-void Admission::State::look() {
-  std::vector<Decided> over;
+void Admission::State::expire_waiters() {
+  std::vector<Decided> expired;
   std::uint64_t before = 0;
   {
     const std::lock_guard lock(mutex);
@@ -81,34 +81,34 @@ void Admission::State::look() {
     std::deque<Waiting> left;
     for (auto& one : waiting) {
       if (one.until <= now) {
-        over.push_back(std::move(one.decided));
+        expired.push_back(std::move(one.decided));
       } else {
         left.push_back(std::move(one));
       }
     }
     waiting.swap(left);
-    before = refused;
-    refused += over.size();
+    before = rejected;
+    rejected += expired.size();
     if (!waiting.empty()) arm();
   }
-  if ((before + over.size() + kRefusalsPerLine - 1) / kRefusalsPerLine !=
-      (before + kRefusalsPerLine - 1) / kRefusalsPerLine)
-    log.warn("admission_refused", {{"times", before + over.size()}, {"budget_bytes", limits.bytes_max}});
-  for (auto& decided : over) decided(std::nullopt);
-  // Whoever stood behind one that is gone may fit now.
-  give_back(0);
+  if ((before + expired.size() + kRejectionsPerLine - 1) / kRejectionsPerLine !=
+      (before + kRejectionsPerLine - 1) / kRejectionsPerLine)
+    log.warn("admission_rejected", {{"times", before + expired.size()}, {"budget_bytes", limits.bytes_max}});
+  for (auto& decided : expired) decided(std::nullopt);
+  // Commands that were queued behind an expired one may fit now.
+  release(0);
 }
 
 Admission::Permit& Admission::Permit::operator=(Permit&& other) noexcept {
   if (this == &other) return *this;
-  give_back();
+  release();
   state_ = std::move(other.state_);
   bytes_ = other.bytes_;
   return *this;
 }
 
-void Admission::Permit::give_back() {
-  if (const auto state = std::move(state_)) state->give_back(bytes_);
+void Admission::Permit::release() {
+  if (const auto state = std::move(state_)) state->release(bytes_);
 }
 
 Admission::Admission(Limits limits, Executor& timers, Random& random, Logger log)
@@ -145,9 +145,9 @@ void Admission::close() {
   for (auto& one : waiting) one.decided(std::nullopt);
 }
 
-Admission::Figures Admission::figures() const {
+Admission::Stats Admission::stats() const {
   const std::lock_guard lock(state_->mutex);
-  return {state_->held, state_->waiting.size(), state_->waited, state_->refused};
+  return {state_->held, state_->waiting.size(), state_->waited, state_->rejected};
 }
 
 }  // namespace queen::broker

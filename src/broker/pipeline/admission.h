@@ -1,5 +1,5 @@
-// The byte budget of commands that grow the data and were not planned yet (storage.md 24): what does not fit
-// waits its turn, without a thread, and is refused when its hold is over.
+// Admission control: limits the total bytes of data-growing commands that are not yet planned. A command that
+// does not fit is queued, without blocking a thread, and is rejected after the hold time.
 #pragma once
 
 #include <cstdint>
@@ -22,36 +22,36 @@ class Admission {
   };
   struct State;
 
-  // Bytes of the budget, given back when it is destroyed.
+  // A part of the byte budget, released on destruction.
   class Permit {
    public:
     Permit() = default;
     Permit(std::shared_ptr<State> state, std::uint64_t bytes) : state_(std::move(state)), bytes_(bytes) {}
     Permit(Permit&&) noexcept = default;
     Permit& operator=(Permit&& other) noexcept;
-    ~Permit() { give_back(); }
+    ~Permit() { release(); }
 
    private:
-    void give_back();
-    std::shared_ptr<State> state_;  // shared with the budget: a permit may outlive it
+    void release();
+    std::shared_ptr<State> state_;  // a permit may outlive the Admission
     std::uint64_t bytes_ = 0;
   };
-  // A permit, or nothing once the hold is over.
+  // Receives a permit, or nullopt after the hold time or close().
   using Decided = UniqueFunction<void(std::optional<Permit>)>;
 
   Admission(Limits limits, Executor& timers, Random& random, Logger log);
   ~Admission();
 
-  // First come, first served; a command larger than the whole budget goes when nothing else holds any of it
-  // (BP-2). `decided` runs once: at once, on the thread of whoever gives bytes back, or on `timers`.
+  // Admits in FIFO order. A command larger than the whole budget is admitted when no permit is outstanding.
+  // `decided` runs once: immediately, on the thread that releases a permit, or on `timers`.
   void enter(std::uint64_t bytes, Decided decided);
-  // Whoever waits is refused now, and everybody later.
+  // Rejects all waiting and future commands.
   void close();
 
-  struct Figures {
-    std::uint64_t held_bytes = 0, waiting = 0, waited = 0, refused = 0;
+  struct Stats {
+    std::uint64_t held_bytes = 0, waiting = 0, waited = 0, rejected = 0;
   };
-  Figures figures() const;
+  Stats stats() const;
 
  private:
   std::shared_ptr<State> state_;

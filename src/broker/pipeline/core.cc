@@ -12,20 +12,20 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kLongestDeadlineUs = 60'000'000;  // of any call
-constexpr std::int64_t kSweepLateUs = 100'000;
+constexpr std::int64_t kLongestDeadlineUs = 60'000'000;  // the longest that a request can have
+constexpr std::int64_t kDeadlineSweepUs = 100'000;
 
-RequestError too_late() {
+RequestError deadline_error() {
   return {"timeout", "the deadline passed before the command was planned; nothing was done"};
 }
 
 }  // namespace
 
-Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& gate, ApplyHooks hooks)
+Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, ApplyHooks hooks)
     : store_(node.store),
       logs_(node.logs),
       checkpointer_(checkpointer),
-      gate_(gate),
+      watermark_(watermark),
       threads_(node.threads),
       settings_(node.settings),
       hooks_(std::move(hooks)),
@@ -46,7 +46,7 @@ void Core::start(EntryIndex next) {
   };
   events.on_lost = [this](EntryIndex first, const Error& cause) {
     std::lock_guard lock(mutex_);
-    lost_why_ = cause.code;
+    lost_cause_ = cause.code;
     if (!lost_from_ || first < *lost_from_) lost_from_ = first;
     wake_planner();
   };
@@ -57,59 +57,60 @@ void Core::start(EntryIndex next) {
 }
 
 void Core::submit(Pending pending) {
-  std::optional<RequestError> refusal;
+  std::optional<RequestError> error;
   {
     std::lock_guard lock(mutex_);
-    refusal = refusal_at_the_door(pending.command);
-    if (!refusal) {
-      const bool beyond = queue_.size() >= settings_.command_queue_depth;
-      if (beyond && pending.command.deadline_mono_us == 0)
+    error = check_accepting(pending.command);
+    if (!error) {
+      const bool over_depth = queue_.size() >= settings_.command_queue_depth;
+      if (over_depth && pending.command.deadline_mono_us == 0)
         pending.command.deadline_mono_us = threads_.apply->clock().mono_us() + kLongestDeadlineUs;
       queue_.push_back(std::move(pending));
       wake_planner();
-      if (beyond) sweep_late_soon();
+      if (over_depth) schedule_deadline_sweep();
       return;
     }
   }
-  pending.done(tl::unexpected(std::move(*refusal)));
+  pending.done(tl::unexpected(std::move(*error)));
 }
 
-// With the lock held.
-std::optional<RequestError> Core::refusal_at_the_door(const machine::Command& command) const {
-  if (!cause_.empty()) return RequestError{"retry", "this node takes no writes: " + cause_};
+// Requires the mutex.
+std::optional<RequestError> Core::check_accepting(const machine::Command& command) const {
+  if (!cause_.empty()) return RequestError{"retry", "this node is not accepting writes: " + cause_};
   if (stopping_) return RequestError{"retry", "this node is stopping"};
-  if (gate_.closed() && grows(command))
-    return RequestError{"storage_full",
-                        gate_.refusal("the volume of the data directory is above its high mark")};
-  // As many again as the depth may wait for room, each until its deadline. What this node asks of itself has
-  // none; there is little of it, and it may not fail.
+  if (watermark_.closed() && grows(command))
+    return RequestError{"storage_full", watermark_.error_text(
+                                            "disk usage of the data directory is above the high watermark")};
+  // Up to twice the depth may be queued. Internal commands, which have no deadline, are exempt: they are few
+  // and must not fail.
   if (command.deadline_mono_us != 0 && queue_.size() >= 2 * settings_.command_queue_depth)
-    return RequestError{"overloaded", fmt::format("{} commands wait to be planned", queue_.size())};
+    return RequestError{"overloaded",
+                        fmt::format("the command queue is full ({} commands); retry later", queue_.size())};
   return std::nullopt;
 }
 
-// With the lock held. Commands beyond the depth end at their deadlines, also while the planner stands still.
-void Core::sweep_late_soon() {
-  if (sweep_comes_) return;
-  sweep_comes_ = true;
-  threads_.apply->post_after(kSweepLateUs, [this] { sweep_late(); });
+// Requires mutex_. Ensures that commands beyond the queue depth time out even if the planner is stalled.
+void Core::schedule_deadline_sweep() {
+  if (sweep_scheduled_) return;
+  sweep_scheduled_ = true;
+  threads_.apply->post_after(kDeadlineSweepUs, [this] { sweep_deadlines(); });
 }
 
-void Core::sweep_late() {
+void Core::sweep_deadlines() {
   const std::int64_t now = threads_.apply->clock().mono_us();
   std::vector<Pending> late;
   {
     std::lock_guard lock(mutex_);
-    sweep_comes_ = false;
+    sweep_scheduled_ = false;
     const auto in_time = [&](const Pending& pending) {
       return pending.command.deadline_mono_us == 0 || pending.command.deadline_mono_us >= now;
     };
     const auto from = std::stable_partition(queue_.begin(), queue_.end(), in_time);
     late.assign(std::make_move_iterator(from), std::make_move_iterator(queue_.end()));
     queue_.erase(from, queue_.end());
-    if (queue_.size() > settings_.command_queue_depth) sweep_late_soon();
+    if (queue_.size() > settings_.command_queue_depth) schedule_deadline_sweep();
   }
-  for (auto& pending : late) pending.done(tl::unexpected(too_late()));
+  for (auto& pending : late) pending.done(tl::unexpected(deadline_error()));
 }
 
 void Core::stop() {
@@ -118,10 +119,9 @@ void Core::stop() {
     std::lock_guard lock(mutex_);
     stopping_ = true;
   }
-  // What is in flight must end: nobody may free descriptors any more.
+  // Entries in flight must not wait forever for file descriptors.
   replicator_->stop_waiting();
-  // What was accepted is answered: the planner empties its queue, apply empties what is in flight and tells
-  // the planner.
+  // Wait until every accepted command has completed. Apply wakes the planner thread after the last one.
   threads_.planner->run_until([this] {
     std::lock_guard lock(mutex_);
     return !planning_ && (!cause_.empty() || (queue_.empty() && in_flight_.empty()));
@@ -145,15 +145,16 @@ void Core::poison(const Error& cause) {
     if (!cause_.empty()) return;
     cause_ = cause.what;
   }
-  threads_.planner->post([] {});  // stop() looks again
-  log_.error("node_stopped", {{"why", cause.what}});
-  // On the apply thread, so that entries that did commit are answered as such first.
+  threads_.planner->post([] {});  // wakes stop()
+  log_.error("node_stopped", {{"reason", cause.what}});
+  // Use the apply thread, so that entries that did commit are reported as successful first.
   threads_.apply->post([this] {
-    refuse_all({"outcome_unknown", "the log of this node failed while the call was on its way"});
+    fail_all(
+        {"outcome_unknown", "the node stopped after a storage failure while the request was in progress"});
   });
 }
 
-void Core::refuse_all(const RequestError& refusal) {
+void Core::fail_all(const RequestError& error) {
   std::deque<InFlight> in_flight;
   std::deque<Pending> queue;
   {
@@ -161,19 +162,19 @@ void Core::refuse_all(const RequestError& refusal) {
     in_flight.swap(in_flight_);
     queue.swap(queue_);
   }
-  for (auto& entry : in_flight) refuse(std::move(entry.waiters), refusal);
-  for (auto& pending : queue) pending.done(tl::unexpected(RequestError{"retry", refusal.error}));
+  for (auto& entry : in_flight) fail(std::move(entry.waiters), error);
+  for (auto& pending : queue) pending.done(tl::unexpected(RequestError{"retry", error.error}));
 }
 
-void Core::answer(std::vector<Waiter> waiters) {
+void Core::respond(std::vector<Waiter> waiters) {
   for (auto& waiter : waiters) waiter.done(std::move(waiter.outcome));
 }
 
-void Core::refuse(std::vector<Waiter> waiters, const RequestError& refusal) {
-  for (auto& waiter : waiters) waiter.done(tl::unexpected(refusal));
+void Core::fail(std::vector<Waiter> waiters, const RequestError& error) {
+  for (auto& waiter : waiters) waiter.done(tl::unexpected(error));
 }
 
-// With the lock held.
+// Requires the mutex.
 void Core::wake_planner() {
   if (planning_ || !cause_.empty()) return;
   const bool ready = lost_from_ ? applied_.load() + 1 >= lost_from_->value
@@ -189,12 +190,12 @@ void Core::run_planner() {
   bool lost = false;
   {
     std::lock_guard lock(mutex_);
-    // What was lost may have come between: then this waits for what was planned before it.
+    // After a loss, wait until all entries before the lost ones have been applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_) batch = take_batch();
   }
   if (lost) {
-    forget_lost();
+    discard_lost_entries();
   } else if (!batch.empty()) {
     reach_point(settings_.crash_points, CrashPoint::batcher_drained);
     plan(std::move(batch));
@@ -204,7 +205,7 @@ void Core::run_planner() {
   wake_planner();
 }
 
-// With the lock held.
+// Requires the mutex.
 std::vector<Pending> Core::take_batch() {
   std::vector<Pending> batch;
   std::uint64_t bytes = 0;
@@ -212,9 +213,9 @@ std::vector<Pending> Core::take_batch() {
   while (!queue_.empty() && batch.size() < settings_.batch_commands_max) {
     const std::int64_t deadline = queue_.front().command.deadline_mono_us;
     if (deadline != 0 && deadline < now) {
-      // Its caller has gone. On another thread: the lock is held.
+      // The deadline has passed. Post the callback, because it must not run under the lock.
       threads_.apply->post(
-          [late = std::move(queue_.front().done)]() mutable { late(tl::unexpected(too_late())); });
+          [late = std::move(queue_.front().done)]() mutable { late(tl::unexpected(deadline_error())); });
       queue_.pop_front();
       continue;
     }
@@ -240,9 +241,9 @@ void Core::plan(std::vector<Pending> batch) {
   for (std::size_t i = 0; i < batch.size(); ++i) {
     auto& call = batch[i];
     waiters.push_back({std::move(call.done), std::move(cycle.outcomes[i]), {}, nullptr});
-    const bool once_more = !call.again && !grows(call.command);
+    const bool may_retry = !call.retried && !grows(call.command);
     if (call.keep) *call.keep = std::move(call.command);
-    if (!once_more) continue;
+    if (!may_retry) continue;
     if (call.keep)
       waiters.back().keep = std::move(call.keep);
     else
@@ -253,7 +254,7 @@ void Core::plan(std::vector<Pending> batch) {
     clock_.raise(cycle.entry->now_us);
     propose(std::move(*cycle.entry), std::move(waiters));
   } else {
-    answer_after_in_flight(std::move(waiters));
+    respond_after_in_flight(std::move(waiters));
   }
 }
 
@@ -268,29 +269,29 @@ void Core::propose(machine::Entry entry, std::vector<Waiter> waiters) {
   }
   const EntryIndex index = replicator_->next_index();
   {
-    // Known before it is proposed: it may commit before propose() returns.
+    // Register first: the entry may commit before propose() returns.
     std::lock_guard lock(mutex_);
     in_flight_.push_back({index, std::move(waiters)});
   }
-  const auto given = replicator_->propose(std::move(proposal));
-  if (given) {
-    INVARIANT(*given == index, "proposed as {}, expected {}", given->value, index.value);
+  const auto proposed = replicator_->propose(std::move(proposal));
+  if (proposed) {
+    INVARIANT(*proposed == index, "proposed as {}, expected {}", proposed->value, index.value);
     reach_point(settings_.crash_points, CrashPoint::propose_sent);
     return;
   }
-  std::vector<Waiter> refused;
+  std::vector<Waiter> rejected;
   {
     std::lock_guard lock(mutex_);
-    if (in_flight_.empty() || in_flight_.back().index != index) return;  // poison answered them
-    refused = std::move(in_flight_.back().waiters);
+    if (in_flight_.empty() || in_flight_.back().index != index) return;  // poison() failed them
+    rejected = std::move(in_flight_.back().waiters);
     in_flight_.pop_back();
   }
-  if (given.error().code == Errc::full) return plan_again(std::move(refused));
-  refuse(std::move(refused), {"retry", given.error().what});
+  if (proposed.error().code == Errc::full) return retry_or_fail(std::move(rejected));
+  fail(std::move(rejected), {"retry", proposed.error().what});
 }
 
-// Their answers may rest on entries that are planned and not durable yet.
-void Core::answer_after_in_flight(std::vector<Waiter> waiters) {
+// Commands without effects may have read state from entries that are not durable yet, so they wait too.
+void Core::respond_after_in_flight(std::vector<Waiter> waiters) {
   bool stopped = false;
   {
     std::lock_guard lock(mutex_);
@@ -302,21 +303,22 @@ void Core::answer_after_in_flight(std::vector<Waiter> waiters) {
       return;
     }
   }
-  // What they rest on was refused, and may never be durable.
+  // The state that they read may never become durable.
   if (stopped)
-    return refuse(std::move(waiters), {"outcome_unknown", "the log of this node failed meanwhile"});
-  answer(std::move(waiters));
+    return fail(std::move(waiters),
+                {"outcome_unknown", "the node stopped after a storage failure; outcome unknown"});
+  respond(std::move(waiters));
 }
 
-// The log gave entries back. What was planned before them still applies; then the planner starts from the
-// store.
-void Core::forget_lost() {
+// Handles entries that the log could not write. All earlier entries have been applied by now, so the planner
+// restarts from the store.
+void Core::discard_lost_entries() {
   std::vector<InFlight> lost;
   Errc why = Errc::full;
   {
     std::lock_guard lock(mutex_);
     if (!cause_.empty()) return;
-    why = lost_why_;
+    why = lost_cause_;
     const std::uint64_t kept = planted(PlantedBug::broker_answers_a_lost_entry) ? 1 : 0;
     while (!in_flight_.empty() && in_flight_.back().index.value >= lost_from_->value + kept) {
       lost.push_back(std::move(in_flight_.back()));
@@ -326,65 +328,64 @@ void Core::forget_lost() {
     planner_.reset();
     replicator_->accept_loss();
   }
-  const bool room = why == Errc::busy || gate_.volume_full();
-  if (gate_.closed()) refuse_growth();
-  // From the last to the first: each goes in front of the queue.
+  const bool has_space = why == Errc::busy || watermark_.volume_full();
+  if (watermark_.closed()) reject_growing_commands();
+  // `lost` is newest first, and each entry is requeued at the front, which preserves the order.
   for (auto& entry : lost) {
-    if (!room)
+    if (!has_space)
       for (auto& waiter : entry.waiters) {
         waiter.command.reset();
         waiter.keep.reset();
       }
-    plan_again(std::move(entry.waiters));
+    retry_or_fail(std::move(entry.waiters));
   }
 }
 
-RequestError Core::refusal_of_loss() const {
+RequestError Core::write_loss_error() const {
   std::lock_guard lock(mutex_);
-  if (lost_why_ == Errc::busy)
-    return {"retry", "this node is stopping and had no file descriptors left to write with"};
-  return {"storage_full", gate_.refusal("the volume of the logs is full")};
+  if (lost_cause_ == Errc::busy) return {"retry", "this node is stopping and ran out of file descriptors"};
+  return {"storage_full", watermark_.error_text("the log volume is full")};
 }
 
-// Their entry was not written, and nothing of it ever will be. What does not grow is planned once more, out
-// of the reserve (HD-30); the rest is refused.
-void Core::plan_again(std::vector<Waiter> lost) {
-  std::vector<Waiter> refused;
-  std::vector<Pending> again;
+// Handles commands whose entry will never be written. Those that do not grow the data are retried once, in
+// the space of the disk reserve; the others fail.
+void Core::retry_or_fail(std::vector<Waiter> lost) {
+  std::vector<Waiter> rejected;
+  std::vector<Pending> retried;
   for (auto& waiter : lost) {
     if (waiter.keep) waiter.command = std::move(*waiter.keep);
     if (waiter.command) {
-      again.push_back({std::move(*waiter.command), std::move(waiter.done), std::move(waiter.keep), true});
+      retried.push_back({std::move(*waiter.command), std::move(waiter.done), std::move(waiter.keep), true});
     } else {
-      refused.push_back(std::move(waiter));
+      rejected.push_back(std::move(waiter));
     }
   }
   {
     std::lock_guard lock(mutex_);
-    queue_.insert(queue_.begin(), std::make_move_iterator(again.begin()),
-                  std::make_move_iterator(again.end()));
+    queue_.insert(queue_.begin(), std::make_move_iterator(retried.begin()),
+                  std::make_move_iterator(retried.end()));
   }
-  refuse(std::move(refused), refusal_of_loss());
+  fail(std::move(rejected), write_loss_error());
 }
 
-// Whatever passed the gate before it closed must not eat the reserve.
-void Core::refuse_growth() {
-  std::vector<Pending> refused;
+// Commands that were queued before the watermark closed must not consume the reserve.
+void Core::reject_growing_commands() {
+  std::vector<Pending> rejected;
   {
     std::lock_guard lock(mutex_);
     std::deque<Pending> kept;
     for (auto& pending : queue_) {
       if (grows(pending.command)) {
-        refused.push_back(std::move(pending));
+        rejected.push_back(std::move(pending));
       } else {
         kept.push_back(std::move(pending));
       }
     }
     queue_.swap(kept);
   }
-  for (auto& pending : refused)
+  for (auto& pending : rejected)
     pending.done(
-        tl::unexpected(RequestError{"storage_full", gate_.refusal("the volume of the logs is full")}));
+        tl::unexpected(RequestError{"storage_full", watermark_.error_text("the log volume is full")}));
 }
 
 void Core::on_committed(const std::vector<replica::Committed>& entries) {
@@ -400,13 +401,13 @@ std::optional<Health::ApplyFailure> Core::apply_failure() const {
   return apply_failure_;
 }
 
-void Core::note_apply_failure(const replica::Committed& committed, const machine::Entry& entry,
-                              const Error& error) {
-  // What an entry says is the same on every node; what a disk or memory does is this node's own.
-  const bool same_everywhere = error.code == Errc::corrupt || error.code == Errc::invalid;
+void Core::record_apply_failure(const replica::Committed& committed, const machine::Entry& entry,
+                                const Error& error) {
+  // An invalid entry fails on every node; a disk or memory error is local.
+  const bool deterministic = error.code == Errc::corrupt || error.code == Errc::invalid;
   std::lock_guard lock(mutex_);
   apply_failure_ = Health::ApplyFailure{committed.index.value, committed.term, machine::entry_digest(entry),
-                                        same_everywhere ? "deterministic" : "node", error.what};
+                                        deterministic ? "deterministic" : "node", error.what};
 }
 
 bool Core::apply_one(const replica::Committed& committed) {
@@ -415,11 +416,11 @@ bool Core::apply_one(const replica::Committed& committed) {
   hooks_.before(entry);
   auto applied = machine::apply_entry(store_, committed.index, committed.term, entry, settings_.crash_points);
   if (!applied) {
-    note_apply_failure(committed, entry, applied.error());
+    record_apply_failure(committed, entry, applied.error());
     poison(Error{Errc::corrupt,
                  fmt::format("apply failed at index {} term {} digest {}: {}", committed.index.value,
                              committed.term, machine::entry_digest(entry), applied.error().what)});
-    refuse_all({"outcome_unknown", "apply failed on this node"});
+    fail_all({"outcome_unknown", "apply failed on this node"});
     return false;
   }
   checkpointer_.applied(committed.index, committed.proposal->touched, committed.proposal->bytes);
@@ -434,15 +435,15 @@ bool Core::apply_one(const replica::Committed& committed) {
       in_flight_.pop_front();
     }
     wake_planner();
-    // stop() looks again, once nothing is in flight.
+    // Wake stop() once nothing is in flight.
     if (stopping_ && in_flight_.empty()) threads_.planner->post([] {});
   }
-  answer(std::move(waiters));
+  respond(std::move(waiters));
   return true;
 }
 
 void Core::tick_checkpoint() {
-  // An entry may have been applied in part, or a sync has failed: the file stays as it is.
+  // Never checkpoint after a failure: an entry may be partly applied, or a sync may have failed.
   if (!stopped_cause().empty()) return;
   checkpointer_.begin();
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });

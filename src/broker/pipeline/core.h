@@ -1,5 +1,4 @@
-// The one way of every change: command -> planner -> replicator -> apply -> answer (design: "One way
-// through").
+// The path of every write: command -> planner -> replicator -> apply -> response.
 #pragma once
 
 #include <atomic>
@@ -26,10 +25,10 @@ namespace queen::broker {
 struct Pending {
   machine::Command command;
   Callback<machine::Outcome> done;
-  // Where the command goes when it is planned, for a caller that may have to submit it again; else null.
-  // Shared by the caller and this call; the planner is done with it before `done` runs.
+  // If set, the command is moved here after planning, so that the caller can resubmit it. The caller may use
+  // it once `done` runs.
   std::shared_ptr<machine::Command> keep = nullptr;
-  bool again = false;  // was lost to a full volume once
+  bool retried = false;  // already retried once after a full volume
   Admission::Permit permit{};
 };
 
@@ -40,22 +39,22 @@ class Core {
     std::function<void(const machine::Entry&)> before;
     std::function<void(const machine::Applied&)> after;
   };
-  Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& gate, ApplyHooks hooks);
+  Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, ApplyHooks hooks);
   ~Core();
 
-  // Recovery is over: entries from `next` on are new.
+  // Starts after recovery. `next` is the index of the first new entry.
   void start(EntryIndex next);
-  // `done` runs exactly once, on an engine thread; refusals at the door run it at once on the caller's.
+  // Thread-safe. `done` runs exactly once: on a pipeline thread or, if rejected at once, on the caller's.
   void submit(Pending pending);
-  // Plans nothing more, and returns once what is in flight is answered. Idempotent.
+  // Rejects new commands and blocks until the accepted ones have completed. Idempotent.
   void stop();
 
-  // The node takes no more writes. Safe from any thread; the first cause stays.
+  // Stops accepting writes permanently. Thread-safe; the first cause is kept.
   void poison(const Error& cause);
   std::string stopped_cause() const;
   // The entry that could not be applied, if that is what stopped the node.
   std::optional<Health::ApplyFailure> apply_failure() const;
-  // How far log time is ahead of the wall clock (HD-27).
+  // Returns how far log time is ahead of the wall clock.
   std::int64_t clock_lead_us() const { return clock_.lead_us(); }
 
   EntryIndex applied() const { return EntryIndex{applied_.load(std::memory_order_acquire)}; }
@@ -67,7 +66,7 @@ class Core {
   struct Waiter {
     Callback<machine::Outcome> done;
     machine::Outcome outcome;
-    // To plan once more when a full volume gives the entry back; in `keep` where the caller has one.
+    // Saved for one retry if the entry cannot be written. If the caller supplied `keep`, it is there instead.
     std::optional<machine::Command> command;
     std::shared_ptr<machine::Command> keep;
   };
@@ -81,27 +80,27 @@ class Core {
   std::vector<Pending> take_batch();
   void plan(std::vector<Pending> batch);
   void propose(machine::Entry entry, std::vector<Waiter> waiters);
-  void answer_after_in_flight(std::vector<Waiter> waiters);
-  void forget_lost();
-  void plan_again(std::vector<Waiter> lost);
-  RequestError refusal_of_loss() const;
-  void refuse_growth();
-  std::optional<RequestError> refusal_at_the_door(const machine::Command& command) const;
-  void sweep_late_soon();
-  void sweep_late();
+  void respond_after_in_flight(std::vector<Waiter> waiters);
+  void discard_lost_entries();
+  void retry_or_fail(std::vector<Waiter> lost);
+  RequestError write_loss_error() const;
+  void reject_growing_commands();
+  std::optional<RequestError> check_accepting(const machine::Command& command) const;
+  void schedule_deadline_sweep();
+  void sweep_deadlines();
   void on_committed(const std::vector<replica::Committed>& entries);
   bool apply_one(const replica::Committed& entry);
-  void note_apply_failure(const replica::Committed& committed, const machine::Entry& entry,
-                          const Error& error);
+  void record_apply_failure(const replica::Committed& committed, const machine::Entry& entry,
+                            const Error& error);
   void tick_checkpoint();
-  void refuse_all(const RequestError& refusal);
-  static void answer(std::vector<Waiter> waiters);
-  static void refuse(std::vector<Waiter> waiters, const RequestError& refusal);
+  void fail_all(const RequestError& error);
+  static void respond(std::vector<Waiter> waiters);
+  static void fail(std::vector<Waiter> waiters, const RequestError& error);
 
   store::Store& store_;
   qlog::QueueLogs& logs_;
   Checkpointer& checkpointer_;
-  DiskWatermark& gate_;
+  DiskWatermark& watermark_;
   const NodeThreads& threads_;
   const Settings& settings_;
   const ApplyHooks hooks_;
@@ -115,10 +114,10 @@ class Core {
   std::deque<Pending> queue_;
   std::deque<InFlight> in_flight_;
   std::optional<EntryIndex> lost_from_;
-  Errc lost_why_ = Errc::full;
+  Errc lost_cause_ = Errc::full;
   bool stopping_ = false;
-  bool planning_ = false;  // a step of the planner runs, or will
-  bool sweep_comes_ = false;
+  bool planning_ = false;  // a planner step is running or scheduled
+  bool sweep_scheduled_ = false;
   std::string cause_;
   std::optional<Health::ApplyFailure> apply_failure_;
 

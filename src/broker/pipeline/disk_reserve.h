@@ -1,4 +1,4 @@
-// Space kept back for a volume that is full to the last byte (HD-30): `reserve.bin` in the data directory.
+// `reserve.bin`: preallocated space that is released when the volume is full, so that queues can be drained.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +11,18 @@
 namespace queen::broker {
 
 // Thread-safe. Its mutex is held across the I/O of its own file and no other.
-class Reserve {
+class DiskReserve {
  public:
-  // `bytes` 0: there is none. Looks whether the file is there.
-  Reserve(disk::Disk& disk, const std::string& directory, std::uint64_t bytes, Logger log);
+  // Adopts an existing reserve file. A size of 0 disables the reserve.
+  DiskReserve(disk::Disk& disk, const std::string& directory, std::uint64_t bytes, Logger log);
 
-  // Gives the space to whoever writes next. False when there was none to give.
+  // Deletes the file. Returns false if no space was released.
   bool release();
-  // Makes it again once twice its size is free.
-  void restore(const disk::VolumeUse& use);
-  // What of `use` is free for growth: the space of a reserve that is to be made again does not count. A
-  // volume of less than twice its size never gets one.
-  std::uint64_t free_for_growth(const disk::VolumeUse& use) const;
+  // Recreates the file if at least twice its size is free.
+  void restore(const disk::VolumeUse& usage);
+  // Returns the free bytes minus those needed to recreate the reserve. A volume smaller than twice the
+  // reserve never has one.
+  std::uint64_t free_for_growth(const disk::VolumeUse& usage) const;
 
  private:
   Status make();

@@ -3,53 +3,53 @@
 namespace queen::broker {
 namespace {
 
-// Less than this is not worth a second try of what was just refused.
-constexpr std::uint64_t kRoomBytesMin = 1ULL << 20;
+// With less free space than this, a failed write is not retried.
+constexpr std::uint64_t kRetryFreeBytesMin = 1ULL << 20;
 
 }  // namespace
 
-DiskWatermark::DiskWatermark(disk::Disk& disk, const std::string& directory, Marks marks, const Logger& log)
+DiskWatermark::DiskWatermark(disk::Disk& disk, const std::string& directory, Limits limits, const Logger& log)
     : disk_(disk),
       directory_(directory),
-      marks_(marks),
+      limits_(limits),
       log_(log),
-      reserve_(disk, directory, marks.reserve_bytes, log) {}
+      reserve_(disk, directory, limits.reserve_bytes, log) {}
 
 void DiskWatermark::check() {
-  const auto use = disk_.volume(directory_);
-  if (!use || use->total_bytes == 0) return;
+  const auto usage = disk_.volume(directory_);
+  if (!usage || usage->total_bytes == 0) return;
   const double free_pct =
-      100.0 * static_cast<double>(reserve_.free_for_growth(*use)) / static_cast<double>(use->total_bytes);
+      100.0 * static_cast<double>(reserve_.free_for_growth(*usage)) / static_cast<double>(usage->total_bytes);
   const double used_pct = 100.0 - free_pct;
-  set(closed() ? used_pct >= marks_.low_pct : used_pct >= marks_.high_pct, used_pct);
-  reserve_.restore(*use);
+  set(closed() ? used_pct >= limits_.low_pct : used_pct >= limits_.high_pct, used_pct);
+  reserve_.restore(*usage);
 }
 
 void DiskWatermark::set(bool closed, double used_pct) {
   if (closed_.exchange(closed) == closed) return;
-  log_.warn("disk_gate", {{"full", closed}, {"used_pct", static_cast<int>(used_pct)}});
+  log_.warn("disk_watermark", {{"full", closed}, {"used_pct", static_cast<int>(used_pct)}});
 }
 
 bool DiskWatermark::volume_full() {
   if (reserve_.release()) {
-    // Before anything of the space is used: it is not for growth.
+    // Close at once, so that new data cannot use the released space.
     set(true, 100);
     return true;
   }
-  // Writes may have filled the volume since the last look, and small ones behind them would still fit.
+  // The volume may have filled since the last check, although small writes may still fit.
   check();
-  const auto use = disk_.volume(directory_);
-  return use && use->free_bytes >= kRoomBytesMin;
+  const auto usage = disk_.volume(directory_);
+  return usage && usage->free_bytes >= kRetryFreeBytesMin;
 }
 
-std::string DiskWatermark::refusal(std::string_view what) const {
+std::string DiskWatermark::error_text(std::string_view what) const {
   const std::lock_guard lock(mutex_);
-  return std::string(what) + (holder_.empty() ? "" : "; " + holder_);
+  return std::string(what) + (usage_hint_.empty() ? "" : "; " + usage_hint_);
 }
 
-void DiskWatermark::set_holder(std::string holder) {
+void DiskWatermark::set_usage_hint(std::string hint) {
   const std::lock_guard lock(mutex_);
-  holder_ = std::move(holder);
+  usage_hint_ = std::move(hint);
 }
 
 }  // namespace queen::broker

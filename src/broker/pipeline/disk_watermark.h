@@ -1,5 +1,5 @@
-// The disk gate: writes that need space are refused while the volume is nearly full (storage.md 24), and
-// what is kept back so that all others go on when it is full to the last byte (HD-30).
+// Rejects writes that grow the data while the volume is nearly full, and owns the reserve that lets other
+// writes continue when it is completely full. Thread-safe.
 #pragma once
 
 #include <atomic>
@@ -15,23 +15,23 @@ namespace queen::broker {
 
 class DiskWatermark {
  public:
-  struct Marks {
+  struct Limits {
     double high_pct, low_pct;
     std::uint64_t reserve_bytes;
   };
-  DiskWatermark(disk::Disk& disk, const std::string& directory, Marks marks, const Logger& log);
+  DiskWatermark(disk::Disk& disk, const std::string& directory, Limits limits, const Logger& log);
 
-  // Any thread.
+  // True from when usage reaches the high watermark until it falls below the low one.
   bool closed() const { return closed_.load(std::memory_order_relaxed); }
-  // What a refused write is told; names the hold of a sink while that keeps most of the volume. Any thread.
-  std::string refusal(std::string_view what) const;
-  // What holds most of the volume besides live messages; empty = nothing to name. Any thread.
-  void set_holder(std::string holder);
-  // Looks at the volume, logs a change, makes the reserve again when there is space for it. A volume that
-  // cannot be asked leaves the gate as it is. Any thread.
+  // Returns `what` followed by the usage hint, if there is one.
+  std::string error_text(std::string_view what) const;
+  // Sets a description of what fills the volume, such as a sink's retention hold. Empty clears it.
+  void set_usage_hint(std::string hint);
+  // Measures the volume, updates closed(), and restores the reserve if there is space. Does nothing if the
+  // volume cannot be queried.
   void check();
-  // A write met a full volume: closes the gate and gives the reserve away. True when there is space now for
-  // writes that do not grow. Any thread.
+  // Call it when a write fails for lack of space. Releases the reserve and closes the watermark. Returns true
+  // if there is now space for writes that do not grow the data.
   bool volume_full();
 
  private:
@@ -39,12 +39,12 @@ class DiskWatermark {
 
   disk::Disk& disk_;
   const std::string directory_;
-  const Marks marks_;
+  const Limits limits_;
   Logger log_;
-  Reserve reserve_;
+  DiskReserve reserve_;
   std::atomic<bool> closed_{false};
-  mutable std::mutex mutex_;  // guards holder_
-  std::string holder_;
+  mutable std::mutex mutex_;  // guards usage_hint_
+  std::string usage_hint_;
 };
 
 }  // namespace queen::broker

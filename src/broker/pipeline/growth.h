@@ -1,4 +1,4 @@
-// Which commands the gates of storage.md 24 are for.
+// Identifies the commands that are subject to the disk watermark and admission control.
 #pragma once
 
 #include <algorithm>
@@ -25,9 +25,9 @@ inline bool grows(const machine::StreamsCycleCommand& cycle) {
                      [](const machine::StreamsStateOp& op) { return op.value.has_value(); });
 }
 
-// True for what makes the data grow: pushes, KV puts and schedules of timers, also inside a transaction,
-// replays of dead letters, traces, stream queries and cycles that store something. Never for acks, positions,
-// pops, deletes, renewals and upkeep: a full node can always be drained (BP-1).
+// Returns true if the command adds data: pushes, KV puts and timer schedules (also in a transaction), timer
+// firing, dead-letter replays, traces, and stream writes. Returns false for acks, positions, pops, deletions,
+// renewals and maintenance, so that a full node can always be drained.
 inline bool grows(const machine::Command& command) {
   if (std::holds_alternative<machine::PushCommand>(command.body) ||
       std::holds_alternative<machine::DeadLetterReplayCommand>(command.body) ||

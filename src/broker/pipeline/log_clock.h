@@ -1,4 +1,4 @@
-// Log time: what entries are stamped from.
+// Log time, the strictly increasing source of entry timestamps.
 #pragma once
 
 #include <algorithm>
@@ -9,16 +9,16 @@
 
 namespace queen::broker {
 
-// Goes on at real speed whatever the wall clock does: max(wall, last + 1, last + monotonic time since)
-// (HD-27); or, when asked to, follows the wall clock alone, and then stands nearly still after the wall clock
-// went back. One thread; lead_us() from any.
+// With Follow::monotonic it advances at real speed even if the wall clock steps back: max(wall, last + 1,
+// last + elapsed monotonic time). With Follow::wall it advances by 1 µs per call until the wall clock catches
+// up. Only lead_us() is thread-safe.
 class LogClock {
  public:
   enum class Follow : bool { monotonic, wall };  // QUEEN_RAFT_CLOCK
   LogClock(Clock& clock, Follow follow) : clock_(clock), follow_(follow) {}
-  // Never below a stamp that was applied already.
-  void raise(std::int64_t stamp_us) {
-    last_ = std::max(last_, stamp_us);
+  // Ensures that later timestamps are greater than this one.
+  void raise(std::int64_t timestamp_us) {
+    last_ = std::max(last_, timestamp_us);
     publish();
   }
   std::int64_t now_us() {
@@ -31,7 +31,7 @@ class LogClock {
     publish();
     return last_;
   }
-  // How far the next stamp would be ahead of the wall clock; 0 when it would be the wall clock's own.
+  // Returns how far the next timestamp would be ahead of the wall clock; never negative.
   std::int64_t lead_us() const {
     const std::int64_t ahead = follow_ == Follow::monotonic
                                    ? clock_.mono_us() + ahead_of_mono_.load(std::memory_order_relaxed)

@@ -4,21 +4,21 @@
 
 namespace queen::broker {
 
-bool PayloadEncryptor::wants(std::string_view queue) const {
+bool PayloadEncryptor::should_encrypt(std::string_view queue) const {
   return cipher_ != nullptr && state_.encrypts(tenant_, queue);
 }
 
-std::optional<Bytes> PayloadEncryptor::seal(std::string_view payload) const {
-  auto sealed = cipher_->seal(payload);
-  if (sealed) return *std::move(sealed);
+std::optional<Bytes> PayloadEncryptor::encrypt(std::string_view payload) const {
+  auto envelope = cipher_->encrypt(payload);
+  if (envelope) return *std::move(envelope);
   if (!std::exchange(failed_, true))
-    log_.with_target("encryption").error("seal_failed", {{"why", sealed.error().what}});
+    log_.with_target("encryption").error("encrypt_failed", {{"reason", envelope.error().what}});
   return std::nullopt;
 }
 
 PreparedPayload PayloadEncryptor::prepare_for(std::string_view queue, Bytes payload) const {
-  if (wants(queue))
-    if (auto sealed = seal(payload)) return {*std::move(sealed), true};
+  if (should_encrypt(queue))
+    if (auto envelope = encrypt(payload)) return {*std::move(envelope), true};
   return {std::move(payload), false};
 }
 

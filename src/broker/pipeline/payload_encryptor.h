@@ -10,13 +10,13 @@
 
 namespace queen::broker {
 
-// A payload as its queue wants it stored.
+// A payload in the form in which it is stored.
 struct PreparedPayload {
   Bytes bytes;
   bool encrypted = false;  // `bytes` is an envelope
 };
 
-// Of one request. Reads the queue's row: not under a lock.
+// Serves one request. It reads the queue's row, so the caller must not hold the store lock.
 class PayloadEncryptor {
  public:
   // The arguments outlive it. `cipher` is null on a node without a key.
@@ -24,13 +24,13 @@ class PayloadEncryptor {
                    const Logger& log)
       : cipher_(cipher), state_(state), tenant_(tenant), log_(log) {}
 
-  // Whether the queue asks for sealed payloads and this node has a key. One that asks and gets none is
-  // refused by the planner (`encryption_required`), which knows the queue as it is then.
-  bool wants(std::string_view queue) const;
-  // The envelope of a JSON text. Nothing when the cipher failed, which is logged: the caller leaves the
-  // payload unsealed, and the planner refuses it. Plaintext is never stored silently (EN-9).
-  std::optional<Bytes> seal(std::string_view payload) const;
-  // Both in one: sealed when the queue asks for it and this node can.
+  // Returns true if the queue has encryption enabled and this node has a key. The planner checks the queue
+  // again and rejects plaintext with `encryption_required`.
+  bool should_encrypt(std::string_view queue) const;
+  // Returns the envelope of a JSON text. If the cipher fails, logs it and returns nullopt; the caller leaves
+  // the payload unencrypted and the planner rejects it, so plaintext is never stored silently.
+  std::optional<Bytes> encrypt(std::string_view payload) const;
+  // Encrypts the payload if should_encrypt(queue).
   PreparedPayload prepare_for(std::string_view queue, Bytes payload) const;
 
  private:

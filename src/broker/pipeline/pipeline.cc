@@ -17,7 +17,7 @@ Pipeline::Pipeline(const NodeContext& node, Core::ApplyHooks hooks)
           [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
       core_(node, checkpointer_, watermark_, std::move(hooks)) {}
 
-void Pipeline::start(const Opened& recovered) {
+void Pipeline::start(const OpenedStorage& recovered) {
   checkpointer_.on_volume_full([this] { watermark_.volume_full(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
   for (const auto& [log, tail] : node_.logs.recovery().replayed_tails)
@@ -30,16 +30,18 @@ void Pipeline::start(const Opened& recovered) {
 void Pipeline::admit(Pending pending) {
   if (!grows(pending.command)) return core_.submit(std::move(pending));
   if (watermark_.closed())
-    return pending.done(tl::unexpected(RequestError{
-        "storage_full", watermark_.refusal("the volume of the data directory is above its high mark")}));
+    return pending.done(tl::unexpected(
+        RequestError{"storage_full",
+                     watermark_.error_text("disk usage of the data directory is above the high watermark")}));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, pending = std::move(pending)](auto permit) mutable {
     if (permit) {
       pending.permit = std::move(*permit);
       return core_.submit(std::move(pending));
     }
-    pending.done(tl::unexpected(stopping_ ? RequestError{"retry", "this node is stopping"}
-                                          : RequestError{"overloaded", "too many writes wait for the disk"}));
+    pending.done(tl::unexpected(
+        stopping_ ? RequestError{"retry", "this node is stopping"}
+                  : RequestError{"overloaded", "too many writes are waiting for the disk; retry later"}));
   });
 }
 
@@ -75,10 +77,10 @@ void Pipeline::stop() {
 void Pipeline::close() {
   if (core_.stopped_cause().empty()) {
     if (auto written = checkpointer_.finish(); !written)
-      node_.log.error("last_checkpoint_failed", {{"why", written.error().what}});
+      node_.log.error("last_checkpoint_failed", {{"reason", written.error().what}});
   }
   if (auto closed = node_.logs.close(); !closed)
-    node_.log.error("close_failed", {{"why", closed.error().what}});
+    node_.log.error("close_failed", {{"reason", closed.error().what}});
 }
 
 NodeGauges Pipeline::gauges() const {
@@ -99,7 +101,7 @@ NodeGauges Pipeline::gauges() const {
 }
 
 void Pipeline::on_checkpoint_error(const Error& cause) {
-  if (cause.code == Errc::corrupt) end_damaged(node_.store, cause);
+  if (cause.code == Errc::corrupt) abort_on_corruption(node_.store, cause);
   core_.poison(Error{cause.code, "store checkpoint failed: " + cause.what});
 }
 

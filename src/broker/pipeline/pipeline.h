@@ -15,7 +15,7 @@ class Pipeline {
   Pipeline(const NodeContext& node, Core::ApplyHooks hooks);
 
   // Accepts commands from now on, continuing the log where recovery ended.
-  void start(const Opened& recovered);
+  void start(const OpenedStorage& recovered);
 
   // Submits a command. One that grows the data must pass the watermark (else `storage_full`) and wait for
   // admission (else `overloaded`).

@@ -12,7 +12,7 @@ namespace {
 using machine::Append;
 using machine::CursorSet;
 
-// LOG table of storage.md 3.2.
+// Maps each effect to its log.
 struct LogOf {
   const qlog::Layout& layout;
   const store::View& view;
@@ -22,26 +22,26 @@ struct LogOf {
     const std::uint64_t queue = queue_id_of(pid, hint, view);
     return queue == 0 ? kSystemLog : layout.of_partition(LogId{queue}, pid);
   }
-  // What only takes away makes no log again that was removed with the last it held.
-  LogId if_there(LogId log) const { return log == kSystemLog || exists(log) ? log : kSystemLog; }
+  // A deletion must not recreate a log that has been removed.
+  LogId existing_or_system(LogId log) const { return log == kSystemLog || exists(log) ? log : kSystemLog; }
 
   LogId operator()(const machine::QueueDelete& effect) const {
-    return if_there(layout.of_queue(effect.tenant, effect.queue));
+    return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
   }
   LogId operator()(const machine::GroupDelete& effect) const {
-    return if_there(layout.of_queue(effect.tenant, effect.queue));
+    return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
   }
   LogId operator()(const machine::DlqDelete& effect) const {
-    return if_there(layout.of_queue(effect.tenant, effect.queue));
+    return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
   }
   LogId operator()(const machine::PartitionDelete& effect) const {
-    return if_there(of_pid(effect.pid, effect.queue_id));
+    return existing_or_system(of_pid(effect.pid, effect.queue_id));
   }
   LogId operator()(const machine::CursorDelete& effect) const {
-    return if_there(of_pid(effect.pid, effect.queue_id));
+    return existing_or_system(of_pid(effect.pid, effect.queue_id));
   }
   LogId operator()(const machine::Watermark& effect) const {
-    return if_there(of_pid(effect.pid, effect.queue_id));
+    return existing_or_system(of_pid(effect.pid, effect.queue_id));
   }
   LogId operator()(const machine::GarbageAdd&) const { return kSystemLog; }
   LogId operator()(const machine::DeleteChunk&) const { return kSystemLog; }
@@ -114,12 +114,12 @@ Compressed compress_unsettled(const machine::Entry& entry, qlog::CompressorPool&
 }
 
 std::shared_ptr<replica::Proposal> make_proposal(std::shared_ptr<const machine::Entry> entry,
-                                                 Compressed compressed, const Placing& placing) {
+                                                 Compressed compressed, const PlacementContext& context) {
   auto proposal = std::make_shared<replica::Proposal>();
   proposal->now_us = entry->now_us;
   proposal->entry = machine::encode_entry(*entry);
   proposal->bytes = proposal->entry.size();
-  const LogOf log_of{placing.layout, placing.view, placing.exists};
+  const LogOf log_of{context.layout, context.view, context.exists};
   for (std::size_t i = 0; i < entry->effects.size(); ++i) {
     const auto* append = std::get_if<Append>(&entry->effects[i]);
     if (append == nullptr) continue;
@@ -137,7 +137,7 @@ std::shared_ptr<replica::Proposal> make_proposal(std::shared_ptr<const machine::
                                   append->hashes, payload, is_compressed});
     proposal->bytes += append->hashes.size() + payload.size();
   }
-  proposal->touched = touched_logs(*entry, placing.layout, placing.view, placing.exists);
+  proposal->touched = touched_logs(*entry, context.layout, context.view, context.exists);
   proposal->decoded = std::move(entry);
   return proposal;
 }

@@ -1,4 +1,4 @@
-// Which logs an entry leaves a record in (storage.md 3.2), and the message records it brings.
+// Decides which logs an entry is written to, and builds its message records.
 #pragma once
 
 #include <functional>
@@ -13,36 +13,35 @@
 
 namespace queen::broker {
 
-// The queue id of a partition: from the hint when there is one, else from the store; 0 when the partition is
-// unknown.
+// Returns a partition's queue id: `hint` unless it is 0, else from the store, or 0 if it is unknown.
 std::uint64_t queue_id_of(Pid pid, std::uint64_t hint, const store::View& view);
 
-// Whether a log is there now: a queue's log is removed when nothing is left in it (ID-3).
+// Returns whether a log exists. A queue's log is removed once it is empty.
 using LogExists = std::function<bool(LogId)>;
 
-// Ascending, distinct; the system log alone when no effect touches a queue's. An effect that only takes away
-// (a watermark, a deletion) is at home in the system log once the queue's log was removed.
+// Returns the entry's logs, sorted and distinct; the system log if there is no other. A deletion or watermark
+// goes to the system log if its queue's log has been removed.
 std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout& layout,
                                 const store::View& view, const LogExists& exists);
 
-// Where and how the records of an entry go; borrowed for the call.
-struct Placing {
+// The inputs of placement, borrowed for one call.
+struct PlacementContext {
   const qlog::Layout& layout;
   const store::View& view;
   const LogExists& exists;
 };
 
-// Payloads that were put together anew, because duplicates were dropped, as the log gets them: by the number
-// of the effect; null where a payload is stored as it is.
+// The compressed form of payloads that the planner rebuilt, such as after dropping duplicates. Indexed by
+// effect; null where the payload is stored unchanged.
 using Compressed = std::vector<std::shared_ptr<const Bytes>>;
-// Takes milliseconds: not with a gate held.
+// May take milliseconds: do not hold the store lock.
 Compressed compress_unsettled(const machine::Entry& entry, qlog::CompressorPool& compressors, int zstd_level);
 
-// What the replicator needs of a planned entry; it owns `entry` and everything that its records borrow.
+// Builds the replicator's proposal, which owns `entry` and all data that its records point to.
 std::shared_ptr<replica::Proposal> make_proposal(std::shared_ptr<const machine::Entry> entry,
-                                                 Compressed compressed, const Placing& placing);
+                                                 Compressed compressed, const PlacementContext& context);
 
-// How recovery learns which message records an entry must have.
+// Returns the function with which recovery lists the message records that an entry must have.
 qlog::AppendsOf appends_of_entry();
 
 }  // namespace queen::broker

@@ -9,11 +9,11 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::size_t kFrameExtraBytes = 128;  // ids and lengths of a frame, generously
-constexpr std::size_t kEnvelopeBytes = 96;     // of a sealed payload, beside a third on top of it
+constexpr std::size_t kFrameExtraBytes = 128;  // upper bound for a frame's ids and lengths
+constexpr std::size_t kEnvelopeBytes = 96;     // encryption overhead, excluding base64
 
-// Finds the batch of a (queue, partition). Items of one partition mostly stand together, so the last one is
-// tried before the table.
+// Finds the batch of a (queue, partition). Items of a partition are usually adjacent, so the last result is
+// cached.
 class BatchIndex {
  public:
   explicit BatchIndex(std::vector<machine::PushBatch>& batches) : batches_(batches) {}
@@ -46,15 +46,14 @@ class BatchIndex {
   std::uint32_t at_ = 0;
 };
 
-// Frames are appended straight from the body; their room is reserved beforehand, so that no copy is made
-// again.
+// Reserves each batch's buffers, so that appending frames does not reallocate.
 void reserve_frames(std::span<const PushItem> items, EncodedPush& out) {
   std::vector<std::size_t> bytes(out.command.batches.size());
   std::vector<std::size_t> counts(out.command.batches.size());
   for (std::size_t i = 0; i < items.size(); ++i) {
     const PushItem& item = items[i];
     std::size_t payload = item.payload.size();
-    if (out.command.batches[out.places[i].batch].sealed) payload += payload / 2 + kEnvelopeBytes;
+    if (out.command.batches[out.places[i].batch].encrypted) payload += payload / 2 + kEnvelopeBytes;
     bytes[out.places[i].batch] +=
         payload + kFrameExtraBytes + item.transaction_id.value_or(std::string_view{}).size();
     ++counts[out.places[i].batch];
@@ -67,21 +66,21 @@ void reserve_frames(std::span<const PushItem> items, EncodedPush& out) {
   }
 }
 
-// What appending an item needs beside it, kept from one to the next.
+// Buffers that are reused across items.
 struct ItemScratch {
   const PayloadEncryptor* encryptor = nullptr;
   std::string id_text;
-  Bytes sealed;
+  Bytes envelope;
 };
 
-// A null is sealed as its text: that a message is empty is nobody's to see. A batch of which one payload
-// could not be sealed is not `sealed`, and the planner refuses it where its queue wants it so.
-void seal_payload(machine::PushBatch& batch, const PayloadEncryptor& encryptor, qlog::MessageFrame& frame,
-                  Bytes& held) {
-  auto sealed = encryptor.seal(frame.null_payload ? std::string_view("null") : frame.payload);
-  batch.sealed = sealed.has_value();
-  if (!sealed) return;
-  held = *std::move(sealed);
+// A null payload is encrypted as the text `null`, to hide that it is null. If encryption fails, the batch is
+// marked as unencrypted and the planner rejects it.
+void encrypt_payload(machine::PushBatch& batch, const PayloadEncryptor& encryptor, qlog::MessageFrame& frame,
+                     Bytes& held) {
+  auto envelope = encryptor.encrypt(frame.null_payload ? std::string_view("null") : frame.payload);
+  batch.encrypted = envelope.has_value();
+  if (!envelope) return;
+  held = *std::move(envelope);
   frame.payload = held;
   frame.null_payload = false;
   frame.encrypted = true;
@@ -100,35 +99,34 @@ void append_item(machine::PushBatch& batch, const PushItem& item, const Uuid& id
     id.append_to(scratch.id_text);
     frame.transaction_id = scratch.id_text;
   }
-  if (batch.sealed) seal_payload(batch, *scratch.encryptor, frame, scratch.sealed);
+  if (batch.encrypted) encrypt_payload(batch, *scratch.encryptor, frame, scratch.envelope);
   qlog::append_frame(batch.frames, frame);
   batch.hashes.append(xxh3_128(frame.transaction_id).view());
   batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
 }
 
-void store_batch(machine::PushBatch& batch, const EncodeOptions& mint) {
+void store_batch(machine::PushBatch& batch, const EncodeOptions& options) {
   auto stored = std::make_shared<machine::StoredPayload>();
   stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
   stored->settled = true;
-  auto compressed = mint.compressors.compress(batch.frames, mint.zstd_level);
+  auto compressed = options.compressors.compress(batch.frames, options.zstd_level);
   stored->compressed = compressed.has_value();
   stored->bytes = compressed ? *std::move(compressed) : batch.frames;
   batch.stored = std::move(stored);
 }
 
-// Ids of one push, ascending, and above those of every push that was answered before it: readers sort
-// messages of one millisecond by their ids, and count places in that order. So the bits behind the
-// milliseconds are the fraction (RFC 9562, 6.2, method 3), and from one item to the next the random bits grow
-// (method 2).
+// Generates ascending message ids that are above those of all earlier pushes, because readers order the
+// messages of one millisecond by id. The bits after the milliseconds hold the sub-millisecond fraction (RFC
+// 9562, 6.2, method 3), and the random bits increase from item to item (method 2).
 class MessageIds {
  public:
   MessageIds(std::int64_t wall_us, Random& random) : random_(random), next_(make_uuid_v7(wall_us, random)) {
     const std::int64_t fraction = (wall_us % 1000 + 1000) % 1000 * 4096 / 1000;  // of a millisecond, 12 bits
     next_.bytes[6] = static_cast<std::uint8_t>(0x70 | fraction >> 8);
     next_.bytes[7] = static_cast<std::uint8_t>(fraction & 0xFF);
-    next_.bytes[8] &= 0x9F;  // leaves room to grow
+    next_.bytes[8] &= 0x9F;  // headroom for the increments
   }
-  Uuid mint() {
+  Uuid next() {
     const Uuid id = next_;
     std::uint64_t step = (random_.next() & 0xFFFFFFFF) + 1;
     for (std::size_t at = 15; at >= 8 && step > 0; --at) {
@@ -146,25 +144,25 @@ class MessageIds {
 
 }  // namespace
 
-EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& mint) {
+EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& options) {
   EncodedPush out;
-  out.command.batch_bytes_max = mint.batch_bytes_max;
+  out.command.batch_bytes_max = options.batch_bytes_max;
   out.places.resize(items.size());
   BatchIndex index(out.command.batches);
   for (std::size_t i = 0; i < items.size(); ++i) out.places[i].batch = index.of(items[i]);
   for (machine::PushBatch& batch : out.command.batches)
-    batch.sealed = mint.encryptor != nullptr && mint.encryptor->wants(batch.queue);
+    batch.encrypted = options.encryptor != nullptr && options.encryptor->should_encrypt(batch.queue);
   reserve_frames(items, out);
-  ItemScratch scratch{mint.encryptor, {}, {}};
-  MessageIds ids(mint.wall_us, mint.random);
+  ItemScratch scratch{options.encryptor, {}, {}};
+  MessageIds ids(options.wall_us, options.random);
   for (std::size_t i = 0; i < items.size(); ++i) {
-    PushPlace& place = out.places[i];
-    machine::PushBatch& batch = out.command.batches[place.batch];
-    place.index = static_cast<std::uint32_t>(batch.items());
-    place.id = items[i].message_id ? *items[i].message_id : ids.mint();
-    append_item(batch, items[i], place.id, scratch);
+    PushItemRef& ref = out.places[i];
+    machine::PushBatch& batch = out.command.batches[ref.batch];
+    ref.index = static_cast<std::uint32_t>(batch.items());
+    ref.id = items[i].message_id ? *items[i].message_id : ids.next();
+    append_item(batch, items[i], ref.id, scratch);
   }
-  for (machine::PushBatch& batch : out.command.batches) store_batch(batch, mint);
+  for (machine::PushBatch& batch : out.command.batches) store_batch(batch, options);
   return out;
 }
 

@@ -11,7 +11,7 @@
 
 namespace queen::broker {
 
-// One item as sent; views into the body or the arena.
+// One item of a push. The views point into the request body or its arena.
 struct PushItem {
   std::string_view queue;
   std::string_view partition;  // never empty
@@ -19,11 +19,11 @@ struct PushItem {
   bool null_payload = false;
   std::optional<std::string_view> transaction_id;
   std::optional<Uuid> trace_id;
-  std::optional<Uuid> message_id;  // nothing: minted
+  std::optional<Uuid> message_id;  // generated if absent
 };
 
-// Where an item went: to find its outcome, and what it was called.
-struct PushPlace {
+// An item's position in the command and its outcome, and its message id.
+struct PushItemRef {
   std::uint32_t batch = 0, index = 0;
   Uuid id;
 };
@@ -33,12 +33,12 @@ struct EncodeOptions {
   qlog::CompressorPool& compressors;
   int zstd_level = 1;
   std::uint64_t batch_bytes_max = 0;
-  const PayloadEncryptor* encryptor = nullptr;  // null: nothing is sealed
+  const PayloadEncryptor* encryptor = nullptr;  // null = no encryption
 };
 struct EncodedPush {
   machine::PushCommand command;
-  std::vector<PushPlace> places;  // aligned with the items
+  std::vector<PushItemRef> places;  // aligned with the items
 };
-EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& mint);
+EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& options);
 
 }  // namespace queen::broker

@@ -5,8 +5,8 @@
 
 namespace queen::broker {
 
-// Runs a QueueDeleteCommand to its end: the answer is that of the last step, or the first refusal. What the
-// steps before a refusal removed stays removed; the same call goes on.
+// Runs a QueueDeleteCommand to completion and reports the last step's outcome, or the first error. Completed
+// steps are not undone; repeating the request continues the deletion.
 void delete_queue(Submit submit, machine::Command first, Clock& clock, Random& random,
                   Callback<machine::Outcome> done);
 

@@ -18,10 +18,10 @@ std::optional<AppendSpan> append_row_at(const store::Store& store, Pid pid, std:
 }
 
 std::vector<AppendSpan> AppendIndex::rows_down(Pid pid, std::int64_t offset, std::int64_t log_start,
-                                               std::size_t most) {
+                                               std::size_t max_count) {
   std::vector<AppendSpan> out;
   const auto store_lock = store_.read_lock();
-  while (offset >= log_start && out.size() < most) {
+  while (offset >= log_start && out.size() < max_count) {
     const auto row = append_row_at(store_, pid, offset);
     if (!row) break;
     out.push_back(*row);
@@ -32,20 +32,20 @@ std::vector<AppendSpan> AppendIndex::rows_down(Pid pid, std::int64_t offset, std
 
 Result<std::optional<AppendSpan>> AppendIndex::in_log(Pid pid, std::uint64_t queue_id, std::int64_t offset) {
   const LogId log = logs_.layout().of_partition(LogId{queue_id}, pid);
-  const auto places = logs_.locate(log, pid, static_cast<std::uint64_t>(offset), 1);
-  if (!places) return places.error();
-  if (places->empty()) return std::optional<AppendSpan>();
-  const qlog::AppendPlace& place = places->front();
-  if (static_cast<std::int64_t>(place.base_offset) > offset) return std::optional<AppendSpan>();
-  return std::optional(AppendSpan{static_cast<std::int64_t>(place.base_offset),
-                                  static_cast<std::int64_t>(place.end) - 1, place.created_at});
+  const auto locations = logs_.locate(log, pid, static_cast<std::uint64_t>(offset), 1);
+  if (!locations) return locations.error();
+  if (locations->empty()) return std::optional<AppendSpan>();
+  const qlog::AppendInfo& location = locations->front();
+  if (static_cast<std::int64_t>(location.base_offset) > offset) return std::optional<AppendSpan>();
+  return std::optional(AppendSpan{static_cast<std::int64_t>(location.base_offset),
+                                  static_cast<std::int64_t>(location.end) - 1, location.created_at});
 }
 
 Result<std::vector<AppendSpan>> AppendIndex::down_from(Pid pid, std::uint64_t queue_id, std::int64_t offset,
-                                                       std::int64_t log_start, std::size_t most) {
-  auto out = rows_down(pid, offset, log_start, most);
+                                                       std::int64_t log_start, std::size_t max_count) {
+  auto out = rows_down(pid, offset, log_start, max_count);
   if (!out.empty()) return out;
-  for (; offset >= log_start && out.size() < most; --offset) {
+  for (; offset >= log_start && out.size() < max_count; --offset) {
     const auto found = in_log(pid, queue_id, offset);
     if (!found) return found.error();
     if (!*found) continue;
@@ -55,7 +55,8 @@ Result<std::vector<AppendSpan>> AppendIndex::down_from(Pid pid, std::uint64_t qu
   return out;
 }
 
-Result<std::optional<std::int64_t>> AppendIndex::stamp(Pid pid, std::uint64_t queue_id, std::int64_t offset) {
+Result<std::optional<std::int64_t>> AppendIndex::timestamp(Pid pid, std::uint64_t queue_id,
+                                                           std::int64_t offset) {
   const auto rows = rows_down(pid, offset, offset, 1);
   if (!rows.empty()) return std::optional(rows.front().created_at);
   const auto found = in_log(pid, queue_id, offset);
@@ -63,11 +64,11 @@ Result<std::optional<std::int64_t>> AppendIndex::stamp(Pid pid, std::uint64_t qu
   return *found ? std::optional((*found)->created_at) : std::nullopt;
 }
 
-Result<std::int64_t> AppendIndex::first_stamped(Pid pid, std::uint64_t queue_id, std::int64_t from,
-                                                std::int64_t end, std::int64_t since_us) {
+Result<std::int64_t> AppendIndex::first_at_or_after(Pid pid, std::uint64_t queue_id, std::int64_t from,
+                                                    std::int64_t end, std::int64_t since_us) {
   const LogId log = logs_.layout().of_partition(LogId{queue_id}, pid);
-  const auto found = logs_.first_stamped_at_or_after(log, pid, static_cast<std::uint64_t>(from),
-                                                     static_cast<std::uint64_t>(end), since_us);
+  const auto found = logs_.offset_for_timestamp(log, pid, static_cast<std::uint64_t>(from),
+                                                static_cast<std::uint64_t>(end), since_us);
   if (!found) return found.error();
   return static_cast<std::int64_t>(*found);
 }

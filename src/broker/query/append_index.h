@@ -1,5 +1,4 @@
-// Where the messages of a partition stand and when they were stamped: from the append rows, and from the
-// logs' index for what has left RAM.
+// Looks up the offset ranges and timestamps of appends, in the append rows or, after eviction, the log index.
 #pragma once
 
 #include <cstdint>
@@ -18,27 +17,28 @@ struct AppendSpan {
   std::int64_t created_at = 0;
 };
 
-// The append row that holds `offset`; nothing when it has left RAM. Under a read gate.
+// Returns the append that contains `offset`, or nullopt if its row was evicted. Requires the read lock.
 std::optional<AppendSpan> append_row_at(const store::Store& store, Pid pid, std::int64_t offset);
 
-// Thread-safe. Calls take the read gate themselves and may block on the disk, without it. `queue_id` is
+// Thread-safe. Methods take the store's read lock, and release it before blocking on the disk. `queue_id` is
 // Layout::queue_id(). Errors: as QueueLogs::locate().
 class AppendIndex {
  public:
   AppendIndex(const store::Store& store, qlog::QueueLogs& logs) : store_(store), logs_(logs) {}
 
-  // Appends that hold `offset` and what is before it, from there down, at most `most`; never empty unless no
-  // message is at or below `offset`. An offset that no file has (damage) is stepped over.
+  // Returns up to `max_count` appends in descending order, starting with the one that contains `offset`. It
+  // is empty only if no message is at or below `offset`. Offsets lost to corruption are skipped.
   Result<std::vector<AppendSpan>> down_from(Pid pid, std::uint64_t queue_id, std::int64_t offset,
-                                            std::int64_t log_start, std::size_t most);
-  // Stamp of the message at `offset`; nothing when it is gone.
-  Result<std::optional<std::int64_t>> stamp(Pid pid, std::uint64_t queue_id, std::int64_t offset);
-  // First offset in [from, end) stamped at or after `since_us`; `end` when there is none.
-  Result<std::int64_t> first_stamped(Pid pid, std::uint64_t queue_id, std::int64_t from, std::int64_t end,
-                                     std::int64_t since_us);
+                                            std::int64_t log_start, std::size_t max_count);
+  // Returns the timestamp of the message at `offset`, or nullopt if it was removed.
+  Result<std::optional<std::int64_t>> timestamp(Pid pid, std::uint64_t queue_id, std::int64_t offset);
+  // Returns the first offset in [from, end) with a timestamp at or after `since_us`, or `end`.
+  Result<std::int64_t> first_at_or_after(Pid pid, std::uint64_t queue_id, std::int64_t from, std::int64_t end,
+                                         std::int64_t since_us);
 
  private:
-  std::vector<AppendSpan> rows_down(Pid pid, std::int64_t offset, std::int64_t log_start, std::size_t most);
+  std::vector<AppendSpan> rows_down(Pid pid, std::int64_t offset, std::int64_t log_start,
+                                    std::size_t max_count);
   Result<std::optional<AppendSpan>> in_log(Pid pid, std::uint64_t queue_id, std::int64_t offset);
 
   const store::Store& store_;

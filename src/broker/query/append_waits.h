@@ -1,4 +1,4 @@
-// Readers that wait for the next append to a queue (long-poll fetch, api-messaging.md O-3).
+// The registry of long-polling fetches, which wait for the next append to a queue.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +25,7 @@ class AppendWaits {
     std::lock_guard lock(mutex_);
     take(id);
   }
-  // All of them, for good.
+  // Removes all waits and returns their callbacks.
   std::vector<UniqueFunction<void()>> wake_all() {
     std::vector<UniqueFunction<void()>> out;
     std::lock_guard lock(mutex_);
@@ -35,7 +35,7 @@ class AppendWaits {
     by_queue_.clear();
     return out;
   }
-  // The functions to call, outside the lock.
+  // Removes the queue's waits and returns their callbacks, for the caller to run.
   std::vector<UniqueFunction<void()>> wake(const QueueName& name) {
     std::vector<UniqueFunction<void()>> out;
     std::lock_guard lock(mutex_);

@@ -8,86 +8,93 @@ namespace queen::broker {
 namespace {
 
 using machine::ColdAppend;
-using machine::ColdAsk;
-using machine::ColdFacts;
+using machine::ColdData;
+using machine::ColdRead;
 
-constexpr std::size_t kPlacesPerLookUp = 256;
-// Looking back goes in growing steps: a repeat is nearly always the last ack's.
+constexpr std::size_t kAppendsPerLookup = 256;
+// Search backwards in growing steps, because a repeated ack is nearly always a recent one.
 constexpr std::array<std::int64_t, 3> kLookBackSteps = {1'024, 16'384, 65'536};
 
 }  // namespace
 
-Status ColdLog::read(std::span<const ColdAsk> asks, ColdFacts& facts) const {
+Error ColdLog::limit_error() {
+  return Error{Errc::full, "the request needs a log search of more than " + std::to_string(kMessagesMax) +
+                               " messages; split it into smaller requests"};
+}
+
+Status ColdLog::read(std::span<const ColdRead> lookups, ColdData& facts) const {
   std::int64_t messages_left = kMessagesMax;
-  for (const ColdAsk& ask : asks) {
-    const bool appends = ask.kind == ColdAsk::Kind::appends;
-    Status status = appends ? read_appends(ask, messages_left, facts) : read_start(ask, facts);
+  for (const ColdRead& lookup : lookups) {
+    const bool appends = lookup.kind == ColdRead::Kind::appends;
+    Status status = appends ? read_appends(lookup, messages_left, facts) : read_start(lookup, facts);
     if (!status) return status;
   }
   return {};
 }
 
-Status ColdLog::read_start(const ColdAsk& ask, ColdFacts& facts) const {
-  const LogId log = logs_.layout().of_partition(LogId{ask.queue_id}, ask.pid);
-  const auto end = static_cast<std::uint64_t>(ask.to + 1);
-  const auto found =
-      logs_.first_stamped_at_or_after(log, ask.pid, static_cast<std::uint64_t>(ask.from), end, ask.since_us);
+Status ColdLog::read_start(const ColdRead& lookup, ColdData& facts) const {
+  const LogId log = logs_.layout().of_partition(LogId{lookup.queue_id}, lookup.pid);
+  const auto end = static_cast<std::uint64_t>(lookup.to + 1);
+  const auto found = logs_.offset_for_timestamp(log, lookup.pid, static_cast<std::uint64_t>(lookup.from), end,
+                                                lookup.since_us);
   if (!found) return found.error();
-  machine::ColdStart start{ask, static_cast<std::int64_t>(*found), 0};
+  machine::ColdStart start{lookup, static_cast<std::int64_t>(*found), 0};
   if (*found < end) {
-    const auto place = logs_.locate(log, ask.pid, *found, 1);
-    if (!place) return place.error();
-    if (!place->empty()) start.stamp = place->front().created_at;
+    const auto location = logs_.locate(log, lookup.pid, *found, 1);
+    if (!location) return location.error();
+    if (!location->empty()) start.timestamp = location->front().created_at;
   }
   facts.starts.push_back(start);
   return {};
 }
 
-Status ColdLog::read_appends(const ColdAsk& ask, std::int64_t& messages_left, ColdFacts& facts) const {
-  const LogId log = logs_.layout().of_partition(LogId{ask.queue_id}, ask.pid);
+Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left, ColdData& facts) const {
+  const LogId log = logs_.layout().of_partition(LogId{lookup.queue_id}, lookup.pid);
   std::uint64_t bytes = 0;
-  std::int64_t next = ask.from;
-  while (next <= ask.to && (ask.bytes_max == 0 || bytes < ask.bytes_max)) {
-    const auto places = logs_.locate(log, ask.pid, static_cast<std::uint64_t>(next), kPlacesPerLookUp);
-    if (!places) return places.error();
-    if (places->empty()) break;
-    for (const qlog::AppendPlace& place : *places) {
-      const auto base = static_cast<std::int64_t>(place.base_offset);
-      if (base > ask.to || (ask.bytes_max > 0 && bytes >= ask.bytes_max)) break;
-      if (ask.bytes_max == 0) messages_left -= place.count;
-      if (messages_left < 0) return Error{Errc::full, "too many old messages would have to be looked at"};
-      ColdAppend append{static_cast<std::int64_t>(place.end) - 1, place.created_at, place.stored_bytes, {}};
-      auto read = logs_.hashes_at(log, ask.pid, place.base_offset);
+  std::int64_t next = lookup.from;
+  while (next <= lookup.to && (lookup.bytes_max == 0 || bytes < lookup.bytes_max)) {
+    const auto locations = logs_.locate(log, lookup.pid, static_cast<std::uint64_t>(next), kAppendsPerLookup);
+    if (!locations) return locations.error();
+    if (locations->empty()) break;
+    for (const qlog::AppendInfo& location : *locations) {
+      const auto base = static_cast<std::int64_t>(location.base_offset);
+      if (base > lookup.to || (lookup.bytes_max > 0 && bytes >= lookup.bytes_max)) break;
+      if (lookup.bytes_max == 0) messages_left -= location.count;
+      if (messages_left < 0) return limit_error();
+      ColdAppend append{
+          static_cast<std::int64_t>(location.end) - 1, location.created_at, location.stored_bytes, {}};
+      auto read = logs_.hashes_at(log, lookup.pid, location.base_offset);
       if (!read && read.error().code != Errc::corrupt) return read.error();
       if (read && *read) {
         append.raw_bytes = (*read)->raw_bytes;
-        if (ask.bytes_max == 0) append.hashes = std::move((*read)->hashes);
+        if (lookup.bytes_max == 0) append.hashes = std::move((*read)->hashes);
       }
       bytes += append.raw_bytes;
-      facts.appends.insert_or_assign({ask.pid, base}, std::move(append));
-      next = static_cast<std::int64_t>(place.end);
+      facts.appends.insert_or_assign({lookup.pid, base}, std::move(append));
+      next = static_cast<std::int64_t>(location.end);
     }
-    if (places->size() < kPlacesPerLookUp || static_cast<std::int64_t>(places->back().base_offset) > ask.to)
+    if (locations->size() < kAppendsPerLookup ||
+        static_cast<std::int64_t>(locations->back().base_offset) > lookup.to)
       break;
   }
-  const bool whole = ask.bytes_max == 0 || bytes < ask.bytes_max;
-  facts.covered.push_back({ask.pid, ask.from, whole ? ask.to : std::min(ask.to, next - 1)});
+  const bool whole = lookup.bytes_max == 0 || bytes < lookup.bytes_max;
+  facts.covered.push_back({lookup.pid, lookup.from, whole ? lookup.to : std::min(lookup.to, next - 1)});
   return {};
 }
 
 Status ColdLog::look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) const {
   for (const auto& look_back : outcome.look_back) {
     std::vector<std::size_t> items = look_back.items;
-    const ColdAsk& range = look_back.range;
+    const ColdRead& range = look_back.range;
     std::int64_t to = range.to;
     for (const std::int64_t step : kLookBackSteps) {
       if (items.empty() || to < range.from) break;
-      ColdAsk part = range;
+      ColdRead part = range;
       part.from = std::max(range.from, range.to - step + 1);
       part.to = to;
-      ColdFacts facts;
+      ColdData facts;
       if (Status status = read({&part, 1}, facts); !status) return status;
-      machine::answer_looked_back(ack, part, facts, items, outcome);
+      machine::resolve_duplicate_acks(ack, part, facts, items, outcome);
       to = part.from - 1;
     }
   }

@@ -1,5 +1,4 @@
-// What the planner asks of the log: appends whose rows left RAM (machine/model/cold.h), looked up by the
-// logs' index.
+// Serves the planner's lookups of appends whose rows were evicted from RAM (machine/model/cold_read.h).
 #pragma once
 
 #include <cstdint>
@@ -7,31 +6,33 @@
 #include <vector>
 
 #include "base/result.h"
-#include "machine/model/cold.h"
+#include "machine/model/cold_read.h"
 #include "machine/model/commands.h"
 #include "qlog/queue_logs.h"
 
 namespace queen::broker {
 
-// Thread-safe. Calls block on the disk: not from engine threads, and with no read gate held.
+// Thread-safe. Blocks on the disk: do not call it on a pipeline thread or under the store lock.
 class ColdLog {
  public:
   explicit ColdLog(qlog::QueueLogs& logs) : logs_(logs) {}
 
-  // Adds to `facts` what `asks` want to know. A damaged append counts without its hashes: a read of its
-  // messages says so. Errors: full (more than kMessagesMax messages), corrupt (an index), unavailable.
-  Status read(std::span<const machine::ColdAsk> asks, machine::ColdFacts& facts) const;
+  // Adds the results of the lookups to `facts`. A corrupt append is added without hashes; the error is
+  // reported when its messages are read. Errors: full (over kMessagesMax), corrupt (an index), unavailable.
+  Status read(std::span<const machine::ColdRead> lookups, machine::ColdData& facts) const;
 
-  // Answers the items of `outcome` that no row knew and the log does: repeats of what the group finished
-  // (A-11, DD-9). Errors: as read().
+  // Searches the log for the ack items that matched no row, and updates `outcome` for those that repeat an
+  // ack of a completed message. Errors: as read().
   Status look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) const;
 
-  static constexpr std::int64_t kMessagesMax = 1 << 20;  // of one command
+  static constexpr std::int64_t kMessagesMax = 1 << 20;  // per command
+  // Returns the `full` error for a command that exceeds kMessagesMax.
+  static Error limit_error();
 
  private:
-  Status read_start(const machine::ColdAsk& ask, machine::ColdFacts& facts) const;
-  Status read_appends(const machine::ColdAsk& ask, std::int64_t& messages_left,
-                      machine::ColdFacts& facts) const;
+  Status read_start(const machine::ColdRead& lookup, machine::ColdData& facts) const;
+  Status read_appends(const machine::ColdRead& lookup, std::int64_t& messages_left,
+                      machine::ColdData& facts) const;
 
   qlog::QueueLogs& logs_;
 };

@@ -21,7 +21,7 @@ std::optional<Pid> by_number(const store::Store& store, const std::string& tenan
 std::optional<Pid> by_uuid(const store::Store& store, const std::string& tenant, const Uuid& uuid) {
   std::optional<Pid> found;
   each_row(store, Keyspace::partitions, {}, [&](BytesView key, BytesView value) {
-    // Most rows are passed over without being decoded.
+    // Skip most rows without decoding them.
     if (value.find(uuid.view()) == BytesView::npos) return true;
     const auto row = decode_row<store::PartitionRow>(value);
     if (row.uuid != uuid || row.tenant != tenant) return true;

@@ -1,4 +1,4 @@
-// Partitions as clients name them in paths and trace bodies (api-messaging.md 1.5).
+// Resolves the partition ids that clients send in paths and request bodies.
 #pragma once
 
 #include <optional>
@@ -10,8 +10,8 @@
 
 namespace queen::broker {
 
-// The partition of `tenant` whose number or UUID `text` is; nothing when it has none such. A number is found
-// at once, a UUID by looking through all partitions, in steps. Any thread that holds no gate of the store.
+// Returns the tenant's partition whose number or UUID is `text`, if any. A UUID requires a scan of all
+// partitions. Thread-safe; the caller must not hold the store lock.
 std::optional<Pid> find_partition(const store::Store& store, const std::string& tenant,
                                   std::string_view text);
 

@@ -7,8 +7,8 @@
 namespace queen::broker {
 namespace {
 
-// What a node sealed was JSON. What a client pushed as an envelope may hold anything that the same key ever
-// sealed, and answers quote payloads as they are.
+// Responses embed payloads verbatim, and an envelope pushed by a client may contain anything that was
+// encrypted with the same key, so its plaintext must be validated.
 bool is_json(BytesView text) {
   simdjson::dom::parser parser;
   return parser.parse(text.data(), text.size()).error() == simdjson::SUCCESS;
@@ -20,28 +20,28 @@ struct Decrypted {
 
 }  // namespace
 
-std::optional<Bytes> PayloadDecryptor::open_text(BytesView stored) const {
+std::optional<Bytes> PayloadDecryptor::decrypt_text(BytesView stored) const {
   if (cipher_ == nullptr) return std::nullopt;
-  auto text = cipher_->open(stored);
+  auto text = cipher_->decrypt(stored);
   if (!text || !is_json(*text)) return std::nullopt;
   return text;
 }
 
-void PayloadDecryptor::open(Messages& messages, std::size_t first) const {
+void PayloadDecryptor::decrypt(Messages& messages, std::size_t first) const {
   if (cipher_ == nullptr) return;
-  Bytes texts;  // of all of them: readers look for a view's buffer among the buffers
-  std::vector<Decrypted> opened;
+  Bytes texts;  // one buffer for all, because readers search `buffers` for the owner of a view
+  std::vector<Decrypted> decrypted;
   for (std::size_t i = first; i < messages.messages.size(); ++i) {
     const Message& message = messages.messages[i];
     if (message.null_payload) continue;
-    const auto text = message.encrypted ? cipher_->open(message.payload) : open_text(message.payload);
+    const auto text = message.encrypted ? cipher_->decrypt(message.payload) : decrypt_text(message.payload);
     if (!text) continue;
-    opened.push_back({i, texts.size(), text->size()});
+    decrypted.push_back({i, texts.size(), text->size()});
     texts += *text;
   }
-  if (opened.empty()) return;
+  if (decrypted.empty()) return;
   const auto buffer = std::make_shared<const Bytes>(std::move(texts));
-  for (const Decrypted& one : opened) {
+  for (const Decrypted& one : decrypted) {
     Message& message = messages.messages[one.message];
     message.encrypted = false;
     message.payload = BytesView(*buffer).substr(one.begin, one.size);

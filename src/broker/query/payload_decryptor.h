@@ -1,5 +1,4 @@
-// Payloads as readers get them: what is stored sealed is opened where this node's key does it (api-state.md
-// EN-6). Every read of messages and dead letters goes through here.
+// Decrypts stored payloads if this node has their key. Every read of messages and dead letters uses it.
 #pragma once
 
 #include <cstddef>
@@ -16,14 +15,13 @@ namespace queen::broker {
 // Thread-safe.
 class PayloadDecryptor {
  public:
-  // `cipher` outlives this; null: everything stays as it is stored.
+  // `cipher` must outlive this. If it is null, nothing is decrypted.
   explicit PayloadDecryptor(const crypto::PayloadCipher* cipher) : cipher_(cipher) {}
 
-  // Of the messages from `first` on, which come as the log has them: `encrypted` says that they are stored
-  // so. Afterwards it says that they still are.
-  void open(Messages& messages, std::size_t first) const;
-  // The JSON text that is sealed in `stored`, which carries no flag that says so; nothing when there is none.
-  std::optional<Bytes> open_text(BytesView stored) const;
+  // Decrypts the messages from index `first` on, and clears `encrypted` on each success.
+  void decrypt(Messages& messages, std::size_t first) const;
+  // Decrypts a payload that has no encryption flag. Returns nullopt unless it is an envelope of JSON text.
+  std::optional<Bytes> decrypt_text(BytesView stored) const;
 
  private:
   const crypto::PayloadCipher* cipher_;

@@ -17,7 +17,7 @@ namespace {
 using store::Keyspace;
 
 constexpr std::uint32_t kFetchRecordsMax = 10'000;
-constexpr std::size_t kRowsPerLock = 1024;  // rows looked at before apply gets a turn
+constexpr std::size_t kRowsPerLock = 1024;  // limits how long apply can be blocked
 
 template <class Row>
 Row decode(const Bytes& bytes) {
@@ -28,7 +28,7 @@ Row decode(const Bytes& bytes) {
 
 }  // namespace
 
-// Individually compressed payloads are inflated into a buffer of their own, sealed ones opened.
+// Appends `batch` to `to`, decompressing and decrypting payloads as needed.
 void Reads::append_messages(Messages& to, qlog::ReadBatch batch) const {
   const std::size_t first = to.messages.size();
   to.messages.reserve(to.messages.size() + batch.messages.size());
@@ -47,7 +47,7 @@ void Reads::append_messages(Messages& to, qlog::ReadBatch batch) const {
     to.messages.push_back(message);
   }
   to.buffers.insert(to.buffers.end(), batch.buffers.begin(), batch.buffers.end());
-  opener_.open(to, first);
+  decryptor_.decrypt(to, first);
 }
 
 Messages Reads::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last) {
@@ -69,7 +69,7 @@ Result<std::optional<Uuid>> Reads::id_of(Pid pid, std::uint64_t queue_id, std::u
   const auto batch = logs_.read(log, pid, offset, {offset + 1, 1, UINT64_MAX});
   if (batch && !batch->messages.empty()) return std::optional(batch->messages.front().frame.message_id);
   if (batch) return std::optional<Uuid>();
-  // Reclaim may be at what retention took, and damage there is nobody's loss (CR-5).
+  // A read error below log_start is harmless: the message has expired and may be being reclaimed.
   const auto store_lock = store_.read_lock();
   const auto row = store_.get(Keyspace::partitions, store::partition_key(pid));
   if (row && decode<store::PartitionRow>(*row).log_start <= static_cast<std::int64_t>(offset))
@@ -77,7 +77,7 @@ Result<std::optional<Uuid>> Reads::id_of(Pid pid, std::uint64_t queue_id, std::u
   return std::optional<Uuid>();
 }
 
-Messages Reads::some(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last) {
+Messages Reads::read_batch(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last) {
   constexpr std::uint32_t kMessagesMax = 512;
   constexpr std::uint64_t kBytesMax = 8ULL << 20;
   Messages out;
@@ -87,9 +87,9 @@ Messages Reads::some(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::
   return out;
 }
 
-// With a read gate held. Visits the hashes of a span in offset order until `visit` gives false: what has no
-// rows from `cold`, the rest from the rows.
-void Reads::each_hash(Pid pid, Span span, const machine::ColdFacts& cold,
+// Requires the store's read lock. Visits the span's hashes in offset order until `visit` returns false.
+// Evicted rows are taken from `cold`.
+void Reads::each_hash(Pid pid, Span span, const machine::ColdData& cold,
                       const std::function<bool(std::int64_t, const Hash128&)>& visit) const {
   const auto visit_append = [&](std::int64_t base, BytesView hashes) {
     for (std::size_t at = 0; at + 16 <= hashes.size(); at += 16) {
@@ -117,10 +117,9 @@ void Reads::each_hash(Pid pid, Span span, const machine::ColdFacts& cold,
   });
 }
 
-// With a read gate held. As the planner resolves them: the k-th naming of a hash is its k-th message of the
-// span, and a naming too many means the last one.
-std::vector<std::optional<std::uint64_t>> Reads::offsets_of(Pid pid, Span span,
-                                                            const machine::ColdFacts& cold,
+// Requires the store's read lock. As in the planner, the k-th occurrence of a hash is its k-th message in the
+// span, and surplus occurrences refer to the last one.
+std::vector<std::optional<std::uint64_t>> Reads::offsets_of(Pid pid, Span span, const machine::ColdData& cold,
                                                             const std::vector<Hash128>& hashes) const {
   struct Wanted {
     std::vector<std::size_t> positions;
@@ -136,57 +135,58 @@ std::vector<std::optional<std::uint64_t>> Reads::offsets_of(Pid pid, Span span,
     out[found->second.positions[found->second.next++]] = static_cast<std::uint64_t>(offset);
     return --left > 0;
   });
-  for (const auto& [hash, named] : wanted) {
-    for (std::size_t i = named.next; i > 0 && i < named.positions.size(); ++i)
-      out[named.positions[i]] = out[named.positions[i - 1]];
+  for (const auto& [hash, resolved] : wanted) {
+    for (std::size_t i = resolved.next; i > 0 && i < resolved.positions.size(); ++i)
+      out[resolved.positions[i]] = out[resolved.positions[i - 1]];
   }
   return out;
 }
 
-// With a read gate held.
-Reads::Span Reads::named_span(const std::string& tenant, const store::PartitionRow& partition,
-                              const std::string& group, Named& named) const {
-  // Without a lease nothing is filed; one may be on its way, so a little is looked at all the same.
-  constexpr std::int64_t kLookMessages = 65'536;
-  const auto bytes = store_.get(Keyspace::cursors, store::cursor_key(named.pid, group));
-  if (!bytes) return {0, kLookMessages};
+// Requires the store's read lock.
+Reads::Span Reads::ack_span(const std::string& tenant, const store::PartitionRow& partition,
+                            const std::string& group, ResolvedAcks& resolved) const {
+  // Dead-lettering requires a lease, but one may be in flight, so search a bounded range anyway.
+  constexpr std::int64_t kSearchMessages = 65'536;
+  const auto bytes = store_.get(Keyspace::cursors, store::cursor_key(resolved.pid, group));
+  if (!bytes) return {0, kSearchMessages};
   const auto cursor = decode<store::CursorRow>(*bytes);
   const auto queue = store_.get(Keyspace::queues, store::queue_key(tenant, partition.queue));
-  // One less than the limit: an ack on its way may still count.
-  named.budget_left =
+  // Add one, because an ack in flight may still use a retry.
+  resolved.has_retries_left =
       queue && std::int64_t{cursor.batch_retry_count} + 1 < decode<store::QueueRow>(*queue).retry_limit;
   Span span{cursor.committed + 1, 0};
-  span.to = cursor.batch_end.value_or(span.from + kLookMessages);
+  span.to = cursor.batch_end.value_or(span.from + kSearchMessages);
   if (cursor.lease_conflated && cursor.batch_end) span.from = *cursor.batch_end;
   return span;
 }
 
-Result<std::optional<Reads::Named>> Reads::named(const std::string& tenant, Pid pid, const std::string& group,
-                                                 const std::vector<Hash128>& hashes) {
-  Named out;
+Result<std::optional<Reads::ResolvedAcks>> Reads::resolve_acks(const std::string& tenant, Pid pid,
+                                                               const std::string& group,
+                                                               const std::vector<Hash128>& hashes) {
+  ResolvedAcks out;
   out.pid = pid;
   while (true) {
-    machine::ColdAsk ask;
+    machine::ColdRead lookup;
     {
       const auto store_lock = store_.read_lock();
       const auto bytes = store_.get(Keyspace::partitions, store::partition_key(pid));
-      if (!bytes) return std::optional<Named>();
+      if (!bytes) return std::optional<ResolvedAcks>();
       const auto partition = decode<store::PartitionRow>(*bytes);
-      if (partition.tenant != tenant) return std::optional<Named>();
+      if (partition.tenant != tenant) return std::optional<ResolvedAcks>();
       out.queue_id = qlog::Layout::queue_id(tenant, partition.queue).value;
-      const Span span = named_span(tenant, partition, group, out);
-      ask.pid = pid;
-      ask.queue_id = out.queue_id;
-      ask.from = std::max(span.from, partition.txns_start);
-      ask.to = std::min(span.to, partition.rows_start - 1);
-      if (out.cold.covers(pid, ask.from, ask.to)) {
+      const Span span = ack_span(tenant, partition, group, out);
+      lookup.pid = pid;
+      lookup.queue_id = out.queue_id;
+      lookup.from = std::max(span.from, partition.txns_start);
+      lookup.to = std::min(span.to, partition.rows_start - 1);
+      if (out.cold.covers(pid, lookup.from, lookup.to)) {
         out.offsets = offsets_of(pid, span, out.cold, hashes);
-        return std::optional<Named>(std::move(out));
+        return std::optional<ResolvedAcks>(std::move(out));
       }
     }
-    // Read without the gate; rows may go meanwhile, so it is looked at once more.
+    // Read without the lock. More rows may be evicted meanwhile, so check again afterwards.
     out.cold = {};
-    if (Status status = cold_.read({&ask, 1}, out.cold); !status) return status.error();
+    if (Status status = cold_.read({&lookup, 1}, out.cold); !status) return status.error();
   }
 }
 
@@ -194,9 +194,9 @@ bool Reads::queue_exists(const std::string& tenant, const std::string& queue) co
   return store_.get(Keyspace::queues, store::queue_key(tenant, queue)).has_value();
 }
 
-// With a read gate held.
-std::optional<Reads::Place> Reads::place(const std::string& tenant, const std::string& queue,
-                                         const std::string& partition) const {
+// Requires the store's read lock.
+std::optional<Reads::PartitionBounds> Reads::bounds_of(const std::string& tenant, const std::string& queue,
+                                                       const std::string& partition) const {
   const auto pid_row =
       store_.get(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, partition));
   if (!pid_row) return std::nullopt;
@@ -205,40 +205,41 @@ std::optional<Reads::Place> Reads::place(const std::string& tenant, const std::s
   const auto bytes = store_.get(Keyspace::partitions, store::partition_key(*pid));
   if (!bytes) return std::nullopt;
   const auto row = decode<store::PartitionRow>(*bytes);
-  return Place{*pid, qlog::Layout::queue_id(tenant, queue).value, static_cast<std::uint64_t>(row.log_start),
-               static_cast<std::uint64_t>(row.last_offset + 1), row.uuid};
+  return PartitionBounds{*pid, qlog::Layout::queue_id(tenant, queue).value,
+                         static_cast<std::uint64_t>(row.log_start),
+                         static_cast<std::uint64_t>(row.last_offset + 1), row.uuid};
 }
 
-RequestResult<void> Reads::fetch_one(const FetchEntry& entry, const std::optional<Place>& at,
-                                     FetchEntryResponse& answer) {
+RequestResult<void> Reads::fetch_one(const FetchEntry& entry, const std::optional<PartitionBounds>& at,
+                                     FetchEntryResponse& response) {
   if (at) {
-    answer.high_watermark = at->end;
-    answer.log_start = at->log_start;
-    answer.partition_id = at->id;
+    response.high_watermark = at->end;
+    response.log_start = at->log_start;
+    response.partition_id = at->id;
   }
-  if (entry.offset < answer.log_start || entry.offset > answer.high_watermark) {
-    answer.error = "OFFSET_OUT_OF_RANGE";
+  if (entry.offset < response.log_start || entry.offset > response.high_watermark) {
+    response.error = "OFFSET_OUT_OF_RANGE";
     return {};
   }
-  if (entry.bounds_only || entry.offset == answer.high_watermark) return {};
+  if (entry.bounds_only || entry.offset == response.high_watermark) return {};
   const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
   auto batch = logs_.read(log, at->pid, entry.offset,
                           {at->end, kFetchRecordsMax, entry.bytes_max, entry.whole_appends});
   if (!batch) return tl::unexpected(RequestError{"internal", batch.error().what});
-  append_messages(answer.messages, std::move(*batch));
+  append_messages(response.messages, std::move(*batch));
   return {};
 }
 
 RequestResult<std::vector<FetchEntryResponse>> Reads::fetch(const std::string& tenant,
                                                             std::span<const FetchEntry> entries) {
   std::vector<FetchEntryResponse> out(entries.size());
-  std::vector<std::optional<Place>> places(entries.size());
+  std::vector<std::optional<PartitionBounds>> bounds(entries.size());
   {
-    // The ends of all entries at one instant: a transaction is seen in all of its partitions or in none.
+    // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
     const auto store_lock = store_.read_lock();
     for (std::size_t i = 0; i < entries.size(); ++i) {
       if (queue_exists(tenant, entries[i].queue)) {
-        places[i] = place(tenant, entries[i].queue, entries[i].partition);
+        bounds[i] = bounds_of(tenant, entries[i].queue, entries[i].partition);
       } else {
         out[i].error = "UNKNOWN_TOPIC_OR_PARTITION";
       }
@@ -246,29 +247,29 @@ RequestResult<std::vector<FetchEntryResponse>> Reads::fetch(const std::string& t
   }
   for (std::size_t i = 0; i < entries.size(); ++i) {
     if (!out[i].error.empty()) continue;
-    if (auto read = fetch_one(entries[i], places[i], out[i]); !read) return tl::unexpected(read.error());
+    if (auto read = fetch_one(entries[i], bounds[i], out[i]); !read) return tl::unexpected(read.error());
   }
   return out;
 }
 
-// The log's index knows the stamps of all that is retained, also of what has no rows any more.
+// Uses the log index, which has the timestamps of all retained appends, including evicted ones.
 RequestResult<OffsetEntryResponse> Reads::offset_of(const std::string& tenant, const OffsetEntry& entry) {
   OffsetEntryResponse out;
-  std::optional<Place> at;
+  std::optional<PartitionBounds> at;
   {
     const auto store_lock = store_.read_lock();
     if (!queue_exists(tenant, entry.queue)) {
       out.error = "UNKNOWN_TOPIC_OR_PARTITION";
       return out;
     }
-    at = place(tenant, entry.queue, entry.partition);
+    at = bounds_of(tenant, entry.queue, entry.partition);
   }
   if (!at) return out;
   out.high_watermark = at->end;
   out.log_start = at->log_start;
   if (at->log_start >= at->end) return out;
   const LogId log = logs_.layout().of_partition(LogId{at->queue_id}, at->pid);
-  const auto found = logs_.first_stamped_at_or_after(log, at->pid, at->log_start, at->end, entry.since_us);
+  const auto found = logs_.offset_for_timestamp(log, at->pid, at->log_start, at->end, entry.since_us);
   if (!found) return tl::unexpected(RequestError{"internal", found.error().what});
   if (*found >= at->end) return out;
   const auto append = logs_.locate(log, at->pid, *found, 1);
@@ -284,9 +285,9 @@ RequestResult<std::vector<OffsetEntryResponse>> Reads::offsets(const std::string
   std::vector<OffsetEntryResponse> out;
   out.reserve(entries.size());
   for (const OffsetEntry& entry : entries) {
-    auto answer = offset_of(tenant, entry);
-    if (!answer) return tl::unexpected(answer.error());
-    out.push_back(std::move(*answer));
+    auto response = offset_of(tenant, entry);
+    if (!response) return tl::unexpected(response.error());
+    out.push_back(std::move(*response));
   }
   return out;
 }
@@ -312,12 +313,12 @@ ChangedEntryResponse Reads::changed_one(const std::string& tenant, const Changed
   const auto prefix = store::queue_partitions_prefix(tenant, entry.queue);
   bool more = true;
   while (more && out.partitions.size() < entry.limit) {
-    std::size_t looked_at = 0;
+    std::size_t scanned = 0;
     more = false;
     const auto store_lock = store_.read_lock();
     const auto from = store::queue_partition_key(tenant, entry.queue, Pid{after + 1});
     store_.scan(Keyspace::queue_partitions, prefix, from, [&](BytesView key, BytesView) {
-      if (looked_at++ >= kRowsPerLock || out.partitions.size() >= entry.limit) {
+      if (scanned++ >= kRowsPerLock || out.partitions.size() >= entry.limit) {
         more = true;
         return false;
       }
@@ -341,7 +342,7 @@ ChangedEntryResponse Reads::changed_one(const std::string& tenant, const Changed
 ChangedResponse Reads::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
   ChangedResponse out;
   {
-    // Before the partitions: whatever is applied while they are read is stamped above it.
+    // Read the safe time first: anything applied during the scan gets a later timestamp.
     const auto store_lock = store_.read_lock();
     out.safe_time_us = machine::safe_time_us(store_);
   }

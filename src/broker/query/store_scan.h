@@ -1,4 +1,4 @@
-// Walks over the store that give apply its turn: the gate is taken for a few hundred rows at a time.
+// Store scans that release the read lock between batches of rows, so that apply is not blocked for long.
 #pragma once
 
 #include <cstdint>
@@ -21,23 +21,23 @@ Row decode_row(BytesView bytes) {
   return std::move(*row);
 }
 
-// Rows of one table in key order. What comes and goes meanwhile may be met or not.
-class RowWalk {
+// Scans a keyspace in key order. Rows that are added or removed during the scan may or may not be seen.
+class RowScan {
  public:
-  RowWalk(const store::Store& store, store::Keyspace keyspace, BytesView prefix, std::size_t rows_per_step)
+  RowScan(const store::Store& store, store::Keyspace keyspace, BytesView prefix, std::size_t rows_per_step)
       : store_(store), keyspace_(keyspace), rows_per_step_(rows_per_step), prefix_(prefix), from_(prefix) {}
   // The first row is at or above `from`.
   void start_at(BytesView from) { from_ = Bytes(from); }
 
-  // Takes the read gate and calls `visit(key, value)` for the next rows, until it gives false: then the walk
-  // is over. False when it is.
+  // Takes the read lock and calls `visit(key, value)` for the next batch. Returns false when the scan has
+  // ended, because no rows remain or `visit` returned false.
   template <class Visit>
   bool step(const Visit& visit) {
     bool more = false;
-    std::size_t looked_at = 0;
+    std::size_t scanned = 0;
     const auto store_lock = store_.read_lock();
     store_.scan(keyspace_, prefix_, from_, [&](BytesView key, BytesView value) {
-      if (looked_at++ >= rows_per_step_) {
+      if (scanned++ >= rows_per_step_) {
         from_ = Bytes(key);
         more = true;
         return false;
@@ -55,15 +55,15 @@ class RowWalk {
   Bytes from_;
 };
 
-// The partitions of a queue in creation order.
-class PartitionWalk {
+// Scans the partitions of a queue in creation order.
+class PartitionScan {
  public:
-  PartitionWalk(const store::Store& store, std::string_view tenant, std::string_view queue)
+  PartitionScan(const store::Store& store, std::string_view tenant, std::string_view queue)
       : store_(store),
         rows_(store, store::Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue),
               kPartitionsPerStep) {}
 
-  // As RowWalk::step(), with `visit(pid, row)`.
+  // As RowScan::step(), with `visit(pid, row)`.
   template <class Visit>
   bool step(const Visit& visit) {
     return rows_.step([&](BytesView key, BytesView) {
@@ -76,28 +76,27 @@ class PartitionWalk {
 
  private:
   const store::Store& store_;
-  RowWalk rows_;
+  RowScan rows_;
 };
 
-// The first key above everything that starts with `prefix`, which ends with a name: for jumping from name to
-// name.
+// Returns the first key above all keys that start with `prefix`, which must end with an encoded name.
 inline Bytes after_name(Bytes prefix) {
-  prefix.back() = '\1';  // a name ends with 00 00, and goes on with 00 FF or a byte above 00
+  prefix.back() = '\1';  // 00 00 ends a name; a longer name has 00 FF or a non-zero byte there
   return prefix;
 }
 
-// Whole walks.
+// Run a scan to completion.
 template <class Visit>
 void each_row(const store::Store& store, store::Keyspace keyspace, BytesView prefix, const Visit& visit) {
-  RowWalk walk(store, keyspace, prefix, kRowsPerStep);
-  while (walk.step(visit)) {
+  RowScan scan(store, keyspace, prefix, kRowsPerStep);
+  while (scan.step(visit)) {
   }
 }
 template <class Visit>
 void each_partition(const store::Store& store, std::string_view tenant, std::string_view queue,
                     const Visit& visit) {
-  PartitionWalk walk(store, tenant, queue);
-  while (walk.step(visit)) {
+  PartitionScan scan(store, tenant, queue);
+  while (scan.step(visit)) {
   }
 }
 

@@ -1,4 +1,4 @@
-// Arithmetic of rates and allowances. Nothing here is thread-safe or reads a clock.
+// Quota accounting for one resource of one tenant. Not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -6,35 +6,34 @@
 
 namespace queen::broker {
 
-// How much of one kind a tenant holds, between two counts of its rows: the last count and what calls have
-// taken since. What a call took counts twice when the count saw it, too, until the next one: never too
-// little.
+// Estimates usage as the last count of the rows plus the charges since. A charge that the count also saw is
+// counted twice until the next count, so the estimate is never too low.
 class QuotaUsage {
  public:
-  // Whether `adds` more fit under `cap` (0 = no cap). At the cap the tenant is blocked, and released once a
-  // count is below `release_percent` of it. An allowance that was never counted fits nothing.
+  // Returns whether `adds` more fit under `cap` (0 = unlimited). A tenant that reaches the cap is blocked
+  // until a count is below `release_percent` of it. Nothing fits before the first count.
   bool fits(std::int64_t adds, std::int64_t cap, std::int64_t release_percent) {
     if (cap == 0 || adds == 0) return true;
     if (!counted_) return false;
     if (blocked_) return false;
-    if (held() + adds <= cap) return true;
-    // A call too large for what is left does not block the ones that fit.
+    if (used() + adds <= cap) return true;
+    // One oversized request does not block smaller ones.
     blocked_ = !below(cap, release_percent);
     return false;
   }
   void take(std::int64_t adds) { in_flight_ += adds; }
-  // The call that took `adds` is over.
+  // Ends a charge made by take(). It is refunded unless `spent`.
   void settle(std::int64_t adds, bool spent) {
     in_flight_ -= adds;
     if (spent) since_ += adds;
   }
-  // A count begins: what was settled before is in it.
-  void count_begins() {
+  // Starts a count, which will include all charges settled so far.
+  void begin_count() {
     before_ += since_;
     since_ = 0;
   }
-  void count_ends(std::int64_t held_now, std::int64_t cap, std::int64_t release_percent) {
-    counted_ = held_now;
+  void end_count(std::int64_t used_now, std::int64_t cap, std::int64_t release_percent) {
+    counted_ = used_now;
     before_ = 0;
     if (cap == 0 || below(cap, release_percent)) blocked_ = false;
   }
@@ -42,12 +41,12 @@ class QuotaUsage {
   bool above(std::int64_t cap, std::int64_t percent) const {
     return cap > 0 && (blocked_ || !below(cap, percent));
   }
-  std::int64_t held() const { return counted_.value_or(0) + before_ + since_ + in_flight_; }
+  std::int64_t used() const { return counted_.value_or(0) + before_ + since_ + in_flight_; }
 
  private:
-  // Below 1 of a small cap there is still 0.
+  // Uses floating point, so that a percentage of a small cap does not round to 0.
   bool below(std::int64_t cap, std::int64_t percent) const {
-    return static_cast<double>(held()) * 100 < static_cast<double>(cap) * static_cast<double>(percent);
+    return static_cast<double>(used()) * 100 < static_cast<double>(cap) * static_cast<double>(percent);
   }
   std::optional<std::int64_t> counted_;
   std::int64_t before_ = 0, since_ = 0, in_flight_ = 0;

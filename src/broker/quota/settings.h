@@ -7,16 +7,16 @@
 namespace queen::broker {
 
 struct QuotaSettings {
-  // Of one tenant on this node, in calls; a bucket holds the burst (api-state.md 1.6).
+  // A rate limit per tenant and node.
   struct Rate {
     std::int64_t per_second = 0, burst = 0;
     bool limits_default_tenant = true;
   };
   Rate kv_reads{200, 400}, kv_writes{100, 200};
   Rate ephemeral_messages{5000, 10'000};
-  std::size_t tenants_max = 10'000;  // that rates and quotas are kept for
+  std::size_t tenants_max = 10'000;  // tenants whose rates and quotas are tracked
   bool kv_require_grant = false;     // QUEEN_KV_REQUIRE_GRANT
-  // Of a tenant's cap: below it a blocked one is released, above it its rows are counted more often.
+  // Percentages of a quota: a tenant is unblocked below the first, and recounted more often above the second.
   std::int64_t kv_quota_release_percent = 90, kv_quota_hot_percent = 80;
   bool ephemeral_require_grant = false;
 };

@@ -11,17 +11,17 @@
 namespace queen::broker {
 namespace {
 
-// How long what was read of switches and quotas is good for.
-constexpr std::int64_t kRememberUs = 1'000'000;
+// How long switches and quotas are cached.
+constexpr std::int64_t kCacheTtlUs = 1'000'000;
 constexpr std::int64_t kCountEveryUs = 10'000'000;
 constexpr std::int64_t kCountHotUs = 1'000'000;
-// A tenant's rows are walked for a twentieth of the time at most.
+// At most 1/20 of the time is spent counting a tenant's rows.
 constexpr std::int64_t kCountShare = 20;
 
 struct Quotas {
   std::optional<store::QuotaRow> kv, ephemeral;
   std::int64_t read_at = 0;
-  std::uint64_t epoch = 0;  // of State::epoch when they were read
+  std::uint64_t epoch = 0;  // State::epoch when they were read
 };
 
 struct Tenant {
@@ -39,18 +39,18 @@ struct Tenant {
   }
 };
 
-bool limits_use(const store::QuotaRow& row) {
+bool has_usage_limit(const store::QuotaRow& row) {
   return row.max_rows > 0 || row.max_bytes > 0 || row.max_timers > 0;
 }
 
-// The tenant's own rate wins; then a burst is two seconds of it, as with the defaults.
+// A tenant's own rate overrides the default, with a burst of two seconds.
 QuotaSettings::Rate rate_of(std::int64_t own, const QuotaSettings::Rate& otherwise) {
   if (own <= 0) return otherwise;
   return {own, own > INT64_MAX / 2 ? own : 2 * own};
 }
 
-Denied unavailable(std::string_view surface, std::string detail) {
-  return {Denied::unavailable, std::string(surface) + "_unavailable", std::move(detail), 1};
+Denied unavailable(std::string_view feature, std::string detail) {
+  return {Denied::unavailable, std::string(feature) + "_unavailable", std::move(detail), 1};
 }
 
 }  // namespace
@@ -58,7 +58,7 @@ Denied unavailable(std::string_view surface, std::string detail) {
 struct TenantLimiter::State {
   std::mutex mutex;  // guards everything below; the store is not read under it
   std::unordered_map<std::string, Tenant> tenants;
-  std::uint64_t epoch = 1;  // of what an operator has said; grows with forget()
+  std::uint64_t epoch = 1;  // incremented by invalidate_cache()
   bool kv = true, timers_schedule = true, timers_fire = true, ephemeral = true;
   std::int64_t switches_read_at = 0;
   std::uint64_t switches_epoch = 0;
@@ -69,7 +69,7 @@ TenantLimiter::Sources TenantLimiter::sources_of(const StateReads& state) {
   return {[from](std::string_view name) { return from->on(name); },
           [from](store::QuotaKind kind, const std::string& tenant) { return from->quota(kind, tenant); },
           [from] { return from->quotas(store::QuotaKind::kv); },
-          [from](const std::string& tenant, Counted what) { return count_use(*from, tenant, what); }};
+          [from](const std::string& tenant, UsageKind what) { return count_usage(*from, tenant, what); }};
 }
 
 TenantLimiter::TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings)
@@ -91,7 +91,7 @@ void TenantLimiter::refresh_switches() {
   {
     const std::scoped_lock lock(state_->mutex);
     const bool known = state_->switches_epoch == state_->epoch;
-    if (known && clock_.mono_us() - state_->switches_read_at < kRememberUs) return;
+    if (known && clock_.mono_us() - state_->switches_read_at < kCacheTtlUs) return;
     epoch = state_->epoch;
   }
   const bool kv = sources_.on(kKvSwitch);
@@ -107,17 +107,17 @@ void TenantLimiter::refresh_switches() {
   state_->switches_epoch = epoch;
 }
 
-std::optional<Denied> TenantLimiter::paused(bool State::* on, std::string_view surface) {
+std::optional<Denied> TenantLimiter::check_switch(bool State::* on, std::string_view feature) {
   refresh_switches();
   const std::scoped_lock lock(state_->mutex);
   if (state_.get()->*on) return std::nullopt;
-  return Denied{Denied::unavailable, std::string(surface) + "_disabled",
-                "an operator has paused this surface", 1};
+  return Denied{Denied::unavailable, std::string(feature) + "_disabled",
+                "an operator has paused this feature", 1};
 }
 
-// Afterwards the tenant is in the table, with quotas that are recent.
-std::optional<Denied> TenantLimiter::enter(const std::string& tenant, store::QuotaKind kind,
-                                           std::string_view surface) {
+// Checks the grant. On success the tenant is in the table and its cached quotas are fresh.
+std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, store::QuotaKind kind,
+                                                 std::string_view feature) {
   Quotas quotas;
   bool known = false;
   {
@@ -125,7 +125,7 @@ std::optional<Denied> TenantLimiter::enter(const std::string& tenant, store::Quo
     const auto at = state_->tenants.find(tenant);
     if (at != state_->tenants.end()) {
       quotas = at->second.quotas;
-      known = quotas.epoch == state_->epoch && clock_.mono_us() - quotas.read_at < kRememberUs;
+      known = quotas.epoch == state_->epoch && clock_.mono_us() - quotas.read_at < kCacheTtlUs;
     }
     quotas.epoch = state_->epoch;
   }
@@ -137,91 +137,95 @@ std::optional<Denied> TenantLimiter::enter(const std::string& tenant, store::Quo
   const bool of_kv = kind == store::QuotaKind::kv;
   const auto& row = of_kv ? quotas.kv : quotas.ephemeral;
   const bool needed = of_kv ? settings_.kv_require_grant : settings_.ephemeral_require_grant;
-  // A row that is not enabled takes away what no row would leave open.
+  // A disabled row denies access even if no grant is required.
   if (tenant != kDefaultTenant && !(row ? row->enabled : !needed))
-    return Denied{Denied::forbidden, "feature_gated", "this tenant has no grant for it", 0};
+    return Denied{Denied::forbidden, "feature_gated", "this tenant has no grant for this feature", 0};
   const std::scoped_lock lock(state_->mutex);
   auto at = state_->tenants.find(tenant);
   if (at == state_->tenants.end()) {
     if (state_->tenants.size() >= settings_.tenants_max)
-      return unavailable(surface, "this node keeps track of as many tenants as it may");
+      return unavailable(feature,
+                         fmt::format("this node has reached its limit of {} tenants", settings_.tenants_max));
     at = state_->tenants.try_emplace(tenant).first;
   }
   if (!known) at->second.quotas = std::move(quotas);
   return std::nullopt;
 }
 
-std::optional<Denied> TenantLimiter::spend_kv(const std::string& tenant, bool writes,
-                                              std::string_view surface) {
-  if (auto denied = enter(tenant, store::QuotaKind::kv, surface)) return denied;
+std::optional<Denied> TenantLimiter::check_kv_rate(const std::string& tenant, bool writes,
+                                                   std::string_view feature) {
+  if (auto denied = check_grant(tenant, store::QuotaKind::kv, feature)) return denied;
   const std::scoped_lock lock(state_->mutex);
-  Tenant& of = state_->tenants.at(tenant);
+  Tenant& entry = state_->tenants.at(tenant);
   const store::QuotaRow none;
-  const store::QuotaRow& row = of.quotas.kv ? *of.quotas.kv : none;
+  const store::QuotaRow& row = entry.quotas.kv ? *entry.quotas.kv : none;
   const auto rate = writes ? rate_of(row.max_writes_per_s, settings_.kv_writes)
                            : rate_of(row.max_reads_per_s, settings_.kv_reads);
   if (!rate.limits_default_tenant && tenant == kDefaultTenant) return std::nullopt;
-  auto& bucket = writes ? of.kv_writes : of.kv_reads;
+  auto& bucket = writes ? entry.kv_writes : entry.kv_reads;
   const auto wait = bucket.take(clock_.mono_us(), 1, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
   return Denied{
       Denied::rate_limited, "rate_limited",
-      fmt::format("this tenant may make {} {} calls in a second", rate.per_second, writes ? "write" : "read"),
+      fmt::format("this tenant may make {} {} calls per second", rate.per_second, writes ? "write" : "read"),
       *wait};
 }
 
-TenantLimiter::Pass TenantLimiter::charge(const std::string& tenant, const Weight& adds,
-                                          std::string_view surface) {
+TenantLimiter::ChargeResult TenantLimiter::charge(const std::string& tenant, const UsageDelta& adds,
+                                                  std::string_view feature) {
   const std::scoped_lock lock(state_->mutex);
-  Tenant& of = state_->tenants.at(tenant);
-  if (of.quotas.kv && limits_use(*of.quotas.kv)) {
-    const store::QuotaRow& row = *of.quotas.kv;
-    const bool rows_unknown = row.max_rows > 0 || row.max_bytes > 0 ? !of.rows.counted() : false;
-    if (rows_unknown || (row.max_timers > 0 && !of.timers.counted()))
-      return tl::unexpected(unavailable(surface, "what this tenant holds is not counted yet"));
+  Tenant& entry = state_->tenants.at(tenant);
+  if (entry.quotas.kv && has_usage_limit(*entry.quotas.kv)) {
+    const store::QuotaRow& row = *entry.quotas.kv;
+    const bool rows_unknown = row.max_rows > 0 || row.max_bytes > 0 ? !entry.rows.counted() : false;
+    if (rows_unknown || (row.max_timers > 0 && !entry.timers.counted()))
+      return tl::unexpected(unavailable(feature, "the tenant's usage has not been counted yet; retry"));
     const std::int64_t release = settings_.kv_quota_release_percent;
-    // Each is looked at: a blocked one must be known as blocked.
-    const bool rows = of.rows.fits(adds.rows, row.max_rows, release);
-    const bool bytes = of.bytes.fits(adds.bytes, row.max_bytes, release);
-    const bool timers = of.timers.fits(adds.timers, row.max_timers, release);
+    // Do not short-circuit: fits() also updates the blocked state.
+    const bool rows = entry.rows.fits(adds.rows, row.max_rows, release);
+    const bool bytes = entry.bytes.fits(adds.bytes, row.max_bytes, release);
+    const bool timers = entry.timers.fits(adds.timers, row.max_timers, release);
     if (!rows || !bytes || !timers) {
-      of.count_at = std::min(of.count_at, of.counted_at.value_or(0) + kCountHotUs);
+      entry.count_at = std::min(entry.count_at, entry.counted_at.value_or(0) + kCountHotUs);
       return tl::unexpected(
-          Denied{Denied::forbidden, std::string(surface) + "_quota_exceeded",
-                 fmt::format("the tenant's allowance of {} is used up", !rows    ? "rows"
-                                                                        : !bytes ? "bytes"
-                                                                                 : "pending timers"),
+          Denied{Denied::forbidden, std::string(feature) + "_quota_exceeded",
+                 fmt::format("the tenant's quota of {} is exhausted", !rows    ? "rows"
+                                                                      : !bytes ? "bytes"
+                                                                               : "pending timers"),
                  0});
     }
   }
-  of.rows.take(adds.rows);
-  of.bytes.take(adds.bytes);
-  of.timers.take(adds.timers);
+  entry.rows.take(adds.rows);
+  entry.bytes.take(adds.bytes);
+  entry.timers.take(adds.timers);
   return Charge(state_, tenant, adds);
 }
 
-TenantLimiter::Pass TenantLimiter::kv(const std::string& tenant, bool writes, const Weight& adds) {
-  if (auto denied = paused(&State::kv, "kv")) return tl::unexpected(*std::move(denied));
-  if (auto denied = spend_kv(tenant, writes, "kv")) return tl::unexpected(*std::move(denied));
+TenantLimiter::ChargeResult TenantLimiter::kv(const std::string& tenant, bool writes,
+                                              const UsageDelta& adds) {
+  if (auto denied = check_switch(&State::kv, "kv")) return tl::unexpected(*std::move(denied));
+  if (auto denied = check_kv_rate(tenant, writes, "kv")) return tl::unexpected(*std::move(denied));
   return charge(tenant, adds, "kv");
 }
 
 std::optional<Denied> TenantLimiter::kv_console(const std::string& tenant) {
-  return spend_kv(tenant, false, "kv");
+  return check_kv_rate(tenant, false, "kv");
 }
 
-TenantLimiter::Pass TenantLimiter::kv_in_transaction(const std::string& tenant, const Weight& adds) {
-  if (auto denied = paused(&State::kv, "kv")) {
+TenantLimiter::ChargeResult TenantLimiter::kv_in_transaction(const std::string& tenant,
+                                                             const UsageDelta& adds) {
+  if (auto denied = check_switch(&State::kv, "kv")) {
     denied->kind = Denied::forbidden;
     denied->retry_after_s = 0;
     return tl::unexpected(*std::move(denied));
   }
-  if (auto denied = enter(tenant, store::QuotaKind::kv, "kv")) return tl::unexpected(*std::move(denied));
+  if (auto denied = check_grant(tenant, store::QuotaKind::kv, "kv"))
+    return tl::unexpected(*std::move(denied));
   return charge(tenant, adds, "kv");
 }
 
-TenantLimiter::Pass TenantLimiter::charge_timers(const std::string& tenant, const Weight& adds,
-                                                 std::int64_t delay_us_max) {
+TenantLimiter::ChargeResult TenantLimiter::charge_timers(const std::string& tenant, const UsageDelta& adds,
+                                                         std::int64_t delay_us_max) {
   std::int64_t horizon_s = 0;
   {
     const std::scoped_lock lock(state_->mutex);
@@ -231,41 +235,45 @@ TenantLimiter::Pass TenantLimiter::charge_timers(const std::string& tenant, cons
   if (horizon_s > 0 && delay_us_max > 0 && delay_us_max / 1'000'000 >= horizon_s &&
       (delay_us_max / 1'000'000 > horizon_s || delay_us_max % 1'000'000 > 0))
     return tl::unexpected(Denied{Denied::invalid, "timer_horizon_exceeded",
-                                 fmt::format("this tenant may schedule {} s ahead", horizon_s), 0});
+                                 fmt::format("this tenant may schedule timers at most {} s ahead", horizon_s),
+                                 0});
   return charge(tenant, adds, "timers");
 }
 
-TenantLimiter::Pass TenantLimiter::timers(const std::string& tenant, const Weight& adds,
-                                          std::int64_t delay_us_max) {
-  if (auto denied = paused(&State::timers_schedule, "timers")) return tl::unexpected(*std::move(denied));
-  if (auto denied = spend_kv(tenant, true, "timers")) return tl::unexpected(*std::move(denied));
+TenantLimiter::ChargeResult TenantLimiter::timers(const std::string& tenant, const UsageDelta& adds,
+                                                  std::int64_t delay_us_max) {
+  if (auto denied = check_switch(&State::timers_schedule, "timers"))
+    return tl::unexpected(*std::move(denied));
+  if (auto denied = check_kv_rate(tenant, true, "timers")) return tl::unexpected(*std::move(denied));
   return charge_timers(tenant, adds, delay_us_max);
 }
 
-TenantLimiter::Pass TenantLimiter::timers_in_transaction(const std::string& tenant, const Weight& adds,
-                                                         std::int64_t delay_us_max) {
-  if (auto denied = paused(&State::timers_schedule, "timers")) {
+TenantLimiter::ChargeResult TenantLimiter::timers_in_transaction(const std::string& tenant,
+                                                                 const UsageDelta& adds,
+                                                                 std::int64_t delay_us_max) {
+  if (auto denied = check_switch(&State::timers_schedule, "timers")) {
     denied->kind = Denied::forbidden;
     denied->retry_after_s = 0;
     return tl::unexpected(*std::move(denied));
   }
-  if (auto denied = enter(tenant, store::QuotaKind::kv, "timers")) return tl::unexpected(*std::move(denied));
+  if (auto denied = check_grant(tenant, store::QuotaKind::kv, "timers"))
+    return tl::unexpected(*std::move(denied));
   return charge_timers(tenant, adds, delay_us_max);
 }
 
 std::optional<Denied> TenantLimiter::ephemeral(const std::string& tenant, std::int64_t messages) {
-  if (auto denied = paused(&State::ephemeral, "ephemeral")) return denied;
-  if (auto denied = enter(tenant, store::QuotaKind::ephemeral, "ephemeral")) return denied;
+  if (auto denied = check_switch(&State::ephemeral, "ephemeral")) return denied;
+  if (auto denied = check_grant(tenant, store::QuotaKind::ephemeral, "ephemeral")) return denied;
   if (messages == 0) return std::nullopt;
   const std::scoped_lock lock(state_->mutex);
-  Tenant& of = state_->tenants.at(tenant);
-  const auto rate =
-      rate_of(of.quotas.ephemeral ? of.quotas.ephemeral->max_msgs_per_s : 0, settings_.ephemeral_messages);
+  Tenant& entry = state_->tenants.at(tenant);
+  const auto rate = rate_of(entry.quotas.ephemeral ? entry.quotas.ephemeral->max_msgs_per_s : 0,
+                            settings_.ephemeral_messages);
   if (!rate.limits_default_tenant && tenant == kDefaultTenant) return std::nullopt;
-  const auto wait = of.messages.take(clock_.mono_us(), messages, rate.per_second, rate.burst);
+  const auto wait = entry.messages.take(clock_.mono_us(), messages, rate.per_second, rate.burst);
   if (!wait) return std::nullopt;
   return Denied{Denied::rate_limited, "rate_limited",
-                fmt::format("this tenant may push {} messages in a second", rate.per_second), *wait};
+                fmt::format("this tenant may push {} messages per second", rate.per_second), *wait};
 }
 
 std::optional<store::QuotaRow> TenantLimiter::quota(store::QuotaKind kind, const std::string& tenant) {
@@ -274,16 +282,16 @@ std::optional<store::QuotaRow> TenantLimiter::quota(store::QuotaKind kind, const
     const auto at = state_->tenants.find(tenant);
     if (kind != store::QuotaKind::streams && at != state_->tenants.end()) {
       const Quotas& quotas = at->second.quotas;
-      if (quotas.epoch == state_->epoch && clock_.mono_us() - quotas.read_at < kRememberUs)
+      if (quotas.epoch == state_->epoch && clock_.mono_us() - quotas.read_at < kCacheTtlUs)
         return kind == store::QuotaKind::kv ? quotas.kv : quotas.ephemeral;
     }
   }
   return sources_.quota(kind, tenant);
 }
 
-TenantLimiter::Shown TenantLimiter::shown() {
+TenantLimiter::Snapshot TenantLimiter::snapshot() {
   refresh_switches();
-  Shown out;
+  Snapshot out;
   const std::int64_t now = clock_.mono_us();
   const std::scoped_lock lock(state_->mutex);
   out.kv = state_->kv;
@@ -291,7 +299,7 @@ TenantLimiter::Shown TenantLimiter::shown() {
   out.timers_fire = state_->timers_fire;
   out.ephemeral = state_->ephemeral;
   for (const auto& [name, tenant] : state_->tenants) {
-    if (!tenant.quotas.kv || !limits_use(*tenant.quotas.kv) || !tenant.counted_at) continue;
+    if (!tenant.quotas.kv || !has_usage_limit(*tenant.quotas.kv) || !tenant.counted_at) continue;
     ++out.quota_tenants;
     out.quota_age_us = std::max(out.quota_age_us, now - *tenant.counted_at);
     out.quota_hot = out.quota_hot || tenant.hot(settings_.kv_quota_hot_percent);
@@ -299,7 +307,7 @@ TenantLimiter::Shown TenantLimiter::shown() {
   return out;
 }
 
-void TenantLimiter::forget() {
+void TenantLimiter::invalidate_cache() {
   const std::scoped_lock lock(state_->mutex);
   ++state_->epoch;
 }
@@ -316,21 +324,21 @@ void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, b
     Tenant& tenant = at->second;
     if (tenant.counting || (!at_once && tenant.counted_at && now < tenant.count_at)) return;
     tenant.counting = true;
-    for (QuotaUsage* one : {&tenant.rows, &tenant.bytes, &tenant.timers}) one->count_begins();
+    for (QuotaUsage* one : {&tenant.rows, &tenant.bytes, &tenant.timers}) one->begin_count();
   }
   const bool of_kv = row.max_rows > 0 || row.max_bytes > 0;
-  const auto what = row.max_timers == 0 ? Counted::kv : of_kv ? Counted::both : Counted::timers;
+  const auto what = row.max_timers == 0 ? UsageKind::kv : of_kv ? UsageKind::both : UsageKind::timers;
   const std::int64_t began = clock_.mono_us();
-  const TenantUse use = sources_.use(name, what);
+  const TenantUsage use = sources_.use(name, what);
   const std::scoped_lock lock(state_->mutex);
   Tenant& tenant = state_->tenants.at(name);
   const std::int64_t release = settings_.kv_quota_release_percent;
-  tenant.quotas.kv = row;  // what follows is judged by it; stale is stale still
-  if (what != Counted::timers) {
-    tenant.rows.count_ends(use.kv_rows, row.max_rows, release);
-    tenant.bytes.count_ends(use.kv_bytes, row.max_bytes, release);
+  tenant.quotas.kv = row;  // used below; does not extend the cache's lifetime
+  if (what != UsageKind::timers) {
+    tenant.rows.end_count(use.kv_rows, row.max_rows, release);
+    tenant.bytes.end_count(use.kv_bytes, row.max_bytes, release);
   }
-  if (what != Counted::kv) tenant.timers.count_ends(use.timers, row.max_timers, release);
+  if (what != UsageKind::kv) tenant.timers.end_count(use.timers, row.max_timers, release);
   const std::int64_t now = clock_.mono_us();
   const std::int64_t every = tenant.hot(settings_.kv_quota_hot_percent) ? kCountHotUs : kCountEveryUs;
   tenant.counting = false;
@@ -340,12 +348,12 @@ void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, b
 
 void TenantLimiter::count_due() {
   for (const auto& [tenant, row] : sources_.kv_quotas())
-    if (limits_use(row)) count(tenant, row, false);
+    if (has_usage_limit(row)) count(tenant, row, false);
 }
 
 void TenantLimiter::count_now(const std::string& tenant) {
   const auto row = sources_.quota(store::QuotaKind::kv, tenant);
-  if (row && limits_use(*row)) count(tenant, *row, true);
+  if (row && has_usage_limit(*row)) count(tenant, *row, true);
 }
 
 }  // namespace queen::broker

@@ -1,6 +1,5 @@
-// Who may call the state plane, how often and for how much (api-state.md 1.7): a call climbs pause, grant,
-// rate and occupancy, and the first that denies it names the answer. Rates and occupancy are of one tenant on
-// this node.
+// Limits a tenant's use of KV, timers and ephemeral queues on this node. A request is checked against the
+// operator's switch, the grant, the rate limit and the quota, in that order; the first failure is returned.
 #pragma once
 
 #include <cstdint>
@@ -20,7 +19,7 @@
 
 namespace queen::broker {
 
-// Why a call may not run.
+// Why a request was rejected.
 struct Denied {
   enum Kind : std::uint8_t { invalid, forbidden, rate_limited, unavailable };
   Kind kind = forbidden;
@@ -29,28 +28,28 @@ struct Denied {
   std::int64_t retry_after_s = 0;  // 0: the header is not sent
 };
 
-// What a call may add to what its tenant holds: a row for each put, putIfAbsent and incr, bytes of values,
-// pending timers.
-struct Weight {
+// The most that a request can add to a tenant's usage: a row for each put, putIfAbsent and incr, value bytes,
+// and pending timers.
+struct UsageDelta {
   std::int64_t rows = 0, bytes = 0, timers = 0;
 };
-// Whether it is certain that a call refused so took no effect.
-inline bool is_certain(const RequestError& refusal) {
-  return refusal.code != "timeout" && refusal.code != "retry" && refusal.code != "outcome_unknown" &&
-         refusal.code != "internal";
+// Returns true if a request that failed with this error certainly had no effect.
+inline bool had_no_effect(const RequestError& error) {
+  return error.code != "timeout" && error.code != "retry" && error.code != "outcome_unknown" &&
+         error.code != "internal";
 }
 
-// Thread-safe. Blocks at most for short reads of the store, but where it says that it walks.
+// Thread-safe. Except for count_due() and count_now(), methods block only for short reads of the store.
 class TenantLimiter {
   struct State;
 
  public:
-  // Where rows and switches come from; thread-safe. `use` may walk.
+  // Thread-safe accessors for switches, quotas and usage. `use` may scan the store.
   struct Sources {
     std::function<bool(std::string_view name)> on;
     std::function<std::optional<store::QuotaRow>(store::QuotaKind, const std::string& tenant)> quota;
     std::function<std::vector<std::pair<std::string, store::QuotaRow>>()> kv_quotas;
-    std::function<TenantUse(const std::string& tenant, Counted what)> use;
+    std::function<TenantUsage(const std::string& tenant, UsageKind what)> use;
   };
   static Sources sources_of(const StateReads& state);
 
@@ -58,65 +57,66 @@ class TenantLimiter {
   TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings);
   ~TenantLimiter();
 
-  // What a call took of its tenant's allowance. Going out of scope it stays spent until the next count of
-  // the rows; give_back() when the call certainly wrote nothing. May outlive the ladder.
+  // The quota charged to a request. On destruction it stays spent until the next count; call refund() if the
+  // request certainly wrote nothing. May outlive the limiter.
   class Charge {
    public:
     Charge() = default;
-    Charge(std::shared_ptr<State> state, std::string tenant, const Weight& taken)
+    Charge(std::shared_ptr<State> state, std::string tenant, const UsageDelta& taken)
         : state_(std::move(state)), tenant_(std::move(tenant)), taken_(taken) {}
     Charge(Charge&& other) noexcept = default;
     Charge& operator=(Charge&& other) noexcept = delete;
     ~Charge() { settle(true); }
-    void give_back() { settle(false); }
+    void refund() { settle(false); }
 
    private:
     void settle(bool spent);
     std::shared_ptr<State> state_;  // null: settled
     std::string tenant_;
-    Weight taken_;
+    UsageDelta taken_;
   };
-  using Pass = tl::expected<Charge, Denied>;
+  using ChargeResult = tl::expected<Charge, Denied>;
 
-  // A KV call: one read or one write of the rate, and what it may add.
-  Pass kv(const std::string& tenant, bool writes, const Weight& adds);
-  // A read of the console: one read of the rate, whatever the switch says.
+  // Checks a KV request: takes one read or write token and charges `adds`.
+  ChargeResult kv(const std::string& tenant, bool writes, const UsageDelta& adds);
+  // Checks a console read: takes one read token and ignores the switch.
   std::optional<Denied> kv_console(const std::string& tenant);
-  // KV operations of a transaction: no rate, and a pause is for good there (403).
-  Pass kv_in_transaction(const std::string& tenant, const Weight& adds);
-  // Schedules, of which the latest is `delay_us_max` away: one write of the KV rate, `adds.timers` of the
-  // pending allowance, the tenant's own horizon. A call of cancels alone does not come here.
-  Pass timers(const std::string& tenant, const Weight& adds, std::int64_t delay_us_max);
-  Pass timers_in_transaction(const std::string& tenant, const Weight& adds, std::int64_t delay_us_max);
-  // A call on in-memory queues; `messages` that it pushes are what the rate counts.
+  // Checks a transaction's KV operations. No rate limit applies, and a pause is reported as `forbidden`.
+  ChargeResult kv_in_transaction(const std::string& tenant, const UsageDelta& adds);
+  // Checks timer schedules: takes one KV write token, charges `adds.timers`, and compares `delay_us_max` with
+  // the tenant's horizon. Requests that only cancel timers are not checked.
+  ChargeResult timers(const std::string& tenant, const UsageDelta& adds, std::int64_t delay_us_max);
+  ChargeResult timers_in_transaction(const std::string& tenant, const UsageDelta& adds,
+                                     std::int64_t delay_us_max);
+  // Checks an ephemeral queue request. The rate limit counts the `messages` that it pushes.
   std::optional<Denied> ephemeral(const std::string& tenant, std::int64_t messages);
-  // As this node knows it, at most a second late.
+  // Returns the tenant's quota, which may be cached for up to a second.
   std::optional<store::QuotaRow> quota(store::QuotaKind kind, const std::string& tenant);
 
-  // What an operator sees (operations.md 8).
-  struct Shown {
+  // The state that is reported to the operator.
+  struct Snapshot {
     bool kv = true, timers_schedule = true, timers_fire = true, ephemeral = true;
-    std::size_t quota_tenants = 0;  // whose use is counted
+    std::size_t quota_tenants = 0;  // tenants whose usage is counted
     std::int64_t quota_age_us = 0;  // of the oldest count
-    bool quota_hot = false;         // somebody is near a cap and is counted more often
+    bool quota_hot = false;         // a tenant is near its quota
   };
-  Shown shown();
-  // A switch or a quota was changed through this node: what is remembered of them is forgotten.
-  void forget();
+  Snapshot snapshot();
+  // Call it after changing a switch or a quota through this node.
+  void invalidate_cache();
 
-  // How often count_due() wants to run.
+  // The interval at which to call count_due().
   static constexpr std::int64_t kTickUs = 1'000'000;
-  // Counts the rows of every limited tenant whose count is due, or of one at once. Walks: for
-  // AdminService::post.
+  // Recount the usage of all tenants that are due, or of one. They scan the store: use AdminService::post().
   void count_due();
   void count_now(const std::string& tenant);
 
  private:
-  std::optional<Denied> paused(bool State::* on, std::string_view surface);
-  std::optional<Denied> enter(const std::string& tenant, store::QuotaKind kind, std::string_view surface);
-  std::optional<Denied> spend_kv(const std::string& tenant, bool writes, std::string_view surface);
-  Pass charge(const std::string& tenant, const Weight& adds, std::string_view surface);
-  Pass charge_timers(const std::string& tenant, const Weight& adds, std::int64_t delay_us_max);
+  std::optional<Denied> check_switch(bool State::* on, std::string_view feature);
+  std::optional<Denied> check_grant(const std::string& tenant, store::QuotaKind kind,
+                                    std::string_view feature);
+  std::optional<Denied> check_kv_rate(const std::string& tenant, bool writes, std::string_view feature);
+  ChargeResult charge(const std::string& tenant, const UsageDelta& adds, std::string_view feature);
+  ChargeResult charge_timers(const std::string& tenant, const UsageDelta& adds, std::int64_t delay_us_max);
   void refresh_switches();
   void count(const std::string& tenant, const store::QuotaRow& row, bool at_once);
 

@@ -1,4 +1,4 @@
-// What a tenant holds of the state plane, counted row by row.
+// Counts a tenant's KV rows and timers.
 #pragma once
 
 #include <cstdint>
@@ -8,14 +8,14 @@
 
 namespace queen::broker {
 
-struct TenantUse {
-  std::int64_t kv_rows = 0;   // expired ones that the sweep has not met count
+struct TenantUsage {
+  std::int64_t kv_rows = 0;   // includes expired rows that are not swept yet
   std::int64_t kv_bytes = 0;  // of values
   std::int64_t timers = 0;    // pending
 };
-enum class Counted : std::uint8_t { kv, timers, both };
+enum class UsageKind : std::uint8_t { kv, timers, both };
 
-// Walks the tenant's rows in steps: for AdminService::post. Thread-safe.
-TenantUse count_use(const StateReads& state, const std::string& tenant, Counted what);
+// Thread-safe. Scans the tenant's rows, so call it through AdminService::post().
+TenantUsage count_usage(const StateReads& state, const std::string& tenant, UsageKind what);
 
 }  // namespace queen::broker

@@ -1,4 +1,4 @@
-// The broker of one node over real files: what was answered is there after a restart, and who waits is woken.
+// Tests a single-node broker on real files: durability across restarts, and waking of long polls.
 #include "broker/broker.h"
 
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "broker/settings.h"
-#include "broker/tests/waiting.h"
+#include "broker/tests/result_waiter.h"
 
 namespace queen::broker::broker_test {
 namespace {
@@ -69,11 +69,11 @@ class BrokerTest : public ::testing::Test {
     return command(std::move(push));
   }
   PushResponse push(const std::string& partition, const std::vector<std::string>& ids) {
-    Waiting<RequestResult<PushResponse>> waiting;
+    ResultWaiter<RequestResult<PushResponse>> waiting;
     broker_->writes().push(push_command(partition, ids), waiting.callback());
-    auto answer = waiting.get();
-    EXPECT_TRUE(answer) << answer.error().code;
-    return std::move(*answer);
+    auto response = waiting.get();
+    EXPECT_TRUE(response) << response.error().code;
+    return std::move(*response);
   }
 
   machine::PopCommand pop_body(const std::string& group, std::int32_t lease_seconds = 60) {
@@ -90,23 +90,23 @@ class BrokerTest : public ::testing::Test {
   }
   RequestResult<PopResponse> pop(const std::string& group, bool wait = false,
                                  std::int32_t lease_seconds = 60) {
-    Waiting<RequestResult<PopResponse>> waiting;
+    ResultWaiter<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(pop_body(group, lease_seconds)), wait, clock_.mono_us() + 10'000'000,
                           waiting.callback());
     return waiting.get();
   }
-  static std::vector<std::string> ids_of(const PopResponse& answer) {
+  static std::vector<std::string> ids_of(const PopResponse& response) {
     std::vector<std::string> out;
-    for (const auto& part : answer.parts) {
+    for (const auto& part : response.parts) {
       for (const auto& message : part.messages.messages) out.emplace_back(message.transaction_id);
     }
     return out;
   }
-  RequestResult<machine::Outcome> ack(const std::string& group, const PopResponse& answer,
+  RequestResult<machine::Outcome> ack(const std::string& group, const PopResponse& response,
                                       machine::AckStatus status) {
     machine::AckCommand body;
     body.group = group;
-    for (const auto& part : answer.parts) {
+    for (const auto& part : response.parts) {
       for (const auto& message : part.messages.messages) {
         machine::AckItem item;
         item.partition_id = std::to_string(part.claim.pid.value);
@@ -117,7 +117,7 @@ class BrokerTest : public ::testing::Test {
         body.items.push_back(item);
       }
     }
-    Waiting<RequestResult<machine::Outcome>> waiting;
+    ResultWaiter<RequestResult<machine::Outcome>> waiting;
     broker_->writes().ack(command(std::move(body)), waiting.callback());
     return waiting.get();
   }
@@ -127,12 +127,12 @@ class BrokerTest : public ::testing::Test {
     body.queue = "orders";
     body.integers = std::move(options);
     body.queue_uuid = make_uuid_v7(clock_.wall_us(), random_);
-    Waiting<RequestResult<machine::Outcome>> waiting;
+    ResultWaiter<RequestResult<machine::Outcome>> waiting;
     broker_->writes().submit(command(std::move(body)), waiting.callback());
     EXPECT_TRUE(waiting.get());
   }
 
-  // Flips a bit of the stored message `id`.
+  // Corrupts one byte of the stored message `id`.
   void damage(const std::string& id) {
     const std::string text = "{\"id\":\"" + id + "\"";
     for (const auto& entry : std::filesystem::recursive_directory_iterator(directory_ + "/qlog")) {
@@ -158,7 +158,7 @@ class BrokerTest : public ::testing::Test {
 
 using Status = PushItemResponse::Status;
 
-TEST_F(BrokerTest, AnsweredPushesSurviveARestartAndKeepTheirOffsets) {
+TEST_F(BrokerTest, AcknowledgedPushesSurviveRestart) {
   const auto first = push("a", {"1", "2"});
   EXPECT_EQ(first.batches[0][1].offset, 1U);
   restart();
@@ -176,16 +176,16 @@ TEST_F(BrokerTest, AnsweredPushesSurviveARestartAndKeepTheirOffsets) {
   EXPECT_EQ((*fetched)[0].high_watermark, 3U);
 }
 
-// CR-5, RD-6: damage is not taken for a message that is gone.
+// Corruption must not be mistaken for removal by retention.
 TEST_F(BrokerTest, ADuplicateOfADamagedMessageIsAnInternalErrorAndItsNewNeighboursAreStored) {
   push("a", {"1"});
   push("a", {"2"});
   damage("1");
-  Waiting<RequestResult<PushResponse>> waiting;
+  ResultWaiter<RequestResult<PushResponse>> waiting;
   broker_->writes().push(push_command("a", {"1", "3"}), waiting.callback());
-  const auto answer = waiting.get();
-  ASSERT_FALSE(answer);
-  EXPECT_EQ(answer.error().code, "internal");
+  const auto response = waiting.get();
+  ASSERT_FALSE(response);
+  EXPECT_EQ(response.error().code, "internal");
   const auto good = push("a", {"2", "3"});
   EXPECT_EQ(good.batches[0][0].status, Status::duplicate);
   EXPECT_TRUE(good.batches[0][0].message_id);
@@ -193,33 +193,31 @@ TEST_F(BrokerTest, ADuplicateOfADamagedMessageIsAnInternalErrorAndItsNewNeighbou
   EXPECT_EQ(good.batches[0][1].offset, 2U);
 }
 
-// CR-5, L-11: what stands before the damage is handed out and settled, and nothing is skipped.
 TEST_F(BrokerTest, CommitOnDeliverySettlesUpToADamagedMessageAndNoFurther) {
   for (const char* id : {"1", "2", "3"}) push("a", {id});
   damage("2");
   const auto take = [this] {
     auto body = pop_body("g");
     body.commit_on_delivery = true;
-    Waiting<RequestResult<PopResponse>> waiting;
+    ResultWaiter<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(std::move(body)), false, clock_.mono_us() + 10'000'000, waiting.callback());
     return waiting.get();
   };
   EXPECT_EQ(ids_of(*take()), std::vector<std::string>{"1"});
   for (int i = 0; i < 2; ++i) {
-    const auto refused = take();
-    ASSERT_FALSE(refused);
-    EXPECT_EQ(refused.error().code, "internal");
+    const auto rejected = take();
+    ASSERT_FALSE(rejected);
+    EXPECT_EQ(rejected.error().code, "internal");
   }
 }
 
-// A consumer that commits on delivery lets others have the partition as soon as it is answered.
-TEST_F(BrokerTest, CommitOnDeliveryLeavesNoLeaseAndWakesWhoWaits) {
+TEST_F(BrokerTest, CommitOnDeliveryLeavesNoLeaseAndWakesWaiters) {
   push("a", {"1", "2"});
   const auto take = [this](bool wait) {
     auto body = pop_body("g");
     body.commit_on_delivery = true;
     body.batch = 1;
-    Waiting<RequestResult<PopResponse>> waiting;
+    ResultWaiter<RequestResult<PopResponse>> waiting;
     broker_->writes().pop(command(std::move(body)), wait, clock_.mono_us() + 10'000'000, waiting.callback());
     return waiting.get();
   };
@@ -249,14 +247,13 @@ TEST_F(BrokerTest, LeasedMessagesStayLeasedOverARestartAndAckedOnesStayAcked) {
 }
 
 TEST_F(BrokerTest, ParkedPopIsWokenByAPush) {
-  Waiting<RequestResult<PopResponse>> waiting;
+  ResultWaiter<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
-  std::this_thread::sleep_for(
-      std::chrono::milliseconds(50));  // so that it is parked; either way it must be answered
+  std::this_thread::sleep_for(std::chrono::milliseconds(50));  // let it park; the test passes either way
   push("new", {"x"});
-  const auto answer = waiting.get();
-  ASSERT_TRUE(answer);
-  EXPECT_EQ(ids_of(*answer), std::vector<std::string>{"x"});
+  const auto response = waiting.get();
+  ASSERT_TRUE(response);
+  EXPECT_EQ(ids_of(*response), std::vector<std::string>{"x"});
 }
 
 TEST_F(BrokerTest, ParkedPopIsWokenWhenALeaseEnds) {
@@ -268,12 +265,12 @@ TEST_F(BrokerTest, ParkedPopIsWokenWhenALeaseEnds) {
   EXPECT_EQ(again->parts[0].claim.delivery_attempt, 2U);
 }
 
-// W-4: parked before the claim, so that nothing but the claim's own entry tells it of the lease. HD-38.
+// The pop is parked before the claim, so only the claim's entry can schedule its wake-up.
 TEST_F(BrokerTest, PopParkedBeforeAClaimIsWokenWhenItsLeaseEnds) {
   configure({{"delayedProcessing", 1}});
   push("a", {"x"});
-  Waiting<RequestResult<PopResponse>> first, second;
-  for (Waiting<RequestResult<PopResponse>>* each : {&first, &second})
+  ResultWaiter<RequestResult<PopResponse>> first, second;
+  for (ResultWaiter<RequestResult<PopResponse>>* each : {&first, &second})
     broker_->writes().pop(command(pop_body("g", 1)), true, clock_.mono_us() + 10'000'000, each->callback());
   EXPECT_EQ(ids_of(*first.get()).size() + ids_of(*second.get()).size(), 2U);
   const auto expired = broker_->admin().health().expired_leases;
@@ -283,30 +280,27 @@ TEST_F(BrokerTest, PopParkedBeforeAClaimIsWokenWhenItsLeaseEnds) {
   EXPECT_EQ(expired[0].count, 1U);
 }
 
-// W-4: settings that let go of messages wake those who wait for them.
 TEST_F(BrokerTest, ParkedPopIsWokenWhenADelayIsLowered) {
   configure({{"delayedProcessing", 3'600}});
   push("a", {"x"});
-  Waiting<RequestResult<PopResponse>> waiting;
+  ResultWaiter<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
-  std::this_thread::sleep_for(std::chrono::milliseconds(50));  // parked; either way it must be answered
+  std::this_thread::sleep_for(std::chrono::milliseconds(50));  // let it park; passes either way
   configure({{"delayedProcessing", 0}});
   EXPECT_EQ(ids_of(*waiting.get()), std::vector<std::string>{"x"});
 }
 
-// W-5, S-8: discovery reads over queues, and what it claimed can be given back.
-TEST_F(BrokerTest, DiscoveryReadsWhatItClaimed) {
+TEST_F(BrokerTest, PopByNamespaceReturnsMessages) {
   push("a", {"x", "y"});
   machine::PopCommand body = pop_body("g");
   body.queue.clear();
   body.labels = machine::PopLabels{"orders", std::nullopt};
-  Waiting<RequestResult<PopResponse>> waiting;
+  ResultWaiter<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(command(body), true, clock_.mono_us() + 10'000'000, waiting.callback());
   EXPECT_EQ(ids_of(*waiting.get()), (std::vector<std::string>{"x", "y"}));
 }
 
-// 8.2, O-6
-TEST_F(BrokerTest, OffsetsByTimeAreThoseOfTheStamps) {
+TEST_F(BrokerTest, FindsOffsetsByTimestamp) {
   push("a", {"x"});
   push("a", {"y", "z"});
   FetchEntry all{"orders", "a", 0, 1 << 20};
@@ -329,8 +323,8 @@ TEST_F(BrokerTest, OffsetsByTimeAreThoseOfTheStamps) {
   EXPECT_EQ(at(0, "nowhere").error, "UNKNOWN_TOPIC_OR_PARTITION");
 }
 
-TEST_F(BrokerTest, CancelledPopAnswersEmptyAndLeavesNoLease) {
-  Waiting<RequestResult<PopResponse>> waiting;
+TEST_F(BrokerTest, CancelledPopReturnsEmptyAndLeavesNoLease) {
+  ResultWaiter<RequestResult<PopResponse>> waiting;
   const auto id =
       broker_->writes().pop(command(pop_body("g")), true, clock_.mono_us() + 10'000'000, waiting.callback());
   std::this_thread::sleep_for(std::chrono::milliseconds(50));
@@ -342,11 +336,11 @@ TEST_F(BrokerTest, CancelledPopAnswersEmptyAndLeavesNoLease) {
   EXPECT_EQ(next->parts[0].claim.delivery_attempt, 1U);
 }
 
-TEST_F(BrokerTest, HandBackFreesTheMessagesAtOnceAndDoesNotCount) {
+TEST_F(BrokerTest, ReleaseRedeliversWithoutCountingAnAttempt) {
   push("a", {"x"});
   machine::Command first = command(pop_body("g"));
   const Uuid lease = std::get<machine::PopCommand>(first.body).lease_id;
-  Waiting<RequestResult<PopResponse>> waiting;
+  ResultWaiter<RequestResult<PopResponse>> waiting;
   broker_->writes().pop(std::move(first), false, clock_.mono_us() + 1'000'000, waiting.callback());
   broker_->writes().release(std::string(kDefaultTenant), "g", lease, *waiting.get());
   const auto again = pop("g", true);
@@ -385,7 +379,7 @@ TEST_F(BrokerTest, ChangedPagesInCreationOrderAndSafeTimeCoversThem) {
   EXPECT_EQ(broker_->queries().changed(std::string(kDefaultTenant), entries).entries[0].error, "BAD_CURSOR");
 }
 
-TEST_F(BrokerTest, SecondProcessOnTheDirectoryIsRefusedAndNamesIt) {
+TEST_F(BrokerTest, SecondOpenFailsOnDirectoryLock) {
   Settings settings;
   settings.directory = directory_;
   const auto second = Broker::open(settings, *disk_, clock_, random_, Logger(null_log(), "rsm"), nullptr);

@@ -1,4 +1,4 @@
-// Checkpoints between two executors that run when the test says so, over a file that notes what it was given.
+// Tests checkpoints with manually driven executors.
 #include "broker/maintenance/checkpointer.h"
 
 #include <gmock/gmock.h>
@@ -18,15 +18,15 @@ namespace {
 
 using store::Keyspace;
 
-// Fails as often as it is told to, and keeps the rows of every write.
-class NotedFile final : public store::CheckpointFile {
+// Records writes, and fails while `fails_with` is set.
+class RecordingFile final : public store::CheckpointFile {
  public:
   Status load(store::Store& store) override { return held_->load(store); }
-  Status write(const store::Delta& cut) override {
+  Status write(const store::Delta& delta) override {
     ++tries;
-    if (fails_with) return Error{*fails_with, "the file does not take it"};
-    last_rows = cut.count();
-    return held_->write(cut);
+    if (fails_with) return Error{*fails_with, "injected write error"};
+    last_rows = delta.count();
+    return held_->write(delta);
   }
   bool fresh() const override { return held_->fresh(); }
   Usage usage() const override { return {}; }
@@ -64,7 +64,7 @@ class CheckpointerTest : public ::testing::Test {
     std::filesystem::remove_all(directory_);
   }
 
-  // As apply does it.
+  // Simulates applying an entry.
   void entry(std::uint64_t index, const std::string& key, const std::string& value) {
     const auto store_lock = store_.write_lock();
     store_.put(Keyspace::meta, store::kMetaAppliedIndex, store::encode_meta_u64(index));
@@ -87,14 +87,13 @@ class CheckpointerTest : public ::testing::Test {
   ManualExecutor apply_{clock_}, writer_{clock_};
   qlog::InlineRunner runner_;
   store::Store store_;
-  NotedFile file_;
+  RecordingFile file_;
   std::unique_ptr<qlog::QueueLogs> logs_;
   std::vector<std::string> failures_;
   std::optional<Checkpointer> checkpointer_;
 };
 
-// CP-1, CP-2
-TEST_F(CheckpointerTest, OneTransactionCarriesTheRowsWithTheIndexTheyStandFor) {
+TEST_F(CheckpointerTest, WritesRowsAndIndexInOneTransaction) {
   entry(1, "a", "1");
   entry(2, "b", "2");
   checkpointer_->begin();
@@ -108,8 +107,8 @@ TEST_F(CheckpointerTest, OneTransactionCarriesTheRowsWithTheIndexTheyStandFor) {
   EXPECT_EQ(in_file(Keyspace::meta, store::meta_qlog_tail(kSystemLog)), number(2));
 }
 
-// CP-7: apply goes on between the cut and its write, and the file gets the rows as of the cut.
-TEST_F(CheckpointerTest, ApplyGoesOnWhileACutWaitsToBeWritten) {
+// The file gets the rows as they were when the delta began.
+TEST_F(CheckpointerTest, ApplyContinuesWhileDeltaIsPending) {
   entry(1, "a", "1");
   checkpointer_->begin();
   entry(2, "a", "2");
@@ -130,8 +129,7 @@ TEST_F(CheckpointerTest, ApplyGoesOnWhileACutWaitsToBeWritten) {
   EXPECT_EQ(checkpointer_->durable().value, 3U);
 }
 
-// CP-6
-TEST_F(CheckpointerTest, AnIdleNodeWritesNoneAndACleanStopTheLast) {
+TEST_F(CheckpointerTest, SkipsIdleCheckpointsAndWritesFinalOne) {
   entry(1, "a", "1");
   checkpointer_->begin();
   run_both();
@@ -148,8 +146,7 @@ TEST_F(CheckpointerTest, AnIdleNodeWritesNoneAndACleanStopTheLast) {
   EXPECT_EQ(in_file(Keyspace::kv, "a"), "2");
 }
 
-// CP-1, B28: what could not be written comes again, with newer values, and no index is reported for it.
-TEST_F(CheckpointerTest, RowsOfACutThatFoundNoSpaceAreInTheNext) {
+TEST_F(CheckpointerTest, RetriesDeltaAfterDiskFull) {
   entry(1, "kept", "1");
   entry(2, "newer", "1");
   file_.fails_with = Errc::full;
@@ -166,8 +163,8 @@ TEST_F(CheckpointerTest, RowsOfACutThatFoundNoSpaceAreInTheNext) {
   EXPECT_EQ(checkpointer_->durable().value, 3U);
 }
 
-// HD-28: the file that was closed cannot be opened while there are no descriptors; that passes.
-TEST_F(CheckpointerTest, RowsOfACutThatFoundNoDescriptorsAreInTheNext) {
+// A lack of file descriptors is transient.
+TEST_F(CheckpointerTest, RetriesDeltaAfterDescriptorExhaustion) {
   entry(1, "a", "1");
   file_.fails_with = Errc::busy;
   checkpointer_->begin();
@@ -185,12 +182,11 @@ TEST_F(CheckpointerTest, AnyOtherFailureStopsTheNodeAndReportsNoIndex) {
   file_.fails_with = Errc::unavailable;
   checkpointer_->begin();
   run_both();
-  EXPECT_THAT(failures_, ::testing::ElementsAre(::testing::HasSubstr("does not take it")));
+  EXPECT_THAT(failures_, ::testing::ElementsAre(::testing::HasSubstr("injected write error")));
   EXPECT_EQ(checkpointer_->durable().value, 0U);
 }
 
-// A clean stop finds a cut that was begun and whose work was dropped with its executor.
-TEST_F(CheckpointerTest, AStopWritesTheCutWhoseWorkWasDropped) {
+TEST_F(CheckpointerTest, FinishWritesPendingDelta) {
   entry(1, "a", "1");
   checkpointer_->begin();
   ASSERT_TRUE(checkpointer_->finish());
@@ -198,8 +194,8 @@ TEST_F(CheckpointerTest, AStopWritesTheCutWhoseWorkWasDropped) {
   EXPECT_EQ(checkpointer_->durable().value, 1U);
 }
 
-// DUR-10: a stop does not try again what stopped the node.
-TEST_F(CheckpointerTest, AStopWritesNothingAfterAFailureThatNobodyHasHeardOfYet) {
+// A failed sync must not be retried at shutdown.
+TEST_F(CheckpointerTest, FinishDoesNotRetryFailedWrite) {
   entry(1, "a", "1");
   file_.fails_with = Errc::unavailable;
   checkpointer_->begin();

@@ -1,4 +1,4 @@
-// Which commands the gates of storage.md 24 are for.
+// Tests which commands are subject to the disk watermark and admission control.
 #include "broker/pipeline/growth.h"
 
 #include <gtest/gtest.h>
@@ -15,7 +15,7 @@ machine::TransactionCommand with_kv(machine::KvKind kind) {
   return body;
 }
 
-// BP-1: a full node can be drained by transactions, too.
+// A full node can also be drained by transactions.
 TEST(Growth, ATransactionGrowsByItsPushesAndKvPutsAlone) {
   machine::TransactionCommand drains;
   drains.acks.emplace_back();
@@ -29,7 +29,7 @@ TEST(Growth, ATransactionGrowsByItsPushesAndKvPutsAlone) {
   EXPECT_TRUE(grows(of(drains)));
 }
 
-TEST(Growth, AStreamsCycleGrowsByWhatItStores) {
+TEST(Growth, StreamsCycleGrowsByStateAndPushes) {
   const auto command = [](machine::StreamsCycleCommand body) {
     return machine::Command{std::string(kDefaultTenant), {}, std::move(body)};
   };

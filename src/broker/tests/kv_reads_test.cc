@@ -10,7 +10,7 @@ namespace queen::broker::kv_reads_test {
 namespace {
 
 const std::string kOwner{kDefaultTenant};
-const std::string kStranger = "018f2b3c-0000-7000-8000-0000000000aa";
+const std::string kOtherTenant = "018f2b3c-0000-7000-8000-0000000000aa";
 
 class KvReadsTest : public ::testing::Test {
  protected:
@@ -52,7 +52,7 @@ TEST_F(KvReadsTest, CountsEveryStoredRowByNamespace) {
   put("carts", "expired", "1", 50);
   put("a.b", "k");
   put("carts2", "k");
-  put("carts", "k", "1", std::nullopt, kStranger);
+  put("carts", "k", "1", std::nullopt, kOtherTenant);
   std::string found;
   for (const KvNamespace& one : reads_.namespaces(kOwner))
     found += one.name + ":" + std::to_string(one.keys) + " ";
@@ -74,10 +74,10 @@ TEST_F(KvReadsTest, WalksPagesInByteOrder) {
   EXPECT_EQ(page(of("n", "a/", "A")), "a/1 a/10 a/2 ") << "a cursor before the prefix";
   EXPECT_EQ(page(of("n", "a/", "b")), "") << "a cursor behind the prefix";
   EXPECT_EQ(page(of("none")), "");
-  EXPECT_EQ(page(of("n"), 100, kStranger), "");
+  EXPECT_EQ(page(of("n"), 100, kOtherTenant), "");
 }
 
-TEST_F(KvReadsTest, ShowsExpiredRowsOnlyWhenAsked) {
+TEST_F(KvReadsTest, ListsExpiredRowsOnlyOnRequest) {
   put("n", "a", "1", 100);
   put("n", "b", "1", 101);
   put("n", "c");
@@ -88,8 +88,8 @@ TEST_F(KvReadsTest, ShowsExpiredRowsOnlyWhenAsked) {
   EXPECT_EQ(page(all, 99), "a b c ");
 }
 
-// KV-16: what the planner judged expired is never shown alive, whatever this node's clock says.
-TEST_F(KvReadsTest, JudgesByTheGreatestStampWhenTheClockIsBehind) {
+// A row that has expired in log time is never listed as live.
+TEST_F(KvReadsTest, UsesLogTimeWhenWallClockIsBehind) {
   put("n", "a", "1", 100);
   {
     const auto store_lock = store_.write_lock();
@@ -98,7 +98,7 @@ TEST_F(KvReadsTest, JudgesByTheGreatestStampWhenTheClockIsBehind) {
   EXPECT_EQ(page(of("n"), 5), "");
 }
 
-TEST_F(KvReadsTest, PassesOverMoreExpiredRowsThanAStepHolds) {
+TEST_F(KvReadsTest, SkipsExpiredRowsAcrossScanSteps) {
   for (int i = 0; i < 3000; ++i) put("n", "k" + std::to_string(i), "1", 50);
   put("n", "z");
   EXPECT_EQ(page(of("n")), "z ");

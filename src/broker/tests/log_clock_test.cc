@@ -10,8 +10,7 @@ namespace {
 
 using Follow = LogClock::Follow;
 
-// HD-27
-TEST(LogClock, GoesOnAtRealSpeedWhenTheWallClockGoesBack) {
+TEST(LogClock, AdvancesWhenWallClockStepsBack) {
   ManualClock clock;
   LogClock log(clock, Follow::monotonic);
   const std::int64_t before = log.now_us();
@@ -21,8 +20,7 @@ TEST(LogClock, GoesOnAtRealSpeedWhenTheWallClockGoesBack) {
   EXPECT_EQ(log.now_us(), before + 5001);
 }
 
-// HD-27: the lead is a figure.
-TEST(LogClock, TellsHowFarItIsAheadOfTheWallClock) {
+TEST(LogClock, ReportsLeadOverWallClock) {
   ManualClock clock;
   LogClock log(clock, Follow::monotonic);
   EXPECT_EQ(log.lead_us(), 0);
@@ -36,7 +34,7 @@ TEST(LogClock, TellsHowFarItIsAheadOfTheWallClock) {
   EXPECT_EQ(log.lead_us(), 0);
 }
 
-TEST(LogClock, AStampThatWasAppliedCountsAsLeadToo) {
+TEST(LogClock, AppliedTimestampCountsAsLead) {
   ManualClock clock;
   LogClock log(clock, Follow::monotonic);
   log.raise(clock.wall_us() + kHourUs);
@@ -45,7 +43,7 @@ TEST(LogClock, AStampThatWasAppliedCountsAsLeadToo) {
 }
 
 // QUEEN_RAFT_CLOCK=wall
-TEST(LogClock, FollowingTheWallClockStandsNearlyStillUntilItCatchesUp) {
+TEST(LogClock, WallModeStallsUntilWallClockCatchesUp) {
   ManualClock clock;
   LogClock log(clock, Follow::wall);
   const std::int64_t before = log.now_us();

@@ -1,4 +1,4 @@
-// CR-6: the pace of the log scrub, and what a damaged file does to the health of a single node.
+// Tests the pacing of the log scrub.
 #include "broker/maintenance/log_scrub.h"
 
 #include <gtest/gtest.h>
@@ -50,7 +50,7 @@ struct Logs {
   std::uint64_t scrubbed() const { return logs->stats().scrubbed_bytes; }
 };
 
-TEST(LogScrubPace, ReadsAsManyBytesASecondAsAskedFor) {
+TEST(LogScrubPace, ReadsAtConfiguredRate) {
   Logs logs(40);
   LogScrub scrub(*logs.logs, logs.executor, 100'000, Logger(logs.sink, "test"));
   scrub.start();
@@ -61,7 +61,7 @@ TEST(LogScrubPace, ReadsAsManyBytesASecondAsAskedFor) {
   }
 }
 
-TEST(LogScrubPace, RestsTenMinutesAfterARound) {
+TEST(LogScrubPace, PausesTenMinutesBetweenRounds) {
   Logs logs(3);
   LogScrub scrub(*logs.logs, logs.executor, 1 << 20, Logger(logs.sink, "test"));
   scrub.start();

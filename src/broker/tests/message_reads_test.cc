@@ -1,7 +1,7 @@
-// Browsing and one message in detail: api-messaging.md 11.1, 11.2, M-1.
+// Tests message browsing and single-message lookup.
 #include <fmt/format.h>
 
-#include "broker/tests/resources_rig.h"
+#include "broker/tests/test_broker.h"
 
 namespace queen::broker::message_reads_test {
 namespace {
@@ -10,104 +10,104 @@ using machine::AckStatus;
 using testing::kOther;
 using testing::kSecond;
 using testing::kTenant;
-using testing::Rig;
+using testing::TestBroker;
 
 const std::string kQueueMode{machine::kQueueMode};
 
 TEST(MessageReads, NewestComeFirstOverAllPartitions) {
-  Rig rig;
-  rig.push("q", "a", {"1", "2"});
-  rig.shift(1);
-  rig.push("r", "b", {"3"});
-  rig.shift(1);
-  rig.push("q", "a", {"4"});
-  EXPECT_EQ(rig.browse(rig.everything()), "4 3 2 1 ");
-  MessageQuery query = rig.everything();
+  TestBroker node;
+  node.push("q", "a", {"1", "2"});
+  node.shift(1);
+  node.push("r", "b", {"3"});
+  node.shift(1);
+  node.push("q", "a", {"4"});
+  EXPECT_EQ(node.browse(node.everything()), "4 3 2 1 ");
+  MessageQuery query = node.everything();
   query.queue = "q";
-  EXPECT_EQ(rig.browse(query), "4 2 1 ");
+  EXPECT_EQ(node.browse(query), "4 2 1 ");
   query.partition = "b";
-  EXPECT_EQ(rig.browse(query), "");
+  EXPECT_EQ(node.browse(query), "");
   query.queue.reset();
-  EXPECT_EQ(rig.browse(query), "3 ");
+  EXPECT_EQ(node.browse(query), "3 ");
   query.queue = "none";
-  EXPECT_EQ(rig.browse(query), "");
-  EXPECT_EQ(rig.browse(rig.everything(), kOther), "");
+  EXPECT_EQ(node.browse(query), "");
+  EXPECT_EQ(node.browse(node.everything(), kOther), "");
 }
 
 TEST(MessageReads, PagesFollowEachOther) {
-  Rig rig;
+  TestBroker node;
   for (int i = 0; i < 20; ++i) {
-    rig.push("q", i % 2 == 0 ? "a" : "b", {fmt::format("{}x", i), fmt::format("{}y", i)});
-    rig.shift(1);
+    node.push("q", i % 2 == 0 ? "a" : "b", {fmt::format("{}x", i), fmt::format("{}y", i)});
+    node.shift(1);
   }
-  const std::string all = rig.browse(rig.everything());
+  const std::string all = node.browse(node.everything());
   EXPECT_TRUE(all.starts_with("19y 19x 18y 18x ")) << all;
   std::string joined;
-  MessageQuery query = rig.everything();
+  MessageQuery query = node.everything();
   query.limit = 7;
-  for (query.offset = 0; query.offset <= 40; query.offset += 7) joined += rig.browse(query);
+  for (query.offset = 0; query.offset <= 40; query.offset += 7) joined += node.browse(query);
   EXPECT_EQ(joined, all);
 }
 
-TEST(MessageReads, TheWindowIsByStampsItsEndExclusive) {
-  Rig rig;
-  std::vector<std::int64_t> stamps;
+TEST(MessageReads, TimeRangeExcludesItsEnd) {
+  TestBroker node;
+  std::vector<std::int64_t> timestamps;
   for (int i = 0; i < 5; ++i) {
-    rig.push("q", "a", {std::to_string(i)});
-    rig.shift(10);
+    node.push("q", "a", {std::to_string(i)});
+    node.shift(10);
   }
-  const auto view = rig.resources().messages(kTenant, rig.everything());
-  for (const auto& message : view->messages) stamps.push_back(message.created_at);
-  MessageQuery query = rig.everything();
-  query.from_us = stamps[3];
-  query.to_us = stamps[1];
-  EXPECT_EQ(rig.browse(query), "2 1 ");
-  query.to_us = stamps[1] + 1;
-  EXPECT_EQ(rig.browse(query), "3 2 1 ");
+  const auto view = node.resources().messages(kTenant, node.everything());
+  for (const auto& message : view->messages) timestamps.push_back(message.created_at);
+  MessageQuery query = node.everything();
+  query.from_us = timestamps[3];
+  query.to_us = timestamps[1];
+  EXPECT_EQ(node.browse(query), "2 1 ");
+  query.to_us = timestamps[1] + 1;
+  EXPECT_EQ(node.browse(query), "3 2 1 ");
   query.from_us = query.to_us;
   query.to_us = query.from_us - 5;
-  EXPECT_EQ(rig.browse(query), "");
+  EXPECT_EQ(node.browse(query), "");
 }
 
 TEST(MessageReads, LabelsNarrowTheQueues) {
-  Rig rig;
-  rig.configure("x", {}, {{"namespace", "acme"}, {"task", "read"}});
-  rig.configure("y", {}, {{"namespace", "acme"}, {"task", "write"}});
-  rig.push("x", "a", {"1"});
-  rig.push("y", "a", {"2"});
-  MessageQuery query = rig.everything();
+  TestBroker node;
+  node.configure("x", {}, {{"namespace", "acme"}, {"task", "read"}});
+  node.configure("y", {}, {{"namespace", "acme"}, {"task", "write"}});
+  node.push("x", "a", {"1"});
+  node.push("y", "a", {"2"});
+  MessageQuery query = node.everything();
   query.namespace_name = "acme";
-  EXPECT_EQ(rig.browse(query), "2 1 ");
+  EXPECT_EQ(node.browse(query), "2 1 ");
   query.task = "read";
-  EXPECT_EQ(rig.browse(query), "1 ");
+  EXPECT_EQ(node.browse(query), "1 ");
   query.namespace_name = "other";
-  EXPECT_EQ(rig.browse(query), "");
+  EXPECT_EQ(node.browse(query), "");
 }
 
-// M-1, and that the filter comes before the paging.
+// Also checks that the filter is applied before pagination.
 TEST(MessageReads, StatusFollowsTheSlowestNamedGroup) {
-  Rig rig;
-  rig.push("q", "a", {"1", "2", "3", "4", "5"});
+  TestBroker node;
+  node.push("q", "a", {"1", "2", "3", "4", "5"});
   const auto by = [&](MessageStatus status, std::uint64_t limit = 200) {
-    MessageQuery query = rig.everything();
+    MessageQuery query = node.everything();
     query.status = status;
     query.limit = limit;
-    return rig.browse(query);
+    return node.browse(query);
   };
   EXPECT_EQ(by(MessageStatus::pending), "5 4 3 2 1 ");
-  rig.ack(kQueueMode, rig.pop("q", kQueueMode, 3));
+  node.ack(kQueueMode, node.pop("q", kQueueMode, 3));
   EXPECT_EQ(by(MessageStatus::completed), "3 2 1 ");
   EXPECT_EQ(by(MessageStatus::pending), "5 4 ");
-  rig.ack("g", rig.pop("q", "g", 1), AckStatus::dlq);
-  rig.ack("g", rig.pop("q", "g", 1));
+  node.ack("g", node.pop("q", "g", 1), AckStatus::dlq);
+  node.ack("g", node.pop("q", "g", 1));
   EXPECT_EQ(by(MessageStatus::dead_letter), "1 ");
   EXPECT_EQ(by(MessageStatus::completed), "2 ");
   EXPECT_EQ(by(MessageStatus::pending), "5 4 3 ");
-  rig.pop("q", "g", 1);
+  node.pop("q", "g", 1);
   EXPECT_EQ(by(MessageStatus::pending), "");
   EXPECT_EQ(by(MessageStatus::processing), "5 4 3 ");
   EXPECT_EQ(by(MessageStatus::completed, 1), "2 ");
-  const auto view = rig.resources().messages(kTenant, rig.everything());
+  const auto view = node.resources().messages(kTenant, node.everything());
   std::string seen;
   for (const auto& message : view->messages)
     seen += fmt::format("{}{}{}/{} ", static_cast<int>(message.status),
@@ -117,52 +117,52 @@ TEST(MessageReads, StatusFollowsTheSlowestNamedGroup) {
   EXPECT_FALSE(view->messages[3].lease_expires_at);
   EXPECT_TRUE(view->mode.queue_mode);
   EXPECT_EQ(view->mode.groups, 1U);
-  rig.shift(61);
+  node.shift(61);
   EXPECT_EQ(by(MessageStatus::pending), "5 4 3 ");
 }
 
-TEST(MessageReads, ARowHasItsMessage) {
-  Rig rig;
-  rig.push("q", "a", {"1"});
-  rig.push("q", "a", {"2", "3"});
-  const auto view = rig.resources().messages(kTenant, rig.everything());
+TEST(MessageReads, PageIncludesPayloadAndPosition) {
+  TestBroker node;
+  node.push("q", "a", {"1"});
+  node.push("q", "a", {"2", "3"});
+  const auto view = node.resources().messages(kTenant, node.everything());
   ASSERT_EQ(view->messages.size(), 3U);
   const MessageView& row = view->messages[0];
   EXPECT_EQ(row.payload, R"({"id":"3"})");
   EXPECT_TRUE(row.id && row.payload_available);
   EXPECT_EQ(fmt::format("{} {} {} {}", row.offset, row.append_base, row.partition, row.queue->name),
             "2 1 a q");
-  EXPECT_EQ(row.partition_id, rig.resources().queue(kTenant, "q", 1)->partitions[0].id);
+  EXPECT_EQ(row.partition_id, node.resources().queue(kTenant, "q", 1)->partitions[0].id);
 }
 
-// D-2, RT-10: rows leave RAM and nothing changes; so does a page over both, and one in the log alone.
-TEST(MessageReads, AnswersAreTheSameWhetherRowsLeaveRamOrStay) {
+// Covers pages that are partly and wholly evicted.
+TEST(MessageReads, RowEvictionDoesNotChangeResults) {
   const auto script = [](bool rows_window) {
-    Rig rig(rows_window);
-    rig.configure("q", {{"dedupWindowSeconds", 1'000}});
+    TestBroker node(rows_window);
+    node.configure("q", {{"dedupWindowSeconds", 1'000}});
     for (int i = 0; i < 40; ++i) {
-      rig.push("q", i % 3 == 0 ? "a" : "b", {fmt::format("m{}", i), fmt::format("n{}", i)});
-      rig.shift(1);
+      node.push("q", i % 3 == 0 ? "a" : "b", {fmt::format("m{}", i), fmt::format("n{}", i)});
+      node.shift(1);
     }
-    rig.ack("g", rig.pop("q", "g", 5), AckStatus::dlq);
-    rig.ack("g", rig.pop("q", "g", 8));
-    rig.pass(2'000);
-    rig.push("q", "a", {"young"});
-    std::string out = rig.browse(rig.everything()) + "| ";
-    MessageQuery query = rig.everything();
-    query.from_us = rig.stamp_of("m11");
-    query.to_us = rig.stamp_of("m21");
-    out += rig.browse(query) + "| ";
+    node.ack("g", node.pop("q", "g", 5), AckStatus::dlq);
+    node.ack("g", node.pop("q", "g", 8));
+    node.run_retention(2'000);
+    node.push("q", "a", {"young"});
+    std::string out = node.browse(node.everything()) + "| ";
+    MessageQuery query = node.everything();
+    query.from_us = node.timestamp_of("m11");
+    query.to_us = node.timestamp_of("m21");
+    out += node.browse(query) + "| ";
     for (const auto status : {MessageStatus::pending, MessageStatus::completed, MessageStatus::dead_letter}) {
-      query = rig.everything();
+      query = node.everything();
       query.status = status;
       query.limit = 9;
       query.offset = 2;
-      out += rig.browse(query) + "| ";
+      out += node.browse(query) + "| ";
     }
     for (const char* id : {"m0", "n39", "m22", "young", "never"}) {
       for (const char* partition : {"1", "2"}) {
-        const auto found = rig.resources().message(kTenant, partition, id, rig.soon());
+        const auto found = node.resources().message(kTenant, partition, id, node.soon());
         EXPECT_TRUE(found);
         out += *found ? fmt::format("{}@{} ", (*found)->message.payload, (*found)->message.offset) : "- ";
       }
@@ -176,62 +176,62 @@ TEST(MessageReads, AnswersAreTheSameWhetherRowsLeaveRamOrStay) {
 }
 
 TEST(MessageReads, DetailFindsAMessageByNumberAndByUuid) {
-  Rig rig;
-  rig.push("q", "a", {"1", "2"});
-  const Uuid id = rig.resources().queue(kTenant, "q", 1)->partitions[0].id;
+  TestBroker node;
+  node.push("q", "a", {"1", "2"});
+  const Uuid id = node.resources().queue(kTenant, "q", 1)->partitions[0].id;
   for (const std::string& name : {std::string("1"), id.str()}) {
-    const auto found = rig.resources().message(kTenant, name, "2", rig.soon());
+    const auto found = node.resources().message(kTenant, name, "2", node.soon());
     ASSERT_TRUE(found && *found) << name;
     EXPECT_EQ((*found)->message.offset, 1U);
     EXPECT_EQ((*found)->message.payload, R"({"id":"2"})");
-    EXPECT_FALSE(*rig.resources().message(kOther, name, "2", rig.soon()));
-    EXPECT_FALSE(*rig.resources().message(kTenant, name, "3", rig.soon()));
+    EXPECT_FALSE(*node.resources().message(kOther, name, "2", node.soon()));
+    EXPECT_FALSE(*node.resources().message(kTenant, name, "3", node.soon()));
   }
   for (const char* name :
        {"2", "", "x", "-1", "99999999999999999999999", "01b7c0de-0001-7aaa-8bbb-000000000001"})
-    EXPECT_FALSE(*rig.resources().message(kTenant, name, "2", rig.soon())) << name;
+    EXPECT_FALSE(*node.resources().message(kTenant, name, "2", node.soon())) << name;
 }
 
-TEST(MessageReads, DetailTellsOfGroupsAndFailures) {
-  Rig rig;
-  rig.push("q", "a", {"1", "2"});
-  rig.configure("q", {{"retryDelay", 0}});
-  rig.ack("g", rig.pop("q", "g", 1), AckStatus::failed);
-  auto found = rig.resources().message(kTenant, "1", "1", rig.soon());
+TEST(MessageReads, DetailReportsGroupsAndFailures) {
+  TestBroker node;
+  node.push("q", "a", {"1", "2"});
+  node.configure("q", {{"retryDelay", 0}});
+  node.ack("g", node.pop("q", "g", 1), AckStatus::failed);
+  auto found = node.resources().message(kTenant, "1", "1", node.soon());
   EXPECT_EQ((*found)->retry_count, 1U);
   EXPECT_FALSE((*found)->error);
-  rig.ack("g", rig.pop("q", "g", 1), AckStatus::dlq);
-  rig.pop("q", "g", 1);
-  found = rig.resources().message(kTenant, "1", "1", rig.soon());
+  node.ack("g", node.pop("q", "g", 1), AckStatus::dlq);
+  node.pop("q", "g", 1);
+  found = node.resources().message(kTenant, "1", "1", node.soon());
   EXPECT_EQ((*found)->message.status, MessageStatus::dead_letter);
   EXPECT_EQ((*found)->error, "because");
   ASSERT_EQ((*found)->groups.size(), 1U);
   const auto& group = (*found)->groups[0];
   EXPECT_EQ(fmt::format("{} {} {}", group.name, group.committed, group.consumed), "g 0 true");
   EXPECT_TRUE(group.lease_expires_at);
-  EXPECT_EQ((*rig.resources().message(kTenant, "1", "2", rig.soon()))->message.status,
+  EXPECT_EQ((*node.resources().message(kTenant, "1", "2", node.soon()))->message.status,
             MessageStatus::processing);
 }
 
-// RD-3: what is below the log's start is no message, though its id is still known to dedup.
-TEST(MessageReads, WhatRetentionTookIsGone) {
-  Rig rig;
-  rig.configure("q", {{"dedupWindowSeconds", 10'000}, {"retentionEnabled", 1}, {"retentionSeconds", 100}});
-  rig.push("q", "a", {"old"});
-  rig.shift(60);
-  rig.push("q", "a", {"young"});
-  rig.pass(50);
-  EXPECT_EQ(rig.browse(rig.everything()), "young ");
-  EXPECT_FALSE(*rig.resources().message(kTenant, "1", "old", rig.soon()));
-  EXPECT_TRUE(*rig.resources().message(kTenant, "1", "young", rig.soon()));
+// A message below log_start is not returned, although its id is still kept for deduplication.
+TEST(MessageReads, OmitsMessagesRemovedByRetention) {
+  TestBroker node;
+  node.configure("q", {{"dedupWindowSeconds", 10'000}, {"retentionEnabled", 1}, {"retentionSeconds", 100}});
+  node.push("q", "a", {"old"});
+  node.shift(60);
+  node.push("q", "a", {"young"});
+  node.run_retention(50);
+  EXPECT_EQ(node.browse(node.everything()), "young ");
+  EXPECT_FALSE(*node.resources().message(kTenant, "1", "old", node.soon()));
+  EXPECT_TRUE(*node.resources().message(kTenant, "1", "young", node.soon()));
 }
 
-TEST(MessageReads, DetailGivesUpAtItsDeadline) {
-  Rig rig;
-  rig.configure("q", {{"dedupWindowSeconds", 1'000}});
-  rig.push("q", "a", {"old"});
-  rig.pass(2'000);
-  const auto late = rig.resources().message(kTenant, "1", "old", 0);
+TEST(MessageReads, DetailTimesOutAtDeadline) {
+  TestBroker node;
+  node.configure("q", {{"dedupWindowSeconds", 1'000}});
+  node.push("q", "a", {"old"});
+  node.run_retention(2'000);
+  const auto late = node.resources().message(kTenant, "1", "old", 0);
   ASSERT_FALSE(late);
   EXPECT_EQ(late.error().code, "timeout");
 }

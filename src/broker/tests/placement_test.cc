@@ -1,4 +1,4 @@
-// Which logs an entry leaves a record in: the table of storage.md 3.2.
+// Tests which logs an entry is written to.
 #include "broker/pipeline/placement.h"
 
 #include <gtest/gtest.h>
@@ -26,13 +26,13 @@ class Placement : public ::testing::Test {
   std::vector<LogId> touched(machine::Effect effect) const {
     machine::Entry entry;
     entry.effects.push_back(std::move(effect));
-    return touched_logs(entry, layout_, store_, [this](LogId) { return there_; });
+    return touched_logs(entry, layout_, store_, [this](LogId) { return log_exists_; });
   }
 
   store::Store store_;
   qlog::Layout layout_;
   const LogId log_ = qlog::Layout::queue_id(kTenant, "q");
-  bool there_ = true;
+  bool log_exists_ = true;
 };
 
 machine::Watermark watermark_of(Pid pid) {
@@ -40,7 +40,7 @@ machine::Watermark watermark_of(Pid pid) {
   mark.pid = pid;
   return mark;
 }
-std::vector<machine::Effect> takers() {
+std::vector<machine::Effect> deleting_effects() {
   return {watermark_of(Pid{1}),
           machine::PartitionDelete{Pid{1}},
           machine::CursorDelete{Pid{1}, "g"},
@@ -49,23 +49,20 @@ std::vector<machine::Effect> takers() {
           machine::DlqDelete{std::string(kTenant), "q", Uuid{}}};
 }
 
-// LOG table
 TEST_F(Placement, DeletionsAndWatermarksGoToTheLogOfTheirQueue) {
-  for (const machine::Effect& effect : takers())
+  for (const machine::Effect& effect : deleting_effects())
     EXPECT_EQ(touched(effect), std::vector{log_}) << effect.index();
 }
 
-// Rulings: a watermark for a queue whose log was removed makes none again.
-TEST_F(Placement, WhatOnlyTakesAwayMakesNoRemovedLogAgain) {
-  there_ = false;
-  for (const machine::Effect& effect : takers())
+TEST_F(Placement, DeletionsDoNotRecreateRemovedLog) {
+  log_exists_ = false;
+  for (const machine::Effect& effect : deleting_effects())
     EXPECT_EQ(touched(effect), std::vector{kSystemLog}) << effect.index();
   machine::Append append;
   append.pid = Pid{1};
-  EXPECT_EQ(touched(append), std::vector{log_});  // ID-4
+  EXPECT_EQ(touched(append), std::vector{log_});  // an append does recreate it
 }
 
-// LOG table
 TEST_F(Placement, PartitionsThatAreGoneAndGarbageGoToTheSystemLog) {
   EXPECT_EQ(touched(watermark_of(Pid{9})), std::vector{kSystemLog});
   EXPECT_EQ(touched(machine::PartitionDelete{Pid{9}}), std::vector{kSystemLog});
@@ -73,7 +70,6 @@ TEST_F(Placement, PartitionsThatAreGoneAndGarbageGoToTheSystemLog) {
   EXPECT_EQ(touched(machine::DeleteChunk{10, {Pid{1}}}), std::vector{kSystemLog});
 }
 
-// LOG-8
 TEST_F(Placement, AnEntryTouchesTheUnionOfItsEffectsElseTheSystemLog) {
   machine::Entry entry;
   EXPECT_EQ(touched_logs(entry, layout_, store_, [](LogId) { return true; }), std::vector{kSystemLog});
@@ -85,7 +81,7 @@ TEST_F(Placement, AnEntryTouchesTheUnionOfItsEffectsElseTheSystemLog) {
   EXPECT_EQ(touched_logs(entry, layout_, store_, [](LogId) { return true; }), all);
 }
 
-// LOG-11: the entry that makes a partition, and appends planned behind it, find its log before apply does.
+// Placement must work before the partition's creation has been applied.
 TEST_F(Placement, APartitionThatIsOnlyPlannedHasItsLog) {
   machine::Entry entry;
   entry.effects.emplace_back(machine::PartitionCreate{Pid{77}, Uuid{}, std::string(kTenant), "q", "new", 1});

@@ -1,4 +1,4 @@
-// The retention scanner in virtual time over a store in RAM; what it proposes goes through the real planner.
+// Tests the retention scanner with the real planner, in virtual time on an in-memory store.
 #include "broker/leader/retention_scanner.h"
 
 #include <gtest/gtest.h>
@@ -38,7 +38,7 @@ class RetentionScan : public ::testing::Test {
         store_, *logs_, executor_, settings_,
         [this](machine::RetentionCommand command, UniqueFunction<void(bool)> done) {
           commands_.push_back(command);
-          if (hold_answers_) {
+          if (defer_responses_) {
             held_.emplace_back(std::move(command), std::move(done));
             return;
           }
@@ -109,14 +109,12 @@ class RetentionScan : public ::testing::Test {
   std::optional<RetentionScanner> scanner_;
   std::vector<machine::RetentionCommand> commands_;
   std::vector<std::pair<machine::RetentionCommand, UniqueFunction<void(bool)>>> held_;
-  bool stopped_ = false, accept_ = true, hold_answers_ = false;
+  bool stopped_ = false, accept_ = true, defer_responses_ = false;
   std::uint64_t index_ = 1;
   int requests_ = 0, pushed_ = 0;
 };
 
-// RT-1, RT-8: what is older than retentionSeconds goes, what is younger stays, and the bytes are counted
-// down.
-TEST_F(RetentionScan, TakesWholeAppendsOlderThanTheRetention) {
+TEST_F(RetentionScan, RemovesWholeExpiredAppends) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 100}});
   push({"a"});
   clock_.advance(50 * kSecond);
@@ -130,7 +128,6 @@ TEST_F(RetentionScan, TakesWholeAppendsOlderThanTheRetention) {
   EXPECT_EQ(counter(store::CounterScope::queue, store::counter_id(kDefaultTenant, "q")), 10);
 }
 
-// RT-1: rounds begin no more often than each interval.
 TEST_F(RetentionScan, ARoundBeginsNoMoreOftenThanTheInterval) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}});
   push({"a"});
@@ -141,11 +138,11 @@ TEST_F(RetentionScan, ARoundBeginsNoMoreOftenThanTheInterval) {
   executor_.run_for(1);
   EXPECT_EQ(commands_.size(), 1U);
   executor_.run_for(settings_.interval_us * 3);
-  EXPECT_EQ(commands_.size(), 4U);  // a refused proposal is made again by the next round
+  EXPECT_EQ(commands_.size(), 4U);  // each round repeats the rejected proposal
 }
 
-// RT-4: 2,048 partitions a gate, then a pause by the rate; at most 1,024 moves in a command.
-TEST_F(RetentionScan, LooksAt2048PartitionsAtATimeAtTheGivenRate) {
+// Also checks that a command has at most 1,024 moves.
+TEST_F(RetentionScan, Scans2048PartitionsPerStepAtConfiguredRate) {
   settings_.partitions_per_s = 2'048;
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}});
   push_numbered(5'000);
@@ -159,15 +156,15 @@ TEST_F(RetentionScan, LooksAt2048PartitionsAtATimeAtTheGivenRate) {
   for (const auto& command : commands_) EXPECT_LE(command.moves.size(), 1'024U);
 }
 
-// RT-4: proposals that nobody takes stop the walk; it goes on when they are taken.
+// The scan pauses while the proposal queue is full.
 TEST_F(RetentionScan, HoldsAtMost8192Proposals) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}});
   push_numbered(12'000);
-  hold_answers_ = true;
+  defer_responses_ = true;
   begin();
   executor_.run_for(30 * kSecond);
   ASSERT_EQ(held_.size(), 1U);
-  hold_answers_ = false;
+  defer_responses_ = false;
   auto [command, done] = std::move(held_.front());
   run(std::move(command));
   done(true);
@@ -177,25 +174,24 @@ TEST_F(RetentionScan, HoldsAtMost8192Proposals) {
   EXPECT_EQ(moves(), 12'000U);
 }
 
-// RT-5: at most the batch's appends in one step, and again 40 ms later until nothing is due.
-TEST_F(RetentionScan, APartitionWithMoreDueIsJudgedAgain40MsLater) {
+TEST_F(RetentionScan, RevisitsBackloggedPartitionAfter40Ms) {
   settings_.batch_appends = 100;
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}});
   for (int i = 0; i < 250; ++i) push({"a"});
   begin();
   executor_.run_for(settings_.interval_us);
   EXPECT_EQ(partition(1).log_start, 100);
-  executor_.run_for(RetentionScanner::kAgainUs);
+  executor_.run_for(RetentionScanner::kCatchUpUs);
   EXPECT_EQ(partition(1).log_start, 200);
-  executor_.run_for(RetentionScanner::kAgainUs);
+  executor_.run_for(RetentionScanner::kCatchUpUs);
   EXPECT_EQ(partition(1).log_start, 250);
   EXPECT_FALSE(partition(1).oldest_live_at);
-  const auto told = commands_.size();
+  const auto submitted = commands_.size();
   executor_.run_for(settings_.interval_us / 2);
-  EXPECT_EQ(commands_.size(), told);
+  EXPECT_EQ(commands_.size(), submitted);
 }
 
-// RT-5: 400 pushes a second for a minute, where one batch a round is 200 a second.
+// Pushes 400 times a second for a minute; one batch per round would remove only 200 a second.
 TEST_F(RetentionScan, APartitionWrittenFasterThan200PushesASecondDoesNotFallBehind) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}, {"dedupWindowSeconds", 0}});
   begin();
@@ -206,8 +202,7 @@ TEST_F(RetentionScan, APartitionWrittenFasterThan200PushesASecondDoesNotFallBehi
   EXPECT_LE(partition(1).last_offset - partition(1).log_start, 400 * (1 + 5 + 1));
 }
 
-// RT-9, B24: with the window on a queue without retention holds no row older than its window.
-TEST_F(RetentionScan, RowsLeaveWithTheDedupWindowWhenTheQueueKeepsItsMessages) {
+TEST_F(RetentionScan, EvictsRowsAfterDedupWindow) {
   configure({{"dedupWindowSeconds", 1'000}});
   push({"a"});
   clock_.advance(500 * kSecond);
@@ -221,7 +216,6 @@ TEST_F(RetentionScan, RowsLeaveWithTheDedupWindowWhenTheQueueKeepsItsMessages) {
   EXPECT_EQ(store_.rows(store::Keyspace::txns), 1U);
 }
 
-// RT-9: off, rows stay as long as their messages.
 TEST_F(RetentionScan, RowsStayWithTheirMessagesWhenTheWindowIsOff) {
   settings_.rows_window = false;
   configure({{"dedupWindowSeconds", 1'000}});
@@ -233,7 +227,7 @@ TEST_F(RetentionScan, RowsStayWithTheirMessagesWhenTheWindowIsOff) {
   EXPECT_EQ(commands_.size(), 0U);
 }
 
-// RT-2, RT-9: hash lists outlive the payloads, for QUEEN_RAFT_TXN_WINDOW_MIN_S at least, then go.
+// Hashes are kept for at least QUEEN_RAFT_TXN_WINDOW_MIN_S.
 TEST_F(RetentionScan, HashListsOutliveTheirPayloads) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 10}, {"dedupWindowSeconds", 20}});
   push({"a"});
@@ -248,8 +242,8 @@ TEST_F(RetentionScan, HashListsOutliveTheirPayloads) {
   EXPECT_EQ(store_.rows(store::Keyspace::txns), 0U);
 }
 
-// RT-7, B25: under a hold nothing younger than the cap goes without a pointer, and nothing younger than
-// tEnd - 60 s with one; maxWaitTimeSeconds does not care.
+// Without a commit pointer the hold keeps everything up to its maximum age; with one, everything after tEnd -
+// 60 s. maxWaitTimeSeconds overrides the hold.
 TEST_F(RetentionScan, ASinkHoldKeepsWhatTheSinkHasNotCommitted) {
   machine::ConfigureCommand hold;
   hold.queue = "q";
@@ -273,14 +267,13 @@ TEST_F(RetentionScan, ASinkHoldKeepsWhatTheSinkHasNotCommitted) {
                pointer.encode());
   }
   executor_.run_for(6 * kSecond);
-  EXPECT_EQ(partition(1).log_start, 2);  // stamped 0 s and 100 s; tEnd - 60 s is 110 s
+  EXPECT_EQ(partition(1).log_start, 2);  // written at 0 s and 100 s; tEnd - 60 s is 110 s
   hold.integers["maxWaitTimeSeconds"] = 10;
   run(hold);
   executor_.run_for(6 * kSecond);
   EXPECT_EQ(partition(1).log_start, 3);
 }
 
-// RT-13: an empty partition that nobody wrote to or read from for the limit goes; off, it stays.
 TEST_F(RetentionScan, AnIdleEmptyPartitionIsRemovedAfterTheLimit) {
   settings_.cleanup_us = 30 * kDay;
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}, {"dedupWindowSeconds", 0}});
@@ -302,7 +295,6 @@ TEST_F(RetentionScan, AnIdleEmptyPartitionStaysWhenCleanupIsOff) {
   EXPECT_EQ(store_.rows(store::Keyspace::partitions), 1U);
 }
 
-// A node that takes no more writes proposes nothing.
 TEST_F(RetentionScan, ProposesNothingOnAStoppedNode) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 1}});
   push({"a"});
@@ -313,8 +305,8 @@ TEST_F(RetentionScan, ProposesNothingOnAStoppedNode) {
   EXPECT_TRUE(executor_.idle());
 }
 
-// HD-18: what only the hold keeps is told by queue and round, and named once it is most of the logs.
-TEST_F(RetentionScan, TellsWhatOnlyTheHoldOfASinkKeeps) {
+// The warning appears once holds make up half of the log bytes.
+TEST_F(RetentionScan, ReportsBytesHeldForSink) {
   machine::ConfigureCommand hold;
   hold.queue = "q";
   hold.integers = {
@@ -327,7 +319,7 @@ TEST_F(RetentionScan, TellsWhatOnlyTheHoldOfASinkKeeps) {
   begin();
   executor_.run_for(settings_.interval_us + kSecond);
   EXPECT_EQ(partition(1).log_start, 0) << "the sink has committed nothing";
-  const auto held = scanner_->holds().shown();
+  const auto held = scanner_->holds().list();
   ASSERT_EQ(held.size(), 1U);
   EXPECT_EQ(held[0].queue, "q");
   EXPECT_EQ(held[0].sink, "lake");
@@ -339,7 +331,7 @@ TEST_F(RetentionScan, TellsWhatOnlyTheHoldOfASinkKeeps) {
   run(hold);
   executor_.run_for(3 * settings_.interval_us);
   EXPECT_EQ(partition(1).log_start, 3) << "without the hold they go";
-  EXPECT_TRUE(scanner_->holds().shown().empty());
+  EXPECT_TRUE(scanner_->holds().list().empty());
 }
 
 }  // namespace

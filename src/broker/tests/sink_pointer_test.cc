@@ -34,7 +34,7 @@ TEST(SinkEnd, IsReadFromTheQueuesCommitPointerToTheMillisecond) {
              kv.encode());
   };
   pointer(R"({"k": 57, "tEnd": "2026-11-07T09:04:51.004417Z", "manifest": "m"})");
-  EXPECT_FALSE(end());  // the queue holds for nobody
+  EXPECT_FALSE(end());  // the queue has no hold
   row.retention_sink_hold = "lake";
   EXPECT_EQ(end(), 1'794'042'291'004'000);
   row.retention_sink_hold = "other";

@@ -1,4 +1,4 @@
-// The scrub's pace, its figures, and what happens when it finds something.
+// Tests the store scrub's pacing, statistics and handling of corruption.
 #include "broker/maintenance/store_scrub.h"
 
 #include <gmock/gmock.h>
@@ -34,7 +34,7 @@ class StoreScrubTest : public ::testing::Test {
  protected:
   void SetUp() override {
     for (std::size_t i = 0; i < kRows; ++i) store_.put(Keyspace::kv, "k" + std::to_string(i), "v");
-    ASSERT_TRUE(file_->write(store_.cut()));
+    ASSERT_TRUE(file_->write(store_.take_delta()));
   }
   StoreScrub& scrub(StoreScrub::Limits limits) {
     return scrub_.emplace(
@@ -49,38 +49,37 @@ class StoreScrubTest : public ::testing::Test {
   std::optional<StoreScrub> scrub_;
 };
 
-// CR-2, CR-3: 10,000 rows in file and RAM at 2,000 a second, then again when the period is over.
+// A pass verifies 10,000 rows (file and RAM) at 2,000 a second.
 TEST_F(StoreScrubTest, CoversTheStoreOncePerPeriodAtItsRate) {
   FixedRandom random(0);
   const StoreScrub& scrubbing = scrub({60 * kSecondUs, 2'000});
   scrub_->start(random);
   executor_.run_for(2 * kSecondUs);
-  const auto half = scrubbing.figures();
+  const auto half = scrubbing.stats();
   EXPECT_GT(half.rows, 3'500U);
   EXPECT_LE(half.rows, 4'400U);
   EXPECT_EQ(half.passes, 0U);
   EXPECT_EQ(half.last_pass_at_us, 0);
   executor_.run_for(20 * kSecondUs);
-  const auto once = scrubbing.figures();
+  const auto once = scrubbing.stats();
   EXPECT_EQ(once.passes, 1U);
   EXPECT_EQ(once.rows, 2 * kRows);
   EXPECT_GT(once.last_pass_took_us, 4 * kSecondUs);
   EXPECT_LE(once.last_pass_took_us, 5 * kSecondUs);
   EXPECT_NE(once.last_pass_at_us, 0);
   executor_.run_for(58 * kSecondUs);
-  EXPECT_EQ(scrubbing.figures().passes, 2U);
+  EXPECT_EQ(scrubbing.stats().passes, 2U);
   EXPECT_THAT(damage_, ::testing::IsEmpty());
 }
 
-// CR-2
-TEST_F(StoreScrubTest, BeginsAfterARandomShareOfItsPeriod) {
+TEST_F(StoreScrubTest, StartsAfterRandomDelay) {
   FixedRandom random(40 * kSecondUs);
   scrub({60 * kSecondUs, 1'000'000});
   scrub_->start(random);
   executor_.run_for(39 * kSecondUs);
-  EXPECT_EQ(scrub_->figures().rows, 0U);
+  EXPECT_EQ(scrub_->stats().rows, 0U);
   executor_.run_for(2 * kSecondUs);
-  EXPECT_EQ(scrub_->figures().passes, 1U);
+  EXPECT_EQ(scrub_->stats().passes, 1U);
 }
 
 TEST_F(StoreScrubTest, IsOffWithoutAPeriod) {
@@ -90,8 +89,7 @@ TEST_F(StoreScrubTest, IsOffWithoutAPeriod) {
   EXPECT_TRUE(executor_.idle());
 }
 
-// CR-1
-TEST_F(StoreScrubTest, GivesUpTheProcessAtADamagedRow) {
+TEST_F(StoreScrubTest, ReportsCorruptRowAndStops) {
   store_.load(Keyspace::timers, "k", "wrong", 1);
   FixedRandom random(0);
   scrub({60 * kSecondUs, 1'000'000});
@@ -101,12 +99,10 @@ TEST_F(StoreScrubTest, GivesUpTheProcessAtADamagedRow) {
   EXPECT_TRUE(executor_.idle());
 }
 
-// CR-1
 TEST_F(StoreScrubTest, ADamagedStoreEndsTheProcess) {
-  EXPECT_DEATH(end_damaged(store_, Error{Errc::corrupt, "a row"}), "");
+  EXPECT_DEATH(abort_on_corruption(store_, Error{Errc::corrupt, "a row"}), "");
 }
 
-// CK-4
 TEST_F(StoreScrubTest, WholeStoreIsVerifiedAtOnce) {
   EXPECT_TRUE(verify_store(store_, *file_, clock_, quiet()));
   store_.load(Keyspace::timers, "k", "wrong", 1);

@@ -13,7 +13,7 @@ namespace queen::broker::traces_test {
 namespace {
 
 const std::string kOwner{kDefaultTenant};
-const std::string kStranger = "018f2b3c-0000-7000-8000-0000000000aa";
+const std::string kOtherTenant = "018f2b3c-0000-7000-8000-0000000000aa";
 
 Uuid numbered(std::uint64_t number) {
   Uuid id;
@@ -74,7 +74,7 @@ TEST_F(TracesTest, AreListedNewestFirstWithTheTotal) {
 }
 
 // More than one step of the scan.
-TEST_F(TracesTest, AreAllCountedHoweverManyThereAre) {
+TEST_F(TracesTest, CountsAcrossScanSteps) {
   const std::size_t count = 2 * kRowsPerStep + 5;
   for (std::size_t i = 0; i < count; ++i) trace("t" + std::to_string(i % 3), Pid{1}, {"n"});
   EXPECT_EQ(data_of(traces_.by_name(kOwner, "n", {1, 0})),
@@ -91,20 +91,20 @@ TEST_F(TracesTest, NamesAreListedInOrderWithTheirMessages) {
   trace("u", Pid{1}, {"b", "a"});
   trace("t", std::nullopt, {"b"});
   trace("x", Pid{1}, {"ba"});
-  trace("x", Pid{1}, {"z"}, kStranger);
+  trace("x", Pid{1}, {"z"}, kOtherTenant);
   EXPECT_EQ(names_of(traces_.names(kOwner, {})), "a:1/1@30 b:4/3@40 " + zero + ":1/1@10 ba:1/1@50 of 4");
   EXPECT_EQ(names_of(traces_.names(kOwner, {1, 1})), "b:4/3@40 of 4");
   EXPECT_EQ(names_of(traces_.names(kOwner, {5, 4})), "of 4");
-  EXPECT_EQ(names_of(traces_.names(kStranger, {})), "z:1/1@60 of 1");
+  EXPECT_EQ(names_of(traces_.names(kOtherTenant, {})), "z:1/1@60 of 1");
 }
 
-// Names as many as one gate looks at, and one more.
-TEST_F(TracesTest, NamesAreAllCountedHoweverManyThereAre) {
+// One more name than a step of the scan covers.
+TEST_F(TracesTest, CountsNamesAcrossScanSteps) {
   for (std::size_t i = 0; i <= kRowsPerStep; ++i) trace("t", Pid{1}, {"n" + std::to_string(i)});
   EXPECT_EQ(traces_.names(kOwner, {1, 0}).total, kRowsPerStep + 1);
 }
 
-TEST_F(TracesTest, SayWhatTheyAreOf) {
+TEST_F(TracesTest, IncludeQueuePartitionAndTransactionId) {
   run(machine::PartitionCreate{Pid{7}, numbered(1'007), kOwner, "q", "p", 1});
   trace("t", Pid{7}, {"n"});
   trace("t", Pid{8}, {"n"});
@@ -119,11 +119,10 @@ TEST_F(TracesTest, SayWhatTheyAreOf) {
   EXPECT_EQ(events[2].transaction_id, "t");
   EXPECT_EQ(traces_.partition(kOwner, numbered(1'007).str()), Pid{7});
   EXPECT_EQ(traces_.partition(kOwner, "7"), Pid{7});
-  EXPECT_EQ(traces_.partition(kStranger, "7"), std::nullopt);
+  EXPECT_EQ(traces_.partition(kOtherTenant, "7"), std::nullopt);
 }
 
-// RT-16: a step each second; the next one at once while there are more.
-TEST(TraceSweepTest, GoesOnAtOnceWhileThereAreMore) {
+TEST(TraceSweepTest, RepeatsWhileMoreTracesAreExpired) {
   ManualClock clock;
   ManualExecutor timers(clock);
   SeededRandom random(1);

@@ -11,7 +11,7 @@ namespace queen::cli {
 
 using store::Keyspace;
 
-Status Coverage::entry(const qlog::RecordPlace&, const qlog::Record& record) {
+Status Coverage::entry(const qlog::RecordLocation&, const qlog::Record& record) {
   const auto entry = machine::decode_entry(record.body);
   if (!entry) return entry.error();
   return machine::validate_entry(*entry);
@@ -33,7 +33,7 @@ Coverage::Partition& Coverage::partition_of(Pid pid) {
   return partition;
 }
 
-void Coverage::tell(const char* rule, const qlog::RecordPlace& place, std::string what) {
+void Coverage::add_finding(const char* rule, const qlog::RecordLocation& place, std::string what) {
   Finding finding;
   finding.rule = rule;
   finding.path = qlog::record_path(input_.directory, place);
@@ -49,12 +49,12 @@ void Coverage::gap(Pid pid, const Partition& partition, std::int64_t from, std::
   finding.keyspace = "partitions";
   finding.key = store::partition_key(pid);
   finding.what =
-      fmt::format("offsets {} to {} of partition {} are in no record of the logs", from, to, pid.value);
+      fmt::format("offsets {} to {} of partition {} are missing from the logs", from, to, pid.value);
   findings_.add(std::move(finding));
 }
 
-void Coverage::message(const qlog::RecordPlace& place, const qlog::Record& record) {
-  // What is above the checkpoint has no rows yet; recovery judges it by its entry.
+void Coverage::message(const qlog::RecordLocation& place, const qlog::Record& record) {
+  // Records past the checkpoint have no rows yet. Recovery validates them against their entries.
   if (!input_.store_known || record.seq > input_.durable.durable_index) return;
   const Pid pid{record.pid};
   Partition& partition = partition_of(pid);
@@ -63,31 +63,31 @@ void Coverage::message(const qlog::RecordPlace& place, const qlog::Record& recor
   if (!partition.known || end <= partition.log_start) return;
   partition.log = place.log;
   if (end - 1 > partition.last_offset)
-    return tell("RD-6", place,
-                fmt::format("the record of partition {} ends at offset {}, the partition at {}", pid.value,
-                            end - 1, partition.last_offset));
+    return add_finding("RD-6", place,
+                       fmt::format("the record of partition {} ends at offset {}, the partition at {}",
+                                   pid.value, end - 1, partition.last_offset));
   // The first record may begin below the first offset that is retained.
   const bool first = partition.next == partition.log_start;
   if (base < partition.next && !first)
-    tell("RD-6", place,
-         fmt::format("offset {} of partition {} stands in an earlier record too", base, pid.value));
+    add_finding("RD-6", place,
+                fmt::format("offset {} of partition {} also appears in an earlier record", base, pid.value));
   if (base > partition.next) gap(pid, partition, partition.next, base - 1);
   partition.next = std::max(partition.next, end);
   compare_row(place, record, partition);
 }
 
-void Coverage::compare_row(const qlog::RecordPlace& place, const qlog::Record& record,
+void Coverage::compare_row(const qlog::RecordLocation& place, const qlog::Record& record,
                            const Partition& partition) {
   const auto base = static_cast<std::int64_t>(record.base_offset);
   const std::int64_t last = base + record.count - 1;
   const auto bytes = input_.store.get(Keyspace::txns, store::txns_key(Pid{record.pid}, base));
   if (!bytes && (last < partition.rows_start || !input_.store_complete)) return;
   const auto name = fmt::format("the append row of partition {} at offset {}", record.pid, base);
-  if (!bytes) return tell("9", place, name + " is missing from the store");
+  if (!bytes) return add_finding("9", place, name + " is missing from the store");
   const auto row = store::AppendRowView::decode(*bytes);
   if (!row) return;
   if (row->end == last && row->created_at == record.created_at && row->hashes == record.hashes()) return;
-  tell("9", place, name + " has another end, stamp or other hashes than this record");
+  add_finding("9", place, name + " differs from this record in end offset, timestamp or hashes");
 }
 
 void Coverage::finish() {

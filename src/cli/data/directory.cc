@@ -12,11 +12,11 @@
 
 namespace queen::cli {
 
-SharedHold::~SharedHold() {
+SharedDirectoryLock::~SharedDirectoryLock() {
   if (fd_ >= 0) ::close(fd_);
 }
 
-Result<std::unique_ptr<SharedHold>> hold_directory(const std::string& directory) {
+Result<std::unique_ptr<SharedDirectoryLock>> lock_directory_shared(const std::string& directory) {
   std::error_code why;
   if (!std::filesystem::is_directory(directory, why))
     return Error{Errc::not_found, fmt::format("{} is not a directory", directory)};
@@ -29,15 +29,14 @@ Result<std::unique_ptr<SharedHold>> hold_directory(const std::string& directory)
   if (fd < 0 && errno != ENOENT)
     return Error{Errc::unavailable, fmt::format("{}: {}", path, std::generic_category().message(errno)),
                  errno};
-  auto held = std::make_unique<SharedHold>(fd);
+  auto held = std::make_unique<SharedDirectoryLock>(fd);
   if (fd < 0 || ::flock(fd, LOCK_SH | LOCK_NB) == 0) return held;
   if (errno != EWOULDBLOCK)
     return Error{Errc::unavailable,
                  fmt::format("locking {}: {}", path, std::generic_category().message(errno)), errno};
-  return Error{Errc::busy,
-               fmt::format("{} is in use by a running node: stop the node, or look at a copy that "
-                           "was made while it stood still",
-                           directory)};
+  return Error{Errc::busy, fmt::format("{} is in use by a running node: stop the node, or use a copy that "
+                                       "was made while it was stopped",
+                                       directory)};
 }
 
 }  // namespace queen::cli

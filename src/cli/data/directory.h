@@ -1,4 +1,4 @@
-// A data directory that is only looked at.
+// Locks a data directory for read-only access.
 #pragma once
 
 #include <memory>
@@ -8,20 +8,20 @@
 
 namespace queen::cli {
 
-// Held until destroyed: no node starts on the directory meanwhile.
-class SharedHold {
+// Prevents a node from starting on the directory until destroyed.
+class SharedDirectoryLock {
  public:
-  explicit SharedHold(int fd) : fd_(fd) {}
-  ~SharedHold();
-  SharedHold(const SharedHold&) = delete;
-  SharedHold& operator=(const SharedHold&) = delete;
+  explicit SharedDirectoryLock(int fd) : fd_(fd) {}
+  ~SharedDirectoryLock();
+  SharedDirectoryLock(const SharedDirectoryLock&) = delete;
+  SharedDirectoryLock& operator=(const SharedDirectoryLock&) = delete;
 
  private:
-  int fd_;  // -1: there is no LOCK
+  int fd_;  // -1 if there is no LOCK file
 };
 
-// Whether `directory` is a data directory that no node has open. Changes nothing: a LOCK that is not there is
-// not made. Errors: not_found (no data directory), busy (a node has it open), unavailable.
-Result<std::unique_ptr<SharedHold>> hold_directory(const std::string& directory);
+// Takes a shared lock. If the LOCK file is missing, succeeds without creating it. Errors: not_found (not a
+// data directory), busy (a node is running), unavailable.
+Result<std::unique_ptr<SharedDirectoryLock>> lock_directory_shared(const std::string& directory);
 
 }  // namespace queen::cli

@@ -12,8 +12,7 @@
 namespace queen::cli {
 namespace {
 
-// The one place that decides between the two forms: a word, then one object; or one object with the word in
-// it.
+// Writes a line as `<type> {...}` or, in JSON mode, as `{"line":"<type>",...}`.
 class Lines {
  public:
   Lines(bool json, const DumpLine& line) : json_(json), line_(line) {}
@@ -31,8 +30,8 @@ class Lines {
 
 class DumpRecords final : public qlog::RecordWalker {
  public:
-  DumpRecords(const Lines& lines, const std::string& directory, const DumpWhat& what)
-      : lines_(lines), directory_(directory), what_(what) {}
+  DumpRecords(const Lines& lines, const std::string& directory, const DumpOptions& options)
+      : lines_(lines), directory_(directory), options_(options) {}
 
   void file(const std::string& path, const qlog::FileHeader& header,
             const std::optional<Error>& error) override {
@@ -47,12 +46,12 @@ class DumpRecords final : public qlog::RecordWalker {
     lines_.write("file", out);
   }
 
-  void damaged(const qlog::RecordPlace& place, std::uint64_t bytes) override {
-    lines_.write("damage", at(place).add("bytes", bytes).add("what", "no record that verifies"));
+  void damaged(const qlog::RecordLocation& place, std::uint64_t bytes) override {
+    lines_.write("damage", at(place).add("bytes", bytes).add("what", "no valid record"));
   }
 
-  void record(const qlog::RecordPlace& place, const qlog::Record& record, std::size_t bytes) override {
-    if (record.seq < what_.from_seq) return;
+  void record(const qlog::RecordLocation& place, const qlog::Record& record, std::size_t bytes) override {
+    if (record.seq < options_.from_seq) return;
     JsonObject out = at(place);
     out.add("bytes", bytes).add("seq", record.seq);
     if (record.kind == qlog::RecordKind::message) return message(out, record);
@@ -64,7 +63,7 @@ class DumpRecords final : public qlog::RecordWalker {
   }
 
  private:
-  JsonObject at(const qlog::RecordPlace& place) const {
+  JsonObject at(const qlog::RecordLocation& place) const {
     JsonObject out;
     out.add("path", qlog::record_path(directory_, place)).add("position", place.position);
     return out;
@@ -78,7 +77,7 @@ class DumpRecords final : public qlog::RecordWalker {
         .add("compressed", record.compressed)
         .add("storedBytes", record.payload().size());
     if (const auto good = qlog::check_content(record); !good) out.add("damage", good.error().what);
-    if (what_.payloads == Payloads::shown) add_messages(out, record);
+    if (options_.payloads == Payloads::shown) add_messages(out, record);
     lines_.write("message", out);
   }
 
@@ -128,7 +127,7 @@ class DumpRecords final : public qlog::RecordWalker {
 
   const Lines& lines_;
   const std::string directory_;
-  const DumpWhat& what_;
+  const DumpOptions& options_;
 };
 
 class DumpDamage final : public Findings {
@@ -144,14 +143,14 @@ class DumpDamage final : public Findings {
   const Lines& lines_;
 };
 
-Status dump_store(const std::string& directory, const DumpWhat& what, const Lines& lines) {
+Status dump_store(const std::string& directory, const DumpOptions& options, const Lines& lines) {
   DumpDamage damage(lines);
   const auto facts = store::verify_store_file(directory, damage, [&](const store::StoredRow& row) {
-    if (what.keyspace && row.keyspace != *what.keyspace) return;
+    if (options.keyspace && row.keyspace != *options.keyspace) return;
     JsonObject out;
     out.add("keyspace", store::name_of(row.keyspace))
         .raw("key", key_json(row.keyspace, row.key))
-        .raw("row", row_json(row.keyspace, row.value, what.payloads));
+        .raw("row", row_json(row.keyspace, row.value, options.payloads));
     lines.write("row", out);
   });
   if (!facts) return facts.error();
@@ -160,17 +159,18 @@ Status dump_store(const std::string& directory, const DumpWhat& what, const Line
 
 }  // namespace
 
-Status dump_directory(disk::Disk& disk, const std::string& directory, const DumpWhat& what,
+Status dump_directory(disk::Disk& disk, const std::string& directory, const DumpOptions& options,
                       const DumpLine& line) {
-  const auto hold = hold_directory(directory);
-  if (!hold) return hold.error();
-  const Lines lines(what.json, line);
-  if (what.logs) {
-    DumpRecords records(lines, directory + "/qlog", what);
-    if (auto done = qlog::walk_logs(disk, directory + "/qlog", what.only_logs, records); !done) return done;
+  const auto lock = lock_directory_shared(directory);
+  if (!lock) return lock.error();
+  const Lines lines(options.json, line);
+  if (options.logs) {
+    DumpRecords records(lines, directory + "/qlog", options);
+    if (auto done = qlog::walk_logs(disk, directory + "/qlog", options.only_logs, records); !done)
+      return done;
   }
-  if (!what.store) return {};
-  return dump_store(directory + "/store", what, lines);
+  if (!options.store) return {};
+  return dump_store(directory + "/store", options, lines);
 }
 
 Result<std::vector<LogId>> logs_of_queue(disk::Disk& disk, const std::string& directory,

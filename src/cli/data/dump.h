@@ -1,4 +1,4 @@
-// `queenctl data dump`: what lies in a data directory, one line per record and row.
+// `queenctl data dump` prints one line per log record and store row.
 #pragma once
 
 #include <cstdint>
@@ -15,22 +15,21 @@
 
 namespace queen::cli {
 
-struct DumpWhat {
+struct DumpOptions {
   bool logs = true, store = true;
   std::vector<LogId> only_logs;  // empty: all
   std::uint64_t from_seq = 0;
-  std::optional<store::Keyspace> keyspace;  // nothing: all
+  std::optional<store::Keyspace> keyspace;  // unset: all
   bool json = false;
   Payloads payloads = Payloads::hidden;
 };
 using DumpLine = std::function<void(const std::string&)>;
 
-// Damaged places are lines of their own, and reading goes on behind them. Changes nothing. Errors: not_found,
-// busy, unavailable.
-Status dump_directory(disk::Disk& disk, const std::string& directory, const DumpWhat& what,
+// Reports damage as output lines and continues. Read-only. Errors: not_found, busy, unavailable.
+Status dump_directory(disk::Disk& disk, const std::string& directory, const DumpOptions& options,
                       const DumpLine& line);
 
-// The logs of a queue, by the layout of the directory. Errors: not_found, corrupt (LANES or SHARDS).
+// Returns the existing logs of a queue. Errors: not_found, corrupt (the LANES or SHARDS file).
 Result<std::vector<LogId>> logs_of_queue(disk::Disk& disk, const std::string& directory,
                                          const std::string& tenant, const std::string& queue);
 

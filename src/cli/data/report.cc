@@ -6,7 +6,7 @@
 namespace queen::cli {
 namespace {
 
-std::uint64_t total_rows(const store::StoreFacts& facts) {
+std::uint64_t total_rows(const store::StoreFileInfo& facts) {
   std::uint64_t rows = 0;
   for (const auto of_table : facts.rows) rows += of_table;
   return rows;
@@ -47,7 +47,7 @@ std::string VerifyReport::as_text() const {
   if (left_out > 0) out += fmt::format("… and {} more\n", left_out);
   out += fmt::format(
       "{}: store of {} rows at transaction {}; {} logs, {} files, {} bytes, {} message records, "
-      "{} entries; a boot goes on behind entry {} after {} to replay\n",
+      "{} entries; last entry {}, {} to replay at boot\n",
       directory, total_rows(store), store.transaction, logs.logs, logs.files, logs.bytes,
       logs.message_records, logs.entries, logs.last_index, logs.entries_to_replay);
   out += damaged ? fmt::format("DAMAGED; a node {}\n", would_boot ? "would still boot" : "refuses to boot")
@@ -59,7 +59,7 @@ std::string VerifyReport::as_json() const {
   std::string list;
   for (const auto& finding : findings) list += (list.empty() ? "" : ",\n  ") + json_of(finding);
   JsonObject store_facts, log_facts, out;
-  store_facts.add("there", store.there)
+  store_facts.add("there", store.exists)
       .add("bytes", store.bytes)
       .add("rows", total_rows(store))
       .add("transaction", store.transaction);

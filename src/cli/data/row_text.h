@@ -8,10 +8,10 @@
 
 namespace queen::cli {
 
-// User data (KV values, dead letters, timers, states) is shown as its length unless asked for.
+// With `hidden`, only the length of user data (KV values, dead letters, timers, stream state) is printed.
 enum class Payloads : bool { hidden, shown };
 
-// Each a JSON object; what does not parse is {"hex":"…"}.
+// These return a JSON object, or {"hex":"…"} if the input cannot be decoded.
 std::string key_json(store::Keyspace keyspace, BytesView key);
 std::string row_json(store::Keyspace keyspace, BytesView value, Payloads payloads);
 

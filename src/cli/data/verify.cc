@@ -18,8 +18,8 @@ namespace {
 
 using store::Keyspace;
 
-// Above every seq and small enough that bytes which are none are told apart: used where the checkpoint that
-// would say it cannot be read.
+// Replaces the durable index if the checkpoint is unreadable. It exceeds every real sequence number but is
+// small enough to reject random bytes.
 constexpr std::uint64_t kUnknownDurable = 1ULL << 40;
 
 constexpr std::array<std::string_view, 10> kRootNames = {
@@ -49,9 +49,9 @@ class DataVerification {
   }
 
   Result<VerifyReport> run() {
-    if (auto done = look_at_root(); !done) return std::move(done).error();
+    if (auto done = check_root(); !done) return std::move(done).error();
     log_.info("verifying_store", {{"path", directory_ + "/store"}});
-    if (auto done = look_at_store(); !done) return std::move(done).error();
+    if (auto done = check_store(); !done) return std::move(done).error();
     const qlog::DurableState durable = durable_state();
     log_.info("verifying_logs", {{"path", directory_ + "/qlog"}, {"durable_index", durable.durable_index}});
     Coverage coverage({store_, durable, directory_ + "/qlog", store_known_, report_.store.complete},
@@ -64,7 +64,7 @@ class DataVerification {
     coverage.finish();
     if (report_.store.complete) {
       machine::check_state(store_, directory_ + "/store/data.mdb", findings_);
-    } else if (report_.store.there) {
+    } else if (report_.store.exists) {
       note("9", directory_ + "/store/data.mdb",
            "rows are damaged or missing, so the tables were not compared with each other");
     }
@@ -75,7 +75,7 @@ class DataVerification {
   void note(const char* rule, const std::string& path, std::string what) {
     findings_.add(finding(Severity::note, Boot::starts, rule, path, std::move(what)));
   }
-  void refused(const char* rule, const std::string& path, std::string what) {
+  void add_fatal(const char* rule, const std::string& path, std::string what) {
     findings_.add(finding(Severity::damage, Boot::refused, rule, path, std::move(what)));
   }
   static Finding finding(Severity severity, Boot boot, const char* rule, const std::string& path,
@@ -89,23 +89,23 @@ class DataVerification {
     return out;
   }
 
-  Status look_at_root() {
+  Status check_root() {
     const auto names = disk_.list(directory_);
     if (!names) return names.error();
     for (const auto& [name, unused] : *names) {
       if (std::ranges::find(kRootNames, name) != kRootNames.end()) continue;
-      const bool half = name.ends_with(".tmp");
-      note(half ? "DIR-1" : "DIR-8", directory_ + "/" + name,
-           half ? "half written: never read" : "nothing of a node's: nothing reads it");
+      const bool temporary = name.ends_with(".tmp");
+      note(temporary ? "DIR-1" : "DIR-8", directory_ + "/" + name,
+           temporary ? "incomplete temporary file; ignored" : "unrecognized file; ignored");
     }
     if (const auto owner = broker::check_owner(directory_, disk_); !owner) {
       if (owner.error().code != Errc::corrupt) return owner;
-      refused("BR-13", directory_ + "/raft/state.json", owner.error().what);
+      add_fatal("BR-13", directory_ + "/raft/state.json", owner.error().what);
     }
     return {};
   }
 
-  Status look_at_store() {
+  Status check_store() {
     const auto store_lock = store_.write_lock();
     auto facts = store::verify_store_file(directory_ + "/store", findings_, [&](const store::StoredRow& row) {
       const bool of_file = row.keyspace == Keyspace::meta && (row.key == store::kMetaStoreFormat ||
@@ -114,11 +114,11 @@ class DataVerification {
     });
     if (!facts) return std::move(facts).error();
     report_.store = *facts;
-    if (!facts->there)
+    if (!facts->exists)
       note("HD-29", directory_ + "/store/data.mdb",
            "there is no checkpoint: the logs alone must be complete");
     if (const auto known = broker::check_version(store_); !known)
-      refused("BR-7", directory_ + "/store/data.mdb", known.error().what);
+      add_fatal("BR-7", directory_ + "/store/data.mdb", known.error().what);
     return {};
   }
 
@@ -126,18 +126,18 @@ class DataVerification {
     auto durable = broker::durable_state(store_);
     store_known_ = durable && (report_.store.complete || durable->durable_index > 0);
     if (store_known_) {
-      durable->store_missing = !report_.store.there || !report_.store.written;
+      durable->store_missing = !report_.store.exists || !report_.store.written;
       return std::move(*durable);
     }
-    if (!durable) refused("BR-5", directory_ + "/store/data.mdb", durable.error().what);
-    if (!report_.store.there) {
+    if (!durable) add_fatal("BR-5", directory_ + "/store/data.mdb", durable.error().what);
+    if (!report_.store.exists) {
       store_known_ = true;
       qlog::DurableState none;
       none.store_missing = true;
       return none;
     }
     note("9.2", directory_ + "/store/data.mdb",
-         "what the checkpoint says about the logs cannot be read: they are judged by themselves");
+         "the checkpoint's log metadata is unreadable; the logs are checked without it");
     qlog::DurableState unknown;
     unknown.durable_index = kUnknownDurable;
     return unknown;
@@ -157,8 +157,8 @@ class DataVerification {
 
 Result<VerifyReport> verify_directory(disk::Disk& disk, const std::string& directory, Clock& clock,
                                       Logger log) {
-  const auto hold = hold_directory(directory);
-  if (!hold) return hold.error();
+  const auto lock = lock_directory_shared(directory);
+  if (!lock) return lock.error();
   return DataVerification(disk, directory, clock, std::move(log)).run();
 }
 

@@ -1,4 +1,4 @@
-// `queenctl data verify`: every check of a data directory, changing nothing (storage.md 13-15).
+// `queenctl data verify` checks a data directory without modifying it.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@
 
 namespace queen::cli {
 
-inline constexpr std::size_t kFindingsMax = 100'000;  // kept; the rest is counted
+inline constexpr std::size_t kFindingsMax = 100'000;  // further findings are only counted
 
 struct VerifyReport {
   std::string directory;
@@ -22,14 +22,14 @@ struct VerifyReport {
   std::uint64_t left_out = 0;  // findings above kFindingsMax
   bool damaged = false;
   bool would_boot = true;
-  store::StoreFacts store;
-  qlog::LogFacts logs;
+  store::StoreFileInfo store;
+  qlog::VerifySummary logs;
 
   std::string as_text() const;
   std::string as_json() const;
 };
 
-// `log` gets a progress line every 5 s. Errors: not_found, busy, unavailable (it cannot be read).
+// Logs progress every 5 s. Errors: not_found, busy (a node is running), unavailable (I/O error).
 Result<VerifyReport> verify_directory(disk::Disk& disk, const std::string& directory, Clock& clock,
                                       Logger log);
 

@@ -15,14 +15,13 @@ namespace {
 using simdjson::ondemand::object;
 
 constexpr std::uint64_t kFetchBytesMax = 8ULL << 20;
-constexpr std::size_t kDepthMax = 2048;  // a payload may nest 1,024 levels, inside those of the answer
+constexpr std::size_t kDepthMax = 2048;  // 1,024 levels of payload plus the enclosing response
 constexpr std::string_view kOutOfRange = "OFFSET_OUT_OF_RANGE";
 
-// Reads one answer front to back. simdjson throws nowhere here: every access gives an error code, and the
-// first one is kept.
-class RequestResult {
+// Parses one response without exceptions. status() returns the first error.
+class ResponseParser {
  public:
-  RequestResult(std::string path, const std::string& body) : path_(std::move(path)), body_(body) {}
+  ResponseParser(std::string path, const std::string& body) : path_(std::move(path)), body_(body) {}
 
   // Calls `entry` with the first element of the list `name`.
   template <class Entry>
@@ -49,7 +48,7 @@ class RequestResult {
   std::string text(object& fields, const char* name) {
     return std::string(get<std::string_view>(fields, name));
   }
-  // Nothing for null and for an absent field.
+  // Returns nullopt if the field is absent or not a string.
   std::optional<std::string> optional_text(object& fields, const char* name) {
     std::string_view value;
     if (fields[name].get(value) != simdjson::SUCCESS) return std::nullopt;
@@ -82,7 +81,7 @@ class RequestResult {
   }
   Status status() const {
     if (failure_ == simdjson::SUCCESS) return {};
-    return Error{Errc::corrupt, fmt::format("the answer of {} cannot be read: {}", path_,
+    return Error{Errc::corrupt, fmt::format("cannot parse the response from {}: {}", path_,
                                             simdjson::error_message(failure_))};
   }
 
@@ -105,13 +104,13 @@ class HttpBrokerLog final : public BrokerLog {
         queue_(std::move(queue)) {}
 
   Result<std::optional<sink::Committed>> committed(const std::string& sink) override {
-    auto answer =
-        ask("/api/v1/kv", fmt::format(R"({{"operations":[{{"op":"get","ns":"queen-s3","key":{}}}]}})",
-                                      json_string(sink::committed_key(sink, queue_))));
-    if (!answer) return std::move(answer).error();
+    auto response =
+        post("/api/v1/kv", fmt::format(R"({{"operations":[{{"op":"get","ns":"queen-s3","key":{}}}]}})",
+                                       json_string(sink::committed_key(sink, queue_))));
+    if (!response) return std::move(response).error();
     std::string value;  // stays empty where there is no row
-    const auto read = (*answer)->first_of("results", [&](object& row) {
-      if ((*answer)->has(row, "value")) value = (*answer)->raw(row, "value");
+    const auto read = (*response)->first_of("results", [&](object& row) {
+      if ((*response)->has(row, "value")) value = (*response)->raw(row, "value");
     });
     if (!read) return read.error();
     if (value.empty() || value == "null") return std::optional<sink::Committed>();
@@ -124,11 +123,12 @@ class HttpBrokerLog final : public BrokerLog {
     std::map<std::string, LogBounds> out;
     std::optional<std::string> after;
     do {
-      auto answer = ask("/api/v1/partitions/changed",
-                        fmt::format(R"({{"entries":[{{"queue":{},"since":null,"after":{},"limit":1000}}]}})",
-                                    json_string(queue_), after ? json_string(*after) : "null"));
-      if (!answer) return std::move(answer).error();
-      RequestResult& page = **answer;
+      auto response =
+          post("/api/v1/partitions/changed",
+               fmt::format(R"({{"entries":[{{"queue":{},"since":null,"after":{},"limit":1000}}]}})",
+                           json_string(queue_), after ? json_string(*after) : "null"));
+      if (!response) return std::move(response).error();
+      ResponseParser& page = **response;
       std::optional<std::string> error;
       const auto read = page.first_of("entries", [&](object& entry) {
         error = page.optional_text(entry, "error");
@@ -142,42 +142,43 @@ class HttpBrokerLog final : public BrokerLog {
         after = page.optional_text(entry, "next");
       });
       if (!read) return read.error();
-      if (error) return Error{Errc::not_found, fmt::format("the broker says {} of queue {}", *error, queue_)};
+      if (error)
+        return Error{Errc::not_found, fmt::format("the broker returned {} for queue {}", *error, queue_)};
     } while (after);
     return out;
   }
 
-  Result<LogPart> fetch(const std::string& partition, std::uint64_t offset,
-                        std::uint64_t bytes_max) override {
+  Result<LogBatch> fetch(const std::string& partition, std::uint64_t offset,
+                         std::uint64_t bytes_max) override {
     std::string error;
-    auto part = fetch_once(partition, offset, bytes_max, error);
-    if (!part || error.empty()) return part;
+    auto batch = fetch_once(partition, offset, bytes_max, error);
+    if (!batch || error.empty()) return batch;
     if (error != kOutOfRange)
-      return Error{Errc::unavailable, fmt::format("the broker says {} of queue {}", error, queue_)};
-    if (part->log_start <= offset) return part;  // above what is there
-    return fetch_once(partition, part->log_start, bytes_max, error);
+      return Error{Errc::unavailable, fmt::format("the broker returned {} for queue {}", error, queue_)};
+    if (batch->log_start <= offset) return batch;  // the offset is past the end
+    return fetch_once(partition, batch->log_start, bytes_max, error);
   }
 
  private:
-  Result<std::unique_ptr<RequestResult>> ask(const std::string& path, const std::string& body) {
+  Result<std::unique_ptr<ResponseParser>> post(const std::string& path, const std::string& body) {
     auto reply = poster_.post(path, body);
     if (!reply) return std::move(reply).error();
     if (reply->status != 200)
-      return Error{Errc::unavailable, fmt::format("the broker answers {} with {}: {}", path, reply->status,
+      return Error{Errc::unavailable, fmt::format("POST {} failed with status {}: {}", path, reply->status,
                                                   reply->body.substr(0, 200))};
-    return std::make_unique<RequestResult>(path, std::move(reply->body));
+    return std::make_unique<ResponseParser>(path, std::move(reply->body));
   }
 
-  Result<LogPart> fetch_once(const std::string& partition, std::uint64_t offset, std::uint64_t bytes_max,
-                             std::string& error) {
-    auto answer =
-        ask("/api/v1/fetch",
-            fmt::format(R"({{"entries":[{{"queue":{},"partition":{},"offset":{},"maxBytes":{}}}]}})",
-                        json_string(queue_), json_string(partition), offset,
-                        std::min(bytes_max, kFetchBytesMax)));
-    if (!answer) return std::move(answer).error();
-    LogPart part;
-    RequestResult& page = **answer;
+  Result<LogBatch> fetch_once(const std::string& partition, std::uint64_t offset, std::uint64_t bytes_max,
+                              std::string& error) {
+    auto response =
+        post("/api/v1/fetch",
+             fmt::format(R"({{"entries":[{{"queue":{},"partition":{},"offset":{},"maxBytes":{}}}]}})",
+                         json_string(queue_), json_string(partition), offset,
+                         std::min(bytes_max, kFetchBytesMax)));
+    if (!response) return std::move(response).error();
+    LogBatch batch;
+    ResponseParser& page = **response;
     const auto read = page.first_of("entries", [&](object& entry) {
       error = page.optional_text(entry, "error").value_or("");
       page.each(entry, "records", [&](object& row) {
@@ -186,13 +187,13 @@ class HttpBrokerLog final : public BrokerLog {
         record.transaction_id = page.text(row, "transactionId");
         record.payload = page.raw(row, "payload");
         record.ts = page.instant(row, "ts");
-        part.records.push_back(std::move(record));
+        batch.records.push_back(std::move(record));
       });
-      part.high_watermark = page.get<std::uint64_t>(entry, "highWatermark");
-      part.log_start = page.get<std::uint64_t>(entry, "logStartOffset");
+      batch.high_watermark = page.get<std::uint64_t>(entry, "highWatermark");
+      batch.log_start = page.get<std::uint64_t>(entry, "logStartOffset");
     });
     if (!read) return read.error();
-    return part;
+    return batch;
   }
 
   HttpPoster poster_;

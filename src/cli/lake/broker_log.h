@@ -1,4 +1,4 @@
-// What a running broker still holds of one queue, read over its public routes.
+// Reads one queue from a running broker through its HTTP API.
 #pragma once
 
 #include <cstdint>
@@ -18,10 +18,10 @@ struct LogRecord {
   std::uint64_t offset = 0;
   std::string transaction_id;
   std::int64_t ts = 0;  // µs
-  std::string payload;  // JSON text as the broker spells it
+  std::string payload;  // verbatim JSON text
 };
-struct LogPart {
-  std::vector<LogRecord> records;  // ascending, without holes unless retention made one
+struct LogBatch {
+  std::vector<LogRecord> records;  // in offset order
   std::uint64_t log_start = 0, high_watermark = 0;
 };
 struct LogBounds {
@@ -29,23 +29,22 @@ struct LogBounds {
   std::int64_t last_offset = -1;
 };
 
-// Blocks. Errors of every call: unavailable (no answer, or a refusal), not_found (no such queue), corrupt (an
-// answer that cannot be read).
+// Every call blocks. Errors: unavailable (no response or an error status), not_found (unknown queue), corrupt
+// (malformed response).
 class BrokerLog {
  public:
   virtual ~BrokerLog() = default;
-  // The commit pointer of `sink` for the queue; nothing before its first commit.
+  // Returns the sink's commit pointer, or nullopt before its first commit.
   virtual Result<std::optional<sink::Committed>> committed(const std::string& sink) = 0;
-  // Every partition of the queue.
+  // Returns the offset bounds of every partition.
   virtual Result<std::map<std::string, LogBounds>> partitions() = 0;
-  // Records from `offset` on, at least one if there is one; about `bytes_max` bytes of payload. An offset
-  // below the log's start reads from the start.
-  virtual Result<LogPart> fetch(const std::string& partition, std::uint64_t offset,
-                                std::uint64_t bytes_max) = 0;
+  // Returns about `bytes_max` bytes of records from `offset`, and at least one if any exists. An offset below
+  // the log start reads from the start.
+  virtual Result<LogBatch> fetch(const std::string& partition, std::uint64_t offset,
+                                 std::uint64_t bytes_max) = 0;
 };
 
-// `url` is http(s)://host[:port]. `tenant` is sent when it is not the default one. Errors: invalid (the
-// address).
+// `url` is http(s)://host[:port]. A non-default `tenant` is sent as a header. Errors: invalid (bad URL).
 Result<std::unique_ptr<BrokerLog>> connect_broker(const std::string& url, const std::string& tenant,
                                                   const std::string& queue);
 

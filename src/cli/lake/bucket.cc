@@ -21,7 +21,7 @@ s3::Outcome<T> wait_for(const Begin& begin) {
 }
 
 Error unavailable(const s3::S3Error& error) {
-  return Error{Errc::unavailable, error.sentence};
+  return Error{Errc::unavailable, error.message};
 }
 
 }  // namespace
@@ -39,7 +39,7 @@ Result<std::optional<Bytes>> LakeBucket::get(const std::string& key, std::uint64
       wait_for<std::optional<Bytes>>([&](auto done) { store_.get(key, bytes_max, std::move(done)); });
   if (outcome.ok()) return *std::move(outcome.value);
   if (outcome.error->failure == s3::Failure::body)
-    return Error{Errc::corrupt, "it is larger than " + std::to_string(bytes_max) + " bytes"};
+    return Error{Errc::corrupt, "object is larger than " + std::to_string(bytes_max) + " bytes"};
   return unavailable(*outcome.error);
 }
 
@@ -63,7 +63,7 @@ Result<std::optional<std::uint64_t>> LakeBucket::window_above(std::uint64_t k) {
   const char* begin = found.data() + prefix.size();
   const auto [end, failure] = std::from_chars(begin, found.data() + found.size(), number);
   if (failure != std::errc{} || found != sink::manifest_key(path_, number))
-    return std::optional<std::uint64_t>();  // nothing that the sink writes
+    return std::optional<std::uint64_t>();  // not a manifest key
   return std::optional(number);
 }
 

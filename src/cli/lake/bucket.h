@@ -1,4 +1,4 @@
-// Reads of one queue's copy in a bucket, one at a time: each call waits for its answer.
+// Synchronous reads of one queue's objects in a bucket.
 #pragma once
 
 #include <cstdint>
@@ -14,25 +14,24 @@
 
 namespace queen::cli {
 
-// An object above this is not read: the sink closes windows long before.
+// Larger objects are not read. The sink closes windows well below this size.
 inline constexpr std::uint64_t kObjectBytesMax = 6ULL << 30;
 
-// Errors of every call: unavailable (the bucket cannot be read), with the client's sentence. Blocks.
+// Every call blocks, and fails with `unavailable` if the bucket cannot be read.
 class LakeBucket {
  public:
-  // `store` outlives it; its outcomes must not come from the calling thread's own executor.
-  // For a queue whose name is shortened in keys, lists the bucket to see whether an earlier version wrote it
-  // in full.
+  // `store` must outlive this object and must run its callbacks on another thread. If the queue name is
+  // shortened in keys, lists the bucket to see whether an earlier version wrote it in full.
   LakeBucket(s3::ObjectStore& store, sink::LakePath path);
 
   const sink::LakePath& path() const { return path_; }
-  // Nothing: no such key. More errors: corrupt (larger than `bytes_max`).
+  // Returns nullopt if the key does not exist. Errors: corrupt (larger than `bytes_max`).
   Result<std::optional<Bytes>> get(const std::string& key, std::uint64_t bytes_max);
-  // Nothing: no such window. More errors: corrupt (it cannot be parsed).
+  // Returns nullopt if the window does not exist. Errors: corrupt (malformed manifest).
   Result<std::optional<sink::Manifest>> manifest(std::uint64_t k);
-  // The lowest window above `k` that a listing shows: what lies behind a hole.
+  // Returns the lowest existing window number greater than `k`.
   Result<std::optional<std::uint64_t>> window_above(std::uint64_t k);
-  // One page of the data objects' keys, in key order.
+  // Returns one page of data object keys, in order.
   Result<s3::Listing> data_keys(const std::string& start_after);
 
  private:
@@ -40,7 +39,7 @@ class LakeBucket {
   sink::LakePath path_;
 };
 
-// The number in the name of a data object, `…/w-<k>-…`; nothing for any other key.
+// Extracts `k` from a key of the form `…/w-<k>-…`. Returns nullopt for other keys.
 std::optional<std::uint64_t> window_of_key(std::string_view key);
 
 }  // namespace queen::cli

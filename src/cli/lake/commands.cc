@@ -16,14 +16,12 @@
 namespace queen::cli {
 namespace {
 
-constexpr int kRight = 0, kWrong = 1, kUnusable = 2;
+constexpr int kLakeValid = 0, kLakeInvalid = 1, kUnusable = 2;
 
 constexpr const char* kFooter =
-    "The bucket is the one of the QUEEN_S3_* variables that the broker's sink takes; an option wins over its "
-    "variable. The secret "
-    "key comes from QUEEN_S3_SECRET_KEY alone.\nExit status: 0 all is well, 1 something is wrong with the "
-    "lake, 2 wrong usage, or "
-    "bucket or broker cannot be read.";
+    "Options override the sink's QUEEN_S3_* variables. The secret key is read only from "
+    "QUEEN_S3_SECRET_KEY.\n"
+    "Exit status: 0 success, 1 the lake is inconsistent, 2 usage error or unreadable bucket or broker.";
 
 struct LakeArguments {
   LakeOptions options;
@@ -32,14 +30,14 @@ struct LakeArguments {
   bool json = false;
 };
 
-// Only what the client cannot tell in its errors: the sentence of a failed call says the rest.
+// Discards the S3 client's log, because its errors are reported to the user anyway.
 class NoLog final : public LogSink {
  public:
   bool enabled(LogLevel, std::string_view) const override { return false; }
   void write(LogLevel, std::string_view, std::string_view, std::span<const LogField>) override {}
 };
 
-// A bucket over the network and what it needs.
+// Owns an S3 client and its dependencies.
 struct OpenLake {
   SystemClock clock;
   SystemRandom random;
@@ -57,7 +55,7 @@ std::optional<std::string> variable(std::string_view name) {
 
 int failed(const Error& error) {
   fmt::print(stderr, "queenctl: {}\n", error.what);
-  return error.code == Errc::corrupt ? kWrong : kUnusable;
+  return error.code == Errc::corrupt ? kLakeInvalid : kUnusable;
 }
 
 Result<std::unique_ptr<OpenLake>> open_lake(const LakeOptions& options) {
@@ -86,23 +84,24 @@ int verify(const LakeArguments& arguments) {
     return kUnusable;
   }
   fmt::print("{}", arguments.json ? report->as_json() : report->as_text());
-  return report->findings.any() ? kWrong : kRight;
+  return report->findings.any() ? kLakeInvalid : kLakeValid;
 }
 
-Result<LakeStretch> stretch_of(const LakeArguments& arguments) {
-  LakeStretch stretch;
+Result<LakeTimeRange> parse_range(const LakeArguments& arguments) {
+  LakeTimeRange range;
   const auto read = [](const std::string& text, const char* option, std::int64_t& into) -> Status {
     if (text.empty()) return {};
     const auto us = parse_iso_micros(text);
     if (!us)
-      return Error{Errc::invalid, fmt::format("{} {} is no time like 2026-11-07T09:00:00Z", option, text)};
+      return Error{Errc::invalid,
+                   fmt::format("{} {} is not a timestamp such as 2026-11-07T09:00:00Z", option, text)};
     into = *us;
     return {};
   };
-  if (auto from = read(arguments.from, "--from", stretch.from); !from) return from.error();
-  if (auto to = read(arguments.to, "--to", stretch.to); !to) return to.error();
-  if (stretch.from >= stretch.to) return Error{Errc::invalid, "--from is not before --to"};
-  return stretch;
+  if (auto from = read(arguments.from, "--from", range.from); !from) return from.error();
+  if (auto to = read(arguments.to, "--to", range.to); !to) return to.error();
+  if (range.from >= range.to) return Error{Errc::invalid, "--from is not before --to"};
+  return range;
 }
 
 bool print_line(const std::string& line) {
@@ -110,20 +109,20 @@ bool print_line(const std::string& line) {
 }
 
 int show(const LakeArguments& arguments, bool windows) {
-  const auto stretch = stretch_of(arguments);
-  if (!stretch) return failed(stretch.error());
+  const auto range = parse_range(arguments);
+  if (!range) return failed(range.error());
   const auto lake = open_lake(arguments.options);
   if (!lake) return failed(lake.error());
   LakeBucket& bucket = *(*lake)->bucket;
-  const auto done =
-      windows ? list_windows(bucket, *stretch, arguments.json ? LakeText::json : LakeText::plain, print_line)
-              : print_records(bucket, *stretch, arguments.partition, print_line);
-  return done ? kRight : failed(done.error());
+  const auto done = windows ? list_windows(bucket, *range,
+                                           arguments.json ? ListFormat::json : ListFormat::plain, print_line)
+                            : print_records(bucket, *range, arguments.partition, print_line);
+  return done ? kLakeValid : failed(done.error());
 }
 
 void add_bucket_options(CLI::App& command, LakeArguments& arguments) {
   LakeOptions& options = arguments.options;
-  command.add_option("QUEUE", options.queue, "The queue, by its plain name")->required();
+  command.add_option("QUEUE", options.queue, "The queue name, unescaped")->required();
   command.add_option("--endpoint", options.endpoint,
                      "http(s)://host[:port] of the store (QUEEN_S3_ENDPOINT)");
   command.add_option("--region", options.region, "The region that requests are signed for (QUEEN_S3_REGION)");
@@ -132,11 +131,11 @@ void add_bucket_options(CLI::App& command, LakeArguments& arguments) {
   command.add_option("--access-key", options.access_key, "The access key (QUEEN_S3_ACCESS_KEY)");
   command.add_flag("--path-style", options.path_style,
                    "The bucket is in the path, not in the host name (QUEEN_S3_PATH_STYLE)");
-  command.add_option("--tenant", options.tenant, "The tenant of the queue; the default one without it");
+  command.add_option("--tenant", options.tenant, "The tenant of the queue, if not the default tenant");
   command.footer(kFooter);
 }
 
-void add_stretch_options(CLI::App& command, LakeArguments& arguments, const char* what) {
+void add_range_options(CLI::App& command, LakeArguments& arguments, const char* what) {
   command.add_option("--from", arguments.from, fmt::format("Only {} at or after this time (ISO, UTC)", what));
   command.add_option("--to", arguments.to, fmt::format("Only {} before this time (ISO, UTC)", what));
 }
@@ -144,30 +143,29 @@ void add_stretch_options(CLI::App& command, LakeArguments& arguments, const char
 }  // namespace
 
 std::function<int()> add_lake_commands(CLI::App& app) {
-  const auto arguments = std::make_shared<LakeArguments>();  // shared with the call given back
-  auto* lake = app.add_subcommand("lake", "Look into the copy of a queue in a bucket; never changes it");
+  const auto arguments = std::make_shared<LakeArguments>();  // shared with the returned function
+  auto* lake = app.add_subcommand("lake", "Inspect a queue's objects in a bucket (read-only)");
   lake->require_subcommand(1);
 
-  auto* verifying =
-      lake->add_subcommand("verify", "Check that every committed record is there once, and nothing else");
+  auto* verifying = lake->add_subcommand("verify", "Check for missing, duplicate and unexpected records");
   add_bucket_options(*verifying, *arguments);
   verifying->add_option("--url", arguments->url,
                         "Also compare with the log of the broker at http(s)://host[:port]");
   verifying->add_option("--sink", arguments->options.sink,
                         "The name of the sink (QUEEN_S3_SINK, else default)");
   verifying->add_option("--align", arguments->options.align,
-                        "hour, day or none, as the sink has it (QUEEN_S3_ALIGN); without it any is right");
+                        "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any");
   verifying->add_flag("--json", arguments->json, "One JSON document instead of text");
 
   auto* listing = lake->add_subcommand("ls", "List windows, one line each");
   add_bucket_options(*listing, *arguments);
-  add_stretch_options(*listing, *arguments, "windows that hold a moment");
+  add_range_options(*listing, *arguments, "windows that cover a time");
   listing->add_flag("--json", arguments->json, "One JSON object per line");
 
   auto* printing =
       lake->add_subcommand("cat", "Print records as JSON lines, whatever the format of the objects");
   add_bucket_options(*printing, *arguments);
-  add_stretch_options(*printing, *arguments, "records stamped");
+  add_range_options(*printing, *arguments, "records with a timestamp");
   printing->add_option("--partition", arguments->partition, "Only records of this partition");
 
   return [arguments, verifying, listing] {

@@ -1,4 +1,4 @@
-// The `lake` commands on the command line.
+// Command-line definitions of `queenctl lake`.
 #pragma once
 
 #include <functional>
@@ -9,9 +9,8 @@ class App;
 
 namespace queen::cli {
 
-// Adds `lake verify`, `lake ls` and `lake cat`. The call given back runs the one that was parsed and answers
-// its exit status: 0 all is well, 1 something is wrong with the lake, 2 wrong usage or a bucket or broker
-// that cannot be read.
+// Adds `lake verify`, `lake ls` and `lake cat`. The returned function runs the parsed command and returns its
+// exit status: 0 success, 1 the lake is inconsistent, 2 usage error or unreadable bucket or broker.
 std::function<int()> add_lake_commands(CLI::App& app);
 
 }  // namespace queen::cli

@@ -11,10 +11,10 @@ namespace queen::cli {
 namespace {
 
 constexpr std::uint64_t kLoadBytes = 1ULL << 20;
-constexpr std::uint64_t kOneRecord = 1;  // the first record comes whatever its size
+constexpr std::uint64_t kOneRecord = 1;  // a byte limit; a fetch always returns at least one record
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 
-// JSON lines hold a line break between tokens as a blank; Parquet keeps it. Inside strings there is none.
+// Treats line breaks as spaces, as JSONL does. Raw line breaks cannot occur inside JSON strings.
 bool same_json(std::string_view one, std::string_view other) {
   const auto plain = [](char c) { return c == '\n' || c == '\r' ? ' ' : c; };
   return std::ranges::equal(one, other, {}, plain, plain);
@@ -22,82 +22,84 @@ bool same_json(std::string_view one, std::string_view other) {
 
 }  // namespace
 
-const LogRecord* LakeCompare::at(std::uint64_t offset) const {
-  const auto found = std::ranges::lower_bound(part_.records, offset, {}, &LogRecord::offset);
-  return found != part_.records.end() && found->offset == offset ? &*found : nullptr;
+const LogRecord* LakeComparator::at(std::uint64_t offset) const {
+  const auto found = std::ranges::lower_bound(batch_.records, offset, {}, &LogRecord::offset);
+  return found != batch_.records.end() && found->offset == offset ? &*found : nullptr;
 }
 
-Status LakeCompare::load(const std::string& partition, std::uint64_t offset) {
-  auto part = log_.fetch(partition, offset, kLoadBytes);
-  if (!part) return std::move(part).error();
+Status LakeComparator::load(const std::string& partition, std::uint64_t offset) {
+  auto batch = log_.fetch(partition, offset, kLoadBytes);
+  if (!batch) return std::move(batch).error();
   loaded_ = partition;
-  part_ = *std::move(part);
-  bounds_[partition].log_start = part_.log_start;
+  batch_ = *std::move(batch);
+  bounds_[partition].log_start = batch_.log_start;
   return {};
 }
 
-Status LakeCompare::see(std::uint64_t k, const lake::ReadRecord& record) {
+Status LakeComparator::add_record(std::uint64_t k, const lake::ReadRecord& record) {
   const auto bounds = bounds_.find(record.partition);
   if (bounds == bounds_.end() || record.offset < bounds->second.log_start) return {};
   if (loaded_ != record.partition || at(record.offset) == nullptr)
     if (auto loaded = load(record.partition, record.offset); !loaded) return loaded;
   const LogRecord* stored = at(record.offset);
-  if (stored == nullptr && record.offset < part_.log_start) return {};
+  if (stored == nullptr && record.offset < batch_.log_start) return {};
   if (stored != nullptr && record.ts >= stored->ts) {
     compare(k, record, *stored);
     return {};
   }
-  Other& other = other_[record.partition];
+  Unmatched& other = unmatched_[record.partition];
   if (other.count++ == 0) other = {k, record.offset, 1};
   return {};
 }
 
-void LakeCompare::compare(std::uint64_t k, const lake::ReadRecord& record, const LogRecord& stored) {
+void LakeComparator::compare(std::uint64_t k, const lake::ReadRecord& record, const LogRecord& stored) {
   ++compared_;
-  const auto tell = [&](const char* reason, std::string what) {
+  const auto add_finding = [&](const char* reason, std::string what) {
     findings_.add({reason, k, "", record.partition, record.offset, std::move(what)});
   };
   if (record.ts != stored.ts)
-    tell("ts", fmt::format("stamped {}, in the log {}", iso_micros(record.ts), iso_micros(stored.ts)));
+    add_finding(
+        "ts", fmt::format("timestamp {}, but the log has {}", iso_micros(record.ts), iso_micros(stored.ts)));
   if (record.transaction_id != stored.transaction_id)
-    tell("transactionId", fmt::format("transactionId {}, in the log {}", json_string(record.transaction_id),
-                                      json_string(stored.transaction_id)));
+    add_finding("transactionId",
+                fmt::format("transactionId {}, but the log has {}", json_string(record.transaction_id),
+                            json_string(stored.transaction_id)));
   else if (!same_json(record.payload.value_or("null"), stored.payload))
-    tell("payload", "the payload is not the one in the log");
+    add_finding("payload", "the payload differs from the log");
 }
 
-Status LakeCompare::explained(std::uint64_t k, const lake::ReadRecord& record, std::uint64_t from,
-                              std::uint64_t to) {
+Status LakeComparator::check_lost_range(std::uint64_t k, const lake::ReadRecord& record, std::uint64_t from,
+                                        std::uint64_t to) {
   const auto bounds = bounds_.find(record.partition);
   if (bounds == bounds_.end() || to < bounds->second.log_start) return {};
-  auto part = log_.fetch(record.partition, std::max(from, bounds->second.log_start), kOneRecord);
-  if (!part) return std::move(part).error();
-  if (part->records.empty()) return {};
-  const LogRecord& there = part->records.front();
-  if (there.offset <= to && there.ts <= record.ts)
-    findings_.add({"missing", k, "", record.partition, there.offset,
-                   fmt::format("a manifest calls offsets {} to {} lost, and the log still has them",
-                               there.offset, to)});
+  auto batch = log_.fetch(record.partition, std::max(from, bounds->second.log_start), kOneRecord);
+  if (!batch) return std::move(batch).error();
+  if (batch->records.empty()) return {};
+  const LogRecord& stored = batch->records.front();
+  if (stored.offset <= to && stored.ts <= record.ts)
+    findings_.add({"missing", k, "", record.partition, stored.offset,
+                   fmt::format("a manifest declares offsets {} to {} lost, but the log still has them",
+                               stored.offset, to)});
   return {};
 }
 
-Result<bool> LakeCompare::belongs_to_an_earlier_one(const std::string& partition, std::uint64_t log_start,
-                                                    std::int64_t end) {
-  // A partition made again and not in the lake yet: all that the log has of it is above the last window.
-  auto part = log_.fetch(partition, log_start, kOneRecord);
-  if (!part) return std::move(part).error();
-  return part->records.empty() || part->records.front().ts >= end;
+Result<bool> LakeComparator::recreated_after(const std::string& partition, std::uint64_t log_start,
+                                             std::int64_t end) {
+  // If the log has nothing older than the last window's end, assume that the partition was recreated since.
+  auto batch = log_.fetch(partition, log_start, kOneRecord);
+  if (!batch) return std::move(batch).error();
+  return batch->records.empty() || batch->records.front().ts >= end;
 }
 
-Status LakeCompare::finish(const LakePositions& positions, std::int64_t begin, std::int64_t end) {
+Status LakeComparator::finish(const LakePositions& positions, std::int64_t begin, std::int64_t end) {
   for (const auto& [partition, bounds] : bounds_) {
     const auto found = positions.partitions().find(partition);
-    const PartitionSeen* seen = found == positions.partitions().end() ? nullptr : &found->second;
-    if (const auto other = other_.find(partition); other != other_.end()) {
-      const auto earlier = belongs_to_an_earlier_one(partition, bounds.log_start, end);
+    const PartitionOffsets* seen = found == positions.partitions().end() ? nullptr : &found->second;
+    if (const auto other = unmatched_.find(partition); other != unmatched_.end()) {
+      const auto earlier = recreated_after(partition, bounds.log_start, end);
       if (!earlier) return earlier.error();
       if (*earlier) continue;
-      const Other& records = other->second;
+      const Unmatched& records = other->second;
       findings_.add({"foreign", records.k, "", partition, records.first,
                      fmt::format("{} records from this offset on are not in the log", records.count)});
     }
@@ -106,13 +108,13 @@ Status LakeCompare::finish(const LakePositions& positions, std::int64_t begin, s
   return {};
 }
 
-Status LakeCompare::finish_partition(const std::string& partition, LogBounds bounds,
-                                     const PartitionSeen* seen, std::int64_t begin, std::int64_t end) {
+Status LakeComparator::finish_partition(const std::string& partition, LogBounds bounds,
+                                        const PartitionOffsets* seen, std::int64_t begin, std::int64_t end) {
   const auto in_log = static_cast<std::uint64_t>(bounds.last_offset + 1);
   if (in_log <= bounds.log_start) return {};
   std::uint64_t from = bounds.log_start;
   if (seen == nullptr || seen->first() > bounds.log_start) {
-    const auto first = first_stamped(partition, bounds, begin);
+    const auto first = offset_for_timestamp(partition, bounds, begin);
     if (!first) return first.error();
     if (auto done = missing(partition, *first, seen == nullptr ? kNoLimit : seen->first(), end); !done)
       return done;
@@ -122,15 +124,15 @@ Status LakeCompare::finish_partition(const std::string& partition, LogBounds bou
   return from < in_log ? missing(partition, from, kNoLimit, end) : Status{};
 }
 
-Status LakeCompare::missing(const std::string& partition, std::uint64_t from, std::uint64_t to,
-                            std::int64_t end) {
+Status LakeComparator::missing(const std::string& partition, std::uint64_t from, std::uint64_t to,
+                               std::int64_t end) {
   std::uint64_t next = from, last = from;
   std::uint64_t count = 0, first = 0;
   for (bool more = true; more && next < to;) {
-    auto part = log_.fetch(partition, next, count == 0 ? kOneRecord : kLoadBytes);
-    if (!part) return std::move(part).error();
-    more = !part->records.empty();
-    for (const LogRecord& record : part->records) {
+    auto batch = log_.fetch(partition, next, count == 0 ? kOneRecord : kLoadBytes);
+    if (!batch) return std::move(batch).error();
+    more = !batch->records.empty();
+    for (const LogRecord& record : batch->records) {
       more = record.offset < to && record.ts < end;
       if (!more) break;
       if (count++ == 0) first = record.offset;
@@ -140,18 +142,18 @@ Status LakeCompare::missing(const std::string& partition, std::uint64_t from, st
   }
   if (count > 0)
     findings_.add({"missing", 0, "", partition, first,
-                   fmt::format("offsets {} to {} are in the log and in no window", first, last)});
+                   fmt::format("offsets {} to {} are in the log but not in the lake", first, last)});
   return {};
 }
 
-Result<std::uint64_t> LakeCompare::first_stamped(const std::string& partition, LogBounds bounds,
-                                                 std::int64_t ts) {
+Result<std::uint64_t> LakeComparator::offset_for_timestamp(const std::string& partition, LogBounds bounds,
+                                                           std::int64_t ts) {
   std::uint64_t low = bounds.log_start, high = static_cast<std::uint64_t>(bounds.last_offset + 1);
   while (low < high) {
     const std::uint64_t middle = low + (high - low) / 2;
-    auto part = log_.fetch(partition, middle, kOneRecord);
-    if (!part) return std::move(part).error();
-    if (part->records.empty() || part->records.front().ts >= ts)
+    auto batch = log_.fetch(partition, middle, kOneRecord);
+    if (!batch) return std::move(batch).error();
+    if (batch->records.empty() || batch->records.front().ts >= ts)
       high = middle;
     else
       low = middle + 1;

@@ -1,4 +1,4 @@
-// What `queenctl lake verify` has to say about a lake.
+// Problems found by `queenctl lake verify`.
 #pragma once
 
 #include <cstdint>
@@ -8,17 +8,17 @@
 
 namespace queen::cli {
 
-// `reason` is one of the words of docs/guides/verify-a-lake.md. What does not apply is empty or 0.
+// docs/operations/verify-a-lake.md lists the reasons. Fields that do not apply are empty or 0.
 struct LakeFinding {
   std::string reason;
   std::uint64_t k = 0;  // window
   std::string key;      // object
   std::optional<std::string> partition;
   std::optional<std::uint64_t> offset;
-  std::string what;  // one sentence part; never a payload
+  std::string what;  // description; never contains a payload
 };
 
-// Keeps the first findings and counts the rest, so that a lake that is all wrong fits in memory.
+// Keeps the first findings and only counts the rest, to bound memory use.
 class LakeFindings {
  public:
   static constexpr std::size_t kKeptMax = 10'000;

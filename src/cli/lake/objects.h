@@ -1,4 +1,4 @@
-// The checks of one window's objects against its manifest (docs/formats/bucket.md, docs/formats/lake.md).
+// Checks a window's objects against its manifest (docs/formats/bucket.md, docs/formats/lake.md).
 #pragma once
 
 #include <functional>
@@ -13,20 +13,20 @@
 
 namespace queen::cli {
 
-// What `manifest` says it is written as, when that is something this build can read.
+// Returns the manifest's format and codec, or nullopt if they are unsupported.
 std::optional<lake::Kind> kind_of(const sink::Manifest& manifest);
 
-class LakeObjects {
+class LakeObjectChecker {
  public:
-  // Gets every record that can be read, in the order of the objects. An error ends the check of the window.
+  // Receives each readable record in object order. An error aborts the check.
   using EachRecord = std::function<Status(const lake::ReadRecord& record)>;
 
-  // `align` is nothing when it is not known: then keys of every alignment are right.
-  LakeObjects(LakeBucket& bucket, std::optional<sink::Align> align, LakeFindings& findings)
+  // If `align` is unset, keys of any alignment are accepted.
+  LakeObjectChecker(LakeBucket& bucket, std::optional<sink::Align> align, LakeFindings& findings)
       : bucket_(bucket), align_(align), findings_(findings) {}
 
-  // Keys, sums, bytes, order and bounds of one window. Holds one object at a time. Errors: unavailable, and
-  // what `each` gives.
+  // Checks keys, totals, checksums, order and time bounds, one object at a time. Errors: unavailable, or the
+  // error from `each`.
   Status check(const sink::Manifest& manifest, const EachRecord& each);
 
  private:
@@ -38,7 +38,7 @@ class LakeObjects {
     bool whole = true;  // every object could be read
   };
   void check_list(const sink::Manifest& manifest, lake::Kind kind);
-  bool right_key(const sink::Manifest& manifest, const sink::ManifestObject& object, lake::Kind kind) const;
+  bool key_matches(const sink::Manifest& manifest, const sink::ManifestObject& object, lake::Kind kind) const;
   Status check_object(const sink::Manifest& manifest, const sink::ManifestObject& object, Totals& totals,
                       const EachRecord& each);
   Status read(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes,
@@ -46,9 +46,10 @@ class LakeObjects {
   void check_record(const sink::Manifest& manifest, const sink::ManifestObject& object,
                     const lake::ReadRecord& record, Totals& totals);
   void check_totals(const sink::Manifest& manifest, const Totals& totals);
-  void tell(const char* reason, const sink::Manifest& manifest, const std::string& key, std::string what);
-  void tell(const char* reason, const sink::Manifest& manifest, const lake::ReadRecord& record,
-            std::string what);
+  void add_finding(const char* reason, const sink::Manifest& manifest, const std::string& key,
+                   std::string what);
+  void add_finding(const char* reason, const sink::Manifest& manifest, const lake::ReadRecord& record,
+                   std::string what);
 
   LakeBucket& bucket_;
   const std::optional<sink::Align> align_;

@@ -10,9 +10,9 @@
 namespace queen::cli {
 namespace {
 
-constexpr std::string_view kScope = "QUEEN_S3_EMBEDDED=true: ";  // what the node's sentences begin with
+constexpr std::string_view kScope = "QUEEN_S3_EMBEDDED=true: ";  // prefix of the sink's error messages
 
-// The variables that say where a lake is. Those that only steer a sink are not looked at.
+// Only variables that locate the lake are read. Sink tuning variables are ignored.
 constexpr std::array<std::string_view, 5> kFromEnvironmentToo = {
     "QUEEN_S3_SECRET_KEY", "QUEEN_S3_PATH_STYLE", "QUEEN_S3_PREFIX", "QUEEN_S3_SINK", "QUEEN_S3_ALIGN"};
 

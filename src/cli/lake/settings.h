@@ -1,5 +1,4 @@
-// Which bucket and which queue in it the `lake` commands look at: options, and behind them the variables of
-// the sink.
+// Resolves the bucket and queue of the `lake` commands from options and the sink's environment variables.
 #pragma once
 
 #include <functional>
@@ -14,24 +13,24 @@
 
 namespace queen::cli {
 
-struct LakeOptions {  // an empty text is not given
+struct LakeOptions {  // an empty string means that the option is unset
   std::string queue;
   std::string tenant{kDefaultTenant};
   std::string endpoint, region, bucket, prefix, access_key, sink, align;
-  bool path_style = false;  // given
+  bool path_style = false;
 };
 
 struct LakeSettings {
   s3::ClientSettings client;
   sink::LakePath path;
   std::string sink;
-  std::optional<sink::Align> align;  // nothing when nobody says it
+  std::optional<sink::Align> align;  // unset if not configured
 };
 
 using LakeEnvironment = std::function<std::optional<std::string>(std::string_view name)>;
 
-// An option wins over its variable. The secret key comes from QUEEN_S3_SECRET_KEY alone: an option would be
-// in the process list. Errors: invalid; the sentence names the variable, never the secret.
+// Options override variables. The secret key is read only from QUEEN_S3_SECRET_KEY, to keep it out of the
+// process list. Errors: invalid; the message names the variable and never includes the secret.
 Result<LakeSettings> lake_settings(const LakeOptions& options, const LakeEnvironment& environment);
 
 }  // namespace queen::cli

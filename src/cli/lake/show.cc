@@ -14,7 +14,7 @@ namespace {
 
 using EachWindow = std::function<Result<bool>(const sink::Manifest& manifest)>;  // false stops
 
-// Nothing behind the last window. Errors: also corrupt when windows lie behind a hole.
+// Returns nullopt past the last window, or `corrupt` if window `k` is missing but later ones exist.
 Result<std::optional<sink::Manifest>> window(LakeBucket& bucket, std::uint64_t k) {
   auto manifest = bucket.manifest(k);
   const std::string key = sink::manifest_key(bucket.path(), k);
@@ -23,14 +23,14 @@ Result<std::optional<sink::Manifest>> window(LakeBucket& bucket, std::uint64_t k
   if (!manifest || *manifest) return manifest;
   const auto above = bucket.window_above(k);
   if (!above) return above.error();
-  if (*above) return Error{Errc::corrupt, fmt::format("{} is not there, and window {} is", key, **above)};
+  if (*above) return Error{Errc::corrupt, fmt::format("{} is missing, but window {} exists", key, **above)};
   if (k == 1)
-    return Error{Errc::not_found,
-                 fmt::format("there is no window of queue {}: {} is not there", bucket.path().queue, key)};
+    return Error{Errc::not_found, fmt::format("no windows found for queue {}: {} is not in the bucket",
+                                              bucket.path().queue, key)};
   return std::optional<sink::Manifest>();
 }
 
-// The first window that ends above `from`, or one behind the last: windows ascend, so it is found by halving.
+// Uses exponential search to find the first window that ends after `from`, or one past the last.
 Result<std::uint64_t> first_window(LakeBucket& bucket, std::int64_t from) {
   std::uint64_t low = 1, high = 1;
   for (;; high *= 2) {
@@ -51,22 +51,22 @@ Result<std::uint64_t> first_window(LakeBucket& bucket, std::int64_t from) {
   return low;
 }
 
-Status each_window(LakeBucket& bucket, const LakeStretch& stretch, const EachWindow& each) {
-  const auto first = first_window(bucket, stretch.from);
+Status each_window(LakeBucket& bucket, const LakeTimeRange& range, const EachWindow& each) {
+  const auto first = first_window(bucket, range.from);
   if (!first) return first.error();
   for (std::uint64_t k = *first;; ++k) {
     const auto found = window(bucket, k);
     if (!found) return found.error();
-    if (!*found || (*found)->bounds.t_start >= stretch.to) return {};
+    if (!*found || (*found)->bounds.t_start >= range.to) return {};
     const auto more = each(**found);
     if (!more) return more.error();
     if (!*more) return {};
   }
 }
 
-std::string line_of(const sink::Manifest& manifest, LakeText text) {
+std::string line_of(const sink::Manifest& manifest, ListFormat text) {
   const std::string start = iso_micros(manifest.bounds.t_start), end = iso_micros(manifest.bounds.t_end);
-  if (text == LakeText::plain)
+  if (text == ListFormat::plain)
     return fmt::format("{:>10} {} {} {:>6} objects {:>10} records {:>12} bytes", manifest.bounds.k, start,
                        end, manifest.objects.size(), manifest.records, manifest.bytes);
   std::string keys;
@@ -87,7 +87,7 @@ std::string line_of(const sink::Manifest& manifest, LakeText text) {
 
 std::string line_of(const lake::ReadRecord& record) {
   std::string payload = record.payload.value_or("null");
-  // Parquet keeps line breaks between JSON tokens, a line cannot.
+  // Parquet preserves line breaks between JSON tokens. Replace them to keep the record on one line.
   for (char& c : payload)
     if (c == '\n' || c == '\r') c = ' ';
   return fmt::format(R"({{"partition":{},"offset":{},"transactionId":{},"ts":"{}","payload":{}}})",
@@ -95,41 +95,42 @@ std::string line_of(const lake::ReadRecord& record) {
                      iso_micros(record.ts), payload);
 }
 
-Result<bool> print_object(LakeBucket& bucket, const sink::ManifestObject& object, const LakeStretch& stretch,
-                          const std::optional<std::string>& partition, const LakeLine& line) {
+Result<bool> print_object(LakeBucket& bucket, const sink::ManifestObject& object, const LakeTimeRange& range,
+                          const std::optional<std::string>& partition, const LineCallback& line) {
   const auto corrupt = [&](const std::string& what) {
     return Error{Errc::corrupt, object.key + ": " + what};
   };
   const auto bytes = bucket.get(object.key, std::min(object.bytes, kObjectBytesMax));
   if (!bytes && bytes.error().code == Errc::corrupt) return corrupt(bytes.error().what);
   if (!bytes) return bytes.error();
-  if (!*bytes) return corrupt("it is not in the bucket");
-  if (s3::sha256_hex(**bytes) != object.sha256) return corrupt("its sha256 is not the one of its manifest");
+  if (!*bytes) return corrupt("object not found in the bucket");
+  if (s3::sha256_hex(**bytes) != object.sha256) return corrupt("sha256 does not match the manifest");
   auto reader = lake::open_object(object.key, **bytes);
   if (!reader) return corrupt(reader.error().what);
   for (;;) {
     const auto record = (*reader)->next();
     if (!record) return corrupt(record.error().what);
     if (!*record) return true;
-    const bool wanted = stretch.has((*record)->ts) && (!partition || (*record)->partition == *partition);
+    const bool wanted = range.has((*record)->ts) && (!partition || (*record)->partition == *partition);
     if (wanted && !line(line_of(**record))) return false;
   }
 }
 
 }  // namespace
 
-Status list_windows(LakeBucket& bucket, const LakeStretch& stretch, LakeText text, const LakeLine& line) {
-  return each_window(bucket, stretch, [&](const sink::Manifest& manifest) -> Result<bool> {
+Status list_windows(LakeBucket& bucket, const LakeTimeRange& range, ListFormat text,
+                    const LineCallback& line) {
+  return each_window(bucket, range, [&](const sink::Manifest& manifest) -> Result<bool> {
     return line(line_of(manifest, text));
   });
 }
 
-Status print_records(LakeBucket& bucket, const LakeStretch& stretch,
-                     const std::optional<std::string>& partition, const LakeLine& line) {
-  return each_window(bucket, stretch, [&](const sink::Manifest& manifest) -> Result<bool> {
+Status print_records(LakeBucket& bucket, const LakeTimeRange& range,
+                     const std::optional<std::string>& partition, const LineCallback& line) {
+  return each_window(bucket, range, [&](const sink::Manifest& manifest) -> Result<bool> {
     for (const auto& object : manifest.objects) {
       if (partition && object.run && object.run->partition != *partition) continue;
-      auto more = print_object(bucket, object, stretch, partition, line);
+      auto more = print_object(bucket, object, range, partition, line);
       if (!more || !*more) return more;
     }
     return true;

@@ -1,4 +1,4 @@
-// `queenctl lake ls` and `queenctl lake cat`: the windows and the records of a stretch of time.
+// `queenctl lake ls` and `queenctl lake cat` print the windows and records of a time range.
 #pragma once
 
 #include <cstdint>
@@ -12,25 +12,25 @@
 
 namespace queen::cli {
 
-// µs, `to` exclusive; without bounds everything.
-struct LakeStretch {
+// The interval [from, to) in microseconds. Unbounded by default.
+struct LakeTimeRange {
   std::int64_t from = std::numeric_limits<std::int64_t>::min();
   std::int64_t to = std::numeric_limits<std::int64_t>::max();
   bool has(std::int64_t us) const { return us >= from && us < to; }
 };
-// One line without its line feed. False stops.
-using LakeLine = std::function<bool(const std::string& line)>;
+// Receives one line without its line feed. Returns false to stop.
+using LineCallback = std::function<bool(const std::string& line)>;
 
-enum class LakeText : std::uint8_t { plain, json };
+enum class ListFormat : std::uint8_t { plain, json };
 
-// The windows that hold a moment of the stretch, in order, one line each. Errors of both: unavailable;
-// not_found (no window at all); corrupt (a manifest or an object that is not right, or a window that is
-// missing between two).
-Status list_windows(LakeBucket& bucket, const LakeStretch& stretch, LakeText text, const LakeLine& line);
+// Prints one line per window that overlaps the range. Errors: unavailable, not_found (no windows), corrupt
+// (invalid manifest or object, or a missing window).
+Status list_windows(LakeBucket& bucket, const LakeTimeRange& range, ListFormat text,
+                    const LineCallback& line);
 
-// The records of the stretch in the order of the windows, as the JSON lines of docs/formats/lake.md. An
-// object is printed only once its sha256 is the one of its manifest. Holds one object at a time.
-Status print_records(LakeBucket& bucket, const LakeStretch& stretch,
-                     const std::optional<std::string>& partition, const LakeLine& line);
+// Prints the records in the range as JSON lines (docs/formats/lake.md). Loads one object at a time and checks
+// its SHA-256 first. Errors: as list_windows().
+Status print_records(LakeBucket& bucket, const LakeTimeRange& range,
+                     const std::optional<std::string>& partition, const LineCallback& line);
 
 }  // namespace queen::cli

@@ -1,4 +1,4 @@
-// `queenctl lake verify`: whether a bucket holds every committed record of a queue once, and nothing else.
+// `queenctl lake verify` checks that a bucket holds each committed record of a queue once, and nothing else.
 #pragma once
 
 #include <cstdint>
@@ -13,9 +13,9 @@
 
 namespace queen::cli {
 
-struct LakeVerifyWhat {
-  std::string sink;                  // the name in the manifests and of the commit pointer
-  std::optional<sink::Align> align;  // nothing: not known, every alignment is right
+struct LakeVerifyOptions {
+  std::string sink;                  // sink name
+  std::optional<sink::Align> align;  // unset: accept any alignment
   BrokerLog* log = nullptr;          // to compare with; may be null
 };
 
@@ -23,7 +23,7 @@ struct LakeReport {
   sink::LakePath path;
   LakeFindings findings;
   std::uint64_t windows = 0, objects = 0, records = 0, bytes = 0, lost = 0;
-  std::optional<std::int64_t> begin, end;  // of all windows, µs
+  std::optional<std::int64_t> begin, end;  // time range of all windows, µs
   bool with_broker = false;
   std::uint64_t compared = 0;           // records that the broker's log still has
   std::uint64_t windows_committed = 0;  // the commit pointer's k; 0 without a broker
@@ -32,10 +32,9 @@ struct LakeReport {
   std::string as_json() const;
 };
 
-// Reads manifests and objects by key, window 1, 2, 3 …; with a broker up to its commit pointer, otherwise up
-// to the last one. Holds one object at a time and a position for each partition. Errors: unavailable (bucket
-// or broker cannot be read), not_found (no such queue at the broker, or nothing in the bucket), corrupt (an
-// answer of the broker).
-Result<LakeReport> verify_lake(LakeBucket& bucket, const LakeVerifyWhat& what);
+// Verifies windows in order, up to the commit pointer or, without a broker, the last one. Holds one object
+// and a position per partition in memory. Errors: unavailable (bucket or broker), not_found (unknown queue or
+// empty lake), corrupt (malformed broker response).
+Result<LakeReport> verify_lake(LakeBucket& bucket, const LakeVerifyOptions& options);
 
 }  // namespace queen::cli

@@ -50,7 +50,7 @@ TEST(LakeSettings, ComeFromTheVariablesOfTheSink) {
   EXPECT_FALSE(settings->align);
 }
 
-TEST(LakeSettings, AnOptionWinsOverItsVariable) {
+TEST(LakeSettings, OptionsOverrideVariables) {
   LakeOptions options;
   options.endpoint = "https://other";
   options.bucket = "pond";
@@ -90,7 +90,7 @@ TEST(LakeSettings, NameTheVariableThatIsMissingOrWrong) {
   EXPECT_THAT(read(variables).error().what, HasSubstr("QUEEN_S3_ENDPOINT=store has no scheme"));
 }
 
-TEST(LakeSettings, LookAtNoVariableThatOnlySteersASink) {
+TEST(LakeSettings, IgnoreSinkTuningVariables) {
   auto variables = all();
   variables["QUEEN_S3_THREADS"] = "many";
   variables["QUEEN_S3_FORMAT"] = "xml";
@@ -98,14 +98,14 @@ TEST(LakeSettings, LookAtNoVariableThatOnlySteersASink) {
   EXPECT_TRUE(read(variables));
 }
 
-TEST(ConnectBroker, WantsAnAddressAndNoPath) {
+TEST(ConnectBroker, RequiresUrlWithoutPath) {
   for (const char* url : {"", "localhost:6632", "ftp://x", "http://", "http://x/api", "https://x/y/"})
     EXPECT_EQ(connect_broker(url, std::string(kDefaultTenant), "q").error().code, Errc::invalid) << url;
   for (const char* url : {"http://localhost:6632", "http://localhost:6632/", "https://broker"})
     EXPECT_TRUE(connect_broker(url, std::string(kDefaultTenant), "q")) << url;
 }
 
-TEST(ConnectBroker, SaysWhenNobodyAnswers) {
+TEST(ConnectBroker, ReportsConnectionFailure) {
   const auto log = connect_broker("http://127.0.0.1:1", std::string(kDefaultTenant), "q");
   const auto partitions = (*log)->partitions();
   ASSERT_FALSE(partitions);

@@ -11,10 +11,10 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-std::vector<std::string> cat(SampleLake& lake, const LakeStretch& stretch = {},
+std::vector<std::string> cat(SampleLake& lake, const LakeTimeRange& range = {},
                              const std::optional<std::string>& partition = std::nullopt) {
   std::vector<std::string> lines;
-  const auto done = print_records(lake.bucket, stretch, partition, [&](const std::string& line) {
+  const auto done = print_records(lake.bucket, range, partition, [&](const std::string& line) {
     lines.push_back(line);
     return true;
   });
@@ -22,9 +22,9 @@ std::vector<std::string> cat(SampleLake& lake, const LakeStretch& stretch = {},
   return lines;
 }
 
-std::vector<std::uint64_t> windows(SampleLake& lake, const LakeStretch& stretch) {
+std::vector<std::uint64_t> windows(SampleLake& lake, const LakeTimeRange& range) {
   std::vector<std::uint64_t> numbers;
-  const auto done = list_windows(lake.bucket, stretch, LakeText::plain, [&](const std::string& line) {
+  const auto done = list_windows(lake.bucket, range, ListFormat::plain, [&](const std::string& line) {
     numbers.push_back(std::stoull(line));
     return true;
   });
@@ -49,19 +49,19 @@ INSTANTIATE_TEST_SUITE_P(Kinds, LakeCat,
                                          lake::Kind{lake::Format::parquet, lake::Codec::zstd},
                                          lake::Kind{lake::Format::parquet, lake::Codec::snappy}));
 
-TEST(LakeCat, PrintsOnlyWhatIsStampedInTheStretch) {
+TEST(LakeCat, FiltersByTimeRange) {
   SampleLake lake;
   const auto lines = cat(lake, {kHour + 20, kHour + 1999});
   EXPECT_THAT(lines, ElementsAre(HasSubstr("\"t1\""), HasSubstr("\"t2\""), HasSubstr("\"t3\"")));
 }
 
-TEST(LakeCat, PrintsOnlyOnePartitionWhenAsked) {
+TEST(LakeCat, FiltersByPartition) {
   SampleLake lake;
   EXPECT_THAT(cat(lake, {}, "b"), ElementsAre(HasSubstr("\"t2\""), HasSubstr("\"t4\""), HasSubstr("\"t5\"")));
   EXPECT_THAT(cat(lake, {}, "c"), IsEmpty());
 }
 
-TEST(LakeCat, PrintsNothingOfAnObjectThatIsNotWhatItsManifestSays) {
+TEST(LakeCat, StopsAtCorruptOrMissingObject) {
   SampleLake lake;
   const std::string key = lake.object_key(2);
   Bytes bytes = *lake.store.object(key);
@@ -69,19 +69,19 @@ TEST(LakeCat, PrintsNothingOfAnObjectThatIsNotWhatItsManifestSays) {
   lake.store.insert(key, bytes);
   const auto lines = cat(lake);
   ASSERT_EQ(lines.size(), 4U);
-  EXPECT_EQ(lines[3], "error: " + key + ": its sha256 is not the one of its manifest");
+  EXPECT_EQ(lines[3], "error: " + key + ": sha256 does not match the manifest");
   lake.store.erase(key);
-  EXPECT_EQ(cat(lake)[3], "error: " + key + ": it is not in the bucket");
+  EXPECT_EQ(cat(lake)[3], "error: " + key + ": object not found in the bucket");
 }
 
-TEST(LakeCat, StopsWhenNobodyReadsOn) {
+TEST(LakeCat, StopsWhenCallbackReturnsFalse) {
   SampleLake lake;
   int lines = 0;
   EXPECT_TRUE(print_records(lake.bucket, {}, std::nullopt, [&](const std::string&) { return ++lines < 2; }));
   EXPECT_EQ(lines, 2);
 }
 
-TEST(LakeList, ListsTheWindowsThatHoldAMomentOfTheStretch) {
+TEST(LakeList, ListsWindowsOverlappingRange) {
   SampleLake lake;
   EXPECT_THAT(windows(lake, {}), ElementsAre(1, 2, 3));
   EXPECT_THAT(windows(lake, {kHour, kHour + 1}), ElementsAre(1));
@@ -103,29 +103,29 @@ TEST(LakeList, FindsTheFirstWindowOfManyWithFewReads) {
   EXPECT_LT(lake.store.calls(s3::MemoryObjectStore::Kind::get) - before, 30U);
 }
 
-TEST(LakeList, RefusesAHoleBetweenTwoWindows) {
+TEST(LakeList, FailsOnMissingWindow) {
   SampleLake lake;
   lake.store.erase(sink::manifest_key(kPath, 2));
-  const auto done = list_windows(lake.bucket, {}, LakeText::plain, [](const std::string&) { return true; });
+  const auto done = list_windows(lake.bucket, {}, ListFormat::plain, [](const std::string&) { return true; });
   EXPECT_EQ(done.error().code, Errc::corrupt);
-  EXPECT_THAT(done.error().what, HasSubstr("windows/0000000002.json is not there, and window 3 is"));
+  EXPECT_THAT(done.error().what, HasSubstr("windows/0000000002.json is missing, but window 3 exists"));
 }
 
-TEST(LakeList, SaysWhenThereIsNoWindow) {
+TEST(LakeList, FailsOnEmptyLake) {
   SampleLake lake(std::vector<SampleWindow>{});
-  EXPECT_EQ(list_windows(lake.bucket, {}, LakeText::plain, [](const auto&) { return true; }).error().code,
+  EXPECT_EQ(list_windows(lake.bucket, {}, ListFormat::plain, [](const auto&) { return true; }).error().code,
             Errc::not_found);
 }
 
-TEST(LakeList, SaysBoundsInIsoAndKeysAsJson) {
+TEST(LakeList, FormatsTextAndJson) {
   SampleLake lake;
   std::vector<std::string> lines;
   const auto keep = [&](const std::string& line) {
     lines.push_back(line);
     return true;
   };
-  ASSERT_TRUE(list_windows(lake.bucket, {kHour, kHour + 1}, LakeText::plain, keep));
-  ASSERT_TRUE(list_windows(lake.bucket, {kHour, kHour + 1}, LakeText::json, keep));
+  ASSERT_TRUE(list_windows(lake.bucket, {kHour, kHour + 1}, ListFormat::plain, keep));
+  ASSERT_TRUE(list_windows(lake.bucket, {kHour, kHour + 1}, ListFormat::json, keep));
   EXPECT_THAT(
       lines[0],
       HasSubstr(

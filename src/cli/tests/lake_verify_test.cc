@@ -1,4 +1,4 @@
-// A lake that is right, and each damage told of for its own reason.
+// Checks that a valid lake passes and that each corruption is reported with the expected reason.
 #include <gtest/gtest.h>
 
 #include "cli/lake/verify.h"
@@ -24,7 +24,7 @@ Reasons reasons_with_log(SampleLake& lake, BrokerLog& log) {
   return reasons_of(verify_lake(lake.bucket, {"default", std::nullopt, &log}));
 }
 
-// The sample with one record changed, against the log as it was.
+// Changes one record of the lake and verifies it against the unchanged log.
 template <class Change>
 Reasons changed(std::uint64_t k, std::size_t at, const Change& change) {
   auto windows = sample_windows();
@@ -34,7 +34,7 @@ Reasons changed(std::uint64_t k, std::size_t at, const Change& change) {
   return reasons_with_log(lake, log);
 }
 
-TEST(LakeVerify, FindsNothingInARightLake) {
+TEST(LakeVerify, AcceptsValidLake) {
   SampleLake lake;
   const auto report = verify_lake(lake.bucket, {"default", std::nullopt, nullptr});
   ASSERT_TRUE(report) << report.error().what;
@@ -57,47 +57,47 @@ TEST(LakeVerify, ComparesEveryRecordThatTheLogStillHas) {
   EXPECT_EQ(report->windows_committed, 3U);
 }
 
-TEST(LakeVerify, FindsNothingInAParquetLake) {
+TEST(LakeVerify, AcceptsValidParquetLake) {
   SampleLake lake(sample_windows(), {lake::Format::parquet, lake::Codec::zstd});
   SampleLog log(lake);
   EXPECT_EQ(reasons_with_log(lake, log), Reasons());
 }
 
-TEST(LakeVerify, TellsOfAPayloadThatIsNotTheLogs) {
+TEST(LakeVerify, ReportsPayloadMismatch) {
   EXPECT_EQ(changed(1, 0, [](auto& record) { record.payload = "{\"n\":42.0}"; }), Reasons{"payload"});
 }
 
-TEST(LakeVerify, TellsOfATransactionIdThatIsNotTheLogs) {
+TEST(LakeVerify, ReportsTransactionIdMismatch) {
   EXPECT_EQ(changed(1, 0, [](auto& record) { record.transaction_id = "other"; }), Reasons{"transactionId"});
 }
 
-TEST(LakeVerify, TellsOfAStampThatIsNotTheLogs) {
+TEST(LakeVerify, ReportsTimestampMismatch) {
   EXPECT_EQ(changed(1, 1, [](auto& record) { record.ts += 5; }), Reasons{"ts"});
   EXPECT_EQ(changed(3, 0, [](auto& record) { record.ts = kHour + 3'600'001'000; }), Reasons{"ts"});
 }
 
-TEST(LakeVerify, TellsOfARecordThatIsThereTwice) {
+TEST(LakeVerify, ReportsDuplicateRecord) {
   auto windows = sample_windows();
   windows[0].records.insert(windows[0].records.begin(), windows[0].records[0]);
   SampleLake lake(windows);
   EXPECT_EQ(reasons(lake), Reasons{"duplicate"});
 }
 
-TEST(LakeVerify, TellsOfARecordThatIsThereInTwoWindows) {
+TEST(LakeVerify, ReportsDuplicateAcrossWindows) {
   auto windows = sample_windows();
   windows[1].records.insert(windows[1].records.begin(), windows[0].records[1]);
   SampleLake lake(windows);
   EXPECT_EQ(reasons(lake), (Reasons{"duplicate", "ts"}));
 }
 
-TEST(LakeVerify, TellsOfAHoleInAPartitionWithoutABroker) {
+TEST(LakeVerify, ReportsOffsetGapWithoutBroker) {
   auto windows = sample_windows();
   windows[0].records.erase(windows[0].records.begin() + 1);
   SampleLake lake(windows);
   EXPECT_EQ(reasons(lake), Reasons{"missing"});
 }
 
-TEST(LakeVerify, TellsOfRecordsThatOnlyTheLogHas) {
+TEST(LakeVerify, ReportsMissingRecords) {
   for (const auto& [window, at] : {std::pair(0, 0), std::pair(0, 2), std::pair(2, 0)}) {
     auto windows = sample_windows();
     windows[window].records.erase(windows[window].records.begin() + at);
@@ -107,17 +107,17 @@ TEST(LakeVerify, TellsOfRecordsThatOnlyTheLogHas) {
   }
 }
 
-TEST(LakeVerify, TellsOfAPartitionThatOnlyTheLogHas) {
+TEST(LakeVerify, ReportsMissingPartition) {
   SampleLake lake;
   SampleLog log(lake);
   log.records["c"] = {
       {0, "x", kHour + 5, "1"}, {1, "y", kHour + 1500, "1"}, {2, "z", kHour + 4'000'000'000, "1"}};
   const auto report = verify_lake(lake.bucket, {"default", std::nullopt, &log});
   ASSERT_EQ(report->findings.kept().size(), 1U);
-  EXPECT_EQ(report->findings.kept()[0].what, "offsets 0 to 1 are in the log and in no window");
+  EXPECT_EQ(report->findings.kept()[0].what, "offsets 0 to 1 are in the log but not in the lake");
 }
 
-TEST(LakeVerify, TakesRecordsBeforeTheFirstWindowAndBehindTheLastForNothing) {
+TEST(LakeVerify, IgnoresRecordsOutsideLakeTimeRange) {
   SampleLake lake;
   SampleLog log(lake);
   log.records["c"] = {
@@ -125,7 +125,7 @@ TEST(LakeVerify, TakesRecordsBeforeTheFirstWindowAndBehindTheLastForNothing) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons());
 }
 
-TEST(LakeVerify, TellsOfRecordsOutOfOrder) {
+TEST(LakeVerify, ReportsUnorderedRecords) {
   auto windows = sample_windows();
   std::ranges::reverse(windows[0].records);
   SampleLake lake(windows);
@@ -133,7 +133,7 @@ TEST(LakeVerify, TellsOfRecordsOutOfOrder) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons{"order"});
 }
 
-TEST(LakeVerify, TellsOfARecordThatNobodyPushed) {
+TEST(LakeVerify, ReportsForeignRecord) {
   auto windows = sample_windows();
   windows[2].records.push_back({"b", 3, "t9", kHour + 3'600'000'600, "1"});
   SampleLake lake(windows);
@@ -141,7 +141,7 @@ TEST(LakeVerify, TellsOfARecordThatNobodyPushed) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons{"foreign"});
 }
 
-TEST(LakeVerify, TellsOfWindowsThatDoNotTile) {
+TEST(LakeVerify, ReportsWindowGapsAndOverlaps) {
   auto windows = sample_windows();
   windows[1].bounds.t_start = kHour + 999;
   SampleLake overlapping(windows);
@@ -152,10 +152,10 @@ TEST(LakeVerify, TellsOfWindowsThatDoNotTile) {
   EXPECT_EQ(reasons(apart), Reasons{"tiling"});
 }
 
-TEST(LakeVerify, JudgesBoundariesByTheAlignmentItIsTold) {
+TEST(LakeVerify, ChecksConfiguredAlignment) {
   SampleLake lake;
   EXPECT_EQ(reasons(lake, sink::Align::hour), Reasons());
-  EXPECT_EQ(reasons(lake, sink::Align::none), Reasons{"tiling"});  // nothing may be stepped over
+  EXPECT_EQ(reasons(lake, sink::Align::none), Reasons{"tiling"});  // gaps are not allowed
   EXPECT_TRUE(reasons(lake, sink::Align::day).contains("key"));
   auto windows = sample_windows();
   windows[2].bounds.t_end = kHour + 7'200'000'001;
@@ -163,37 +163,37 @@ TEST(LakeVerify, JudgesBoundariesByTheAlignmentItIsTold) {
   EXPECT_EQ(reasons(crossing, sink::Align::hour), Reasons{"tiling"});
 }
 
-TEST(LakeVerify, TellsOfAnObjectThatNoManifestNames) {
+TEST(LakeVerify, ReportsOrphanObject) {
   SampleLake lake;
   const std::string key = lake.object_key(2);
   lake.store.insert(key.substr(0, key.rfind('/')) + "/w-0000000002-1-2.jsonl", "");
   EXPECT_EQ(reasons(lake), Reasons{"orphan"});
 }
 
-TEST(LakeVerify, TellsOfOtherBytesEvenWithTheSameLines) {
+TEST(LakeVerify, ReportsChecksumMismatch) {
   SampleLake lake(sample_windows(), {lake::Format::jsonl, lake::Codec::gzip});
   EXPECT_EQ(reasons(lake), Reasons());
   const std::string key = lake.object_key(2);
   Bytes bytes = *lake.store.object(key);
-  bytes[4] = 1;  // MTIME, which says nothing about the text
+  bytes[4] = 1;  // gzip MTIME; does not affect the content
   lake.store.insert(key, bytes);
   EXPECT_EQ(reasons(lake), Reasons{"bytes"});
 }
 
-TEST(LakeVerify, TellsOfAnObjectThatIsGone) {
+TEST(LakeVerify, ReportsMissingObject) {
   SampleLake lake;
   lake.store.erase(lake.object_key(3));
   EXPECT_EQ(reasons(lake), Reasons{"object"});
 }
 
-TEST(LakeVerify, ReadsNoObjectThatIsFarLargerThanItsManifestSays) {
+TEST(LakeVerify, DoesNotReadOversizedObject) {
   SampleLake lake;
   const std::string key = lake.object_key(3);
   lake.store.insert(key, Bytes(2 << 20, ' '));
   EXPECT_EQ(reasons(lake), Reasons{"bytes"});
 }
 
-TEST(LakeVerify, TellsOfAnObjectThatCannotBeRead) {
+TEST(LakeVerify, ReportsMalformedObject) {
   SampleLake lake;
   auto manifest = lake.manifest(3);
   const Bytes bytes = "{\"partition\":\"b\",";
@@ -204,7 +204,7 @@ TEST(LakeVerify, TellsOfAnObjectThatCannotBeRead) {
   EXPECT_EQ(reasons(lake), Reasons{"object"});
 }
 
-TEST(LakeVerify, TellsOfAManifestThatDoesNotAddUp) {
+TEST(LakeVerify, ReportsInconsistentManifest) {
   const auto with = [](const auto& change) {
     SampleLake lake;
     auto manifest = lake.manifest(3);
@@ -223,20 +223,20 @@ TEST(LakeVerify, TellsOfAManifestThatDoesNotAddUp) {
   EXPECT_TRUE(with([](auto& manifest) { manifest.layout = "per-partition"; }).contains("key"));
 }
 
-TEST(LakeVerify, TellsOfAManifestThatCannotBeRead) {
+TEST(LakeVerify, ReportsMalformedManifest) {
   SampleLake lake;
   lake.store.insert(sink::manifest_key(kPath, 3), "{");
   EXPECT_EQ(reasons(lake), Reasons{"manifest"});
 }
 
-TEST(LakeVerify, FindsAHoleInTheNumberingThoughItReadsByKey) {
+TEST(LakeVerify, ReportsMissingWindow) {
   SampleLake lake;
   lake.store.erase(lake.object_key(1));
   lake.store.erase(sink::manifest_key(kPath, 1));
   EXPECT_EQ(reasons(lake), Reasons{"numbering"});
 }
 
-TEST(LakeVerify, WantsEveryWindowUpToTheCommitPointer) {
+TEST(LakeVerify, RequiresEveryCommittedWindow) {
   SampleLake lake;
   SampleLog log(lake);
   lake.store.erase(lake.object_key(3));
@@ -245,7 +245,7 @@ TEST(LakeVerify, WantsEveryWindowUpToTheCommitPointer) {
   EXPECT_TRUE(reasons_of(report).contains("numbering")) << report->as_text();
 }
 
-TEST(LakeVerify, LeavesTheWindowUnderWayAlone) {
+TEST(LakeVerify, IgnoresUncommittedWindow) {
   SampleLake lake;
   SampleLog log(lake);
   const auto second = lake.manifest(2);
@@ -256,14 +256,14 @@ TEST(LakeVerify, LeavesTheWindowUnderWayAlone) {
   EXPECT_EQ(report->windows, 2U);
 }
 
-TEST(LakeVerify, TellsOfAPointerThatSaysSomethingElseThanItsManifest) {
+TEST(LakeVerify, ReportsPointerMismatch) {
   SampleLake lake;
   SampleLog log(lake);
   ++log.pointer->records;
   EXPECT_EQ(reasons_with_log(lake, log), Reasons{"pointer"});
 }
 
-TEST(LakeVerify, TakesWhatRetentionTookForNothingWhenAManifestSaysSo) {
+TEST(LakeVerify, AcceptsDeclaredLoss) {
   auto windows = sample_windows();
   windows[0].records.erase(windows[0].records.begin() + 1);
   windows[1].lost = {{"a", 1, 1}};
@@ -274,7 +274,7 @@ TEST(LakeVerify, TakesWhatRetentionTookForNothingWhenAManifestSaysSo) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons());
 }
 
-TEST(LakeVerify, TellsOfRecordsCalledLostThatTheLogStillHas) {
+TEST(LakeVerify, ReportsLostRecordsStillInLog) {
   auto windows = sample_windows();
   windows[0].records.erase(windows[0].records.begin() + 1);
   windows[1].lost = {{"a", 1, 1}};
@@ -283,7 +283,7 @@ TEST(LakeVerify, TellsOfRecordsCalledLostThatTheLogStillHas) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons{"missing"});
 }
 
-TEST(LakeVerify, TellsOfRecordsCalledLostThatAreThere) {
+TEST(LakeVerify, ReportsLostRecordsPresentInLake) {
   auto windows = sample_windows();
   windows[0].records.erase(windows[0].records.begin() + 1);
   windows[1].lost = {{"a", 1, 2}};
@@ -291,7 +291,7 @@ TEST(LakeVerify, TellsOfRecordsCalledLostThatAreThere) {
   EXPECT_EQ(reasons(lake), Reasons{"lost"});
 }
 
-TEST(LakeVerify, TakesAPartitionMadeAgainForANewOne) {
+TEST(LakeVerify, HandlesRecreatedPartition) {
   auto windows = sample_windows();
   windows[2].records.insert(windows[2].records.begin(), {"a", 0, "n0", kHour + 3'600'000'001, "2"});
   SampleLake lake(windows);
@@ -304,38 +304,39 @@ TEST(LakeVerify, TakesAPartitionMadeAgainForANewOne) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons{"missing"});
 }
 
-TEST(LakeVerify, TakesAPartitionMadeAgainAboveTheLastWindowForANewOne) {
+TEST(LakeVerify, HandlesPartitionRecreatedAfterLastWindow) {
   SampleLake lake;
   SampleLog log(lake);
   log.records["a"] = {{0, "n0", kHour + 4'000'000'000, "2"}};
   EXPECT_EQ(reasons_with_log(lake, log), Reasons());
 }
 
-TEST(LakeVerify, SaysWhenThereIsNothingOrNoAnswer) {
+TEST(LakeVerify, FailsOnEmptyOrUnreadableBucket) {
   SampleLake none(std::vector<SampleWindow>{});
   EXPECT_EQ(verify_lake(none.bucket, {"default", std::nullopt, nullptr}).error().code, Errc::not_found);
   SampleLake lake;
-  s3::S3Error refused;
-  refused.sentence = "get of x: 403 AccessDenied";
-  refused.failure = s3::Failure::status;
-  lake.store.fail_next(s3::MemoryObjectStore::Kind::get, 1, refused);
+  s3::S3Error denied;
+  denied.message = "get of x: 403 AccessDenied";
+  denied.failure = s3::Failure::status;
+  lake.store.fail_next(s3::MemoryObjectStore::Kind::get, 1, denied);
   const auto report = verify_lake(lake.bucket, {"default", std::nullopt, nullptr});
   EXPECT_EQ(report.error().code, Errc::unavailable);
-  EXPECT_EQ(report.error().what, refused.sentence);
+  EXPECT_EQ(report.error().what, denied.message);
 }
 
-TEST(LakeVerify, KeepsSoManyFindingsAndCountsTheRest) {
+TEST(LakeVerify, LimitsStoredFindings) {
   LakeFindings findings;
   for (std::size_t at = 0; at < LakeFindings::kKeptMax + 3; ++at) findings.add({"ts", 1, "", "p", at, ""});
   EXPECT_EQ(findings.kept().size(), LakeFindings::kKeptMax);
   EXPECT_EQ(findings.left_out(), 3U);
 }
 
-TEST(LakeReport, SaysReasonAndPlaceOfEachFinding) {
+TEST(LakeReport, IncludesReasonAndLocation) {
   LakeReport report;
   report.path = kPath;
-  report.findings.add({"payload", 2, "", "p \"1\"", 7, "the payload is not the one in the log"});
-  report.findings.add({"orphan", 0, "queen/x", std::nullopt, std::nullopt, "no manifest names it"});
+  report.findings.add({"payload", 2, "", "p \"1\"", 7, "the payload differs from the log"});
+  report.findings.add(
+      {"orphan", 0, "queen/x", std::nullopt, std::nullopt, "no manifest references this object"});
   const std::string text = report.as_text();
   EXPECT_NE(text.find("payload       window 2 partition \"p \\\"1\\\"\" offset 7: the payload"),
             std::string::npos)

@@ -1,4 +1,4 @@
-// A lake of three windows written by hand, and the log that it is the copy of.
+// A handwritten lake of three windows and the matching broker log.
 #pragma once
 
 #include <algorithm>
@@ -28,7 +28,7 @@ struct SampleRecord {
   std::uint64_t offset = 0;
   std::string transaction_id;
   std::int64_t ts = 0;
-  std::string payload;  // `null` is none
+  std::string payload;  // JSON text
 };
 struct SampleWindow {
   sink::WindowBounds bounds;
@@ -36,7 +36,7 @@ struct SampleWindow {
   std::vector<sink::LostRange> lost = {};
 };
 
-// Between windows 2 and 3 lies a step over the hour.
+// Window 3 skips ahead to the next hour.
 inline std::vector<SampleWindow> sample_windows() {
   return {{{1, kHour, kHour + 1000},
            {{"a", 0, "t0", kHour + 10, "{\"n\":42.00}"},
@@ -66,7 +66,7 @@ class SampleLake {
   ~SampleLake() { executor_.stop(); }
   SampleLake(const SampleLake&) = delete;
 
-  // Lines are put together here and not by the writer, which refuses what some of these tests need.
+  // Uncompressed objects bypass the writer, which rejects the invalid records that some tests need.
   void put(const SampleWindow& window) {
     Bytes bytes;
     if (kind_.codec == lake::Codec::none) {
@@ -131,7 +131,7 @@ class SampleLake {
   LakeBucket bucket{store, kPath};
 };
 
-// The log in the broker's hands, at most two records an answer.
+// A fake broker log that returns at most two records per fetch.
 class SampleLog final : public BrokerLog {
  public:
   explicit SampleLog(const std::vector<SampleWindow>& windows = sample_windows()) {
@@ -143,7 +143,7 @@ class SampleLog final : public BrokerLog {
           sink::Committed{window.bounds.k, window.bounds.t_end, sink::manifest_key(kPath, window.bounds.k)};
     }
   }
-  // The pointer says what the manifest of its window says.
+  // Copies the commit pointer's totals from the last manifest.
   explicit SampleLog(SampleLake& lake) : SampleLog() {
     const auto last = lake.manifest(pointer->k);
     pointer->records = last.records;
@@ -157,15 +157,15 @@ class SampleLog final : public BrokerLog {
       out[name] = {log_start[name], list.empty() ? -1 : static_cast<std::int64_t>(list.back().offset)};
     return out;
   }
-  Result<LogPart> fetch(const std::string& partition, std::uint64_t offset, std::uint64_t) override {
-    LogPart part;
-    part.log_start = log_start[partition];
+  Result<LogBatch> fetch(const std::string& partition, std::uint64_t offset, std::uint64_t) override {
+    LogBatch batch;
+    batch.log_start = log_start[partition];
     for (const LogRecord& record : records[partition]) {
-      part.high_watermark = record.offset + 1;
-      if (record.offset >= std::max(offset, part.log_start) && part.records.size() < 2)
-        part.records.push_back(record);
+      batch.high_watermark = record.offset + 1;
+      if (record.offset >= std::max(offset, batch.log_start) && batch.records.size() < 2)
+        batch.records.push_back(record);
     }
-    return part;
+    return batch;
   }
 
   std::map<std::string, std::vector<LogRecord>> records;

@@ -12,7 +12,7 @@ Result<Values> read(std::map<std::string, std::string> environment) {
   });
 }
 
-TEST(Settings, DefaultsAreThoseOfTheContract) {
+TEST(Settings, HasDocumentedDefaults) {
   const auto values = read({});
   ASSERT_TRUE(values);
   EXPECT_EQ(values->integer("PORT"), 6632);
@@ -42,7 +42,7 @@ TEST(Settings, BadNumbersFallBackWithAWarning) {
   }
 }
 
-TEST(Settings, PercentTakesFractionsAndRefusesOutside) {
+TEST(Settings, PercentAcceptsFractionsWithinRange) {
   EXPECT_EQ(read({{"QUEEN_RAFT_DISK_HIGH_PCT", "0"}})->percent("QUEEN_RAFT_DISK_HIGH_PCT"), 85);
   EXPECT_EQ(read({{"QUEEN_RAFT_DISK_HIGH_PCT", "101"}})->percent("QUEEN_RAFT_DISK_HIGH_PCT"), 85);
   EXPECT_EQ(read({{"QUEEN_RAFT_DISK_HIGH_PCT", "99.9"}})->percent("QUEEN_RAFT_DISK_HIGH_PCT"), 99.9);
@@ -54,7 +54,7 @@ TEST(Settings, NumbersAreClampedWithAWarning) {
   EXPECT_EQ(values->warnings().size(), 1U);
 }
 
-TEST(Settings, UnknownNamesAreToldWithTheNearest) {
+TEST(Settings, SuggestsClosestNameForUnknownSetting) {
   const std::vector<std::string> environment = {"QUEEN_RAFT_DIRR", "HOME", "QUEEN_RAFT_DIR"};
   const std::vector<std::string> known = {"QUEEN_RAFT_DIR", "QUEEN_LOG_JSON"};
   const auto warnings = unknown_names(environment, known);

@@ -12,8 +12,8 @@ namespace {
 
 // 00 01 .. 1f, and the iv a0 a1 .. af.
 constexpr const char* kKey = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
-SealedIv counted_iv() {
-  SealedIv iv;
+EnvelopeIv counted_iv() {
+  EnvelopeIv iv;
   for (std::size_t i = 0; i < iv.size(); ++i) iv[i] = static_cast<std::uint8_t>(0xA0 + i);
   return iv;
 }
@@ -23,69 +23,69 @@ std::unique_ptr<PayloadCipher> cipher_of(std::string_view hex) {
   return std::move(*cipher);
 }
 
-// The texts were made by Python's `cryptography`: AESGCM(key).encrypt(iv[:12], payload, None).
-TEST(PayloadCipher, SealsAsTheKnownAnswer) {
+// The vectors come from Python's `cryptography`: AESGCM(key).encrypt(iv[:12], payload, None).
+TEST(PayloadCipher, MatchesKnownTestVectors) {
   const auto cipher = cipher_of(kKey);
-  const std::vector<std::pair<std::string, std::string>> answers = {
+  const std::vector<std::pair<std::string, std::string>> vectors = {
       {"{\"order\":42,\"note\":\"caf\xC3\xA9\"}",
        R"({"encrypted":"nToTXyGucJ1YUbX/JRSvqhWOYzLx1iSvNSxb","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"TKY9dDrjtcMbIW3yiX4URQ=="})"},
       {"null",
        R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})"},
       {"", R"({"encrypted":"","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"XGmWJa9Lk6D4IgoqYRnF0A=="})"},
   };
-  for (const auto& [payload, envelope] : answers) {
-    const auto sealed = cipher->seal_with(counted_iv(), payload);
-    ASSERT_TRUE(sealed.has_value());
-    EXPECT_EQ(*sealed, envelope);
-    EXPECT_EQ(cipher->open(envelope), payload);
+  for (const auto& [payload, envelope] : vectors) {
+    const auto encrypted = cipher->encrypt_with_iv(counted_iv(), payload);
+    ASSERT_TRUE(encrypted.has_value());
+    EXPECT_EQ(*encrypted, envelope);
+    EXPECT_EQ(cipher->decrypt(envelope), payload);
   }
 }
 
-RC_GTEST_PROP(PayloadCipher, OpensWhatItSealed, (const std::string& payload)) {
+RC_GTEST_PROP(PayloadCipher, EncryptionRoundTrips, (const std::string& payload)) {
   const auto cipher = cipher_of(kKey);
-  const auto sealed = cipher->seal(payload);
-  RC_ASSERT(sealed.has_value());
-  RC_ASSERT(cipher->open(*sealed) == payload);
+  const auto encrypted = cipher->encrypt(payload);
+  RC_ASSERT(encrypted.has_value());
+  RC_ASSERT(cipher->decrypt(*encrypted) == payload);
 }
 
-TEST(PayloadCipher, UsesAnIvOnce) {
+TEST(PayloadCipher, NeverReusesIv) {
   const auto cipher = cipher_of(kKey);
   std::set<Bytes> seen;
   for (int i = 0; i < 200; ++i) {
-    const auto envelope = read_envelope(*cipher->seal("1"));
+    const auto envelope = read_envelope(*cipher->encrypt("1"));
     ASSERT_TRUE(envelope.has_value());
     seen.insert(Bytes(reinterpret_cast<const char*>(envelope->iv.data()), 12));
   }
   EXPECT_EQ(seen.size(), 200U);
 }
 
-TEST(PayloadCipher, OpensNothingThatWasChangedOrIsAnothers) {
+TEST(PayloadCipher, RejectsTamperingAndWrongKey) {
   const auto cipher = cipher_of(kKey);
-  const std::string sealed = *cipher->seal_with(counted_iv(), "{\"a\":1}");
+  const std::string encrypted = *cipher->encrypt_with_iv(counted_iv(), "{\"a\":1}");
   std::string other_key = kKey;
   other_key.back() = 'e';
-  EXPECT_FALSE(cipher_of(other_key)->open(sealed));
+  EXPECT_FALSE(cipher_of(other_key)->decrypt(encrypted));
   for (const std::size_t at :
-       {sealed.find("\":\"") + 4, sealed.find("\"iv\":\"") + 7, sealed.find("authTag\":\"") + 11}) {
-    std::string changed = sealed;
+       {encrypted.find("\":\"") + 4, encrypted.find("\"iv\":\"") + 7, encrypted.find("authTag\":\"") + 11}) {
+    std::string changed = encrypted;
     changed[at] = changed[at] == 'A' ? 'B' : 'A';
-    EXPECT_FALSE(cipher->open(changed)) << changed;
+    EXPECT_FALSE(cipher->decrypt(changed)) << changed;
   }
-  EXPECT_FALSE(cipher->open("{\"a\":1}"));
+  EXPECT_FALSE(cipher->decrypt("{\"a\":1}"));
 }
 
-// The last four bytes of the iv are stored and have no part in the cipher (EN-2).
+// The last four bytes of the IV are stored but unused.
 TEST(PayloadCipher, NonceIsTheFirstTwelveBytes) {
   const auto cipher = cipher_of(kKey);
-  SealedIv iv = counted_iv();
-  auto envelope = *read_envelope(*cipher->seal_with(iv, "[1]"));
+  EnvelopeIv iv = counted_iv();
+  auto envelope = *read_envelope(*cipher->encrypt_with_iv(iv, "[1]"));
   envelope.iv[15] ^= 0xFF;
-  EXPECT_EQ(cipher->open(write_envelope(envelope)), "[1]");
+  EXPECT_EQ(cipher->decrypt(write_envelope(envelope)), "[1]");
   envelope.iv[11] ^= 0xFF;
-  EXPECT_FALSE(cipher->open(write_envelope(envelope)));
+  EXPECT_FALSE(cipher->decrypt(write_envelope(envelope)));
 }
 
-TEST(PayloadCipher, RefusesKeysThatAreNone) {
+TEST(PayloadCipher, RejectsMalformedKeys) {
   const std::string key = kKey;
   EXPECT_TRUE(PayloadCipher::from_hex("ABCDEF" + key.substr(6)).has_value());
   for (const std::string& bad :
@@ -102,10 +102,10 @@ TEST(PayloadCipher, WipesText) {
   const char* const at = text.data();
   wipe(text);
   EXPECT_TRUE(text.empty());
-  EXPECT_EQ(std::string(at, 16), std::string(16, '\0'));  // still the string's own room
+  EXPECT_EQ(std::string(at, 16), std::string(16, '\0'));  // the buffer is still allocated
 }
 
-TEST(Envelope, ReadsAnyObjectWithTheThreeTexts) {
+TEST(Envelope, AcceptsAnyObjectWithRequiredMembers) {
   const std::string iv = R"("oKGio6SlpqeoqaqrrK2urw==")", tag = R"("TKY9dDrjtcMbIW3yiX4URQ==")";
   const auto text = [&](std::string_view body) {
     std::string out(body);
@@ -142,7 +142,7 @@ TEST(Envelope, ReadsAnyObjectWithTheThreeTexts) {
 }
 
 TEST(Envelope, RejectsEveryTruncation) {
-  const std::string whole = *cipher_of(kKey)->seal("{\"a\":[1,2,3]}");
+  const std::string whole = *cipher_of(kKey)->encrypt("{\"a\":[1,2,3]}");
   for (std::size_t n = 0; n < whole.size(); ++n) EXPECT_FALSE(read_envelope(whole.substr(0, n))) << n;
 }
 

@@ -1,4 +1,4 @@
-// One body over both disks, then what only the RAM disk can do.
+// Tests the Disk contract against both implementations, then the fault injection of RamDisk.
 #include "disk/disk.h"
 
 #include <gtest/gtest.h>
@@ -66,7 +66,7 @@ TEST_P(AnyDisk, ReadsFewerBytesOnlyAtTheEnd) {
   EXPECT_EQ(*file->pread(99, into), 0u);
 }
 
-TEST_P(AnyDisk, TruncateCutsAndGrowsWithZeros) {
+TEST_P(AnyDisk, TruncateShrinksAndGrowsWithZeros) {
   auto file = make("a", "0123456789");
   ASSERT_TRUE(file->truncate(4));
   ASSERT_TRUE(file->truncate(6));
@@ -74,7 +74,7 @@ TEST_P(AnyDisk, TruncateCutsAndGrowsWithZeros) {
   EXPECT_TRUE(file->sync());
 }
 
-TEST_P(AnyDisk, OpenModesSayWhatMustExist) {
+TEST_P(AnyDisk, OpenModesCheckExistence) {
   EXPECT_EQ(disk_->open(root_ + "/a", Open::read).error().code, Errc::not_found);
   EXPECT_EQ(disk_->open(root_ + "/a", Open::read_write).error().code, Errc::not_found);
   EXPECT_EQ(disk_->open(root_ + "/none/a", Open::create).error().code, Errc::not_found);
@@ -84,7 +84,7 @@ TEST_P(AnyDisk, OpenModesSayWhatMustExist) {
   EXPECT_TRUE(disk_->open(root_ + "/a", Open::read));
 }
 
-TEST_P(AnyDisk, ListsInNameOrderAndTellsDirectories) {
+TEST_P(AnyDisk, ListsSortedEntriesAndMarksDirectories) {
   make("b");
   make("a");
   ASSERT_TRUE(disk_->make_dirs(root_ + "/c/d"));
@@ -133,14 +133,14 @@ TEST_P(AnyDisk, ReplaceFileLeavesNoTemporary) {
   EXPECT_EQ(disk_->list(root_)->size(), 1u);
 }
 
-TEST_P(AnyDisk, ReadFileRefusesWhatIsTooLong) {
+TEST_P(AnyDisk, ReadFileRejectsOversizedFile) {
   make("a", "0123456789");
   EXPECT_EQ(*read_file(*disk_, root_ + "/a", 10), "0123456789");
   EXPECT_EQ(read_file(*disk_, root_ + "/a", 9).error().code, Errc::invalid);
   EXPECT_EQ(read_file(*disk_, root_ + "/b", 9).error().code, Errc::not_found);
 }
 
-TEST_P(AnyDisk, OneHolderOfALockAtATime) {
+TEST_P(AnyDisk, LockIsExclusive) {
   auto first = disk_->lock(root_ + "/LOCK");
   ASSERT_TRUE(first);
   EXPECT_EQ(disk_->lock(root_ + "/LOCK").error().code, Errc::busy);
@@ -148,7 +148,7 @@ TEST_P(AnyDisk, OneHolderOfALockAtATime) {
   EXPECT_TRUE(disk_->lock(root_ + "/LOCK"));
 }
 
-TEST_P(AnyDisk, VolumeHasRoom) {
+TEST_P(AnyDisk, ReportsVolumeUsage) {
   const auto use = disk_->volume(root_);
   ASSERT_TRUE(use);
   EXPECT_GT(use->total_bytes, 0u);
@@ -163,11 +163,11 @@ TEST(PosixDisk, MakesFilesAndDirectoriesForOwnerAndGroupOnly) {
   ASSERT_TRUE(disk->make_dirs(path + "/d"));
   ASSERT_TRUE(disk->open(path + "/d/f", Open::create));
   ::umask(mask);
-  struct stat about{};
-  ASSERT_EQ(::stat((path + "/d").c_str(), &about), 0);
-  EXPECT_EQ(about.st_mode & 0777u, 0750u);
-  ASSERT_EQ(::stat((path + "/d/f").c_str(), &about), 0);
-  EXPECT_EQ(about.st_mode & 0777u, 0640u);
+  struct stat info{};
+  ASSERT_EQ(::stat((path + "/d").c_str(), &info), 0);
+  EXPECT_EQ(info.st_mode & 0777u, 0750u);
+  ASSERT_EQ(::stat((path + "/d/f").c_str(), &info), 0);
+  EXPECT_EQ(info.st_mode & 0777u, 0640u);
   std::filesystem::remove_all(path);
 }
 
@@ -188,7 +188,7 @@ TEST(RamDisk, CrashKeepsOnlyWhatWasSynced) {
   EXPECT_FALSE(kept->pwrite(0, "x"));
 }
 
-TEST(RamDisk, WhatAKilledProcessWroteIsThereUntilThePowerGoes) {
+TEST(RamDisk, UnsyncedDataSurvivesKillButNotPowerLoss) {
   RamDisk disk;
   ASSERT_TRUE(replace_file(disk, "/a", "1"));
   auto file = *disk.open("/a", Open::create);
@@ -264,7 +264,7 @@ TEST(RamDisk, LeavesHalfOfAWriteThatFailsHalfWay) {
   EXPECT_EQ(disk.files().at("/a"), "12345678");
 }
 
-TEST(RamDisk, TellsOfEachCallThatCanFail) {
+TEST(RamDisk, CallsHookForEveryOperation) {
   RamDisk disk;
   std::vector<RamOp> calls;
   disk.on_call([&](RamOp op) { calls.push_back(op); });
@@ -275,7 +275,7 @@ TEST(RamDisk, TellsOfEachCallThatCanFail) {
   EXPECT_EQ(calls, (std::vector<RamOp>{RamOp::open, RamOp::pwrite, RamOp::size, RamOp::list}));
 }
 
-TEST(RamDisk, FillsUpAndHasRoomAgain) {
+TEST(RamDisk, TruncateFreesSpaceOnFullVolume) {
   RamDisk disk;
   auto file = *disk.open("/a", Open::create);
   ASSERT_TRUE(file->pwrite(0, "12345"));
@@ -288,7 +288,7 @@ TEST(RamDisk, FillsUpAndHasRoomAgain) {
   EXPECT_TRUE(file->pwrite(5, "678"));
 }
 
-TEST(RamDisk, NothingWorksAfterThePowerWentOff) {
+TEST(RamDisk, AllCallsFailAfterPowerLoss) {
   RamDisk disk;
   disk.power_off_after(1);
   auto file = disk.open("/a", Open::create);
@@ -299,7 +299,7 @@ TEST(RamDisk, NothingWorksAfterThePowerWentOff) {
   EXPECT_TRUE(disk.list("/")->empty());
 }
 
-TEST(RamDisk, ACarelessCrashKeepsEachChangeOfNamesOrNot) {
+TEST(RamDisk, CrashAnyKeepsDirectoryChangesIndependently) {
   bool seen[4] = {};
   for (std::uint64_t seed = 0; seed < 40; ++seed) {
     RamDisk disk;
@@ -312,7 +312,7 @@ TEST(RamDisk, ACarelessCrashKeepsEachChangeOfNamesOrNot) {
     ASSERT_TRUE(disk.rename("/old", "/new"));
     disk.crash_any(random);
     const auto files = disk.files();
-    // A rename happened or did not: the file has one name.
+    // A rename is atomic: the file has exactly one of the two names.
     ASSERT_NE(files.contains("/old"), files.contains("/new"));
     ASSERT_EQ(files.contains("/new") ? files.at("/new") : files.at("/old"), "x");
     seen[(files.contains("/a") ? 1 : 0) + (files.contains("/new") ? 2 : 0)] = true;
@@ -320,8 +320,8 @@ TEST(RamDisk, ACarelessCrashKeepsEachChangeOfNamesOrNot) {
   for (const bool combination : seen) EXPECT_TRUE(combination);
 }
 
-TEST(RamDisk, ACarelessCrashMayLoseAllBehindAByteAndNothingThatWasSynced) {
-  bool cut_in_a_sector = false;
+TEST(RamDisk, CrashAnyTearsOnlyUnsyncedData) {
+  bool torn_mid_sector = false;
   for (std::uint64_t seed = 0; seed < 40; ++seed) {
     RamDisk disk;
     SeededRandom random(seed);
@@ -333,12 +333,12 @@ TEST(RamDisk, ACarelessCrashMayLoseAllBehindAByteAndNothingThatWasSynced) {
     disk.crash_any(random);
     const Bytes left = disk.files().at("/a");
     ASSERT_TRUE(left.starts_with("synced"));
-    cut_in_a_sector = cut_in_a_sector || (left.size() > 6 && left.size() < 306);
+    torn_mid_sector = torn_mid_sector || (left.size() > 6 && left.size() < 306);
   }
-  EXPECT_TRUE(cut_in_a_sector);
+  EXPECT_TRUE(torn_mid_sector);
 }
 
-TEST(RamDisk, ACopyIsSyncedAsFarAndGoesItsOwnWay) {
+TEST(RamDisk, CopyIsIndependentAndPreservesSyncState) {
   RamDisk disk;
   ASSERT_TRUE(disk.make_dirs("/d"));
   auto file = *disk.open("/d/a", Open::create);
@@ -356,19 +356,19 @@ TEST(RamDisk, ACopyIsSyncedAsFarAndGoesItsOwnWay) {
   EXPECT_EQ(disk.files().at("/d/a"), "32");
 }
 
-TEST(RamDisk, SaysWhenItIsAboutToChange) {
+TEST(RamDisk, CallsHookBeforeEachMutation) {
   RamDisk disk;
-  int looks = 0;
+  int calls = 0;
   std::size_t files = 9;
   disk.before_change([&] {
-    ++looks;
+    ++calls;
     files = disk.copy()->files().size();
   });
   ASSERT_TRUE(disk.open("/a", Open::create));
-  EXPECT_EQ(looks, 1);
+  EXPECT_EQ(calls, 1);
   EXPECT_EQ(files, 0u);  // before, not after
   ASSERT_TRUE(disk.list("/"));
-  EXPECT_EQ(looks, 1);
+  EXPECT_EQ(calls, 1);
 }
 
 }  // namespace

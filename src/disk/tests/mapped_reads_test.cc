@@ -1,4 +1,4 @@
-// Mapped files, and the end of a process that cannot read one: each in a child process of its own.
+// Tests file mappings and the SIGBUS handler. The death tests run in child processes.
 #include "disk/mapped_reads.h"
 
 #include <gtest/gtest.h>
@@ -31,7 +31,7 @@ void write_file(Disk& disk, const std::string& path, BytesView bytes) {
   ASSERT_TRUE((*file)->pwrite(0, bytes));
 }
 
-TEST(Map, ShowsTheBytesOfAFileOnEitherDisk) {
+TEST(Map, ExposesFileContentsOnBothDisks) {
   const std::string path = scratch_file("either");
   RamDisk ram;
   ASSERT_TRUE(ram.make_dirs(std::filesystem::path(path).parent_path()));
@@ -42,10 +42,10 @@ TEST(Map, ShowsTheBytesOfAFileOnEitherDisk) {
     ASSERT_TRUE(mapping) << mapping.error().what;
     EXPECT_EQ((*mapping)->bytes(), "some bytes");
     EXPECT_EQ((*mapping)->path(), path);
-    (*mapping)->let_go();
+    (*mapping)->release_pages();
     EXPECT_EQ((*mapping)->bytes(), "some bytes");
     ASSERT_TRUE(disk->remove_file(path));
-    EXPECT_EQ((*mapping)->bytes(), "some bytes");  // whoever maps a file keeps it
+    EXPECT_EQ((*mapping)->bytes(), "some bytes");  // the mapping outlives the name
     EXPECT_EQ(disk->map(path).error().code, Errc::not_found);
     write_file(*disk, path, "");
     const auto empty = disk->map(path);
@@ -54,42 +54,41 @@ TEST(Map, ShowsTheBytesOfAFileOnEitherDisk) {
   }
 }
 
-// CR-4
-TEST(BusErrors, AReadOfAMappedFileThatWasCutEndsTheProcessWithOneLine) {
-  const std::string path = scratch_file("cut");
+TEST(BusErrors, ReadOfTruncatedFileExitsWithPathAndPosition) {
+  const std::string path = scratch_file("truncated");
   const auto disk = make_posix_disk();
   write_file(*disk, path, Bytes(3 * kPage, 'x'));
-  const auto read_after_cut = [&] {
-    end_process_on_bus_errors();
+  const auto read_after_truncate = [&] {
+    install_bus_error_handler();
     const auto mapping = disk->map(path);
     std::filesystem::resize_file(path, 100);
-    const ReadingMapped reading(**mapping);
+    const MappedReadGuard reading(**mapping);
     const volatile char* bytes = (*mapping)->bytes().data();
     (void)bytes[2 * kPage + 7];
     std::_Exit(0);
   };
-  EXPECT_EXIT(read_after_cut(), testing::ExitedWithCode(1),
-              "^FATAL: bus error while reading .*/cut at byte 8199: [^\n]*\n$");
+  EXPECT_EXIT(read_after_truncate(), testing::ExitedWithCode(1),
+              "^FATAL: bus error while reading .*/truncated at byte 8199: [^\n]*\n$");
 }
 
-// CR-4
-TEST(BusErrors, AreNoticedWithoutADeclarationToo) {
+TEST(BusErrors, AreReportedWithoutAGuard) {
   const std::string path = scratch_file("undeclared");
   const auto disk = make_posix_disk();
   write_file(*disk, path, Bytes(kPage, 'x'));
-  const auto read_after_cut = [&] {
-    end_process_on_bus_errors();
+  const auto read_after_truncate = [&] {
+    install_bus_error_handler();
     const auto mapping = disk->map(path);
     std::filesystem::resize_file(path, 0);
     const volatile char* bytes = (*mapping)->bytes().data();
     (void)bytes[0];
     std::_Exit(0);
   };
-  EXPECT_EXIT(read_after_cut(), testing::ExitedWithCode(1), "^FATAL: bus error while reading a mapped file");
+  EXPECT_EXIT(read_after_truncate(), testing::ExitedWithCode(1),
+              "^FATAL: bus error while reading a mapped file");
 }
 
-// CR-4: a range that nobody may read.
-class Nowhere final : public Mapping {
+// A mapping that raises SIGSEGV on any access.
+class UnreadableMapping final : public Mapping {
  public:
   BytesView bytes() const override { return {static_cast<const char*>(at_), kPage}; }
   const char* path() const override { return "nowhere"; }
@@ -98,51 +97,51 @@ class Nowhere final : public Mapping {
   void* at_ = ::mmap(nullptr, kPage, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 };
 
-TEST(BusErrors, ASegmentationFaultInsideADeclaredRangeIsTreatedTheSame) {
-  const auto read_nothing = [] {
-    end_process_on_bus_errors();
-    const Nowhere mapping;
-    const ReadingMapped reading(mapping);
+TEST(BusErrors, SegfaultInGuardedRangeIsReported) {
+  const auto read_unreadable = [] {
+    install_bus_error_handler();
+    const UnreadableMapping mapping;
+    const MappedReadGuard reading(mapping);
     const volatile char* bytes = mapping.bytes().data();
     (void)bytes[3];
     std::_Exit(0);
   };
-  EXPECT_EXIT(read_nothing(), testing::ExitedWithCode(1), "FATAL: bus error while reading nowhere at byte 3");
+  EXPECT_EXIT(read_unreadable(), testing::ExitedWithCode(1),
+              "FATAL: bus error while reading nowhere at byte 3");
 }
 
-TEST(BusErrors, ASegmentationFaultElsewhereEndsTheProcessAsBefore) {
-  const auto read_nothing = [] {
+TEST(BusErrors, OtherSegfaultsReachThePreviousHandler) {
+  const auto read_unreadable = [] {
     std::signal(SIGSEGV, SIG_DFL);
-    end_process_on_bus_errors();
-    const Nowhere mapping;
+    install_bus_error_handler();
+    const UnreadableMapping mapping;
     {
-      const ReadingMapped over(mapping);
+      const MappedReadGuard over(mapping);
     }
     const volatile char* bytes = mapping.bytes().data();
     (void)bytes[3];
     std::_Exit(0);
   };
-  EXPECT_EXIT(read_nothing(), testing::KilledBySignal(SIGSEGV), "");
+  EXPECT_EXIT(read_unreadable(), testing::KilledBySignal(SIGSEGV), "");
 }
 
-// CR-4: at least 64 readers at a time are told apart.
 TEST(BusErrors, SixtyFourReadersAtATimeHaveTheirOwnSlot) {
   const std::string path = scratch_file("many");
   const auto disk = make_posix_disk();
   write_file(*disk, path, Bytes(kPage, 'x'));
-  const auto read_in_the_crowd = [&] {
-    end_process_on_bus_errors();
-    const Nowhere others;
-    std::vector<std::unique_ptr<ReadingMapped>> held;
-    for (int i = 0; i < 63; ++i) held.push_back(std::make_unique<ReadingMapped>(others));
+  const auto read_with_many_guards = [&] {
+    install_bus_error_handler();
+    const UnreadableMapping others;
+    std::vector<std::unique_ptr<MappedReadGuard>> held;
+    for (int i = 0; i < 63; ++i) held.push_back(std::make_unique<MappedReadGuard>(others));
     const auto mapping = disk->map(path);
     std::filesystem::resize_file(path, 0);
-    const ReadingMapped reading(**mapping);
+    const MappedReadGuard reading(**mapping);
     const volatile char* bytes = (*mapping)->bytes().data();
     (void)bytes[9];
     std::_Exit(0);
   };
-  EXPECT_EXIT(read_in_the_crowd(), testing::ExitedWithCode(1), "/many at byte 9:");
+  EXPECT_EXIT(read_with_many_guards(), testing::ExitedWithCode(1), "/many at byte 9:");
 }
 
 }  // namespace

@@ -5,11 +5,11 @@ namespace queen::ephemeral {
 using detail::Cursor;
 using detail::LeaseSet;
 using detail::Ring;
-using detail::Stored;
+using detail::StoredMessage;
 
 namespace {
 
-// What stands around a payload, a queue, a partition and a cursor: their nodes, rounded up.
+// Estimated memory overhead per object, rounded up.
 constexpr std::int64_t kMessageBytes = 160;
 constexpr std::int64_t kQueueBytes = 1024;
 constexpr std::int64_t kRingBytes = 1024;
@@ -29,34 +29,34 @@ Engine::State::Queue* Engine::State::find(const QueueName& name) {
   return at == queues.end() ? nullptr : at->second.get();
 }
 
-tl::expected<Engine::State::Queue*, Refused> Engine::State::find_or_make(std::unique_lock<std::mutex>& lock,
-                                                                         const QueueName& name,
-                                                                         const TenantMax& max) {
+tl::expected<Engine::State::Queue*, CapacityError> Engine::State::find_or_create(
+    std::unique_lock<std::mutex>& lock, const QueueName& name, const TenantQuota& max) {
   while (true) {
     if (Queue* known = find(name)) return known;
-    if (held >= settings.node_bytes_max) return tl::unexpected(Refused::node_full);
+    if (memory_bytes >= settings.node_bytes_max) return tl::unexpected(CapacityError::node_full);
     const auto tenant = tenants.find(name.tenant);
     if (max.queues > 0 && tenant != tenants.end() && tenant->second.queues >= max.queues)
-      return tl::unexpected(Refused::tenant_full);
+      return tl::unexpected(CapacityError::tenant_full);
     const std::uint64_t seen = declarations;
     lock.unlock();
     const auto declared = lookup(name);
     lock.lock();
-    if (seen == declarations && find(name) == nullptr) return &make(name, declared);
+    if (seen == declarations && find(name) == nullptr) return &create(name, declared);
   }
 }
 
-Engine::State::Queue& Engine::State::make(const QueueName& name, const std::optional<Declaration>& declared) {
-  auto made = std::make_unique<Queue>();
-  Queue& queue = *made;
+Engine::State::Queue& Engine::State::create(const QueueName& name,
+                                            const std::optional<Declaration>& declared) {
+  auto created = std::make_unique<Queue>();
+  Queue& queue = *created;
   queue.name = name;
   queue.declared = declared.has_value();
   queue.options = effective(declared, settings);
   queue.used_at = now();
   ++tenants[name.tenant].queues;
   std::string key = key_of(name.tenant, name.queue);
-  hold(queue, kQueueBytes + 2 * static_cast<std::int64_t>(key.size()));
-  queues.emplace(std::move(key), std::move(made));
+  account(queue, kQueueBytes + 2 * static_cast<std::int64_t>(key.size()));
+  queues.emplace(std::move(key), std::move(created));
   reschedule(queue);
   return queue;
 }
@@ -65,38 +65,38 @@ void Engine::State::erase(Queue& queue) {
   while (!queue.waiting.empty()) {
     auto& group = queue.waiting.begin()->second;
     auto& list = group.everywhere.empty() ? group.pinned.begin()->second : group.everywhere;
-    answer(places.at(list.front().ticket), {});
+    complete(parked_pops.at(list.front().ticket), {});
     prune(queue);
   }
   const auto tenant = tenants.find(queue.name.tenant);
   tenant->second.bytes -= queue.bytes;
   if (--tenant->second.queues == 0) tenants.erase(tenant);
-  held -= queue.held;
+  memory_bytes -= queue.memory_bytes;
   if (queue.due_at) due.erase({*queue.due_at, &queue});
   queues.erase(key_of(queue.name.tenant, queue.name.queue));
 }
 
-void Engine::State::hold(Queue& queue, std::int64_t bytes) {
-  queue.held += bytes;
-  held += bytes;
+void Engine::State::account(Queue& queue, std::int64_t bytes) {
+  queue.memory_bytes += bytes;
+  memory_bytes += bytes;
 }
 
 Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   const auto at = queue.rings.find(partition);
   if (at != queue.rings.end()) return *at->second;
-  auto made = std::make_unique<Ring>(std::string(partition), random.next(), queue.leases);
-  Ring& ring = *made;
-  queue.rings.emplace(partition, std::move(made));
-  hold(queue, kRingBytes + 2 * static_cast<std::int64_t>(partition.size()));
-  queue.spare_since[&ring] = now();
-  queue.spare.emplace(now(), &ring);
-  // A subscriber that waits must not miss the first message (EP-3).
+  auto created = std::make_unique<Ring>(std::string(partition), random.next(), queue.leases);
+  Ring& ring = *created;
+  queue.rings.emplace(partition, std::move(created));
+  account(queue, kRingBytes + 2 * static_cast<std::int64_t>(partition.size()));
+  queue.empty_since[&ring] = now();
+  queue.empty_rings.emplace(now(), &ring);
+  // Create cursors now, so that no known group misses the first message.
   for (const auto& [group, everywhere] : queue.groups) cursor_of(queue, ring, group);
   return ring;
 }
 
-// Without a cursor in a partition that it reads, others could have a message freed that it has not passed.
-void Engine::State::meet_group(Queue& queue, const PopRequest& request) {
+// A group needs a cursor in each partition that it reads, or acks by other groups could free unread messages.
+void Engine::State::register_group(Queue& queue, const PopRequest& request) {
   auto known = queue.groups.find(request.group);
   if (known == queue.groups.end() && queue.groups.size() < kGroupsMax)
     known = queue.groups.emplace(request.group, false).first;
@@ -112,7 +112,7 @@ void Engine::State::meet_group(Queue& queue, const PopRequest& request) {
 
 Cursor& Engine::State::cursor_of(Queue& queue, Ring& ring, std::string_view group) {
   if (Cursor* known = ring.find(group)) return *known;
-  hold(queue, kCursorBytes + static_cast<std::int64_t>(group.size()));
+  account(queue, kCursorBytes + static_cast<std::int64_t>(group.size()));
   return ring.cursor(group);
 }
 
@@ -120,11 +120,11 @@ void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, st
   const auto bytes = static_cast<std::int64_t>(payload->size());
   if (ring.empty()) {
     queue.heads.emplace(order, &ring);
-    const auto since = queue.spare_since.find(&ring);
-    queue.spare.erase({since->second, &ring});
-    queue.spare_since.erase(since);
+    const auto since = queue.empty_since.find(&ring);
+    queue.empty_rings.erase({since->second, &ring});
+    queue.empty_since.erase(since);
   }
-  hold(queue, cost_of(payload->size()));
+  account(queue, cost_of(payload->size()));
   ring.append({std::move(payload), now_us, order++});
   queue.bytes += bytes;
   ++queue.length;
@@ -133,9 +133,9 @@ void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, st
 
 void Engine::State::drop(Queue& queue, Ring& ring, bool skip) {
   queue.heads.erase({ring.front().order, &ring});
-  const Stored gone = ring.drop_front(skip);
-  const auto bytes = static_cast<std::int64_t>(gone.payload->size());
-  hold(queue, -cost_of(gone.payload->size()));
+  const StoredMessage removed = ring.drop_front(skip);
+  const auto bytes = static_cast<std::int64_t>(removed.payload->size());
+  account(queue, -cost_of(removed.payload->size()));
   queue.bytes -= bytes;
   --queue.length;
   tenants.at(queue.name.tenant).bytes -= bytes;
@@ -143,12 +143,12 @@ void Engine::State::drop(Queue& queue, Ring& ring, bool skip) {
     queue.heads.emplace(ring.front().order, &ring);
     return;
   }
-  queue.spare_since[&ring] = now();
-  queue.spare.emplace(now(), &ring);
+  queue.empty_since[&ring] = now();
+  queue.empty_rings.emplace(now(), &ring);
 }
 
-void Engine::State::free_passed(Queue& queue, Ring& ring) {
-  while (ring.front_passed()) drop(queue, ring, false);
+void Engine::State::free_settled(Queue& queue, Ring& ring) {
+  while (ring.front_settled()) drop(queue, ring, false);
 }
 
 void Engine::State::count_retry_drop(Queue& queue) {
@@ -156,13 +156,13 @@ void Engine::State::count_retry_drop(Queue& queue) {
   ++drops.retry;
 }
 
-void Engine::State::freshen(Queue& queue, std::int64_t now_us) {
+void Engine::State::expire_overdue(Queue& queue, std::int64_t now_us) {
   const std::int64_t ttl_us = seconds(queue.options.ttl_seconds);
   while (ttl_us > 0 && !queue.heads.empty()) {
     Ring& ring = *queue.heads.begin()->second;
     if (ring.front().at_us + ttl_us > now_us) break;
     drop(queue, ring, false);
-    free_passed(queue, ring);  // what was settled behind it
+    free_settled(queue, ring);  // later messages may already be settled
     ++queue.drops.ttl;
     ++drops.ttl;
   }
@@ -175,7 +175,7 @@ void Engine::State::freshen(Queue& queue, std::int64_t now_us) {
     changed.insert(ring);
   }
   for (Ring* ring : changed) {
-    free_passed(queue, *ring);
+    free_settled(queue, *ring);
     serve(queue, ring, now_us);
   }
 }
@@ -185,17 +185,17 @@ bool Engine::State::is_idle(const Queue& queue, std::int64_t now_us) const {
          queue.used_at + seconds(settings.idle_seconds) <= now_us;
 }
 
-// A partition that was empty for so long would only cost memory; a group starts at its head again.
-void Engine::State::drop_spare(Queue& queue, std::int64_t now_us) {
-  while (settings.idle_seconds > 0 && !queue.spare.empty()) {
-    const auto [since, ring] = *queue.spare.begin();
+// Frees partitions that have been empty for idle_seconds, along with their cursors.
+void Engine::State::drop_idle_rings(Queue& queue, std::int64_t now_us) {
+  while (settings.idle_seconds > 0 && !queue.empty_rings.empty()) {
+    const auto [since, ring] = *queue.empty_rings.begin();
     if (since + seconds(settings.idle_seconds) > now_us) return;
     std::int64_t bytes = kRingBytes + 2 * static_cast<std::int64_t>(ring->name().size());
     for (const auto& [group, cursor] : ring->cursors())
       bytes += kCursorBytes + static_cast<std::int64_t>(group.size());
-    hold(queue, -bytes);
-    queue.spare.erase(queue.spare.begin());
-    queue.spare_since.erase(ring);
+    account(queue, -bytes);
+    queue.empty_rings.erase(queue.empty_rings.begin());
+    queue.empty_since.erase(ring);
     queue.rings.erase(ring->name());
   }
 }
@@ -210,7 +210,7 @@ void Engine::State::reschedule(Queue& queue) {
   if (!queue.leases.empty()) by(std::get<0>(*queue.leases.begin()));
   if (queue.options.ttl_seconds > 0 && !queue.heads.empty())
     by(queue.heads.begin()->second->front().at_us + seconds(queue.options.ttl_seconds));
-  if (idle_us > 0 && !queue.spare.empty()) by(queue.spare.begin()->first + idle_us);
+  if (idle_us > 0 && !queue.empty_rings.empty()) by(queue.empty_rings.begin()->first + idle_us);
   if (idle_us > 0 && !queue.declared && queue.length == 0 && queue.waiting.empty())
     by(queue.used_at + idle_us);
   if (at == queue.due_at) return;
@@ -221,7 +221,7 @@ void Engine::State::reschedule(Queue& queue) {
   arm();
 }
 
-// One timer stands for the nearest; one that comes too early finds nothing to do and arms the next.
+// Sets a timer for the earliest deadline. Timers are never cancelled; a stale one just sets the next.
 void Engine::State::arm() {
   if (due.empty()) return;
   const std::int64_t at = due.begin()->first;
@@ -230,14 +230,14 @@ void Engine::State::arm() {
   executor.post_at(at, [weak = weak_from_this(), at] {
     const auto state = weak.lock();
     if (!state) return;
-    Ready answers;
+    Ready callbacks;
     {
       const std::scoped_lock lock(state->mutex);
       if (state->armed_at == at) state->armed_at.reset();
       state->run_due();
-      answers = std::exchange(state->ready, {});
+      callbacks = std::exchange(state->ready, {});
     }
-    for (auto& one : answers) one();
+    for (auto& one : callbacks) one();
   });
 }
 
@@ -245,9 +245,9 @@ void Engine::State::run_due() {
   const std::int64_t now_us = now();
   while (!due.empty() && due.begin()->first <= now_us) {
     Queue& queue = *due.begin()->second;
-    freshen(queue, now_us);
+    expire_overdue(queue, now_us);
     wake(queue, now_us);
-    drop_spare(queue, now_us);
+    drop_idle_rings(queue, now_us);
     if (is_idle(queue, now_us)) {
       erase(queue);
       continue;

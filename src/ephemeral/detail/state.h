@@ -1,5 +1,5 @@
-// The queues of an engine, and the pops that wait for them. Everything but the executor's timer runs with
-// `mutex` held; answers are collected in `ready` and run after it was let go.
+// The engine's internal state. Member functions require `mutex`. Completion callbacks are queued in `ready`
+// and run after the mutex is released.
 #pragma once
 
 #include <list>
@@ -22,7 +22,7 @@ struct Waiter {
   std::uint64_t ticket = 0;  // pops are served in this order
   PopRequest request;
   PopDone done;
-  std::optional<std::int64_t> window_until;  // the window of the messages that it could take (EP-11)
+  std::optional<std::int64_t> window_until;  // end of the batching window, once it has started
 };
 using Waiters = std::list<Waiter>;
 struct GroupWaiters {
@@ -37,16 +37,17 @@ struct Queue {
   Declaration options;  // effective
   LeaseSet leases;      // outlives the rings
   std::map<std::string, std::unique_ptr<Ring>, std::less<>> rings;
-  std::set<std::pair<std::uint64_t, Ring*>> heads;  // the oldest message of each ring, by Stored::order
-  std::set<std::pair<std::int64_t, Ring*>> spare;   // empty rings, by when they became so
-  std::map<Ring*, std::int64_t> spare_since;
-  // Seen, at most kGroupsMax: they get a cursor in every partition to come. True: in every one there is, too.
+  std::set<std::pair<std::uint64_t, Ring*>> heads;       // non-empty rings, by their oldest message
+  std::set<std::pair<std::int64_t, Ring*>> empty_rings;  // empty rings, by the time they became empty
+  std::map<Ring*, std::int64_t> empty_since;
+  // Up to kGroupsMax groups that get a cursor in each new partition. The value is true if the group also has
+  // one in every existing partition.
   std::map<std::string, bool, std::less<>> groups;
-  std::int64_t bytes = 0, held = 0;
+  std::int64_t bytes = 0, memory_bytes = 0;
   std::uint64_t length = 0;
   Drops drops;
   std::map<std::string, GroupWaiters, std::less<>> waiting;  // by group
-  std::set<std::pair<std::int64_t, std::uint64_t>> wakes;    // (when, ticket): ends of waits and windows
+  std::set<std::pair<std::int64_t, std::uint64_t>> wakes;    // (time, ticket) of timeouts and windows
   std::int64_t used_at = 0;
   std::optional<std::int64_t> due_at;
 };
@@ -60,7 +61,7 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   struct Tenant {
     std::int64_t bytes = 0, queues = 0;
   };
-  struct Place {
+  struct WaiterRef {
     Queue* queue = nullptr;
     detail::Waiters* list = nullptr;
     detail::Waiters::iterator at;
@@ -78,12 +79,12 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   std::mutex mutex;                                                   // guards everything below
   std::map<std::string, std::unique_ptr<Queue>, std::less<>> queues;  // by tenant and name
   std::map<std::string, Tenant, std::less<>> tenants;
-  std::unordered_map<std::uint64_t, Place> places;  // of parked pops, by ticket
+  std::unordered_map<std::uint64_t, WaiterRef> parked_pops;  // parked pops, by ticket
   std::set<std::pair<std::int64_t, Queue*>> due;
   std::optional<std::int64_t> armed_at;
-  std::int64_t held = 0;
+  std::int64_t memory_bytes = 0;
   std::uint64_t order = 0, tickets = 0;
-  std::uint64_t declarations = 0;  // changes of them, so that a look-up knows that it is old
+  std::uint64_t declarations = 0;  // incremented on each change, to detect a stale lookup
   Drops drops;
   bool released = false;
   Ready ready;
@@ -93,29 +94,29 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
     return std::string(tenant) + std::string(queue);
   }
 
-  // state.cc: queues, memory, what is due.
+  // Defined in state.cc: queues, memory accounting and deadlines.
   Queue* find(const QueueName& name);
-  // Takes and gives back `lock` while it looks the declaration up.
-  tl::expected<Queue*, Refused> find_or_make(std::unique_lock<std::mutex>& lock, const QueueName& name,
-                                             const TenantMax& max);
-  Queue& make(const QueueName& name, const std::optional<Declaration>& declared);
+  // Releases `lock` temporarily to look up the declaration.
+  tl::expected<Queue*, CapacityError> find_or_create(std::unique_lock<std::mutex>& lock,
+                                                     const QueueName& name, const TenantQuota& max);
+  Queue& create(const QueueName& name, const std::optional<Declaration>& declared);
   void erase(Queue& queue);
-  void hold(Queue& queue, std::int64_t bytes);
+  void account(Queue& queue, std::int64_t bytes);
   Ring& ring_of(Queue& queue, std::string_view partition);
-  // A pop names the group: of one partition, or of them all.
-  void meet_group(Queue& queue, const PopRequest& request);
+  // Records the pop's group and creates its cursors in the requested partitions.
+  void register_group(Queue& queue, const PopRequest& request);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group);
   void append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us);
   void drop(Queue& queue, Ring& ring, bool skip);
-  void free_passed(Queue& queue, Ring& ring);
+  void free_settled(Queue& queue, Ring& ring);
   void count_retry_drop(Queue& queue);
-  // What time has done to it: messages too old, leases that ran out.
-  void freshen(Queue& queue, std::int64_t now_us);
-  // After anything was done with it.
+  // Drops messages past their TTL and expires overdue leases.
+  void expire_overdue(Queue& queue, std::int64_t now_us);
+  // Recomputes the queue's next deadline. Must be called after every change to the queue.
   void reschedule(Queue& queue);
   void run_due();
 
-  // waiting.cc: parked pops.
+  // Defined in waiting.cc: delivery and parked pops.
   std::vector<Message> take(Queue& queue, const PopRequest& request, std::int64_t now_us, Ring* only);
   std::uint64_t available(Queue& queue, const PopRequest& request, Ring* only);
   void park(Queue& queue, PopRequest request, PopDone done, std::uint64_t ticket);
@@ -123,15 +124,15 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void serve(Queue& queue, Ring* changed, std::int64_t now_us);
   void serve_group(Queue& queue, detail::GroupWaiters& group, Ring* changed, std::int64_t now_us);
   bool try_serve(Queue& queue, detail::Waiter& waiter, Ring* changed, std::int64_t now_us);
-  void answer(const Place& place, std::vector<Message> messages);
-  void unpark(const Place& place);
+  void complete(const WaiterRef& ref, std::vector<Message> messages);
+  void unpark(const WaiterRef& ref);
   void prune(Queue& queue);
   void wake(Queue& queue, std::int64_t now_us);
 
  private:
   void arm();
   bool is_idle(const Queue& queue, std::int64_t now_us) const;
-  void drop_spare(Queue& queue, std::int64_t now_us);
+  void drop_idle_rings(Queue& queue, std::int64_t now_us);
 };
 
 }  // namespace queen::ephemeral

@@ -1,4 +1,4 @@
-// Pops: what they are given, and how they wait.
+// Delivers messages to pops and manages parked (long-polling) pops.
 #include <algorithm>
 
 #include "ephemeral/detail/state.h"
@@ -6,14 +6,14 @@
 
 namespace queen::ephemeral {
 
-using detail::Given;
+using detail::Delivered;
 using detail::GroupWaiters;
 using detail::Waiter;
 using detail::Waiters;
 
 namespace {
 
-// Calls `visit(ring)` for the partitions that the pop may be served from, by name, until it gives false.
+// Visits the partitions that match the request in name order, until `visit` returns false.
 template <class Visit>
 void each_ring(detail::Queue& queue, const PopRequest& request, detail::Ring* only, const Visit& visit) {
   if (only != nullptr) {
@@ -45,12 +45,12 @@ std::vector<Message> Engine::State::take(Queue& queue, const PopRequest& request
   std::vector<Message> out;
   const std::int64_t until = request.commit ? 0 : now_us + queue.options.lease_seconds * 1'000'000;
   each_ring(queue, request, only, [&](Ring& ring) {
-    std::vector<Given> given;
-    ring.take(cursor_of(queue, ring, request.group), request.batch - out.size(), until, given);
-    for (Given& one : given)
+    std::vector<Delivered> delivered;
+    ring.take(cursor_of(queue, ring, request.group), request.batch - out.size(), until, delivered);
+    for (Delivered& one : delivered)
       out.push_back(
           {to_text({ring.epoch(), ring.name(), one.seq}), ring.name(), one.attempts, std::move(one.payload)});
-    if (request.commit && !given.empty()) free_passed(queue, ring);
+    if (request.commit && !delivered.empty()) free_settled(queue, ring);
     return out.size() < request.batch;
   });
   return out;
@@ -61,29 +61,29 @@ void Engine::State::park(Queue& queue, PopRequest request, PopDone done, std::ui
   Waiters& list = request.partition ? group.pinned[*request.partition] : group.everywhere;
   queue.wakes.emplace(*request.wait_until_us, ticket);
   list.push_back({ticket, std::move(request), std::move(done), std::nullopt});
-  places[ticket] = {&queue, &list, std::prev(list.end())};
+  parked_pops[ticket] = {&queue, &list, std::prev(list.end())};
 }
 
-void Engine::State::unpark(const Place& place) {
-  const Waiter& waiter = *place.at;
-  Queue& queue = *place.queue;
+void Engine::State::unpark(const WaiterRef& ref) {
+  const Waiter& waiter = *ref.at;
+  Queue& queue = *ref.queue;
   queue.wakes.erase({*waiter.request.wait_until_us, waiter.ticket});
   if (waiter.window_until) queue.wakes.erase({*waiter.window_until, waiter.ticket});
   const std::uint64_t ticket = waiter.ticket;
-  place.list->erase(place.at);
-  places.erase(ticket);
+  ref.list->erase(ref.at);
+  parked_pops.erase(ticket);
 }
 
-void Engine::State::answer(const Place& place, std::vector<Message> messages) {
-  place.queue->used_at = now();
-  ready.emplace_back([done = std::move(place.at->done), messages = std::move(messages)]() mutable {
+void Engine::State::complete(const WaiterRef& ref, std::vector<Message> messages) {
+  ref.queue->used_at = now();
+  ready.emplace_back([done = std::move(ref.at->done), messages = std::move(messages)]() mutable {
     done(std::move(messages));
   });
-  const Place copy = place;  // `place` may stand in the table that the next line changes
+  const WaiterRef copy = ref;  // `ref` may refer to the entry that unpark() erases
   unpark(copy);
 }
 
-// Lists that nobody waits in any more go.
+// Removes empty waiter lists.
 void Engine::State::prune(Queue& queue) {
   for (auto group = queue.waiting.begin(); group != queue.waiting.end();) {
     std::erase_if(group->second.pinned, [](const auto& one) { return one.second.empty(); });
@@ -91,32 +91,32 @@ void Engine::State::prune(Queue& queue) {
   }
 }
 
-// A window makes a waiting pop fatter: it goes when the batch or the window's count is there, or when the
-// window of the first message that it could take is over.
+// Completes the pop if it can and returns whether it did. With a window, the pop waits until its batch size
+// or window_count is reached, or until window_ms after a message first became available.
 bool Engine::State::try_serve(Queue& queue, Waiter& waiter, Ring* changed, std::int64_t now_us) {
   const PopRequest& request = waiter.request;
   const std::int64_t window_us = queue.options.window_ms * 1000;
   if (window_us > 0) {
-    const std::uint64_t there = available(queue, request, nullptr);
-    if (there == 0) return false;
-    std::uint64_t enough = request.batch;
+    const std::uint64_t available_count = available(queue, request, nullptr);
+    if (available_count == 0) return false;
+    std::uint64_t threshold = request.batch;
     if (queue.options.window_count > 0)
-      enough = std::min<std::uint64_t>(enough, static_cast<std::uint64_t>(queue.options.window_count));
-    if (there < enough && !waiter.window_until) {
+      threshold = std::min<std::uint64_t>(threshold, static_cast<std::uint64_t>(queue.options.window_count));
+    if (available_count < threshold && !waiter.window_until) {
       waiter.window_until = now_us + window_us;
       queue.wakes.emplace(*waiter.window_until, waiter.ticket);
     }
-    if (there < enough && *waiter.window_until > now_us) return false;
+    if (available_count < threshold && *waiter.window_until > now_us) return false;
     changed = nullptr;
   }
   auto messages = take(queue, request, now_us, changed);
   if (messages.empty()) return false;
-  answer(places.at(waiter.ticket), std::move(messages));
+  complete(parked_pops.at(waiter.ticket), std::move(messages));
   return true;
 }
 
 void Engine::State::serve_group(Queue& queue, GroupWaiters& group, Ring* changed, std::int64_t now_us) {
-  // The one that waits longest of those that wait for everything, and of those that wait for a partition.
+  // Serve the pinned and unpinned lists together, oldest waiter first.
   const auto serve_pinned = [&](Waiters* pinned) {
     while (true) {
       Waiter* first = group.everywhere.empty() ? nullptr : &group.everywhere.front();
@@ -140,28 +140,28 @@ void Engine::State::serve(Queue& queue, Ring* changed, std::int64_t now_us) {
   prune(queue);
 }
 
-// Waits and windows that are over.
+// Handles expired pop timeouts and windows.
 void Engine::State::wake(Queue& queue, std::int64_t now_us) {
   bool served = false;
   while (!queue.wakes.empty() && queue.wakes.begin()->first <= now_us) {
     const std::uint64_t ticket = queue.wakes.begin()->second;
-    const Place place = places.at(ticket);
-    Waiter& waiter = *place.at;
-    // Only the first in line may take what the window has gathered; the others are just out of time.
-    const bool first = place.at == place.list->begin();
-    const bool over = *waiter.request.wait_until_us <= now_us;
-    if (!over && !first) {
+    const WaiterRef ref = parked_pops.at(ticket);
+    Waiter& waiter = *ref.at;
+    // Only the first waiter in a list may take the buffered messages; the others time out empty.
+    const bool first = ref.at == ref.list->begin();
+    const bool timed_out = *waiter.request.wait_until_us <= now_us;
+    if (!timed_out && !first) {
       queue.wakes.erase(queue.wakes.begin());
       waiter.window_until.reset();
       continue;
     }
     auto messages = first ? take(queue, waiter.request, now_us, nullptr) : std::vector<Message>();
-    if (!over && messages.empty()) {  // somebody else took them: a new window begins with the next
+    if (!timed_out && messages.empty()) {  // another pop took them; the next message starts a new window
       queue.wakes.erase(queue.wakes.begin());
       waiter.window_until.reset();
       continue;
     }
-    answer(place, std::move(messages));
+    complete(ref, std::move(messages));
     served = true;
   }
   prune(queue);

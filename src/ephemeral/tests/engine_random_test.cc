@@ -1,4 +1,4 @@
-// Random calls against a model that keeps every message for good and looks at all of them each time.
+// Compares the engine with a simple reference model under random operations.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -7,14 +7,14 @@
 #include <source_location>
 #include <stdexcept>
 
-#include "ephemeral/tests/rig.h"
+#include "ephemeral/tests/harness.h"
 
 namespace queen::ephemeral::engine_random_test {
 namespace {
 
 constexpr std::int64_t kSecond = 1'000'000;
 
-// One queue, as the contract tells it.
+// A reference model of one queue.
 class Model {
  public:
   explicit Model(const Declaration& options) : options_(options) {}
@@ -35,7 +35,7 @@ class Model {
       partitions_[partition].messages.push_back({payload, now, order_++, true});
       while (held_bytes() > options_.max_bytes || length() > options_.max_length) {
         drop(*oldest(), drops.bounds);
-        for (auto& [name, of] : partitions_) free(of);
+        for (auto& [name, target] : partitions_) free(target);
       }
     }
     return true;
@@ -49,9 +49,9 @@ class Model {
       auto& states = partition.groups[group];
       for (const bool redeliver : {true, false}) {
         for (std::size_t seq = 0; seq < partition.messages.size() && batch > 0; ++seq) {
-          if (!partition.messages[seq].there) continue;
+          if (!partition.messages[seq].present) continue;
           State& state = states[seq];
-          if (state.phase != (redeliver ? Phase::again : Phase::fresh)) continue;
+          if (state.phase != (redeliver ? Phase::to_redeliver : Phase::fresh)) continue;
           --batch;
           ++state.deliveries;
           state.expired = false;
@@ -69,18 +69,19 @@ class Model {
   std::string ack(const std::string& partition, std::size_t seq, const std::string& group, Status status,
                   std::int64_t now) {
     age(now);
-    Partition& of = partitions_.at(partition);
-    const auto states = of.groups.find(group);
-    if (states == of.groups.end() || !of.messages.at(seq).there) return "unknown";
+    Partition& target = partitions_.at(partition);
+    const auto states = target.groups.find(group);
+    if (states == target.groups.end() || !target.messages.at(seq).present) return "unknown";
     State& state = states->second[seq];
-    if (state.phase != Phase::leased && !(state.phase == Phase::again && state.expired)) return "unknown";
+    if (state.phase != Phase::leased && !(state.phase == Phase::to_redeliver && state.expired))
+      return "unknown";
     if (status == Status::failed && !state.expired) ++state.failures;
     const bool over = status == Status::failed && state.failures >= options_.retry_limit;
     if (over) ++drops.retry;
-    state.phase = status == Status::done || over ? Phase::done : Phase::again;
+    state.phase = status == Status::done || over ? Phase::done : Phase::to_redeliver;
     state.expired = false;
     const bool done = state.phase == Phase::done;
-    free(of);
+    free(target);
     return done ? "acked" : "redelivered";
   }
 
@@ -88,40 +89,40 @@ class Model {
     age(now);
     const std::int64_t out = length();
     for (auto& [name, partition] : partitions_)
-      for (Stored& message : partition.messages) message.there = false;
+      for (StoredMessage& message : partition.messages) message.present = false;
     return out;
   }
 
   void age(std::int64_t now) {
     while (options_.ttl_seconds > 0) {
-      Stored* first = oldest();
+      StoredMessage* first = oldest();
       if (first == nullptr || first->at + options_.ttl_seconds * kSecond > now) break;
       drop(*first, drops.ttl);
-      for (auto& [name, of] : partitions_) free(of);
+      for (auto& [name, target] : partitions_) free(target);
     }
     for (auto& [name, partition] : partitions_) {
       for (auto& [group, states] : partition.groups)
         for (auto& [seq, state] : states) {
-          if (state.phase != Phase::leased || state.until > now || !partition.messages[seq].there) continue;
+          if (state.phase != Phase::leased || state.until > now || !partition.messages[seq].present) continue;
           const bool over = ++state.failures >= options_.retry_limit;
           if (over) ++drops.retry;
-          state.phase = over ? Phase::done : Phase::again;
+          state.phase = over ? Phase::done : Phase::to_redeliver;
           state.expired = !over;
         }
       free(partition);
     }
   }
-  // What time does up to `now`, one thing after the other.
+  // Processes expiries up to `now` in time order.
   void advance(std::int64_t now) {
     while (true) {
       std::int64_t next = now;
       for (const auto& [name, partition] : partitions_) {
-        for (const Stored& one : partition.messages)
-          if (one.there && options_.ttl_seconds > 0)
+        for (const StoredMessage& one : partition.messages)
+          if (one.present && options_.ttl_seconds > 0)
             next = std::min(next, one.at + options_.ttl_seconds * kSecond);
         for (const auto& [group, states] : partition.groups)
           for (const auto& [seq, state] : states)
-            if (state.phase == Phase::leased && partition.messages[seq].there)
+            if (state.phase == Phase::leased && partition.messages[seq].present)
               next = std::min(next, state.until);
       }
       age(next);
@@ -132,55 +133,55 @@ class Model {
     std::int64_t out = 0;
     for (const auto& [name, partition] : partitions_)
       out += std::count_if(partition.messages.begin(), partition.messages.end(),
-                           [](const Stored& one) { return one.there; });
+                           [](const StoredMessage& one) { return one.present; });
     return out;
   }
   Drops drops;
 
  private:
-  enum class Phase { fresh, leased, again, done };
+  enum class Phase { fresh, leased, to_redeliver, done };
   struct State {
     Phase phase = Phase::fresh;
     std::uint32_t deliveries = 0;
     std::int64_t failures = 0, until = 0;
     bool expired = false;
   };
-  struct Stored {
+  struct StoredMessage {
     std::string payload;
     std::int64_t at = 0;
     std::uint64_t order = 0;
-    bool there = true;
+    bool present = true;
   };
   struct Partition {
-    std::vector<Stored> messages;  // by sequence number, for good
+    std::vector<StoredMessage> messages;  // indexed by sequence number; never erased
     std::map<std::string, std::map<std::size_t, State>> groups;
   };
   static std::int64_t size(const std::string& text) { return static_cast<std::int64_t>(text.size()); }
   std::int64_t held_bytes() const {
     std::int64_t out = 0;
     for (const auto& [name, partition] : partitions_)
-      for (const Stored& one : partition.messages) out += one.there ? size(one.payload) : 0;
+      for (const StoredMessage& one : partition.messages) out += one.present ? size(one.payload) : 0;
     return out;
   }
-  Stored* oldest() {
-    Stored* out = nullptr;
+  StoredMessage* oldest() {
+    StoredMessage* out = nullptr;
     for (auto& [name, partition] : partitions_)
-      for (Stored& one : partition.messages)
-        if (one.there && (out == nullptr || one.order < out->order)) out = &one;
+      for (StoredMessage& one : partition.messages)
+        if (one.present && (out == nullptr || one.order < out->order)) out = &one;
     return out;
   }
-  static void drop(Stored& message, std::uint64_t& counter) {
-    message.there = false;
+  static void drop(StoredMessage& message, std::uint64_t& counter) {
+    message.present = false;
     ++counter;
   }
-  // The oldest goes while every group is done with it.
+  // Frees the oldest messages that every group has settled.
   static void free(Partition& partition) {
     if (partition.groups.empty()) return;
     for (std::size_t seq = 0; seq < partition.messages.size(); ++seq) {
-      if (!partition.messages[seq].there) continue;
+      if (!partition.messages[seq].present) continue;
       for (auto& [group, states] : partition.groups)
         if (states[seq].phase != Phase::done) return;
-      partition.messages[seq].there = false;
+      partition.messages[seq].present = false;
     }
   }
 
@@ -190,40 +191,39 @@ class Model {
   std::uint64_t order_ = 0;
 };
 
-// In a property and in a plain test alike.
+// Throws on failure, so that it works in both RapidCheck properties and plain tests.
 void check(bool right, std::source_location at = std::source_location::current()) {
   if (!right)
-    throw std::logic_error("the engine does not do what the model does, line " + std::to_string(at.line()));
+    throw std::logic_error("the engine differs from the model at line " + std::to_string(at.line()));
 }
 
-// A delivery that an ack may name.
 struct Delivery {
   Message message;
   std::string group;
   std::size_t seq = 0;
 };
 
-class Story {
+class Scenario {
  public:
-  explicit Story(const Declaration& options) : model_(options) { rig_.declare("q", options); }
+  explicit Scenario(const Declaration& options) : model_(options) { harness_.declare("q", options); }
 
   void run(const std::vector<std::uint32_t>& numbers) {
     for (std::size_t i = 0; i + 1 < numbers.size(); i += 2) {
       step(numbers[i], numbers[i + 1]);
-      model_.age(rig_.clock.mono_us());
-      const QueueView view = rig_.view("q");
+      model_.age(harness_.clock.mono_us());
+      const QueueView view = harness_.view("q");
       check(static_cast<std::int64_t>(view.depth) == model_.length());
       check(view.drops.bounds == model_.drops.bounds);
       check(view.drops.ttl == model_.drops.ttl);
       check(view.drops.retry == model_.drops.retry);
     }
-    rig_.engine.remove(Rig::named("q"));
-    check(rig_.engine.bytes() == 0);
+    harness_.engine.remove(Harness::named("q"));
+    check(harness_.engine.bytes() == 0);
   }
 
  private:
   void step(std::uint32_t what, std::uint32_t how) {
-    const std::int64_t now = rig_.clock.mono_us();
+    const std::int64_t now = harness_.clock.mono_us();
     const std::string partition(1, static_cast<char>('a' + how % 3));
     const std::string group(1, static_cast<char>('x' + how / 3 % 3));
     switch (what % 8) {
@@ -233,7 +233,7 @@ class Story {
         for (std::uint32_t i = 0; i <= how / 3 % 4; ++i)
           payloads.push_back(std::to_string(++pushed_) + std::string(how / 12 % 5, '.'));
         const bool in = model_.push(partition, payloads, now);
-        check((rig_.push("q", payloads, partition).empty()) == in);
+        check((harness_.push("q", payloads, partition).empty()) == in);
         return;
       }
       case 2:
@@ -243,19 +243,19 @@ class Story {
       case 5:
         return ack(how);
       case 6:
-        rig_.executor.run_for(how % 3 == 0 ? how % 4 * kSecond : how % 1000);
-        return model_.advance(rig_.clock.mono_us());
+        harness_.executor.run_for(how % 3 == 0 ? how % 4 * kSecond : how % 1000);
+        return model_.advance(harness_.clock.mono_us());
       default:
         if (how % 10 == 0)
-          check(static_cast<std::int64_t>(rig_.engine.reset(Rig::named("q"))) == model_.reset(now));
+          check(static_cast<std::int64_t>(harness_.engine.reset(Harness::named("q"))) == model_.reset(now));
     }
   }
 
   void pop(const std::string& group, std::uint32_t batch, bool commit) {
-    PopRequest request = Rig::asking("q", group, batch);
+    PopRequest request = Harness::pop_request("q", group, batch);
     request.commit = commit;
-    const auto pop = rig_.send(std::move(request));
-    check(pop->text() == model_.pop(group, batch, commit, rig_.clock.mono_us()));
+    const auto pop = harness_.send(std::move(request));
+    check(pop->text() == model_.pop(group, batch, commit, harness_.clock.mono_us()));
     for (const Message& message : pop->messages)
       delivered_.push_back({message, group, std::stoul(message.id.substr(message.id.rfind(':') + 1))});
   }
@@ -265,11 +265,11 @@ class Story {
     const Delivery& one = delivered_[how / 3 % delivered_.size()];
     const auto status = static_cast<Status>(how % 3);
     const std::string expected =
-        model_.ack(one.message.partition, one.seq, one.group, status, rig_.clock.mono_us());
-    check(rig_.ack("q", {one.message}, status, one.group) == expected);
+        model_.ack(one.message.partition, one.seq, one.group, status, harness_.clock.mono_us());
+    check(harness_.ack("q", {one.message}, status, one.group) == expected);
   }
 
-  Rig rig_;
+  Harness harness_;
   Model model_;
   std::uint32_t pushed_ = 0;
   std::vector<Delivery> delivered_;
@@ -286,43 +286,43 @@ Declaration options_of(std::uint32_t number) {
   return out;
 }
 
-RC_GTEST_PROP(EphemeralRandom, DoesWhatTheModelDoes,
+RC_GTEST_PROP(EphemeralRandom, MatchesReferenceModel,
               (std::uint32_t options, const std::vector<std::uint32_t>& numbers)) {
-  Story(options_of(options)).run(numbers);
+  Scenario(options_of(options)).run(numbers);
 }
 
-// Rapidcheck's own lists are short: long ones from a seed.
-TEST(EphemeralRandom, DoesWhatTheModelDoesForLong) {
+// RapidCheck generates short sequences, so this test generates long ones from a seed.
+TEST(EphemeralRandom, MatchesReferenceModelOnLongSequences) {
   SeededRandom random(2024);
   for (int i = 0; i < 300; ++i) {
     std::vector<std::uint32_t> numbers;
     for (int k = 0; k < 300; ++k) numbers.push_back(static_cast<std::uint32_t>(random.next() >> 33));
     const auto options = static_cast<std::uint32_t>(random.next() >> 33);
     SCOPED_TRACE(i);
-    Story(options_of(options)).run(numbers);
+    Scenario(options_of(options)).run(numbers);
     if (testing::Test::HasFailure()) return;
   }
 }
 
-// Pops that wait, are cancelled and run out of time, with windows and without: each group gets every message
-// of a partition once and in order.
+// Each group receives every message of a partition once and in order, despite cancellations, timeouts and
+// windows.
 TEST(EphemeralRandom, ParkedPopsLoseNothingAndRepeatNothing) {
   SeededRandom random(7);
   for (int round = 0; round < 200; ++round) {
-    Rig rig;
+    Harness harness;
     Declaration options;
     options.window_ms = round % 2 == 0 ? 0 : 50;
     options.window_count = round % 4 == 1 ? 2 : 0;
-    rig.declare("q", options);
+    harness.declare("q", options);
     std::map<std::string, std::vector<int>> got;  // by group and partition
-    std::vector<std::shared_ptr<Rig::Pop>> pops;
-    std::vector<std::pair<std::string, std::shared_ptr<Rig::Pop>>> answered_later;
-    for (const char* group : {"x", "y"}) rig.pop("q", group);
+    std::vector<std::shared_ptr<Harness::Pop>> pops;
+    std::vector<std::pair<std::string, std::shared_ptr<Harness::Pop>>> outstanding;
+    for (const char* group : {"x", "y"}) harness.pop("q", group);
     int pushed = 0;
     std::map<std::string, int> count;
     const auto collect = [&] {
-      std::erase_if(answered_later, [&](const auto& one) {
-        if (!one.second->answered) return false;
+      std::erase_if(outstanding, [&](const auto& one) {
+        if (!one.second->completed) return false;
         for (const Message& message : one.second->messages)
           got[one.first + message.partition].push_back(std::stoi(*message.payload));
         return true;
@@ -333,28 +333,29 @@ TEST(EphemeralRandom, ParkedPopsLoseNothingAndRepeatNothing) {
       const std::string partition(1, static_cast<char>('a' + random.next() % 3));
       const std::string group(1, static_cast<char>('x' + random.next() % 2));
       if (rng < 40) {
-        rig.push("q", {std::to_string(pushed++)}, partition);
+        harness.push("q", {std::to_string(pushed++)}, partition);
         ++count[partition];
       } else if (rng < 80) {
-        PopRequest request = Rig::asking("q", group, static_cast<std::uint32_t>(1 + random.next() % 3));
+        PopRequest request =
+            Harness::pop_request("q", group, static_cast<std::uint32_t>(1 + random.next() % 3));
         request.commit = true;
-        request.wait_until_us = rig.clock.mono_us() + static_cast<std::int64_t>(random.next() % 200'000);
+        request.wait_until_us = harness.clock.mono_us() + static_cast<std::int64_t>(random.next() % 200'000);
         if (random.next() % 3 == 0) request.partition = partition;
-        answered_later.emplace_back(group, rig.send(std::move(request)));
-        pops.push_back(answered_later.back().second);
+        outstanding.emplace_back(group, harness.send(std::move(request)));
+        pops.push_back(outstanding.back().second);
       } else if (rng < 90) {
-        rig.executor.run_for(static_cast<std::int64_t>(random.next() % 100'000));
+        harness.executor.run_for(static_cast<std::int64_t>(random.next() % 100'000));
       } else if (!pops.empty()) {
-        rig.engine.cancel_pop(pops[random.next() % pops.size()]->id);
+        harness.engine.cancel_pop(pops[random.next() % pops.size()]->id);
       }
       collect();
     }
-    rig.executor.run_for(kSecond);
+    harness.executor.run_for(kSecond);
     collect();
     for (const std::string group : {"x", "y"}) {
-      PopRequest request = Rig::asking("q", group, 1000);
+      PopRequest request = Harness::pop_request("q", group, 1000);
       request.commit = true;
-      answered_later.emplace_back(group, rig.send(std::move(request)));
+      outstanding.emplace_back(group, harness.send(std::move(request)));
     }
     collect();
     for (const std::string group : {"x", "y"})
@@ -363,8 +364,8 @@ TEST(EphemeralRandom, ParkedPopsLoseNothingAndRepeatNothing) {
         ASSERT_EQ(static_cast<int>(seen.size()), total) << round << group << partition;
         ASSERT_TRUE(std::is_sorted(seen.begin(), seen.end())) << round << group << partition;
       }
-    ASSERT_EQ(rig.depth("q"), 0U);
-    ASSERT_EQ(rig.engine.parked(), 0U);
+    ASSERT_EQ(harness.depth("q"), 0U);
+    ASSERT_EQ(harness.engine.parked(), 0U);
   }
 }
 

@@ -1,6 +1,6 @@
-// The bodies of Asio and Beast, compiled once for the whole program.
+// Compiles the implementations of Asio and Beast once for the whole program.
 
-// GCC 12 with sanitizers believes that an empty boost::optional in Beast's parser is read.
+// With sanitizers, GCC 12 falsely reports a read of an empty boost::optional in Beast's parser.
 #if defined(__GNUC__) && !defined(__clang__)
 #pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
 #endif

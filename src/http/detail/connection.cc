@@ -17,10 +17,10 @@ using ErrorCode = boost::system::error_code;
 
 constexpr std::size_t kReadBytes = 8U << 10;
 constexpr std::size_t kReadBytesMin = 1U << 10;
-// After the last answer: how long the peer may go on sending before it is cut off. Closing a socket with
-// unread bytes resets the connection, and the reset overtakes the answer.
+// How long input is discarded after the final response. Closing a socket with unread data sends a RST, which
+// can make the client lose the response.
 constexpr std::int64_t kLingerUs = 3'000'000;
-// A connection quiet for this long gives its buffer back.
+// The read buffer is released after this much inactivity.
 constexpr std::int64_t kKeepBufferUs = 5'000'000;
 constexpr std::size_t kLoggedPathBytesMax = 256;
 constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
@@ -48,18 +48,18 @@ Response body_timed_out(std::int64_t bytes_per_s) {
   return response;
 }
 
-void delivered(const std::shared_ptr<Undelivered>& answer) {
-  if (answer) answer->run = nullptr;
+void mark_delivered(const std::shared_ptr<Undelivered>& guard) {
+  if (guard) guard->run = nullptr;
 }
 
-Response no_table() {
+Response not_ready_response() {
   Response response;
   response.status = 503;
   response.body = R"({"error":"starting","code":"starting"})";
   return response;
 }
 
-Response no_route(std::string_view path) {
+Response not_found_response(std::string_view path) {
   Response response;
   response.status = 404;
   response.body = R"({"code":"no_such_route","error":"not found","path":)";
@@ -74,9 +74,9 @@ ParserLimits limits_of(const ServerSettings& settings) {
 
 }  // namespace
 
-std::array<asio::const_buffer, 2> Connection::Unsent::buffers() const {
-  const std::size_t of_head = std::min(sent, head.size());
-  return {asio::buffer(head) + of_head, asio::buffer(body) + (sent - of_head)};
+std::array<asio::const_buffer, 2> Connection::PendingWrite::buffers() const {
+  const std::size_t head_sent = std::min(sent, head.size());
+  return {asio::buffer(head) + head_sent, asio::buffer(body) + (sent - head_sent)};
 }
 
 Connection::Connection(Worker& worker, Socket socket)
@@ -84,8 +84,8 @@ Connection::Connection(Worker& worker, Socket socket)
 
 Connection::~Connection() = default;
 
-void Connection::start(Place place) {
-  place_ = place;
+void Connection::start(Handle handle) {
+  handle_ = handle;
   ErrorCode error;
   socket_.set_option(tcp::no_delay(true), error);
   if (!error) socket_.non_blocking(true, error);
@@ -95,7 +95,7 @@ void Connection::start(Place place) {
   wait_readable();
 }
 
-// Costs a system call more than a read, but no buffer: for connections that are quiet.
+// Waits without holding a buffer, at the cost of an extra system call. Used for idle connections.
 void Connection::wait_readable() {
   reading_ = Reading::waiting;
   socket_.async_wait(Socket::wait_read, [self = shared_from_this()](const ErrorCode& error) {
@@ -111,10 +111,10 @@ void Connection::start_read() {
   auto handler = [self = shared_from_this()](const ErrorCode& error, std::size_t bytes) {
     self->on_read(error, bytes);
   };
-  const std::span<char> room = state_ == State::receiving ? parser_.body_room() : std::span<char>{};
-  if (!room.empty()) {
+  const std::span<char> space = state_ == State::receiving ? parser_.body_buffer() : std::span<char>{};
+  if (!space.empty()) {
     reading_ = Reading::into_body;
-    socket_.async_read_some(asio::buffer(room.data(), room.size()), std::move(handler));
+    socket_.async_read_some(asio::buffer(space.data(), space.size()), std::move(handler));
     return;
   }
   reading_ = Reading::into_buffer;
@@ -126,7 +126,7 @@ void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
   const Reading was = std::exchange(reading_, Reading::none);
   if (state_ == State::closed) return;
   if (error == asio::error::operation_aborted) {
-    // The sweep cancelled it to have the buffer back.
+    // sweep() cancelled the read to release the buffer.
     buffer_.release();
     return wait_readable();
   }
@@ -143,7 +143,7 @@ void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
     case State::receiving:
       return process();
     case State::parked:
-      // Reading goes on to notice a disconnect; what comes is the next request's and is kept, up to a buffer.
+      // Keep reading to detect a disconnect. Up to one buffer of pipelined data is retained.
       if (buffer_.size() < kReadBytes) start_read();
       return;
     case State::lingering:
@@ -156,23 +156,23 @@ void Connection::on_read(const ErrorCode& error, std::size_t bytes) {
   }
 }
 
-// The end of the peer's stream. One that has only finished sending may still want its answer, unless the
-// handler asked to be told: then the request is given up, so that a long poll leaves no lease behind.
+// A half-closed client still gets its response, unless the handler registered on_disconnect(). In that case
+// the request is abandoned so that a long poll does not leave a lease behind.
 void Connection::on_read_error(const ErrorCode& error) {
   peer_closed_ = true;
   const bool end = error == asio::error::eof;
   if (end && state_ == State::writing) return;
   if (!end || state_ != State::parked) return close();
-  owed_->gone.store(true);
-  if (tell_gone(*owed_)) close();
+  responder_->disconnected.store(true);
+  if (notify_disconnect(*responder_)) close();
 }
 
-bool Connection::tell_gone(Responder::Impl& impl) {
+bool Connection::notify_disconnect(Responder::Impl& impl) {
   UniqueFunction<void()> call;
   {
     const std::lock_guard lock(impl.mutex);
-    call = std::move(impl.on_gone);
-    impl.on_gone = nullptr;
+    call = std::move(impl.disconnect_callback);
+    impl.disconnect_callback = nullptr;
   }
   if (!call) return false;
   call();
@@ -185,7 +185,7 @@ void Connection::process() {
   }
 }
 
-// One step of receiving; true while there is more to do without waiting.
+// Parses buffered input. Returns true if it can make more progress without waiting.
 bool Connection::step() {
   if (state_ != State::idle && state_ != State::receiving) return false;
   if (state_ == State::idle) {
@@ -199,7 +199,7 @@ bool Connection::step() {
   }
   const bool in_head = parser_.state() == ParseState::head;
   buffer_.consume(parser_.feed(buffer_.view()));
-  if (parser_.state() == ParseState::failed) return refuse(parser_.failure()), false;
+  if (parser_.state() == ParseState::failed) return reject_malformed(parser_.failure()), false;
   if (parser_.state() == ParseState::done) return dispatch();
   if (peer_closed_) return close(), false;
   if (parser_.state() == ParseState::body) {
@@ -229,7 +229,7 @@ void Connection::note_body_progress(std::size_t bytes) {
 // them.
 bool Connection::reserve_body() {
   const std::size_t bytes = parser_.body_storage_needed();
-  if (bytes <= kBodyUnseenBytesMax) return true;
+  if (bytes <= kInitialBodyBytesMax) return true;
   if (!body_charge_) body_charge_ = std::make_unique<BodyCharge>(worker_.shared().body_budget);
   return body_charge_->try_grow(bytes, parser_.body_size().value_or(0));
 }
@@ -272,14 +272,13 @@ bool Connection::body_too_slow(std::int64_t now_us) const {
 
 bool Connection::send_continue() {
   if (!parser_.take_expects_continue()) return true;
-  // All earlier answers are sent, so the socket's buffer has room for a line; a peer for whom it has not is
-  // cut.
+  // Earlier responses have been written, so this line normally fits. If not, the connection is closed.
   constexpr std::string_view kLine = "HTTP/1.1 100 Continue\r\n\r\n";
   ErrorCode error;
   return socket_.write_some(asio::buffer(kLine), error) == kLine.size() && !error;
 }
 
-// True when the request was answered and the answer is sent.
+// Runs the handler. Returns true if the response was fully written and the connection can be reused.
 bool Connection::dispatch() {
   const bool draining = worker_.shared().draining.load(std::memory_order_relaxed);
   keep_alive_ = parser_.keep_alive() && !draining;
@@ -287,9 +286,9 @@ bool Connection::dispatch() {
   Request request = parser_.take();
   std::unique_ptr<BodyCharge> charge = std::move(body_charge_);
   const std::shared_ptr<const Routes>& routes = worker_.routes();
-  if (!routes) return write(no_table());
+  if (!routes) return write(not_ready_response());
   const Handler* handler = routes->find(request.method, request.path, request.params);
-  if (handler == nullptr) return write(no_route(request.path));
+  if (handler == nullptr) return write(not_found_response(request.path));
 
   auto impl = std::make_shared<Responder::Impl>();
   impl->worker = worker_.shared_from_this();
@@ -297,28 +296,28 @@ bool Connection::dispatch() {
   impl->body_charge = std::move(charge);
   impl->connection = this;
   impl->dispatching = true;
-  owed_ = impl;
+  responder_ = impl;
   state_ = State::parked;
   deadline_us_ = kNever;
   (*handler)(std::move(request), Responder(impl));
   impl->dispatching = false;
-  if (impl->inline_answer) return write(std::move(*impl->inline_answer));
+  if (impl->inline_response) return write(std::move(*impl->inline_response));
   if (peer_closed_) {
-    impl->gone.store(true);
-    if (tell_gone(*impl)) close();
+    impl->disconnected.store(true);
+    if (notify_disconnect(*impl)) close();
     return false;
   }
   if (buffer_.size() < kReadBytes) start_read();
   return false;
 }
 
-void Connection::answer_late(Response response) {
+void Connection::send_deferred(Response response) {
   const auto self = shared_from_this();
   if (write(std::move(response))) process();
 }
 
-// The request cannot be understood, so neither can what follows it: answer and close.
-void Connection::refuse(const ParseFailure& failure) {
+// Framing is lost after a parse error, so respond and close.
+void Connection::reject_malformed(const ParseFailure& failure) {
   Response response;
   response.status = failure.status;
   response.content_type = "text/plain; charset=utf-8";
@@ -326,9 +325,9 @@ void Connection::refuse(const ParseFailure& failure) {
   reject_body(std::move(response));
 }
 
-// Sends at once what the socket takes. True when all is sent and the connection can go on.
+// Tries a synchronous write first. Returns true if it completed and the connection can be reused.
 bool Connection::write(Response response) {
-  release_owed();
+  detach_responder();
   if (worker_.shared().draining.load(std::memory_order_relaxed)) keep_alive_ = false;
   std::string& head = worker_.scratch();
   head.clear();
@@ -340,32 +339,32 @@ bool Connection::write(Response response) {
   const std::size_t sent = socket_.write_some(buffers, error);
   if (error && error != asio::error::would_block) return close(), false;
   if (sent == head.size() + response.body.size()) {
-    delivered(response.undelivered);
-    return finish_answer();
+    mark_delivered(response.undelivered);
+    return finish_response();
   }
-  unsent_ =
-      std::make_unique<Unsent>(Unsent{head, std::move(response.body), sent, std::move(response.undelivered)});
+  pending_write_ = std::make_unique<PendingWrite>(
+      PendingWrite{head, std::move(response.body), sent, std::move(response.undelivered)});
   state_ = State::writing;
   continue_write();
   return false;
 }
 
-// Not asio::async_write: each piece that goes out moves the deadline.
+// Avoids asio::async_write so that each partial write can extend the deadline.
 void Connection::continue_write() {
   deadline_us_ = worker_.now_us() + worker_.shared().settings.write_timeout_us;
-  socket_.async_write_some(unsent_->buffers(),
+  socket_.async_write_some(pending_write_->buffers(),
                            [self = shared_from_this()](const ErrorCode& error, std::size_t bytes) {
                              if (self->state_ == State::closed) return;
                              if (error) return self->close();
-                             self->unsent_->sent += bytes;
-                             if (self->unsent_->left() > 0) return self->continue_write();
-                             delivered(self->unsent_->undelivered);
-                             self->unsent_.reset();
-                             if (self->finish_answer()) self->process();
+                             self->pending_write_->sent += bytes;
+                             if (self->pending_write_->left() > 0) return self->continue_write();
+                             mark_delivered(self->pending_write_->undelivered);
+                             self->pending_write_.reset();
+                             if (self->finish_response()) self->process();
                            });
 }
 
-bool Connection::finish_answer() {
+bool Connection::finish_response() {
   if (!keep_alive_) {
     linger();
     return false;
@@ -387,10 +386,10 @@ void Connection::linger() {
   start_read();
 }
 
-void Connection::release_owed() {
-  if (!owed_) return;
-  owed_->connection = nullptr;
-  owed_.reset();
+void Connection::detach_responder() {
+  if (!responder_) return;
+  responder_->connection = nullptr;
+  responder_.reset();
 }
 
 std::string Connection::peer() const {
@@ -407,7 +406,7 @@ void Connection::sweep(std::int64_t now_us) {
     return close();  // no lingering: the pending read keeps the body's memory in use
   }
   if (now_us >= deadline_us_) {
-    if (state_ == State::writing) worker_.log_write_timeout(peer(), path_, unsent_->left());
+    if (state_ == State::writing) worker_.log_write_timeout(peer(), path_, pending_write_->left());
     return close();
   }
   const bool quiet = state_ == State::idle || state_ == State::parked;
@@ -427,13 +426,13 @@ void Connection::close() {
   state_ = State::closed;
   ErrorCode error;
   socket_.close(error);
-  unsent_.reset();
-  if (const std::shared_ptr<Responder::Impl> impl = owed_) {
-    release_owed();
-    impl->gone.store(true);
-    tell_gone(*impl);
+  pending_write_.reset();
+  if (const std::shared_ptr<Responder::Impl> impl = responder_) {
+    detach_responder();
+    impl->disconnected.store(true);
+    notify_disconnect(*impl);
   }
-  worker_.remove(place_);
+  worker_.remove(handle_);
 }
 
 }  // namespace queen::http::detail

@@ -1,5 +1,5 @@
-// One client connection: requests one after the other, read ahead at most one buffer. Lives on its worker's
-// thread.
+// A client connection. Handles requests sequentially and reads ahead at most one buffer. Used only on its
+// worker's thread.
 #pragma once
 
 #include <array>
@@ -16,33 +16,33 @@ namespace queen::http::detail {
 
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
-  using Place = std::list<std::shared_ptr<Connection>>::iterator;
+  using Handle = std::list<std::shared_ptr<Connection>>::iterator;
 
   Connection(Worker& worker, Socket socket);
   ~Connection();
   Connection(const Connection&) = delete;
   Connection& operator=(const Connection&) = delete;
 
-  // `place` is this connection's in the worker's list.
-  void start(Place place);
-  // The answer to the request at hand, not given while its handler ran.
-  void answer_late(Response response);
-  // Ends the connection if its time is up; gives back the buffer of one that has been quiet.
+  // `handle` is this connection's position in the worker's list.
+  void start(Handle handle);
+  // Sends a response that was not produced inline by the handler.
+  void send_deferred(Response response);
+  // Enforces timeouts and releases the buffer of an idle connection.
   void sweep(std::int64_t now_us);
   void close_if_idle();
   void close();
 
-  // Runs the function that was left for a disconnect, if it is there; false when it is not.
-  static bool tell_gone(Responder::Impl& impl);
+  // Runs the disconnect callback. Returns false if none is registered.
+  static bool notify_disconnect(Responder::Impl& impl);
 
  private:
   enum class State : std::uint8_t {
-    idle,       // no byte of a request yet
+    idle,       // waiting for a request
     receiving,  // head or body
     throttled,  // the body waits for memory; nothing is read
-    parked,     // the handler has not answered
+    parked,     // waiting for the handler's response
     writing,    // the peer's window is full
-    lingering,  // answered for the last time; reads until the peer has seen it
+    lingering,  // discarding input after the final response
     closed,
   };
   enum class Reading : std::uint8_t { none, into_buffer, into_body, waiting };
@@ -61,39 +61,39 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void reject_body(Response response);
   bool body_too_slow(std::int64_t now_us) const;
   bool send_continue();
-  void refuse(const ParseFailure& failure);
+  void reject_malformed(const ParseFailure& failure);
   bool write(Response response);
   void continue_write();
-  bool finish_answer();
+  bool finish_response();
   void linger();
-  void release_owed();
+  void detach_responder();
   std::string peer() const;
 
   Worker& worker_;
   Socket socket_;
-  Place place_;
+  Handle handle_;
   State state_ = State::idle;
   Reading reading_ = Reading::none;
   bool keep_alive_ = true;
   bool peer_closed_ = false;
-  std::unique_ptr<BodyCharge> body_charge_;  // of the body being received; null while it is small
-  std::int64_t contended_deadline_us_ = 0;   // for that body, while others wait for memory
+  std::unique_ptr<BodyCharge> body_charge_;  // null while the incoming body is small
+  std::int64_t contended_deadline_us_ = 0;   // body deadline while the budget is contended
   std::int64_t deadline_us_ = 0;
-  std::int64_t active_us_ = 0;  // when bytes last came
+  std::int64_t active_us_ = 0;  // time of the last read
   ReadBuffer buffer_;
   RequestParser parser_;
-  std::string path_;  // of the request at hand, its start, for the log
-  std::shared_ptr<Responder::Impl> owed_;
-  // What the socket would not take at once; empty but for a peer that reads slowly.
-  struct Unsent {
+  std::string path_;  // truncated request path, for logging
+  std::shared_ptr<Responder::Impl> responder_;
+  // A partially written response. Allocated only when the socket buffer is full.
+  struct PendingWrite {
     std::string head;
     std::string body;
-    std::size_t sent = 0;  // of head and body together
+    std::size_t sent = 0;  // bytes of head and body written
     std::shared_ptr<Undelivered> undelivered;
     std::size_t left() const { return head.size() + body.size() - sent; }
     std::array<asio::const_buffer, 2> buffers() const;
   };
-  std::unique_ptr<Unsent> unsent_;
+  std::unique_ptr<PendingWrite> pending_write_;
 };
 
 }  // namespace queen::http::detail

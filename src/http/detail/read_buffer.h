@@ -1,5 +1,5 @@
-// Bytes read and not yet parsed. Unlike Beast's flat_buffer, consume() leaves the write position where it is,
-// so a read that is pending stays valid while earlier bytes are taken; only prepare() moves bytes.
+// Buffers unparsed input. Unlike in Beast's flat_buffer, consume() never moves the write position, so it is
+// safe while a read is pending. Only prepare() moves data.
 #pragma once
 
 #include <algorithm>
@@ -16,13 +16,13 @@ class ReadBuffer {
   std::string_view view() const { return {bytes_.get() + begin_, size()}; }
   std::size_t size() const { return end_ - begin_; }
 
-  // Room for a read of at least `room_min` bytes, valid until the next prepare() or release(). Grows by
-  // doubling, from `capacity_min`. No earlier room may still be in use.
-  std::span<char> prepare(std::size_t room_min, std::size_t capacity_min) {
+  // Returns at least `space_min` writable bytes, valid until the next prepare() or release(). The capacity
+  // starts at `capacity_min` and doubles. No read may be pending.
+  std::span<char> prepare(std::size_t space_min, std::size_t capacity_min) {
     const std::size_t size = this->size();
-    if (capacity_ - size < room_min) {
-      const std::size_t capacity = std::max({capacity_min, 2 * capacity_, size + room_min});
-      // Not make_unique, which would clear it.
+    if (capacity_ - size < space_min) {
+      const std::size_t capacity = std::max({capacity_min, 2 * capacity_, size + space_min});
+      // make_unique would zero the memory.
       std::unique_ptr<char[]> grown(new char[capacity]);
       if (size > 0) std::memcpy(grown.get(), bytes_.get() + begin_, size);
       bytes_ = std::move(grown);
@@ -36,7 +36,7 @@ class ReadBuffer {
   }
   void commit(std::size_t bytes) { end_ += bytes; }
   void consume(std::size_t bytes) { begin_ += bytes; }
-  // Drops the bytes and the memory.
+  // Discards the contents and frees the memory.
   void release() {
     bytes_.reset();
     capacity_ = begin_ = end_ = 0;

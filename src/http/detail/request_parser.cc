@@ -27,7 +27,7 @@ Method method_of(beast::http::verb verb) {
   }
 }
 
-// `http://host/path?query` (absolute form, RFC 9112 3.2.2) without scheme and host.
+// Strips the scheme and host from an absolute-form target (RFC 9112, section 3.2.2).
 std::string_view origin_form(std::string_view target) {
   if (target.starts_with('/')) return target;
   const std::size_t scheme = target.find("://");
@@ -64,12 +64,12 @@ void HeadParser::on_field_impl(field name, text name_text, text value, error_cod
     case field::transfer_encoding:
       if (version_ == 10) error = beast::http::error::bad_transfer_encoding;
       if (beast::iequals(value, "chunked")) return;
-      refused_status_ = version_ == 10 ? 400 : 501;
+      error_status_ = version_ == 10 ? 400 : 501;
       error = beast::http::error::bad_transfer_encoding;
       return;
     case field::content_encoding:
       if (value.empty() || beast::iequals(value, "identity")) return;
-      refused_status_ = 415;
+      error_status_ = 415;
       error = beast::http::error::bad_value;
       return;
     case field::authorization:
@@ -97,7 +97,7 @@ void HeadParser::on_body_init_impl(const boost::optional<std::uint64_t>&, error_
 void HeadParser::on_chunk_header_impl(std::uint64_t, text, error_code&) {}
 void HeadParser::on_finish_impl(error_code&) {}
 
-// Bodies of known length do not pass through Beast, see RequestParser::body_room.
+// Bodies of known length do not pass through Beast, see RequestParser::body_buffer.
 std::size_t HeadParser::on_body_impl(text, error_code& error) {
   error = beast::http::error::unexpected_body;
   return 0;
@@ -129,7 +129,7 @@ std::size_t RequestParser::feed(std::string_view bytes) {
 
 std::size_t RequestParser::feed_head(std::string_view bytes) {
   std::size_t blank = 0;
-  // Empty lines before a request line are skipped (RFC 9112 2.2); they count as head, so that they end.
+  // Skip empty lines before the request line (RFC 9112, section 2.2). They count toward the header limit.
   while (!head_ && bytes.substr(blank).starts_with("\r\n")) blank += 2;
   head_bytes_ += blank;
   const std::string_view rest = bytes.substr(blank);
@@ -138,7 +138,7 @@ std::size_t RequestParser::feed_head(std::string_view bytes) {
     if (!head_) head_.emplace(request_, limits_);
     taken = put(rest);
   }
-  // Beast takes whole lines as they come and limits only what it has not taken, so the sum is kept here.
+  // Beast applies its limit only to unconsumed input, so track the total here.
   head_bytes_ += taken;
   const bool done = head_ && head_->is_header_done();
   const std::size_t head_bytes = head_bytes_ + (done ? 0 : rest.size() - taken);
@@ -177,9 +177,9 @@ std::size_t RequestParser::feed_body(std::string_view bytes) {
   }
   std::size_t taken = 0;
   while (state_ == ParseState::body && taken < bytes.size()) {
-    const std::span<char> room = body_room();
-    const std::size_t piece = std::min(room.size(), bytes.size() - taken);
-    std::memcpy(room.data(), bytes.data() + taken, piece);
+    const std::span<char> space = body_buffer();
+    const std::size_t piece = std::min(space.size(), bytes.size() - taken);
+    std::memcpy(space.data(), bytes.data() + taken, piece);
     commit_body(piece);
     taken += piece;
   }
@@ -189,15 +189,15 @@ std::size_t RequestParser::feed_body(std::string_view bytes) {
 std::size_t RequestParser::body_storage_needed() const {
   const std::size_t stored = request_.body.size();
   if (!body_size_ || body_bytes_ < stored) return stored;
-  return std::min(*body_size_, std::max(kBodyUnseenBytesMax, 2 * body_bytes_));
+  return std::min(*body_size_, std::max(kInitialBodyBytesMax, 2 * body_bytes_));
 }
 
-std::span<char> RequestParser::body_room() {
+std::span<char> RequestParser::body_buffer() {
   if (state_ != ParseState::body || !body_size_) return {};
   std::string& body = request_.body;
   if (body.size() == body_bytes_) {
     const std::size_t size = body_storage_needed();
-    body.reserve(size + kBodySpareBytes);
+    body.reserve(size + kBodyPaddingBytes);
     body.resize(size);
   }
   return std::span(body).subspan(body_bytes_);
@@ -210,7 +210,7 @@ void RequestParser::commit_body(std::size_t bytes) {
 }
 
 void RequestParser::finish() {
-  request_.body.reserve(request_.body.size() + kBodySpareBytes);
+  request_.body.reserve(request_.body.size() + kBodyPaddingBytes);
   state_ = ParseState::done;
 }
 
@@ -236,9 +236,9 @@ void RequestParser::fail(const beast::error_code& error) {
     fail(431, "request head larger than " + std::to_string(limits_.header_bytes_max) + " bytes\n");
   } else if (error == beast::http::error::body_limit) {
     fail(413, "request body larger than " + std::to_string(limits_.body_bytes_max) + " bytes\n");
-  } else if (head_ && head_->refused_status() == 501) {
+  } else if (head_ && head_->error_status() == 501) {
     fail(501, "transfer encoding not supported\n");
-  } else if (head_ && head_->refused_status() == 415) {
+  } else if (head_ && head_->error_status() == 415) {
     fail(415, "Content-Encoding is not supported; send the body uncompressed, or as a binary push\n");
   } else {
     fail(400, "malformed request: " + error.message() + "\n");

@@ -1,5 +1,5 @@
-// Bytes in, one Request out: Beast's strict head and chunk parser, our limits and our body storage. No
-// socket, so that tests and the fuzzer drive it from memory.
+// Incremental request parser that adds size limits and body storage to Beast's parser. It does no I/O, so
+// tests and the fuzzer can drive it from memory.
 #pragma once
 
 #include <boost/beast/http/basic_parser.hpp>
@@ -15,10 +15,10 @@ namespace queen::http::detail {
 
 namespace beast = boost::beast;
 
-// The spare bytes that follow a body, for simdjson, which reads past the end.
-constexpr std::size_t kBodySpareBytes = 64;
-// A Content-Length is a claim: no more than this is allocated before bytes of the body have come.
-constexpr std::size_t kBodyUnseenBytesMax = 64U << 10;
+// Padding after a body, because simdjson reads past the end.
+constexpr std::size_t kBodyPaddingBytes = 64;
+// Maximum allocation before any body data arrives. Content-Length is not trusted.
+constexpr std::size_t kInitialBodyBytesMax = 64U << 10;
 
 struct ParserLimits {
   std::uint64_t body_bytes_max = 0;
@@ -27,13 +27,13 @@ struct ParserLimits {
 
 enum class ParseState : std::uint8_t { head, body, done, failed };
 
-// Why a request is refused, as it is answered: status and plain text.
+// Status and plain-text body of the error response.
 struct ParseFailure {
   int status = 400;
   std::string text;
 };
 
-// Beast's parser with only the fields that the server looks at kept.
+// Keeps only the header fields that the server uses.
 class HeadParser final : public beast::http::basic_parser<true> {
  public:
   HeadParser(Request& request, ParserLimits limits);
@@ -41,7 +41,7 @@ class HeadParser final : public beast::http::basic_parser<true> {
   bool is_head_method() const { return is_head_method_; }
   bool is_http_10() const { return version_ == 10; }
   // 501 or 415 when the body's transfer or content coding is not supported, else 0.
-  int refused_status() const { return refused_status_; }
+  int error_status() const { return error_status_; }
 
  private:
   using verb = beast::http::verb;
@@ -62,46 +62,46 @@ class HeadParser final : public beast::http::basic_parser<true> {
 
   Request& request_;
   int version_ = 11;
-  int refused_status_ = 0;
+  int error_status_ = 0;
   bool expects_continue_ = false;
   bool is_head_method_ = false;
 };
 
-// One request after the other from one connection. One thread at a time.
+// Parses the successive requests of one connection. Not thread-safe.
 class RequestParser {
  public:
   explicit RequestParser(ParserLimits limits);
   RequestParser(const RequestParser&) = delete;
   RequestParser& operator=(const RequestParser&) = delete;
 
-  // Forgets the request at hand; the next feed() starts a new one.
+  // Discards the current request. The next feed() starts a new one.
   void reset();
-  // Takes bytes off the front of `bytes` (borrowed) and returns how many; the rest must be offered again,
-  // with more behind it. Takes nothing once state() is done or failed.
+  // Returns the number of bytes consumed. Pass the remainder again when more data arrives. Consumes nothing
+  // once state() is done or failed.
   std::size_t feed(std::string_view bytes);
   ParseState state() const { return state_; }
 
-  // A body of known length may be read straight into its storage: where the next bytes go (empty when the
-  // body is chunked or there is none), and how many came.
-  std::span<char> body_room();
+  // To avoid a copy, read directly into body_buffer() and pass the byte count to commit_body(). The span is
+  // empty if the body is chunked or absent.
+  std::span<char> body_buffer();
   void commit_body(std::size_t bytes);
 
-  // After `failed`.
+  // Requires state() == failed.
   const ParseFailure& failure() const { return failure_; }
-  // After the head. True once: the client waits for `100 Continue`.
+  // Returns true, once per request, if the client is waiting for `100 Continue`.
   bool take_expects_continue();
   bool keep_alive() const { return head_->keep_alive(); }
   bool is_head_method() const { return head_->is_head_method(); }
   bool is_http_10() const { return head_->is_http_10(); }
   const std::string& path() const { return request_.path; }
-  // Of the body, when the head tells it.
+  // Returns the body length if the headers determine it.
   std::optional<std::size_t> body_size() const { return body_size_; }
   // The memory that the body will occupy once more of it is read: at most twice what has arrived, or
-  // kBodyUnseenBytesMax.
+  // kInitialBodyBytesMax.
   std::size_t body_storage_needed() const;
-  // Frees the body of a request that will not be completed. No read into body_room() may be pending.
+  // Frees the body of a request that will not be completed. No read into body_buffer() may be pending.
   void discard_body() { std::string().swap(request_.body); }
-  // After `done`: the request, once.
+  // Moves the request out. Requires state() == done.
   Request take();
 
  private:
@@ -118,7 +118,7 @@ class RequestParser {
   Request request_;
   std::optional<HeadParser> head_;
   std::size_t head_bytes_ = 0;
-  std::size_t body_bytes_ = 0;            // came so far
+  std::size_t body_bytes_ = 0;            // received so far
   std::optional<std::size_t> body_size_;  // known length; none when chunked
   bool continue_taken_ = false;
   ParseFailure failure_;

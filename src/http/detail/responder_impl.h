@@ -1,4 +1,4 @@
-// What a Responder and the connection that waits for it share. It outlives both, and the server too.
+// State shared by a Responder and its connection. May outlive the server.
 #pragma once
 
 #include <atomic>
@@ -18,21 +18,20 @@ class Worker;
 namespace queen::http {
 
 struct Responder::Impl {
-  // Holds the io_context, so that an answer after the server's end has something to be refused by.
+  // Keeps the worker alive so that a response sent after shutdown is dropped safely.
   std::shared_ptr<detail::Worker> worker;
-  // The table that the handler came from, for as long as the request is owed an answer.
+  // Keeps the handler alive while the request is in flight.
   std::shared_ptr<const Routes> routes;
 
-  // The next three belong to the worker's thread. `connection` is null once answered or closed.
+  // Only the worker's thread uses the next three. `connection` is null after the response or a close.
   detail::Connection* connection = nullptr;
-  // While the handler runs on its own connection's stack an answer is left in `inline_answer`, which saves
-  // the way through the mailbox.
+  // True while the handler runs. A response is then stored in `inline_response`, bypassing the mailbox.
   bool dispatching = false;
-  std::optional<Response> inline_answer;
+  std::optional<Response> inline_response;
 
-  std::atomic<bool> gone = false;
+  std::atomic<bool> disconnected = false;
   std::mutex mutex;  // guards the next two
-  UniqueFunction<void()> on_gone;
+  UniqueFunction<void()> disconnect_callback;
   std::unique_ptr<detail::BodyCharge> body_charge;  // null for a small body
 };
 

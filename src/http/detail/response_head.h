@@ -1,4 +1,4 @@
-// The head of an answer, written by hand: this runs once per request.
+// Serializes the status line and headers. Hand-written because it is on the hot path.
 #pragma once
 
 #include <string>
@@ -11,13 +11,13 @@ namespace queen::http::detail {
 struct HeadOptions {
   std::string_view date;  // the value of `Date`, may be empty
   bool keep_alive = true;
-  bool is_http_10 = false;  // such a client must be told that the connection stays
+  bool is_http_10 = false;  // HTTP/1.0 needs an explicit keep-alive header
 };
 
-// True when an answer with this status has neither body nor headers about one (1xx, 204, 304; R-1).
+// Returns true for statuses sent without a body or content headers: 1xx, 204 and 304.
 bool status_has_no_body(int status);
-// Appends status line and headers to `out`. CR, LF and NUL in header values become blanks: a value made of
-// a client's bytes must not start a header of its own.
+// Appends the status line and headers to `out`. Replaces CR, LF and NUL with spaces to prevent header
+// injection.
 void append_response_head(std::string& out, const Response& response, const HeadOptions& options);
 // `Tue, 15 Nov 1994 08:12:31 GMT`.
 std::string http_date(std::int64_t wall_us);

@@ -12,11 +12,10 @@ namespace queen::http::detail {
 
 namespace {
 
-// Lines about peers that do not read, per sweep and thread: many such peers at once must not fill the log.
+// Limits write-timeout log lines per sweep and worker.
 constexpr int kTimeoutLinesPerSweep = 10;
 
-// Coarse on purpose: a timer per request would cost more than the request. A deadline is late by at most
-// this.
+// Deadlines are checked periodically because per-request timers are too costly. They fire up to this late.
 std::chrono::microseconds sweep_period(const ServerSettings& settings) {
   const std::int64_t shortest = std::min({settings.header_timeout_us, settings.body_progress_timeout_us,
                                           settings.write_timeout_us, settings.idle_timeout_us});
@@ -46,7 +45,7 @@ Worker::~Worker() = default;
 
 void Worker::start(int number) {
   arm_sweep();
-  // `this` outlives the thread: the server joins it before it lets go of the worker.
+  // `this` outlives the thread because the server joins it before releasing the worker.
   thread_ = std::jthread([this, number] {
     const std::string name = "http-" + std::to_string(number);
     ::pthread_setname_np(::pthread_self(), name.c_str());
@@ -55,39 +54,39 @@ void Worker::start(int number) {
   });
 }
 
-void Worker::post_answer(std::shared_ptr<Responder::Impl> impl, Response response) {
+void Worker::post_response(std::shared_ptr<Responder::Impl> impl, Response response) {
   post({std::move(impl), std::move(response)});
 }
 
-void Worker::post_gone(std::shared_ptr<Responder::Impl> impl) {
+void Worker::post_disconnect(std::shared_ptr<Responder::Impl> impl) {
   post({std::move(impl), std::nullopt});
 }
 
-// Answers that come together, as after a group commit, share one wake-up. After close_all() nothing is taken,
-// so no mail can keep its own worker alive.
-void Worker::post(Mail mail) {
+// Responses posted together, as after a group commit, share one wake-up. Messages posted after close_all()
+// are dropped, because they would form a reference cycle with the worker.
+void Worker::post(Message message) {
   bool first = false;
   {
     const std::lock_guard lock(mailbox_.mutex);
     if (mailbox_.closed) return;
-    first = mailbox_.mails.empty();
-    mailbox_.mails.push_back(std::move(mail));
+    first = mailbox_.messages.empty();
+    mailbox_.messages.push_back(std::move(message));
   }
-  if (first) asio::post(context_, [this] { read_mail(); });
+  if (first) asio::post(context_, [this] { drain_mailbox(); });
 }
 
-void Worker::read_mail() {
-  std::vector<Mail> mails;
+void Worker::drain_mailbox() {
+  std::vector<Message> messages;
   {
     const std::lock_guard lock(mailbox_.mutex);
-    mails.swap(mailbox_.mails);
+    messages.swap(mailbox_.messages);
   }
-  for (Mail& mail : mails) {
-    if (!mail.answer) {
-      if (Connection::tell_gone(*mail.impl) && mail.impl->connection != nullptr)
-        mail.impl->connection->close();
-    } else if (mail.impl->connection != nullptr) {
-      mail.impl->connection->answer_late(std::move(*mail.answer));
+  for (Message& message : messages) {
+    if (!message.response) {
+      if (Connection::notify_disconnect(*message.impl) && message.impl->connection != nullptr)
+        message.impl->connection->close();
+    } else if (message.impl->connection != nullptr) {
+      message.impl->connection->send_deferred(std::move(*message.response));
     }
   }
 }
@@ -106,8 +105,8 @@ void Worker::adopt(Socket socket) {
   connections_.back()->start(std::prev(connections_.end()));
 }
 
-void Worker::remove(std::list<std::shared_ptr<Connection>>::iterator place) {
-  connections_.erase(place);
+void Worker::remove(std::list<std::shared_ptr<Connection>>::iterator handle) {
+  connections_.erase(handle);
   shared_->connections.fetch_sub(1);
   shared_->maybe_drained();
 }
@@ -128,11 +127,11 @@ void Worker::post_close() {
 }
 
 void Worker::close_all() {
-  std::vector<Mail> unread;
+  std::vector<Message> unread;
   {
     const std::lock_guard lock(mailbox_.mutex);
     mailbox_.closed = true;
-    unread.swap(mailbox_.mails);
+    unread.swap(mailbox_.messages);
   }
   while (!connections_.empty()) {
     const std::shared_ptr<Connection> connection = connections_.front();
@@ -186,7 +185,7 @@ void Worker::log_write_timeout(const std::string& peer, const std::string& path,
   if (timeout_lines_left_-- > 0) {
     shared_->log.warn("http_write_timeout", {{"peer", peer}, {"path", path}, {"unsent_bytes", unsent_bytes}});
   }
-  // After the line: whoever sees the count finds it.
+  // Increment last, so that an observer of the counter also sees the log line.
   shared_->write_timeouts.fetch_add(1);
 }
 

@@ -1,5 +1,5 @@
-// One server thread: its io_context, its connections, its copy of the route table, the mailbox through which
-// other threads hand it answers, and the sweep that ends connections whose time is up.
+// A server thread. It owns an io_context and its connections, receives responses from other threads through a
+// mailbox, and enforces timeouts with a periodic sweep.
 #pragma once
 
 #include <atomic>
@@ -23,10 +23,10 @@ namespace queen::http::detail {
 
 namespace asio = boost::asio;
 using tcp = asio::ip::tcp;
-// The executor's type is spelt out: the type-erased default costs a virtual call at each step.
+// A concrete executor type avoids the virtual calls of the type-erased default.
 using Socket = asio::basic_stream_socket<tcp, asio::io_context::executor_type>;
 
-// What the threads of one server share.
+// State shared by all workers of a server.
 struct Shared {
   Shared(ServerSettings server_settings, Clock& server_clock, Logger logger)
       : settings(std::move(server_settings)), clock(server_clock), log(std::move(logger)) {}
@@ -59,35 +59,35 @@ class Worker : public std::enable_shared_from_this<Worker> {
   Worker(const Worker&) = delete;
   Worker& operator=(const Worker&) = delete;
 
-  // Any thread.
+  // The following methods are thread-safe.
   asio::io_context& context() { return context_; }
   Shared& shared() { return *shared_; }
   void start(int number);
-  void post_answer(std::shared_ptr<Responder::Impl> impl, Response response);
-  void post_gone(std::shared_ptr<Responder::Impl> impl);
-  // Takes over an accepted socket of this worker's context, counted in Shared::connections already.
+  void post_response(std::shared_ptr<Responder::Impl> impl, Response response);
+  void post_disconnect(std::shared_ptr<Responder::Impl> impl);
+  // Takes ownership of a socket that uses context() and is already counted in Shared::connections.
   void post_connection(Socket socket);
   void post_drain(std::int64_t deadline_us);
-  // Closes all connections and lets the thread run out; then join().
+  // Closes all connections and lets the thread exit. Call join() afterwards.
   void post_close();
   void join();
   bool on_own_thread() const { return std::this_thread::get_id() == thread_id_.load(); }
 
-  // Own thread only.
+  // The following methods must run on the worker's thread.
   const std::shared_ptr<const Routes>& routes();
   std::int64_t now_us() const { return shared_->clock.mono_us(); }
   std::string_view date() const { return date_; }
   std::string& scratch() { return scratch_; }
-  void remove(std::list<std::shared_ptr<Connection>>::iterator place);
+  void remove(std::list<std::shared_ptr<Connection>>::iterator handle);
   void log_write_timeout(const std::string& peer, const std::string& path, std::size_t unsent_bytes);
 
  private:
-  struct Mail {
+  struct Message {
     std::shared_ptr<Responder::Impl> impl;
-    std::optional<Response> answer;  // nothing: run on_gone
+    std::optional<Response> response;  // nullopt runs the disconnect callback
   };
-  void post(Mail mail);
-  void read_mail();
+  void post(Message message);
+  void drain_mailbox();
   void adopt(Socket socket);
   void arm_sweep();
   void sweep();
@@ -98,16 +98,16 @@ class Worker : public std::enable_shared_from_this<Worker> {
   asio::executor_work_guard<asio::io_context::executor_type> work_;
   asio::steady_timer sweep_timer_;
   std::jthread thread_;
-  // thread_'s own id changes under its readers when it is started and joined.
+  // thread_.get_id() would race with start() and join().
   std::atomic<std::thread::id> thread_id_;
 
   struct Mailbox {
     std::mutex mutex;  // guards both
-    std::vector<Mail> mails;
+    std::vector<Message> messages;
     bool closed = false;
   } mailbox_;
 
-  // The rest belongs to the worker's thread.
+  // Only the worker's thread uses the remaining members.
   std::list<std::shared_ptr<Connection>> connections_;
   struct CachedRoutes {
     std::uint64_t generation = 0;

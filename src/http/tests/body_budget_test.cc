@@ -28,7 +28,7 @@ TEST(BodyBudget, OneBodyAtATimeMayExceedIt) {
   EXPECT_FALSE(budget->contended());
 }
 
-TEST(BodyBudget, HugeBodiesLeaveRoomForOrdinaryOnes) {
+TEST(BodyBudget, ReservesCapacityForSmallerBodies) {
   constexpr std::uint64_t kHuge = 60U << 20;
   const auto budget = std::make_shared<detail::BodyBudget>(100);
   BodyCharge over(budget), huge(budget), ordinary(budget);
@@ -75,14 +75,14 @@ TEST_F(HttpBodyBudget, AnAnnouncedLengthIsNotCharged) {
   EXPECT_EQ(echo(post("/echo", large_)).body, large_);
 }
 
-TEST_F(HttpBodyBudget, ABodyIsChargedUntilItsResponseAndOnlyLargeOnesAreRefused) {
+TEST_F(HttpBodyBudget, ABodyIsChargedUntilItsResponseAndOnlyLargeOnesAreRejected) {
   start_waiting(0);
   Client holder = client();
   const Responder parked = park_large_body(holder);
-  const RequestResult refused = echo(post("/echo", large_));
-  EXPECT_EQ(refused.status, 429);
-  EXPECT_THAT(refused.body, HasSubstr("QUEEN_HTTP_BODY_BUDGET_MB"));
-  EXPECT_THAT(refused.head, HasSubstr("Connection: close\r\n"));
+  const RequestResult rejected = echo(post("/echo", large_));
+  EXPECT_EQ(rejected.status, 429);
+  EXPECT_THAT(rejected.body, HasSubstr("QUEEN_HTTP_BODY_BUDGET_MB"));
+  EXPECT_THAT(rejected.head, HasSubstr("Connection: close\r\n"));
   EXPECT_EQ(
       echo("POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n186a0\r\n" + large_ + "\r\n0\r\n\r\n")
           .status,
@@ -105,7 +105,7 @@ TEST_F(HttpBodyBudget, ConcurrentBodiesLargerThanTheBudgetAllArrive) {
     senders.emplace_back([&] { EXPECT_EQ(echo(post("/echo", large_)).body, large_); });
 }
 
-TEST_F(HttpBodyBudget, AStalledBodyGivesWayToOneThatWaits) {
+TEST_F(HttpBodyBudget, StalledBodyTimesOutUnderContention) {
   start_waiting(kMinuteUs);
   Client stalled = client();
   // More than the sockets buffer, so the server has charged it when send() returns.

@@ -1,4 +1,4 @@
-// What is refused, and who is cut off.
+// Size limits, malformed requests and timeouts.
 #include <gmock/gmock.h>
 
 #include <mutex>
@@ -13,8 +13,7 @@ using ::testing::HasSubstr;
 
 using HttpLimits = ServerTest;
 
-// Keeps lines for the test to look at.
-class KeptLog final : public LogSink {
+class CapturingLog final : public LogSink {
  public:
   bool enabled(LogLevel, std::string_view) const override { return true; }
   void write(LogLevel, std::string_view, std::string_view event, std::span<const LogField> fields) override {
@@ -33,26 +32,26 @@ class KeptLog final : public LogSink {
   std::vector<std::string> lines_;
 };
 
-// Everything far away but what the test is about.
-ServerSettings patient() {
+// Each test shortens only the timeout that it exercises.
+ServerSettings long_timeouts() {
   ServerSettings settings;
   settings.header_timeout_us = settings.body_progress_timeout_us = 600'000'000;
   settings.write_timeout_us = settings.idle_timeout_us = 600'000'000;
   return settings;
 }
 
-TEST_F(HttpLimits, MalformedRequestIsAnsweredAndClosed) {
+TEST_F(HttpLimits, MalformedRequestGets400AndCloses) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send("this is not http\r\n\r\n"));
-  const RequestResult answer = client.receive();
-  EXPECT_EQ(answer.status, 400);
-  EXPECT_THAT(answer.head, HasSubstr("Connection: close\r\n"));
-  EXPECT_THAT(answer.head, HasSubstr("text/plain"));
+  const RequestResult response = client.receive();
+  EXPECT_EQ(response.status, 400);
+  EXPECT_THAT(response.head, HasSubstr("Connection: close\r\n"));
+  EXPECT_THAT(response.head, HasSubstr("text/plain"));
   EXPECT_TRUE(client.closed_by_peer());
 }
 
-TEST_F(HttpLimits, SmuggledLengthsAreRefusedAndNothingBehindThemRuns) {
+TEST_F(HttpLimits, RejectsRequestSmuggling) {
   start();
   Client client = this->client();
   ASSERT_TRUE(
@@ -78,10 +77,10 @@ TEST_F(HttpLimits, ClaimedLargeBodyIs413BeforeItIsSent) {
   start(settings);
   Client client = this->client();
   ASSERT_TRUE(client.send("POST /echo HTTP/1.1\r\nContent-Length: 1001\r\nExpect: 100-continue\r\n\r\n"));
-  const RequestResult answer = client.receive();
-  EXPECT_EQ(answer.status, 413);
-  EXPECT_THAT(answer.head, HasSubstr("text/plain"));
-  EXPECT_EQ(answer.body, "request body larger than 1000 bytes\n");
+  const RequestResult response = client.receive();
+  EXPECT_EQ(response.status, 413);
+  EXPECT_THAT(response.head, HasSubstr("text/plain"));
+  EXPECT_EQ(response.body, "request body larger than 1000 bytes\n");
 }
 
 TEST_F(HttpLimits, ClientThatSendsItsWholeLargeBodyFirstSeesThe413) {
@@ -104,8 +103,8 @@ TEST_F(HttpLimits, ChunksBeyondTheLimitAre413) {
   EXPECT_EQ(client.receive().status, 413);
 }
 
-TEST_F(HttpLimits, HalfAHeadTimesOut) {
-  ServerSettings settings = patient();
+TEST_F(HttpLimits, IncompleteHeadersTimeOut) {
+  ServerSettings settings = long_timeouts();
   settings.header_timeout_us = 100'000;
   start(settings);
   Client client = this->client();
@@ -114,7 +113,7 @@ TEST_F(HttpLimits, HalfAHeadTimesOut) {
 }
 
 TEST_F(HttpLimits, BodyWithoutProgressTimesOut) {
-  ServerSettings settings = patient();
+  ServerSettings settings = long_timeouts();
   settings.body_progress_timeout_us = 100'000;
   start(settings);
   Client client = this->client();
@@ -128,7 +127,7 @@ TEST_F(HttpLimits, BodyWithoutProgressTimesOut) {
 }
 
 TEST_F(HttpLimits, IdleConnectionTimesOutBeforeAndAfterARequest) {
-  ServerSettings settings = patient();
+  ServerSettings settings = long_timeouts();
   settings.idle_timeout_us = 100'000;
   start(settings);
   Client fresh = client();
@@ -140,27 +139,27 @@ TEST_F(HttpLimits, IdleConnectionTimesOutBeforeAndAfterARequest) {
 }
 
 TEST_F(HttpLimits, ParkedRequestHasNoTimeOut) {
-  ServerSettings settings = patient();
+  ServerSettings settings = long_timeouts();
   settings.header_timeout_us = settings.body_progress_timeout_us = 50'000;
   settings.write_timeout_us = settings.idle_timeout_us = 50'000;
   start(settings);
   Client parked_client = client();
   ASSERT_TRUE(parked_client.send(get("/park")));
   Responder parked = parked_.take();
-  // A fresh connection runs into the idle time-out: so long has the parked one waited.
+  // Once a newer connection times out, the parked request has also exceeded every timeout.
   EXPECT_TRUE(client().closed_by_peer());
   parked.send(text(200, "late"));
   EXPECT_EQ(parked_client.receive().body, "late");
 }
 
-TEST_F(HttpLimits, PeerThatNeverReadsIsCutOffAndNamed) {
-  ServerSettings settings = patient();
+TEST_F(HttpLimits, StalledReaderIsDisconnectedAndLogged) {
+  ServerSettings settings = long_timeouts();
   settings.write_timeout_us = 200'000;
-  KeptLog log;
+  CapturingLog log;
   start(settings, log);
-  Client deaf(server_->port(), 4096);
-  const std::string peer = "127.0.0.1:" + std::to_string(deaf.local_port());
-  ASSERT_TRUE(deaf.send(get("/big/20000000")));
+  Client stalled(server_->port(), 4096);
+  const std::string peer = "127.0.0.1:" + std::to_string(stalled.local_port());
+  ASSERT_TRUE(stalled.send(get("/big/20000000")));
   Client other = client();
   while (server_->write_timeouts() == 0) {
     ASSERT_TRUE(other.send(post("/echo", "x")));
@@ -168,12 +167,12 @@ TEST_F(HttpLimits, PeerThatNeverReadsIsCutOffAndNamed) {
   }
   ASSERT_EQ(log.lines().size(), 1U);
   EXPECT_THAT(log.lines()[0], HasSubstr("http_write_timeout peer=" + peer + " path=/big/20000000"));
-  EXPECT_EQ(deaf.receive().status, 0);
+  EXPECT_EQ(stalled.receive().status, 0);
   server_->stop();
 }
 
-TEST_F(HttpLimits, PeerThatReadsSlowlyButReadsIsKept) {
-  ServerSettings settings = patient();
+TEST_F(HttpLimits, SlowReaderStaysConnected) {
+  ServerSettings settings = long_timeouts();
   settings.write_timeout_us = 400'000;
   start(settings);
   Client slow(server_->port(), 4096);

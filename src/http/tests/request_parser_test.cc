@@ -7,7 +7,7 @@ namespace {
 
 constexpr ParserLimits kLimits{.body_bytes_max = 1 << 20, .header_bytes_max = 4096};
 
-// Offers `bytes` in pieces of `piece`, as a socket would; gives what was not taken.
+// Feeds `bytes` in chunks of size `piece` and returns the unconsumed input.
 std::string feed_all(RequestParser& parser, std::string_view bytes, std::size_t piece) {
   std::string buffer;
   while (!bytes.empty()) {
@@ -26,7 +26,7 @@ ParseFailure failure_of(std::string_view bytes, ParserLimits limits = kLimits) {
   return parser.state() == ParseState::failed ? parser.failure() : ParseFailure{0, ""};
 }
 
-TEST(RequestParser, SameRequestForEveryCut) {
+TEST(RequestParser, ParsesIdenticallyAtEveryChunkSize) {
   const std::string plain =
       "\r\nPOST /a%2Fb/c?x=1&y HTTP/1.1\r\nHost: q\r\nX-Queen-Tenant: t1\r\nContent-Length: 5\r\n\r\nhello";
   const std::string chunked =
@@ -44,16 +44,16 @@ TEST(RequestParser, SameRequestForEveryCut) {
       EXPECT_EQ(request.query, "x=1&y");
       EXPECT_EQ(request.tenant_header, "t1");
       EXPECT_EQ(request.body, "hello");
-      EXPECT_GE(request.body.capacity(), request.body.size() + kBodySpareBytes);
+      EXPECT_GE(request.body.capacity(), request.body.size() + kBodyPaddingBytes);
     }
   }
 }
 
-TEST(RequestParser, ClaimedLengthAllocatesLittleBeforeBytesCome) {
+TEST(RequestParser, ContentLengthDoesNotPreallocateBody) {
   RequestParser parser({.body_bytes_max = 1ULL << 40, .header_bytes_max = 4096});
   feed_all(parser, "POST / HTTP/1.1\r\nContent-Length: 1000000000000\r\n\r\n", 100);
   ASSERT_EQ(parser.state(), ParseState::body);
-  EXPECT_EQ(parser.body_room().size(), kBodyUnseenBytesMax);
+  EXPECT_EQ(parser.body_buffer().size(), kInitialBodyBytesMax);
 }
 
 TEST(RequestParser, LargeBodyGrowsAndKeepsItsBytes) {
@@ -65,10 +65,10 @@ TEST(RequestParser, LargeBodyGrowsAndKeepsItsBytes) {
   ASSERT_EQ(parser.state(), ParseState::done);
   const Request request = parser.take();
   EXPECT_TRUE(request.body == body);
-  EXPECT_GE(request.body.capacity(), body.size() + kBodySpareBytes);
+  EXPECT_GE(request.body.capacity(), body.size() + kBodyPaddingBytes);
 }
 
-TEST(RequestParser, RefusesWhatCouldBeReadTwoWays) {
+TEST(RequestParser, RejectsAmbiguousFraming) {
   EXPECT_EQ(failure_of("POST / HTTP/1.1\r\nContent-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n").status,
             400);
   EXPECT_EQ(failure_of("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\nContent-Length: 3\r\n\r\n").status,
@@ -81,12 +81,12 @@ TEST(RequestParser, RefusesWhatCouldBeReadTwoWays) {
   EXPECT_EQ(failure_of("POST / HTTP/1.1\r\nContent-Length : 3\r\n\r\nabc").status, 400);
 }
 
-TEST(RequestParser, RefusesCodingsThatItDoesNotHave) {
+TEST(RequestParser, RejectsUnsupportedTransferEncodings) {
   EXPECT_EQ(failure_of("POST / HTTP/1.1\r\nTransfer-Encoding: gzip, chunked\r\n\r\n").status, 501);
   EXPECT_EQ(failure_of("POST / HTTP/1.1\r\nTransfer-Encoding: identity\r\n\r\n").status, 501);
 }
 
-TEST(RequestParser, RefusesMalformedHeads) {
+TEST(RequestParser, RejectsMalformedHeads) {
   EXPECT_EQ(failure_of("hello\r\n\r\n").status, 400);
   EXPECT_EQ(failure_of("GET /\r\n\r\n").status, 400);
   EXPECT_EQ(failure_of("GET / HTTP/2.0\r\n\r\n").status, 400);
@@ -96,7 +96,7 @@ TEST(RequestParser, RefusesMalformedHeads) {
   EXPECT_EQ(failure_of("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n").status, 400);
 }
 
-TEST(RequestParser, HeadLimitCountsAllLinesHoweverTheyCome) {
+TEST(RequestParser, HeaderLimitAppliesAcrossReads) {
   std::string head = "GET / HTTP/1.1\r\n";
   for (int i = 0; i < 100; ++i) head += "Header-" + std::to_string(i) + ": " + std::string(40, 'v') + "\r\n";
   head += "\r\n";
@@ -133,14 +133,14 @@ TEST(RequestParser, BodyLimitHoldsForLengthAndForChunks) {
   EXPECT_EQ(parser.state(), ParseState::done);
 }
 
-TEST(RequestParser, EndlessChunkHeaderIsRefused) {
+TEST(RequestParser, EndlessChunkHeaderIsRejected) {
   RequestParser parser(kLimits);
   feed_all(parser, "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1;" + std::string(20'000, 'e'),
            1000);
   EXPECT_EQ(parser.state(), ParseState::failed);
 }
 
-TEST(RequestParser, AbsoluteFormLosesItsHost) {
+TEST(RequestParser, StripsHostFromAbsoluteForm) {
   for (const auto& [target, path] : {std::pair{"http://h:1/a?b=1", "/a"}, std::pair{"http://h", "/"},
                                      std::pair{"http://h?b=1", "/"}, std::pair{"/x://y", "/x://y"}}) {
     RequestParser parser(kLimits);

@@ -8,7 +8,7 @@
 namespace queen::http::routes_test {
 namespace {
 
-// Handlers are told apart by the status that they would answer; this one only needs to exist.
+// Returns a handler that stores its name in `last`.
 Handler named(std::string name, std::string& last) {
   return [name = std::move(name), &last](Request, Responder) { last = name; };
 }
@@ -43,7 +43,7 @@ TEST_F(RoutesTest, MostLiteralPatternWins) {
   EXPECT_EQ(params_, (std::vector<std::string>{"list", "other"}));
 }
 
-TEST_F(RoutesTest, StepsBackWhenLiteralBranchLacksTheMethod) {
+TEST_F(RoutesTest, BacktracksWhenLiteralLacksMethod) {
   add(Method::post, "/q/list");
   add(Method::get, "/q/:name");
   EXPECT_EQ(found(Method::get, "/q/list"), "/q/:name");
@@ -72,7 +72,7 @@ TEST_F(RoutesTest, EmptySegmentsCount) {
   EXPECT_EQ(found(Method::get, "/q/a/"), "none");
 }
 
-TEST_F(RoutesTest, FallbackTakesWhatNothingMatchesAndHasNoParams) {
+TEST_F(RoutesTest, UnmatchedRequestUsesFallbackWithoutParams) {
   add(Method::get, "/q/:name/x");
   routes_.fallback(named("fallback", last_));
   EXPECT_EQ(found(Method::get, "/q/a/y"), "fallback");
@@ -91,7 +91,7 @@ TEST_F(RoutesTest, CatchAllTakesTheRestOfThePathDecodedAsAWhole) {
   EXPECT_EQ(params_, (std::vector<std::string>{"a/b", "in/v/:+//x%"}));
   found(Method::get, "/t/q/a/");
   EXPECT_EQ(params_.at(1), "a/");
-  // The handler judges an empty name, but without its slash there is none.
+  // A catch-all may be empty, but the slash before it is required.
   found(Method::get, "/t/q/");
   EXPECT_EQ(params_.at(1), "");
   EXPECT_EQ(found(Method::get, "/t/q"), "none");
@@ -125,14 +125,14 @@ TEST(Query, FirstValueWinsDecoded) {
   EXPECT_EQ(request.query_value(""), std::nullopt);
 }
 
-RC_GTEST_PROP(Query, EncodedValuesComeBack, (const std::string& first, const std::string& second)) {
+RC_GTEST_PROP(Query, EncodedValuesRoundTrip, (const std::string& first, const std::string& second)) {
   Request request;
   request.query = "first=" + percent_encode_name(first) + "&second=" + percent_encode_name(second);
   RC_ASSERT(request.query_value("first") == first);
   RC_ASSERT(request.query_value("second") == second);
 }
 
-RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedSegmentsComeBack, (const std::string& name)) {
+RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedSegmentsRoundTrip, (const std::string& name)) {
   Routes routes;
   std::string last;
   std::vector<std::string> params;
@@ -141,7 +141,7 @@ RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedSegmentsComeBack, (const std::string& n
   RC_ASSERT(params == std::vector<std::string>{name});
 }
 
-RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedCatchAllsComeBack,
+RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedCatchAllsRoundTrip,
                       (const std::string& name, const std::string& left, const std::string& right)) {
   Routes routes;
   std::string last;

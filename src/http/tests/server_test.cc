@@ -1,4 +1,4 @@
-// Requests and answers over real sockets.
+// Requests and responses over real sockets.
 #include <gmock/gmock.h>
 
 #include <thread>
@@ -13,20 +13,20 @@ using ::testing::Not;
 
 using HttpServer = ServerTest;
 
-TEST_F(HttpServer, AnswersSeveralRequestsOnOneConnection) {
+TEST_F(HttpServer, ServesSeveralRequestsOnOneConnection) {
   start();
   Client client = this->client();
   for (int i = 0; i < 3; ++i) {
     ASSERT_TRUE(client.send(post("/echo", "n" + std::to_string(i))));
-    const RequestResult answer = client.receive();
-    EXPECT_EQ(answer.status, 200);
-    EXPECT_EQ(answer.body, "n" + std::to_string(i));
-    EXPECT_THAT(answer.head, HasSubstr("Content-Type: text/plain\r\n"));
-    EXPECT_THAT(answer.head, Not(HasSubstr("Connection:")));
+    const RequestResult response = client.receive();
+    EXPECT_EQ(response.status, 200);
+    EXPECT_EQ(response.body, "n" + std::to_string(i));
+    EXPECT_THAT(response.head, HasSubstr("Content-Type: text/plain\r\n"));
+    EXPECT_THAT(response.head, Not(HasSubstr("Connection:")));
   }
 }
 
-TEST_F(HttpServer, PipelinedRequestsAreAnsweredInOrder) {
+TEST_F(HttpServer, PipelinedResponsesKeepOrder) {
   start();
   Client client = this->client();
   std::string bytes;
@@ -41,7 +41,7 @@ TEST_F(HttpServer, RequestsSentWhileOneIsParkedAreKept) {
   const std::string large(40'000, 'z');
   ASSERT_TRUE(client.send(get("/park")));
   Responder parked = parked_.take();
-  // In two parts with a read between, so that one read is pending while bytes of the next request wait.
+  // Send in two parts, so that a read is pending while part of the next request is buffered.
   ASSERT_TRUE(client.send("POST /echo HTTP/1.1\r\nContent-"));
   std::this_thread::yield();
   ASSERT_TRUE(client.send("Length: 40000\r\n\r\n" + large + post("/echo", "last")));
@@ -58,7 +58,7 @@ TEST_F(HttpServer, PendingReadSurvivesTakingEarlierBytes) {
   ASSERT_TRUE(client.send(get("/park")));
   Responder parked = parked_.take();
   ASSERT_TRUE(client.send("POST /echo HTTP/1.1\r\n"));
-  // The other connection's answers give the first one's worker the time to read.
+  // Round trips on another connection give the first worker time to read.
   for (int i = 0; i < 20; ++i) {
     ASSERT_TRUE(other.send(post("/echo", "x")));
     other.receive();
@@ -69,15 +69,15 @@ TEST_F(HttpServer, PendingReadSurvivesTakingEarlierBytes) {
   EXPECT_EQ(client.receive().body, "abc");
 }
 
-TEST_F(HttpServer, LargeBodyComesBackWhole) {
+TEST_F(HttpServer, EchoesLargeBody) {
   start();
   Client client = this->client();
   std::string body(6'000'000, ' ');
   for (std::size_t i = 0; i < body.size(); ++i) body[i] = static_cast<char>('a' + i % 23);
   std::jthread sender([&] { client.send(post("/echo", body)); });
-  const RequestResult answer = client.receive();
-  EXPECT_EQ(answer.status, 200);
-  EXPECT_TRUE(answer.body == body);
+  const RequestResult response = client.receive();
+  EXPECT_EQ(response.status, 200);
+  EXPECT_TRUE(response.body == body);
 }
 
 TEST_F(HttpServer, ChunkedBodyIsJoined) {
@@ -89,14 +89,14 @@ TEST_F(HttpServer, ChunkedBodyIsJoined) {
   EXPECT_EQ(client.receive().body, "next");
 }
 
-TEST_F(HttpServer, NoContentHasNeitherBodyNorHeadersAboutOne) {
+TEST_F(HttpServer, NoContentOmitsBodyAndContentHeaders) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/empty") + post("/echo", "next")));
-  const RequestResult answer = client.receive();
-  EXPECT_EQ(answer.status, 204);
-  EXPECT_THAT(answer.head, Not(HasSubstr("Content-")));
-  EXPECT_THAT(answer.head, Not(HasSubstr("Transfer-")));
+  const RequestResult response = client.receive();
+  EXPECT_EQ(response.status, 204);
+  EXPECT_THAT(response.head, Not(HasSubstr("Content-")));
+  EXPECT_THAT(response.head, Not(HasSubstr("Transfer-")));
   EXPECT_EQ(client.receive().body, "next");
 }
 
@@ -111,13 +111,13 @@ TEST_F(HttpServer, HeadHasTheLengthButNoBody) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send("HEAD /big/17 HTTP/1.1\r\n\r\n" + post("/echo", "next")));
-  const RequestResult answer = client.receive(false);
-  EXPECT_EQ(answer.status, 200);
-  EXPECT_THAT(answer.head, HasSubstr("Content-Length: 17\r\n"));
+  const RequestResult response = client.receive(false);
+  EXPECT_EQ(response.status, 200);
+  EXPECT_THAT(response.head, HasSubstr("Content-Length: 17\r\n"));
   EXPECT_EQ(client.receive().body, "next");
 }
 
-TEST_F(HttpServer, ExpectContinueIsAnsweredBeforeTheBody) {
+TEST_F(HttpServer, SendsContinueBeforeReadingBody) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send("POST /echo HTTP/1.1\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n"));
@@ -126,7 +126,7 @@ TEST_F(HttpServer, ExpectContinueIsAnsweredBeforeTheBody) {
   EXPECT_EQ(client.receive().body, "ok");
 }
 
-TEST_F(HttpServer, Http10ClosesUnlessAskedToStay) {
+TEST_F(HttpServer, Http10ClosesWithoutKeepAlive) {
   start();
   Client stays = client();
   ASSERT_TRUE(stays.send("GET /show/1/2 HTTP/1.0\r\nConnection: keep-alive\r\n\r\n"));
@@ -140,12 +140,12 @@ TEST_F(HttpServer, UnknownPathIsNoSuchRoute) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/api/\"x?y=1")));
-  const RequestResult answer = client.receive();
-  EXPECT_EQ(answer.status, 404);
-  EXPECT_EQ(answer.body, R"({"code":"no_such_route","error":"not found","path":"/api/\"x"})");
+  const RequestResult response = client.receive();
+  EXPECT_EQ(response.status, 404);
+  EXPECT_EQ(response.body, R"({"code":"no_such_route","error":"not found","path":"/api/\"x"})");
 }
 
-TEST_F(HttpServer, HeaderValuesCannotStartHeadersOfTheirOwn) {
+TEST_F(HttpServer, PreventsHeaderInjection) {
   start();
   auto table = std::make_shared<Routes>();
   table->add(Method::get, "/h", [](Request, Responder responder) {
@@ -159,26 +159,26 @@ TEST_F(HttpServer, HeaderValuesCannotStartHeadersOfTheirOwn) {
   EXPECT_THAT(client.receive().head, HasSubstr("Retry-After: 1  Evil: 2\r\n"));
 }
 
-TEST_F(HttpServer, AnswersFromAnotherThreadReachTheirConnections) {
+TEST_F(HttpServer, DeliversResponsesFromAnotherThread) {
   start();
   std::vector<Client> clients;
   for (int i = 0; i < 20; ++i) clients.push_back(client());
   for (int round = 0; round < 5; ++round) {
     for (Client& each : clients) ASSERT_TRUE(each.send(get("/park")));
-    std::jthread answering([this] {
+    std::jthread responding([this] {
       for (int i = 0; i < 20; ++i) parked_.take().send(text(200, "late"));
     });
     for (Client& each : clients) ASSERT_EQ(each.receive().body, "late");
   }
 }
 
-TEST_F(HttpServer, DroppedResponderAnswersInternal) {
+TEST_F(HttpServer, DroppedResponderSends500) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/drop")));
-  const RequestResult answer = client.receive();
-  EXPECT_EQ(answer.status, 500);
-  EXPECT_THAT(answer.body, HasSubstr(R"("code":"internal"})"));
+  const RequestResult response = client.receive();
+  EXPECT_EQ(response.status, 500);
+  EXPECT_THAT(response.body, HasSubstr(R"("code":"internal"})"));
   ASSERT_TRUE(client.send(get("/park")));
   {
     const Responder dropped = parked_.take();
@@ -200,33 +200,33 @@ TEST_F(HttpServer, NewRoutesReachOpenConnections) {
   EXPECT_EQ(client.receive().status, 404);
 }
 
-TEST_F(HttpServer, DisconnectOfParkedRequestIsTold) {
+TEST_F(HttpServer, DisconnectRunsCallback) {
   start();
-  Latch told;
+  Latch notified;
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/park")));
   Responder parked = parked_.take();
-  parked.on_disconnect([&] { told.set(); });
+  parked.on_disconnect([&] { notified.set(); });
   EXPECT_FALSE(parked.client_gone());
   client.close();
-  EXPECT_TRUE(told.wait());
+  EXPECT_TRUE(notified.wait());
   EXPECT_TRUE(parked.client_gone());
   parked.send(text(200, "nobody hears"));
 }
 
-TEST_F(HttpServer, DisconnectIsToldWhenAskedForAfterwardsToo) {
+TEST_F(HttpServer, CallbackRegisteredAfterDisconnectRuns) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/park")));
   Responder parked = parked_.take();
   client.close();
   while (!parked.client_gone()) std::this_thread::yield();
-  Latch told;
-  parked.on_disconnect([&] { told.set(); });
-  EXPECT_TRUE(told.wait());
+  Latch notified;
+  parked.on_disconnect([&] { notified.set(); });
+  EXPECT_TRUE(notified.wait());
 }
 
-TEST_F(HttpServer, ClientThatOnlyFinishedSendingIsAnswered) {
+TEST_F(HttpServer, HalfClosedClientGetsResponse) {
   start();
   Client client = this->client();
   ASSERT_TRUE(client.send(get("/park")));

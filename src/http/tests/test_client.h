@@ -1,4 +1,4 @@
-// A blocking loopback client that sees bytes as they are, and a server to talk to.
+// A blocking raw-socket HTTP client and a server fixture.
 #pragma once
 
 #include <arpa/inet.h>
@@ -20,7 +20,7 @@
 
 namespace queen::http::test {
 
-// A latch that a test waits for; ten seconds without it fail the test.
+// A one-shot event. wait() returns false after ten seconds.
 class Latch {
  public:
   void set() {
@@ -39,7 +39,7 @@ class Latch {
   bool set_ = false;
 };
 
-// Keeps what a handler was given for the test's thread to answer.
+// Passes responders from handlers to the test thread.
 class Parked {
  public:
   void put(Responder responder) {
@@ -49,10 +49,10 @@ class Parked {
   }
   Responder take() {
     std::unique_lock lock(mutex_);
-    const bool came = changed_.wait_for(lock, std::chrono::seconds(10), [this] { return !held_.empty(); });
-    EXPECT_TRUE(came) << "no request was parked";
-    Responder responder = came ? std::move(held_.front()) : Responder(nullptr);
-    if (came) held_.erase(held_.begin());
+    const bool arrived = changed_.wait_for(lock, std::chrono::seconds(10), [this] { return !held_.empty(); });
+    EXPECT_TRUE(arrived) << "no request was parked";
+    Responder responder = arrived ? std::move(held_.front()) : Responder(nullptr);
+    if (arrived) held_.erase(held_.begin());
     return responder;
   }
 
@@ -107,23 +107,23 @@ class Client {
     }
     return true;
   }
-  // The next answer; status 0 when the connection ends or is silent before it is whole.
+  // Reads the next response. The status is 0 if the connection closes or times out first.
   RequestResult receive(bool with_body = true) {
-    RequestResult answer;
+    RequestResult response;
     std::size_t end = std::string::npos;
     while ((end = rest_.find("\r\n\r\n")) == std::string::npos) {
       if (!more()) return {};
     }
-    answer.head = rest_.substr(0, end + 2);
+    response.head = rest_.substr(0, end + 2);
     rest_.erase(0, end + 4);
-    const std::size_t size = with_body ? content_length(answer.head) : 0;
+    const std::size_t size = with_body ? content_length(response.head) : 0;
     while (rest_.size() < size) {
       if (!more()) return {};
     }
-    answer.body = rest_.substr(0, size);
+    response.body = rest_.substr(0, size);
     rest_.erase(0, size);
-    answer.status = std::stoi(answer.head.substr(9, 3));
-    return answer;
+    response.status = std::stoi(response.head.substr(9, 3));
+    return response;
   }
   // True when the peer closes without sending anything further.
   bool closed_by_peer() {
@@ -168,8 +168,8 @@ inline Response text(int status, std::string body) {
   return response;
 }
 
-// Routes: POST /echo, GET /empty (204), GET /park (answered by the test), GET /drop (never answered),
-// GET /show/:a/:b, GET /big/:bytes.
+// Routes: POST /echo, GET /empty (204), GET /park (the test responds), GET /drop (drops the responder), GET
+// /show/:a/:b, GET /big/:bytes.
 class ServerTest : public ::testing::Test {
  protected:
   void start(ServerSettings settings = {}, LogSink& log = null_log()) {

@@ -117,21 +117,21 @@ std::string nested(std::size_t depth, char open, char close) {
   return std::string(depth, open) + std::string(depth, close);
 }
 
-TEST(JsonCheck, AcceptsEveryJsonDocument) {
+TEST(JsonCheck, AcceptsValidDocuments) {
   for (const std::string& text : kGood) EXPECT_TRUE(is_json(text)) << text;
 }
 
-TEST(JsonCheck, RefusesEveryOtherDocument) {
+TEST(JsonCheck, RejectsInvalidDocuments) {
   for (const std::string& text : kBad) EXPECT_FALSE(is_json(text)) << text;
 }
 
-TEST(JsonCheck, RefusesEveryTruncationOfADocument) {
+TEST(JsonCheck, RejectsEveryTruncationOfADocument) {
   const std::string text = R"({"a":[1.5e3,{"b":"c\u00e9d"}],"e":null,"f":"abcdefghijklmnopqrstuvwxyz"})";
   ASSERT_TRUE(is_json(text));
   for (std::size_t n = 0; n < text.size(); ++n) EXPECT_FALSE(is_json(text.substr(0, n))) << n;
 }
 
-TEST(JsonCheck, CountsNestingToItsLimit) {
+TEST(JsonCheck, EnforcesNestingLimit) {
   EXPECT_TRUE(is_json(nested(1024, '[', ']')));
   EXPECT_FALSE(is_json(nested(1025, '[', ']')));
   std::string objects;
@@ -142,7 +142,7 @@ TEST(JsonCheck, CountsNestingToItsLimit) {
   EXPECT_FALSE(is_json(std::string(1'000'000, '[')));
 }
 
-TEST(JsonCheck, TellsBracketsApartAtEveryDepth) {
+TEST(JsonCheck, MatchesBracketsAtEveryDepth) {
   std::string open, close;
   for (int i = 0; i < 130; ++i) {
     const bool object = i % 3 == 0;
@@ -157,7 +157,7 @@ TEST(JsonCheck, TellsBracketsApartAtEveryDepth) {
   }
 }
 
-TEST(JsonCheck, FindsWhatEndsAStringAtEveryPositionOfAVector) {
+TEST(JsonCheck, FindsSpecialCharactersAtEveryPosition) {
   for (std::size_t n = 0; n < 70; ++n) {
     const std::string run(n, 'x');
     EXPECT_TRUE(is_json('"' + run + '"')) << n;
@@ -168,20 +168,20 @@ TEST(JsonCheck, FindsWhatEndsAStringAtEveryPositionOfAVector) {
   }
 }
 
-TEST(JsonScanner, GivesValuesAsTheyWereSent) {
+TEST(JsonScanner, PreservesRawValues) {
   JsonScanner scanner(R"( { "a" : 42.00 , "b":[ 1, 2 ] ,"c":"x\ny" } )");
   ASSERT_TRUE(scanner.enter_object());
   std::vector<std::string> seen;
   JsonValue key, value;
   while (scanner.next_field(key)) {
     ASSERT_TRUE(scanner.value(value));
-    seen.push_back(std::string(key.bare()) + "=" + std::string(value.text));
+    seen.push_back(std::string(key.unquoted()) + "=" + std::string(value.text));
   }
   EXPECT_TRUE(scanner.done());
   EXPECT_EQ(seen, (std::vector<std::string>{"a=42.00", "b=[ 1, 2 ]", R"(c="x\ny")"}));
 }
 
-TEST(JsonScanner, StaysFailedAfterAFault) {
+TEST(JsonScanner, ErrorsAreSticky) {
   JsonScanner scanner("[1,,2]");
   JsonValue value;
   ASSERT_TRUE(scanner.enter_array());
@@ -209,7 +209,7 @@ TEST(JsonStrings, AreUnescaped) {
   EXPECT_EQ(string_of(scan("7")), std::nullopt);
 }
 
-TEST(JsonStrings, RefuseOrReplaceLoneSurrogates) {
+TEST(JsonStrings, RejectOrReplaceLoneSurrogates) {
   for (const std::string_view text :
        {R"("\uD800")", R"("\uDC00")", R"("\uD800x")", R"("\uD800\n1234")", R"("\uD800\uD800")"}) {
     EXPECT_EQ(string_of(scan(text)), std::nullopt) << text;
@@ -217,7 +217,7 @@ TEST(JsonStrings, RefuseOrReplaceLoneSurrogates) {
   }
 }
 
-TEST(JsonNumbers, AreIntegersOnlyWhenWrittenSo) {
+TEST(JsonNumbers, DistinguishesIntegerLiteralsFromIntegralValues) {
   EXPECT_EQ(integer_of(scan("-9223372036854775808")), std::numeric_limits<std::int64_t>::min());
   for (const std::string_view text : {"9223372036854775808", "1.0", "1e2", "\"1\"", "true"})
     EXPECT_EQ(integer_of(scan(text)), std::nullopt) << text;
@@ -228,7 +228,7 @@ TEST(JsonNumbers, AreIntegersOnlyWhenWrittenSo) {
     EXPECT_EQ(integral_of(scan(text)), std::nullopt) << text;
 }
 
-TEST(JsonFieldsTest, KeepTheLastOfFieldsWithOneName) {
+TEST(JsonFieldsTest, LastDuplicateFieldWins) {
   const auto fields = JsonFields::of(scan(R"({"a":1,"\u0061":2,"b":null})"));
   ASSERT_TRUE(fields);
   EXPECT_EQ(fields->find("a")->text, "2");
@@ -238,7 +238,7 @@ TEST(JsonFieldsTest, KeepTheLastOfFieldsWithOneName) {
   EXPECT_FALSE(JsonFields::of(scan("[]")));
 }
 
-TEST(CompactBytes, LeavesOutBlanksBetweenTokensOnly) {
+TEST(CompactBytes, ExcludesOnlyInsignificantWhitespace) {
   EXPECT_EQ(compact_bytes(R"( { "a b" : [ 1 , "c \" d" ] } )"),
             std::string_view(R"({"a b":[1,"c \" d"]})").size());
 }
@@ -260,7 +260,7 @@ std::string arbitrary_json(int depth) {
   return out + (kind == 4 ? ']' : '}');
 }
 
-TEST(JsonProperty, WhatIsWrittenIsReadBack) {
+TEST(JsonProperty, StringsRoundTrip) {
   EXPECT_TRUE(rc::check([] {
     const std::string text = *rc::gen::arbitrary<std::string>();
     RC_ASSERT(string_of(scan(json_string(text))) == text);

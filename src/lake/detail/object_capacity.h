@@ -1,13 +1,12 @@
-// Room for bytes whose end nobody knows yet.
+// Growth policy for output buffers of unknown final size.
 #pragma once
 
 #include "base/bytes.h"
 
 namespace queen::lake {
 
-// Call before `more` bytes are appended. A string that doubles is there twice while it moves, and the heap
-// keeps what it left; a reservation this large is mapped by itself, and what is not written to costs no
-// memory.
+// Call before appending `more` bytes. Repeated doubling copies the data and leaves freed blocks in the heap.
+// One large reservation is mapped separately, and its untouched pages use no memory.
 inline void reserve_for(Bytes& bytes, std::size_t more) {
   constexpr std::size_t kLargeBytes = 256 << 10, kReserveBytes = 32 << 20;
   if (bytes.size() + more > kLargeBytes) bytes.reserve(kReserveBytes);

@@ -9,7 +9,7 @@
 
 namespace queen::lake {
 
-// `object` is borrowed for the life of the reader. Errors: unavailable (no memory).
+// `object` must outlive the reader. Errors: unavailable (out of memory).
 Result<std::unique_ptr<RecordReader>> open_jsonl(Codec codec, BytesView object);
 // Errors: corrupt (the footer).
 Result<std::unique_ptr<RecordReader>> open_parquet(BytesView object);

@@ -6,7 +6,7 @@
 
 namespace queen::lake {
 
-Error refused(const Record& record, std::string_view why) {
+Error invalid_record(const Record& record, std::string_view why) {
   return {Errc::invalid, fmt::format("partition {} offset {} {}", record.partition, record.offset, why)};
 }
 
@@ -15,8 +15,8 @@ Status RecordOrder::check(const Record& record) const {
   const int partitions = record.partition.compare(partition_);
   const bool ascending = partitions != 0 ? partitions > 0 : record.offset > offset_ || record.ts > ts_;
   if (ascending) return {};
-  return refused(
-      record, fmt::format("comes after partition {} offset {}, which is not ascending", partition_, offset_));
+  return invalid_record(record,
+                        fmt::format("is out of order after partition {} offset {}", partition_, offset_));
 }
 
 void RecordOrder::advance(const Record& record) {
@@ -26,7 +26,7 @@ void RecordOrder::advance(const Record& record) {
   any_ = true;
 }
 
-void append_text_of_raw(Bytes& to, BytesView raw) {
+void append_raw_as_json(Bytes& to, BytesView raw) {
   if (is_utf8(raw)) {
     append_json_string(to, raw);
   } else {

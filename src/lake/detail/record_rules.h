@@ -1,5 +1,4 @@
-// What the formats have in common: the order that an object's records stand in (s3-sink.md 15.1) and what a
-// payload is written as.
+// Record ordering and payload encoding rules shared by all formats.
 #pragma once
 
 #include <string>
@@ -10,19 +9,19 @@
 
 namespace queen::lake {
 
-// `invalid`, naming partition and offset.
-Error refused(const Record& record, std::string_view why);
+// Returns an `invalid` error that names the record's partition and offset.
+Error invalid_record(const Record& record, std::string_view why);
 
-// Holds the place of the record before.
+// Validates each record's order against the previous record.
 class RecordOrder {
  public:
-  // Whether `record` may come next. Errors: invalid.
+  // Errors: invalid, if `record` is out of order.
   Status check(const Record& record) const;
-  // Makes `record` the one before.
+  // Makes `record` the previous record.
   void advance(const Record& record);
-  // What the record before and this one share, so that a writer need not write it again.
+  // These let a writer reuse text that it formatted for the previous record.
   bool same_partition(const Record& record) const { return any_ && record.partition == partition_; }
-  bool same_stamp(const Record& record) const { return any_ && record.ts == ts_; }
+  bool same_timestamp(const Record& record) const { return any_ && record.ts == ts_; }
 
  private:
   bool any_ = false;
@@ -31,13 +30,13 @@ class RecordOrder {
   std::int64_t ts_ = 0;
 };
 
-// A stored payload that is nothing: pushed as `null`.
+// An empty JSON payload also counts as null.
 inline bool is_null(const Record& record) {
   return record.payload_kind == Payload::null ||
          (record.payload_kind == Payload::json && record.payload.empty());
 }
 
-// Bytes that are no JSON document, as one: a JSON string, each invalid UTF-8 sequence replaced by U+FFFD.
-void append_text_of_raw(Bytes& to, BytesView raw);
+// Appends `raw` as a JSON string, replacing invalid UTF-8 with U+FFFD.
+void append_raw_as_json(Bytes& to, BytesView raw);
 
 }  // namespace queen::lake

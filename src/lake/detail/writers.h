@@ -10,10 +10,10 @@ namespace queen::lake {
 
 std::unique_ptr<RecordWriter> make_jsonl_writer(Codec codec);
 
-// Where row groups close. Objects of the product have these limits; tests and samples may have smaller ones.
+// Production uses the defaults. Tests may set smaller limits.
 struct RowGroupLimits {
   std::uint64_t rows = kRowGroupRowsMax;
-  std::uint64_t bytes = kRowGroupBytesMax;  // of values before compression; one record above it is a group
+  std::uint64_t bytes = kRowGroupBytesMax;  // uncompressed; a larger record gets its own group
 };
 std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits = {});
 

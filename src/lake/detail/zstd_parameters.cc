@@ -5,8 +5,7 @@
 namespace queen::lake {
 namespace {
 
-// Level 3 by its name and by each of its parameters (those of zstd 1.5 for inputs above 256 KiB): a later
-// library may change what a level means, and would change the bytes with it.
+// Every parameter is set explicitly, because a later zstd may redefine level 3 and change the output.
 struct Parameter {
   ZSTD_cParameter name;
   int value;
@@ -23,7 +22,7 @@ constexpr Parameter kParameters[] = {
 
 Result<ZstdContext> make_zstd_context() {
   ZstdContext context(ZSTD_createCCtx(), ZSTD_freeCCtx);
-  if (!context) return Error{Errc::unavailable, "zstd could not compress an object: no memory"};
+  if (!context) return Error{Errc::unavailable, "zstd could not compress an object: out of memory"};
   for (const Parameter& parameter : kParameters) {
     const std::size_t code = ZSTD_CCtx_setParameter(context.get(), parameter.name, parameter.value);
     if (ZSTD_isError(code))

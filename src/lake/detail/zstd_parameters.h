@@ -1,4 +1,4 @@
-// What the lake's zstd frames are made with.
+// The zstd configuration for lake objects.
 #pragma once
 
 #include <zstd.h>
@@ -11,8 +11,8 @@ namespace queen::lake {
 
 using ZstdContext = std::unique_ptr<ZSTD_CCtx, std::size_t (*)(ZSTD_CCtx*)>;
 
-// A context of level 3 with each of its parameters set by its value; a content checksum and the content size
-// in each frame. Errors: unavailable (no memory).
+// Returns a context with pinned level 3 parameters that writes content checksums and sizes. Errors:
+// unavailable (out of memory).
 Result<ZstdContext> make_zstd_context();
 
 }  // namespace queen::lake

@@ -10,8 +10,8 @@
 namespace queen::lake {
 namespace {
 
-// The byte that an escape of our writer stands for: `text` begins behind the backslash and loses what was
-// read.
+// Consumes an escape sequence, starting after the backslash. Accepts only quote, backslash and control
+// escapes.
 std::optional<char> read_escape(BytesView& text) {
   constexpr BytesView kNames = "\"\\bfnrt";
   constexpr BytesView kBytes = "\"\\\b\f\n\r\t";
@@ -26,7 +26,7 @@ std::optional<char> read_escape(BytesView& text) {
   return byte->front();
 }
 
-// Reads fields off the front of a line; after the first one that does not fit nothing is read any more.
+// Consumes fields in order. After the first mismatch, all further reads fail.
 class LineReader {
  public:
   explicit LineReader(BytesView line) : rest_(line) {}
@@ -63,16 +63,16 @@ class LineReader {
     return value;
   }
 
-  std::int64_t stamp() {
-    constexpr std::size_t kStampSize = BytesView("2026-11-07T09:04:50.991204Z").size();
-    const BytesView text = rest_.substr(0, kStampSize);
+  std::int64_t timestamp() {
+    constexpr std::size_t kTimestampSize = BytesView("2026-11-07T09:04:50.991204Z").size();
+    const BytesView text = rest_.substr(0, kTimestampSize);
     const auto ts = parse_iso_micros_strict(text);
-    if (text.size() != kStampSize || !ts) fail();
-    if (ok_) rest_.remove_prefix(kStampSize);
+    if (text.size() != kTimestampSize || !ts) fail();
+    if (ok_) rest_.remove_prefix(kTimestampSize);
     return ts.value_or(0);
   }
 
-  // What is left but the brace that ends the line.
+  // Returns the rest of the line without the closing brace.
   BytesView payload() {
     if (rest_.size() < 2 || rest_.back() != '}') fail();
     return ok_ ? rest_.substr(0, rest_.size() - 1) : BytesView();
@@ -96,7 +96,7 @@ Result<ReadRecord> read_json_line(BytesView line) {
   LineReader from(line);
   ReadRecord record;
   const auto damaged = [](std::string_view field) {
-    return Error{Errc::corrupt, fmt::format("a line has no {} where our writer puts it", field)};
+    return Error{Errc::corrupt, fmt::format("missing or malformed field {}", field)};
   };
   from.literal(R"({"partition":)");
   record.partition = from.string();
@@ -108,7 +108,7 @@ Result<ReadRecord> read_json_line(BytesView line) {
   record.transaction_id = from.string();
   if (!from.ok()) return damaged("transactionId");
   from.literal(R"(,"ts":")");
-  record.ts = from.stamp();
+  record.ts = from.timestamp();
   if (!from.ok()) return damaged("ts");
   from.literal(R"(","payload":)");
   const BytesView payload = from.payload();

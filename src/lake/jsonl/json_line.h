@@ -1,4 +1,4 @@
-// One line of a JSONL object back into a record.
+// Parses one line of a JSONL object.
 #pragma once
 
 #include "base/bytes.h"
@@ -7,8 +7,8 @@
 
 namespace queen::lake {
 
-// `line` without its line feed. Takes what our writer writes, nothing else; of the payload it is only asked
-// that there is one. Errors: corrupt, naming the field.
+// `line` excludes the line feed. Accepts only the writer's exact layout. The payload must be non-empty but is
+// not validated. Errors: corrupt, naming the field.
 Result<ReadRecord> read_json_line(BytesView line);
 
 }  // namespace queen::lake

@@ -1,5 +1,4 @@
-// Reads JSONL objects line by line. What stands in memory is the block that is read and the line that is
-// open.
+// Reads JSONL objects line by line, buffering the current block and line.
 #include <fmt/format.h>
 
 #include <utility>
@@ -33,7 +32,7 @@ class JsonlReader final : public RecordReader {
     return std::optional(*std::move(record));
   }
 
-  // Good until the next call; nothing behind the last line.
+  // Returns nullopt at the end. The view is valid until the next call.
   Result<std::optional<BytesView>> next_line() {
     std::size_t searched = line_at_;
     std::size_t end = text_.find('\n', searched);
@@ -46,7 +45,7 @@ class JsonlReader final : public RecordReader {
       auto more = source_->read(text_);
       if (!more) return std::move(more).error();
       if (!*more && !text_.empty())
-        return Error{Errc::corrupt, fmt::format("line {} has no end", lines_ + 1)};
+        return Error{Errc::corrupt, fmt::format("line {} is not terminated", lines_ + 1)};
       if (!*more) return std::nullopt;
       end = text_.find('\n', searched);
     }

@@ -15,8 +15,8 @@
 namespace queen::lake {
 namespace {
 
-// What a codec may write in one call. It can move a byte: near its end a frame is compressed straight into
-// this room when that is large enough.
+// Output buffer size per codec call. It can affect the output, because zstd compresses the end of a frame
+// directly into a buffer that is large enough.
 constexpr std::size_t kOutputStepBytes = 1 << 20;
 constexpr std::size_t kZlibInputBytesMax = 1 << 30;  // its counters have 32 bits
 
@@ -24,15 +24,14 @@ Error codec_failed(std::string_view codec, std::string_view why) {
   return {Errc::unavailable, fmt::format("{} could not compress an object: {}", codec, why)};
 }
 
-// The header of a frame carries the size of the whole text (HD-11), which nobody knows when the first piece
-// goes through. A text of one piece is announced to the library. The frame of a longer one is begun without a
-// size and gets the header that the library would have written once the size is known (RFC 8878, 3.1.1.1):
-// the blocks are the same, because above the window no parameter depends on the size.
+// The frame header must declare the content size. For a single piece the size is pledged to zstd. A longer
+// frame starts without it, and the header is patched at the end (RFC 8878, 3.1.1.1). The blocks are identical
+// either way, because no parameter depends on the size once it exceeds the window.
 class ZstdEncoder final : public TextEncoder {
  public:
   Status add(Bytes& piece) override {
     if (!context_) {
-      out_.assign(kSize4Bytes, '\0');  // the header grows by so much
+      out_.assign(kSize4Bytes, '\0');  // space for the content size field
       if (auto opened = open(); !opened) return opened;
     }
     return feed(piece, ZSTD_e_continue);
@@ -141,7 +140,7 @@ class GzipEncoder final : public TextEncoder {
         deflateInit2(&stream_, kLevel, Z_DEFLATED, kWindowBitsGzip, kMemoryLevel, Z_DEFAULT_STRATEGY);
     if (code != Z_OK) return codec_failed("gzip", zError(code));
     open_ = true;
-    // No time, no name, no comment, and 255 (unknown) where zlib would name the system it was built on.
+    // Omit the time and set the OS to 255 (unknown), so that the output is reproducible.
     header_.time = 0;
     header_.os = 255;
     deflateSetHeader(&stream_, &header_);
@@ -171,8 +170,7 @@ class GzipEncoder final : public TextEncoder {
   Bytes out_;
 };
 
-// The text itself. It is joined at the end, each piece freed as it goes: a string that grew by doubling would
-// be there twice.
+// Joins the pieces at the end and frees each as it is copied. A growing string would double peak memory.
 class PlainEncoder final : public TextEncoder {
  public:
   Status add(Bytes& piece) override {
@@ -204,7 +202,7 @@ std::unique_ptr<TextEncoder> make_text_encoder(Codec codec) {
     case Codec::gzip:
       return std::make_unique<GzipEncoder>();
     case Codec::none:
-    case Codec::snappy:  // never a text's, see can_write()
+    case Codec::snappy:  // not used for JSONL; see can_write()
       break;
   }
   return std::make_unique<PlainEncoder>();

@@ -11,7 +11,7 @@ namespace queen::lake {
 namespace {
 
 Error damaged(std::string_view codec, std::string_view why) {
-  return {Errc::corrupt, fmt::format("the object is not one whole {} text: {}", codec, why)};
+  return {Errc::corrupt, fmt::format("invalid {} stream: {}", codec, why)};
 }
 
 class PlainSource final : public TextSource {
@@ -34,8 +34,8 @@ class ZstdSource final : public TextSource {
   explicit ZstdSource(BytesView object) : in_{object.data(), object.size(), 0} {}
 
   Status open() {
-    constexpr int kWindowLogMax = 21;  // what our writers set
-    if (!context_) return Error{Errc::unavailable, "zstd could not read an object: no memory"};
+    constexpr int kWindowLogMax = 21;  // matches the writer
+    if (!context_) return Error{Errc::unavailable, "zstd could not read an object: out of memory"};
     const std::size_t code = ZSTD_DCtx_setParameter(context_.get(), ZSTD_d_windowLogMax, kWindowLogMax);
     if (ZSTD_isError(code)) return Error{Errc::unavailable, ZSTD_getErrorName(code)};
     return {};
@@ -52,11 +52,12 @@ class ZstdSource final : public TextSource {
       const std::size_t was_out = out.pos;
       hint = ZSTD_decompressStream(context_.get(), &out, &in_);
       if (ZSTD_isError(hint)) return damaged("zstd", ZSTD_getErrorName(hint));
-      if (hint != 0 && in_.pos == was_in && out.pos == was_out) return damaged("zstd", "it is cut off");
+      if (hint != 0 && in_.pos == was_in && out.pos == was_out)
+        return damaged("zstd", "unexpected end of input");
     }
     to.resize(before + out.pos);
     ended_ = hint == 0;
-    if (ended_ && in_.pos != in_.size) return damaged("zstd", "bytes follow its frame");
+    if (ended_ && in_.pos != in_.size) return damaged("zstd", "trailing bytes after the frame");
     return true;
   }
 
@@ -90,12 +91,13 @@ class GzipSource final : public TextSource {
     while (!ended_ && stream_.avail_out > 0) {
       feed();
       const int code = inflate(&stream_, Z_NO_FLUSH);
-      if (code == Z_BUF_ERROR) return damaged("gzip", "it is cut off");
+      if (code == Z_BUF_ERROR) return damaged("gzip", "unexpected end of input");
       if (code != Z_OK && code != Z_STREAM_END) return damaged("gzip", zError(code));
       ended_ = code == Z_STREAM_END;
     }
     to.resize(before + kTextBlockBytes - stream_.avail_out);
-    if (ended_ && (stream_.avail_in > 0 || !rest_.empty())) return damaged("gzip", "bytes follow its member");
+    if (ended_ && (stream_.avail_in > 0 || !rest_.empty()))
+      return damaged("gzip", "trailing bytes after the member");
     return true;
   }
 

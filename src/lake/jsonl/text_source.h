@@ -1,4 +1,4 @@
-// The text of a JSONL object, inflated block by block.
+// Streaming decompression of JSONL objects.
 #pragma once
 
 #include <memory>
@@ -12,14 +12,14 @@ namespace queen::lake {
 class TextSource {
  public:
   virtual ~TextSource() = default;
-  // Appends up to kTextBlockBytes more of the text; false behind its end. Errors: corrupt (damaged, cut off,
-  // or bytes behind the end).
+  // Appends up to kTextBlockBytes of text. Returns false at the end. Errors: corrupt (damaged, truncated or
+  // trailing bytes).
   virtual Result<bool> read(Bytes& to) = 0;
 };
 inline constexpr std::size_t kTextBlockBytes = 256 << 10;
 
-// `object` is borrowed for the life of the source. `codec` is one of zstd, gzip, none. What a window of zstd
-// takes is limited to what our writers use. Errors: unavailable (no memory).
+// `codec` must be zstd, gzip or none, and `object` must outlive the source. The zstd window is limited to the
+// size that the writer uses. Errors: unavailable (out of memory).
 Result<std::unique_ptr<TextSource>> make_text_source(Codec codec, BytesView object);
 
 }  // namespace queen::lake

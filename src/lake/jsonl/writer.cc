@@ -1,6 +1,5 @@
-// One record, one line of JSON (docs/formats/lake.md). The line is built in the open piece of the text, which
-// goes through the codec when it is full: a record costs no allocation of its own, its text stands nowhere
-// else, and what neighbours share (partition, stamp) is rendered once.
+// Writes each record as one line of JSON (docs/formats/lake.md). Lines are built directly in a buffer that is
+// compressed when full, with no allocation per record.
 #include <fmt/format.h>
 
 #include <charconv>
@@ -16,8 +15,7 @@
 namespace queen::lake {
 namespace {
 
-// Raw line ends stand between JSON tokens only (inside a string they must be escaped), so a blank keeps the
-// value and the record stays on one line.
+// Raw line breaks can occur only between JSON tokens, so replacing them with spaces preserves the value.
 void append_json_on_one_line(Bytes& out, BytesView json) {
   const std::size_t start = out.size();
   out.append(json);
@@ -39,7 +37,7 @@ void append_payload(Bytes& out, const Record& record) {
   } else if (record.payload_kind == Payload::json) {
     append_json_on_one_line(out, record.payload);
   } else {
-    append_text_of_raw(out, record.payload);
+    append_raw_as_json(out, record.payload);
   }
 }
 
@@ -54,9 +52,9 @@ class JsonlWriter final : public RecordWriter {
   explicit JsonlWriter(Codec codec) : encoder_(make_text_encoder(codec)) {}
 
   Status push(const Record& record) override {
-    if (finished_) return refused(record, "was pushed into a finished object");
+    if (finished_) return invalid_record(record, "was pushed into a finished object");
     if (auto ordered = order_.check(record); !ordered) return ordered;
-    if (auto room = close_full_piece(); !room) return room;
+    if (auto flushed = close_full_piece(); !flushed) return flushed;
     render_shared(record);
     append_line(record);
     order_.advance(record);
@@ -65,7 +63,7 @@ class JsonlWriter final : public RecordWriter {
   }
 
   Result<Bytes> finish() override {
-    if (finished_) return Error{Errc::invalid, "the object is finished already"};
+    if (finished_) return Error{Errc::invalid, "the object is already finished"};
     finished_ = true;
     return encoder_->finish(std::move(text_));
   }
@@ -73,7 +71,7 @@ class JsonlWriter final : public RecordWriter {
   std::uint64_t records() const override { return records_; }
 
  private:
-  // A full piece waits for the record after it, because the codec is told which piece is the last.
+  // A full piece is flushed by the next record, because the encoder must know which piece is the last.
   Status close_full_piece() {
     constexpr std::size_t kReserveBytes = kPieceBytes + (64 << 10);
     if (text_.size() < kPieceBytes) return {};
@@ -82,16 +80,16 @@ class JsonlWriter final : public RecordWriter {
     return {};
   }
 
-  // What neighbours share is rendered when it changes.
+  // Formats the partition and timestamp only when they differ from the previous record.
   void render_shared(const Record& record) {
     if (!order_.same_partition(record)) {
       line_head_ = R"({"partition":)";
       append_json_string(line_head_, record.partition);
       line_head_ += R"(,"offset":)";
     }
-    if (!order_.same_stamp(record)) {
-      stamp_.clear();
-      append_iso_micros(stamp_, record.ts);
+    if (!order_.same_timestamp(record)) {
+      timestamp_.clear();
+      append_iso_micros(timestamp_, record.ts);
     }
   }
 
@@ -101,7 +99,7 @@ class JsonlWriter final : public RecordWriter {
     text_ += R"(,"transactionId":)";
     append_json_string(text_, record.transaction_id);
     text_ += R"(,"ts":")";
-    text_ += stamp_;
+    text_ += timestamp_;
     text_ += R"(","payload":)";
     append_payload(text_, record);
     text_ += "}\n";
@@ -113,7 +111,7 @@ class JsonlWriter final : public RecordWriter {
   std::uint64_t records_ = 0;
   RecordOrder order_;
   std::string line_head_;
-  std::string stamp_;
+  std::string timestamp_;
 };
 
 }  // namespace

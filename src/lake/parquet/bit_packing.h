@@ -1,4 +1,4 @@
-// Integers of equal width packed into bytes, low bits first, as Parquet's encodings have them.
+// Packs fixed-width integers least significant bit first, as Parquet requires.
 #pragma once
 
 #include <cstdint>
@@ -8,8 +8,8 @@
 
 namespace queen::lake {
 
-// `values` is a multiple of 8 long, each below 2^width; width 0 to 64. Appends values.size() * width / 8
-// bytes.
+// Appends values.size() * width / 8 bytes. Requires a multiple of 8 values that fit in `width` (0 to 64)
+// bits.
 void append_packed(Bytes& to, std::span<const std::uint64_t> values, unsigned width);
 // The inverse: `packed` has values.size() * width / 8 bytes.
 void unpack(BytesView packed, unsigned width, std::span<std::uint64_t> values);

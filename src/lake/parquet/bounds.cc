@@ -8,14 +8,14 @@
 namespace queen::lake {
 namespace {
 
-bool continues(char byte) {
+bool is_continuation_byte(char byte) {
   return (static_cast<unsigned char>(byte) & 0xC0) == 0x80;
 }
 
-// The first kBoundBytesMax bytes less the part of a character at their end. `value` is longer.
-BytesView cut(BytesView value) {
+// Truncates `value`, which must be longer than kBoundBytesMax, at a character boundary.
+BytesView truncate_utf8(BytesView value) {
   std::size_t size = kBoundBytesMax;
-  while (size > 0 && continues(value[size])) --size;
+  while (size > 0 && is_continuation_byte(value[size])) --size;
   return value.substr(0, size);
 }
 
@@ -32,18 +32,18 @@ void append_character(std::string& to, std::uint32_t code, std::size_t size) {
     to.push_back(static_cast<char>(code));
     return;
   }
-  const std::uint32_t lead = 0xF00U >> size & 0xFFU;  // as many ones in front as there are bytes
+  const std::uint32_t lead = 0xF00U >> size & 0xFFU;  // one leading 1 bit per byte
   to.push_back(static_cast<char>(lead | code >> (6 * (size - 1))));
   for (std::size_t i = size - 1; i-- > 0;) to.push_back(static_cast<char>(0x80 | (code >> (6 * i) & 0x3F)));
 }
 
-// The code point behind `code` when it takes as many bytes, otherwise 0.
+// Returns the next code point if its UTF-8 length is the same, otherwise 0.
 std::uint32_t successor(std::uint32_t code) {
   constexpr std::uint32_t kLastOfSize[] = {0x7F, 0x7FF, 0xFFFF, 0x10FFFF};
   constexpr std::uint32_t kBeforeSurrogates = 0xD7FF;
-  constexpr std::uint32_t kBehindSurrogates = 0xE000;
+  constexpr std::uint32_t kAfterSurrogates = 0xE000;
   if (std::find(std::begin(kLastOfSize), std::end(kLastOfSize), code) != std::end(kLastOfSize)) return 0;
-  return code == kBeforeSurrogates ? kBehindSurrogates : code + 1;
+  return code == kBeforeSurrogates ? kAfterSurrogates : code + 1;
 }
 
 }  // namespace
@@ -53,7 +53,7 @@ void TextBounds::Prefix::assign(BytesView value) {
   std::memcpy(bytes.data(), value.data(), size);
 }
 
-void TextBounds::see(BytesView value) {
+void TextBounds::update(BytesView value) {
   const BytesView prefix = value.substr(0, kBoundBytesMax + 1);
   if (!seen_ || prefix < min_.view()) min_.assign(prefix);
   if (!seen_ || prefix > max_.view()) max_.assign(prefix);
@@ -64,7 +64,7 @@ Bound TextBounds::min() const {
   Bound bound;
   if (!seen_) return bound;
   bound.exact = min_.size <= kBoundBytesMax;
-  bound.value = std::string(bound.exact ? min_.view() : cut(min_.view()));
+  bound.value = std::string(bound.exact ? min_.view() : truncate_utf8(min_.view()));
   return bound;
 }
 
@@ -76,11 +76,11 @@ Bound TextBounds::max() const {
     bound.value = std::string(max_.view());
     return bound;
   }
-  BytesView kept = cut(max_.view());
+  BytesView kept = truncate_utf8(max_.view());
   if (!is_utf8(kept)) return bound;
   while (!kept.empty()) {
     std::size_t at = kept.size() - 1;
-    while (continues(kept[at])) --at;
+    while (is_continuation_byte(kept[at])) --at;
     const BytesView last = kept.substr(at);
     const std::uint32_t raised = successor(code_point(last));
     kept.remove_suffix(last.size());
@@ -92,7 +92,7 @@ Bound TextBounds::max() const {
   return bound;
 }
 
-void Int64Bounds::see(std::int64_t value) {
+void Int64Bounds::update(std::int64_t value) {
   min_ = seen_ ? std::min(min_, value) : value;
   max_ = seen_ ? std::max(max_, value) : value;
   seen_ = true;

@@ -1,4 +1,4 @@
-// Least and greatest of a chunk's values for the footer, cut to 64 bytes (HD-23).
+// Minimum and maximum statistics of a column chunk, truncated to 64 bytes.
 #pragma once
 
 #include <array>
@@ -12,18 +12,18 @@ namespace queen::lake {
 
 inline constexpr std::size_t kBoundBytesMax = 64;
 
-// Of UTF-8 texts in the order of their bytes. Keeps no more of a value than the bounds can show.
+// Tracks UTF-8 strings in byte order, storing only a prefix of each bound.
 class TextBounds {
  public:
-  void see(BytesView value);
-  // Cut at a character; a prefix is never greater than the value.
+  void update(BytesView value);
+  // Returns the minimum, truncated at a character boundary.
   Bound min() const;
-  // Cut at a character, of which the last one that can be raised is raised, and nothing stands behind it. A
-  // character can be raised when its successor has as many bytes. Absent when none can.
+  // Returns the maximum. If it is truncated, it ends with the successor of the last character that can be
+  // incremented without growing. It is unset if there is no such character.
   Bound max() const;
 
  private:
-  // One byte more than a bound has tells a value that is cut from one that is whole.
+  // The extra byte shows whether the value was truncated.
   struct Prefix {
     std::array<char, kBoundBytesMax + 1> bytes;
     std::size_t size = 0;
@@ -37,7 +37,7 @@ class TextBounds {
 
 class Int64Bounds {
  public:
-  void see(std::int64_t value);
+  void update(std::int64_t value);
   Bound min() const { return of(min_); }
   Bound max() const { return of(max_); }
 

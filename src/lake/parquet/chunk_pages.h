@@ -1,5 +1,4 @@
-// The pages of one column chunk while its row group is open: each is compressed as soon as it is full, so
-// that what waits for the end of the row group is compressed.
+// Buffers the compressed pages of one column chunk until its row group is closed.
 #pragma once
 
 #include <optional>
@@ -13,24 +12,22 @@ namespace queen::lake {
 
 class ChunkPages {
  public:
-  // `compressor` is borrowed for life; the columns of a file share it.
+  // `compressor` is shared by the columns of a file and must outlive this object.
   explicit ChunkPages(PageCompressor& compressor) : compressor_(compressor) {}
 
-  // Adds a data page of `values` rows whose bytes before compression are `plain`, borrowed until return. What
-  // fails is kept for finish().
+  // Compresses `plain` into a data page of `values` rows. Errors are deferred until finish().
   void add_data(Encoding encoding, std::uint32_t values, BytesView plain);
-  // Appends the chunk to `object`, in front of its data pages the dictionary page of `dictionary_values`
-  // entries where there are any, and gives its facts but the bounds and nulls. The next chunk may begin.
-  // Errors: unavailable.
-  Result<ChunkFacts> finish(Bytes& object, BytesView dictionary, std::uint32_t dictionary_values);
+  // Appends the dictionary page, if any, and the data pages to `object`, then resets. The returned metadata
+  // lacks bounds and the null count. Errors: unavailable.
+  Result<ChunkInfo> finish(Bytes& object, BytesView dictionary, std::uint32_t dictionary_values);
 
  private:
-  // Appends header and page; what it adds to the chunk's sizes it adds to `facts_`.
-  void append(Bytes& to, PageFacts page, BytesView plain);
+  // Appends a header and its page, and updates the chunk's sizes.
+  void append(Bytes& to, PageInfo page, BytesView plain);
 
   PageCompressor& compressor_;
   Bytes pages_;
-  ChunkFacts facts_;
+  ChunkInfo info_;
   std::optional<Error> failed_;
 };
 

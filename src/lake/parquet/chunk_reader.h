@@ -1,5 +1,5 @@
-// The columns of a row group of ours, page by page: pages out, values in the order of the rows. Bytes are
-// hostile: a page is inflated only when its size is one that our writer makes.
+// Column readers, which decode one page at a time. Input is untrusted, so pages larger than the writer can
+// produce are rejected before decompression.
 #pragma once
 
 #include <cstdint>
@@ -13,24 +13,24 @@
 
 namespace queen::lake {
 
-struct OpenPage {
-  PageFacts facts;
+struct DecompressedPage {
+  PageInfo info;
   Bytes plain;
 };
 
 class PageReader {
  public:
-  // `chunk` is borrowed for life; it holds `rows` values.
+  // `chunk` holds `rows` values and must outlive the reader.
   PageReader(Codec codec, BytesView chunk, std::uint64_t rows) : codec_(codec), rest_(chunk), rows_(rows) {}
-  // The next page. Errors: corrupt, also when no page is left.
-  Result<OpenPage> next();
-  // No value and no byte is left. Errors: corrupt.
+  // Returns the next page. Errors: corrupt, including when no page is left.
+  Result<DecompressedPage> next();
+  // Checks that all values and bytes were consumed. Errors: corrupt.
   Status done() const;
 
  private:
   Codec codec_;
   BytesView rest_;
-  std::uint64_t rows_;  // that pages have still to give
+  std::uint64_t rows_;  // in the unread pages
 };
 
 class Int64Reader {
@@ -48,7 +48,7 @@ class Int64Reader {
 class TextReader {
  public:
   TextReader(PageReader pages, Nulls nulls) : pages_(pages), nulls_(nulls) {}
-  // Borrowed until the next call; nothing for null.
+  // Returns nullopt for null. The view is valid until the next call.
   Result<std::optional<BytesView>> next();
   Status done() const { return pages_.done(); }
 
@@ -60,13 +60,13 @@ class TextReader {
 
   PageReader pages_;
   const Nulls nulls_;
-  OpenPage page_;
-  BytesView rest_;                      // of the open page's PLAIN values
-  std::uint32_t row_ = 0;               // of the open page, the next one
-  std::vector<std::uint32_t> levels_;   // of the open page where nulls are allowed
-  std::vector<std::uint32_t> indices_;  // of the open page when it has a dictionary's
+  DecompressedPage page_;
+  BytesView rest_;                      // unread PLAIN values of the page
+  std::uint32_t row_ = 0;               // next row of the page
+  std::vector<std::uint32_t> levels_;   // definition levels, if nullable
+  std::vector<std::uint32_t> indices_;  // if the page is dictionary-encoded
   Bytes dictionary_;
-  std::vector<BytesView> names_;  // of the dictionary
+  std::vector<BytesView> names_;  // views into dictionary_
 };
 
 }  // namespace queen::lake

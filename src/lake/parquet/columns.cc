@@ -9,14 +9,14 @@ namespace queen::lake {
 namespace {
 
 constexpr std::size_t kLengthBytes = 4;
-// Length, the header of one packed run, one bit a row: more than one run of equal levels takes.
+// The worst case: length prefix, header of a bit-packed run and one bit per row.
 constexpr std::size_t kLevelBytesMax = kLengthBytes + 3 + (kPageRowsMax + 7) / 8;
 
 void append_plain(Bytes& to, BytesView value) {
   append_sized32(to, value);
 }
 
-// HD-22: looked at before each value, so that only a value that is above the limit by itself is.
+// Called before each value, so only a page with a single oversized value exceeds the limit.
 bool page_is_full(std::uint32_t rows, std::size_t page_bytes, std::size_t value_bytes) {
   if (rows == 0) return false;
   return rows >= kPageRowsMax || page_bytes + kLengthBytes + value_bytes > kPageBytesMax;
@@ -28,7 +28,7 @@ void Int64Column::push(std::int64_t value) {
   static_assert(kPageRowsMax * sizeof(std::int64_t) * 2 < kPageBytesMax);
   if (page_.size() == kPageRowsMax) close_page();
   page_.push_back(value);
-  bounds_.see(value);
+  bounds_.update(value);
 }
 
 void Int64Column::close_page() {
@@ -38,40 +38,40 @@ void Int64Column::close_page() {
   page_.clear();
 }
 
-Result<ChunkFacts> Int64Column::finish(Bytes& object) {
+Result<ChunkInfo> Int64Column::finish(Bytes& object) {
   close_page();
-  auto facts = pages_.finish(object, {}, 0);
-  if (!facts) return facts;
-  facts->min = bounds_.min();
-  facts->max = bounds_.max();
+  auto info = pages_.finish(object, {}, 0);
+  if (!info) return info;
+  info->min = bounds_.min();
+  info->max = bounds_.max();
   bounds_ = {};
-  return facts;
+  return info;
 }
 
 TextColumn::TextColumn(PageCompressor& compressor, Nulls nulls)
-    : level_room_(nulls == Nulls::allowed ? kLevelBytesMax : 0),
+    : level_capacity_(nulls == Nulls::allowed ? kLevelBytesMax : 0),
       pages_(compressor),
-      page_(level_room_, '\0') {}
+      page_(level_capacity_, '\0') {}
 
 void TextColumn::push(BytesView value) {
-  make_room(value.size());
+  flush_if_full(value.size());
   append_plain(page_, value);
   add_level(true);
-  bounds_.see(value);
+  bounds_.update(value);
 }
 
 void TextColumn::push_null() {
-  make_room(0);
+  flush_if_full(0);
   add_level(false);
   ++nulls_in_page_;
 }
 
-void TextColumn::make_room(std::size_t value_bytes) {
-  if (page_is_full(rows_, page_.size() - level_room_, value_bytes)) close_page();
+void TextColumn::flush_if_full(std::size_t value_bytes) {
+  if (page_is_full(rows_, page_.size() - level_capacity_, value_bytes)) close_page();
 }
 
 void TextColumn::add_level(bool present) {
-  if (level_room_ > 0) {
+  if (level_capacity_ > 0) {
     if (rows_ % 8 == 0) levels_.push_back('\0');
     if (present) levels_.back() = static_cast<char>(levels_.back() | 1 << (rows_ % 8));
   }
@@ -79,7 +79,7 @@ void TextColumn::add_level(bool present) {
 }
 
 std::size_t TextColumn::write_levels() {
-  if (level_room_ == 0) return 0;
+  if (level_capacity_ == 0) return 0;
   Bytes runs;
   const bool all_equal = nulls_in_page_ == 0 || nulls_in_page_ == rows_;
   if (all_equal) {
@@ -90,7 +90,7 @@ std::size_t TextColumn::write_levels() {
     append_varint(runs, levels_.size() << 1 | 1);
     runs += levels_;
   }
-  const std::size_t at = level_room_ - kLengthBytes - runs.size();
+  const std::size_t at = level_capacity_ - kLengthBytes - runs.size();
   store_le(page_.data() + at, static_cast<std::uint32_t>(runs.size()));
   page_.replace(at + kLengthBytes, runs.size(), runs);
   return at;
@@ -99,25 +99,25 @@ std::size_t TextColumn::write_levels() {
 void TextColumn::close_page() {
   const std::size_t at = write_levels();
   pages_.add_data(Encoding::plain, rows_, BytesView(page_).substr(at));
-  page_.resize(level_room_);
+  page_.resize(level_capacity_);
   levels_.clear();
   nulls_ += std::exchange(nulls_in_page_, 0);
   rows_ = 0;
 }
 
-Result<ChunkFacts> TextColumn::finish(Bytes& object) {
+Result<ChunkInfo> TextColumn::finish(Bytes& object) {
   close_page();
-  auto facts = pages_.finish(object, {}, 0);
-  if (!facts) return facts;
-  facts->nulls = std::exchange(nulls_, 0);
-  facts->min = bounds_.min();
-  facts->max = bounds_.max();
+  auto info = pages_.finish(object, {}, 0);
+  if (!info) return info;
+  info->nulls = std::exchange(nulls_, 0);
+  info->min = bounds_.min();
+  info->max = bounds_.max();
   bounds_ = {};
-  return facts;
+  return info;
 }
 
-void NameColumn::push(BytesView name) {
-  if (!full_ && !in_dictionary(name)) {
+void DictionaryColumn::push(BytesView name) {
+  if (!full_ && !add_to_dictionary(name)) {
     if (rows_ > 0) close_page();
     full_ = true;
   }
@@ -132,25 +132,25 @@ void NameColumn::push(BytesView name) {
   ++rows_;
 }
 
-// The last entry is `name` on return of true.
-bool NameColumn::in_dictionary(BytesView name) {
+// Makes `name` the last dictionary entry. Returns false if it does not fit.
+bool DictionaryColumn::add_to_dictionary(BytesView name) {
   if (last_ == name) return true;
   if (dictionary_.size() + kLengthBytes + name.size() > kPageBytesMax) return false;
   append_plain(dictionary_, name);
   ++names_;
   last_.emplace(name);
-  bounds_.see(name);
+  bounds_.update(name);
   return true;
 }
 
-void NameColumn::push_plain(BytesView name) {
+void DictionaryColumn::push_plain(BytesView name) {
   if (page_is_full(rows_, page_.size(), name.size())) close_page();
   append_plain(page_, name);
-  bounds_.see(name);
+  bounds_.update(name);
   ++rows_;
 }
 
-void NameColumn::close_page() {
+void DictionaryColumn::close_page() {
   if (!full_) {
     const unsigned width = width_of(runs_.back().value);
     page_.push_back(static_cast<char>(width));
@@ -162,18 +162,18 @@ void NameColumn::close_page() {
   rows_ = 0;
 }
 
-Result<ChunkFacts> NameColumn::finish(Bytes& object) {
+Result<ChunkInfo> DictionaryColumn::finish(Bytes& object) {
   close_page();
-  auto facts = pages_.finish(object, dictionary_, names_);
-  if (!facts) return facts;
-  facts->min = bounds_.min();
-  facts->max = bounds_.max();
+  auto info = pages_.finish(object, dictionary_, names_);
+  if (!info) return info;
+  info->min = bounds_.min();
+  info->max = bounds_.max();
   bounds_ = {};
   dictionary_.clear();
   names_ = 0;
   last_.reset();
   full_ = false;
-  return facts;
+  return info;
 }
 
 }  // namespace queen::lake

@@ -1,5 +1,5 @@
-// The columns of an open row group: values in, pages out (docs/formats/lake.md, "Parquet"). Each column
-// closes its pages by its own values. finish() ends the row group for its column; the next one begins empty.
+// Column writers (docs/formats/lake.md, "Parquet"). Each column chooses its own page boundaries. finish()
+// appends the chunk to the object and resets the writer for the next row group.
 #pragma once
 
 #include <cstdint>
@@ -15,12 +15,12 @@
 
 namespace queen::lake {
 
-// DELTA_BINARY_PACKED.
+// Uses DELTA_BINARY_PACKED encoding.
 class Int64Column {
  public:
   explicit Int64Column(PageCompressor& compressor) : pages_(compressor) {}
   void push(std::int64_t value);
-  Result<ChunkFacts> finish(Bytes& object);
+  Result<ChunkInfo> finish(Bytes& object);
 
  private:
   void close_page();
@@ -33,40 +33,40 @@ class Int64Column {
 
 enum class Nulls : bool { never, allowed };
 
-// PLAIN. A value is copied once, to where its page is compressed from.
+// Uses PLAIN encoding. Each value is copied once, into the page buffer.
 class TextColumn {
  public:
   TextColumn(PageCompressor& compressor, Nulls nulls);
   void push(BytesView value);
   void push_null();
-  Result<ChunkFacts> finish(Bytes& object);
+  Result<ChunkInfo> finish(Bytes& object);
 
  private:
-  void make_room(std::size_t value_bytes);
+  void flush_if_full(std::size_t value_bytes);
   void add_level(bool present);
   void close_page();
-  // The levels, written in front of the values; gives where they begin.
+  // Writes the definition levels just before the values and returns their offset in `page_`.
   std::size_t write_levels();
 
-  const std::size_t level_room_;  // in front of the values, as much as the levels can need
+  const std::size_t level_capacity_;  // worst-case size of the levels
   ChunkPages pages_;
-  Bytes page_;    // room for the levels, then the values
-  Bytes levels_;  // one bit a row, 1 for a value; kept only where nulls are allowed
+  Bytes page_;    // space reserved for the levels, then the values
+  Bytes levels_;  // one bit per row, 0 for null; nullable columns only
   std::uint32_t rows_ = 0, nulls_in_page_ = 0;
   std::uint64_t nulls_ = 0;
   TextBounds bounds_;
 };
 
-// Of names that come in runs, each name in one run of its row group: a dictionary needs no look-up then. When
-// the dictionary page is full the rest of the chunk is PLAIN.
-class NameColumn {
+// Dictionary-encodes sorted names. Equal names are adjacent, so no lookup table is needed. Falls back to
+// PLAIN for the rest of the chunk when the dictionary page is full.
+class DictionaryColumn {
  public:
-  explicit NameColumn(PageCompressor& compressor) : pages_(compressor) {}
+  explicit DictionaryColumn(PageCompressor& compressor) : pages_(compressor) {}
   void push(BytesView name);
-  Result<ChunkFacts> finish(Bytes& object);
+  Result<ChunkInfo> finish(Bytes& object);
 
  private:
-  bool in_dictionary(BytesView name);
+  bool add_to_dictionary(BytesView name);
   void push_plain(BytesView name);
   void close_page();
 
@@ -74,10 +74,10 @@ class NameColumn {
   Bytes dictionary_;  // PLAIN
   std::uint32_t names_ = 0;
   std::optional<std::string> last_;
-  bool full_ = false;  // from here on PLAIN
+  bool full_ = false;  // has fallen back to PLAIN
   std::uint32_t rows_ = 0;
-  std::vector<Run> runs_;  // of the open page, while it is indices
-  Bytes page_;             // of the open page, while it is PLAIN
+  std::vector<Run> runs_;  // current page, if dictionary-encoded
+  Bytes page_;             // current page, if PLAIN
   TextBounds bounds_;
 };
 

@@ -13,22 +13,23 @@ namespace {
 constexpr std::size_t kBlockDeltas = 128;
 constexpr std::size_t kMiniblocks = 4;
 constexpr std::size_t kMiniblockDeltas = kBlockDeltas / kMiniblocks;
-static_assert(kMiniblockDeltas % 8 == 0);  // so that a miniblock ends at a byte, whatever its width
+static_assert(kMiniblockDeltas % 8 == 0);  // miniblocks are byte-aligned at any width
 
 using Deltas = std::array<std::uint64_t, kBlockDeltas>;
 
-// Deltas wrap around: with them any run of 64-bit integers has an encoding.
+// Deltas wrap around, so that any sequence of 64-bit integers can be encoded.
 std::uint64_t delta(std::int64_t from, std::int64_t to) {
   return static_cast<std::uint64_t>(to) - static_cast<std::uint64_t>(from);
 }
 
 void append_block(Bytes& to, Deltas& deltas, std::size_t count) {
-  std::int64_t least = static_cast<std::int64_t>(deltas[0]);
-  for (std::size_t i = 1; i < count; ++i) least = std::min(least, static_cast<std::int64_t>(deltas[i]));
-  append_varint(to, zigzag(static_cast<std::uint64_t>(least)));
+  std::int64_t min_delta = static_cast<std::int64_t>(deltas[0]);
+  for (std::size_t i = 1; i < count; ++i)
+    min_delta = std::min(min_delta, static_cast<std::int64_t>(deltas[i]));
+  append_varint(to, zigzag(static_cast<std::uint64_t>(min_delta)));
   std::array<unsigned, kMiniblocks> widths{};
   for (std::size_t i = 0; i < count; ++i) {
-    deltas[i] -= static_cast<std::uint64_t>(least);
+    deltas[i] -= static_cast<std::uint64_t>(min_delta);
     unsigned& width = widths[i / kMiniblockDeltas];
     width = std::max(width, static_cast<unsigned>(std::bit_width(deltas[i])));
   }
@@ -39,12 +40,12 @@ void append_block(Bytes& to, Deltas& deltas, std::size_t count) {
 }
 
 Error damaged_deltas() {
-  return {Errc::corrupt, "a page of packed deltas is damaged"};
+  return {Errc::corrupt, "invalid DELTA_BINARY_PACKED data in a Parquet page"};
 }
 
-// One block's deltas, above the least of which they are counted. Nothing when the bytes do not hold it.
+// Decodes the deltas of one block. Returns false if it is malformed or truncated.
 bool read_block(ByteReader& from, std::size_t count, std::span<std::uint64_t> deltas) {
-  const std::uint64_t least = unzigzag(read_varint(from));
+  const std::uint64_t min_delta = unzigzag(read_varint(from));
   const BytesView widths = from.take(kMiniblocks);
   if (!from.ok()) return false;
   for (std::size_t i = 0; i < kMiniblocks && i * kMiniblockDeltas < count; ++i) {
@@ -54,7 +55,7 @@ bool read_block(ByteReader& from, std::size_t count, std::span<std::uint64_t> de
     if (!from.ok()) return false;
     unpack(packed, width, deltas.subspan(i * kMiniblockDeltas, kMiniblockDeltas));
   }
-  for (std::size_t i = 0; i < count; ++i) deltas[i] += least;
+  for (std::size_t i = 0; i < count; ++i) deltas[i] += min_delta;
   return true;
 }
 

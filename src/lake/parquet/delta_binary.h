@@ -1,5 +1,5 @@
-// DELTA_BINARY_PACKED of 64-bit integers: blocks of 128 deltas in 4 miniblocks of 32, each packed in as many
-// bits as its largest delta needs above the least of the block (docs/formats/lake.md, "Parquet").
+// DELTA_BINARY_PACKED encoding of 64-bit integers, in blocks of 128 deltas with 4 miniblocks each
+// (docs/formats/lake.md, "Parquet").
 #pragma once
 
 #include <cstdint>
@@ -11,11 +11,10 @@
 
 namespace queen::lake {
 
-// `values` has at least one. The last miniblock is padded with zero deltas to its full size; the widths of
-// miniblocks that are not used are 0 (HD-21).
+// `values` must not be empty. The last miniblock is zero-padded, and unused miniblocks have width 0.
 void append_delta_binary(Bytes& to, std::span<const std::int64_t> values);
 
-// Exactly `count` values, and no byte left over. Errors: corrupt. Allocates for `count` values.
+// Decodes exactly `count` values and rejects trailing bytes. The caller must bound `count`. Errors: corrupt.
 Result<std::vector<std::int64_t>> read_delta_binary(BytesView bytes, std::uint32_t count);
 
 }  // namespace queen::lake

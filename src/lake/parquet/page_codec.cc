@@ -8,9 +8,9 @@
 namespace queen::lake {
 
 Result<BytesView> PageCompressor::compress(BytesView plain) {
-  const std::size_t room =
+  const std::size_t capacity =
       codec_ == Codec::zstd ? ZSTD_compressBound(plain.size()) : snappy::MaxCompressedLength(plain.size());
-  if (scratch_.size() < room) scratch_.resize(room);
+  if (scratch_.size() < capacity) scratch_.resize(capacity);
   std::size_t size = 0;
   if (codec_ == Codec::zstd) {
     const auto compressed = compress_zstd(plain);
@@ -38,8 +38,8 @@ Result<std::size_t> PageCompressor::compress_zstd(BytesView plain) {
 
 Result<Bytes> decompress_page(Codec codec, BytesView stored, std::size_t plain_bytes) {
   const auto damaged = [&] {
-    return Error{Errc::corrupt, fmt::format("{} bytes are no {} page of {} bytes", stored.size(),
-                                            name_of(codec), plain_bytes)};
+    return Error{Errc::corrupt, fmt::format("cannot decompress {} bytes of {} to a page of {} bytes",
+                                            stored.size(), name_of(codec), plain_bytes)};
   };
   Bytes plain;
   if (codec == Codec::snappy) {
@@ -50,7 +50,7 @@ Result<Bytes> decompress_page(Codec codec, BytesView stored, std::size_t plain_b
     if (!snappy::RawUncompress(stored.data(), stored.size(), plain.data())) return damaged();
     return plain;
   }
-  // One frame that says its size: nothing is allocated for a page that lies about it.
+  // Before allocating, require a single frame that declares the expected size.
   if (ZSTD_getFrameContentSize(stored.data(), stored.size()) != plain_bytes) return damaged();
   if (ZSTD_findFrameCompressedSize(stored.data(), stored.size()) != stored.size()) return damaged();
   plain.resize(plain_bytes);

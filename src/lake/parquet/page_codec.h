@@ -1,4 +1,4 @@
-// Compresses the pages of Parquet files and back.
+// Compression and decompression of Parquet pages.
 #pragma once
 
 #include "base/bytes.h"
@@ -8,12 +8,12 @@
 
 namespace queen::lake {
 
-// Not thread-safe. Keeps its memory from page to page: what the largest page needs.
+// Reuses one buffer, sized for the largest page so far. Not thread-safe.
 class PageCompressor {
  public:
   // `codec` is zstd or snappy.
   explicit PageCompressor(Codec codec) : codec_(codec) {}
-  // The page, good until the next call. Errors: unavailable (no memory).
+  // The result is valid until the next call. Errors: unavailable (out of memory).
   Result<BytesView> compress(BytesView plain);
 
  private:
@@ -24,7 +24,7 @@ class PageCompressor {
   Bytes scratch_;
 };
 
-// Exactly `plain_bytes` bytes, which the caller has found reasonable. Errors: corrupt.
+// Decompresses to exactly `plain_bytes` bytes, which the caller must bound. Errors: corrupt.
 Result<Bytes> decompress_page(Codec codec, BytesView stored, std::size_t plain_bytes);
 
 }  // namespace queen::lake

@@ -17,7 +17,7 @@ using apache::thrift::TConfiguration;
 using apache::thrift::protocol::TCompactProtocolT;
 using apache::thrift::transport::TMemoryBuffer;
 
-// Numbers of the format.
+// Values defined by the Parquet specification.
 constexpr std::int32_t kFormatVersion = 1;
 constexpr std::int32_t kTypeInt64 = 2;
 constexpr std::int32_t kTypeByteArray = 6;
@@ -29,7 +29,7 @@ constexpr std::int32_t kCodecSnappy = 1;
 constexpr std::int32_t kCodecZstd = 6;
 
 constexpr std::size_t kPageHeaderBytesMax = 4096;
-// More row groups than any object has. A list is made as long as it says it is before its elements are read.
+// Thrift allocates a list's declared length up front, so cap it above any real row group count.
 constexpr std::int32_t kListElementsMax = 65'536;
 
 std::int32_t number(Encoding encoding) {
@@ -50,8 +50,7 @@ void append_struct(Bytes& to, const Struct& value) {
   to.append(reinterpret_cast<const char*>(bytes), size);
 }
 
-// Reads one struct off the front and gives its size. Every length in it is checked against what is left. What
-// Thrift throws on bytes that it cannot read ends here.
+// Parses one struct and returns its encoded size. Bounds all lengths and converts exceptions to errors.
 template <class Struct>
 Result<std::size_t> read_struct(BytesView bytes, Struct& value, std::string_view what) {
   const auto size = static_cast<std::int32_t>(
@@ -115,7 +114,7 @@ Encoding encoding_of(Column column) {
   return is_int64(column) ? Encoding::delta_binary_packed : Encoding::plain;
 }
 
-wire::Statistics statistics_of(const ChunkFacts& chunk) {
+wire::Statistics statistics_of(const ChunkInfo& chunk) {
   wire::Statistics statistics;
   statistics.__set_null_count(static_cast<std::int64_t>(chunk.nulls));
   if (chunk.max.value) {
@@ -138,8 +137,8 @@ void add_pages(wire::ColumnMeta& meta, PageType type, Encoding encoding, std::ui
   meta.encoding_stats.push_back(stats);
 }
 
-// Which encodings the chunk's pages use, ascending, each once; RLE is that of the levels.
-void set_encodings(wire::ColumnMeta& meta, Column column, const ChunkFacts& chunk) {
+// Lists the chunk's distinct encodings in ascending order. RLE is always included, for the levels.
+void set_encodings(wire::ColumnMeta& meta, Column column, const ChunkInfo& chunk) {
   if (chunk.dictionary_page_bytes > 0) add_pages(meta, PageType::dictionary, Encoding::plain, 1);
   add_pages(meta, PageType::data, Encoding::rle_dictionary, chunk.dictionary_data_pages);
   add_pages(meta, PageType::data, encoding_of(column), chunk.other_data_pages);
@@ -150,9 +149,9 @@ void set_encodings(wire::ColumnMeta& meta, Column column, const ChunkFacts& chun
   meta.encodings.erase(std::unique(meta.encodings.begin(), meta.encodings.end()), meta.encodings.end());
 }
 
-wire::ColumnChunk column_chunk(Column column, const ChunkFacts& chunk, Codec codec) {
+wire::ColumnChunk column_chunk(Column column, const ChunkInfo& chunk, Codec codec) {
   wire::ColumnChunk out;
-  out.file_offset = 0;  // the format's word for: the metadata stands in the footer alone
+  out.file_offset = 0;  // 0 means that the metadata is only in the footer
   wire::ColumnMeta& meta = out.meta;
   meta.type = is_int64(column) ? kTypeInt64 : kTypeByteArray;
   set_encodings(meta, column, chunk);
@@ -167,17 +166,17 @@ wire::ColumnChunk column_chunk(Column column, const ChunkFacts& chunk, Codec cod
   return out;
 }
 
-wire::RowGroup row_group(const RowGroupFacts& facts, Codec codec, std::size_t index) {
+wire::RowGroup row_group(const RowGroupInfo& info, Codec codec, std::size_t index) {
   wire::RowGroup group;
   std::uint64_t stored = 0;
   for (const Column column : kAllColumns) {
-    const ChunkFacts& chunk = facts.chunks[static_cast<std::size_t>(column)];
+    const ChunkInfo& chunk = info.chunks[static_cast<std::size_t>(column)];
     group.columns.push_back(column_chunk(column, chunk, codec));
     group.plain_bytes += static_cast<std::int64_t>(chunk.plain_bytes);
     stored += chunk.stored_bytes;
   }
-  group.rows = static_cast<std::int64_t>(facts.rows);
-  group.__set_file_offset(static_cast<std::int64_t>(facts.chunks.front().at));
+  group.rows = static_cast<std::int64_t>(info.rows);
+  group.__set_file_offset(static_cast<std::int64_t>(info.chunks.front().at));
   group.__set_stored_bytes(static_cast<std::int64_t>(stored));
   if (index <= static_cast<std::size_t>(std::numeric_limits<std::int16_t>::max()))
     group.__set_ordinal(static_cast<std::int16_t>(index));
@@ -192,7 +191,7 @@ void add_key_value(wire::Footer& footer, std::string key, const std::string& val
 }
 
 Error footer_damaged(std::string_view why) {
-  return {Errc::corrupt, fmt::format("the Parquet footer is none of ours: {}", why)};
+  return {Errc::corrupt, fmt::format("invalid or unsupported Parquet footer: {}", why)};
 }
 
 bool in_range(std::int64_t at, std::int64_t size, std::uint64_t end) {
@@ -207,24 +206,25 @@ std::optional<Codec> codec_of(std::int32_t number) {
   return std::nullopt;
 }
 
-Result<RowGroupPlace> place_of(const wire::RowGroup& group, std::int32_t codec, std::uint64_t pages_end) {
+Result<RowGroupLocation> location_of(const wire::RowGroup& group, std::int32_t codec,
+                                     std::uint64_t pages_end) {
   if (group.rows < 1 || static_cast<std::uint64_t>(group.rows) > kRowGroupRowsMax)
     return footer_damaged(fmt::format("a row group of {} rows", group.rows));
   if (group.columns.size() != kColumns)
     return footer_damaged(fmt::format("a row group of {} columns", group.columns.size()));
-  RowGroupPlace place;
-  place.rows = static_cast<std::uint64_t>(group.rows);
+  RowGroupLocation location;
+  location.rows = static_cast<std::uint64_t>(group.rows);
   for (std::size_t i = 0; i < kColumns; ++i) {
     const wire::ColumnMeta& meta = group.columns[i].meta;
-    if (meta.codec != codec) return footer_damaged(fmt::format("codec {} beside {}", meta.codec, codec));
+    if (meta.codec != codec) return footer_damaged(fmt::format("mixed codecs {} and {}", meta.codec, codec));
     if (meta.values != group.rows)
       return footer_damaged(fmt::format("{} values in {} rows", meta.values, group.rows));
     const std::int64_t at = meta.__isset.dictionary_page_at ? meta.dictionary_page_at : meta.data_page_at;
     if (!in_range(at, meta.stored_bytes, pages_end))
       return footer_damaged(fmt::format("a chunk of {} bytes at {}", meta.stored_bytes, at));
-    place.chunks[i] = {static_cast<std::uint64_t>(at), static_cast<std::uint64_t>(meta.stored_bytes)};
+    location.chunks[i] = {static_cast<std::uint64_t>(at), static_cast<std::uint64_t>(meta.stored_bytes)};
   }
-  return place;
+  return location;
 }
 
 }  // namespace
@@ -234,7 +234,7 @@ std::string_view name_of(Column column) {
   return kNames[static_cast<std::size_t>(column)];
 }
 
-void append_page_header(Bytes& to, const PageFacts& page) {
+void append_page_header(Bytes& to, const PageInfo& page) {
   wire::PageHeader header;
   header.type = number(page.type);
   header.plain_bytes = static_cast<std::int32_t>(page.plain_bytes);
@@ -255,11 +255,11 @@ void append_page_header(Bytes& to, const PageFacts& page) {
   append_struct(to, header);
 }
 
-Result<std::pair<PageFacts, std::size_t>> read_page_header(BytesView bytes) {
+Result<std::pair<PageInfo, std::size_t>> read_page_header(BytesView bytes) {
   wire::PageHeader header;
   const auto size = read_struct(bytes.substr(0, kPageHeaderBytesMax), header, "a page header");
   if (!size) return size.error();
-  PageFacts page;
+  PageInfo page;
   std::int32_t values = -1;
   std::int32_t encoding = -1;
   if (header.type == number(PageType::data) && header.__isset.data) {
@@ -270,11 +270,12 @@ Result<std::pair<PageFacts, std::size_t>> read_page_header(BytesView bytes) {
     values = header.dictionary.values;
     encoding = header.dictionary.encoding;
   }
-  const bool ours = encoding == number(Encoding::plain) || encoding == number(Encoding::rle_dictionary) ||
-                    encoding == number(Encoding::delta_binary_packed);
-  if (!ours || values < 1 || header.plain_bytes < 0 || header.stored_bytes < 0)
+  const bool supported = encoding == number(Encoding::plain) ||
+                         encoding == number(Encoding::rle_dictionary) ||
+                         encoding == number(Encoding::delta_binary_packed);
+  if (!supported || values < 1 || header.plain_bytes < 0 || header.stored_bytes < 0)
     return Error{Errc::corrupt,
-                 fmt::format("a page of type {}, encoding {}, {} values, {} of {} bytes is none of ours",
+                 fmt::format("unsupported page: type {}, encoding {}, {} values, {} bytes ({} uncompressed)",
                              header.type, encoding, values, header.stored_bytes, header.plain_bytes)};
   page.encoding = static_cast<Encoding>(encoding);
   page.values = static_cast<std::uint32_t>(values);
@@ -283,13 +284,13 @@ Result<std::pair<PageFacts, std::size_t>> read_page_header(BytesView bytes) {
   return std::pair{page, *size};
 }
 
-Bytes encode_footer(const FileFacts& file) {
+Bytes encode_footer(const FileInfo& file) {
   wire::Footer footer;
   footer.version = kFormatVersion;
   footer.schema = schema();
-  for (const RowGroupFacts& facts : file.row_groups) {
-    footer.row_groups.push_back(row_group(facts, file.codec, footer.row_groups.size()));
-    footer.rows += static_cast<std::int64_t>(facts.rows);
+  for (const RowGroupInfo& info : file.row_groups) {
+    footer.row_groups.push_back(row_group(info, file.codec, footer.row_groups.size()));
+    footer.rows += static_cast<std::int64_t>(info.rows);
   }
   add_key_value(footer, "queen.envelope", "1");
   if (!file.row_groups.empty()) {
@@ -307,31 +308,32 @@ Bytes encode_footer(const FileFacts& file) {
   return out;
 }
 
-Result<FilePlan> decode_footer(BytesView footer_bytes, std::uint64_t pages_end) {
+Result<FileLayout> decode_footer(BytesView footer_bytes, std::uint64_t pages_end) {
   wire::Footer footer;
   const auto size = read_struct(footer_bytes, footer, "the Parquet footer");
   if (!size) return size.error();
-  if (*size != footer_bytes.size()) return footer_damaged("bytes are left over");
+  if (*size != footer_bytes.size()) return footer_damaged("trailing bytes");
   if (footer.version != kFormatVersion) return footer_damaged(fmt::format("version {}", footer.version));
-  if (footer.schema != schema()) return footer_damaged("the schema");
-  FilePlan plan;
+  if (footer.schema != schema()) return footer_damaged("unexpected schema");
+  FileLayout layout;
   if (footer.row_groups.empty())
-    return footer.rows == 0 ? Result<FilePlan>(std::move(plan)) : footer_damaged("rows without a row group");
+    return footer.rows == 0 ? Result<FileLayout>(std::move(layout))
+                            : footer_damaged("rows without a row group");
   const std::int32_t number =
       footer.row_groups.front().columns.empty() ? -1 : footer.row_groups.front().columns.front().meta.codec;
   const auto codec = codec_of(number);
   if (!codec) return footer_damaged(fmt::format("codec {}", number));
-  plan.codec = *codec;
+  layout.codec = *codec;
   std::uint64_t rows = 0;
   for (const wire::RowGroup& group : footer.row_groups) {
-    auto place = place_of(group, number, pages_end);
-    if (!place) return std::move(place).error();
-    rows += place->rows;
-    plan.row_groups.push_back(*place);
+    auto location = location_of(group, number, pages_end);
+    if (!location) return std::move(location).error();
+    rows += location->rows;
+    layout.row_groups.push_back(*location);
   }
   if (static_cast<std::uint64_t>(footer.rows) != rows)
-    return footer_damaged(fmt::format("{} rows of which {} stand in row groups", footer.rows, rows));
-  return plan;
+    return footer_damaged(fmt::format("{} rows declared, {} in row groups", footer.rows, rows));
+  return layout;
 }
 
 }  // namespace queen::lake

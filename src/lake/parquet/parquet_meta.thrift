@@ -1,7 +1,6 @@
-// The metadata of a Parquet file, as far as our writer fills it in and our reader looks at it. Names are ours;
-// field ids and types are the format's (docs/formats/lake.md, "Parquet"). What the format calls an enum is an i32
-// here, which is the same on the wire: a value out of a hostile file then is a number to be checked, not an
-// enumerator that cannot exist. What is left out here is skipped on reading.
+// The subset of Parquet metadata that Queen uses (docs/formats/lake.md, "Parquet"). Field ids and types
+// follow the specification; names differ. Enums are declared as i32, which has the same encoding, so that an
+// untrusted file cannot produce an out-of-range enumerator. Other fields are skipped on reading.
 namespace cpp queen.lake.wire
 
 struct Nothing {}

@@ -1,4 +1,4 @@
-// Reads Parquet objects of our writer row by row. What stands in memory is one page of each column.
+// Reads Queen's Parquet objects row by row, buffering one page per column.
 #include <fmt/format.h>
 
 #include <utility>
@@ -12,16 +12,15 @@ namespace {
 
 constexpr std::size_t kTailBytes = sizeof(std::uint32_t) + kMagic.size();
 
-// The columns of one row group.
 class RowGroupReader {
  public:
-  RowGroupReader(Codec codec, const RowGroupPlace& place, BytesView object)
-      : partition_(pages(codec, place, object, Column::partition), Nulls::never),
-        offset_(pages(codec, place, object, Column::offset)),
-        transaction_id_(pages(codec, place, object, Column::transaction_id), Nulls::never),
-        ts_(pages(codec, place, object, Column::ts)),
-        payload_(pages(codec, place, object, Column::payload), Nulls::allowed),
-        rows_left_(place.rows) {}
+  RowGroupReader(Codec codec, const RowGroupLocation& location, BytesView object)
+      : partition_(pages(codec, location, object, Column::partition), Nulls::never),
+        offset_(pages(codec, location, object, Column::offset)),
+        transaction_id_(pages(codec, location, object, Column::transaction_id), Nulls::never),
+        ts_(pages(codec, location, object, Column::ts)),
+        payload_(pages(codec, location, object, Column::payload), Nulls::allowed),
+        rows_left_(location.rows) {}
 
   std::uint64_t rows_left() const { return rows_left_; }
 
@@ -36,7 +35,7 @@ class RowGroupReader {
     if (!ts) return ts.error();
     const auto payload = payload_.next();
     if (!payload) return payload.error();
-    if (*offset < 0) return Error{Errc::corrupt, fmt::format("a record has the offset {}", *offset)};
+    if (*offset < 0) return Error{Errc::corrupt, fmt::format("negative record offset {}", *offset)};
     ReadRecord record{std::string(**partition), static_cast<std::uint64_t>(*offset),
                       std::string(**transaction_id), *ts, std::nullopt};
     if (*payload) record.payload.emplace(**payload);
@@ -46,9 +45,9 @@ class RowGroupReader {
   }
 
  private:
-  static PageReader pages(Codec codec, const RowGroupPlace& place, BytesView object, Column column) {
-    const ChunkPlace& chunk = place.chunks[static_cast<std::size_t>(column)];
-    return {codec, object.substr(chunk.at, chunk.stored_bytes), place.rows};
+  static PageReader pages(Codec codec, const RowGroupLocation& location, BytesView object, Column column) {
+    const ChunkLocation& chunk = location.chunks[static_cast<std::size_t>(column)];
+    return {codec, object.substr(chunk.at, chunk.stored_bytes), location.rows};
   }
 
   Status done() const {
@@ -68,13 +67,13 @@ class RowGroupReader {
 
 class ParquetReader final : public RecordReader {
  public:
-  ParquetReader(BytesView object, FilePlan plan) : object_(object), plan_(std::move(plan)) {}
+  ParquetReader(BytesView object, FileLayout layout) : object_(object), layout_(std::move(layout)) {}
 
   Result<std::optional<ReadRecord>> next() override {
     if (failed_) return *failed_;
     if (!group_ || group_->rows_left() == 0) {
-      if (next_group_ == plan_.row_groups.size()) return std::nullopt;
-      group_ = std::make_unique<RowGroupReader>(plan_.codec, plan_.row_groups[next_group_++], object_);
+      if (next_group_ == layout_.row_groups.size()) return std::nullopt;
+      group_ = std::make_unique<RowGroupReader>(layout_.codec, layout_.row_groups[next_group_++], object_);
     }
     auto record = group_->next();
     if (!record) {
@@ -86,7 +85,7 @@ class ParquetReader final : public RecordReader {
 
  private:
   const BytesView object_;
-  const FilePlan plan_;
+  const FileLayout layout_;
   std::size_t next_group_ = 0;
   std::unique_ptr<RowGroupReader> group_;
   std::optional<Error> failed_;
@@ -97,16 +96,16 @@ class ParquetReader final : public RecordReader {
 Result<std::unique_ptr<RecordReader>> open_parquet(BytesView object) {
   const bool framed =
       object.size() >= kMagic.size() + kTailBytes && object.starts_with(kMagic) && object.ends_with(kMagic);
-  if (!framed) return Error{Errc::corrupt, "the object does not stand between two PAR1"};
+  if (!framed) return Error{Errc::corrupt, "not a Parquet file: missing PAR1 magic"};
   const BytesView body = object.substr(0, object.size() - kTailBytes);
   const auto footer_bytes = load_le<std::uint32_t>(object.data() + body.size());
   if (footer_bytes > body.size() - kMagic.size())
-    return Error{Errc::corrupt,
-                 fmt::format("a footer of {} bytes in an object of {}", footer_bytes, object.size())};
+    return Error{Errc::corrupt, fmt::format("footer of {} bytes does not fit in an object of {} bytes",
+                                            footer_bytes, object.size())};
   const std::size_t pages_end = body.size() - footer_bytes;
-  auto plan = decode_footer(body.substr(pages_end), pages_end);
-  if (!plan) return std::move(plan).error();
-  return std::unique_ptr<RecordReader>(std::make_unique<ParquetReader>(object, *std::move(plan)));
+  auto layout = decode_footer(body.substr(pages_end), pages_end);
+  if (!layout) return std::move(layout).error();
+  return std::unique_ptr<RecordReader>(std::make_unique<ParquetReader>(object, *std::move(layout)));
 }
 
 }  // namespace queen::lake

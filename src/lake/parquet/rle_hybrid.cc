@@ -29,10 +29,10 @@ void append_groups(Bytes& to, std::vector<std::uint64_t>& values, unsigned width
 }
 
 Error damaged_runs() {
-  return {Errc::corrupt, "a page of runs is damaged"};
+  return {Errc::corrupt, "invalid RLE data in a Parquet page"};
 }
 
-// A run of equal values, as far as it is wanted.
+// Reads one run. Fails if it is longer than `wanted`.
 bool read_run(ByteReader& from, std::uint64_t count, unsigned width, std::uint32_t wanted,
               std::vector<std::uint32_t>& values) {
   const BytesView raw = from.take(bytes_of(width));
@@ -44,7 +44,7 @@ bool read_run(ByteReader& from, std::uint64_t count, unsigned width, std::uint32
   return true;
 }
 
-// Packed groups: the last one may be filled up past what is wanted.
+// Reads bit-packed groups and discards the padding of the last one.
 bool read_groups(ByteReader& from, std::uint64_t groups, unsigned width, std::uint32_t wanted,
                  std::vector<std::uint32_t>& values) {
   if (groups == 0 || groups > (std::uint64_t{wanted} + kGroup - 1) / kGroup) return false;
@@ -70,9 +70,9 @@ void append_hybrid(Bytes& to, std::span<const Run> runs, unsigned width) {
   std::vector<std::uint64_t> packed;
   for (Run run : runs) {
     const std::size_t gap = (kGroup - packed.size() % kGroup) % kGroup;
-    const std::size_t given = std::min<std::size_t>(gap, run.count);
-    packed.insert(packed.end(), given, run.value);
-    run.count -= static_cast<std::uint32_t>(given);
+    const std::size_t borrowed = std::min<std::size_t>(gap, run.count);
+    packed.insert(packed.end(), borrowed, run.value);
+    run.count -= static_cast<std::uint32_t>(borrowed);
     if (run.count >= kGroup) {
       append_groups(to, packed, width);
       append_run(to, run, width);

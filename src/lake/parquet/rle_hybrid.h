@@ -1,4 +1,4 @@
-// Parquet's hybrid of runs and packed groups of 8, for indices into a dictionary and for levels.
+// Parquet's RLE/bit-packing hybrid encoding, used for dictionary indices and definition levels.
 #pragma once
 
 #include <cstdint>
@@ -15,15 +15,15 @@ struct Run {
   std::uint32_t count = 0;
 };
 
-// Bits that a value takes, at least 1.
+// Returns the bits needed for `value_max`, at least 1.
 unsigned width_of(std::uint32_t value_max);
 
-// A stretch of 8 or more equal values is a run, what stands between runs is packed in groups of 8; a run
-// gives of its own to fill the group before it, and the last group is filled with zeros.
+// Run-length encodes 8 or more equal values and bit-packs the rest in groups of 8. A partial group is filled
+// from the following run, or with zeros at the end.
 void append_hybrid(Bytes& to, std::span<const Run> runs, unsigned width);
 
-// Exactly `count` values of `width` (1 to 32) bits, and no byte left over. Errors: corrupt. Allocates for
-// `count`.
+// Decodes exactly `count` values of `width` (1 to 32) bits and rejects trailing bytes. The caller must bound
+// `count`. Errors: corrupt.
 Result<std::vector<std::uint32_t>> read_hybrid(BytesView bytes, unsigned width, std::uint32_t count);
 
 }  // namespace queen::lake

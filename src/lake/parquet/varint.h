@@ -1,4 +1,4 @@
-// Variable-length integers of Parquet's encodings: 7 bits a byte, the low ones first.
+// ULEB128 and zigzag integers, as used by Parquet encodings.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@ inline void append_varint(Bytes& to, std::uint64_t value) {
   to.push_back(static_cast<char>(value));
 }
 
-// Numbers of either sign as small numbers: 0, -1, 1, -2, ...
+// Maps 0, -1, 1, -2, ... to 0, 1, 2, 3, ...
 inline std::uint64_t zigzag(std::uint64_t two_complement) {
   return (two_complement << 1) ^ (0 - (two_complement >> 63));
 }
@@ -20,7 +20,7 @@ inline std::uint64_t unzigzag(std::uint64_t value) {
   return (value >> 1) ^ (0 - (value & 1));
 }
 
-// More than 64 bits fail the reader.
+// Marks the reader as failed if the encoding is longer than ten bytes.
 inline std::uint64_t read_varint(ByteReader& from) {
   constexpr unsigned kShiftMax = 63;
   std::uint64_t value = 0;

@@ -1,5 +1,5 @@
-// One record, one row of five columns (docs/formats/lake.md, "Parquet"). A value is copied into the open page
-// of its column, from there it is compressed; a closed row group is compressed bytes in the object.
+// Writes each record as a row of five columns (docs/formats/lake.md, "Parquet"). Only the current page of
+// each column is held uncompressed.
 #include <fmt/format.h>
 
 #include <limits>
@@ -14,10 +14,10 @@
 namespace queen::lake {
 namespace {
 
-// The rows since the last row group was closed.
-class OpenRowGroup {
+// Accumulates the rows of the current row group.
+class RowGroupBuilder {
  public:
-  explicit OpenRowGroup(Codec codec) : compressor_(codec) {}
+  explicit RowGroupBuilder(Codec codec) : compressor_(codec) {}
 
   std::uint64_t rows() const { return rows_; }
 
@@ -34,9 +34,9 @@ class OpenRowGroup {
     ++rows_;
   }
 
-  // Appends the row group, which has rows, to `object`; the next one is open and empty. Errors: unavailable.
-  Result<RowGroupFacts> close(Bytes& object) {
-    RowGroupFacts group;
+  // Appends the row group, which must not be empty, to `object` and starts a new one. Errors: unavailable.
+  Result<RowGroupInfo> close(Bytes& object) {
+    RowGroupInfo group;
     group.rows = std::exchange(rows_, 0);
     for (const Column column : kAllColumns) {
       auto chunk = finish(column, object);
@@ -47,7 +47,7 @@ class OpenRowGroup {
   }
 
  private:
-  Result<ChunkFacts> finish(Column column, Bytes& object) {
+  Result<ChunkInfo> finish(Column column, Bytes& object) {
     switch (column) {
       case Column::partition:
         return partition_.finish(object);
@@ -64,7 +64,7 @@ class OpenRowGroup {
   }
 
   PageCompressor compressor_;
-  NameColumn partition_{compressor_};
+  DictionaryColumn partition_{compressor_};
   Int64Column offset_{compressor_};
   TextColumn transaction_id_{compressor_, Nulls::never};
   Int64Column ts_{compressor_};
@@ -76,16 +76,16 @@ class ParquetWriter final : public RecordWriter {
  public:
   ParquetWriter(Codec codec, Origin origin, RowGroupLimits limits)
       : limits_(limits), group_(codec), object_(kMagic) {
-    facts_.codec = codec;
-    facts_.origin = std::move(origin);
+    info_.codec = codec;
+    info_.origin = std::move(origin);
   }
 
   Status push(const Record& record) override {
-    if (finished_) return refused(record, "was pushed into a finished object");
+    if (finished_) return invalid_record(record, "was pushed into a finished object");
     if (auto ordered = order_.check(record); !ordered) return ordered;
     const BytesView payload = payload_text(record);
     if (auto fits = check_sizes(record, payload); !fits) return fits;
-    if (auto room = make_room(bytes_of(record, payload)); !room) return room;
+    if (auto flushed = flush_if_full(bytes_of(record, payload)); !flushed) return flushed;
     group_.add(record, payload);
     order_.advance(record);
     ++records_;
@@ -93,10 +93,10 @@ class ParquetWriter final : public RecordWriter {
   }
 
   Result<Bytes> finish() override {
-    if (finished_) return Error{Errc::invalid, "the object is finished already"};
+    if (finished_) return Error{Errc::invalid, "the object is already finished"};
     finished_ = true;
     if (auto closed = close_row_group(); !closed) return std::move(closed).error();
-    const Bytes footer = encode_footer(facts_);
+    const Bytes footer = encode_footer(info_);
     object_ += footer;
     append_le(object_, static_cast<std::uint32_t>(footer.size()));
     object_ += kMagic;
@@ -106,11 +106,11 @@ class ParquetWriter final : public RecordWriter {
   std::uint64_t records() const override { return records_; }
 
  private:
-  // The payload as JSON text: what is none becomes a JSON string, in `quoted_`.
+  // Returns the payload as JSON. Raw bytes are quoted into `quoted_`.
   BytesView payload_text(const Record& record) {
     if (record.payload_kind != Payload::raw_bytes) return record.payload;
     quoted_.clear();
-    append_text_of_raw(quoted_, record.payload);
+    append_raw_as_json(quoted_, record.payload);
     return quoted_;
   }
 
@@ -121,15 +121,15 @@ class ParquetWriter final : public RecordWriter {
 
   static Status check_sizes(const Record& record, BytesView payload) {
     if (record.offset > static_cast<std::uint64_t>(std::numeric_limits<std::int64_t>::max()))
-      return refused(record, "has an offset that 63 bits do not hold");
+      return invalid_record(record, "exceeds the maximum Parquet offset (2^63 - 1)");
     for (const BytesView text : {record.partition, record.transaction_id, payload})
       if (text.size() > kValueBytesMax)
-        return refused(record,
-                       fmt::format("has a text of {} bytes, more than {}", text.size(), kValueBytesMax));
+        return invalid_record(
+            record, fmt::format("has a value of {} bytes; the limit is {}", text.size(), kValueBytesMax));
     return {};
   }
 
-  Status make_room(std::uint64_t record_bytes) {
+  Status flush_if_full(std::uint64_t record_bytes) {
     const bool full =
         group_.rows() >= limits_.rows || (group_.rows() > 0 && group_bytes_ + record_bytes > limits_.bytes);
     if (full) {
@@ -139,7 +139,7 @@ class ParquetWriter final : public RecordWriter {
     return {};
   }
 
-  // An error leaves an object that nothing can be made of any more.
+  // After an error the writer is unusable.
   Status close_row_group() {
     if (group_.rows() == 0) return {};
     auto closed = group_.close(object_);
@@ -147,19 +147,19 @@ class ParquetWriter final : public RecordWriter {
       finished_ = true;
       return std::move(closed).error();
     }
-    facts_.row_groups.push_back(*std::move(closed));
+    info_.row_groups.push_back(*std::move(closed));
     group_bytes_ = 0;
     return {};
   }
 
   const RowGroupLimits limits_;
-  OpenRowGroup group_;
+  RowGroupBuilder group_;
   std::uint64_t group_bytes_ = 0;
   RecordOrder order_;
   std::uint64_t records_ = 0;
   bool finished_ = false;
   std::string quoted_;
-  FileFacts facts_;
+  FileInfo info_;
   Bytes object_;
 };
 

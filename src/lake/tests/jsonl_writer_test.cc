@@ -20,8 +20,8 @@ TEST(JsonlWriter, EveryCodecHoldsTheSameText) {
     EXPECT_EQ(decoded(codec, object_of(codec, sample_records())), sample_text());
 }
 
-// `text`, cut behind the first line end at or above 4 MiB, through the library with its size announced.
-Bytes announced_frame(BytesView text) {
+// Compresses `text` with a pledged size, in the same pieces as the writer uses.
+Bytes pledged_size_frame(BytesView text) {
   const auto context = make_zstd_context().value();
   ZSTD_CCtx_setPledgedSrcSize(context.get(), text.size());
   Bytes out(ZSTD_compressBound(text.size()) + (1 << 20), '\0');
@@ -42,7 +42,7 @@ Bytes announced_frame(BytesView text) {
   }
 }
 
-// The bytes themselves: a change here needs a higher kWriterGeneration and new files.
+// Changing these bytes requires a new kWriterGeneration and new golden files.
 TEST(JsonlWriter, EncodesExactlyAsGolden) {
   ASSERT_EQ(kWriterGeneration, 2);
   EXPECT_EQ(hex_lower(object_of(Codec::zstd, sample_records())), hex_lower(golden("jsonl-zstd-v1.hex")));
@@ -57,22 +57,22 @@ TEST(JsonlWriter, ZstdIsOneFrameWithItsContentSize) {
   EXPECT_EQ(ZSTD_getDictID_fromFrame(object.data(), object.size()), 0U);
 }
 
-// The frame of a long text is begun before its size is known. It is, byte for byte, the one that the library
-// writes for the same pieces when it is told the size first.
-TEST(JsonlWriter, ALongTextHasTheFrameOfAnAnnouncedSize) {
+// The writer patches the size into the header afterwards. The result must match zstd's own with a pledged
+// size.
+TEST(JsonlWriter, PatchedFrameMatchesPledgedSizeFrame) {
   std::vector<std::string> payloads;
   std::vector<Record> records;
   for (int i = 0; i < 40'000; ++i)
     payloads.push_back("{\"n\":" + std::to_string(i * 7919 % 100'003) + ",\"pad\":\"" +
                        std::string(static_cast<std::size_t>(i % 200), 'x') + "\"}");
   for (std::size_t i = 0; i < payloads.size(); ++i)
-    records.push_back({"p", i, "id", kStamp, Payload::json, payloads[i]});
+    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
   const Bytes text = object_of(Codec::none, records);
   ASSERT_GT(text.size(), 8U << 20);
-  EXPECT_EQ(object_of(Codec::zstd, records), announced_frame(text));
+  EXPECT_EQ(object_of(Codec::zstd, records), pledged_size_frame(text));
 }
 
-TEST(JsonlWriter, GzipHeaderNamesNoTimeNoNameNoSystem) {
+TEST(JsonlWriter, GzipHeaderOmitsTimeNameAndOs) {
   EXPECT_EQ(hex_lower(object_of(Codec::gzip, sample_records()).substr(0, 10)), "1f8b08000000000000ff");
 }
 
@@ -89,7 +89,7 @@ TEST(JsonlWriter, SameRecordsGiveSameBytesFromTwoWriters) {
     payloads.push_back("{\"n\":" + std::to_string(i * 7919 % 100'003) + ",\"pad\":\"" +
                        std::string(100, 'x') + "\"}");
   for (std::size_t i = 0; i < payloads.size(); ++i)
-    records.push_back({"p", i, "id", kStamp, Payload::json, payloads[i]});
+    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
   for (const Codec codec : kCodecs) {
     const Bytes object = object_of(codec, records);
     EXPECT_EQ(object, object_of(codec, records));
@@ -98,12 +98,12 @@ TEST(JsonlWriter, SameRecordsGiveSameBytesFromTwoWriters) {
   EXPECT_GT(object_of(Codec::none, records).size(), 8U << 20);  // several pieces
 }
 
-TEST(JsonlWriter, ALargeTextSurvivesItsPieces) {
+TEST(JsonlWriter, LargeTextRoundTrips) {
   const std::string big(9 << 20, 'z');
   const std::string payload = '"' + big + '"';
-  const std::vector<Record> records = {{"a", 1, "t", kStamp, Payload::json, payload},
-                                       {"a", 2, "t", kStamp, Payload::json, "1"},
-                                       {"b", 0, "t", kStamp, Payload::json, payload}};
+  const std::vector<Record> records = {{"a", 1, "t", kTimestamp, Payload::json, payload},
+                                       {"a", 2, "t", kTimestamp, Payload::json, "1"},
+                                       {"b", 0, "t", kTimestamp, Payload::json, payload}};
   const Bytes text = object_of(Codec::none, records);
   EXPECT_EQ(
       text.size(),
@@ -115,28 +115,28 @@ TEST(JsonlWriter, ALargeTextSurvivesItsPieces) {
     EXPECT_EQ(decoded(codec, object_of(codec, records), 32 << 20), text);
 }
 
-TEST(JsonlWriter, PayloadStandsByteForByte) {
+TEST(JsonlWriter, PayloadIsWrittenVerbatim) {
   for (const std::string_view payload : {"42.00", "123456789012345678901234567890", R"({"b":1, "a" : [ ]})",
                                          R"("a\n\r\t\u00e8")", "-0.0E+7"}) {
-    const Bytes text = object_of(Codec::none, {{"p", 0, "t", kStamp, Payload::json, payload}});
+    const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, Payload::json, payload}});
     EXPECT_NE(text.find("\"payload\":" + std::string(payload) + "}\n"), Bytes::npos) << payload;
   }
 }
 
 TEST(JsonlWriter, EmptyJsonPayloadIsNull) {
-  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kStamp, Payload::json, ""}});
+  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, Payload::json, ""}});
   EXPECT_NE(text.find("\"payload\":null}\n"), Bytes::npos);
 }
 
-TEST(JsonlWriter, EachRawLineEndBecomesOneBlank) {
-  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kStamp, Payload::json, "\n[1,\r\n\r\n2]\r"}});
+TEST(JsonlWriter, ReplacesLineBreaksWithSpaces) {
+  const Bytes text = object_of(Codec::none, {{"p", 0, "t", kTimestamp, Payload::json, "\n[1,\r\n\r\n2]\r"}});
   EXPECT_NE(text.find("\"payload\": [1,    2] }\n"), Bytes::npos) << text;
 }
 
 RC_GTEST_PROP(JsonlWriterProperty, AnyRecordStaysOnOneLine,
               (const std::string& partition, const std::string& id, const std::string& payload, bool raw)) {
   const auto kind = raw ? Payload::raw_bytes : Payload::json;
-  const Bytes text = object_of(Codec::none, {{partition, 0, id, kStamp, kind, payload}});
+  const Bytes text = object_of(Codec::none, {{partition, 0, id, kTimestamp, kind, payload}});
   RC_ASSERT(text.find('\n') == text.size() - 1);
   RC_ASSERT(text.find('\r') == Bytes::npos);
 }
@@ -150,7 +150,7 @@ TEST(JsonlWriter, EscapesEveryControlAsTheReferenceDoes) {
     std::snprintf(escape, sizeof escape, "\\u%04x", static_cast<unsigned>(c));
     const std::string expected = kShort[c].empty() ? escape : std::string(kShort[c]);
     const std::string name(1, static_cast<char>(c));
-    const Bytes text = object_of(Codec::none, {{name, 0, name, kStamp, Payload::null, ""}});
+    const Bytes text = object_of(Codec::none, {{name, 0, name, kTimestamp, Payload::null, ""}});
     EXPECT_EQ(text.find("{\"partition\":\"" + expected + "\","), 0U) << c;
     EXPECT_NE(text.find("\"transactionId\":\"" + expected + "\","), Bytes::npos) << c;
   }
@@ -162,11 +162,12 @@ Status second_push(const Record& first, const Record& second) {
   return writer->push(second);
 }
 
-TEST(JsonlWriter, RefusesDisorderAndNamesIt) {
-  const Record first{"m", 5, "t", kStamp, Payload::null, ""};
-  for (const Record& bad :
-       {Record{"a", 9, "t", kStamp + 9, Payload::null, ""}, Record{"m", 5, "t", kStamp, Payload::null, ""},
-        Record{"m", 4, "t", kStamp, Payload::null, ""}, Record{"m", 4, "t", kStamp - 1, Payload::null, ""}}) {
+TEST(JsonlWriter, RejectsOutOfOrderRecords) {
+  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
+  for (const Record& bad : {Record{"a", 9, "t", kTimestamp + 9, Payload::null, ""},
+                            Record{"m", 5, "t", kTimestamp, Payload::null, ""},
+                            Record{"m", 4, "t", kTimestamp, Payload::null, ""},
+                            Record{"m", 4, "t", kTimestamp - 1, Payload::null, ""}}) {
     const Status status = second_push(first, bad);
     ASSERT_FALSE(status);
     EXPECT_EQ(status.error().code, Errc::invalid);
@@ -176,17 +177,17 @@ TEST(JsonlWriter, RefusesDisorderAndNamesIt) {
   }
 }
 
-TEST(JsonlWriter, TakesANewIncarnationWhoseStampIsGreater) {
-  const Record first{"m", 5, "t", kStamp, Payload::null, ""};
-  EXPECT_TRUE(second_push(first, {"m", 0, "t", kStamp + 1, Payload::null, ""}));
-  EXPECT_TRUE(second_push(first, {"m", 6, "t", kStamp - 1, Payload::null, ""}));
-  EXPECT_TRUE(second_push(first, {"n", 0, "t", kStamp - 1, Payload::null, ""}));
+TEST(JsonlWriter, AcceptsOffsetRestartWithLaterTimestamp) {
+  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
+  EXPECT_TRUE(second_push(first, {"m", 0, "t", kTimestamp + 1, Payload::null, ""}));
+  EXPECT_TRUE(second_push(first, {"m", 6, "t", kTimestamp - 1, Payload::null, ""}));
+  EXPECT_TRUE(second_push(first, {"n", 0, "t", kTimestamp - 1, Payload::null, ""}));
 }
 
 // Partitions compare as bytes, not as signed characters.
 TEST(JsonlWriter, OrdersPartitionsAsUnsignedBytes) {
-  EXPECT_TRUE(
-      second_push({"z", 0, "t", kStamp, Payload::null, ""}, {"\xC3\xA8", 0, "t", kStamp, Payload::null, ""}));
+  EXPECT_TRUE(second_push({"z", 0, "t", kTimestamp, Payload::null, ""},
+                          {"\xC3\xA8", 0, "t", kTimestamp, Payload::null, ""}));
 }
 
 TEST(JsonlWriter, IsSingleUse) {
@@ -198,7 +199,7 @@ TEST(JsonlWriter, IsSingleUse) {
   EXPECT_EQ(writer->records(), 1U);
 }
 
-TEST(JsonlWriter, ARefusedRecordLeavesNoTrace) {
+TEST(JsonlWriter, RejectedRecordDoesNotAffectOutput) {
   const auto writer = make_writer({Format::jsonl, Codec::none}, {});
   const auto records = sample_records();
   ASSERT_TRUE(writer->push(records[0]));

@@ -40,7 +40,7 @@ TEST(Kind, WriterStringsNameFormatCodecAndGeneration) {
   EXPECT_EQ(writer_string({Format::parquet, Codec::snappy}, "1.2.3"), "queen-s3/1.2.3 parquet+snappy/2");
 }
 
-// What holds of every writer.
+// Properties common to all writers.
 
 Status second_push(Kind kind, const Record& first, const Record& second) {
   const auto writer = make_writer(kind, sample_origin());
@@ -48,17 +48,17 @@ Status second_push(Kind kind, const Record& first, const Record& second) {
   return writer->push(second);
 }
 
-TEST(EveryWriter, GivesTheSameBytesForTheSameRecords) {
+TEST(EveryWriter, IsDeterministic) {
   for (const Kind& kind : kKinds)
     EXPECT_EQ(object_of(kind, sample_records()), object_of(kind, sample_records()));
 }
 
-TEST(EveryWriter, RefusesDisorderAndNamesIt) {
-  const Record first{"m", 5, "t", kStamp, Payload::null, ""};
+TEST(EveryWriter, RejectsOutOfOrderRecords) {
+  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
   for (const Kind& kind : kKinds) {
-    for (const Record& bad :
-         {Record{"a", 9, "t", kStamp + 9, Payload::null, ""}, Record{"m", 5, "t", kStamp, Payload::null, ""},
-          Record{"m", 4, "t", kStamp - 1, Payload::null, ""}}) {
+    for (const Record& bad : {Record{"a", 9, "t", kTimestamp + 9, Payload::null, ""},
+                              Record{"m", 5, "t", kTimestamp, Payload::null, ""},
+                              Record{"m", 4, "t", kTimestamp - 1, Payload::null, ""}}) {
       const Status status = second_push(kind, first, bad);
       ASSERT_FALSE(status);
       EXPECT_EQ(status.error().code, Errc::invalid);
@@ -69,11 +69,11 @@ TEST(EveryWriter, RefusesDisorderAndNamesIt) {
   }
 }
 
-TEST(EveryWriter, TakesANewIncarnationWhoseStampIsGreater) {
-  const Record first{"m", 5, "t", kStamp, Payload::null, ""};
+TEST(EveryWriter, AcceptsOffsetRestartWithLaterTimestamp) {
+  const Record first{"m", 5, "t", kTimestamp, Payload::null, ""};
   for (const Kind& kind : kKinds) {
-    EXPECT_TRUE(second_push(kind, first, {"m", 0, "t", kStamp + 1, Payload::null, ""}));
-    EXPECT_TRUE(second_push(kind, first, {"\xC3\xA8", 0, "t", kStamp - 1, Payload::null, ""}));
+    EXPECT_TRUE(second_push(kind, first, {"m", 0, "t", kTimestamp + 1, Payload::null, ""}));
+    EXPECT_TRUE(second_push(kind, first, {"\xC3\xA8", 0, "t", kTimestamp - 1, Payload::null, ""}));
   }
 }
 
@@ -88,7 +88,7 @@ TEST(EveryWriter, IsSingleUse) {
   }
 }
 
-TEST(EveryWriter, ARefusedRecordLeavesNoTrace) {
+TEST(EveryWriter, RejectedRecordDoesNotAffectOutput) {
   for (const Kind& kind : kKinds) {
     const auto writer = make_writer(kind, sample_origin());
     const auto records = sample_records();

@@ -1,4 +1,4 @@
-// What the lake's tests share: sample records, the codecs undone, golden files.
+// Sample records, decompression helpers and golden files for the lake tests.
 #pragma once
 
 #include <zlib.h>
@@ -15,15 +15,15 @@
 
 namespace queen::lake {
 
-inline constexpr std::int64_t kStamp = 1'794'042'290'991'204;  // 2026-11-07T09:04:50.991204Z
+inline constexpr std::int64_t kTimestamp = 1'794'042'290'991'204;  // 2026-11-07T09:04:50.991204Z
 
 inline std::vector<Record> sample_records() {
   return {
-      {"bike-7", 911, "trip-44.a", kStamp, Payload::json, R"({"km":3.10})"},
-      {"bike-7", 912, "trip-44.b", kStamp, Payload::json,
+      {"bike-7", 911, "trip-44.a", kTimestamp, Payload::json, R"({"km":3.10})"},
+      {"bike-7", 912, "trip-44.b", kTimestamp, Payload::json,
        "{\r\n  \"km\": 123456789012345678901234567890,\n  \"t\": \"a\\nb\"\n}"},
-      {"caff\xC3\xA8 \"1\"", 0, "t\\\x01\x7F/", kStamp + 1, Payload::null, ""},
-      {"caff\xC3\xA8 \"1\"", 1, "sealed", kStamp + 1, Payload::raw_bytes, "a\xFF\"b\n"},
+      {"caff\xC3\xA8 \"1\"", 0, "t\\\x01\x7F/", kTimestamp + 1, Payload::null, ""},
+      {"caff\xC3\xA8 \"1\"", 1, "sealed", kTimestamp + 1, Payload::raw_bytes, "a\xFF\"b\n"},
   };
 }
 
@@ -50,16 +50,16 @@ inline Origin sample_origin() {
   return {"rides", "00000000-0000-0000-0000-000000000001", "1.2.3"};
 }
 
-inline Bytes filled(RecordWriter& writer, const std::vector<Record>& records) {
+inline Bytes write_all(RecordWriter& writer, const std::vector<Record>& records) {
   for (const Record& record : records) {
-    if (!writer.push(record)) return "push was refused";
+    if (!writer.push(record)) return "push failed";
   }
   auto object = writer.finish();
-  return object ? *object : "finish was refused";
+  return object ? *object : "finish failed";
 }
 
 inline Bytes object_of(Kind kind, const std::vector<Record>& records) {
-  return filled(*make_writer(kind, sample_origin()), records);
+  return write_all(*make_writer(kind, sample_origin()), records);
 }
 inline Bytes object_of(Codec codec, const std::vector<Record>& records) {
   return object_of({Format::jsonl, codec}, records);
@@ -94,7 +94,7 @@ inline Bytes decoded(Codec codec, const Bytes& object, std::size_t size_max = 1 
   return object;
 }
 
-// A file of tests/golden/lake: hex digits, white space between them does not count.
+// Decodes a hex file from tests/golden/lake, ignoring whitespace.
 inline Bytes golden(const std::string& name) {
   std::ifstream file(source_dir() + "/tests/golden/lake/" + name);
   std::string digits;

@@ -1,4 +1,4 @@
-// The encodings of Parquet pages and the bounds of its statistics, each by itself.
+// Tests of the Parquet page encodings and min/max statistics.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -21,7 +21,7 @@ Bytes packed(const std::vector<std::int64_t>& values) {
   return bytes;
 }
 
-// The example of the format's own text: 7, 5, 3, 1, 2, 3, 4, 5 in a block of 128 and four miniblocks.
+// The example from the Parquet specification, with a block of 128 values and four miniblocks.
 TEST(DeltaBinary, EncodesTheFormatsExample) {
   EXPECT_EQ(hex_lower(packed({7, 5, 3, 1, 2, 3, 4, 5})),
             "8001"              // block of 128
@@ -29,7 +29,7 @@ TEST(DeltaBinary, EncodesTheFormatsExample) {
             "08"                // values
             "0e"                // 7
             "03"                // least delta -2
-            "02000000"          // widths: those of unused miniblocks are 0 (HD-21)
+            "02000000"          // widths; 0 for unused miniblocks
             "c03f000000000000"  // 0 0 0 3 3 3 3, then zeros up to 32
   );
 }
@@ -44,7 +44,7 @@ TEST(DeltaBinary, ConstantsAndConsecutiveNumbersTakeNoBits) {
 }
 
 TEST(DeltaBinary, PadsTheLastMiniblockInUse) {
-  // One delta more than a miniblock holds: the second one is whole as well.
+  // 33 deltas spill into a second miniblock, which is padded to full size.
   std::vector<std::int64_t> values(34, 0);
   values[33] = 1;
   const Bytes bytes = packed(values);
@@ -52,7 +52,7 @@ TEST(DeltaBinary, PadsTheLastMiniblockInUse) {
   EXPECT_EQ(read_delta_binary(bytes, 34).value(), values);
 }
 
-RC_GTEST_PROP(DeltaBinaryProperty, AnyNumbersComeBack, (std::vector<std::int64_t> values, std::int64_t one)) {
+RC_GTEST_PROP(DeltaBinaryProperty, IntegersRoundTrip, (std::vector<std::int64_t> values, std::int64_t one)) {
   values.push_back(one);
   values.push_back(std::numeric_limits<std::int64_t>::max());
   values.push_back(std::numeric_limits<std::int64_t>::min());
@@ -65,7 +65,7 @@ RC_GTEST_PROP(DeltaBinaryProperty, AnyNumbersComeBack, (std::vector<std::int64_t
   RC_ASSERT(!read_delta_binary(bytes + '\0', count));
 }
 
-TEST(RleHybrid, LongStretchesAreRunsAndShortOnesArePacked) {
+TEST(RleHybrid, BitPacksOnlyShortRuns) {
   const std::vector<lake::Run> runs = {{0, 3}, {1, 13}, {2, 1}};
   Bytes bytes;
   append_hybrid(bytes, runs, 2);
@@ -84,7 +84,7 @@ TEST(RleHybrid, AValueTakesAtLeastOneBit) {
   EXPECT_EQ(width_of(256), 9U);
 }
 
-RC_GTEST_PROP(RleHybridProperty, AnyRunsComeBack, ()) {
+RC_GTEST_PROP(RleHybridProperty, RunsRoundTrip, ()) {
   const auto counts =
       *rc::gen::nonEmpty(rc::gen::container<std::vector<std::uint32_t>>(rc::gen::inRange(1U, 40U)));
   std::vector<lake::Run> runs;
@@ -105,7 +105,7 @@ RC_GTEST_PROP(RleHybridProperty, AnyRunsComeBack, ()) {
 
 TextBounds bounds_of(std::initializer_list<BytesView> values) {
   TextBounds bounds;
-  for (const BytesView value : values) bounds.see(value);
+  for (const BytesView value : values) bounds.update(value);
   return bounds;
 }
 
@@ -124,7 +124,7 @@ TEST(TextBounds, NoValueHasNoBounds) {
   EXPECT_FALSE(TextBounds{}.max().value);
 }
 
-TEST(TextBounds, ALongMaximumIsRaisedInItsLastCharacter) {
+TEST(TextBounds, TruncatedMaximumIsIncremented) {
   const TextBounds bounds = bounds_of({std::string(65, 'w')});
   EXPECT_EQ(bounds.min().value, std::string(64, 'w'));
   EXPECT_FALSE(bounds.min().exact);
@@ -132,26 +132,26 @@ TEST(TextBounds, ALongMaximumIsRaisedInItsLastCharacter) {
   EXPECT_FALSE(bounds.max().exact);
 }
 
-// 63 bytes and a character of two: it does not stand half in a bound.
-TEST(TextBounds, AreCutAtACharacter) {
+// A two-byte character straddles the 64-byte limit and must not be split.
+TEST(TextBounds, TruncateAtCharacterBoundary) {
   const TextBounds bounds = bounds_of({std::string(63, 'w') + "\xC3\xA8" + "tail"});
   EXPECT_EQ(bounds.min().value, std::string(63, 'w'));
   EXPECT_EQ(bounds.max().value, std::string(62, 'w') + "x");
 }
 
-TEST(TextBounds, ACharacterThatCannotBeRaisedIsLeftOut) {
+TEST(TextBounds, DropCharactersThatCannotBeIncremented) {
   const std::string del(10, '\x7F');
   EXPECT_EQ(bounds_of({std::string(54, 'w') + del + "tail"}).max().value, std::string(53, 'w') + "x");
   std::string greatest;
   for (int i = 0; i < 17; ++i) greatest += "\xF4\x8F\xBF\xBF";
   EXPECT_FALSE(bounds_of({greatest}).max().value);
   EXPECT_TRUE(bounds_of({greatest}).min().value);
-  // U+D7FF is followed by U+E000: there is no character between.
+  // The successor of U+D7FF skips the surrogates.
   const std::string before_surrogates = std::string(61, 'w') + "\xED\x9F\xBF";
   EXPECT_EQ(bounds_of({before_surrogates + "tail"}).max().value, std::string(61, 'w') + "\xEE\x80\x80");
 }
 
-TEST(TextBounds, BytesThatAreNoTextGetNoRaisedMaximum) {
+TEST(TextBounds, InvalidUtf8HasNoTruncatedMaximum) {
   EXPECT_FALSE(bounds_of({std::string(80, '\xFF')}).max().value);
 }
 
@@ -166,7 +166,7 @@ RC_GTEST_PROP(TextBoundsProperty, BoundEveryValueAndAreText, ()) {
     for (const std::string& next : *rc::gen::container<std::vector<std::string>>(80, character))
       value += next;
     values.push_back(value);
-    bounds.see(values.back());
+    bounds.update(values.back());
   }
   const Bound min = bounds.min();
   const Bound max = bounds.max();
@@ -181,7 +181,7 @@ RC_GTEST_PROP(TextBoundsProperty, BoundEveryValueAndAreText, ()) {
 TEST(Int64Bounds, AreExactAndLittleEndian) {
   Int64Bounds bounds;
   EXPECT_FALSE(bounds.min().value);
-  for (const std::int64_t value : {5, -2, 9}) bounds.see(value);
+  for (const std::int64_t value : {5, -2, 9}) bounds.update(value);
   EXPECT_EQ(hex_lower(*bounds.min().value), "feffffffffffffff");
   EXPECT_EQ(hex_lower(*bounds.max().value), "0900000000000000");
 }

@@ -1,4 +1,4 @@
-// A Parquet file taken apart without our reader: its footer through Thrift, its pages by their headers.
+// Parses Parquet footers and pages without going through RecordReader.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@
 namespace queen::lake {
 
 inline Bytes parquet_of(Codec codec, RowGroupLimits limits, const std::vector<Record>& records) {
-  return filled(*make_parquet_writer(codec, sample_origin(), limits), records);
+  return write_all(*make_parquet_writer(codec, sample_origin(), limits), records);
 }
 
 inline wire::Footer footer_of(const Bytes& object) {
@@ -37,12 +37,12 @@ inline wire::Footer footer_of(const Bytes& object) {
 }
 
 struct Page {
-  PageFacts facts;
+  PageInfo info;
   std::size_t header_bytes = 0;
   Bytes plain;
 };
 
-// All pages of a chunk, its dictionary's first.
+// Returns the pages of a chunk in file order.
 inline std::vector<Page> pages_of(const Bytes& object, const wire::ColumnMeta& meta) {
   std::vector<Page> pages;
   const std::int64_t at = meta.__isset.dictionary_page_at ? meta.dictionary_page_at : meta.data_page_at;
@@ -55,9 +55,9 @@ inline std::vector<Page> pages_of(const Bytes& object, const wire::ColumnMeta& m
       return pages;
     }
     Page page{header->first, header->second, {}};
-    const BytesView stored = rest.substr(page.header_bytes, page.facts.stored_bytes);
+    const BytesView stored = rest.substr(page.header_bytes, page.info.stored_bytes);
     auto plain =
-        decompress_page(meta.codec == 6 ? Codec::zstd : Codec::snappy, stored, page.facts.plain_bytes);
+        decompress_page(meta.codec == 6 ? Codec::zstd : Codec::snappy, stored, page.info.plain_bytes);
     EXPECT_TRUE(plain);
     if (plain) page.plain = *std::move(plain);
     rest.remove_prefix(page.header_bytes + stored.size());
@@ -73,7 +73,7 @@ inline const wire::ColumnMeta& meta_of(const wire::RowGroup& group, Column colum
 inline std::vector<std::uint32_t> rows_of_pages(const std::vector<Page>& pages) {
   std::vector<std::uint32_t> rows;
   for (const Page& page : pages)
-    if (page.facts.type == PageType::data) rows.push_back(page.facts.values);
+    if (page.info.type == PageType::data) rows.push_back(page.info.values);
   return rows;
 }
 

@@ -11,17 +11,17 @@ Bytes sample_object(Codec codec) {
   return object_of({Format::parquet, codec}, sample_records());
 }
 
-// Records of one partition with the payloads given, which they borrow.
+// Returns records of one partition that borrow `payloads`.
 std::vector<Record> records_of(const std::vector<std::string>& payloads) {
   std::vector<Record> records;
   for (std::size_t i = 0; i < payloads.size(); ++i)
-    records.push_back({"p", i, "id", kStamp, Payload::json, payloads[i]});
+    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
   return records;
 }
 
 std::vector<Record> many_records(std::size_t count) {
   std::vector<Record> records;
-  for (std::size_t i = 0; i < count; ++i) records.push_back({"p", i, "id", kStamp, Payload::json, "1"});
+  for (std::size_t i = 0; i < count; ++i) records.push_back({"p", i, "id", kTimestamp, Payload::json, "1"});
   return records;
 }
 
@@ -31,14 +31,14 @@ std::vector<std::int64_t> rows_of_groups(const wire::Footer& footer) {
   return rows;
 }
 
-// The bytes themselves: a change here needs a higher kWriterGeneration and new files.
+// Changing these bytes requires a new kWriterGeneration and new golden files.
 TEST(ParquetWriter, EncodesExactlyAsGolden) {
   ASSERT_EQ(kWriterGeneration, 2);
   EXPECT_EQ(hex_lower(sample_object(Codec::zstd)), hex_lower(golden("parquet-zstd-v2.hex")));
   EXPECT_EQ(hex_lower(sample_object(Codec::snappy)), hex_lower(golden("parquet-snappy-v2.hex")));
 }
 
-TEST(ParquetFooter, SchemaIsOurs) {
+TEST(ParquetFooter, HasExpectedSchema) {
   const auto schema = footer_of(sample_object(Codec::zstd)).schema;
   ASSERT_EQ(schema.size(), 6U);
   EXPECT_EQ(schema[0].name, "queen_record");
@@ -65,7 +65,7 @@ TEST(ParquetFooter, SchemaIsOurs) {
   EXPECT_TRUE(schema[4].logical_type.timestamp.unit.__isset.micros);
 }
 
-TEST(ParquetFooter, SaysVersionWriterOrderAndOrigin) {
+TEST(ParquetFooter, RecordsVersionWriterOrderAndOrigin) {
   const wire::Footer footer = footer_of(sample_object(Codec::snappy));
   EXPECT_EQ(footer.version, 1);
   EXPECT_EQ(footer.rows, 4);
@@ -79,35 +79,34 @@ TEST(ParquetFooter, SaysVersionWriterOrderAndOrigin) {
             "queen.tenant=00000000-0000-0000-0000-000000000001");
 }
 
-void expect_chunk_is_told_as_it_stands(const Bytes& object, const wire::ColumnMeta& meta, std::int64_t at) {
+void expect_metadata_matches_pages(const Bytes& object, const wire::ColumnMeta& meta, std::int64_t at) {
   const std::vector<Page> pages = pages_of(object, meta);
   std::int64_t plain = 0;
   std::int64_t values = 0;
   std::map<std::pair<int, int>, int> counts;
   for (const Page& page : pages) {
-    plain += static_cast<std::int64_t>(page.header_bytes + page.facts.plain_bytes);
-    if (page.facts.type == PageType::data) values += page.facts.values;
-    ++counts[{static_cast<int>(page.facts.type), static_cast<int>(page.facts.encoding)}];
+    plain += static_cast<std::int64_t>(page.header_bytes + page.info.plain_bytes);
+    if (page.info.type == PageType::data) values += page.info.values;
+    ++counts[{static_cast<int>(page.info.type), static_cast<int>(page.info.encoding)}];
   }
-  const bool dictionary = pages.front().facts.type == PageType::dictionary;
+  const bool dictionary = pages.front().info.type == PageType::dictionary;
   EXPECT_EQ(meta.__isset.dictionary_page_at, dictionary);
   if (dictionary) {
     EXPECT_EQ(meta.dictionary_page_at, at);
   }
   const std::int64_t before =
-      dictionary ? static_cast<std::int64_t>(pages[0].header_bytes + pages[0].facts.stored_bytes) : 0;
+      dictionary ? static_cast<std::int64_t>(pages[0].header_bytes + pages[0].info.stored_bytes) : 0;
   EXPECT_EQ(meta.data_page_at, at + before);
   EXPECT_EQ(meta.plain_bytes, plain);
   EXPECT_EQ(meta.values, values);
-  std::map<std::pair<int, int>, int> told;
+  std::map<std::pair<int, int>, int> declared;
   for (const wire::EncodingStats& stats : meta.encoding_stats)
-    told[{stats.page_type, stats.encoding}] = stats.count;
-  EXPECT_EQ(told, counts);
+    declared[{stats.page_type, stats.encoding}] = stats.count;
+  EXPECT_EQ(declared, counts);
 }
 
-// Offsets, sizes with headers, counts of pages: all of it against the pages themselves, and nothing between
-// them.
-TEST(ParquetFooter, TellsThePagesAsTheyStand) {
+// Compares the footer's offsets, sizes and page counts with the actual pages, which must be contiguous.
+TEST(ParquetFooter, MetadataMatchesPages) {
   for (const Codec codec : kCodecs) {
     const Bytes object = parquet_of(codec, {1000, kRowGroupBytesMax}, many_records(2500));
     std::int64_t at = 4;
@@ -120,7 +119,7 @@ TEST(ParquetFooter, TellsThePagesAsTheyStand) {
       for (const wire::ColumnChunk& chunk : group.columns) {
         EXPECT_EQ(chunk.file_offset, 0);
         EXPECT_EQ(chunk.meta.codec, codec == Codec::zstd ? 6 : 1);
-        expect_chunk_is_told_as_it_stands(object, chunk.meta, at);
+        expect_metadata_matches_pages(object, chunk.meta, at);
         plain += chunk.meta.plain_bytes;
         stored += chunk.meta.stored_bytes;
         at += chunk.meta.stored_bytes;
@@ -131,7 +130,7 @@ TEST(ParquetFooter, TellsThePagesAsTheyStand) {
   }
 }
 
-TEST(ParquetFooter, EncodingsAreThoseOfEachColumn) {
+TEST(ParquetFooter, ListsEncodingsPerColumn) {
   const wire::Footer footer = footer_of(sample_object(Codec::zstd));
   const wire::RowGroup& group = footer.row_groups.at(0);
   EXPECT_EQ(meta_of(group, Column::partition).encodings, (std::vector<int>{0, 3, 8}));
@@ -142,9 +141,9 @@ TEST(ParquetFooter, EncodingsAreThoseOfEachColumn) {
 }
 
 TEST(ParquetFooter, StatisticsOfEachRowGroup) {
-  const std::vector<Record> records = {{"a", 1, "x", kStamp, Payload::null, ""},
-                                       {"a", 2, "y", kStamp + 1, Payload::json, "7"},
-                                       {"b", 0, "z", kStamp, Payload::null, ""}};
+  const std::vector<Record> records = {{"a", 1, "x", kTimestamp, Payload::null, ""},
+                                       {"a", 2, "y", kTimestamp + 1, Payload::json, "7"},
+                                       {"b", 0, "z", kTimestamp, Payload::null, ""}};
   const wire::Footer footer = footer_of(parquet_of(Codec::zstd, {2, kRowGroupBytesMax}, records));
   ASSERT_EQ(footer.row_groups.size(), 2U);
   const auto& partition = meta_of(footer.row_groups[0], Column::partition).statistics;
@@ -152,8 +151,8 @@ TEST(ParquetFooter, StatisticsOfEachRowGroup) {
   EXPECT_TRUE(partition.__isset.min_is_exact && partition.min_is_exact);
   EXPECT_TRUE(partition.__isset.max_is_exact && partition.max_is_exact);
   const auto& ts = meta_of(footer.row_groups[0], Column::ts).statistics;
-  EXPECT_EQ(load_le<std::int64_t>(ts.min_value.data()), kStamp);
-  EXPECT_EQ(load_le<std::int64_t>(ts.max_value.data()), kStamp + 1);
+  EXPECT_EQ(load_le<std::int64_t>(ts.min_value.data()), kTimestamp);
+  EXPECT_EQ(load_le<std::int64_t>(ts.max_value.data()), kTimestamp + 1);
   EXPECT_EQ(meta_of(footer.row_groups[0], Column::payload).statistics.null_count, 1);
   // All null: a count and no bounds.
   const auto& nulls = meta_of(footer.row_groups[1], Column::payload).statistics;
@@ -170,12 +169,12 @@ TEST(ParquetWriter, ClosesRowGroupsByRowsAndLeavesNoEmptyOne) {
             (std::vector<std::int64_t>{1000, 1000}));
 }
 
-TEST(ParquetWriter, TheProductsRowGroupHas100000Rows) {
+TEST(ParquetWriter, DefaultRowGroupHas100000Rows) {
   EXPECT_EQ(rows_of_groups(footer_of(object_of({Format::parquet, Codec::snappy}, many_records(100'001)))),
             (std::vector<std::int64_t>{100'000, 1}));
 }
 
-// A record above the limit is a row group by itself; the record behind it does not join it.
+// An oversized record gets a row group of its own.
 TEST(ParquetWriter, ClosesRowGroupsByBytes) {
   const std::string small(40, '1');
   const std::string big(200, '1');
@@ -191,8 +190,7 @@ TEST(ParquetWriter, PagesEndAt20000Rows) {
               (std::vector<std::uint32_t>{20'000, 20'000, 5'000}));
 }
 
-// HD-22: looked at before each value. The second would make the page cross 1 MiB, the third is above it
-// alone.
+// The limit is checked before each value. The second would overflow the page; the third alone exceeds 1 MiB.
 TEST(ParquetWriter, PagesEndBeforeTheyCrossOneMebibyte) {
   const std::string half(600'000, '1');
   const std::string fits((1 << 20) - 4, '2');
@@ -204,28 +202,28 @@ TEST(ParquetWriter, PagesEndBeforeTheyCrossOneMebibyte) {
             (std::vector<std::uint32_t>{1, 1, 1, 2, 1, 1}));
 }
 
-TEST(ParquetWriter, ADictionaryAboveOneMebibyteGoesOnPlain) {
+TEST(ParquetWriter, FullDictionaryFallsBackToPlain) {
   std::vector<std::string> names;
   std::vector<Record> records;
   for (char c = 'a'; c < 'g'; ++c) names.push_back(std::string(300'000, c));
-  for (const std::string& name : names) records.push_back({name, 0, "id", kStamp, Payload::null, ""});
+  for (const std::string& name : names) records.push_back({name, 0, "id", kTimestamp, Payload::null, ""});
   const Bytes object = object_of({Format::parquet, Codec::zstd}, records);
   const wire::Footer footer = footer_of(object);
   const wire::ColumnMeta& meta = meta_of(footer.row_groups.at(0), Column::partition);
   const std::vector<Page> pages = pages_of(object, meta);
   ASSERT_EQ(pages.size(), 3U);
-  EXPECT_EQ(pages[0].facts.values, 3U);
-  EXPECT_EQ(pages[1].facts.encoding, Encoding::rle_dictionary);
-  EXPECT_EQ(pages[2].facts.encoding, Encoding::plain);
+  EXPECT_EQ(pages[0].info.values, 3U);
+  EXPECT_EQ(pages[1].info.encoding, Encoding::rle_dictionary);
+  EXPECT_EQ(pages[2].info.encoding, Encoding::plain);
   EXPECT_EQ(rows_of_pages(pages), (std::vector<std::uint32_t>{3, 3}));
-  expect_chunk_is_told_as_it_stands(object, meta, 4);
+  expect_metadata_matches_pages(object, meta, 4);
   EXPECT_EQ(meta.statistics.max_value, std::string(63, 'f') + "g");
 }
 
 TEST(ParquetWriter, ANameAboveTheDictionaryLimitHasNoDictionary) {
   const std::string name(2 << 20, 'n');
   const Bytes object =
-      object_of({Format::parquet, Codec::zstd}, {{name, 0, "id", kStamp, Payload::null, ""}});
+      object_of({Format::parquet, Codec::zstd}, {{name, 0, "id", kTimestamp, Payload::null, ""}});
   const wire::Footer footer = footer_of(object);
   const wire::ColumnMeta& meta = meta_of(footer.row_groups.at(0), Column::partition);
   EXPECT_FALSE(meta.__isset.dictionary_page_at);
@@ -245,8 +243,8 @@ TEST(ParquetWriter, EmptyObjectIsValidAndNamesNoQueue) {
 TEST(ParquetWriter, TwoQueuesDifferByTheFootersStringOnly) {
   Origin other = sample_origin();
   other.queue = "RIDES";
-  Bytes a = filled(*make_writer({Format::parquet, Codec::zstd}, sample_origin()), sample_records());
-  const Bytes b = filled(*make_writer({Format::parquet, Codec::zstd}, other), sample_records());
+  Bytes a = write_all(*make_writer({Format::parquet, Codec::zstd}, sample_origin()), sample_records());
+  const Bytes b = write_all(*make_writer({Format::parquet, Codec::zstd}, other), sample_records());
   ASSERT_NE(a, b);
   const std::size_t at = a.find("rides");
   ASSERT_NE(at, Bytes::npos);
@@ -254,10 +252,10 @@ TEST(ParquetWriter, TwoQueuesDifferByTheFootersStringOnly) {
 }
 
 TEST(ParquetWriter, ADefinitionLevelForEachPayload) {
-  const std::vector<Record> records = {{"p", 0, "i", kStamp, Payload::json, "1"},
-                                       {"p", 1, "i", kStamp, Payload::null, ""},
-                                       {"p", 2, "i", kStamp, Payload::json, ""},
-                                       {"p", 3, "i", kStamp, Payload::raw_bytes, "\"\xFF"}};
+  const std::vector<Record> records = {{"p", 0, "i", kTimestamp, Payload::json, "1"},
+                                       {"p", 1, "i", kTimestamp, Payload::null, ""},
+                                       {"p", 2, "i", kTimestamp, Payload::json, ""},
+                                       {"p", 3, "i", kTimestamp, Payload::raw_bytes, "\"\xFF"}};
   const Bytes object = object_of({Format::parquet, Codec::zstd}, records);
   const wire::Footer footer = footer_of(object);
   const auto pages = pages_of(object, meta_of(footer.row_groups.at(0), Column::payload));
@@ -266,16 +264,16 @@ TEST(ParquetWriter, ADefinitionLevelForEachPayload) {
             "02000000"                // two bytes of levels
             "0309"                    // one group of eight: 1 0 0 1, then zeros
             "0100000031"              // 1
-            "07000000225c22efbfbd22"  // bytes that are no JSON, as a JSON string
+            "07000000225c22efbfbd22"  // non-JSON bytes as a JSON string
   );
 }
 
-TEST(ParquetWriter, RefusesAnOffsetThatTheColumnCannotHold) {
+TEST(ParquetWriter, RejectsOffsetAboveInt64Max) {
   const auto writer = make_writer({Format::parquet, Codec::zstd}, sample_origin());
-  const Status status = writer->push({"p", 1ULL << 63, "t", kStamp, Payload::null, ""});
+  const Status status = writer->push({"p", 1ULL << 63, "t", kTimestamp, Payload::null, ""});
   ASSERT_FALSE(status);
   EXPECT_EQ(status.error().what.find("partition p offset 9223372036854775808"), 0U);
-  EXPECT_TRUE(writer->push({"p", (1ULL << 63) - 1, "t", kStamp, Payload::null, ""}));
+  EXPECT_TRUE(writer->push({"p", (1ULL << 63) - 1, "t", kTimestamp, Payload::null, ""}));
 }
 
 TEST(ParquetWriter, JsonOf200BytesCompressesBelowHalf) {

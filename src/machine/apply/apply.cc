@@ -7,8 +7,8 @@
 #include "base/hash.h"
 #include "base/planted_bugs.h"
 #include "machine/apply/digesting_view.h"
+#include "machine/model/coalescing_view.h"
 #include "machine/model/effect_codec.h"
-#include "machine/model/folding_view.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/planner.h"
 
@@ -17,19 +17,20 @@ namespace {
 
 using namespace detail;
 
-Error poison(EntryIndex index, std::string_view what) {
+Error apply_error(EntryIndex index, std::string_view what) {
   return {Errc::corrupt, fmt::format("entry {} cannot be applied: {}", index.value, what)};
 }
 
 Status check_against(const LogState& state, EntryIndex index, const Entry& entry) {
-  if (Status status = validate_entry(entry); !status) return poison(index, status.error().what);
+  if (Status status = validate_entry(entry); !status) return apply_error(index, status.error().what);
   if (entry.now_us < state.last_now_us && !planted(PlantedBug::broker_log_time_goes_back))
-    return poison(index, fmt::format("its clock {} is before {}", entry.now_us, state.last_now_us));
+    return apply_error(index, fmt::format("its timestamp {} is before the previous entry's {}", entry.now_us,
+                                          state.last_now_us));
   if (entry.pid_base != state.next_pid)
-    return poison(index, fmt::format("its pid base is {} where {} is next", entry.pid_base, state.next_pid));
+    return apply_error(index, fmt::format("its pid base is {}, expected {}", entry.pid_base, state.next_pid));
   if (entry.kv_version_base != state.kv_version_next)
-    return poison(index, fmt::format("its KV version base is {} where {} is next", entry.kv_version_base,
-                                     state.kv_version_next));
+    return apply_error(index, fmt::format("its KV version base is {}, expected {}", entry.kv_version_base,
+                                          state.kv_version_next));
   return {};
 }
 
@@ -43,12 +44,12 @@ void advance(LogState& state, const Entry& entry) {
   }
 }
 
-// Collects the queues whose readers may find something new, now or later.
-class Touched final : public PendingWatch {
+// Collects the queues whose waiting readers must be woken, now or later.
+class WakeUpCollector final : public PendingWatch {
  public:
-  Touched(const View& view, std::int64_t now_us) : view_(view), now_us_(now_us) {}
+  WakeUpCollector(const View& view, std::int64_t now_us) : view_(view), now_us_(now_us) {}
 
-  // Whatever makes a partition ready for a group says so here (W-4).
+  // Every effect that makes a partition ready for a registered group writes a pending row.
   void pending(BytesView key, std::int64_t ready_at) override {
     const std::int64_t at = std::max(ready_at, now_us_);
     const auto group = store::pending_group(key);
@@ -88,14 +89,14 @@ class Touched final : public PendingWatch {
     return std::move(found_);
   }
   std::optional<std::int64_t> timer_due() const { return timer_due_; }
-  std::vector<Applied::QueueLater> take_later() {
+  std::vector<Applied::ScheduledWakeUp> take_later() {
     std::sort(later_.begin(), later_.end());
     later_.erase(std::unique(later_.begin(), later_.end()), later_.end());
     return std::move(later_);
   }
 
  private:
-  // The queue of a partition that holds something above `committed`. `queue_id` 0: not known.
+  // Adds the partition's queue if it has messages above `committed`. `queue_id` is 0 if unknown.
   Status add(Pid pid, std::uint64_t queue_id, std::int64_t committed) {
     if (queue_id != 0 && queue_id == last_queue_id_) return {};
     auto partition = partition_row(view_, pid);
@@ -109,14 +110,14 @@ class Touched final : public PendingWatch {
   const View& view_;
   const std::int64_t now_us_;
   std::vector<Applied::QueueTouched> found_;
-  std::vector<Applied::QueueLater> later_;
+  std::vector<Applied::ScheduledWakeUp> later_;
   Bytes last_group_;
   std::int64_t last_at_ = 0;
   std::uint64_t last_queue_id_ = 0;
   std::optional<std::int64_t> timer_due_;
 };
 
-// Says which effect of which command it was (SP-2).
+// Adds the effect's and command's indexes to `error`.
 Error at_effect(const Error& error, const Entry& entry, std::uint32_t effect) {
   std::size_t command = 0;
   while (command < entry.commands.size() &&
@@ -139,7 +140,7 @@ bool has_oversized_key(const Effect& effect) {
          store::eph_config_key(config->tenant, config->queue).size() > store::kKeyBytesMax;
 }
 
-Status run_effects(FoldingView& view, Touched& touched, EntryIndex index, const Entry& entry,
+Status run_effects(CoalescingView& view, WakeUpCollector& wake_ups, EntryIndex index, const Entry& entry,
                    CrashPoints* crash_points) {
   for (std::uint32_t i = 0; i < entry.effects.size(); ++i) {
     if (i > 0) reach_point(crash_points, CrashPoint::apply_mid_entry);
@@ -148,14 +149,15 @@ Status run_effects(FoldingView& view, Touched& touched, EntryIndex index, const 
       return at_effect(status.error(), entry, i);
     if (const auto key = view.take_invalid_key())
       return at_effect(
-          poison(index, fmt::format("key of {} bytes in {}", key->bytes, name_of(key->keyspace))), entry, i);
+          apply_error(index, fmt::format("key of {} bytes in {}", key->bytes, name_of(key->keyspace))), entry,
+          i);
   }
   for (const Effect& effect : entry.effects)
-    if (Status status = touched.add(effect); !status) return poison(index, status.error().what);
+    if (Status status = wake_ups.add(effect); !status) return apply_error(index, status.error().what);
   return {};
 }
 
-// AP-7: two nodes with the same number at the same index went through the same states.
+// Nodes with the same digest at the same index have gone through the same states.
 Status extend_chain(store::Store& store, EntryIndex index, std::uint64_t changes) {
   const auto before = meta_number(store, store::kMetaDigestChain, 0);
   if (!before) return before.error();
@@ -175,7 +177,8 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
   const auto applied = meta_number(store, store::kMetaAppliedIndex, 0);
   if (!applied) return applied.error();
   if (index.value <= *applied) return Applied{{}, {}, std::nullopt, true};
-  if (index.value != *applied + 1) return poison(index, fmt::format("the entry before it is {}", *applied));
+  if (index.value != *applied + 1)
+    return apply_error(index, fmt::format("the last applied index is {}", *applied));
 
   Applied out;
   if (!entry.commands.empty() || !entry.effects.empty()) {
@@ -183,13 +186,13 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
     if (!state) return state.error();
     if (Status status = check_against(*state, index, entry); !status) return status.error();
     DigestingView changes(store);
-    Touched touched(changes, entry.now_us);
-    FoldingView view(changes, &touched);
-    if (Status status = run_effects(view, touched, index, entry, crash_points); !status)
+    WakeUpCollector wake_ups(changes, entry.now_us);
+    CoalescingView view(changes, &wake_ups);
+    if (Status status = run_effects(view, wake_ups, index, entry, crash_points); !status)
       return status.error();
-    out.queues = touched.take();
-    out.later = touched.take_later();
-    out.timer_due = touched.timer_due();
+    out.queues = wake_ups.take();
+    out.later = wake_ups.take_later();
+    out.timer_due = wake_ups.timer_due();
     view.flush();
     advance(*state, entry);
     state->save(changes);

@@ -1,4 +1,4 @@
-// Apply: an entry's effects into the store, on every node alike (storage.md 8).
+// Applies log entries to the store. The result is identical on every node.
 #pragma once
 
 #include <cstdint>
@@ -13,37 +13,36 @@
 
 namespace queen::machine {
 
-// What waiting readers may want to know of an applied entry.
+// The wake-ups that an applied entry requires.
 struct Applied {
   struct QueueTouched {
     std::string tenant, queue;
     bool operator==(const QueueTouched&) const = default;
   };
-  std::vector<QueueTouched> queues;  // appended to, or a lease ended, a group or queue made: distinct, sorted
-  // Of these something becomes ready at `at`: a lease, a delay or a window ends then.
-  struct QueueLater {
+  std::vector<QueueTouched> queues;  // queues that may have new messages to read; sorted, unique
+  // A queue in which a lease, delay or window ends at time `at`.
+  struct ScheduledWakeUp {
     std::string tenant, queue;
-    std::int64_t at = 0;  // stamp µs, after the entry's
-    auto operator<=>(const QueueLater&) const = default;
+    std::int64_t at = 0;  // µs since the epoch; later than the entry's timestamp
+    auto operator<=>(const ScheduledWakeUp&) const = default;
   };
-  std::vector<QueueLater> later;  // distinct, sorted
-  // When the first of the timers that it scheduled is due: stamp µs.
+  std::vector<ScheduledWakeUp> later;  // distinct, sorted
+  // The earliest due time of the timers that the entry scheduled, in µs since the epoch.
   std::optional<std::int64_t> timer_due;
   bool skipped = false;  // at or below the applied index: nothing was changed
 };
 
-// Validates (6.3, 8.1 step 3) before the first write, runs the effects in order, writes the meta rows, the
-// applied index last; under the store's write gate. Errors: corrupt (a gap, a broken invariant, an unknown
-// kind): poison, the node must stop and a restart replays from the checkpoint.
+// Validates the entry, executes its effects in order and updates the metadata, the applied index last. Takes
+// the store's write lock. Errors: corrupt (an index gap or violated invariant). After an error the store may
+// be partly updated and the node must stop; a restart replays from the checkpoint.
 Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry,
                             CrashPoints* crash_points = nullptr);
 
-// Reads of the meta rows.
 EntryIndex applied_index(const store::Store& store);
-// Rolling digest of every change that entries made to replicated rows (AP-7): equal on nodes that applied the
-// same entries, however their apply was spread out or interrupted.
+// Returns the rolling digest of all changes to replicated rows. It is equal on nodes that applied the same
+// entries, regardless of batching or restarts.
 std::uint64_t digest_chain(const store::Store& store);
-// The greatest stamp applied: max(last_now_us, max_created_at_us) (safeTime, api-messaging.md 8.3).
+// Returns the greatest applied entry or message timestamp, which the API reports as `safeTime`.
 std::int64_t safe_time_us(const store::Store& store);
 
 }  // namespace queen::machine

@@ -1,8 +1,8 @@
-// A view that folds every change into a number, for `digest_chain` (storage.md AP-7). The number does not
-// depend on the order of changes, so however apply is spread out, it is the same.
+// A view that accumulates a checksum of all writes for digest_chain(). The checksum is independent of the
+// order of the writes.
 #pragma once
 
-#include "store/damage.h"
+#include "store/integrity.h"
 #include "store/store.h"
 
 namespace queen::machine::detail {
@@ -32,7 +32,6 @@ class DigestingView final : public store::View {
     return under_.last_at_or_below(keyspace, prefix, to);
   }
 
-  // Of all changes so far.
   std::uint64_t sum() const { return sum_; }
 
  private:

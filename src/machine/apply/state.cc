@@ -1,62 +1,63 @@
-// What the effects of streams, flags, quotas and in-memory queues do to the rows.
+// Applies the effects for streams, feature flags, quotas and ephemeral queues.
 #include <vector>
 
 #include "machine/apply/run_effect.h"
 
 namespace queen::machine::detail {
 
-Status run(const Where& at, const StreamsQueryUpsert& effect) {
+Status run(const EffectContext& context, const StreamsQueryUpsert& effect) {
   const Bytes key = store::streams_query_key(effect.tenant, effect.id);
-  const auto old = read_row<store::StreamsQueryRow>(at.view, Keyspace::streams_queries, key);
+  const auto old = read_row<store::StreamsQueryRow>(context.view, Keyspace::streams_queries, key);
   if (!old) return old.error();
-  at.view.put(Keyspace::streams_queries, key, effect.row.encode());
+  context.view.put(Keyspace::streams_queries, key, effect.row.encode());
   if (!*old || (*old)->config_hash == effect.row.config_hash) return {};
   std::vector<Bytes> state;
-  at.view.scan(Keyspace::streams_state, store::streams_state_prefix(effect.id), {},
-               [&](BytesView state_key, BytesView) {
-                 state.emplace_back(state_key);
-                 return true;
-               });
-  for (const Bytes& one : state) at.view.erase(Keyspace::streams_state, one);
+  context.view.scan(Keyspace::streams_state, store::streams_state_prefix(effect.id), {},
+                    [&](BytesView state_key, BytesView) {
+                      state.emplace_back(state_key);
+                      return true;
+                    });
+  for (const Bytes& one : state) context.view.erase(Keyspace::streams_state, one);
   return {};
 }
 
-Status run(const Where& at, const StreamsStatePut& effect) {
-  at.view.put(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key),
-              effect.row.encode());
+Status run(const EffectContext& context, const StreamsStatePut& effect) {
+  context.view.put(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key),
+                   effect.row.encode());
   return {};
 }
 
-Status run(const Where& at, const StreamsStateDelete& effect) {
-  at.view.erase(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key));
+Status run(const EffectContext& context, const StreamsStateDelete& effect) {
+  context.view.erase(Keyspace::streams_state, store::streams_state_key(effect.id, effect.pid, effect.key));
   return {};
 }
 
-Status run(const Where& at, const FlagSet& effect) {
+Status run(const EffectContext& context, const FlagSet& effect) {
   const Bytes key = store::flag_key(effect.name);
   if (effect.value)
-    at.view.put(Keyspace::flags, key, store::encode_bytes_row(*effect.value));
+    context.view.put(Keyspace::flags, key, store::encode_bytes_row(*effect.value));
   else
-    at.view.erase(Keyspace::flags, key);
+    context.view.erase(Keyspace::flags, key);
   return {};
 }
 
-Status run(const Where& at, const QuotaSet& effect) {
+Status run(const EffectContext& context, const QuotaSet& effect) {
   const Bytes key = store::quota_key(effect.kind, effect.tenant);
   if (effect.row)
-    at.view.put(Keyspace::quotas, key, effect.row->encode());
+    context.view.put(Keyspace::quotas, key, effect.row->encode());
   else
-    at.view.erase(Keyspace::quotas, key);
+    context.view.erase(Keyspace::quotas, key);
   return {};
 }
 
-Status run(const Where& at, const EphemeralConfigSet& effect) {
-  at.view.put(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue), effect.row.encode());
+Status run(const EffectContext& context, const EphemeralConfigSet& effect) {
+  context.view.put(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue),
+                   effect.row.encode());
   return {};
 }
 
-Status run(const Where& at, const EphemeralConfigDelete& effect) {
-  at.view.erase(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue));
+Status run(const EffectContext& context, const EphemeralConfigDelete& effect) {
+  context.view.erase(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue));
   return {};
 }
 

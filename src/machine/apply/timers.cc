@@ -1,4 +1,4 @@
-// What timer effects do to the rows: a timer, and the row that says when it is due.
+// Applies timer effects and maintains the `timers_due` index.
 #include "machine/apply/run_effect.h"
 
 namespace queen::machine::detail {
@@ -12,39 +12,39 @@ Bytes due_key(const TimerAt& timer, const store::TimerRow& row) {
   return store::timer_due_key(row.due(), timer.tenant, timer.queue, timer.key);
 }
 
-// The timer as it stands, with its due row gone. Errors: corrupt.
-Result<std::optional<store::TimerRow>> take(const Where& at, const TimerAt& timer) {
-  auto row = read_row<store::TimerRow>(at.view, Keyspace::timers,
+// Erases the timer's `timers_due` entry and returns the timer, if it exists. Errors: corrupt.
+Result<std::optional<store::TimerRow>> take(const EffectContext& context, const TimerAt& timer) {
+  auto row = read_row<store::TimerRow>(context.view, Keyspace::timers,
                                        store::timer_key(timer.tenant, timer.queue, timer.key));
-  if (row && *row) at.view.erase(Keyspace::timers_due, due_key(timer, **row));
+  if (row && *row) context.view.erase(Keyspace::timers_due, due_key(timer, **row));
   return row;
 }
 
-void put(const Where& at, const TimerAt& timer, const store::TimerRow& row) {
-  at.view.put(Keyspace::timers, store::timer_key(timer.tenant, timer.queue, timer.key), row.encode());
-  at.view.put(Keyspace::timers_due, due_key(timer, row), {});
+void put(const EffectContext& context, const TimerAt& timer, const store::TimerRow& row) {
+  context.view.put(Keyspace::timers, store::timer_key(timer.tenant, timer.queue, timer.key), row.encode());
+  context.view.put(Keyspace::timers_due, due_key(timer, row), {});
 }
 
 }  // namespace
 
-Status run(const Where& at, const TimerUpsert& effect) {
+Status run(const EffectContext& context, const TimerUpsert& effect) {
   const TimerAt timer{effect.tenant, effect.queue, effect.key};
-  if (const auto old = take(at, timer); !old) return old.error();
-  put(at, timer, effect.row);
+  if (const auto old = take(context, timer); !old) return old.error();
+  put(context, timer, effect.row);
   return {};
 }
 
-Status run(const Where& at, const TimerDelete& effect) {
+Status run(const EffectContext& context, const TimerDelete& effect) {
   const TimerAt timer{effect.tenant, effect.queue, effect.key};
-  const auto old = take(at, timer);
+  const auto old = take(context, timer);
   if (!old) return old.error();
-  if (*old) at.view.erase(Keyspace::timers, store::timer_key(timer.tenant, timer.queue, timer.key));
+  if (*old) context.view.erase(Keyspace::timers, store::timer_key(timer.tenant, timer.queue, timer.key));
   return {};
 }
 
-Status run(const Where& at, const TimerBackoff& effect) {
+Status run(const EffectContext& context, const TimerBackoff& effect) {
   const TimerAt timer{effect.tenant, effect.queue, effect.key};
-  const auto old = take(at, timer);
+  const auto old = take(context, timer);
   if (!old) return old.error();
   if (!*old) return {};
   store::TimerRow row = **old;
@@ -52,7 +52,7 @@ Status run(const Where& at, const TimerBackoff& effect) {
   row.attempts = effect.attempts;
   row.last_error = effect.last_error;
   row.updated = effect.updated_at;
-  put(at, timer, row);
+  put(context, timer, row);
   return {};
 }
 

@@ -1,5 +1,5 @@
-// The numbers of `incr`: exact decimals as long as a 128-bit mantissa and 38 fractional
-// digits hold them, IEEE doubles beyond that.
+// Arithmetic for the KV `incr` operation. Numbers are exact decimals if they fit a 128-bit mantissa with up
+// to 38 fractional digits, and IEEE doubles otherwise.
 #pragma once
 
 #include <compare>
@@ -9,22 +9,20 @@
 
 namespace queen::machine {
 
-// Finite, and in one form: an exact number has no trailing fractional zeros, and a zero no sign.
+// A finite number in canonical form: no trailing fractional zeros and no negative zero.
 class Decimal {
  public:
   Decimal() = default;  // 0
-  // Nothing when `json` is not the text of a JSON number, or one that is too large for a double. A number too
-  // small for one is 0.
+  // Returns nullopt if `json` is not a JSON number or overflows a double. Underflow yields 0.
   static std::optional<Decimal> parse(std::string_view json);
 
-  // Exact when both are and the sum is within bounds, else as doubles are added. Nothing when the sum is too
-  // large for a double.
+  // The sum is exact if both operands are exact and it fits. Returns nullopt if it overflows a double.
   static std::optional<Decimal> sum(const Decimal& a, const Decimal& b);
-  // Exact when both are, else as doubles compare.
+  // Compares exactly if both operands are exact, otherwise as doubles.
   static std::strong_ordering compare(const Decimal& a, const Decimal& b);
 
   bool exact() const { return exact_; }
-  // JSON: plain digits when exact, else the shortest text that reads back as the same double.
+  // Returns JSON text: plain digits if exact, otherwise the shortest text that round-trips the double.
   std::string text() const { return text_; }
 
  private:

@@ -7,10 +7,10 @@
 namespace queen::machine::detail {
 namespace {
 
-constexpr char kScopeQueue = '\0';  // the only scope of garbage that this catalogue writes
+constexpr char kScopeQueue = '\0';  // the only garbage scope in use
 
-// Effects of the catalogue, in the order of the alternatives of `Effect`. Kinds are permanent; a kind's
-// versions are written by its row (a cursor, a queue) or are one.
+// The on-disk id and supported versions of an effect. Ids never change. kKinds lists them in the order of the
+// alternatives of `Effect`. Cursor and queue effects take their version from their row.
 struct Kind {
   std::uint16_t kind = 0;
   std::uint16_t versions_from = 1, versions_to = 1;
@@ -356,7 +356,7 @@ KvPut take_kv_put(ByteReader& reader) {
   return effect;
 }
 
-// Of the kinds that catalogue 4 brought: timers, streams, flags, quotas, in-memory queues.
+// Decodes the kinds added in catalogue 4: timers, streams, flags, quotas and ephemeral queues.
 Effect take_state_effect(ByteReader& reader, std::uint16_t kind) {
   switch (kind) {
     case 15: {

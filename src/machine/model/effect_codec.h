@@ -1,4 +1,4 @@
-// The bytes of one effect: docs/formats/entry.md. effects.cc frames them.
+// Encodes and decodes single effects (docs/formats/entry.md). effects.cc combines them into entries.
 #pragma once
 
 #include <cstdint>
@@ -9,18 +9,18 @@
 
 namespace queen::machine::detail {
 
-enum class PayloadLength : bool { left_out, written };
+enum class PayloadLength : bool { omitted, written };
 
-// Kind, version, length, body.
+// Appends the effect's kind, version, length and body to `out`.
 void append_effect(Bytes& out, const Effect& effect, PayloadLength length);
 
-// The catalogue that brought this kind and version (EN-8); nothing when this build does not know them.
+// Returns the catalogue that introduced this kind and version, or nullopt if this build does not support it.
 std::optional<std::uint32_t> catalogue_of(std::uint16_t kind, std::uint16_t version);
 std::uint32_t catalogue_of(const Effect& effect);
-// The number of its kind (storage.md 6.4).
+// Returns the on-disk id of the effect's kind.
 std::uint16_t kind_of(const Effect& effect);
 
-// Takes a body whose kind and version are known; the reader fails when it is not exactly one.
+// Decodes the body of a supported kind and version. The caller must check reader.done() afterwards.
 Effect take_effect(ByteReader& reader, std::uint16_t kind, std::uint16_t version);
 Uuid take_uuid(ByteReader& reader);
 Pid take_pid(ByteReader& reader);

@@ -1,5 +1,5 @@
-// The bytes of an entry: docs/formats/entry.md. One codec for the log, for apply and, without the payload
-// lengths, for the digest.
+// Encodes and decodes log entries (docs/formats/entry.md). The entry digest uses the same encoding without
+// the payload lengths.
 #include "machine/model/effects.h"
 
 #include <fmt/format.h>
@@ -21,11 +21,11 @@ constexpr std::size_t kFrameBytes = 4 + 8;
 constexpr std::size_t kEncodedCommandBytes = 16 + 4 + 4 + 2 + 2 + 4;
 constexpr std::size_t kEffectHeadBytes = 2 + 2 + 4;
 
-Error broken(std::string_view what) {
+Error corrupt_entry(std::string_view what) {
   return {Errc::corrupt, fmt::format("entry: {}", what)};
 }
 
-// The lowest catalogue that has all effects of the entry.
+// Returns the lowest catalogue version that includes every effect of the entry.
 std::uint32_t catalogue_of(const Entry& entry) {
   std::uint32_t catalogue = 1;
   for (const Effect& effect : entry.effects) catalogue = std::max(catalogue, detail::catalogue_of(effect));
@@ -61,51 +61,52 @@ struct EffectBytes {
   BytesView body;
 };
 
-// Takes an effect's head off the reader. Errors as decode_entry.
+// Reads one effect without decoding its body. Fails like decode_entry().
 Result<EffectBytes> take_effect_bytes(ByteReader& reader, std::uint32_t catalogue) {
   EffectBytes effect;
   effect.kind = reader.le<std::uint16_t>();
   effect.version = reader.le<std::uint16_t>();
   effect.body = reader.sized32();
-  if (!reader.ok()) return broken("an effect runs over the end");
+  if (!reader.ok()) return corrupt_entry("an effect is truncated");
   const auto needed = detail::catalogue_of(effect.kind, effect.version);
   if (!needed)
-    return Error{Errc::invalid, fmt::format("entry: effect kind {} version {} is not known to this build",
+    return Error{Errc::invalid, fmt::format("entry: effect kind {} version {} is not supported by this build",
                                             effect.kind, effect.version)};
-  if (*needed > catalogue) return broken("the catalogue is older than its effects");
+  if (*needed > catalogue) return corrupt_entry("the catalogue version is too low for the effects");
   return effect;
 }
 
-// Checks the frame and gives the body.
+// Verifies the length and checksum, and returns the body.
 Result<BytesView> body_of(BytesView bytes) {
   ByteReader reader(bytes);
   const auto length = reader.le<std::uint32_t>();
   const auto check = reader.le<std::uint64_t>();
   const BytesView body = reader.take(length);
-  if (!reader.done() || length > kBodyBytesMax) return broken("the frame does not fit its bytes");
-  if (xxh3_64(body) != check) return broken("the checksum does not match");
+  if (!reader.done() || length > kBodyBytesMax) return corrupt_entry("invalid frame length");
+  if (xxh3_64(body) != check) return corrupt_entry("the checksum does not match");
   return body;
 }
 
 struct Head {
   std::uint32_t catalogue = 0;
-  std::uint32_t effects = 0;  // how many follow
+  std::uint32_t effects = 0;  // number of effects that follow
 };
 // Reads everything before the effects; leaves the reader at the first effect.
 Result<Head> take_head(ByteReader& reader, Entry& entry) {
   const auto format = reader.le<std::uint16_t>();
   if (reader.ok() && format != kFormat)
-    return Error{Errc::invalid, fmt::format("entry: format {} is not known to this build", format)};
+    return Error{Errc::invalid, fmt::format("entry: format {} is not supported by this build", format)};
   const auto kinds = reader.le<std::uint32_t>();
   if (reader.ok() && kinds > kKindsVersion)
-    return Error{Errc::invalid, fmt::format("entry: catalogue {} is above {}, the highest of this build",
+    return Error{Errc::invalid, fmt::format("entry: catalogue {} is not supported by this build (maximum {})",
                                             kinds, kKindsVersion)};
-  if (kinds == 0) return broken("the catalogue is older than its effects");
+  if (kinds == 0) return corrupt_entry("the catalogue version is too low for the effects");
   entry.now_us = reader.le<std::int64_t>();
   entry.pid_base = reader.le<std::uint64_t>();
   entry.kv_version_base = reader.le<std::uint64_t>();
   const auto commands = reader.le<std::uint32_t>();
-  if (commands > reader.left() / kEncodedCommandBytes) return broken("more commands than bytes");
+  if (commands > reader.left() / kEncodedCommandBytes)
+    return corrupt_entry("the command count exceeds the entry size");
   entry.commands.reserve(commands);
   for (std::uint32_t i = 0; i < commands; ++i) {
     EntryCommand command{take_uuid(reader), reader.le<std::uint32_t>(), reader.le<std::uint32_t>()};
@@ -113,12 +114,13 @@ Result<Head> take_head(ByteReader& reader, Entry& entry) {
     const auto version = reader.le<std::uint16_t>();
     const auto length = reader.le<std::uint32_t>();
     if (tag != 0)
-      return Error{Errc::invalid, fmt::format("entry: outcome tag {} is not known to this build", tag)};
-    if (version != 0 || length != 0) return broken("an outcome of no kind has a version or bytes");
+      return Error{Errc::invalid, fmt::format("entry: outcome tag {} is not supported by this build", tag)};
+    if (version != 0 || length != 0) return corrupt_entry("an empty outcome has a nonzero version or length");
     entry.commands.push_back(command);
   }
   const auto effects = reader.le<std::uint32_t>();
-  if (!reader.ok() || effects > reader.left() / kEffectHeadBytes) return broken("more effects than bytes");
+  if (!reader.ok() || effects > reader.left() / kEffectHeadBytes)
+    return corrupt_entry("the effect count exceeds the entry size");
   return Head{kinds, effects};
 }
 
@@ -142,16 +144,16 @@ Result<Entry> decode_entry(BytesView bytes) {
   Entry entry;
   const auto head = take_head(reader, entry);
   if (!head) return head.error();
-  // An effect is far larger in memory than its smallest encoding, so the vector grows with what was really
-  // read.
+  // Do not reserve from the untrusted count: an effect is far larger in memory than its smallest encoding.
   for (std::uint32_t i = 0; i < head->effects; ++i) {
     const auto effect = take_effect_bytes(reader, head->catalogue);
     if (!effect) return effect.error();
     ByteReader fields(effect->body);
     entry.effects.push_back(take_effect(fields, effect->kind, effect->version));
-    if (!fields.done()) return broken(fmt::format("effect {} of kind {} does not decode", i, effect->kind));
+    if (!fields.done())
+      return corrupt_entry(fmt::format("effect {} of kind {} does not decode", i, effect->kind));
   }
-  if (!reader.done()) return broken("bytes are left over");
+  if (!reader.done()) return corrupt_entry("unexpected trailing bytes");
   return entry;
 }
 
@@ -172,17 +174,18 @@ Result<std::vector<AppendRef>> appends_of(BytesView bytes) {
     ref.pid = take_pid(fields);
     fields.le<std::uint16_t>();
     ref.base_offset = fields.le<std::uint64_t>();
-    if (!fields.ok()) return broken(fmt::format("effect {} of kind {} does not decode", i, effect->kind));
+    if (!fields.ok())
+      return corrupt_entry(fmt::format("effect {} of kind {} does not decode", i, effect->kind));
     out.push_back(ref);
   }
-  if (!reader.done()) return broken("bytes are left over");
+  if (!reader.done()) return corrupt_entry("unexpected trailing bytes");
   return out;
 }
 
 std::string entry_digest(const Entry& entry) {
   Bytes body;
   body.reserve(expected_bytes(entry));
-  append_body(body, entry, PayloadLength::left_out);
+  append_body(body, entry, PayloadLength::omitted);
   return fmt::format("{:016x}", xxh3_64(body));
 }
 

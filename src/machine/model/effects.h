@@ -1,5 +1,6 @@
-// Effects: the deterministic state changes an entry consists of (storage.md 6.4). Ids and fields are
-// permanent. Bytes: docs/formats/entry.md.
+// Effects are the deterministic state changes that make up a log entry. Their ids and fields are part of the
+// on-disk format (docs/formats/entry.md). Deleting something that does not exist is a no-op. Timestamps are
+// µs since the epoch.
 #pragma once
 
 #include <cstdint>
@@ -17,14 +18,14 @@
 
 namespace queen::machine {
 
-inline constexpr std::size_t kHashBytes = 16;  // of the hash of a transaction id
+inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
 
-// The payload section of one append, as it goes to the log.
+// The payload of one append, in the form written to the log.
 struct StoredPayload {
   Bytes bytes;  // message frames, or their zstd form
   bool compressed = false;
-  bool settled = false;         // compression was tried: `bytes` are what the log shall hold
-  std::uint32_t raw_bytes = 0;  // of the frames before compression
+  bool settled = false;         // compression was already attempted; `bytes` is final
+  std::uint32_t raw_bytes = 0;  // size before compression
 };
 
 struct Noop {};
@@ -32,8 +33,8 @@ struct QueueUpsert {
   std::string tenant, queue;
   store::QueueRow row;
 };
-// Removes the queue with everything that has its name: settings, registrations, partitions' names, pending
-// rows, dead letters, counters. What its partitions still hold becomes garbage. Absent: nothing.
+// Removes a queue with its groups, partition names, pending rows, dead letters and counters. Its partitions
+// are marked as garbage, and DeleteChunk removes their remaining rows later.
 struct QueueDelete {
   std::string tenant, queue;
 };
@@ -41,7 +42,7 @@ struct GroupUpsert {
   std::string tenant, queue, group;
   store::GroupRow row;
 };
-// Removes a registration with its pending rows and counters; cursors go by CursorDelete. Absent: nothing.
+// Removes a group's registration, pending rows and counters. CursorDelete removes its cursors.
 struct GroupDelete {
   std::string tenant, queue, group;
 };
@@ -51,7 +52,7 @@ struct PartitionCreate {
   std::string tenant, queue, partition;
   std::int64_t created_at = 0;
 };
-// Removes a partition and every row of it. Absent: nothing.
+// Removes a partition and all of its rows.
 struct PartitionDelete {
   Pid pid;
   std::uint64_t queue_id = 0;  // not encoded
@@ -62,10 +63,10 @@ struct Append {
   std::uint64_t base_offset = 0;
   std::uint32_t count = 0;
   std::int64_t created_at = 0;
-  Bytes hashes;                     // 16 x count
-  std::uint32_t payload_bytes = 0;  // raw frames; what stands for the payload in the payload-free form
-  std::shared_ptr<const StoredPayload> payload;  // full form only, never decoded
-  std::uint64_t queue_id = 0;                    // not encoded: where the log writer puts it; 0 = look it up
+  Bytes hashes;                                  // kHashBytes per message
+  std::uint32_t payload_bytes = 0;               // uncompressed size; encoded in place of the payload
+  std::shared_ptr<const StoredPayload> payload;  // not encoded; null after decoding
+  std::uint64_t queue_id = 0;                    // not encoded; selects the queue log; 0 = look it up
 };
 struct CursorSet {
   Pid pid;
@@ -74,8 +75,7 @@ struct CursorSet {
   std::uint32_t failed_delta = 0;
   std::uint64_t queue_id = 0;  // not encoded
 };
-// Removes a cursor and its lease: the group starts anew in the partition, as its registration says. Absent:
-// nothing.
+// Removes a cursor and its lease. The group restarts in the partition according to its subscription.
 struct CursorDelete {
   Pid pid;
   std::string group;
@@ -90,16 +90,16 @@ struct DlqDelete {
   std::string tenant, queue;
   Uuid dlq_id;
 };
-// Where a partition's payloads, hash lists and append rows begin (storage.md RT-1, RT-9). Each only moves
-// forward: a smaller number than the present one changes nothing. Absent partition: nothing.
+// Advances the first retained offset of a partition's payloads (log_start), transaction id hashes
+// (txns_start) and append rows (rows_start). Lower values and missing partitions are ignored.
 struct Watermark {
   Pid pid;
   std::int64_t log_start = 0;   // at most last_offset + 1
   std::int64_t txns_start = 0;  // at most log_start and rows_start
   std::int64_t rows_start = 0;
-  std::uint64_t retained_bytes = 0;            // by how much the gauges fall
-  std::optional<std::int64_t> oldest_live_at;  // stamp of the first append at or above log_start
-  std::uint32_t dead_letters_max = 0;          // how many dead letters below log_start go, lowest first
+  std::uint64_t retained_bytes = 0;            // subtracted from the retained-bytes counters
+  std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append
+  std::uint32_t dead_letters_max = 0;          // limit on dead letters deleted below log_start
   std::uint64_t queue_id = 0;                  // not encoded
 };
 struct KvPut {
@@ -109,21 +109,21 @@ struct KvPut {
 struct KvDelete {
   std::string tenant, ns, key;
 };
-// Takes partitions of a queue that is being deleted out of it: their names and pending rows go, the rest of
-// them becomes garbage.
+// Detaches partitions from a queue that is being deleted. Removes their names and pending rows, and marks
+// their other rows as garbage.
 struct GarbageAdd {
   Uuid queue_uuid;
   std::int64_t deleted_at = 0;
   std::vector<Pid> pids;
 };
-// Removes at most `limit` rows of the named garbage, partition after partition: cursors and leases, positions
-// of dead letters, append rows, streams state, counters, the garbage row, which keeps how far it came.
+// Removes up to `limit` rows of garbage partitions, in this order: cursors and leases, dead-letter positions,
+// append rows, streams state, counters, and the garbage row, which records the progress.
 struct DeleteChunk {
   std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
   std::vector<Pid> pids;
 };
 inline constexpr std::uint32_t kDeleteChunkRowsMax = 1'000;
-// Stores a trace event behind those of its message.
+// Appends an event to a message's trace.
 struct TraceAppend {
   std::string tenant;
   std::optional<Pid> pid;
@@ -140,11 +140,10 @@ struct TimerUpsert {
   std::string tenant, queue, key;
   store::TimerRow row;
 };
-// Absent: nothing.
 struct TimerDelete {
   std::string tenant, queue, key;
 };
-// Firing it was refused: it is due again at `visible_at`. Absent: nothing.
+// Postpones a timer to `visible_at` after it failed to fire. Ignored if the timer does not exist.
 struct TimerBackoff {
   std::string tenant, queue, key;
   std::int64_t visible_at = 0;
@@ -152,7 +151,7 @@ struct TimerBackoff {
   std::string last_error;
   std::int64_t updated_at = 0;
 };
-// A hash that differs from the present one deletes all state of the query (api-state.md ST-3).
+// Changing the config hash deletes all state of the query.
 struct StreamsQueryUpsert {
   std::string tenant;
   Uuid id;
@@ -164,7 +163,6 @@ struct StreamsStatePut {
   std::string key;
   store::StreamsStateRow row;
 };
-// Absent: nothing.
 struct StreamsStateDelete {
   Uuid id;
   Pid pid;
@@ -185,7 +183,6 @@ struct EphemeralConfigSet {
   std::string tenant, queue;
   store::EphemeralRow row;
 };
-// Absent: nothing.
 struct EphemeralConfigDelete {
   std::string tenant, queue;
 };
@@ -196,9 +193,8 @@ using Effect = std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDe
                             TimerDelete, TimerBackoff, StreamsQueryUpsert, StreamsStatePut,
                             StreamsStateDelete, FlagSet, QuotaSet, EphemeralConfigSet, EphemeralConfigDelete>;
 
-// Highest effect catalogue this build reads and writes (storage.md EN-8). 2 added the effects that delete and
-// the watermark, 3 traces and newer versions of rows, 4 timers, streams, flags, quotas and in-memory queues.
-// An entry names the lowest catalogue that has all of its effects.
+// The highest catalogue version that this build supports. A catalogue is a set of effect kinds and versions
+// (docs/formats/entry.md). Each entry records the lowest catalogue that includes all of its effects.
 inline constexpr std::uint32_t kKindsVersion = 6;
 
 struct EntryCommand {
@@ -207,8 +203,7 @@ struct EntryCommand {
   std::uint32_t effect_count = 0;  // at least 1
 };
 
-// One replicated log entry (storage.md 6.1). Outcomes of the commands are not recorded by this catalogue: tag
-// none.
+// One replicated log entry. Command outcomes are not recorded.
 struct Entry {
   std::int64_t now_us = 0;
   std::uint64_t pid_base = 0;
@@ -217,23 +212,23 @@ struct Entry {
   std::vector<Effect> effects;
 };
 
-// The payload-free encoding (EN-1): what the log stores and what apply sees.
+// Encodes the entry without message payloads, which the log stores separately.
 Bytes encode_entry(const Entry& entry);
-// Errors: corrupt (bytes), invalid (a format, effect kind or version that this build does not know: the node
-// must stop, EN-6). Never allocates more than the input justifies.
+// Errors: corrupt for malformed input; invalid for a format, effect kind or version that this build does not
+// support, in which case the node must stop. Allocation is proportional to the input size.
 Result<Entry> decode_entry(BytesView bytes);
-// Only the (pid, base_offset) of each append, for recovery; same errors.
+// For recovery, appends_of() decodes only the position of each append. It fails like decode_entry().
 struct AppendRef {
   Pid pid;
   std::uint64_t base_offset = 0;
 };
 Result<std::vector<AppendRef>> appends_of(BytesView bytes);
-// What must hold of an entry by itself (6.3): spans, request ids, pids, KV versions, each effect's own rules.
-// Format and catalogue are the decoder's. Errors: corrupt, naming the rule.
+// Checks command spans, request ids, partition ids, KV versions and each effect's fields. The decoder checks
+// the format and catalogue versions. Errors: corrupt.
 Status validate_entry(const Entry& entry);
 // The part of validate_entry() that concerns one effect.
 bool is_well_formed(const Effect& effect);
-// xxh3_64 of the encoding without payload bytes and lengths (EN-3), as 16 hex digits.
+// Returns the xxh3_64 of the encoding, excluding payloads and their lengths, as 16 hex digits.
 std::string entry_digest(const Entry& entry);
 
 }  // namespace queen::machine

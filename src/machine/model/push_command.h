@@ -1,4 +1,4 @@
-// Pushing: prepared messages, and what became of them (api-messaging.md 3).
+// The push command and its outcome.
 #pragma once
 
 #include <cstdint>
@@ -14,30 +14,29 @@
 
 namespace queen::machine {
 
-inline constexpr std::string_view kQueueMode = "__QUEUE_MODE__";  // the group of pops that name none
+inline constexpr std::string_view kQueueMode = "__QUEUE_MODE__";  // the default consumer group
 
 // The items of one push that go to one partition, in request order.
 struct PushBatch {
   std::string queue, partition;
-  Bytes hashes;                           // 16 per item: xxh3_128 of each transactionId
-  Bytes frames;                           // message frames, concatenated
-  std::vector<std::uint32_t> frame_ends;  // end of each item's frame in `frames`
-  bool sealed = false;                    // payloads are encrypted as far as their queue asks for it
-  std::shared_ptr<const StoredPayload>
-      stored;  // of all frames, ready for the log; used when no item is dropped
+  Bytes hashes;                                 // 16 bytes per item: xxh3_128 of its transactionId
+  Bytes frames;                                 // message frames, concatenated
+  std::vector<std::uint32_t> frame_ends;        // end of each item's frame in `frames`
+  bool encrypted = false;                       // payloads are encrypted if the queue requires it
+  std::shared_ptr<const StoredPayload> stored;  // all frames in log form; used if no item is dropped
   std::size_t items() const { return frame_ends.size(); }
-  // What it counts against batch_bytes_max (PL-4).
-  static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // beside its bytes, and of each item
+  // weight() is the size that is compared with PushCommand::batch_bytes_max.
+  static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
   std::uint64_t weight() const { return frames.size() + hashes.size() + items() * kItemWeight + kWeight; }
 };
 struct PushCommand {
   std::vector<PushBatch> batches;  // distinct (queue, partition)
   std::uint64_t batch_bytes_max = 96ULL
-                                  << 20;  // QUEEN_RAFT_ENTRY_MAX_BYTES; a batch above it answers too_large
+                                  << 20;  // QUEEN_RAFT_ENTRY_MAX_BYTES; a larger batch fails with too_large
 };
 
-// A few bytes of a request name a partition, which takes kilobytes to plan, or a queue, which takes a file
-// and a sync. So both are limited, apart from the size of the request.
+// The number of partitions and queues in one push. These are limited separately from the request size,
+// because each partition costs kilobytes to plan and each queue costs a file and a sync.
 struct PushWidth {
   std::size_t partitions = 0, queues = 0;
 };
@@ -47,16 +46,16 @@ std::optional<std::string> check_width(const PushCommand& push, PushWidth limit)
 struct PushItemOutcome {
   enum class Status : std::uint8_t { queued, duplicate, too_large };
   Status status = Status::queued;
-  std::uint64_t offset = 0;                     // of the stored message, the original's for a duplicate
-  std::optional<std::uint32_t> first_in_batch;  // a duplicate of this earlier item of the same batch (P-9)
+  std::uint64_t offset = 0;                     // for a duplicate, the offset of the original
+  std::optional<std::uint32_t> first_in_batch;  // the earlier item of this batch that it duplicates
 };
 struct PushBatchOutcome {
-  Pid pid;  // 0 when nothing was ever stored there
+  Pid pid;  // 0 if the partition does not exist
   std::uint64_t queue_id = 0;
   std::vector<PushItemOutcome> items;
 };
 struct PushOutcome {
-  std::vector<PushBatchOutcome> batches;  // aligned with the command's
+  std::vector<PushBatchOutcome> batches;  // in the command's order
 };
 
 }  // namespace queen::machine

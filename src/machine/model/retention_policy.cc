@@ -12,7 +12,7 @@ using namespace detail;
 
 namespace {
 
-// s3-sink.md 13: what the sink committed in its last minute stays, so that a late reader finds it.
+// The last minute of what a sink has committed is retained for late readers.
 constexpr std::int64_t kHoldBackUs = 60 * kSecondUs;
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsDefault = 604'800;
@@ -21,7 +21,7 @@ std::int64_t ago(std::int64_t now_us, std::int64_t seconds) {
   return now_us - seconds * kSecondUs;
 }
 
-// Nothing stamped at or after this leaves by retention, whatever the queue's settings say.
+// Returns the timestamp from which the sink hold protects messages from retention.
 std::int64_t hold_floor(const store::QueueRow& queue, std::int64_t now_us,
                         std::optional<std::int64_t> sink_end) {
   const std::int64_t seconds = queue.retention_sink_hold_max_seconds == 0
@@ -74,50 +74,50 @@ Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optio
 Result<std::vector<RegisteredGroup>> registered_groups(const View& view, std::string_view tenant,
                                                        std::string_view queue) {
   std::vector<RegisteredGroup> out;
-  bool broken = false;
+  bool corrupt = false;
   view.scan(Keyspace::groups, store::groups_prefix(tenant, queue), {}, [&](BytesView key, BytesView value) {
     auto name = store::parse_group_key(key);
     const auto row = store::GroupRow::decode(value);
-    broken = !name || !row;
-    if (!broken) out.push_back({std::move(name->group), first_wanted_us(*row)});
-    return !broken;
+    corrupt = !name || !row;
+    if (!corrupt) out.push_back({std::move(name->group), subscription_start_us(*row)});
+    return !corrupt;
   });
-  if (broken) return Error{Errc::corrupt, "a group row does not decode"};
+  if (corrupt) return Error{Errc::corrupt, "a group row does not decode"};
   return out;
 }
 
 Result<Completion> completion_of(const View& view, Pid pid, const std::vector<RegisteredGroup>& groups) {
   Completion out;
-  std::vector<std::string> met;
-  bool broken = false;
+  std::vector<std::string> with_cursor;
+  bool corrupt = false;
   view.scan(Keyspace::cursors, store::cursors_prefix(pid), {}, [&](BytesView key, BytesView value) {
     auto name = store::parse_cursor_key(key);
     const auto row = store::CursorRow::decode(value);
-    broken = !name || !row;
-    if (broken) return false;
+    corrupt = !name || !row;
+    if (corrupt) return false;
     out.committed = planted(PlantedBug::machine_retention_asks_fastest)
                         ? std::max(out.committed.value_or(row->committed), row->committed)
                         : std::min(out.committed.value_or(row->committed), row->committed);
-    met.push_back(std::move(name->group));
+    with_cursor.push_back(std::move(name->group));
     return true;
   });
-  if (broken) return Error{Errc::corrupt, "a cursor row does not decode"};
+  if (corrupt) return Error{Errc::corrupt, "a cursor row does not decode"};
   for (const RegisteredGroup& group : groups)
-    if (std::find(met.begin(), met.end(), group.group) == met.end())
+    if (std::find(with_cursor.begin(), with_cursor.end(), group.group) == with_cursor.end())
       out.wanted_us = std::min(out.wanted_us.value_or(group.wanted_us), group.wanted_us);
   return out;
 }
 
-bool completed(const Completion& completion, std::int64_t last_offset, std::int64_t stamp) {
+bool completed(const Completion& completion, std::int64_t last_offset, std::int64_t timestamp) {
   if (!completion.committed && !completion.wanted_us) return false;
   if (completion.committed && last_offset > *completion.committed) return false;
-  return !completion.wanted_us || stamp < *completion.wanted_us;
+  return !completion.wanted_us || timestamp < *completion.wanted_us;
 }
 
 bool message_due(const Cutoffs& cutoffs, const Completion& completion, std::int64_t last_offset,
-                 std::int64_t stamp) {
-  return stamp < cutoffs.all || stamp < cutoffs.wait ||
-         (stamp < cutoffs.completed && completed(completion, last_offset, stamp));
+                 std::int64_t timestamp) {
+  return timestamp < cutoffs.all || timestamp < cutoffs.wait ||
+         (timestamp < cutoffs.completed && completed(completion, last_offset, timestamp));
 }
 
 Result<bool> partition_dead(const View& view, Pid pid, const store::PartitionRow& partition,
@@ -128,15 +128,15 @@ Result<bool> partition_dead(const View& view, Pid pid, const store::PartitionRow
     return false;
   if (has_row(view, Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid))) return false;
   bool idle = true;
-  bool broken = false;
+  bool corrupt = false;
   view.scan(Keyspace::cursors, store::cursors_prefix(pid), {}, [&](BytesView, BytesView value) {
     const auto row = store::CursorRow::decode(value);
-    broken = !row;
-    idle = !broken && cursor_idle(*row, before);
+    corrupt = !row;
+    idle = !corrupt && cursor_idle(*row, before);
     return idle;
   });
-  if (broken) return Error{Errc::corrupt, "a cursor row does not decode"};
-  // Open windows wait for the partition's next message, however long that takes.
+  if (corrupt) return Error{Errc::corrupt, "a cursor row does not decode"};
+  // Streams state keeps the partition alive: open windows wait indefinitely for its next message.
   return idle && detail::streams_state_of(view, pid, 1).empty();
 }
 

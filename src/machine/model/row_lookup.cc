@@ -7,7 +7,7 @@
 
 namespace queen::machine {
 
-std::int64_t first_wanted_us(const store::GroupRow& group) {
+std::int64_t subscription_start_us(const store::GroupRow& group) {
   switch (group.mode) {
     case store::GroupMode::from_now:
       return group.registered_at;
@@ -59,18 +59,18 @@ std::optional<FoundAppend> append_at(const View& view, Pid pid, std::int64_t off
   auto found = view.last_at_or_below(Keyspace::txns, store::txns_prefix(pid), store::txns_key(pid, offset));
   if (!found) return std::nullopt;
   const auto key = store::parse_txns_key(found->key);
-  INVARIANT(key.has_value(), "an append row of partition {} has a broken key", pid.value);
+  INVARIANT(key.has_value(), "an append row of partition {} has a malformed key", pid.value);
   FoundAppend out{key->base_offset, std::move(found->value), {}};
   out.row = must(store::AppendRowView::decode(out.bytes));
   if (out.row.end < offset) return std::nullopt;
   return out;
 }
 
-std::int64_t first_stamped_at_or_after(const View& view, Pid pid, const store::PartitionRow& partition,
-                                       std::int64_t oldest, std::int64_t since) {
+std::int64_t first_offset_since(const View& view, Pid pid, const store::PartitionRow& partition,
+                                std::int64_t oldest, std::int64_t since) {
   if (partition.last_offset < oldest || partition.last_created_at < since) return partition.last_offset + 1;
   if (partition.created_at >= since) return oldest;
-  // Invariant: everything below `low` is too old, everything from `high` on is not.
+  // Invariant: offsets below `low` are older than `since`; offsets from `high` on are not.
   std::int64_t low = oldest;
   std::int64_t high = partition.last_offset + 1;
   while (low < high) {
@@ -85,13 +85,13 @@ std::int64_t first_stamped_at_or_after(const View& view, Pid pid, const store::P
   return low;
 }
 
-StampSearch search_stamp(const View& view, Pid pid, const store::PartitionRow& partition, std::int64_t oldest,
-                         std::int64_t since) {
+TimestampSearch search_timestamp(const View& view, Pid pid, const store::PartitionRow& partition,
+                                 std::int64_t oldest, std::int64_t since) {
   if (partition.last_offset < oldest || partition.last_created_at < since)
     return {partition.last_offset + 1, false};
   if (partition.created_at >= since) return {oldest, false};
   const std::int64_t rows = std::max(oldest, partition.rows_start);
-  const std::int64_t found = first_stamped_at_or_after(view, pid, partition, rows, since);
+  const std::int64_t found = first_offset_since(view, pid, partition, rows, since);
   return {found, found == rows && oldest < rows};
 }
 

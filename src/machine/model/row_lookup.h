@@ -1,4 +1,4 @@
-// Typed reads of rows, for the planner, the effects and apply.
+// Typed row lookups shared by planning and apply.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "base/invariant.h"
-#include "base/planted_bugs.h"
 #include "base/result.h"
 #include "base/time_units.h"
 #include "machine/model/subscription.h"
@@ -21,7 +20,7 @@ namespace queen::machine::detail {
 using store::Keyspace;
 using store::View;
 
-// A row, or nothing when there is none. Errors: corrupt.
+// Returns the decoded row, or nullopt if the key does not exist. Errors: corrupt.
 template <class Row>
 Result<std::optional<Row>> read_row(const View& view, Keyspace keyspace, BytesView key) {
   const std::optional<Bytes> bytes = view.get(keyspace, key);
@@ -31,8 +30,7 @@ Result<std::optional<Row>> read_row(const View& view, Keyspace keyspace, BytesVi
   return std::optional<Row>(std::move(*row));
 }
 
-// For the planner: its store was verified when it was loaded, so a row that does not decode is damaged
-// memory.
+// Unwraps `result` or aborts. The store is verified on load, so a later decode failure means corrupt memory.
 template <class T>
 T must(Result<T> result) {
   INVARIANT(result.has_value(), "{}", result.error().what);
@@ -47,10 +45,10 @@ Result<std::optional<store::PartitionRow>> partition_row(const View& view, Pid p
 Result<std::optional<store::CursorRow>> cursor_row(const View& view, Pid pid, std::string_view group);
 Result<std::optional<Pid>> pid_of(const View& view, std::string_view tenant, std::string_view queue,
                                   std::string_view partition);
-// A `counters`, `pending` or `leases_by_worker` row.
+// Reads a `counters`, `pending` or `leases_by_worker` row.
 Result<std::optional<std::int64_t>> number_row(const View& view, Keyspace keyspace, BytesView key);
 
-// The append row that holds `offset`, or nothing when there is none (any more).
+// append_at() returns the append row that contains `offset`, or nullopt if it is not in the store.
 struct FoundAppend {
   std::int64_t base = 0;
   Bytes bytes;
@@ -58,29 +56,24 @@ struct FoundAppend {
 };
 std::optional<FoundAppend> append_at(const View& view, Pid pid, std::int64_t offset);
 
-// The first offset of `partition` from `oldest` on that is stamped at or after `since`; last_offset + 1 when
-// none is. `oldest` is at or above rows_start. O(log messages): stamps ascend with offsets.
-std::int64_t first_stamped_at_or_after(const View& view, Pid pid, const store::PartitionRow& partition,
-                                       std::int64_t oldest, std::int64_t since);
+// Returns the first offset >= `oldest` whose timestamp is >= `since`, or last_offset + 1 if there is none.
+// Requires oldest >= rows_start. Uses binary search, since timestamps increase with offsets.
+std::int64_t first_offset_since(const View& view, Pid pid, const store::PartitionRow& partition,
+                                std::int64_t oldest, std::int64_t since);
 
-// The same over everything that is retained from `oldest` on. The rows alone may not know: then `cold` is
-// true, every row is stamped late enough, and the answer is in [oldest, rows_start] (RT-10).
-struct StampSearch {
+// Like first_offset_since(), but `oldest` may be below rows_start. If `cold` is set, the offset lies in
+// [oldest, rows_start] and must be looked up in the log.
+struct TimestampSearch {
   std::int64_t offset = 0;
   bool cold = false;
 };
-StampSearch search_stamp(const View& view, Pid pid, const store::PartitionRow& partition, std::int64_t oldest,
-                         std::int64_t since);
+TimestampSearch search_timestamp(const View& view, Pid pid, const store::PartitionRow& partition,
+                                 std::int64_t oldest, std::int64_t since);
 
-inline bool lease_live(const store::CursorRow& cursor, std::int64_t now_us) {
-  if (planted(PlantedBug::machine_lease_ends_at_partial_ack) && cursor.batch_start) return false;
-  return cursor.worker && cursor.lease_expires && *cursor.lease_expires > now_us;
-}
-
-// xxh3_64(tenant 0x1F queue), 0 becomes 1.
+// Returns xxh3_64(tenant 0x1F queue), with 0 mapped to 1.
 std::uint64_t queue_id(std::string_view tenant, std::string_view queue);
 
-// The allocators and clocks of the log (storage.md 9.2).
+// The id allocators and timestamps that carry over from one entry to the next.
 struct LogState {
   std::uint64_t next_pid = 1;
   std::uint64_t kv_version_next = 1;

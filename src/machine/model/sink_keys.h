@@ -16,8 +16,8 @@ inline constexpr std::size_t kSinkNameBytesMax = 64;
 // A store key also holds the tenant (36 bytes) and the namespace `queen-s3`, each with a 2-byte terminator.
 inline constexpr std::size_t kSinkKeyBytesMax = store::kKeyBytesMax - (36 + 2) - (8 + 2);
 
-// `before`, the percent-encoded `name`, `after`. If that exceeds kSinkKeyBytesMax, the name is replaced by
-// `~` and its hash. No encoded name contains `~`, so the two forms cannot collide.
+// Concatenates `before`, the percent-encoded `name` and `after`. If that exceeds kSinkKeyBytesMax, the name
+// is replaced by `~` and its hash. No encoded name contains `~`, so the two forms cannot collide.
 inline std::string sink_key(const std::string& before, std::string_view name, const std::string& after) {
   std::string encoded = percent_encode_name(name);
   if (before.size() + encoded.size() + after.size() > kSinkKeyBytesMax)

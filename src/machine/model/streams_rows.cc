@@ -10,8 +10,8 @@ namespace {
 
 using store::Keyspace;
 
-// The first key behind all that start with `prefix`; empty when there is none.
-Bytes behind(Bytes prefix) {
+// Returns the smallest key greater than every key with `prefix`, or an empty key if there is none.
+Bytes prefix_successor(Bytes prefix) {
   while (!prefix.empty() && prefix.back() == '\xFF') prefix.pop_back();
   if (!prefix.empty()) prefix.back() = static_cast<char>(static_cast<unsigned char>(prefix.back()) + 1);
   return prefix;
@@ -19,10 +19,10 @@ Bytes behind(Bytes prefix) {
 
 }  // namespace
 
-std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t most) {
+std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t limit) {
   std::vector<Bytes> found;
   Bytes from;
-  bool more = most > 0;
+  bool more = limit > 0;
   while (more) {
     Bytes next;
     view.scan(Keyspace::streams_state, {}, from, [&](BytesView key, BytesView) {
@@ -30,14 +30,14 @@ std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_
       INVARIANT(name.has_value(), "a key of streams_state is damaged");
       if (name->pid == pid) {
         found.emplace_back(key);
-        return found.size() < most;
+        return found.size() < limit;
       }
-      // Within this query the partition's rows are ahead, or there are none left.
+      // Seek to the partition's rows in this query, or to the next query if the scan is past them.
       next = name->pid < pid ? store::streams_state_prefix(name->query_id, pid)
-                             : behind(store::streams_state_prefix(name->query_id));
+                             : prefix_successor(store::streams_state_prefix(name->query_id));
       return false;
     });
-    more = !next.empty() && found.size() < most;
+    more = !next.empty() && found.size() < limit;
     from = std::move(next);
   }
   return found;

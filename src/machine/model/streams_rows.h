@@ -1,4 +1,4 @@
-// The streams state of one partition, which is scattered over the queries that read it.
+// Finds a partition's rows in `streams_state`, which is ordered by query first.
 #pragma once
 
 #include <cstddef>
@@ -10,8 +10,7 @@
 
 namespace queen::machine::detail {
 
-// At most `most` keys of `streams_state` that belong to the partition, in the order of the table. Looks once
-// or twice into the rows of each query that has any, not at all of them.
-std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t most);
+// Returns up to `limit` of the partition's keys, in key order. Costs one or two seeks per query.
+std::vector<Bytes> streams_state_of(const store::View& view, Pid pid, std::size_t limit);
 
 }  // namespace queen::machine::detail

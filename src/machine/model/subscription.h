@@ -1,4 +1,4 @@
-// Which messages a consumer group wants in a partition where it has no cursor.
+// The starting point of a consumer group in a partition where it has no cursor.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 
 namespace queen::machine {
 
-// Stamp from which a message counts there (F-3); the lowest number when all do.
-std::int64_t first_wanted_us(const store::GroupRow& group);
+// Returns the timestamp of the earliest message that the group subscribes to, or INT64_MIN for all messages.
+std::int64_t subscription_start_us(const store::GroupRow& group);
 
 }  // namespace queen::machine

@@ -1,5 +1,4 @@
-// What must hold of an entry by itself (storage.md 6.3), before it is proposed and again before it is
-// applied.
+// Checks the invariants of an entry that do not depend on the store.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -9,7 +8,7 @@
 namespace queen::machine {
 namespace {
 
-Error refuse(std::string what) {
+Error invalid_entry(std::string what) {
   return {Errc::corrupt, "entry: " + std::move(what)};
 }
 
@@ -17,17 +16,18 @@ Status check_spans(const Entry& entry) {
   std::vector<std::pair<std::uint64_t, std::uint64_t>> spans;
   spans.reserve(entry.commands.size());
   for (const EntryCommand& command : entry.commands) {
-    if (command.effect_count == 0) return refuse("a command without effects");
+    if (command.effect_count == 0) return invalid_entry("a command has no effects");
     spans.emplace_back(command.first_effect, command.effect_count);
   }
   std::sort(spans.begin(), spans.end());
   std::uint64_t covered = 0;
   for (const auto& [first, count] : spans) {
-    if (first != covered) return refuse(fmt::format("spans of commands do not meet at effect {}", covered));
+    if (first != covered)
+      return invalid_entry(fmt::format("command spans have a gap or overlap at effect {}", covered));
     covered += count;
   }
   if (covered != entry.effects.size())
-    return refuse(fmt::format("spans of commands cover {} of {} effects", covered, entry.effects.size()));
+    return invalid_entry(fmt::format("command spans cover {} of {} effects", covered, entry.effects.size()));
   return {};
 }
 
@@ -36,8 +36,8 @@ Status check_request_ids(const Entry& entry) {
   ids.reserve(entry.commands.size());
   for (const EntryCommand& command : entry.commands) ids.push_back(command.request_id);
   std::sort(ids.begin(), ids.end());
-  const auto twin = std::adjacent_find(ids.begin(), ids.end());
-  if (twin != ids.end()) return refuse(fmt::format("request id {} twice", twin->str()));
+  const auto duplicate = std::adjacent_find(ids.begin(), ids.end());
+  if (duplicate != ids.end()) return invalid_entry(fmt::format("duplicate request id {}", duplicate->str()));
   return {};
 }
 
@@ -48,28 +48,28 @@ Status check_numbers(const Entry& entry) {
     if (const auto* create = std::get_if<PartitionCreate>(&effect)) pids.push_back(create->pid.value);
     const auto* put = std::get_if<KvPut>(&effect);
     if (put != nullptr && put->row.version != kv_version++)
-      return refuse(fmt::format("KV version {} where {} is next", put->row.version, kv_version - 1));
+      return invalid_entry(fmt::format("KV version {}, expected {}", put->row.version, kv_version - 1));
   }
   std::sort(pids.begin(), pids.end());
   for (std::size_t i = 0; i < pids.size(); ++i)
     if (pids[i] != entry.pid_base + i)
-      return refuse(fmt::format("created pid {} where {} is next", pids[i], entry.pid_base + i));
+      return invalid_entry(fmt::format("created pid {}, expected {}", pids[i], entry.pid_base + i));
   return {};
 }
 
-// Offsets are below 2^63: rows hold them signed.
+// Rows store offsets as signed integers.
 constexpr std::uint64_t kOffsetMax = (1ULL << 63) - 1;
 
-struct OwnCheck {
+struct WellFormedCheck {
   bool operator()(const Noop&) const { return true; }
-  bool operator()(const QueueUpsert& effect) const { return named(effect.tenant, effect.queue); }
-  bool operator()(const QueueDelete& effect) const { return named(effect.tenant, effect.queue); }
+  bool operator()(const QueueUpsert& effect) const { return non_empty(effect.tenant, effect.queue); }
+  bool operator()(const QueueDelete& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const GroupDelete& effect) const {
-    return named(effect.tenant, effect.queue) && !effect.group.empty();
+    return non_empty(effect.tenant, effect.queue) && !effect.group.empty();
   }
   bool operator()(const PartitionDelete& effect) const { return effect.pid.value != 0; }
   bool operator()(const CursorDelete& effect) const { return effect.pid.value != 0 && !effect.group.empty(); }
-  bool operator()(const DlqDelete& effect) const { return named(effect.tenant, effect.queue); }
+  bool operator()(const DlqDelete& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const Watermark& effect) const {
     return effect.pid.value != 0 && effect.txns_start >= 0 && effect.txns_start <= effect.log_start &&
            effect.txns_start <= effect.rows_start;
@@ -79,10 +79,10 @@ struct OwnCheck {
     return partitions(effect.pids) && effect.limit > 0 && effect.limit <= kDeleteChunkRowsMax;
   }
   bool operator()(const GroupUpsert& effect) const {
-    return named(effect.tenant, effect.queue) && !effect.group.empty();
+    return non_empty(effect.tenant, effect.queue) && !effect.group.empty();
   }
   bool operator()(const PartitionCreate& effect) const {
-    return effect.pid.value != 0 && named(effect.tenant, effect.queue) && !effect.partition.empty();
+    return effect.pid.value != 0 && non_empty(effect.tenant, effect.queue) && !effect.partition.empty();
   }
   bool operator()(const Append& effect) const {
     return effect.pid.value != 0 && effect.count > 0 && effect.bucket < 256 &&
@@ -97,44 +97,46 @@ struct OwnCheck {
            (!leased || *row.batch_end >= row.committed);  // equal: the empty batch of a streams claim
   }
   bool operator()(const DlqInsert& effect) const {
-    return named(effect.tenant, effect.queue) && !effect.row.group.empty() && effect.row.offset >= -1;
+    return non_empty(effect.tenant, effect.queue) && !effect.row.group.empty() && effect.row.offset >= -1;
   }
   bool operator()(const KvPut& effect) const {
-    return named(effect.ns, effect.key) && effect.row.version > 0;
+    return non_empty(effect.ns, effect.key) && effect.row.version > 0;
   }
-  bool operator()(const KvDelete& effect) const { return named(effect.ns, effect.key); }
+  bool operator()(const KvDelete& effect) const { return non_empty(effect.ns, effect.key); }
   bool operator()(const TraceAppend& effect) const {
     const auto& names = effect.row.names;
-    return named(effect.tenant, effect.transaction_id) && (!effect.pid || effect.pid->value != 0) &&
+    return non_empty(effect.tenant, effect.transaction_id) && (!effect.pid || effect.pid->value != 0) &&
            !effect.row.event_type.empty() &&
            std::none_of(names.begin(), names.end(), [](const std::string& name) { return name.empty(); });
   }
   bool operator()(const TraceExpire& effect) const { return effect.limit > 0; }
   bool operator()(const TimerUpsert& effect) const {
-    return named(effect.tenant, effect.queue) && named(effect.key, effect.row.partition) &&
+    return non_empty(effect.tenant, effect.queue) && non_empty(effect.key, effect.row.partition) &&
            !effect.row.transaction_id.empty();
   }
   bool operator()(const TimerDelete& effect) const {
-    return named(effect.tenant, effect.queue) && !effect.key.empty();
+    return non_empty(effect.tenant, effect.queue) && !effect.key.empty();
   }
   bool operator()(const TimerBackoff& effect) const {
-    return named(effect.tenant, effect.queue) && !effect.key.empty();
+    return non_empty(effect.tenant, effect.queue) && !effect.key.empty();
   }
   bool operator()(const StreamsQueryUpsert& effect) const {
-    return named(effect.tenant, effect.row.name) && named(effect.row.source, effect.row.config_hash);
+    return non_empty(effect.tenant, effect.row.name) && non_empty(effect.row.source, effect.row.config_hash);
   }
   bool operator()(const StreamsStatePut& effect) const { return effect.pid.value != 0; }
   bool operator()(const StreamsStateDelete& effect) const { return effect.pid.value != 0; }
   bool operator()(const FlagSet& effect) const { return !effect.name.empty(); }
   bool operator()(const QuotaSet& effect) const { return !effect.tenant.empty(); }
-  bool operator()(const EphemeralConfigSet& effect) const { return named(effect.tenant, effect.queue); }
-  bool operator()(const EphemeralConfigDelete& effect) const { return named(effect.tenant, effect.queue); }
+  bool operator()(const EphemeralConfigSet& effect) const { return non_empty(effect.tenant, effect.queue); }
+  bool operator()(const EphemeralConfigDelete& effect) const {
+    return non_empty(effect.tenant, effect.queue);
+  }
 
  private:
   static bool partitions(const std::vector<Pid>& pids) {
     return !pids.empty() && std::all_of(pids.begin(), pids.end(), [](Pid pid) { return pid.value != 0; });
   }
-  static bool named(std::string_view first, std::string_view second) {
+  static bool non_empty(std::string_view first, std::string_view second) {
     return !first.empty() && !second.empty();
   }
 };
@@ -142,7 +144,7 @@ struct OwnCheck {
 }  // namespace
 
 bool is_well_formed(const Effect& effect) {
-  return std::visit(OwnCheck{}, effect);
+  return std::visit(WellFormedCheck{}, effect);
 }
 
 Status validate_entry(const Entry& entry) {
@@ -150,8 +152,7 @@ Status validate_entry(const Entry& entry) {
     if (Status status = check(entry); !status) return status;
   for (std::size_t i = 0; i < entry.effects.size(); ++i)
     if (!is_well_formed(entry.effects[i]))
-      return refuse(
-          fmt::format("effect {} of kind {} breaks a rule of its own", i, entry.effects[i].index()));
+      return invalid_entry(fmt::format("effect {} of kind {} is malformed", i, entry.effects[i].index()));
   return {};
 }
 

@@ -1,5 +1,4 @@
-// Operator's switches, quotas, and declarations of in-memory queues (operations.md 8; api-state.md EP-12).
-// What changes nothing is not logged.
+// Plans changes to feature flags, quotas and ephemeral queue configuration. Unchanged values emit no effect.
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {

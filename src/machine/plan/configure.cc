@@ -1,4 +1,4 @@
-// Creating and changing queues (api-messaging.md 10.1, 10.2).
+// Plans queue creation and configuration changes.
 #include <algorithm>
 #include <array>
 #include <limits>
@@ -56,7 +56,7 @@ bool sink_name(std::string_view text) {
   return text.size() <= kSinkNameMax && std::all_of(text.begin(), text.end(), allowed);
 }
 
-// Sets one option; the text is why it was refused, empty when it was not. Unknown options are ignored.
+// Sets one option. Returns an error message, or an empty string on success. Ignores unknown options.
 std::string set_integer(store::QueueRow& row, const std::string& name,
                         const std::optional<std::int64_t>& value) {
   const store::QueueRow defaults = store::QueueRow::configure_defaults();
@@ -95,9 +95,9 @@ std::string set_text(store::QueueRow& row, const std::string& name, const std::o
 
 std::string set_all(store::QueueRow& row, const ConfigureCommand& configure) {
   for (const auto& [name, value] : configure.integers)
-    if (std::string refusal = set_integer(row, name, value); !refusal.empty()) return refusal;
+    if (std::string error = set_integer(row, name, value); !error.empty()) return error;
   for (const auto& [name, value] : configure.texts)
-    if (std::string refusal = set_text(row, name, value); !refusal.empty()) return refusal;
+    if (std::string error = set_text(row, name, value); !error.empty()) return error;
   return {};
 }
 
@@ -108,8 +108,8 @@ Outcome plan_configure(Cycle& cycle, const Command& command, const ConfigureComm
   store::QueueRow row = old && !configure.replace ? *old : store::QueueRow::configure_defaults();
   row.uuid = old ? old->uuid : configure.queue_uuid;
   row.created_at = old ? old->created_at : cycle.now;
-  if (std::string refusal = set_all(row, configure); !refusal.empty())
-    return {"bad_request", std::move(refusal), {}};
+  if (std::string error = set_all(row, configure); !error.empty())
+    return {"bad_request", std::move(error), {}};
   if (!old || *old != row) cycle.emit(QueueUpsert{command.tenant, configure.queue, row});
   return {{}, {}, ConfigureOutcome{std::move(row)}};
 }

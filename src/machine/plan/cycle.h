@@ -1,4 +1,4 @@
-// What the plan_* files share while one entry is planned.
+// The state of a planning cycle, which produces one entry, and the planning function for each command.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "base/table_hash.h"
+#include "machine/model/coalescing_view.h"
 #include "machine/model/commands.h"
-#include "machine/model/folding_view.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/consume/ready_runs.h"
 #include "machine/plan/dedup_index.h"
@@ -20,28 +20,28 @@
 
 namespace queen::machine::detail {
 
-// What the leader remembers of a (tenant, queue, group) to serve it evenly. It steers which partitions a pop
-// looks at first and how much an autopilot pop asks for, never what is correct, so it may be forgotten at any
-// time.
+// Scheduling hints for one (tenant, queue, group). They affect the order in which pops visit partitions and
+// the autopilot's batch size, but not correctness, so they may be dropped at any time.
 struct GroupHint {
-  std::uint64_t next_pid = 0;                // where the next pop starts to look
+  std::uint64_t next_pid = 0;                // round-robin position of the next pop
   std::optional<double> drained_per_second;  // smoothed: messages acked per second of lease
-  ReadyRuns runs;                            // partitions that need not be looked at yet
-  std::string next_queue;                    // of a tenant's discovery pops: where the next one begins
+  ReadyRuns runs;                            // partitions known not to be ready
+  std::string next_queue;                    // round-robin position of the next discovery pop
 };
 class GroupHints final : public PendingWatch {
  public:
-  // Borrowed until the next call.
+  // Finds or creates a hint. The reference is valid until the next call.
   GroupHint& of(std::string_view tenant, std::string_view queue, std::string_view group);
-  // The group was seen to work at this rate, in messages per second of lease.
-  void drained(std::string_view tenant, std::string_view queue, std::string_view group, double per_second);
-  // Takes over the rates of `other` as one sample each.
-  void learn(const GroupHints& other);
-  // What was learnt of a queue's groups does not hold for those that come after them.
+  // Records a throughput sample, in messages per second of lease time.
+  void record_throughput(std::string_view tenant, std::string_view queue, std::string_view group,
+                         double per_second);
+  // Records each rate in `other` as one sample.
+  void merge_rates(const GroupHints& other);
+  // Drops the hints of all groups of a queue.
   void forget(std::string_view tenant, std::string_view queue);
-  // What was planned will not happen, or holds are over earlier than they were: nothing is known to be quiet.
-  void forget_runs();
-  void forget_runs(std::string_view tenant, std::string_view queue, std::string_view group);
+  // Invalidates cached runs. Required when planned effects are discarded or a delay is shortened.
+  void invalidate_runs();
+  void invalidate_runs(std::string_view tenant, std::string_view queue, std::string_view group);
   void pending(BytesView key, std::int64_t ready_at) override;
 
  private:
@@ -50,16 +50,16 @@ class GroupHints final : public PendingWatch {
   std::unordered_map<Bytes, GroupHint, TableHash, std::equal_to<>> hints_;
 };
 
-// Finds repeats inside one batch without allocating per item. Kept between batches.
-class RepeatFinder {
+// Finds duplicates within one batch. Reuses its buffers to avoid allocation.
+class BatchDuplicateFinder {
  public:
-  // For each 16-byte hash the index of the first equal one before it, or nothing. Borrowed until the next
-  // call.
+  // Returns, for each 16-byte hash, the index of its first earlier occurrence, if any. The result is valid
+  // until the next call.
   const std::vector<std::optional<std::uint32_t>>& find(BytesView hashes);
 
  private:
   struct Slot {
-    std::uint32_t round = 0;  // of the call that wrote it
+    std::uint32_t round = 0;  // the slot is occupied only if this equals round_
     std::uint32_t index = 0;
   };
   std::vector<Slot> slots_;
@@ -67,17 +67,17 @@ class RepeatFinder {
   std::uint32_t round_ = 0;
 };
 
-// Buffers of a push, kept between batches.
+// Buffers reused across push batches.
 struct PushScratch {
-  RepeatFinder repeats;
+  BatchDuplicateFinder duplicates;
   std::vector<std::optional<std::uint64_t>> stored;
 };
 
-// Whether what a cycle emits is in the entry for good, or on trial and may be dropped (detail/trial.h).
-enum class Standing : std::uint8_t { final, trial };
+// The effects of a tentative cycle may still be discarded (see TentativeCycle).
+enum class CycleMode : std::uint8_t { final, tentative };
 
 struct Cycle {
-  FoldingView& view;
+  CoalescingView& view;
   std::int64_t now = 0;
   EntryIndex index;
   std::span<const Command* const> commands;
@@ -86,50 +86,51 @@ struct Cycle {
   GroupHints& hints;
   PushScratch& push;
   Entry& entry;
-  std::unordered_map<Bytes, std::size_t> pops_by_group;  // by group key; filled when first asked for
-  Standing standing = Standing::final;
+  std::unordered_map<Bytes, std::size_t> pops_by_group;  // by group key; computed lazily
+  CycleMode mode = CycleMode::final;
   // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
   std::optional<Rejection> rejection = {};
-  // Above the stamps of the mirrored partitions that this entry removed. A sink tells two partitions of one
-  // name apart by time, so a new partition is not dated earlier.
+  // Exceeds the timestamps of all mirrored partitions that this entry removed. A sink distinguishes
+  // partitions with the same name by time, so a new partition must not be dated earlier.
   std::int64_t partition_created_min = 0;
 
   // Runs the effect on the view and adds it to the entry.
   void emit(Effect effect);
-  std::uint64_t mint_kv_version() { return log.kv_version_next++; }
+  std::uint64_t allocate_kv_version() { return log.kv_version_next++; }
 };
 
-// Ids that a push has to mint carry the time and the chance of its request id, so that the planner needs
-// none.
+// Derives a UUIDv7 from the request id's timestamp and a hash, so that the planner needs no randomness.
 Uuid derived_uuid(const Uuid& request_id, std::string_view purpose, std::uint64_t number);
-// A queue that a push or a pop makes (P-5, P-6).
+// Returns the row of a queue created implicitly by a push or pop.
 store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::int64_t now_us);
 
-// Makes the queue and the partition where they are missing, as a push does. `ordinal`: of the place in its
-// command.
+// Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
+// Returns the error message for `what`, whose size `bytes` exceeds the entry size limit `bytes_max`.
+std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max);
+
 Outcome plan_push(Cycle& cycle, const Command& command, const PushCommand& push);
 PopOutcome plan_pop(Cycle& cycle, const Command& command, const PopCommand& pop);
 ReleaseOutcome plan_release(Cycle& cycle, const Command& command, const ReleaseCommand& release);
-// Whether an ack under a lease that an equal ack released is answered as that one was, or refused.
-enum class Repeats : std::uint8_t { answered, refused };
+// Whether a retry of the ack that released a lease succeeds again or fails.
+enum class AckRetries : std::uint8_t { accepted, rejected };
 AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack,
-                    Repeats repeats = Repeats::answered);
-// The error of a dead letter whose own item has none: the first among the other nacks. Borrowed from `ack`.
+                    AckRetries retries = AckRetries::accepted);
+// Returns the error for dead letters whose item has none: the first error of any nack. May point into `ack`.
 std::string_view common_error(const AckCommand& ack);
 Outcome plan_configure(Cycle& cycle, const Command& command, const ConfigureCommand& configure);
 KvOutcome plan_kv(Cycle& cycle, const Command& command, const KvCommand& kv);
 void plan_kv_sweep(Cycle& cycle, const KvSweepCommand& sweep);
 RetentionOutcome plan_retention(Cycle& cycle, const RetentionCommand& command);
 QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const QueueDeleteCommand& body);
-// Tells the sinks that mirror a queue that these partitions of it are being removed.
+// Writes tombstones for the sinks that mirror the queue. All `partitions` must belong to the same queue.
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
 GroupDeleteOutcome plan_group_delete(Cycle& cycle, const Command& command, const GroupDeleteCommand& body);
 GarbageOutcome plan_garbage(Cycle& cycle);
 SeekOutcome plan_seek(Cycle& cycle, const Command& command, const SeekCommand& seek);
 SubscribeOutcome plan_subscribe(Cycle& cycle, const Command& command, const SubscribeCommand& subscribe);
-// Refuses with `encryption_required` what its queue wants sealed; then nothing was emitted.
+// Fails with `encryption_required`, emitting nothing, if a plaintext payload targets an encrypted queue.
 Outcome plan_timers(Cycle& cycle, const Command& command, const TimersCommand& timers);
 TimerFireOutcome plan_timer_fire(Cycle& cycle, const Command& command, const TimerFireCommand& fire);
 StreamsRegisterOutcome plan_streams_register(Cycle& cycle, const Command& command,
@@ -144,14 +145,14 @@ EphemeralDeleteOutcome plan_ephemeral_delete(Cycle& cycle, const Command& comman
                                              const EphemeralDeleteCommand& body);
 RenewOutcome plan_renew(Cycle& cycle, const Command& command, const RenewCommand& renew);
 
-// Up to `most` partitions of a queue from pid `from` on, below `end`, in the order of their pids.
+// Returns up to `limit` of the queue's partition ids in [from, end), in ascending order.
 std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::string_view queue,
-                               std::uint64_t from, std::uint64_t end, std::size_t most);
+                               std::uint64_t from, std::uint64_t end, std::size_t limit);
 TransactionOutcome plan_transaction(Cycle& cycle, const Command& command, const TransactionCommand& body);
 
-// Bytes that a position adds to an entry, estimated.
+// Estimates the bytes that a position adds to an entry.
 std::uint64_t position_bytes(const Position& position);
-// `ordinal`: of the position in its command. False, and nothing done, when its queue does not exist.
+// `ordinal` is the position's index in the command. Returns false, emitting nothing, if the queue is missing.
 bool plan_position(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal);
 DeadLetterDeleteOutcome plan_dead_letter_delete(Cycle& cycle, const Command& command,
                                                 const DeadLetterDeleteCommand& body);

@@ -15,19 +15,18 @@ namespace {
 
 using namespace detail;
 
-// Below this a partition's rows are read instead of indexed: a table would cost more than it saves.
+// Partitions with at most this many messages are scanned, which is cheaper than building a table.
 constexpr std::int64_t kScanMessagesMax = 16;
 constexpr std::size_t kSlotsMin = 64;
-// How far ahead of a probe its slot is asked for: a table beyond the CPU's caches costs a miss per message
-// otherwise.
+// The prefetch distance. Without prefetching, a large table costs one cache miss per message.
 constexpr std::size_t kPrefetchAhead = 8;
 
-std::uint32_t print_of(const char* hash) {
+std::uint32_t fingerprint_of(const char* hash) {
   return static_cast<std::uint32_t>(table_hash({hash, kHashBytes}));
 }
-// The slot comes from the print alone, so that a table can grow without the hashes.
-std::size_t slot_of(std::uint32_t print, std::size_t slots) {
-  return static_cast<std::size_t>((print * 0x9E3779B97F4A7C15ULL) >> (64 - std::countr_zero(slots)));
+// The slot depends only on the fingerprint, so a table can grow without the full hashes.
+std::size_t slot_of(std::uint32_t fingerprint, std::size_t slots) {
+  return static_cast<std::size_t>((fingerprint * 0x9E3779B97F4A7C15ULL) >> (64 - std::countr_zero(slots)));
 }
 std::size_t slots_for(std::size_t messages) {
   return std::max(kSlotsMin, std::bit_ceil(messages * 2));
@@ -44,7 +43,7 @@ struct DedupIndex::Query {
 
 namespace {
 
-// The partition is small: compares every row of it with every hash.
+// Linear search, for small partitions.
 void scan_rows(const View& view, Pid pid, std::int64_t since_us, BytesView hashes,
                std::vector<std::optional<std::uint64_t>>& offsets) {
   const std::size_t first = planted(PlantedBug::machine_dedup_misses_first) ? 1 : 0;
@@ -61,13 +60,13 @@ void scan_rows(const View& view, Pid pid, std::int64_t since_us, BytesView hashe
   });
 }
 
-// The first offset inside the window. Rows, not the log's start, bound it: ids outlive their payloads (P-10).
+// Returns the first offset in the window. It may be below log_start, because hashes outlive payloads.
 std::int64_t window_start(const View& view, Pid pid, const store::PartitionRow& partition,
                           std::int64_t since_us) {
-  return first_stamped_at_or_after(view, pid, partition, partition.rows_start, since_us);
+  return first_offset_since(view, pid, partition, partition.rows_start, since_us);
 }
 
-// Whether the message at `offset` really has the hash and is inside the window.
+// Returns whether the message at `offset` has the full hash and is within the window.
 bool holds(const View& view, Pid pid, std::uint64_t offset, std::int64_t since_us, BytesView hash) {
   const auto append = append_at(view, pid, static_cast<std::int64_t>(offset));
   if (!append || append->row.created_at < since_us) return false;
@@ -92,7 +91,7 @@ void DedupIndex::find(const store::View& view, Pid pid, const store::PartitionRo
     const std::size_t ahead = i + kPrefetchAhead;
     if (ahead < count)
       __builtin_prefetch(
-          &table.slots[slot_of(print_of(hashes.data() + ahead * kHashBytes), table.slots.size())]);
+          &table.slots[slot_of(fingerprint_of(hashes.data() + ahead * kHashBytes), table.slots.size())]);
     offsets[i] = probe(table, query, hashes.data() + i * kHashBytes);
   }
   evict(pid);
@@ -102,12 +101,12 @@ DedupIndex::Table& DedupIndex::table_of(const Query& query) {
   const auto [found, fresh] = tables_.try_emplace(query.pid.value);
   Table& table = found->second;
   if (fresh) {
-    ages_.push_front(query.pid);
-    table.age = ages_.begin();
+    lru_.push_front(query.pid);
+    table.lru_position = lru_.begin();
   } else {
-    ages_.splice(ages_.begin(), ages_, table.age);
+    lru_.splice(lru_.begin(), lru_, table.lru_position);
   }
-  // A window that was raised reaches further back than the table does (DD-12).
+  // Rebuild if the window was enlarged beyond what the table covers.
   if (fresh || query.since_us < table.covers_us) build(table, query);
   return table;
 }
@@ -127,16 +126,17 @@ void DedupIndex::build(Table& table, const Query& query) {
     const auto row = must(store::AppendRowView::decode(value));
     const auto base = static_cast<std::uint64_t>(store::parse_txns_key(key)->base_offset);
     for (std::size_t i = 0; i < row.count(); ++i)
-      if (base + i >= table.base) insert(table, print_of(row.hashes.data() + i * kHashBytes), base + i);
+      if (base + i >= table.base) insert(table, fingerprint_of(row.hashes.data() + i * kHashBytes), base + i);
     return true;
   });
 }
 
-// Makes room for `coming` more messages. What left the window goes first, so a steady stream keeps its size.
-void DedupIndex::rebuild_when_full(Table& table, const Query& query, std::size_t coming) {
-  const bool far = static_cast<std::uint64_t>(query.partition.last_offset) + coming + 2 - table.base >=
+// Ensures capacity for `incoming` messages. Expired slots are dropped, so a steady load does not grow the
+// table.
+void DedupIndex::rebuild_when_full(Table& table, const Query& query, std::size_t incoming) {
+  const bool far = static_cast<std::uint64_t>(query.partition.last_offset) + incoming + 2 - table.base >=
                    std::numeric_limits<std::uint32_t>::max();
-  if ((table.used + coming) * 4 <= table.slots.size() * 3 && !far) return;
+  if ((table.used + incoming) * 4 <= table.slots.size() * 3 && !far) return;
   const auto low =
       static_cast<std::uint64_t>(window_start(query.view, query.pid, query.partition, query.since_us));
   const std::uint64_t old_base = table.base;
@@ -149,11 +149,11 @@ void DedupIndex::rebuild_when_full(Table& table, const Query& query, std::size_t
   bytes_ -= old.size() * sizeof(Slot);
   table.slots = {};
   table.used = 0;
-  resize(table, slots_for(messages + coming));
+  resize(table, slots_for(messages + incoming));
   for (const Slot& slot : old) {
     if (slot.ordinal == 0) continue;
     const std::uint64_t offset = old_base + slot.ordinal - 1;
-    if (offset >= table.base) insert(table, slot.print, offset);
+    if (offset >= table.base) insert(table, slot.fingerprint, offset);
   }
 }
 
@@ -163,24 +163,24 @@ void DedupIndex::resize(Table& table, std::size_t slots) {
   table.slots.resize(slots);
 }
 
-void DedupIndex::insert(Table& table, std::uint32_t print, std::uint64_t offset) {
+void DedupIndex::insert(Table& table, std::uint32_t fingerprint, std::uint64_t offset) {
   INVARIANT(offset >= table.base && table.used < table.slots.size(), "dedup: offset {} below {}", offset,
             table.base);
   const std::size_t mask = table.slots.size() - 1;
-  std::size_t at = slot_of(print, table.slots.size());
+  std::size_t at = slot_of(fingerprint, table.slots.size());
   while (table.slots[at].ordinal != 0) at = (at + 1) & mask;
-  table.slots[at] = {print, static_cast<std::uint32_t>(offset - table.base + 1)};
+  table.slots[at] = {fingerprint, static_cast<std::uint32_t>(offset - table.base + 1)};
   ++table.used;
 }
 
 std::optional<std::uint64_t> DedupIndex::probe(const Table& table, const Query& query,
                                                const char* hash) const {
-  const std::uint32_t print = print_of(hash);
+  const std::uint32_t fingerprint = fingerprint_of(hash);
   const std::size_t mask = table.slots.size() - 1;
   std::optional<std::uint64_t> earliest;
-  for (std::size_t at = slot_of(print, table.slots.size()); table.slots[at].ordinal != 0;
+  for (std::size_t at = slot_of(fingerprint, table.slots.size()); table.slots[at].ordinal != 0;
        at = (at + 1) & mask) {
-    if (table.slots[at].print != print) continue;
+    if (table.slots[at].fingerprint != fingerprint) continue;
     const std::uint64_t offset = table.base + table.slots[at].ordinal - 1;
     if (earliest && *earliest <= offset) continue;
     if (holds(query.view, query.pid, offset, query.since_us, {hash, kHashBytes})) earliest = offset;
@@ -193,13 +193,13 @@ void DedupIndex::appended(Pid pid, std::uint64_t base_offset, BytesView hashes) 
   if (found == tables_.end()) return;
   Table& table = found->second;
   const std::size_t count = hashes.size() / kHashBytes;
-  // Without dedup nobody calls find(), which makes room: a table that would overflow is built anew when
-  // needed.
+  // Only find() grows a table, and it is not called while deduplication is off. Drop a table that would
+  // overflow; it is rebuilt on demand.
   if ((table.used + count) * 4 > table.slots.size() * 3 ||
       base_offset + count - table.base >= std::numeric_limits<std::uint32_t>::max())
     return drop(pid);
   for (std::size_t i = 0; i < count; ++i)
-    insert(table, print_of(hashes.data() + i * kHashBytes), base_offset + i);
+    insert(table, fingerprint_of(hashes.data() + i * kHashBytes), base_offset + i);
 }
 
 void DedupIndex::forget(Pid pid) {
@@ -209,17 +209,17 @@ void DedupIndex::forget(Pid pid) {
 void DedupIndex::drop(Pid pid) {
   const auto found = tables_.find(pid.value);
   bytes_ -= found->second.slots.size() * sizeof(Slot);
-  ages_.erase(found->second.age);
+  lru_.erase(found->second.lru_position);
   tables_.erase(found);
 }
 
 void DedupIndex::evict(Pid keep) {
-  while (bytes_ > bytes_max_ && ages_.back() != keep) drop(ages_.back());
+  while (bytes_ > bytes_max_ && lru_.back() != keep) drop(lru_.back());
 }
 
 void DedupIndex::clear() {
   tables_.clear();
-  ages_.clear();
+  lru_.clear();
   bytes_ = 0;
 }
 

@@ -47,7 +47,7 @@ Rejection key_too_long(store::Keyspace keyspace, std::size_t bytes) {
 
 }  // namespace
 
-std::optional<Rejection> check_effect(const Effect& effect, const Status& ran, FoldingView& view) {
+std::optional<Rejection> check_effect(const Effect& effect, const Status& ran, CoalescingView& view) {
   const auto invalid_key = view.take_invalid_key();
   // Later pushes write the group's pending rows. If those did not fit, no push to the queue could succeed.
   if (const auto* group = std::get_if<GroupUpsert>(&effect)) {

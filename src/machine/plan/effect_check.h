@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
+#include "machine/model/coalescing_view.h"
 #include "machine/model/effects.h"
-#include "machine/model/folding_view.h"
 
 namespace queen::machine::detail {
 
@@ -17,6 +17,6 @@ struct Rejection {
 
 // Checks an effect that has just been run on `view` with the result `ran`. Codes: name_too_long, or internal
 // for a bug in the planner.
-std::optional<Rejection> check_effect(const Effect& effect, const Status& ran, FoldingView& view);
+std::optional<Rejection> check_effect(const Effect& effect, const Status& ran, CoalescingView& view);
 
 }  // namespace queen::machine::detail

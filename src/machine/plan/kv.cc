@@ -1,4 +1,4 @@
-// The KV store: preconditions, versions, liveness, reads at the call's own position (api-state.md 1).
+// Plans KV operations: preconditions, versions and expiry. Reads see the state at the command's log position.
 #include <algorithm>
 #include <limits>
 #include <map>
@@ -26,8 +26,8 @@ KvFound found(std::string_view key, const store::KvRow& row) {
   return {std::string(key), row.value, row.version, row.expires_at, row.updated};
 }
 
-// The 4 MiB of values that one call may read, spent in the order of evaluation.
-class Budget {
+// Limits the value bytes that one command reads. It is charged in evaluation order.
+class ReadBudget {
  public:
   bool spent() const { return used_ >= kReadBytesMax; }
   void spend(const store::KvRow& row) { used_ += row.value.size(); }
@@ -36,13 +36,13 @@ class Budget {
   std::size_t used_ = 0;
 };
 
-// A call while its single-key ops are decided: nothing is written before all of them are (KV-12).
-class Call {
+// Evaluates the operations of one command. Writes are buffered until commit().
+class KvEvaluator {
  public:
-  Call(Cycle& cycle, std::string_view tenant)
+  KvEvaluator(Cycle& cycle, std::string_view tenant)
       : cycle_(cycle), tenant_(tenant), version_(cycle.log.kv_version_next) {}
 
-  KvOpOutcome decide(const KvOp& op) {
+  KvOpOutcome evaluate(const KvOp& op) {
     Key& key = key_of(op);
     const bool counts = planted(PlantedBug::machine_kv_expired_row_counts) && is_write(op.kind);
     const bool live = key.row && (counts || key.row->live_at(cycle_.now));
@@ -56,9 +56,9 @@ class Call {
       increment(key, op, live, out);
       return out;
     }
-    out.reason = lost(op, live ? key.row->version : 0);
+    out.reason = precondition_failure(op, live ? key.row->version : 0);
     if (!out.reason.empty()) {
-      // An expired row in the way of a delete goes all the same (KV-5).
+      // A failed delete still removes an expired row.
       if (op.kind == KvKind::del && key.row && !live) remove(key);
       return out;
     }
@@ -71,7 +71,7 @@ class Call {
     return out;
   }
 
-  // Writes what was decided, in the order of evaluation.
+  // Emits the buffered writes in evaluation order.
   void commit() {
     for (auto& [name, row] : written_) {
       if (row)
@@ -100,7 +100,7 @@ class Call {
         out.rows.push_back(found(key, *row));
       }
     }
-    // As asked: in request order, repeats and all.
+    // Report missing keys in request order, including duplicates.
     for (const std::string& key : op.keys)
       if (std::binary_search(missing.begin(), missing.end(), std::string_view(key)))
         out.missing.push_back(key);
@@ -133,7 +133,7 @@ class Call {
  private:
   using Name = std::pair<std::string, std::string>;  // namespace, key
   struct Key {
-    std::optional<store::KvRow> row;  // as the call sees it
+    std::optional<store::KvRow> row;  // includes buffered writes
     Name name;
   };
 
@@ -146,8 +146,8 @@ class Call {
     return at->second;
   }
 
-  // Why a write does not apply; empty when it does. `version` 0: no live row.
-  static std::string lost(const KvOp& op, std::uint64_t version) {
+  // Returns why the precondition fails, or an empty string if it holds. `version` is 0 without a live row.
+  static std::string precondition_failure(const KvOp& op, std::uint64_t version) {
     std::optional<std::uint64_t> expect = op.expect;
     if (op.kind == KvKind::put_if_absent) expect = 0;
     if (!expect) return op.kind == KvKind::del && version == 0 ? "absent" : "";
@@ -156,8 +156,7 @@ class Call {
     return version == *expect || planted(PlantedBug::machine_kv_version_not_checked) ? "" : "version";
   }
 
-  // Starts from 0 and takes the operation's expiry when there is no live row, keeps the row's when there is
-  // (KV-6).
+  // An existing row keeps its expiry. A missing or expired row starts from 0 with the operation's TTL.
   void increment(Key& key, const KvOp& op, bool live, KvOpOutcome& out) {
     const auto current = live ? Decimal::parse(key.row->value) : Decimal();
     if (!current) {
@@ -176,7 +175,7 @@ class Call {
   }
   static Decimal number(std::string_view json) {
     const auto out = Decimal::parse(json);
-    INVARIANT(out.has_value(), "an increment by {}, which is no number", json);
+    INVARIANT(out.has_value(), "incr operand {} is not a number", json);
     return *out;
   }
 
@@ -193,7 +192,7 @@ class Call {
     written_.emplace_back(key.name, key.row);
   }
   void remove(Key& key) {
-    if (!key.row) return;  // `expect: 0` on nothing
+    if (!key.row) return;  // a delete with `expect: 0` of a missing key
     key.row.reset();
     written_.emplace_back(key.name, std::nullopt);
   }
@@ -207,12 +206,12 @@ class Call {
   Cycle& cycle_;
   std::string_view tenant_;
   std::uint64_t version_;
-  Budget budget_;
+  ReadBudget budget_;
   std::map<Name, Key> keys_;
   std::vector<std::pair<Name, std::optional<store::KvRow>>> written_;
 };
 
-// Single-key ops by (namespace, key), the input index breaking ties (KV-14).
+// Returns the indexes of the single-key operations, stably sorted by (namespace, key).
 std::vector<std::size_t> evaluation_order(const KvCommand& kv) {
   std::vector<std::size_t> order;
   for (std::size_t i = 0; i < kv.ops.size(); ++i)
@@ -223,7 +222,7 @@ std::vector<std::size_t> evaluation_order(const KvCommand& kv) {
   return order;
 }
 
-KvOutcome refused(std::size_t index, KvOpOutcome op) {
+KvOutcome aborted_at(std::size_t index, KvOpOutcome op) {
   KvOutcome out;
   out.failed_index = static_cast<std::uint32_t>(index);
   out.failed_reason = std::move(op.reason);
@@ -234,26 +233,27 @@ KvOutcome refused(std::size_t index, KvOpOutcome op) {
 }  // namespace
 
 KvOutcome plan_kv(Cycle& cycle, const Command& command, const KvCommand& kv) {
-  Call call(cycle, command.tenant);
+  KvEvaluator evaluator(cycle, command.tenant);
   KvOutcome out;
   out.ops.resize(kv.ops.size());
   bool reads = false;
   bool writes = false;
   for (const std::size_t i : evaluation_order(kv)) {
     const KvOp& op = kv.ops[i];
-    KvOpOutcome decided = call.decide(op);
+    KvOpOutcome result = evaluator.evaluate(op);
     (is_write(op.kind) ? writes : reads) = true;
-    if (is_write(op.kind) && op.required && !decided.applied) return refused(i, std::move(decided));
-    out.ops[i] = std::move(decided);
+    if (is_write(op.kind) && op.required && !result.applied) return aborted_at(i, std::move(result));
+    out.ops[i] = std::move(result);
   }
-  const bool wrote = call.wrote();
-  call.commit();
+  const bool wrote = evaluator.wrote();
+  evaluator.commit();
   for (std::size_t i = 0; i < kv.ops.size(); ++i) {
     if (!is_page(kv.ops[i].kind)) continue;
-    out.ops[i] = kv.ops[i].kind == KvKind::get_many ? call.read_many(kv.ops[i]) : call.read_prefix(kv.ops[i]);
+    out.ops[i] = kv.ops[i].kind == KvKind::get_many ? evaluator.read_many(kv.ops[i])
+                                                    : evaluator.read_prefix(kv.ops[i]);
     reads = true;
   }
-  // A call that lost all its writes and also reads gets its position in the log (KV-17).
+  // A command that mixes reads and writes takes a log position even if it wrote nothing.
   if (writes && reads && !wrote) cycle.emit(Noop{});
   return out;
 }
@@ -266,16 +266,16 @@ void plan_kv_sweep(Cycle& cycle, const KvSweepCommand& sweep) {
   std::vector<Expired> expired;
   cycle.view.scan(Keyspace::kv_expiry, {}, {}, [&](BytesView key, BytesView value) {
     const auto at = store::parse_kv_expiry_key(key);
-    INVARIANT(at.has_value(), "a kv_expiry row has a broken key");
+    INVARIANT(at.has_value(), "a kv_expiry row has a malformed key");
     if (at->expires_at > cycle.now || expired.size() == sweep.limit) return false;
     expired.push_back({*at, must(store::decode_bytes_row(value))});
     return true;
   });
   for (const Expired& one : expired) {
     const auto row = must(read_row<store::KvRow>(cycle.view, Keyspace::kv, one.key));
-    if (!row || row->version != one.at.version) continue;  // written again meanwhile
+    if (!row || row->version != one.at.version) continue;  // the key was deleted or overwritten
     auto name = store::parse_kv_key(one.key);
-    INVARIANT(name.has_value(), "a kv row has a broken key");
+    INVARIANT(name.has_value(), "a kv row has a malformed key");
     cycle.emit(KvDelete{std::move(name->tenant), std::move(name->ns), std::move(name->key)});
   }
 }

@@ -14,22 +14,22 @@ namespace {
 
 using namespace detail;
 
-// Groups remembered; beyond it all are forgotten, which costs a few uneven pops.
+// When this many groups have hints, all hints are dropped. That only makes a few pops less fair.
 constexpr std::size_t kHintsMax = 65'536;
-// Of a new sample of a group's rate against what was known.
+// The weight of a new sample in the moving average of a group's throughput.
 constexpr double kSampleWeight = 0.25;
-// Estimated bytes of a command's own and of one row in an entry.
+// Size estimates for estimated_bytes().
 constexpr std::uint64_t kCommandBytes = 256;
 constexpr std::uint64_t kItemBytes = 32;
 constexpr std::uint64_t kWatermarkBytes = 64;
-constexpr std::uint64_t kDeletionBytes = 128;      // a dead letter or a cursor by name
-constexpr std::uint64_t kLeasePartitionsMax = 64;  // that share one lease id
+constexpr std::uint64_t kDeletionBytes = 128;      // per deleted dead letter or cursor
+constexpr std::uint64_t kLeasePartitionsMax = 64;  // per lease id
 
 struct UuidHash {
   std::size_t operator()(const Uuid& id) const { return load_le<std::uint64_t>(id.view().data() + 8); }
 };
 
-struct Planned {
+struct CommandDispatcher {
   Cycle& cycle;
   const Command& command;
 
@@ -101,7 +101,7 @@ struct Planned {
   }
 };
 
-struct Estimate {
+struct SizeEstimator {
   std::uint64_t operator()(const PushCommand& push) const {
     std::uint64_t bytes = kCommandBytes;
     for (const PushBatch& batch : push.batches)
@@ -111,8 +111,8 @@ struct Estimate {
   std::uint64_t operator()(const PopCommand& pop) const {
     return kCommandBytes * (1 + std::uint64_t{pop.partitions_max});
   }
-  std::uint64_t operator()(const ReleaseCommand& back) const {
-    return kCommandBytes * (1 + back.pids.size() + back.cuts.size() + back.settled.size());
+  std::uint64_t operator()(const ReleaseCommand& release) const {
+    return kCommandBytes * (1 + release.pids.size() + release.truncated.size() + release.settled.size());
   }
   std::uint64_t operator()(const AckCommand& ack) const {
     std::uint64_t bytes = kCommandBytes;
@@ -138,7 +138,7 @@ struct Estimate {
   std::uint64_t operator()(const RetentionCommand& retention) const {
     return kCommandBytes + retention.moves.size() * kWatermarkBytes;
   }
-  // Steps are planned against what is there: their bound stands for them.
+  // The size of a step depends on the store, so these use the per-step limit.
   std::uint64_t operator()(const QueueDeleteCommand&) const {
     return kCommandBytes + kDeleteChunkRowsMax * kDeletionBytes;
   }
@@ -180,7 +180,8 @@ struct Estimate {
   }
   std::uint64_t operator()(const TimerFireCommand& fire) const {
     std::uint64_t bytes = (*this)(fire.push) + fire.timers.size() * kCommandBytes;
-    for (const TimerFireCommand::One& timer : fire.timers) bytes += timer.letter ? timer.letter->size() : 0;
+    for (const TimerFireCommand::Timer& timer : fire.timers)
+      bytes += timer.dead_letter_payload ? timer.dead_letter_payload->size() : 0;
     return bytes;
   }
   std::uint64_t operator()(const StreamsRegisterCommand& body) const {
@@ -218,7 +219,7 @@ const PushCommand* client_push_of(const Command& command) {
   return std::get_if<PushCommand>(&command.body);
 }
 
-// For one command, since all other clients wait while it is planned and applied.
+// Limits one command, because all other clients wait while it is planned and applied.
 constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 
 Rejection does_not_fit(std::size_t bytes, std::size_t bytes_max) {
@@ -252,11 +253,11 @@ GroupHint& GroupHints::at(const Bytes& key) {
   return hints_[key];
 }
 
-void GroupHints::forget_runs() {
+void GroupHints::invalidate_runs() {
   for (auto& [key, hint] : hints_) hint.runs.clear();
 }
 
-void GroupHints::forget_runs(std::string_view tenant, std::string_view queue, std::string_view group) {
+void GroupHints::invalidate_runs(std::string_view tenant, std::string_view queue, std::string_view group) {
   const auto found = hints_.find(store::group_key(tenant, queue, group));
   if (found != hints_.end()) found->second.runs.clear();
 }
@@ -265,7 +266,7 @@ void GroupHints::pending(BytesView key, std::int64_t ready_at) {
   const auto group = store::pending_group(key);
   INVARIANT(group.has_value(), "a pending row has a key of {} bytes", key.size());
   const auto found = hints_.find(group->group_key);
-  if (found != hints_.end()) found->second.runs.note(group->pid.value, ready_at);
+  if (found != hints_.end()) found->second.runs.on_pending_write(group->pid.value, ready_at);
 }
 
 void GroupHints::forget(std::string_view tenant, std::string_view queue) {
@@ -273,12 +274,12 @@ void GroupHints::forget(std::string_view tenant, std::string_view queue) {
   std::erase_if(hints_, [&](const auto& hint) { return hint.first.starts_with(prefix); });
 }
 
-void GroupHints::drained(std::string_view tenant, std::string_view queue, std::string_view group,
-                         double per_second) {
+void GroupHints::record_throughput(std::string_view tenant, std::string_view queue, std::string_view group,
+                                   double per_second) {
   smooth(of(tenant, queue, group), per_second);
 }
 
-void GroupHints::learn(const GroupHints& other) {
+void GroupHints::merge_rates(const GroupHints& other) {
   for (const auto& [key, hint] : other.hints_)
     if (hint.drained_per_second) smooth(at(key), *hint.drained_per_second);
 }
@@ -293,15 +294,19 @@ void Cycle::emit(Effect effect) {
   const Status status = run_effect(view, effect, index, ordinal, now);
   if (auto found = check_effect(effect, status, view); found && !rejection) rejection = std::move(found);
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) {
-    // Settings may hold messages back for a shorter time now.
+    // The new settings may shorten a delay or window.
     for (const std::string& group : groups_of(view, queue->tenant, queue->queue))
-      hints.forget_runs(queue->tenant, queue->queue, group);
+      hints.invalidate_runs(queue->tenant, queue->queue, group);
   }
   if (const auto* append = std::get_if<Append>(&effect)) {
     log.max_created_at_us = std::max(log.max_created_at_us, append->created_at);
-    if (standing == Standing::final) dedup.appended(append->pid, append->base_offset, append->hashes);
+    if (mode == CycleMode::final) dedup.appended(append->pid, append->base_offset, append->hashes);
   }
   entry.effects.push_back(std::move(effect));
+}
+
+std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max) {
+  return fmt::format("{} ({} bytes) exceeds QUEEN_RAFT_ENTRY_MAX_BYTES ({})", what, bytes, bytes_max);
 }
 
 Uuid derived_uuid(const Uuid& request_id, std::string_view purpose, std::uint64_t number) {
@@ -341,16 +346,16 @@ struct Planner::State {
   DedupIndex dedup;
   GroupHints hints;
   PushScratch push;
-  std::int64_t last_now_us = 0;  // of every cycle, also of those that made no entry
+  std::int64_t last_now_us = 0;  // includes cycles that produced no entry
 
-  // The clock of the next entry (PL-5).
+  // Returns the next entry's timestamp, which increases even if the wall clock goes back.
   std::int64_t next_now(const LogState& log, std::int64_t wall_us) const {
     if (planted(PlantedBug::broker_log_time_goes_back)) return std::max(wall_us, last_now_us + 1);
     return std::max({wall_us, log.last_now_us + 1, log.max_created_at_us + 1, last_now_us + 1});
   }
 
-  // Plans one command, completely or not at all. `room`: bytes of effects that the entry can still take.
-  Outcome plan_command(Cycle& cycle, const Command& command, std::size_t& room) {
+  // Plans one command atomically and subtracts the size of its effects from `bytes_left`.
+  Outcome plan_command(Cycle& cycle, const Command& command, std::size_t& bytes_left) {
     if (const PushCommand* pushed = client_push_of(command))
       if (auto error = check_width(*pushed, kAtomicWidthMax)) return {"too_large", std::move(*error), {}};
     std::vector<Effect>& effects = cycle.entry.effects;
@@ -358,17 +363,17 @@ struct Planner::State {
     const LogState log_before = cycle.log;
     overlay.savepoint();
     cycle.view.savepoint();
-    Outcome outcome = std::visit(Planned{cycle, command}, command.body);
+    Outcome outcome = std::visit(CommandDispatcher{cycle, command}, command.body);
     const std::size_t bytes = encoded_bytes(std::span(effects).subspan(first));
     auto rejection = std::exchange(cycle.rejection, std::nullopt);
-    if (!rejection && bytes > room) rejection = does_not_fit(bytes, effect_bytes_max);
+    if (!rejection && bytes > bytes_left) rejection = does_not_fit(bytes, effect_bytes_max);
     if (!rejection) {
-      room -= bytes;
+      bytes_left -= bytes;
       return outcome;
     }
     for (; effects.size() > first; effects.pop_back())
       if (const auto* append = std::get_if<Append>(&effects.back())) dedup.forget(append->pid);
-    hints.forget_runs();
+    hints.invalidate_runs();
     cycle.view.rollback();
     overlay.rollback();
     cycle.log = log_before;
@@ -383,28 +388,27 @@ Planner::~Planner() = default;
 PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us) {
   const auto store_lock = state_->store.read_lock();
   state_->overlay.set_epoch(index.value);
-  FoldingView view(state_->overlay, &state_->hints);
+  CoalescingView view(state_->overlay, &state_->hints);
   LogState log = must(LogState::load(view));
   Entry entry;
   entry.now_us = state_->last_now_us = state_->next_now(log, wall_us);
   entry.pid_base = log.next_pid;
   entry.kv_version_base = log.kv_version_next;
-  Cycle cycle{view,         entry.now_us, index, commands,       log, state_->dedup, state_->hints,
-              state_->push, entry,        {},    Standing::final};
+  Cycle cycle{view,         entry.now_us, index, commands,        log, state_->dedup, state_->hints,
+              state_->push, entry,        {},    CycleMode::final};
 
   PlannedCycle out;
   out.outcomes.reserve(commands.size());
   std::unordered_set<Uuid, UuidHash> logged;
-  std::size_t room = state_->effect_bytes_max;
+  std::size_t bytes_left = state_->effect_bytes_max;
   for (const Command* command : commands) {
-    // Request ids of one entry are distinct: a repeat is asked to come again, when the first one's effects
-    // are there.
+    // Request ids must be unique within an entry, so a duplicate has to retry in a later one.
     if (logged.contains(command->request_id)) {
       out.outcomes.push_back({"retry", "the same request is being planned", {}});
       continue;
     }
     const auto first = static_cast<std::uint32_t>(entry.effects.size());
-    out.outcomes.push_back(state_->plan_command(cycle, *command, room));
+    out.outcomes.push_back(state_->plan_command(cycle, *command, bytes_left));
     const auto count = static_cast<std::uint32_t>(entry.effects.size()) - first;
     if (count == 0) continue;
     entry.commands.push_back({command->request_id, first, count});
@@ -425,7 +429,7 @@ void Planner::applied(EntryIndex index) {
 void Planner::reset() {
   state_->overlay.clear();
   state_->dedup.clear();
-  state_->hints.forget_runs();
+  state_->hints.invalidate_runs();
 }
 
 std::optional<std::string> check_width(const PushCommand& push, PushWidth limit) {
@@ -443,11 +447,11 @@ std::optional<std::string> check_width(const PushCommand& push, PushWidth limit)
 }
 
 std::uint64_t estimated_bytes(const AckCommand& ack) {
-  return Estimate{}(ack);
+  return SizeEstimator{}(ack);
 }
 
 std::uint64_t estimated_bytes(const Command& command) {
-  return std::visit(Estimate{}, command.body);
+  return std::visit(SizeEstimator{}, command.body);
 }
 
 }  // namespace queen::machine

@@ -1,6 +1,5 @@
-// The only place that decides: commands in, effects and outcomes out. A pure function of the applied state,
-// what is planned and not applied yet, the commands and `wall_us`: no I/O, no clock, no randomness
-// (storage.md 7).
+// The planner turns commands into effects and outcomes. It reads the applied state, the entries planned but
+// not yet applied, and `wall_us`. It uses no I/O, clock or randomness.
 #pragma once
 
 #include <cstdint>
@@ -16,16 +15,16 @@
 namespace queen::machine {
 
 struct PlannedCycle {
-  std::optional<Entry> entry;     // nothing when no command needed an effect (EN-7)
-  std::vector<Outcome> outcomes;  // aligned with the commands
+  std::optional<Entry> entry;     // nullopt if no command had an effect
+  std::vector<Outcome> outcomes;  // in command order
 };
 
-// Runs effects on a view: the same code for the planner's overlay and for apply. Deterministic, no I/O, no
-// clock. Errors: corrupt (fatal to the node), naming the effect.
+// Executes an effect deterministically. The planner calls this on its overlay, and apply calls it on the
+// store. Errors: corrupt, if the effect contradicts the rows.
 Status run_effect(store::View& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
                   std::int64_t now_us);
 
-// One per leader. Calls from one thread. Takes the store's read gate inside plan().
+// One instance per leader. Not thread-safe. plan() takes the store's read lock.
 class Planner {
  public:
   // Leaves room for framing within the 256 MiB of a log record.
@@ -35,17 +34,18 @@ class Planner {
   explicit Planner(const store::Store& store, std::size_t effect_bytes_max = kEffectBytesMax);
   ~Planner();
 
-  // Plans `commands` in order into one entry that will get index `index`. What it planned counts as decided
-  // until applied() or reset(). Stamps: now = max(wall_us, every earlier now + 1, every earlier stamp + 1)
-  // (PL-5, HD-27 is the caller's clock). Outcomes are to be answered once the entry is applied; those of a
-  // cycle without entry, once every earlier entry is applied (their answers may rest on it).
+  // Plans `commands` in order into one entry with index `index`. Later calls see its effects, unless reset()
+  // is called. The entry's timestamp is at least `wall_us` and above every earlier entry and message
+  // timestamp.
+  // The caller must withhold the outcomes until the entry is applied or, if there is no entry, until all
+  // earlier entries are, because the outcomes may depend on them.
   // A command that apply or the log would reject leaves no effect; its outcome has the code name_too_long,
   // too_large, retry or internal.
   PlannedCycle plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us);
 
-  // Entries up to `index` are in the store: their overlay is forgotten.
+  // Drops the overlay rows of entries up to `index`, which must have been applied.
   void applied(EntryIndex index);
-  // Forgets everything planned and not applied (an entry was lost).
+  // Discards everything planned but not applied. Call it when a proposed entry is lost.
   void reset();
 
  private:

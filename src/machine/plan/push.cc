@@ -1,5 +1,5 @@
-// Push: offsets, stamps, duplicates, and the queues and partitions that come to be with their first message
-// (api-messaging.md 3.4).
+// Plans a push: deduplicates messages, assigns offsets and timestamps, and creates missing queues and
+// partitions.
 #include <algorithm>
 
 #include "base/table_hash.h"
@@ -13,11 +13,11 @@ constexpr std::uint32_t kBuckets = 256;
 
 using ItemStatus = PushItemOutcome::Status;
 
-// One batch with what it meets.
+// A batch and the rows of its destination.
 struct Target {
   const Command& command;
   const PushBatch& batch;
-  std::size_t ordinal = 0;  // of the batch in its command
+  std::size_t ordinal = 0;  // index of the batch in its command
   std::optional<store::QueueRow> queue;
   std::optional<Pid> pid;
   std::optional<store::PartitionRow> partition;
@@ -30,8 +30,7 @@ std::uint16_t bucket_of(std::string_view tenant, const PushBatch& batch) {
   return static_cast<std::uint16_t>(xxh3_64(name) % kBuckets);
 }
 
-// Fills the outcomes of items that are stored already or earlier in the batch. Returns how many are left to
-// store.
+// Marks items that duplicate a stored message or an earlier item. Returns the number of items to store.
 std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome& out) {
   const PushBatch& batch = target.batch;
   auto& stored = cycle.push.stored;
@@ -40,7 +39,7 @@ std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome
   if (target.partition && window > 0)
     cycle.dedup.find(cycle.view, *target.pid, *target.partition, batch.hashes, cycle.now - window * kSecondUs,
                      stored);
-  const auto& firsts = cycle.push.repeats.find(batch.hashes);
+  const auto& firsts = cycle.push.duplicates.find(batch.hashes);
   std::size_t kept = 0;
   for (std::size_t i = 0; i < batch.items(); ++i) {
     PushItemOutcome& item = out.items[i];
@@ -81,29 +80,30 @@ Bytes hashes_of(const PushBatch& batch, const PushBatchOutcome& out, std::size_t
   return hashes;
 }
 
-struct Place {
+struct Destination {
   std::string queue, partition;
-  std::size_t ordinal = 0;  // in its command
+  std::size_t ordinal = 0;  // index in the command
 };
-void create_queue(Cycle& cycle, const Command& command, const Place& place) {
-  const Uuid uuid = derived_uuid(command.request_id, "queue", place.ordinal);
-  cycle.emit(QueueUpsert{command.tenant, place.queue, implicit_queue(place.queue, uuid, cycle.now)});
+void create_queue(Cycle& cycle, const Command& command, const Destination& destination) {
+  const Uuid uuid = derived_uuid(command.request_id, "queue", destination.ordinal);
+  cycle.emit(
+      QueueUpsert{command.tenant, destination.queue, implicit_queue(destination.queue, uuid, cycle.now)});
 }
-Pid create_partition(Cycle& cycle, const Command& command, const Place& place) {
+Pid create_partition(Cycle& cycle, const Command& command, const Destination& destination) {
   const Pid pid{cycle.log.next_pid++};
-  cycle.emit(PartitionCreate{pid, derived_uuid(command.request_id, "partition", place.ordinal),
-                             command.tenant, place.queue, place.partition,
+  cycle.emit(PartitionCreate{pid, derived_uuid(command.request_id, "partition", destination.ordinal),
+                             command.tenant, destination.queue, destination.partition,
                              std::max(cycle.now, cycle.partition_created_min)});
   return pid;
 }
 
-// The queue and the partition come in the entry of their first message (P-5).
+// Creates the queue and partition in the same entry as their first message.
 void create_missing(Cycle& cycle, Target& target) {
   if (target.queue && target.partition) return;
-  const Place place{target.batch.queue, target.batch.partition, target.ordinal};
-  if (!target.queue) create_queue(cycle, target.command, place);
+  const Destination destination{target.batch.queue, target.batch.partition, target.ordinal};
+  if (!target.queue) create_queue(cycle, target.command, destination);
   if (target.partition) return;
-  target.pid = create_partition(cycle, target.command, place);
+  target.pid = create_partition(cycle, target.command, destination);
   target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
 }
 
@@ -143,7 +143,7 @@ PushBatchOutcome plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max
   } else if (const std::size_t kept = mark_duplicates(cycle, target, out); kept > 0) {
     store_items(cycle, target, kept, out);
   }
-  // An earlier item of the batch decides for its repeats; its offset is known only now.
+  // A duplicate within the batch reports the offset just assigned to its original.
   for (PushItemOutcome& item : out.items)
     if (item.first_in_batch) item.offset = out.items[*item.first_in_batch].offset;
   out.pid = target.pid.value_or(Pid{});
@@ -152,7 +152,7 @@ PushBatchOutcome plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max
 
 }  // namespace
 
-const std::vector<std::optional<std::uint32_t>>& RepeatFinder::find(BytesView hashes) {
+const std::vector<std::optional<std::uint32_t>>& BatchDuplicateFinder::find(BytesView hashes) {
   const std::size_t count = hashes.size() / kHashBytes;
   firsts_.assign(count, std::nullopt);
   if (count < 2) return firsts_;
@@ -178,16 +178,16 @@ const std::vector<std::optional<std::uint32_t>>& RepeatFinder::find(BytesView ha
 
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal) {
-  const Place place{std::string(queue), std::string(partition), ordinal};
-  if (!must(queue_row(cycle.view, command.tenant, queue))) create_queue(cycle, command, place);
+  const Destination destination{std::string(queue), std::string(partition), ordinal};
+  if (!must(queue_row(cycle.view, command.tenant, queue))) create_queue(cycle, command, destination);
   if (const auto pid = must(pid_of(cycle.view, command.tenant, queue, partition))) return *pid;
-  return create_partition(cycle, command, place);
+  return create_partition(cycle, command, destination);
 }
 
 Outcome plan_push(Cycle& cycle, const Command& command, const PushCommand& push) {
-  // Plaintext is never stored silently: the push is refused whole.
+  // Reject the whole push rather than store plaintext in an encrypted queue.
   for (const PushBatch& batch : push.batches) {
-    if (batch.sealed) continue;
+    if (batch.encrypted) continue;
     const auto queue = must(queue_row(cycle.view, command.tenant, batch.queue));
     if (queue && queue->encryption_enabled)
       return {"encryption_required",

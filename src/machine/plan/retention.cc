@@ -1,5 +1,5 @@
-// Retention: which of the proposed moves still hold (storage.md 17). The facts of a move are of appends,
-// which never change; settings, cursors and watermarks may have changed since it was proposed (RT-11).
+// Rechecks the retention scanner's proposals and emits those that are still valid. Queue settings, cursors
+// and watermarks may have changed since the scan.
 #include <algorithm>
 #include <map>
 #include <unordered_map>
@@ -11,22 +11,21 @@
 namespace queen::machine::detail {
 namespace {
 
-// What the partitions of one queue are judged by.
-struct QueueFacts {
+struct QueueRetention {
   store::QueueRow row;
   std::vector<RegisteredGroup> groups;
 };
 
-class Judge {
+class RetentionPlanner {
  public:
-  Judge(Cycle& cycle, const RetentionCommand& command) : cycle_(cycle), command_(command) {
+  RetentionPlanner(Cycle& cycle, const RetentionCommand& command) : cycle_(cycle), command_(command) {
     for (const Effect& effect : cycle.entry.effects) {
       if (const auto* mark = std::get_if<Watermark>(&effect)) moved_.insert(mark->pid.value);
       if (const auto* gone = std::get_if<PartitionDelete>(&effect)) moved_.insert(gone->pid.value);
     }
   }
 
-  void judge(const RetentionMove& move, RetentionOutcome& out) {
+  void plan_move(const RetentionMove& move, RetentionOutcome& out) {
     const auto partition = must(partition_row(cycle_.view, move.pid));
     if (!partition || moved_.contains(move.pid.value)) {
       ++out.dropped;
@@ -36,7 +35,7 @@ class Judge {
       remove(move.pid, *partition, out);
       return;
     }
-    const QueueFacts* queue = facts(*partition);
+    const QueueRetention* queue = load_queue(*partition);
     const auto mark = queue == nullptr ? std::nullopt : watermark(move, *partition, *queue);
     if (!mark) {
       ++out.dropped;
@@ -52,7 +51,7 @@ class Judge {
   }
 
  private:
-  Cutoffs cutoffs_for(const RetentionMove& move, const QueueFacts& queue) const {
+  Cutoffs cutoffs_for(const RetentionMove& move, const QueueRetention& queue) const {
     std::optional<std::int64_t> sink_end;
     if (move.sink_progress && move.sink_progress->sink == queue.row.retention_sink_hold)
       sink_end = move.sink_progress->end_us;
@@ -72,50 +71,49 @@ class Judge {
     ++out.removed;
   }
 
-  // Nothing when the queue is gone, which its partitions never outlive.
-  const QueueFacts* facts(const store::PartitionRow& partition) {
+  // Returns null if the queue does not exist.
+  const QueueRetention* load_queue(const store::PartitionRow& partition) {
     const Bytes key = store::queue_key(partition.tenant, partition.queue);
     const auto found = queues_.find(key);
     if (found != queues_.end()) return &found->second;
     const auto row = must(queue_row(cycle_.view, partition.tenant, partition.queue));
     if (!row) return nullptr;
     return &queues_
-                .emplace(
-                    key,
-                    QueueFacts{*row, must(registered_groups(cycle_.view, partition.tenant, partition.queue))})
+                .emplace(key, QueueRetention{*row, must(registered_groups(cycle_.view, partition.tenant,
+                                                                          partition.queue))})
                 .first->second;
   }
 
-  // Whether `end` is where an append stamped `stamp` ends, as far as rows can tell: those that left RAM are
-  // the proposer's word, read from the log's index.
+  // Returns whether an append with this timestamp ends just before `end`. For cold appends it trusts the
+  // scanner, which read the log's index.
   bool ends_append(Pid pid, const store::PartitionRow& partition, std::int64_t end,
-                   std::int64_t stamp) const {
+                   std::int64_t timestamp) const {
     if (end > partition.last_offset + 1) return false;
     if (end <= partition.rows_start) return true;
     const auto append = append_at(cycle_.view, pid, end - 1);
-    return append && append->row.end == end - 1 && append->row.created_at == stamp;
+    return append && append->row.end == end - 1 && append->row.created_at == timestamp;
   }
 
   bool log_moves(const RetentionMove& move, const store::PartitionRow& partition,
-                 const QueueFacts& queue) const {
-    if (move.log_stamp == 0 || move.log_start <= partition.log_start) return false;
+                 const QueueRetention& queue) const {
+    if (move.log_timestamp == 0 || move.log_start <= partition.log_start) return false;
     if (move.log_start_from != partition.log_start) return false;
-    if (!ends_append(move.pid, partition, move.log_start, move.log_stamp)) return false;
+    if (!ends_append(move.pid, partition, move.log_start, move.log_timestamp)) return false;
     const Cutoffs cutoffs = cutoffs_for(move, queue);
     Completion completion;
-    if (move.log_stamp < cutoffs.completed)
+    if (move.log_timestamp < cutoffs.completed)
       completion = must(completion_of(cycle_.view, move.pid, queue.groups));
-    return message_due(cutoffs, completion, move.log_start - 1, move.log_stamp);
+    return message_due(cutoffs, completion, move.log_start - 1, move.log_timestamp);
   }
 
-  // The stamp of the first message that stays; nothing when the move does not tell and no row does.
+  // Returns the timestamp of the first retained message, if the store or the proposal has it.
   std::optional<std::int64_t> oldest_live(const RetentionMove& move) const {
     if (const auto append = append_at(cycle_.view, move.pid, move.log_start)) return append->row.created_at;
     return move.oldest_live_at;
   }
 
   std::optional<Watermark> watermark(const RetentionMove& move, const store::PartitionRow& partition,
-                                     const QueueFacts& queue) const {
+                                     const QueueRetention& queue) const {
     const Cutoffs cutoffs = cutoffs_for(move, queue);
     Watermark out;
     out.pid = move.pid;
@@ -132,12 +130,12 @@ class Judge {
       }
     }
     out.txns_start = partition.txns_start;
-    if (move.txns_stamp != 0 && move.txns_stamp < cutoffs.txns &&
-        ends_append(move.pid, partition, move.txns_start, move.txns_stamp))
+    if (move.txns_timestamp != 0 && move.txns_timestamp < cutoffs.txns &&
+        ends_append(move.pid, partition, move.txns_start, move.txns_timestamp))
       out.txns_start = std::max(out.txns_start, std::min(move.txns_start, out.log_start));
     out.rows_start = partition.rows_start;
-    if (command_.rows_window && move.rows_stamp != 0 && move.rows_stamp < cutoffs.rows &&
-        ends_append(move.pid, partition, move.rows_start, move.rows_stamp))
+    if (command_.rows_window && move.rows_timestamp != 0 && move.rows_timestamp < cutoffs.rows &&
+        ends_append(move.pid, partition, move.rows_start, move.rows_timestamp))
       out.rows_start = std::max(out.rows_start, move.rows_start);
     out.rows_start = std::max(out.rows_start, out.txns_start);
     if (out.log_start == partition.log_start && out.txns_start == partition.txns_start &&
@@ -148,9 +146,9 @@ class Judge {
 
   Cycle& cycle_;
   const RetentionCommand& command_;
-  std::unordered_map<Bytes, QueueFacts> queues_;
+  std::unordered_map<Bytes, QueueRetention> queues_;
   std::map<Bytes, std::vector<store::PartitionRow>> removed_;  // by queue
-  std::unordered_set<std::uint64_t> moved_;                    // one move for each partition and entry
+  std::unordered_set<std::uint64_t> moved_;                    // a partition moves at most once per entry
 };
 
 }  // namespace
@@ -159,9 +157,9 @@ RetentionOutcome plan_retention(Cycle& cycle, const RetentionCommand& command) {
   INVARIANT(command.moves.size() <= RetentionCommand::kMovesMax, "{} moves in one command",
             command.moves.size());
   RetentionOutcome out;
-  Judge judge(cycle, command);
-  for (const RetentionMove& move : command.moves) judge.judge(move, out);
-  judge.write_tombstones();
+  RetentionPlanner planner(cycle, command);
+  for (const RetentionMove& move : command.moves) planner.plan_move(move, out);
+  planner.write_tombstones();
   return out;
 }
 

@@ -1,10 +1,11 @@
-// Streams: the registry of queries, and the cycle that commits state, sink pushes and the source's ack
-// together (api-state.md 5). Windows and operators are the client's.
+// Plans streams commands: query registration, claims, and the cycle that atomically commits state, sink
+// pushes and the source ack. Windows and operators run in the client.
 #include <algorithm>
 
+#include "machine/model/lease_expiry.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
-#include "machine/plan/trial.h"
+#include "machine/plan/tentative_cycle.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -14,7 +15,7 @@ struct Query {
   store::StreamsQueryRow row;
 };
 
-// The tenant's query of that name, and how many queries it has.
+// Returns the tenant's query with this name, if any, and the tenant's query count.
 std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std::string_view tenant,
                                                            std::string_view name) {
   std::optional<Query> found;
@@ -24,26 +25,26 @@ std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std
               ++count;
               auto row = must(store::StreamsQueryRow::decode(value));
               const auto id = store::parse_streams_query_key(key);
-              INVARIANT(id.has_value(), "a streams query has a broken key");
+              INVARIANT(id.has_value(), "a streams query has a malformed key");
               if (row.name == name) found = Query{id->query_id, std::move(row)};
               return true;
             });
   return {std::move(found), count};
 }
 
-struct Refused {
+struct CycleError {
   std::string reason, error;
 };
 
-struct Cycling {
-  Cycle& cycle;  // on trial
+struct StreamsCyclePlanner {
+  Cycle& cycle;  // tentative
   const Command& command;
   const StreamsCycleCommand& body;
   const store::PartitionRow& partition;
   StreamsCycleOutcome& out;
 
-  std::optional<Refused> ack();
-  std::optional<Refused> push();
+  std::optional<CycleError> ack();
+  std::optional<CycleError> push();
   void state();
 
  private:
@@ -52,16 +53,16 @@ struct Cycling {
   void delay_retry(store::CursorRow& row) const;
 };
 
-void Cycling::advance(store::CursorRow& row, std::int64_t to) {
+void StreamsCyclePlanner::advance(store::CursorRow& row, std::int64_t to) {
   out.ack->count = to - row.committed;
   row.total_consumed += static_cast<std::uint64_t>(to - row.committed);
   row.committed = to;
 }
 
-void Cycling::end_lease(store::CursorRow& row, std::int64_t first) {
+void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
   if (row.worker && row.batch_end >= first && row.committed >= *row.batch_end) {
     row.released = store::ReleasedLease{*row.worker, row.batch_start.value_or(first), *row.batch_end};
-    // The whole batch is settled: the next one starts afresh (ST-12).
+    // The whole batch is committed, so reset the retry state.
     row.batch_retry_count = 0;
     row.attempt_offset.reset();
     row.attempt_count = 0;
@@ -70,19 +71,20 @@ void Cycling::end_lease(store::CursorRow& row, std::int64_t first) {
   clear_lease(row);
 }
 
-void Cycling::delay_retry(store::CursorRow& row) const {
+void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
   const auto queue = must(queue_row(cycle.view, partition.tenant, partition.queue));
   if (queue && queue->retry_delay > 0) row.retry_at = cycle.now + queue->retry_delay * kMsUs;
 }
 
-std::optional<Refused> Cycling::ack() {
+std::optional<CycleError> StreamsCyclePlanner::ack() {
   if (!body.ack) return std::nullopt;
   const StreamsCycleCommand::Ack& ack = *body.ack;
   auto cursor = must(cursor_row(cycle.view, body.pid, body.group));
   if (!ack.lease_id.empty() && (!cursor || cursor->worker != ack.lease_id || !lease_live(*cursor, cycle.now)))
-    return Refused{"bad_lease", "invalid or expired lease"};
+    return CycleError{"bad_lease", "invalid or expired lease"};
   if (!cursor) return std::nullopt;
-  if (ack.completed && !cursor->batch_end) return Refused{"no_batch", "the group has no leased batch there"};
+  if (ack.completed && !cursor->batch_end)
+    return CycleError{"no_batch", "the group has no leased batch in this partition"};
   out.ack = StreamsCycleOutcome::Acked{};
   const std::int64_t first = cursor->committed + 1;
   if (ack.completed && body.release_lease) {
@@ -95,7 +97,7 @@ std::optional<Refused> Cycling::ack() {
       cursor->batch_start = cursor->batch_start.value_or(first);
       if (cursor->attempt_offset) cursor->attempt_offset = cursor->committed + 1;
     }
-    // A lease over nothing is none.
+    // Release the lease if no message remains in it.
     if (cursor->committed >= *cursor->batch_end) end_lease(*cursor, first);
   } else {
     if (ack.failed && cursor->batch_end >= first) delay_retry(*cursor);
@@ -106,24 +108,26 @@ std::optional<Refused> Cycling::ack() {
   return std::nullopt;
 }
 
-std::optional<Refused> Cycling::push() {
+std::optional<CycleError> StreamsCyclePlanner::push() {
   using Status = PushItemOutcome::Status;
   Outcome pushed = plan_push(cycle, command, body.push);
-  if (!pushed.code.empty()) return Refused{std::move(pushed.code), std::move(pushed.error)};
+  if (!pushed.code.empty()) return CycleError{std::move(pushed.code), std::move(pushed.error)};
   out.push = std::get<PushOutcome>(std::move(pushed.body));
   for (std::size_t i = 0; i < out.push.batches.size(); ++i) {
     const std::string where = body.push.batches[i].partition + " of queue " + body.push.batches[i].queue;
     for (const PushItemOutcome& item : out.push.batches[i].items) {
       if (item.status == Status::too_large)
-        return Refused{"too_large", "the pushes to partition " + where + " are larger than an entry may be"};
+        return CycleError{"too_large",
+                          entry_limit_error("the push to partition " + where, body.push.batches[i].weight(),
+                                            body.push.batch_bytes_max)};
       if (item.status == Status::duplicate && !item.first_in_batch)
-        return Refused{"duplicate", "partition " + where + " holds a pushed transactionId already"};
+        return CycleError{"duplicate", "partition " + where + " already contains a pushed transactionId"};
     }
   }
   return std::nullopt;
 }
 
-void Cycling::state() {
+void StreamsCyclePlanner::state() {
   for (const StreamsStateOp& op : body.state) {
     if (op.value)
       cycle.emit(StreamsStatePut{body.query_id, body.pid, op.key, {*op.value, cycle.now}});
@@ -160,7 +164,7 @@ StreamsRegisterOutcome plan_streams_register(Cycle& cycle, const Command& comman
   out.reset = changed;
   store::StreamsQueryRow row{
       body.name, body.source, body.sink, body.config_hash, known ? known->row.created : cycle.now, cycle.now};
-  // Nothing but its time would be new: nothing to write.
+  // Skip the write if only the update time would change.
   if (known) row.updated = known->row.updated;
   if (known && row == known->row) return out;
   row.updated = cycle.now;
@@ -177,18 +181,18 @@ StreamsCycleOutcome plan_streams_cycle(Cycle& cycle, const Command& command,
               cycle.view.get(Keyspace::streams_queries, query).has_value();
   if (!out.found) return out;
   out.queue = partition->queue;
-  Trial trial(cycle);
-  Cycling cycling{trial.cycle(), command, body, *partition, out};
-  std::optional<Refused> refused = cycling.ack();
-  if (!refused) refused = cycling.push();
-  if (refused) {
-    out.reason = std::move(refused->reason);
-    out.error = std::move(refused->error);
+  TentativeCycle tentative(cycle);
+  StreamsCyclePlanner planner{tentative.cycle(), command, body, *partition, out};
+  std::optional<CycleError> failure = planner.ack();
+  if (!failure) failure = planner.push();
+  if (failure) {
+    out.reason = std::move(failure->reason);
+    out.error = std::move(failure->error);
     out.ack.reset();
     return out;
   }
-  cycling.state();
-  trial.keep();
+  planner.state();
+  tentative.commit();
   return out;
 }
 

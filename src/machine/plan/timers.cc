@@ -1,4 +1,4 @@
-// Timers: scheduling a message, taking it back, and firing what is due (api-state.md 3.4).
+// Plans the scheduling, cancellation and firing of timers.
 #include <algorithm>
 #include <limits>
 
@@ -9,7 +9,7 @@
 namespace queen::machine::detail {
 namespace {
 
-constexpr std::string_view kTimerGroup = "__timer__";  // of a dead letter that was a timer
+constexpr std::string_view kTimerGroup = "__timer__";  // the group recorded for dead-lettered timers
 
 std::optional<store::TimerRow> timer_row(const Cycle& cycle, const Command& command, std::string_view queue,
                                          std::string_view key) {
@@ -53,10 +53,10 @@ TimerOpOutcome cancel(Cycle& cycle, const Command& command, const TimerOp& op) {
   return {Status::cancelled, old->transaction_id, {}, 0};
 }
 
-// One step of firing.
-class Firing {
+// Plans one TimerFireCommand.
+class TimerFirePlanner {
  public:
-  Firing(Cycle& cycle, const Command& command, const TimerFireCommand& fire)
+  TimerFirePlanner(Cycle& cycle, const Command& command, const TimerFireCommand& fire)
       : cycle_(cycle), command_(command), fire_(fire) {}
 
   TimerFireOutcome run() {
@@ -64,7 +64,7 @@ class Firing {
     PushOutcome pushed;
     if (!push_.batches.empty()) {
       Outcome planned = plan_push(cycle_, command_, push_);
-      INVARIANT(planned.code.empty(), "a sealed push was refused: {}", planned.code);
+      INVARIANT(planned.code.empty(), "the push of fired timers was rejected: {}", planned.code);
       pushed = std::get<PushOutcome>(std::move(planned.body));
     }
     for (const Due& due : due_) settle(due, pushed.batches[due.batch].items[due.item]);
@@ -73,31 +73,31 @@ class Firing {
 
  private:
   struct Due {
-    const TimerFireCommand::One* timer = nullptr;
+    const TimerFireCommand::Timer* timer = nullptr;
     store::TimerRow row;
-    std::size_t batch = 0;  // of `push_`
+    std::size_t batch = 0;  // index into push_.batches
     std::uint32_t item = 0;
   };
 
-  // What is still pending as it was read, and the push of that alone.
+  // Selects the timers that are unchanged and due, and builds `push_` from their messages.
   void find_due() {
-    std::vector<std::vector<bool>> stays(fire_.push.batches.size());
-    for (std::size_t b = 0; b < stays.size(); ++b) stays[b].resize(fire_.push.batches[b].items());
-    for (const TimerFireCommand::One& timer : fire_.timers) {
+    std::vector<std::vector<bool>> selected(fire_.push.batches.size());
+    for (std::size_t b = 0; b < selected.size(); ++b) selected[b].resize(fire_.push.batches[b].items());
+    for (const TimerFireCommand::Timer& timer : fire_.timers) {
       auto row = timer_row(cycle_, command_, timer.queue, timer.key);
       if (!row || row->message_id != timer.message_id || row->due() > cycle_.now) {
-        ++out_.passed;
+        ++out_.skipped;
         continue;
       }
-      stays[timer.batch][timer.item] = true;
+      selected[timer.batch][timer.item] = true;
       due_.push_back({&timer, *std::move(row), timer.batch, timer.item});
     }
     push_.batch_bytes_max = fire_.push.batch_bytes_max;
-    std::vector<std::size_t> batch_at(stays.size());
-    std::vector<std::vector<std::uint32_t>> item_at(stays.size());
-    for (std::size_t b = 0; b < stays.size(); ++b) {
+    std::vector<std::size_t> batch_at(selected.size());
+    std::vector<std::vector<std::uint32_t>> item_at(selected.size());
+    for (std::size_t b = 0; b < selected.size(); ++b) {
       batch_at[b] = push_.batches.size();
-      item_at[b] = keep(fire_.push.batches[b], stays[b]);
+      item_at[b] = copy_selected(fire_.push.batches[b], selected[b]);
     }
     for (Due& due : due_) {
       due.item = item_at[due.batch][due.item];
@@ -105,19 +105,19 @@ class Firing {
     }
   }
 
-  // Adds the items of `from` that stay, and gives their new places.
-  std::vector<std::uint32_t> keep(const PushBatch& from, const std::vector<bool>& stays) {
-    std::vector<std::uint32_t> places(stays.size());
-    if (std::find(stays.begin(), stays.end(), true) == stays.end()) return places;
+  // Copies the selected items of `from` into a new batch and returns their new indexes.
+  std::vector<std::uint32_t> copy_selected(const PushBatch& from, const std::vector<bool>& selected) {
+    std::vector<std::uint32_t> indexes(selected.size());
+    if (std::find(selected.begin(), selected.end(), true) == selected.end()) return indexes;
     PushBatch& batch = push_.batches.emplace_back();
     batch.queue = from.queue;
     batch.partition = from.partition;
-    batch.sealed = true;  // as it was when it was scheduled (TM-13)
+    batch.encrypted = true;  // encryption was checked when the timer was scheduled
     std::uint32_t begin = 0;
-    for (std::size_t i = 0; i < stays.size(); ++i) {
+    for (std::size_t i = 0; i < selected.size(); ++i) {
       const std::uint32_t end = from.frame_ends[i];
-      if (stays[i]) {
-        places[i] = static_cast<std::uint32_t>(batch.items());
+      if (selected[i]) {
+        indexes[i] = static_cast<std::uint32_t>(batch.items());
         batch.hashes.append(from.hashes, i * kHashBytes, kHashBytes);
         batch.frames.append(from.frames, begin, end - begin);
         batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
@@ -125,20 +125,21 @@ class Firing {
       begin = end;
     }
     if (batch.items() == from.items()) batch.stored = from.stored;
-    return places;
+    return indexes;
   }
 
   void settle(const Due& due, const PushItemOutcome& item) {
     if (item.status == PushItemOutcome::Status::too_large) {
       if (push_.batches[due.batch].items() == 1)
-        return refuse(due, "the message is larger than an entry may be");
-      // One of the others may be the one that is too large: whoever reads them again takes fewer.
-      ++out_.passed;
+        return record_failure(
+            due, entry_limit_error("the message", push_.batches[due.batch].weight(), push_.batch_bytes_max));
+      // Another item may be the oversized one. The caller retries with fewer timers.
+      ++out_.skipped;
       return;
     }
     if (item.first_in_batch && !has_window(due)) {
-      // Only the window makes duplicates of timers (TM-7), and the push took the two for one message.
-      ++out_.passed;
+      // The push merged two timers with the same id, but deduplication is off. Fire this one later.
+      ++out_.skipped;
       return;
     }
     ++(item.status == PushItemOutcome::Status::queued ? out_.fired : out_.duplicates);
@@ -151,34 +152,35 @@ class Firing {
     return queue && queue->dedup_window_seconds > 0;
   }
 
-  void refuse(const Due& due, std::string error) {
+  void record_failure(const Due& due, std::string error) {
     const std::uint32_t attempts = due.row.attempts + 1;
-    if (attempts >= fire_.attempts_max && due.timer->letter) return file(due, attempts, std::move(error));
+    if (attempts >= fire_.attempts_max && due.timer->dead_letter_payload)
+      return move_to_dlq(due, attempts, std::move(error));
     std::int64_t delay = fire_.backoff_max_us;
-    // min · 2^attempts, those before this one, as far as it stays below the maximum: the first wait is min.
+    // Exponential backoff: backoff_min_us * 2^(previous attempts), capped at backoff_max_us.
     if (due.row.attempts < 62 && fire_.backoff_min_us <= (fire_.backoff_max_us >> due.row.attempts))
       delay = fire_.backoff_min_us << due.row.attempts;
     cycle_.emit(TimerBackoff{command_.tenant, due.timer->queue, due.timer->key,
                              saturating_add(cycle_.now, delay), attempts, std::move(error), cycle_.now});
-    ++out_.refused;
+    ++out_.failed;
   }
 
-  void file(const Due& due, std::uint32_t attempts, std::string error) {
-    store::DeadLetterRow letter;
-    const std::size_t ordinal = fire_.push.batches.size() + out_.filed;  // behind those of the push
-    letter.pid = ensure_partition(cycle_, command_, due.timer->queue, due.row.partition, ordinal);
-    letter.group = kTimerGroup;
-    letter.offset = -1;
-    letter.message_id = due.row.message_id;
-    letter.transaction_id = due.row.transaction_id;
-    letter.payload = *due.timer->letter;
-    letter.error = std::move(error);
-    letter.retry_count = attempts;
-    letter.failed_at = cycle_.now;
-    const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.filed);
-    cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(letter)});
+  void move_to_dlq(const Due& due, std::uint32_t attempts, std::string error) {
+    store::DeadLetterRow dead_letter;
+    const std::size_t ordinal = fire_.push.batches.size() + out_.dead_lettered;  // after the push's
+    dead_letter.pid = ensure_partition(cycle_, command_, due.timer->queue, due.row.partition, ordinal);
+    dead_letter.group = kTimerGroup;
+    dead_letter.offset = -1;
+    dead_letter.message_id = due.row.message_id;
+    dead_letter.transaction_id = due.row.transaction_id;
+    dead_letter.payload = *due.timer->dead_letter_payload;
+    dead_letter.error = std::move(error);
+    dead_letter.retry_count = attempts;
+    dead_letter.failed_at = cycle_.now;
+    const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.dead_lettered);
+    cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
     remove(due);
-    ++out_.filed;
+    ++out_.dead_lettered;
   }
 
   void remove(const Due& due) { cycle_.emit(TimerDelete{command_.tenant, due.timer->queue, due.timer->key}); }
@@ -211,7 +213,7 @@ Outcome plan_timers(Cycle& cycle, const Command& command, const TimersCommand& t
 }
 
 TimerFireOutcome plan_timer_fire(Cycle& cycle, const Command& command, const TimerFireCommand& fire) {
-  return Firing(cycle, command, fire).run();
+  return TimerFirePlanner(cycle, command, fire).run();
 }
 
 }  // namespace queen::machine::detail

@@ -13,7 +13,7 @@ namespace {
 
 // A sink deletes the tombstones that it has processed. This is for a sink that never returns.
 constexpr std::int64_t kTombstoneLifetimeUs = kSecondUs * 86'400 * 30;
-// A row ends with the partition that takes it past this size.
+// A new row is started once the current one exceeds this size.
 constexpr std::size_t kTombstoneBytes = 32 << 10;
 constexpr std::size_t kMirrorsPerPrefixMax = 8;
 
@@ -51,7 +51,7 @@ void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitio
   for (const std::string& sink : sinks) {
     for (const std::string& list : lists) {
       store::KvRow row{.value = fmt::format(R"({{"queue":{},"partitions":[{}]}})", json_string(queue), list),
-                       .version = cycle.mint_kv_version(),
+                       .version = cycle.allocate_kv_version(),
                        .expires_at = cycle.now + kTombstoneLifetimeUs,
                        .created = cycle.now,
                        .updated = cycle.now};

@@ -1,4 +1,4 @@
-// Traces: storing one, and dropping those that are too old (api-messaging.md 13; storage.md RT-16).
+// Plans the storage and expiry of trace events.
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -19,7 +19,7 @@ TraceExpireOutcome plan_trace_expire(Cycle& cycle, const TraceExpireCommand& bod
   std::uint64_t expired = 0;
   cycle.view.scan(Keyspace::trace_expiry, {}, {}, [&](BytesView key, BytesView) {
     const auto at = store::parse_trace_expiry_key(key);
-    INVARIANT(at.has_value(), "a trace_expiry row has a broken key");
+    INVARIANT(at.has_value(), "a trace_expiry row has a malformed key");
     if (at->created_at >= cutoff) return false;
     return ++expired <= body.limit;
   });

@@ -1,9 +1,8 @@
-// Transactions: acks, pushes, positions, KV operations and timers that take place together or not at all
-// (api-messaging.md 7). Each part is planned by the code that plans it alone, on trial; the first that
-// refuses drops all of them.
+// Plans an atomic transaction of acks, pushes, positions, KV operations and timers. Each part runs its usual
+// planning code in a TentativeCycle, which is discarded on the first failure.
 #include "base/planted_bugs.h"
 #include "machine/plan/cycle.h"
-#include "machine/plan/trial.h"
+#include "machine/plan/tentative_cycle.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -14,12 +13,12 @@ struct Rollback {
 using StepResult = std::optional<Rollback>;
 
 struct Transaction {
-  Cycle& cycle;  // on trial
+  Cycle& cycle;  // tentative
   const Command& command;
   const TransactionCommand& body;
   TransactionOutcome& out;
 
-  // The steps, in the order in which their refusals are reported (7.4).
+  // The steps run in this order, which determines the error that is reported.
   StepResult acks();
   StepResult pushes();
   StepResult positions();
@@ -27,22 +26,22 @@ struct Transaction {
   StepResult timers();
 };
 
-// Repeats that no row knows are looked for among the command's facts; what those do not cover is asked for.
+// Resolves possible duplicate acks from the command's cold data, and requests any range that is missing.
 void look_back(const AckCommand& ack, AckOutcome& out) {
   for (AckOutcome::LookBack& one : out.look_back) {
     if (ack.cold.covers(one.range.pid, one.range.from, one.range.to))
-      answer_looked_back(ack, one.range, ack.cold, one.items, out);
+      resolve_duplicate_acks(ack, one.range, ack.cold, one.items, out);
     else
-      out.cold_asks.push_back(one.range);
+      out.cold_reads.push_back(one.range);
   }
   out.look_back.clear();
 }
 
 StepResult Transaction::acks() {
   for (const AckCommand& ack : body.acks) {
-    AckOutcome& acked = out.acks.emplace_back(plan_ack(cycle, command, ack, Repeats::refused));
+    AckOutcome& acked = out.acks.emplace_back(plan_ack(cycle, command, ack, AckRetries::rejected));
     look_back(ack, acked);
-    out.undecided = out.undecided || !acked.cold_asks.empty();
+    out.undecided = out.undecided || !acked.cold_reads.empty();
   }
   if (out.undecided) return std::nullopt;
   for (const AckOutcome& acked : out.acks)
@@ -60,9 +59,11 @@ StepResult Transaction::pushes() {
     const std::string where = body.push.batches[i].partition + " of queue " + body.push.batches[i].queue;
     for (const PushItemOutcome& item : out.push.batches[i].items) {
       if (item.status == Status::too_large)
-        return Rollback{"too_large", "the pushes to partition " + where + " are larger than an entry may be"};
+        return Rollback{"too_large",
+                        entry_limit_error("the push to partition " + where, body.push.batches[i].weight(),
+                                          body.push.batch_bytes_max)};
       if (item.status == Status::duplicate && !item.first_in_batch)
-        return Rollback{"duplicate", "partition " + where + " holds a pushed transactionId already"};
+        return Rollback{"duplicate", "partition " + where + " already contains a pushed transactionId"};
     }
   }
   return std::nullopt;
@@ -72,7 +73,7 @@ StepResult Transaction::positions() {
   std::uint64_t bytes = 0;
   for (const Position& position : body.positions) bytes += position_bytes(position);
   if (bytes > body.positions_bytes_max)
-    return Rollback{"too_large", "the positions are larger than an entry may be"};
+    return Rollback{"too_large", entry_limit_error("the list of positions", bytes, body.positions_bytes_max)};
   for (std::size_t i = 0; i < body.positions.size(); ++i)
     if (!plan_position(cycle, command, body.positions[i], i))
       return Rollback{"queue_not_found", "queue " + body.positions[i].queue + " does not exist"};
@@ -82,7 +83,7 @@ StepResult Transaction::positions() {
 StepResult Transaction::kv() {
   out.kv = plan_kv(cycle, command, body.kv);
   if (!out.kv.failed_index) return std::nullopt;
-  return Rollback{"kv_precondition", "a required KV operation lost: " + out.kv.failed_reason};
+  return Rollback{"kv_precondition", "a required KV operation failed: " + out.kv.failed_reason};
 }
 
 StepResult Transaction::timers() {
@@ -96,20 +97,20 @@ StepResult Transaction::timers() {
 
 TransactionOutcome plan_transaction(Cycle& cycle, const Command& command, const TransactionCommand& body) {
   TransactionOutcome out;
-  Trial trial(cycle);
-  Transaction transaction{trial.cycle(), command, body, out};
+  TentativeCycle tentative(cycle);
+  Transaction transaction{tentative.cycle(), command, body, out};
   using Step = StepResult (Transaction::*)();
   for (const Step step : {&Transaction::acks, &Transaction::pushes, &Transaction::positions, &Transaction::kv,
                           &Transaction::timers}) {
-    StepResult verdict = (transaction.*step)();
+    StepResult rollback = (transaction.*step)();
     if (out.undecided) return out;
-    if (!verdict) continue;
-    if (planted(PlantedBug::machine_transaction_half_done) && step == &Transaction::kv) trial.keep();
-    out.reason = std::move(verdict->reason);
-    out.error = std::move(verdict->error);
+    if (!rollback) continue;
+    if (planted(PlantedBug::machine_transaction_half_done) && step == &Transaction::kv) tentative.commit();
+    out.reason = std::move(rollback->reason);
+    out.error = std::move(rollback->error);
     return out;
   }
-  trial.keep();
+  tentative.commit();
   return out;
 }
 

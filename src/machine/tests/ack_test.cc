@@ -8,7 +8,7 @@ namespace {
 using namespace testing;
 using ::testing::HasSubstr;
 
-struct Said {
+struct AckInput {
   std::string id;
   AckStatus status;
 };
@@ -17,12 +17,12 @@ struct Row {
   int retry_limit;
   bool dead_letters;
   bool with_lease;
-  std::vector<std::vector<Said>> calls;
+  std::vector<std::vector<AckInput>> calls;
   std::int64_t cursor;
   bool lease_kept;
   std::uint32_t counter;
-  std::vector<std::string> filed;
-  std::string last;  // what the last call's items answer: "", "noop" or "unresolvable"
+  std::vector<std::string> dead_lettered;
+  std::string last;  // expected outcome of the last call: "", "noop" or "unresolvable"
 };
 
 constexpr AckStatus kOk = AckStatus::completed;
@@ -30,7 +30,7 @@ constexpr AckStatus kFailed = AckStatus::failed;
 constexpr AckStatus kRetry = AckStatus::retry;
 constexpr AckStatus kDlq = AckStatus::dlq;
 
-// The worked table: a fresh lease on offsets 0, 1, 2 = a, b, c; counter 0.
+// Each case starts with a new lease on messages a, b, c (offsets 0 to 2) and a retry count of 0.
 const std::vector<Row> kTable = {
     {"last_completed", 3, true, true, {{{"c", kOk}}}, 2, false, 0, {}, ""},
     {"middle_completed", 3, true, true, {{{"b", kOk}}}, 1, true, 0, {}, ""},
@@ -80,7 +80,7 @@ const std::vector<Row> kTable = {
 
 class AckTable : public ::testing::TestWithParam<Row> {};
 
-TEST_P(AckTable, SettlesAsTheWorkedTableSays) {
+TEST_P(AckTable, ProducesExpectedCursorAndOutcomes) {
   const Row& row = GetParam();
   Node node;
   node.configure({{"retryLimit", row.retry_limit},
@@ -92,7 +92,7 @@ TEST_P(AckTable, SettlesAsTheWorkedTableSays) {
   AckOutcome out;
   for (const auto& call : row.calls) {
     AckCommand ack;
-    for (const Said& said : call) ack.items.push_back(node.ack_item(pid, said.id, said.status, lease));
+    for (const AckInput& input : call) ack.items.push_back(node.ack_item(pid, input.id, input.status, lease));
     out = node.one<AckOutcome>(std::move(ack));
   }
   const auto cursor = node.cursor(pid);
@@ -101,22 +101,22 @@ TEST_P(AckTable, SettlesAsTheWorkedTableSays) {
   EXPECT_EQ(cursor->worker.has_value(), row.lease_kept);
   EXPECT_EQ(cursor->batch_retry_count, row.counter);
   EXPECT_EQ(node.pending(pid).has_value(), row.cursor < 2);
-  std::vector<std::string> filed;
+  std::vector<std::string> dead_lettered;
   node.store.scan(store::Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
-    const auto letter = *store::DeadLetterRow::decode(value);
-    EXPECT_EQ(letter.payload, "payload of " + letter.transaction_id);
-    filed.push_back(letter.transaction_id);
+    const auto dead_letter = *store::DeadLetterRow::decode(value);
+    EXPECT_EQ(dead_letter.payload, "payload of " + dead_letter.transaction_id);
+    dead_lettered.push_back(dead_letter.transaction_id);
     return true;
   });
-  std::sort(filed.begin(), filed.end());
-  EXPECT_EQ(filed, row.filed);
+  std::sort(dead_lettered.begin(), dead_lettered.end());
+  EXPECT_EQ(dead_lettered, row.dead_lettered);
   for (std::size_t i = 0; i < out.items.size(); ++i) {
     const AckItemOutcome& item = out.items[i];
     const std::string& id = row.calls.back()[i].id;
     EXPECT_EQ(item.success, row.last != "unresolvable");
     EXPECT_EQ(item.noop, row.last == "noop");
     EXPECT_EQ(item.lease_released, !row.lease_kept);
-    EXPECT_EQ(item.dlq, std::find(filed.begin(), filed.end(), id) != filed.end());
+    EXPECT_EQ(item.dlq, std::find(dead_lettered.begin(), dead_lettered.end(), id) != dead_lettered.end());
     EXPECT_EQ(item.error.find("unresolvable") != std::string::npos, row.last == "unresolvable");
   }
 }
@@ -134,7 +134,7 @@ class Ack : public ::testing::Test {
   Node node;
 };
 
-TEST_F(Ack, RefusesWhatIsNoPartitionOfTheTenant) {
+TEST_F(Ack, RejectsInvalidOrForeignPartition) {
   const Pid pid = node.push("p", {"a"}).pid;
   AckCommand command;
   command.items.push_back(node.ack_item(pid, "a", kOk, ""));
@@ -149,7 +149,7 @@ TEST_F(Ack, RefusesWhatIsNoPartitionOfTheTenant) {
   EXPECT_EQ(other.items[0].error, "no partition " + std::to_string(pid.value));
 }
 
-TEST_F(Ack, RefusesAnExpiredOrForeignLeaseAndAcceptsNoneAfterExpiry) {
+TEST_F(Ack, RejectsExpiredOrForeignLeaseButAcceptsUnleasedAck) {
   const Pid pid = node.push("p", {"a"}).pid;
   node.pop();
   const std::string lease = node.last_lease;
@@ -175,7 +175,7 @@ TEST_F(Ack, GroupWithoutCursorIsUnresolvable) {
   EXPECT_THAT(ack(pid, "a", kOk, "").error, HasSubstr("unresolvable"));
 }
 
-TEST_F(Ack, RepeatUnderTheLeaseThatItReleasedAnswersTheSame) {
+TEST_F(Ack, RetryUnderReleasedLeaseSucceeds) {
   const Pid pid = node.push("p", {"a", "b"}).pid;
   node.pop();
   const std::string lease = node.last_lease;
@@ -187,8 +187,8 @@ TEST_F(Ack, RepeatUnderTheLeaseThatItReleasedAnswersTheSame) {
   EXPECT_THAT(ack(pid, "x", kOk, lease).error, HasSubstr("unresolvable"));
 }
 
-// A-12 after A-5: the batch of the lease is what it leased, not what its last ack settled.
-TEST_F(Ack, TheRepeatOfTheLastAckKnowsWhatEarlierAcksOfItsLeaseSettled) {
+// A retry is recognised for the whole leased batch, even after partial acks.
+TEST_F(Ack, RetryCoversEarlierPartialAcks) {
   const Pid pid = node.push("p", {"z", "a", "b", "c", "d"}).pid;
   node.pop(1);
   EXPECT_TRUE(ack(pid, "z", kOk, node.last_lease).lease_released);
@@ -207,7 +207,7 @@ TEST_F(Ack, TheRepeatOfTheLastAckKnowsWhatEarlierAcksOfItsLeaseSettled) {
   EXPECT_EQ(node.cursor(pid)->batch_start, std::nullopt);
 }
 
-TEST_F(Ack, TheStartOfABatchIsForgottenWithItsLease) {
+TEST_F(Ack, NewLeaseResetsBatchStart) {
   const Pid pid = node.push("p", {"a", "b", "c"}).pid;
   node.pop();
   ack(pid, "a", kOk, node.last_lease);
@@ -220,7 +220,7 @@ TEST_F(Ack, TheStartOfABatchIsForgottenWithItsLease) {
   EXPECT_THAT(ack(pid, "a", kOk, lease).error, HasSubstr("unresolvable"));
 }
 
-TEST_F(Ack, ReleaseForRedeliveryIsNotRemembered) {
+TEST_F(Ack, RetriedNackIsRejected) {
   const Pid pid = node.push("p", {"a"}).pid;
   node.pop();
   const std::string lease = node.last_lease;
@@ -228,7 +228,7 @@ TEST_F(Ack, ReleaseForRedeliveryIsNotRemembered) {
   EXPECT_THAT(ack(pid, "a", kRetry, lease).error, HasSubstr("invalid or expired lease"));
 }
 
-TEST_F(Ack, FilesAfterTheWholeBudgetAndCountsAttempts) {
+TEST_F(Ack, DeadLettersAfterRetryLimit) {
   node.configure({{"retryLimit", 2}, {"retryDelay", 0}});
   const Pid pid = node.push("p", {"a"}).pid;
   for (std::uint32_t attempt = 1; attempt <= 3; ++attempt) {
@@ -241,7 +241,7 @@ TEST_F(Ack, FilesAfterTheWholeBudgetAndCountsAttempts) {
   EXPECT_TRUE(node.pop().claims.empty());
 }
 
-TEST_F(Ack, ExpiryNeverSpendsTheBudget) {
+TEST_F(Ack, ExpiryDoesNotCountTowardsRetryLimit) {
   node.configure({{"retryLimit", 1}, {"retryDelay", 0}});
   const Pid pid = node.push("p", {"a"}).pid;
   for (int i = 0; i < 4; ++i) {
@@ -254,7 +254,7 @@ TEST_F(Ack, ExpiryNeverSpendsTheBudget) {
   EXPECT_TRUE(ack(pid, "a", kFailed, node.last_lease).dlq);
 }
 
-TEST_F(Ack, DeadLetterErrorFallsBackToTheCallsThenToTheText) {
+TEST_F(Ack, DeadLetterErrorFallsBackToOtherItemThenDefault) {
   node.configure({{"retryLimit", 0}});
   const Pid pid = node.push("p", {"a", "b"}).pid;
   node.pop();
@@ -275,7 +275,7 @@ TEST_F(Ack, DeadLetterErrorFallsBackToTheCallsThenToTheText) {
   EXPECT_EQ(errors, (std::vector<std::string>{"Retries exhausted", "meter offline", "meter offline"}));
 }
 
-TEST_F(Ack, TargetsAreIndependentAndAnsweredInOrder) {
+TEST_F(Ack, TargetsAreIndependentAndOutcomesOrdered) {
   const Pid one = node.push("p1", {"a"}).pid;
   const Pid two = node.push("p2", {"b"}).pid;
   auto pop = node.pop_command();
@@ -292,7 +292,7 @@ TEST_F(Ack, TargetsAreIndependentAndAnsweredInOrder) {
   EXPECT_FALSE(node.cursor(two)->worker);
 }
 
-TEST_F(Ack, RecognisesAFinishedMessageWithinTheWindowsAndTheLastMessages) {
+TEST_F(Ack, RecognisesRecentlyCommittedMessage) {
   node.configure({{"dedupWindowSeconds", 0}});
   const Pid pid = node.push("p", {"a"}).pid;
   node.pop();
@@ -303,7 +303,7 @@ TEST_F(Ack, RecognisesAFinishedMessageWithinTheWindowsAndTheLastMessages) {
   EXPECT_FALSE(ack(pid, "never", kOk, "").success);
 }
 
-TEST_F(Ack, RepeatedIdsOfOneBatchStandForTheirMessagesInOrder) {
+TEST_F(Ack, DuplicateIdsResolveInOffsetOrder) {
   node.configure({{"dedupWindowSeconds", 0}});
   const Pid pid = node.push("p", {"same"}).pid;
   node.push("p", {"same"});

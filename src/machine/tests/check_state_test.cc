@@ -1,4 +1,4 @@
-// What must hold between the tables: nothing is found after real entries, and every lost row is.
+// Tests that check_state() accepts a valid store and detects missing rows.
 #include "machine/verify/check_state.h"
 
 #include "machine/tests/harness.h"
@@ -28,7 +28,7 @@ void use(Node& node) {
   node.pop(1);
 }
 
-TEST(CheckState, FindsNothingAfterEntriesOfAllKinds) {
+TEST(CheckState, AcceptsValidState) {
   Node node;
   use(node);
   const auto found = check(node);
@@ -38,8 +38,8 @@ TEST(CheckState, FindsNothingAfterEntriesOfAllKinds) {
   EXPECT_GT(node.store.rows(Keyspace::dlq), 0u);
 }
 
-// Every table of which another one knows the rows.
-TEST(CheckState, FindsARowThatIsGoneFromAnyTable) {
+// Covers the keyspaces that others refer to.
+TEST(CheckState, DetectsMissingRows) {
   for (const Keyspace keyspace :
        {Keyspace::queues, Keyspace::groups, Keyspace::partitions, Keyspace::partitions_by_key,
         Keyspace::queue_partitions, Keyspace::leases_by_worker, Keyspace::pending, Keyspace::txns,
@@ -57,8 +57,8 @@ TEST(CheckState, FindsARowThatIsGoneFromAnyTable) {
   }
 }
 
-// What management reads show without looking at rows (storage.md 9).
-TEST(CheckState, FindsAQueueCounterThatTheRowsContradict) {
+// The admin API reports these counters without scanning rows.
+TEST(CheckState, DetectsWrongQueueCounters) {
   const Bytes queue = store::counter_id(testing::kTenant, "q");
   for (const store::Counter counter :
        {store::Counter::dlq_count, store::Counter::retained_bytes, store::Counter::last_push_us}) {
@@ -74,7 +74,7 @@ TEST(CheckState, FindsAQueueCounterThatTheRowsContradict) {
   }
 }
 
-TEST(CheckState, NamesKeyspaceAndKey) {
+TEST(CheckState, ReportsKeyspaceAndKey) {
   Node node;
   use(node);
   node.store.put(Keyspace::meta, store::kMetaNextPid, store::encode_meta_u64(2));

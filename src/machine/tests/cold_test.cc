@@ -1,5 +1,4 @@
-// Appends whose rows left RAM (storage.md RT-9, RT-10, D-2): every answer is the one that the rows would
-// give.
+// Tests that evicting append rows does not change any command's outcome.
 #include <gtest/gtest.h>
 
 #include <map>
@@ -13,15 +12,15 @@ namespace {
 
 using namespace testing;
 
-// A node whose append rows may leave; what the log keeps of them is remembered here and answers its asks.
+// A node that evicts append rows and serves cold reads from a simulated log.
 class ColdNode : public Node {
  public:
-  std::map<ColdFacts::Key, ColdAppend> log;
-  int asked = 0;  // commands that had to be submitted again
+  std::map<ColdData::Key, ColdAppend> log;
+  int resubmissions = 0;  // commands resubmitted after cold reads
   int looked_back = 0;
 
-  // Every append row from `pid` is remembered, as the log would have it.
-  void remember() {
+  // Copies all append rows into the simulated log.
+  void copy_rows_to_log() {
     store.scan(store::Keyspace::txns, {}, {}, [&](BytesView key, BytesView value) {
       const auto at = store::parse_txns_key(key);
       const auto row = *store::AppendRowView::decode(value);
@@ -30,14 +29,14 @@ class ColdNode : public Node {
       return true;
     });
   }
-  // Rows of `pid` that end below `rows_start` leave.
+  // Evicts the rows of `pid` that end below `rows_start`.
   std::uint32_t drop_rows(Pid pid, std::int64_t rows_start) {
-    remember();
+    copy_rows_to_log();
     RetentionMove move;
     move.pid = pid;
     move.rows_start = rows_start;
     for (const auto& [key, append] : log)
-      if (key.pid == pid && append.end == rows_start - 1) move.rows_stamp = append.created_at;
+      if (key.pid == pid && append.end == rows_start - 1) move.rows_timestamp = append.created_at;
     RetentionCommand command;
     command.moves.push_back(move);
     command.txn_window_min_us = 60 * kSecond;
@@ -47,81 +46,83 @@ class ColdNode : public Node {
     return *store::PartitionRow::decode(*store.get(store::Keyspace::partitions, store::partition_key(pid)));
   }
 
-  PopOutcome answer(PopCommand pop) {
+  PopOutcome execute(PopCommand pop) {
     for (int round = 0; round < 20; ++round) {
       PopOutcome out = one<PopOutcome>(pop);
-      if (out.cold_asks.empty()) return out;
+      if (out.cold_reads.empty()) return out;
       EXPECT_TRUE(out.claims.empty());
-      ++asked;
-      tell(out.cold_asks, pop.cold);
+      ++resubmissions;
+      serve_reads(out.cold_reads, pop.cold);
     }
-    ADD_FAILURE() << "a pop that asks for ever";
+    ADD_FAILURE() << "a pop keeps requesting cold reads";
     return {};
   }
-  SeekOutcome answer(SeekCommand seek) {
+  SeekOutcome execute(SeekCommand seek) {
     for (int round = 0; round < 20; ++round) {
       SeekOutcome out = one<SeekOutcome>(seek);
-      if (out.cold_asks.empty()) return out;
-      ++asked;
-      tell(out.cold_asks, seek.cold);
+      if (out.cold_reads.empty()) return out;
+      ++resubmissions;
+      serve_reads(out.cold_reads, seek.cold);
     }
-    ADD_FAILURE() << "a seek that asks for ever";
+    ADD_FAILURE() << "a seek keeps requesting cold reads";
     return {};
   }
-  AckOutcome answer(AckCommand ack) {
+  AckOutcome execute(AckCommand ack) {
     for (int round = 0; round < 20; ++round) {
       AckOutcome out = one<AckOutcome>(ack);
-      if (!out.cold_asks.empty()) {
-        ++asked;
-        tell(out.cold_asks, ack.cold);
+      if (!out.cold_reads.empty()) {
+        ++resubmissions;
+        serve_reads(out.cold_reads, ack.cold);
         continue;
       }
       look_back(ack, out);
       return out;
     }
-    ADD_FAILURE() << "an ack that asks for ever";
+    ADD_FAILURE() << "an ack keeps requesting cold reads";
     return {};
   }
 
  private:
-  void tell(const std::vector<ColdAsk>& asks, ColdFacts& facts) {
-    for (const ColdAsk& ask : asks) {
-      if (ask.kind == ColdAsk::Kind::appends)
-        tell_appends(ask, facts);
+  void serve_reads(const std::vector<ColdRead>& reads, ColdData& cold_data) {
+    for (const ColdRead& cold_read : reads) {
+      if (cold_read.kind == ColdRead::Kind::appends)
+        read_appends(cold_read, cold_data);
       else
-        tell_start(ask, facts);
+        read_start(cold_read, cold_data);
     }
   }
-  void tell_start(const ColdAsk& ask, ColdFacts& facts) {
-    ColdStart start{ask, ask.to + 1, 0};
+  void read_start(const ColdRead& cold_read, ColdData& cold_data) {
+    ColdStart start{cold_read, cold_read.to + 1, 0};
     for (const auto& [key, append] : log) {
-      if (key.pid != ask.pid || append.end < ask.from || append.created_at < ask.since_us) continue;
-      if (std::max(key.base, ask.from) <= ask.to)
-        start = {ask, std::max(key.base, ask.from), append.created_at};
+      if (key.pid != cold_read.pid || append.end < cold_read.from || append.created_at < cold_read.since_us)
+        continue;
+      if (std::max(key.base, cold_read.from) <= cold_read.to)
+        start = {cold_read, std::max(key.base, cold_read.from), append.created_at};
       break;
     }
-    facts.starts.push_back(start);
+    cold_data.starts.push_back(start);
   }
-  void tell_appends(const ColdAsk& ask, ColdFacts& facts) {
+  void read_appends(const ColdRead& cold_read, ColdData& cold_data) {
     std::uint64_t bytes = 0;
-    std::int64_t next = ask.from;
+    std::int64_t next = cold_read.from;
     for (const auto& [key, append] : log) {
-      if (key.pid != ask.pid || append.end < ask.from || key.base > ask.to) continue;
-      if (ask.bytes_max > 0 && bytes >= ask.bytes_max) break;
-      facts.appends[key] = append;
-      if (ask.bytes_max > 0) facts.appends[key].hashes.clear();
+      if (key.pid != cold_read.pid || append.end < cold_read.from || key.base > cold_read.to) continue;
+      if (cold_read.bytes_max > 0 && bytes >= cold_read.bytes_max) break;
+      cold_data.appends[key] = append;
+      if (cold_read.bytes_max > 0) cold_data.appends[key].hashes.clear();
       bytes += append.raw_bytes;
       next = append.end + 1;
     }
-    const bool whole = ask.bytes_max == 0 || bytes < ask.bytes_max;
-    facts.covered.push_back({ask.pid, ask.from, whole ? ask.to : std::min(ask.to, next - 1)});
+    const bool whole = cold_read.bytes_max == 0 || bytes < cold_read.bytes_max;
+    cold_data.covered.push_back(
+        {cold_read.pid, cold_read.from, whole ? cold_read.to : std::min(cold_read.to, next - 1)});
   }
   void look_back(const AckCommand& ack, AckOutcome& out) {
     for (const auto& back : out.look_back) {
       ++looked_back;
-      ColdFacts facts;
-      tell_appends(back.range, facts);
-      for (const auto& [key, append] : facts.appends)
+      ColdData cold_data;
+      read_appends(back.range, cold_data);
+      for (const auto& [key, append] : cold_data.appends)
         for (std::size_t i = 0; i * 16 < append.hashes.size(); ++i)
           for (const std::size_t item : back.items) {
             const std::int64_t offset = key.base + static_cast<std::int64_t>(i);
@@ -143,11 +144,11 @@ class Cold : public ::testing::Test {
     pop.subscription.mode = mode;
     return pop;
   }
-  // Ten messages, ten seconds apart; the rows of the first `dropped` leave.
-  Pid ten(std::int64_t dropped) {
+  // Pushes ten messages ten seconds apart and evicts the rows of the first `dropped`.
+  Pid push_ten_and_evict(std::int64_t dropped) {
     Pid pid;
     for (int i = 0; i < 10; ++i) {
-      stamps.push_back(node.now);
+      timestamps.push_back(node.now);
       pid = node.push("p", {std::to_string(i)}).pid;
       node.now += 10 * kSecond;
     }
@@ -166,130 +167,124 @@ class Cold : public ::testing::Test {
     return ack;
   }
   ColdNode node;
-  std::vector<std::int64_t> stamps;
+  std::vector<std::int64_t> timestamps;
 };
 
-// CE-8, RT-10
-TEST_F(Cold, PopsHandOutMessagesWithoutRowsAndSaySo) {
-  ten(6);
-  const auto out = node.answer(named("g"));
+TEST_F(Cold, PopClaimsAndFlagsColdMessages) {
+  push_ten_and_evict(6);
+  const auto out = node.execute(named("g"));
   ASSERT_EQ(out.claims.size(), 1U);
   EXPECT_EQ(out.claims[0].first, 0U);
   EXPECT_EQ(out.claims[0].last, 9U);
   EXPECT_TRUE(out.claims[0].cold);
 }
 
-// RT-10 with F-3: where a group starts by time is looked up in the log when the rows cannot tell.
-TEST_F(Cold, AGroupThatStartsByTimeFindsAMessageWithoutARow) {
-  ten(6);
+TEST_F(Cold, TimestampSubscriptionFindsColdMessage) {
+  push_ten_and_evict(6);
   for (const std::int64_t wanted : {0, 3, 5, 6, 8}) {
     PopCommand pop = named("g" + std::to_string(wanted), Subscription::Mode::timestamp);
-    pop.subscription.from_us = stamps[static_cast<std::size_t>(wanted)];
-    const auto out = node.answer(pop);
+    pop.subscription.from_us = timestamps[static_cast<std::size_t>(wanted)];
+    const auto out = node.execute(pop);
     ASSERT_EQ(out.claims.size(), 1U) << wanted;
     EXPECT_EQ(out.claims[0].first, static_cast<std::uint64_t>(wanted));
   }
-  EXPECT_GT(node.asked, 0);
+  EXPECT_GT(node.resubmissions, 0);
 }
 
-// RT-10 with G-1: a seek that has to ask has moved nothing, and ends where it would with rows.
-TEST_F(Cold, ASeekFindsAMessageWithoutARow) {
-  const Pid pid = ten(6);
+// The cursor must not move until the cold read has completed.
+TEST_F(Cold, SeekFindsColdMessage) {
+  const Pid pid = push_ten_and_evict(6);
   SeekCommand seek;
   seek.queue = "q";
   seek.group = "g";
   for (const std::int64_t wanted : {3, 0, 5, 6, 8}) {
-    seek.since_us = stamps[static_cast<std::size_t>(wanted)];
+    seek.since_us = timestamps[static_cast<std::size_t>(wanted)];
     const auto before = node.cursor(pid, "g");
-    const bool asks = !node.one<SeekOutcome>(seek).cold_asks.empty();
-    EXPECT_TRUE(!asks || node.cursor(pid, "g") == before);
-    EXPECT_EQ(node.answer(seek).partitions, 1U);
+    const bool reads = !node.one<SeekOutcome>(seek).cold_reads.empty();
+    EXPECT_TRUE(!reads || node.cursor(pid, "g") == before);
+    EXPECT_EQ(node.execute(seek).partitions, 1U);
     EXPECT_EQ(node.cursor(pid, "g")->committed, wanted - 1);
   }
-  EXPECT_GT(node.asked, 0);
+  EXPECT_GT(node.resubmissions, 0);
 }
 
-// RT-10 with F-3: no row is left at all.
-TEST_F(Cold, AGroupThatStartsByTimeFindsItsStartWhenEveryRowIsGone) {
-  ten(10);
+TEST_F(Cold, TimestampSubscriptionWorksWithAllRowsEvicted) {
+  push_ten_and_evict(10);
   PopCommand pop = named("g", Subscription::Mode::timestamp);
-  pop.subscription.from_us = stamps[9];
-  EXPECT_EQ(node.answer(pop).claims.at(0).first, 9U);
+  pop.subscription.from_us = timestamps[9];
+  EXPECT_EQ(node.execute(pop).claims.at(0).first, 9U);
   pop = named("late", Subscription::Mode::timestamp);
-  pop.subscription.from_us = stamps[9] + kSecond;
-  EXPECT_TRUE(node.answer(pop).claims.empty());
+  pop.subscription.from_us = timestamps[9] + kSecond;
+  EXPECT_TRUE(node.execute(pop).claims.empty());
 }
 
-// RT-10 with A-1: ids of a leased batch that has no rows.
-TEST_F(Cold, AnAckFindsTheIdsOfABatchWithoutRows) {
-  const Pid pid = ten(10);
-  node.answer(named("g"));
-  const auto out = node.answer(ack_of(pid, "4", AckStatus::completed, node.last_lease, "g"));
+TEST_F(Cold, AckResolvesColdMessages) {
+  const Pid pid = push_ten_and_evict(10);
+  node.execute(named("g"));
+  const auto out = node.execute(ack_of(pid, "4", AckStatus::completed, node.last_lease, "g"));
   EXPECT_TRUE(out.items[0].success);
   EXPECT_EQ(node.cursor(pid, "g")->committed, 4);
-  EXPECT_GT(node.asked, 0);
+  EXPECT_GT(node.resubmissions, 0);
 }
 
-// An ack that asks has decided nothing.
-TEST_F(Cold, AnAckThatHasToAskChangesNothing) {
-  const Pid pid = ten(10);
-  node.answer(named("g"));
+TEST_F(Cold, AckAwaitingColdReadChangesNothing) {
+  const Pid pid = push_ten_and_evict(10);
+  node.execute(named("g"));
   const auto before = node.cursor(pid, "g");
   const auto index = node.next_index;
   const auto out = node.one<AckOutcome>(ack_of(pid, "4", AckStatus::completed, node.last_lease, "g"));
-  EXPECT_FALSE(out.cold_asks.empty());
+  EXPECT_FALSE(out.cold_reads.empty());
   EXPECT_EQ(node.next_index, index);
   EXPECT_EQ(node.cursor(pid, "g"), before);
 }
 
-// DD-9: after its row is gone, a completed message is recognised among the last that the group consumed.
-TEST_F(Cold, ARepeatedAckIsRecognisedWhenTheRowIsGone) {
-  const Pid pid = ten(10);
-  node.answer(named("g"));
-  ASSERT_TRUE(node.answer(ack_of(pid, "9", AckStatus::completed, node.last_lease, "g")).items[0].success);
-  const auto again = node.answer(ack_of(pid, "3", AckStatus::completed, "", "g"));
+TEST_F(Cold, RecognisesDuplicateAckAfterEviction) {
+  const Pid pid = push_ten_and_evict(10);
+  node.execute(named("g"));
+  ASSERT_TRUE(node.execute(ack_of(pid, "9", AckStatus::completed, node.last_lease, "g")).items[0].success);
+  const auto again = node.execute(ack_of(pid, "3", AckStatus::completed, "", "g"));
   EXPECT_TRUE(again.items[0].success && again.items[0].noop);
   EXPECT_GT(node.looked_back, 0);
-  EXPECT_FALSE(node.answer(ack_of(pid, "never", AckStatus::completed, "", "g")).items[0].success);
-  EXPECT_FALSE(node.answer(ack_of(pid, "3", AckStatus::failed, "", "g")).items[0].success);
+  EXPECT_FALSE(node.execute(ack_of(pid, "never", AckStatus::completed, "", "g")).items[0].success);
+  EXPECT_FALSE(node.execute(ack_of(pid, "3", AckStatus::failed, "", "g")).items[0].success);
 }
 
-// RT-9: a row by which a delay is judged stays, and a delay that was raised later asks the log.
-TEST_F(Cold, ADelayThatWasRaisedAfterRowsLeftStillHolds) {
-  ten(10);
-  const std::int64_t age = (node.now - stamps[9]) / kSecond;
+// Rows are kept for the configured delay, so only a raised delay needs a cold read.
+TEST_F(Cold, DelayRaisedAfterEvictionApplies) {
+  push_ten_and_evict(10);
+  const std::int64_t age = (node.now - timestamps[9]) / kSecond;
   node.configure({{"dedupWindowSeconds", 60}, {"delayedProcessing", age + 15}});
-  const auto out = node.answer(named("g"));
+  const auto out = node.execute(named("g"));
   ASSERT_EQ(out.claims.size(), 1U);
   EXPECT_EQ(out.claims[0].last, 8U - 1U);
 }
 
-// C-1: the newest message of a conflating claim has no row; its id is read for the ack.
+// The pop must load the hash of the delivered message for the later ack.
 TEST_F(Cold, AConflatedLeaseWithoutARowCanBeAcked) {
-  const Pid pid = ten(10);
+  const Pid pid = push_ten_and_evict(10);
   PopCommand pop = named("latest");
   pop.conflation = true;
-  const auto out = node.answer(pop);
+  const auto out = node.execute(pop);
   ASSERT_EQ(out.claims.size(), 1U);
   EXPECT_EQ(out.claims[0].deliver_from, 9U);
   EXPECT_TRUE(
-      node.answer(ack_of(pid, "9", AckStatus::completed, node.last_lease, "latest")).items[0].success);
+      node.execute(ack_of(pid, "9", AckStatus::completed, node.last_lease, "latest")).items[0].success);
   EXPECT_EQ(node.cursor(pid, "latest")->committed, 9);
 }
 
-// A pop hands out at most 32 MiB of frames, with rows and without.
-TEST_F(Cold, APopOfMessagesWithoutRowsKeepsItsBytes) {
-  const Pid pid = ten(10);
+// The 32 MiB limit applies to cold messages too.
+TEST_F(Cold, PopRespectsByteLimit) {
+  const Pid pid = push_ten_and_evict(10);
   for (auto& [key, append] : node.log) append.raw_bytes = 12U << 20;
-  auto out = node.answer(named("g"));
+  auto out = node.execute(named("g"));
   ASSERT_EQ(out.claims.size(), 1U);
   EXPECT_EQ(out.claims[0].last, 1U);
   for (auto& [key, append] : node.log) append.raw_bytes = 40U << 20;
-  EXPECT_EQ(node.answer(named("h")).claims.at(0).last, 0U);
+  EXPECT_EQ(node.execute(named("h")).claims.at(0).last, 0U);
   EXPECT_EQ(pid.value, 1U);
 }
 
-// One random script on two nodes: rows leave on one of them only.
+// Runs the same random commands on two nodes, only one of which evicts rows.
 class TwoNodes {
  public:
   explicit TwoNodes(unsigned seed) : random_(seed), began_(warm_.now) {
@@ -316,8 +311,8 @@ class TwoNodes {
       for (const char* name : {"all", "time", "latest", "__QUEUE_MODE__"}) compare_cursors(pid, name);
     ASSERT_EQ(warm_.dead_letters(), cold_.dead_letters());
   }
-  int asked() const { return cold_.asked + cold_.looked_back; }
-  int warm_asked() const { return warm_.asked; }
+  int resubmissions() const { return cold_.resubmissions + cold_.looked_back; }
+  int warm_resubmissions() const { return warm_.resubmissions; }
 
  private:
   int below(unsigned n) { return static_cast<int>(random_() % n); }
@@ -349,8 +344,8 @@ class TwoNodes {
     pop.commit_on_delivery = group == "q" && below(4) == 0;
     pop.lease_seconds = 20;
     lease_ = pop.lease_id.str();
-    const auto a = warm_.answer(pop);
-    const auto b = cold_.answer(pop);
+    const auto a = warm_.execute(pop);
+    const auto b = cold_.execute(pop);
     ASSERT_EQ(a.claims.size(), b.claims.size());
     std::map<Pid, PopClaim> by_pid;
     for (const auto& claim : a.claims) by_pid[claim.pid] = claim;
@@ -374,8 +369,8 @@ class TwoNodes {
                                                  AckStatus::failed, AckStatus::dlq}[index_below(4)];
       ack.items.push_back(warm_.ack_item(pid, id, status, below(2) == 0 ? lease_ : ""));
     }
-    const auto a = warm_.answer(ack);
-    const auto b = cold_.answer(ack);
+    const auto a = warm_.execute(ack);
+    const auto b = cold_.execute(ack);
     for (std::size_t i = 0; i < ack.items.size(); ++i) {
       ASSERT_EQ(a.items[i].success, b.items[i].success);
       ASSERT_EQ(a.items[i].noop, b.items[i].noop);
@@ -384,7 +379,7 @@ class TwoNodes {
     }
   }
   void drop_rows() {
-    cold_.remember();
+    cold_.copy_rows_to_log();
     std::map<Pid, std::int64_t> rows_start;
     for (const auto& [key, append] : cold_.log)
       if (append.created_at < cold_.now - 61 * kSecond) rows_start[key.pid] = append.end + 1;
@@ -407,8 +402,8 @@ class TwoNodes {
   std::string lease_;
 };
 
-TEST(ColdEquivalence, ARandomScriptGetsTheSameAnswersWithAndWithoutRows) {
-  int asked = 0;
+TEST(ColdEquivalence, EvictionDoesNotChangeOutcomes) {
+  int resubmissions = 0;
   for (unsigned seed = 1; seed <= 40 && !HasFailure(); ++seed) {
     TwoNodes nodes(seed);
     for (int step = 0; step < 150 && !HasFailure(); ++step) {
@@ -416,10 +411,10 @@ TEST(ColdEquivalence, ARandomScriptGetsTheSameAnswersWithAndWithoutRows) {
       nodes.step();
       nodes.compare_state();
     }
-    asked += nodes.asked();
-    EXPECT_EQ(nodes.warm_asked(), 0);
+    resubmissions += nodes.resubmissions();
+    EXPECT_EQ(nodes.warm_resubmissions(), 0);
   }
-  EXPECT_GT(asked, 100);
+  EXPECT_GT(resubmissions, 100);
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// The numbers of incr (api-state.md KV-8), against integers of any size.
+// Tests Decimal against arbitrary-precision integers.
 #include "machine/model/decimal.h"
 
 #include <gtest/gtest.h>
@@ -27,7 +27,7 @@ std::string read(const std::string& json) {
   return out ? (out->exact() ? "" : "~") + out->text() : "no number";
 }
 
-TEST(Decimal, HasOneTextPerNumber) {
+TEST(Decimal, HasCanonicalText) {
   const std::vector<std::pair<std::string, std::string>> rows = {
       {"0", "0"},
       {"-0", "0"},
@@ -62,13 +62,13 @@ TEST(Decimal, IsADoubleBeyondItsRange) {
   EXPECT_EQ(read("0." + std::string(50'000, '0') + "1e50001"), "1");
 }
 
-// What the shortest text of a double says is what will be read of it once it is stored.
-TEST(Decimal, IsExactAgainWhereTheTextOfTheDoubleIs) {
+// A double is stored as its shortest text, which may parse as an exact number.
+TEST(Decimal, RoundedDoubleCanBeExact) {
   EXPECT_EQ(read("170141183460469231731687303715884105728"), "17014118346046923" + std::string(22, '0'));
   EXPECT_EQ(read("0." + std::string(60, '3')), "0.3333333333333333");
 }
 
-TEST(Decimal, RefusesWhatIsNoJsonNumber) {
+TEST(Decimal, RejectsInvalidJsonNumbers) {
   for (const char* text :
        {"",    "-",        "+1",   "01",   "1.",    ".5",  "1e", "1e+",   "1 ",    " 1",  "0x1",   "1_0",
         "NaN", "Infinity", "null", "true", "\"1\"", "[1]", "{}", "1.5.2", "1e5.0", "--1", "1e400", "-1e309"})
@@ -83,7 +83,7 @@ TEST(Decimal, AddsExactly) {
   EXPECT_EQ(sum("0." + std::string(37, '0') + "1", "1"), "1." + std::string(37, '0') + "1");
   EXPECT_EQ(sum("170141183460469231731687303715884105726", "1"), kLargest);
   EXPECT_EQ(sum(kSmallest, kLargest), "-1");
-  // The product that lines the two up is too large, their sum is not.
+  // Aligning the scales overflows 128 bits, but the sum fits.
   EXPECT_EQ(sum("17014118346046923173168730371588410573", "-0.3"),
             "17014118346046923173168730371588410572.7");
 }
@@ -117,7 +117,7 @@ bool fits(Number number) {
   return number.scale <= 38 && number.digits <= Big(kLargest) && number.digits >= Big(kSmallest);
 }
 
-// Numbers of all sizes, those at the ends of the range among them.
+// Generates numbers of all magnitudes, including the limits of the exact range.
 rc::Gen<Number> numbers() {
   return rc::gen::exec([] {
     Number out;
@@ -158,7 +158,7 @@ RC_GTEST_PROP(DecimalModel, SumsAndComparesAsIntegersDo, ()) {
     RC_ASSERT(std::strtod(got->text().c_str(), nullptr) ==
               std::strtod(text_of(a).c_str(), nullptr) + std::strtod(text_of(b).c_str(), nullptr));
   }
-  // Either order, and what was written reads back as itself.
+  // Addition is commutative, and the text round-trips.
   RC_ASSERT(Decimal::sum(*right, *left)->text() == got->text());
   RC_ASSERT(Decimal::parse(got->text())->text() == got->text());
 }

@@ -1,4 +1,4 @@
-// Deleting queues and groups, and the garbage they leave (storage.md 8.2, RT-15; api-messaging.md G-6, Q-4).
+// Tests queue and group deletion and garbage collection.
 #include <gtest/gtest.h>
 
 #include "machine/tests/harness.h"
@@ -42,8 +42,7 @@ void fill(Node& node) {
   node.one<PopOutcome>(named);
 }
 
-// Q-4, RT-14
-TEST(QueueDelete, EverythingIsGoneWhenItAnswersAndTheNameIsFree) {
+TEST(QueueDelete, RemovesQueueAndAllowsRecreation) {
   Node node;
   fill(node);
   const auto out = delete_queue(node);
@@ -55,7 +54,7 @@ TEST(QueueDelete, EverythingIsGoneWhenItAnswersAndTheNameIsFree) {
   ack.items.push_back(node.ack_item(Pid{1}, "b", AckStatus::completed, ""));
   EXPECT_EQ(node.one<AckOutcome>(ack).items[0].error, "no partition 1");
   EXPECT_FALSE(delete_queue(node).existed);
-  // Made again before the garbage is gone: nothing of the old one shows.
+  // A queue recreated before garbage collection sees none of the old state.
   const auto again = node.push("p1", {"a"});
   EXPECT_EQ(again.items[0].status, PushItemOutcome::Status::queued);
   EXPECT_EQ(again.items[0].offset, 0U);
@@ -64,8 +63,7 @@ TEST(QueueDelete, EverythingIsGoneWhenItAnswersAndTheNameIsFree) {
   EXPECT_EQ(popped.claims[0].pid, again.pid);
 }
 
-// RT-15, ST-6
-TEST(QueueDelete, ChunksTakeEveryRowThatIsLeftAndNothingElse) {
+TEST(QueueDelete, GarbageCollectionRemovesOnlyItsRows) {
   Node node;
   node.push("other", {"x"}, "kept");
   const auto kept = rows_left(node);
@@ -74,14 +72,13 @@ TEST(QueueDelete, ChunksTakeEveryRowThatIsLeftAndNothingElse) {
   EXPECT_EQ(node.store.rows(Keyspace::garbage), 3U);
   EXPECT_FALSE(node.one<GarbageOutcome>(GarbageCommand{}).more);
   EXPECT_EQ(rows_left(node), kept);
-  // With nothing to do nothing is logged (EN-7).
+  // A no-op is not logged.
   const std::size_t entries = node.entries.size();
   node.one<GarbageOutcome>(GarbageCommand{});
   EXPECT_EQ(node.entries.size(), entries);
 }
 
-// RT-15, AP-5
-TEST(DeleteChunk, TakesAtMostItsLimitAndGoesOnWhereItStopped) {
+TEST(DeleteChunk, RespectsLimitAndResumes) {
   Node node;
   for (int i = 0; i < 2'500; ++i) node.push("p", {"m" + std::to_string(i)});
   delete_queue(node);
@@ -98,8 +95,7 @@ TEST(DeleteChunk, TakesAtMostItsLimitAndGoesOnWhereItStopped) {
   EXPECT_TRUE(rows_left(node).empty());
 }
 
-// RT-15: no step is long, however many partitions there are, and pushes meanwhile cannot keep it from ending.
-TEST(QueueDelete, GoesInBoundedStepsWhileMessagesComeIn) {
+TEST(QueueDelete, RunsInBoundedStepsDuringPushes) {
   Node node;
   for (int i = 0; i < 25; ++i) {
     PushCommand push;
@@ -131,20 +127,19 @@ GroupDeleteOutcome delete_group(Node& node, bool keep_registration) {
   return node.one<GroupDeleteOutcome>(command);
 }
 
-// G-6
-TEST(GroupDelete, CursorsLeasesAndRegistrationAreGoneAndTheNextPopStartsAnew) {
+TEST(GroupDelete, RemovesCursorsLeasesAndRegistration) {
   Node node;
   fill(node);
   PopCommand pop = node.pop_command(100);
   pop.group = "g";
   pop.partitions_max = 64;
   node.consume(pop);
-  const std::size_t letters = node.dead_letters();
+  const std::size_t dead_letters = node.dead_letters();
   const auto out = delete_group(node, false);
   EXPECT_TRUE(out.registration_deleted);
   EXPECT_EQ(out.cursors, 3U);
-  EXPECT_FALSE(out.again);
-  EXPECT_EQ(node.dead_letters(), letters);
+  EXPECT_FALSE(out.resume_from);
+  EXPECT_EQ(node.dead_letters(), dead_letters);
   for (std::uint64_t pid = 1; pid <= 3; ++pid) {
     EXPECT_FALSE(node.cursor(Pid{pid}, "g"));
     EXPECT_FALSE(node.pending(Pid{pid}, "g"));
@@ -156,7 +151,7 @@ TEST(GroupDelete, CursorsLeasesAndRegistrationAreGoneAndTheNextPopStartsAnew) {
   EXPECT_EQ(node.one<PopOutcome>(pop).claims.size(), 3U);
 }
 
-// G-6 with deleteMetadata=false
+// This is the API's deleteMetadata=false.
 TEST(GroupDelete, AKeptRegistrationStartsEveryPartitionAgain) {
   Node node;
   fill(node);
@@ -172,8 +167,7 @@ TEST(GroupDelete, AKeptRegistrationStartsEveryPartitionAgain) {
   EXPECT_EQ(node.one<PopOutcome>(pop).claims.size(), 3U);
 }
 
-// 8.2: deletes of absent rows are no error.
-TEST(Deletions, OfWhatIsNotThereChangeNothing) {
+TEST(Deletions, IgnoreMissingRows) {
   Node node;
   fill(node);
   Entry entry;

@@ -1,4 +1,4 @@
-// Discovery pops: every queue of the tenant with the labels (api-messaging.md S-8, F-1, F-2).
+// Tests discovery pops, which select queues by label.
 #include <gtest/gtest.h>
 
 #include <set>
@@ -29,7 +29,7 @@ class Discovery : public ::testing::Test {
   Node node;
 };
 
-TEST_F(Discovery, WalksTheQueuesThatHaveEveryGivenLabelAndNoOthers) {
+TEST_F(Discovery, SelectsQueuesMatchingAllLabels) {
   node.push("p", {"a"}, "acme.bill.x");
   node.push("p", {"b"}, "acme.ship.x");
   node.push("p", {"c"}, "other.bill.x");
@@ -50,7 +50,7 @@ TEST_F(Discovery, SharesBatchAndPartitionsAndOneLease) {
   EXPECT_EQ(run(by("ns", std::nullopt, 200, 1)).claims.size(), 1U);
 }
 
-TEST_F(Discovery, ServesEveryQueueInTurn) {
+TEST_F(Discovery, ServesQueuesRoundRobin) {
   for (const char* queue : {"ns.a", "ns.b", "ns.c"})
     for (const char* partition : {"p", "q", "r"}) node.push(partition, {"1"}, queue);
   std::multiset<std::string> seen;
@@ -58,7 +58,7 @@ TEST_F(Discovery, ServesEveryQueueInTurn) {
   EXPECT_EQ(seen, (std::multiset<std::string>{"ns.a", "ns.b", "ns.c"}));
 }
 
-// F-1: also where the pop was full before it came there, so that nothing pushed meanwhile is missed.
+// This includes queues reached after the pop is full, so that later pushes to them are not missed.
 TEST_F(Discovery, RegistersTheGroupInEveryMatchingQueueAndCreatesNone) {
   for (const char* queue : {"ns.a", "ns.b"}) node.push("p", {"1"}, queue);
   PopCommand all = by("ns", std::nullopt, 1);
@@ -78,7 +78,7 @@ TEST_F(Discovery, RegistersTheGroupInEveryMatchingQueueAndCreatesNone) {
   EXPECT_EQ(node.next_index, before);
 }
 
-TEST_F(Discovery, AGroupOfNowGetsWhatIsPushedLaterToAQueueThatItNeverReached) {
+TEST_F(Discovery, NewGroupReceivesLaterPushesToAnyMatchingQueue) {
   for (const char* queue : {"ns.a", "ns.b"}) node.push("p", {"1"}, queue);
   PopCommand fresh = by("ns", std::nullopt, 1);
   fresh.group = "g";
@@ -90,8 +90,8 @@ TEST_F(Discovery, AGroupOfNowGetsWhatIsPushedLaterToAQueueThatItNeverReached) {
   EXPECT_EQ(out.claims[0].first, 1U);
 }
 
-// 4.1: the queue's leaseTime does not count.
-TEST_F(Discovery, LeasesForSixtySecondsUnlessItSaysOtherwise) {
+// The queue's leaseTime is ignored.
+TEST_F(Discovery, LeasesForSixtySecondsByDefault) {
   node.configure({{"leaseTime", 5}}, "q");
   ConfigureCommand label;
   label.queue = "q";
@@ -108,7 +108,6 @@ TEST_F(Discovery, LeasesForSixtySecondsUnlessItSaysOtherwise) {
   EXPECT_EQ(*node.cursor(pid)->lease_expires - *node.cursor(pid)->lease_acquired, 7 * kSecond);
 }
 
-// C-2, C-3: each queue has the policy that its group was registered with.
 TEST_F(Discovery, EachQueueKeepsItsOwnConflation) {
   for (const char* queue : {"ns.a", "ns.b"}) node.push("p", {"1", "2"}, queue);
   PopCommand registers = node.pop_command();

@@ -1,4 +1,4 @@
-// Dead letters after their filing: deletion in steps and replay (api-messaging.md 12).
+// Tests the deletion and replay of dead letters.
 #include <gtest/gtest.h>
 
 #include "machine/tests/harness.h"
@@ -10,12 +10,13 @@ using namespace testing;
 using store::Keyspace;
 using Verdict = DeadLetterReplayOutcome::Verdict;
 
-struct Filed {
+struct DeadLetter {
   Pid pid;
   Uuid id;
 };
-// Pushes a message and files it.
-Filed file(Node& node, const std::string& transaction_id, const std::string& partition = "p") {
+// Pushes a message and dead-letters it.
+DeadLetter make_dead_letter(Node& node, const std::string& transaction_id,
+                            const std::string& partition = "p") {
   const Pid pid = node.push(partition, {transaction_id}).pid;
   node.pop();
   AckCommand ack;
@@ -41,41 +42,39 @@ std::int64_t last_offset(const Node& node, Pid pid) {
       ->last_offset;
 }
 
-// M-2
-TEST(DeadLetterDelete, RemovesWhatItNamesAndCountsWhatWasThere) {
+TEST(DeadLetterDelete, RemovesAndCountsExistingIds) {
   Node node;
-  const Filed first = file(node, "a");
-  const Filed second = file(node, "b");
+  const DeadLetter first = make_dead_letter(node, "a");
+  const DeadLetter second = make_dead_letter(node, "b");
   const DeadLetterDeleteCommand body{"q", {first.id, numbered_uuid(9'999)}};
   EXPECT_EQ(node.one<DeadLetterDeleteOutcome>(body).removed, 1U);
   EXPECT_EQ(node.dead_letters(), 1U);
   EXPECT_EQ(node.store.rows(Keyspace::dlq_by_pos), 1U);
   EXPECT_EQ(counted(node), 1);
   EXPECT_TRUE(node.store.get(Keyspace::dlq, store::dlq_key(kTenant, "q", second.id)).has_value());
-  // The log is never edited.
+  // The partition is unchanged.
   EXPECT_EQ(last_offset(node, first.pid), 1);
-  // With nothing to do nothing is logged (EN-7).
+  // A no-op is not logged.
   const std::size_t entries = node.entries.size();
   EXPECT_EQ(node.one<DeadLetterDeleteOutcome>(body).removed, 0U);
   EXPECT_EQ(node.entries.size(), entries);
 }
 
-TEST(DeadLetterDelete, OfAnotherTenantIsNotThere) {
+TEST(DeadLetterDelete, IgnoresOtherTenants) {
   Node node;
-  const Filed filed = file(node, "a");
-  const std::string stranger = "018f2b3c-0000-7000-8000-0000000000aa";
-  const DeadLetterDeleteCommand body{"q", {filed.id}};
-  EXPECT_EQ(node.one<DeadLetterDeleteOutcome>(body, stranger).removed, 0U);
-  EXPECT_EQ(node.one<DeadLetterReplayOutcome>(replay_of(filed.id), stranger).verdict, Verdict::gone);
+  const DeadLetter dead = make_dead_letter(node, "a");
+  const std::string other_tenant = "018f2b3c-0000-7000-8000-0000000000aa";
+  const DeadLetterDeleteCommand body{"q", {dead.id}};
+  EXPECT_EQ(node.one<DeadLetterDeleteOutcome>(body, other_tenant).removed, 0U);
+  EXPECT_EQ(node.one<DeadLetterReplayOutcome>(replay_of(dead.id), other_tenant).verdict, Verdict::gone);
   EXPECT_EQ(node.dead_letters(), 1U);
 }
 
-// D-1
 TEST(DeadLetterReplay, AppendsTheCopyAndRemovesTheDeadLetterInOneEntry) {
   Node node;
-  const Filed filed = file(node, "a");
+  const DeadLetter dead = make_dead_letter(node, "a");
   const std::size_t entries = node.entries.size();
-  const auto out = node.one<DeadLetterReplayOutcome>(replay_of(filed.id));
+  const auto out = node.one<DeadLetterReplayOutcome>(replay_of(dead.id));
   EXPECT_EQ(out.verdict, Verdict::moved);
   EXPECT_EQ(out.offset, 1U);
   ASSERT_EQ(node.entries.size(), entries + 1);
@@ -91,60 +90,58 @@ TEST(DeadLetterReplay, AppendsTheCopyAndRemovesTheDeadLetterInOneEntry) {
   EXPECT_EQ(again.claims[0].first, 1U);
 }
 
-// D-2, and 12: `gone`
-TEST(DeadLetterReplay, IsGoneOnceMovedAndStoresNothing) {
+TEST(DeadLetterReplay, SecondReplayReturnsGone) {
   Node node;
-  const Filed filed = file(node, "a");
-  node.one<DeadLetterReplayOutcome>(replay_of(filed.id));
+  const DeadLetter dead = make_dead_letter(node, "a");
+  node.one<DeadLetterReplayOutcome>(replay_of(dead.id));
   const std::size_t entries = node.entries.size();
-  EXPECT_EQ(node.one<DeadLetterReplayOutcome>(replay_of(filed.id)).verdict, Verdict::gone);
+  EXPECT_EQ(node.one<DeadLetterReplayOutcome>(replay_of(dead.id)).verdict, Verdict::gone);
   EXPECT_EQ(node.entries.size(), entries);
-  EXPECT_EQ(last_offset(node, filed.pid), 1);
+  EXPECT_EQ(last_offset(node, dead.pid), 1);
 }
 
-// Two calls in one entry: the second sees what the first planned.
-TEST(DeadLetterReplay, OfTwoCallsAtOnceOneMoves) {
+// The second command in an entry sees the effects of the first.
+TEST(DeadLetterReplay, OnlyOneConcurrentReplaySucceeds) {
   Node node;
-  const Filed filed = file(node, "a");
-  const auto out = node.run({node.command(replay_of(filed.id)), node.command(replay_of(filed.id))});
+  const DeadLetter dead = make_dead_letter(node, "a");
+  const auto out = node.run({node.command(replay_of(dead.id)), node.command(replay_of(dead.id))});
   EXPECT_EQ(std::get<DeadLetterReplayOutcome>(out[0].body).verdict, Verdict::moved);
   EXPECT_EQ(std::get<DeadLetterReplayOutcome>(out[1].body).verdict, Verdict::gone);
-  EXPECT_EQ(last_offset(node, filed.pid), 1);
+  EXPECT_EQ(last_offset(node, dead.pid), 1);
 }
 
-// D-2: the destination has that id already; the dead letter stays.
-TEST(DeadLetterReplay, AnswersDuplicateWhenTheDestinationHasThatReplay) {
+// The dead letter is kept.
+TEST(DeadLetterReplay, ReturnsDuplicateIfAlreadyAtDestination) {
   Node node;
-  const Filed filed = file(node, "a");
-  node.push("p", {"dlq:" + filed.id.str()});
+  const DeadLetter dead = make_dead_letter(node, "a");
+  node.push("p", {"dlq:" + dead.id.str()});
   const std::size_t entries = node.entries.size();
-  const auto out = node.one<DeadLetterReplayOutcome>(replay_of(filed.id));
+  const auto out = node.one<DeadLetterReplayOutcome>(replay_of(dead.id));
   EXPECT_EQ(out.verdict, Verdict::duplicate);
   EXPECT_EQ(out.offset, 1U);
   EXPECT_EQ(node.dead_letters(), 1U);
   EXPECT_EQ(node.entries.size(), entries);
 }
 
-TEST(DeadLetterReplay, MakesTheQueueAndPartitionThatItIsSentTo) {
+TEST(DeadLetterReplay, CreatesDestinationQueueAndPartition) {
   Node node;
-  const Filed filed = file(node, "a");
-  const auto out = node.one<DeadLetterReplayOutcome>(replay_of(filed.id, "other", "x"));
+  const DeadLetter dead = make_dead_letter(node, "a");
+  const auto out = node.one<DeadLetterReplayOutcome>(replay_of(dead.id, "other", "x"));
   EXPECT_EQ(out.verdict, Verdict::moved);
   EXPECT_EQ(out.offset, 0U);
   EXPECT_TRUE(node.store.get(Keyspace::queues, store::queue_key(kTenant, "other")).has_value());
   EXPECT_EQ(node.dead_letters(), 0U);
-  EXPECT_EQ(last_offset(node, filed.pid), 0);
+  EXPECT_EQ(last_offset(node, dead.pid), 0);
 }
 
-// 12: refused by the engine; nothing is changed.
-TEST(DeadLetterReplay, IsRefusedWhereAPushWouldBe) {
+TEST(DeadLetterReplay, FailsIfPushFails) {
   Node node;
-  const Filed filed = file(node, "a");
+  const DeadLetter dead = make_dead_letter(node, "a");
   node.configure({{"encryptionEnabled", 1}}, "secret");
   const std::size_t entries = node.entries.size();
-  auto out = node.run({node.command(replay_of(filed.id, "secret"))});
+  auto out = node.run({node.command(replay_of(dead.id, "secret"))});
   EXPECT_EQ(out[0].code, "encryption_required");
-  DeadLetterReplayCommand large = replay_of(filed.id);
+  DeadLetterReplayCommand large = replay_of(dead.id);
   large.copy.batch_bytes_max = 16;
   out = node.run({node.command(std::move(large))});
   EXPECT_EQ(out[0].code, "too_large");
@@ -152,12 +149,11 @@ TEST(DeadLetterReplay, IsRefusedWhereAPushWouldBe) {
   EXPECT_EQ(node.entries.size(), entries);
 }
 
-// D-4
-TEST(DeadLetterReplay, TakesOneOfTwoDeadLettersAtOnePosition) {
+TEST(DeadLetterReplay, HandlesTwoDeadLettersAtOneOffset) {
   Node node;
-  const Filed filed = file(node, "a");
+  const DeadLetter dead = make_dead_letter(node, "a");
   store::DeadLetterRow row =
-      *store::DeadLetterRow::decode(*node.store.get(Keyspace::dlq, store::dlq_key(kTenant, "q", filed.id)));
+      *store::DeadLetterRow::decode(*node.store.get(Keyspace::dlq, store::dlq_key(kTenant, "q", dead.id)));
   Entry twin;
   twin.now_us = node.now + 60 * kSecond;
   twin.pid_base = 2;
@@ -166,10 +162,10 @@ TEST(DeadLetterReplay, TakesOneOfTwoDeadLettersAtOnePosition) {
   twin.effects.emplace_back(DlqInsert{numbered_uuid(7'001), kTenant, "q", row});
   node.apply(twin);
   ASSERT_EQ(node.dead_letters(), 2U);
-  EXPECT_EQ(node.one<DeadLetterReplayOutcome>(replay_of(filed.id)).verdict, Verdict::moved);
+  EXPECT_EQ(node.one<DeadLetterReplayOutcome>(replay_of(dead.id)).verdict, Verdict::moved);
   EXPECT_EQ(node.dead_letters(), 1U);
   EXPECT_EQ(node.one<DeadLetterReplayOutcome>(replay_of(numbered_uuid(7'001))).verdict, Verdict::moved);
-  EXPECT_EQ(last_offset(node, filed.pid), 2);
+  EXPECT_EQ(last_offset(node, dead.pid), 2);
 }
 
 }  // namespace

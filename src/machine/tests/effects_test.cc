@@ -25,7 +25,7 @@ std::string golden(const std::string& name) {
   return out;
 }
 
-// Puts a right checksum in front of a body that was changed.
+// Prepends a valid length and checksum to `body`.
 Bytes framed(BytesView body) {
   Bytes out;
   append_le(out, static_cast<std::uint32_t>(body.size()));
@@ -37,7 +37,6 @@ Bytes body_of(const Entry& entry) {
   return encode_entry(entry).substr(12);
 }
 
-// B1
 TEST(EntryCodec, EncodesEveryEffectExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(sample_entry())), golden("catalogue_4.hex"));
   EXPECT_EQ(hex_lower(encode_entry(sample_entry_of_catalogue_3())), golden("catalogue_3.hex"));
@@ -80,7 +79,7 @@ TEST(EntryCodec, RejectsLeftOverBytesAndEveryFlippedBit) {
   }
 }
 
-TEST(EntryCodec, NamesWhatThisBuildDoesNotKnow) {
+TEST(EntryCodec, DistinguishesUnsupportedFromCorrupt) {
   Entry noop;
   noop.commands.push_back({numbered_uuid(1), 0, 1});
   noop.effects.emplace_back(Noop{});
@@ -97,13 +96,12 @@ TEST(EntryCodec, NamesWhatThisBuildDoesNotKnow) {
   EXPECT_EQ(changed(2, 99).error().code, Errc::invalid);              // catalogue above ours
   EXPECT_EQ(changed(2, 0).error().code, Errc::corrupt);               // catalogue below its effects
   EXPECT_EQ(changed(outcome_at, 7).error().code, Errc::invalid);      // outcome tag
-  EXPECT_EQ(changed(outcome_at + 2, 1).error().code, Errc::corrupt);  // version of no outcome
+  EXPECT_EQ(changed(outcome_at + 2, 1).error().code, Errc::corrupt);  // version on an empty outcome
   EXPECT_EQ(changed(effect_at, 31).error().code, Errc::invalid);      // effect kind
   EXPECT_EQ(changed(effect_at + 2, 2).error().code, Errc::invalid);   // effect version
 }
 
-// EN-8
-TEST(EntryCodec, NamesTheLowestCatalogueThatHasItsEffectsAndRefusesALowerOne) {
+TEST(EntryCodec, WritesLowestSufficientCatalogueAndRejectsLower) {
   const auto catalogue = [](const Bytes& body) { return load_le<std::uint32_t>(body.data() + 2); };
   EXPECT_EQ(catalogue(body_of(sample_entry_of_catalogue_1())), 1U);
   EXPECT_EQ(catalogue(body_of(sample_entry_of_rows_3())), 3U);
@@ -114,13 +112,13 @@ TEST(EntryCodec, NamesTheLowestCatalogueThatHasItsEffectsAndRefusesALowerOne) {
   store_le(body.data() + 2, std::uint32_t{3});
   EXPECT_EQ(decode_entry(framed(body)).error().code, Errc::corrupt);
   EXPECT_EQ(appends_of(framed(body)).error().code, Errc::corrupt);
-  // A higher one than needed is no lie: the build that wrote it knew more.
+  // A catalogue higher than necessary is accepted.
   Bytes old = body_of(sample_entry_of_catalogue_1());
   store_le(old.data() + 2, std::uint32_t{2});
   EXPECT_TRUE(decode_entry(framed(old)));
 }
 
-TEST(EntryCodec, HostileCountsAreRefusedBeforeTheyAreAllocated) {
+TEST(EntryCodec, RejectsHugeCountsBeforeAllocating) {
   Bytes body = body_of(Entry{});
   store_le(body.data() + 30, std::uint32_t{0xFFFFFFFF});
   EXPECT_FALSE(decode_entry(framed(body)));
@@ -140,7 +138,7 @@ TEST(EntryDigest, DoesNotDependOnHowPayloadsAreStored) {
   EXPECT_NE(entry_digest(entry), digest);
 }
 
-TEST(EntryCodec, AppendsOfGivesWhereMessagesWent) {
+TEST(EntryCodec, AppendsOfReturnsPositions) {
   const auto appends = appends_of(encode_entry(sample_entry()));
   ASSERT_TRUE(appends);
   ASSERT_EQ(appends->size(), 1U);
@@ -208,7 +206,7 @@ const std::vector<Broken> kBroken = {
      }},
 };
 class EntryValidity : public ::testing::TestWithParam<Broken> {};
-TEST_P(EntryValidity, Refuses) {
+TEST_P(EntryValidity, Rejects) {
   Entry entry = sample_entry();
   ASSERT_TRUE(validate_entry(entry));
   GetParam().change(entry);

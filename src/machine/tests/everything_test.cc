@@ -1,12 +1,12 @@
-// Random entries with effects of every kind (B26, B27): the planner's overlay and apply end with the same
-// rows, any prefix may be applied again, and a crash in the middle of an entry leaves no trace.
+// Checks on random entries that the overlay and apply produce the same rows, that reapplying a prefix is a
+// no-op, and that recovery from a crash in mid-entry reaches the same state.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
 #include <map>
 #include <set>
 
-#include "machine/model/folding_view.h"
+#include "machine/model/coalescing_view.h"
 #include "machine/tests/harness.h"
 #include "machine/verify/check_state.h"
 #include "store/overlay.h"
@@ -17,7 +17,7 @@ namespace {
 using namespace testing;
 using store::Keyspace;
 
-// Rows that a planner must foresee: `meta` has what only apply knows.
+// All rows except `meta`, parts of which only apply writes.
 using Rows = std::map<std::pair<std::size_t, Bytes>, Bytes>;
 Rows rows_of(const store::View& view) {
   Rows rows;
@@ -33,13 +33,13 @@ Rows rows_of(const store::View& view) {
 }
 
 void run_first(store::View& view, const Entry& entry, EntryIndex index, std::size_t effects) {
-  detail::FoldingView folding(view);
+  detail::CoalescingView folding(view);
   for (std::uint32_t i = 0; i < effects; ++i)
     RC_ASSERT(run_effect(folding, entry.effects[i], index, i, entry.now_us).has_value());
   folding.flush();
 }
 
-// The store as a checkpoint would bring it back.
+// Simulates a checkpoint.
 void copy_rows(const store::Store& from, store::Store& to) {
   for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
     const auto keyspace = static_cast<Keyspace>(i);
@@ -129,7 +129,7 @@ class Commands {
     pop.lease_seconds = 20;
     return node_.command(std::move(pop));
   }
-  // Ids of any message: what they do not name is refused, which is as good here.
+  // Some of these acks fail to resolve, which is intended.
   Command ack() {
     AckCommand ack;
     ack.group = group();
@@ -145,7 +145,7 @@ class Commands {
     leases_.clear();
     return node_.command(std::move(ack));
   }
-  // Removes some, or sends one to either queue.
+  // Deletes some dead letters or replays one.
   Command dead_letter() {
     DeadLetterDeleteCommand remove{queue(), {}};
     node_.store.scan(Keyspace::dlq, store::dlq_prefix(kTenant, remove.queue), {},
@@ -168,7 +168,7 @@ class Commands {
     trace.row.names = *rc::gen::element(std::vector<std::string>{}, std::vector<std::string>{"x", "y"});
     return node_.command(std::move(trace));
   }
-  // Moves that a scanner would propose, and some that it would not.
+  // Generates both valid and invalid proposals.
   Command retention() {
     RetentionCommand command;
     command.cleanup_us = 30 * kSecond;
@@ -188,7 +188,7 @@ class Commands {
     node_.store.scan(Keyspace::txns, store::txns_prefix(pid), {}, [&](BytesView, BytesView value) {
       const auto row = *store::AppendRowView::decode(value);
       move.log_start = move.txns_start = move.rows_start = row.end + 1;
-      move.log_stamp = move.txns_stamp = move.rows_stamp = row.created_at;
+      move.log_timestamp = move.txns_timestamp = move.rows_timestamp = row.created_at;
       move.retained_bytes += row.retained_bytes.value_or(0);
       return *rc::gen::inRange(0, 3) != 0;
     });
@@ -209,7 +209,7 @@ void configure(Node& node) {
                    queue);
 }
 
-// One entry, planned, run on an overlay and applied.
+// Plans one entry and checks that the overlay and apply agree.
 void step(Node& node, Commands& commands) {
   node.now += *rc::gen::inRange<std::int64_t>(1, 20 * kSecond);
   std::vector<Command> batch;
@@ -228,7 +228,7 @@ void step(Node& node, Commands& commands) {
   RC_ASSERT(foreseen == rows_of(node.store));
 }
 
-// What counts is what the rows say: retained bytes by partition add up, and nothing is left of nothing.
+// Checks that retained bytes add up per queue and are zero exactly for empty partitions.
 void check_gauges(const store::Store& store) {
   std::map<Bytes, std::int64_t> by_queue;
   const auto retained = [&](store::CounterScope scope, const Bytes& id) -> std::int64_t {
@@ -254,7 +254,7 @@ void check_gauges(const store::Store& store) {
   });
 }
 
-RC_GTEST_PROP(Everything, OverlayAndApplyEndWithTheSameRowsAndReplaysWithTheSameDigest, ()) {
+RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
   Node node;
   configure(node);
   Commands commands(node);
@@ -270,7 +270,7 @@ RC_GTEST_PROP(Everything, OverlayAndApplyEndWithTheSameRowsAndReplaysWithTheSame
   for (std::size_t i = 0; i < node.entries.size(); ++i) {
     const Entry& entry = node.entries[i];
     if (i == crash) {
-      // Some effects have run when the node stops: its RAM is lost, the checkpoint is from before the entry.
+      // Crash in mid-entry and restart from a checkpoint taken before the entry.
       auto checkpoint = std::make_unique<store::Store>();
       copy_rows(*replica, *checkpoint);
       run_first(*replica, entry, EntryIndex{i + 1},
@@ -284,7 +284,7 @@ RC_GTEST_PROP(Everything, OverlayAndApplyEndWithTheSameRowsAndReplaysWithTheSame
   RC_ASSERT(digest_chain(*replica) == digest_chain(node.store));
   RC_ASSERT(replica->digest() == node.store.digest());
 
-  // Everything deleted, nothing is left but what is not of queues.
+  // Deleting all queues and expiring all traces leaves no rows.
   for (const char* queue : {"q", "r"}) node.one<QueueDeleteOutcome>(QueueDeleteCommand{queue, 0});
   while (node.one<GarbageOutcome>(GarbageCommand{}).more) {
   }
@@ -294,8 +294,7 @@ RC_GTEST_PROP(Everything, OverlayAndApplyEndWithTheSameRowsAndReplaysWithTheSame
   RC_ASSERT(rows_of(node.store).empty());
 }
 
-// AP-7
-TEST(DigestChain, TellsApartNodesThatWentThroughDifferentStates) {
+TEST(DigestChain, DiffersAfterDifferentEntries) {
   Node one;
   Node other;
   one.push("p", {"a"});

@@ -1,4 +1,4 @@
-// A node without disk and network: plans a cycle, sends the entry through its bytes, applies it.
+// An in-memory node that plans an entry, round-trips it through the codec and applies it.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -50,7 +50,7 @@ class Node {
   std::int64_t now = 1'700'000'000'000'000;
   std::uint64_t next_index = 1;
   std::uint64_t next_uuid = 1;
-  std::vector<Entry> entries;  // every applied one, as it was decoded
+  std::vector<Entry> entries;  // all applied entries, after decoding
 
   template <class Body>
   Command command(Body body, const std::string& tenant = kTenant) {
@@ -106,7 +106,7 @@ class Node {
     return pop;
   }
   PopOutcome pop(std::uint32_t batch = 200) { return one<PopOutcome>(pop_command(batch)); }
-  // Pops and settles all of it, as the broker does once it has read the messages.
+  // Pops with commit-on-delivery and commits the claims, as the broker does after reading them.
   PopOutcome consume(PopCommand pop) {
     pop.commit_on_delivery = true;
     PopOutcome out = one<PopOutcome>(pop);

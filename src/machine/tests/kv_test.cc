@@ -47,7 +47,7 @@ TEST_F(Kv, PutGetDeleteRoundTrip) {
   EXPECT_EQ(again.reason, "absent");
 }
 
-TEST_F(Kv, ExpectationsDecide) {
+TEST_F(Kv, EnforcesExpectedVersions) {
   EXPECT_EQ(run(expecting(op(KvKind::put, "a", "1"), 90'101)).reason, "absent");
   const auto first = run(expecting(op(KvKind::put, "a", "1"), 0));
   EXPECT_TRUE(first.applied);
@@ -86,7 +86,7 @@ TEST_F(Kv, ExpiredRowsAreGoneForReadsPreconditionsAndSweep) {
   EXPECT_EQ(node.store.rows(store::Keyspace::kv_expiry), 0U);
 }
 
-TEST_F(Kv, DeleteOfAnExpiredRowRemovesItAndSaysAbsent) {
+TEST_F(Kv, DeleteRemovesExpiredRowAndReturnsAbsent) {
   KvOp put = op(KvKind::put, "a", "1");
   put.ttl_seconds = 1;
   run(put);
@@ -95,7 +95,7 @@ TEST_F(Kv, DeleteOfAnExpiredRowRemovesItAndSaysAbsent) {
   EXPECT_EQ(node.store.rows(store::Keyspace::kv), 0U);
 }
 
-TEST_F(Kv, OneLostRequiredOpWritesNothing) {
+TEST_F(Kv, FailedRequiredOpWritesNothing) {
   run(op(KvKind::put, "b", "old"));
   const auto before = node.next_index;
   const auto out = run({op(KvKind::put, "a", "1"), required(op(KvKind::put_if_absent, "b", "2"))});
@@ -123,14 +123,14 @@ TEST_F(Kv, GetSeesWritesBeforeItInInputAndPagesSeeAll) {
   EXPECT_EQ(node.entries.back().commands.size(), 1U);
 }
 
-TEST_F(Kv, LostOrReadOnlyCallsWriteNothing) {
+TEST_F(Kv, FailedOrReadOnlyCommandsWriteNothing) {
   run(op(KvKind::put, "a", "1"));
   const auto before = node.next_index;
   run(op(KvKind::put_if_absent, "a", "2"));
   run(op(KvKind::get, "a"));
   EXPECT_EQ(node.next_index, before);
   run({op(KvKind::put_if_absent, "a", "2"),
-       op(KvKind::get, "a")});  // reads beside a lost write get a position
+       op(KvKind::get, "a")});  // a read with a failed write takes a log position
   EXPECT_EQ(node.next_index, before + 1);
   EXPECT_TRUE(std::holds_alternative<Noop>(node.entries.back().effects.at(0)));
 }
@@ -161,12 +161,12 @@ TEST_F(Kv, ReadsStopAtFourMebibytes) {
   many.keys = {"a", "b", "c", "d", "e", "f", "none"};
   const auto out = run({many, op(KvKind::get, "f")});
   EXPECT_TRUE(out.ops[1].row);
-  EXPECT_EQ(out.ops[0].rows.size(), 3U);  // the single get spent the first
+  EXPECT_EQ(out.ops[0].rows.size(), 3U);  // the single get used the first MiB
   EXPECT_TRUE(out.ops[0].truncated);
   EXPECT_EQ(out.ops[0].missing, std::vector<std::string>{"none"});
 }
 
-TEST_F(Kv, TenantsAndNamespacesAreApart) {
+TEST_F(Kv, IsolatesTenantsAndNamespaces) {
   run(op(KvKind::put, "a", "1"));
   KvOp other = op(KvKind::get, "a");
   other.ns = "ns2";
@@ -176,7 +176,6 @@ TEST_F(Kv, TenantsAndNamespacesAreApart) {
                    .row);
 }
 
-// Random single-op calls with time passing, against a map.
 RC_GTEST_PROP(KvModel, BehavesLikeAMapWithVersionsAndExpiry, ()) {
   struct Row {
     std::string value;
@@ -248,13 +247,13 @@ TEST_F(Configure, RepeatingItWritesNothing) {
   EXPECT_EQ(node.next_index, before);
 }
 
-struct Refused {
+struct InvalidOptions {
   std::string name;
   std::map<std::string, std::optional<std::int64_t>> integers;
   std::map<std::string, std::optional<std::string>> texts;
 };
-class ConfigureRefuses : public ::testing::TestWithParam<Refused> {};
-TEST_P(ConfigureRefuses, AndMakesNothing) {
+class ConfigureRejects : public ::testing::TestWithParam<InvalidOptions> {};
+TEST_P(ConfigureRejects, AndCreatesNoQueue) {
   Node node;
   ConfigureCommand configure;
   configure.queue = "q";
@@ -266,12 +265,12 @@ TEST_P(ConfigureRefuses, AndMakesNothing) {
   EXPECT_EQ(node.next_index, 1U);
 }
 INSTANTIATE_TEST_SUITE_P(
-    Bounds, ConfigureRefuses,
-    ::testing::Values(Refused{"over_32_bits", {{"leaseTime", 1LL << 31}}, {}},
-                      Refused{"hold_too_short", {{"retentionSinkHoldMaxSeconds", 59}}, {}},
-                      Refused{"hold_too_long", {{"retentionSinkHoldMaxSeconds", 31'536'001}}, {}},
-                      Refused{"sink_name", {}, {{"retentionSinkHold", "a/b"}}},
-                      Refused{"long_sink_name", {}, {{"retentionSinkHold", std::string(65, 'a')}}}),
+    Bounds, ConfigureRejects,
+    ::testing::Values(InvalidOptions{"over_32_bits", {{"leaseTime", 1LL << 31}}, {}},
+                      InvalidOptions{"hold_too_short", {{"retentionSinkHoldMaxSeconds", 59}}, {}},
+                      InvalidOptions{"hold_too_long", {{"retentionSinkHoldMaxSeconds", 31'536'001}}, {}},
+                      InvalidOptions{"sink_name", {}, {{"retentionSinkHold", "a/b"}}},
+                      InvalidOptions{"long_sink_name", {}, {{"retentionSinkHold", std::string(65, 'a')}}}),
     [](const auto& each) { return each.param.name; });
 
 }  // namespace

@@ -28,7 +28,7 @@ class Pop : public ::testing::Test {
   Node node;
 };
 
-TEST_F(Pop, MakesQueueAndGroupOnFirstContactButNotWhenPinned) {
+TEST_F(Pop, CreatesQueueAndGroupUnlessPinned) {
   PopCommand pinned = node.pop_command();
   pinned.partition = "p";
   EXPECT_TRUE(run(std::move(pinned)).claims.empty());
@@ -64,7 +64,7 @@ TEST_F(Pop, BatchIsACapOverAllPartitions) {
   ASSERT_EQ(out.claims.size(), 2U);
   EXPECT_EQ(out.claims[0].last, 3U);
   EXPECT_EQ(out.claims[1].last, 1U);
-  EXPECT_EQ(node.pop(10).claims.size(), 1U);  // one partition unless more are asked for
+  EXPECT_EQ(node.pop(10).claims.size(), 1U);  // partitions_max defaults to 1
 }
 
 TEST_F(Pop, EveryPartitionIsServedOnceWithoutAcks) {
@@ -103,14 +103,14 @@ TEST_F(Pop, NewGroupsSkipTheBacklogButNotLaterPartitions) {
   EXPECT_EQ(out.claims[1].first, 0U);
 }
 
-TEST_F(Pop, QueueModeStartsAtTheOldestWhateverWasAsked) {
+TEST_F(Pop, QueueModeAlwaysStartsAtOldestMessage) {
   node.push("p", {"a"});
   PopCommand pop = node.pop_command();
   pop.subscription.mode = Subscription::Mode::fresh;
   EXPECT_EQ(run(std::move(pop)).claims.at(0).first, 0U);
 }
 
-TEST_F(Pop, AnInstantSelectsTheFirstMessageStampedAtOrAfterIt) {
+TEST_F(Pop, TimestampSubscriptionIsInclusive) {
   node.push("p", {"a", "b"});
   node.now += kSecond;
   const std::int64_t instant = node.now;
@@ -145,8 +145,7 @@ TEST_F(Pop, PinnedPopsOfUnregisteredGroupsUseTheirOwnCursorOnly) {
   EXPECT_EQ(node.store.rows(store::Keyspace::groups), 0U);
   node.push("p1", {"c"});
   EXPECT_EQ(run(fresh).claims.at(0).first, 1U);
-  // Registered later with mode all: what the pinned cursor passed stays passed, the other partition's backlog
-  // comes.
+  // Registering with Mode::all keeps the pinned cursor and delivers the other partition's backlog.
   ack(one, "c", "g");
   const auto out = run(named("g"));
   ASSERT_EQ(out.claims.size(), 1U);
@@ -162,7 +161,7 @@ TEST_F(Pop, AGroupRegisteredAfterAPinnedPopStillSeesWhatFollowsItsCursor) {
   EXPECT_EQ(run(named("g", Subscription::Mode::fresh)).claims.at(0).first, 1U);
 }
 
-TEST_F(Pop, BothGroupsThatWatchGetAPartitionsFirstMessage) {
+TEST_F(Pop, EveryGroupReceivesFirstMessageOfNewPartition) {
   run(named("g1", Subscription::Mode::fresh));
   run(named("g2", Subscription::Mode::fresh));
   node.push("p", {"a"});
@@ -180,16 +179,16 @@ TEST_F(Pop, AMessagePushedInTheEntryThatRegistersTheGroupIsDelivered) {
   EXPECT_EQ(std::get<PopOutcome>(outcomes[1].body).claims.size(), 1U);
 }
 
-TEST_F(Pop, DelayHoldsMessagesBackAndStopsTheRun) {
+TEST_F(Pop, BatchEndsAtFirstDelayedMessage) {
   node.configure({{"delayedProcessing", 2}});
   node.push("p", {"a"});
-  const std::int64_t stamp = node.entries.back().now_us;
+  const std::int64_t timestamp = node.entries.back().now_us;
   node.now += kSecond;
   node.push("p", {"b"});
   const auto early = node.pop();
   EXPECT_TRUE(early.claims.empty());
-  EXPECT_EQ(early.recheck_at, stamp + 2 * kSecond);
-  node.now = stamp + 2 * kSecond;
+  EXPECT_EQ(early.recheck_at, timestamp + 2 * kSecond);
+  node.now = timestamp + 2 * kSecond;
   EXPECT_EQ(node.pop().claims.at(0).last, 0U);
 }
 
@@ -218,8 +217,8 @@ TEST_F(Pop, WindowRestartsWithEveryMessage) {
   EXPECT_EQ(node.pop().claims.at(0).last, 1U);
 }
 
-// D4: the window restarts with every message, but not for longer than the limit after the first that waits.
-TEST_F(Pop, WindowLetsGoAtTheLatestALimitAfterTheFirstWaitingMessage) {
+// Each message restarts the window, up to windowBufferMaxSeconds after the first waiting message.
+TEST_F(Pop, WindowIsCappedByMaxSeconds) {
   node.configure({{"windowBuffer", 2}, {"windowBufferMaxSeconds", 5}});
   const std::int64_t first = node.now;
   node.pop();
@@ -230,12 +229,12 @@ TEST_F(Pop, WindowLetsGoAtTheLatestALimitAfterTheFirstWaitingMessage) {
     EXPECT_LE(*held.recheck_at, first + 5 * kSecond + 1'000'000) << i;
     node.now += kSecond;
   }
-  node.now += 1'000;  // stamps are a little ahead of the clock
+  node.now += 1'000;  // log timestamps run slightly ahead of the clock
   node.push("p", {"5"});
   const auto out = node.pop();
   ASSERT_EQ(out.claims.size(), 1U);
   EXPECT_EQ(out.claims[0].last, 5U);
-  // What comes next waits its own window.
+  // The next message starts a new window.
   AckCommand all;
   all.items.push_back(node.ack_item(out.claims[0].pid, "5", AckStatus::completed, ""));
   node.one<AckOutcome>(std::move(all));
@@ -245,21 +244,21 @@ TEST_F(Pop, WindowLetsGoAtTheLatestALimitAfterTheFirstWaitingMessage) {
   EXPECT_EQ(node.pop().claims.at(0).first, 6U);
 }
 
-TEST_F(Pop, ALimitBelowTheWindowIsWhatCounts) {
+TEST_F(Pop, MaxSecondsOverridesLongerWindow) {
   node.configure({{"windowBuffer", 60}, {"windowBufferMaxSeconds", 3}});
   node.pop();
   const Pid pid = node.push("p", {"a"}).pid;
-  const auto stamp =
+  const auto timestamp =
       *node.store.last_at_or_below(store::Keyspace::txns, store::txns_prefix(pid), store::txns_key(pid, 0));
-  const std::int64_t created = store::AppendRow::decode(stamp.value)->created_at;
+  const std::int64_t created = store::AppendRow::decode(timestamp.value)->created_at;
   EXPECT_EQ(node.pending(pid), created + 3 * kSecond);
   EXPECT_EQ(node.pop().recheck_at, created + 3 * kSecond);
   node.now = created + 3 * kSecond;
   EXPECT_EQ(node.pop().claims.size(), 1U);
 }
 
-// S-2: from a rotating point, so that a partition which always has more does not keep others waiting.
-TEST_F(Pop, APartitionWithMoreAfterItsAckGoesToTheBack) {
+// A busy partition must not starve the others.
+TEST_F(Pop, ServesPartitionsRoundRobin) {
   for (const char* partition : {"p0", "p1", "p2"}) node.push(partition, {"a", "b", "c"});
   std::vector<std::string> order;
   for (int i = 0; i < 6; ++i) {
@@ -271,8 +270,7 @@ TEST_F(Pop, APartitionWithMoreAfterItsAckGoesToTheBack) {
   EXPECT_EQ(order, (std::vector<std::string>{"p0", "p1", "p2", "p0", "p1", "p2"}));
 }
 
-// C-1: each partition costs one of the batch, however long its span.
-TEST_F(Pop, AConflatedPartitionCostsOneOfTheBatch) {
+TEST_F(Pop, ConflatedPartitionCountsAsOneMessage) {
   for (const char* partition : {"p0", "p1", "p2"}) node.push(partition, {"a", "b", "c", "d"});
   PopCommand pop = named("g", Subscription::Mode::all, 2);
   pop.conflation = true;
@@ -282,8 +280,7 @@ TEST_F(Pop, AConflatedPartitionCostsOneOfTheBatch) {
   for (const PopClaim& claim : out.claims) EXPECT_EQ(claim.last - claim.deliver_from, 0U);
 }
 
-// HD-38
-TEST_F(Pop, AClaimSaysThatTheLeaseBeforeItRanOut) {
+TEST_F(Pop, ClaimReportsPreviousLeaseExpiry) {
   const Pid pid = node.push("p", {"a"}).pid;
   EXPECT_FALSE(node.pop().claims.at(0).after_expiry);
   node.now += 61 * kSecond;
@@ -315,7 +312,7 @@ TEST_F(Pop, LeaseTimeComesFromThePopElseTheQueue) {
   EXPECT_EQ(*node.cursor(pid)->lease_expires, node.entries.back().now_us + kSecond);
 }
 
-TEST_F(Pop, HandBackDropsTheLeaseAndTheAttempt) {
+TEST_F(Pop, ReleaseUndoesLeaseAndAttempt) {
   const Pid pid = node.push("p", {"a"}).pid;
   PopCommand pop = node.pop_command();
   ReleaseCommand back{pop.group, pop.lease_id, {pid}, {}, {}};
@@ -328,7 +325,7 @@ TEST_F(Pop, HandBackDropsTheLeaseAndTheAttempt) {
   EXPECT_EQ(node.pop().claims.at(0).delivery_attempt, 1U);
 }
 
-TEST_F(Pop, ConflationHandsOutTheNewestAndLeasesTheSpan) {
+TEST_F(Pop, ConflationDeliversNewestAndLeasesWholeRange) {
   const Pid pid = node.push("p", {"a", "b", "c"}).pid;
   PopCommand pop = named("g");
   pop.conflation = true;
@@ -348,14 +345,14 @@ TEST_F(Pop, ConflationHandsOutTheNewestAndLeasesTheSpan) {
   EXPECT_FALSE(node.pending(pid, "g"));
 }
 
-TEST_F(Pop, StoredConflationWinsAndSaysSo) {
+TEST_F(Pop, StoredConflationWinsAndReportsConflict) {
   node.push("p", {"a", "b"});
   run(named("plain"));
-  PopCommand asks = named("plain");
-  asks.conflation = true;
-  const auto refused = run(std::move(asks));
-  EXPECT_FALSE(refused.conflation);
-  EXPECT_TRUE(refused.conflation_conflict);
+  PopCommand conflating = named("plain");
+  conflating.conflation = true;
+  const auto rejected = run(std::move(conflating));
+  EXPECT_FALSE(rejected.conflation);
+  EXPECT_TRUE(rejected.conflation_conflict);
   PopCommand first = named("last");
   first.conflation = true;
   run(std::move(first));
@@ -379,7 +376,7 @@ TEST_F(Pop, ConflatingPinnedPopRegistersAndSeedsEveryPartition) {
   EXPECT_TRUE(node.pending(two, "g"));
 }
 
-TEST_F(Pop, AutopilotSharesWhatIsReadyAndFollowsTheDrainRate) {
+TEST_F(Pop, AutopilotSharesPartitionsAndTracksThroughput) {
   for (int p = 0; p < 10; ++p) node.push("p" + std::to_string(p), {"a", "b"});
   PopCommand pop = node.pop_command();
   pop.autopilot_batch = pop.autopilot_partitions = true;

@@ -36,7 +36,7 @@ TEST(Push, CreatesQueueAndPartitionInTheEntryOfTheMessage) {
   EXPECT_EQ(plain.task, std::nullopt);
 }
 
-TEST(Push, KeepsTheCounters) {
+TEST(Push, UpdatesQueueAndPartitionCounters) {
   Node node;
   PushCommand push;
   push.batches = {batch_of("q", "p1", {"a", "b"}), batch_of("q", "p2", {"c"})};
@@ -54,7 +54,7 @@ TEST(Push, KeepsTheCounters) {
             6);
 }
 
-TEST(Push, StampsAscendAndNeverFallBehindTheLog) {
+TEST(Push, TimestampsIncreaseWhenClockGoesBack) {
   Node node;
   node.push("p", {"a"});
   node.now -= 3'600 * kSecond;  // the wall clock went back
@@ -67,13 +67,14 @@ TEST(Push, StampsAscendAndNeverFallBehindTheLog) {
   commands.push_back(node.command(std::move(first)));
   commands.push_back(node.command(std::move(second)));
   node.run(commands);
-  std::vector<std::int64_t> stamps;
-  for (const Effect& effect : node.entries[2].effects) stamps.push_back(std::get<Append>(effect).created_at);
-  EXPECT_EQ(stamps, (std::vector<std::int64_t>{node.entries[2].now_us, node.entries[2].now_us + 1}));
+  std::vector<std::int64_t> timestamps;
+  for (const Effect& effect : node.entries[2].effects)
+    timestamps.push_back(std::get<Append>(effect).created_at);
+  EXPECT_EQ(timestamps, (std::vector<std::int64_t>{node.entries[2].now_us, node.entries[2].now_us + 1}));
   EXPECT_EQ(safe_time_us(node.store), node.entries[2].now_us + 1);
 }
 
-TEST(Push, DropsDuplicatesFromWhatItStores) {
+TEST(Push, OmitsDuplicatesFromAppend) {
   Node node;
   node.push("p", {"a"});
   PushCommand push;
@@ -98,7 +99,7 @@ TEST(Push, DropsDuplicatesFromWhatItStores) {
   EXPECT_EQ(items[3].offset, 1U);
 }
 
-TEST(Push, WholeBatchGoesToTheLogAsItCame) {
+TEST(Push, ReusesPreparedPayload) {
   Node node;
   PushCommand push;
   push.batches.push_back(batch_of("q", "p", {"a", "b"}));
@@ -117,7 +118,7 @@ TEST(Push, OnlyDuplicatesMakeNoEntry) {
   EXPECT_EQ(node.next_index, before);
 }
 
-TEST(Push, TooLargeBatchIsRefusedAloneAndCreatesNothing) {
+TEST(Push, RejectsOnlyTheOversizedBatch) {
   Node node;
   PushCommand push;
   push.batches = {batch_of("q", "p1", {"a", "b"}), batch_of("big", "p2", {std::string(400, 'x'), "c"})};
@@ -129,7 +130,7 @@ TEST(Push, TooLargeBatchIsRefusedAloneAndCreatesNothing) {
   EXPECT_FALSE(node.store.get(store::Keyspace::queues, store::queue_key(kTenant, "big")));
 }
 
-TEST(Push, EncryptedQueueWithoutAKeyRefusesTheWholePush) {
+TEST(Push, PlaintextForEncryptedQueueRejectsWholePush) {
   Node node;
   ConfigureCommand configure;
   configure.queue = "orders";
@@ -144,14 +145,14 @@ TEST(Push, EncryptedQueueWithoutAKeyRefusesTheWholePush) {
   EXPECT_FALSE(cycle.entry);
 }
 
-TEST(Push, RepeatsInsideOneBatchAreFoundWithoutAWindow) {
+TEST(Push, DeduplicatesWithinBatchWithoutWindow) {
   Node node;
   node.configure({{"dedupWindowSeconds", 0}});
   EXPECT_EQ(node.push("p", {"a", "a", "a"}).items[2].first_in_batch, 0U);
   EXPECT_EQ(node.push("p", {"a"}).items[0].status, Status::queued);
 }
 
-TEST(Push, SameIdsInEntriesInFlightAreOneMessage) {
+TEST(Push, DeduplicatesAgainstUnappliedEntries) {
   Node node;
   const auto push = [&] {
     PushCommand body;
@@ -175,7 +176,7 @@ TEST(Push, SameIdsInEntriesInFlightAreOneMessage) {
   EXPECT_EQ(std::get<PushOutcome>(again.outcomes[0].body).batches[0].items[0].status, Status::queued);
 }
 
-TEST(Push, ARequestIdTwiceInOneCycleIsAskedToComeAgain) {
+TEST(Push, DuplicateRequestIdInCycleMustRetry) {
   Node node;
   PushCommand push;
   push.batches.push_back(batch_of("q", "p", {"a"}));
@@ -185,12 +186,11 @@ TEST(Push, ARequestIdTwiceInOneCycleIsAskedToComeAgain) {
   EXPECT_EQ(outcomes[1].code, "retry");
 }
 
-// Random ids of a small alphabet, in few partitions, with time passing and the window changed: the decisions
-// are those of a list that is searched from the front.
-RC_GTEST_PROP(Dedup, DecidesLikeASearchOfTheWholeHistory, ()) {
+// Compares deduplication with a linear search while time passes and the window changes.
+RC_GTEST_PROP(Dedup, MatchesLinearSearch, ()) {
   struct Stored {
     std::string id;
-    std::int64_t stamp;
+    std::int64_t timestamp;
   };
   Node node;
   std::map<std::string, std::vector<Stored>> history;
@@ -216,7 +216,7 @@ RC_GTEST_PROP(Dedup, DecidesLikeASearchOfTheWholeHistory, ()) {
     for (std::size_t i = 0; i < ids.size(); ++i) {
       std::optional<std::uint64_t> expected;
       for (std::size_t k = 0; k < stored.size() - fresh.size() && window > 0 && !expected; ++k)
-        if (stored[k].id == ids[i] && stored[k].stamp >= now - window * kSecond) expected = k;
+        if (stored[k].id == ids[i] && stored[k].timestamp >= now - window * kSecond) expected = k;
       if (!expected && fresh.contains(ids[i])) expected = fresh[ids[i]];
       const std::uint64_t offset = expected.value_or(stored.size());
       RC_ASSERT((out.items[i].status == Status::duplicate) == expected.has_value());
@@ -228,7 +228,7 @@ RC_GTEST_PROP(Dedup, DecidesLikeASearchOfTheWholeHistory, ()) {
   }
 }
 
-// The same over a long stream, so that the table grows, drops what left the window and is evicted.
+// A long stream makes the tables grow, drop expired slots and get evicted.
 TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
   store::Store rows;
   const auto store_lock = rows.write_lock();
@@ -245,10 +245,10 @@ TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
       for (int i = 0; i < 4; ++i) hashes += xxh3_128(std::to_string(base + i)).view();
       // The newest and the oldest id still in the window, one just outside, and the new ones.
       const std::int64_t oldest = std::max<std::int64_t>(0, base - 4 * kWindow);
-      Bytes asked = hashes;
+      Bytes lookups = hashes;
       for (const std::int64_t offset : {base - 1, oldest, oldest - 1})
-        asked += xxh3_128(std::to_string(offset)).view();
-      index.find(rows, pid, partition, asked, at - kWindow, found);
+        lookups += xxh3_128(std::to_string(offset)).view();
+      index.find(rows, pid, partition, lookups, at - kWindow, found);
       for (int i = 0; i < 4; ++i) ASSERT_FALSE(found[i]) << at;
       if (base > 0) {
         ASSERT_EQ(found[4], static_cast<std::uint64_t>(base - 1)) << at;

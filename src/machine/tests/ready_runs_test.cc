@@ -1,4 +1,4 @@
-// A pop steps over what is not ready, and never over what is.
+// Tests that pops skip blocked partitions and never skip a ready one.
 #include "machine/plan/consume/ready_runs.h"
 
 #include <gtest/gtest.h>
@@ -14,46 +14,45 @@ namespace {
 using namespace testing;
 using detail::ReadyRuns;
 
-TEST(ReadyRuns, StepsOverWhatIsQuietAndStopsAtWhatIsDueOrUnknown) {
+TEST(ReadyRuns, SkipsOnlyRangesKnownNotReady) {
   ReadyRuns runs;
-  runs.learn(10, 20, 100, 4);
+  runs.record(10, 20, 100, 4);
   std::int64_t earliest = ReadyRuns::kNever;
-  EXPECT_EQ(runs.step_over(5, 50, 99, earliest), 5U);
+  EXPECT_EQ(runs.skip_not_ready(5, 50, 99, earliest), 5U);
   EXPECT_EQ(earliest, ReadyRuns::kNever);
-  EXPECT_EQ(runs.step_over(12, 50, 99, earliest), 20U);
+  EXPECT_EQ(runs.skip_not_ready(12, 50, 99, earliest), 20U);
   EXPECT_EQ(earliest, 100);
-  EXPECT_EQ(runs.step_over(12, 15, 99, earliest), 15U);
-  EXPECT_EQ(runs.step_over(12, 50, 100, earliest), 12U);
+  EXPECT_EQ(runs.skip_not_ready(12, 15, 99, earliest), 15U);
+  EXPECT_EQ(runs.skip_not_ready(12, 50, 100, earliest), 12U);
   EXPECT_EQ(runs.next_run(5, 50), 10U);
   EXPECT_EQ(runs.next_run(5, 8), 8U);
 }
 
 TEST(ReadyRuns, AnEarlierRowMakesItsRunDue) {
   ReadyRuns runs;
-  runs.learn(10, 20, 100, 4);
-  runs.note(15, 200);
-  runs.note(25, 1);
+  runs.record(10, 20, 100, 4);
+  runs.on_pending_write(15, 200);
+  runs.on_pending_write(25, 1);
   std::int64_t earliest = ReadyRuns::kNever;
-  EXPECT_EQ(runs.step_over(10, 50, 60, earliest), 20U);
-  runs.note(15, 60);
-  EXPECT_EQ(runs.step_over(10, 50, 60, earliest), 10U);
+  EXPECT_EQ(runs.skip_not_ready(10, 50, 60, earliest), 20U);
+  runs.on_pending_write(15, 60);
+  EXPECT_EQ(runs.skip_not_ready(10, 50, 60, earliest), 10U);
 }
 
-TEST(ReadyRuns, ShortNeighboursBecomeOneAndFullOnesStay) {
+TEST(ReadyRuns, MergesShortAdjacentRuns) {
   ReadyRuns runs;
-  runs.learn(0, 10, 100, 10);
-  runs.learn(11, 20, 90, 9);
+  runs.record(0, 10, 100, 10);
+  runs.record(11, 20, 90, 9);
   EXPECT_EQ(runs.size(), 2U);
-  runs.learn(10, 11, 95, 1);
+  runs.record(10, 11, 95, 1);
   EXPECT_EQ(runs.size(), 1U);
-  runs.learn(20, 600, 80, ReadyRuns::kRowsMax);
+  runs.record(20, 600, 80, ReadyRuns::kRowsMax);
   EXPECT_EQ(runs.size(), 2U);
   std::int64_t earliest = ReadyRuns::kNever;
-  EXPECT_EQ(runs.step_over(0, 1'000, 50, earliest), 600U);
+  EXPECT_EQ(runs.skip_not_ready(0, 1'000, 50, earliest), 600U);
   EXPECT_EQ(earliest, 80);
 }
 
-// Against what is really there: whatever was written and learnt, nothing ready is ever stepped over.
 RC_GTEST_PROP(ReadyRuns, NeverHideAReadyRow, ()) {
   ReadyRuns runs;
   std::map<std::uint64_t, std::int64_t> rows;
@@ -63,7 +62,7 @@ RC_GTEST_PROP(ReadyRuns, NeverHideAReadyRow, ()) {
     switch (*rc::gen::inRange(0, 3)) {
       case 0:
         rows[pid] = time;
-        runs.note(pid, time);
+        runs.on_pending_write(pid, time);
         break;
       case 1:
         rows.erase(pid);
@@ -74,11 +73,11 @@ RC_GTEST_PROP(ReadyRuns, NeverHideAReadyRow, ()) {
         std::size_t count = 0;
         for (auto at = rows.lower_bound(pid); at != rows.end() && at->first < end; ++at, ++count)
           earliest = std::min(earliest, at->second);
-        runs.learn(pid, end, earliest, count);
+        runs.record(pid, end, earliest, count);
       }
     }
     std::int64_t earliest = ReadyRuns::kNever;
-    const auto to = runs.step_over(pid, 45, time, earliest);
+    const auto to = runs.skip_not_ready(pid, 45, time, earliest);
     for (auto at = rows.lower_bound(pid); at != rows.end() && at->first < to; ++at) {
       RC_ASSERT(at->second > time);
       RC_ASSERT(at->second >= earliest);
@@ -86,8 +85,7 @@ RC_GTEST_PROP(ReadyRuns, NeverHideAReadyRow, ()) {
   }
 }
 
-// The view counts how many pending rows are read; the planner reads through the store.
-TEST(ReadyRuns, APopStepsOverLeasedPartitionsAndFindsTheOneThatComesFree) {
+TEST(ReadyRuns, PopSkipsLeasedPartitionsAndFindsReleasedOne) {
   Node node;
   constexpr int kPartitions = 3'000;
   for (int i = 0; i < kPartitions; ++i) node.push("p" + std::to_string(i), {"a"});
@@ -102,7 +100,7 @@ TEST(ReadyRuns, APopStepsOverLeasedPartitionsAndFindsTheOneThatComesFree) {
   EXPECT_TRUE(nothing.claims.empty());
   const std::int64_t first_end = *node.cursor(held.front())->lease_expires;
   EXPECT_EQ(nothing.recheck_at, first_end);
-  EXPECT_EQ(node.pop().recheck_at, first_end);  // remembered
+  EXPECT_EQ(node.pop().recheck_at, first_end);  // from the cache
   for (const std::size_t at : {std::size_t{0}, std::size_t{1'700}, held.size() - 1}) {
     AckCommand retry;
     retry.items.push_back(node.ack_item(held[at], "a", AckStatus::retry, ""));
@@ -116,22 +114,22 @@ TEST(ReadyRuns, APopStepsOverLeasedPartitionsAndFindsTheOneThatComesFree) {
   EXPECT_EQ(node.pop().claims.size(), 1U);
 }
 
-TEST(ReadyRuns, AnEntryThatWasLostIsForgotten) {
+TEST(ReadyRuns, PlannerResetInvalidatesCache) {
   Node node;
   const Pid pid = node.push("p", {"a"}).pid;
   node.pop();  // leased
   node.now += 61 * kSecond;
   std::vector<Command> pops;
   pops.push_back(node.command(node.pop_command()));
-  ASSERT_TRUE(node.plan(pops).entry.has_value());  // claims, and is lost
+  ASSERT_TRUE(node.plan(pops).entry.has_value());  // planned but never applied
   std::vector<Command> again;
   again.push_back(node.command(node.pop_command()));
-  node.plan(again);  // learns that the partition is leased
+  node.plan(again);  // caches the partition as leased
   node.planner.reset();
   EXPECT_EQ(node.pop().claims.at(0).pid, pid);
 }
 
-TEST(ReadyRuns, AShorterWindowLetsGoAtOnce) {
+TEST(ReadyRuns, ShorterWindowInvalidatesCache) {
   Node node;
   node.configure({{"windowBuffer", 100}});
   node.push("p", {"a"});

@@ -1,4 +1,4 @@
-// When messages are delivered again: retryDelay and maxDeliveries.
+// Tests retryDelay and maxDeliveries.
 #include "machine/tests/harness.h"
 
 namespace queen::machine::redelivery_test {
@@ -34,7 +34,7 @@ class Redelivery : public ::testing::Test {
   Pid pid;
 };
 
-TEST_F(Redelivery, AFailedAckHoldsThePartitionForItsGroupOnly) {
+TEST_F(Redelivery, RetryDelayAppliesPerGroup) {
   start({{"retryDelay", 3000}});
   node.now += kSecond;
   ack("a", AckStatus::failed);
@@ -53,7 +53,7 @@ TEST_F(Redelivery, AFailedAckHoldsThePartitionForItsGroupOnly) {
   EXPECT_EQ(next(), "0..3");
 }
 
-TEST_F(Redelivery, NothingIsHeldAfterRetryAnExpiryOrADeadLetter) {
+TEST_F(Redelivery, NoDelayAfterRetryExpiryOrDeadLetter) {
   start({{"retryDelay", 2'000'000'000}, {"retryLimit", 0}});
   ack("a", AckStatus::retry);
   EXPECT_EQ(next(), "0..2");

@@ -1,5 +1,5 @@
-// Random commands through the planner, the bytes and apply: a second node that only replays ends with the
-// same rows, and what was delivered keeps the contract.
+// Runs random commands, checks the delivery guarantees, and verifies that a replica that replays the entries
+// reaches the same state.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -20,7 +20,7 @@ struct Lease {
   std::int64_t expires = 0;
 };
 
-// Makes random commands and checks what is answered against what was answered before.
+// Generates random commands and checks each outcome against the earlier ones.
 class Workload {
  public:
   explicit Workload(Node& node) : node_(node) {}
@@ -41,8 +41,7 @@ class Workload {
     }
   }
 
-  // Everything pushed is delivered to every group in the end, and acked: nothing is lost, nothing comes after
-  // its ack.
+  // Consumes the group's backlog and checks that no message is lost or redelivered after its ack.
   void drain(const std::string& group) {
     for (int round = 0; round < 500; ++round) {
       node_.now += 61 * kSecond;
@@ -162,7 +161,7 @@ class Workload {
   std::map<std::pair<std::string, std::uint64_t>, std::int64_t> done_;
 };
 
-RC_GTEST_PROP(Replay, AnotherNodeEndsWithTheSameRowsAndRepeatsChangeNothing, ()) {
+RC_GTEST_PROP(Replay, IsDeterministicAndIdempotent, ()) {
   Node node;
   Workload workload(node);
   const int steps = *rc::gen::inRange(1, 60);
@@ -182,7 +181,7 @@ RC_GTEST_PROP(Replay, AnotherNodeEndsWithTheSameRowsAndRepeatsChangeNothing, ())
   RC_ASSERT(replica.digest() == node.store.digest());
 }
 
-TEST(Apply, RefusesGapsAndForeignBasesBeforeItWrites) {
+TEST(Apply, RejectsGapsAndWrongBasesBeforeWriting) {
   Node node;
   node.push("p", {"a"});
   const std::uint64_t before = node.store.digest();
@@ -203,17 +202,17 @@ TEST(Apply, RefusesGapsAndForeignBasesBeforeItWrites) {
   EXPECT_TRUE(apply_entry(node.store, EntryIndex{2}, 0, entry));
 }
 
-TEST(Apply, AnEntryOfNothingOnlyMovesTheIndex) {
+TEST(Apply, EmptyEntryOnlyAdvancesIndex) {
   store::Store store;
   ASSERT_TRUE(apply_entry(store, EntryIndex{1}, 7, Entry{}));
   EXPECT_EQ(applied_index(store), EntryIndex{1});
   EXPECT_EQ(store.rows(store::Keyspace::meta), 2U);
 }
 
-TEST(Apply, EffectsThatContradictTheRowsArePoison) {
+TEST(Apply, RejectsEffectsThatContradictStore) {
   Node node;
   const Pid pid = node.push("p", {"a"}).pid;
-  const auto refused = [&](Effect effect, std::uint64_t pid_base) {
+  const auto rejected = [&](Effect effect, std::uint64_t pid_base) {
     Entry entry;
     entry.now_us = node.now + 1;
     entry.pid_base = pid_base;
@@ -228,14 +227,14 @@ TEST(Apply, EffectsThatContradictTheRowsArePoison) {
   append.count = 1;
   append.created_at = node.now + 1;
   append.hashes = Bytes(xxh3_128("x").view());
-  EXPECT_TRUE(refused(append, 2));
+  EXPECT_TRUE(rejected(append, 2));
   append.pid = Pid{99};
   append.base_offset = 0;
-  EXPECT_TRUE(refused(append, 2));
-  EXPECT_TRUE(refused(PartitionCreate{Pid{2}, numbered_uuid(1), kTenant, "q", "p", node.now}, 2));
+  EXPECT_TRUE(rejected(append, 2));
+  EXPECT_TRUE(rejected(PartitionCreate{Pid{2}, numbered_uuid(1), kTenant, "q", "p", node.now}, 2));
 }
 
-TEST(Apply, NamesTheQueuesThatWaitersWatch) {
+TEST(Apply, ReportsQueuesToWake) {
   Node node;
   const auto apply_all = [&](const std::vector<Command>& commands) {
     return node.apply(*node.plan(commands).entry).queues;
@@ -254,8 +253,8 @@ TEST(Apply, NamesTheQueuesThatWaitersWatch) {
   EXPECT_EQ(apply_all(commands), (std::vector<Applied::QueueTouched>{{kTenant, "a"}}));
 }
 
-// W-4: whoever waits must come back when a lease or a hold ends, whatever effect began it.
-TEST(Apply, NamesWhenSomethingOfAQueueIsReadyLater) {
+// Waiting pops must be woken when a lease or delay ends.
+TEST(Apply, ReportsFutureWakeUps) {
   Node node;
   const auto apply_one = [&](Command command) {
     std::vector<Command> commands;

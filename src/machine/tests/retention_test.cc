@@ -1,4 +1,4 @@
-// Retention: what the planner lets go and what a watermark does to the rows (storage.md 17, B24, B25).
+// Tests the retention rules and the application of watermarks.
 #include <gtest/gtest.h>
 
 #include "machine/model/retention_policy.h"
@@ -21,8 +21,7 @@ store::QueueRow queue_row_of(std::int32_t retention, std::int32_t completed_afte
   return row;
 }
 
-// RT-7 and the table of 17.2
-TEST(Cutoffs, CountFromNowAndOnlyWhenTheirSettingIsOn) {
+TEST(Cutoffs, AreRelativeToNowAndOffWhenDisabled) {
   const std::int64_t now = 1'000'000 * kSecond;
   const Cutoffs on = cutoffs_of(queue_row_of(10, 20, 30), now, {}, 900 * kSecond);
   EXPECT_EQ(on.all, now - 10 * kSecond);
@@ -37,8 +36,7 @@ TEST(Cutoffs, CountFromNowAndOnlyWhenTheirSettingIsOn) {
   EXPECT_EQ(cutoffs_of(queue_row_of(0, 0, 0), now, {}, 0).furthest(), Cutoffs::kNever);
 }
 
-// RT-2
-TEST(Cutoffs, HashListsLiveForTheLongestOfTheirThreeTimes) {
+TEST(Cutoffs, HashesAreKeptForLongestWindow) {
   const std::int64_t now = 1'000'000 * kSecond;
   store::QueueRow row = queue_row_of(1, 50, 0);
   row.dedup_window_seconds = 100;
@@ -48,7 +46,7 @@ TEST(Cutoffs, HashListsLiveForTheLongestOfTheirThreeTimes) {
   EXPECT_EQ(cutoffs_of(row, now, {}, 10 * kSecond).txns, now - 50 * kSecond);
 }
 
-TEST(Cutoffs, RowsStayForAsLongAsAPopJudgesADelayByThem) {
+TEST(Cutoffs, RowsAreKeptForProcessingDelay) {
   const std::int64_t now = 1'000'000 * kSecond;
   store::QueueRow row;
   row.dedup_window_seconds = 10;
@@ -58,8 +56,7 @@ TEST(Cutoffs, RowsStayForAsLongAsAPopJudgesADelayByThem) {
   EXPECT_EQ(cutoffs.rows, now - 3'600 * kSecond);
 }
 
-// B25, RT-7
-TEST(Cutoffs, ASinkHoldKeepsWhatTheSinkHasNotCommittedUpToItsCap) {
+TEST(Cutoffs, SinkHoldKeepsUncommittedMessagesUpToCap) {
   const std::int64_t now = 1'000'000 * kSecond;
   store::QueueRow row = queue_row_of(10, 5, 10);
   row.retention_sink_hold = "default";
@@ -69,15 +66,15 @@ TEST(Cutoffs, ASinkHoldKeepsWhatTheSinkHasNotCommittedUpToItsCap) {
   EXPECT_EQ(held.all, end - kMinute);
   EXPECT_EQ(held.completed, end - kMinute);
   EXPECT_EQ(held.wait, now - 10 * kSecond);                           // ignores the hold
-  EXPECT_EQ(cutoffs_of(row, now, {}, 0).all, now - 3'600 * kSecond);  // no pointer: the cap
-  EXPECT_EQ(cutoffs_of(row, now, now - 9'999 * kSecond, 0).all, now - 3'600 * kSecond);  // stopped for good
+  EXPECT_EQ(cutoffs_of(row, now, {}, 0).all, now - 3'600 * kSecond);  // no commit: the cap applies
+  EXPECT_EQ(cutoffs_of(row, now, now - 9'999 * kSecond, 0).all, now - 3'600 * kSecond);  // stalled sink
   row.retention_seconds = 7'200;
   EXPECT_EQ(cutoffs_of(row, now, end, 0).all, now - 7'200 * kSecond);  // older than the hold anyway
   row.retention_sink_hold_max_seconds = 0;
   EXPECT_EQ(cutoffs_of(row, now, {}, 0).completed, now - 604'800 * kSecond);
 }
 
-// A partition with one append of three messages a minute.
+// A partition with four appends of three messages each, one minute apart.
 class Retention : public ::testing::Test {
  protected:
   void SetUp() override {
@@ -85,7 +82,7 @@ class Retention : public ::testing::Test {
     for (int i = 0; i < 4; ++i) {
       const std::string n = std::to_string(i);
       pid = node.push("p", {"a" + n, "b" + n, "c" + n}).pid;
-      stamps.push_back(partition().last_created_at);
+      timestamps.push_back(partition().last_created_at);
       node.now += kMinute;
     }
   }
@@ -98,15 +95,15 @@ class Retention : public ::testing::Test {
                                                store::Counter::retained_bytes));
     return bytes ? *store::decode_i64_row(*bytes) : 0;
   }
-  // Everything below the n-th append.
+  // Returns a proposal to delete the first `n` appends.
   RetentionMove below(std::size_t n) const {
     RetentionMove move;
     move.pid = pid;
     move.log_start_from = partition().log_start;
     move.log_start = move.txns_start = move.rows_start = static_cast<std::int64_t>(3 * n);
-    move.log_stamp = move.txns_stamp = move.rows_stamp = stamps.at(n - 1);
+    move.log_timestamp = move.txns_timestamp = move.rows_timestamp = timestamps.at(n - 1);
     move.retained_bytes = static_cast<std::uint64_t>(12 * n);
-    if (n < stamps.size()) move.oldest_live_at = stamps[n];
+    if (n < timestamps.size()) move.oldest_live_at = timestamps[n];
     return move;
   }
   RetentionOutcome run(RetentionMove move) {
@@ -118,11 +115,11 @@ class Retention : public ::testing::Test {
 
   Node node;
   Pid pid;
-  std::vector<std::int64_t> stamps;
+  std::vector<std::int64_t> timestamps;
   std::int64_t cleanup_us = 0;
 };
 
-TEST_F(Retention, OnlyTheProgressOfTheSinkThatTheHoldNamesReleasesMessages) {
+TEST_F(Retention, OnlyTheNamedSinkReleasesHold) {
   ConfigureCommand hold;
   hold.queue = "q";
   hold.texts["retentionSinkHold"] = "lake";
@@ -134,42 +131,40 @@ TEST_F(Retention, OnlyTheProgressOfTheSinkThatTheHoldNamesReleasesMessages) {
   EXPECT_EQ(run(move).moved, 1U);
 }
 
-// RT-8, RT-9, B24
-TEST_F(Retention, EachWatermarkMovesAsFarAsItsOwnCutoffAndHashListsOutliveMessages) {
-  EXPECT_EQ(run(below(2)).moved, 1U);  // 180 s old, and 240 s
+TEST_F(Retention, WatermarksAdvanceIndependently) {
+  EXPECT_EQ(run(below(2)).moved, 1U);  // the appends are 240 s and 180 s old
   EXPECT_EQ(partition().log_start, 6);
   EXPECT_EQ(partition().txns_start, 0);  // the second is within the dedup window
-  EXPECT_EQ(partition().oldest_live_at, stamps[2]);
+  EXPECT_EQ(partition().oldest_live_at, timestamps[2]);
   EXPECT_EQ(retained(), 24);
   RetentionMove move = below(1);
-  move.log_stamp = 0;
+  move.log_timestamp = 0;
   EXPECT_EQ(run(move).moved, 1U);
   EXPECT_EQ(partition().txns_start, 3);
   EXPECT_EQ(partition().rows_start, 3);
   EXPECT_EQ(node.store.rows(Keyspace::txns), 3U);
-  // Its payload is gone, its id is not.
+  // The id is still deduplicated after the payload was deleted.
   EXPECT_EQ(node.push("p", {"a1"}).items[0].status, PushItemOutcome::Status::duplicate);
 }
 
-// RT-11, B24
-TEST_F(Retention, MovesThatNoLongerHoldAreDropped) {
+TEST_F(Retention, DropsInvalidOrStaleProposals) {
   EXPECT_EQ(run(below(3)).dropped, 1U);  // not due
   RetentionMove inside = below(2);
   inside.log_start = inside.txns_start = inside.rows_start = 5;  // within an append
   EXPECT_EQ(run(inside).dropped, 1U);
-  RetentionMove wrong_stamp = below(2);
-  wrong_stamp.log_stamp = wrong_stamp.txns_stamp = wrong_stamp.rows_stamp = 1;
-  EXPECT_EQ(run(wrong_stamp).dropped, 1U);
+  RetentionMove wrong_timestamp = below(2);
+  wrong_timestamp.log_timestamp = wrong_timestamp.txns_timestamp = wrong_timestamp.rows_timestamp = 1;
+  EXPECT_EQ(run(wrong_timestamp).dropped, 1U);
   EXPECT_EQ(run(below(2)).moved, 1U);
   const auto log_only = [&](std::size_t n) {
     RetentionMove move = below(n);
-    move.txns_stamp = move.rows_stamp = 0;
+    move.txns_timestamp = move.rows_timestamp = 0;
     return move;
   };
   EXPECT_EQ(run(log_only(1)).dropped, 1U);  // backwards
   node.now += kMinute;
   RetentionMove stale = log_only(3);
-  stale.log_start_from = 0;  // its bytes were counted from elsewhere
+  stale.log_start_from = 0;  // scanned from an outdated log_start
   EXPECT_EQ(run(stale).dropped, 1U);
   EXPECT_EQ(partition().log_start, 6);
   EXPECT_EQ(run(log_only(3)).moved, 1U);
@@ -178,7 +173,6 @@ TEST_F(Retention, MovesThatNoLongerHoldAreDropped) {
   EXPECT_EQ(run(unknown).dropped, 1U);
 }
 
-// RT-11
 TEST_F(Retention, OnePartitionMovesOnceInAnEntry) {
   RetentionCommand command;
   command.moves = {below(1), below(2)};
@@ -188,8 +182,7 @@ TEST_F(Retention, OnePartitionMovesOnceInAnEntry) {
   EXPECT_EQ(out.dropped, 1U);
 }
 
-// 17.2: completed
-TEST_F(Retention, CompletedMessagesGoWhenEveryGroupHasFinishedThem) {
+TEST_F(Retention, DeletesMessagesCompletedByEveryGroup) {
   node.configure({{"retentionSeconds", 0}, {"completedRetentionSeconds", 30}});
   EXPECT_EQ(run(below(2)).dropped, 1U);  // no group: nothing is completed
   PopCommand pop = node.pop_command(6);
@@ -209,16 +202,15 @@ TEST_F(Retention, CompletedMessagesGoWhenEveryGroupHasFinishedThem) {
   EXPECT_EQ(partition().log_start, 6);
   EXPECT_TRUE(completed({5, {}}, 5, 10));
   EXPECT_FALSE(completed({4, {}}, 5, 10));
-  EXPECT_FALSE(completed({5, 10}, 5, 10));  // a group that waits for what is stamped 10 and later
+  EXPECT_FALSE(completed({5, 10}, 5, 10));  // a group subscribed from timestamp 10
   EXPECT_TRUE(completed({5, 11}, 5, 10));
   EXPECT_FALSE(completed({}, 5, 10));
 }
 
-// RT-9 and HD-37: nothing is left of the gauges when nothing is left of the messages.
 TEST_F(Retention, AnEmptiedPartitionRetainsNothing) {
   node.now += 10 * kMinute;
   RetentionMove all = below(4);
-  all.retained_bytes = 1;  // whatever the proposer counted
+  all.retained_bytes = 1;  // deliberately too low
   EXPECT_EQ(run(all).moved, 1U);
   EXPECT_EQ(retained(), 0);
   EXPECT_EQ(partition().log_start, 12);
@@ -228,13 +220,13 @@ TEST_F(Retention, AnEmptiedPartitionRetainsNothing) {
   EXPECT_TRUE(node.pop().claims.empty());
   EXPECT_EQ(node.cursor(pid)->committed, 11);
   EXPECT_FALSE(node.pending(pid));
-  // Offsets go on, and the gauges with them.
+  // Offsets and counters continue with the next push.
   EXPECT_EQ(node.push("p", {"z"}).items[0].offset, 12U);
   EXPECT_EQ(retained(), 3);
 }
 
-// RT-9 with QUEEN_RAFT_ROWS_WINDOW, B24
-TEST_F(Retention, RowsOfRetainedMessagesLeaveByTheDedupWindowAlone) {
+// Controlled by QUEEN_RAFT_ROWS_WINDOW.
+TEST_F(Retention, EvictsRowsAfterDedupWindow) {
   node.configure({{"retentionEnabled", 0}});
   node.now += 10 * kMinute;
   RetentionMove move = below(4);
@@ -249,8 +241,7 @@ TEST_F(Retention, RowsOfRetainedMessagesLeaveByTheDedupWindowAlone) {
   EXPECT_EQ(node.store.rows(Keyspace::txns), 0U);
 }
 
-// api-messaging D-3, and the bound of storage.md 8.2 when it is asked for
-TEST_F(Retention, DeadLettersOutliveTheirMessagesUnlessTheyAreToGo) {
+TEST_F(Retention, KeepsDeadLettersByDefault) {
   const auto out = node.pop(3);
   AckCommand ack;
   for (const char* id : {"a0", "b0"})
@@ -267,18 +258,17 @@ TEST_F(Retention, DeadLettersOutliveTheirMessagesUnlessTheyAreToGo) {
   EXPECT_EQ(node.store.rows(Keyspace::dlq_by_pos), 1U);
 }
 
-// RT-3, RT-13, RT-14
-TEST_F(Retention, APartitionIsRemovedOnlyWhenNothingIsInIt) {
+TEST_F(Retention, RemovesOnlyEmptyIdlePartitions) {
   RetentionMove remove;
   remove.pid = pid;
   remove.remove = true;
-  EXPECT_EQ(run(remove).dropped, 1U);  // off
+  EXPECT_EQ(run(remove).dropped, 1U);  // cleanup is disabled
   cleanup_us = 30 * kMinute;
   node.now += 60 * kMinute;
   EXPECT_EQ(run(remove).dropped, 1U);  // retains messages
   node.one<PopOutcome>(node.pop_command(3));
   EXPECT_EQ(run(below(4)).moved, 1U);
-  EXPECT_EQ(run(remove).dropped, 1U);  // a cursor of today
+  EXPECT_EQ(run(remove).dropped, 1U);  // a cursor was used recently
   node.now += 60 * kMinute;
   EXPECT_EQ(run(remove).removed, 1U);
   for (const Keyspace gone :
@@ -291,7 +281,6 @@ TEST_F(Retention, APartitionIsRemovedOnlyWhenNothingIsInIt) {
   EXPECT_EQ(again.items[0].offset, 0U);
 }
 
-// RT-13
 TEST_F(Retention, APartitionWithADeadLetterIsNotRemoved) {
   const auto out = node.pop(3);
   AckCommand ack;

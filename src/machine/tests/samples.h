@@ -1,4 +1,4 @@
-// Entries with one effect of each kind, with every field set: what the golden files hold.
+// The entries in the golden files. Together they cover every effect kind.
 #pragma once
 
 #include "machine/model/effects.h"
@@ -31,16 +31,16 @@ inline Entry sample_entry_of_catalogue_1() {
   cursor.attempt_offset = 5;
   cursor.attempt_count = 1;
   cursor.released = store::ReleasedLease{"before", 1, 4};
-  store::DeadLetterRow letter;
-  letter.pid = Pid{41};
-  letter.group = "g";
-  letter.offset = 3;
-  letter.message_id = numbered_uuid(5);
-  letter.transaction_id = "t-3";
-  letter.payload = "{\"kwh\":12.50}";
-  letter.error = "offline";
-  letter.retry_count = 2;
-  letter.failed_at = 1'700'000'000'000'001;
+  store::DeadLetterRow dead_letter;
+  dead_letter.pid = Pid{41};
+  dead_letter.group = "g";
+  dead_letter.offset = 3;
+  dead_letter.message_id = numbered_uuid(5);
+  dead_letter.transaction_id = "t-3";
+  dead_letter.payload = "{\"kwh\":12.50}";
+  dead_letter.error = "offline";
+  dead_letter.retry_count = 2;
+  dead_letter.failed_at = 1'700'000'000'000'001;
   store::KvRow kv;
   kv.value = "42.00";
   kv.version = 9;
@@ -63,7 +63,7 @@ inline Entry sample_entry_of_catalogue_1() {
       PartitionCreate{Pid{41}, numbered_uuid(6), kTenant, "meters", "unit-7", 1'700'000'000'000'001});
   entry.effects.emplace_back(append);
   entry.effects.emplace_back(CursorSet{Pid{41}, "g", cursor, 1});
-  entry.effects.emplace_back(DlqInsert{numbered_uuid(7), kTenant, "meters", letter});
+  entry.effects.emplace_back(DlqInsert{numbered_uuid(7), kTenant, "meters", dead_letter});
   entry.effects.emplace_back(KvPut{kTenant, "carts", "c-81", kv});
   entry.effects.emplace_back(KvDelete{kTenant, "carts", "c-99"});
   return entry;

@@ -1,4 +1,4 @@
-// Seeks, subscriptions and renewals (api-messaging.md 9.2, 9.3, 6).
+// Tests seeks, subscription changes and lease renewal.
 #include <gtest/gtest.h>
 
 #include "machine/tests/harness.h"
@@ -29,27 +29,27 @@ AckItemOutcome ack(Node& node, Pid pid, const std::string& id, const std::string
   command.items.push_back(node.ack_item(pid, id, AckStatus::completed, lease));
   return node.one<AckOutcome>(command).items[0];
 }
-// Three appends in each partition, a second apart; gives the stamps.
+// Pushes three messages to each partition, one second apart, and returns their timestamps.
 std::vector<std::int64_t> three_each(Node& node, const std::vector<std::string>& partitions) {
-  std::vector<std::int64_t> stamps;
+  std::vector<std::int64_t> timestamps;
   for (const char* id : {"a", "b", "c"}) {
     node.now += kSecond;
-    stamps.push_back(node.now);
+    timestamps.push_back(node.now);
     for (const std::string& partition : partitions) node.push(partition, {id});
   }
-  return stamps;
+  return timestamps;
 }
 
-// G-1: the first message stamped at or after the time, the end when there is none.
-TEST(Seek, PutsTheCursorBeforeTheFirstMessageThatIsLateEnough) {
+// If no message is at or after the time, the cursor moves to the end.
+TEST(Seek, MovesToFirstMessageAtOrAfterTimestamp) {
   Node node;
-  const auto stamps = three_each(node, {"p"});
+  const auto timestamps = three_each(node, {"p"});
   const std::vector<std::pair<std::optional<std::int64_t>, std::int64_t>> rows = {
       {0, -1},
-      {stamps[0] - 1, -1},
-      {stamps[1] - kSecond / 2, 0},
-      {stamps[2] - kSecond / 2, 1},
-      {stamps[2] + kSecond, 2},
+      {timestamps[0] - 1, -1},
+      {timestamps[1] - kSecond / 2, 0},
+      {timestamps[2] - kSecond / 2, 1},
+      {timestamps[2] + kSecond, 2},
       {std::nullopt, 2}};
   for (const auto& [since, committed] : rows) {
     const auto out = node.one<SeekOutcome>(seek_to(since));
@@ -59,8 +59,7 @@ TEST(Seek, PutsTheCursorBeforeTheFirstMessageThatIsLateEnough) {
   }
 }
 
-// G-1: never below the log start.
-TEST(Seek, GoesNoFurtherBackThanWhatIsRetained) {
+TEST(Seek, IsClampedToLogStart) {
   Node node;
   three_each(node, {"p"});
   Entry entry;
@@ -77,7 +76,7 @@ TEST(Seek, GoesNoFurtherBackThanWhatIsRetained) {
   EXPECT_EQ(node.cursor(Pid{1}, "g")->committed, 1);
 }
 
-// G-2: every partition gets a cursor; those made later follow the registration.
+// Partitions created later start according to the subscription.
 TEST(Seek, MovesEveryPartitionThatExistsAndNoLaterOne) {
   Node node;
   node.one<PopOutcome>(pop_of(node, "g"));
@@ -94,8 +93,7 @@ TEST(Seek, MovesEveryPartitionThatExistsAndNoLaterOne) {
   EXPECT_EQ(out.claims[0].partition, "late");
 }
 
-// 9.2: the partition route moves that one alone.
-TEST(Seek, OfOnePartitionLeavesTheOthers) {
+TEST(Seek, MovesOnlyTheNamedPartition) {
   Node node;
   three_each(node, {"p1", "p2"});
   SeekCommand seek = seek_to(std::nullopt);
@@ -110,14 +108,13 @@ TEST(Seek, OfOnePartitionLeavesTheOthers) {
   EXPECT_FALSE(node.one<SeekOutcome>(seek).found);
 }
 
-// G-3, L-3: leases end, and what becomes available is pending at once.
-TEST(Seek, EndsLeasesAndArmsWhatBecomesAvailable) {
+TEST(Seek, EndsLeasesAndMarksPartitionsPending) {
   Node node;
-  const auto stamps = three_each(node, {"p"});
+  const auto timestamps = three_each(node, {"p"});
   node.one<PopOutcome>(pop_of(node, "g"));
   const std::string lease = node.last_lease;
   ASSERT_TRUE(ack(node, Pid{1}, "b", lease).success);
-  node.one<SeekOutcome>(seek_to(stamps[0] - 1));
+  node.one<SeekOutcome>(seek_to(timestamps[0] - 1));
   EXPECT_FALSE(node.cursor(Pid{1}, "g")->worker);
   EXPECT_EQ(node.store.rows(store::Keyspace::leases_by_worker), 0U);
   EXPECT_EQ(ack(node, Pid{1}, "c", lease).error, "invalid or expired lease");
@@ -128,8 +125,7 @@ TEST(Seek, EndsLeasesAndArmsWhatBecomesAvailable) {
   EXPECT_EQ(out.claims[0].delivery_attempt, 1U);
 }
 
-// W-4: the entry says whose pops are to be woken.
-TEST(Seek, SaysThatTheQueueHasSomethingNew) {
+TEST(Seek, WakesWaitingPops) {
   Node node;
   three_each(node, {"p"});
   node.one<SeekOutcome>(seek_to(std::nullopt));
@@ -140,18 +136,16 @@ TEST(Seek, SaysThatTheQueueHasSomethingNew) {
   EXPECT_EQ(applied.queues[0].queue, "q");
 }
 
-// G-4, EN-7
-TEST(Seek, ARepeatChangesNothing) {
+TEST(Seek, RepeatedSeekIsNotLogged) {
   Node node;
-  const auto stamps = three_each(node, {"p1", "p2"});
-  node.one<SeekOutcome>(seek_to(stamps[1] - 1));
+  const auto timestamps = three_each(node, {"p1", "p2"});
+  node.one<SeekOutcome>(seek_to(timestamps[1] - 1));
   const std::size_t entries = node.entries.size();
-  EXPECT_EQ(node.one<SeekOutcome>(seek_to(stamps[1] - 1)).partitions, 2U);
+  EXPECT_EQ(node.one<SeekOutcome>(seek_to(timestamps[1] - 1)).partitions, 2U);
   EXPECT_EQ(node.entries.size(), entries);
 }
 
-// A step is short however many partitions there are, and those made after the first are left out.
-TEST(Seek, GoesInStepsAndEndsWhilePartitionsAreMade) {
+TEST(Seek, RunsInStepsAndIgnoresNewPartitions) {
   Node node;
   for (int i = 0; i < 23; ++i) {
     PushCommand push;
@@ -165,8 +159,8 @@ TEST(Seek, GoesInStepsAndEndsWhilePartitionsAreMade) {
     const auto out = node.one<SeekOutcome>(seek);
     steps.push_back(out.partitions);
     node.push("late" + std::to_string(steps.size()), {"x"});
-    more = out.again.has_value();
-    seek.from_pid = out.again.value_or(0);
+    more = out.resume_from.has_value();
+    seek.from_pid = out.resume_from.value_or(0);
     seek.pid_end = out.pid_end;
   }
   EXPECT_EQ(steps, (std::vector<std::uint32_t>{1'000, 1'000, 300}));
@@ -179,36 +173,36 @@ SubscribeOutcome subscribe(Node& node, std::int64_t from_us, const std::string& 
   for (;;) {
     const auto out = node.one<SubscribeOutcome>(command);
     total.rows += out.rows;
-    if (!out.again) return total;
-    command.from_queue = *out.again;
+    if (!out.resume_from) return total;
+    command.from_queue = *out.resume_from;
   }
 }
 
-// G-5: cursors stay; partitions without one start from the instant, which may be earlier or later.
+// Existing cursors do not move. The new start may be earlier or later than the old one.
 TEST(Subscription, DecidesWherePartitionsWithoutACursorStart) {
   Node node;
-  const auto stamps = three_each(node, {"p1", "p2"});
+  const auto timestamps = three_each(node, {"p1", "p2"});
   node.one<PopOutcome>(pop_of(node, "g", Subscription::Mode::fresh));
   EXPECT_FALSE(node.pending(Pid{1}, "g"));
   SeekCommand seek = seek_to(std::nullopt);
   seek.partition = "p1";
   node.one<SeekOutcome>(seek);
-  EXPECT_EQ(subscribe(node, stamps[1] - 1).rows, 1U);
+  EXPECT_EQ(subscribe(node, timestamps[1] - 1).rows, 1U);
   EXPECT_EQ(node.cursor(Pid{1}, "g")->committed, 2);
   EXPECT_FALSE(node.pending(Pid{1}, "g"));
   EXPECT_TRUE(node.pending(Pid{2}, "g"));
-  // Later than all there is: nothing is wanted any more.
+  // A start in the future excludes all existing messages.
   subscribe(node, node.now + 60 * kSecond);
   EXPECT_FALSE(node.pending(Pid{2}, "g"));
   EXPECT_TRUE(node.one<PopOutcome>(pop_of(node, "g")).claims.empty());
-  subscribe(node, stamps[1] - 1);
+  subscribe(node, timestamps[1] - 1);
   const auto out = node.one<PopOutcome>(pop_of(node, "g"));
   ASSERT_EQ(out.claims.size(), 1U);
   EXPECT_EQ(out.claims[0].partition, "p2");
   EXPECT_EQ(out.claims[0].first, 1U);
 }
 
-// G-5: on every queue of the tenant where it is registered, one queue an entry; others are left alone.
+// Each entry changes one queue. Other groups are unaffected.
 TEST(Subscription, ChangesEveryRegistrationOfTheGroupInSteps) {
   Node node;
   for (const char* queue : {"a", "b", "c"}) {
@@ -231,7 +225,7 @@ TEST(Subscription, ChangesEveryRegistrationOfTheGroupInSteps) {
   EXPECT_EQ(subscribe(node, node.now, "nobody").rows, 0U);
 }
 
-// F-4: queue mode starts at the oldest message, whatever is asked for.
+// Queue mode always starts at the oldest message.
 TEST(Subscription, LeavesQueueModeAlone) {
   Node node;
   node.pop();
@@ -240,8 +234,7 @@ TEST(Subscription, LeavesQueueModeAlone) {
   EXPECT_EQ(node.pop().claims.size(), 1U);
 }
 
-//
-TEST(Renew, ProlongsEveryLeaseOfTheIdAndNothingElse) {
+TEST(Renew, ExtendsAllLeasesWithTheId) {
   Node node;
   three_each(node, {"p1", "p2", "p3"});
   node.one<PopOutcome>(pop_of(node, "g"));
@@ -258,7 +251,6 @@ TEST(Renew, ProlongsEveryLeaseOfTheIdAndNothingElse) {
   EXPECT_EQ(after, before);
 }
 
-// X-1, EN-7
 TEST(Renew, NeverShortens) {
   Node node;
   three_each(node, {"p"});
@@ -272,8 +264,7 @@ TEST(Renew, NeverShortens) {
   EXPECT_EQ(node.entries.size(), entries);
 }
 
-//
-TEST(Renew, FindsNothingUnknownForeignReleasedOrExpired) {
+TEST(Renew, IgnoresUnknownForeignReleasedAndExpiredLeases) {
   Node node;
   three_each(node, {"p"});
   node.one<PopOutcome>(pop_of(node, "g"));
@@ -295,8 +286,7 @@ TEST(Renew, FindsNothingUnknownForeignReleasedOrExpired) {
   EXPECT_TRUE(nothing(next));
 }
 
-// L-1: a renewed lease keeps others out until its new end.
-TEST(Renew, KeepsOtherPopsOutUntilTheNewEnd) {
+TEST(Renew, BlocksOtherPopsUntilNewExpiry) {
   Node node;
   three_each(node, {"p"});
   node.one<PopOutcome>(pop_of(node, "g"));
@@ -309,7 +299,6 @@ TEST(Renew, KeepsOtherPopsOutUntilTheNewEnd) {
   EXPECT_TRUE(ack(node, Pid{1}, "c", lease).success);
 }
 
-// A barrier makes no entry: its answer alone is what counts.
 TEST(Barrier, ChangesNothing) {
   Node node;
   const auto cycle = node.plan({node.command(BarrierCommand{})});

@@ -1,4 +1,4 @@
-// Streams: registration, cycles, and what goes with a partition (api-state.md 5).
+// Tests streams query registration, cycles and state cleanup.
 #include <gtest/gtest.h>
 
 #include "machine/model/retention_policy.h"
@@ -30,7 +30,7 @@ struct Leased {
   Pid pid;
   std::string lease;
 };
-// Pushes messages 0.. and leases all of them for the group.
+// Pushes `count` messages and leases them for the group.
 Leased leased(Node& node, std::size_t count = 4) {
   std::vector<std::string> ids;
   for (std::size_t i = 0; i < count; ++i) ids.push_back("m" + std::to_string(i));
@@ -57,7 +57,7 @@ StreamsCycleCommand acking(const Uuid& query, const Leased& at) {
   return out;
 }
 
-// `key=value;` of a query's state in one partition.
+// Formats a query's state in one partition as `key=value;` pairs.
 std::string state_of(const Node& node, const Uuid& query, Pid pid) {
   std::string out;
   node.store.scan(Keyspace::streams_state, store::streams_state_prefix(query, pid), {},
@@ -76,7 +76,6 @@ std::string findings_of(const Node& node) {
   return out;
 }
 
-// ST-1, ST-5
 TEST(StreamsRegister, FindsAQueryByItsName) {
   Node node;
   const auto first = node.one<StreamsRegisterOutcome>(registration(node, "sales"));
@@ -94,19 +93,18 @@ TEST(StreamsRegister, FindsAQueryByItsName) {
   EXPECT_EQ(row->source, "q2");
   EXPECT_EQ(row->sink, "out");
   EXPECT_EQ(row->updated, row->created + kSecond);
-  // With nothing new nothing is logged.
+  // An unchanged registration is not logged.
   const std::size_t entries = node.entries.size();
   node.now += kSecond;
   node.one<StreamsRegisterOutcome>(again);
   EXPECT_EQ(node.entries.size(), entries);
   EXPECT_EQ(node.store.rows(Keyspace::queues), 0U);
   EXPECT_EQ(node.store.rows(Keyspace::groups), 0U);
-  // Another tenant's query of that name is another query.
+  // Query names are scoped to the tenant.
   EXPECT_TRUE(node.one<StreamsRegisterOutcome>(registration(node, "sales"), numbered_uuid(77).str()).fresh);
 }
 
-// ST-2, ST-3
-TEST(StreamsRegister, AnotherHashNeedsAResetAndDropsTheState) {
+TEST(StreamsRegister, ChangedHashRequiresResetAndDropsState) {
   Node node;
   const Uuid query = registered(node);
   const Uuid other = registered(node, "other");
@@ -115,9 +113,9 @@ TEST(StreamsRegister, AnotherHashNeedsAResetAndDropsTheState) {
   StreamsCycleCommand flush = cycle_of(other, at.pid);
   flush.push = {};
   node.one<StreamsCycleOutcome>(flush);
-  const auto refused = node.one<StreamsRegisterOutcome>(registration(node, "sales", "h2"));
-  EXPECT_TRUE(refused.mismatch && !refused.reset);
-  EXPECT_EQ(refused.query_id, query);
+  const auto rejected = node.one<StreamsRegisterOutcome>(registration(node, "sales", "h2"));
+  EXPECT_TRUE(rejected.mismatch && !rejected.reset);
+  EXPECT_EQ(rejected.query_id, query);
   EXPECT_EQ(state_of(node, query, at.pid), "k={\"n\":1};");
   StreamsRegisterCommand reset = registration(node, "sales", "h2");
   reset.reset = true;
@@ -126,11 +124,10 @@ TEST(StreamsRegister, AnotherHashNeedsAResetAndDropsTheState) {
   EXPECT_EQ(done.query_id, query);
   EXPECT_EQ(state_of(node, query, at.pid), "");
   EXPECT_EQ(state_of(node, other, at.pid), "k={\"n\":1};");
-  EXPECT_EQ(node.cursor(at.pid, kGroup)->committed, 3);  // the group's place is kept
+  EXPECT_EQ(node.cursor(at.pid, kGroup)->committed, 3);  // the cursor is kept
 }
 
-// ST-4
-TEST(StreamsRegister, HoldsNewQueriesToTheLimit) {
+TEST(StreamsRegister, EnforcesQueryLimit) {
   Node node;
   registered(node, "a");
   StreamsRegisterCommand second = registration(node, "b");
@@ -142,7 +139,6 @@ TEST(StreamsRegister, HoldsNewQueriesToTheLimit) {
   EXPECT_FALSE(node.one<StreamsRegisterOutcome>(known).denied);
 }
 
-// ST-8, ST-12, ST-16
 TEST(StreamsCycle, CommitsStatePushesAndTheAckInOneEntry) {
   Node node;
   const Uuid query = registered(node);
@@ -168,8 +164,7 @@ TEST(StreamsCycle, CommitsStatePushesAndTheAckInOneEntry) {
   EXPECT_EQ(findings_of(node), "");
 }
 
-// ST-10, ST-18
-TEST(StreamsCycle, RefusesALeaseThatIsNotThePartitionsLiveOne) {
+TEST(StreamsCycle, RejectsWrongOrExpiredLease) {
   Node node;
   const Uuid query = registered(node);
   const Leased at = leased(node);
@@ -179,18 +174,17 @@ TEST(StreamsCycle, RefusesALeaseThatIsNotThePartitionsLiveOne) {
   EXPECT_EQ(node.one<StreamsCycleOutcome>(foreign).reason, "bad_lease");
   EXPECT_EQ(node.entries.size(), entries);
   EXPECT_EQ(node.one<StreamsCycleOutcome>(acking(query, at)).reason, "");
-  // The retry of what was committed finds its lease gone.
+  // A retry of a committed cycle fails because its lease was released.
   StreamsCycleCommand retry = acking(query, at);
   retry.push = {};
   EXPECT_EQ(node.one<StreamsCycleOutcome>(retry).reason, "bad_lease");
-  // One that ran out is none.
+  // An expired lease is rejected.
   const Leased late = leased(node, 8);
   node.now += 3'600 * kSecond;
   EXPECT_EQ(node.one<StreamsCycleOutcome>(acking(query, late)).reason, "bad_lease");
 }
 
-// ST-11
-TEST(StreamsCycle, ANackReleasesAndStoresTheRest) {
+TEST(StreamsCycle, NackReleasesLeaseAndCommitsState) {
   Node node;
   const Uuid query = registered(node);
   const Leased at = leased(node);
@@ -204,13 +198,12 @@ TEST(StreamsCycle, ANackReleasesAndStoresTheRest) {
   EXPECT_FALSE(node.cursor(at.pid, kGroup)->worker);
   EXPECT_EQ(state_of(node, query, at.pid), "k={\"n\":1};");
   EXPECT_EQ(findings_of(node), "");
-  // Everything comes again.
+  // The whole batch is redelivered.
   PopCommand pop = node.pop_command();
   pop.group = kGroup;
   EXPECT_EQ(node.one<PopOutcome>(pop).claims.at(0).first, 0U);
 }
 
-// ST-13
 TEST(StreamsCycle, MovesByCountAndKeepsTheLease) {
   Node node;
   const Uuid query = registered(node);
@@ -230,7 +223,7 @@ TEST(StreamsCycle, MovesByCountAndKeepsTheLease) {
   EXPECT_EQ(node.cursor(at.pid, kGroup)->committed, 2);
   EXPECT_EQ(node.cursor(at.pid, kGroup)->worker, at.lease);
   EXPECT_EQ(findings_of(node), "");
-  // The tail comes back when the lease runs out, and not before.
+  // The remainder is redelivered only after the lease expires.
   PopCommand pop = node.pop_command();
   pop.group = kGroup;
   EXPECT_TRUE(node.one<PopOutcome>(pop).claims.empty());
@@ -239,8 +232,8 @@ TEST(StreamsCycle, MovesByCountAndKeepsTheLease) {
   EXPECT_EQ(node.one<PopOutcome>(pop).claims.at(0).first, 3U);
 }
 
-// ST-13: never past the end; a lease over nothing is none.
-TEST(StreamsCycle, CountsNoFurtherThanTheBatch) {
+// Reaching the end of the batch releases the lease.
+TEST(StreamsCycle, ClampsAckCountToBatch) {
   Node node;
   const Uuid query = registered(node);
   const Leased at = leased(node);
@@ -255,8 +248,7 @@ TEST(StreamsCycle, CountsNoFurtherThanTheBatch) {
   EXPECT_EQ(findings_of(node), "");
 }
 
-// ST-9, ST-14
-TEST(StreamsCycle, WithoutALeasedBatchThereIsNothingToAck) {
+TEST(StreamsCycle, AckRequiresLeasedBatch) {
   Node node;
   const Uuid query = registered(node);
   const Pid pid = node.push("p", {"a"}).pid;
@@ -273,13 +265,12 @@ TEST(StreamsCycle, WithoutALeasedBatchThereIsNothingToAck) {
   done.push = {};
   EXPECT_EQ(node.one<StreamsCycleOutcome>(done).reason, "");
   EXPECT_EQ(node.one<StreamsCycleOutcome>(cycle).reason, "no_batch");
-  // An idle flush asks for no lease.
+  // A cycle without an ack needs no lease.
   StreamsCycleCommand flush = cycle_of(query, pid);
   flush.push = {};
   EXPECT_EQ(node.one<StreamsCycleOutcome>(flush).reason, "");
 }
 
-// ST-15, DD-10
 TEST(StreamsCycle, ADuplicateRollsEverythingBack) {
   Node node;
   const Uuid query = registered(node);
@@ -294,18 +285,18 @@ TEST(StreamsCycle, ADuplicateRollsEverythingBack) {
   EXPECT_EQ(node.cursor(at.pid, kGroup)->worker, at.lease);
 }
 
-TEST(StreamsCycle, AFlaggedSinkTakesNoPlaintext) {
+TEST(StreamsCycle, EncryptedSinkRejectsPlaintext) {
   Node node;
   const Uuid query = registered(node);
   const Leased at = leased(node);
   node.configure({{"encryptionEnabled", 1}}, "sink");
   EXPECT_EQ(node.one<StreamsCycleOutcome>(acking(query, at)).reason, "encryption_required");
-  StreamsCycleCommand sealed = acking(query, at);
-  sealed.push.batches[0].sealed = true;
-  EXPECT_EQ(node.one<StreamsCycleOutcome>(sealed).reason, "");
+  StreamsCycleCommand encrypted = acking(query, at);
+  encrypted.push.batches[0].encrypted = true;
+  EXPECT_EQ(node.one<StreamsCycleOutcome>(encrypted).reason, "");
 }
 
-TEST(StreamsCycle, KnowsItsOwnTenantAlone) {
+TEST(StreamsCycle, RejectsUnknownOrForeignIds) {
   Node node;
   const Uuid query = registered(node);
   const Leased at = leased(node);
@@ -316,7 +307,7 @@ TEST(StreamsCycle, KnowsItsOwnTenantAlone) {
   EXPECT_TRUE(node.one<StreamsCycleOutcome>(acking(query, at)).found);
 }
 
-TEST(StreamsState, GoesWithItsQueueInSteps) {
+TEST(StreamsState, IsDeletedWithQueueInSteps) {
   Node node;
   const Uuid first = registered(node, "a"), second = registered(node, "b");
   const Pid pid = node.push("p", {"x"}).pid, kept = node.push("p", {"x"}, "other").pid;
@@ -342,8 +333,8 @@ TEST(StreamsState, GoesWithItsQueueInSteps) {
   EXPECT_EQ(findings_of(node), "");
 }
 
-// RT-13: open windows wait for the partition's next message.
-TEST(StreamsState, KeepsItsIdlePartition) {
+// Open windows wait for the partition's next message.
+TEST(StreamsState, PreventsIdlePartitionCleanup) {
   Node node;
   const Uuid query = registered(node);
   const Pid pid = node.push("p", {"x"}).pid;

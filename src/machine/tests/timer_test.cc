@@ -1,4 +1,4 @@
-// Timers (api-state.md 3.4): what scheduling, cancelling and firing decide.
+// Tests the scheduling, cancellation and firing of timers.
 #include <gmock/gmock.h>
 
 #include <limits>
@@ -54,8 +54,8 @@ class Timers : public ::testing::Test {
   }
   std::size_t due_rows() { return node.store.rows(store::Keyspace::timers_due); }
 
-  // What a broker that read these timers now would submit.
-  TimerFireCommand fire_of(const std::vector<std::string>& keys, const std::string& letter = {}) {
+  // Builds the command that the broker would submit for these timers.
+  TimerFireCommand fire_of(const std::vector<std::string>& keys, const std::string& dead_letter = {}) {
     TimerFireCommand fire;
     std::map<std::string, std::size_t> batches;
     for (const std::string& key : keys) {
@@ -64,9 +64,9 @@ class Timers : public ::testing::Test {
       if (fresh) fire.push.batches.emplace_back().partition = timer.partition;
       PushBatch& batch = fire.push.batches[at->second];
       batch.queue = "q";
-      TimerFireCommand::One one{
+      TimerFireCommand::Timer one{
           "q", key, timer.message_id, at->second, static_cast<std::uint32_t>(batch.items()), std::nullopt};
-      if (!letter.empty()) one.letter = letter;
+      if (!dead_letter.empty()) one.dead_letter_payload = dead_letter;
       fire.timers.push_back(one);
       batch.hashes += xxh3_128(timer.transaction_id).view();
       batch.frames += "<" + timer.transaction_id + ">";
@@ -93,7 +93,7 @@ class Timers : public ::testing::Test {
   Node node;
 };
 
-TEST_F(Timers, ScheduleAnswersItsStampPlusTheDelay) {
+TEST_F(Timers, ScheduleReturnsEntryTimePlusDelay) {
   const auto out = schedule("k", 900 * kSecond, "x");
   EXPECT_EQ(out.status, Status::scheduled);
   EXPECT_EQ(out.transaction_id, "x");
@@ -103,11 +103,11 @@ TEST_F(Timers, ScheduleAnswersItsStampPlusTheDelay) {
   EXPECT_EQ(timer.deliver_at, out.deliver_at);
   EXPECT_EQ(timer.created, node.entries.back().now_us);
   EXPECT_EQ(due_rows(), 1U);
-  // A timer makes no queue before it fires.
+  // Scheduling does not create the queue.
   EXPECT_EQ(node.store.rows(store::Keyspace::queues), 0U);
 }
 
-TEST_F(Timers, DelaysBeyondAllTimeAndBeforeItAreKept) {
+TEST_F(Timers, ExtremeDelaysSaturate) {
   constexpr std::int64_t kFar = std::numeric_limits<std::int64_t>::max();
   EXPECT_EQ(schedule("far", kFar).deliver_at, kFar);
   EXPECT_EQ(schedule("past", -kFar).deliver_at, 0);
@@ -120,7 +120,7 @@ TEST_F(Timers, RescheduleReplacesAllButCreation) {
   TimerFireCommand failing = fire_of({"k"});
   failing.push.batch_bytes_max = 1;
   pass(2 * kSecond);
-  EXPECT_EQ(node.one<TimerFireOutcome>(failing).refused, 1U);
+  EXPECT_EQ(node.one<TimerFireOutcome>(failing).failed, 1U);
   EXPECT_EQ(row("k")->attempts, 1U);
   TimerOp op = schedule_op("k", 5 * kSecond, "y");
   op.partition = "other";
@@ -139,7 +139,7 @@ TEST_F(Timers, RescheduleReplacesAllButCreation) {
   EXPECT_EQ(due_rows(), 1U);
 }
 
-TEST_F(Timers, CancelTellsTheTimersIdAndAbsentTheOneThatWasSent) {
+TEST_F(Timers, CancelReturnsStoredIdOrEchoesRequestId) {
   schedule("k", kSecond, "x");
   const auto out = run({cancel_op("k", "sent"), cancel_op("never", "sent")});
   EXPECT_EQ(out[0].status, Status::cancelled);
@@ -150,12 +150,12 @@ TEST_F(Timers, CancelTellsTheTimersIdAndAbsentTheOneThatWasSent) {
   EXPECT_EQ(due_rows(), 0U);
 }
 
-TEST_F(Timers, OnlyAbsentCancelsWriteNothing) {
+TEST_F(Timers, CancellingAbsentTimersIsNotLogged) {
   EXPECT_EQ(run({cancel_op("a"), cancel_op("b")})[1].status, Status::absent);
   EXPECT_TRUE(node.entries.empty());
 }
 
-TEST_F(Timers, FireIsOneEntryOfTheMessageAndTheRemoval) {
+TEST_F(Timers, FireAppendsAndDeletesInOneEntry) {
   schedule("k", kSecond, "x");
   pass(kSecond);
   const std::size_t entries = node.entries.size();
@@ -164,14 +164,14 @@ TEST_F(Timers, FireIsOneEntryOfTheMessageAndTheRemoval) {
   EXPECT_EQ(last_offset(), 0);
   EXPECT_FALSE(row("k"));
   EXPECT_EQ(due_rows(), 0U);
-  // The queue came with it, as with a push.
+  // Firing creates the queue.
   EXPECT_EQ(node.store.rows(store::Keyspace::queues), 1U);
 }
 
 TEST_F(Timers, NeverFireBeforeTheyAreDue) {
   const auto out = schedule("k", kSecond);
   node.now = out.deliver_at - 1;
-  EXPECT_EQ(fire({"k"}).passed, 1U);
+  EXPECT_EQ(fire({"k"}).skipped, 1U);
   EXPECT_EQ(last_offset(), -2);
   node.now = out.deliver_at;
   EXPECT_EQ(fire({"k"}).fired, 1U);
@@ -183,33 +183,33 @@ TEST_F(Timers, FireOnceHoweverOftenTheyAreSubmitted) {
   const TimerFireCommand read = fire_of({"k"});
   const std::vector<Outcome> both = node.run({node.command(read), node.command(read)});
   EXPECT_EQ(std::get<TimerFireOutcome>(both[0].body).fired, 1U);
-  EXPECT_EQ(std::get<TimerFireOutcome>(both[1].body).passed, 1U);
-  EXPECT_EQ(node.one<TimerFireOutcome>(read).passed, 1U);
+  EXPECT_EQ(std::get<TimerFireOutcome>(both[1].body).skipped, 1U);
+  EXPECT_EQ(node.one<TimerFireOutcome>(read).skipped, 1U);
   EXPECT_EQ(last_offset(), 0);
 }
 
-TEST_F(Timers, RescheduledOrCancelledBetweenReadAndFireAreLeft) {
+TEST_F(Timers, SkipTimersChangedSinceRead) {
   for (const char* key : {"a", "b", "c"}) schedule(key, 0);
   pass(1);
   const TimerFireCommand read = fire_of({"a", "b", "c"});
-  // The second is due at once again, and still not what was read.
+  // "b" is due again immediately, but with a different message id.
   run({cancel_op("a"), schedule_op("b", -kSecond, "new")});
   const auto out = node.one<TimerFireOutcome>(read);
   EXPECT_EQ(out.fired, 1U);
-  EXPECT_EQ(out.passed, 2U);
+  EXPECT_EQ(out.skipped, 2U);
   EXPECT_EQ(last_offset(), 0);
   EXPECT_EQ(row("b")->transaction_id, "new");
   EXPECT_FALSE(row("a") || row("c"));
   EXPECT_EQ(fire({"b"}).fired, 1U);
 }
 
-TEST_F(Timers, ACancelInTheSameEntryIsBeforeTheFireOrAfterIt) {
+TEST_F(Timers, CancelAndFireInOneEntryAreOrdered) {
   schedule("k", 0, "x");
   pass(1);
   const TimerFireCommand read = fire_of({"k"});
   const auto first = node.run({node.command(TimersCommand{{cancel_op("k")}}), node.command(read)});
   EXPECT_EQ(std::get<TimersOutcome>(first[0].body).ops[0].status, Status::cancelled);
-  EXPECT_EQ(std::get<TimerFireOutcome>(first[1].body).passed, 1U);
+  EXPECT_EQ(std::get<TimerFireOutcome>(first[1].body).skipped, 1U);
   EXPECT_EQ(last_offset(), -2);
   schedule("k", 0, "x");
   pass(1);
@@ -220,7 +220,7 @@ TEST_F(Timers, ACancelInTheSameEntryIsBeforeTheFireOrAfterIt) {
   EXPECT_EQ(last_offset(), 0);
 }
 
-TEST_F(Timers, AnIdInTheWindowOfItsPartitionAppendsNothing) {
+TEST_F(Timers, FiredMessageIsDeduplicated) {
   node.push("p", {"x"});
   schedule("k", 0, "x");
   pass(1);
@@ -231,7 +231,7 @@ TEST_F(Timers, AnIdInTheWindowOfItsPartitionAppendsNothing) {
   EXPECT_EQ(last_offset(), 0);
 }
 
-TEST_F(Timers, TwoOfOneStepWithOneIdAreOneMessage) {
+TEST_F(Timers, SameIdInOneCommandIsDeduplicated) {
   schedule("a", 0, "x");
   schedule("b", 0, "x");
   pass(1);
@@ -241,15 +241,14 @@ TEST_F(Timers, TwoOfOneStepWithOneIdAreOneMessage) {
   EXPECT_EQ(last_offset(), 0);
 }
 
-// DD-2: without a window nothing is a duplicate, also not within a step.
-TEST_F(Timers, TwoOfOneStepWithOneIdAreTwoMessagesWithoutAWindow) {
+TEST_F(Timers, SameIdFiresTwiceWithoutDedupWindow) {
   node.configure({{"dedupWindowSeconds", 0}});
   schedule("a", 0, "x");
   schedule("b", 0, "x");
   pass(1);
   const auto first = fire({"a", "b"});
   EXPECT_EQ(first.fired, 1U);
-  EXPECT_EQ(first.passed, 1U);
+  EXPECT_EQ(first.skipped, 1U);
   EXPECT_EQ(fire({"b"}).fired, 1U);
   EXPECT_EQ(last_offset(), 1);
 }
@@ -266,8 +265,7 @@ TEST_F(Timers, KeepTheirOrderWithinAPartition) {
   EXPECT_THAT(append.hashes, ElementsAre(xxh3_128("1"), xxh3_128("2")));
 }
 
-// TM-9: min · 2^attempts, at most max.
-TEST_F(Timers, ARefusedFireWaitsTwiceAsLongEachTime) {
+TEST_F(Timers, FailedFireBacksOffExponentially) {
   schedule("k", 0);
   std::vector<std::int64_t> waits;
   for (int i = 0; i < 5; ++i) {
@@ -277,14 +275,14 @@ TEST_F(Timers, ARefusedFireWaitsTwiceAsLongEachTime) {
     failing.attempts_max = 100;
     failing.backoff_min_us = 1'000;
     failing.backoff_max_us = 5'000;
-    EXPECT_EQ(node.one<TimerFireOutcome>(failing).refused, 1U);
+    EXPECT_EQ(node.one<TimerFireOutcome>(failing).failed, 1U);
     waits.push_back(row("k")->due() - node.entries.back().now_us);
-    // Not due before that: reading it too early passes it over.
-    EXPECT_EQ(fire({"k"}).passed, 1U);
+    // The timer is skipped until its backoff ends.
+    EXPECT_EQ(fire({"k"}).skipped, 1U);
   }
   EXPECT_THAT(waits, ElementsAre(1'000, 2'000, 4'000, 5'000, 5'000));
   EXPECT_EQ(row("k")->attempts, 5U);
-  EXPECT_EQ(row("k")->last_error, "the message is larger than an entry may be");
+  EXPECT_EQ(row("k")->last_error, "the message (313 bytes) exceeds QUEEN_RAFT_ENTRY_MAX_BYTES (1)");
   EXPECT_EQ(due_rows(), 1U);
   EXPECT_EQ(last_offset(), -2);
 }
@@ -299,33 +297,33 @@ TEST_F(Timers, InBackoffCanBeCancelled) {
   EXPECT_EQ(due_rows(), 0U);
 }
 
-TEST_F(Timers, TheLastRefusalFilesADeadLetter) {
+TEST_F(Timers, LastFailureCreatesDeadLetter) {
   schedule("k", 0, "x");
   const Uuid message_id = row("k")->message_id;
   for (int i = 0; i < 3; ++i) {
     node.now = std::max(node.now, row("k")->due()) + 1;
-    TimerFireCommand failing = fire_of({"k"}, i < 2 ? "" : "{\"as\":\"filed\"}");
+    TimerFireCommand failing = fire_of({"k"}, i < 2 ? "" : "{\"as\":\"dead letter\"}");
     failing.push.batch_bytes_max = 1;
     failing.attempts_max = 3;
     const auto out = node.one<TimerFireOutcome>(failing);
-    EXPECT_EQ(out.refused, i < 2 ? 1U : 0U);
-    EXPECT_EQ(out.filed, i < 2 ? 0U : 1U);
+    EXPECT_EQ(out.failed, i < 2 ? 1U : 0U);
+    EXPECT_EQ(out.dead_lettered, i < 2 ? 0U : 1U);
   }
   EXPECT_FALSE(row("k"));
   ASSERT_EQ(node.dead_letters(), 1U);
   node.store.scan(store::Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
-    const auto letter = store::DeadLetterRow::decode(value).value();
-    EXPECT_EQ(letter.group, "__timer__");
-    EXPECT_EQ(letter.offset, -1);
-    EXPECT_EQ(letter.message_id, message_id);
-    EXPECT_EQ(letter.transaction_id, "x");
-    EXPECT_EQ(letter.payload, "{\"as\":\"filed\"}");
-    EXPECT_EQ(letter.retry_count, 3U);
+    const auto dead_letter = store::DeadLetterRow::decode(value).value();
+    EXPECT_EQ(dead_letter.group, "__timer__");
+    EXPECT_EQ(dead_letter.offset, -1);
+    EXPECT_EQ(dead_letter.message_id, message_id);
+    EXPECT_EQ(dead_letter.transaction_id, "x");
+    EXPECT_EQ(dead_letter.payload, "{\"as\":\"dead letter\"}");
+    EXPECT_EQ(dead_letter.retry_count, 3U);
     return true;
   });
 }
 
-TEST_F(Timers, SeveralOfOneStepAreFiledEachInItsPartition) {
+TEST_F(Timers, DeadLetterOnlySingleItemBatches) {
   TimerOp other = schedule_op("b", 0);
   other.partition = "p2";
   run({schedule_op("a", 0), other, schedule_op("c", 0)});
@@ -333,47 +331,47 @@ TEST_F(Timers, SeveralOfOneStepAreFiledEachInItsPartition) {
   TimerFireCommand failing = fire_of({"a", "b", "c"}, "1");
   failing.attempts_max = 1;
   failing.push.batch_bytes_max = 1;
-  // Two share a batch, of which nobody knows which one is too large: they stay.
+  // "a" and "c" share a batch, so the oversized one cannot be identified and both are skipped.
   const auto out = node.one<TimerFireOutcome>(failing);
-  EXPECT_EQ(out.filed, 1U);
-  EXPECT_EQ(out.passed, 2U);
+  EXPECT_EQ(out.dead_lettered, 1U);
+  EXPECT_EQ(out.skipped, 2U);
   EXPECT_TRUE(row("a") && row("c"));
   for (const char* key : {"a", "c"}) {
     TimerFireCommand alone = fire_of({key}, "1");
     alone.attempts_max = 1;
     alone.push.batch_bytes_max = 1;
-    EXPECT_EQ(node.one<TimerFireOutcome>(alone).filed, 1U);
+    EXPECT_EQ(node.one<TimerFireOutcome>(alone).dead_lettered, 1U);
   }
   EXPECT_EQ(node.dead_letters(), 3U);
   EXPECT_EQ(last_offset("p2"), -1);
 }
 
-// A letter that was not prepared, because another refusal came in between, waits for the next time.
-TEST_F(Timers, WithoutALetterNothingIsFiled) {
+// The payload can be missing if another attempt failed after the broker read the timer.
+TEST_F(Timers, BackOffWithoutDeadLetterPayload) {
   schedule("k", 0);
   pass(1);
   TimerFireCommand failing = fire_of({"k"});
   failing.push.batch_bytes_max = 1;
   failing.attempts_max = 1;
-  EXPECT_EQ(node.one<TimerFireOutcome>(failing).refused, 1U);
+  EXPECT_EQ(node.one<TimerFireOutcome>(failing).failed, 1U);
   EXPECT_TRUE(row("k"));
 }
 
-TEST_F(Timers, AnEncryptedQueueRefusesPlaintextAndFiresWhatWasPendingBefore) {
+TEST_F(Timers, EncryptedQueueRejectsPlaintextButFiresEarlierTimers) {
   schedule("before", 0);
   node.configure({{"encryptionEnabled", 1}});
   const std::size_t entries = node.entries.size();
-  const auto refused = node.run({node.command(TimersCommand{{cancel_op("x"), schedule_op("k", 0)}})});
-  EXPECT_EQ(refused[0].code, "encryption_required");
+  const auto failed = node.run({node.command(TimersCommand{{cancel_op("x"), schedule_op("k", 0)}})});
+  EXPECT_EQ(failed[0].code, "encryption_required");
   EXPECT_EQ(node.entries.size(), entries);
-  TimerOp sealed = schedule_op("sealed", 0);
-  sealed.encrypted = true;
-  EXPECT_EQ(run({sealed})[0].status, Status::scheduled);
+  TimerOp encrypted = schedule_op("encrypted", 0);
+  encrypted.encrypted = true;
+  EXPECT_EQ(run({encrypted})[0].status, Status::scheduled);
   pass(1);
-  EXPECT_EQ(fire({"before", "sealed"}).fired, 2U);
+  EXPECT_EQ(fire({"before", "encrypted"}).fired, 2U);
 }
 
-TEST_F(Timers, OfTwoTenantsAreTwo) {
+TEST_F(Timers, AreScopedToTenant) {
   schedule("k", 0, "x");
   const std::string other = "00000000-0000-0000-0000-0000000000aa";
   const auto out = node.one<TimersOutcome>(TimersCommand{{schedule_op("k", 0, "y")}}, other);
@@ -382,7 +380,7 @@ TEST_F(Timers, OfTwoTenantsAreTwo) {
   EXPECT_EQ(due_rows(), 1U);
 }
 
-TEST_F(Timers, OfATransactionShareItsFate) {
+TEST_F(Timers, CommitOrRollBackWithTransaction) {
   schedule("pending", 60 * kSecond, "x");
   TransactionCommand lost;
   lost.timers.ops = {cancel_op("pending"), schedule_op("new", kSecond)};
@@ -404,8 +402,8 @@ TEST_F(Timers, OfATransactionShareItsFate) {
   EXPECT_TRUE(row("new"));
 }
 
-// TX-6: of several refusals the KV one is told before that of the timers.
-TEST_F(Timers, OfATransactionAreJudgedLast) {
+// A KV failure is reported before a timer failure.
+TEST_F(Timers, ArePlannedLastInTransaction) {
   node.configure({{"encryptionEnabled", 1}});
   TransactionCommand command;
   command.timers.ops = {schedule_op("k", 0)};
@@ -423,7 +421,7 @@ TEST_F(Timers, OfATransactionAreJudgedLast) {
   EXPECT_FALSE(row("k"));
 }
 
-TEST_F(Timers, AppliedTellsWhenTheFirstScheduledOneIsDue) {
+TEST_F(Timers, ApplyReportsEarliestDueTime) {
   const std::vector<Command> commands{node.command(
       TimersCommand{{schedule_op("late", 9 * kSecond), schedule_op("soon", kSecond), cancel_op("x")}})};
   const PlannedCycle cycle = node.plan(commands);

@@ -53,7 +53,7 @@ TEST_F(Tombstones, AreWrittenWhenRetentionRemovesAPartition) {
   RetentionMove& move = command.moves.emplace_back();
   move.pid = node.push("p", {"a"}).pid;
   move.log_start = move.txns_start = move.rows_start = 1;
-  move.log_stamp = move.txns_stamp = move.rows_stamp = partition(move.pid).last_write_at;
+  move.log_timestamp = move.txns_timestamp = move.rows_timestamp = partition(move.pid).last_write_at;
   node.now += 10'000'000;
   ASSERT_EQ(node.one<RetentionOutcome>(command).moved, 1U);
   move.remove = true;

@@ -1,4 +1,4 @@
-// Trace events: their order, their names, and how they leave (api-messaging.md 13; storage.md RT-16).
+// Tests the ordering, indexing and expiry of trace events.
 #include <gtest/gtest.h>
 
 #include "machine/tests/harness.h"
@@ -52,8 +52,7 @@ TEST(Trace, EventsOfAMessageAreNumberedInOrder) {
   EXPECT_TRUE(findings(node).empty());
 }
 
-// 13: 404 for an unknown and for a foreign partition.
-TEST(Trace, OfAPartitionThatTheTenantDoesNotHaveIsRefused) {
+TEST(Trace, RejectsUnknownOrForeignPartition) {
   Node node;
   const Pid pid = node.push("p", {"a"}).pid;
   const std::size_t entries = node.entries.size();
@@ -64,7 +63,6 @@ TEST(Trace, OfAPartitionThatTheTenantDoesNotHaveIsRefused) {
   EXPECT_EQ(node.store.rows(Keyspace::traces), 0U);
 }
 
-// RT-16
 TEST(TraceExpiry, DropsTheOldestInBoundedSteps) {
   Node node;
   for (int i = 0; i < 5; ++i) node.one<TraceOutcome>(trace_of(node, "a", std::nullopt, {"n", "m"}));
@@ -79,18 +77,17 @@ TEST(TraceExpiry, DropsTheOldestInBoundedSteps) {
   EXPECT_EQ(sequences(node, std::nullopt, "a"), std::vector<std::uint64_t>{5});
   EXPECT_EQ(node.store.rows(Keyspace::trace_names), 1U);
   EXPECT_EQ(node.store.rows(Keyspace::trace_expiry), 1U);
-  // With nothing to do nothing is logged (EN-7).
+  // A no-op is not logged.
   const std::size_t entries = node.entries.size();
   EXPECT_FALSE(node.one<TraceExpireOutcome>(step).more);
   EXPECT_EQ(node.entries.size(), entries);
-  // Numbers go on behind what is left.
+  // Sequence numbers continue after the remaining events.
   node.one<TraceOutcome>(trace_of(node, "a", std::nullopt));
   EXPECT_EQ(sequences(node, std::nullopt, "a"), (std::vector<std::uint64_t>{5, 6}));
   EXPECT_TRUE(findings(node).empty());
 }
 
-// 13: kept for their retention, to the microsecond.
-TEST(TraceExpiry, KeepsWhatIsExactlyAsOldAsTheRetention) {
+TEST(TraceExpiry, KeepsEventsAtRetentionBoundary) {
   Node node;
   node.one<TraceOutcome>(trace_of(node, "a", std::nullopt));
   const std::int64_t created_at = node.entries.back().now_us;
@@ -102,7 +99,7 @@ TEST(TraceExpiry, KeepsWhatIsExactlyAsOldAsTheRetention) {
   EXPECT_EQ(node.store.rows(Keyspace::traces), 0U);
 }
 
-TEST(CheckState, TellsATraceThatItsIndexesDoNotName) {
+TEST(CheckState, DetectsInconsistentTraceIndexes) {
   for (const Keyspace lost : {Keyspace::trace_names, Keyspace::trace_expiry, Keyspace::traces}) {
     Node node;
     node.one<TraceOutcome>(trace_of(node, "a", std::nullopt));

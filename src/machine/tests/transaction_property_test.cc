@@ -1,5 +1,4 @@
-// T-1 over random transactions: one that is rolled back leaves no effect, no row, no number and no memory;
-// one that takes place does what its parts do alone.
+// Property tests of transaction atomicity.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -18,7 +17,7 @@ const std::vector<std::string> kQueues = {"q", "r"};
 const std::vector<std::string> kPartitions = {"p1", "p2", "p3"};
 const std::vector<std::string> kGroups = {"g1", "g2", std::string(kQueueMode)};
 
-// Commands over few names and ids, so that parts of a transaction often meet what refuses them.
+// Generates commands from a small set of names and ids, so that transactions often conflict.
 class Script {
  public:
   explicit Script(Node& node) : node_(node) {}
@@ -143,9 +142,8 @@ void check(const Node& node) {
   RC_ASSERT(found.all.empty());
 }
 
-// Two nodes run the same commands, one of them without those that the other rolled back: they log the same
-// bytes. That is all that a command can leave, and the planner's view behind it decides the same.
-RC_GTEST_PROP(TransactionProperty, ARolledBackOneIsAsIfItHadNeverCome, ()) {
+// A node that never sees the rolled-back transactions must log identical bytes.
+RC_GTEST_PROP(TransactionProperty, RollbackLeavesNoTrace, ()) {
   Node node;
   Node without;
   Script script(node);
@@ -179,9 +177,8 @@ RC_GTEST_PROP(TransactionProperty, ARolledBackOneIsAsIfItHadNeverCome, ()) {
   RC_CLASSIFY(taken > 0);
 }
 
-// Acks, pushes and KV operations of a transaction that takes place have the effects of the same commands
-// alone.
-RC_GTEST_PROP(TransactionProperty, OneThatTakesPlaceDoesWhatItsPartsDo, ()) {
+// A committed transaction has the same effects as its acks, pushes and KV operations run separately.
+RC_GTEST_PROP(TransactionProperty, CommitEqualsSeparateCommands, ()) {
   Node node;
   Node apart;
   Script script(node);

@@ -1,4 +1,4 @@
-// Transactions (api-messaging.md 7): what each part does, and that the first that refuses drops all of them.
+// Tests each part of a transaction, and that any failure rolls back all parts.
 #include <gmock/gmock.h>
 
 #include "machine/tests/harness.h"
@@ -46,7 +46,7 @@ class Transaction : public ::testing::Test {
     out.offset = offset;
     return out;
   }
-  // One message "a", leased.
+  // Pushes and leases the message "a".
   Pid leased(const std::string& partition = "p") {
     const Pid pid = node.push(partition, {"a"}).pid;
     EXPECT_EQ(node.pop().claims.size(), 1U);
@@ -55,7 +55,7 @@ class Transaction : public ::testing::Test {
   TransactionOutcome run(TransactionCommand command) {
     return node.one<TransactionOutcome>(std::move(command));
   }
-  // Runs it and expects that it left nothing, also in what is planned right behind it in the same entry.
+  // Runs the transaction, expects it to change nothing, and returns the rollback reason.
   std::string reason_of(TransactionCommand command) {
     const std::uint64_t before = node.store.digest();
     const std::size_t entries = node.entries.size();
@@ -76,7 +76,7 @@ class Transaction : public ::testing::Test {
   Node node;
 };
 
-TEST_F(Transaction, TakesPlaceInOneCommandOfOneEntry) {
+TEST_F(Transaction, CommitsAllPartsInOneEntry) {
   const Pid pid = leased();
   TransactionCommand command;
   command.acks.push_back(acks({node.ack_item(pid, "a", kOk, node.last_lease)}));
@@ -96,7 +96,6 @@ TEST_F(Transaction, TakesPlaceInOneCommandOfOneEntry) {
   EXPECT_EQ(node.entries.back().commands.size(), 1U);
 }
 
-// 7.3: every way in which an ack can fail
 TEST_F(Transaction, RollsBackOnAnAckThatFails) {
   const Pid pid = leased();
   const auto with = [&](const AckItem& item, const std::string& group = kMode) {
@@ -114,7 +113,7 @@ TEST_F(Transaction, RollsBackOnAnAckThatFails) {
   node.now += 61 * kSecond;
   EXPECT_EQ(reason_of(with(node.ack_item(pid, "a", kOk, lease))), "rejected_ack");
   EXPECT_EQ(run(with(node.ack_item(pid, "a", kOk, ""))).reason, "");
-  // Finished: a `completed` is a no-op, everything else is too late.
+  // For a committed message, `completed` is a no-op and other statuses fail.
   EXPECT_EQ(reason_of(with(node.ack_item(pid, "a", AckStatus::failed, ""))), "rejected_ack");
   TransactionCommand noop = with(node.ack_item(pid, "a", kOk, ""));
   noop.push = pushes({batch_of("r", "x", {"2"})});
@@ -124,8 +123,8 @@ TEST_F(Transaction, RollsBackOnAnAckThatFails) {
   EXPECT_EQ(last_offset("r", "x"), 1);
 }
 
-// 7.3: A-12 does not apply, so that a transaction sent again cannot push twice (T-5)
-TEST_F(Transaction, RefusesTheRepeatUnderTheLeaseThatItReleased) {
+// Unlike a plain ack, the retry fails, so that a resent transaction cannot push twice.
+TEST_F(Transaction, RejectsRetryUnderReleasedLease) {
   const Pid pid = leased();
   TransactionCommand command;
   command.acks.push_back(acks({node.ack_item(pid, "a", kOk, node.last_lease)}));
@@ -134,8 +133,7 @@ TEST_F(Transaction, RefusesTheRepeatUnderTheLeaseThatItReleased) {
   EXPECT_TRUE(node.one<AckOutcome>(command.acks[0]).items[0].success);
 }
 
-// T-3: one target per (group, lease), groups apart; several acks of one lease settle together
-TEST_F(Transaction, AcksOfOneLeaseAreOneTargetAndGroupsAreApart) {
+TEST_F(Transaction, SettlesAcksPerGroupAndLease) {
   node.configure({{"retryLimit", 0}});
   const Pid pid = node.push("p", {"a", "b", "c"}).pid;
   PopCommand pop = node.pop_command();
@@ -158,8 +156,7 @@ TEST_F(Transaction, AcksOfOneLeaseAreOneTargetAndGroupsAreApart) {
   EXPECT_EQ(node.dead_letters(), 2U);
 }
 
-// semantics suite 12
-TEST_F(Transaction, RetryCostsNoBudgetAndDlqFilesAtOnce) {
+TEST_F(Transaction, RetryIsNotCountedAndDlqIsImmediate) {
   node.configure({{"retryLimit", 2}});
   const Pid pid = node.push("p", {"a"}).pid;
   for (int i = 0; i < 6; ++i) {
@@ -173,13 +170,13 @@ TEST_F(Transaction, RetryCostsNoBudgetAndDlqFilesAtOnce) {
   EXPECT_TRUE(node.pop().claims.empty());
 }
 
-TEST_F(Transaction, RollsBackOnAStoredIdAndOnNoOther) {
+TEST_F(Transaction, RollsBackOnlyOnStoredDuplicate) {
   node.push("p", {"a"});
   TransactionCommand command;
   command.kv.ops = {put("k", "1")};
   command.push = pushes({batch_of("new", "x", {"1"}), batch_of("q", "p", {"b", "a"})});
   EXPECT_EQ(reason_of(command), "duplicate");
-  // P-9: a repeat inside the call is told and stored once.
+  // A duplicate within the command is reported and stored once.
   command.push = pushes({batch_of("q", "p", {"b", "b", "c"})});
   const auto out = run(command);
   EXPECT_EQ(out.reason, "");
@@ -187,7 +184,7 @@ TEST_F(Transaction, RollsBackOnAStoredIdAndOnNoOther) {
   EXPECT_EQ(last_offset("q", "p"), 2);
 }
 
-// What a dropped transaction would have stored is not taken for stored (T-1), however the ids are remembered.
+// A rolled-back push must leave nothing in the deduplication index.
 TEST_F(Transaction, ForgetsTheIdsOfARolledBackPush) {
   std::vector<std::string> many;
   for (int i = 0; i < 40; ++i) many.push_back("m" + std::to_string(i));
@@ -201,14 +198,14 @@ TEST_F(Transaction, ForgetsTheIdsOfARolledBackPush) {
   const auto item = node.push("p", {"a"}).items[0];
   EXPECT_EQ(item.status, PushItemOutcome::Status::queued);
   EXPECT_EQ(item.offset, 41U);
-  // The ids of one that took place are known.
+  // A committed push is deduplicated.
   command.positions.clear();
   command.push = pushes({batch_of("q", "p", {"b"})});
   EXPECT_EQ(run(command).reason, "");
   EXPECT_EQ(node.push("p", {"b"}).items[0].status, PushItemOutcome::Status::duplicate);
 }
 
-TEST_F(Transaction, RollsBackOnWhatIsTooLarge) {
+TEST_F(Transaction, RollsBackWhenTooLarge) {
   TransactionCommand command;
   command.push = pushes({batch_of("q", "p", {"a"})});
   command.push.batch_bytes_max = 10;
@@ -227,7 +224,7 @@ TEST_F(Transaction, RollsBackOnAnEncryptedQueue) {
   EXPECT_EQ(reason_of(command), "encryption_required");
 }
 
-TEST_F(Transaction, ALostRequiredOperationDropsAllAndTellsWhatItMet) {
+TEST_F(Transaction, FailedRequiredKvOpRollsBackAndReturnsRow) {
   TransactionCommand command;
   command.kv.ops = {put("a", "5"), marker("m")};
   EXPECT_EQ(run(command).reason, "");
@@ -240,7 +237,7 @@ TEST_F(Transaction, ALostRequiredOperationDropsAllAndTellsWhatItMet) {
   EXPECT_EQ(out.kv.failed_reason, "exists");
   EXPECT_EQ(out.kv.failed_row->value, "1");
   EXPECT_EQ(node.store.digest(), before);
-  // Without `required` it is told in the results and the rest commits (TX-5).
+  // Without `required`, the failure is reported per operation and the rest commits.
   command.kv.ops[1].required = false;
   const auto rest = run(command);
   EXPECT_EQ(rest.reason, "");
@@ -249,8 +246,8 @@ TEST_F(Transaction, ALostRequiredOperationDropsAllAndTellsWhatItMet) {
   EXPECT_EQ(last_offset("q", "p"), 0);
 }
 
-// 7.4: the first in the order acks, pushes, positions, KV
-TEST_F(Transaction, ReportsTheFirstRefusalInTheOrderOfTheContract) {
+// The order is acks, pushes, positions, KV.
+TEST_F(Transaction, ReportsFirstFailureInStepOrder) {
   const Pid pid = node.push("p", {"a"}).pid;
   TransactionCommand command;
   command.kv.ops = {marker("m")};
@@ -290,20 +287,20 @@ TEST_F(Transaction, APositionMovesTheCursorEndsTheLeaseAndRegisters) {
   EXPECT_EQ(node.store.rows(store::Keyspace::leases_by_worker), 0U);
   EXPECT_TRUE(node.store.get(store::Keyspace::groups, store::group_key(kTenant, "q", "audit")));
   EXPECT_TRUE(node.pending(pid, "audit"));
-  // Its holder's ack is too late.
+  // The previous lease holder can no longer ack.
   const auto late =
       node.one<AckOutcome>(acks({node.ack_item(pid, "c", kOk, numbered_uuid(777).str())}, "audit"));
   EXPECT_FALSE(late.items[0].success);
   pop.partition.reset();
   EXPECT_EQ(node.one<PopOutcome>(pop).claims.at(0).first, 2U);
 
-  // Forgotten: the registration says where it starts, and that is after what there was.
+  // A position without an offset deletes the cursor.
   command.positions[0].offset.reset();
   EXPECT_EQ(run(command).reason, "");
   EXPECT_FALSE(node.cursor(pid, "audit"));
 }
 
-TEST_F(Transaction, APositionMakesAPartitionButNoQueue) {
+TEST_F(Transaction, PositionCreatesPartitionButNotQueue) {
   TransactionCommand command;
   command.positions.push_back(position(0, "late"));
   EXPECT_EQ(reason_of(command), "queue_not_found");
@@ -311,18 +308,18 @@ TEST_F(Transaction, APositionMakesAPartitionButNoQueue) {
   EXPECT_EQ(run(command).reason, "");
   EXPECT_EQ(last_offset("q", "late"), -1);
   EXPECT_EQ(node.push("late", {"x"}).items[0].offset, 0U);
-  // One that is forgotten makes none.
+  // Deleting a position does not create the partition.
   command.positions[0] = position(std::nullopt, "never");
   EXPECT_EQ(run(command).reason, "");
   EXPECT_EQ(last_offset("q", "never"), -2);
-  // Of a queue that this very transaction makes.
+  // The queue may be created by the same transaction.
   command.positions[0] = position(0, "x");
   command.positions[0].queue = "fresh";
   command.push = pushes({batch_of("fresh", "x", {"1"})});
   EXPECT_EQ(run(command).reason, "");
 }
 
-// The group has read what is not there yet: messages below its position are not delivered to it.
+// Messages pushed later at offsets below the position are not delivered.
 TEST_F(Transaction, APositionMayBeBeyondTheEnd) {
   node.push("p", {"a"});
   TransactionCommand command;
@@ -338,7 +335,7 @@ TEST_F(Transaction, APositionMayBeBeyondTheEnd) {
   EXPECT_EQ(node.one<PopOutcome>(pop).claims.at(0).first, 3U);
 }
 
-TEST_F(Transaction, WithoutAnEffectItIsNotLogged) {
+TEST_F(Transaction, ReadOnlyTransactionIsNotLogged) {
   TransactionCommand command;
   KvOp get;
   get.ns = "n";

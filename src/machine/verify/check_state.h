@@ -1,5 +1,5 @@
-// What must hold between the tables of the store (storage.md 9): each effect changes several of them in one
-// step, so a difference is a row that was lost or a bug. For `queenctl data verify` and for tests of replay.
+// Checks consistency between the store's keyspaces. Effects update related rows together, so a mismatch means
+// a lost row or a bug. Used by `queenctl data verify` and by replay tests.
 #pragma once
 
 #include <string>
@@ -9,10 +9,9 @@
 
 namespace queen::machine {
 
-// Gives each difference to `findings` with keyspace and key, `path` as the file. Rows that do not decode are
-// passed over: that is told elsewhere (store/schema/row_check.h). Rows of partitions that wait for their
-// deletion
-// (`garbage`) are not judged. Needs a read gate, or a view that nobody writes.
+// Adds each inconsistency to `findings`, attributed to the file `path`. Skips garbage partitions, and rows
+// that cannot be decoded (store/schema/row_check.h reports those). Requires the store's read lock, or a view
+// without concurrent writers.
 void check_state(const store::View& view, const std::string& path, Findings& findings);
 
 }  // namespace queen::machine

@@ -14,11 +14,11 @@ using store::Counter;
 using store::CounterScope;
 
 struct Sums {
-  std::int64_t letters = 0, retained_bytes = 0, last_push_us = 0;
+  std::int64_t dead_letters = 0, retained_bytes = 0, last_push_us = 0;
 };
 using SumsByQueue = std::map<Bytes, Sums>;  // by counter id
 
-// Rows that do not decode are told of by others.
+// Skips rows that cannot be decoded; the row check reports them.
 SumsByQueue sums_of(const View& view) {
   SumsByQueue out;
   view.scan(Keyspace::queues, {}, {}, [&](BytesView key, BytesView) {
@@ -27,7 +27,7 @@ SumsByQueue sums_of(const View& view) {
   });
   view.scan(Keyspace::dlq, {}, {}, [&](BytesView key, BytesView) {
     if (const auto name = store::parse_dlq_key(key))
-      ++out[store::counter_id(name->tenant, name->queue)].letters;
+      ++out[store::counter_id(name->tenant, name->queue)].dead_letters;
     return true;
   });
   view.scan(Keyspace::partitions, {}, {}, [&](BytesView key, BytesView value) {
@@ -47,9 +47,10 @@ SumsByQueue sums_of(const View& view) {
 
 }  // namespace
 
-void check_counters(const View& view, const std::function<void(BytesView key, std::string_view what)>& tell) {
+void check_counters(const View& view,
+                    const std::function<void(BytesView key, std::string_view what)>& report) {
   for (const auto& entry : sums_of(view)) {
-    // Not a structured binding: before C++20's amendment no lambda may capture one, and clang holds to it.
+    // Not a structured binding, because some Clang versions cannot capture one in a lambda.
     const auto& queue = entry.first;
     const auto& sums = entry.second;
     const auto counted = [&](Counter counter) {
@@ -57,13 +58,15 @@ void check_counters(const View& view, const std::function<void(BytesView key, st
       const auto value = number_row(view, Keyspace::counters, key);
       return std::pair(key, value ? value->value_or(0) : 0);
     };
-    if (const auto [key, value] = counted(Counter::dlq_count); value != sums.letters)
-      tell(key, fmt::format("it counts {} dead letters, and dlq holds {}", value, sums.letters));
+    if (const auto [key, value] = counted(Counter::dlq_count); value != sums.dead_letters)
+      report(key, fmt::format("the counter is {} but there are {} dead letters", value, sums.dead_letters));
     if (const auto [key, value] = counted(Counter::retained_bytes); value != sums.retained_bytes)
-      tell(key, fmt::format("it counts {} retained bytes, its partitions {}", value, sums.retained_bytes));
-    // A partition with the newest push may be gone.
+      report(key,
+             fmt::format("the counter is {} but the partitions retain {} bytes", value, sums.retained_bytes));
+    // The counter may be later if the most recently written partition was deleted.
     if (const auto [key, value] = counted(Counter::last_push_us); value < sums.last_push_us)
-      tell(key, fmt::format("it is {}, and a partition was written at {}", value, sums.last_push_us));
+      report(key, fmt::format("the last push time is {} but a partition was written at {}", value,
+                              sums.last_push_us));
   }
 }
 

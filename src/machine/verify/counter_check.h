@@ -1,4 +1,4 @@
-// The counters of queues against the rows they sum up.
+// Checks queue counters against the rows that they summarise.
 #pragma once
 
 #include <functional>
@@ -8,9 +8,9 @@
 
 namespace queen::machine::detail {
 
-// A queue counts its dead letters, the bytes its partitions retain, and the stamp of its newest push. What
-// consumers did is not counted but computed from their cursors. Calls `tell` for each counter that is wrong.
+// Checks each queue's dead-letter count, retained bytes and last push time, and calls `report` for each
+// mismatch. Consumer statistics are computed from cursors and have no counters.
 void check_counters(const store::View& view,
-                    const std::function<void(BytesView key, std::string_view what)>& tell);
+                    const std::function<void(BytesView key, std::string_view what)>& report);
 
 }  // namespace queen::machine::detail

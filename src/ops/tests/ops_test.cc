@@ -1,4 +1,3 @@
-// Health, status and the answers of a node that starts.
 #include "ops/ops.h"
 
 #include <gtest/gtest.h>
@@ -15,7 +14,7 @@ broker::Health ready() {
   return health;
 }
 
-TEST(HealthAnswer, IsHealthyWhenReady) {
+TEST(HealthResponse, IsHealthyWhenReady) {
   const auto response = health_response(ready(), "0.1.0");
   EXPECT_EQ(response.status, 200);
   EXPECT_EQ(
@@ -23,14 +22,14 @@ TEST(HealthAnswer, IsHealthyWhenReady) {
       R"({"status":"healthy","engine":"raft","version":"0.1.0","raft":{"role":"leader","leader":true,"term":7,"applied":5120,"commit":5121,"lag":0,"storageReady":true,"clusterVersion":6,"kinds":6,"apply":{"failure":null,"skipped":[]}},"clockLeadMs":0,"storage":{"damaged":[]},"warnings":[]})");
 }
 
-TEST(HealthAnswer, IsSettlingWhenNotReady) {
+TEST(HealthResponse, IsSettlingWhenNotReady) {
   auto health = ready();
   health.ready = false;
   EXPECT_EQ(health_response(health, "v").status, 503);
   EXPECT_NE(health_response(health, "v").body.find(R"("status":"settling")"), std::string::npos);
 }
 
-TEST(HealthAnswer, ShowsAStoppedNodeAsStopped) {
+TEST(HealthResponse, ShowsAStoppedNodeAsStopped) {
   auto health = ready();
   health.stopped_cause = "fsync failed";
   const auto response = health_response(health, "v");
@@ -38,8 +37,7 @@ TEST(HealthAnswer, ShowsAStoppedNodeAsStopped) {
   EXPECT_NE(response.body.find(R"("role":"stopped","leader":false)"), std::string::npos);
 }
 
-// GC-9, SP-1: the cause is named, and the status says that no write goes there.
-TEST(HealthAnswer, NamesTheCauseOfAStop) {
+TEST(HealthResponse, NamesTheCauseOfAStop) {
   auto health = ready();
   health.stopped_cause = "raft log write failed: No space left on device";
   EXPECT_NE(
@@ -47,8 +45,7 @@ TEST(HealthAnswer, NamesTheCauseOfAStop) {
       std::string::npos);
 }
 
-// SP-2: the entry that could not be applied.
-TEST(HealthAnswer, ShowsTheEntryThatStoppedApply) {
+TEST(HealthResponse, ShowsTheEntryThatStoppedApply) {
   auto health = ready();
   health.apply_failure = {12, 3, "00112233aabbccdd", "deterministic", "effect 1 of kind 7, of command 0: no"};
   EXPECT_NE(
@@ -58,14 +55,13 @@ TEST(HealthAnswer, ShowsTheEntryThatStoppedApply) {
       std::string::npos);
 }
 
-// HD-27
-TEST(HealthAnswer, ShowsTheLeadOfLogTime) {
+TEST(HealthResponse, ReportsClockLead) {
   auto health = ready();
   health.clock_lead_us = 1'500'000;
   EXPECT_NE(health_response(health, "v").body.find(R"("clockLeadMs":1500)"), std::string::npos);
 }
 
-TEST(HealthAnswer, CarriesWarningsWithStatus200) {
+TEST(HealthResponse, CarriesWarningsWithStatus200) {
   auto health = ready();
   health.warnings = {{"disk", "84% \"used\""}, {"map", "full"}};
   const auto response = health_response(health, "v");
@@ -74,8 +70,8 @@ TEST(HealthAnswer, CarriesWarningsWithStatus200) {
       R"("warnings":[{"code":"disk","text":"84% \"used\""},{"code":"map","text":"full"}]})"));
 }
 
-// CR-6: a single node stays up and keeps reporting the file.
-TEST(HealthAnswer, NamesDamagedLogFilesWithStatus200) {
+// A single node stays up and keeps reporting the file.
+TEST(HealthResponse, NamesCorruptLogFilesWithStatus200) {
   auto health = ready();
   health.damaged = {{LogId{18446744073709551615U}, 3, "/d/q1/r00000003.qlog", 4096, "a \"bad\" record"}};
   const auto response = health_response(health, "v");
@@ -87,19 +83,19 @@ TEST(HealthAnswer, NamesDamagedLogFilesWithStatus200) {
       << response.body;
 }
 
-TEST(StatusAnswer, HasTwoFieldsWithoutASink) {
+TEST(StatusResponse, HasTwoFieldsWithoutASink) {
   EXPECT_EQ(status_response("", {}).body, R"({"status":"ok","engine":"raft"})");
   EXPECT_EQ(status_response(R"({"mode":"in-process"})", {}).body,
             R"({"status":"ok","engine":"raft","s3":{"mode":"in-process"}})");
 }
 
-TEST(StatusAnswer, TellsWhatRetentionHoldsKeep) {  // HD-18
+TEST(StatusResponse, ReportsRetentionHolds) {
   EXPECT_EQ(
       status_response("", {{"t", "q", "lake", 30}}).body,
       R"({"status":"ok","engine":"raft","retentionHolds":[{"tenant":"t","queue":"q","sink":"lake","bytes":30}]})");
 }
 
-TEST(StartingAnswer, TellsProgressAndWhenToAskAgain) {
+TEST(StartingResponse, ReportsProgressAndRetryAfter) {
   const auto response = starting_response(0.429);
   EXPECT_EQ(response.status, 503);
   EXPECT_EQ(response.body, R"({"status":"starting","progress":0.42})");
@@ -109,7 +105,7 @@ TEST(StartingAnswer, TellsProgressAndWhenToAskAgain) {
   EXPECT_EQ(starting_response(0.0 / 0.0).body, R"({"status":"starting","progress":0.00})");
 }
 
-TEST(StartingRoutes, AnswerEveryPathAndMethod) {
+TEST(StartingRoutes, MatchEveryPathAndMethod) {
   const auto routes = starting_routes([] { return 0.5; });
   std::vector<std::string> params;
   for (const std::string_view path : {"/health", "/api/v1/push", "/"})

@@ -1,4 +1,4 @@
-// The process summary.
+// The JSON summary served at /metrics.
 #include "ops/prometheus.h"
 
 #include <gtest/gtest.h>
@@ -18,7 +18,7 @@ class FixedMetrics final : public broker::Metrics {
   std::int64_t uptime_us() const override { return 61'900'000; }
   broker::LagSum loop_lag() const override { return {}; }
   broker::NodeGauges gauges() const override { return {}; }
-  broker::ProcessUse process() const override { return {0, 0, 4096, 8192}; }
+  broker::ProcessUsage process() const override { return {0, 0, 4096, 8192}; }
   std::vector<broker::ParkedPops> parked() const override { return {}; }
   std::vector<broker::QueueOpsRow> last_rows() const override { return {}; }
   std::optional<std::int64_t> written_until_us() const override { return std::nullopt; }
@@ -30,7 +30,7 @@ class FixedMetrics final : public broker::Metrics {
 };
 
 // push, pop and ack requests are counters 1, 3 and 6; their messages 2, 4 and 7 + 8.
-TEST(MetricsAnswer, SumsUpTheProcess) {
+TEST(MetricsResponse, ReportsProcessTotals) {
   broker::Health health;
   health.ready = true;
   health.term = 7;

@@ -8,8 +8,8 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Searches of an index leave pages of it in memory; one that is idle for so long needs none.
-constexpr std::int64_t kLetGoEveryUs = 30'000'000;
+// An index that is not searched for this long has its resident pages released.
+constexpr std::int64_t kReleasePagesEveryUs = 30'000'000;
 
 class CompactionImpl final : public LogCompaction {
  public:
@@ -18,29 +18,29 @@ class CompactionImpl final : public LogCompaction {
         logs_(logs),
         idle_(logs, host, settings_),
         reclaimer_(logs, host, settings_),
-        directories_(logs, [&host] { return host.go_on(); }) {
-    INVARIANT(settings_.clock != nullptr, "upkeep without a clock");
+        directories_(logs, [&host] { return host.should_continue(); }) {
+    INVARIANT(settings_.clock != nullptr, "compaction requires a clock");
   }
 
   Result<IdleReport> idle_pass(std::int64_t now_us) override { return idle_.run(now_us); }
   ReclaimReport reclaim_pass() override {
     const ReclaimReport report = reclaimer_.pass();
     directories_.pass();
-    let_go_of_idle_indexes();
+    release_idle_indexes();
     return report;
   }
 
  private:
-  void let_go_of_idle_indexes() {
+  void release_idle_indexes() {
     const std::int64_t now = settings_.clock->mono_us();
-    if (now < let_go_at_us_) return;
-    let_go_at_us_ = now + kLetGoEveryUs;
-    logs_.shared().indexes.let_go_of_idle();
+    if (now < next_release_us_) return;
+    next_release_us_ = now + kReleasePagesEveryUs;
+    logs_.shared().indexes.release_idle_pages();
   }
 
   const CompactionSettings settings_;
   QueueLogsImpl& logs_;
-  std::int64_t let_go_at_us_ = 0;
+  std::int64_t next_release_us_ = 0;
   IdlePass idle_;
   Reclaimer reclaimer_;
   DirectoryBuilder directories_;

@@ -1,4 +1,4 @@
-// What upkeep asks of one log and changes in it: which files there are, and which of them readers find.
+// The methods of Log that compaction uses to inspect and change the set of files.
 #include <algorithm>
 
 #include "base/invariant.h"
@@ -7,16 +7,16 @@
 namespace queen::qlog::detail {
 
 std::vector<std::uint32_t> Log::listed_files() const {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   std::vector<std::uint32_t> ids;
   for (const auto& file : *sealed_)
-    if (!lists_file(doomed_, file.id)) ids.push_back(file.id);
+    if (!lists_file(obsolete_, file.id)) ids.push_back(file.id);
   if (active_.id != 0) ids.push_back(active_.id);
   return ids;
 }
 
 ActiveFile Log::active_file() const {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   return {.empty = active_.empty(),
           .first_seq = active_.first_seq,
           .highest_seq = active_.highest_seq,
@@ -25,31 +25,31 @@ ActiveFile Log::active_file() const {
 }
 
 std::shared_ptr<const SealedFiles> Log::sealed_files() const {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   return sealed_;
 }
 
-std::vector<std::uint32_t> Log::doomed() const {
-  const std::lock_guard held(mutex_);
-  return doomed_;
+std::vector<std::uint32_t> Log::obsolete_files() const {
+  const std::lock_guard guard(mutex_);
+  return obsolete_;
 }
 
-void Log::doom(std::uint32_t file_id) {
-  const std::lock_guard held(mutex_);
-  if (!lists_file(doomed_, file_id)) doomed_.push_back(file_id);
+void Log::mark_obsolete(std::uint32_t file_id) {
+  const std::lock_guard guard(mutex_);
+  if (!lists_file(obsolete_, file_id)) obsolete_.push_back(file_id);
 }
 
-void Log::spare(std::uint32_t file_id) {
-  const std::lock_guard held(mutex_);
-  std::erase(doomed_, file_id);
+void Log::unmark_obsolete(std::uint32_t file_id) {
+  const std::lock_guard guard(mutex_);
+  std::erase(obsolete_, file_id);
 }
 
-void Log::forget(const std::vector<std::uint32_t>& file_ids) {
+void Log::hide_files(const std::vector<std::uint32_t>& file_ids) {
   auto sealed = std::make_shared<SealedFiles>(*sealed_files());
   std::erase_if(*sealed, [&](const SealedFile& file) { return lists_file(file_ids, file.id); });
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   sealed_ = std::move(sealed);
-  std::erase_if(doomed_, [&](std::uint32_t id) { return lists_file(file_ids, id); });
+  std::erase_if(obsolete_, [&](std::uint32_t id) { return lists_file(file_ids, id); });
   swaps_.fetch_add(1, std::memory_order_release);
 }
 
@@ -58,14 +58,14 @@ void Log::replace(const SealedFile& file, Bytes index) {
   const auto old = std::ranges::find(*sealed, file.id, &SealedFile::id);
   INVARIANT(old != sealed->end(), "log {} has no file {} to replace", id_.value, file.id);
   *old = file;
-  shared_.indexes.hold(key_of(file), file.bytes, std::move(index));
-  const std::lock_guard held(mutex_);
+  shared_.indexes.put_in_memory(key_of(file), file.bytes, std::move(index));
+  const std::lock_guard guard(mutex_);
   sealed_ = std::move(sealed);
   swaps_.fetch_add(1, std::memory_order_release);
 }
 
 std::shared_ptr<const SealedDirectories> Log::directories() const {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   return directories_;
 }
 
@@ -77,7 +77,7 @@ void Log::replace_directories(const SealedDirectories& old, std::shared_ptr<cons
   std::ranges::sort(*all, {}, [](const auto& directory) { return directory->first(); });
   shared_.indexes.count_maps(static_cast<std::int64_t>(all->size()) - before);
   std::shared_ptr<const SealedDirectories> fresh = std::move(all);
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   std::swap(directories_, fresh);  // the old ones are unmapped after the lock is released
 }
 

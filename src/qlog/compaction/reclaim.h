@@ -1,4 +1,4 @@
-// Frees the files of dead records: storage.md 18.
+// Unlinks or rewrites sealed files that hold dead records.
 #pragma once
 
 #include <deque>
@@ -13,76 +13,77 @@
 
 namespace queen::qlog::detail {
 
-// What a checkpoint on disk calls live is always on disk too: a dead file leaves the list that checkpoints
-// write, and goes once one that was cut after that is durable; a copy replaces its file once one that was cut
-// after the judgement is (RE-8, RE-9).
+// Invariant: every record that is live according to the durable checkpoint is on disk. A dead file is
+// therefore first removed from the checkpoint's file list, and unlinked only when a later checkpoint is
+// durable. Likewise, a copy replaces its file only when a checkpoint begun after the liveness scan is
+// durable.
 class Reclaimer {
  public:
-  // All outlive the reclaimer.
+  // The arguments must outlive this object.
   Reclaimer(QueueLogsImpl& logs, CompactionHost& host, const CompactionSettings& settings);
 
-  // LogCompaction::reclaim_pass.
+  // Implements LogCompaction::reclaim_pass.
   ReclaimReport pass();
 
  private:
-  struct Doomed {
+  struct ObsoleteFile {
     LogId log;
     SealedFile file;
-    std::uint64_t checkpoints_begun = 0;  // when the list spoke of it no more
-    bool forgotten = false;               // readers do not find it any more
+    std::uint64_t checkpoints_begun = 0;  // the host's count when the file was unlisted
+    bool hidden = false;                  // no longer visible to readers
   };
   struct Copy {
     Rewrite rewrite;
-    std::uint64_t checkpoints_begun = 0;  // when its records had been judged
-    bool shown = false;
+    std::uint64_t checkpoints_begun = 0;  // the host's count after the liveness scan
+    bool published = false;
   };
-  struct Memory {
+  struct FileState {
     std::size_t dead_prefix = 0;
-    std::int64_t look_again_us = 0;  // monotonic
+    std::int64_t recheck_at_us = 0;  // monotonic
   };
 
-  bool stopped() { return logs_.poisoned() || !host_.go_on(); }
+  bool stopped() { return logs_.poisoned() || !host_.should_continue(); }
   std::int64_t now() const { return settings_.clock->mono_us(); }
   double min_dead_pct() const;
 
-  void unlink_doomed();
-  void forget_doomed();
-  bool unlink(const Doomed& doomed);
+  void unlink_obsolete();
+  void hide_obsolete();
+  bool unlink(const ObsoleteFile& obsolete);
   void finish_copy();
   void drop(const FileKey& key);
 
-  void judge_unlisted();
+  void examine_unlisted();
   void walk();
   bool walk_log(Log& log);
-  bool worth_a_look(const FileKey& key, const SealedFile& file);
-  // False: the budget is spent.
-  bool look_at(Log& log, const SealedFile& file);
-  bool finish_judgement();
-  void decide(const Judgement& judgement);
-  void doom(Log& log, const SealedFile& file);
-  void rewrite(Log& log, const Judgement& judgement);
+  bool is_candidate(const FileKey& key, const SealedFile& file);
+  // Returns false if the budget ran out.
+  bool examine(Log& log, const SealedFile& file);
+  bool finish_scan();
+  void decide(const LivenessScan& scan);
+  void mark_obsolete(Log& log, const SealedFile& file);
+  void rewrite(Log& log, const LivenessScan& scan);
   bool may_rewrite() const { return !copy_ && report_.rewritten == 0 && now() >= rewrite_not_before_us_; }
 
   QueueLogsImpl& logs_;
   CompactionHost& host_;
   const CompactionSettings& settings_;
 
-  std::deque<std::pair<LogId, std::uint32_t>> unlisted_;  // taken first (RE-9)
-  std::vector<Doomed> doomed_;
+  std::deque<std::pair<LogId, std::uint32_t>> unlisted_;  // examined before all other files
+  std::vector<ObsoleteFile> obsolete_;
   std::optional<Copy> copy_;
-  std::optional<Judgement> judgement_;  // interrupted by the end of the budget
-  std::vector<FileKey> dropped_;        // in the pass before
-  std::unordered_map<FileKey, Memory, FileKeyHash> memory_;
+  std::optional<LivenessScan> scan_;  // suspended when the budget ran out
+  std::vector<FileKey> dropped_;      // evicted in the previous pass
+  std::unordered_map<FileKey, FileState, FileKeyHash> file_states_;
   std::int64_t rewrite_not_before_us_ = 0;
 
-  // Where the walk over logs and files is.
+  // Where the next pass resumes.
   struct Walk {
-    std::vector<LogId> logs;  // of this round, ascending
+    std::vector<LogId> logs;  // the logs of this round, ascending
     std::size_t at = 0;
-    std::uint32_t behind_file = 0;
+    std::uint32_t last_file_id = 0;
   } walk_;
 
-  // Of the pass that runs.
+  // State of the current pass.
   ReclaimReport report_;
   ReclaimBudget budget_;
 };

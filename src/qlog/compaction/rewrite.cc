@@ -6,14 +6,14 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Synced piece by piece, so that no sync of the writer waits behind a whole file's dirty pages.
+// The copy is synced in chunks, so that the writer's syncs never queue behind a whole file of dirty pages.
 constexpr std::size_t kPieceBytes = 4ULL << 20;
 
-std::string copy_path(const Shared& shared, LogId log, std::uint32_t file_id) {
+std::string copy_path(const SharedState& shared, LogId log, std::uint32_t file_id) {
   return compact_path(shared.options.directory, log, file_id);
 }
 
-// Appends records to the copy, and its index.
+// Appends records to the copy and builds its index.
 class Copier {
  public:
   Copier(disk::File& to, IndexFile& index) : to_(to), index_(index) {}
@@ -42,10 +42,10 @@ class Copier {
   std::uint64_t written_ = 0;
 };
 
-Status copy_records(Shared& shared, const FileKey& from, const std::vector<IndexRecord>& live,
-                    const std::function<bool()>& go_on, Copier& copier) {
+Status copy_records(SharedState& shared, const FileKey& from, const std::vector<IndexRecord>& live,
+                    const std::function<bool()>& should_continue, Copier& copier) {
   for (const auto& at : live) {
-    if (!go_on()) return Error{Errc::unavailable, "stopped on the way"};
+    if (!should_continue()) return Error{Errc::unavailable, "cancelled because the node is stopping"};
     const auto read = read_record(shared, from, at);
     if (!read) return read.error();
     if (auto done = copier.put_record(at, *read->buffer); !done) return done;
@@ -55,8 +55,9 @@ Status copy_records(Shared& shared, const FileKey& from, const std::vector<Index
 
 }  // namespace
 
-Result<Rewrite> copy_live(Shared& shared, LogId log, const SealedFile& file,
-                          const std::vector<IndexRecord>& live, const std::function<bool()>& go_on) {
+Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file,
+                          const std::vector<IndexRecord>& live,
+                          const std::function<bool()>& should_continue) {
   const std::string path = copy_path(shared, log, file.id);
   auto opened = shared.disk.open(path, disk::Open::create);
   if (!opened) return std::move(opened).error();
@@ -65,7 +66,7 @@ Result<Rewrite> copy_live(Shared& shared, LogId log, const SealedFile& file,
   Copier copier(**opened, index);
   auto done = (*opened)->truncate(0);
   if (done) done = copier.put(encode_file_header({.file_id = file.id, .first_seq = file.first_seq}));
-  if (done) done = copy_records(shared, {log, file.id, file.generation}, live, go_on, copier);
+  if (done) done = copy_records(shared, {log, file.id, file.generation}, live, should_continue, copier);
   if (!done) {
     ignore(shared.disk.remove_file(path), "a leftover is removed at the next open");
     return std::move(done).error();
@@ -78,27 +79,27 @@ Result<Rewrite> copy_live(Shared& shared, LogId log, const SealedFile& file,
       .log = log, .old = file, .fresh = fresh, .file = std::move(*opened), .index = encode_index_file(index)};
 }
 
-bool show(Shared& shared, Log& log, const Rewrite& rewrite) {
-  const std::unique_lock turn(log.turn(), std::try_to_lock);
-  if (!turn) return false;
+bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite) {
+  const std::unique_lock log_lock(log.log_lock(), std::try_to_lock);
+  if (!log_lock) return false;
   shared.pin(log.key_of(rewrite.fresh), rewrite.file);
   log.replace(rewrite.fresh, rewrite.index);
   return true;
 }
 
-Status take_name(Shared& shared, const Rewrite& rewrite) {
+Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
   const std::string& root = shared.options.directory;
   const std::uint32_t id = rewrite.old.id;
-  // Without it the old index stays, which does not fit the new file and is made again (QL-21).
+  // If this fails, the old index no longer matches the file and is rebuilt on first use.
   ignore(disk::replace_file(shared.disk, index_path(root, rewrite.log, id), rewrite.index),
-         "an index is only a help");
+         "the index is rebuilt on demand");
   auto done = shared.disk.rename(copy_path(shared, rewrite.log, id), record_file(root, rewrite.log, id));
   if (!done) return done;
   shared.files.insert({rewrite.log, id, rewrite.fresh.generation}, rewrite.file, 1);
   shared.pin({}, nullptr);
-  // Held in memory until now; from here on it is found under its name.
+  // Drop the in-memory index; from now on it is loaded from disk.
   shared.indexes.erase({rewrite.log, id, rewrite.fresh.generation});
-  // Should this fail, a crash may bring the old file back: it holds the same records and more.
+  // If this fails, a crash may restore the old file, which holds a superset of the records.
   return shared.disk.sync_dir(log_directory(root, rewrite.log));
 }
 

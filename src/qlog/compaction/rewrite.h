@@ -1,4 +1,4 @@
-// A sealed file written anew with its live records only: storage.md RE-8.
+// Rewrites a sealed file, keeping only its live records.
 #pragma once
 
 #include <functional>
@@ -9,27 +9,26 @@
 
 namespace queen::qlog::detail {
 
-// A copy that lies beside the file it is to replace.
+// A compacted copy that has not yet replaced the original file.
 struct Rewrite {
   LogId log;
   SealedFile old, fresh;
-  std::shared_ptr<disk::File> file;  // shared: the cache and readers keep it afterwards
-  Bytes index;                       // its index file
+  std::shared_ptr<disk::File> file;  // later shared with the cache and readers
+  Bytes index;                       // the encoded index of the copy
 };
 
-// Copies `live` (in file order, not empty) byte for byte into `….compact`, synced on return. Every record is
-// verified on its way. Errors: corrupt (a record is damaged), full, unavailable (also when `go_on` said no);
-// no copy is left behind.
-Result<Rewrite> copy_live(Shared& shared, LogId log, const SealedFile& file,
-                          const std::vector<IndexRecord>& live, const std::function<bool()>& go_on);
+// Verifies the records in `live` (non-empty, in file order), copies them to a `.compact` file and syncs it.
+// Removes the copy on failure. Errors: corrupt, full, unavailable (also when cancelled).
+Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file,
+                          const std::vector<IndexRecord>& live, const std::function<bool()>& should_continue);
 
-// Sends readers of `log` to the copy, which is not yet under the name of the file: that comes next, for one
-// that found a place in the new bytes must not open the name while it leads to the old. Whoever has the old
-// file open keeps it. False: another has the log's turn, nothing was done.
-bool show(Shared& shared, Log& log, const Rewrite& rewrite);
+// Redirects new reads to the copy. The copy is pinned until rename_copy(), because its final path still
+// refers to the old file; readers that have the old file open keep using it. Returns false, having done
+// nothing, if the log lock is busy.
+bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite);
 
-// After show(): the copy's index and then the copy take the names of the old ones, durably. Errors: full,
-// unavailable; readers stay with the copy, and it is to be tried again.
-Status take_name(Shared& shared, const Rewrite& rewrite);
+// Durably renames the index and then the copy over the originals. Call after publish_copy(). Errors: full,
+// unavailable; readers keep using the copy and the caller should retry.
+Status rename_copy(SharedState& shared, const Rewrite& rewrite);
 
 }  // namespace queen::qlog::detail

@@ -1,4 +1,4 @@
-// The zstd form of a payload section: docs/formats/qlog.md "Compression".
+// Compresses payload sections with zstd. See "Compression" in docs/formats/qlog.md.
 #include <fmt/format.h>
 #include <zstd.h>
 
@@ -23,7 +23,7 @@ Result<std::uint64_t> content_size(BytesView stored) {
   return std::uint64_t{size};
 }
 
-// One for each thread that reads: a context takes longer to make than a payload to unpack.
+// Each thread keeps a context, because creating one costs more than decompressing a payload.
 ZSTD_DCtx* decompressor() {
   using Context = std::unique_ptr<ZSTD_DCtx, decltype(&ZSTD_freeDCtx)>;
   static thread_local const Context context(ZSTD_createDCtx(), &ZSTD_freeDCtx);
@@ -43,7 +43,7 @@ PayloadCompressor::~PayloadCompressor() {
 
 std::optional<Bytes> PayloadCompressor::compress(BytesView raw, int level) {
   if (level == 0 || raw.size() < kCompressFromBytes) return std::nullopt;
-  // Room for the largest form worth keeping, no more: zstd gives up as soon as it does not fit.
+  // The buffer is 90% of the input, so zstd fails if compression would save less than 10%.
   Bytes stored(raw.size() / 10 * 9 + raw.size() % 10 * 9 / 10, '\0');
   const std::size_t size =
       ZSTD_compressCCtx(context_of(context_), stored.data(), stored.size(), raw.data(), raw.size(), level);
@@ -74,7 +74,7 @@ Result<Bytes> decompress_payload(BytesView stored) {
   return raw;
 }
 
-Result<Bytes> decompress_foreign(BytesView compressed, std::uint64_t bytes_max) {
+Result<Bytes> decompress_client_data(BytesView compressed, std::uint64_t bytes_max) {
   const std::unique_ptr<ZSTD_DCtx, decltype(&ZSTD_freeDCtx)> context(ZSTD_createDCtx(), &ZSTD_freeDCtx);
   INVARIANT(context != nullptr, "no memory for a zstd context");
   if (compressed.empty()) return Error{Errc::corrupt, "no zstd frame"};
@@ -82,7 +82,7 @@ Result<Bytes> decompress_foreign(BytesView compressed, std::uint64_t bytes_max) 
   Bytes piece(ZSTD_DStreamOutSize(), '\0');
   ZSTD_inBuffer in{compressed.data(), compressed.size(), 0};
   std::size_t wants = 1;  // 0: at the end of a frame
-  bool filled = false;    // the last piece was full, and more of it may come without input
+  bool filled = false;    // the output buffer filled up, so more output may be pending
   while (in.pos < in.size || filled) {
     ZSTD_outBuffer out{piece.data(), piece.size(), 0};
     wants = ZSTD_decompressStream(context.get(), &out, &in);

@@ -1,4 +1,4 @@
-// zstd contexts that are kept: making one costs more than compressing a small payload.
+// Reuses zstd contexts, because creating one costs more than compressing a small payload.
 #pragma once
 
 #include <memory>
@@ -9,10 +9,10 @@
 
 namespace queen::qlog {
 
-// As many contexts as there were calls at one time. Thread-safe.
+// Grows to the peak number of concurrent calls. Thread-safe.
 class CompressorPool {
  public:
-  // PayloadCompressor::compress on a free context.
+  // Calls PayloadCompressor::compress with an idle context.
   std::optional<Bytes> compress(BytesView raw, int level) {
     if (level == 0 || raw.size() < kCompressFromBytes) return std::nullopt;
     auto compressor = take();

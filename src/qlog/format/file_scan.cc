@@ -11,21 +11,22 @@ constexpr std::uint64_t kChunkBytes = 1ULL << 20;
 // An index has 48 bytes for each record of at least 49 bytes.
 constexpr std::uint64_t kIndexBytesSpare = 4096;
 
-// Whether a record could start here, from its fixed part alone: cheap enough to ask at every byte.
-bool may_be_record(const char* fixed, std::uint64_t room, std::uint64_t seq_max) {
+// Checks only the fixed-size header, which is cheap enough to do at every byte position.
+bool may_be_record(const char* fixed, std::uint64_t remaining, std::uint64_t seq_max) {
   const auto length = load_le<std::uint32_t>(fixed);
-  if (length < kRecordLengthMin || length > kRecordBytesMax || length > room - sizeof length) return false;
+  if (length < kRecordLengthMin || length > kRecordBytesMax || length > remaining - sizeof length)
+    return false;
   const auto seq = load_le<std::uint64_t>(fixed + 12);
   return seq >= 1 && seq <= seq_max;
 }
 
-Result<std::optional<GoodRecord>> verify_at(disk::File& file, std::uint64_t position, std::uint32_t length) {
+Result<std::optional<ValidRecord>> verify_at(disk::File& file, std::uint64_t position, std::uint32_t length) {
   Bytes bytes(std::size_t{length} + sizeof length, '\0');
   const auto got = file.pread(position, bytes);
   if (!got) return got.error();
   const auto found = scan_record(BytesView(bytes).substr(0, *got));
-  if (found.outcome != Scan::record) return std::optional<GoodRecord>{};
-  return std::optional(GoodRecord{position, found.record.seq});
+  if (found.outcome != Scan::record) return std::optional<ValidRecord>{};
+  return std::optional(ValidRecord{position, found.record.seq});
 }
 
 }  // namespace
@@ -48,7 +49,7 @@ Result<ScanResult> FileScanner::next() {
   if (!bytes) return std::move(bytes).error();
   if (bytes->size() == sizeof(std::uint32_t)) {
     const auto length = load_le<std::uint32_t>(bytes->data());
-    // Lengths that are no lengths are judged by scan_record, on the word alone.
+    // scan_record rejects an implausible length from the length word alone.
     const bool plausible = length >= kRecordLengthMin && length <= kRecordBytesMax;
     if (plausible && length > size_ - position_ - sizeof length)
       return ScanResult{.outcome = Scan::torn, .record = {}, .bytes = 0};
@@ -74,8 +75,8 @@ Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint6
   return std::optional<std::uint64_t>{};
 }
 
-Result<std::optional<GoodRecord>> find_good_record(disk::File& file, std::uint64_t size, std::uint64_t from,
-                                                   std::uint64_t seq_max) {
+Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
+                                                     std::uint64_t seq_max) {
   Bytes chunk;
   while (from < size && size - from >= kRecordFixedBytes) {
     chunk.resize(std::min(kChunkBytes, size - from));
@@ -90,7 +91,7 @@ Result<std::optional<GoodRecord>> find_good_record(disk::File& file, std::uint64
     }
     from += starts;
   }
-  return std::optional<GoodRecord>{};
+  return std::optional<ValidRecord>{};
 }
 
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes) {

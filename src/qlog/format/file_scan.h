@@ -1,4 +1,4 @@
-// Walks a record file in bounded chunks.
+// Scans a record file sequentially with bounded memory.
 #pragma once
 
 #include <functional>
@@ -11,19 +11,18 @@
 
 namespace queen::qlog::detail {
 
-// Buffers one chunk, or one record where that is longer; never allocates beyond the file's own size.
+// Buffers one chunk, or one record if that is larger. Never allocates more than the file size.
 class FileScanner {
  public:
-  // `file` outlives the scanner; `size` is its real size.
+  // `file` must outlive the scanner; `size` is its size on disk.
   FileScanner(disk::File& file, std::uint64_t size, std::uint64_t position = kFileHeaderBytes)
       : file_(file), size_(size), position_(position) {}
 
-  // The record at position(), borrowed until the next call; after a whole record the position moves behind
-  // it. Errors: unavailable.
+  // Scans the record at position() and advances past it if it is valid. The result borrows from the scanner
+  // until the next call. Errors: unavailable.
   Result<ScanResult> next();
   std::uint64_t position() const { return position_; }
-  // Goes on there, behind damage.
-  void go_to(std::uint64_t position) { position_ = position; }
+  void seek(std::uint64_t position) { position_ = position; }
 
  private:
   Result<BytesView> bytes_at(std::uint64_t position, std::uint64_t size);
@@ -35,23 +34,23 @@ class FileScanner {
   std::uint64_t buffer_at_ = 0;
 };
 
-// The first byte at or behind `from` that is not zero.
+// Returns the position of the first non-zero byte at or after `from`.
 Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint64_t size, std::uint64_t from);
 
-struct GoodRecord {
+struct ValidRecord {
   std::uint64_t position = 0;
   std::uint64_t seq = 0;
 };
-// The first record that verifies at any byte from `from` on and whose seq is 1..seq_max.
-Result<std::optional<GoodRecord>> find_good_record(disk::File& file, std::uint64_t size, std::uint64_t from,
-                                                   std::uint64_t seq_max);
+// Searches byte by byte from `from` for the first valid record whose seq is in [1, seq_max].
+Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
+                                                     std::uint64_t seq_max);
 
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes);
 
-// A valid index that describes exactly that file (QL-21). Errors: corrupt, not_found, unavailable.
+// Reads an index and checks that it matches the file's id and size. Errors: corrupt, not_found, unavailable.
 Result<IndexFile> read_index_file(disk::Disk& disk, const std::string& path, std::uint32_t file_id,
                                   std::uint64_t file_bytes);
-// Made from the records. Errors: corrupt (the position of the first bad one), unavailable.
+// Builds an index from the records. Errors: corrupt (names the first bad position), unavailable.
 Result<IndexFile> index_by_scan(disk::File& file, std::uint32_t file_id, std::uint64_t file_bytes);
 
 }  // namespace queen::qlog::detail

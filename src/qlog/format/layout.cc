@@ -1,4 +1,4 @@
-// Which log a record goes to, and the two files that fix it: storage.md 3.1.
+// Maps queues and partitions to logs, and persists that mapping in the LANES and SHARDS files.
 #include <fmt/format.h>
 
 #include <charconv>
@@ -49,7 +49,7 @@ namespace {
 
 struct LayoutFile {
   const char* name;
-  std::uint32_t least, most;
+  std::uint32_t min, max;
 };
 constexpr LayoutFile kLanesFile{"LANES", 1, kLanesMax};
 constexpr LayoutFile kShardsFile{"SHARDS", 0, kShardsMax};
@@ -60,7 +60,7 @@ std::optional<std::uint32_t> parse_layout_number(BytesView text, const LayoutFil
   std::uint32_t value = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  if (value < file.least || value > file.most) return std::nullopt;
+  if (value < file.min || value > file.max) return std::nullopt;
   return value;
 }
 
@@ -74,31 +74,29 @@ Result<std::optional<std::uint32_t>> read_layout_file(disk::Disk& disk, const st
   if (!number) {
     return Error{
         Errc::corrupt,
-        fmt::format("{} holds {}, not one decimal number from {} to {} and a line feed; write the "
+        fmt::format("{} holds {}, expected a decimal number from {} to {} and a line feed; write the "
                     "number the directory was created with, or restore a backup",
                     path, text ? fmt::format("\"{}\"", to_valid_utf8(trim(*text))) : text.error().what,
-                    file.least, file.most)};
+                    file.min, file.max)};
   }
   return number;
 }
 
 Error missing(const std::string& directory, const LayoutFile& file) {
-  return {
-      Errc::corrupt,
-      fmt::format("{}/{} is missing beside existing logs: without it messages would be looked for in the "
-                  "wrong log; write the number the directory was created with ({} to {}, a line feed behind "
-                  "it), or restore a backup",
-                  directory, file.name, file.least, file.most)};
+  return {Errc::corrupt,
+          fmt::format(
+              "{}/{} is missing, but is required to locate messages in the existing logs; write the number "
+              "the directory was created with ({} to {}, followed by a line feed), or restore a backup",
+              directory, file.name, file.min, file.max)};
 }
 
-Status agrees(const std::string& directory, const LayoutFile& file, std::optional<std::uint32_t> found,
-              std::uint32_t known) {
+Status check_matches(const std::string& directory, const LayoutFile& file, std::optional<std::uint32_t> found,
+                     std::uint32_t known) {
   if (!found || *found == known) return {};
-  return Error{
-      Errc::corrupt,
-      fmt::format("{}/{} holds {} and the last checkpoint was made under {}: messages would be looked "
-                  "for in the wrong log; write {} and a line feed, or restore a backup",
-                  directory, file.name, *found, known, known)};
+  return Error{Errc::corrupt,
+               fmt::format("{}/{} holds {}, but the last checkpoint recorded {}, so reads would use the "
+                           "wrong log; write {} and a line feed, or restore a backup",
+                           directory, file.name, *found, known, known)};
 }
 
 }  // namespace
@@ -113,9 +111,9 @@ Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory,
   if (has_logs == HasLogs::yes && !*lanes) return missing(directory, kLanesFile);
   if (has_logs == HasLogs::yes && !*shards) return missing(directory, kShardsFile);
   if (known) {
-    if (auto same = agrees(directory, kLanesFile, *lanes, known->lanes); !same)
+    if (auto same = check_matches(directory, kLanesFile, *lanes, known->lanes); !same)
       return std::move(same).error();
-    if (auto same = agrees(directory, kShardsFile, *shards, known->shards); !same)
+    if (auto same = check_matches(directory, kShardsFile, *shards, known->shards); !same)
       return std::move(same).error();
   }
   found.lanes = *lanes;
@@ -125,14 +123,13 @@ Result<LayoutOnDisk> read_layout(disk::Disk& disk, const std::string& directory,
 
 Status check_removals(disk::Disk& disk, const std::string& directory, const DurableState& durable) {
   if (!durable.store_missing) return {};
-  const auto removed = disk.exists(removed_note_path(directory));
+  const auto removed = disk.exists(removal_marker_path(directory));
   if (!removed) return removed.error();
   if (!*removed) return {};
-  return Error{Errc::corrupt,
-               fmt::format("store/data.mdb is missing or empty, and {} says that logs were removed since the "
-                           "directory was made, so that those that are left are not complete from entry 1: "
-                           "restore data.mdb, or empty the directory; nothing was changed",
-                           removed_note_path(directory))};
+  return Error{Errc::corrupt, fmt::format("store/data.mdb is missing or empty, and {} shows that logs were "
+                                          "removed, so the store cannot be rebuilt from entry 1: "
+                                          "restore data.mdb, or empty the directory; nothing was changed",
+                                          removal_marker_path(directory))};
 }
 
 Status write_layout(disk::Disk& disk, const std::string& directory, const Layout& layout) {

@@ -1,4 +1,4 @@
-// docs/formats/qlog.md "Message frame".
+// Encodes and decodes message frames. See "Message frame" in docs/formats/qlog.md.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -59,7 +59,7 @@ void append_frame(Bytes& to, const MessageFrame& frame) {
 
 Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count) {
   std::vector<MessageFrame> frames;
-  // A hostile count must not decide how much is allocated: the bytes that are there do.
+  // `count` is untrusted, so bound the allocation by the payload size.
   frames.reserve(std::min<std::size_t>(count, payload.size() / kFrameBytesMin));
   ByteReader reader(payload);
   for (std::uint32_t i = 0; i < count; ++i) {
@@ -70,7 +70,8 @@ Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t
     frames.push_back(frame);
   }
   if (!reader.done())
-    return Error{Errc::corrupt, fmt::format("{} bytes behind {} message frames", reader.left(), count)};
+    return Error{Errc::corrupt,
+                 fmt::format("{} trailing bytes after {} message frames", reader.left(), count)};
   return frames;
 }
 

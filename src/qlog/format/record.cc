@@ -1,4 +1,4 @@
-// docs/formats/qlog.md "File header" and "Record".
+// See "File header" and "Record" in docs/formats/qlog.md.
 #include "qlog/format/record.h"
 
 #include <algorithm>
@@ -15,8 +15,8 @@ constexpr std::uint8_t kCompressedBit = 0x80;
 static_assert(kRecordFixedBytes == kRecordLengthMin + sizeof(std::uint32_t));
 static_assert(kStubBytes == kRecordFixedBytes + kStubBodyBytes);
 
-// What a kind demands of the rest; everything else makes the record unreadable (QL-5).
-bool kind_holds(std::uint8_t kind_byte, const Record& record) {
+// Returns whether the kind is known and the other fields are valid for it.
+bool valid_for_kind(std::uint8_t kind_byte, const Record& record) {
   switch (kind_byte & ~kCompressedBit) {
     case static_cast<std::uint8_t>(RecordKind::message):
       return record.body.size() / kHashBytes >= record.count;
@@ -114,7 +114,7 @@ ScanResult scan_record(BytesView bytes) {
   record.compressed = (kind_byte & kCompressedBit) != 0;
   record.kind = static_cast<RecordKind>(kind_byte & ~kCompressedBit);
   record.body = reader.rest();
-  return kind_holds(kind_byte, record) ? result : kTorn;
+  return valid_for_kind(kind_byte, record) ? result : kTorn;
 }
 
 }  // namespace queen::qlog

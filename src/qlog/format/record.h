@@ -1,4 +1,4 @@
-// The record of a queue-log file: the bytes of docs/formats/qlog.md and nothing else. Pure functions.
+// Encodes and decodes the records of a queue log file, as specified in docs/formats/qlog.md. Does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@ inline constexpr std::size_t kRecordLengthMin = 45;   // value of the length wor
 inline constexpr std::size_t kStubBytes = 61;         // a whole stub record
 inline constexpr std::uint64_t kRecordBytesMax = 256ULL << 20;
 inline constexpr std::uint64_t kUnusedFirstSeq = 0xFFFF'FFFF'FFFF'FFFFULL;  // a pre-created file
-inline constexpr std::size_t kCompressFromBytes = 512;  // payload sections below stay raw (QL-7)
+inline constexpr std::size_t kCompressFromBytes = 512;  // smaller payload sections are not compressed
 
 enum class RecordKind : std::uint8_t { message = 0, entry = 2, entry_stub = 3 };
 
@@ -30,7 +30,8 @@ Bytes encode_file_header(const FileHeader& header);
 // Errors: corrupt, naming the field (`magic`, `file id`, `reserved`).
 Result<FileHeader> decode_file_header(BytesView bytes);
 
-// One record, decoded; `body` borrows from the bytes given to decode.
+// A decoded record; `body` borrows from the input. An entry has one "part" in every log it touches: either
+// the full entry record or a stub that holds its checksum.
 struct Record {
   RecordKind kind = RecordKind::message;
   bool compressed = false;        // message records: payload section is one zstd frame
@@ -38,7 +39,7 @@ struct Record {
   std::uint64_t pid = 0;          // message: partition; entry parts: copies
   std::uint64_t base_offset = 0;  // message: first offset; entry parts: term
   std::uint32_t count = 0;        // message: messages
-  std::int64_t created_at = 0;    // message: stamp µs; entry parts: now_us
+  std::int64_t created_at = 0;    // message: timestamp in µs; entry parts: now_us
   BytesView body;                 // message: hashes then payload section; entry: its bytes; stub: 12 bytes
 
   BytesView hashes() const { return body.substr(0, std::size_t{16} * count); }
@@ -47,9 +48,9 @@ struct Record {
   std::uint64_t term() const { return base_offset; }
 };
 
-// Appends the whole record. `body` is given in up to two pieces that are written one after the other.
+// Appends the encoded record to `to`. The body is `body_front` followed by `body_back`, not `record.body`.
 void append_record(Bytes& to, const Record& record, BytesView body_front, BytesView body_back = {});
-// A stub of the entry whose payload-free bytes are `entry`.
+// The checksum and length of the encoded entry that a stub refers to.
 struct StubBody {
   std::uint64_t xxh3 = 0;
   std::uint32_t length = 0;
@@ -57,18 +58,18 @@ struct StubBody {
 Bytes encode_stub_body(BytesView entry);
 std::optional<StubBody> decode_stub_body(BytesView body);
 
-// What stands at the front of `bytes`.
+// The outcome of scan_record().
 enum class Scan : std::uint8_t {
-  record,  // a whole record that verifies
-  end,     // a zero length word (or nothing)
+  record,  // a complete, valid record
+  end,     // a zero length word or empty input
   torn,    // anything else: too short, bad length, checksum, kind
 };
 struct ScanResult {
   Scan outcome = Scan::end;
   Record record;
-  std::size_t bytes = 0;  // of the whole record
+  std::size_t bytes = 0;  // total size of the record
 };
-// Judges lengths before anything is read beyond them; never allocates (QL-6).
+// Decodes the record at the start of `bytes`. Safe on untrusted input; never allocates.
 ScanResult scan_record(BytesView bytes);
 
 // One message of a record's payload section (docs/formats/qlog.md "Message frame").
@@ -83,14 +84,14 @@ struct MessageFrame {
   BytesView payload;  // borrowed
 };
 void append_frame(Bytes& to, const MessageFrame& frame);
-// Errors: corrupt. `count` frames must fill `payload` exactly (QL-15).
+// Errors: corrupt unless `payload` consists of exactly `count` valid frames.
 Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count);
 
-// zstd of a payload section at `level` with its content size, or nothing when it is under kCompressFromBytes,
-// the level is 0, or less than a tenth would be saved (QL-7).
+// Compresses `raw` into one zstd frame that records its content size. Returns nullopt if `raw` is smaller
+// than kCompressFromBytes, `level` is 0, or less than 10% would be saved.
 std::optional<Bytes> compress_payload(BytesView raw, int level);
 
-// The same with a context that is kept between calls: for threads that compress much. One thread at a time.
+// Like compress_payload(), but reuses its zstd context between calls. Not thread-safe.
 class PayloadCompressor {
  public:
   PayloadCompressor();
@@ -103,15 +104,13 @@ class PayloadCompressor {
   void* context_;
 };
 
-// Bytes that a payload section has once decompressed, without doing it. Errors: corrupt (no zstd frame with a
-// content size within limits).
+// Returns the uncompressed size of the payload section without decompressing it. Errors: corrupt.
 Result<std::uint64_t> raw_payload_bytes(const Record& record);
 
-// The one place that decompresses (QL-8). Errors: corrupt (no or too large a content size, bad frame).
+// Reverses compress_payload(). Errors: corrupt (invalid frame; content size missing or too large).
 Result<Bytes> decompress_payload(BytesView stored);
-// The same of what a client compressed: whole zstd frames, one or more, with a content size or without.
-// Errors: corrupt (anything else); full (more than `bytes_max` would come out, of which no more are
-// allocated).
-Result<Bytes> decompress_foreign(BytesView compressed, std::uint64_t bytes_max);
+// Decompresses client-supplied data: one or more zstd frames, with or without a content size. Errors:
+// corrupt, full (the output would exceed `bytes_max`).
+Result<Bytes> decompress_client_data(BytesView compressed, std::uint64_t bytes_max);
 
 }  // namespace queen::qlog

@@ -1,4 +1,4 @@
-// What a message record must hold beyond its checksum.
+// Validates the contents of a message record beyond its checksum.
 #include <fmt/format.h>
 
 #include "base/hash.h"
@@ -20,8 +20,8 @@ Status check_content(const Record& record) {
     const MessageFrame& frame = (*frames)[i];
     if (xxh3_128(frame.transaction_id).view() != record.hashes().substr(i * 16, 16))
       return Error{Errc::corrupt,
-                   fmt::format("hash {} of {} is not that of its transaction id", i, record.count)};
-    // An encrypted payload is compressed before it is encrypted: only its owner can look.
+                   fmt::format("hash {} of {} does not match its transaction id", i, record.count)};
+    // Payloads are compressed before encryption, so an encrypted one cannot be checked without the key.
     if (!frame.payload_zstd || frame.encrypted) continue;
     if (const auto text = decompress_payload(frame.payload); !text)
       return Error{Errc::corrupt, fmt::format("payload {} of {}: {}", i, record.count, text.error().what)};

@@ -7,22 +7,22 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Chunks double from the first, for a quiet log, up to the last size, for one with a million partitions:
-// never more than half of a small index, or one chunk of a large one, is unused.
+// Chunk sizes double up to kLastChunk. A small index thus wastes at most half of its memory, and a large one
+// at most one chunk.
 constexpr std::size_t kFirstChunk = 8;
 constexpr std::size_t kDoublings = 7;
 constexpr std::size_t kLastChunk = kFirstChunk << kDoublings;
 constexpr std::size_t kInDoubling = kLastChunk - kFirstChunk;
 
 constexpr std::size_t kFirstTable = 8;
-// Slots read ahead while the table grows: each names a record somewhere in memory.
+// Prefetch distance during a rehash, which visits the nodes in random order.
 constexpr std::size_t kPrefetch = 16;
 
 struct ChunkSlot {
   std::size_t chunk = 0, at = 0;
 };
 
-ChunkSlot place_of(std::size_t i) {
+ChunkSlot chunk_slot_of(std::size_t i) {
   if (i >= kInDoubling) return {kDoublings + (i - kInDoubling) / kLastChunk, (i - kInDoubling) % kLastChunk};
   const std::size_t chunk = static_cast<std::size_t>(std::bit_width(i / kFirstChunk + 1)) - 1;
   return {chunk, i - kFirstChunk * ((std::size_t{1} << chunk) - 1)};
@@ -32,7 +32,7 @@ std::size_t chunk_records(std::size_t chunk) {
   return kFirstChunk << std::min(chunk, kDoublings);
 }
 
-// Pids are given out one after the other: multiplied, neighbours do not share a run of slots.
+// Pids are sequential; multiplicative hashing keeps them from clustering.
 std::size_t hash_of(std::uint64_t pid) {
   const std::uint64_t mixed = pid * 0x9E37'79B9'7F4A'7C15ULL;
   return mixed ^ mixed >> 32;
@@ -51,15 +51,15 @@ IndexRecord ActiveIndex::record_of(const Node& node) {
 }
 
 ActiveIndex::Node& ActiveIndex::at(std::size_t i) const {
-  const ChunkSlot place = place_of(i);
-  return chunks_[place.chunk][place.at];
+  const ChunkSlot location = chunk_slot_of(i);
+  return chunks_[location.chunk][location.at];
 }
 
 ActiveIndex::Node& ActiveIndex::push() {
-  const ChunkSlot place = place_of(size_++);
-  if (place.chunk == chunks_.size())
-    chunks_.push_back(std::make_unique_for_overwrite<Node[]>(chunk_records(place.chunk)));
-  return chunks_[place.chunk][place.at];
+  const ChunkSlot location = chunk_slot_of(size_++);
+  if (location.chunk == chunks_.size())
+    chunks_.push_back(std::make_unique_for_overwrite<Node[]>(chunk_records(location.chunk)));
+  return chunks_[location.chunk][location.at];
 }
 
 std::size_t ActiveIndex::slot_of(std::uint64_t pid) const {
@@ -94,19 +94,19 @@ void ActiveIndex::add(const IndexRecord& record) {
           .created_at = record.created_at,
           .count = record.count,
           .length = record.length,
-          .before = self,
+          .previous = self,
           .jump = self,
           .depth = 0};
   if (table_[slot] == 0) {
     ++pids_;
   } else {
-    node.before = table_[slot] - 1;
-    const Node& before = at(node.before);
-    const Node& far = at(before.jump);
-    node.depth = before.depth + 1;
-    // Two jumps of the same length in a row are joined to one.
-    const bool joins = before.depth - far.depth == far.depth - at(far.jump).depth;
-    node.jump = joins ? far.jump : node.before;
+    node.previous = table_[slot] - 1;
+    const Node& previous = at(node.previous);
+    const Node& far = at(previous.jump);
+    node.depth = previous.depth + 1;
+    // Two consecutive jumps of equal length merge into one.
+    const bool joins = previous.depth - far.depth == far.depth - at(far.jump).depth;
+    node.jump = joins ? far.jump : node.previous;
   }
   table_[slot] = self + 1;
 }
@@ -115,37 +115,37 @@ const ActiveIndex::Node& ActiveIndex::at_depth(const Node& from, std::uint32_t d
   const Node* node = &from;
   while (node->depth > depth) {
     const Node& far = at(node->jump);
-    node = far.depth >= depth ? &far : &at(node->before);
+    node = far.depth >= depth ? &far : &at(node->previous);
   }
   return *node;
 }
 
-IndexResponse ActiveIndex::find(const IndexQuery& query, std::size_t records_max) const {
-  IndexResponse answer;
-  if (table_.empty()) return answer;
+IndexResult ActiveIndex::find(const IndexQuery& query, std::size_t records_max) const {
+  IndexResult result;
+  if (table_.empty()) return result;
   const std::uint32_t newest = table_[slot_of(query.pid)];
-  if (newest == 0) return answer;
+  if (newest == 0) return result;
   const auto satisfies = [&](const Node& node) { return query.satisfied_by(node.end(), node.created_at); };
   const Node& last = at(newest - 1);
-  answer.ends = true;
-  if (!satisfies(last)) return answer;
+  result.conclusive = true;
+  if (!satisfies(last)) return result;
   const Node* first = &last;
   while (first->depth > 0) {
     if (const Node& far = at(first->jump); satisfies(far)) {
       first = &far;
-    } else if (const Node& before = at(first->before); satisfies(before)) {
-      first = &before;
+    } else if (const Node& previous = at(first->previous); satisfies(previous)) {
+      first = &previous;
     } else {
       break;
     }
   }
-  answer.ends = first->depth > 0 || first->base_offset <= query.offset;
+  result.conclusive = first->depth > 0 || first->base_offset <= query.offset;
   const std::size_t count = std::min<std::size_t>(records_max, last.depth - first->depth + 1);
-  if (count == 0) return answer;
-  answer.records.resize(count);
+  if (count == 0) return result;
+  result.records.resize(count);
   const Node* node = &at_depth(last, first->depth + static_cast<std::uint32_t>(count) - 1);
-  for (std::size_t i = count; i-- > 0; node = &at(node->before)) answer.records[i] = record_of(*node);
-  return answer;
+  for (std::size_t i = count; i-- > 0; node = &at(node->previous)) result.records[i] = record_of(*node);
+  return result;
 }
 
 Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const {

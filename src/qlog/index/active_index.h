@@ -1,4 +1,4 @@
-// Index of the file being written, in RAM: about 65 bytes for a partition with one record.
+// The in-memory index of the active file. Uses about 65 bytes for a partition with one record.
 #pragma once
 
 #include <cstdint>
@@ -9,22 +9,21 @@
 
 namespace queen::qlog::detail {
 
-// Records lie in the order they came, in chunks that never move; a table finds the newest of each partition,
-// from where links lead back. Besides the link to the record before, each has one that jumps further (to
-// where the record before jumps from, or from there on), so that any place in a partition is reached in O(log
-// records) steps. One writer at a time, readers beside nobody: the log's lock.
+// Records are stored in arrival order in chunks that never move. A hash table points to the newest record of
+// each partition, and each record links to its predecessor. A second, skew-binary jump pointer reaches any
+// record of the partition in O(log n) steps. Not thread-safe; guarded by Log::mutex_.
 class ActiveIndex {
  public:
-  // More would not be addressed; a file rolls long before.
+  // Node numbers are 32 bits wide. A file rolls when it reaches this many records.
   static constexpr std::size_t kRecordsMax = std::size_t{1} << 31;
 
-  // O(1); once in a while the table doubles.
+  // Takes amortised constant time.
   void add(const IndexRecord& record);
-  IndexResponse find(const IndexQuery& query, std::size_t records_max) const;
+  IndexResult find(const IndexQuery& query, std::size_t records_max) const;
   std::size_t size() const { return size_; }
-  // The bytes of the index file that describes the sealed file.
+  // Returns the contents of the index file to write when the file is sealed.
   Bytes encode(std::uint64_t file_id, std::uint64_t file_bytes) const;
-  // Of the heap, what is reserved included.
+  // Returns the heap usage, including unused capacity.
   std::size_t memory_bytes() const;
 
  private:
@@ -32,23 +31,23 @@ class ActiveIndex {
     std::uint64_t pid, base_offset, position;
     std::int64_t created_at;
     std::uint32_t count, length;
-    std::uint32_t before, jump;  // places; its own for the first of a partition
-    std::uint32_t depth;         // records of the partition before this one
+    std::uint32_t previous, jump;  // node numbers; a partition's first node points to itself
+    std::uint32_t depth;           // number of earlier records of the partition
     std::uint64_t end() const { return base_offset + count; }
   };
   static_assert(sizeof(Node) == 56);
 
   static IndexRecord record_of(const Node& node);
-  Node& at(std::size_t place) const;
+  Node& at(std::size_t location) const;
   Node& push();
-  // Where the newest record of `pid` is noted, or would be.
+  // Returns the table slot of `pid`, or the free slot where it would be inserted.
   std::size_t slot_of(std::uint64_t pid) const;
   void grow_table();
   const Node& at_depth(const Node& from, std::uint32_t depth) const;
 
   std::vector<std::unique_ptr<Node[]>> chunks_;
   std::size_t size_ = 0;
-  std::vector<std::uint32_t> table_;  // open addressing: place + 1, 0 = free; a power of two
+  std::vector<std::uint32_t> table_;  // open addressing: node number + 1, 0 = free; size is a power of two
   std::size_t pids_ = 0;
 };
 

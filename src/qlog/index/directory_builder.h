@@ -1,4 +1,4 @@
-// Makes, merges and drops the directories over sealed files: storage.md RD-9, RD-10. Upkeep's thread.
+// Builds, merges and removes directory files (directory_file.h). Runs on the compaction thread.
 #pragma once
 
 #include <functional>
@@ -11,22 +11,22 @@ namespace queen::qlog::detail {
 
 class DirectoryBuilder {
  public:
-  // `go_on` false ends a pass where it is.
-  DirectoryBuilder(QueueLogsImpl& logs, std::function<bool()> go_on)
-      : logs_(logs), go_on_(std::move(go_on)) {}
+  // A pass ends early when `should_continue` returns false.
+  DirectoryBuilder(QueueLogsImpl& logs, std::function<bool()> should_continue)
+      : logs_(logs), should_continue_(std::move(should_continue)) {}
 
-  // Looks at some logs, going on where the last pass stopped, and builds for at most one. Failures are
-  // logged; without a directory answers are the same, only slower.
+  // Builds at most one directory, resuming at the log where the last pass stopped. Failures are only logged,
+  // because a missing directory just makes lookups slower.
   void pass();
 
  private:
-  // What one new directory takes the place of.
+  // The inputs of one new directory.
   struct Plan {
-    SealedFiles files;         // that are in no directory
-    SealedDirectories merged;  // older, whose rows it takes over
+    SealedFiles files;         // not yet covered by a directory
+    SealedDirectories merged;  // older directories that it replaces
   };
 
-  bool look_at(Log& log);
+  bool maybe_build(Log& log);
   void drop_stale(Log& log);
   static Plan plan(const SealedFiles& sealed, const SealedDirectories& directories);
   class MergedRows;
@@ -35,10 +35,10 @@ class DirectoryBuilder {
   void replace(Log& log, const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built);
 
   QueueLogsImpl& logs_;
-  std::function<bool()> go_on_;
+  std::function<bool()> should_continue_;
   std::vector<LogId> round_;
   std::size_t at_ = 0;
-  std::set<LogId> failed_;  // not tried again by this process
+  std::set<LogId> failed_;  // not retried until the process restarts
 };
 
 }  // namespace queen::qlog::detail

@@ -20,16 +20,16 @@ DirectoryRow decode_row(BytesView bytes) {
   row.pid = reader.le<std::uint64_t>();
   row.first_offset = reader.le<std::uint64_t>();
   row.end = reader.le<std::uint64_t>();
-  row.last_stamp = reader.le<std::int64_t>();
+  row.last_created_at = reader.le<std::int64_t>();
   row.file_id = reader.le<std::uint32_t>();
   return row;
 }
 
-// Offsets and files of a partition ascend together.
+// Within a partition, offsets, file ids and timestamps all ascend.
 bool follows(const DirectoryRow& before, const DirectoryRow& row) {
   if (before.pid != row.pid) return before.pid < row.pid;
   return before.end <= row.first_offset && before.file_id < row.file_id &&
-         before.last_stamp <= row.last_stamp;
+         before.last_created_at <= row.last_created_at;
 }
 
 Status verify_rows(BytesView rows, const std::vector<std::uint32_t>& files) {
@@ -50,7 +50,7 @@ void append_row(Bytes& to, const DirectoryRow& row) {
   append_le(to, row.pid);
   append_le(to, row.first_offset);
   append_le(to, row.end);
-  append_le(to, row.last_stamp);
+  append_le(to, row.last_created_at);
   append_le(to, row.file_id);
 }
 
@@ -100,52 +100,51 @@ Result<DirectoryHeader> verify_directory_file(BytesView bytes) {
   return header;
 }
 
-Result<std::shared_ptr<const SealedDirectory>> SealedDirectory::over(std::unique_ptr<disk::Mapping> mapping,
-                                                                     LogId log, std::uint32_t first,
-                                                                     std::uint32_t last) {
+Result<std::shared_ptr<const SealedDirectory>> SealedDirectory::from_mapping(
+    std::unique_ptr<disk::Mapping> mapping, LogId log, std::uint32_t first, std::uint32_t last) {
   auto directory = std::make_shared<SealedDirectory>();
   directory->mapping_ = std::move(mapping);
-  const disk::ReadingMapped reading(*directory->mapping_);
+  const disk::MappedReadGuard reading(*directory->mapping_);
   auto header = verify_directory_file(directory->mapping_->bytes());
   if (!header) return std::move(header).error();
   directory->header_ = std::move(*header);
   if (directory->header_.log != log || directory->first() != first || directory->last() != last)
     return damaged_directory("name");
-  directory->let_go();
+  directory->release_pages();
   return std::shared_ptr<const SealedDirectory>(std::move(directory));
 }
 
-DirectoryRow SealedDirectory::row_at(BytesView bytes, std::uint64_t place) const {
+DirectoryRow SealedDirectory::row_at(BytesView bytes, std::uint64_t row_index) const {
   const std::uint64_t rows_at = kDirectoryHeaderBytes + header_.files.size() * sizeof(std::uint32_t);
-  return decode_row(bytes.substr(rows_at + place * kDirectoryRowBytes, kDirectoryRowBytes));
+  return decode_row(bytes.substr(rows_at + row_index * kDirectoryRowBytes, kDirectoryRowBytes));
 }
 
-DirectoryRow SealedDirectory::at(std::uint64_t place) const {
-  const disk::ReadingMapped reading(*mapping_);
-  return row_at(mapping_->bytes(), place);
+DirectoryRow SealedDirectory::at(std::uint64_t row_index) const {
+  const disk::MappedReadGuard reading(*mapping_);
+  return row_at(mapping_->bytes(), row_index);
 }
 
-std::optional<DirectoryRow> SealedDirectory::at(std::uint64_t place, std::uint64_t pid) const {
-  if (place >= header_.rows) return std::nullopt;
-  const DirectoryRow row = at(place);
+std::optional<DirectoryRow> SealedDirectory::at(std::uint64_t row_index, std::uint64_t pid) const {
+  if (row_index >= header_.rows) return std::nullopt;
+  const DirectoryRow row = at(row_index);
   return row.pid == pid ? std::optional(row) : std::nullopt;
 }
 
 SealedDirectory::Found SealedDirectory::find(const IndexQuery& query) const {
-  const disk::ReadingMapped reading(*mapping_);
+  const disk::MappedReadGuard reading(*mapping_);
   const BytesView bytes = mapping_->bytes();
   std::uint64_t from = 0, to = header_.rows;
   while (from < to) {
     const std::uint64_t middle = from + (to - from) / 2;
     const DirectoryRow row = row_at(bytes, middle);
     const bool below =
-        row.pid < query.pid || (row.pid == query.pid && !query.satisfied_by(row.end, row.last_stamp));
+        row.pid < query.pid || (row.pid == query.pid && !query.satisfied_by(row.end, row.last_created_at));
     (below ? from : to) = below ? middle + 1 : middle;
   }
-  Found found{.place = from, .ends = from > 0 && row_at(bytes, from - 1).pid == query.pid};
+  Found found{.row_index = from, .conclusive = from > 0 && row_at(bytes, from - 1).pid == query.pid};
   if (from == header_.rows) return found;
   const DirectoryRow row = row_at(bytes, from);
-  if (row.pid == query.pid && row.first_offset <= query.offset) found.ends = true;
+  if (row.pid == query.pid && row.first_offset <= query.offset) found.conclusive = true;
   return found;
 }
 

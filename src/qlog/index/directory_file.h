@@ -1,5 +1,5 @@
-// A directory over sealed files: which of them holds an offset of a partition, in one search.
-// docs/formats/qlog.md "Directory file"; storage.md RD-9.
+// A directory file is a second-level index over a range of sealed files: one search finds the file that holds
+// an offset of a partition. See "Directory file" in docs/formats/qlog.md.
 #pragma once
 
 #include <memory>
@@ -20,38 +20,37 @@ inline constexpr std::size_t kDirectoryChecksumAt = 48;
 inline constexpr std::size_t kDirectoryHeaderBytes = 56;
 inline constexpr std::size_t kDirectoryRowBytes = 36;
 
-// What one file holds of one partition; rewrites of the file only take records away.
+// The offset range of one partition in one file. A later rewrite can only shrink the actual range.
 struct DirectoryRow {
   std::uint64_t pid = 0;
   std::uint64_t first_offset = 0;
-  std::uint64_t end = 0;  // exclusive, of its last record
-  std::int64_t last_stamp = 0;
+  std::uint64_t end = 0;  // exclusive
+  std::int64_t last_created_at = 0;
   std::uint32_t file_id = 0;
   bool operator==(const DirectoryRow&) const = default;
 };
 
 struct DirectoryHeader {
   LogId log;
-  std::vector<std::uint32_t>
-      files;  // ascending: every file sealed from the first to the last when it was made
+  std::vector<std::uint32_t> files;  // ascending; all sealed files in the range at build time
   std::uint64_t rows = 0;
 };
 
 void append_row(Bytes& to, const DirectoryRow& row);
-// The bytes before the rows, with the checksum of the file list and the rows.
+// `content_check` is the checksum of the encoded file list and rows.
 Bytes encode_directory_header(const DirectoryHeader& header, std::uint64_t content_check);
 Bytes encode_directory_files(const std::vector<std::uint32_t>& files);
 
-// Verifies everything that the bytes alone can show. Errors: corrupt. Allocates no more than the bytes hold.
+// Checks the checksums, length and ordering. Allocation is bounded by the input size. Errors: corrupt.
 Result<DirectoryHeader> verify_directory_file(BytesView bytes);
 
-// Immutable; any thread.
+// A mapped directory file. Immutable and thread-safe.
 class SealedDirectory {
  public:
-  // Errors: corrupt, also when it is of another log or its name says other files.
-  static Result<std::shared_ptr<const SealedDirectory>> over(std::unique_ptr<disk::Mapping> mapping,
-                                                             LogId log, std::uint32_t first,
-                                                             std::uint32_t last);
+  // Errors: corrupt (also if the header does not match `log`, `first` and `last`).
+  static Result<std::shared_ptr<const SealedDirectory>> from_mapping(std::unique_ptr<disk::Mapping> mapping,
+                                                                     LogId log, std::uint32_t first,
+                                                                     std::uint32_t last);
 
   const std::vector<std::uint32_t>& files() const { return header_.files; }
   std::uint32_t first() const { return header_.files.front(); }
@@ -60,18 +59,18 @@ class SealedDirectory {
   bool covers(std::uint32_t file_id) const { return file_id >= first() && file_id <= last(); }
 
   struct Found {
-    std::uint64_t place = 0;  // of the first row whose file may hold what is looked for
-    bool ends = false;        // nothing older can
+    std::uint64_t row_index = 0;  // the first row whose file may hold a match
+    bool conclusive = false;      // older files need not be searched
   };
   Found find(const IndexQuery& query) const;
-  DirectoryRow at(std::uint64_t place) const;
-  // After a walk over all rows, as SealedIndex::let_go().
-  void let_go() const { mapping_->let_go(); }
-  // The row at `place` when there is one and it is of `pid`.
-  std::optional<DirectoryRow> at(std::uint64_t place, std::uint64_t pid) const;
+  DirectoryRow at(std::uint64_t row_index) const;
+  // Releases the resident pages. Call after scanning all rows.
+  void release_pages() const { mapping_->release_pages(); }
+  // Returns the row if it exists and belongs to `pid`.
+  std::optional<DirectoryRow> at(std::uint64_t row_index, std::uint64_t pid) const;
 
  private:
-  DirectoryRow row_at(BytesView bytes, std::uint64_t place) const;
+  DirectoryRow row_at(BytesView bytes, std::uint64_t row_index) const;
 
   std::unique_ptr<disk::Mapping> mapping_;
   DirectoryHeader header_;

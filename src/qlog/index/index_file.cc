@@ -16,7 +16,7 @@ Error damaged_index(const char* field) {
   return {Errc::corrupt, std::string("index file: ") + field};
 }
 
-bool holds(const IndexRecord& record, std::uint64_t file_bytes) {
+bool fits_in_file(const IndexRecord& record, std::uint64_t file_bytes) {
   return record.end >= record.base_offset && record.end - record.base_offset == record.count &&
          record.length >= kRecordFixedBytes && record.length <= kRecordBytesMax + sizeof(std::uint32_t) &&
          record.position >= kFileHeaderBytes && record.position <= file_bytes &&
@@ -88,7 +88,7 @@ Result<IndexHeader> verify_index_file(BytesView bytes) {
   IndexRecord last;
   for (std::size_t i = 0; i < header.count; ++i) {
     const IndexRecord record = index_record_at(bytes, i);
-    if (!holds(record, header.file_bytes)) return damaged_index("record outside the file");
+    if (!fits_in_file(record, header.file_bytes)) return damaged_index("record outside the file");
     if (i > 0 && !before(last, record)) return damaged_index("order");
     last = record;
   }

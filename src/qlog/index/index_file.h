@@ -1,4 +1,4 @@
-// The index of a record file: where each message record is. docs/formats/qlog.md "Index file".
+// An index file locates the message records of one record file. See "Index file" in docs/formats/qlog.md.
 #pragma once
 
 #include <cstdint>
@@ -19,14 +19,14 @@ struct IndexRecord {
   std::uint64_t base_offset = 0;
   std::uint64_t end = 0;  // exclusive
   std::int64_t created_at = 0;
-  std::uint64_t position = 0;  // of the record in its file
+  std::uint64_t position = 0;  // byte position in the record file
   std::uint32_t count = 0;
-  std::uint32_t length = 0;  // of the whole record
+  std::uint32_t length = 0;  // total size of the record in bytes
   bool operator==(const IndexRecord&) const = default;
 };
 
-// What a reader looks for: the first records of `pid` whose end is above `offset` and whose stamp is at or
-// after `since_us`. Within a partition both only grow, so every index is searched by halving.
+// Matches the records of `pid` that end above `offset` and were created at or after `since_us`. Both values
+// are monotonic within a partition, which allows binary search.
 struct IndexQuery {
   std::uint64_t pid = 0;
   std::uint64_t offset = 0;
@@ -36,11 +36,11 @@ struct IndexQuery {
     return end > offset && created_at >= since_us;
   }
 };
-// What one file says to it.
-struct IndexResponse {
+// The result of an IndexQuery in one file.
+struct IndexResult {
   std::vector<IndexRecord> records;  // in offset order
-  bool ends = false;                 // no older file can hold anything nearer
-  std::size_t next = 0;              // of a sealed file: the place behind the last record
+  bool conclusive = false;           // older files need not be searched
+  std::size_t next = 0;              // sealed files only: the index position after the last result
 };
 
 struct IndexFile {
@@ -54,7 +54,7 @@ struct IndexHeader {
   std::size_t count = 0;
 };
 
-// Records given in order become the bytes of an index file.
+// Encodes an index file from records added in sorted order.
 class IndexEncoder {
  public:
   explicit IndexEncoder(std::size_t count) { bytes_.reserve(kIndexHeaderBytes + count * kIndexRecordBytes); }
@@ -67,12 +67,12 @@ class IndexEncoder {
 // `index.records` must be sorted.
 Bytes encode_index_file(const IndexFile& index);
 
-// Verifies everything that the bytes alone can show: both checksums, exact length, strict order, each record
-// inside the file. Errors: corrupt. Allocates nothing.
+// Checks both checksums, the length, the ordering and that every record lies within the file. Does not
+// allocate. Errors: corrupt.
 Result<IndexHeader> verify_index_file(BytesView bytes);
-// Record `i` of verified bytes.
+// Returns record `i`. `bytes` must have passed verify_index_file().
 IndexRecord index_record_at(BytesView bytes, std::size_t i);
-// The same as verify, with the records. Allocates no more than the bytes given hold.
+// Verifies and decodes an index. Allocation is bounded by the input size. Errors: corrupt.
 Result<IndexFile> decode_index_file(BytesView bytes);
 
 void sort_records(std::vector<IndexRecord>& records);

@@ -1,4 +1,4 @@
-// The index of a sealed file, searched where it lies: mapped, or in memory when it fits a page.
+// The index of a sealed file, searched in its encoded form in a mapping or a heap buffer.
 #pragma once
 
 #include <atomic>
@@ -10,63 +10,64 @@
 
 namespace queen::qlog::detail {
 
-// Immutable; any thread. Whole and right when it was made (QL-21).
+// Verified on creation. Immutable and thread-safe.
 class SealedIndex {
  public:
-  // Both: errors corrupt, also when it describes another file than `file_id` of `file_bytes`.
-  static Result<std::shared_ptr<const SealedIndex>> hold(Bytes bytes, std::uint32_t file_id,
-                                                         std::uint64_t file_bytes);
-  static Result<std::shared_ptr<const SealedIndex>> over(std::unique_ptr<disk::Mapping> mapping,
-                                                         std::uint32_t file_id, std::uint64_t file_bytes);
+  // Both factories fail with corrupt if the index is invalid or does not match `file_id` and `file_bytes`.
+  static Result<std::shared_ptr<const SealedIndex>> from_bytes(Bytes bytes, std::uint32_t file_id,
+                                                               std::uint64_t file_bytes);
+  static Result<std::shared_ptr<const SealedIndex>> from_mapping(std::unique_ptr<disk::Mapping> mapping,
+                                                                 std::uint32_t file_id,
+                                                                 std::uint64_t file_bytes);
 
-  IndexResponse find(const IndexQuery& query, std::size_t records_max) const;
-  // The records of `pid` from place `from` on: what follows an answer, without a search.
+  IndexResult find(const IndexQuery& query, std::size_t records_max) const;
+  // Returns the records of `pid` starting at index position `from`, to continue a find() without searching.
   std::vector<IndexRecord> from(std::size_t from, std::uint64_t pid, std::size_t records_max) const;
-  // The records of places [from, to), by (pid, base_offset).
+  // Visits the records at positions [from, to) in (pid, base_offset) order.
   template <class Visit>
   void for_each(std::size_t from, std::size_t to, const Visit& visit) const {
-    const Reading reading(*this);
-    for (std::size_t i = from; i < to; ++i) visit(index_record_at(reading.bytes, i));
+    const View view(*this);
+    for (std::size_t i = from; i < to; ++i) visit(index_record_at(view.bytes, i));
   }
-  IndexRecord at(std::size_t place) const {
-    const Reading reading(*this);
-    return index_record_at(reading.bytes, place);
+  IndexRecord at(std::size_t position) const {
+    const View view(*this);
+    return index_record_at(view.bytes, position);
   }
-  // The first place in [from, to) whose record is not `below`, which holds for a front part of them.
+  // Like std::partition_point: returns the first position in [from, to) for which `below` is false.
   template <class Below>
-  std::size_t first_not(std::size_t from, std::size_t to, const Below& below) const {
-    const Reading reading(*this);
+  std::size_t partition_point(std::size_t from, std::size_t to, const Below& below) const {
+    const View view(*this);
     while (from < to) {
       const std::size_t middle = from + (to - from) / 2;
-      const bool further = below(index_record_at(reading.bytes, middle));
+      const bool further = below(index_record_at(view.bytes, middle));
       (further ? from : to) = further ? middle + 1 : middle;
     }
     return from;
   }
   std::size_t count() const { return count_; }
   bool mapped() const { return mapping_ != nullptr; }
-  // After a walk over all of it: searches need a few pages only, and the rest must not stay in memory.
-  void let_go() const {
-    if (mapping_) mapping_->let_go();
+  // Releases the resident pages. Call after a full scan, because searches need only a few of them.
+  void release_pages() const {
+    if (mapping_) mapping_->release_pages();
   }
-  // The same when it was searched once, and not since the call before.
-  void let_go_when_idle() const {
+  // Releases the resident pages if the index has been searched, but not since the previous call.
+  void release_pages_if_idle() const {
     if (searched_.load(std::memory_order_relaxed) == Searched::never) return;
-    const bool lately = searched_.exchange(Searched::before) == Searched::lately;
-    if (lately) return;
+    const bool recently = searched_.exchange(Searched::before) == Searched::recently;
+    if (recently) return;
     searched_ = Searched::never;
-    let_go();
+    release_pages();
   }
 
  private:
-  // The bytes, for as long as a call looks at them.
-  struct Reading {
-    explicit Reading(const SealedIndex& index) : bytes(index.held_) {
+  // Provides the bytes, holding a MappedReadGuard if they are mapped.
+  struct View {
+    explicit View(const SealedIndex& index) : bytes(index.buffer_) {
       if (!index.mapping_) return;
-      declared.emplace(*index.mapping_);
+      guard.emplace(*index.mapping_);
       bytes = index.mapping_->bytes();
     }
-    std::optional<disk::ReadingMapped> declared;
+    std::optional<disk::MappedReadGuard> guard;
     BytesView bytes;
   };
 
@@ -74,15 +75,15 @@ class SealedIndex {
                                         std::size_t records_max) const;
   Status verify(std::uint32_t file_id, std::uint64_t file_bytes);
 
-  enum class Searched : std::uint8_t { never, before, lately };
+  enum class Searched : std::uint8_t { never, before, recently };
   void note_search() const {
-    // Most searches find it set, and write nothing that other threads read.
-    if (searched_.load(std::memory_order_relaxed) != Searched::lately)
-      searched_.store(Searched::lately, std::memory_order_relaxed);
+    // Test before storing, so that most searches do not write to a shared cache line.
+    if (searched_.load(std::memory_order_relaxed) != Searched::recently)
+      searched_.store(Searched::recently, std::memory_order_relaxed);
   }
 
-  Bytes held_;
-  std::unique_ptr<disk::Mapping> mapping_;  // instead of held_
+  Bytes buffer_;
+  std::unique_ptr<disk::Mapping> mapping_;  // null if the index is on the heap
   mutable std::atomic<Searched> searched_{Searched::never};
   std::size_t count_ = 0;
 };

@@ -5,35 +5,35 @@
 namespace queen::qlog::detail {
 namespace {
 
-constexpr std::int64_t kTellEveryUs = 10'000'000;
-constexpr std::size_t kToldMax = 1024;
+constexpr std::int64_t kDamageLogIntervalUs = 10'000'000;
+constexpr std::size_t kTrackedFilesMax = 1024;
 
 }  // namespace
 
-bool DamageReports::due(const FileKey& about) {
+bool DamageReports::should_log(const FileKey& key) {
   const std::int64_t now = clock_ == nullptr ? 0 : clock_->mono_us();
-  const std::lock_guard held(mutex_);
-  const auto found = told_.find(about);
-  if (found != told_.end() && now - found->second < kTellEveryUs) return false;
-  if (told_.size() >= kToldMax) told_.clear();
-  told_[about] = now;
+  const std::lock_guard guard(mutex_);
+  const auto found = last_logged_us_.find(key);
+  if (found != last_logged_us_.end() && now - found->second < kDamageLogIntervalUs) return false;
+  if (last_logged_us_.size() >= kTrackedFilesMax) last_logged_us_.clear();
+  last_logged_us_[key] = now;
   return true;
 }
 
 void DamageReports::note(const FileKey& file, std::uint64_t position, std::string_view what) {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   const auto known = std::ranges::find(files_, file, &Damaged::file);
-  if (known == files_.end() && files_.size() < kToldMax)
+  if (known == files_.end() && files_.size() < kTrackedFilesMax)
     files_.push_back({file, position, std::string(what)});
 }
 
-void DamageReports::good(const FileKey& file) {
-  const std::lock_guard held(mutex_);
+void DamageReports::clear(const FileKey& file) {
+  const std::lock_guard guard(mutex_);
   std::erase_if(files_, [&](const Damaged& damaged) { return damaged.file == file; });
 }
 
 std::vector<DamageReports::Damaged> DamageReports::files() const {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   return files_;
 }
 
@@ -46,7 +46,7 @@ void DamageReports::scrubbed(const FileKey& file, std::uint64_t position, std::s
 void DamageReports::record(const FileKey& file, std::uint64_t position, std::string_view what) {
   const std::uint64_t times = ++records_;
   note(file, position, what);
-  if (!due(file)) return;
+  if (!should_log(file)) return;
   log_.error("record_damaged", {{"log", file.log.value},
                                 {"file", file.file_id},
                                 {"position", position},
@@ -56,8 +56,8 @@ void DamageReports::record(const FileKey& file, std::uint64_t position, std::str
 
 void DamageReports::gap(LogId log, Pid pid, std::uint64_t from_offset, std::uint64_t next_offset) {
   const std::uint64_t times = ++gaps_;
-  // File 0 does not exist: gaps of a log are told of apart from its files.
-  if (!due({log, 0})) return;
+  // No file has id 0, so this key rate-limits gap warnings separately from damage reports.
+  if (!should_log({log, 0})) return;
   log_.warn(
       "gap_skipped",
       {{"log", log.value}, {"pid", pid.value}, {"from", from_offset}, {"to", next_offset}, {"gaps", times}});

@@ -1,4 +1,4 @@
-// Damage that reads meet (CR-5) and gaps they skip (RD-6): told once per file and interval, counted always.
+// Counts damaged records and skipped gaps, and logs them at a limited rate.
 #pragma once
 
 #include <atomic>
@@ -18,16 +18,16 @@ namespace queen::qlog::detail {
 // Thread-safe.
 class DamageReports {
  public:
-  // Without a clock each file is told of once.
+  // Without a clock, each file is logged only once.
   DamageReports(Logger& log, Clock* clock) : log_(log), clock_(clock) {}
 
-  // By a read. The ERROR line names log, file and position.
+  // Reports damage found by a read. Logs an error at most every 10 s per file.
   void record(const FileKey& file, std::uint64_t position, std::string_view what);
-  // By the scrub: the same.
+  // Reports damage found by the scrub. Always logs an error.
   void scrubbed(const FileKey& file, std::uint64_t position, std::string_view what);
-  // All of the file verifies (again), or it is gone.
-  void good(const FileKey& file);
-  // Files in which damage was met, at most 1,024; also one that went while a read of it was on its way.
+  // Clears the report of a file that passed verification or was removed.
+  void clear(const FileKey& file);
+  // At most 1,024 damaged files are tracked. They can include a file that was removed during a read.
   struct Damaged {
     FileKey file;
     std::uint64_t position = 0;
@@ -35,14 +35,14 @@ class DamageReports {
   };
   std::vector<Damaged> files() const;
 
-  // Offsets that a read was asked for and no file has.
+  // Reports that a read skipped offsets that no file contains.
   void gap(LogId log, Pid pid, std::uint64_t from_offset, std::uint64_t next_offset);
 
   std::uint64_t records() const { return records_.load(); }
   std::uint64_t gaps() const { return gaps_.load(); }
 
  private:
-  bool due(const FileKey& about);
+  bool should_log(const FileKey& key);
   void note(const FileKey& file, std::uint64_t position, std::string_view what);
 
   Logger& log_;
@@ -50,7 +50,8 @@ class DamageReports {
   std::atomic<std::uint64_t> records_{0}, gaps_{0};
   mutable std::mutex mutex_;  // guards everything below
   std::vector<Damaged> files_;
-  std::unordered_map<FileKey, std::int64_t, FileKeyHash> told_;  // when, by the monotonic clock
+  std::unordered_map<FileKey, std::int64_t, FileKeyHash>
+      last_logged_us_;  // monotonic time of the last log line
 };
 
 }  // namespace queen::qlog::detail

@@ -1,4 +1,4 @@
-// The readers' side of one log: where the records of a partition are. storage.md 20.1.
+// The methods of Log that locate the records of a partition.
 #include <algorithm>
 
 #include "qlog/format/paths.h"
@@ -6,32 +6,31 @@
 
 namespace queen::qlog::detail {
 
-// Newest file first, a directory in place of the files it covers. A file whose records all lie behind what is
-// looked for may still be the answer when that falls into a gap, so the nearest such run is kept while older
-// files are asked.
+// Searches from the newest file to the oldest, using a directory instead of the files it covers. The
+// requested offset may fall into a gap, so the nearest later run is kept while older files are searched.
 class Log::Search {
  public:
   Search(Log& log, const IndexQuery& query, std::size_t records_max)
       : log_(log), query_(query), records_max_(records_max) {
-    const std::lock_guard held(log.mutex_);
-    auto answer = log.active_.index.find(query, records_max);
-    nearest_ = {log.first_key(log.active_.id), std::move(answer.records), nullptr, 0};
-    ends_ = answer.ends;
+    const std::lock_guard guard(log.mutex_);
+    auto result = log.active_.index.find(query, records_max);
+    nearest_ = {log.first_key(log.active_.id), std::move(result.records), nullptr, 0};
+    conclusive_ = result.conclusive;
     sealed_ = log.sealed_;
     directories_ = log.directories_;
   }
 
   Result<RecordRun> run() {
     std::size_t file = sealed_->size(), directory = directories_->size();
-    while (!ends_ && (file > 0 || directory > 0)) {
+    while (!conclusive_ && (file > 0 || directory > 0)) {
       const auto* next = directory > 0 ? (*directories_)[directory - 1].get() : nullptr;
       if (next == nullptr || (file > 0 && (*sealed_)[file - 1].id > next->last())) {
-        const auto asked = ask((*sealed_)[--file]);
-        if (!asked) return asked.error();
-        ends_ = asked->ends;
+        const auto probe = search((*sealed_)[--file]);
+        if (!probe) return probe.error();
+        conclusive_ = probe->conclusive;
         continue;
       }
-      if (auto done = ask(*next); !done) return std::move(done).error();
+      if (auto done = search(*next); !done) return std::move(done).error();
       --directory;
       while (file > 0 && (*sealed_)[file - 1].id >= next->first()) --file;
     }
@@ -39,33 +38,33 @@ class Log::Search {
   }
 
  private:
-  struct Asked {
-    bool found = false, ends = false;
+  struct Probe {
+    bool found = false, conclusive = false;
   };
 
-  Result<Asked> ask(const SealedFile& file) {
+  Result<Probe> search(const SealedFile& file) {
     auto index = log_.load_index(file);
     if (!index) return std::move(index).error();
-    auto answer = (*index)->find(query_, records_max_);
-    const Asked asked{.found = !answer.records.empty(), .ends = answer.ends};
-    if (asked.found)
-      nearest_ = {log_.key_of(file), std::move(answer.records), std::move(*index), answer.next};
-    return asked;
+    auto result = (*index)->find(query_, records_max_);
+    const Probe probe{.found = !result.records.empty(), .conclusive = result.conclusive};
+    if (probe.found)
+      nearest_ = {log_.key_of(file), std::move(result.records), std::move(*index), result.next};
+    return probe;
   }
 
-  // The row names the file, unless that was removed or rewritten without what it held: then the next one
-  // does.
-  Status ask(const SealedDirectory& directory) {
+  // Tries the matching rows in order, because a row's file may since have been removed, or rewritten without
+  // the partition's records.
+  Status search(const SealedDirectory& directory) {
     const auto found = directory.find(query_);
-    ends_ = found.ends;
-    for (std::uint64_t place = found.place;; ++place) {
-      const auto row = directory.at(place, query_.pid);
+    conclusive_ = found.conclusive;
+    for (std::uint64_t row_index = found.row_index;; ++row_index) {
+      const auto row = directory.at(row_index, query_.pid);
       if (!row) return {};
       const auto file = std::ranges::lower_bound(*sealed_, row->file_id, {}, &SealedFile::id);
       if (file == sealed_->end() || file->id != row->file_id) continue;
-      const auto asked = ask(*file);
-      if (!asked) return asked.error();
-      if (asked->found) return {};
+      const auto probe = search(*file);
+      if (!probe) return probe.error();
+      if (probe->found) return {};
     }
   }
 
@@ -73,7 +72,7 @@ class Log::Search {
   const IndexQuery& query_;
   const std::size_t records_max_;
   RecordRun nearest_;
-  bool ends_ = false;
+  bool conclusive_ = false;
   std::shared_ptr<const SealedFiles> sealed_;
   std::shared_ptr<const SealedDirectories> directories_;
 };
@@ -97,20 +96,20 @@ Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& fil
   const auto records = [&] { return shared_.open_file(key); };
   auto index = shared_.indexes.get(key, path, file.bytes, records);
   if (index || !out_of_descriptors(index.error())) return index;
-  // Until one can be had (HD-28); it is free again at once.
+  // open() waits for a free descriptor. Close it again and retry.
   if (const auto waited = shared_.open(path, disk::Open::read); !waited && out_of_descriptors(waited.error()))
     return index;
   return shared_.indexes.get(key, path, file.bytes, records);
 }
 
 bool Log::has(const FileKey& file) const {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   if (file.file_id == active_.id) return true;
   return std::ranges::any_of(*sealed_, [&](const SealedFile& sealed) { return key_of(sealed) == file; });
 }
 
 std::uint64_t Log::bytes_on_disk() const {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   std::uint64_t bytes = disk_bytes_;
   for (const auto& file : *sealed_) bytes += file.bytes;
   return bytes;

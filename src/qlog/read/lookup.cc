@@ -1,4 +1,4 @@
-// Questions that the index answers alone, and the hashes of one append: storage.md 20.1, RD-5.
+// Lookups by offset and by time, and reads of an append's hashes.
 #include <algorithm>
 
 #include "qlog/queue_logs_impl.h"
@@ -7,32 +7,32 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Records copied under a log's lock at a time.
+// Limits the index records copied per acquisition of Log::mutex_.
 constexpr std::size_t kLookupRecordsMax = 256;
 
-AppendPlace place_of(const IndexRecord& at) {
-  const std::size_t around = kRecordFixedBytes + std::size_t{16} * at.count;
+AppendInfo append_info_of(const IndexRecord& at) {
+  const std::size_t overhead = kRecordFixedBytes + std::size_t{16} * at.count;
   return {.base_offset = at.base_offset,
           .end = at.end,
           .created_at = at.created_at,
           .count = at.count,
-          .stored_bytes = at.length > around ? static_cast<std::uint32_t>(at.length - around) : 0};
+          .stored_bytes = at.length > overhead ? static_cast<std::uint32_t>(at.length - overhead) : 0};
 }
 
-// `place`: where it looked; damage there is told of by the caller, once it is not that of a file replaced
-// meanwhile.
-Result<std::optional<AppendHashes>> hashes_in(Shared& shared, Log& log, Pid pid, std::uint64_t offset,
-                                              RecordRun& place) {
+// Sets `location` to the record that was read, so that the caller can report damage after ruling out a
+// concurrent file swap.
+Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid pid, std::uint64_t offset,
+                                              RecordRun& location) {
   std::optional<AppendHashes> none;
   auto run = log.find({.pid = pid.value, .offset = offset}, 1);
   if (!run) return std::move(run).error();
-  place = std::move(*run);
-  if (place.records.empty() || place.records.front().base_offset > offset) return none;
-  const IndexRecord& at = place.records.front();
-  const auto read = read_record(shared, place.file, at);
+  location = std::move(*run);
+  if (location.records.empty() || location.records.front().base_offset > offset) return none;
+  const IndexRecord& at = location.records.front();
+  const auto read = read_record(shared, location.file, at);
   if (!read) return read.error();
   const auto raw_bytes = raw_payload_bytes(read->record);
-  if (!raw_bytes) return damaged(place.file, at.position, raw_bytes.error().what);
+  if (!raw_bytes) return damaged(location.file, at.position, raw_bytes.error().what);
   return std::optional(AppendHashes{.base_offset = at.base_offset,
                                     .created_at = at.created_at,
                                     .hashes = Bytes(read->record.hashes()),
@@ -41,32 +41,31 @@ Result<std::optional<AppendHashes>> hashes_in(Shared& shared, Log& log, Pid pid,
 
 }  // namespace
 
-Result<std::vector<AppendPlace>> QueueLogsImpl::locate(LogId log, Pid pid, std::uint64_t from_offset,
-                                                       std::size_t appends_max) {
-  std::vector<AppendPlace> places;
+Result<std::vector<AppendInfo>> QueueLogsImpl::locate(LogId log, Pid pid, std::uint64_t from_offset,
+                                                      std::size_t appends_max) {
+  std::vector<AppendInfo> appends;
   const auto found = find(log);
-  if (found == nullptr) return places;
+  if (found == nullptr) return appends;
   RecordRun last;
-  for (std::uint64_t next = from_offset; places.size() < appends_max;) {
-    const std::size_t most = std::min(appends_max - places.size(), kLookupRecordsMax);
-    auto run = asking_again(*found,
-                            [&] { return found->find_next(last, {.pid = pid.value, .offset = next}, most); });
+  for (std::uint64_t next = from_offset; appends.size() < appends_max;) {
+    const std::size_t limit = std::min(appends_max - appends.size(), kLookupRecordsMax);
+    auto run = retry_on_file_swap(
+        *found, [&] { return found->find_next(last, {.pid = pid.value, .offset = next}, limit); });
     if (!run) return std::move(run).error();
     if (run->records.empty()) break;
-    for (const auto& at : run->records) places.push_back(place_of(at));
+    for (const auto& at : run->records) appends.push_back(append_info_of(at));
     next = run->records.back().end;
     last = std::move(*run);
   }
-  return places;
+  return appends;
 }
 
-Result<std::uint64_t> QueueLogsImpl::first_stamped_at_or_after(LogId log, Pid pid, std::uint64_t from_offset,
-                                                               std::uint64_t end_offset,
-                                                               std::int64_t since_us) {
+Result<std::uint64_t> QueueLogsImpl::offset_for_timestamp(LogId log, Pid pid, std::uint64_t from_offset,
+                                                          std::uint64_t end_offset, std::int64_t since_us) {
   const auto found = find(log);
   if (found == nullptr) return end_offset;
   const IndexQuery query{.pid = pid.value, .offset = from_offset, .since_us = since_us};
-  const auto run = asking_again(*found, [&] { return found->find(query, 1); });
+  const auto run = retry_on_file_swap(*found, [&] { return found->find(query, 1); });
   if (!run) return run.error();
   if (run->records.empty()) return end_offset;
   return std::min(std::max(run->records.front().base_offset, from_offset), end_offset);
@@ -75,10 +74,11 @@ Result<std::uint64_t> QueueLogsImpl::first_stamped_at_or_after(LogId log, Pid pi
 Result<std::optional<AppendHashes>> QueueLogsImpl::hashes_at(LogId log, Pid pid, std::uint64_t offset) {
   const auto found = find(log);
   if (found == nullptr) return std::optional<AppendHashes>{};
-  RecordRun place;
-  auto hashes = asking_again(*found, [&] { return hashes_in(*shared_, *found, pid, offset, place); });
-  if (hashes || place.records.empty()) return hashes;
-  return report(*shared_, place.file, place.records.front(), std::move(hashes).error());
+  RecordRun location;
+  auto hashes =
+      retry_on_file_swap(*found, [&] { return hashes_in(*shared_, *found, pid, offset, location); });
+  if (hashes || location.records.empty()) return hashes;
+  return report_if_corrupt(*shared_, location.file, location.records.front(), std::move(hashes).error());
 }
 
 }  // namespace queen::qlog::detail

@@ -1,4 +1,4 @@
-// Bounded caches of what is open or loaded per record file.
+// An LRU cache keyed by record file, used for file handles and indexes.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@
 
 namespace queen::qlog::detail {
 
-// The bytes of a file: a rewrite keeps the name and the id, and whoever found a position in the old bytes
-// must not be given the new ones.
+// Identifies one version of a record file. A rewrite keeps the file id but changes the generation, because
+// positions in the old version are invalid in the new one.
 struct FileKey {
   LogId log;
   std::uint32_t file_id = 0;
@@ -27,25 +27,25 @@ struct FileKeyHash {
   }
 };
 
-// Least recently used goes first once the sum of costs is above the limit. Values are shared: one that was
-// thrown out lives on while somebody uses it. Thread-safe; the lock is never held across I/O.
+// Evicts the least recently used values while the total cost exceeds the limit. An evicted value stays alive
+// while it is referenced. Thread-safe; the lock is never held across I/O.
 template <class Value>
 class LruCache {
  public:
   explicit LruCache(std::uint64_t cost_max) : cost_max_(cost_max) {}
 
   std::shared_ptr<Value> find(const FileKey& key) {
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     const auto found = by_key_.find(key);
     if (found == by_key_.end()) return nullptr;
     order_.splice(order_.begin(), order_, found->second);
     return found->second->value;
   }
 
-  // Keeps the value that is there already when two callers loaded the same one.
+  // Returns the existing value if `key` is already cached, and `value` otherwise.
   std::shared_ptr<Value> insert(const FileKey& key, std::shared_ptr<Value> value, std::uint64_t cost) {
     std::list<Item> dropped;  // destroyed after the lock is released: closing a file may block
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     if (const auto found = by_key_.find(key); found != by_key_.end()) return found->second->value;
     if (cost > cost_max_) return value;
     order_.push_front({key, value, cost});
@@ -57,27 +57,27 @@ class LruCache {
 
   void erase(const FileKey& key) {
     std::list<Item> dropped;
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     if (const auto found = by_key_.find(key); found != by_key_.end()) drop(found->second, dropped);
   }
 
-  // All values as of now.
+  // Returns a snapshot of the cached values.
   std::vector<std::shared_ptr<Value>> values() const {
     std::vector<std::shared_ptr<Value>> out;
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     out.reserve(order_.size());
     for (const Item& item : order_) out.push_back(item.value);
     return out;
   }
 
   std::uint64_t cost() const {
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     return cost_;
   }
 
   void clear() {
     std::list<Item> dropped;
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     by_key_.clear();
     cost_ = 0;
     dropped.swap(order_);

@@ -1,4 +1,4 @@
-// Reading messages and entries back: storage.md 20.
+// Reads messages and entries from the logs.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -9,23 +9,23 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Positions taken from the index at a time: it is copied under the log's lock.
+// Limits the index records copied per acquisition of Log::mutex_.
 constexpr std::size_t kRunRecordsMax = 32;
-// A read from the page cache takes microseconds, the fastest disk a multiple of that.
+// A read that takes this long is assumed to have missed the page cache, and turns on read-ahead.
 constexpr std::int64_t kSlowReadUs = 100;
-constexpr std::uint64_t kFetchAheadBytesMax = 4ULL << 20;
+constexpr std::uint64_t kReadAheadBytesMax = 4ULL << 20;
 
-// Gathers messages until a limit is met.
-class Batch {
+// Collects messages until a limit is reached.
+class BatchBuilder {
  public:
-  Batch(Shared& shared, std::uint64_t from_offset, const ReadLimits& limits)
+  BatchBuilder(SharedState& shared, std::uint64_t from_offset, const ReadLimits& limits)
       : shared_(shared), from_(from_offset), limits_(limits) {}
 
   bool full() const { return full_ || messages_.messages.size() >= limits_.messages_max; }
   bool empty() const { return messages_.messages.empty(); }
   ReadBatch take() { return std::move(messages_); }
 
-  // Errors: corrupt, unavailable; nothing of the record was added then.
+  // Adds nothing on failure. Errors: corrupt, unavailable.
   Status add(const FileKey& file, const IndexRecord& at) {
     if (at.base_offset >= limits_.end_offset) {
       full_ = true;
@@ -64,7 +64,7 @@ class Batch {
     messages_.messages.push_back({.offset = offset, .created_at = at.created_at, .frame = frame});
   }
 
-  Shared& shared_;
+  SharedState& shared_;
   const std::uint64_t from_;
   const ReadLimits& limits_;
   ReadBatch messages_;
@@ -72,10 +72,10 @@ class Batch {
   bool full_ = false;
 };
 
-// One walk over the records of a partition.
-class Walk {
+// Reads consecutive records of one partition into a batch.
+class PartitionReader {
  public:
-  Walk(Shared& shared, Log& log, Pid pid, std::uint64_t from_offset, const ReadLimits& limits)
+  PartitionReader(SharedState& shared, Log& log, Pid pid, std::uint64_t from_offset, const ReadLimits& limits)
       : shared_(shared),
         log_(log),
         pid_(pid),
@@ -92,15 +92,15 @@ class Walk {
       if (!run && batch_.empty()) return std::move(run).error();
       if (!run || run->records.empty()) break;
       run_ = std::move(*run);
-      if (slow_) fetch_ahead(0);
+      if (slow_) read_ahead(0);
       auto done = read_run();
-      // What failed may have gone to a file that was replaced meanwhile: it is looked for again.
+      // The file may have been replaced during the read, so search again.
       if (!done && log_.swaps() != swaps_) {
         run_ = {};
         continue;
       }
       if (done) continue;
-      Error error = report(shared_, run_.file, run_.records[failed_], std::move(done).error());
+      Error error = report_if_corrupt(shared_, run_.file, run_.records[failed_], std::move(done).error());
       if (batch_.empty()) return error;
       break;
     }
@@ -119,7 +119,7 @@ class Walk {
       next_ = at.end;
       if (slow_ || now_us() - before < kSlowReadUs) continue;
       slow_ = true;
-      fetch_ahead(i + 1);
+      read_ahead(i + 1);
     }
     return {};
   }
@@ -128,11 +128,11 @@ class Walk {
     return shared_.options.clock == nullptr ? 0 : shared_.options.clock->mono_us();
   }
 
-  // Asks for what this walk will read next, so that the reads overlap (RD-7).
-  void fetch_ahead(std::size_t from) {
+  // Issues read-ahead hints for the rest of the run, so that the disk reads overlap.
+  void read_ahead(std::size_t from) {
     const auto file = shared_.open_file(run_.file);
     if (!file) return;
-    std::uint64_t left = std::min<std::uint64_t>(kFetchAheadBytesMax, limits_.payload_bytes_max);
+    std::uint64_t left = std::min<std::uint64_t>(kReadAheadBytesMax, limits_.payload_bytes_max);
     for (std::size_t i = from; i < run_.records.size() && left > 0; ++i) {
       const IndexRecord& at = run_.records[i];
       if (at.base_offset >= limits_.end_offset) return;
@@ -141,26 +141,26 @@ class Walk {
     }
   }
 
-  Shared& shared_;
+  SharedState& shared_;
   Log& log_;
   const Pid pid_;
   std::uint64_t next_;
   const ReadLimits& limits_;
-  Batch batch_;
+  BatchBuilder batch_;
   RecordRun run_;
-  std::size_t failed_ = 0;   // of run_: the record being read
-  std::uint64_t swaps_ = 0;  // of the log, when run_ was looked for
+  std::size_t failed_ = 0;   // position in run_ of the record being read
+  std::uint64_t swaps_ = 0;  // the value of log_.swaps() before run_ was looked up
   bool slow_ = false;
 };
 
 }  // namespace
 
-Result<ReadBatch> read_messages(Shared& shared, Log& log, Pid pid, std::uint64_t from_offset,
+Result<ReadBatch> read_messages(SharedState& shared, Log& log, Pid pid, std::uint64_t from_offset,
                                 const ReadLimits& limits) {
-  return Walk(shared, log, pid, from_offset, limits).run();
+  return PartitionReader(shared, log, pid, from_offset, limits).run();
 }
 
-Result<RecoveredEntry> read_entry_record(Shared& shared, const ReplayEntry& at) {
+Result<RecoveredEntry> read_entry_record(SharedState& shared, const ReplayEntry& at) {
   const auto bytes = read_bytes(shared, {at.log, at.file_id}, at.position, at.bytes);
   if (!bytes) return bytes.error();
   const ScanResult found = scan_record(**bytes);

@@ -5,7 +5,7 @@
 namespace queen::qlog::detail {
 namespace {
 
-bool names(const Record& record, const IndexRecord& at) {
+bool matches_index(const Record& record, const IndexRecord& at) {
   return record.kind == RecordKind::message && record.pid == at.pid && record.base_offset == at.base_offset &&
          record.count == at.count && record.created_at == at.created_at;
 }
@@ -17,8 +17,8 @@ Error damaged(const FileKey& file, std::uint64_t position, std::string_view what
           fmt::format("log q{} file id {} byte {}: {}", file.log.value, file.file_id, position, what)};
 }
 
-Result<std::shared_ptr<const Bytes>> read_bytes(Shared& shared, const FileKey& key, std::uint64_t position,
-                                                std::uint32_t size) {
+Result<std::shared_ptr<const Bytes>> read_bytes(SharedState& shared, const FileKey& key,
+                                                std::uint64_t position, std::uint32_t size) {
   auto file = shared.open_file(key);
   if (!file) return std::move(file).error();
   auto bytes = std::make_shared<Bytes>(size, '\0');
@@ -28,16 +28,16 @@ Result<std::shared_ptr<const Bytes>> read_bytes(Shared& shared, const FileKey& k
   return std::shared_ptr<const Bytes>(std::move(bytes));
 }
 
-Result<ReadRecord> read_record(Shared& shared, const FileKey& key, const IndexRecord& at) {
+Result<ReadRecord> read_record(SharedState& shared, const FileKey& key, const IndexRecord& at) {
   auto bytes = read_bytes(shared, key, at.position, at.length);
   if (!bytes) return std::move(bytes).error();
   const ScanResult found = scan_record(**bytes);
-  if (found.outcome != Scan::record || found.bytes != at.length || !names(found.record, at))
-    return damaged(key, at.position, "the record the index names is damaged");
+  if (found.outcome != Scan::record || found.bytes != at.length || !matches_index(found.record, at))
+    return damaged(key, at.position, "the record is damaged or does not match the index");
   return ReadRecord{.record = found.record, .buffer = std::move(*bytes)};
 }
 
-Error report(Shared& shared, const FileKey& key, const IndexRecord& at, Error error) {
+Error report_if_corrupt(SharedState& shared, const FileKey& key, const IndexRecord& at, Error error) {
   if (error.code == Errc::corrupt) shared.damage.record(key, at.position, error.what);
   return error;
 }

@@ -1,4 +1,4 @@
-// One positional read of one whole record, verified on every read: RD-4.
+// Reads and verifies single records.
 #pragma once
 
 #include <memory>
@@ -8,21 +8,21 @@
 
 namespace queen::qlog::detail {
 
-// `what` at a place in a record file. Error corrupt.
+// Returns a corrupt error that names the log, file and byte position.
 Error damaged(const FileKey& file, std::uint64_t position, std::string_view what);
 
-// Exactly `size` bytes. Errors: corrupt (the file ends before), unavailable.
-Result<std::shared_ptr<const Bytes>> read_bytes(Shared& shared, const FileKey& key, std::uint64_t position,
-                                                std::uint32_t size);
+// Reads exactly `size` bytes. Errors: corrupt (the file is too short), unavailable.
+Result<std::shared_ptr<const Bytes>> read_bytes(SharedState& shared, const FileKey& key,
+                                                std::uint64_t position, std::uint32_t size);
 
 struct ReadRecord {
   Record record;                        // borrows from `buffer`
-  std::shared_ptr<const Bytes> buffer;  // shared: batches hand it on to whoever answers
+  std::shared_ptr<const Bytes> buffer;  // shared with the ReadBatch
 };
-// The message record that `at` names. Errors: corrupt (anything about it differs), unavailable.
-Result<ReadRecord> read_record(Shared& shared, const FileKey& key, const IndexRecord& at);
+// Reads the message record at `at`. Errors: corrupt (invalid, or different from the index), unavailable.
+Result<ReadRecord> read_record(SharedState& shared, const FileKey& key, const IndexRecord& at);
 
-// Counts and tells of an error that is damage (CR-5), once per error; gives it back.
-Error report(Shared& shared, const FileKey& key, const IndexRecord& at, Error error);
+// Counts and logs `error` if its code is corrupt. Returns it unchanged.
+Error report_if_corrupt(SharedState& shared, const FileKey& key, const IndexRecord& at, Error error);
 
 }  // namespace queen::qlog::detail

@@ -1,4 +1,4 @@
-// The texts of the boot refusals of storage.md 14: what is damaged, and what the operator can do.
+// Formats the errors that stop a boot: the damage, followed by the remedy.
 #pragma once
 
 #include <fmt/format.h>
@@ -15,7 +15,7 @@ inline constexpr std::string_view kRepair =
     "restore a backup of the data directory, or, in a cluster, empty this node's directory and let it rejoin";
 
 template <class... Values>
-Error refusal(fmt::format_string<Values...> format, Values&&... values) {
+Error boot_error(fmt::format_string<Values...> format, Values&&... values) {
   return {Errc::corrupt,
           fmt::format("{}; {}", fmt::format(format, std::forward<Values>(values)...), kRepair)};
 }

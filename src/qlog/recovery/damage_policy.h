@@ -1,5 +1,4 @@
-// What is done about damage of the logs: a boot stops at the first, a verification notes it and looks
-// further.
+// Decides how damage is handled: recovery stops at the first problem, verification records it and continues.
 #pragma once
 
 #include <cstdint>
@@ -15,32 +14,32 @@ namespace queen::qlog::detail {
 
 struct FoundFile;
 
-// Where it is, and which rule of storage.md 14 the place breaks.
-struct Place {
+// The location of a problem, and the rule id that `queenctl data verify` reports for it.
+struct DamageLocation {
   const char* rule = "";
   std::string path;
   std::optional<std::uint64_t> position;
 };
 
-class Judge {
+class DamagePolicy {
  public:
-  virtual ~Judge() = default;
-  // A boot refuses for it. The error to stop with, or nothing: then the caller goes on as well as it can.
-  virtual Status damage(const Place& place, Error error) = 0;
-  // Whether everything is looked at, also what a boot does not read: sealed files with a valid index.
-  virtual bool wants_all() const { return false; }
-  // Each good record, in the order of its file.
+  virtual ~DamagePolicy() = default;
+  // Reports damage that prevents a boot. Returns an error to stop the scan, or success to continue it.
+  virtual Status damage(const DamageLocation& location, Error error) = 0;
+  // Returns whether to also scan the files that a boot skips: checkpointed sealed files with a valid index.
+  virtual bool scans_all_files() const { return false; }
+  // Called for each valid record, in file order.
   virtual void record(LogId, const FoundFile&, std::uint64_t /*position*/, const ScanResult&) {}
-  // A sealed file is through. `damaged`: some of it could not be read.
+  // Called after a sealed file is scanned. `damaged` is set if part of it was unreadable.
   virtual void sealed_file(LogId, const FoundFile&, bool /*damaged*/) {}
-  // Damage that a boot does not meet, and what is unusual.
+  // Reports an anomaly, or damage that a boot would not detect.
   // NOLINTNEXTLINE(performance-unnecessary-value-param): overriders keep the text
-  virtual void mention(Severity, const Place&, std::string) {}
+  virtual void report(Severity, const DamageLocation&, std::string) {}
 };
 
-class FirstStops final : public Judge {
+class FailOnDamage final : public DamagePolicy {
  public:
-  Status damage(const Place&, Error error) override { return error; }
+  Status damage(const DamageLocation&, Error error) override { return error; }
 };
 
 }  // namespace queen::qlog::detail

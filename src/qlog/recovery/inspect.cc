@@ -19,11 +19,11 @@ class Inspection {
 
   Result<LogImage> run() {
     if (auto done = list_files(); !done) return std::move(done).error();
-    if (auto done = set_unused_aside(); !done) return std::move(done).error();
+    if (auto done = read_headers(); !done) return std::move(done).error();
     if (auto done = check_listed(); !done) return std::move(done).error();
     for (std::size_t i = 0; i < image_.files.size(); ++i) {
       const bool active = i + 1 == image_.files.size();
-      auto done = active ? look_at_active(image_.files[i]) : look_at_sealed(i);
+      auto done = active ? inspect_active(image_.files[i]) : inspect_sealed(i);
       if (!done) return std::move(done).error();
     }
     context_.progress.log_done();
@@ -38,7 +38,7 @@ class Inspection {
     return context_.disk.open(path_of(file_id), disk::Open::read);
   }
 
-  Place at(const char* rule, const FoundFile& file, std::optional<std::uint64_t> position) const {
+  DamageLocation at(const char* rule, const FoundFile& file, std::optional<std::uint64_t> position) const {
     return {rule, path_of(file.id), position};
   }
 
@@ -54,23 +54,22 @@ class Inspection {
       if (name.ends_with(".tmp") || name.ends_with(".compact")) image_.leftovers.push_back(name);
     }
     std::ranges::sort(image_.files, {}, &FoundFile::id);
-    // An index without its file: reclaim was stopped between the two unlinks.
+    // An index has no record file if reclaim was interrupted between the two unlinks.
     for (const auto id : indexes)
-      if (!std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) forget_index(id);
+      if (!std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) mark_index_leftover(id);
     return {};
   }
 
-  void forget_index(std::uint32_t id) { image_.leftovers.push_back(fmt::format("r{:08}.qidx", id)); }
+  void mark_index_leftover(std::uint32_t id) { image_.leftovers.push_back(fmt::format("r{:08}.qidx", id)); }
 
-  // Reads the header of the newest file and takes it out when nothing in it was ever acknowledged (4.7 step
-  // 2).
-  Status set_unused_aside() {
+  // Reads all file headers, and marks the newest file as a leftover if it was never used.
+  Status read_headers() {
     std::uint64_t before = 1;
     for (auto& file : image_.files) {
       const bool newest = &file == &image_.files.back();
       auto used = read_header(file, newest);
       if (!used && used.error().code == Errc::corrupt) {
-        auto done = context_.judge.damage(at("BR-11", file, 0), std::move(used).error());
+        auto done = context_.policy.damage(at("BR-11", file, 0), std::move(used).error());
         if (!done) return done;
         file.header_damaged = true;
         file.first_seq = before;
@@ -81,7 +80,7 @@ class Inspection {
       if (*used) continue;
       image_.leftovers.push_back(fmt::format("r{:08}.qlog", file.id));
       if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
-        forget_index(file.id);
+        mark_index_leftover(file.id);
       image_.files.pop_back();
       break;
     }
@@ -94,10 +93,11 @@ class Inspection {
   }
 
   Error header_damaged(std::uint32_t id, std::string_view field) const {
-    return refusal("log q{} file {}: the file header is damaged ({})", image_.id.value, path_of(id), field);
+    return boot_error("log q{} file {}: the file header is damaged ({})", image_.id.value, path_of(id),
+                      field);
   }
 
-  // False: a newest file that is not in use.
+  // Returns false if this is the newest file and it was never used.
   Result<bool> read_header(FoundFile& file, bool newest) const {
     const auto opened = open(file.id);
     if (!opened) return opened.error();
@@ -109,15 +109,15 @@ class Inspection {
     Bytes bytes(std::min<std::uint64_t>(*size, kFileHeaderBytes), '\0');
     if (const auto got = (*opened)->pread(0, bytes); !got) return got.error();
     if (may_be_unused && BytesView(bytes).find_first_not_of('\0') == BytesView::npos) {
-      // Records behind it were written after the header was synced, so a crash does not explain its loss.
-      const auto behind = first_non_zero(**opened, *size, kFileHeaderBytes);
-      if (!behind) return behind.error();
-      if (!*behind) return false;
+      // Records are written only after the header is synced, so a zeroed header followed by data is damage.
+      const auto data_at = first_non_zero(**opened, *size, kFileHeaderBytes);
+      if (!data_at) return data_at.error();
+      if (!*data_at) return false;
     }
     const auto header = decode_file_header(bytes);
     if (!header) return header_damaged(file.id, header.error().what);
     if (header->file_id != file.id)
-      return header_damaged(file.id, fmt::format("file id {}, the name says {}", header->file_id, file.id));
+      return header_damaged(file.id, fmt::format("file id {}, expected {}", header->file_id, file.id));
     if (header->first_seq == kUnusedFirstSeq && may_be_unused) return false;
     if (header->first_seq == kUnusedFirstSeq || header->first_seq == 0)
       return header_damaged(file.id, fmt::format("first seq {}", header->first_seq));
@@ -132,33 +132,34 @@ class Inspection {
       if (file.id < row->second.back() && !listed(file.id)) image_.unlisted.push_back(file.id);
     for (const auto id : row->second) {
       if (std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) continue;
-      auto done =
-          context_.judge.damage({"BR-10", path_of(id), {}},
-                                refusal("log q{}: file id {} ({}) is missing, the last checkpoint lists it",
-                                        image_.id.value, id, path_of(id)));
+      auto done = context_.policy.damage(
+          {"BR-10", path_of(id), {}},
+          boot_error("log q{}: file id {} ({}) is missing, but the last checkpoint lists it", image_.id.value,
+                     id, path_of(id)));
       if (!done) return done;
     }
     return {};
   }
 
-  Status backwards(const FoundFile& file, std::uint64_t position, std::uint64_t seq, std::uint64_t before_at,
-                   std::uint64_t before) const {
-    return context_.judge.damage(
+  Status report_seq_order(const FoundFile& file, std::uint64_t position, std::uint64_t seq,
+                          std::uint64_t before_at, std::uint64_t before) const {
+    return context_.policy.damage(
         at("BR-2", file, position),
-        refusal("log q{} file {}: the seqs run backwards: seq {} at byte {} behind seq {} at byte {}; "
-                "refusing to cut acknowledged data",
-                image_.id.value, path_of(file.id), seq, position, before, before_at));
+        boot_error("log q{} file {}: records are out of order: seq {} at byte {} follows seq {} at byte {}; "
+                   "refusing to truncate acknowledged data",
+                   image_.id.value, path_of(file.id), seq, position, before, before_at));
   }
 
-  // Takes in one good record. Seqs never decrease, and an entry part ends its seq (QL-3).
-  Status take(FoundFile& file, const ScanResult& found, std::uint64_t position) {
+  // Processes one valid record. Seqs must not decrease, and an entry part must be the last record of its seq.
+  Status process_record(FoundFile& file, const ScanResult& found, std::uint64_t position) {
     const Record& record = found.record;
     const bool after_part = last_is_part_ && record.seq == last_seq_;
     if (record.seq < last_seq_ || after_part || record.seq < file.first_seq) {
-      auto done = backwards(file, position, record.seq, last_position_, std::max(last_seq_, file.first_seq));
+      auto done =
+          report_seq_order(file, position, record.seq, last_position_, std::max(last_seq_, file.first_seq));
       if (!done) return done;
     }
-    context_.judge.record(image_.id, file, position, found);
+    context_.policy.record(image_.id, file, position, found);
     if (record.seq != file.highest_seq) starts_.push_back({record.seq, position});
     last_seq_ = file.highest_seq = record.seq;
     last_position_ = position;
@@ -181,12 +182,12 @@ class Inspection {
     counted = position;
   }
 
-  // A file with a valid index whose seqs all are at or below the durable index is not scanned (QL-26).
-  Status look_at_sealed(std::size_t i) {
+  // A boot does not scan a file that has a valid index and no seq above the durable index.
+  Status inspect_sealed(std::size_t i) {
     FoundFile& file = image_.files[i];
     const FoundFile& next = image_.files[i + 1];
     if (next.first_seq < file.first_seq) {
-      auto done = backwards(next, kFileHeaderBytes, next.first_seq, kFileHeaderBytes, file.first_seq);
+      auto done = report_seq_order(next, kFileHeaderBytes, next.first_seq, kFileHeaderBytes, file.first_seq);
       if (!done) return done;
     }
     const auto index = read_index_file(
@@ -194,7 +195,7 @@ class Inspection {
     if (!index && index.error().code == Errc::unavailable) return index.error();
     file.index_missing = !index;
     boot_scans_ = !index || next.first_seq - 1 > context_.durable.durable_index;
-    if (!boot_scans_ && !context_.judge.wants_all()) return {};
+    if (!boot_scans_ && !context_.policy.scans_all_files()) return {};
     return scan_sealed(file, next);
   }
 
@@ -209,42 +210,42 @@ class Inspection {
       const auto found = scanner.next();
       if (!found) return found.error();
       if (found->outcome == Scan::record) {
-        if (auto done = take(file, *found, position); !done) return done;
+        if (auto done = process_record(file, *found, position); !done) return done;
         count(position, counted);
         continue;
       }
       damaged = true;
-      const auto good = step_over(file, **opened, position, next.first_seq - 1);
+      const auto good = skip_damage(file, **opened, position, next.first_seq - 1);
       if (!good) return good.error();
       if (!*good) break;
-      scanner.go_to((*good)->position);
+      scanner.seek((*good)->position);
     }
     starts_.clear();
     context_.progress.scanned(file.bytes - counted);
-    context_.judge.sealed_file(image_.id, file, damaged);
+    context_.policy.sealed_file(image_.id, file, damaged);
     if (file.highest_seq < next.first_seq || next.header_damaged) return {};
-    return backwards(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
+    return report_seq_order(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
   }
 
-  // Damage in a sealed file, and where the next good record stands when the judge goes on.
-  Result<std::optional<GoodRecord>> step_over(const FoundFile& file, disk::File& opened,
-                                              std::uint64_t position, std::uint64_t seq_max) const {
-    Error error = refusal(
-        "log q{} file {} byte {}: a record of a sealed file fails its check; sealing comes after "
-        "an fsync, so no crash explains it",
+  // Reports damage in a sealed file. If the policy continues, returns the next valid record.
+  Result<std::optional<ValidRecord>> skip_damage(const FoundFile& file, disk::File& opened,
+                                                 std::uint64_t position, std::uint64_t seq_max) const {
+    Error error = boot_error(
+        "log q{} file {} byte {}: damaged record in a sealed file; the file was synced before it was sealed, "
+        "so this is not a torn write",
         image_.id.value, path_of(file.id), position);
     if (boot_scans_) {
-      if (auto done = context_.judge.damage(at("BR-1", file, position), std::move(error)); !done)
+      if (auto done = context_.policy.damage(at("BR-1", file, position), std::move(error)); !done)
         return std::move(done).error();
     } else {
-      context_.judge.mention(Severity::damage, at("CR-6", file, position), std::move(error.what));
+      context_.policy.report(Severity::damage, at("CR-6", file, position), std::move(error.what));
     }
-    return find_good_record(opened, file.bytes, position + 1, std::max(seq_max, last_seq_));
+    return find_valid_record(opened, file.bytes, position + 1, std::max(seq_max, last_seq_));
   }
 
-  Status look_at_active(FoundFile& file) {
+  Status inspect_active(FoundFile& file) {
     if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
-      forget_index(file.id);
+      mark_index_leftover(file.id);
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     FileScanner scanner(**opened, file.bytes);
@@ -259,10 +260,10 @@ class Inspection {
         const auto good = check_tail(file, **opened, position);
         if (!good) return good.error();
         if (!*good) break;
-        scanner.go_to((*good)->position);
+        scanner.seek((*good)->position);
         continue;
       }
-      if (auto done = take(file, *found, position); !done) return done;
+      if (auto done = process_record(file, *found, position); !done) return done;
       if (position == kFileHeaderBytes) image_.active_since_us = found->record.created_at;
       if (found->record.kind == RecordKind::message)
         image_.active_records.push_back(index_record_of(found->record, position, found->bytes));
@@ -273,48 +274,47 @@ class Inspection {
     return {};
   }
 
-  // What stands behind the last good record may be cut only when nothing at or below the durable index is in
-  // it (4.7 step 6). Gives that record when the judge goes on.
-  Result<std::optional<GoodRecord>> check_tail(const FoundFile& file, disk::File& opened,
-                                               std::uint64_t end) const {
+  // A torn tail may be truncated only if it contains no valid record at or below the durable index. If it
+  // does, reports damage and, if the policy continues, returns that record.
+  Result<std::optional<ValidRecord>> check_tail(const FoundFile& file, disk::File& opened,
+                                                std::uint64_t end) const {
     const std::uint64_t durable = context_.durable.durable_index;
-    if (durable == 0 && !context_.judge.wants_all()) return std::optional<GoodRecord>{};
+    if (durable == 0 && !context_.policy.scans_all_files()) return std::optional<ValidRecord>{};
     const auto garbage = first_non_zero(opened, file.bytes, end);
     if (!garbage) return garbage.error();
-    if (!*garbage) return std::optional<GoodRecord>{};
-    const auto good = find_good_record(opened, file.bytes, end + 1, durable);
+    if (!*garbage) return std::optional<ValidRecord>{};
+    const auto good = find_valid_record(opened, file.bytes, end + 1, durable);
     if (!good) return good.error();
     if (!*good) {
-      context_.judge.mention(
+      context_.policy.report(
           Severity::note, at("QL-4", file, end),
-          fmt::format("the file is torn here: {} bytes that hold no record below the durable index will be "
-                      "cut by the next boot",
+          fmt::format("torn tail: the next boot will truncate {} bytes, which contain no checkpointed record",
                       file.bytes - end));
       return *good;
     }
-    auto done = context_.judge.damage(
+    auto done = context_.policy.damage(
         at("BR-2", file, end),
-        refusal("log q{} file {}: the record at byte {} is unreadable (so is its seq), and behind it, at "
-                "byte {}, stands a good one with seq {}, at or below the durable index {}; refusing to cut "
-                "acknowledged data",
-                image_.id.value, path_of(file.id), end, (*good)->position, (*good)->seq, durable));
+        boot_error("log q{} file {}: the record at byte {} is unreadable (seq unknown), but a valid record "
+                   "follows at byte {} with seq {}, at or below the durable index {}; refusing to truncate "
+                   "acknowledged data",
+                   image_.id.value, path_of(file.id), end, (*good)->position, (*good)->seq, durable));
     if (!done) return std::move(done).error();
     return *good;
   }
 
   const InspectContext& context_;
   LogImage image_;
-  std::vector<SeqStart> starts_;  // of the file being scanned
-  bool boot_scans_ = true;        // the sealed file that is looked at
+  std::vector<SeqStart> starts_;  // for the file being scanned
+  bool boot_scans_ = true;        // whether a boot would scan the current sealed file
   std::uint64_t last_seq_ = 0, last_position_ = 0;
   bool last_is_part_ = false;
 };
 
 }  // namespace
 
-void Progress::tell(const char* event) {
+void Progress::log_if_due(const char* event) {
   if (clock_ == nullptr) return;
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   const std::int64_t now = clock_->mono_us();
   if (now - last_us_ < kProgressEveryUs) return;
   last_us_ = now;

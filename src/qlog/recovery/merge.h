@@ -1,5 +1,5 @@
-// The entry parts of all logs, put in order by index: which entries are complete, and where the logs are cut.
-// storage.md 13 steps 5-9. Reads only.
+// The second phase of recovery: merges the entry parts of all logs by index to find the first incomplete
+// entry. Does not modify the disk.
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@
 
 namespace queen::qlog::detail {
 
-// Where the whole record of an entry that is to be replayed stands.
+// The location of the full record of an entry to replay.
 struct ReplayEntry {
   std::uint64_t index = 0;
   std::uint64_t position = 0;
@@ -21,7 +21,7 @@ struct ReplayEntry {
 };
 
 struct Merged {
-  std::uint64_t cut = 0;  // the first index that is not kept
+  std::uint64_t truncate_from = 0;  // the first index to discard
   std::uint64_t entries_truncated = 0;
   std::vector<ReplayEntry> replay;
   std::map<LogId, std::uint64_t> tails;  // last entry to replay that has a part in the log
@@ -30,16 +30,16 @@ struct Merged {
 // Reads one record. Errors: corrupt, unavailable.
 using ReadEntry = std::function<Result<RecoveredEntry>(const ReplayEntry&)>;
 
-// The logs that the checkpoint speaks of must be there and reach as far as it says (BR-3, BR-10).
-Status check_reach(const std::vector<LogImage>& images, const DurableState& durable,
-                   const std::string& directory, Judge& judge);
+// Checks that every log in the checkpoint exists and extends at least to its recorded tail.
+Status check_durable_tails(const std::vector<LogImage>& images, const DurableState& durable,
+                           const std::string& directory, DamagePolicy& policy);
 
-// What all parts of one entry that were found must agree on (BR-4). `parts` is not empty.
-Status check_parts(std::span<const EntryPart> parts, Judge& judge);
+// Checks that the parts of one entry are consistent. `parts` must not be empty.
+Status check_parts(std::span<const EntryPart> parts, DamagePolicy& policy);
 
-// Errors: corrupt (BR-2, BR-3, BR-4; a whole record that `appends_of` cannot read), unavailable.
+// Errors: corrupt (inconsistent parts, an undecodable entry, or missing acknowledged data), unavailable.
 Result<Merged> merge(const std::vector<LogImage>& images, const DurableState& durable,
                      const AppendsOf& appends_of, const ReadEntry& read_entry, Progress& progress,
-                     Judge& judge);
+                     DamagePolicy& policy);
 
 }  // namespace queen::qlog::detail

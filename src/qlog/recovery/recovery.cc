@@ -1,5 +1,5 @@
-// Opening the logs of a node: storage.md 13 steps 4-10. First everything is read and judged, then merged, and
-// only when nothing was refused the disk is changed.
+// Implements QueueLogs::open: inspect every log, merge the results, then truncate. The disk is modified only
+// after all checks have passed.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -22,7 +22,7 @@ struct Directory {
 
 class Recovery {
  public:
-  Recovery(std::unique_ptr<Shared> shared, ParallelRunner& runner, const DurableState& durable,
+  Recovery(std::unique_ptr<SharedState> shared, ParallelRunner& runner, const DurableState& durable,
            const AppendsOf& appends_of)
       : shared_(std::move(shared)),
         runner_(runner),
@@ -33,20 +33,22 @@ class Recovery {
   Result<std::unique_ptr<QueueLogs>> run() {
     auto directory = list_directory();
     if (!directory) return std::move(directory).error();
-    if (auto done = judge_layout(*directory); !done) return std::move(done).error();
+    if (auto done = resolve_layout(*directory); !done) return std::move(done).error();
     if (auto done = check_removals(disk(), root(), durable_); !done) return std::move(done).error();
     auto images = inspect_all(directory->logs);
     if (!images) return std::move(images).error();
-    if (auto done = check_reach(*images, durable_, root(), judge_); !done) return std::move(done).error();
+    if (auto done = check_durable_tails(*images, durable_, root(), policy_); !done)
+      return std::move(done).error();
     auto merged = merge(
         *images, durable_, appends_of_,
-        [this](const ReplayEntry& at) { return read_entry_record(*shared_, at); }, progress_, judge_);
+        [this](const ReplayEntry& at) { return read_entry_record(*shared_, at); }, progress_, policy_);
     if (!merged) return std::move(merged).error();
 
     if (planted(PlantedBug::qlog_reuses_last_index) && !merged->replay.empty()) merged->replay.pop_back();
-    if (auto done = settle_root(*directory); !done) return std::move(done).error();
+    if (auto done = prepare_root(*directory); !done) return std::move(done).error();
     report(*images, *merged);
-    if (auto done = settle_all(std::move(*images), merged->cut); !done) return std::move(done).error();
+    if (auto done = repair_logs(std::move(*images), merged->truncate_from); !done)
+      return std::move(done).error();
     recovered_.replay = std::move(merged->replay);
     return std::unique_ptr<QueueLogs>(
         std::make_unique<QueueLogsImpl>(std::move(shared_), runner_, std::move(recovered_)));
@@ -71,8 +73,8 @@ class Recovery {
     return found;
   }
 
-  // The directory's own layout wins over the settings.
-  Status judge_layout(const Directory& directory) {
+  // The layout stored in the directory overrides the settings.
+  Status resolve_layout(const Directory& directory) {
     const bool has_logs = std::ranges::any_of(directory.logs, [](LogId log) { return log != kSystemLog; });
     const auto found = read_layout(disk(), root(), has_logs ? HasLogs::yes : HasLogs::no, durable_.layout);
     if (!found) return found.error();
@@ -81,26 +83,26 @@ class Recovery {
     recovered_.layout = {.shards = found->shards.value_or(otherwise.shards),
                          .lanes = found->lanes.value_or(otherwise.lanes)};
     layout_is_new_ = !found->lanes || !found->shards;
-    warn_when_other("QUEEN_QLOG_LANES", wanted.lanes, recovered_.layout.lanes);
-    warn_when_other("QUEEN_QLOG_SHARDS", wanted.shards, recovered_.layout.shards);
+    warn_if_overridden("QUEEN_QLOG_LANES", wanted.lanes, recovered_.layout.lanes);
+    warn_if_overridden("QUEEN_QLOG_SHARDS", wanted.shards, recovered_.layout.shards);
     return {};
   }
 
-  void warn_when_other(const char* variable, std::uint32_t wanted, std::uint32_t used) {
+  void warn_if_overridden(const char* variable, std::uint32_t wanted, std::uint32_t used) {
     if (wanted == used) return;
-    shared_->log.warn("layout_of_directory_wins", {{"variable", variable}, {"set", wanted}, {"used", used}});
+    shared_->log.warn("layout_setting_ignored", {{"variable", variable}, {"set", wanted}, {"used", used}});
   }
 
-  template <class Piece>
-  void in_parallel(std::size_t count, const Piece& piece) {
-    std::vector<UniqueFunction<void()>> pieces;
-    pieces.reserve(count);
-    for (std::size_t i = 0; i < count; ++i) pieces.emplace_back([&piece, i] { piece(i); });
-    runner_.run_all(std::move(pieces));
+  template <class TaskFn>
+  void in_parallel(std::size_t count, const TaskFn& task) {
+    std::vector<UniqueFunction<void()>> tasks;
+    tasks.reserve(count);
+    for (std::size_t i = 0; i < count; ++i) tasks.emplace_back([&task, i] { task(i); });
+    runner_.run_all(std::move(tasks));
   }
 
   Result<std::vector<LogImage>> inspect_all(const std::vector<LogId>& logs) {
-    const InspectContext context{disk(), shared_->options, durable_, progress_, judge_};
+    const InspectContext context{disk(), shared_->options, durable_, progress_, policy_};
     std::vector<Result<LogImage>> results(logs.size());
     in_parallel(logs.size(), [&](std::size_t i) { results[i] = inspect_log(context, logs[i]); });
     std::vector<LogImage> images;
@@ -114,7 +116,7 @@ class Recovery {
 
   void report(const std::vector<LogImage>& images, const Merged& merged) {
     RecoveryReport& report = recovered_.report;
-    report.last_index = merged.cut - 1;
+    report.last_index = merged.truncate_from - 1;
     if (planted(PlantedBug::qlog_reuses_last_index))
       report.last_index = durable_.durable_index + merged.replay.size();
     report.entries_to_replay = merged.replay.size();
@@ -125,13 +127,13 @@ class Recovery {
     report.bytes_scanned = progress_.bytes();
     shared_->log.info("qlog_recovered", {{"last_index", report.last_index},
                                          {"to_replay", report.entries_to_replay},
-                                         {"cut", report.entries_truncated},
+                                         {"truncated", report.entries_truncated},
                                          {"logs", report.logs},
                                          {"files", report.files},
                                          {"bytes", report.bytes_scanned}});
   }
 
-  Status settle_root(const Directory& directory) {
+  Status prepare_root(const Directory& directory) {
     if (auto done = disk().make_dirs(root()); !done) return done;
     if (auto done = disk().sync_dir(parent_directory(root())); !done) return done;
     for (const auto& path : directory.leftovers)
@@ -143,21 +145,21 @@ class Recovery {
     return disk().sync_dir(root());
   }
 
-  Status settle_all(std::vector<LogImage> images, std::uint64_t cut) {
+  Status repair_logs(std::vector<LogImage> images, std::uint64_t truncate_from) {
     std::vector<Result<LogState>> results(images.size());
     std::vector<LogId> ids;
     ids.reserve(images.size());
     for (const auto& image : images) ids.push_back(image.id);
-    std::vector<std::uint64_t> cuts(images.size(), cut);
+    std::vector<std::uint64_t> truncation_points(images.size(), truncate_from);
     if (planted(PlantedBug::qlog_forgets_a_cut)) {
       const auto one =
-          std::ranges::find_if(images, [&](const auto& image) { return image.highest_seq >= cut; });
-      if (one != images.end()) cuts[static_cast<std::size_t>(one - images.begin())] = one->highest_seq + 1;
+          std::ranges::find_if(images, [&](const auto& image) { return image.highest_seq >= truncate_from; });
+      if (one != images.end())
+        truncation_points[static_cast<std::size_t>(one - images.begin())] = one->highest_seq + 1;
     }
     in_parallel(images.size(), [&](std::size_t i) {
-      results[i] = settle_log(disk(), root(), std::move(images[i]), cuts[i]);
+      results[i] = repair_log(disk(), root(), std::move(images[i]), truncation_points[i]);
     });
-    // What was opened to judge the logs shows the same files, but none of it is needed any more.
     for (std::size_t i = 0; i < results.size(); ++i) {
       if (!results[i]) return std::move(results[i]).error();
       if (results[i]->active.id == 0) continue;
@@ -170,12 +172,12 @@ class Recovery {
     return {};
   }
 
-  std::unique_ptr<Shared> shared_;
+  std::unique_ptr<SharedState> shared_;
   ParallelRunner& runner_;
   const DurableState& durable_;
   const AppendsOf& appends_of_;
   Progress progress_;
-  FirstStops judge_;  // of several threads, and holds nothing
+  FailOnDamage policy_;  // stateless, so it can be shared between threads
   QueueLogsImpl::Recovered recovered_;
   bool layout_is_new_ = false;
 };
@@ -189,7 +191,7 @@ Result<std::unique_ptr<QueueLogs>> QueueLogs::open(disk::Disk& disk, ParallelRun
   if (options.segment_bytes <= kFileHeaderBytes)
     return Error{Errc::invalid,
                  fmt::format("segment_bytes {} is below {}", options.segment_bytes, kFileHeaderBytes + 1)};
-  auto shared = std::make_unique<detail::Shared>(disk, std::move(options), std::move(log));
+  auto shared = std::make_unique<detail::SharedState>(disk, std::move(options), std::move(log));
   return detail::Recovery(std::move(shared), runner, durable, appends_of).run();
 }
 

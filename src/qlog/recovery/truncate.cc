@@ -8,34 +8,34 @@
 namespace queen::qlog::detail {
 namespace {
 
-Status remove_if_there(disk::Disk& disk, const std::string& path) {
+Status remove_if_exists(disk::Disk& disk, const std::string& path) {
   auto done = disk.remove_file(path);
   if (!done && done.error().code == Errc::not_found) return {};
   return done;
 }
 
-std::uint64_t end_below(const LogImage& image, std::uint64_t cut) {
-  const auto start = std::ranges::lower_bound(image.active_starts, cut, {}, &SeqStart::seq);
+std::uint64_t end_below(const LogImage& image, std::uint64_t truncate_from) {
+  const auto start = std::ranges::lower_bound(image.active_starts, truncate_from, {}, &SeqStart::seq);
   return start == image.active_starts.end() ? image.active_end : start->position;
 }
 
-Status cut_active(disk::Disk& disk, const std::string& path, const FoundFile& active, std::uint64_t end,
-                  std::uint64_t cut) {
+Status truncate_active(disk::Disk& disk, const std::string& path, const FoundFile& active, std::uint64_t end,
+                       std::uint64_t truncate_from) {
   const auto file = disk.open(path, disk::Open::read_write);
   if (!file) return file.error();
   if (active.bytes != end) {
     if (auto done = (*file)->truncate(end); !done) return done;
   }
-  // The file was opened for an index above the cut, which is used again (QL-28).
-  if (active.first_seq > cut) {
-    const Bytes header = encode_file_header({.file_id = active.id, .first_seq = cut});
+  // Truncated indexes are reused, so the header's first seq must not exceed the next index.
+  if (active.first_seq > truncate_from) {
+    const Bytes header = encode_file_header({.file_id = active.id, .first_seq = truncate_from});
     if (auto done = (*file)->pwrite(0, header); !done) return done;
   }
-  // Also when nothing was cut: what was read may have been in the page cache only.
+  // Sync even if nothing changed: the recovered records may exist only in the page cache.
   return (*file)->sync();
 }
 
-// A help only, so failure to write one is no failure: it is made again when it is needed.
+// A full volume is not an error here, because a missing index is rebuilt on first use.
 Status write_missing_index(disk::Disk& disk, const std::string& root, LogId log, const FoundFile& file) {
   const auto opened = disk.open(record_file(root, log, file.id), disk::Open::read);
   if (!opened) return opened.error();
@@ -46,8 +46,7 @@ Status write_missing_index(disk::Disk& disk, const std::string& root, LogId log,
   return done;
 }
 
-// Those that are whole (RD-10). What is lost, damaged or covered by a larger one is removed: upkeep makes it
-// again.
+// Maps the valid directory files. Removes damaged and overlapping ones; compaction rebuilds them.
 SealedDirectories load_directories(disk::Disk& disk, const std::string& root, const LogImage& image) {
   auto ranges = image.directories;
   std::ranges::sort(ranges, [](const auto& a, const auto& b) {
@@ -57,32 +56,34 @@ SealedDirectories load_directories(disk::Disk& disk, const std::string& root, co
   for (const auto& [first, last] : ranges) {
     const std::string path = directory_path(root, image.id, first, last);
     auto mapping = disk.map(path);
-    const bool apart = good.empty() || good.back()->last() < first;
-    if (mapping && apart) {
-      auto directory = SealedDirectory::over(std::move(*mapping), image.id, first, last);
+    const bool disjoint = good.empty() || good.back()->last() < first;
+    if (mapping && disjoint) {
+      auto directory = SealedDirectory::from_mapping(std::move(*mapping), image.id, first, last);
       if (directory) good.push_back(std::move(*directory));
       if (directory) continue;
     }
-    ignore(disk.remove_file(path), "it is not used and is tried again at the next open");
+    ignore(disk.remove_file(path), "the file is unused; the next open retries");
   }
   return good;
 }
 
 }  // namespace
 
-Result<LogState> settle_log(disk::Disk& disk, const std::string& root, LogImage image, std::uint64_t cut) {
+Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage image,
+                            std::uint64_t truncate_from) {
   const std::string directory = log_directory(root, image.id);
   for (const auto& name : image.leftovers)
-    if (auto done = remove_if_there(disk, directory + "/" + name); !done) return std::move(done).error();
+    if (auto done = remove_if_exists(disk, directory + "/" + name); !done) return std::move(done).error();
 
   LogState state;
   if (!image.files.empty()) {
     const FoundFile& active = image.files.back();
     state.active.id = active.id;
-    state.active.length = end_below(image, cut);
-    state.active.first_seq = std::min(active.first_seq, cut);
-    state.active.highest_seq = std::min(image.highest_seq, cut - 1);
-    auto done = cut_active(disk, record_file(root, image.id, active.id), active, state.active.length, cut);
+    state.active.length = end_below(image, truncate_from);
+    state.active.first_seq = std::min(active.first_seq, truncate_from);
+    state.active.highest_seq = std::min(image.highest_seq, truncate_from - 1);
+    auto done = truncate_active(disk, record_file(root, image.id, active.id), active, state.active.length,
+                                truncate_from);
     if (!done) return std::move(done).error();
     if (!state.active.empty()) state.active.opened_us = image.active_since_us;
     image.files.pop_back();
@@ -115,7 +116,7 @@ Status sweep_dead(disk::Disk& disk, const std::string& directory) {
   const auto names = disk.list(directory);
   if (!names) return names.error();
   for (const auto& entry : *names)
-    if (auto done = remove_if_there(disk, directory + "/" + entry.name); !done) return done;
+    if (auto done = remove_if_exists(disk, directory + "/" + entry.name); !done) return done;
   return disk.remove_dir(directory);
 }
 

@@ -1,4 +1,4 @@
-// What recovery changes on disk, once no log was refused. storage.md 4.7, 13 steps 7 and 10.
+// The last phase of recovery, and the only one that modifies the disk: truncates torn tails and cleans up.
 #pragma once
 
 #include "qlog/log.h"
@@ -6,10 +6,10 @@
 
 namespace queen::qlog::detail {
 
-// Removes leftovers, cuts the active file before `cut`, writes missing indexes, and makes all of it durable
-// together with everything that was read. Repeating it after a crash at any step ends in the same state.
-// Errors: unavailable, full.
-Result<LogState> settle_log(disk::Disk& disk, const std::string& root, LogImage image, std::uint64_t cut);
+// Removes leftovers, truncates the records with a seq of `truncate_from` or above, rebuilds missing indexes
+// and syncs the result. Idempotent, so a crash at any step is safe. Errors: unavailable, full.
+Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage image,
+                            std::uint64_t truncate_from);
 
 // Deletes a directory `q<id>.dead`.
 Status sweep_dead(disk::Disk& disk, const std::string& directory);

@@ -1,6 +1,6 @@
-// The power goes off at every change of the disk that a scripted workload makes. Whatever sync() had returned
-// for is replayed after reopening, once and in order, and its messages read back; what follows may be there
-// or not, but only as a prefix of what was written.
+// Simulates a power loss at every disk mutation of a scripted workload. After recovery, every synced entry
+// must be replayed once and in order, and its messages must be readable. Unsynced entries may survive, but
+// only as a prefix of what was written.
 #include "qlog/tests/support.h"
 
 namespace queen::qlog::crash_test {
@@ -30,7 +30,7 @@ struct Workload {
     node.options.prealloc_min_syncs = 2;
     node.options.prealloc_bytes = 300;
   }
-  // Writes from the entry behind `last_index` on, until the power goes off or all is done.
+  // Writes the entries after `last_index`. Returns false if the power failed first.
   bool work(std::uint64_t last_index) {
     for (const auto& group : workload()) {
       std::vector<TestEntry> left;
@@ -88,7 +88,7 @@ void crash_everywhere(Loss loss) {
     lose_power(run, loss, changes);
     const auto last = run.reopen_and_check();
     if (testing::Test::HasFailure()) return;
-    // The node goes on where it was, and a second recovery changes nothing more.
+    // The workload resumes after recovery, and all of it survives a second crash.
     ASSERT_TRUE(run.work(last));
     run.node.disk.crash();
     ASSERT_EQ(run.reopen_and_check(), 18u);
@@ -97,15 +97,15 @@ void crash_everywhere(Loss loss) {
   }
 }
 
-TEST(Crash, AtEveryChangeLosingAllThatWasNotSynced) {
+TEST(Crash, LosingUnsyncedDataAtEveryMutation) {
   crash_everywhere(Loss::all_unsynced);
 }
 
-TEST(Crash, AtEveryChangeTearingWhatWasNotSynced) {
+TEST(Crash, TearingUnsyncedDataAtEveryMutation) {
   crash_everywhere(Loss::by_sector);
 }
 
-// Recovery itself is stopped at each of its steps, then again at the next, and ends in the same state.
+// Interrupts recovery after 0, 1, 2, ... disk mutations until it completes.
 TEST(Crash, DuringRecoveryAtEveryStep) {
   Workload reference;
   reference.node.must_open();

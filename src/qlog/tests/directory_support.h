@@ -1,14 +1,14 @@
-// A node whose upkeep makes directories over sealed files.
+// A fixture for tests of directory files.
 #pragma once
 
 #include <fmt/format.h>
 
-#include "qlog/tests/upkeep_support.h"
+#include "qlog/tests/compaction_support.h"
 #include "qlog/tests/watched_disk.h"
 
 namespace queen::qlog {
 
-// Sealed files of one log, each with appends of two hot partitions and one of its own.
+// Fills one log with sealed files. Partitions 1 and 2 span many files; each file also has its own partition.
 struct DirectoryNode : CompactionNode {
   WatchedDisk watched{disk};
   std::uint64_t filled = 0;
@@ -16,7 +16,7 @@ struct DirectoryNode : CompactionNode {
   using Node::put;
 
   DirectoryNode() {
-    seen = &watched;
+    effective_disk = &watched;
     options.segment_bytes = 33;
   }
   ~DirectoryNode() {
@@ -41,19 +41,19 @@ struct DirectoryNode : CompactionNode {
       if (path.ends_with(".qdx")) names.push_back(path.substr(path.rfind('/') + 1));
     return names;
   }
-  // Everything that readers can ask.
-  std::vector<std::string> answers() {
+  // Returns the results of every kind of lookup and read, for comparison before and after a change.
+  std::vector<std::string> query_results() {
     std::vector<std::string> all;
     for (const std::uint64_t pid :
          {std::uint64_t{1}, std::uint64_t{2}, std::uint64_t{1003}, std::uint64_t{9}}) {
       for (std::uint64_t from = 0; from <= 2 * filled; from += 1 + filled / 20) {
-        const auto places = logs->locate({5}, {pid}, from, 3);
-        EXPECT_TRUE(places);
-        for (const auto& at : *places) all.push_back(fmt::format("{} {} {}", pid, at.base_offset, at.end));
-        const auto stamped = logs->first_stamped_at_or_after({5}, {pid}, 0, 10'000,
-                                                             1'000'000 + static_cast<std::int64_t>(from));
-        EXPECT_TRUE(stamped);
-        all.push_back(fmt::format("{} since {}", pid, *stamped));
+        const auto located = logs->locate({5}, {pid}, from, 3);
+        EXPECT_TRUE(located);
+        for (const auto& at : *located) all.push_back(fmt::format("{} {} {}", pid, at.base_offset, at.end));
+        const auto first_offset =
+            logs->offset_for_timestamp({5}, {pid}, 0, 10'000, 1'000'000 + static_cast<std::int64_t>(from));
+        EXPECT_TRUE(first_offset);
+        all.push_back(fmt::format("{} since {}", pid, *first_offset));
       }
       for (const auto& text : texts({5}, {pid})) all.push_back(text);
     }

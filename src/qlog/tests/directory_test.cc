@@ -1,4 +1,4 @@
-// Directories over sealed files: the same answers with fewer files asked. RD-9, RD-10.
+// Tests that directory files reduce the number of indexes searched without changing any result.
 #include "base/hash.h"
 #include "qlog/index/directory_file.h"
 #include "qlog/tests/directory_support.h"
@@ -18,17 +18,17 @@ Bytes encode(const DirectoryHeader& header, const std::vector<DirectoryRow>& row
 
 const DirectoryHeader kHeader{.log = {5}, .files = {1, 2, 4}, .rows = 4};
 const std::vector<DirectoryRow> kRows{
-    {.pid = 7, .first_offset = 0, .end = 4, .last_stamp = 100, .file_id = 1},
-    {.pid = 7, .first_offset = 6, .end = 9, .last_stamp = 200, .file_id = 4},
-    {.pid = 8, .first_offset = 3, .end = 5, .last_stamp = 150, .file_id = 1},
-    {.pid = 8, .first_offset = 5, .end = 6, .last_stamp = 150, .file_id = 2},
+    {.pid = 7, .first_offset = 0, .end = 4, .last_created_at = 100, .file_id = 1},
+    {.pid = 7, .first_offset = 6, .end = 9, .last_created_at = 200, .file_id = 4},
+    {.pid = 8, .first_offset = 3, .end = 5, .last_created_at = 150, .file_id = 1},
+    {.pid = 8, .first_offset = 5, .end = 6, .last_created_at = 150, .file_id = 2},
 };
 
 TEST(DirectoryFileCodec, EncodesExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode(kHeader, kRows)), hex_lower(golden("qlog/directory.hex")));
 }
 
-TEST(DirectoryFileCodec, ComesBack) {
+TEST(DirectoryFileCodec, RoundTrips) {
   const auto header = detail::verify_directory_file(encode(kHeader, kRows));
   ASSERT_TRUE(header) << header.error().what;
   EXPECT_EQ(header->log, kHeader.log);
@@ -48,39 +48,39 @@ TEST(DirectoryFileCodec, RejectsEveryTruncationAndBitFlip) {
   }
 }
 
-TEST(DirectoryFileCodec, RejectsRowsThatNoLogHasThoughTheChecksumsAreRight) {
+TEST(DirectoryFileCodec, RejectsInvalidRowsWithValidChecksums) {
   const auto with = [](std::size_t i, const std::function<void(DirectoryRow&)>& change) {
     auto rows = kRows;
     change(rows[i]);
     return detail::verify_directory_file(encode(kHeader, rows)).has_value();
   };
   EXPECT_TRUE(with(1, [](DirectoryRow&) {}));
-  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.file_id = 3; }));       // not in the list
-  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.file_id = 1; }));       // twice
-  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.first_offset = 3; }));  // overlap
-  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.end = 5; }));           // ends before it begins
-  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.last_stamp = 99; }));   // older than the row before
-  EXPECT_FALSE(with(2, [](DirectoryRow& row) { row.pid = 6; }));           // order
+  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.file_id = 3; }));           // not in the list
+  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.file_id = 1; }));           // duplicate file
+  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.first_offset = 3; }));      // overlap
+  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.end = 5; }));               // ends before it begins
+  EXPECT_FALSE(with(1, [](DirectoryRow& row) { row.last_created_at = 99; }));  // older than the row before
+  EXPECT_FALSE(with(2, [](DirectoryRow& row) { row.pid = 6; }));               // out of order
   for (const std::vector<std::uint32_t>& files :
        {std::vector<std::uint32_t>{}, {0, 1, 2, 4}, {1, 4, 2}, {1, 2, 2, 4}})
     EXPECT_FALSE(detail::verify_directory_file(encode({.log = {5}, .files = files, .rows = 4}, kRows)));
 }
 
-TEST(Directories, AreMadeOnceSixteenSealedFilesAreInNone) {
+TEST(Directories, AreBuiltAtSixteenUncoveredFiles) {
   DirectoryNode node;
   node.must_start();
-  node.fill(16);  // fifteen sealed ones
+  node.fill(16);  // 15 sealed files and the active one
   node.pass();
   EXPECT_TRUE(node.directory_names().empty());
   EXPECT_EQ(node.logs->stats().files_without_directory, 15u);
   node.fill(1);
-  const auto before = node.answers();
+  const auto before = node.query_results();
   node.pass();
   EXPECT_EQ(node.directory_names(), (std::vector<std::string>{"dirx-00000001-00000016.qdx"}));
   EXPECT_EQ(node.logs->stats().directories, 1u);
   EXPECT_EQ(node.logs->stats().files_without_directory, 0u);
   EXPECT_EQ(node.logs->stats().maps, 1u);
-  EXPECT_EQ(node.answers(), before);
+  EXPECT_EQ(node.query_results(), before);
 }
 
 TEST(Directories, AreMergedSoThatTheirNumberStaysSmall) {
@@ -92,36 +92,35 @@ TEST(Directories, AreMergedSoThatTheirNumberStaysSmall) {
   }
   EXPECT_LE(node.directory_names().size(), 6u);
   EXPECT_LE(node.logs->stats().files_without_directory, 16u);
-  const auto with = node.answers();
-  node.on_disk = node.cut();
+  const auto with = node.query_results();
+  node.on_disk = node.begin_checkpoint();
   for (const auto& name : node.directory_names()) ASSERT_TRUE(node.disk.remove_file("/data/qlog/q5/" + name));
   node.must_start();
   EXPECT_EQ(node.logs->stats().directories, 0u);
-  EXPECT_EQ(node.answers(), with);
+  EXPECT_EQ(node.query_results(), with);
 }
 
-// RD-9: an old offset in a log of hundreds of sealed files asks a few of them.
-TEST(Directories, LetAReadOfAnOldOffsetAskFewFiles) {
+TEST(Directories, LimitIndexesSearchedForOldOffsets) {
   DirectoryNode node;
   node.must_start();
   node.fill(400);
   for (int i = 0; i < 30; ++i) node.pass();
-  node.commit(node.cut());
-  const auto index_files_asked = [&](std::uint64_t pid, std::uint64_t offset) {
-    node.must_start();  // nothing is loaded
-    std::set<std::string> asked;
+  node.commit(node.begin_checkpoint());
+  const auto index_files_read = [&](std::uint64_t pid, std::uint64_t offset) {
+    node.must_start();  // empties the index cache
+    std::set<std::string> paths_read;
     node.watched.watch.on_read = [&](const std::string& path) {
-      if (path.ends_with(".qidx")) asked.insert(path);
+      if (path.ends_with(".qidx")) paths_read.insert(path);
     };
-    const auto places = node.logs->locate({5}, {pid}, offset, 1);
-    EXPECT_TRUE(places && places->size() == 1);
+    const auto located = node.logs->locate({5}, {pid}, offset, 1);
+    EXPECT_TRUE(located && located->size() == 1);
     node.watched.watch.on_read = [](const std::string&) {};
-    return asked.size();
+    return paths_read.size();
   };
   for (const std::uint64_t offset : {0, 1, 100, 300, 500})
-    EXPECT_LE(index_files_asked(1, offset), 17u) << offset;
-  EXPECT_LE(index_files_asked(2, 0), 17u);
-  EXPECT_LE(index_files_asked(1003, 0), 17u);
+    EXPECT_LE(index_files_read(1, offset), 17u) << offset;
+  EXPECT_LE(index_files_read(2, 0), 17u);
+  EXPECT_LE(index_files_read(1003, 0), 17u);
 }
 
 TEST(Directories, AreUsedAgainAfterARestart) {
@@ -131,22 +130,21 @@ TEST(Directories, AreUsedAgainAfterARestart) {
   node.pass();
   const auto names = node.directory_names();
   ASSERT_FALSE(names.empty());
-  const auto before = node.answers();
-  node.commit(node.cut());
+  const auto before = node.query_results();
+  node.commit(node.begin_checkpoint());
   node.must_start();
   EXPECT_EQ(node.directory_names(), names);
   EXPECT_EQ(node.logs->stats().directories, names.size());
-  EXPECT_EQ(node.answers(), before);
+  EXPECT_EQ(node.query_results(), before);
 }
 
-// RD-10, B13
-TEST(Directories, ThatAreLostOrDamagedAreMadeAgain) {
+TEST(Directories, AreRebuiltWhenMissingOrDamaged) {
   DirectoryNode node;
   node.must_start();
   node.fill(40);
   node.pass();
-  node.commit(node.cut());
-  const auto before = node.answers();
+  node.commit(node.begin_checkpoint());
+  const auto before = node.query_results();
   const auto names = node.directory_names();
   ASSERT_EQ(names.size(), 1u);
   const std::string path = "/data/qlog/q5/" + names[0];
@@ -154,7 +152,7 @@ TEST(Directories, ThatAreLostOrDamagedAreMadeAgain) {
   std::vector<std::function<void()>> changes{[&] { ASSERT_TRUE(node.disk.remove_file(path)); },
                                              [&] { node.put(path, ""); }, [&] { node.put(path, "noise"); },
                                              [&] { node.put(path, good + "x"); },
-                                             [&] {  // of another log
+                                             [&] {  // wrong log id
                                                Bytes other = good;
                                                other[8] = 6;
                                                node.put(path, other);
@@ -165,16 +163,16 @@ TEST(Directories, ThatAreLostOrDamagedAreMadeAgain) {
     change();
     node.must_start();
     EXPECT_EQ(node.logs->stats().directories, 0u);
-    EXPECT_EQ(node.answers(), before);
+    EXPECT_EQ(node.query_results(), before);
     node.pass();
     EXPECT_EQ(node.directory_names(), names);
     EXPECT_EQ(node.bytes_of(path), good);
-    EXPECT_EQ(node.answers(), before);
+    EXPECT_EQ(node.query_results(), before);
   }
 }
 
-// A crash between the name of the new one and the removal of those it took over.
-TEST(Directories, ThatAnotherCoversAreRemovedAtOpen) {
+// Simulates a crash after the merged directory was renamed into place but before its inputs were removed.
+TEST(Directories, AreRemovedAtOpenWhenSuperseded) {
   DirectoryNode node;
   node.must_start();
   node.fill(17);
@@ -184,16 +182,15 @@ TEST(Directories, ThatAnotherCoversAreRemovedAtOpen) {
   node.fill(16);
   node.pass();
   ASSERT_EQ(node.directory_names(), (std::vector<std::string>{"dirx-00000001-00000032.qdx"}));
-  const auto before = node.answers();
-  node.commit(node.cut());
+  const auto before = node.query_results();
+  node.commit(node.begin_checkpoint());
   node.put(small, bytes);
   node.must_start();
   EXPECT_EQ(node.directory_names(), (std::vector<std::string>{"dirx-00000001-00000032.qdx"}));
-  EXPECT_EQ(node.answers(), before);
+  EXPECT_EQ(node.query_results(), before);
 }
 
-// RD-10: reclaim takes files away and rewrites others under a directory; what is alive is found all the same.
-TEST(Directories, StayRightWhileFilesAreRewrittenAndUnlinked) {
+TEST(Directories, StayCorrectDuringCompaction) {
   DirectoryNode node;
   node.must_start();
   node.fill(80);
@@ -206,9 +203,9 @@ TEST(Directories, StayRightWhileFilesAreRewrittenAndUnlinked) {
     for (int i = 0; i < 6; ++i) {
       node.pass();
       node.checkpoint();
-      const auto places = node.logs->locate({5}, {1}, start, 1000);
-      ASSERT_TRUE(places) << places.error().what;
-      ASSERT_EQ(places->size(), 80 - start / 2);
+      const auto located = node.logs->locate({5}, {1}, start, 1000);
+      ASSERT_TRUE(located) << located.error().what;
+      ASSERT_EQ(located->size(), 80 - start / 2);
       const auto others = node.logs->locate({5}, {2}, start / 6, 1000);
       ASSERT_TRUE(others);
       ASSERT_EQ(others->size(), 27 - start / 6);
@@ -217,11 +214,10 @@ TEST(Directories, StayRightWhileFilesAreRewrittenAndUnlinked) {
     node.must_start();
     EXPECT_EQ(node.texts({5}, {1}, start), before);
   }
-  EXPECT_LE(node.logs->stats().directories, 1u);  // what is mostly gone is dropped
+  EXPECT_LE(node.logs->stats().directories, 1u);  // stale directories were removed
 }
 
-// QL-22: the pages of an index are in memory while it is searched, not for ever.
-TEST(IndexPages, LeaveMemoryAfterTheWalkOfALoadAndOnceNobodySearches) {
+TEST(IndexPages, AreReleasedAfterLoadAndWhenIdle) {
   DirectoryNode node;
   node.options.directories = false;
   node.settings.reclaim = false;
@@ -237,16 +233,16 @@ TEST(IndexPages, LeaveMemoryAfterTheWalkOfALoadAndOnceNobodySearches) {
     node.compaction->reclaim_pass();
   };
   search();
-  EXPECT_EQ(node.watched.watch.let_go[path], 1u);  // it was read whole to be verified
+  EXPECT_EQ(node.watched.watch.release_pages[path], 1u);  // released after verification
   pass();
-  EXPECT_EQ(node.watched.watch.let_go[path], 1u);  // searched lately
+  EXPECT_EQ(node.watched.watch.release_pages[path], 1u);  // recently searched
   search();
   pass();
-  EXPECT_EQ(node.watched.watch.let_go[path], 1u);
+  EXPECT_EQ(node.watched.watch.release_pages[path], 1u);
   pass();
-  EXPECT_EQ(node.watched.watch.let_go[path], 2u);
+  EXPECT_EQ(node.watched.watch.release_pages[path], 2u);
   pass();
-  EXPECT_EQ(node.watched.watch.let_go[path], 2u);  // nothing of it is there
+  EXPECT_EQ(node.watched.watch.release_pages[path], 2u);  // already released
   search();
 }
 
@@ -259,15 +255,15 @@ TEST(Directories, AreNotBuiltWhenSwitchedOff) {
   EXPECT_TRUE(node.directory_names().empty());
 }
 
-TEST(Directories, AFullVolumeOnlyLeavesThemAway) {
+TEST(Directories, AreSkippedOnFullVolume) {
   DirectoryNode node;
   node.must_start();
   node.fill(40);
-  const auto before = node.answers();
+  const auto before = node.query_results();
   node.disk.set_free_bytes(100);
   node.pass();
   EXPECT_TRUE(node.directory_names().empty());
-  EXPECT_EQ(node.answers(), before);
+  EXPECT_EQ(node.query_results(), before);
   for (const auto& [path, bytes] : node.disk.files()) EXPECT_FALSE(path.ends_with(".tmp")) << path;
 }
 

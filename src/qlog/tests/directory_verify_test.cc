@@ -1,4 +1,4 @@
-// Verification of the directories over sealed files: every byte, and against the files. RD-9, RD-10.
+// Tests the offline verification of directory files.
 #include "base/hash.h"
 #include "qlog/index/directory_file.h"
 #include "qlog/tests/directory_support.h"
@@ -9,7 +9,7 @@ namespace {
 
 using detail::DirectoryRow;
 
-// A stopped node with one directory over its first 32 files, and what its bytes say.
+// A stopped node with one directory over its first 32 files, decoded so that tests can alter it.
 struct VerifiedDirectory : DirectoryNode {
   std::string path = "/data/qlog/q5/dirx-00000001-00000032.qdx";
   Bytes good;
@@ -33,13 +33,13 @@ struct VerifiedDirectory : DirectoryNode {
       row.pid = reader.le<std::uint64_t>();
       row.first_offset = reader.le<std::uint64_t>();
       row.end = reader.le<std::uint64_t>();
-      row.last_stamp = reader.le<std::int64_t>();
+      row.last_created_at = reader.le<std::int64_t>();
       row.file_id = reader.le<std::uint32_t>();
       rows.push_back(row);
     }
   }
   void stop() {
-    commit(cut());
+    commit(begin_checkpoint());
     compaction.reset();
     ASSERT_TRUE(logs->close());
     logs.reset();
@@ -56,7 +56,7 @@ struct VerifiedDirectory : DirectoryNode {
 
 using Rules = std::vector<std::string>;
 
-TEST(VerifyDirectories, FindsNothingInWhatANodeMade) {
+TEST(VerifyDirectories, AcceptsValidDirectory) {
   VerifiedDirectory node;
   EXPECT_TRUE(verify(node).found.all.empty());
 }
@@ -65,30 +65,30 @@ TEST(VerifyDirectories, FindsEveryFlippedByte) {
   VerifiedDirectory node;
   for (std::size_t at = 0; at < node.good.size(); ++at) {
     node.flip(node.path, at);
-    const auto seen = verify(node);
-    ASSERT_EQ(seen.rules(Severity::damage), Rules{"RD-10"}) << at;
-    EXPECT_EQ(seen.found.all.front().path, node.path);
-    EXPECT_EQ(seen.found.all.front().boot, Boot::starts);
+    const auto result = verify(node);
+    ASSERT_EQ(result.rules(Severity::damage), Rules{"RD-10"}) << at;
+    EXPECT_EQ(result.found.all.front().path, node.path);
+    EXPECT_EQ(result.found.all.front().boot, Boot::starts);
     node.put(node.path, node.good);
   }
 }
 
-// Behind good checksums: a node would use it, and answer wrongly.
+// The checksums are valid, so a node would use these directories and return wrong results.
 TEST(VerifyDirectories, FindsRowsThatDoNotDescribeTheFiles) {
   const std::vector<std::function<void(VerifiedDirectory&)>> changes{
       [](auto& node) { node.rows.erase(node.rows.begin() + 3); },
       [](auto& node) { node.rows[0].first_offset += 1; },
       [](auto& node) { node.rows[0].end -= 1; },
       [](auto& node) { node.rows.back().end += 1; },
-      [](auto& node) { node.rows[0].last_stamp -= 1; },
-      [](auto& node) { node.rows.back().last_stamp += 1; },
+      [](auto& node) { node.rows[0].last_created_at -= 1; },
+      [](auto& node) { node.rows.back().last_created_at += 1; },
       [](auto& node) { node.rows.back().pid += 1; },
       [](auto& node) {
         DirectoryRow more = node.rows.back();
         more.pid += 1;
         node.rows.push_back(more);
       },
-      [](auto& node) {  // a file that is there, and no reader would look into it
+      [](auto& node) {  // omits an existing file, which hides it from readers
         const std::uint32_t gone = node.header.files[4];
         node.header.files.erase(node.header.files.begin() + 4);
         std::erase_if(node.rows, [&](const DirectoryRow& row) { return row.file_id == gone; });
@@ -97,15 +97,15 @@ TEST(VerifyDirectories, FindsRowsThatDoNotDescribeTheFiles) {
     VerifiedDirectory node;
     changes[i](node);
     node.put_rows();
-    const auto seen = verify(node);
-    EXPECT_EQ(seen.rules(Severity::damage), Rules{"RD-9"}) << i;
-    ASSERT_FALSE(seen.found.all.empty());
-    EXPECT_EQ(seen.found.all.front().path, node.path);
-    EXPECT_TRUE(seen.found.all.front().position);
+    const auto result = verify(node);
+    EXPECT_EQ(result.rules(Severity::damage), Rules{"RD-9"}) << i;
+    ASSERT_FALSE(result.found.all.empty());
+    EXPECT_EQ(result.found.all.front().path, node.path);
+    EXPECT_TRUE(result.found.all.front().position);
   }
 }
 
-TEST(VerifyDirectories, FindsOneOfAnotherLogOrRange) {
+TEST(VerifyDirectories, FindsWrongLogOrRange) {
   VerifiedDirectory node;
   node.header.log = {6};
   node.put_rows();
@@ -115,39 +115,38 @@ TEST(VerifyDirectories, FindsOneOfAnotherLogOrRange) {
   EXPECT_EQ(node.damages(), Rules{"RD-10"});
 }
 
-// It is not synced: what power loss leaves of it is no damage, and neither is none.
-TEST(VerifyDirectories, WhatIsMissingOrCutShortIsANote) {
+// Directory files are not synced, so a power loss may truncate, zero or remove them.
+TEST(VerifyDirectories, MissingOrTornFileIsANote) {
   VerifiedDirectory node;
   Bytes zeros = node.good;
   zeros.replace(512, 512, Bytes(512, '\0'));
   for (const Bytes& left :
        {Bytes(), node.good.substr(0, 40), node.good.substr(0, 700), zeros, Bytes(node.good.size(), '\0')}) {
     node.put(node.path, left);
-    const auto seen = verify(node);
-    EXPECT_EQ(seen.rules(Severity::damage), Rules{});
-    EXPECT_EQ(seen.rules(Severity::note), (Rules{"RD-10", "RD-9"})) << left.size();
+    const auto result = verify(node);
+    EXPECT_EQ(result.rules(Severity::damage), Rules{});
+    EXPECT_EQ(result.rules(Severity::note), (Rules{"RD-10", "RD-9"})) << left.size();
   }
   ASSERT_TRUE(node.disk.remove_file(node.path));
   EXPECT_EQ(verify(node).rules(Severity::note), Rules{"RD-9"});
   EXPECT_EQ(node.damages(), Rules{});
 }
 
-// A crash between the name of the larger one and the removal of those that it took over.
-TEST(VerifyDirectories, OneThatAnotherCoversIsANote) {
+// Simulates a crash after the merged directory was renamed into place but before its inputs were removed.
+TEST(VerifyDirectories, SupersededDirectoryIsANote) {
   VerifiedDirectory node;
   node.header.files.resize(16);
   std::erase_if(node.rows, [](const DirectoryRow& row) { return row.file_id > 16; });
   const std::string larger = node.path;
   node.path = "/data/qlog/q5/dirx-00000001-00000016.qdx";
   node.put_rows();
-  const auto seen = verify(node);
-  EXPECT_EQ(seen.rules(Severity::note), Rules{"RD-10"});
-  EXPECT_EQ(seen.rules(Severity::damage), Rules{});
-  EXPECT_EQ(seen.found.all.front().path, node.path);
+  const auto result = verify(node);
+  EXPECT_EQ(result.rules(Severity::note), Rules{"RD-10"});
+  EXPECT_EQ(result.rules(Severity::damage), Rules{});
+  EXPECT_EQ(result.found.all.front().path, node.path);
 }
 
-// RD-10: reclaim takes records and files away under a directory.
-TEST(VerifyDirectories, RewritesAndUnlinksLeaveThemRight) {
+TEST(VerifyDirectories, AcceptsDirectoriesAfterCompaction) {
   VerifiedDirectory node;
   std::size_t stale = 0;
   for (std::uint64_t start = 0; start <= 60; start += 10) {
@@ -160,9 +159,9 @@ TEST(VerifyDirectories, RewritesAndUnlinksLeaveThemRight) {
       node.checkpoint();
     }
     node.stop();
-    const auto seen = verify(node);
-    EXPECT_EQ(seen.rules(Severity::damage), Rules{}) << start;
-    for (const auto& finding : seen.found.all) stale += finding.rule == "RD-10" ? 1 : 0;
+    const auto result = verify(node);
+    EXPECT_EQ(result.rules(Severity::damage), Rules{}) << start;
+    for (const auto& finding : result.found.all) stale += finding.rule == "RD-10" ? 1 : 0;
   }
   EXPECT_LE(stale, 1u);
 }

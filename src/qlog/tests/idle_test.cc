@@ -1,9 +1,9 @@
-// The idle pass: files sealed by age, empty logs removed. storage.md 19.
+// Tests the idle pass, which seals files by age and removes empty logs.
 #include <cerrno>
 #include <thread>
 
 #include "qlog/queue_logs_impl.h"
-#include "qlog/tests/upkeep_support.h"
+#include "qlog/tests/compaction_support.h"
 
 namespace queen::qlog::idle_test {
 namespace {
@@ -11,17 +11,17 @@ namespace {
 using Ids = std::vector<std::uint32_t>;
 using Texts = std::vector<std::string>;
 
-constexpr std::int64_t kStampsFrom = 1'000'000;  // entry n carries kStampsFrom + n
+constexpr std::int64_t kBaseTimestamp = 1'000'000;  // entry n carries kBaseTimestamp + n
 constexpr std::int64_t kAge = 600'000'000;
 constexpr std::int64_t kLong = 10'000'000'000'000;
 
-std::int64_t stamp(std::uint64_t index) {
-  return kStampsFrom + static_cast<std::int64_t>(index);
+std::int64_t timestamp(std::uint64_t index) {
+  return kBaseTimestamp + static_cast<std::int64_t>(index);
 }
 
-// A log whose only message is dead, sealed and freed: its directory holds one empty file. Another log is
-// further on.
-void emptied(CompactionNode& node, std::uint64_t log) {
+// Leaves `log` with a single empty file by writing, sealing and reclaiming one message. Another log holds a
+// later entry.
+void make_empty_log(CompactionNode& node, std::uint64_t log) {
   if (node.logs == nullptr) node.must_start();
   ASSERT_TRUE(node.append(log, log, 0, {"gone"}));
   ASSERT_EQ(node.compaction->idle_pass(kLong)->sealed, 1u);
@@ -39,44 +39,41 @@ std::string directory_of(std::uint64_t log) {
   return "/data/qlog/q" + std::to_string(log);
 }
 
-// ID-1, ID-2 (B23)
 TEST(IdlePass, SealsAFileWhoseOldestMessageIsOldEnough) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"old"}));
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(node.append(5, 1, 1 + static_cast<std::uint64_t>(i), {"young"}));
-  EXPECT_EQ(node.compaction->idle_pass(stamp(1) + kAge - 1)->sealed, 0u);
-  EXPECT_EQ(node.compaction->idle_pass(stamp(1) + kAge)->sealed, 1u);
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(1) + kAge - 1)->sealed, 0u);
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(1) + kAge)->sealed, 1u);
   EXPECT_EQ(node.logs->files().at({5}), (Ids{1, 2}));
   EXPECT_TRUE(node.has(node.index_of(5, 1)));
   EXPECT_EQ(node.texts({5}, {1}).size(), 11u);
 }
 
-// ID-2: entry parts have no message whose age could count.
+// A file without messages has no message timestamp to measure its age from.
 TEST(IdlePass, AFileOfEntryPartsAgesFromWhenItWasOpened) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(0, 1, 0, {"x"}));  // entry 1
   ASSERT_TRUE(node.touch(7));                // entry 2 opens the log
   for (int i = 0; i < 5; ++i) ASSERT_TRUE(node.touch(7));
-  EXPECT_EQ(node.compaction->idle_pass(stamp(2) + kAge - 1)->sealed, 1u);  // q0 alone
-  EXPECT_EQ(node.compaction->idle_pass(stamp(2) + kAge)->sealed, 1u);
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(2) + kAge - 1)->sealed, 1u);  // q0 alone
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(2) + kAge)->sealed, 1u);
   EXPECT_EQ(node.logs->files().at({7}), (Ids{1, 2}));
 }
 
-// ID-1: age goes on counting over a restart.
 TEST(IdlePass, AgeSurvivesARestart) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"x"}));
   ASSERT_TRUE(node.touch(7));
   node.must_start();
-  EXPECT_EQ(node.compaction->idle_pass(stamp(1) + kAge - 1)->sealed, 0u);
-  EXPECT_EQ(node.compaction->idle_pass(stamp(1) + kAge)->sealed, 1u);
-  EXPECT_EQ(node.compaction->idle_pass(stamp(2) + kAge)->sealed, 1u);
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(1) + kAge - 1)->sealed, 0u);
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(1) + kAge)->sealed, 1u);
+  EXPECT_EQ(node.compaction->idle_pass(timestamp(2) + kAge)->sealed, 1u);
 }
 
-// ID-1
 TEST(IdlePass, AgeZeroSealsNothing) {
   CompactionNode node;
   node.settings.seal_age_us = 0;
@@ -93,7 +90,7 @@ TEST(IdlePass, AnEmptyFileIsNotSealed) {
   EXPECT_EQ(node.compaction->idle_pass(2 * kLong)->sealed, 0u);
 }
 
-// ID-2: the next file is opened for the next index of the node, not of the log.
+// The first seq comes from the node's next index, not from the log's own last entry.
 TEST(IdlePass, TheNextFileIsOpenedForTheNextIndex) {
   CompactionNode node;
   node.must_start();
@@ -107,13 +104,12 @@ TEST(IdlePass, TheNextFileIsOpenedForTheNextIndex) {
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"x", "y"}));
 }
 
-// QL-26, QL-28 (B31): the quiet log was sealed for an index that recovery cut; the entry that takes the lower
-// index is found, and found again after a restart.
+// The new file is opened for index 4, but recovery resumes at index 2 and must lower its first seq.
 TEST(IdlePass, AnEntryBelowTheFirstSeqOfASealedLogsNextFileIsKept) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"x"}));
-  // Entries 2 and 3 are written and lost: nothing of them was synced.
+  // Entries 2 and 3 are never synced, so the crash loses them.
   const TestEntry two{.index = 2, .messages = {}, .touched = {{0}}, .note = {}};
   const TestEntry three{.index = 3, .messages = {}, .touched = {{0}}, .note = {}};
   const TestGroup lost({two, three});
@@ -131,7 +127,6 @@ TEST(IdlePass, AnEntryBelowTheFirstSeqOfASealedLogsNextFileIsKept) {
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"x", "y"}));
 }
 
-// QL-18: what is sealed is synced in all of its logs.
 TEST(IdlePass, SkipsALogWithUnsyncedWrites) {
   CompactionNode node;
   node.must_start();
@@ -144,21 +139,19 @@ TEST(IdlePass, SkipsALogWithUnsyncedWrites) {
   EXPECT_EQ(node.compaction->idle_pass(kLong)->sealed, 1u);
 }
 
-// RE-10, GC-3: the writer has the log's turn; the pass comes back another time.
 TEST(IdlePass, SkipsALogThatIsBeingWrittenTo) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"x"}));
-  detail::Turn& turn = static_cast<detail::QueueLogsImpl&>(*node.logs).find({5})->turn();
+  detail::LogLock& log_lock = static_cast<detail::QueueLogsImpl&>(*node.logs).find({5})->log_lock();
   std::thread([&] {
-    const std::lock_guard held(turn);
+    const std::lock_guard guard(log_lock);
     std::thread([&] { EXPECT_EQ(node.compaction->idle_pass(kLong)->sealed, 0u); }).join();
   }).join();
   EXPECT_EQ(node.compaction->idle_pass(kLong)->sealed, 1u);
 }
 
-// ID-1..ID-3: 64 steps a pass, going on where it stopped.
-TEST(IdlePass, TakesSixtyFourStepsAndGoesOnBehindThem) {
+TEST(IdlePass, StopsAfterSixtyFourStepsAndResumes) {
   CompactionNode node;
   node.must_start();
   for (std::uint64_t log = 1; log <= 150; ++log) ASSERT_TRUE(node.append(log, log, 0, {"x"}));
@@ -168,7 +161,6 @@ TEST(IdlePass, TakesSixtyFourStepsAndGoesOnBehindThem) {
   EXPECT_EQ(node.compaction->idle_pass(kLong)->sealed, 0u);
 }
 
-// B23: a quiet queue's disk comes back.
 TEST(IdlePass, SealingByAgeLetsReclaimFreeAQuietQueue) {
   CompactionNode node;
   node.must_start();
@@ -194,7 +186,7 @@ TEST(IdlePass, ASealThatFailsStopsTheLogs) {
   EXPECT_FALSE(node.append(5, 1, 1, {"y"}));
 }
 
-TEST(IdlePass, AFullVolumePutsASealOff) {
+TEST(IdlePass, FullVolumePostponesSeal) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"x"}));
@@ -206,12 +198,11 @@ TEST(IdlePass, AFullVolumePutsASealOff) {
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"x", "y"}));
 }
 
-// ID-3, LOG-7 (B23)
 TEST(IdlePass, RemovesAnEmptyLogOnceACheckpointWithoutItIsDurable) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   EXPECT_EQ(node.compaction->idle_pass(0)->removed, 0u);
-  TestCut taken = node.cut();
+  TestCheckpoint taken = node.begin_checkpoint();
   EXPECT_FALSE(taken.state.files.contains({5}));
   EXPECT_FALSE(taken.state.tails.contains({5}));
   EXPECT_EQ(node.compaction->idle_pass(0)->removed, 0u);
@@ -226,27 +217,26 @@ TEST(IdlePass, RemovesAnEmptyLogOnceACheckpointWithoutItIsDurable) {
   EXPECT_FALSE(node.logs->exists({5}));
 }
 
-// ID-3 (B23)
 TEST(IdlePass, NeverRemovesTheSystemLogOrASharedOne) {
   CompactionNode node;
-  emptied(node, 0);
+  make_empty_log(node, 0);
   EXPECT_EQ(node.compaction->idle_pass(0)->removed, 0u);
   node.checkpoint();
   EXPECT_EQ(node.compaction->idle_pass(0)->removed, 0u);
   EXPECT_TRUE(node.logs->exists({0}));
   CompactionNode shared;
   shared.options.layout_if_new.shards = 3;
-  emptied(shared, 4);
+  make_empty_log(shared, 4);
   EXPECT_EQ(shared.compaction->idle_pass(0)->removed, 0u);
   shared.checkpoint();
   EXPECT_EQ(shared.compaction->idle_pass(0)->removed, 0u);
   EXPECT_TRUE(shared.logs->exists({4}));
 }
 
-// ID-3, BR-3: the log that reaches furthest stays, for the next boot asks how far all logs together reach.
+// Such a log must stay, because recovery checks that some log extends to the durable index.
 TEST(IdlePass, KeepsAnEmptyLogThatWasOpenedForAnIndexAboveTheFloor) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   node.host.floor = 1;
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
@@ -255,10 +245,9 @@ TEST(IdlePass, KeepsAnEmptyLogThatWasOpenedForAnIndexAboveTheFloor) {
   EXPECT_TRUE(node.logs->exists({5}));
 }
 
-// ID-4
-TEST(IdlePass, APushToARemovedLogMakesItAgain) {
+TEST(IdlePass, PushRecreatesRemovedLog) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
   ASSERT_EQ(node.compaction->idle_pass(0)->removed, 1u);
@@ -274,10 +263,10 @@ TEST(IdlePass, APushToARemovedLogMakesItAgain) {
   EXPECT_EQ(node.texts({5}, {8}), (Texts{"again"}));
 }
 
-// ID-3, ID-4: a write that comes before the rename takes the log back, rows included.
-TEST(IdlePass, AWriteTakesBackAPlannedRemoval) {
+// The log's checkpoint rows must be restored too.
+TEST(IdlePass, WriteCancelsPlannedRemoval) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
   ASSERT_TRUE(node.append(5, 8, 0, {"back"}));
@@ -291,10 +280,10 @@ TEST(IdlePass, AWriteTakesBackAPlannedRemoval) {
   EXPECT_EQ(node.texts({5}, {8}), (Texts{"back"}));
 }
 
-// ID-3 (B23): a kill between the rename and the deletion leaves what the next boot sweeps.
+// Leaves the same state as a crash between the rename and the deletion.
 TEST(IdlePass, ALogThatCannotBeDeletedIsSweptAtTheNextBoot) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
   node.disk.fail(disk::RamOp::remove_file, 1, Errc::unavailable, EIO);
@@ -307,14 +296,14 @@ TEST(IdlePass, ALogThatCannotBeDeletedIsSweptAtTheNextBoot) {
   EXPECT_EQ(node.texts({5}, {8}), (Texts{"again"}));
 }
 
-// DUR-10: whether the renamed directory comes back is open when its sync fails, so nothing may list the log.
-TEST(IdlePass, ARemovalWhoseSyncFailsStopsTheLogsAndNoCheckpointListsTheLogAgain) {
+// After a failed sync the rename may or may not survive a crash, so no checkpoint may list the log.
+TEST(IdlePass, FailedRemovalSyncStopsWritesAndLeavesLogUnlisted) {
   for (const bool power_off : {false, true}) {
     CompactionNode node;
-    emptied(node, 5);
-    ASSERT_TRUE(node.compaction->idle_pass(kLong));  // plans it
+    make_empty_log(node, 5);
+    ASSERT_TRUE(node.compaction->idle_pass(kLong));  // plans the removal
     node.checkpoint();
-    node.disk.fail(disk::RamOp::sync_dir, 2, Errc::unavailable, EIO);  // the first is that of the note
+    node.disk.fail(disk::RamOp::sync_dir, 2, Errc::unavailable, EIO);  // the first sync is for the marker
     EXPECT_FALSE(node.compaction->idle_pass(kLong));
     ASSERT_EQ(node.disk.failures_left(), 0U);
     EXPECT_FALSE(node.append(5, 5, 1, {"more"}));
@@ -326,10 +315,9 @@ TEST(IdlePass, ARemovalWhoseSyncFailsStopsTheLogsAndNoCheckpointListsTheLogAgain
   }
 }
 
-// ID-3: a second removal finds the leftovers of the first.
-TEST(IdlePass, ARemovalSweepsWhatAnEarlierOneLeft) {
+TEST(IdlePass, RemovalDeletesLeftoversOfEarlierRemoval) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
   node.disk.fail(disk::RamOp::remove_file, 1, Errc::unavailable, EIO);
@@ -349,10 +337,9 @@ TEST(IdlePass, ARemovalSweepsWhatAnEarlierOneLeft) {
   EXPECT_FALSE(*node.disk.exists(directory_of(5) + ".dead"));
 }
 
-// HD-29: an empty directory that no row names is treated like any other log, never swept on sight.
-TEST(IdlePass, ALogThatNoRowNamesGoesThroughACheckpointToo) {
+TEST(IdlePass, RemovalOfUnlistedLogWaitsForCheckpoint) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   node.on_disk.state.files.erase({5});
   node.on_disk.state.tails.erase({5});
   node.must_start();
@@ -364,10 +351,10 @@ TEST(IdlePass, ALogThatNoRowNamesGoesThroughACheckpointToo) {
   EXPECT_EQ(node.compaction->idle_pass(0)->removed, 1u);
 }
 
-// HD-29: once a log was removed, the others cannot show any more that something is missing.
-TEST(IdlePass, WithoutTheStoreADirectoryFromWhichALogWasRemovedIsRefused) {
+// The remaining logs cannot reveal that entries are missing; only the REMOVED marker does.
+TEST(IdlePass, OpenWithoutStoreFailsAfterLogRemoval) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   EXPECT_TRUE(node.compaction->idle_pass(0));
   node.checkpoint();
   ASSERT_EQ(node.compaction->idle_pass(0)->removed, 1u);
@@ -375,21 +362,20 @@ TEST(IdlePass, WithoutTheStoreADirectoryFromWhichALogWasRemovedIsRefused) {
   node.compaction.reset();
   node.durable = {};
   node.durable.store_missing = true;
-  node.must_refuse({"data.mdb", "REMOVED"});
+  node.expect_open_fails({"data.mdb", "REMOVED"});
 }
 
-// ID-3: a removal that a write took back says nothing about the next one of that log, which waits for a
-// checkpoint of its own: here the write found no space, so that the log is as empty as before, and the
-// checkpoint that became durable meanwhile lists it.
-TEST(IdlePass, ARemovalPlannedAnewWaitsForACheckpointOfItsOwn) {
+// A write cancels the removal and then fails, so the log stays empty. The checkpoint begun at that point
+// lists the log and must not satisfy the second removal.
+TEST(IdlePass, ReplannedRemovalWaitsForNewCheckpoint) {
   CompactionNode node;
-  emptied(node, 5);
+  make_empty_log(node, 5);
   ASSERT_TRUE(node.compaction->idle_pass(0));  // planned
   node.disk.set_free_bytes(0);
   ASSERT_FALSE(node.append(5, 8, 0, {"finds no space"}));
   node.disk.set_free_bytes(std::nullopt);
-  TestCut lists_it = node.cut();
-  ASSERT_TRUE(node.compaction->idle_pass(0));  // planned anew
+  TestCheckpoint lists_it = node.begin_checkpoint();
+  ASSERT_TRUE(node.compaction->idle_pass(0));  // planned again
   node.commit(std::move(lists_it));
   ASSERT_EQ(node.listed(5), (Ids{2}));
   EXPECT_EQ(node.compaction->idle_pass(0)->removed, 0u);
@@ -398,8 +384,7 @@ TEST(IdlePass, ARemovalPlannedAnewWaitsForACheckpointOfItsOwn) {
   EXPECT_TRUE(node.logs->exists({5}));
 }
 
-// HD-28: a seal that finds no descriptor is for another time, as with a full volume.
-TEST(IdlePass, ASealWithoutDescriptorsIsForAnotherTime) {
+TEST(IdlePass, DescriptorExhaustionPostponesSeal) {
   CompactionNode node;
   node.options.fd_cache = 0;
   node.must_start();
@@ -414,8 +399,8 @@ TEST(IdlePass, ASealWithoutDescriptorsIsForAnotherTime) {
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"x", "y"}));
 }
 
-// HD-29: nor with a file freed between two that are left: what stands behind it would be cut as torn.
-TEST(IdlePass, WithoutTheStoreALogWithAFreedFileBetweenOthersIsRefused) {
+// Otherwise recovery would mistake the gap for a torn tail and truncate the entries after it.
+TEST(IdlePass, OpenWithoutStoreFailsAfterMiddleFileIsReclaimed) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"kept"}));
@@ -433,11 +418,11 @@ TEST(IdlePass, WithoutTheStoreALogWithAFreedFileBetweenOthersIsRefused) {
   node.compaction.reset();
   node.durable = {};
   node.durable.store_missing = true;
-  node.must_refuse({"data.mdb", "q5"});
+  node.expect_open_fails({"data.mdb", "q5"});
 }
 
-// ID-4: file 1 of a log that was made again is another file than the one a reader may still have open.
-TEST(IdlePass, ALogThatWasMadeAgainNeverMeetsTheFilesOfTheOld) {
+// A recreated log reuses file id 1, while a reader may still have the old file 1 open.
+TEST(IdlePass, RecreatedLogIgnoresStaleFileHandles) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 5, 0, {"gone"}));
@@ -453,7 +438,7 @@ TEST(IdlePass, ALogThatWasMadeAgainNeverMeetsTheFilesOfTheOld) {
     EXPECT_TRUE(node.compaction->idle_pass(0));
   }
   ASSERT_FALSE(node.logs->exists({5}));
-  // As a reader does that was on its way all the time.
+  // Simulate a slow reader that puts the old file back into the cache.
   logs.shared().files.insert(run->file, held, 1);
   ASSERT_TRUE(node.append(5, 8, 0, {"again"}));
   EXPECT_EQ(node.texts({5}, {8}), (Texts{"again"}));
@@ -461,8 +446,7 @@ TEST(IdlePass, ALogThatWasMadeAgainNeverMeetsTheFilesOfTheOld) {
   EXPECT_EQ(node.texts({5}, {8}), (Texts{"again"}));
 }
 
-// CP-6: nothing changes, nothing asks for a checkpoint.
-TEST(IdlePass, AnIdleNodeWantsNoCheckpoint) {
+TEST(IdlePass, IdleNodeRequestsNoCheckpoint) {
   CompactionNode node;
   node.must_start();
   ASSERT_TRUE(node.append(5, 1, 0, {"x"}));
@@ -470,7 +454,7 @@ TEST(IdlePass, AnIdleNodeWantsNoCheckpoint) {
   node.checkpoint();
   for (int i = 0; i < 10; ++i) {
     node.pass();
-    EXPECT_TRUE(node.compaction->idle_pass(stamp(1) + i));
+    EXPECT_TRUE(node.compaction->idle_pass(timestamp(1) + i));
     EXPECT_FALSE(node.logs->files_changed());
   }
   node.must_start();

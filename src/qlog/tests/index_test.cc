@@ -1,5 +1,4 @@
-// The two indexes against the plain list of records that they stand for: the one of the file being written,
-// and the one of a sealed file searched where it lies.
+// Compares ActiveIndex and SealedIndex with a linear scan of the same records.
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
@@ -13,26 +12,26 @@ namespace {
 using detail::ActiveIndex;
 using detail::IndexQuery;
 using detail::IndexRecord;
-using detail::IndexResponse;
+using detail::IndexResult;
 using detail::SealedIndex;
 
 constexpr std::uint64_t kFileBytes = 1ULL << 30;
 
-// Records as a log's file has them: offsets of each partition ascend, with gaps; stamps never decrease.
+// Generates realistic records: offsets ascend with gaps in each partition, and timestamps never decrease.
 std::vector<IndexRecord> some_records(SeededRandom& random, std::size_t count, std::uint64_t pids) {
   std::vector<IndexRecord> records;
   std::map<std::uint64_t, std::uint64_t> next;
-  std::int64_t stamp = 1000;
+  std::int64_t timestamp = 1000;
   for (std::size_t i = 0; i < count; ++i) {
     const std::uint64_t pid = random.next() % pids;
     auto& base = next.try_emplace(pid, random.next() % 5).first->second;
     if (random.next() % 8 == 0) base += random.next() % 4;
     const auto messages = static_cast<std::uint32_t>(1 + random.next() % 3);
-    stamp += static_cast<std::int64_t>(random.next() % 3);
+    timestamp += static_cast<std::int64_t>(random.next() % 3);
     records.push_back({.pid = pid,
                        .base_offset = base,
                        .end = base + messages,
-                       .created_at = stamp,
+                       .created_at = timestamp,
                        .position = kFileHeaderBytes + 100 * i,
                        .count = messages,
                        .length = 100});
@@ -41,24 +40,24 @@ std::vector<IndexRecord> some_records(SeededRandom& random, std::size_t count, s
   return records;
 }
 
-// What the list itself says.
-IndexResponse model(const std::vector<IndexRecord>& records, const IndexQuery& query, std::size_t most) {
-  IndexResponse answer;
+// The reference implementation of an index lookup.
+IndexResult model(const std::vector<IndexRecord>& records, const IndexQuery& query, std::size_t most) {
+  IndexResult result;
   for (const auto& record : records) {
     if (record.pid != query.pid) continue;
     if (!query.satisfied_by(record.end, record.created_at)) {
-      answer.ends = true;
+      result.conclusive = true;
       continue;
     }
-    if (answer.records.empty() && record.base_offset <= query.offset) answer.ends = true;
-    if (answer.records.size() < most) answer.records.push_back(record);
+    if (result.records.empty() && record.base_offset <= query.offset) result.conclusive = true;
+    if (result.records.size() < most) result.records.push_back(record);
   }
-  return answer;
+  return result;
 }
 
-void expect_same(const IndexResponse& got, const IndexResponse& expected) {
+void expect_same(const IndexResult& got, const IndexResult& expected) {
   EXPECT_EQ(got.records, expected.records);
-  EXPECT_EQ(got.ends, expected.ends);
+  EXPECT_EQ(got.conclusive, expected.conclusive);
 }
 
 std::vector<IndexQuery> some_queries(SeededRandom& random, const std::vector<IndexRecord>& records) {
@@ -75,19 +74,18 @@ std::vector<IndexQuery> some_queries(SeededRandom& random, const std::vector<Ind
   return queries;
 }
 
-// storage.md 20.1: both indexes give what the records say, whatever the shape of the file.
-RC_GTEST_PROP(Indexes, AnswerAsTheirRecordsSay, (std::uint64_t seed)) {
+RC_GTEST_PROP(Indexes, MatchLinearScan, (std::uint64_t seed)) {
   SeededRandom random(seed);
   const std::uint64_t pids = 1 + random.next() % (random.next() % 2 == 0 ? 3 : 300);
   auto records = some_records(random, 1 + random.next() % 700, pids);
   ActiveIndex active;
   for (const auto& record : records) active.add(record);
-  const auto sealed = SealedIndex::hold(active.encode(7, kFileBytes), 7, kFileBytes);
+  const auto sealed = SealedIndex::from_bytes(active.encode(7, kFileBytes), 7, kFileBytes);
   RC_ASSERT(sealed.has_value());
   RC_ASSERT((*sealed)->count() == records.size());
   for (const auto& query : some_queries(random, records)) {
     const std::size_t most = 1 + random.next() % 40;
-    const IndexResponse expected = model(records, query, most);
+    const IndexResult expected = model(records, query, most);
     expect_same(active.find(query, most), expected);
     expect_same((*sealed)->find(query, most), expected);
   }
@@ -100,7 +98,7 @@ RC_GTEST_PROP(Indexes, AnswerAsTheirRecordsSay, (std::uint64_t seed)) {
 TEST(ActiveIndex, IsEmptyAtFirst) {
   const ActiveIndex index;
   expect_same(index.find({.pid = 0, .offset = 0}, 10), {});
-  EXPECT_TRUE(SealedIndex::hold(index.encode(7, kFileBytes), 7, kFileBytes));
+  EXPECT_TRUE(SealedIndex::from_bytes(index.encode(7, kFileBytes), 7, kFileBytes));
 }
 
 IndexRecord message(std::uint64_t pid, std::uint64_t offset) {
@@ -113,7 +111,7 @@ IndexRecord message(std::uint64_t pid, std::uint64_t offset) {
           .length = 100};
 }
 
-// The budget of RAM: a million partitions of one message each stand in one active file.
+// Bounds the memory used when one active file holds a million single-message partitions.
 TEST(ActiveIndex, APartitionOfOneMessageTakesAtMostSeventyBytes) {
   ActiveIndex index;
   for (std::uint64_t pid = 0; pid < 1'000'000; ++pid) {
@@ -125,25 +123,25 @@ TEST(ActiveIndex, APartitionOfOneMessageTakesAtMostSeventyBytes) {
   EXPECT_LE(index.memory_bytes() / 1'000'000, 70u);
 }
 
-TEST(ActiveIndex, AQuietLogTakesLittle) {
+TEST(ActiveIndex, SmallIndexUsesLittleMemory) {
   ActiveIndex index;
   EXPECT_EQ(index.memory_bytes(), 0u);
   index.add(message(1, 0));
   EXPECT_LE(index.memory_bytes(), 600u);
   for (std::uint64_t pid = 2; pid <= 4000; ++pid) {
     index.add(message(pid, 0));
-    ASSERT_LE(index.memory_bytes(), 600 + pid * 140);  // never above twice what it needs
+    ASSERT_LE(index.memory_bytes(), 600 + pid * 140);  // at most twice the per-record budget
   }
 }
 
-// A reader far behind in one hot partition must not walk it whole.
-TEST(ActiveIndex, FindsAnyPlaceInALongPartition) {
+// A lookup far from the tail of a long partition must not take linear time.
+TEST(ActiveIndex, FindsAnyOffsetInALongPartition) {
   ActiveIndex index;
   for (std::uint64_t offset = 0; offset < 300'000; ++offset) index.add(message(3, offset));
-  for (std::uint64_t offset = 0; offset < 300'000; offset += 5) {  // hours, if each walked
-    const auto answer = index.find({.pid = 3, .offset = offset}, 2);
-    ASSERT_EQ(answer.records.size(), 2u);
-    ASSERT_EQ(answer.records.front().base_offset, offset);
+  for (std::uint64_t offset = 0; offset < 300'000; offset += 5) {  // would time out with linear lookups
+    const auto result = index.find({.pid = 3, .offset = offset}, 2);
+    ASSERT_EQ(result.records.size(), 2u);
+    ASSERT_EQ(result.records.front().base_offset, offset);
   }
 }
 

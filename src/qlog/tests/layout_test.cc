@@ -29,7 +29,7 @@ TEST(Layout, ShardsSpreadByQueueIdAndIgnoreLanes) {
   for (std::uint64_t id = 1; id < 10; ++id) EXPECT_EQ(layout.of_partition({id}, {5}).value, 2 + id % 3) << id;
 }
 
-TEST(LayoutFiles, AreWrittenAtCreationAndWinLater) {
+TEST(LayoutFiles, AreWrittenAtCreationAndOverrideSettings) {
   Node node;
   node.options.layout_if_new = {.shards = 3, .lanes = 2};
   node.must_open();
@@ -40,20 +40,20 @@ TEST(LayoutFiles, AreWrittenAtCreationAndWinLater) {
   node.must_open();
   EXPECT_EQ(node.logs->layout().shards, 3u);
   EXPECT_EQ(node.logs->layout().lanes, 2u);
-  EXPECT_EQ(std::ranges::count(node.log.events, "layout_of_directory_wins"), 2);
+  EXPECT_EQ(std::ranges::count(node.log.events, "layout_setting_ignored"), 2);
 }
 
-TEST(LayoutFiles, MissingBesideLogsIsRefused) {
+TEST(LayoutFiles, AreRequiredWhenQueueLogsExist) {
   for (const std::string name : {"LANES", "SHARDS"}) {
     Node node;
     node.must_open();
     node.must_write({push(1, 9, 1, 0, {"a"})});
     ASSERT_TRUE(node.disk.remove_file("/data/qlog/" + name));
-    node.must_refuse({"/data/qlog/" + name, "missing", name == "LANES" ? "1 to 64" : "0 to 4096"});
+    node.expect_open_fails({"/data/qlog/" + name, "missing", name == "LANES" ? "1 to 64" : "0 to 4096"});
   }
 }
 
-TEST(LayoutFiles, MissingBesideTheSystemLogAloneIsMadeAgain) {
+TEST(LayoutFiles, AreRecreatedWhenOnlyTheSystemLogExists) {
   Node node;
   node.must_open();
   node.must_write({{.index = 1, .messages = {}, .touched = {}, .note = "kv"}});
@@ -63,21 +63,21 @@ TEST(LayoutFiles, MissingBesideTheSystemLogAloneIsMadeAgain) {
   EXPECT_EQ(node.replayed(), std::vector<std::uint64_t>{1});
 }
 
-TEST(LayoutFiles, ANumberThatIsNoneOrOutOfRangeIsRefused) {
+TEST(LayoutFiles, RejectMalformedOrOutOfRangeValues) {
   for (const std::string text : {"", "1", "x\n", "65\n", "0\n", "-1\n", "1\n\n", " 1\n", "99999999999\n"}) {
     Node node;
     node.must_open();
     node.put("/data/qlog/LANES", text);
-    node.must_refuse({"/data/qlog/LANES", "1 to 64", "restore a backup"});
+    node.expect_open_fails({"/data/qlog/LANES", "1 to 64", "restore a backup"});
   }
   Node node;
   node.must_open();
   node.put("/data/qlog/SHARDS", "4097\n");
-  node.must_refuse({"/data/qlog/SHARDS", "\"4097\"", "0 to 4096"});
+  node.expect_open_fails({"/data/qlog/SHARDS", "\"4097\"", "0 to 4096"});
 }
 
-// BR-9: a flipped bit makes one number of another, and messages would be looked for in the wrong log.
-TEST(LayoutFiles, ANumberThatTheCheckpointContradictsIsRefused) {
+// A bit flip can turn one valid number into another, which would direct reads to the wrong log.
+TEST(LayoutFiles, MustMatchTheCheckpoint) {
   for (const std::string name : {"LANES", "SHARDS"}) {
     Node node;
     node.options.layout_if_new = {.shards = 2, .lanes = 2};
@@ -85,11 +85,11 @@ TEST(LayoutFiles, ANumberThatTheCheckpointContradictsIsRefused) {
     node.durable.layout = Layout{.shards = 2, .lanes = 2};
     node.must_open();
     node.put("/data/qlog/" + name, "3\n");
-    node.must_refuse({"/data/qlog/" + name, "holds 3", "made under 2"});
+    node.expect_open_fails({"/data/qlog/" + name, "holds 3", "recorded 2"});
   }
 }
 
-// LOG-5: made again as the checkpoint knows it, not as the settings would have it now.
+// The checkpoint's layout takes precedence over the current settings.
 TEST(LayoutFiles, MissingOnesComeFromTheCheckpoint) {
   Node node;
   node.options.layout_if_new = {.shards = 2, .lanes = 1};
@@ -101,7 +101,7 @@ TEST(LayoutFiles, MissingOnesComeFromTheCheckpoint) {
   EXPECT_EQ(node.bytes_of("/data/qlog/SHARDS"), "2\n");
 }
 
-TEST(Paths, NamesAreReadOnlyAsTheyAreWritten) {
+TEST(Paths, ParsesOnlyCanonicalNames) {
   using namespace detail;
   EXPECT_EQ(record_file("/q", {12}, 3), "/q/q12/r00000003.qlog");
   EXPECT_EQ(index_path("/q", {12}, 123456789), "/q/q12/r123456789.qidx");

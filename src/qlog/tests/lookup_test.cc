@@ -1,10 +1,10 @@
-// The questions that the index answers without a scan: where appends stand, from when on, and with which ids.
+// Tests lookups by offset and by time, and reads of transaction id hashes.
 #include "qlog/tests/support.h"
 
 namespace queen::qlog::lookup_test {
 namespace {
 
-// Entry n writes message n-1 of pid 1 at stamp 1'000'000 + n, over many small files, pid 2 between them.
+// Entry n writes one message to pid 1 and two to pid 2, with timestamp 1'000'000 + n.
 void fill(Node& node, std::uint64_t entries, std::uint64_t segment_bytes) {
   node.options.segment_bytes = segment_bytes;
   node.must_open();
@@ -15,24 +15,23 @@ void fill(Node& node, std::uint64_t entries, std::uint64_t segment_bytes) {
   }
 }
 
-std::int64_t stamp(std::uint64_t offset) {
+std::int64_t timestamp(std::uint64_t offset) {
   return 1'000'001 + static_cast<std::int64_t>(offset);
 }
 
-// storage.md 20.1 steps 1-3
-TEST(Locate, GivesTheAppendsFromAnOffsetOnOverAllFiles) {
+TEST(Locate, ReturnsAppendsAcrossFiles) {
   Node node;
   fill(node, 40, 500);
   ASSERT_GT(node.logs->files().at({5}).size(), 5u);
   for (std::uint64_t from = 0; from <= 80; ++from) {
-    const auto places = node.logs->locate({5}, {2}, from, 1000);
-    ASSERT_TRUE(places);
-    ASSERT_EQ(places->size(), 40 - from / 2) << from;
-    for (std::size_t i = 0; i < places->size(); ++i) {
-      EXPECT_EQ((*places)[i].base_offset, from / 2 * 2 + 2 * i);
-      EXPECT_EQ((*places)[i].end, (*places)[i].base_offset + 2);
-      EXPECT_EQ((*places)[i].count, 2u);
-      EXPECT_EQ((*places)[i].created_at, stamp((*places)[i].base_offset / 2));
+    const auto located = node.logs->locate({5}, {2}, from, 1000);
+    ASSERT_TRUE(located);
+    ASSERT_EQ(located->size(), 40 - from / 2) << from;
+    for (std::size_t i = 0; i < located->size(); ++i) {
+      EXPECT_EQ((*located)[i].base_offset, from / 2 * 2 + 2 * i);
+      EXPECT_EQ((*located)[i].end, (*located)[i].base_offset + 2);
+      EXPECT_EQ((*located)[i].count, 2u);
+      EXPECT_EQ((*located)[i].created_at, timestamp((*located)[i].base_offset / 2));
     }
   }
   EXPECT_EQ(node.logs->locate({5}, {2}, 10, 3)->size(), 3u);
@@ -40,46 +39,44 @@ TEST(Locate, GivesTheAppendsFromAnOffsetOnOverAllFiles) {
   EXPECT_TRUE(node.logs->locate({6}, {1}, 0, 10)->empty());
 }
 
-TEST(Locate, TellsThePayloadBytesAsStored) {
+TEST(Locate, ReportsStoredPayloadSize) {
   Node node;
   node.must_open();
   node.must_write({push(1, 5, 1, 0, {"abc"}), push(2, 5, 1, 1, {std::string(4000, 'z')})});
-  const auto places = node.logs->locate({5}, {1}, 0, 10);
-  ASSERT_EQ(places->size(), 2u);
+  const auto located = node.logs->locate({5}, {1}, 0, 10);
+  ASSERT_EQ(located->size(), 2u);
   MessageFrame frame;
   frame.transaction_id = "t0";
   frame.payload = "abc";
   Bytes raw;
   append_frame(raw, frame);
-  EXPECT_EQ((*places)[0].stored_bytes, raw.size());
-  EXPECT_LT((*places)[1].stored_bytes, 1000u);  // compressed
+  EXPECT_EQ((*located)[0].stored_bytes, raw.size());
+  EXPECT_LT((*located)[1].stored_bytes, 1000u);  // compressed
 }
 
-// storage.md 20.1 step 4
-TEST(FirstStamped, IsTheFirstOffsetAtOrAfterAStampInEveryFile) {
+TEST(OffsetForTimestamp, ReturnsFirstMatchInEveryFile) {
   Node node;
   fill(node, 40, 500);
   for (std::uint64_t at = 0; at < 40; ++at) {
-    EXPECT_EQ(*node.logs->first_stamped_at_or_after({5}, {1}, 0, 40, stamp(at)), at);
-    EXPECT_EQ(*node.logs->first_stamped_at_or_after({5}, {2}, 0, 80, stamp(at)), 2 * at);
+    EXPECT_EQ(*node.logs->offset_for_timestamp({5}, {1}, 0, 40, timestamp(at)), at);
+    EXPECT_EQ(*node.logs->offset_for_timestamp({5}, {2}, 0, 80, timestamp(at)), 2 * at);
     for (std::uint64_t from = 0; from < 40; from += 7)
-      EXPECT_EQ(*node.logs->first_stamped_at_or_after({5}, {1}, from, 40, stamp(at)), std::max(at, from));
+      EXPECT_EQ(*node.logs->offset_for_timestamp({5}, {1}, from, 40, timestamp(at)), std::max(at, from));
   }
 }
 
-TEST(FirstStamped, IsTheEndWhenNothingBelowItIsYoungEnough) {
+TEST(OffsetForTimestamp, ReturnsEndOffsetWithoutAMatch) {
   Node node;
   fill(node, 40, 500);
-  EXPECT_EQ(*node.logs->first_stamped_at_or_after({5}, {1}, 0, 40, stamp(40)), 40u);
-  EXPECT_EQ(*node.logs->first_stamped_at_or_after({5}, {1}, 0, 20, stamp(30)), 20u);
-  EXPECT_EQ(*node.logs->first_stamped_at_or_after({5}, {9}, 3, 40, stamp(0)), 40u);
-  EXPECT_EQ(*node.logs->first_stamped_at_or_after({6}, {1}, 3, 40, stamp(0)), 40u);
-  // From the middle of an append: its first message that is asked for.
-  EXPECT_EQ(*node.logs->first_stamped_at_or_after({5}, {2}, 7, 80, stamp(0)), 7u);
+  EXPECT_EQ(*node.logs->offset_for_timestamp({5}, {1}, 0, 40, timestamp(40)), 40u);
+  EXPECT_EQ(*node.logs->offset_for_timestamp({5}, {1}, 0, 20, timestamp(30)), 20u);
+  EXPECT_EQ(*node.logs->offset_for_timestamp({5}, {9}, 3, 40, timestamp(0)), 40u);
+  EXPECT_EQ(*node.logs->offset_for_timestamp({6}, {1}, 3, 40, timestamp(0)), 40u);
+  // A search that starts inside a matching append returns the start offset.
+  EXPECT_EQ(*node.logs->offset_for_timestamp({5}, {2}, 7, 80, timestamp(0)), 7u);
 }
 
-// RD-5
-TEST(HashesAt, AreThoseOfTheAppendThatHoldsTheOffset) {
+TEST(HashesAt, ReturnsHashesOfContainingAppend) {
   Node node;
   node.must_open();
   const std::string large(4000, 'z');
@@ -87,7 +84,7 @@ TEST(HashesAt, AreThoseOfTheAppendThatHoldsTheOffset) {
   const auto first = node.logs->hashes_at({5}, {1}, 1);
   ASSERT_TRUE(first && *first);
   EXPECT_EQ((*first)->base_offset, 0u);
-  EXPECT_EQ((*first)->created_at, stamp(0));
+  EXPECT_EQ((*first)->created_at, timestamp(0));
   EXPECT_EQ((*first)->hashes, Bytes(xxh3_128("t0").view()) + Bytes(xxh3_128("t1").view()));
   const auto second = node.logs->hashes_at({5}, {1}, 3);
   ASSERT_TRUE(second && *second);
@@ -107,7 +104,7 @@ TEST(HashesAt, AreThoseOfTheAppendThatHoldsTheOffset) {
   }
 }
 
-// RD-5: a damaged payload makes the hashes unusable too, for only the whole record has a checksum.
+// One checksum covers the whole record, so payload damage also invalidates the hashes.
 TEST(HashesAt, IsAnErrorWhenAnyByteOfTheRecordIsDamaged) {
   Node node;
   node.options.segment_bytes = 33;

@@ -1,4 +1,4 @@
-// Logs that more than one thing shares: queues whose ids collide, entry layouts that changed, shards.
+// Tests logs that mix entry copies with stubs, and logs shared by several queues.
 #include <gtest/gtest.h>
 
 #include <set>
@@ -18,7 +18,7 @@ TestEntry over_three_logs(std::uint64_t index) {
   return entry;
 }
 
-// LOG-12, B17: a directory may be written with copies, then with stubs, and the other way round.
+// Options::entry_copies may change in either direction between restarts.
 class EntryLayouts : public ::testing::TestWithParam<bool> {};
 
 TEST_P(EntryLayouts, MixInOneDirectory) {
@@ -40,7 +40,7 @@ TEST_P(EntryLayouts, MixInOneDirectory) {
 INSTANTIATE_TEST_SUITE_P(Orders, EntryLayouts, ::testing::Bool(),
                          [](const auto& order) { return order.param ? "copies_first" : "stubs_first"; });
 
-// LOG-6: what shares a log is told apart by partition, also when it is sealed.
+// Records in a shared log are distinguished by partition id, in sealed files too.
 TEST(SharedLog, QueuesWhoseIdsCollideReadTheirOwnMessages) {
   Node node;
   node.options.segment_bytes = 256;
@@ -55,7 +55,6 @@ TEST(SharedLog, QueuesWhoseIdsCollideReadTheirOwnMessages) {
   EXPECT_TRUE(node.texts({7}, {3}).empty());
 }
 
-// GC-12, LIM-7, B16: with shards a group over ten thousand queues touches three logs.
 TEST(SharedLog, ShardsBoundTheSyncsOfAGroupOverManyQueues) {
   const Layout shards{.shards = 3, .lanes = 1};
   const Layout own;

@@ -1,6 +1,6 @@
-// Random groups over random logs against a map: after each reopening all is replayed and read back in order.
+// Writes random groups to random logs, and compares replay and reads with a model after every reopen.
 #include <gtest/gtest.h>
-// After gtest, which it uses without including it.
+// Must follow gtest, which it uses without including it.
 #include <rapidcheck/gtest.h>
 
 #include "qlog/tests/support.h"
@@ -41,7 +41,7 @@ void check(Node& node, const Model& model) {
   }
 }
 
-RC_GTEST_PROP(QueueLogsProperty, EverythingComesBackInOrder, ()) {
+RC_GTEST_PROP(QueueLogsProperty, ReplayAndReadsMatchModel, ()) {
   Node node;
   node.options.segment_bytes = *rc::gen::inRange<std::uint64_t>(33, 5000);
   node.options.entry_copies = *rc::gen::arbitrary<bool>();
@@ -65,7 +65,7 @@ RC_GTEST_PROP(QueueLogsProperty, EverythingComesBackInOrder, ()) {
   check(node, model);
 }
 
-// Any byte of any file may change: the node refuses, or opens with fewer entries or a read that says so.
+// After any byte is corrupted, open or read may fail and entries may be truncated, but no payload is wrong.
 RC_GTEST_PROP(QueueLogsProperty, ADamagedByteIsNeverASilentlyWrongMessage, ()) {
   Node node;
   node.options.segment_bytes = 600;

@@ -1,5 +1,4 @@
-// The readers' side as the disk sees it: which indexes are loaded and how, what is fetched ahead, what is let
-// go.
+// Tests the I/O of the read path: index loading, read-ahead, page cache eviction and descriptor use.
 #include "qlog/index/index_file.h"
 #include "qlog/tests/support.h"
 #include "qlog/tests/watched_disk.h"
@@ -16,14 +15,15 @@ struct WatchedNode : Node {
   ManualClock clock;
 
   WatchedNode() {
-    seen = &watched;
+    effective_disk = &watched;
     options.clock = &clock;
   }
-  ~WatchedNode() { logs.reset(); }  // before the disk that counts its files
+  ~WatchedNode() { logs.reset(); }  // the logs must not outlive `watched`
 
-  // `files` sealed files of `appends` appends of one message each, of pids 1.. in turn.
+  // Writes `files` sealed files and an active one, each with `appends` messages spread over `pids`
+  // partitions.
   void fill(std::uint64_t files, std::uint64_t appends, std::uint64_t pids = 1) {
-    options.segment_bytes = 33;  // every group its own file
+    options.segment_bytes = 33;  // one file per group
     must_open();
     std::uint64_t index = 0;
     for (std::uint64_t f = 0; f <= files; ++f) {
@@ -42,8 +42,7 @@ struct WatchedNode : Node {
   }
 };
 
-// QL-22
-TEST(SealedIndexes, AreMappedAboveOnePageAndHeldBelow) {
+TEST(SealedIndexes, AreMappedOnlyAboveOnePage) {
   WatchedNode node;
   node.fill(3, 80);  // 48 + 80 x 48 bytes: fits a page
   EXPECT_EQ(node.texts({5}, {1}), node.expected(320));
@@ -56,10 +55,10 @@ TEST(SealedIndexes, AreMappedAboveOnePageAndHeldBelow) {
   EXPECT_EQ(large.watch.maps, 3u);
   EXPECT_EQ(large.logs->stats().maps, 3u);
   EXPECT_EQ(large.texts({5}, {1}), large.expected(360));
-  EXPECT_EQ(large.watch.maps, 3u);  // kept
+  EXPECT_EQ(large.watch.maps, 3u);  // cached
 }
 
-// QL-22: the number of maps is bounded whatever the number of files, and reported above 70%.
+// The warning is logged above 70% of the limit.
 TEST(SealedIndexes, MapNoMoreThanFourFifthsOfTheLimitAndWarnBefore) {
   WatchedNode node;
   node.options.maps_limit = 10;
@@ -71,8 +70,7 @@ TEST(SealedIndexes, MapNoMoreThanFourFifthsOfTheLimitAndWarnBefore) {
   EXPECT_EQ(std::ranges::count(node.log.events, "index_maps_near_limit"), 1);
 }
 
-// B30
-TEST(SealedIndexes, AProcessOutOfMapsGoesOnSealingAndReading) {
+TEST(SealedIndexes, WorkWhenMappingsAreExhausted) {
   WatchedNode node;
   node.options.maps_limit = 4;
   node.watch.mapped_max = 3;
@@ -86,14 +84,13 @@ TEST(SealedIndexes, AProcessOutOfMapsGoesOnSealingAndReading) {
   EXPECT_EQ(node.texts({5}, {1}), node.expected(991));
 }
 
-// B12, QL-21
-TEST(SealedIndexes, ThatDoNotFitTheFileAreMadeAgainAndAnswersStayTheSame) {
+TEST(SealedIndexes, AreRebuiltWhenInvalid) {
   for (const std::uint64_t appends : {2, 90}) {
     WatchedNode node;
     node.fill(4, appends);
     const Bytes good = node.bytes_of(node.index_name(2));
     const auto damage = [&](const std::function<void()>& change) {
-      node.must_open();  // forgets what was loaded
+      node.must_open();  // empties the index cache
       change();
       const auto before = node.logs->stats().indexes_rebuilt;
       EXPECT_EQ(node.texts({5}, {1}), node.expected(5 * appends));
@@ -104,10 +101,10 @@ TEST(SealedIndexes, ThatDoNotFitTheFileAreMadeAgainAndAnswersStayTheSame) {
     damage([&] { node.put(node.index_name(2), ""); });                                          // empty
     damage([&] { node.put(node.index_name(2), BytesView(good).substr(0, good.size() - 1)); });  // truncated
     damage([&] { node.put(node.index_name(2), good + Bytes(48, '\0')); });                      // too long
-    damage([&] { node.put(node.index_name(2), node.bytes_of(node.index_name(3))); });  // of another file
+    damage([&] { node.put(node.index_name(2), node.bytes_of(node.index_name(3))); });           // wrong file
     for (std::size_t at = 0; at < good.size(); at += 1 + good.size() / 40)
       damage([&] { node.flip(node.index_name(2), at); });
-    damage([&] {  // stale: right in itself, of a file of another length
+    damage([&] {  // valid, but for a different file length
       auto index = detail::decode_index_file(good);
       index->file_bytes += 1;
       node.put(node.index_name(2), detail::encode_index_file(*index));
@@ -126,8 +123,7 @@ TEST(SealedIndexes, ThatCannotBeWrittenAreKeptInMemory) {
   EXPECT_EQ(node.logs->stats().indexes_rebuilt, 1u);
 }
 
-// CR-5
-TEST(DamagedRecords, AreAnErrorCountedAndToldOfOnce) {
+TEST(DamagedRecords, AreCountedAndLoggedWithRateLimit) {
   WatchedNode node;
   node.fill(2, 3);
   node.flip(node.file(5, 1), kFileHeaderBytes + kRecordFixedBytes + 20);
@@ -141,10 +137,10 @@ TEST(DamagedRecords, AreAnErrorCountedAndToldOfOnce) {
   node.clock.advance(11'000'000);
   EXPECT_FALSE(node.logs->hashes_at({5}, {1}, 0));
   EXPECT_EQ(std::ranges::count(node.log.events, "record_damaged"), 2);
-  EXPECT_EQ(node.logs->read({5}, {1}, 1, Node::kAll)->messages.size(), 8u);  // the others are not touched
+  EXPECT_EQ(node.logs->read({5}, {1}, 1, Node::kAll)->messages.size(), 8u);  // later records are readable
 }
 
-// CR-5: a batch that meets damage later ends before it, and the damage is told of all the same.
+// The damage is reported even though the read succeeds.
 TEST(DamagedRecords, EndABatchBeforeThem) {
   WatchedNode node;
   node.fill(2, 3);
@@ -154,8 +150,7 @@ TEST(DamagedRecords, EndABatchBeforeThem) {
   EXPECT_EQ(std::ranges::count(node.log.events, "record_damaged"), 1);
 }
 
-// RD-6
-TEST(Gaps, AreSkippedCountedAndToldOf) {
+TEST(Gaps, AreSkippedCountedAndLogged) {
   Node node;
   node.must_open();
   node.must_write({push(1, 5, 1, 0, {"a"}), push(2, 5, 1, 7, {"b"}), push(3, 5, 1, 8, {"c"})});
@@ -166,8 +161,7 @@ TEST(Gaps, AreSkippedCountedAndToldOf) {
   EXPECT_EQ(node.logs->stats().gaps, 1u);
 }
 
-// RD-7
-TEST(ReadAhead, BeginsOnceAReadOfTheWalkWaitedForTheDisk) {
+TEST(ReadAhead, StartsAfterASlowRead) {
   WatchedNode node;
   node.fill(1, 20);
   EXPECT_EQ(node.texts({5}, {1}), node.expected(40));
@@ -179,12 +173,11 @@ TEST(ReadAhead, BeginsOnceAReadOfTheWalkWaitedForTheDisk) {
   EXPECT_EQ(node.texts({5}, {1}), node.expected(40));
   // 17 records are left in the first file, then all of the next one.
   EXPECT_EQ(node.watch.fetched.size(), 37u);
-  const auto places = node.logs->locate({5}, {1}, 3, 1);
+  const auto located = node.logs->locate({5}, {1}, 3, 1);
   EXPECT_EQ(std::get<0>(node.watch.fetched.front()), node.file(5, 1));
-  EXPECT_EQ(std::get<2>(node.watch.fetched.front()), places->front().stored_bytes + kRecordFixedBytes + 16);
+  EXPECT_EQ(std::get<2>(node.watch.fetched.front()), located->front().stored_bytes + kRecordFixedBytes + 16);
 }
 
-// RD-7: no further than the read goes.
 TEST(ReadAhead, StaysWithinTheLimitsOfTheRead) {
   WatchedNode node;
   node.fill(1, 20);
@@ -194,7 +187,7 @@ TEST(ReadAhead, StaysWithinTheLimitsOfTheRead) {
   EXPECT_EQ(node.watch.fetched.size(), 3u);
 }
 
-TEST(Walks, EndBetweenTwoAppendsWhenAskedTo) {
+TEST(Walks, ReturnWholeAppendsOnRequest) {
   WatchedNode node;
   node.must_open();
   node.must_write({push(1, 5, 1, 0, {"aa", "bb", "cc"}), push(2, 5, 1, 3, {"dd"})});
@@ -204,17 +197,15 @@ TEST(Walks, EndBetweenTwoAppendsWhenAskedTo) {
   EXPECT_EQ(node.logs->read({5}, {1}, 0, limits)->messages.size(), 3u);
 }
 
-// storage.md 20.1 step 3: one search for a walk through one file.
 TEST(Walks, SearchOnceForConsecutiveRecords) {
   WatchedNode node;
   node.fill(1, 2000);
   EXPECT_EQ(node.logs->locate({5}, {1}, 100, 1700)->size(), 1700u);
-  const auto places = node.logs->locate({5}, {1}, 100, 3000);
-  ASSERT_EQ(places->size(), 3000u);
-  for (std::size_t i = 0; i < places->size(); ++i) ASSERT_EQ((*places)[i].base_offset, 100 + i);
+  const auto located = node.logs->locate({5}, {1}, 100, 3000);
+  ASSERT_EQ(located->size(), 3000u);
+  for (std::size_t i = 0; i < located->size(); ++i) ASSERT_EQ((*located)[i].base_offset, 100 + i);
 }
 
-// RD-8
 TEST(Readers, KeepAFileThatIsUnlinkedOrRenamedOver) {
   WatchedNode node;
   node.fill(2, 3);
@@ -224,7 +215,6 @@ TEST(Readers, KeepAFileThatIsUnlinkedOrRenamedOver) {
   EXPECT_EQ(node.texts({5}, {1}), node.expected(9));
 }
 
-// GC-11
 TEST(DropBehind, DropsSyncedBytesOnceAndOnlyFarBehindTheTail) {
   WatchedNode node;
   node.options.segment_bytes = 3 << 20;
@@ -259,7 +249,6 @@ TEST(DropBehind, IsOffByDefault) {
   EXPECT_TRUE(node.watch.dropped.empty());
 }
 
-// HD-28
 TEST(Descriptors, OfTwoThousandLogsAreBounded) {
   WatchedNode node;
   node.options.fd_cache = 20;
@@ -289,8 +278,7 @@ TEST(Descriptors, OfTwoThousandLogsAreBounded) {
   EXPECT_LE(node.watch.open_highest, 3 * node.options.fd_cache + 2);
 }
 
-// HD-28
-TEST(Descriptors, ThatOthersHoldAreWaitedFor) {
+TEST(Descriptors, AreWaitedForByWrites) {
   WatchedNode node;
   std::int64_t waited = 0;
   node.options.pause = [&](std::int64_t us) {
@@ -306,7 +294,6 @@ TEST(Descriptors, ThatOthersHoldAreWaitedFor) {
   EXPECT_EQ(std::ranges::count(node.log.events, "descriptors_exhausted"), 1);
 }
 
-// HD-28: readers of records and of indexes wait too.
 TEST(Descriptors, AreWaitedForByReads) {
   WatchedNode node;
   std::int64_t waited = 0;
@@ -321,8 +308,8 @@ TEST(Descriptors, AreWaitedForByReads) {
   EXPECT_GE(waited, 1'000'000);
 }
 
-// HD-28: no descriptor for ten seconds refuses the group; it does not stop the node.
-TEST(Descriptors, ThatNeverComeRefuseTheWriteAndTheNextOneGoesThrough) {
+// The write fails after ten seconds, but the node keeps running.
+TEST(Descriptors, TimeoutFailsOnlyTheCurrentWrite) {
   WatchedNode node;
   std::int64_t waited = 0;
   node.options.pause = [&](std::int64_t us) { waited += us; };
@@ -341,8 +328,8 @@ TEST(Descriptors, ThatNeverComeRefuseTheWriteAndTheNextOneGoesThrough) {
   EXPECT_EQ(node.replayed(), (std::vector<std::uint64_t>{1, 2, 3}));
 }
 
-// HD-28: the files of logs that are there may have been closed meanwhile.
-TEST(Descriptors, ThatNeverComeForAFileThatWasClosedRefuseTheWriteAndTheNextOneGoesThrough) {
+// Here the logs exist, but their files must be reopened.
+TEST(Descriptors, FailedReopenFailsOnlyTheCurrentWrite) {
   WatchedNode node;
   node.options.fd_cache = 0;
   node.must_open();

@@ -1,8 +1,8 @@
-// Reclaim: what may be freed is, what may not is not, and readers never notice. storage.md 18.
+// Tests which files reclaim unlinks or rewrites, and when.
 #include <thread>
 
 #include "qlog/queue_logs_impl.h"
-#include "qlog/tests/upkeep_support.h"
+#include "qlog/tests/compaction_support.h"
 
 namespace queen::qlog::reclaim_test {
 namespace {
@@ -18,7 +18,6 @@ void one_per_file(CompactionNode& node, std::uint64_t log, std::uint64_t pid, st
     ASSERT_TRUE(node.append(log, pid, i, {"text " + std::to_string(i)}));
 }
 
-// RE-1, RE-9 (B21)
 TEST(Reclaim, UnlinksADeadFileOnceACheckpointWithoutItIsDurable) {
   CompactionNode node;
   one_per_file(node, 5, 1, 4);
@@ -28,7 +27,7 @@ TEST(Reclaim, UnlinksADeadFileOnceACheckpointWithoutItIsDurable) {
   node.pass();
   EXPECT_EQ(node.pass().unlinked, 0u);
   EXPECT_TRUE(node.logs->files_changed());
-  TestCut taken = node.cut();
+  TestCheckpoint taken = node.begin_checkpoint();
   EXPECT_EQ(node.pass().unlinked, 0u);
   EXPECT_TRUE(node.has(node.file(5, 1)));
   node.commit(std::move(taken));
@@ -44,13 +43,13 @@ TEST(Reclaim, UnlinksADeadFileOnceACheckpointWithoutItIsDurable) {
   EXPECT_FALSE(node.logs->files_changed());
 }
 
-// RE-9: a cut that was begun before the file left the list does not count, however late it becomes durable.
-TEST(Reclaim, WaitsForACheckpointThatWasCutAfterTheFileLeftTheList) {
+// A checkpoint begun before the file was unlisted does not count, however late it becomes durable.
+TEST(Reclaim, WaitsForCheckpointBegunAfterUnlisting) {
   CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);
-  TestCut before = node.cut();
+  TestCheckpoint before = node.begin_checkpoint();
   node.pass();
   node.commit(std::move(before));
   EXPECT_EQ(node.pass().unlinked, 0u);
@@ -58,7 +57,6 @@ TEST(Reclaim, WaitsForACheckpointThatWasCutAfterTheFileLeftTheList) {
   EXPECT_EQ(node.pass().unlinked, 1u);
 }
 
-// RE-2 (B21)
 TEST(Reclaim, RewritesAFileOfOneQueueAtItsFirstDeadMessage) {
   CompactionNode node;
   one_sealed_file(node, 5, 50);
@@ -77,7 +75,6 @@ void shared_log(CompactionNode& node, std::uint64_t dead_of_40) {
   node.dead_below(1, dead_of_40);
 }
 
-// RE-2 (B21)
 TEST(Reclaim, RewritesAFileOfASharedLogWhenHalfOfItIsDead) {
   for (const std::uint64_t dead : {1, 10, 18, 22, 39}) {
     CompactionNode node;
@@ -86,7 +83,6 @@ TEST(Reclaim, RewritesAFileOfASharedLogWhenHalfOfItIsDead) {
   }
 }
 
-// RE-2: one setting replaces both thresholds.
 TEST(Reclaim, TheSettingReplacesBothThresholds) {
   for (const std::uint64_t dead : {9, 12}) {
     CompactionNode shared;
@@ -101,7 +97,6 @@ TEST(Reclaim, TheSettingReplacesBothThresholds) {
   }
 }
 
-// RE-3 (B21)
 TEST(Reclaim, LeavesTheActiveFileAndWhatIsAboveTheCheckpoint) {
   CompactionNode node;
   one_per_file(node, 5, 1, 2);
@@ -110,17 +105,16 @@ TEST(Reclaim, LeavesTheActiveFileAndWhatIsAboveTheCheckpoint) {
   ASSERT_TRUE(node.append(5, 1, 3, {"active"}));
   node.dead_below(1, 100);
   node.host.floor = 1;
-  EXPECT_EQ(node.pass().looked_at, 1u);  // file 1 with entry 1
+  EXPECT_EQ(node.pass().examined, 1u);  // file 1 with entry 1
   node.host.floor = 2;
-  EXPECT_EQ(node.pass().looked_at, 1u);  // file 2 with entry 2
+  EXPECT_EQ(node.pass().examined, 1u);  // file 2 with entry 2
   node.host.floor = 4;
-  EXPECT_EQ(node.pass().looked_at, 1u);  // file 3; file 4 is active
+  EXPECT_EQ(node.pass().examined, 1u);  // file 3; file 4 is active
   node.checkpoint();
   EXPECT_EQ(node.pass().unlinked, 3u);
   EXPECT_TRUE(node.has(node.file(5, 4)));
 }
 
-// RE-4 (B21)
 TEST(Reclaim, RewritesOneFilePerPass) {
   CompactionNode node;
   for (const std::uint64_t log : {5, 6, 7}) {
@@ -134,22 +128,21 @@ TEST(Reclaim, RewritesOneFilePerPass) {
   for (const std::uint64_t pid : {5, 6, 7}) node.dead_below(pid, 1);
   for (std::uint32_t done = 1; done <= 3; ++done) {
     EXPECT_EQ(node.pass().rewritten, 1u);
-    EXPECT_EQ(node.pass().rewritten, 0u) << "the copy before has not taken its place";
+    EXPECT_EQ(node.pass().rewritten, 0u) << "the previous copy has not been renamed yet";
     node.checkpoint();
   }
   node.pass();
   for (const std::uint64_t log : {5, 6, 7}) EXPECT_EQ(node.texts({log}, {log}), (Texts{"text"}));
 }
 
-// RE-4, RE-5: 256 files a pass, and the next one goes on where it stopped.
-TEST(Reclaim, LooksAtSoManyFilesAndGoesOnBehindThem) {
+TEST(Reclaim, StopsAtFileLimitAndResumes) {
   CompactionNode node;
   one_per_file(node, 5, 1, 600);
   node.checkpoint();
   node.dead_below(1, 600);
   Ids unlinked;
   for (const std::uint32_t expected : {256, 256, 87}) {
-    EXPECT_EQ(node.pass().looked_at, expected);
+    EXPECT_EQ(node.pass().examined, expected);
   }
   node.checkpoint();
   EXPECT_EQ(node.pass().unlinked, 256u);
@@ -159,19 +152,18 @@ TEST(Reclaim, LooksAtSoManyFilesAndGoesOnBehindThem) {
   EXPECT_EQ(node.listed(5), (Ids{600}));
 }
 
-// RE-4
 TEST(Reclaim, StopsAfterTwoHundredMilliseconds) {
   CompactionNode node;
   one_per_file(node, 5, 1, 21);
   node.checkpoint();
   node.host.on_look_up = [&] { node.clock.advance(50'000); };
-  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 4u);
-  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 4u);
-  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 4u);
+  EXPECT_EQ(node.compaction->reclaim_pass().examined, 4u);
+  EXPECT_EQ(node.compaction->reclaim_pass().examined, 4u);
+  EXPECT_EQ(node.compaction->reclaim_pass().examined, 4u);
 }
 
-// RE-5: a file that asks for more than a pass may is judged over several.
-TEST(Reclaim, AsksSoManyPartitionsAndGoesOnInTheMiddleOfAFile) {
+// The file needs more lookups than one pass allows.
+TEST(Reclaim, StopsAtLookupLimitAndResumesMidFile) {
   constexpr std::uint64_t kPartitions = 300'000;
   CompactionNode node;
   node.options.segment_bytes = 1U << 30;
@@ -182,16 +174,15 @@ TEST(Reclaim, AsksSoManyPartitionsAndGoesOnInTheMiddleOfAFile) {
   ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
   const auto first = node.pass();
-  EXPECT_EQ(first.look_ups, 262'144u);
+  EXPECT_EQ(first.lookups, 262'144u);
   EXPECT_FALSE(node.logs->files_changed());
-  EXPECT_EQ(node.pass().look_ups, kPartitions - 262'144);
-  EXPECT_LE(node.host.most_at_once, 256u);
+  EXPECT_EQ(node.pass().lookups, kPartitions - 262'144);
+  EXPECT_LE(node.host.largest_batch, 256u);
   node.checkpoint();
   EXPECT_EQ(node.pass().unlinked, 1u);
 }
 
-// RE-6
-TEST(Reclaim, AMessageIsDeadWithItsPartitionOrBelowItsHashLists) {
+TEST(Reclaim, MessageIsDeadIfPartitionDeletedMovedOrTrimmed) {
   for (const auto& partition : std::vector<std::optional<CompactionHost::Partition>>{
            std::nullopt, CompactionHost::Partition{.log = {6}, .txns_start = 0},
            CompactionHost::Partition{.log = {5}, .txns_start = 3}}) {
@@ -205,7 +196,7 @@ TEST(Reclaim, AMessageIsDeadWithItsPartitionOrBelowItsHashLists) {
   }
 }
 
-// RE-6: an append that the watermark cuts in the middle is alive.
+// An append that straddles the watermark is live.
 TEST(Reclaim, AnAppendIsDeadOnlyAsAWhole) {
   CompactionNode node;
   node.must_start();
@@ -220,7 +211,6 @@ TEST(Reclaim, AnAppendIsDeadOnlyAsAWhole) {
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"c", "d"}));
 }
 
-// RE-6, HD-31
 TEST(Reclaim, EntryRecordsKeepNoFileAlive) {
   CompactionNode node;
   node.options.segment_bytes = 400;
@@ -238,7 +228,6 @@ TEST(Reclaim, EntryRecordsKeepNoFileAlive) {
   EXPECT_EQ(node.logs->recovery().last_index, 300u);
 }
 
-// RE-7: what was found dead at the front of a file is not asked about again.
 TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
   CompactionNode node;
   node.settings.min_dead_pct = 90;
@@ -251,12 +240,12 @@ TEST(Reclaim, RemembersTheDeadPrefixOfAFile) {
   ASSERT_TRUE(node.put({entry}));
   ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
-  EXPECT_EQ(node.pass().look_ups, 20u + 20u);  // the sample, then all of them
-  EXPECT_EQ(node.pass().look_ups, 8u + 8u);
+  EXPECT_EQ(node.pass().lookups, 20u + 20u);  // the sample, then all of them
+  EXPECT_EQ(node.pass().lookups, 8u + 8u);
 }
 
-// RE-7: where a share is asked for, 32 records say that it is not worth to ask about all.
-TEST(Reclaim, ASampleSparesTheExactCount) {
+// A sample of 32 records that is far below the threshold makes the full scan unnecessary.
+TEST(Reclaim, SamplingAvoidsFullScan) {
   CompactionNode node;
   node.settings.min_dead_pct = 50;
   node.must_start();
@@ -268,15 +257,15 @@ TEST(Reclaim, ASampleSparesTheExactCount) {
   ASSERT_TRUE(node.put({entry}));
   ASSERT_EQ(node.compaction->idle_pass(10'000'000'000'000)->sealed, 1u);
   node.checkpoint();
-  EXPECT_EQ(node.pass().look_ups, 32u);
+  EXPECT_EQ(node.pass().lookups, 32u);
   for (std::uint64_t pid = 1; pid <= 600; ++pid) node.host.partitions.erase(pid);
   const auto report = node.pass();
-  EXPECT_EQ(report.look_ups, 1032u);
+  EXPECT_EQ(report.lookups, 1032u);
   EXPECT_EQ(report.rewritten, 1u);
 }
 
-// RE-9: what a crash brought back after its unlink goes first, before any file that is listed.
-TEST(Reclaim, AFileThatIsPresentButNotListedGoesFirst) {
+// A crash left an obsolete file behind. It is examined before any listed file.
+TEST(Reclaim, UnlistedFilesAreExaminedFirst) {
   CompactionNode node;
   one_per_file(node, 5, 1, 3);
   one_per_file(node, 9, 2, 3);
@@ -290,15 +279,15 @@ TEST(Reclaim, AFileThatIsPresentButNotListedGoesFirst) {
   ASSERT_TRUE(node.has(node.file(9, 1)));
   EXPECT_EQ(node.logs->files().at({9}), (Ids{2, 3}));
   node.host.on_look_up = [&] { node.clock.advance(300'000); };
-  EXPECT_EQ(node.compaction->reclaim_pass().looked_at, 1u);
+  EXPECT_EQ(node.compaction->reclaim_pass().examined, 1u);
   node.host.on_look_up = nullptr;
   node.checkpoint();
   EXPECT_EQ(node.pass().unlinked, 1u);
   EXPECT_FALSE(node.has(node.file(9, 1)));
 }
 
-// RE-9: one that lives after all is kept, and listed again.
-TEST(Reclaim, AnUnlistedFileInWhichSomethingLivesStays) {
+// The next checkpoint must list the file again.
+TEST(Reclaim, KeepsUnlistedFileWithLiveRecords) {
   CompactionNode node;
   one_per_file(node, 9, 2, 3);
   node.checkpoint();
@@ -311,37 +300,35 @@ TEST(Reclaim, AnUnlistedFileInWhichSomethingLivesStays) {
   EXPECT_EQ(node.texts({9}, {2}).size(), 3u);
 }
 
-// RE-10: who writes to the log has its turn, and reclaim comes back another time.
-TEST(Reclaim, NeverWaitsForTheTurnOfALog) {
+TEST(Reclaim, NeverWaitsForLogLock) {
   CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 1);
   node.pass();
   node.checkpoint();
-  detail::Turn& turn = static_cast<detail::QueueLogsImpl&>(*node.logs).find({5})->turn();
+  detail::LogLock& log_lock = static_cast<detail::QueueLogsImpl&>(*node.logs).find({5})->log_lock();
   std::thread([&] {
-    const std::lock_guard held(turn);
+    const std::lock_guard guard(log_lock);
     std::thread([&] { EXPECT_EQ(node.pass().unlinked, 0u); }).join();
   }).join();
   EXPECT_TRUE(node.has(node.file(5, 1)));
   EXPECT_EQ(node.pass().unlinked, 1u);
 }
 
-// RE-11
 TEST(Reclaim, OffKeepsEverySealedFile) {
   CompactionNode node;
   node.settings.reclaim = false;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
   node.dead_below(1, 3);
-  EXPECT_EQ(node.pass().looked_at, 0u);
+  EXPECT_EQ(node.pass().examined, 0u);
   node.checkpoint();
   node.pass();
   EXPECT_TRUE(node.has(node.file(5, 1)));
 }
 
-TEST(Reclaim, NothingIsDoneOnANodeThatStops) {
+TEST(Reclaim, DoesNothingDuringShutdown) {
   CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();
@@ -354,8 +341,8 @@ TEST(Reclaim, NothingIsDoneOnANodeThatStops) {
   EXPECT_TRUE(node.has(node.file(5, 1)));
 }
 
-// A failed unlink is tried again; readers are off the file already.
-TEST(Reclaim, AnUnlinkThatFailsIsTriedAgain) {
+// The file is hidden from readers even though the unlink failed.
+TEST(Reclaim, RetriesFailedUnlink) {
   CompactionNode node;
   one_per_file(node, 5, 1, 3);
   node.checkpoint();

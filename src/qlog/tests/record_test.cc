@@ -1,7 +1,7 @@
 #include "qlog/format/record.h"
 
 #include <gtest/gtest.h>
-// After gtest, which it uses without including it.
+// Must follow gtest, which it uses without including it.
 #include <rapidcheck/gtest.h>
 
 #include "qlog/index/index_file.h"
@@ -69,7 +69,7 @@ Bytes sample_message() {
   return message_record(frame);
 }
 
-TEST(RecordCodec, SizesAreThoseOfTheFormat) {
+TEST(RecordCodec, SizesMatchTheFormat) {
   EXPECT_EQ(encode_file_header({1, 1}).size(), 32u);
   EXPECT_EQ(entry_record("").size(), 49u);
   EXPECT_EQ(entry_record("any", RecordKind::entry_stub).size(), 61u);
@@ -127,7 +127,7 @@ TEST(RecordCodec, LengthsOutsideTheLimitsAreDamage) {
   }
 }
 
-// A record with a good checksum whose kind byte or contents do not fit.
+// Overwrites the kind byte and recomputes the checksum.
 Bytes with_kind(Bytes bytes, std::uint8_t kind) {
   bytes[48] = static_cast<char>(kind);
   store_le(bytes.data() + 4, xxh3_64(BytesView(bytes).substr(12)));
@@ -154,7 +154,7 @@ TEST(RecordCodec, ZeroCopiesReadAsOne) {
   EXPECT_EQ(record.copies(), 3u);
 }
 
-TEST(RecordCodec, EveryLengthOfEveryKindComesBack) {
+TEST(RecordCodec, RoundTripsEveryKindAndLength) {
   std::vector<std::size_t> sizes{4095, 4096, 4097};
   for (std::size_t n = 1; n <= 17; ++n) sizes.push_back(n);
   for (const std::size_t n : sizes) {
@@ -171,7 +171,7 @@ TEST(RecordCodec, EveryLengthOfEveryKindComesBack) {
   }
 }
 
-TEST(FileHeaderCodec, ComesBackAndNamesTheDamagedField) {
+TEST(FileHeaderCodec, RoundTripsAndNamesTheDamagedField) {
   const Bytes bytes = encode_file_header({.file_id = 9, .first_seq = 77});
   const auto header = decode_file_header(bytes);
   ASSERT_TRUE(header);
@@ -190,7 +190,7 @@ TEST(FileHeaderCodec, ComesBackAndNamesTheDamagedField) {
     EXPECT_FALSE(decode_file_header(BytesView(bytes).substr(0, n))) << n;
 }
 
-TEST(MessageFrameCodec, AllFieldsComeBack) {
+TEST(MessageFrameCodec, RoundTripsAllFields) {
   Bytes bytes;
   append_frame(bytes, full_frame());
   MessageFrame null;
@@ -240,7 +240,7 @@ TEST(Compression, StartsAt512BytesAndOnlyWhenATenthIsSaved) {
   EXPECT_FALSE(compress_payload(incompressible(4096), 1));
 }
 
-TEST(Compression, KeepsNoFormThatSavesLessThanATenth) {
+TEST(Compression, RequiresTenPercentSaving) {
   PayloadCompressor compressor;
   for (std::size_t noise = 0; noise <= 2000; noise += 50) {
     const Bytes raw = incompressible(noise) + Bytes(2000 - noise, 'a');
@@ -261,7 +261,7 @@ TEST(Compression, DamagedFramesAreErrors) {
     EXPECT_FALSE(decompress_payload(BytesView(stored).substr(0, n))) << n;
 }
 
-TEST(Compression, AnAbsurdContentSizeIsRefusedBeforeAllocation) {
+TEST(Compression, RejectsHugeContentSizeBeforeAllocating) {
   // Magic, a descriptor with an 8-byte content size and a single segment, then 2^60.
   Bytes frame("\x28\xB5\x2F\xFD\xE0", 5);
   append_le(frame, std::uint64_t{1} << 60);
@@ -288,7 +288,7 @@ TEST(IndexFileCodec, EncodesExactlyAsGolden) {
   EXPECT_EQ(hex_lower(detail::encode_index_file(sample_index())), hex_lower(golden("qlog/index.hex")));
 }
 
-TEST(IndexFileCodec, ComesBack) {
+TEST(IndexFileCodec, RoundTrips) {
   const auto index = detail::decode_index_file(detail::encode_index_file(sample_index()));
   ASSERT_TRUE(index);
   EXPECT_EQ(index->records, sample_index().records);
@@ -306,7 +306,7 @@ TEST(IndexFileCodec, RejectsEveryTruncationAndBitFlip) {
   }
 }
 
-TEST(IndexFileCodec, RejectsWhatDoesNotFitTheFile) {
+TEST(IndexFileCodec, RejectsUnsortedOrOutOfRangeRecords) {
   auto index = sample_index();
   std::swap(index.records[0], index.records[1]);
   EXPECT_FALSE(detail::decode_index_file(detail::encode_index_file(index)));
@@ -318,7 +318,7 @@ TEST(IndexFileCodec, RejectsWhatDoesNotFitTheFile) {
   EXPECT_FALSE(detail::decode_index_file(detail::encode_index_file(index)));
 }
 
-RC_GTEST_PROP(RecordScan, AnyBytesGiveACleanAnswer, (const std::string& bytes)) {
+RC_GTEST_PROP(RecordScan, HandlesArbitraryBytes, (const std::string& bytes)) {
   const auto found = scan_record(bytes);
   RC_ASSERT(found.bytes <= bytes.size());
   (void)decode_frames(bytes, 3);

@@ -1,4 +1,4 @@
-// Recovery ends in the right state: merge, cut, torn tails, leftovers.
+// Tests successful recovery: merging logs, truncating torn tails and removing leftovers.
 #include "qlog/index/index_file.h"
 #include "qlog/tests/support.h"
 
@@ -15,7 +15,7 @@ TestEntry touching(std::uint64_t index, std::vector<std::uint64_t> logs) {
 }
 
 // Keeps the first `bytes` of a file.
-void cut_file(Node& node, const std::string& path, std::size_t bytes) {
+void truncate_file(Node& node, const std::string& path, std::size_t bytes) {
   node.put(path, node.bytes_of(path).substr(0, bytes));
 }
 
@@ -66,18 +66,18 @@ TEST(Recovery, ReplayStopsAtTheFirstErrorOfApply) {
   EXPECT_EQ(seen, (Indexes{1, 2}));
 }
 
-// The example of storage.md 13: 105 is short of one copy, so 105 and the complete 106 go everywhere.
-TEST(Recovery, OneMissingCopyCutsThatEntryAndAllLaterOnes) {
+// Entry 3 lacks one part, so it and the complete entry 4 are truncated from every log.
+TEST(Recovery, MissingPartTruncatesThatEntryAndAllLaterOnes) {
   for (const std::uint64_t losing : {3, 9, 12}) {
     Node node;
     node.must_open();
     node.must_write({push(1, 3, 1, 0, {"kept"}), touching(2, {9, 12})});
     const auto before = node.disk.files();
-    TestEntry wide = push(3, 9, 2, 0, {"cut"});
+    TestEntry wide = push(3, 9, 2, 0, {"truncated"});
     wide.touched = {{3}, {12}};
-    node.must_write({wide, push(4, 20, 5, 0, {"cut too"})});
+    node.must_write({wide, push(4, 20, 5, 0, {"also truncated"})});
     const std::string loser = node.file(losing, 1);
-    cut_file(node, loser, before.at(loser).size());
+    truncate_file(node, loser, before.at(loser).size());
     node.must_open();
     EXPECT_EQ(node.replayed(), (Indexes{1, 2}));
     EXPECT_EQ(node.logs->recovery().entries_truncated, 2u);
@@ -95,7 +95,7 @@ TEST(Recovery, AMissingMessageRecordMakesItsEntryIncomplete) {
   Node node;
   node.must_open();
   node.must_write({touching(1, {3})});
-  // An entry whose append names a record that nobody wrote.
+  // Write an entry that refers to a message record that does not exist.
   Bytes entry;
   append_le(entry, std::uint32_t{1});
   append_le(entry, std::uint64_t{7});
@@ -107,32 +107,31 @@ TEST(Recovery, AMissingMessageRecordMakesItsEntryIncomplete) {
   EXPECT_EQ(node.replayed(), (Indexes{1}));
 }
 
-TEST(Recovery, AGapCutsWhatFollows) {
+TEST(Recovery, GapTruncatesLaterEntries) {
   Node node;
   node.must_open();
   node.must_write({touching(1, {3})});
   const auto kept = node.bytes_of(node.file(3, 1));
   node.must_write({touching(2, {3})});
   node.must_write({touching(3, {9})});
-  cut_file(node, node.file(3, 1), kept.size());
+  truncate_file(node, node.file(3, 1), kept.size());
   node.must_open();
   EXPECT_EQ(node.replayed(), (Indexes{1}));
   EXPECT_EQ(node.bytes_of(node.file(9, 1)).size(), kFileHeaderBytes);
-  // The file was opened for index 3, which is now above what comes next.
+  // The file was opened for index 3, but the next index is now 2.
   node.must_write({touching(2, {9})});
   node.must_open();
   EXPECT_EQ(node.replayed(), (Indexes{1, 2}));
 }
 
-// Every length of the last group, with and without a checkpoint below it, and with garbage instead of
-// nothing.
-TEST(Recovery, TornTailAtEveryByteIsCut) {
+// Tears the last group at every byte, and follows it with zeros or garbage.
+TEST(Recovery, TruncatesTornTailAtEveryByte) {
   for (const bool garbage : {false, true}) {
     Node node;
     node.must_open();
     node.must_write({push(1, 3, 1, 0, {"a"}), push(2, 3, 1, 1, {"b"})});
     const Bytes kept = node.bytes_of(node.file(3, 1));
-    // The last byte is not zero, or the zeros put in its place would make it whole again.
+    // The last byte must not be zero, or the zero padding would complete the record.
     TestEntry last_entry = push(4, 3, 2, 0, {"d"});
     last_entry.note = "end";
     node.must_write({push(3, 3, 1, 2, {"c"}), last_entry});
@@ -157,7 +156,7 @@ TEST(Recovery, TornTailAtEveryByteIsCut) {
   }
 }
 
-TEST(Recovery, ABitFlipAboveTheDurableIndexIsCutThere) {
+TEST(Recovery, TruncatesAtBitFlipAboveDurableIndex) {
   Node node;
   node.must_open();
   node.must_write({push(1, 3, 1, 0, {"a"})});
@@ -200,8 +199,7 @@ TEST(Recovery, LeftoversAndDeadLogsAreSwept) {
   EXPECT_FALSE(*node.disk.exists("/data/qlog/q77.dead"));
 }
 
-// Sealed files with each damage an index can have: it is made again, and answers do not change.
-TEST(Recovery, AnIndexThatDoesNotFitIsMadeAgain) {
+TEST(Recovery, RebuildsInvalidIndex) {
   Node node;
   node.options.segment_bytes = 200;
   node.must_open();
@@ -230,7 +228,7 @@ TEST(Recovery, AnIndexThatDoesNotFitIsMadeAgain) {
   EXPECT_EQ(node.bytes_of(path), good);
 }
 
-TEST(Recovery, AnIndexLostWhileRunningIsMadeFromTheFile) {
+TEST(Recovery, RebuildsIndexLostAtRuntime) {
   Node node;
   node.options.segment_bytes = 100;
   node.must_open();
@@ -251,7 +249,7 @@ TEST(Recovery, SealedFilesAtOrBelowTheDurableIndexAreNotScanned) {
                   .tails = {{{3}, 38}},
                   .files = {{{3}, node.logs->files().at({3})}}};
   ASSERT_GT(node.durable.files.at({3}).size(), 4u);
-  // A flip in a sealed file with a valid index is for readers and the scrub to find, not for the boot.
+  // The boot skips this file, so only a read or the scrub finds the damage.
   node.flip(node.file(3, 1), 500);
   node.must_open();
   EXPECT_LT(node.logs->recovery().bytes_scanned, 10'000u);
@@ -274,8 +272,8 @@ TEST(Recovery, RecordsLongerThanAChunkAreScanned) {
   EXPECT_EQ(node.texts({3}, {1}), texts);
 }
 
-// Moves whenever it is asked, so that every look at the clock is 3 s later.
-class HastyClock final : public Clock {
+// Advances by 3 s on every call.
+class AutoAdvancingClock final : public Clock {
  public:
   std::int64_t wall_us() override { return 0; }
   std::int64_t mono_us() override { return now_ += 3'000'000; }
@@ -284,11 +282,11 @@ class HastyClock final : public Clock {
   std::int64_t now_ = 0;
 };
 
-TEST(Recovery, TellsItsProgressEvery5Seconds) {
+TEST(Recovery, LogsProgressEvery5Seconds) {
   Node node;
   node.must_open();
   for (std::uint64_t i = 0; i < 6; ++i) node.must_write({touching(i + 1, {3})});
-  HastyClock clock;
+  AutoAdvancingClock clock;
   node.options.clock = &clock;
   node.log.events.clear();
   node.must_open();

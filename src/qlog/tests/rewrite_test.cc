@@ -1,25 +1,23 @@
-// A sealed file written anew: when the copy takes its place, what recovery makes of it, and readers beside
-// it. storage.md RE-8, RD-8.
+// Tests the rewriting of sealed files, and its interaction with checkpoints, recovery and concurrent readers.
 #include <atomic>
 #include <cerrno>
 #include <thread>
 
 #include "qlog/queue_logs_impl.h"
 #include "qlog/read/record_read.h"
-#include "qlog/tests/upkeep_support.h"
+#include "qlog/tests/compaction_support.h"
 
 namespace queen::qlog::rewrite_test {
 namespace {
 
 using Texts = std::vector<std::string>;
 
-// RE-8
-TEST(Rewrite, ACopyTakesItsPlaceOnlyAfterACheckpointCutAfterTheJudgement) {
+TEST(Rewrite, WaitsForCheckpointBegunAfterLivenessScan) {
   CompactionNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   const Bytes old = node.bytes_of(node.file(5, 1));
-  TestCut before = node.cut();
+  TestCheckpoint before = node.begin_checkpoint();
   ASSERT_EQ(node.pass().rewritten, 1u);
   node.commit(std::move(before));
   node.pass();
@@ -32,9 +30,8 @@ TEST(Rewrite, ACopyTakesItsPlaceOnlyAfterACheckpointCutAfterTheJudgement) {
   EXPECT_FALSE(node.has(node.compact_of(5, 1)));
 }
 
-// RE-8, QL-3: the file keeps its header and holds message records only, byte for byte; a restart takes it as
-// it is, with and without its index.
-TEST(Rewrite, ARewrittenFileIsASealedFileToRecovery) {
+// The copy has the original header and only message records. Recovery accepts it with or without its index.
+TEST(Rewrite, RecoveryAcceptsRewrittenFile) {
   for (const bool with_index : {true, false}) {
     CompactionNode node;
     one_sealed_file(node, 5, 3);
@@ -63,14 +60,14 @@ TEST(Rewrite, ARewrittenFileIsASealedFileToRecovery) {
   }
 }
 
-// CR-6: until the copy has the name, what the scrub finds under it is no damage.
-TEST(Rewrite, TheScrubTakesTheOldBytesForNoDamage) {
+// Until the copy is renamed, the path refers to the old file, which the scrub must not report as damaged.
+TEST(Rewrite, ScrubSkipsFileAwaitingRename) {
   CompactionNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
   ASSERT_EQ(node.pass().rewritten, 1u);
   node.checkpoint();
-  node.disk.fail(disk::RamOp::rename, 2, Errc::unavailable, EIO);  // of the records, behind their index
+  node.disk.fail(disk::RamOp::rename, 2, Errc::unavailable, EIO);  // the first rename is the index
   node.pass();
   ASSERT_TRUE(node.has(node.compact_of(5, 1)));
   const auto scrub = node.logs->make_scrub();
@@ -82,8 +79,7 @@ TEST(Rewrite, TheScrubTakesTheOldBytesForNoDamage) {
   EXPECT_TRUE(node.logs->damaged_files().empty());
 }
 
-// RE-8: a file is rewritten again when more of it died.
-TEST(Rewrite, AFileIsRewrittenAgainAndAtLastUnlinked) {
+TEST(Rewrite, FileIsRewrittenRepeatedlyThenUnlinked) {
   CompactionNode node;
   one_sealed_file(node, 5, 4);
   for (std::uint64_t dead = 1; dead <= 3; ++dead) {
@@ -98,7 +94,7 @@ TEST(Rewrite, AFileIsRewrittenAgainAndAtLastUnlinked) {
   EXPECT_TRUE(node.texts({5}, {1}).empty());
 }
 
-// RE-8: a damaged record that lives is never left behind; its file stays as it is.
+// A rewrite must not silently drop a live record, even a damaged one.
 TEST(Rewrite, AFileWithADamagedLiveRecordIsNotRewritten) {
   CompactionNode node;
   one_sealed_file(node, 5, 3);
@@ -113,8 +109,7 @@ TEST(Rewrite, AFileWithADamagedLiveRecordIsNotRewritten) {
   EXPECT_NE(std::ranges::find(node.log.events, "rewrite_failed"), node.log.events.end());
 }
 
-// RE-8: no room for a copy is no failure of the node.
-TEST(Rewrite, AFullVolumePutsARewriteOff) {
+TEST(Rewrite, FullVolumePostponesRewrite) {
   CompactionNode node;
   one_sealed_file(node, 5, 3);
   node.dead_below(1, 1);
@@ -126,7 +121,7 @@ TEST(Rewrite, AFullVolumePutsARewriteOff) {
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"text 1", "text 2"}));
 }
 
-// RD-8 (B22): a place that was found before the rewrite leads to the bytes it was found in.
+// Positions found before the rewrite remain valid in the old file.
 TEST(Rewrite, AReaderThatHoldsTheOldFileKeepsItThroughRewriteAndUnlink) {
   CompactionNode node;
   one_sealed_file(node, 5, 3);
@@ -150,30 +145,29 @@ TEST(Rewrite, AReaderThatHoldsTheOldFileKeepsItThroughRewriteAndUnlink) {
   EXPECT_EQ(scan_record(bytes).outcome, Scan::record);
 }
 
-// RD-8: whoever found a place and comes to the file only after the rewrite asks again, and reports no damage.
-TEST(Rewrite, AReaderThatComesTooLateAsksAgain) {
+// The reader finds a position before the rewrite, but opens the file after it.
+TEST(Rewrite, ReaderWithStalePositionRetries) {
   CompactionNode node;
   node.options.fd_cache = 0;
   one_sealed_file(node, 5, 3);
   auto& logs = static_cast<detail::QueueLogsImpl&>(*node.logs);
   const auto log = logs.find({5});
-  int asked = 0;
-  const auto read = detail::asking_again(*log, [&]() -> Result<Texts> {
-    if (asked++ > 0) return node.texts({5}, {1});
+  int attempts = 0;
+  const auto read = detail::retry_on_file_swap(*log, [&]() -> Result<Texts> {
+    if (attempts++ > 0) return node.texts({5}, {1});
     const auto run = log->find({.pid = 1, .offset = 1}, 10);
     node.dead_below(1, 1);
     rewrite_file_one(node);
-    // The name leads to the new bytes now.
+    // The path now refers to the rewritten file.
     const auto old = detail::read_record(logs.shared(), run->file, run->records[0]);
     EXPECT_FALSE(old);
     return Error{Errc::corrupt, "not where it was"};
   });
-  EXPECT_EQ(asked, 2);
+  EXPECT_EQ(attempts, 2);
   EXPECT_EQ(*read, (Texts{"text 1", "text 2"}));
 }
 
-// RD-8 (B22), RE-10: readers read all the time while files are rewritten and unlinked under them.
-TEST(Rewrite, ReadersNeverMissALiveMessageMeanwhile) {
+TEST(Rewrite, ConcurrentReadersNeverMissALiveMessage) {
   CompactionNode node;
   node.options.fd_cache = 2;
   one_sealed_file(node, 5, 60);

@@ -1,19 +1,19 @@
-// The log scrub: CR-6, QL-27.
+// Tests the background scrub of sealed files.
 #include "qlog/index/index_file.h"
 #include "qlog/queue_logs_impl.h"
-#include "qlog/tests/upkeep_support.h"
+#include "qlog/tests/compaction_support.h"
 #include "qlog/tests/watched_disk.h"
 
 namespace queen::qlog::scrub_test {
 namespace {
 
-// Two logs of four sealed files each, entries in turn.
+// Two logs with four sealed files each. Entries alternate between them.
 struct ScrubbedNode : Node {
   WatchedDisk watched{disk};
   std::unique_ptr<LogScrub> scrub;
 
   ScrubbedNode() {
-    seen = &watched;
+    effective_disk = &watched;
     options.segment_bytes = 33;
     must_open();
     for (std::uint64_t i = 0; i < 10; ++i)
@@ -53,7 +53,7 @@ TEST(LogScrub, ReadsEverySealedByteOncePerRound) {
   EXPECT_EQ(node.logs->stats().scrub_rounds, 3u);
 }
 
-TEST(LogScrub, BeginsWithTheOldestFilesAndKeepsItsPlace) {
+TEST(LogScrub, ScansOldestFirstAndResumes) {
   ScrubbedNode node;
   std::vector<std::string> order;
   node.watched.watch.on_read = [&](const std::string& path) {
@@ -66,7 +66,7 @@ TEST(LogScrub, BeginsWithTheOldestFilesAndKeepsItsPlace) {
   EXPECT_EQ(order, expected);
 }
 
-TEST(LogScrub, LetsGoOfWhatItReadInThePageCache) {
+TEST(LogScrub, EvictsScannedBytesFromPageCache) {
   ScrubbedNode node;
   node.round();
   std::map<std::string, std::uint64_t> dropped;
@@ -78,7 +78,7 @@ TEST(LogScrub, LetsGoOfWhatItReadInThePageCache) {
   for (const auto& [path, bytes] : dropped) EXPECT_EQ(bytes, node.bytes_of(path).size());
 }
 
-// B8: a bit flip in a sealed file whose index is valid boots, and is found by the scrub.
+// A boot does not read checkpointed sealed files, so the scrub must find this damage.
 TEST(LogScrub, FindsEveryFlippedBitOfASealedFileAndReportsTheFile) {
   ScrubbedNode node;
   const std::string path = node.file(6, 2);
@@ -94,12 +94,12 @@ TEST(LogScrub, FindsEveryFlippedBitOfASealedFileAndReportsTheFile) {
     EXPECT_GE(damaged[0].position, kFileHeaderBytes);
     node.put(path, good);
     node.round();
-    EXPECT_TRUE(node.logs->damaged_files().empty());  // it was no damage of the disk after all
+    EXPECT_TRUE(node.logs->damaged_files().empty());  // a clean round clears the report
   }
   EXPECT_EQ(node.errors(), static_cast<std::ptrdiff_t>(good.size() - kFileHeaderBytes));
 }
 
-TEST(LogScrub, ReportsAFileThatWasCutOrCannotBeRead) {
+TEST(LogScrub, ReportsTruncatedOrUnreadableFile) {
   ScrubbedNode node;
   const Bytes good = node.bytes_of(node.file(5, 3));
   node.put(node.file(5, 3), BytesView(good).substr(0, good.size() - 1));
@@ -113,7 +113,6 @@ TEST(LogScrub, ReportsAFileThatWasCutOrCannotBeRead) {
   EXPECT_EQ(node.logs->damaged_files().size(), 1u);
 }
 
-// A damaged read is listed too, for who looks at the health of the node.
 TEST(LogScrub, SharesItsListWithReads) {
   ScrubbedNode node;
   node.flip(node.file(5, 1), kFileHeaderBytes + 60);
@@ -127,8 +126,8 @@ std::vector<detail::DamageReports::Damaged> noted(QueueLogs& logs) {
   return static_cast<detail::QueueLogsImpl&>(logs).shared().damage.files();
 }
 
-// CR-6: what is told of a file goes with it, so that the bounded list always has room for new damage.
-TEST(DamagedFiles, AreForgottenOnceReclaimRemovedThem) {
+// The list is bounded, so reports of removed files must not accumulate.
+TEST(DamagedFiles, AreClearedWhenReclaimed) {
   CompactionNode node;
   node.options.segment_bytes = 33;
   node.must_start();
@@ -148,13 +147,12 @@ TEST(DamagedFiles, AreForgottenOnceReclaimRemovedThem) {
   EXPECT_TRUE(node.logs->damaged_files().empty());
 }
 
-// B12 at run time
-TEST(LogScrub, MakesAnIndexAgainThatIsNotWhatTheRecordsSay) {
+TEST(LogScrub, RebuildsMismatchedIndex) {
   ScrubbedNode node;
   const std::string path = detail::index_path(node.options.directory, {5}, 2);
   const Bytes good = node.bytes_of(path);
   auto wrong = detail::decode_index_file(good);
-  wrong->records[0].created_at += 1;  // right in itself
+  wrong->records[0].created_at += 1;  // encoded below with valid checksums
   for (const Bytes& bad : {Bytes("noise"), Bytes(), detail::encode_index_file(*wrong)}) {
     node.put(path, bad);
     node.round();

@@ -1,4 +1,4 @@
-// A node's queue logs on a RAM disk, and entries to write to them.
+// Test fixtures: queue logs on a RAM disk, and builders for entries.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -19,7 +19,7 @@
 
 namespace queen::qlog {
 
-// The bytes of tests/golden/<name>: hex digits, blanks and `#` comments.
+// Decodes tests/golden/<name>, which holds hex digits, spaces and `#` comments.
 inline Bytes golden(const std::string& name) {
   std::ifstream file(source_dir() + "/tests/golden/" + name);
   EXPECT_TRUE(file) << name;
@@ -39,11 +39,11 @@ struct TestMessages {
 struct TestEntry {
   std::uint64_t index = 0;
   std::vector<TestMessages> messages;
-  std::vector<LogId> touched;  // besides those of the messages
+  std::vector<LogId> touched;  // in addition to the logs of the messages
   std::string note;
 };
 
-// Entries of these tests: u32 number of appends, (pid, base) of each, then anything.
+// Encodes a test entry: a u32 append count, (pid, base) for each append, then the note.
 inline Bytes entry_bytes(const TestEntry& entry) {
   Bytes bytes;
   append_le(bytes, static_cast<std::uint32_t>(entry.messages.size()));
@@ -125,7 +125,7 @@ class TestGroup {
   std::vector<EntryToWrite> entries_;
 };
 
-// The events of a node's log. Any thread of the node writes; `events` is read once they have ended.
+// Records log event names from any thread. Read `events` only after those threads have finished.
 class RecordingLog final : public LogSink {
  public:
   bool enabled(LogLevel, std::string_view) const override { return true; }
@@ -139,10 +139,10 @@ class RecordingLog final : public LogSink {
   std::mutex mutex_;
 };
 
-// The first ring of a test: open, write, sync, read, close, crash.
+// The basic fixture, with helpers to open, write, read and corrupt the logs.
 struct Node {
   disk::RamDisk disk;
-  disk::Disk* seen = &disk;  // what the logs are given
+  disk::Disk* effective_disk = &disk;  // the disk passed to QueueLogs::open; may wrap `disk`
   InlineRunner runner;
   Options options;
   DurableState durable;
@@ -157,7 +157,7 @@ struct Node {
 
   Status open() {
     logs.reset();
-    auto opened = QueueLogs::open(*seen, runner, options, durable, appends_of, Logger(log, "qlog"));
+    auto opened = QueueLogs::open(*effective_disk, runner, options, durable, appends_of, Logger(log, "qlog"));
     if (!opened) return std::move(opened).error();
     logs = std::move(*opened);
     return {};
@@ -176,7 +176,7 @@ struct Node {
     const auto done = write(entries);
     ASSERT_TRUE(done) << done.error().what;
   }
-  // The indexes that replay gives.
+  // Returns the indexes of the replayed entries.
   std::vector<std::uint64_t> replayed() {
     std::vector<std::uint64_t> indexes;
     const auto done = logs->replay([&](const RecoveredEntry& entry) -> Status {
@@ -186,7 +186,7 @@ struct Node {
     EXPECT_TRUE(done);
     return indexes;
   }
-  // All texts of a partition from `from`.
+  // Returns the payloads of a partition, starting at offset `from`.
   std::vector<std::string> texts(LogId from_log, Pid pid, std::uint64_t from = 0) {
     const auto batch = logs->read(from_log, pid, from, kAll);
     EXPECT_TRUE(batch) << batch.error().what;
@@ -212,8 +212,8 @@ struct Node {
     bytes[at] = static_cast<char>(bytes[at] ^ 0x40);
     put(path, bytes);
   }
-  // Opens, expects a refusal that names all of `words`, and that nothing on the disk changed.
-  void must_refuse(const std::vector<std::string>& words) {
+  // Expects open() to fail with an error that contains all of `words`, leaving the disk unchanged.
+  void expect_open_fails(const std::vector<std::string>& words) {
     logs.reset();
     const auto before = disk.files();
     const auto opened = open();

@@ -1,4 +1,4 @@
-// Verification of a test's logs, with what it found.
+// Runs verify_logs() on a test node and collects the findings.
 #pragma once
 
 #include "qlog/tests/support.h"
@@ -7,10 +7,10 @@
 
 namespace queen::qlog {
 
-class Seen final : public RecordReader {
+class CountingReader final : public RecordReader {
  public:
-  void message(const RecordPlace&, const Record&) override { ++messages; }
-  Status entry(const RecordPlace&, const Record&) override {
+  void message(const RecordLocation&, const Record&) override { ++messages; }
+  Status entry(const RecordLocation&, const Record&) override {
     ++entries;
     return {};
   }
@@ -19,8 +19,8 @@ class Seen final : public RecordReader {
 
 struct Verified {
   FindingList found;
-  Seen seen;
-  LogFacts facts;
+  CountingReader reader;
+  VerifySummary summary;
   std::vector<std::string> rules(Severity severity) const {
     std::vector<std::string> out;
     for (const auto& finding : found.all)
@@ -34,11 +34,11 @@ inline Verified verify(Node& node, std::size_t parts_max = 1000) {
   ManualClock clock;
   const AppendsOf appends = appends_of;
   const auto before = node.disk.files();
-  auto facts = verify_logs({node.disk, node.options.directory, node.durable, appends, clock,
-                            Logger(null_log(), "verify"), parts_max},
-                           out.seen, out.found);
-  EXPECT_TRUE(facts) << facts.error().what;
-  if (facts) out.facts = *facts;
+  auto summary = verify_logs({node.disk, node.options.directory, node.durable, appends, clock,
+                              Logger(null_log(), "verify"), parts_max},
+                             out.reader, out.found);
+  EXPECT_TRUE(summary) << summary.error().what;
+  if (summary) out.summary = *summary;
   EXPECT_EQ(node.disk.files(), before);
   return out;
 }

@@ -1,4 +1,4 @@
-// Verification of the logs without a node: everything is found, nothing is changed.
+// Tests the offline verification of the logs.
 #include "qlog/verify/verify.h"
 
 #include "qlog/tests/verify_support.h"
@@ -8,7 +8,7 @@
 namespace queen::qlog::verify_test {
 namespace {
 
-// Entries over three logs, each in a file of its own.
+// Writes entries that each touch three logs, with one file per entry in each log.
 void fill(Node& node, std::uint64_t entries) {
   node.options.segment_bytes = 33;
   node.options.precreate = false;
@@ -22,50 +22,50 @@ void fill(Node& node, std::uint64_t entries) {
   node.logs.reset();
 }
 
-TEST(VerifyLogs, FindsNothingInWhatWasWritten) {
+TEST(VerifyLogs, AcceptsValidLogs) {
   Node node;
   fill(node, 5);
   const auto all_new = verify(node);
   EXPECT_TRUE(all_new.found.all.empty());
-  EXPECT_EQ(all_new.facts.last_index, 5u);
-  EXPECT_EQ(all_new.seen.messages, 10u);
-  EXPECT_EQ(all_new.seen.entries, 5u);
+  EXPECT_EQ(all_new.summary.last_index, 5u);
+  EXPECT_EQ(all_new.reader.messages, 10u);
+  EXPECT_EQ(all_new.reader.entries, 5u);
   node.durable.durable_index = 5;
   EXPECT_TRUE(verify(node).found.all.empty());
 }
 
-// A copy may lie where nothing can be written. Entries to replay are read from their files once more.
-TEST(VerifyLogs, OpensNothingToWrite) {
+// The directory may be on a read-only volume. This also covers the second read of the entries to replay.
+TEST(VerifyLogs, OpensFilesReadOnly) {
   Node node;
   fill(node, 3);
   WatchedDisk disk(node.disk);
   ManualClock clock;
   const AppendsOf appends = appends_of;
-  Seen seen;
+  CountingReader reader;
   FindingList found;
-  const auto facts =
+  const auto summary =
       verify_logs({disk, node.options.directory, node.durable, appends, clock, Logger(null_log(), "verify")},
-                  seen, found);
-  ASSERT_TRUE(facts);
-  EXPECT_EQ(facts->entries_to_replay, 3u);
+                  reader, found);
+  ASSERT_TRUE(summary);
+  EXPECT_EQ(summary->entries_to_replay, 3u);
   EXPECT_TRUE(disk.watch.opened_to_write.empty());
 }
 
-// BR-1, CR-6: recovery stops at the first, and does not look where an index is valid.
+// Recovery stops at the first damage and skips checkpointed files; verification does neither.
 TEST(VerifyLogs, FindsEveryDamagedRecordOfSealedFiles) {
   Node node;
   fill(node, 6);
   node.durable.durable_index = 6;
   for (const std::uint32_t file : {1, 2, 4}) node.flip(node.file(3, file), kFileHeaderBytes + 60);
-  const auto seen = verify(node);
-  EXPECT_EQ(seen.rules(Severity::damage), (std::vector<std::string>{"CR-6", "CR-6", "CR-6"}));
-  EXPECT_EQ(seen.found.all.front().path, node.file(3, 1));
-  EXPECT_EQ(seen.found.all.front().position, kFileHeaderBytes);
-  EXPECT_EQ(seen.found.all.front().boot, Boot::starts);
-  EXPECT_EQ(seen.seen.messages, 9u);  // what stands behind the damage was read
+  const auto result = verify(node);
+  EXPECT_EQ(result.rules(Severity::damage), (std::vector<std::string>{"CR-6", "CR-6", "CR-6"}));
+  EXPECT_EQ(result.found.all.front().path, node.file(3, 1));
+  EXPECT_EQ(result.found.all.front().position, kFileHeaderBytes);
+  EXPECT_EQ(result.found.all.front().boot, Boot::starts);
+  EXPECT_EQ(result.reader.messages, 9u);  // the scan continued past the damage
 }
 
-// BR-4 below the durable index, where recovery no longer looks.
+// Recovery compares parts only above the durable index.
 TEST(VerifyLogs, ComparesPartsOfEntriesThatAreCheckpointed) {
   for (const std::size_t parts_max : {1000, 2}) {
     Node node;
@@ -79,12 +79,11 @@ TEST(VerifyLogs, ComparesPartsOfEntriesThatAreCheckpointed) {
     Bytes changed = bytes.substr(0, kFileHeaderBytes);
     append_record(changed, other, stub.body);
     node.put(path, changed);
-    const auto seen = verify(node, parts_max);
-    EXPECT_EQ(seen.rules(Severity::damage), std::vector<std::string>{"BR-4"}) << parts_max;
+    const auto result = verify(node, parts_max);
+    EXPECT_EQ(result.rules(Severity::damage), std::vector<std::string>{"BR-4"}) << parts_max;
   }
 }
 
-// BR-10, BR-3: both logs are named, not only the first.
 TEST(VerifyLogs, NamesEveryMissingFileAndEveryShortLog) {
   Node node;
   fill(node, 3);
@@ -96,7 +95,7 @@ TEST(VerifyLogs, NamesEveryMissingFileAndEveryShortLog) {
             (std::vector<std::string>{"BR-10", "BR-10", "BR-3", "BR-3"}));
 }
 
-// 14: what must not stop a boot.
+// None of these problems stops a boot.
 TEST(VerifyLogs, LeftoversAreNotes) {
   Node node;
   fill(node, 3);
@@ -104,9 +103,9 @@ TEST(VerifyLogs, LeftoversAreNotes) {
   node.put(node.options.directory + "/q3/stranger", "?");
   node.flip(detail::index_path(node.options.directory, {3}, 1), 20);
   ASSERT_TRUE(node.disk.remove_file(detail::index_path(node.options.directory, {3}, 2)));
-  const auto seen = verify(node);
-  EXPECT_TRUE(seen.rules(Severity::damage).empty());
-  EXPECT_EQ(seen.rules(Severity::note), (std::vector<std::string>{"QL-21", "QL-21", "RC-6", "DIR-8"}));
+  const auto result = verify(node);
+  EXPECT_TRUE(result.rules(Severity::damage).empty());
+  EXPECT_EQ(result.rules(Severity::note), (std::vector<std::string>{"QL-21", "QL-21", "RC-6", "DIR-8"}));
 }
 
 Record message_of(Bytes& body, std::uint32_t count, bool compressed) {
@@ -125,7 +124,7 @@ Bytes frame_of(std::string_view transaction, std::string_view payload) {
   return bytes;
 }
 
-TEST(CheckContent, TakesRecordsAsTheyAreWritten) {
+TEST(CheckContent, AcceptsValidRecords) {
   Bytes plain = Bytes(xxh3_128("a").view()) + frame_of("a", "1");
   EXPECT_TRUE(check_content(message_of(plain, 1, false)));
   const Bytes frame = frame_of("a", std::string(2000, 'x'));
@@ -133,20 +132,17 @@ TEST(CheckContent, TakesRecordsAsTheyAreWritten) {
   EXPECT_TRUE(check_content(message_of(packed, 1, true)));
 }
 
-// QL-15
-TEST(CheckContent, FindsAnotherNumberOfFrames) {
+TEST(CheckContent, RejectsWrongFrameCount) {
   Bytes body = Bytes(xxh3_128("a").view()) + frame_of("a", "1") + frame_of("b", "1");
   EXPECT_FALSE(check_content(message_of(body, 1, false)));
 }
 
-// QL-2
-TEST(CheckContent, FindsAHashOfAnotherId) {
+TEST(CheckContent, RejectsWrongHash) {
   Bytes body = Bytes(xxh3_128("b").view()) + frame_of("a", "1");
   EXPECT_FALSE(check_content(message_of(body, 1, false)));
 }
 
-// QL-9
-TEST(CheckContent, FindsAPayloadThatIsNoZstdFrame) {
+TEST(CheckContent, RejectsInvalidZstdFrame) {
   Bytes body = Bytes(xxh3_128("a").view()) + frame_of("a", "1");
   EXPECT_FALSE(check_content(message_of(body, 1, true)));
 }

@@ -1,4 +1,4 @@
-// A disk that counts what is open and mapped, refuses above a limit, and notes the hints it is given.
+// A Disk wrapper that counts and limits open files and mappings, and records page cache hints.
 #pragma once
 
 #include <cerrno>
@@ -14,13 +14,13 @@
 
 namespace queen::qlog {
 
-// What happened, shared by the disk and what it opened. One thread.
+// The counters and limits shared by the disk, its files and its mappings. Not thread-safe.
 struct Watch {
   std::size_t open = 0, open_highest = 0;
-  std::size_t open_max = SIZE_MAX;  // EMFILE from here on
+  std::size_t open_max = SIZE_MAX;  // further opens fail with EMFILE
   std::size_t mapped = 0, maps = 0;
-  std::map<std::string, std::size_t> let_go;  // times the pages of a mapping were given back
-  std::size_t mapped_max = SIZE_MAX;          // ENOMEM from here on
+  std::map<std::string, std::size_t> release_pages;  // number of calls, by path
+  std::size_t mapped_max = SIZE_MAX;                 // further mappings fail with ENOMEM
   std::vector<std::tuple<std::string, std::uint64_t, std::uint64_t>> fetched, dropped;  // path, offset, bytes
   std::map<std::string, std::uint64_t> synced;  // length at the last sync
   std::set<std::string> opened_to_write;
@@ -68,7 +68,7 @@ class WatchedMapping final : public disk::Mapping {
   ~WatchedMapping() override { --watch_.mapped; }
   BytesView bytes() const override { return mapping_->bytes(); }
   const char* path() const override { return mapping_->path(); }
-  void let_go() const override { ++watch_.let_go[mapping_->path()]; }
+  void release_pages() const override { ++watch_.release_pages[mapping_->path()]; }
 
  private:
   std::unique_ptr<disk::Mapping> mapping_;
@@ -77,34 +77,34 @@ class WatchedMapping final : public disk::Mapping {
 
 class WatchedDisk final : public disk::Disk {
  public:
-  explicit WatchedDisk(disk::Disk& under) : under_(under) {}
+  explicit WatchedDisk(disk::Disk& base) : base_(base) {}
   Watch watch;
 
   Result<std::unique_ptr<disk::File>> open(const std::string& path, disk::Open mode) override {
     if (watch.open >= watch.open_max) return Error{Errc::unavailable, path + ": too many open files", EMFILE};
-    auto file = under_.open(path, mode);
+    auto file = base_.open(path, mode);
     if (!file) return file;
     if (mode != disk::Open::read) watch.opened_to_write.insert(path);
     return std::unique_ptr<disk::File>(std::make_unique<WatchedFile>(std::move(*file), watch, path));
   }
   Result<std::unique_ptr<disk::Mapping>> map(const std::string& path) override {
     if (watch.mapped >= watch.mapped_max) return Error{Errc::full, path + ": no more maps", ENOMEM};
-    auto mapping = under_.map(path);
+    auto mapping = base_.map(path);
     if (!mapping) return mapping;
     return std::unique_ptr<disk::Mapping>(std::make_unique<WatchedMapping>(std::move(*mapping), watch));
   }
-  Result<bool> exists(const std::string& path) override { return under_.exists(path); }
-  Result<std::vector<disk::DirEntry>> list(const std::string& path) override { return under_.list(path); }
-  Status make_dirs(const std::string& path) override { return under_.make_dirs(path); }
-  Status rename(const std::string& from, const std::string& to) override { return under_.rename(from, to); }
-  Status remove_file(const std::string& path) override { return under_.remove_file(path); }
-  Status remove_dir(const std::string& path) override { return under_.remove_dir(path); }
-  Status sync_dir(const std::string& path) override { return under_.sync_dir(path); }
-  Result<disk::VolumeUse> volume(const std::string& path) override { return under_.volume(path); }
-  Result<std::unique_ptr<disk::LockHeld>> lock(const std::string& path) override { return under_.lock(path); }
+  Result<bool> exists(const std::string& path) override { return base_.exists(path); }
+  Result<std::vector<disk::DirEntry>> list(const std::string& path) override { return base_.list(path); }
+  Status make_dirs(const std::string& path) override { return base_.make_dirs(path); }
+  Status rename(const std::string& from, const std::string& to) override { return base_.rename(from, to); }
+  Status remove_file(const std::string& path) override { return base_.remove_file(path); }
+  Status remove_dir(const std::string& path) override { return base_.remove_dir(path); }
+  Status sync_dir(const std::string& path) override { return base_.sync_dir(path); }
+  Result<disk::VolumeUse> volume(const std::string& path) override { return base_.volume(path); }
+  Result<std::unique_ptr<disk::FileLock>> lock(const std::string& path) override { return base_.lock(path); }
 
  private:
-  disk::Disk& under_;
+  disk::Disk& base_;
 };
 
 }  // namespace queen::qlog

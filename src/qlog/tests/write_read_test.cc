@@ -59,7 +59,7 @@ TEST(WriteGroup, OneWriteAndOneSyncPerTouchedLog) {
   EXPECT_EQ(node.disk.changes() - before, 4u);  // two writes, two syncs
 }
 
-TEST(WriteGroup, EveryLengthOfEveryKindGoesThroughARestart) {
+TEST(WriteGroup, EveryKindAndLengthSurvivesRestart) {
   Node node;
   node.must_open();
   std::vector<std::size_t> sizes{4095, 4096, 4097};
@@ -110,7 +110,7 @@ TEST(Roll, HappensBeforeAGroupOnceTheFileIsFull) {
   EXPECT_EQ(node.texts({5}, {1}, 7), (Texts(expected.begin() + 7, expected.end())));
 }
 
-TEST(Roll, AGroupLargerThanTheLimitLiesWholeInOneFile) {
+TEST(Roll, OversizedGroupStaysInOneFile) {
   Node node;
   node.options.segment_bytes = 33;
   node.must_open();
@@ -129,7 +129,7 @@ TEST(Roll, SyncsEarlierGroupsOfAllLogsFirst) {
   ASSERT_TRUE(node.logs->write_group(first.entries()));
   const TestGroup second({push(3, 5, 1, 1, {"c"})});
   ASSERT_TRUE(node.logs->write_group(second.entries()));
-  node.disk.crash();  // nobody called sync(), the roll did
+  node.disk.crash();  // only the roll has synced anything
   node.must_open();
   EXPECT_EQ(node.replayed(), (std::vector<std::uint64_t>{1, 2}));
 }
@@ -169,7 +169,7 @@ struct PreallocRow {
 
 class Preallocation : public testing::TestWithParam<PreallocRow> {};
 
-TEST_P(Preallocation, FollowsTheTable) {
+TEST_P(Preallocation, DependsOnSyncCountAndSize) {
   const auto& row = GetParam();
   Node node;
   node.options.prealloc_bytes = row.prealloc_bytes;
@@ -198,12 +198,12 @@ TEST_P(Preallocation, FollowsTheTable) {
 INSTANTIATE_TEST_SUITE_P(
     Rows, Preallocation,
     testing::Values(PreallocRow{"off", 0, 0, 100, 100, 0, 0},
-                    PreallocRow{"before_the_gate", 1 << 20, 64, 100, 64, 0, 0},
+                    PreallocRow{"below_min_syncs", 1 << 20, 64, 100, 64, 0, 0},
                     PreallocRow{"shortest_run", 1 << 20, 64, 100, 65, 64 << 10, 64 << 10},
                     PreallocRow{"run_by_average", 1 << 20, 64, 4096, 65, 64 * 4000, 64 * 4400},
                     PreallocRow{"longest_run", 1 << 20, 64, 24 << 10, 65, 1 << 20, 1 << 20},
                     PreallocRow{"large_syncs", 1 << 20, 2, 40 << 10, 20, 0, 0},
-                    PreallocRow{"no_gate", 256 << 10, 0, 100, 2, 256 << 10, 256 << 10},
+                    PreallocRow{"no_min_syncs", 256 << 10, 0, 100, 2, 256 << 10, 256 << 10},
                     PreallocRow{"refill", 64 << 10, 0, 1000, 60, 16 << 10, 64 << 10}),
     [](const auto& row) { return std::string(row.param.name); });
 
@@ -217,12 +217,12 @@ TEST(PreallocationBound, NeverPassesTheRollSize) {
   EXPECT_EQ(node.bytes_of(node.file(5, 1)).size(), 1000u);
   for (std::uint64_t i = 2; i < 20; ++i) node.must_write({push(i + 1, 5, 1, i, {"c"})});
   EXPECT_GE(node.logs->files().at({5}).size(), 2u);
-  EXPECT_NE(node.bytes_of(node.file(5, 1)).size() % 1000, 0u);  // cut at the roll
+  EXPECT_NE(node.bytes_of(node.file(5, 1)).size() % 1000, 0u);  // the roll truncated the zeros
   node.must_open();
   EXPECT_EQ(node.texts({5}, {1}).size(), 20u);
 }
 
-TEST(Preallocation, AZeroTailAtOpenIsCut) {
+TEST(Preallocation, ZeroTailIsTruncatedAtOpen) {
   Node node;
   node.options.prealloc_min_syncs = 0;
   node.must_open();
@@ -235,7 +235,7 @@ TEST(Preallocation, AZeroTailAtOpenIsCut) {
   EXPECT_EQ(node.texts({5}, {1}), (Texts{"a", "b"}));
 }
 
-TEST(FullDisk, GroupIsCutBackEverywhereAndTheNodeGoesOn) {
+TEST(FullDisk, GroupIsRolledBackAndWritesContinue) {
   Node node;
   node.must_open();
   node.must_write({push(1, 5, 1, 0, {"a"}), push(2, 6, 2, 0, {"b"})});
@@ -282,7 +282,7 @@ TEST(Failures, AFailedWriteOrSyncEndsWriting) {
   }
 }
 
-TEST(Failures, AFailureToCutBackEndsWriting) {
+TEST(Failures, FailedRollbackStopsWrites) {
   Node node;
   node.must_open();
   node.must_write({push(1, 5, 1, 0, {"a"})});
@@ -351,7 +351,7 @@ TEST_F(ReadLimitsTest, CountsMessages) {
   EXPECT_EQ(offsets(0, {.end_offset = 99, .messages_max = 0, .payload_bytes_max = 99}), Offsets{});
 }
 
-TEST_F(ReadLimitsTest, LeavesOutWhatWouldCrossTheBytesUnlessFirst) {
+TEST_F(ReadLimitsTest, OnlyFirstMessageMayExceedByteLimit) {
   EXPECT_EQ(offsets(0, {.end_offset = 99, .messages_max = 99, .payload_bytes_max = 5}), (Offsets{0, 1}));
   EXPECT_EQ(offsets(0, {.end_offset = 99, .messages_max = 99, .payload_bytes_max = 6}), (Offsets{0, 1, 2}));
   EXPECT_EQ(offsets(0, {.end_offset = 99, .messages_max = 99, .payload_bytes_max = 0}), (Offsets{0}));
@@ -386,7 +386,7 @@ TEST(FdCache, ZeroOpensPerUse) {
   EXPECT_EQ(node.texts({5}, {1}).size(), 10u);
 }
 
-TEST(FdCache, AFailedOpenIsTriedAgainWithoutTheCachedOnes) {
+TEST(FdCache, FailedOpenIsRetriedAfterClearingCache) {
   Node node;
   node.options.fd_cache = 1;
   node.must_open();
@@ -415,7 +415,7 @@ TEST(Threads, ReadersSeeWholePrefixesDuringRolls) {
   };
   std::thread first(reader), second(reader);
   for (std::uint64_t i = 0; i < 400; ++i) {
-    // A busy machine may run the writer alone for long: every so often it waits for a reader.
+    // Wait for a reader periodically, so that the threads overlap even on a busy machine.
     for (const std::uint64_t seen = batches; i % 40 == 0 && batches == seen;) std::this_thread::yield();
     node.must_write({push(i + 1, 5, 1, i, {std::to_string(i)})});
   }
@@ -425,7 +425,6 @@ TEST(Threads, ReadersSeeWholePrefixesDuringRolls) {
   EXPECT_GT(node.logs->files().at({5}).size(), 10u);
 }
 
-// The writer goes on while another thread syncs.
 TEST(Threads, SyncOnAnotherThreadWhileTheNextGroupIsWritten) {
   Node node;
   node.options.segment_bytes = 1000;

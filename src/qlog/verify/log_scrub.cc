@@ -29,27 +29,26 @@ void LogScrubber::begin_round() {
   std::ranges::stable_sort(round_, {}, [](const Target& target) { return target.file.first_seq; });
 }
 
-// Not removed and not replaced since the round began.
+// Returns false if the file was removed or replaced since the round began.
 bool LogScrubber::current(const Target& target) const {
   const auto log = logs_.find(target.log);
   return log && log->has(target.key());
 }
 
 bool LogScrubber::open_next() {
-  Shared& shared = logs_.shared();
+  SharedState& shared = logs_.shared();
   while (at_ < round_.size()) {
     const Target& target = round_[at_++];
-    // Opened apart from the cache: nothing a reader wants open is closed for this.
+    // Bypass the file cache, so that the scrub does not evict files that readers use.
     auto file =
         shared.open(record_file(shared.options.directory, target.log, target.file.id), disk::Open::read);
     if (!current(target)) continue;
     if (!file) {
-      shared.log.warn("scrub_cannot_open",
-                      {{"log", target.log.value}, {"file", target.file.id}, {"why", file.error().what}});
+      shared.log.warn("scrub_open_failed",
+                      {{"log", target.log.value}, {"file", target.file.id}, {"error", file.error().what}});
       continue;
     }
-    // The name still leads to the bytes that a rewrite replaces: they are longer, and not what was to be
-    // read.
+    // Skip a rewritten file that awaits its rename: the path still refers to the longer, old version.
     const bool rewritten = target.file.generation > 0;
     if (rewritten && (*file)->size().value_or(0) > target.file.bytes) continue;
     reading_.emplace(Reading{.target = target, .file = std::move(*file), .scanner = nullptr});
@@ -94,11 +93,11 @@ bool LogScrubber::read_some(std::uint64_t bytes_max) {
     const std::uint64_t position = scanner.position();
     const auto found = scanner.next();
     if (!found) {
-      // The device says that it cannot give these bytes back.
+      // An I/O error counts as damage.
       damaged(position, found.error().what);
       good = false;
     } else if (found->outcome != Scan::record) {
-      damaged(position, "a record of a sealed file fails its check");
+      damaged(position, "damaged record in a sealed file");
       good = false;
     } else if (const auto content = content_of(found->record); !content) {
       damaged(position, content.error().what);
@@ -122,37 +121,37 @@ void LogScrubber::read_record(const ScanResult& found, std::uint64_t position) {
 
 void LogScrubber::finish() {
   if (!current(reading_->target)) return;
-  logs_.shared().damage.good(reading_->target.key());
-  if (!index_fits()) remake_index();
+  logs_.shared().damage.clear(reading_->target.key());
+  if (!index_matches()) rebuild_index();
 }
 
-bool LogScrubber::index_fits() const {
+bool LogScrubber::index_matches() const {
   const Target& target = reading_->target;
-  Shared& shared = logs_.shared();
+  SharedState& shared = logs_.shared();
   auto mapping = shared.disk.map(index_path(shared.options.directory, target.log, target.file.id));
   if (!mapping) return false;
-  const auto index = SealedIndex::over(std::move(*mapping), target.file.id, target.file.bytes);
+  const auto index = SealedIndex::from_mapping(std::move(*mapping), target.file.id, target.file.bytes);
   if (!index || (*index)->count() != reading_->index_records) return false;
   std::uint64_t sum = 0;
   (*index)->for_each(0, (*index)->count(), [&](const IndexRecord& record) { sum += hash_of(record); });
   return sum == reading_->index_sum;
 }
 
-void LogScrubber::remake_index() {
+void LogScrubber::rebuild_index() {
   const Target& target = reading_->target;
-  Shared& shared = logs_.shared();
+  SharedState& shared = logs_.shared();
   const auto log = logs_.find(target.log);
-  // While a rewrite takes its place, the index of the other generation stands here.
+  // After a concurrent rewrite, the index on disk belongs to the new generation.
   if (!log || !log->has(target.key())) return;
-  shared.log.warn("index_unfit", {{"log", target.log.value}, {"file", target.file.id}});
+  shared.log.warn("index_mismatch", {{"log", target.log.value}, {"file", target.file.id}});
   ignore(shared.disk.remove_file(index_path(shared.options.directory, target.log, target.file.id)),
-         "it is written over as well");
+         "the rebuild overwrites it");
   shared.indexes.erase(target.key());
   ignore(log->load_index(target.file), "the next reader tries again");
 }
 
 void LogScrubber::damaged(std::uint64_t position, std::string_view what) {
-  // What a file that has gone or been replaced meanwhile looks like from here says nothing.
+  // Ignore errors in a file that was removed or replaced during the scan.
   if (current(reading_->target)) logs_.shared().damage.scrubbed(reading_->target.key(), position, what);
 }
 

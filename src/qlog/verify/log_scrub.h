@@ -1,4 +1,4 @@
-// LogScrub over the sealed files of all logs.
+// Implements LogScrub.
 #pragma once
 
 #include <memory>
@@ -27,21 +27,21 @@ class LogScrubber final : public LogScrub {
     Target target;
     std::unique_ptr<disk::File> file;
     std::unique_ptr<FileScanner> scanner;
-    std::uint64_t dropped = 0;        // from the page cache, up to here
-    std::uint64_t index_records = 0;  // that its index must hold,
-    std::uint64_t index_sum = 0;      // and the sum of their hashes: they come in another order
+    std::uint64_t dropped = 0;        // bytes already evicted from the page cache
+    std::uint64_t index_records = 0;  // expected number of index records
+    std::uint64_t index_sum = 0;      // sum of their hashes, which does not depend on order
   };
 
   void begin_round();
   bool current(const Target& target) const;
   bool open_next();
-  // False: the file is done with.
+  // Returns false when the file is finished or found damaged.
   bool read_some(std::uint64_t bytes_max);
   static Status content_of(const Record& record);
   void read_record(const ScanResult& found, std::uint64_t position);
   void finish();
-  bool index_fits() const;
-  void remake_index();
+  bool index_matches() const;
+  void rebuild_index();
   void damaged(std::uint64_t position, std::string_view what);
 
   QueueLogsImpl& logs_;

@@ -7,13 +7,13 @@
 
 namespace queen::qlog::detail {
 
-void PartTable::judge_entry(std::vector<EntryPart>& parts) {
+void PartTable::check_entry(std::vector<EntryPart>& parts) {
   std::ranges::sort(parts, {}, &EntryPart::log);
-  ignore(check_parts(parts, judge_), "the judge goes on");
+  ignore(check_parts(parts, policy_), "the policy records the damage");
 }
 
 void PartTable::add(const EntryPart& part) {
-  // An entry of one log has nothing to be compared with; that it is whole is judged with its record.
+  // An entry that touches only one log has no other part to compare with.
   if (part.seq < from_ || part.seq >= to_ || (part.copies == 1 && part.whole)) return;
   waiting_[part.seq].push_back(part);
   ++parts_;
@@ -26,7 +26,7 @@ void PartTable::add(const EntryPart& part) {
 }
 
 bool PartTable::next_pass() {
-  for (auto& [seq, parts] : waiting_) judge_entry(parts);
+  for (auto& [seq, parts] : waiting_) check_entry(parts);
   waiting_.clear();
   parts_ = 0;
   if (to_ == ~std::uint64_t{0}) return false;

@@ -1,5 +1,5 @@
-// Parts of entries that several logs hold, put together to compare what recovery no longer reads. Bounded:
-// what does not fit waits for another pass over the logs.
+// Collects and compares the parts of checkpointed entries, which recovery does not check. Memory is bounded:
+// entries that do not fit are deferred to another pass over the logs.
 #pragma once
 
 #include <map>
@@ -11,18 +11,18 @@ namespace queen::qlog::detail {
 
 class PartTable {
  public:
-  PartTable(std::size_t parts_max, Judge& judge) : parts_max_(parts_max), judge_(judge) {}
+  PartTable(std::size_t parts_max, DamagePolicy& policy) : parts_max_(parts_max), policy_(policy) {}
 
-  // Only what the present pass is about is kept.
+  // Ignores parts outside the seq range of the current pass.
   void add(const EntryPart& part);
-  // Judges what this pass collected and begins the next. False: nothing is left to look at.
+  // Checks the collected parts. Returns true if another pass is needed.
   bool next_pass();
 
  private:
-  void judge_entry(std::vector<EntryPart>& parts);
+  void check_entry(std::vector<EntryPart>& parts);
 
   const std::size_t parts_max_;
-  Judge& judge_;
+  DamagePolicy& policy_;
   std::map<std::uint64_t, std::vector<EntryPart>> waiting_;  // by seq
   std::size_t parts_ = 0;
   std::uint64_t from_ = 0, to_ = ~std::uint64_t{0};  // seqs of this pass, `to_` exclusive

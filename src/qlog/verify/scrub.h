@@ -1,4 +1,4 @@
-// Re-reading what was written once and is never looked at again: storage.md CR-6, QL-27.
+// The background scrub, which re-reads sealed files to detect silent corruption.
 #pragma once
 
 #include <cstdint>
@@ -9,12 +9,12 @@
 
 namespace queen::qlog {
 
-// A log file with a record that does not verify.
+// A log file that contains a damaged record.
 struct DamagedFile {
   LogId log;
   std::uint32_t file_id = 0;
   std::string path;
-  std::uint64_t position = 0;  // of the first damaged record that was met
+  std::uint64_t position = 0;  // byte position of the first damage found
   std::string what;
 };
 
@@ -24,15 +24,14 @@ struct ScrubStep {
   bool round_done = false;  // every file that was sealed when the round began has been read
 };
 
-// Calls from one thread.
+// Not thread-safe.
 class LogScrub {
  public:
   virtual ~LogScrub() = default;
-  // Reads on where the last step ended, about `bytes_max` (at least one record), oldest file first, and
-  // verifies every record. An index file that is not what the records say is made again. Damage is one ERROR
-  // line and in QueueLogs::damaged_files(). After the end of a round the next step begins another. What it
-  // read leaves the page cache. Blocks on the disk; a file that cannot be read is tried again in the next
-  // round.
+  // Verifies about `bytes_max` more bytes (at least one record), oldest file first, and evicts them from the
+  // page cache. Rebuilds an index that does not match its records. Damage is logged and listed in
+  // QueueLogs::damaged_files(). A new round starts after the last file, and retries files that could not be
+  // read. Blocks on I/O.
   virtual ScrubStep step(std::uint64_t bytes_max) = 0;
 };
 

@@ -9,7 +9,7 @@
 namespace queen::qlog {
 namespace {
 
-// Above every seq there is, and small enough that noise is told apart from records cheaply.
+// Larger than any real seq, but small enough to reject most random bytes without computing a checksum.
 constexpr std::uint64_t kSeqMax = 1ULL << 40;
 
 Result<std::vector<LogId>> all_logs(disk::Disk& disk, const std::string& directory) {
@@ -34,24 +34,24 @@ Result<std::vector<std::uint32_t>> files_of(disk::Disk& disk, const std::string&
   return files;
 }
 
-Status walk_file(disk::File& file, std::uint64_t size, RecordPlace place, RecordWalker& walker) {
+Status walk_file(disk::File& file, std::uint64_t size, RecordLocation location, RecordWalker& walker) {
   detail::FileScanner scanner(file, size);
   while (scanner.position() < size) {
-    place.position = scanner.position();
+    location.position = scanner.position();
     const auto found = scanner.next();
     if (!found) return found.error();
     if (found->outcome == Scan::record) {
-      walker.record(place, found->record, found->bytes);
+      walker.record(location, found->record, found->bytes);
       continue;
     }
-    const auto garbage = detail::first_non_zero(file, size, place.position);
+    const auto garbage = detail::first_non_zero(file, size, location.position);
     if (!garbage) return garbage.error();
-    if (!*garbage) return {};  // zeros written ahead
-    const auto good = detail::find_good_record(file, size, place.position + 1, kSeqMax);
+    if (!*garbage) return {};  // preallocated zeros
+    const auto good = detail::find_valid_record(file, size, location.position + 1, kSeqMax);
     if (!good) return good.error();
-    walker.damaged(place, (*good ? (*good)->position : size) - place.position);
+    walker.damaged(location, (*good ? (*good)->position : size) - location.position);
     if (!*good) return {};
-    scanner.go_to((*good)->position);
+    scanner.seek((*good)->position);
   }
   return {};
 }

@@ -1,5 +1,4 @@
-// All records of the logs, in file order, with the places that hold none: for `queenctl data dump`. Changes
-// nothing.
+// Visits all records and damaged ranges in file order, for `queenctl data dump`. Read-only.
 #pragma once
 
 #include <functional>
@@ -17,18 +16,18 @@ namespace queen::qlog {
 class RecordWalker {
  public:
   virtual ~RecordWalker() = default;
-  // Before the records of a file; `error` when its header is damaged.
+  // Called before the records of each file. `error` is set if the header is damaged.
   virtual void file(const std::string& path, const FileHeader& header, const std::optional<Error>& error) = 0;
-  virtual void record(const RecordPlace& place, const Record& record, std::size_t bytes) = 0;
-  // `bytes` from `place` on hold no record.
-  virtual void damaged(const RecordPlace& place, std::uint64_t bytes) = 0;
+  virtual void record(const RecordLocation& location, const Record& record, std::size_t bytes) = 0;
+  // Called for a range of `bytes` that contains no valid record.
+  virtual void damaged(const RecordLocation& location, std::uint64_t bytes) = 0;
 };
 
-// Of the logs given, or of all when none is. Errors: not_found, unavailable.
+// Visits `logs`, or every log if `logs` is empty. Errors: not_found, unavailable.
 Status walk_logs(disk::Disk& disk, const std::string& directory, const std::vector<LogId>& logs,
                  RecordWalker& walker);
 
-// The layout that `directory` was made with. Errors: corrupt (BR-9), unavailable.
+// Returns the layout that `directory` was created with. Errors: corrupt, unavailable.
 Result<Layout> layout_of(disk::Disk& disk, const std::string& directory);
 
 }  // namespace queen::qlog

@@ -5,7 +5,7 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Smaller pieces are not worth a call: the kernel drops whole pages only, and a part of one never.
+// Smaller ranges are not worth a system call. The kernel evicts only whole pages.
 constexpr std::uint64_t kPieceMin = 256ULL << 10;
 constexpr std::uint64_t kPage = 4096;
 

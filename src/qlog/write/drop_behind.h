@@ -1,4 +1,4 @@
-// Which synced bytes of a log leave the page cache: storage.md GC-11.
+// Chooses the synced ranges of a log to evict from the page cache.
 #pragma once
 
 #include <cstdint>
@@ -9,25 +9,23 @@
 
 namespace queen::qlog::detail {
 
-// Of one log; one thread at a time. Bytes count over all files of the log since it was opened, so the
-// distance from the tail does not begin again with each file.
+// Tracks one log. The distance from the tail is measured across file boundaries. Not thread-safe.
 class DropBehind {
  public:
-  // A range to be dropped: of which file, and where.
   struct Range {
     std::uint32_t file_id = 0;
     std::uint64_t offset = 0, bytes = 0;
   };
 
-  // Bytes up to `end` of `file_id` are synced now. `distance` stay behind the tail.
+  // Records that `file_id` is synced up to byte `end`.
   void synced(std::uint32_t file_id, std::uint64_t end);
-  // The next range that is further than `distance` behind; each byte once. 0 bytes: none.
+  // Removes and returns the next range more than `distance` bytes before the tail, or an empty range.
   Range take(std::uint64_t distance);
 
  private:
   struct Part {
     std::uint32_t file_id = 0;
-    std::uint64_t dropped = 0;  // up to here
+    std::uint64_t dropped = 0;  // end of the evicted prefix
     std::uint64_t synced = 0;
   };
   std::deque<Part> parts_;  // oldest first

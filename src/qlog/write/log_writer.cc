@@ -1,4 +1,4 @@
-// The writer's and the syncer's side of one log.
+// The methods of Log that write, roll and sync files.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -30,44 +30,44 @@ bool out_of_descriptors(const Error& error) {
   return error.sys_errno == EMFILE || error.sys_errno == ENFILE;
 }
 
-Shared::Shared(disk::Disk& disk_in, Options options_in, Logger log_in, disk::Open opens_in)
+SharedState::SharedState(disk::Disk& disk_in, Options options_in, Logger log_in, disk::Open open_mode_in)
     : disk(disk_in),
       options(std::move(options_in)),
-      opens(opens_in),
+      open_mode(open_mode_in),
       files(options.fd_cache),
       log(std::move(log_in)),
       indexes(disk, log, options.maps_limit),
       damage(log, options.clock) {}
 
-void Shared::pin(const FileKey& key, std::shared_ptr<disk::File> file) {
-  const std::lock_guard held(pin_mutex_);
+void SharedState::pin(const FileKey& key, std::shared_ptr<disk::File> file) {
+  const std::lock_guard guard(pin_mutex_);
   pin_key_ = key;
   std::swap(pin_, file);  // the old one is closed after the lock is released
 }
 
-std::shared_ptr<disk::File> Shared::pinned(const FileKey& key) {
-  const std::lock_guard held(pin_mutex_);
+std::shared_ptr<disk::File> SharedState::pinned(const FileKey& key) {
+  const std::lock_guard guard(pin_mutex_);
   return pin_ && pin_key_ == key ? pin_ : nullptr;
 }
 
-void Shared::drop(const FileKey& key) {
+void SharedState::drop(const FileKey& key) {
   files.erase(key);
   indexes.erase(key);
-  damage.good(key);
+  damage.clear(key);
 }
 
-Result<std::shared_ptr<disk::File>> Shared::open_file(const FileKey& key) {
-  if (auto held = files.find(key)) return held;
-  if (auto held = pinned(key)) return held;
+Result<std::shared_ptr<disk::File>> SharedState::open_file(const FileKey& key) {
+  if (auto cached = files.find(key)) return cached;
+  if (auto cached = pinned(key)) return cached;
   const std::string path = record_file(options.directory, key.log, key.file_id);
-  auto file = open(path, opens);
+  auto file = open(path, open_mode);
   if (!file && file.error().code == Errc::busy) return std::move(file).error();
   if (!file) return Error{Errc::unavailable, file.error().what, file.error().sys_errno};
   return files.insert(key, std::move(*file), 1);
 }
 
 template <class Call>
-auto Shared::without_descriptors_waits(const std::string& path, const Call& call) -> decltype(call()) {
+auto SharedState::retry_on_fd_exhaustion(const std::string& path, const Call& call) -> decltype(call()) {
   auto done = call();
   std::int64_t waited_us = 0;
   for (std::int64_t wait_us = kFirstPauseUs; !done && out_of_descriptors(done.error());
@@ -77,7 +77,7 @@ auto Shared::without_descriptors_waits(const std::string& path, const Call& call
     if (done || !out_of_descriptors(done.error())) break;
     if (!options.pause || waited_us >= kPausesUsMax || !waits_.load(std::memory_order_relaxed))
       return Error{Errc::busy, done.error().what, done.error().sys_errno};
-    if (waited_us == 0) log.warn("descriptors_exhausted", {{"path", path}, {"why", done.error().what}});
+    if (waited_us == 0) log.warn("descriptors_exhausted", {{"path", path}, {"error", done.error().what}});
     options.pause(wait_us);
     waited_us += wait_us;
     done = call();
@@ -85,22 +85,22 @@ auto Shared::without_descriptors_waits(const std::string& path, const Call& call
   return done;
 }
 
-Result<std::unique_ptr<disk::File>> Shared::open(const std::string& path, disk::Open mode) {
-  return without_descriptors_waits(path, [&] { return disk.open(path, mode); });
+Result<std::unique_ptr<disk::File>> SharedState::open(const std::string& path, disk::Open mode) {
+  return retry_on_fd_exhaustion(path, [&] { return disk.open(path, mode); });
 }
 
-Status Shared::sync_dir(const std::string& directory) {
-  return without_descriptors_waits(directory, [&] { return disk.sync_dir(directory); });
+Status SharedState::sync_dir(const std::string& directory) {
+  return retry_on_fd_exhaustion(directory, [&] { return disk.sync_dir(directory); });
 }
 
-Log::Log(Shared& shared, LogId id, LogState state)
+Log::Log(SharedState& shared, LogId id, LogState state)
     : shared_(shared),
       id_(id),
       first_generation_(state.active.id == 0 ? shared.next_generation() : 0),
       disk_bytes_(state.active.length),
       sealed_(std::make_shared<SealedFiles>(std::move(state.sealed))),
       directories_(std::make_shared<SealedDirectories>(std::move(state.directories))),
-      doomed_(std::move(state.unlisted)),
+      obsolete_(std::move(state.unlisted)),
       active_(std::move(state.active)) {
   shared_.indexes.count_maps(static_cast<std::int64_t>(directories_->size()));
 }
@@ -130,7 +130,7 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
   if (!file) return std::move(file).error();
   if (auto done = shared_.sync_dir(root); !done) return done;
   shared_.files.insert(first_key(1), std::move(*file), 1);
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   active_ = {.id = 1,
              .length = kFileHeaderBytes,
              .first_seq = first_seq,
@@ -182,7 +182,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
   INVARIANT(!has_unsynced(), "log {} rolls with unsynced records", id_.value);
   if (auto done = trim(); !done) return done;
   if (auto done = open_to_write(); !done) return done;
-  // Clean already through sync(); once more, because what is sealed is never looked at again (QL-18).
+  // The file is already synced. Sync again as a precaution, because recovery does not repair sealed files.
   if (auto done = writing_->sync(); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::seg_rolled);
   shared_.indexes.put(first_key(active_.id), index_path(shared_.options.directory, id_, active_.id),
@@ -207,7 +207,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
                             .opened_us = now_us,
                             .oldest_us = 0,
                             .index = {}};
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
   sealed_ = std::move(sealed);
   disk_bytes_ = kFileHeaderBytes;
@@ -236,7 +236,7 @@ std::uint64_t Log::zeros_due() const {
   if (options.prealloc_bytes == 0) return 0;
   std::uint64_t syncs = 0, average = 0;
   {
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     syncs = sync_.count;
     average = sync_.average_bytes;
   }
@@ -247,8 +247,8 @@ std::uint64_t Log::zeros_due() const {
           ? options.prealloc_bytes
           : std::clamp<std::uint64_t>(options.prealloc_min_syncs * average, least, options.prealloc_bytes);
   const std::uint64_t end = active_.length + written_bytes_;
-  // A quarter of the run, not of the chunk: a run that is shorter than that would be refilled by every group,
-  // and each refill is the change of length that this is to avoid.
+  // Refill below a quarter of the run. A threshold based on the chunk size would make every group extend a
+  // short run, and preallocation exists to avoid those changes of file length.
   if (disk_bytes_ - end >= run / 4) return 0;
   const std::uint64_t to = std::min(end + run, options.segment_bytes);
   return to > disk_bytes_ ? to - disk_bytes_ : 0;
@@ -258,8 +258,8 @@ void Log::preallocate() {
   for (std::uint64_t due = zeros_due(); due > 0;) {
     const std::uint64_t size = std::min<std::uint64_t>(due, kZeros.size());
     if (!writing_->pwrite(disk_bytes_, {kZeros.data(), size})) {
-      // Zeros are a help only. What was written of them may lie behind disk_bytes_, and a later trim cuts it.
-      ignore(writing_->truncate(disk_bytes_), "zeros behind the end do no harm");
+      // Preallocation is only an optimisation. Try to remove any partly written zeros and carry on.
+      ignore(writing_->truncate(disk_bytes_), "trailing zeros are harmless");
       return;
     }
     disk_bytes_ += size;
@@ -268,7 +268,7 @@ void Log::preallocate() {
 }
 
 void Log::publish(const Written& written) {
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   for (IndexRecord record : written.index) {
     record.position += active_.length;
     active_.oldest_us =
@@ -280,7 +280,7 @@ void Log::publish(const Written& written) {
   active_.length += written_bytes_;
   sync_.bytes += written_bytes_;
   written_bytes_ = 0;
-  if (!writing_) return;  // synced early
+  if (!writing_) return;  // already synced by sync_written()
   sync_.file = std::move(writing_);
   writing_.reset();
   sync_.file_id = active_.id;
@@ -294,12 +294,12 @@ Status Log::sync_written() {
   return done;
 }
 
-// Durable before anything else is written: the index of a cut entry is used again, and a crash must not bring
-// the old bytes back beside the new entry.
-Status Log::cut_back() {
+// The truncation must be durable before the next write: the entry indexes are reused, and a crash must not
+// restore the old records alongside the new ones.
+Status Log::roll_back() {
   if (written_bytes_ == 0) {
-    // Nothing of the group came here; looking for a descriptor, which may be what the group lacked, would end
-    // the node for nothing (HD-28).
+    // Nothing was written to this log. Do not open it: if descriptors ran out, failing here would needlessly
+    // stop the node.
     writing_.reset();
     return {};
   }
@@ -318,7 +318,7 @@ Status Log::sync() {
   std::uint64_t bytes = 0, end = 0;
   std::uint32_t file_id = 0;
   {
-    const std::lock_guard held(mutex_);
+    const std::lock_guard guard(mutex_);
     file = std::move(sync_.file);
     sync_.file.reset();
     bytes = std::exchange(sync_.bytes, 0);
@@ -333,7 +333,7 @@ Status Log::sync() {
     drop_behind_.synced(file_id, end);
     drop_behind();
   }
-  const std::lock_guard held(mutex_);
+  const std::lock_guard guard(mutex_);
   sync_.average_bytes = sync_.count == 0 ? bytes : (3 * sync_.average_bytes + bytes) / 4;
   ++sync_.count;
   return {};
@@ -343,7 +343,7 @@ void Log::drop_behind() {
   for (;;) {
     const auto range = drop_behind_.take(shared_.options.drop_behind_bytes);
     if (range.bytes == 0) return;
-    // A file that cannot be opened, or is gone, has no cache worth the effort.
+    // Eviction is best effort, so skip a file that cannot be opened.
     if (const auto file = shared_.open_file(first_key(range.file_id)); file)
       (*file)->drop_cache(range.offset, range.bytes);
   }

@@ -1,5 +1,5 @@
-// The replicator of a single node. The writer takes whatever waits (GC-1), writes it, and hands it to the
-// syncer, so that one group is written while the one before it is synced (GC-6).
+// Pipelined group commit: the writer writes the queued entries as one group and passes it to the syncer, so
+// that each group is written while the previous one is synced.
 #include "replica/local/local_replicator.h"
 
 #include <algorithm>
@@ -13,13 +13,12 @@
 namespace queen::replica {
 namespace {
 
-// A full volume refuses again and again; one line in so many says so.
+// Writes to a full volume fail repeatedly, so only one failure in this many is logged.
 constexpr std::uint64_t kLossesPerLine = 1000;
-// Groups that are written and wait for the syncer: one that it takes next, and one written meanwhile.
+// The most groups that may be written and waiting for the syncer.
 constexpr std::size_t kWrittenMax = 2;
 constexpr std::int64_t kBusyWaitUs = 20'000;
-// Two seconds of them, all groups together: a stop has an end, and what clients close meanwhile may be
-// enough.
+// Two seconds of retries in total. This bounds shutdown but lets closing connections free descriptors.
 constexpr int kBusyTriesAtStop = 100;
 
 using Proposals = std::vector<std::shared_ptr<Proposal>>;
@@ -44,7 +43,7 @@ class LocalReplicator final : public Replicator {
 
   Result<EntryIndex> propose(std::shared_ptr<Proposal> proposal) override {
     std::lock_guard lock(mutex_);
-    if (stopped_ || stopping_) return Error{Errc::unavailable, "the node takes no more writes"};
+    if (stopped_ || stopping_) return Error{Errc::unavailable, "the node is not accepting writes"};
     if (lost_) return Error{Errc::full, "earlier entries were lost to a full disk"};
     proposal->index = EntryIndex{next_++};
     const EntryIndex index = proposal->index;
@@ -60,7 +59,7 @@ class LocalReplicator final : public Replicator {
 
   void accept_loss() override {
     std::lock_guard lock(mutex_);
-    // Indexes go back only once the planner has forgotten what it planned on top of the lost entries.
+    // Indexes are reused only after the planner has discarded the lost entries.
     if (lost_) next_ = lost_first_;
     lost_ = false;
   }
@@ -79,7 +78,7 @@ class LocalReplicator final : public Replicator {
   void stop_waiting() override {
     logs_.stop_waiting();
     std::lock_guard lock(mutex_);
-    last_tries_ = true;
+    limit_retries_ = true;
   }
 
   void stop() override {
@@ -101,7 +100,7 @@ class LocalReplicator final : public Replicator {
   }
 
  private:
-  // Proposals in order, up to the limits of a group; at least one. With the lock held.
+  // Requires mutex_. Takes queued proposals up to the group limits, and at least one.
   Proposals take_group() {
     Proposals group;
     std::uint64_t bytes = 0;
@@ -114,7 +113,7 @@ class LocalReplicator final : public Replicator {
     return group;
   }
 
-  // With the lock held. What comes while written groups wait for the syncer goes into the next one.
+  // Requires mutex_. While the sync queue is full, proposals accumulate into the next group.
   void wake_writer() {
     if (writing_ || to_sync_.size() == kWrittenMax || waiting_.empty() || stopped_) return;
     writing_ = true;
@@ -126,7 +125,7 @@ class LocalReplicator final : public Replicator {
     syncer_.post([this] { sync_group(); });
   }
 
-  // On the writer; `writing_` is set.
+  // Runs on the writer thread, with `writing_` set.
   void write_group() {
     Proposals proposals;
     {
@@ -141,26 +140,26 @@ class LocalReplicator final : public Replicator {
           {proposal->index, 0, proposal->now_us, proposal->entry, proposal->messages, proposal->touched});
     }
     auto written = logs_.write_group(entries);
-    if (written) return hand_to_syncer({std::move(proposals), std::move(*written)});
-    // Out of descriptors: that passes, and nothing was written (HD-28).
-    if (written.error().code == Errc::busy && wait_out(proposals, written.error())) return;
+    if (written) return enqueue_sync({std::move(proposals), std::move(*written)});
+    // Running out of file descriptors is transient, and nothing was written.
+    if (written.error().code == Errc::busy && schedule_retry(proposals, written.error())) return;
     if (written.error().code == Errc::full || written.error().code == Errc::busy)
-      return lose_from(proposals.front()->index, written.error());
+      return drop_from(proposals.front()->index, written.error());
     halt("raft log write failed: " + written.error().what);
   }
 
-  // False when the node is to stop meanwhile and its tries are used up. Else the group is tried again.
-  bool wait_out(Proposals& proposals, const Error& cause) {
-    if (busy_waits_++ % kLossesPerLine == 0) log_.warn("log_write_waits", {{"why", cause.what}});
+  // Requeues the group. Returns false instead if the node is stopping and has no retries left.
+  bool schedule_retry(Proposals& proposals, const Error& cause) {
+    if (busy_waits_++ % kLossesPerLine == 0) log_.warn("log_write_retrying", {{"reason", cause.what}});
     std::lock_guard lock(mutex_);
-    if (stopping_ || (last_tries_ && busy_tries_at_stop_++ >= kBusyTriesAtStop)) return false;
+    if (stopping_ || (limit_retries_ && busy_tries_at_stop_++ >= kBusyTriesAtStop)) return false;
     waiting_.insert(waiting_.begin(), std::make_move_iterator(proposals.begin()),
                     std::make_move_iterator(proposals.end()));
     writer_.post_after(kBusyWaitUs, [this] { write_group(); });
     return true;
   }
 
-  void hand_to_syncer(Group group) {
+  void enqueue_sync(Group group) {
     std::lock_guard lock(mutex_);
     writing_ = false;
     to_sync_.push_back(std::move(group));
@@ -168,8 +167,8 @@ class LocalReplicator final : public Replicator {
     wake_writer();
   }
 
-  // Nothing of the group was written; what was planned on top of it is void as well.
-  void lose_from(EntryIndex first, const Error& cause) {
+  // Drops the unwritten group and all later proposals, which depend on it.
+  void drop_from(EntryIndex first, const Error& cause) {
     {
       std::lock_guard lock(mutex_);
       writing_ = false;
@@ -179,12 +178,13 @@ class LocalReplicator final : public Replicator {
     }
     ++losses_;
     if (losses_ == 1 || losses_ % kLossesPerLine == 0) {
-      log_.warn("log_write_refused", {{"first_lost", first.value}, {"times", losses_}, {"why", cause.what}});
+      log_.warn("log_write_failed",
+                {{"first_lost", first.value}, {"times", losses_}, {"reason", cause.what}});
     }
     events_.on_lost(first, cause);
   }
 
-  // On the syncer; `syncing_` is set.
+  // Runs on the syncer thread, with `syncing_` set.
   void sync_group() {
     Group group;
     {
@@ -233,10 +233,10 @@ class LocalReplicator final : public Replicator {
       if (stopped_) return;
       stopped_ = true;
     }
-    // Whoever waits for either to come to an end looks again.
+    // Wake stop(), which may be waiting on either thread.
     writer_.post([] {});
     syncer_.post([] {});
-    log_.error("log_stopped", {{"why", why}});
+    log_.error("log_stopped", {{"reason", why}});
     events_.on_stopped(Error{Errc::unavailable, std::move(why)});
   }
 
@@ -251,13 +251,13 @@ class LocalReplicator final : public Replicator {
   std::deque<Group> to_sync_;  // written
   std::uint64_t next_;
   std::uint64_t lost_first_ = 0;
-  bool lost_ = false, stopped_ = false, stopping_ = false, last_tries_ = false;
+  bool lost_ = false, stopped_ = false, stopping_ = false, limit_retries_ = false;
   int busy_tries_at_stop_ = 0;
-  // A step of the writer or the syncer runs, or will.
+  // True while a step of that thread is running or scheduled.
   bool writing_ = false, syncing_ = false;
-  std::uint64_t losses_ = 0, busy_waits_ = 0;  // writer
+  std::uint64_t losses_ = 0, busy_waits_ = 0;  // writer thread
   std::atomic<std::uint64_t> committed_;
-  std::uint64_t groups_ = 0, entries_ = 0, messages_ = 0, syncs_ = 0;  // since start; syncer
+  std::uint64_t groups_ = 0, entries_ = 0, messages_ = 0, syncs_ = 0;  // totals; syncer thread
 };
 
 }  // namespace

@@ -1,11 +1,11 @@
-// The replicator of one node over real queue logs: what a group is, and what waits for its sync.
+// Tests group commit and write failures on real queue logs.
 #include "replica/local/local_replicator.h"
 
 #include <gtest/gtest.h>
 
 #include <thread>
 
-#include "support/gated_disk.h"
+#include "support/blocking_disk.h"
 #include "support/ram_disk.h"
 
 namespace queen::replica::local_replicator_test {
@@ -43,13 +43,13 @@ class LocalReplicatorTest : public ::testing::Test {
     };
     replicator_ = local_replicator()(
         {*logs_, EntryIndex{1}, writer_, syncer_, std::move(events), Logger(null_log(), "raft")});
-    put(1);  // makes the log and its first file
+    put(1);  // creates the log and its first file
     ASSERT_TRUE(wait_until([this] { return committed_.size() == 1; }));
-    gate_.shut();
-    written_ = gate_.writes();
+    controller_.block();
+    written_ = controller_.writes();
   }
   void TearDown() override {
-    gate_.open();
+    controller_.unblock();
     if (replicator_) replicator_->stop();
     writer_.stop();
     syncer_.stop();
@@ -66,7 +66,7 @@ class LocalReplicatorTest : public ::testing::Test {
     }
     return last;
   }
-  // A log that is not there yet takes descriptors to make.
+  // Creating a new log requires file descriptors.
   void propose_to(LogId log) {
     auto proposal = std::make_shared<Proposal>();
     proposal->entry = "entry";
@@ -74,31 +74,31 @@ class LocalReplicatorTest : public ::testing::Test {
     proposal->bytes = 5;
     EXPECT_TRUE(replicator_->propose(std::move(proposal)));
   }
-  bool wait_for_refusals(std::size_t count) {
-    for (int i = 0; i < 10'000 && gate_.refused() < count; ++i)
+  bool wait_for_failed_opens(std::size_t count) {
+    for (int i = 0; i < 10'000 && controller_.rejected() < count; ++i)
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
-    return gate_.refused() >= count;
+    return controller_.rejected() >= count;
   }
-  void put(int count) { ignore(propose(count), "what was refused shows in what is committed"); }
+  void put(int count) { ignore(propose(count), "the tests check the committed entries"); }
   template <class Condition>
   bool wait_until(const Condition& condition) {
     std::unique_lock held(mutex_);
     return changed_.wait_for(held, std::chrono::seconds(10), condition);
   }
-  // One group is with the syncer, one handed over, one written and waiting to be handed over.
+  // Leaves one group in its sync and two written groups waiting for the syncer.
   void fill_the_pipeline() {
     for (std::size_t group = 1; group <= 3; ++group) {
       put(1);
-      ASSERT_TRUE(gate_.wait_for_writes(written_ + group));
+      ASSERT_TRUE(controller_.wait_for_writes(written_ + group));
     }
   }
 
   disk::RamDisk ram_;
-  disk::SyncGate gate_;
-  disk::GatedDisk disk_{ram_, gate_};
+  disk::DiskController controller_;
+  disk::BlockingDisk disk_{ram_, controller_};
   qlog::InlineRunner runner_;
   std::unique_ptr<qlog::QueueLogs> logs_;
-  std::mutex mutex_;  // guards what events bring
+  std::mutex mutex_;  // guards the recorded events
   std::condition_variable changed_;
   std::vector<std::size_t> groups_;
   std::vector<std::uint64_t> committed_, lost_;
@@ -110,47 +110,43 @@ class LocalReplicatorTest : public ::testing::Test {
   std::unique_ptr<Replicator> replicator_;
 };
 
-// GC-1, GC-6
-TEST_F(LocalReplicatorTest, AGroupIsAllThatWaitsWhenTheWriterBecomesFree) {
+TEST_F(LocalReplicatorTest, GroupsAllQueuedEntries) {
   fill_the_pipeline();
   put(10);
-  gate_.open();
+  controller_.unblock();
   ASSERT_TRUE(wait_until([this] { return committed_.size() == 14; }));
   EXPECT_EQ(groups_, (std::vector<std::size_t>{1, 1, 1, 1, 10}));
   for (std::size_t i = 0; i < committed_.size(); ++i) EXPECT_EQ(committed_[i], i + 1);
 }
 
-// GC-7, DUR-4
 TEST_F(LocalReplicatorTest, NothingIsCommittedBeforeItsSync) {
   put(1);
-  ASSERT_TRUE(gate_.wait_for_writes(written_ + 1));
+  ASSERT_TRUE(controller_.wait_for_writes(written_ + 1));
   EXPECT_EQ(replicator_->committed().value, 1U);
-  gate_.open();
+  controller_.unblock();
   ASSERT_TRUE(wait_until([this] { return committed_.size() == 2; }));
   EXPECT_EQ(replicator_->committed().value, 2U);
 }
 
-// GC-10
-TEST_F(LocalReplicatorTest, AFullHandOverStopsTheWriterAndDropsNothing) {
+TEST_F(LocalReplicatorTest, FullSyncQueuePausesWriter) {
   fill_the_pipeline();
   put(5);
   std::this_thread::yield();
-  EXPECT_EQ(gate_.writes(), written_ + 3);
-  gate_.open();
+  EXPECT_EQ(controller_.writes(), written_ + 3);
+  controller_.unblock();
   ASSERT_TRUE(wait_until([this] { return committed_.size() == 9; }));
-  EXPECT_EQ(gate_.writes(), written_ + 4);
+  EXPECT_EQ(controller_.writes(), written_ + 4);
 }
 
-// PL-8, HD-30: what a full volume gave back is told, its indexes are used again, and nothing of it stays.
-TEST_F(LocalReplicatorTest, EntriesThatAFullVolumeGaveBackAreToldAndTheirIndexesUsedAgain) {
-  gate_.open();
+TEST_F(LocalReplicatorTest, FullVolumeReportsLostEntriesAndReusesIndexes) {
+  controller_.unblock();
   ram_.set_free_bytes(0);
   put(1);
   ASSERT_TRUE(wait_until([this] { return !lost_.empty(); }));
   EXPECT_EQ(lost_, std::vector<std::uint64_t>{2});
-  const auto refused = propose(1);
-  ASSERT_FALSE(refused);
-  EXPECT_EQ(refused.error().code, Errc::full);
+  const auto rejected = propose(1);
+  ASSERT_FALSE(rejected);
+  EXPECT_EQ(rejected.error().code, Errc::full);
   ram_.set_free_bytes(std::nullopt);
   replicator_->accept_loss();
   const auto again = propose(1);
@@ -160,35 +156,32 @@ TEST_F(LocalReplicatorTest, EntriesThatAFullVolumeGaveBackAreToldAndTheirIndexes
   EXPECT_FALSE(stopped_);
 }
 
-// GC-9
 TEST_F(LocalReplicatorTest, AFailedSyncStopsTheNodeAndCommitsNothing) {
   ram_.fail(disk::RamOp::sync, 1, Errc::unavailable);
   put(1);
-  gate_.open();
+  controller_.unblock();
   ASSERT_TRUE(wait_until([this] { return stopped_; }));
   EXPECT_EQ(replicator_->role(), Role::stopped);
   EXPECT_EQ(committed_.size(), 1U);
   EXPECT_FALSE(propose(1));
 }
 
-// HD-28: without descriptors an entry waits, and goes on once they are back.
 TEST_F(LocalReplicatorTest, WithoutDescriptorsEntriesWaitAndNothingIsLost) {
-  gate_.open();
-  gate_.take_descriptors();
+  controller_.unblock();
+  controller_.exhaust_descriptors();
   propose_to(LogId{7});
-  ASSERT_TRUE(wait_for_refusals(3));
+  ASSERT_TRUE(wait_for_failed_opens(3));
   EXPECT_EQ(replicator_->committed().value, 1U);
-  gate_.give_descriptors();
+  controller_.restore_descriptors();
   ASSERT_TRUE(wait_until([this] { return committed_.size() == 2; }));
   EXPECT_TRUE(lost_.empty());
 }
 
-// HD-28: a node that is to stop does not wait for ever, and what it could not write is told as lost.
 TEST_F(LocalReplicatorTest, AStopEndsTheWaitForDescriptorsAndCommitsNothingOfIt) {
-  gate_.open();
-  gate_.take_descriptors();
+  controller_.unblock();
+  controller_.exhaust_descriptors();
   propose_to(LogId{7});
-  ASSERT_TRUE(wait_for_refusals(1));
+  ASSERT_TRUE(wait_for_failed_opens(1));
   replicator_->stop_waiting();
   ASSERT_TRUE(wait_until([this] { return !lost_.empty(); }));
   EXPECT_EQ(lost_, std::vector<std::uint64_t>{2});
@@ -198,13 +191,13 @@ TEST_F(LocalReplicatorTest, AStopEndsTheWaitForDescriptorsAndCommitsNothingOfIt)
   EXPECT_FALSE(stopped_);
 }
 
-TEST_F(LocalReplicatorTest, WhileItStopsDescriptorsThatComeBackAreStillUsed) {
-  gate_.open();
-  gate_.take_descriptors();
+TEST_F(LocalReplicatorTest, RetriesWritesDuringShutdown) {
+  controller_.unblock();
+  controller_.exhaust_descriptors();
   propose_to(LogId{7});
-  ASSERT_TRUE(wait_for_refusals(1));
+  ASSERT_TRUE(wait_for_failed_opens(1));
   replicator_->stop_waiting();
-  gate_.give_descriptors();
+  controller_.restore_descriptors();
   EXPECT_TRUE(wait_until([this] { return committed_.size() == 2; }));
   replicator_->stop();
   EXPECT_TRUE(lost_.empty());

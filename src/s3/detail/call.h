@@ -1,5 +1,4 @@
-// One call of ObjectStore under way: its requests one after another, each with its attempts. All of it runs
-// on the engine's thread.
+// An ObjectStore call in progress: a sequence of requests, each with retries. Runs on the engine's thread.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +17,7 @@ namespace queen::s3 {
 
 class Call;
 
-// What the calls of one client share. Owned by the client; outlives them.
+// State shared by the calls of one client. The client owns it, and it outlives the calls.
 struct CallContext {
   const ClientSettings& settings;
   RequestBuilder builder;
@@ -26,12 +25,12 @@ struct CallContext {
   Random& random;
   Logger log;
   HttpEngine* engine = nullptr;
-  std::set<std::shared_ptr<Call>> calls;  // under way
+  std::set<std::shared_ptr<Call>> calls;  // in progress
 };
 
-// The end of one request: an answer that was judged good, or an error after the last attempt.
+// The result of a request: a valid response, or the error of the last attempt.
 struct Reply {
-  HttpResponse answer;
+  HttpResponse response;
   std::optional<S3Error> error;
 };
 
@@ -44,40 +43,40 @@ class Call : public std::enable_shared_from_this<Call> {
   Call& operator=(const Call&) = delete;
 
   void begin();
-  // Ends it now, with `cancelled`. No request goes out any more.
+  // Fails the call with `cancelled`. No further request is sent.
   void cancel();
   const std::string& subject() const { return subject_; }
-  // Ends it with `cancelled` before it began.
-  void refuse() { deliver_error(cancelled_error()); }
+  // Fails a call that has not started with `cancelled`.
+  void reject() { deliver_error(cancelled_error()); }
 
  protected:
-  // Says what is wrong with an answer, nullopt when nothing is.
-  using Judge = UniqueFunction<std::optional<S3Error>(const ErrorScene&, const HttpResponse&)>;
+  // Returns the error that a response represents, or nullopt on success.
+  using ResponseCheck = UniqueFunction<std::optional<S3Error>(const RequestInfo&, const HttpResponse&)>;
   using Next = UniqueFunction<void(Reply)>;
 
   virtual void start() = 0;
   virtual void deliver_error(S3Error error) = 0;
 
-  // Sends with up to `attempts_max` attempts while `judge` finds retriable errors, then calls `next`. One at
-  // a time.
-  void send(S3Request request, int attempts_max, Judge judge, Next next);
+  // Sends `request`, making up to `attempts_max` attempts while `check` returns retriable errors, then calls
+  // `next`. Only one request may be outstanding.
+  void send(S3Request request, int attempts_max, ResponseCheck check, Next next);
   // Runs `work` after the wait that follows failed attempt `attempt`.
   void wait_then(int attempt, HttpEngine::Work work);
-  // Takes the call out of the ones under way; deliver after it.
+  // Unregisters the call. Must precede delivery of the result.
   void end();
 
-  // 2xx is good, everything else is not.
-  static std::optional<S3Error> judge_status(const ErrorScene& scene, const HttpResponse& answer);
+  // Accepts a 2xx response within the size limit.
+  static std::optional<S3Error> check_status(const RequestInfo& info, const HttpResponse& response);
 
   CallContext& context_;
 
  private:
   void attempt();
-  void answered(HttpResponse answer);
+  void on_response(HttpResponse response);
 
   const std::string subject_;
   S3Request request_;
-  Judge judge_;
+  ResponseCheck check_;
   Next next_;
   int attempts_max_ = 0;
   int attempts_ = 0;
@@ -85,7 +84,7 @@ class Call : public std::enable_shared_from_this<Call> {
   std::uint64_t active_ = 0;  // transfer or timer, 0 = none
 };
 
-// A call that gives a T.
+// A call whose result is a T.
 template <class T>
 class CallFor : public Call {
  public:
@@ -122,7 +121,7 @@ struct ListRequest {
 std::shared_ptr<Call> make_list_call(CallContext& context, ListRequest request,
                                      ObjectStore::Done<Listing> done);
 
-// What `content-length` says, nullopt when it says no number.
-std::optional<std::uint64_t> content_length(const HttpResponse& answer);
+// Returns Content-Length, or nullopt if it is missing or invalid.
+std::optional<std::uint64_t> content_length(const HttpResponse& response);
 
 }  // namespace queen::s3

@@ -21,7 +21,7 @@ constexpr std::array<std::string_view, 9> kRetriableCodes = {
     "RequestTimeTooSkewed",
 };
 
-// A server's own text on one line of readable characters.
+// Sanitizes text from the server into one short, printable line.
 std::string quoted(std::string_view text) {
   std::string line = trim(text);
   for (char& c : line)
@@ -29,15 +29,15 @@ std::string quoted(std::string_view text) {
   return to_valid_utf8(std::string_view(line).substr(0, kQuotedCharsMax));
 }
 
-std::string text_of(const HttpResponse& answer, std::string_view element) {
-  return quoted(element_text(answer.body, element).value_or(""));
+std::string text_of(const HttpResponse& response, std::string_view element) {
+  return quoted(element_text(response.body, element).value_or(""));
 }
 
 std::string_view permission_of(Operation operation) {
   switch (operation) {
     case Operation::head:
     case Operation::get:
-      return "s3:GetObject (and s3:ListBucket, without which an absent object is refused too)";
+      return "s3:GetObject (and s3:ListBucket, without which a missing object also returns 403)";
     case Operation::list:
       return "s3:ListBucket";
     case Operation::multipart_abort:
@@ -47,27 +47,27 @@ std::string_view permission_of(Operation operation) {
   }
 }
 
-std::string skew_advice(const ErrorScene& scene, const HttpResponse& answer) {
-  std::string theirs = text_of(answer, "ServerTime");
-  if (theirs.empty()) theirs = quoted(answer.header("date"));
-  return fmt::format("the clock of this node says {}, that of the store {}: set the node's clock",
-                     iso_micros(scene.wall_us), theirs.empty() ? "nothing" : theirs);
+std::string skew_advice(const RequestInfo& info, const HttpResponse& response) {
+  std::string server_time = text_of(response, "ServerTime");
+  if (server_time.empty()) server_time = quoted(response.header("date"));
+  return fmt::format("node time is {}, store time is {}: correct the node's clock", iso_micros(info.wall_us),
+                     server_time.empty() ? "unknown" : server_time);
 }
 
-std::string region_advice(const ErrorScene& scene, const HttpResponse& answer) {
-  std::string region = quoted(answer.header("x-amz-bucket-region"));
-  if (region.empty()) region = text_of(answer, "Region");
-  const std::string endpoint = text_of(answer, "Endpoint");
-  std::string advice = fmt::format("QUEEN_S3_REGION={} or QUEEN_S3_ENDPOINT={} does not fit the bucket",
-                                   scene.settings.region, scene.settings.endpoint);
-  if (!region.empty()) advice += fmt::format("; the store names region {}", region);
-  if (!endpoint.empty()) advice += fmt::format("; the store names endpoint {}", endpoint);
+std::string region_advice(const RequestInfo& info, const HttpResponse& response) {
+  std::string region = quoted(response.header("x-amz-bucket-region"));
+  if (region.empty()) region = text_of(response, "Region");
+  const std::string endpoint = text_of(response, "Endpoint");
+  std::string advice = fmt::format("QUEEN_S3_REGION={} or QUEEN_S3_ENDPOINT={} does not match the bucket",
+                                   info.settings.region, info.settings.endpoint);
+  if (!region.empty()) advice += fmt::format("; the store reports region {}", region);
+  if (!endpoint.empty()) advice += fmt::format("; the store reports endpoint {}", endpoint);
   return advice + "; redirects are not followed";
 }
 
-std::string style_advice(const ErrorScene& scene) {
-  return fmt::format("QUEEN_S3_PATH_STYLE={} may not fit this store: try {}", scene.settings.path_style,
-                     !scene.settings.path_style);
+std::string style_advice(const RequestInfo& info) {
+  return fmt::format("QUEEN_S3_PATH_STYLE={} may be wrong for this store: try {}", info.settings.path_style,
+                     !info.settings.path_style);
 }
 
 bool is_one_of(std::string_view code, std::initializer_list<std::string_view> codes) {
@@ -86,84 +86,84 @@ std::string credentials_advice(std::string_view code) {
   return {};
 }
 
-// The setting or permission to change, empty when nothing is known.
-std::string advice_for(const ErrorScene& scene, const HttpResponse& answer, std::string_view code) {
-  const int status = answer.status;
-  if (code == "RequestTimeTooSkewed") return skew_advice(scene, answer);
+// Returns the setting or permission to change, or an empty string if no remedy is known.
+std::string advice_for(const RequestInfo& info, const HttpResponse& response, std::string_view code) {
+  const int status = response.status;
+  if (code == "RequestTimeTooSkewed") return skew_advice(info, response);
   if (std::string advice = credentials_advice(code); !advice.empty()) return advice;
   if (code == "NoSuchBucket")
-    return fmt::format("QUEEN_S3_BUCKET={} does not exist there; {}", scene.settings.bucket,
-                       style_advice(scene));
+    return fmt::format("QUEEN_S3_BUCKET={} does not exist there; {}", info.settings.bucket,
+                       style_advice(info));
   if ((status >= 300 && status < 400) ||
       is_one_of(code, {"AuthorizationHeaderMalformed", "IllegalLocationConstraintException"}))
-    return region_advice(scene, answer);
+    return region_advice(info, response);
   if (code.starts_with("KMS."))
     return "QUEEN_S3_SSE_KMS_KEY_ID must name a usable key; the permission is kms:GenerateDataKey "
            "(multipart: and kms:Decrypt)";
   if (status == 401 || status == 403) {
     return fmt::format(
         "the access key needs {} on the bucket {} and the objects under the prefix{}",
-        permission_of(scene.operation), scene.settings.bucket,
-        code.empty() ? "; the answer gives no reason, so the key, its secret or the clock may be wrong too"
+        permission_of(info.operation), info.settings.bucket,
+        code.empty() ? "; the response gives no reason, so the key, its secret or the clock may be wrong too"
                      : "");
   }
-  if (is_one_of(code, {"MethodNotAllowed", "InvalidBucketName"}) || status == 405) return style_advice(scene);
+  if (is_one_of(code, {"MethodNotAllowed", "InvalidBucketName"}) || status == 405) return style_advice(info);
   if (status == 429 || status == 503 || code == "SlowDown")
-    return "throttled: the store asks to slow down; this clears by itself";
+    return "throttled: the store asked the client to slow down; no action is needed";
   return {};
 }
 
-std::string what_was_done(const ErrorScene& scene) {
-  const auto& settings = scene.settings;
-  if (scene.key.empty())
-    return fmt::format("{} of bucket {} at {}", name_of(scene.operation), settings.bucket, settings.endpoint);
-  return fmt::format("{} of {} in bucket {} at {}", name_of(scene.operation), scene.key, settings.bucket,
+std::string describe_request(const RequestInfo& info) {
+  const auto& settings = info.settings;
+  if (info.key.empty())
+    return fmt::format("{} of bucket {} at {}", name_of(info.operation), settings.bucket, settings.endpoint);
+  return fmt::format("{} of {} in bucket {} at {}", name_of(info.operation), info.key, settings.bucket,
                      settings.endpoint);
 }
 
-std::string transport_advice(const ErrorScene& scene, Breakage breakage) {
-  switch (breakage) {
-    case Breakage::resolve:
-      return "check the host of QUEEN_S3_ENDPOINT and the node's name service" +
-             (scene.settings.path_style ? std::string() : "; " + style_advice(scene));
-    case Breakage::connect:
+std::string transport_advice(const RequestInfo& info, TransportFailure failure) {
+  switch (failure) {
+    case TransportFailure::resolve:
+      return "check the host of QUEEN_S3_ENDPOINT and the node's DNS configuration" +
+             (info.settings.path_style ? std::string() : "; " + style_advice(info));
+    case TransportFailure::connect:
       return "check QUEEN_S3_ENDPOINT, HTTPS_PROXY and the network";
-    case Breakage::tls:
-      return "the store's certificate is not trusted: put its authority into the system store or into "
+    case TransportFailure::tls:
+      return "the store's certificate is not trusted: add its CA to the system store or to "
              "SSL_CERT_FILE";
-    case Breakage::stalled:
-      return "no byte passed within the time limit";
+    case TransportFailure::stalled:
+      return "no data transferred before the timeout";
     default:
       return {};
   }
 }
 
-std::string with_advice(const std::string& sentence, const std::string& advice) {
-  return advice.empty() ? sentence : sentence + "; " + advice;
+std::string with_advice(const std::string& message, const std::string& advice) {
+  return advice.empty() ? message : message + "; " + advice;
 }
 
-S3Error transport_error(const ErrorScene& scene, const HttpResponse& answer) {
-  const std::string_view kind = answer.breakage == Breakage::tls ? "TLS failure: " : "no answer: ";
+S3Error transport_error(const RequestInfo& info, const HttpResponse& response) {
+  const std::string_view kind = response.failure == TransportFailure::tls ? "TLS failure: " : "no response: ";
   S3Error error;
-  error.sentence =
-      with_advice(fmt::format("{}: {}{}", what_was_done(scene), kind, quoted(answer.breakage_text)),
-                  transport_advice(scene, answer.breakage));
+  error.message =
+      with_advice(fmt::format("{}: {}{}", describe_request(info), kind, quoted(response.failure_text)),
+                  transport_advice(info, response.failure));
   return error;
 }
 
-std::string request_id_of(const HttpResponse& answer) {
-  std::string id = quoted(answer.header("x-amz-request-id"));
-  if (id.empty()) id = text_of(answer, "RequestId");
+std::string request_id_of(const HttpResponse& response) {
+  std::string id = quoted(response.header("x-amz-request-id"));
+  if (id.empty()) id = text_of(response, "RequestId");
   return id.empty() ? "none" : id;
 }
 
-S3Error unreadable(const ErrorScene& scene, const HttpResponse& answer, Failure failure,
-                   std::string_view why) {
+S3Error invalid_response(const RequestInfo& info, const HttpResponse& response, Failure failure,
+                         std::string_view why) {
   S3Error error;
   error.failure = failure;
-  error.status = answer.status;
-  error.sentence = fmt::format("{}: status {}, {}, request id {}", what_was_done(scene), answer.status, why,
-                               request_id_of(answer));
+  error.status = response.status;
+  error.message = fmt::format("{}: status {}, {}, request id {}", describe_request(info), response.status,
+                              why, request_id_of(response));
   return error;
 }
 
@@ -183,38 +183,37 @@ std::optional<std::int64_t> parse_retry_after_us(std::string_view value) {
   return std::min(seconds, kSecondsMax) * 1'000'000;
 }
 
-S3Error error_of(const ErrorScene& scene, const HttpResponse& answer) {
-  if (answer.status == 0) return transport_error(scene, answer);
+S3Error error_of(const RequestInfo& info, const HttpResponse& response) {
+  if (response.status == 0) return transport_error(info, response);
   S3Error error;
   error.failure = Failure::status;
-  error.status = answer.status;
-  error.s3_code = text_of(answer, "Code");
-  // A 2xx gets here with an error document only: the store gave up half-way, which another attempt may not
-  // meet.
-  error.retriable = answer.status < 300 || is_retriable(answer.status, error.s3_code);
-  error.throttled = answer.status == 429 || answer.status == 503 || error.s3_code == "SlowDown";
-  error.retry_after_us = parse_retry_after_us(answer.header("retry-after"));
-  const std::string message = text_of(answer, "Message");
-  error.sentence =
-      with_advice(fmt::format("{}: status {}{}{}{}, request id {}", what_was_done(scene), answer.status,
+  error.status = response.status;
+  error.s3_code = text_of(response, "Code");
+  // A 2xx gets here only with an error document: the store failed mid-request, so a retry may succeed.
+  error.retriable = response.status < 300 || is_retriable(response.status, error.s3_code);
+  error.throttled = response.status == 429 || response.status == 503 || error.s3_code == "SlowDown";
+  error.retry_after_us = parse_retry_after_us(response.header("retry-after"));
+  const std::string reason = text_of(response, "Message");
+  error.message =
+      with_advice(fmt::format("{}: status {}{}{}{}, request id {}", describe_request(info), response.status,
                               error.s3_code.empty() ? "" : " ", error.s3_code,
-                              message.empty() ? "" : fmt::format(" ({})", message), request_id_of(answer)),
-                  advice_for(scene, answer, error.s3_code));
+                              reason.empty() ? "" : fmt::format(" ({})", reason), request_id_of(response)),
+                  advice_for(info, response, error.s3_code));
   return error;
 }
 
-S3Error body_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why) {
-  return unreadable(scene, answer, Failure::body, why);
+S3Error body_error(const RequestInfo& info, const HttpResponse& response, std::string_view why) {
+  return invalid_response(info, response, Failure::body, why);
 }
 
-S3Error integrity_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why) {
-  return unreadable(scene, answer, Failure::integrity, why);
+S3Error integrity_error(const RequestInfo& info, const HttpResponse& response, std::string_view why) {
+  return invalid_response(info, response, Failure::integrity, why);
 }
 
 S3Error cancelled_error() {
   S3Error error;
   error.failure = Failure::cancelled;
-  error.sentence = "the request was cancelled here";
+  error.message = "the request was cancelled locally";
   return error;
 }
 

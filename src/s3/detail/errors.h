@@ -1,5 +1,4 @@
-// From an answer to an S3Error: its class, whether to try again, and a sentence that says what to change
-// (s3-sink.md 3.3, HD-4, HD-8).
+// Converts an HTTP response to an S3Error: its class, whether to retry, and a message with a remedy.
 #pragma once
 
 #include <cstdint>
@@ -10,23 +9,23 @@
 
 namespace queen::s3 {
 
-struct ErrorScene {
+struct RequestInfo {
   const ClientSettings& settings;
   Operation operation;
   std::string_view key;
   std::int64_t wall_us;  // when the attempt was made
 };
 
-// For an answer that is no success (or none at all); also for a 200 that carries an error document.
-S3Error error_of(const ErrorScene& scene, const HttpResponse& answer);
-// For a success that cannot be read.
-S3Error body_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why);
-S3Error integrity_error(const ErrorScene& scene, const HttpResponse& answer, std::string_view why);
+// Handles transport failures, non-2xx responses, and a 200 that contains an error document.
+S3Error error_of(const RequestInfo& info, const HttpResponse& response);
+// Handles a 2xx response whose content is invalid.
+S3Error body_error(const RequestInfo& info, const HttpResponse& response, std::string_view why);
+S3Error integrity_error(const RequestInfo& info, const HttpResponse& response, std::string_view why);
 S3Error cancelled_error();
 
-// Retriable whatever the status (HD-4), else 408, 429 and 500 up.
+// Returns true for transient S3 codes with any status, and for statuses 408, 429 and 5xx.
 bool is_retriable(int status, std::string_view s3_code);
-// Only the form of whole seconds, at most a day; µs.
+// Parses Retry-After in whole seconds (dates are not supported). Returns µs, capped at one day.
 std::optional<std::int64_t> parse_retry_after_us(std::string_view value);
 
 }  // namespace queen::s3

@@ -20,12 +20,12 @@
 namespace queen::s3 {
 namespace {
 
-constexpr std::int64_t kWatchEveryUs = 1'000'000;
+constexpr std::int64_t kStallCheckIntervalUs = 1'000'000;
 constexpr std::int64_t kIdlePollUs = 60'000'000;
 
 void start_libcurl_once() {
   static const CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
-  INVARIANT(started == CURLE_OK, "libcurl does not start: {}", curl_easy_strerror(started));
+  INVARIANT(started == CURLE_OK, "curl_global_init failed: {}", curl_easy_strerror(started));
 }
 
 // libcurl leaves SIGPIPE alone under CURLOPT_NOSIGNAL, and a TLS library may write to a dead socket.
@@ -39,8 +39,8 @@ void ignore_broken_pipes() {
 }  // namespace
 
 std::string_view HttpResponse::header(std::string_view name) const {
-  for (const NamedValue& held : headers)
-    if (held.name == name) return held.value;
+  for (const NamedValue& field : headers)
+    if (field.name == name) return field.value;
   return {};
 }
 
@@ -49,17 +49,17 @@ class HttpEngine::Impl {
   Impl(HttpSettings settings, Clock& clock) : settings_(std::move(settings)), clock_(clock) {
     start_libcurl_once();
     multi_ = curl_multi_init();
-    INVARIANT(multi_ != nullptr, "libcurl gives no multi handle");
+    INVARIANT(multi_ != nullptr, "curl_multi_init failed");
     curl_multi_setopt(multi_, CURLMOPT_PIPELINING, static_cast<long>(CURLPIPE_NOTHING));
     curl_multi_setopt(multi_, CURLMOPT_MAXCONNECTS, static_cast<long>(std::max(settings_.in_flight_max, 1)));
-    if (settings_.node_cap)
-      listener_ = settings_.node_cap->listen([multi = multi_] { curl_multi_wakeup(multi); });
+    if (settings_.node_limiter)
+      listener_ = settings_.node_limiter->add_listener([multi = multi_] { curl_multi_wakeup(multi); });
     thread_ = std::thread([this] { run(); });
   }
 
   ~Impl() {
     while (!running_.empty()) remove(running_.begin());
-    if (settings_.node_cap) settings_.node_cap->forget(listener_);
+    if (settings_.node_limiter) settings_.node_limiter->remove_listener(listener_);
     curl_multi_cleanup(multi_);
   }
 
@@ -77,7 +77,7 @@ class HttpEngine::Impl {
     curl_multi_wakeup(multi_);
   }
 
-  std::uint64_t start(Make make, Done done) {
+  std::uint64_t start(RequestFactory make, Done done) {
     const std::uint64_t id = ++last_id_;
     waiting_.emplace(id, Waiting{std::move(make), std::move(done)});
     admit();
@@ -101,7 +101,7 @@ class HttpEngine::Impl {
 
  private:
   struct Waiting {
-    Make make;
+    RequestFactory make;
     Done done;
   };
   using Running = std::map<std::uint64_t, std::unique_ptr<Transfer>>;
@@ -115,11 +115,11 @@ class HttpEngine::Impl {
       run_posted();
       if (stopping) return;
       run_due_timers();
-      admit();  // another client may have given a place back
+      admit();  // another client may have released a slot
       int active = 0;
       curl_multi_perform(multi_, &active);
-      conclude_finished();
-      end_stalled();
+      reap_finished();
+      time_out_stalled();
       curl_multi_poll(multi_, nullptr, 0, poll_ms(), nullptr);
     }
   }
@@ -141,77 +141,78 @@ class HttpEngine::Impl {
     }
   }
 
-  // Fills free places from the front of the queue (ids grow, so the map is first come, first served).
+  // Starts queued transfers while slots are free. Ids increase, so the map is in FIFO order.
   void admit() {
     while (!waiting_.empty() &&
-           running_.size() < static_cast<std::size_t>(std::max(settings_.in_flight_max, 1)) && take_place()) {
+           running_.size() < static_cast<std::size_t>(std::max(settings_.in_flight_max, 1)) &&
+           try_acquire_slot()) {
       const auto first = waiting_.begin();
       const std::uint64_t id = first->first;
       Waiting next = std::move(first->second);
       waiting_.erase(first);
       auto transfer = std::make_unique<Transfer>(next.make(), std::move(next.done));
-      transfer->moved_at_mono_us = clock_.mono_us();
+      transfer->last_progress_mono_us = clock_.mono_us();
       CURL* const easy = transfer->prepare(settings_, id);
       const CURLMcode code = curl_multi_add_handle(multi_, easy);
-      INVARIANT(code == CURLM_OK, "libcurl takes no transfer: {}", curl_multi_strerror(code));
+      INVARIANT(code == CURLM_OK, "curl_multi_add_handle failed: {}", curl_multi_strerror(code));
       running_.emplace(id, std::move(transfer));
     }
   }
 
-  bool take_place() { return !settings_.node_cap || settings_.node_cap->try_take(); }
+  bool try_acquire_slot() { return !settings_.node_limiter || settings_.node_limiter->try_acquire(); }
 
   void remove(Running::iterator at) {
     curl_multi_remove_handle(multi_, at->second->handle());
     running_.erase(at);
-    if (settings_.node_cap) settings_.node_cap->give_back();
+    if (settings_.node_limiter) settings_.node_limiter->release();
   }
 
-  void conclude_finished() {
+  void reap_finished() {
     int left = 0;
     while (CURLMsg* const message = curl_multi_info_read(multi_, &left)) {
       if (message->msg != CURLMSG_DONE) continue;
       void* tag = nullptr;
       curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, &tag);
       const auto at = running_.find(static_cast<std::uint64_t>(reinterpret_cast<std::uintptr_t>(tag)));
-      INVARIANT(at != running_.end(), "libcurl ended a transfer that does not run");
-      HttpResponse answer =
-          at->second->conclude(message->data.result);  // before remove: `message` dies with it
-      finish(at, std::move(answer));
+      INVARIANT(at != running_.end(), "libcurl completed an unknown transfer");
+      HttpResponse response =
+          at->second->take_response(message->data.result);  // remove() invalidates `message`
+      finish(at, std::move(response));
     }
   }
 
-  void finish(Running::iterator at, HttpResponse answer) {
+  void finish(Running::iterator at, HttpResponse response) {
     Done done = at->second->take_done();
     remove(at);
     admit();
-    done(std::move(answer));
+    done(std::move(response));
   }
 
-  // libcurl's own limit is on an average speed; the rule here is about the last byte (HD-5).
-  void end_stalled() {
+  // Times out transfers by the time since their last byte. libcurl can only limit the average speed.
+  void time_out_stalled() {
     const std::int64_t now = clock_.mono_us();
     std::vector<std::uint64_t> stalled;
     for (auto& [id, transfer] : running_) {
-      const std::uint64_t moved = transfer->bytes_moved();
-      if (moved != transfer->moved_seen) {
-        transfer->moved_seen = moved;
-        transfer->moved_at_mono_us = now;
-      } else if (now - transfer->moved_at_mono_us >= settings_.progress_timeout_us) {
+      const std::uint64_t moved = transfer->bytes_transferred();
+      if (moved != transfer->last_progress_bytes) {
+        transfer->last_progress_bytes = moved;
+        transfer->last_progress_mono_us = now;
+      } else if (now - transfer->last_progress_mono_us >= settings_.progress_timeout_us) {
         stalled.push_back(id);
       }
     }
     for (const std::uint64_t id : stalled) {
       const auto at = running_.find(id);
-      if (at == running_.end()) continue;  // ended by the answer of another one
-      HttpResponse answer = at->second->conclude(CURLE_OPERATION_TIMEDOUT);
-      if (answer.status == 0) answer.breakage = Breakage::stalled;
-      finish(at, std::move(answer));
+      if (at == running_.end()) continue;  // abandoned by an earlier callback
+      HttpResponse response = at->second->take_response(CURLE_OPERATION_TIMEDOUT);
+      if (response.status == 0) response.failure = TransportFailure::stalled;
+      finish(at, std::move(response));
     }
   }
 
   int poll_ms() const {
     std::int64_t wait_us = kIdlePollUs;
-    if (!running_.empty()) wait_us = std::min(kWatchEveryUs, settings_.progress_timeout_us / 4 + 1);
+    if (!running_.empty()) wait_us = std::min(kStallCheckIntervalUs, settings_.progress_timeout_us / 4 + 1);
     if (!timers_.empty()) wait_us = std::min(wait_us, timers_.begin()->first.first - clock_.mono_us());
     return static_cast<int>(std::max<std::int64_t>(wait_us, 0) / 1'000 + 1);
   }
@@ -223,7 +224,7 @@ class HttpEngine::Impl {
   std::atomic<bool> stopping_{false};
   std::mutex mutex_;  // guards posted_
   std::deque<Work> posted_;
-  // The rest belongs to the thread.
+  // The remaining state is used only on the engine's thread.
   std::uint64_t last_id_ = 0;
   std::map<std::uint64_t, Waiting> waiting_;
   Running running_;
@@ -235,11 +236,11 @@ HttpEngine::HttpEngine(HttpSettings settings, Clock& clock)
     : impl_(std::make_unique<Impl>(std::move(settings), clock)) {}
 HttpEngine::~HttpEngine() {
   impl_->stop();
-}  // work that still runs may call the engine
+}  // stops before impl_ is destroyed, because running work may call the engine
 void HttpEngine::post(Work work) {
   impl_->post(std::move(work));
 }
-std::uint64_t HttpEngine::start(Make make, Done done) {
+std::uint64_t HttpEngine::start(RequestFactory make, Done done) {
   return impl_->start(std::move(make), std::move(done));
 }
 std::uint64_t HttpEngine::start_timer(std::int64_t us, Work work) {

@@ -21,7 +21,7 @@ namespace queen::s3 {
 namespace {
 
 constexpr std::size_t kPartBytes = 16 << 20;
-constexpr int kUploadsMax = 3;  // upload ids that one call may use up
+constexpr int kUploadsMax = 3;  // multipart uploads per call
 
 std::string without_quotes(std::string_view etag) {
   if (etag.size() >= 2 && etag.front() == '"' && etag.back() == '"') etag = etag.substr(1, etag.size() - 2);
@@ -33,15 +33,15 @@ bool is_md5_hex(std::string_view etag) {
          std::all_of(etag.begin(), etag.end(), [](unsigned char c) { return std::isxdigit(c); });
 }
 
-// Under a key of its own the store's ETag is no MD5 (HD-3).
-bool is_encrypted_with_a_key(const HttpResponse& answer) {
-  return answer.header("x-amz-server-side-encryption").starts_with("aws:kms") ||
-         !answer.header("x-amz-server-side-encryption-aws-kms-key-id").empty() ||
-         !answer.header("x-amz-server-side-encryption-customer-algorithm").empty();
+// With SSE-KMS or SSE-C, the ETag is not the MD5 of the body.
+bool uses_kms_or_customer_key(const HttpResponse& response) {
+  return response.header("x-amz-server-side-encryption").starts_with("aws:kms") ||
+         !response.header("x-amz-server-side-encryption-aws-kms-key-id").empty() ||
+         !response.header("x-amz-server-side-encryption-customer-algorithm").empty();
 }
 
-// The number behind the last `-` of a multipart ETag, nullopt when there is none.
-std::optional<std::uint64_t> parts_named_by(std::string_view etag) {
+// Returns the number after the last `-` of a multipart ETag, if any.
+std::optional<std::uint64_t> etag_part_count(std::string_view etag) {
   const std::size_t dash = etag.rfind('-');
   if (dash == std::string_view::npos || dash + 1 == etag.size()) return std::nullopt;
   std::uint64_t parts = 0;
@@ -54,16 +54,16 @@ bool is_no_such_upload(const S3Error& error) {
   return error.s3_code == "NoSuchUpload";
 }
 
-// A 200 may carry an error document behind white space, and ends without any when the store dies half-way.
-std::optional<S3Error> judge_completion(const ErrorScene& scene, const HttpResponse& answer) {
-  const bool success = answer.status >= 200 && answer.status <= 299;
-  if (!success) return error_of(scene, answer);
-  if (element_text(answer.body, "Code") || answer.body.find("<Error>") != Bytes::npos) {
-    S3Error error = error_of(scene, answer);
+// A 200 response may contain an error document after whitespace, or no document if the store fails midway.
+std::optional<S3Error> check_completion(const RequestInfo& info, const HttpResponse& response) {
+  const bool success = response.status >= 200 && response.status <= 299;
+  if (!success) return error_of(info, response);
+  if (element_text(response.body, "Code") || response.body.find("<Error>") != Bytes::npos) {
+    S3Error error = error_of(info, response);
     error.retriable = !is_no_such_upload(error);
     return error;
   }
-  if (!element_text(answer.body, "ETag")) return body_error(scene, answer, "the answer names no ETag");
+  if (!element_text(response.body, "ETag")) return body_error(info, response, "the response has no ETag");
   return std::nullopt;
 }
 
@@ -96,18 +96,18 @@ class PutCall final : public CallFor<PutDone> {
     request.body = *body_;
     const auto digest = md5_raw(*body_);
     request.content_md5 = base64(digest);
-    const auto judge = [md5 = hex_lower(digest)](const ErrorScene& scene, const HttpResponse& answer) {
-      auto error = judge_status(scene, answer);
+    const auto check = [md5 = hex_lower(digest)](const RequestInfo& info, const HttpResponse& response) {
+      auto error = check_status(info, response);
       if (error) return error;
-      const std::string etag = lower_ascii(without_quotes(answer.header("etag")));
-      if (is_md5_hex(etag) && !is_encrypted_with_a_key(answer) && etag != md5)
-        error = integrity_error(scene, answer,
+      const std::string etag = lower_ascii(without_quotes(response.header("etag")));
+      if (is_md5_hex(etag) && !uses_kms_or_customer_key(response) && etag != md5)
+        error = integrity_error(info, response,
                                 fmt::format("the store's ETag is {}, the body's MD5 {}", etag, md5));
       return error;
     };
-    send(std::move(request), kAttemptsMax, judge, [this](Reply reply) {
+    send(std::move(request), kAttemptsMax, check, [this](Reply reply) {
       if (reply.error) return fail(std::move(*reply.error));
-      succeed({without_quotes(reply.answer.header("etag"))});
+      succeed({without_quotes(reply.response.header("etag"))});
     });
   }
 
@@ -117,22 +117,22 @@ class PutCall final : public CallFor<PutDone> {
     S3Request request = request_for(Operation::multipart_create);
     request.query = {{"uploads", ""}};
     request.content_type = options_.content_type;
-    const auto judge = [](const ErrorScene& scene, const HttpResponse& answer) {
-      auto error = judge_status(scene, answer);
-      if (!error && element_text(answer.body, "UploadId").value_or("").empty())
-        error = body_error(scene, answer, "the answer names no UploadId");
+    const auto check = [](const RequestInfo& info, const HttpResponse& response) {
+      auto error = check_status(info, response);
+      if (!error && element_text(response.body, "UploadId").value_or("").empty())
+        error = body_error(info, response, "the response has no UploadId");
       return error;
     };
-    send(std::move(request), kAttemptsMax, judge, [this](Reply reply) {
+    send(std::move(request), kAttemptsMax, check, [this](Reply reply) {
       if (reply.error) return fail(std::move(*reply.error));
-      upload_id_ = *element_text(reply.answer.body, "UploadId");
+      upload_id_ = *element_text(reply.response.body, "UploadId");
       send_part();
     });
   }
 
   std::size_t parts() const { return (body_->size() + kPartBytes - 1) / kPartBytes; }
 
-  // The next part; the last one may be shorter, never empty (HD-7).
+  // Sends the next part. The last part may be shorter, but is never empty.
   void send_part() {
     if (etags_.size() == parts()) return complete();
     if (!etags_.empty() && options_.between_parts) options_.between_parts();
@@ -140,28 +140,28 @@ class PutCall final : public CallFor<PutDone> {
     request.query = {{"partNumber", std::to_string(etags_.size() + 1)}, {"uploadId", upload_id_}};
     request.body_owner = body_;
     request.body = BytesView(*body_).substr(etags_.size() * kPartBytes, kPartBytes);
-    const auto judge = [](const ErrorScene& scene, const HttpResponse& answer) {
-      auto error = judge_status(scene, answer);
-      if (!error && answer.header("etag").empty())
-        error = body_error(scene, answer, "the answer names no ETag");
+    const auto check = [](const RequestInfo& info, const HttpResponse& response) {
+      auto error = check_status(info, response);
+      if (!error && response.header("etag").empty())
+        error = body_error(info, response, "the response has no ETag");
       return error;
     };
-    send(std::move(request), kAttemptsMax, judge, [this](Reply reply) {
+    send(std::move(request), kAttemptsMax, check, [this](Reply reply) {
       if (reply.error) return part_failed(std::move(*reply.error));
-      etags_.emplace_back(reply.answer.header("etag"));
+      etags_.emplace_back(reply.response.header("etag"));
       send_part();
     });
   }
 
   void part_failed(S3Error error) {
-    if (is_no_such_upload(error)) return begin_again(std::move(error));
+    if (is_no_such_upload(error)) return restart_upload(std::move(error));
     abort_then_fail(std::move(error));
   }
 
   // The upload id is gone already, so there is nothing to abort.
-  void begin_again(S3Error error) {
+  void restart_upload(S3Error error) {
     if (uploads_ < kUploadsMax) return create_upload();
-    error.retriable = true;  // a later upload has an id of its own
+    error.retriable = true;  // a retry gets a new upload id
     fail(std::move(error));
   }
 
@@ -177,43 +177,43 @@ class PutCall final : public CallFor<PutDone> {
     const auto owner = std::make_shared<const Bytes>(std::move(list));
     request.body_owner = owner;
     request.body = *owner;
-    send(std::move(request), kAttemptsMax, judge_completion,
+    send(std::move(request), kAttemptsMax, check_completion,
          [this](Reply reply) { completed(std::move(reply)); });
   }
 
   void completed(Reply reply) {
-    if (reply.error && is_no_such_upload(*reply.error)) return look_whether_complete(std::move(*reply.error));
+    if (reply.error && is_no_such_upload(*reply.error)) return check_if_completed(std::move(*reply.error));
     if (reply.error) return abort_then_fail(std::move(*reply.error));
-    const std::string etag = without_quotes(*element_text(reply.answer.body, "ETag"));
-    const auto named = parts_named_by(etag);
-    if (!named || *named == parts()) return succeed({etag});
-    const ErrorScene scene{context_.settings, Operation::multipart_complete, key_, context_.clock.wall_us()};
+    const std::string etag = without_quotes(*element_text(reply.response.body, "ETag"));
+    const auto etag_parts = etag_part_count(etag);
+    if (!etag_parts || *etag_parts == parts()) return succeed({etag});
+    const RequestInfo info{context_.settings, Operation::multipart_complete, key_, context_.clock.wall_us()};
     S3Error error = integrity_error(
-        scene, reply.answer, fmt::format("the store's ETag is {}, but {} parts were sent", etag, parts()));
+        info, reply.response, fmt::format("the store's ETag is {}, but {} parts were sent", etag, parts()));
     if (uploads_ < kIntegrityAttemptsMax) return wait_then(uploads_, [this] { create_upload(); });
-    error.retriable = false;  // reported, never repeated for ever (HD-3)
+    error.retriable = false;  // a persistent mismatch must not be retried forever
     abort_then_fail(std::move(error));
   }
 
-  // An earlier attempt at the completion may have worked without its answer reaching us.
-  void look_whether_complete(S3Error error) {
-    const auto judge = [](const ErrorScene& scene, const HttpResponse& answer) {
-      return answer.status == 404 ? std::nullopt : judge_status(scene, answer);
+  // An earlier completion request may have succeeded even though its response was lost.
+  void check_if_completed(S3Error error) {
+    const auto check = [](const RequestInfo& info, const HttpResponse& response) {
+      return response.status == 404 ? std::nullopt : check_status(info, response);
     };
-    send(request_for(Operation::head), kAttemptsMax, judge,
+    send(request_for(Operation::head), kAttemptsMax, check,
          [this, error = std::move(error)](Reply reply) mutable {
            if (reply.error) return fail(std::move(*reply.error));
-           if (reply.answer.status != 404 && content_length(reply.answer) == body_->size())
-             return succeed({without_quotes(reply.answer.header("etag"))});
-           begin_again(std::move(error));
+           if (reply.response.status != 404 && content_length(reply.response) == body_->size())
+             return succeed({without_quotes(reply.response.header("etag"))});
+           restart_upload(std::move(error));
          });
   }
 
-  // Once, best effort: parts of an upload that nobody ends are kept, and paid for, by the store.
+  // Makes one best-effort attempt, because the store keeps and bills the parts of unfinished uploads.
   void abort_then_fail(S3Error error) {
     S3Request request = request_for(Operation::multipart_abort);
     request.query = {{"uploadId", upload_id_}};
-    send(std::move(request), 1, judge_status,
+    send(std::move(request), 1, check_status,
          [this, error = std::move(error)](const Reply&) mutable { fail(std::move(error)); });
   }
 
@@ -222,7 +222,7 @@ class PutCall final : public CallFor<PutDone> {
   PutOptions options_;
   int uploads_ = 0;
   std::string upload_id_;
-  std::vector<std::string> etags_;  // of the parts done, as they came
+  std::vector<std::string> etags_;  // one per uploaded part, verbatim
 };
 
 }  // namespace

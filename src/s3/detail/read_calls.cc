@@ -1,4 +1,4 @@
-// get, head and list.
+// Implements ObjectStore::get(), head() and list().
 #include <algorithm>
 #include <string_view>
 
@@ -23,27 +23,27 @@ class GetCall final : public CallFor<std::optional<Bytes>> {
   GetCall(CallContext& context, std::string key, std::uint64_t bytes_max,
           ObjectStore::Done<std::optional<Bytes>> done)
       : CallFor(context, key, std::move(done)), request_(request_of(Operation::get, std::move(key))) {
-    request_.answer_bytes_max = bytes_max;
+    request_.response_bytes_max = bytes_max;
   }
 
  private:
   void start() override {
-    send(std::move(request_), kAttemptsMax, judge, [this](Reply reply) {
+    send(std::move(request_), kAttemptsMax, check, [this](Reply reply) {
       if (reply.error) return fail(std::move(*reply.error));
-      if (reply.answer.status == 404) return succeed(std::nullopt);
-      succeed(std::move(reply.answer.body));
+      if (reply.response.status == 404) return succeed(std::nullopt);
+      succeed(std::move(reply.response.body));
     });
   }
 
-  // An absent key is an answer; an absent bucket is not.
-  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpResponse& answer) {
-    if (answer.status == 404 && element_text(answer.body, "Code") != "NoSuchBucket") return std::nullopt;
-    if (answer.status == 200 && answer.too_large) {
-      S3Error error = body_error(scene, answer, "the object is larger than it may be");
+  // A missing key is a valid result, but a missing bucket is an error.
+  static std::optional<S3Error> check(const RequestInfo& info, const HttpResponse& response) {
+    if (response.status == 404 && element_text(response.body, "Code") != "NoSuchBucket") return std::nullopt;
+    if (response.status == 200 && response.too_large) {
+      S3Error error = body_error(info, response, "the object exceeds the size limit");
       error.retriable = false;  // it will not shrink
       return error;
     }
-    return judge_status(scene, answer);
+    return check_status(info, response);
   }
 
   S3Request request_;
@@ -56,17 +56,18 @@ class HeadCall final : public CallFor<std::optional<std::uint64_t>> {
 
  private:
   void start() override {
-    send(std::move(request_), kAttemptsMax, judge, [this](Reply reply) {
+    send(std::move(request_), kAttemptsMax, check, [this](Reply reply) {
       if (reply.error) return fail(std::move(*reply.error));
-      if (reply.answer.status == 404) return succeed(std::nullopt);
-      succeed(content_length(reply.answer));
+      if (reply.response.status == 404) return succeed(std::nullopt);
+      succeed(content_length(reply.response));
     });
   }
 
-  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpResponse& answer) {
-    if (answer.status == 404) return std::nullopt;
-    if (auto error = judge_status(scene, answer)) return error;
-    if (!content_length(answer)) return body_error(scene, answer, "there is no content-length");
+  static std::optional<S3Error> check(const RequestInfo& info, const HttpResponse& response) {
+    if (response.status == 404) return std::nullopt;
+    if (auto error = check_status(info, response)) return error;
+    if (!content_length(response))
+      return body_error(info, response, "the response has no valid Content-Length");
     return std::nullopt;
   }
 
@@ -75,52 +76,52 @@ class HeadCall final : public CallFor<std::optional<std::uint64_t>> {
 
 class ListCall final : public CallFor<Listing> {
  public:
-  ListCall(CallContext& context, ListRequest wanted, ObjectStore::Done<Listing> done)
-      : CallFor(context, wanted.prefix, std::move(done)), wanted_(std::move(wanted)) {}
+  ListCall(CallContext& context, ListRequest params, ObjectStore::Done<Listing> done)
+      : CallFor(context, params.prefix, std::move(done)), params_(std::move(params)) {}
 
  private:
   void start() override {
     S3Request request = request_of(Operation::list, {});
-    request.answer_bytes_max = kListingBytesMax;
+    request.response_bytes_max = kListingBytesMax;
     request.query = {{"list-type", "2"},
-                     {"max-keys", std::to_string(std::clamp(wanted_.max_keys, 1, 1000))},
-                     {"prefix", wanted_.prefix}};
-    if (!wanted_.start_after.empty()) request.query.push_back({"start-after", wanted_.start_after});
-    send(std::move(request), kAttemptsMax, judge, [this](Reply reply) {
+                     {"max-keys", std::to_string(std::clamp(params_.max_keys, 1, 1000))},
+                     {"prefix", params_.prefix}};
+    if (!params_.start_after.empty()) request.query.push_back({"start-after", params_.start_after});
+    send(std::move(request), kAttemptsMax, check, [this](Reply reply) {
       if (reply.error) return fail(std::move(*reply.error));
-      succeed(read(reply.answer.body));
+      succeed(read(reply.response.body));
     });
   }
 
-  static std::optional<S3Error> judge(const ErrorScene& scene, const HttpResponse& answer) {
-    if (auto error = judge_status(scene, answer)) return error;
-    if (answer.body.find("<ListBucketResult") == Bytes::npos ||
-        answer.body.find("</ListBucketResult>") == Bytes::npos)
-      return body_error(scene, answer, "the answer is no listing");
+  static std::optional<S3Error> check(const RequestInfo& info, const HttpResponse& response) {
+    if (auto error = check_status(info, response)) return error;
+    if (response.body.find("<ListBucketResult") == Bytes::npos ||
+        response.body.find("</ListBucketResult>") == Bytes::npos)
+      return body_error(info, response, "the response is not a ListBucketResult");
     return std::nullopt;
   }
 
-  // Keys outside what was asked for are a server's mistake; a page of nothing else would be asked for for
-  // ever, so it ends the listing (HD-10).
+  // Drops keys outside the requested range, which some servers return. If none remains, the listing ends;
+  // otherwise the caller would request the same page forever.
   Listing read(const Bytes& xml) {
     Listing listing;
     listing.keys = element_texts(xml, "Key");
     std::erase_if(listing.keys, [this](const std::string& key) {
-      return !key.starts_with(wanted_.prefix) || key <= wanted_.start_after;
+      return !key.starts_with(params_.prefix) || key <= params_.start_after;
     });
     std::sort(listing.keys.begin(), listing.keys.end());
     listing.truncated = element_text(xml, "IsTruncated") == "true";
     if (listing.truncated && listing.keys.empty()) {
       context_.log.warn(
-          "s3_list_does_not_advance",
-          {{"bucket", context_.settings.bucket}, {"prefix", wanted_.prefix}, {"after", wanted_.start_after}});
+          "s3_list_stalled",
+          {{"bucket", context_.settings.bucket}, {"prefix", params_.prefix}, {"after", params_.start_after}});
       listing.truncated = false;
       listing.stuck = true;
     }
     return listing;
   }
 
-  ListRequest wanted_;
+  ListRequest params_;
 };
 
 }  // namespace

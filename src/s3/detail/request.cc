@@ -100,7 +100,7 @@ HttpRequest RequestBuilder::build(const S3Request& request, std::int64_t wall_us
   out.method = std::move(plain.method);
   out.body_owner = request.body_owner;
   out.body = request.body;
-  out.answer_bytes_max = request.answer_bytes_max;
+  out.response_bytes_max = request.response_bytes_max;
   return out;
 }
 

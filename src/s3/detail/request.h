@@ -1,4 +1,4 @@
-// What one S3 request looks like on the wire: address, headers, signature (s3-sink.md 17.1 to 17.3, HD-1).
+// Builds the URL, headers and signature of an S3 request.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +25,7 @@ enum class Operation : std::uint8_t {
 };
 std::string_view name_of(Operation operation);
 
-// The same for every attempt; signed anew for each.
+// The part of a request that all attempts share. Each attempt is signed separately.
 struct S3Request {
   Operation operation = Operation::put;
   std::string key;  // empty: the bucket
@@ -33,13 +33,13 @@ struct S3Request {
   std::shared_ptr<const Bytes> body_owner;
   BytesView body;
   std::string content_type;
-  std::uint64_t answer_bytes_max = 1 << 20;
-  // Filled by finish_request(): the hashes of the body. A caller who has the MD5 may give it.
+  std::uint64_t response_bytes_max = 1 << 20;
+  // Hashes of the body, set by finish_request(). The caller may supply the MD5.
   std::string body_sha256_hex;
   std::string content_md5;
 };
 
-// Computes what is the same for every attempt. Content-MD5 goes on what stores bytes (HD-2).
+// Hashes the body once for all attempts. Content-MD5 is set only for object and part uploads.
 void finish_request(S3Request& request);
 
 class RequestBuilder {

@@ -1,4 +1,4 @@
-// How long to wait before trying again (s3-sink.md 17.5, HD-6).
+// Retry limits and backoff for S3 requests.
 #pragma once
 
 #include <algorithm>
@@ -10,12 +10,12 @@
 namespace queen::s3 {
 
 inline constexpr int kAttemptsMax = 6;
-// An answer that contradicts what was sent is asked for again only this often in all (HD-3).
+// Maximum number of attempts when the ETag does not match the data sent.
 inline constexpr int kIntegrityAttemptsMax = 3;
 
-// Wait after failed attempt `attempt` (from 1), µs. Uniform in [step/10, step] with step = min(unit ×
-// 2^(attempt-1), 60 units), but never under one unit; `retry_after_us` is a floor; never above 60 units, or
-// 60 s when asked for by the server. `unit_us` is 1 s outside tests.
+// Returns the delay in µs after failed attempt `attempt` (1-based). It is uniform in [step/10, step], where
+// step = min(2^(attempt-1), 60) units, but at least one unit and at least `retry_after_us` (capped at 60 s).
+// `unit_us` is 1 s outside tests.
 inline std::int64_t retry_wait_us(int attempt, std::int64_t unit_us,
                                   std::optional<std::int64_t> retry_after_us, Random& random) {
   constexpr std::int64_t kUnitsMax = 60;

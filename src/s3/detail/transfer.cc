@@ -16,15 +16,15 @@ constexpr std::size_t kHeadersMax = 100;
 constexpr std::size_t kErrorBodyBytesKept = 64 << 10;
 constexpr std::uint64_t kErrorBodyBytesMax = 1 << 20;
 
-Breakage breakage_of(CURLcode code) {
+TransportFailure transport_failure_of(CURLcode code) {
   switch (code) {
     case CURLE_COULDNT_RESOLVE_HOST:
     case CURLE_COULDNT_RESOLVE_PROXY:
-      return Breakage::resolve;
+      return TransportFailure::resolve;
     case CURLE_COULDNT_CONNECT:
-    case CURLE_OPERATION_TIMEDOUT:  // only connecting has a limit inside libcurl
+    case CURLE_OPERATION_TIMEDOUT:  // the only libcurl timeout set is the connect timeout
     case CURLE_PROXY:
-      return Breakage::connect;
+      return TransportFailure::connect;
     case CURLE_SSL_CONNECT_ERROR:
     case CURLE_PEER_FAILED_VERIFICATION:
     case CURLE_SSL_CERTPROBLEM:
@@ -32,16 +32,16 @@ Breakage breakage_of(CURLcode code) {
     case CURLE_SSL_CACERT_BADFILE:
     case CURLE_SSL_ISSUER_ERROR:
     case CURLE_SSL_INVALIDCERTSTATUS:
-      return Breakage::tls;
+      return TransportFailure::tls;
     default:
-      return Breakage::other;
+      return TransportFailure::other;
   }
 }
 
 template <class Value>
 void set(CURL* easy, CURLoption option, Value value) {
   const CURLcode code = curl_easy_setopt(easy, option, value);
-  INVARIANT(code == CURLE_OK, "libcurl refuses option {}: {}", static_cast<int>(option),
+  INVARIANT(code == CURLE_OK, "curl_easy_setopt failed for option {}: {}", static_cast<int>(option),
             curl_easy_strerror(code));
 }
 
@@ -54,12 +54,12 @@ Transfer::~Transfer() {
 
 CURL* Transfer::prepare(const HttpSettings& settings, std::uint64_t id) {
   easy_ = curl_easy_init();
-  INVARIANT(easy_ != nullptr, "libcurl gives no handle");
+  INVARIANT(easy_ != nullptr, "curl_easy_init failed");
   // NOLINTNEXTLINE(performance-no-int-to-ptr): libcurl only stores it
   set(easy_, CURLOPT_PRIVATE, reinterpret_cast<void*>(static_cast<std::uintptr_t>(id)));
   set(easy_, CURLOPT_ERRORBUFFER, error_text_);
   set(easy_, CURLOPT_URL, request_.url.c_str());
-  set(easy_, CURLOPT_PATH_AS_IS, 1L);  // `..` and `//` in a key are signed as they stand
+  set(easy_, CURLOPT_PATH_AS_IS, 1L);  // `..` and `//` in a key are signed verbatim
   set(easy_, CURLOPT_PROTOCOLS_STR, "http,https");
   set(easy_, CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
   set(easy_, CURLOPT_FOLLOWLOCATION, 0L);
@@ -69,7 +69,7 @@ CURL* Transfer::prepare(const HttpSettings& settings, std::uint64_t id) {
   set(easy_, CURLOPT_BUFFERSIZE, 256L << 10);
   set(easy_, CURLOPT_UPLOAD_BUFFERSIZE, 256L << 10);
   if (!settings.user_agent.empty()) set(easy_, CURLOPT_USERAGENT, settings.user_agent.c_str());
-  // libcurl keeps its directory of system certificates beside the file named here.
+  // libcurl trusts this file in addition to the system certificate directory.
   if (!settings.ca_file.empty()) set(easy_, CURLOPT_CAINFO, settings.ca_file.c_str());
   set_headers();
   set_body();
@@ -80,7 +80,7 @@ CURL* Transfer::prepare(const HttpSettings& settings, std::uint64_t id) {
   return easy_;
 }
 
-// libcurl adds `Expect` to large bodies and `Accept` to everything by itself: both off (HD-1).
+// Suppresses the headers that libcurl adds by default, such as `Expect` and `Accept`.
 void Transfer::set_headers() {
   const auto add = [this](const std::string& line) {
     curl_slist* const longer = curl_slist_append(header_lines_, line.c_str());
@@ -110,7 +110,7 @@ void Transfer::set_body() {
   }
 }
 
-std::uint64_t Transfer::bytes_moved() const {
+std::uint64_t Transfer::bytes_transferred() const {
   curl_off_t up = 0;
   curl_off_t down = 0;
   long head = 0;
@@ -120,42 +120,42 @@ std::uint64_t Transfer::bytes_moved() const {
   return static_cast<std::uint64_t>(up) + static_cast<std::uint64_t>(down) + static_cast<std::uint64_t>(head);
 }
 
-// An error answer counts even when the connection broke around it: a server that refuses an upload answers
-// and closes while we still send, and the broken pipe must not hide the answer (HD-5).
-HttpResponse Transfer::conclude(CURLcode code) {
+// An error response takes precedence over a connection failure. A server that rejects an upload may respond
+// and close while the client is still sending, and the broken pipe must not hide the response.
+HttpResponse Transfer::take_response(CURLcode code) {
   long status = 0;
   curl_easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &status);
-  if (code == CURLE_OK || status >= 300 || answer_.too_large) {
-    answer_.status = static_cast<int>(status);
+  if (code == CURLE_OK || status >= 300 || response_.too_large) {
+    response_.status = static_cast<int>(status);
   } else {
-    answer_.breakage = breakage_of(code);
-    answer_.breakage_text = error_text_[0] != '\0' ? error_text_ : curl_easy_strerror(code);
+    response_.failure = transport_failure_of(code);
+    response_.failure_text = error_text_[0] != '\0' ? error_text_ : curl_easy_strerror(code);
   }
-  return std::move(answer_);
+  return std::move(response_);
 }
 
 std::size_t Transfer::on_header(char* line, std::size_t size, std::size_t count, void* self) {
-  HttpResponse& answer = static_cast<Transfer*>(self)->answer_;
+  HttpResponse& response = static_cast<Transfer*>(self)->response_;
   const std::string_view text(line, size * count);
-  if (text.starts_with("HTTP/")) answer.headers.clear();  // a 100 came before
+  if (text.starts_with("HTTP/")) response.headers.clear();  // discard those of a 100 Continue
   const std::size_t colon = text.find(':');
-  if (colon != std::string_view::npos && answer.headers.size() < kHeadersMax)
-    answer.headers.push_back({lower_ascii(text.substr(0, colon)), trim(text.substr(colon + 1))});
+  if (colon != std::string_view::npos && response.headers.size() < kHeadersMax)
+    response.headers.push_back({lower_ascii(text.substr(0, colon)), trim(text.substr(colon + 1))});
   return text.size();
 }
 
 std::size_t Transfer::on_body(char* bytes, std::size_t size, std::size_t count, void* self) {
   Transfer& transfer = *static_cast<Transfer*>(self);
-  HttpResponse& answer = transfer.answer_;
+  HttpResponse& response = transfer.response_;
   const BytesView more(bytes, size * count);
   long status = 0;
   curl_easy_getinfo(transfer.easy_, CURLINFO_RESPONSE_CODE, &status);
   const bool error = status >= 300;
   transfer.received_ += more.size();
-  const std::uint64_t kept_max = error ? kErrorBodyBytesKept : transfer.request_.answer_bytes_max;
-  answer.body.append(more.substr(0, std::min<std::uint64_t>(more.size(), kept_max - answer.body.size())));
+  const std::uint64_t kept_max = error ? kErrorBodyBytesKept : transfer.request_.response_bytes_max;
+  response.body.append(more.substr(0, std::min<std::uint64_t>(more.size(), kept_max - response.body.size())));
   const bool too_much = transfer.received_ > (error ? kErrorBodyBytesMax : kept_max);
-  answer.too_large = too_much && !error;
+  response.too_large = too_much && !error;
   return too_much ? CURL_WRITEFUNC_ERROR : more.size();
 }
 
@@ -167,8 +167,8 @@ std::size_t Transfer::on_send(char* to, std::size_t size, std::size_t count, voi
   return next.size();
 }
 
-// libcurl would rewind to send a request again by itself, at once, when a kept connection closes without an
-// answer. Then the attempt fails instead, and the wait between attempts is kept (HD-6).
+// libcurl rewinds and resends immediately if a pooled connection closes without a response. Failing the seek
+// fails the attempt instead, so that the retry backoff applies.
 int Transfer::on_seek(void* /*transfer*/, curl_off_t /*offset*/, int /*origin*/) {
   return CURL_SEEKFUNC_FAIL;
 }

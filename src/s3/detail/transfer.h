@@ -1,4 +1,4 @@
-// One request under way in libcurl: the easy handle with its options, and what has come back so far.
+// One request in progress: the libcurl easy handle and the response received so far.
 #pragma once
 
 #include <curl/curl.h>
@@ -15,19 +15,19 @@ class Transfer {
       : request_(std::move(request)), done_(std::move(done)) {}
   Transfer(const Transfer&) = delete;
   Transfer& operator=(const Transfer&) = delete;
-  ~Transfer();  // the handle must be out of its multi handle
+  ~Transfer();  // remove the handle from its multi handle first
 
-  // Makes the handle; `id` is what CURLOPT_PRIVATE gives back.
+  // Creates the easy handle and stores `id` in CURLOPT_PRIVATE.
   CURL* prepare(const HttpSettings& settings, std::uint64_t id);
   CURL* handle() const { return easy_; }
-  // Bytes that moved so far in either direction.
-  std::uint64_t bytes_moved() const;
-  // The answer, once libcurl has ended with `code`.
-  HttpResponse conclude(CURLcode code);
+  // Returns the number of bytes sent and received so far.
+  std::uint64_t bytes_transferred() const;
+  // Returns the response after libcurl has finished with `code`.
+  HttpResponse take_response(CURLcode code);
   HttpEngine::Done take_done() { return std::move(done_); }
 
-  std::uint64_t moved_seen = 0;  // for the engine's watch over progress
-  std::int64_t moved_at_mono_us = 0;
+  std::uint64_t last_progress_bytes = 0;  // used by the engine to detect stalls
+  std::int64_t last_progress_mono_us = 0;
 
  private:
   void set_headers();
@@ -39,7 +39,7 @@ class Transfer {
 
   HttpRequest request_;
   HttpEngine::Done done_;
-  HttpResponse answer_;
+  HttpResponse response_;
   CURL* easy_ = nullptr;
   curl_slist* header_lines_ = nullptr;
   std::size_t sent_ = 0;

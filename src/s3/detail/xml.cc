@@ -37,7 +37,7 @@ bool append_numeric(std::string& out, std::string_view digits) {
   return true;
 }
 
-// `name` is what stands between `&` and `;`.
+// `name` is the text between `&` and `;`.
 bool append_reference(std::string& out, std::string_view name) {
   if (!name.empty() && name[0] == '#') return append_numeric(out, name.substr(1));
   for (const auto& [known, c] : kNamed) {
@@ -50,7 +50,7 @@ bool append_reference(std::string& out, std::string_view name) {
 
 struct Found {
   std::string_view text;
-  std::size_t end;  // position behind the closing tag
+  std::size_t end;  // position after the closing tag
 };
 
 std::optional<Found> find_element(std::string_view xml, std::string_view name, std::size_t from) {

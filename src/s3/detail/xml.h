@@ -1,5 +1,5 @@
-// As much XML as S3's answers need: the text of elements by name. The input is hostile: nothing here
-// recurses, expands entities of a document's own, or reads past the end.
+// Extracts element text from S3 responses. Safe for untrusted input: it does not recurse, expand custom
+// entities or read out of bounds.
 #pragma once
 
 #include <optional>
@@ -9,16 +9,16 @@
 
 namespace queen::s3 {
 
-// `&quot; &amp; &lt; &gt; &apos;` and numeric references decoded in one pass (`&amp;lt;` gives `&lt;`); a
-// reference that is none of these, or names no character, stays as it stands.
+// Decodes `&quot; &amp; &lt; &gt; &apos;` and numeric references in one pass (`&amp;lt;` becomes `&lt;`).
+// Unknown or invalid references are left unchanged.
 std::string decode_references(std::string_view text);
-// `&`, `<` and `>` as references: for text that goes between two tags.
+// Escapes `&`, `<` and `>` for use as element text.
 std::string encode_references(std::string_view text);
 
-// Decoded text of the first element of that name (attributes allowed, namespace prefixes not), nullopt when
-// there is none or it is not closed. An element inside counts as text: ask for leaves.
+// Returns the decoded text of the first element called `name`, or nullopt if it is absent or unclosed. Allows
+// attributes but not namespace prefixes. Use it on leaves: child elements are returned as text.
 std::optional<std::string> element_text(std::string_view xml, std::string_view name);
-// Of every such element, in order.
+// Returns the text of every such element, in document order.
 std::vector<std::string> element_texts(std::string_view xml, std::string_view name);
 
 }  // namespace queen::s3

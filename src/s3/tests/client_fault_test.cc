@@ -1,4 +1,4 @@
-// Retries, time limits, broken peers, cancelling (s3-sink.md 17.4, 17.5; HD-3 to HD-8, HD-13).
+// Tests retries, timeouts, faulty servers and cancellation.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -13,9 +13,9 @@ using testing::HasSubstr;
 using testing::Not;
 using Then = ServerReply::Then;
 
-// Answers the listed statuses in turn, then success.
+// Responds with each listed status in order, then with success.
 RecordingServer::Handler statuses(std::vector<int> list) {
-  return [list = std::move(list), next = std::size_t{0}](const SeenRequest& seen) mutable {
+  return [list = std::move(list), next = std::size_t{0}](const RecordedRequest& seen) mutable {
     return next < list.size() ? ServerReply{list[next++], {}, ""} : etag_reply(seen);
   };
 }
@@ -25,13 +25,13 @@ std::int64_t elapsed_ms(std::chrono::steady_clock::time_point since) {
       .count();
 }
 
-TEST(ClientFaults, ServerErrorsAreTriedAgain) {
+TEST(ClientFaults, RetriesServerErrors) {
   RecordingServer server(statuses({503, 500}));
   EXPECT_TRUE(TestClient(test_settings(server)).put("k", "x").ok());
   EXPECT_EQ(server.seen().size(), 3U);
 }
 
-TEST(ClientFaults, EachAttemptIsSignedAnew) {
+TEST(ClientFaults, SignsEachAttempt) {
   RecordingServer server(statuses({503}));
   ClientSettings settings = test_settings(server);
   settings.retry_unit_us = 1'100'000;
@@ -40,8 +40,9 @@ TEST(ClientFaults, EachAttemptIsSignedAnew) {
   EXPECT_NE(server.seen().at(0).header("authorization"), server.seen().at(1).header("authorization"));
 }
 
-TEST(ClientFaults, ForbiddenIsNotTriedAgain) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{403, {}, error_xml("AccessDenied")}; });
+TEST(ClientFaults, DoesNotRetryForbidden) {
+  RecordingServer server(
+      [](const RecordedRequest&) { return ServerReply{403, {}, error_xml("AccessDenied")}; });
   const auto done = TestClient(test_settings(server)).put("k", "x");
   ASSERT_FALSE(done.ok());
   EXPECT_EQ(done.error->failure, Failure::status);
@@ -51,8 +52,8 @@ TEST(ClientFaults, ForbiddenIsNotTriedAgain) {
   EXPECT_EQ(server.seen().size(), 1U);
 }
 
-TEST(ClientFaults, TheCodeDecidesBeforeTheStatus) {
-  RecordingServer server([first = true](const SeenRequest& seen) mutable {
+TEST(ClientFaults, ErrorCodeOverridesStatus) {
+  RecordingServer server([first = true](const RecordedRequest& seen) mutable {
     if (!std::exchange(first, false)) return etag_reply(seen);
     return ServerReply{400, {}, error_xml("RequestTimeout")};
   });
@@ -61,7 +62,7 @@ TEST(ClientFaults, TheCodeDecidesBeforeTheStatus) {
 }
 
 TEST(ClientFaults, AttemptsAreBounded) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{503, {{"Retry-After", "0"}}, ""}; });
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{503, {{"Retry-After", "0"}}, ""}; });
   const auto done = TestClient(test_settings(server)).put("k", "x");
   ASSERT_FALSE(done.ok());
   EXPECT_TRUE(done.error->retriable);
@@ -70,7 +71,7 @@ TEST(ClientFaults, AttemptsAreBounded) {
 }
 
 TEST(ClientFaults, RetryAfterIsAFloor) {
-  RecordingServer server([first = true](const SeenRequest& seen) mutable {
+  RecordingServer server([first = true](const RecordedRequest& seen) mutable {
     if (!std::exchange(first, false)) return etag_reply(seen);
     return ServerReply{503, {{"Retry-After", "1"}}, ""};
   });
@@ -80,20 +81,20 @@ TEST(ClientFaults, RetryAfterIsAFloor) {
 }
 
 TEST(ClientFaults, RedirectsAreNotFollowed) {
-  RecordingServer server([](const SeenRequest& seen) {
+  RecordingServer server([](const RecordedRequest& seen) {
     return ServerReply{
         307, {{"Location", "http://" + seen.header("host") + "/other"}, {"x-amz-bucket-region", "eu-9"}}, ""};
   });
   const auto done = TestClient(test_settings(server)).get("k");
   ASSERT_FALSE(done.ok());
   EXPECT_EQ(done.error->status, 307);
-  EXPECT_THAT(done.error->sentence, HasSubstr("QUEEN_S3_REGION"));
-  EXPECT_THAT(done.error->sentence, HasSubstr("eu-9"));
+  EXPECT_THAT(done.error->message, HasSubstr("QUEEN_S3_REGION"));
+  EXPECT_THAT(done.error->message, HasSubstr("eu-9"));
   EXPECT_EQ(server.seen().size(), 1U);
 }
 
 TEST(ClientFaults, AWrongMd5EtagIsAnIntegrityFailureAfterAFewAttempts) {
-  RecordingServer server([](const SeenRequest&) {
+  RecordingServer server([](const RecordedRequest&) {
     return ServerReply{200, {{"ETag", "\"0123456789ABCDEF0123456789abcdef\""}}, ""};
   });
   const auto done = TestClient(test_settings(server)).put("k", "x");
@@ -104,34 +105,34 @@ TEST(ClientFaults, AWrongMd5EtagIsAnIntegrityFailureAfterAFewAttempts) {
 }
 
 TEST(ClientFaults, AnUpperCaseMd5EtagMatches) {
-  RecordingServer server([](const SeenRequest&) {
+  RecordingServer server([](const RecordedRequest&) {
     return ServerReply{200, {{"ETag", "\"9DD4E461268C8034F5C8564E155C67A6\""}}, ""};
   });
   EXPECT_TRUE(TestClient(test_settings(server)).put("k", "x").ok());
 }
 
-TEST(ClientFaults, EtagsThatAreNoMd5AreNotCompared) {
-  const std::vector<std::vector<NamedValue>> answers = {
+TEST(ClientFaults, IgnoresNonMd5Etags) {
+  const std::vector<std::vector<NamedValue>> responses = {
       {{"ETag", "\"opaque\""}},
       {},
       {{"ETag", "\"0123456789abcdef0123456789abcdef\""}, {"x-amz-server-side-encryption", "aws:kms"}},
       {{"ETag", "\"0123456789abcdef0123456789abcdef\""},
        {"x-amz-server-side-encryption-customer-algorithm", "AES256"}}};
-  for (const auto& headers : answers) {
-    RecordingServer server([&](const SeenRequest&) { return ServerReply{200, headers, ""}; });
+  for (const auto& headers : responses) {
+    RecordingServer server([&](const RecordedRequest&) { return ServerReply{200, headers, ""}; });
     EXPECT_TRUE(TestClient(test_settings(server)).put("k", "x").ok());
   }
 }
 
-TEST(ClientFaults, ADroppedConnectionIsTransportAndTriedAgain) {
-  RecordingServer server([count = 0](const SeenRequest& seen) mutable {
+TEST(ClientFaults, RetriesDroppedConnections) {
+  RecordingServer server([count = 0](const RecordedRequest& seen) mutable {
     if (++count <= 2) return ServerReply{0, {}, "", Then::drop};
     return etag_reply(seen);
   });
   EXPECT_TRUE(TestClient(test_settings(server)).put("k", "x").ok());
 }
 
-TEST(ClientFaults, NobodyListeningIsTransport) {
+TEST(ClientFaults, ConnectFailureIsATransportError) {
   RecordingServer server(etag_reply);
   ClientSettings settings = test_settings(server);
   settings.endpoint = "http://127.0.0.1:1";
@@ -140,19 +141,20 @@ TEST(ClientFaults, NobodyListeningIsTransport) {
   EXPECT_EQ(done.error->failure, Failure::transport);
   EXPECT_TRUE(done.error->retriable);
   EXPECT_EQ(done.error->status, 0);
-  EXPECT_THAT(done.error->sentence, HasSubstr("QUEEN_S3_ENDPOINT"));
+  EXPECT_THAT(done.error->message, HasSubstr("QUEEN_S3_ENDPOINT"));
 }
 
-TEST(ClientFaults, ASuccessCutShortIsNoSuccess) {
-  RecordingServer server(
-      [](const SeenRequest&) { return ServerReply{200, {{"Content-Length", "10"}}, "12345", Then::close}; });
+TEST(ClientFaults, TruncatedResponseIsATransportError) {
+  RecordingServer server([](const RecordedRequest&) {
+    return ServerReply{200, {{"Content-Length", "10"}}, "12345", Then::close};
+  });
   const auto done = TestClient(test_settings(server)).get("k");
   ASSERT_FALSE(done.ok());
   EXPECT_EQ(done.error->failure, Failure::transport);
 }
 
 TEST(ClientFaults, AnObjectAboveItsLimitIsABodyFailure) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, std::string(101, 'x')}; });
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, std::string(101, 'x')}; });
   TestClient client(test_settings(server));
   const auto done = client.get("k", 100);
   ASSERT_FALSE(done.ok());
@@ -161,32 +163,32 @@ TEST(ClientFaults, AnObjectAboveItsLimitIsABodyFailure) {
   EXPECT_EQ(client.get("k", 101).value.value()->size(), 101U);
 }
 
-TEST(ClientFaults, AListingThatIsNoneIsABodyFailure) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, "<html>hello"}; });
+TEST(ClientFaults, MalformedListingIsABodyFailure) {
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, "<html>hello"}; });
   const auto done = TestClient(test_settings(server)).list("");
   ASSERT_FALSE(done.ok());
   EXPECT_EQ(done.error->failure, Failure::body);
   EXPECT_TRUE(done.error->retriable);
 }
 
-TEST(ClientFaults, AMissingBucketIsNoMissingKey) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{404, {}, error_xml("NoSuchBucket")}; });
+TEST(ClientFaults, MissingBucketIsAnError) {
+  RecordingServer server(
+      [](const RecordedRequest&) { return ServerReply{404, {}, error_xml("NoSuchBucket")}; });
   const auto done = TestClient(test_settings(server)).get("k");
   ASSERT_FALSE(done.ok());
-  EXPECT_THAT(done.error->sentence, HasSubstr("QUEEN_S3_BUCKET=bkt"));
+  EXPECT_THAT(done.error->message, HasSubstr("QUEEN_S3_BUCKET=bkt"));
 }
 
-// The server answers on the head alone and closes with most of the body unread: our writes break, its answer
-// counts.
-TEST(ClientFaults, AnEarlyRefusalIsReportedNotABrokenPipe) {
+// The server responds after the headers and closes without reading the body, so the client's writes fail.
+TEST(ClientFaults, EarlyErrorResponseOverridesBrokenPipe) {
   for (const Then then : {Then::keep, Then::close}) {
-    RecordingServer server(etag_reply, [then](const SeenRequest&) {
+    RecordingServer server(etag_reply, [then](const RecordedRequest&) {
       return std::optional(ServerReply{403, {}, error_xml("AccessDenied"), then});
     });
     for (int i = 0; i < 5; ++i) {
       const auto done = TestClient(test_settings(server)).put("k", Bytes(24 << 20, 'x'));
       ASSERT_FALSE(done.ok());
-      EXPECT_EQ(done.error->status, 403) << done.error->sentence;
+      EXPECT_EQ(done.error->status, 403) << done.error->message;
       EXPECT_EQ(done.error->s3_code, "AccessDenied");
     }
   }
@@ -200,11 +202,11 @@ TEST(ClientFaults, APeerThatNeverReadsIsDropped) {
   const auto done = TestClient(settings).put("k", Bytes(32 << 20, 'x'));
   ASSERT_FALSE(done.ok());
   EXPECT_EQ(done.error->failure, Failure::transport);
-  EXPECT_THAT(done.error->sentence, HasSubstr("no byte passed"));
+  EXPECT_THAT(done.error->message, HasSubstr("no data transferred"));
 }
 
-TEST(ClientFaults, AnAnswerThatNeverComesEndsEachAttemptAtTheProgressLimit) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, "x", Then::hang}; });
+TEST(ClientFaults, StalledAttemptsTimeOut) {
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, "x", Then::hang}; });
   ClientSettings settings = test_settings(server);
   settings.progress_timeout_us = 50'000;
   const auto done = TestClient(settings).get("k");
@@ -213,9 +215,9 @@ TEST(ClientFaults, AnAnswerThatNeverComesEndsEachAttemptAtTheProgressLimit) {
   EXPECT_EQ(done.error->failure, Failure::transport);
 }
 
-// Ten bytes, each well inside the limit, together above it.
-TEST(ClientFaults, ASlowAnswerMayTakeLongerThanTheProgressLimit) {
-  RecordingServer server([](const SeenRequest&) {
+// Each byte arrives within the timeout, but the whole response takes longer.
+TEST(ClientFaults, SlowResponseDoesNotTimeOut) {
+  RecordingServer server([](const RecordedRequest&) {
     ServerReply reply{200, {}, "0123456789"};
     reply.pause_ms = 60;
     return reply;
@@ -227,7 +229,7 @@ TEST(ClientFaults, ASlowAnswerMayTakeLongerThanTheProgressLimit) {
 }
 
 TEST(ClientFaults, RequestsInFlightAreCapped) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, "", Then::hang}; });
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, "", Then::hang}; });
   ClientSettings settings = test_settings(server);
   settings.requests_in_flight_max = 3;
   TestClient client(settings);
@@ -243,8 +245,8 @@ TEST(ClientFaults, RequestsInFlightAreCapped) {
   EXPECT_EQ(server.seen().size(), 3U);
 }
 
-TEST(ClientFaults, CancelEndsWhatRunsAndRefusesWhatComesUntilResume) {
-  RecordingServer server([first = true](const SeenRequest& seen) mutable {
+TEST(ClientFaults, CancelFailsCurrentAndNewRequestsUntilResume) {
+  RecordingServer server([first = true](const RecordedRequest& seen) mutable {
     return std::exchange(first, false) ? ServerReply{200, {}, "", Then::hang} : etag_reply(seen);
   });
   TestClient client(test_settings(server));
@@ -261,9 +263,9 @@ TEST(ClientFaults, CancelEndsWhatRunsAndRefusesWhatComesUntilResume) {
   EXPECT_TRUE(client.put("k", "x").ok());
 }
 
-// HD-13: one owner among several of a store loses its lease.
-TEST(ClientFaults, CancelOfKeysEndsTheirRequestsAndNoOthers) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, "", Then::hang}; });
+// Models one of several queues that share a store losing its lease.
+TEST(ClientFaults, CancelKeysAffectsOnlyMatchingRequests) {
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, "", Then::hang}; });
   TestClient client(test_settings(server));
   const auto head = [&](const char* key) {
     return TestClient::future_of<std::optional<std::uint64_t>>(
@@ -282,13 +284,13 @@ TEST(ClientFaults, CancelOfKeysEndsTheirRequestsAndNoOthers) {
   EXPECT_EQ(server.seen().size(), 3U) << "nothing was sent for a cancelled one";
 }
 
-// HD-6: the places of a node are shared by its clients, and a place that comes free wakes the one that waits.
-TEST(ClientFaults, ClientsOfOneNodeShareItsPlaces) {
-  RecordingServer server([](const SeenRequest& seen) {
+// A slot released by one client wakes another client that is waiting.
+TEST(ClientFaults, ClientsShareTheNodeLimit) {
+  RecordingServer server([](const RecordedRequest& seen) {
     return ServerReply{200, {}, "", seen.target.ends_with("hang") ? Then::hang : Then::keep};
   });
   ClientSettings settings = test_settings(server);
-  settings.node_cap = std::make_shared<RequestCap>(2);
+  settings.node_limiter = std::make_shared<RequestLimiter>(2);
   TestClient first(settings), second(settings);
   auto one = TestClient::future_of<std::optional<std::uint64_t>>(
       [&](auto done) { first.store->head("1-hang", std::move(done)); });
@@ -305,12 +307,12 @@ TEST(ClientFaults, ClientsOfOneNodeShareItsPlaces) {
   EXPECT_EQ(two.get().error->failure, Failure::cancelled);
 }
 
-TEST(ClientFaults, AClientThatGoesGivesItsPlacesBack) {
-  RecordingServer server([](const SeenRequest& seen) {
+TEST(ClientFaults, DestroyedClientReleasesItsSlots) {
+  RecordingServer server([](const RecordedRequest& seen) {
     return ServerReply{200, {}, "", seen.target.ends_with("hang") ? Then::hang : Then::keep};
   });
   ClientSettings settings = test_settings(server);
-  settings.node_cap = std::make_shared<RequestCap>(1);
+  settings.node_limiter = std::make_shared<RequestLimiter>(1);
   auto gone = std::make_unique<TestClient>(settings);
   auto one = TestClient::future_of<std::optional<std::uint64_t>>(
       [&](auto done) { gone->store->head("hang", std::move(done)); });
@@ -321,7 +323,8 @@ TEST(ClientFaults, AClientThatGoesGivesItsPlacesBack) {
 }
 
 TEST(ClientFaults, CancelEndsAWaitBetweenAttempts) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{503, {{"Retry-After", "60"}}, ""}; });
+  RecordingServer server(
+      [](const RecordedRequest&) { return ServerReply{503, {{"Retry-After", "60"}}, ""}; });
   TestClient client(test_settings(server));
   auto waiting = TestClient::future_of<std::optional<std::uint64_t>>(
       [&](auto done) { client.store->head("k", std::move(done)); });
@@ -331,7 +334,7 @@ TEST(ClientFaults, CancelEndsAWaitBetweenAttempts) {
 }
 
 TEST(ClientFaults, DestroyingTheClientEndsItsRequestsAsCancelled) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, "", Then::hang}; });
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, "", Then::hang}; });
   auto client = std::make_unique<TestClient>(test_settings(server));
   auto running = TestClient::future_of<std::optional<std::uint64_t>>(
       [&](auto done) { client->store->head("k", std::move(done)); });
@@ -340,13 +343,13 @@ TEST(ClientFaults, DestroyingTheClientEndsItsRequestsAsCancelled) {
   EXPECT_EQ(running.get().error->failure, Failure::cancelled);
 }
 
-TEST(ClientFaults, NoSentenceHoldsTheSecret) {
-  RecordingServer server([](const SeenRequest&) {
+TEST(ClientFaults, ErrorsOmitTheSecretKey) {
+  RecordingServer server([](const RecordedRequest&) {
     return ServerReply{403, {}, error_xml("SignatureDoesNotMatch", "<StringToSign>hush-hush</StringToSign>")};
   });
   const auto done = TestClient(test_settings(server)).put("k", "x");
-  EXPECT_THAT(done.error->sentence, Not(HasSubstr("hush-hush")));
-  EXPECT_THAT(done.error->sentence, HasSubstr("QUEEN_S3_SECRET_KEY"));
+  EXPECT_THAT(done.error->message, Not(HasSubstr("hush-hush")));
+  EXPECT_THAT(done.error->message, HasSubstr("QUEEN_S3_SECRET_KEY"));
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-// Multipart uploads (s3-sink.md 17.3, 17.4; HD-2, HD-4, HD-7).
+// Multipart uploads.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -12,8 +12,8 @@ using testing::HasSubstr;
 
 constexpr std::size_t kPart = 16 << 20;
 
-// What a request is, in words: `create`, `part 1 of u1`, `complete u1`, `abort u1`, `head`, `put`.
-std::string kind_of(const SeenRequest& seen) {
+// Describes a request, for example `create`, `part 1 of u1`, `complete u1`, `abort u1`, `head` or `put`.
+std::string kind_of(const RecordedRequest& seen) {
   const auto parameter = [&](std::string_view name) {
     const std::size_t at = seen.target.find(std::string(name) + "=");
     if (at == std::string::npos) return std::string();
@@ -33,12 +33,12 @@ std::string completed(std::string_view etag) {
          "</ETag></CompleteMultipartUploadResult>";
 }
 
-// A store that does everything right, unless `fault` answers first.
+// Implements multipart uploads correctly unless `fault` overrides a response.
 class MultipartServer {
  public:
   using Fault = std::function<std::optional<ServerReply>(const std::string& kind)>;
   explicit MultipartServer(Fault fault = [](const std::string&) { return std::nullopt; })
-      : fault_(std::move(fault)), server([this](const SeenRequest& seen) { return answer(seen); }) {}
+      : fault_(std::move(fault)), server([this](const RecordedRequest& seen) { return respond(seen); }) {}
 
   ClientSettings settings() const {
     ClientSettings settings = test_settings(server);
@@ -47,12 +47,12 @@ class MultipartServer {
   }
   std::vector<std::string> kinds() const {
     std::vector<std::string> out;
-    for (const SeenRequest& seen : server.seen()) out.push_back(kind_of(seen));
+    for (const RecordedRequest& seen : server.seen()) out.push_back(kind_of(seen));
     return out;
   }
 
  private:
-  ServerReply answer(const SeenRequest& seen) {
+  ServerReply respond(const RecordedRequest& seen) {
     const std::string kind = kind_of(seen);
     if (auto reply = fault_(kind)) return *reply;
     if (kind == "create") {
@@ -70,7 +70,7 @@ class MultipartServer {
   int parts_ = 0;
 
  public:
-  RecordingServer server;  // ends first: its thread answers from the members above
+  RecordingServer server;  // destroyed first, because its thread uses the members above
 };
 
 MultipartServer::Fault fault_at(std::string at, ServerReply reply, int times = 1'000) {
@@ -91,7 +91,7 @@ TEST(Multipart, CreatesSendsPartsAndCompletes) {
                                                                                   2U);  // create and part 1
                                                                         ++gaps;
                                                                       }});
-  ASSERT_TRUE(done.ok()) << done.error->sentence;
+  ASSERT_TRUE(done.ok()) << done.error->message;
   EXPECT_EQ(done.value->etag, "abc-2");
   EXPECT_EQ(gaps, 1);
   EXPECT_THAT(store.kinds(), ElementsAre("create", "part 1 of u1", "part 2 of u1", "complete u1"));
@@ -157,21 +157,21 @@ TEST(Multipart, AFailedAbortIsIgnoredAndNotRepeated) {
   EXPECT_THAT(store.kinds(), ElementsAre("create", "part 1 of u1", "abort u1"));
 }
 
-TEST(Multipart, APartIsTriedAgainUnderTheSameUpload) {
+TEST(Multipart, RetriesAPartWithinTheSameUpload) {
   MultipartServer store(fault_at("part 1 of u1", {500, {}, ""}, 2));
   EXPECT_TRUE(TestClient(store.settings()).put("k", Bytes(2 << 20, 'a')).ok());
   EXPECT_THAT(store.kinds(),
               ElementsAre("create", "part 1 of u1", "part 1 of u1", "part 1 of u1", "complete u1"));
 }
 
-TEST(Multipart, A200WithAnErrorIsTriedAgain) {
+TEST(Multipart, RetriesA200WithAnErrorBody) {
   MultipartServer store(fault_at("complete u1", {200, {}, "   \n" + error_xml("InternalError")}, 2));
   EXPECT_TRUE(TestClient(store.settings()).put("k", Bytes(2 << 20, 'a')).ok());
   EXPECT_THAT(store.kinds(),
               ElementsAre("create", "part 1 of u1", "complete u1", "complete u1", "complete u1"));
 }
 
-TEST(Multipart, A200WithAnErrorToTheEndFailsAndAborts) {
+TEST(Multipart, AbortsAfterRepeated200Errors) {
   MultipartServer store(fault_at("complete u1", {200, {}, error_xml("InternalError")}));
   const auto done = TestClient(store.settings()).put("k", Bytes(2 << 20, 'a'));
   ASSERT_FALSE(done.ok());
@@ -203,14 +203,14 @@ TEST(Multipart, AnEtagWithoutACountIsNotCompared) {
   EXPECT_EQ(TestClient(store.settings()).put("k", Bytes(2 << 20, 'a')).value.value().etag, "opaque-x");
 }
 
-TEST(Multipart, NoSuchUploadOnAPartBeginsAgainUnderANewId) {
+TEST(Multipart, NoSuchUploadOnAPartRestartsTheUpload) {
   MultipartServer store(fault_at("part 2 of u1", {404, {}, error_xml("NoSuchUpload")}));
   EXPECT_TRUE(TestClient(store.settings()).put("k", Bytes(kPart + 1, 'a')).ok());
   EXPECT_THAT(store.kinds(), ElementsAre("create", "part 1 of u1", "part 2 of u1", "create", "part 1 of u2",
                                          "part 2 of u2", "complete u2"));
 }
 
-TEST(Multipart, NoSuchUploadForEverIsReportedAsRetriable) {
+TEST(Multipart, RepeatedNoSuchUploadIsRetriable) {
   MultipartServer store([](const std::string& kind) {
     return kind.starts_with("part") ? std::optional(ServerReply{404, {}, error_xml("NoSuchUpload")})
                                     : std::nullopt;
@@ -220,7 +220,7 @@ TEST(Multipart, NoSuchUploadForEverIsReportedAsRetriable) {
   EXPECT_EQ(store.kinds().size(), 6U);
 }
 
-TEST(Multipart, NoSuchUploadOnCompletionLooksAndTakesTheRightSize) {
+TEST(Multipart, NoSuchUploadOnCompletionSucceedsIfSizeMatches) {
   MultipartServer store([](const std::string& kind) {
     if (kind.starts_with("complete")) return std::optional(ServerReply{404, {}, error_xml("NoSuchUpload")});
     if (kind == "head")
@@ -233,7 +233,7 @@ TEST(Multipart, NoSuchUploadOnCompletionLooksAndTakesTheRightSize) {
   EXPECT_THAT(store.kinds(), ElementsAre("create", "part 1 of u1", "complete u1", "head"));
 }
 
-TEST(Multipart, NoSuchUploadOnCompletionWithAnotherSizeBeginsAgain) {
+TEST(Multipart, NoSuchUploadOnCompletionRestartsIfSizeDiffers) {
   for (const int status : {200, 404}) {
     MultipartServer store([status](const std::string& kind) {
       if (kind == "complete u1") return std::optional(ServerReply{404, {}, error_xml("NoSuchUpload")});
@@ -246,7 +246,7 @@ TEST(Multipart, NoSuchUploadOnCompletionWithAnotherSizeBeginsAgain) {
   }
 }
 
-TEST(Multipart, AnAnswerWithoutAnUploadIdIsABodyFailure) {
+TEST(Multipart, MissingUploadIdIsABodyFailure) {
   MultipartServer store(fault_at("create", {200, {}, "<R></R>"}));
   EXPECT_EQ(TestClient(store.settings()).put("k", Bytes(2 << 20, 'a')).error->failure, Failure::body);
 }

@@ -1,4 +1,4 @@
-// The real client against the recording server, with its calls made blocking.
+// A blocking wrapper for the real client, used with RecordingServer.
 #pragma once
 
 #include <future>
@@ -20,7 +20,7 @@ inline std::string error_xml(std::string_view code, std::string_view more = "") 
          "<RequestId>REQ7</RequestId></Error>";
 }
 
-inline ServerReply etag_reply(const SeenRequest& seen) {
+inline ServerReply etag_reply(const RecordedRequest& seen) {
   return {200, {{"ETag", '"' + hex_lower(md5_raw(seen.body)) + '"'}}, ""};
 }
 
@@ -61,7 +61,7 @@ class TestClient {
     });
   }
 
-  // Calls `begin` with a Done and gives the future of its outcome.
+  // Calls `begin` with a completion callback and returns a future for the result.
   template <class T, class Begin>
   static std::future<Outcome<T>> future_of(Begin begin) {
     std::promise<Outcome<T>> promise;
@@ -82,7 +82,7 @@ class TestClient {
   SystemRandom random_;
 
  public:
-  std::unique_ptr<ObjectStore> store;  // ends before the clock
+  std::unique_ptr<ObjectStore> store;  // destroyed before the clock
 };
 
 }  // namespace queen::s3

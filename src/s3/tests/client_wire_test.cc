@@ -1,4 +1,4 @@
-// What goes over the wire: addresses, headers, signatures (s3-sink.md 17.1 to 17.3, HD-1, HD-2, HD-11).
+// Tests the URLs, headers and signatures that the client sends.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -12,8 +12,8 @@ using testing::HasSubstr;
 
 constexpr char kEmptySha[] = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
-// The signature of a request as it arrived, computed from what arrived.
-std::string resigned(const SeenRequest& seen) {
+// Recomputes the signature from the request as the server received it.
+std::string recompute_signature(const RecordedRequest& seen) {
   const std::string authorization = seen.header("authorization");
   const std::size_t from = authorization.find("SignedHeaders=") + 14;
   std::string names = authorization.substr(from, authorization.find(',', from) - from) + ";";
@@ -31,11 +31,11 @@ std::string resigned(const SeenRequest& seen) {
   return sign(request, {"AK", "hush-hush", "eu-test-1"}, instant.value_or(0)).authorization;
 }
 
-TEST(ClientWire, PathStylePutHasExactlyTheHeadersOfTheSpec) {
+TEST(ClientWire, PathStylePutSendsExactHeaders) {
   RecordingServer server(etag_reply);
   TestClient client(test_settings(server));
   ASSERT_TRUE(client.put("q/dt=2026-01-01/a%2Fb c", "hello").ok());
-  const SeenRequest seen = server.seen().at(0);
+  const RecordedRequest seen = server.seen().at(0);
   EXPECT_EQ(seen.method, "PUT");
   EXPECT_EQ(seen.target, "/bkt/q/dt%3D2026-01-01/a%252Fb%20c");
   EXPECT_EQ(seen.version, "HTTP/1.1");
@@ -52,11 +52,11 @@ TEST(ClientWire, PathStylePutHasExactlyTheHeadersOfTheSpec) {
       HasSubstr("Credential=AK/" + seen.header("x-amz-date").substr(0, 8) + "/eu-test-1/s3/aws4_request, "));
   EXPECT_THAT(seen.header("authorization"),
               HasSubstr("SignedHeaders=content-md5;content-type;host;x-amz-content-sha256;x-amz-date,"));
-  EXPECT_EQ(seen.header("authorization"), resigned(seen));
+  EXPECT_EQ(seen.header("authorization"), recompute_signature(seen));
   EXPECT_EQ(seen.body, "hello");
 }
 
-TEST(ClientWire, ALargePutExpectsNothingAndIsNotChunked) {
+TEST(ClientWire, LargePutUsesNoExpectOrChunking) {
   RecordingServer server(etag_reply);
   TestClient client(test_settings(server));
   const Bytes body(3 << 20, 'x');
@@ -76,19 +76,19 @@ TEST(ClientWire, AnEmptyPutHasALength) {
 }
 
 TEST(ClientWire, ReadsCarryNothingButTheSignature) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, "12345"}; });
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, "12345"}; });
   TestClient client(test_settings(server));
   ASSERT_TRUE(client.get("a").ok());
   ASSERT_TRUE(client.head("a").ok());
-  for (const SeenRequest& seen : server.seen()) {
+  for (const RecordedRequest& seen : server.seen()) {
     EXPECT_THAT(seen.header_names(),
                 ElementsAre("authorization", "host", "user-agent", "x-amz-content-sha256", "x-amz-date"));
-    EXPECT_EQ(seen.header("authorization"), resigned(seen));
+    EXPECT_EQ(seen.header("authorization"), recompute_signature(seen));
   }
 }
 
-TEST(ClientWire, KeysTravelWithoutNormalisation) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{404, {}, ""}; });
+TEST(ClientWire, KeysAreNotNormalised) {
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{404, {}, ""}; });
   TestClient client(test_settings(server));
   ASSERT_TRUE(client.get("a/../b//./c/..").ok());
   EXPECT_EQ(server.seen().at(0).target, "/bkt/a/../b//./c/..");
@@ -111,12 +111,12 @@ TEST(ClientWire, SseHeadersAreExactAndSigned) {
   EXPECT_EQ(seen.at(2).header("x-amz-server-side-encryption-aws-kms-key-id"), "arn:k1");
   EXPECT_THAT(seen.at(2).header("authorization"),
               HasSubstr(";x-amz-server-side-encryption;x-amz-server-side-encryption-aws-kms-key-id,"));
-  for (const SeenRequest& one : seen) EXPECT_EQ(one.header("authorization"), resigned(one));
+  for (const RecordedRequest& one : seen) EXPECT_EQ(one.header("authorization"), recompute_signature(one));
 }
 
-// `localhost` names answer to any label in front, so the virtual host resolves to the test server.
+// Every subdomain of `localhost` resolves to loopback, so the virtual host reaches the test server.
 TEST(ClientWire, VirtualHostPutsTheBucketIntoTheHost) {
-  RecordingServer server([](const SeenRequest& seen) {
+  RecordingServer server([](const RecordedRequest& seen) {
     if (seen.method == "GET") return ServerReply{200, {}, "<ListBucketResult></ListBucketResult>"};
     return etag_reply(seen);
   });
@@ -132,8 +132,8 @@ TEST(ClientWire, VirtualHostPutsTheBucketIntoTheHost) {
   EXPECT_EQ(seen.at(1).target, "/?list-type=2&max-keys=1000&prefix=p%2F");
 }
 
-TEST(ClientWire, ListAsksByStartAfterAndDecodesKeys) {
-  RecordingServer server([](const SeenRequest&) {
+TEST(ClientWire, ListSendsStartAfterAndDecodesKeys) {
+  RecordingServer server([](const RecordedRequest&) {
     return ServerReply{200,
                        {},
                        "<ListBucketResult "
@@ -142,14 +142,14 @@ TEST(ClientWire, ListAsksByStartAfterAndDecodesKeys) {
   });
   TestClient client(test_settings(server));
   const auto listed = client.list("p/", "p/\x01", 7);
-  ASSERT_TRUE(listed.ok()) << listed.error->sentence;
+  ASSERT_TRUE(listed.ok()) << listed.error->message;
   EXPECT_THAT(listed.value->keys, ElementsAre("p/\"c\"", "p/a&b"));
   EXPECT_TRUE(listed.value->truncated);
   EXPECT_EQ(server.seen().at(0).target, "/bkt?list-type=2&max-keys=7&prefix=p%2F&start-after=p%2F%01");
 }
 
 TEST(ClientWire, AListPageThatDoesNotAdvanceEndsTheListing) {
-  RecordingServer server([](const SeenRequest&) {
+  RecordingServer server([](const RecordedRequest&) {
     return ServerReply{200,
                        {},
                        "<ListBucketResult><IsTruncated>true</IsTruncated><Contents><Key>p/a</Key></"
@@ -163,8 +163,8 @@ TEST(ClientWire, AListPageThatDoesNotAdvanceEndsTheListing) {
   EXPECT_TRUE(listed.value->stuck);
 }
 
-TEST(ClientWire, MissingHeadAndGetAreAnswers) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{404, {}, error_xml("NoSuchKey")}; });
+TEST(ClientWire, MissingKeyIsNotAnError) {
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{404, {}, error_xml("NoSuchKey")}; });
   TestClient client(test_settings(server));
   const auto got = client.get("k");
   ASSERT_TRUE(got.ok());
@@ -175,8 +175,8 @@ TEST(ClientWire, MissingHeadAndGetAreAnswers) {
   EXPECT_EQ(server.seen().size(), 2U);
 }
 
-TEST(ClientWire, ReadsGiveContentAndSize) {
-  RecordingServer server([](const SeenRequest&) { return ServerReply{200, {}, Bytes("\0\xFF!", 3)}; });
+TEST(ClientWire, ReadsReturnContentAndSize) {
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{200, {}, Bytes("\0\xFF!", 3)}; });
   TestClient client(test_settings(server));
   EXPECT_EQ(client.get("k").value.value(), Bytes("\0\xFF!", 3));
   EXPECT_EQ(client.head("k").value.value(), 3U);
@@ -185,7 +185,7 @@ TEST(ClientWire, ReadsGiveContentAndSize) {
 TEST(ClientWire, CountsEveryAttemptByOperationAndStatus) {
   int requests = 0;
   RecordingServer server(
-      [&](const SeenRequest&) { return ServerReply{++requests == 1 ? 503 : 404, {}, ""}; });
+      [&](const RecordedRequest&) { return ServerReply{++requests == 1 ? 503 : 404, {}, ""}; });
   std::mutex mutex;
   std::vector<std::string> attempts;
   ClientSettings settings = test_settings(server);

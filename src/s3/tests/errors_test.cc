@@ -1,4 +1,4 @@
-// Classes, sentences and waits (s3-sink.md 3.3, 17.5; HD-4, HD-6, HD-8).
+// Tests error classification, error messages and retry delays.
 #include "s3/detail/errors.h"
 
 #include <gmock/gmock.h>
@@ -27,14 +27,14 @@ const ClientSettings& settings() {
 S3Error error_for(int status, std::string_view code, std::string_view more = "",
                   Operation operation = Operation::put,
                   std::vector<NamedValue> headers = {{"x-amz-request-id", "REQ7"}}) {
-  HttpResponse answer;
-  answer.status = status;
-  answer.headers = std::move(headers);
+  HttpResponse response;
+  response.status = status;
+  response.headers = std::move(headers);
   if (!code.empty())
-    answer.body = "<Error><Code>" + std::string(code) + "</Code><Message>said\n&lt;so&gt;</Message>" +
-                  std::string(more) + "</Error>";
+    response.body = "<Error><Code>" + std::string(code) + "</Code><Message>said\n&lt;so&gt;</Message>" +
+                    std::string(more) + "</Error>";
   return error_of({settings(), operation, operation == Operation::list ? "" : "a/k", 1'794'042'290'000'000},
-                  answer);
+                  response);
 }
 
 TEST(Errors, CodesThatAreRetriableWhateverTheStatus) {
@@ -50,76 +50,75 @@ TEST(Errors, OtherwiseTheStatusDecides) {
     EXPECT_FALSE(error_for(status, "").retriable) << status;
 }
 
-// HD-6
-TEST(Errors, AStoreThatAsksToSlowDownIsThrottled) {
+TEST(Errors, DetectsThrottling) {
   for (const S3Error& error :
        {error_for(503, "SlowDown"), error_for(503, ""), error_for(429, ""), error_for(400, "SlowDown")}) {
     EXPECT_TRUE(error.throttled);
     EXPECT_TRUE(error.retriable);
-    EXPECT_THAT(error.sentence, HasSubstr("throttled"));
+    EXPECT_THAT(error.message, HasSubstr("throttled"));
   }
   EXPECT_FALSE(error_for(500, "InternalError").throttled);
 }
 
-TEST(Errors, ASentenceNamesOperationStatusCodeMessageAndRequest) {
-  EXPECT_EQ(error_for(500, "InternalError").sentence,
+TEST(Errors, MessageIncludesOperationStatusCodeAndRequestId) {
+  EXPECT_EQ(error_for(500, "InternalError").message,
             "put of a/k in bucket bkt at https://s3.example: status 500 InternalError (said <so>), request "
             "id REQ7");
 }
 
 TEST(Errors, AdviceNamesWhatToChange) {
-  EXPECT_THAT(error_for(403, "AccessDenied").sentence, HasSubstr("s3:PutObject"));
-  EXPECT_THAT(error_for(403, "AccessDenied", "", Operation::list).sentence, HasSubstr("s3:ListBucket"));
-  EXPECT_THAT(error_for(403, "", "", Operation::head).sentence,
+  EXPECT_THAT(error_for(403, "AccessDenied").message, HasSubstr("s3:PutObject"));
+  EXPECT_THAT(error_for(403, "AccessDenied", "", Operation::list).message, HasSubstr("s3:ListBucket"));
+  EXPECT_THAT(error_for(403, "", "", Operation::head).message,
               AllOf(HasSubstr("s3:GetObject"), HasSubstr("its secret or the clock")));
-  EXPECT_THAT(error_for(403, "InvalidAccessKeyId").sentence, HasSubstr("QUEEN_S3_ACCESS_KEY"));
-  EXPECT_THAT(error_for(403, "SignatureDoesNotMatch").sentence, HasSubstr("QUEEN_S3_SECRET_KEY"));
-  EXPECT_THAT(error_for(400, "ExpiredToken").sentence, HasSubstr("expired"));
-  EXPECT_THAT(error_for(404, "NoSuchBucket").sentence,
+  EXPECT_THAT(error_for(403, "InvalidAccessKeyId").message, HasSubstr("QUEEN_S3_ACCESS_KEY"));
+  EXPECT_THAT(error_for(403, "SignatureDoesNotMatch").message, HasSubstr("QUEEN_S3_SECRET_KEY"));
+  EXPECT_THAT(error_for(400, "ExpiredToken").message, HasSubstr("expired"));
+  EXPECT_THAT(error_for(404, "NoSuchBucket").message,
               AllOf(HasSubstr("QUEEN_S3_BUCKET=bkt"), HasSubstr("QUEEN_S3_PATH_STYLE=false")));
-  EXPECT_THAT(error_for(400, "AuthorizationHeaderMalformed", "<Region>eu-9</Region>").sentence,
+  EXPECT_THAT(error_for(400, "AuthorizationHeaderMalformed", "<Region>eu-9</Region>").message,
               AllOf(HasSubstr("QUEEN_S3_REGION=eu-1"), HasSubstr("eu-9")));
-  EXPECT_THAT(error_for(301, "PermanentRedirect", "<Endpoint>b.other</Endpoint>").sentence,
+  EXPECT_THAT(error_for(301, "PermanentRedirect", "<Endpoint>b.other</Endpoint>").message,
               HasSubstr("b.other"));
-  EXPECT_THAT(error_for(405, "MethodNotAllowed").sentence, HasSubstr("QUEEN_S3_PATH_STYLE"));
-  EXPECT_THAT(error_for(400, "KMS.NotFoundException").sentence, HasSubstr("QUEEN_S3_SSE_KMS_KEY_ID"));
-  EXPECT_THAT(error_for(503, "SlowDown").sentence, HasSubstr("slow down"));
+  EXPECT_THAT(error_for(405, "MethodNotAllowed").message, HasSubstr("QUEEN_S3_PATH_STYLE"));
+  EXPECT_THAT(error_for(400, "KMS.NotFoundException").message, HasSubstr("QUEEN_S3_SSE_KMS_KEY_ID"));
+  EXPECT_THAT(error_for(503, "SlowDown").message, HasSubstr("slow down"));
 }
 
 TEST(Errors, ASkewedClockNamesBothTimes) {
-  EXPECT_THAT(
-      error_for(403, "RequestTimeTooSkewed", "<ServerTime>2026-11-07T12:00:00Z</ServerTime>").sentence,
-      AllOf(HasSubstr("2026-11-07T09:04:50.000000Z"), HasSubstr("2026-11-07T12:00:00Z")));
+  EXPECT_THAT(error_for(403, "RequestTimeTooSkewed", "<ServerTime>2026-11-07T12:00:00Z</ServerTime>").message,
+              AllOf(HasSubstr("2026-11-07T09:04:50.000000Z"), HasSubstr("2026-11-07T12:00:00Z")));
   EXPECT_THAT(
       error_for(403, "RequestTimeTooSkewed", "", Operation::put, {{"date", "Sat, 07 Nov 2026 12:00:00 GMT"}})
-          .sentence,
+          .message,
       HasSubstr("Sat, 07 Nov 2026 12:00:00 GMT"));
 }
 
 TEST(Errors, TransportFailuresNameTheirKind) {
-  const auto sentence = [](Breakage breakage) {
-    HttpResponse answer;
-    answer.breakage = breakage;
-    answer.breakage_text = "why";
-    const S3Error error = error_of({settings(), Operation::get, "k", 0}, answer);
+  const auto message = [](TransportFailure failure) {
+    HttpResponse response;
+    response.failure = failure;
+    response.failure_text = "why";
+    const S3Error error = error_of({settings(), Operation::get, "k", 0}, response);
     EXPECT_EQ(error.failure, Failure::transport);
     EXPECT_TRUE(error.retriable);
-    return error.sentence;
+    return error.message;
   };
-  EXPECT_THAT(sentence(Breakage::tls), AllOf(HasSubstr("TLS failure: why"), HasSubstr("SSL_CERT_FILE")));
-  EXPECT_THAT(sentence(Breakage::resolve), HasSubstr("QUEEN_S3_PATH_STYLE=false"));
-  EXPECT_THAT(sentence(Breakage::connect), HasSubstr("HTTPS_PROXY"));
-  EXPECT_THAT(sentence(Breakage::stalled), HasSubstr("no byte passed"));
+  EXPECT_THAT(message(TransportFailure::tls),
+              AllOf(HasSubstr("TLS failure: why"), HasSubstr("SSL_CERT_FILE")));
+  EXPECT_THAT(message(TransportFailure::resolve), HasSubstr("QUEEN_S3_PATH_STYLE=false"));
+  EXPECT_THAT(message(TransportFailure::connect), HasSubstr("HTTPS_PROXY"));
+  EXPECT_THAT(message(TransportFailure::stalled), HasSubstr("no data transferred"));
 }
 
 TEST(Errors, AHostileMessageIsOneShortLine) {
   const S3Error error = error_for(400, "X", "");
-  HttpResponse answer;
-  answer.status = 400;
-  answer.body = "<Code>\x01\xFF" + std::string(10'000, 'y') + "</Code><Message>a&#10;b\r\n\x7F</Message>";
-  const std::string sentence = error_of({settings(), Operation::get, "k", 0}, answer).sentence;
-  EXPECT_LT(sentence.size(), 1'000U);
-  EXPECT_EQ(sentence.find_first_of("\r\n\x01\x7F"), std::string::npos);
+  HttpResponse response;
+  response.status = 400;
+  response.body = "<Code>\x01\xFF" + std::string(10'000, 'y') + "</Code><Message>a&#10;b\r\n\x7F</Message>";
+  const std::string message = error_of({settings(), Operation::get, "k", 0}, response).message;
+  EXPECT_LT(message.size(), 1'000U);
+  EXPECT_EQ(message.find_first_of("\r\n\x01\x7F"), std::string::npos);
 }
 
 TEST(RetryAfter, OnlyWholeSecondsCount) {

@@ -81,13 +81,13 @@ TEST_F(MemoryStoreTest, FailsTheNextOfAKindWithOrWithoutEffect) {
   EXPECT_EQ(store_.object("b"), "2");
 }
 
-TEST_F(MemoryStoreTest, RefusesPutsWhileTold) {
-  store_.refuse_puts(403);
-  auto& refused = put("a", "1");
+TEST_F(MemoryStoreTest, RejectsPutsWhenConfigured) {
+  store_.reject_puts(403);
+  auto& rejected = put("a", "1");
   executor_.run_ready();
-  EXPECT_EQ(refused->error->status, 403);
-  EXPECT_FALSE(refused->error->retriable);
-  store_.refuse_puts(std::nullopt);
+  EXPECT_EQ(rejected->error->status, 403);
+  EXPECT_FALSE(rejected->error->retriable);
+  store_.reject_puts(std::nullopt);
   auto& taken = put("a", "1");
   executor_.run_ready();
   EXPECT_TRUE(taken->ok());
@@ -115,16 +115,16 @@ TEST_F(MemoryStoreTest, HangsUntilReleased) {
   EXPECT_EQ(store_.in_flight(), 0U);
 }
 
-TEST_F(MemoryStoreTest, CancelEndsAndRefusesUntilResume) {
+TEST_F(MemoryStoreTest, CancelFailsRequestsUntilResume) {
   store_.hang();
   auto& running = put("a", "1");
   executor_.run_ready();
   store_.cancel();
   store_.cancel();
-  auto& refused = put("b", "2");
+  auto& rejected = put("b", "2");
   executor_.run_ready();
   EXPECT_EQ(running->error->failure, Failure::cancelled);
-  EXPECT_EQ(refused->error->failure, Failure::cancelled);
+  EXPECT_EQ(rejected->error->failure, Failure::cancelled);
   store_.release();
   store_.resume();
   auto& taken = put("c", "3");
@@ -134,7 +134,7 @@ TEST_F(MemoryStoreTest, CancelEndsAndRefusesUntilResume) {
   EXPECT_EQ(store_.calls(Kind::put), 3U);
 }
 
-TEST_F(MemoryStoreTest, CancelOfKeysEndsTheirRequestsAndNoOthers) {
+TEST_F(MemoryStoreTest, CancelKeysAffectsOnlyMatchingRequests) {
   store_.hang();
   auto& mine = put("a/1", "1");
   auto& other = put("ab/1", "2");
@@ -149,7 +149,7 @@ TEST_F(MemoryStoreTest, CancelOfKeysEndsTheirRequestsAndNoOthers) {
   EXPECT_EQ(store_.objects().size(), 1U);
 }
 
-TEST_F(MemoryStoreTest, ACancelledPutMayLandAllTheSame) {
+TEST_F(MemoryStoreTest, CancelledPutMayStillBeStored) {
   store_.cancelled_puts_land(true);
   store_.delay(1'000);
   auto& done = put("a", "1");
@@ -161,7 +161,7 @@ TEST_F(MemoryStoreTest, ACancelledPutMayLandAllTheSame) {
   EXPECT_EQ(store_.object("a"), "1");
 }
 
-TEST_F(MemoryStoreTest, LiesOnDemand) {
+TEST_F(MemoryStoreTest, CanDropPutsAndHideObjects) {
   store_.drop_next_puts(1);
   auto& dropped = put("a", "1");
   executor_.run_ready();

@@ -17,8 +17,8 @@ namespace {
 
 constexpr int kPollMs = 5;
 
-std::optional<SeenRequest> parse_head(std::string_view head) {
-  SeenRequest seen;
+std::optional<RecordedRequest> parse_head(std::string_view head) {
+  RecordedRequest seen;
   const std::size_t line_end = head.find("\r\n");
   const std::string_view line = head.substr(0, line_end);
   const std::size_t first = line.find(' ');
@@ -39,22 +39,22 @@ std::optional<SeenRequest> parse_head(std::string_view head) {
   return seen;
 }
 
-std::size_t body_size(const SeenRequest& seen) {
+std::size_t body_size(const RecordedRequest& seen) {
   const std::string text = seen.header("content-length");
   return text.empty() ? 0 : std::stoull(text);
 }
 
 }  // namespace
 
-std::string SeenRequest::header(std::string_view name) const {
-  for (const NamedValue& held : headers)
-    if (held.name == name) return held.value;
+std::string RecordedRequest::header(std::string_view name) const {
+  for (const NamedValue& field : headers)
+    if (field.name == name) return field.value;
   return {};
 }
 
-std::vector<std::string> SeenRequest::header_names() const {
+std::vector<std::string> RecordedRequest::header_names() const {
   std::vector<std::string> names;
-  for (const NamedValue& held : headers) names.push_back(held.name);
+  for (const NamedValue& field : headers) names.push_back(field.name);
   std::sort(names.begin(), names.end());
   return names;
 }
@@ -69,7 +69,7 @@ RecordingServer::RecordingServer(Handler handler, EarlyHandler early)
   const bool bound = ::bind(listener_, reinterpret_cast<sockaddr*>(&address), size) == 0 &&
                      ::listen(listener_, 64) == 0 &&
                      ::getsockname(listener_, reinterpret_cast<sockaddr*>(&address), &size) == 0;
-  INVARIANT(bound, "the test server gets no port");
+  INVARIANT(bound, "the test server cannot bind a port");
   port_ = ntohs(address.sin_port);
   thread_ = std::thread([this] { run(); });
 }
@@ -81,7 +81,7 @@ RecordingServer::~RecordingServer() {
   ::close(listener_);
 }
 
-std::vector<SeenRequest> RecordingServer::seen() const {
+std::vector<RecordedRequest> RecordingServer::seen() const {
   const std::lock_guard lock(mutex_);
   return seen_;
 }
@@ -120,10 +120,10 @@ bool RecordingServer::read_some(int fd, Connection& connection) {
   const ssize_t size = ::recv(fd, bytes, sizeof bytes, 0);
   if (size <= 0) return false;
   connection.in.append(bytes, static_cast<std::size_t>(size));
-  return answer_requests(fd, connection);
+  return handle_requests(fd, connection);
 }
 
-bool RecordingServer::answer_requests(int fd, Connection& connection) {
+bool RecordingServer::handle_requests(int fd, Connection& connection) {
   const std::size_t head_end = connection.in.find("\r\n\r\n");
   if (head_end == std::string::npos) return true;
   auto seen = parse_head(std::string_view(connection.in).substr(0, head_end + 2));

@@ -1,5 +1,4 @@
-// A small HTTP/1.1 server for tests: one thread, keeps every request it reads, answers what the test tells it
-// to.
+// A single-threaded HTTP/1.1 test server that records requests and sends scripted responses.
 #pragma once
 
 #include <atomic>
@@ -15,9 +14,9 @@
 
 namespace queen::s3 {
 
-struct SeenRequest {
+struct RecordedRequest {
   std::string method;
-  std::string target;  // path and query as they came
+  std::string target;  // path and query, verbatim
   std::string version;
   std::vector<NamedValue> headers;  // names in lower case
   std::string body;
@@ -34,16 +33,16 @@ struct ServerReply {
     close,
     hang,
     drop
-  } then = Then::keep;  // hang, drop: no answer at all
-  int pause_ms = 0;     // before each byte of the body: a slow line
+  } then = Then::keep;  // `hang` and `drop` send no response
+  int pause_ms = 0;     // delay before each byte of the body
 };
 
 class RecordingServer {
  public:
-  using Handler = std::function<ServerReply(const SeenRequest&)>;
-  // Asked as soon as the head is there; an answer is sent at once and the connection closed with the body
-  // unread.
-  using EarlyHandler = std::function<std::optional<ServerReply>(const SeenRequest&)>;
+  using Handler = std::function<ServerReply(const RecordedRequest&)>;
+  // Called once the headers arrive. If it returns a reply, the server sends it and closes without reading the
+  // body.
+  using EarlyHandler = std::function<std::optional<ServerReply>(const RecordedRequest&)>;
 
   explicit RecordingServer(Handler handler, EarlyHandler early = nullptr);
   ~RecordingServer();
@@ -53,10 +52,10 @@ class RecordingServer {
   int port() const { return port_; }
   std::string host() const { return "127.0.0.1:" + std::to_string(port_); }
   std::string endpoint() const { return "http://" + host(); }
-  std::vector<SeenRequest> seen() const;
-  // Accepts, and from now on reads nothing.
+  std::vector<RecordedRequest> seen() const;
+  // Keeps accepting connections but stops reading from them.
   void stop_reading() { reading_.store(false); }
-  // Answers held back by a hang go out with this body and status 200.
+  // Completes hanging requests with status 200 and an empty body.
   void release_hanging();
   std::size_t hanging() const { return hanging_.load(); }
 
@@ -67,17 +66,17 @@ class RecordingServer {
   };
   void run();
   void accept_one();
-  bool read_some(int fd, Connection& connection);  // false: close it
-  bool answer_requests(int fd, Connection& connection);
+  bool read_some(int fd, Connection& connection);  // returns false to close the connection
+  bool handle_requests(int fd, Connection& connection);
   static bool send_reply(int fd, const ServerReply& reply, bool is_head);
 
   Handler handler_;
   EarlyHandler early_;
   int listener_ = -1;
   int port_ = 0;
-  std::map<int, Connection> connections_;  // by descriptor; the thread's
+  std::map<int, Connection> connections_;  // by descriptor; server thread only
   mutable std::mutex mutex_;               // guards seen_
-  std::vector<SeenRequest> seen_;
+  std::vector<RecordedRequest> seen_;
   std::atomic<bool> stopping_{false};
   std::atomic<bool> reading_{true};
   std::atomic<bool> release_{false};

@@ -14,7 +14,7 @@ TEST(Xml, DecodesReferencesInOnePass) {
   EXPECT_EQ(decode_references("&#232;&#x20AC;&#128578;"), "\xC3\xA8\xE2\x82\xAC\xF0\x9F\x99\x82");
 }
 
-TEST(Xml, KeepsWhatIsNoReference) {
+TEST(Xml, KeepsInvalidReferences) {
   for (const char* text : {"&", "&;", "a & b;", "&nbsp;", "&#;", "&#x;", "&#xD800;", "&#1114112;",
                            "&#99999999999;", "&#0;", "&#-1;", "&amp", "&quotquotquotquotquot;"})
     EXPECT_EQ(decode_references(text), text);
@@ -32,13 +32,13 @@ TEST(Xml, FindsTextByElementName) {
   EXPECT_EQ(element_text(kXml, "Absent"), std::nullopt);
 }
 
-TEST(Xml, AnElementCutShortIsNone) {
+TEST(Xml, TruncatedElementIsNotFound) {
   const std::string xml = "<ETag>\"abc\"</ETag>";
   for (std::size_t n = 0; n < xml.size(); ++n)
     EXPECT_EQ(element_text(xml.substr(0, n), "ETag"), std::nullopt) << n;
 }
 
-RC_GTEST_PROP(Xml, EncodedTextComesBack, (const std::string& text)) {
+RC_GTEST_PROP(Xml, EscapedTextRoundTrips, (const std::string& text)) {
   RC_ASSERT(decode_references(encode_references(text)) == text);
   RC_ASSERT(element_text("<A>" + encode_references(text) + "</A>", "A") == text);
 }

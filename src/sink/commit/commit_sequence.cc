@@ -12,7 +12,7 @@
 namespace queen::sink {
 namespace {
 
-// Repeats of one key are at least a second apart, also in a drain (HD-6).
+// Minimum delay between requests for the same key, even while draining.
 constexpr std::int64_t kStoreWaitUs = kSecondUs;
 constexpr int kCheckpointAttempts = 3;
 
@@ -63,22 +63,22 @@ void CommitSequence::adopt(const Manifest& manifest) {
   context_.log.info("redo_from_finished_upload", {{"k", manifest.bounds.k}, {"records", manifest.records}});
 }
 
-bool CommitSequence::crash_here(CrashPoint point) {
-  if (context_.world.node.crash_at != point) return false;
-  context_.world.crash(point);
+bool CommitSequence::maybe_crash(CrashPoint point) {
+  if (context_.sink.node.crash_at != point) return false;
+  context_.sink.crash(point);
   return true;
 }
 
-std::optional<RunStop> CommitSequence::refuse_redo(const Intent& intent) const {
+std::optional<RunStop> CommitSequence::check_redo_supported(const Intent& intent) const {
   const auto format = format_of(intent);
-  const std::string key = intent_key(context_.world.unit.sink, context_.queue);
+  const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
   if (!format)
     return RunStop{QueueState::failed,
                    fmt::format("the intent {} cannot be redone by this build: {}", key, format.error().what)};
   return std::nullopt;
 }
 
-// One fenced write of one row, repeated until it is applied; gives the row's new version.
+// Writes one row under the lease, retrying transient errors. Returns the row's new version.
 Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char* what, std::string key,
                                                                       std::string value,
                                                                       std::uint64_t expect) {
@@ -88,33 +88,33 @@ Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char
     std::vector<machine::KvOp> ops{kv_put_required(key, value, std::nullopt, expect)};
     if (planted(PlantedBug::sink_drops_fence)) ops.front() = kv_put(key, value, std::nullopt);
     const std::uint64_t rolled_back = lease_.batches_rolled_back();
-    auto written = co_await lease_.fenced(std::move(ops));
+    auto written = co_await lease_.write_fenced(std::move(ops));
     if (lease_.batches_rolled_back() > rolled_back)
-      context_.world.shared.metrics.count_precondition_lost(context_.world.tenant);
+      context_.sink.shared.metrics.count_precondition_lost(context_.sink.tenant);
     if (written) {
       const bool readable = written->size() == 1 && (*written)[0].applied && (*written)[0].row;
       if (readable) co_return (*written)[0].row->version;
       co_return tl::unexpected(RunStop{QueueState::fenced, fmt::format("{}: {} was not written", what, key)});
     }
     const CallError error = written.error();
-    const std::string message = sentence(what, error);
+    const std::string message = format_error(what, error);
     if (error.cls == CallClass::precondition) co_return tl::unexpected(RunStop{QueueState::fenced, message});
     if (lease_.lost()) co_return tl::unexpected(lost_lease());
-    context_.note_error("kv_failed", message);
+    context_.record_error("kv_failed", message);
     if (!error.retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
-    co_await context_.interrupt.pause(backoff.next_us(context_.world.random, error.retry_after_us));
+    co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, error.retry_after_us));
   }
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
-  auto version = co_await fenced_put("kv start", start_key(context_.world.unit.sink, context_.queue),
+  auto version = co_await fenced_put("kv start", start_key(context_.sink.unit.sink, context_.queue),
                                      encode_start(t_start), 0);
   if (!version) co_return std::move(version.error());
   co_return std::nullopt;
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
-  auto version = co_await fenced_put("kv baseline", baseline_key(context_.world.unit.sink, context_.queue),
+  auto version = co_await fenced_put("kv baseline", baseline_key(context_.sink.unit.sink, context_.queue),
                                      encode_baseline(baseline), 0);
   if (!version) co_return std::move(version.error());
   co_return std::nullopt;
@@ -123,19 +123,19 @@ Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
 Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   context_.set_state(QueueState::intent);
   const WindowFormat format = running_format();
-  const std::string writer = lake::writer_string(format.kind, context_.world.version);
-  const std::string key = intent_key(context_.world.unit.sink, context_.queue);
+  const std::string writer = lake::writer_string(format.kind, context_.sink.version);
+  const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
   Intent intent = make_intent(action.bounds, format, writer);
-  intent.details = IntentDetails{.bucket = context_.world.unit.bucket,
+  intent.details = IntentDetails{.bucket = context_.sink.unit.bucket,
                                  .prefix = context_.path.prefix,
-                                 .align = std::string(name_of(context_.world.unit.align)),
+                                 .align = std::string(name_of(context_.sink.unit.align)),
                                  .records = action.records,
                                  .offsets = std::move(action.offsets)};
   const std::string value = encode(intent);
   auto version = co_await fenced_put("kv intent", key, value, intent_version_);
   if (!version) co_return std::move(version.error());
   intent_version_ = *version;
-  if (crash_here(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
+  if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
   co_return std::nullopt;
 }
 
@@ -153,74 +153,74 @@ Task<std::optional<RunStop>> CommitSequence::put_until_done(std::string key,
     }
     s3::PutOptions options;
     options.content_type = content_type;
-    if (context_.world.node.crash_at == CrashPoint::mid_upload)
-      options.between_parts = [crash = context_.world.crash] { crash(CrashPoint::mid_upload); };
-    auto put = co_await context_.world.store.put(key, body, std::move(options));
+    if (context_.sink.node.crash_at == CrashPoint::mid_upload)
+      options.between_parts = [crash = context_.sink.crash] { crash(CrashPoint::mid_upload); };
+    auto put = co_await context_.sink.store.put(key, body, std::move(options));
     if (put.ok()) co_return std::nullopt;
     if (lease_.lost()) co_return lost_lease();
     const s3::S3Error error = *put.error;
-    const std::string message = sentence("put " + key, error);
-    context_.note_error("put_failed", message);
+    const std::string message = format_error("put " + key, error);
+    context_.record_error("put_failed", message);
     if (!error.retriable && error.failure != s3::Failure::cancelled)
       co_return RunStop{QueueState::failed, message};
     const std::int64_t wait =
-        std::max(kStoreWaitUs, backoff.next_us(context_.world.random, error.retry_after_us));
+        std::max(kStoreWaitUs, backoff.next_us(context_.sink.random, error.retry_after_us));
     co_await context_.interrupt.pause(wait, kStoreWaitUs);
   }
 }
 
 Task<Result<BuiltObject>> CommitSequence::build(std::shared_ptr<const WindowPlan> plan, std::size_t index,
-                                                ObjectFrame frame) {
+                                                ObjectSpec spec) {
   using Value = Result<BuiltObject>;
-  Executor& builder = context_.world.builder();
+  Executor& builder = context_.sink.builder();
   auto start = [&](UniqueFunction<void(Value)> done) {
-    auto job = [plan, index, frame = std::move(frame), done = std::move(done)]() mutable {
-      done(guarded([&] { return build_object(*plan, index, frame); }));
+    auto job = [plan, index, spec = std::move(spec), done = std::move(done)]() mutable {
+      done(catch_exceptions([&] { return build_object(*plan, index, spec); }));
     };
     builder.post(std::move(job));
   };
-  auto awaiter = callback_result<Value>(context_.world.executor, start);
+  auto awaiter = callback_result<Value>(context_.sink.executor, start);
   co_return co_await awaiter;
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
-  const WindowFormat format = upload.frame.format;
-  const SinkWorld& world = context_.world;
-  Manifest manifest = begin_manifest(*action.plan, format, world.unit.sink, context_.path,
-                                     lake::writer_string(format.kind, world.version));
+  const WindowFormat format = upload.spec.format;
+  const SinkContext& sink = context_.sink;
+  Manifest manifest = begin_manifest(*action.plan, format, sink.unit.sink, context_.path,
+                                     lake::writer_string(format.kind, sink.version));
   if (action.redo) add_earlier_attempt(manifest, action, upload.kept);
   const bool merged = format.layout == Layout::merged;
   const std::size_t count = object_count(*action.plan, format.layout);
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
     if (upload.kept.contains(merged ? "" : action.plan->partitions[index].name)) continue;
-    auto built = co_await build(action.plan, index, upload.frame);
+    auto built = co_await build(action.plan, index, upload.spec);
     if (!built)
       co_return RunStop{QueueState::failed, fmt::format("queue {}: {}", context_.queue, built.error().what)};
     if (index + 1 == count) {
       action.plan.reset();
-      // Only the objects in the slots of the node are outside the budget.
+      // An object is exempt from the memory budget only if it occupies one of the node's shared slots.
       context_.report_memory(context_.row.buffered_bytes + (upload.reserved_slot ? built->entry.bytes : 0));
     }
     const std::string key = built->entry.key;
     auto stop = co_await put_until_done(key, std::move(built->body), std::move(built->content_type));
     if (stop) co_return stop;
     add_object(manifest, std::move(built->entry));
-    if (index == 0 && crash_here(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
+    if (index == 0 && maybe_crash(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
   if (!merged)
     std::ranges::sort(manifest.objects, {},
                       [](const ManifestObject& object) { return std::string_view(object.run->partition); });
-  co_return co_await put_manifest(std::move(manifest), upload.frame);
+  co_return co_await put_manifest(std::move(manifest), upload.spec);
 }
 
-Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectFrame frame) {
-  if (last_manifest_ != manifest_key(frame.path, manifest.bounds.k - 1)) manifest.previous = last_manifest_;
-  manifest.committed_at_us = context_.world.executor.clock().wall_us();
-  const std::string key = manifest_key(frame.path, manifest.bounds.k);
+Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectSpec spec) {
+  if (last_manifest_ != manifest_key(spec.path, manifest.bounds.k - 1)) manifest.previous = last_manifest_;
+  manifest.committed_at_us = context_.sink.executor.clock().wall_us();
+  const std::string key = manifest_key(spec.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
   const Finished done{.manifest = key,
-                      .format = frame.format.kind.format,
+                      .format = spec.format.kind.format,
                       .records = manifest.records,
                       .bytes = manifest.bytes,
                       .lost = manifest.lost};
@@ -233,26 +233,26 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
   auto stop = co_await put_until_done(key, std::move(body), "application/json");
   if (stop) co_return stop;
   finished_ = done;
-  if (crash_here(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);
+  if (maybe_crash(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);
   co_return std::nullopt;
 }
 
-// At the end of an hour every queue of every node has a window to upload (HD-6).
-Task<void> CommitSequence::spread_boundary(const UploadAction& action) {
-  const Align align = context_.world.unit.align;
+// Adds jitter, because every queue on every node closes a window at an alignment boundary.
+Task<void> CommitSequence::delay_at_boundary(const UploadAction& action) {
+  const Align align = context_.sink.unit.align;
   const std::int64_t end = action.plan->bounds.t_end;
   if (action.redo || align == Align::none || align_floor(align, end) != end) co_return;
-  co_await context_.interrupt.pause(spread_us(context_.world.random, kBoundarySpreadUs));
+  co_await context_.interrupt.pause(random_delay_us(context_.sink.random, kBoundaryJitterUs));
 }
 
 Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bounds, Align align,
                                                                  Upload& upload) {
-  auto keys = co_await list_keys(context_, lease_, window_prefix(upload.frame.path, align, bounds));
+  auto keys = co_await list_keys(context_, lease_, window_prefix(upload.spec.path, align, bounds));
   if (!keys) co_return std::move(keys.error());
   for (const std::string& key : *keys) {
-    auto object = co_await read_object(context_, lease_, key, upload.frame.format.layout);
+    auto object = co_await read_object(context_, lease_, key, upload.spec.format.layout);
     if (!object) co_return std::move(object.error());
-    upload.frame.align = align;
+    upload.spec.align = align;
     StoredObject& kept = upload.kept[object->entry.run ? object->entry.run->partition : ""];
     if (object->entry.records >= kept.entry.records) kept = std::move(*object);
   }
@@ -262,18 +262,18 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bo
 bool CommitSequence::repeats_objects(const UploadAction& action) const {
   const Intent& intent = *action.redo;
   return intent.details && action.plan->records >= intent.details->records &&
-         intent.writer == lake::writer_string(format_of(intent)->kind, context_.world.version);
+         intent.writer == lake::writer_string(format_of(intent)->kind, context_.sink.version);
 }
 
 // A PUT of an earlier attempt may still reach the bucket. That is harmless only if this attempt writes the
 // same objects and neither names a loss. Otherwise the bucket is not examined until such requests have ended.
-Task<std::optional<RunStop>> CommitSequence::outwait_earlier_attempts(const UploadAction& action) {
+Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const UploadAction& action) {
   if (repeats_objects(action) && action.plan->lost.empty()) {
     const OffsetRanges& first = action.redo->details->offsets;
     const OffsetRanges now = offsets_of(*action.plan);
     if (std::ranges::mismatch(first, now).in1 == first.end()) co_return std::nullopt;
   }
-  const std::int64_t until = restored_at_us_ + context_.world.node.redo_wait_us;
+  const std::int64_t until = restored_at_us_ + context_.sink.node.redo_wait_us;
   if (context_.now_us() < until)
     context_.log.info("redo_waits",
                       {{"k", action.redo->bounds.k}, {"ms", (until - context_.now_us()) / 1000}});
@@ -288,17 +288,17 @@ Task<std::optional<RunStop>> CommitSequence::outwait_earlier_attempts(const Uplo
 // A redo overwrites the first attempt's objects only if it produces the same keys and bytes.
 Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& action, Upload& upload) {
   const Intent& intent = *action.redo;
-  ObjectFrame& frame = upload.frame;
-  frame.format = *format_of(intent);
-  frame.path = context_.redo_path;
+  ObjectSpec& spec = upload.spec;
+  spec.format = *format_of(intent);
+  spec.path = context_.redo_path;
   if (intent.details) {
-    frame.align = *parse_align(intent.details->align);
+    spec.align = *parse_align(intent.details->align);
     redo_records_ = intent.details->records;
     if (repeats_objects(action)) co_return std::nullopt;
   }
-  auto stop = co_await keep_stored_objects(intent.bounds, frame.align, upload);
+  auto stop = co_await keep_stored_objects(intent.bounds, spec.align, upload);
   // An intent of an earlier version does not say whether its keys have `hour=`.
-  const Align other = frame.align == Align::day ? Align::hour : Align::day;
+  const Align other = spec.align == Align::day ? Align::hour : Align::day;
   if (!stop && !intent.details && upload.kept.empty())
     stop = co_await keep_stored_objects(intent.bounds, other, upload);
   if (!stop)
@@ -310,20 +310,20 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
   context_.set_state(QueueState::upload);
   adopted = false;
   Upload upload;
-  upload.frame = {running_format(), context_.path, context_.world.unit.align, context_.world.version};
-  // The records stay in the budget until the last object is built, so that a bucket that hangs cannot fill
-  // the memory.
+  upload.spec = {running_format(), context_.path, context_.sink.unit.align, context_.sink.version};
+  // The records count against the budget until the last object is built, so that an unresponsive bucket
+  // cannot exhaust memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
-  co_await spread_boundary(action);
+  co_await delay_at_boundary(action);
   if (action.redo) {
-    auto stop = refuse_redo(*action.redo);
-    if (!stop) stop = co_await outwait_earlier_attempts(action);
+    auto stop = check_redo_supported(*action.redo);
+    if (!stop) stop = co_await wait_for_earlier_attempts(action);
     if (stop) co_return stop;
   }
-  const AsyncPermits::Permit of_sink = co_await context_.world.windows.take();
-  AsyncPermits& slots = context_.world.window_slots();
-  upload.reserved_slot = &slots == &context_.world.reserved_window;
-  const AsyncPermits::Permit of_node = co_await slots.take();
+  const AsyncSemaphore::Permit sink_slot = co_await context_.sink.windows.acquire();
+  AsyncSemaphore& slots = context_.sink.window_slots();
+  upload.reserved_slot = &slots == &context_.sink.reserved_window;
+  const AsyncSemaphore::Permit node_slot = co_await slots.acquire();
   if (action.redo) {
     const Intent intent = *action.redo;
     auto found = co_await find_finished(context_, lease_, intent);
@@ -342,14 +342,14 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
 Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   context_.set_state(QueueState::commit);
   INVARIANT(finished_.has_value(), "window {} has no finished upload to commit", action.k);
-  if (crash_here(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
+  if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
   const Committed pointer{.k = action.k,
                           .t_end = action.t_end,
                           .manifest = finished_->manifest,
                           .records = finished_->records,
                           .bytes = finished_->bytes,
-                          .committed_at_ms = context_.world.executor.clock().wall_us() / 1000};
-  const std::string key = committed_key(context_.world.unit.sink, context_.queue);
+                          .committed_at_ms = context_.sink.executor.clock().wall_us() / 1000};
+  const std::string key = committed_key(context_.sink.unit.sink, context_.queue);
   const std::string value = encode(pointer);
   auto version = co_await fenced_put("kv commit", key, value, committed_version_);
   if (!version) co_return std::move(version.error());
@@ -373,8 +373,8 @@ void CommitSequence::committed(const EngineStatus& status) {
   row.records += done.records;
   row.bytes += done.bytes;
   if (checkpoint_k_) row.checkpoint_age_windows = status.k - std::min(status.k, *checkpoint_k_);
-  context_.world.shared.metrics.count_window(context_.world.tenant, context_.queue, done.format,
-                                             {.records = done.records, .bytes = done.bytes});
+  context_.sink.shared.metrics.count_window(context_.sink.tenant, context_.queue, done.format,
+                                            {.records = done.records, .bytes = done.bytes});
   const double lag = static_cast<double>(status.lag_us.value_or(0)) / 1e6;
   context_.log.info("window committed", {{"k", status.k},
                                          {"records", done.records},
@@ -396,7 +396,7 @@ Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpo
     if (lease_.lost()) co_return lost_lease();
     s3::PutOptions options;
     options.content_type = kCheckpointContentType;
-    auto put = co_await context_.world.store.put(key, body, std::move(options));
+    auto put = co_await context_.sink.store.put(key, body, std::move(options));
     if (put.ok()) {
       checkpoint_k_ = k;
       context_.row.checkpoint_age_windows = 0;
@@ -404,7 +404,8 @@ Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpo
     }
     const bool last = attempt == kCheckpointAttempts;
     if (last)
-      context_.log.warn("checkpoint_not_written", {{"k", k}, {"error", sentence("put " + key, *put.error)}});
+      context_.log.warn("checkpoint_write_failed",
+                        {{"k", k}, {"error", format_error("put " + key, *put.error)}});
     if (!last) co_await context_.interrupt.pause(attempt * kSecondUs, kStoreWaitUs);
   }
   co_return std::nullopt;

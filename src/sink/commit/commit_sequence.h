@@ -1,6 +1,5 @@
-// The steps that make a window real: intent, objects, manifest, commit pointer, checkpoint (s3-sink.md 10,
-// 11). Each repeats its step in place while the failure may pass, and gives the reason when the run has to
-// end.
+// Makes a window durable by writing its intent, objects, manifest, commit pointer and checkpoint, in that
+// order. Each step retries transient errors and returns a RunStop if the run must end.
 #pragma once
 
 #include <cstdint>
@@ -18,32 +17,31 @@
 
 namespace queen::sink {
 
-// Of one run of a queue. On the sink's executor; one step at a time.
+// Belongs to one run of a queue. Call it on the sink's executor, one step at a time.
 class CommitSequence {
  public:
   CommitSequence(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
   void restored(const Restored& restored);
-  // A finished upload stands in for the upload step.
+  // Uses the finished upload of an earlier attempt in place of upload().
   void adopt(const Manifest& manifest);
 
   Task<std::optional<RunStop>> write_start(std::int64_t t_start);
   Task<std::optional<RunStop>> write_baseline(Baseline baseline);
   Task<std::optional<RunStop>> write_intent(IntentAction action);
-  // Builds and uploads the window, or adopts a finished upload that turned up meanwhile: `adopted` says
-  // which.
+  // Builds and uploads the window. Sets `adopted` if it found and used an earlier finished upload instead.
   Task<std::optional<RunStop>> upload(UploadAction action, bool& adopted);
   Task<std::optional<RunStop>> commit(CommitAction action);
-  // After the engine knows of the commit: counters and log lines.
+  // Updates metrics and logs the window. Call it after WindowEngine::on_committed().
   void committed(const EngineStatus& status);
   Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
 
   // Key of the manifest of the last committed window.
   const std::string& last_manifest() const { return last_manifest_; }
 
-  // Ends the process here when the settings ask for it; true when a test's hook came back.
-  bool crash_here(CrashPoint point);
-  // Why this build cannot redo the intent; nothing when it can.
-  std::optional<RunStop> refuse_redo(const Intent& intent) const;
+  // Aborts the process if QUEEN_S3_CRASH_AT selects `point`. Returns true if a test's crash hook returned.
+  bool maybe_crash(CrashPoint point);
+  // Returns an error if this build cannot write the intent's format.
+  std::optional<RunStop> check_redo_supported(const Intent& intent) const;
 
  private:
   // An upload that is complete in the bucket.
@@ -55,27 +53,26 @@ class CommitSequence {
   };
   // How one window is written.
   struct Upload {
-    ObjectFrame frame;
+    ObjectSpec spec;
     // Objects of an earlier attempt that stay as they are, by partition; the key is empty for layout
     // `merged`.
     std::map<std::string, StoredObject> kept;
     bool reserved_slot = false;
   };
   bool repeats_objects(const UploadAction& action) const;
-  Task<std::optional<RunStop>> outwait_earlier_attempts(const UploadAction& action);
+  Task<std::optional<RunStop>> wait_for_earlier_attempts(const UploadAction& action);
   Task<std::optional<RunStop>> prepare_redo(const UploadAction& action, Upload& upload);
   Task<std::optional<RunStop>> keep_stored_objects(WindowBounds bounds, Align align, Upload& upload);
   Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
                                                         std::uint64_t expect);
-  Task<void> spread_boundary(const UploadAction& action);
+  Task<void> delay_at_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
-  Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectFrame frame);
+  Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);
   Task<std::optional<RunStop>> put_until_done(std::string key, std::shared_ptr<const Bytes> body,
                                               std::string content_type);
-  Task<Result<BuiltObject>> build(std::shared_ptr<const WindowPlan> plan, std::size_t index,
-                                  ObjectFrame frame);
+  Task<Result<BuiltObject>> build(std::shared_ptr<const WindowPlan> plan, std::size_t index, ObjectSpec spec);
   WindowFormat running_format() const {
-    return {.kind = context_.world.unit.kind, .layout = context_.world.unit.layout};
+    return {.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
   }
 
   QueueContext& context_;
@@ -85,7 +82,7 @@ class CommitSequence {
   std::optional<Finished> finished_;
   std::string last_manifest_;
   std::int64_t restored_at_us_ = 0;  // monotonic
-  std::uint64_t redo_records_ = 0;   // in the first attempt of the window being redone
+  std::uint64_t redo_records_ = 0;   // record count of the first attempt at the window being redone
   std::optional<std::uint64_t> checkpoint_k_;
 };
 

@@ -52,9 +52,9 @@ void LossCheck::apply(const OffsetRanges& committed, Candidates& open) {
 }
 
 Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::string key, Candidates& open) {
-  const AsyncPermits::Permit sink_slot = co_await context_.world.windows.take();
-  AsyncPermits& slots = context_.world.window_slots();
-  const AsyncPermits::Permit node_slot = co_await slots.take();
+  const AsyncSemaphore::Permit sink_slot = co_await context_.sink.windows.acquire();
+  AsyncSemaphore& slots = context_.sink.window_slots();
+  const AsyncSemaphore::Permit node_slot = co_await slots.acquire();
   if (!manifests_.contains(k)) {
     auto read = co_await read_manifest(context_, lease_, key);
     if (!read) co_return std::move(read.error());
@@ -101,7 +101,7 @@ Task<std::optional<RunStop>> LossCheck::search_with_retries(std::uint64_t k, std
 }
 
 void LossCheck::warn_unknown(const OffsetRange& range) {
-  if (const auto suppressed = context_.world.limit.pass("loss_unknown", context_.now_us(), kRepeatLogUs))
+  if (const auto suppressed = context_.sink.limit.allow("loss_unknown", context_.now_us(), kLogIntervalUs))
     context_.log.warn("loss_unknown", {{"partition", range.partition},
                                        {"from", range.from},
                                        {"to", range.to},
@@ -121,7 +121,7 @@ void LossCheck::settle(const Candidate& candidate, OffsetRanges& lost) {
   if (range.from <= range.to) lost.push_back(std::move(range));
 }
 
-Task<tl::expected<OffsetRanges, RunStop>> LossCheck::lost_of(std::vector<RemovedRange> removed) {
+Task<tl::expected<OffsetRanges, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed) {
   Candidates open;
   for (const RemovedRange& one : removed) open.emplace(one.range.partition, Candidate{one});
   OffsetRanges lost;

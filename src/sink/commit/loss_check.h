@@ -1,8 +1,6 @@
-// Decides which of the offsets that have left the log are lost: those that no committed window holds or
-// already names as lost.
-//
-// Committed windows account for a prefix of each partition's offsets (PartitionTable::cut). So the newest
-// window that mentions a partition settles it, and windows are read backwards only as far as needed.
+// Decides which offsets removed from the log are lost: those that no committed window contains or already
+// reports as lost. Committed windows cover a prefix of each partition (see PartitionTable::take_window), so
+// windows are read newest first, and the search for a partition ends at the first one that mentions it.
 #pragma once
 
 #include <cstdint>
@@ -15,23 +13,23 @@
 
 namespace queen::sink {
 
-// Of one run of a queue; `context` and `lease` outlive it.
+// Belongs to one run of a queue. `context` and `lease` must outlive it.
 class LossCheck {
  public:
   LossCheck(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
   void restored(const Restored& restored);
-  // A redo has committed a window of an earlier run.
+  // Records that a redo has committed a window of an earlier run.
   void inherit(const CommitAction& window, std::string manifest_key);
   // See Restored::mirrored_since.
   std::int64_t mirrored_since() const { return mirrored_since_; }
   void set_mirrored_since(std::int64_t us) { mirrored_since_ = us; }
 
-  // Fails only if the lease is lost or the task is told to stop.
-  Task<tl::expected<OffsetRanges, RunStop>> lost_of(std::vector<RemovedRange> removed);
+  // Returns the lost parts of `removed`. Fails only if the lease is lost or the task is interrupted.
+  Task<tl::expected<OffsetRanges, RunStop>> find_lost(std::vector<RemovedRange> removed);
 
  private:
   struct Candidate : RemovedRange {
-    bool found = false;  // in a window; range.from is now the offset after that
+    bool found = false;  // a window contains the partition; range.from has moved past it
   };
   using Candidates = std::multimap<std::string, Candidate>;  // by partition
 
@@ -49,7 +47,7 @@ class LossCheck {
   std::int64_t newest_end_ = 0;
   std::int64_t mirrored_since_ = INT64_MAX;
   Baseline baseline_;
-  // What has been downloaded.
+  // Download caches.
   std::map<std::uint64_t, Manifest> manifests_;
   std::map<std::string, OffsetRanges> objects_;
 };

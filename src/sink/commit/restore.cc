@@ -16,7 +16,7 @@ constexpr int kListPage = 1000;
 
 using Rows = std::vector<machine::KvFound>;
 
-// Nothing is in flight yet, so a signal simply ends the run.
+// Nothing has been written yet, so an interrupt ends the run immediately.
 std::optional<RunStop> interrupted(const QueueContext& context, const Lease& lease) {
   if (lease.lost()) return RunStop{QueueState::fenced, "the lease was lost"};
   if (context.interrupt.any()) return RunStop{QueueState::drained, ""};
@@ -27,31 +27,31 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
   machine::KvOp op;
   op.kind = machine::KvKind::get_many;
   op.ns = kKvNamespace;
-  op.keys = {intent_key(context.world.unit.sink, context.queue),
-             committed_key(context.world.unit.sink, context.queue),
-             start_key(context.world.unit.sink, context.queue),
-             first_start_key(context.world.unit.sink),
-             baseline_key(context.world.unit.sink, context.queue),
-             mirror_key(context.world.unit.sink, context.queue),
-             mirror_all_key(context.world.unit.sink)};
+  op.keys = {intent_key(context.sink.unit.sink, context.queue),
+             committed_key(context.sink.unit.sink, context.queue),
+             start_key(context.sink.unit.sink, context.queue),
+             first_start_key(context.sink.unit.sink),
+             baseline_key(context.sink.unit.sink, context.queue),
+             mirror_key(context.sink.unit.sink, context.queue),
+             mirror_all_key(context.sink.unit.sink)};
   Backoff backoff;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
     std::vector<machine::KvOp> ops{op};
-    auto answer = co_await context.world.calls.kv(std::move(ops));
-    if (answer && !answer->ops.empty()) co_return std::move(answer->ops[0].rows);
-    const CallError error = answer ? make_call_error(CallClass::body, 0, "no result") : answer.error();
-    const std::string message = sentence("kv restore", error);
-    context.note_error("kv_failed", message);
+    auto response = co_await context.sink.calls.kv(std::move(ops));
+    if (response && !response->ops.empty()) co_return std::move(response->ops[0].rows);
+    const CallError error = response ? make_call_error(CallClass::body, 0, "no result") : response.error();
+    const std::string message = format_error("kv restore", error);
+    context.record_error("kv_failed", message);
     if (!error.retriable) co_return tl::unexpected(RunStop{QueueState::failed, message});
-    co_await context.interrupt.pause(backoff.next_us(context.world.random, error.retry_after_us));
+    co_await context.interrupt.pause(backoff.next_us(context.sink.random, error.retry_after_us));
   }
 }
 
-// Fills in what the rows say. Nothing, or why the queue cannot run.
-std::optional<RunStop> take_pointers(QueueContext& context, const Rows& rows, Restored& out) {
-  const std::string intent_name = intent_key(context.world.unit.sink, context.queue);
-  const std::string committed_name = committed_key(context.world.unit.sink, context.queue);
+// Parses the intent and the commit pointer into `out`. Fails if the commit pointer is corrupt.
+std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Restored& out) {
+  const std::string intent_name = intent_key(context.sink.unit.sink, context.queue);
+  const std::string committed_name = committed_key(context.sink.unit.sink, context.queue);
   for (const machine::KvFound& row : rows) {
     if (row.key == intent_name) {
       out.intent_version = row.version;
@@ -64,8 +64,8 @@ std::optional<RunStop> take_pointers(QueueContext& context, const Rows& rows, Re
       auto committed = parse_committed(row.value);
       if (!committed)
         return RunStop{QueueState::failed,
-                       fmt::format("the commit pointer {} cannot be read ({}); numbering never "
-                                   "restarts by itself",
+                       fmt::format("the commit pointer {} cannot be read ({}); window numbering is never "
+                                   "restarted automatically",
                                    committed_name, committed.error().what)};
       out.point.committed = std::move(*committed);
     }
@@ -73,7 +73,7 @@ std::optional<RunStop> take_pointers(QueueContext& context, const Rows& rows, Re
   return std::nullopt;
 }
 
-std::optional<RunStop> take_start(const Rows& rows, const std::string& key,
+std::optional<RunStop> load_start(const Rows& rows, const std::string& key,
                                   std::optional<std::int64_t>& out) {
   const auto row = std::ranges::find(rows, key, &machine::KvFound::key);
   if (row == rows.end()) return std::nullopt;
@@ -84,8 +84,8 @@ std::optional<RunStop> take_start(const Rows& rows, const std::string& key,
   return std::nullopt;
 }
 
-void take_coverage(QueueContext& context, const Rows& rows, Restored& out) {
-  const std::string& sink = context.world.unit.sink;
+void load_coverage(QueueContext& context, const Rows& rows, Restored& out) {
+  const std::string& sink = context.sink.unit.sink;
   Result<std::int64_t> start = Error{Errc::not_found, ""};
   for (const machine::KvFound& row : rows) {
     if (row.key == mirror_key(sink, context.queue) || row.key == mirror_all_key(sink))
@@ -107,28 +107,28 @@ const Intent* pending_intent(const RestorePoint& point) {
 
 Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, const Rows& rows,
                                            Restored& out) {
-  const UnitSettings& unit = context.world.unit;
+  const UnitSettings& unit = context.sink.unit;
   if (unit.start == StartFrom::earliest) out.start = StartFrom::earliest;
   if (unit.start == StartFrom::earliest || out.point.committed) co_return std::nullopt;
-  if (auto stop = take_start(rows, start_key(unit.sink, context.queue), out.point.start)) co_return stop;
+  if (auto stop = load_start(rows, start_key(unit.sink, context.queue), out.point.start)) co_return stop;
   if (unit.start == StartFrom::latest || out.point.start) co_return std::nullopt;
   std::optional<std::int64_t> first_start;
-  if (auto stop = take_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
+  if (auto stop = load_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
   ChangedRequest request;
   request.limit = 1;
   request.with_queue_created_at = true;
   Backoff backoff;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return stop;
-    const auto page = co_await context.world.calls.changed(context.queue, request);
+    const auto page = co_await context.sink.calls.changed(context.queue, request);
     if (page) {
       // A queue that does not exist yet can only be created after the first start.
       const bool old = page->queue_created_at && first_start && *page->queue_created_at < *first_start;
       out.start = old ? StartFrom::latest : StartFrom::earliest;
       co_return std::nullopt;
     }
-    context.note_error("discovery_failed", sentence("discovery", page.error()));
-    co_await context.interrupt.pause(backoff.next_us(context.world.random, page.error().retry_after_us));
+    context.record_error("discovery_failed", format_error("discovery", page.error()));
+    co_await context.interrupt.pause(backoff.next_us(context.sink.random, page.error().retry_after_us));
   }
 }
 
@@ -146,7 +146,7 @@ Task<std::optional<RunStop>> resolve_paths(QueueContext& context, Lease& lease, 
     if (keys && !keys->empty()) context.path = *full;
   }
   context.redo_path = context.path;
-  if (intent != nullptr && intent->details && intent->details->bucket == context.world.unit.bucket)
+  if (intent != nullptr && intent->details && intent->details->bucket == context.sink.unit.bucket)
     context.redo_path.prefix = intent->details->prefix;
   context.row.key_segment = queue_segment(context.path);
   context.publish();
@@ -181,7 +181,7 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
   Backoff backoff;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
-    const auto page = co_await context.world.store.list(prefix, after, kListPage);
+    const auto page = co_await context.sink.store.list(prefix, after, kListPage);
     if (!page.ok()) {
       auto stop = co_await wait_to_retry(context, lease, backoff, "list " + prefix, *page.error);
       if (stop) co_return tl::unexpected(std::move(*stop));
@@ -202,12 +202,12 @@ Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease
   Backoff backoff;
   std::string key = manifest_key(context.path, k);
   if (auto stop = interrupted(context, lease)) co_return stop;
-  auto manifest = co_await context.world.store.head(key);
+  auto manifest = co_await context.sink.store.head(key);
   while (!manifest.ok()) {
     auto stop = co_await wait_to_retry(context, lease, backoff, "head " + key, *manifest.error);
     if (!stop) stop = interrupted(context, lease);
     if (stop) co_return stop;
-    manifest = co_await context.world.store.head(key);
+    manifest = co_await context.sink.store.head(key);
   }
   if (!*manifest.value) {
     auto object = co_await find_later_object(context, lease, k, t_end);
@@ -217,7 +217,7 @@ Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease
   }
   // Another node may have taken the lease and written the window since the pointer was read.
   const auto refreshed = co_await lease.refresh();
-  if (!refreshed) co_return RunStop{QueueState::fenced, sentence("lease refresh", refreshed.error())};
+  if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return bucket_ahead(context.path, key);
 }
 
@@ -225,17 +225,18 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
   context.log.warn("checkpoint_unreadable", {{"error", why}});
 }
 
-// True: the request is to be made again. A store that asks to slow down gets its time (HD-6): going on
-// without the checkpoint would make it many more requests to come.
-Task<bool> waited_out(QueueContext& context, Lease& lease, Backoff& backoff, const s3::S3Error& error) {
+// Backs off after a throttling error and returns true if the request should be retried. Continuing without
+// the checkpoint would cause many more requests later.
+Task<bool> retry_if_throttled(QueueContext& context, Lease& lease, Backoff& backoff,
+                              const s3::S3Error& error) {
   if (!error.throttled || interrupted(context, lease)) co_return false;
-  context.note_error("get_failed", sentence("checkpoint", error));
-  const std::int64_t wait = backoff.next_us(context.world.random, error.retry_after_us);
+  context.record_error("get_failed", format_error("checkpoint", error));
+  const std::int64_t wait = backoff.next_us(context.sink.random, error.retry_after_us);
   co_await context.interrupt.pause(std::max(kSecondUs, wait));
   co_return !interrupted(context, lease);
 }
 
-// The highest checkpoint at or below `k_max`. Any failure costs a longer read and nothing else.
+// Returns the highest checkpoint number up to `k_max`. A failure only causes more of the log to be reread.
 Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease,
                                                      std::uint64_t k_max) {
   std::optional<std::uint64_t> newest;
@@ -243,14 +244,14 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
   Backoff backoff;
   while (true) {
     if (interrupted(context, lease)) co_return std::nullopt;
-    auto page = co_await context.world.store.list(checkpoint_prefix(context.path), after, kListPage);
+    auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after, kListPage);
     if (!page.ok()) {
-      const bool again = co_await waited_out(context, lease, backoff, *page.error);
+      const bool again = co_await retry_if_throttled(context, lease, backoff, *page.error);
       if (again) continue;
-      warn_checkpoint(context, sentence("list", *page.error));
+      warn_checkpoint(context, format_error("list", *page.error));
       co_return std::nullopt;
     }
-    if (page.value->stuck) co_return std::nullopt;  // the store's client has warned
+    if (page.value->stuck) co_return std::nullopt;  // the S3 client has logged a warning
     for (const std::string& key : page.value->keys) {
       const auto k = parse_checkpoint_key(context.path, key);
       if (k && *k <= k_max) newest = std::max(newest.value_or(0), *k);
@@ -269,23 +270,25 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   if (!k || interrupted(context, lease)) co_return std::nullopt;
   const std::string key = checkpoint_key(context.path, *k);
   Backoff backoff;
-  auto object = co_await context.world.store.get(key, kCheckpointBytesMax);
+  auto object = co_await context.sink.store.get(key, kCheckpointBytesMax);
   while (!object.ok()) {
-    const bool again = co_await waited_out(context, lease, backoff, *object.error);
+    const bool again = co_await retry_if_throttled(context, lease, backoff, *object.error);
     if (!again) break;
-    object = co_await context.world.store.get(key, kCheckpointBytesMax);
+    object = co_await context.sink.store.get(key, kCheckpointBytesMax);
   }
   if (!object.ok()) {
-    warn_checkpoint(context, sentence("get " + key, *object.error));
+    warn_checkpoint(context, format_error("get " + key, *object.error));
     co_return std::nullopt;
   }
   if (!*object.value) {
-    warn_checkpoint(context, key + " is listed but not there");
+    warn_checkpoint(context, key + " is listed but does not exist");
     co_return std::nullopt;
   }
   auto decoded = decode_checkpoint(**object.value);
   if (decoded && decoded->k <= k_max) co_return std::move(*decoded);
-  warn_checkpoint(context, key + ": " + (decoded ? "is of another window" : decoded.error().what));
+  warn_checkpoint(
+      context,
+      key + ": " + (decoded ? "its window number is ahead of the commit pointer" : decoded.error().what));
   co_return std::nullopt;
 }
 
@@ -295,8 +298,8 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   Restored out;
   auto rows = co_await read_pointers(context, lease);
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
-  if (auto damaged = take_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*damaged));
-  take_coverage(context, *rows, out);
+  if (auto corrupt = load_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*corrupt));
+  load_coverage(context, *rows, out);
   auto stop = co_await resolve_start(context, lease, *rows, out);
   if (!stop) stop = co_await resolve_paths(context, lease, out.point);
   if (stop) co_return tl::unexpected(std::move(*stop));
@@ -307,7 +310,7 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   // A queue that does not exist starts a run every few seconds.
   const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
   if (committed_k > 0 || !checked)
-    co_await context.interrupt.pause(spread_us(context.world.random, kRestoreSpreadUs));
+    co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
   if (committed_k > 0) out.point.checkpoint = co_await read_checkpoint(context, lease, committed_k);
   const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
   if (!checked) stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
@@ -322,7 +325,7 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
   Backoff backoff;
   while (true) {
     if (lease.lost()) co_return tl::unexpected(RunStop{QueueState::fenced, "the lease was lost"});
-    auto object = co_await context.world.store.get(key, kManifestBytesMax);
+    auto object = co_await context.sink.store.get(key, kManifestBytesMax);
     if (object.ok()) {
       if (!*object.value) co_return std::optional<Manifest>();
       auto manifest = parse_manifest(**object.value);
@@ -330,7 +333,7 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
         context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
       if (manifest && manifest->bounds != intent.bounds)
         co_return tl::unexpected(bucket_ahead(context.redo_path, key));
-      if (!manifest || !matches(*manifest, intent, context.world.unit.sink, context.path))
+      if (!manifest || !matches(*manifest, intent, context.sink.unit.sink, context.path))
         co_return std::optional<Manifest>();
       co_return std::optional<Manifest>(std::move(*manifest));
     }
@@ -339,9 +342,9 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
   }
 }
 
-Task<void> compare_paths(QueueContext& context, Committed last) {
-  if (std::exchange(context.paths_compared, true)) co_return;
-  auto object = co_await context.world.store.get(last.manifest, kManifestBytesMax);
+Task<void> warn_if_alignment_changed(QueueContext& context, Committed last) {
+  if (std::exchange(context.alignment_checked, true)) co_return;
+  auto object = co_await context.sink.store.get(last.manifest, kManifestBytesMax);
   if (!object.ok() || !*object.value) co_return;
   auto manifest = parse_manifest(**object.value);
   if (!manifest || manifest->objects.empty()) co_return;
@@ -350,15 +353,15 @@ Task<void> compare_paths(QueueContext& context, Committed last) {
   if (day == std::string::npos) co_return;
   const auto next = key.find('/', day + 1);
   const bool by_hour = next != std::string::npos && key.compare(next, 6, "/hour=") == 0;
-  if (by_hour == (context.world.unit.align != Align::day)) co_return;
+  if (by_hour == (context.sink.unit.align != Align::day)) co_return;
   context.log.warn(
       "alignment_changed",
       {{"prefix", context.path.prefix},
-       {"align", name_of(context.world.unit.align)},
-       {"why", by_hour ? "windows with hour= in their path are under this prefix, new ones have none: "
-                         "readers see two forms; set another QUEEN_S3_PREFIX"
-                       : "windows without hour= in their path are under this prefix, new ones have it: "
-                         "readers see two forms; set another QUEEN_S3_PREFIX"}});
+       {"align", name_of(context.sink.unit.align)},
+       {"reason", by_hour ? "windows with hour= in their path are under this prefix, new ones have none: "
+                            "readers see two forms; set another QUEEN_S3_PREFIX"
+                          : "windows without hour= in their path are under this prefix, new ones have it: "
+                            "readers see two forms; set another QUEEN_S3_PREFIX"}});
 }
 
 }  // namespace queen::sink

@@ -1,5 +1,4 @@
-// What a new owner of a queue finds: the KV documents, the newest usable checkpoint, a finished upload
-// (s3-sink.md 8.2, 10.4, 11; HD-12).
+// Recovers a queue's state for a new owner: KV documents, the newest usable checkpoint and finished uploads.
 #pragma once
 
 #include <cstdint>
@@ -15,25 +14,25 @@ namespace queen::sink {
 struct Restored {
   RestorePoint point;
   StartFrom start = StartFrom::latest;  // never `new_queues`
-  std::uint64_t committed_version = 0;  // of the pointer's row, 0 = absent
-  std::uint64_t intent_version = 0;     // of the intent's row, also when it does not parse
+  std::uint64_t committed_version = 0;  // KV version of the commit pointer; 0 if absent
+  std::uint64_t intent_version = 0;     // KV version of the intent, even if it is corrupt
   // A partition created from this time on belongs in the lake from offset 0. Log time, µs.
   std::int64_t mirrored_since = INT64_MAX;
   std::optional<Baseline> baseline;
 };
 
-// Waits through retriable failures. A stop or a lost lease while waiting ends it as drained or fenced.
+// Loads the state, retrying transient errors. Returns `drained` if interrupted, `fenced` if the lease is
+// lost.
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease);
 
-// The manifest of the finished upload of `intent`; nothing when there is none, or one that is not of this
-// intent. A retriable failure is waited out and never read as "not there". A manifest with other bounds
-// fails the queue: the bucket is ahead.
+// Returns the manifest of the finished upload of `intent`, or nullopt if none matches. Transient errors are
+// retried, never treated as absence. Fails if the manifest has different bounds, which means that the bucket
+// is ahead of the data directory.
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
                                                                    Intent intent);
 
-// Warns, once in the life of the task, when the last committed window stands under a path of another form
-// than this alignment writes: readers that take day and hour from the path would see two (HD-17). A window
-// that cannot be looked at is passed over.
-Task<void> compare_paths(QueueContext& context, Committed last);
+// Warns, once per task, if the last committed window and the current alignment disagree on `hour=` in keys,
+// because readers would see two partitioning schemes. Read errors are ignored.
+Task<void> warn_if_alignment_changed(QueueContext& context, Committed last);
 
 }  // namespace queen::sink

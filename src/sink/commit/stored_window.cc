@@ -46,7 +46,7 @@ Task<tl::expected<Bytes, RunStop>> download(QueueContext& context, Lease& lease,
                                             std::uint64_t bytes_max) {
   Backoff backoff;
   while (!lease.lost()) {
-    auto object = co_await context.world.store.get(key, bytes_max);
+    auto object = co_await context.sink.store.get(key, bytes_max);
     if (object.ok() && !*object.value) co_return cannot_read(key, "no such key");
     if (object.ok()) co_return std::move(**object.value);
     auto stop = co_await wait_to_retry(context, lease, backoff, "get " + key, *object.error);
@@ -60,12 +60,12 @@ Task<tl::expected<Bytes, RunStop>> download(QueueContext& context, Lease& lease,
 Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
                                            std::string what, s3::S3Error error) {
   if (lease.lost()) co_return fenced_stop();
-  const std::string message = sentence(what, error);
-  context.note_error("get_failed", message);
+  const std::string message = format_error(what, error);
+  context.record_error("get_failed", message);
   if (context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
   if (!error.retriable && error.failure != s3::Failure::cancelled)
     co_return RunStop{QueueState::failed, message};
-  const std::int64_t wait = backoff.next_us(context.world.random, error.retry_after_us);
+  const std::int64_t wait = backoff.next_us(context.sink.random, error.retry_after_us);
   co_await context.interrupt.pause(std::max(kSecondUs, wait));
   co_return std::nullopt;
 }
@@ -76,7 +76,7 @@ Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& co
   std::string after;
   Backoff backoff;
   while (!lease.lost()) {
-    auto page = co_await context.world.store.list(prefix, after, kKeysPerPage);
+    auto page = co_await context.sink.store.list(prefix, after, kKeysPerPage);
     if (!page.ok()) {
       auto stop = co_await wait_to_retry(context, lease, backoff, "list " + prefix, *page.error);
       if (stop) co_return tl::unexpected(std::move(*stop));
@@ -98,11 +98,11 @@ Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lea
   if (!body) co_return tl::unexpected(std::move(body.error()));
   using Value = Result<StoredObject>;
   auto start = [&](UniqueFunction<void(Value)> done) {
-    context.world.builder().post([key, layout, bytes = std::move(*body), done = std::move(done)]() mutable {
-      done(guarded([&] { return decode_object(key, bytes, layout); }));
+    context.sink.builder().post([key, layout, bytes = std::move(*body), done = std::move(done)]() mutable {
+      done(catch_exceptions([&] { return decode_object(key, bytes, layout); }));
     });
   };
-  auto awaiter = callback_result<Value>(context.world.executor, start);
+  auto awaiter = callback_result<Value>(context.sink.executor, start);
   Value object = co_await awaiter;
   if (!object) co_return cannot_read(key, object.error().what);
   co_return std::move(*object);

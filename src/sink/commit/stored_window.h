@@ -18,11 +18,11 @@ inline constexpr std::uint64_t kManifestBytesMax = 1ULL << 30;
 struct StoredObject {
   ManifestObject entry;
   OffsetRanges offsets;
-  std::optional<std::int64_t> min_ts, max_ts;  // µs; nothing without a record
+  std::optional<std::int64_t> min_ts, max_ts;  // µs; unset if there are no records
 };
 
-// Reports a failed read of the bucket and waits for the next attempt. Returns why the run ends instead: the
-// error is permanent, the lease is lost, or the task was told to stop.
+// Reports a failed bucket read and backs off. Returns a RunStop instead if the error is permanent, the lease
+// is lost or the task is interrupted.
 Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
                                            std::string what, s3::S3Error error);
 

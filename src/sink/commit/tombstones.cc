@@ -15,14 +15,14 @@ std::string mirror_all_key(std::string_view sink) {
 }
 
 Tombstone parse_tombstone(std::string key, std::string_view json) {
-  Tombstone damaged{key, {}, {}};
+  Tombstone corrupt{key, {}, {}};
   simdjson::dom::parser parser;
   const auto document = detail::parse_json(parser, json, "the tombstone");
-  if (!document) return damaged;
+  if (!document) return corrupt;
   detail::JsonFields fields("the tombstone", *document);
   Tombstone out{std::move(key), fields.text("queue"), {}};
   const auto partitions = fields.array("partitions");
-  if (!partitions) return damaged;
+  if (!partitions) return corrupt;
   for (const simdjson::dom::element element : *partitions) {
     detail::JsonFields item("a partition", element);
     ChangedRow row{.name = item.text("name"),
@@ -31,8 +31,8 @@ Tombstone parse_tombstone(std::string key, std::string_view json) {
                    .log_start = item.count("logStart"),
                    .last_write_at = item.integer("lastWriteAt"),
                    .created_at = item.integer("createdAt")};
-    if (!item.ok() || !row.id || row.last_offset < 0 || row.last_offset == INT64_MAX) return damaged;
-    if (row.log_start > static_cast<std::uint64_t>(row.last_offset) + 1) return damaged;
+    if (!item.ok() || !row.id || row.last_offset < 0 || row.last_offset == INT64_MAX) return corrupt;
+    if (row.log_start > static_cast<std::uint64_t>(row.last_offset) + 1) return corrupt;
     out.partitions.push_back(std::move(row));
   }
   return out;
@@ -47,10 +47,10 @@ Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& 
   std::vector<std::string> queues;
   while (true) {
     std::vector<machine::KvOp> ops{op};
-    const auto answer = co_await calls.kv(std::move(ops));
-    if (!answer) co_return tl::unexpected(answer.error());
-    if (answer->ops.empty() || answer->ops[0].rows.empty()) co_return queues;
-    const machine::KvFound& row = answer->ops[0].rows.front();
+    const auto response = co_await calls.kv(std::move(ops));
+    if (!response) co_return tl::unexpected(response.error());
+    if (response->ops.empty() || response->ops[0].rows.empty()) co_return queues;
+    const machine::KvFound& row = response->ops[0].rows.front();
     std::string queue = parse_tombstone(row.key, row.value).queue;
     const std::string prefix = machine::tombstone_prefix(sink, queue);
     op.after = row.key;

@@ -1,4 +1,4 @@
-// The KV rows in which the broker tells a sink of removed partitions (docs/formats/bucket.md).
+// Reads the KV rows in which the broker records deleted partitions for a sink (docs/formats/bucket.md).
 #pragma once
 
 #include <string>
@@ -11,14 +11,14 @@ namespace queen::sink {
 
 inline constexpr std::uint32_t kTombstonesPerCall = 32;
 
-// Key of the row that asks for the tombstones of one queue, or of all.
+// Keys of the rows that subscribe a sink to the tombstones of one queue or of all queues.
 std::string mirror_key(std::string_view sink, std::string_view queue);
 std::string mirror_all_key(std::string_view sink);
 
-// A damaged row gives a tombstone without queue and partitions.
+// A corrupt row yields a tombstone that has only its key.
 Tombstone parse_tombstone(std::string key, std::string_view json);
 
-// One call for each queue found, and one more.
+// Lists the queues that have tombstones. Makes one KV call per queue, plus one.
 Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& calls, std::string sink);
 
 }  // namespace queen::sink

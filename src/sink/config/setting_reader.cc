@@ -14,7 +14,7 @@ std::optional<std::string> SettingReader::text(std::string_view variable) const 
 
 std::string SettingReader::required(std::string_view variable) {
   auto value = text(variable);
-  if (!value) refuse(fmt::format("{} is not set. {}", name(variable), setting_row(variable).help));
+  if (!value) fail(fmt::format("{} is not set. {}", name(variable), setting_row(variable).help));
   return value.value_or("");
 }
 
@@ -26,9 +26,9 @@ std::int64_t SettingReader::number(std::string_view variable, std::int64_t fallb
   const char* end = value->data() + value->size();
   const auto [stop, code] = std::from_chars(value->data(), end, parsed);
   if (code == std::errc::invalid_argument || stop != end) {
-    refuse(fmt::format("{}={} is not a whole number in {}. {}", name(variable), *value, row.range, row.help));
+    fail(fmt::format("{}={} is not a whole number in {}. {}", name(variable), *value, row.range, row.help));
   } else if (code != std::errc() || parsed < row.min || parsed > row.max) {
-    refuse(fmt::format("{}={} is outside {}. {}", name(variable), *value, row.range, row.help));
+    fail(fmt::format("{}={} is outside {}. {}", name(variable), *value, row.range, row.help));
   }
   return parsed;
 }
@@ -41,7 +41,7 @@ std::int64_t SettingReader::plain_integer(std::string_view variable, std::int64_
   const char* end = value->data() + value->size();
   const auto [stop, code] = std::from_chars(value->data(), end, parsed);
   if (code != std::errc() || stop != end || parsed < row.min || parsed > row.max)
-    refuse(fmt::format("{}={} is not an integer in {}", name(variable), *value, row.range));
+    fail(fmt::format("{}={} is not an integer in {}", name(variable), *value, row.range));
   return parsed;
 }
 
@@ -55,7 +55,7 @@ bool SettingReader::boolean(std::string_view variable, bool fallback) {
   for (const char* no : {"false", "0", "no", "off"}) {
     if (word == no) return false;
   }
-  refuse(fmt::format("{}={} is not a boolean: use true or false", name(variable), *value));
+  fail(fmt::format("{}={} is not a boolean: use true or false", name(variable), *value));
   return fallback;
 }
 

@@ -1,5 +1,5 @@
-// Reads settings one by one and keeps the first refusal, so that the lists of settings are plain lists. Used
-// for the variables of the environment and for the document of a tenant alike (s3-sink.md 4.5).
+// Parses settings from the environment or a tenant document. The reader keeps the first error, so that
+// callers can read every setting and check once.
 #pragma once
 
 #include <fmt/format.h>
@@ -17,31 +17,31 @@
 
 namespace queen::sink::detail {
 
-// Where values come from, and what a sentence calls a setting.
+// Provides the values of settings, and their names for error messages.
 class SettingSource {
  public:
   virtual ~SettingSource() = default;
-  // As written; blank counts as unset.
+  // Returns the unparsed value. A blank value counts as unset.
   virtual std::optional<std::string> raw(const SettingRow& row) const = 0;
-  // A setting that was given as a list of names; nothing when it was given as text or not at all.
+  // Returns the value if it was given as a list.
   virtual std::optional<std::vector<std::string>> list(const SettingRow& row) const = 0;
   virtual std::string name(const SettingRow& row) const = 0;
 };
 
-// Settings are asked for by the name of their variable, which settings_table.h holds.
+// Settings are identified by their environment variable name in settings_table.h.
 class SettingReader {
  public:
   explicit SettingReader(const SettingSource& source) : source_(source) {}
 
   std::string name(std::string_view variable) const { return source_.name(setting_row(variable)); }
-  // Trimmed.
+  // Returns the trimmed value, or nullopt if it is unset or blank.
   std::optional<std::string> text(std::string_view variable) const;
   std::optional<std::vector<std::string>> list(std::string_view variable) const {
     return source_.list(setting_row(variable));
   }
   std::string required(std::string_view variable);
   std::int64_t number(std::string_view variable, std::int64_t fallback);
-  // The two variables whose refusal is one sentence for every mistake (s3-sink.md 4.2).
+  // Like number(), but uses one message for both syntax and range errors.
   std::int64_t plain_integer(std::string_view variable, std::int64_t fallback);
   bool boolean(std::string_view variable, bool fallback);
 
@@ -50,7 +50,7 @@ class SettingReader {
     const char* word;
     T value;
   };
-  // `what` as in "is not <what>"; `more` is added after the accepted values.
+  // Parses an enumerated value. The error reads "is not <what>", lists the choices and ends with `more`.
   template <class T>
   T choice(std::string_view variable, T fallback, const char* what, std::initializer_list<Choice<T>> choices,
            std::string_view more = "") {
@@ -62,18 +62,18 @@ class SettingReader {
       if (word == lower_ascii(one.word)) return one.value;
       accepted += fmt::format("{}{}", accepted.empty() ? "" : ", ", one.word);
     }
-    refuse(fmt::format("{}={} is not {}: use one of {}{}", name(variable), *value, what, accepted, more));
+    fail(fmt::format("{}={} is not {}: use one of {}{}", name(variable), *value, what, accepted, more));
     return fallback;
   }
 
-  void refuse(std::string sentence) {
-    if (!refusal_) refusal_ = std::move(sentence);
+  void fail(std::string message) {
+    if (!error_) error_ = std::move(message);
   }
-  const std::optional<std::string>& refusal() const { return refusal_; }
+  const std::optional<std::string>& error() const { return error_; }
 
  private:
   const SettingSource& source_;
-  std::optional<std::string> refusal_;
+  std::optional<std::string> error_;
 };
 
 }  // namespace queen::sink::detail

@@ -16,7 +16,7 @@ namespace {
 
 using detail::SettingReader;
 
-constexpr std::string_view kLead = "QUEEN_S3_EMBEDDED=true: ";
+constexpr std::string_view kErrorPrefix = "QUEEN_S3_EMBEDDED=true: ";
 
 constexpr std::array<std::pair<std::string_view, CrashPoint>, 5> kCrashPoints = {{
     {"after_intent", CrashPoint::after_intent},
@@ -34,7 +34,7 @@ class Environment final : public detail::SettingSource {
     return std::nullopt;
   }
   std::string name(const SettingRow& row) const override { return row.name; }
-  // Of a variable that is no setting of the sink.
+  // Reads a variable that is not in the settings table.
   std::string other(std::string_view variable) const { return trim(lookup_(variable).value_or("")); }
 
  private:
@@ -51,7 +51,7 @@ void read_instance(const SettingReader& reader, const Environment& environment,
   std::string host = environment.other("HOSTNAME");
   if (host.empty()) host = trim(context.os_host_name);
   if (host.empty()) host = "localhost";
-  // Node 0 means that the node has no id of its own, so that two of them could not be told apart.
+  // Node id 0 means unassigned, so it cannot make the name unique.
   if (context.node_id == 0) {
     node.instance = fmt::format("s3-{:016x}", context.random_bits);
     node.instance_generated = true;
@@ -67,7 +67,7 @@ CrashPoint read_crash_point(SettingReader& reader) {
                                    [&](const auto& one) { return one.first == word; });
   if (found != kCrashPoints.end()) return found->second;
   if (word != "never" && word != "off" && word != "none")
-    reader.refuse(
+    reader.fail(
         fmt::format("QUEEN_S3_CRASH_AT={} is not a fault point: use never, after_intent, mid_upload, "
                     "after_upload, before_commit or after_commit",
                     *point));
@@ -94,11 +94,11 @@ NodeSettings read_node(SettingReader& reader, const Environment& environment,
   return node;
 }
 
-// Any setting of a sink that is set while nothing turns the sink on is a mistake.
-void refuse_settings_without_queues(SettingReader& reader) {
+// Per-sink settings are an error unless QUEEN_S3_QUEUES enables the sink.
+void reject_settings_without_queues(SettingReader& reader) {
   for (const SettingRow& row : kSettingRows) {
     if (row.scope != SettingScope::queues || !reader.text(row.name)) continue;
-    reader.refuse(fmt::format(
+    reader.fail(fmt::format(
         "{} is set but QUEEN_S3_QUEUES is not: QUEEN_S3_QUEUES turns the sink of the environment on",
         row.name));
   }
@@ -118,7 +118,7 @@ Result<SinkSettings> read_settings(const Lookup& lookup, const SettingsContext& 
   SettingReader reader(environment);
   SinkSettings out;
   if (const std::string partitions = environment.other("QUEEN_S3_PARTITIONS"); !partitions.empty())
-    reader.refuse(
+    reader.fail(
         fmt::format("QUEEN_S3_PARTITIONS={} is not supported: partitions are found through POST "
                     "/api/v1/partitions/changed, and a static list has no safeTime to close a window against",
                     partitions));
@@ -129,9 +129,9 @@ Result<SinkSettings> read_settings(const Lookup& lookup, const SettingsContext& 
   if (reader.text("QUEEN_S3_QUEUES")) {
     out.environment = detail::read_unit(reader);
   } else {
-    refuse_settings_without_queues(reader);
+    reject_settings_without_queues(reader);
   }
-  if (reader.refusal()) return Error{Errc::invalid, std::string(kLead) + *reader.refusal()};
+  if (reader.error()) return Error{Errc::invalid, std::string(kErrorPrefix) + *reader.error()};
   return out;
 }
 

@@ -1,4 +1,4 @@
-// The settings of the sink as the rooms use them, read once at boot (s3-sink.md 4). Rows: settings_table.h.
+// Parsed sink settings, read once at startup. settings_table.h describes each setting.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@ namespace queen::sink {
 
 inline constexpr std::uint64_t kMiB = 1ULL << 20;
 
-// The places where a crash test ends the process (s3-sink.md 10.1).
+// Points in the commit sequence at which a crash test can abort the process.
 enum class CrashPoint : std::uint8_t {
   never,
   after_intent,
@@ -29,10 +29,10 @@ enum class CrashPoint : std::uint8_t {
 };
 std::string_view name_of(CrashPoint point);
 
-// One sink: what is copied, where to and how.
+// Settings of one sink: source queues, destination and format.
 struct UnitSettings {
   bool all_queues = false;          // `*`; then `queues` is empty
-  std::vector<std::string> queues;  // at least one otherwise, in the order given, each once
+  std::vector<std::string> queues;  // unique, in the order given; not empty unless `all_queues`
   std::string endpoint;             // without a trailing slash
   std::string region;
   std::string bucket;
@@ -42,7 +42,7 @@ struct UnitSettings {
   bool path_style = false;
   s3::Sse sse = s3::Sse::off;
   std::string sse_kms_key_id;
-  lake::Kind kind;  // the codec is the one of its format
+  lake::Kind kind;  // format and codec
   Layout layout = Layout::merged;
   Align align = Align::hour;
   StartFrom start = StartFrom::latest;
@@ -51,9 +51,9 @@ struct UnitSettings {
   std::string sink = "default";
 };
 
-// What all sinks of a node share. µs and bytes.
+// Settings shared by all sinks of a node.
 struct NodeSettings {
-  int threads = 1;  // that build objects
+  int threads = 1;  // object encoding threads
   std::int64_t shutdown_grace_us = 30'000'000;
   std::uint64_t memory_bytes = 512ULL << 20;
   int fetch_concurrency = 4;
@@ -64,37 +64,37 @@ struct NodeSettings {
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
   std::uint64_t checkpoint_every = 20;
   std::string instance;             // never blank
-  bool instance_generated = false;  // made up because there was nothing to build it from
+  bool instance_generated = false;  // `instance` is random because the node has no id
   CrashPoint crash_at = CrashPoint::never;
 };
 
 struct SinkSettings {
-  std::optional<UnitSettings> environment;  // the default tenant's sink; nothing without QUEEN_S3_QUEUES
+  std::optional<UnitSettings> environment;  // the default tenant's sink; unset without QUEEN_S3_QUEUES
   NodeSettings node;
-  std::vector<std::string> ignored;  // variables of a standalone edition that are set; one warning names them
+  std::vector<std::string> ignored;  // standalone-sink variables that are set but have no effect
 };
 
-// What the machine and the node add to the variables.
+// Host and node properties from which defaults are derived.
 struct SettingsContext {
   std::uint64_t node_id = 1;
   unsigned cores = 1;
   std::string os_host_name;       // may be blank
-  std::uint64_t random_bits = 0;  // for a made-up instance name
+  std::uint64_t random_bits = 0;  // for a generated instance name
 };
 
 using Lookup = std::function<std::optional<std::string>(std::string_view)>;
 
-// Reads every variable of settings_table.h but QUEEN_S3_EMBEDDED, which the caller has found to be true.
-// Blank is unset, values are trimmed, enumerated values ignore case. Errors: invalid; the sentence starts
-// with `QUEEN_S3_EMBEDDED=true: ` and names the variable (s3-sink.md 4.5); it never holds the secret key.
+// Reads every variable in settings_table.h except QUEEN_S3_EMBEDDED, which must be true. Values are trimmed,
+// blank means unset, and enumerated values ignore case. Errors: invalid. The message starts with
+// `QUEEN_S3_EMBEDDED=true: `, names the variable and never contains the secret key.
 Result<SinkSettings> read_settings(const Lookup& lookup, const SettingsContext& context);
 
-// The line at start: every setting as the environment spells it. Never the secret, of a KMS key id only the
-// last four characters (s3-sink.md 24).
+// Formats the settings for the startup log. Omits the credentials and all but the last four characters of a
+// KMS key id.
 std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::string_view tenant,
                        std::string_view version);
 
-// The settings of the client that `unit` asks for.
+// Returns the S3 client settings for `unit`.
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node);
 
 }  // namespace queen::sink

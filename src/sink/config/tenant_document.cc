@@ -20,7 +20,7 @@ using simdjson::dom::element;
 using simdjson::dom::element_type;
 
 constexpr std::string_view kSecretVariable = "QUEEN_S3_SECRET_KEY";
-constexpr std::size_t kQuotedMax = 200;  // characters of a value or a name that a sentence repeats
+constexpr std::size_t kQuotedMax = 200;  // bytes of a name or value quoted in an error
 
 std::string quoted(std::string text) {
   if (text.size() > kQuotedMax) text.resize(kQuotedMax);
@@ -44,7 +44,7 @@ std::string_view kind_of(const element& value) {
   }
 }
 
-// A secret that is misspelt must not be stored in clear (rulings, S3 sink 12).
+// Detects misspelled secret fields, which must not be stored in plaintext.
 bool looks_secret(std::string_view field) {
   if (field == "accessKey" || field == "sseKmsKeyId") return false;
   const std::string name = lower_ascii(field);
@@ -71,7 +71,7 @@ std::string field_names() {
   return out;
 }
 
-// The fields of a document by their JSON types; ranges and choices are the reader's.
+// Checks the JSON types of a document's fields. SettingReader checks ranges and choices.
 class Document final : public detail::SettingSource {
  public:
   explicit Document(std::string secret_key) : secret_key_(std::move(secret_key)) {}
@@ -90,42 +90,44 @@ class Document final : public detail::SettingSource {
     return row.name == kSecretVariable ? "the secret key" : row.field;
   }
 
-  // Nothing, or why `field` cannot be one of a tenant's sink.
-  std::optional<std::string> take(std::string_view field, const element& value) {
-    if (field == "secretKey") return "secretKey is not a field of the document: it is given beside it";
+  // Stores one field, or returns an error message if it is not allowed.
+  std::optional<std::string> add_field(std::string_view field, const element& value) {
+    if (field == "secretKey")
+      return "secretKey is not a field of the document: pass it as a separate field of the request";
     const SettingRow* row = row_of_field(field);
     if (row == nullptr && looks_secret(field))
       return fmt::format(
-          "{} is named like a secret, and the document holds none: it is not a field of a tenant's sink",
+          "{} is named like a secret, which the document must not contain: it is not a field of a tenant's "
+          "sink",
           quoted(std::string(field)));
     if (row == nullptr)
       return fmt::format("{} is not a field of a tenant's sink: use {}", quoted(std::string(field)),
                          field_names());
     if (row->scope == SettingScope::node)
       return fmt::format("{} is node-wide: {} sets it for every sink of a node", field, row->name);
-    return take_value(*row, value);
+    return add_value(*row, value);
   }
 
  private:
-  std::optional<std::string> take_value(const SettingRow& row, const element& value) {
+  std::optional<std::string> add_value(const SettingRow& row, const element& value) {
     if (value.is_null()) {
       texts_.erase(row.field);
       return std::nullopt;
     }
-    if (std::string_view(row.field) == "queues") return take_queues(value);
+    if (std::string_view(row.field) == "queues") return add_queues(value);
     std::string_view text;
     const bool is_text = value.get(text) == simdjson::SUCCESS;
     if (is_text) texts_[row.field] = std::string(text);
     const std::string_view type = row.type;
     if (type == "int" && !is_text && !value.is_int64() && !value.is_uint64())
-      return wrong(row, value, "a whole number");
-    if (type == "bool" && !is_text && !value.is_bool()) return wrong(row, value, "a boolean");
-    if (type != "int" && type != "bool" && !is_text) return wrong(row, value, "a string");
+      return type_error(row, value, "a whole number");
+    if (type == "bool" && !is_text && !value.is_bool()) return type_error(row, value, "a boolean");
+    if (type != "int" && type != "bool" && !is_text) return type_error(row, value, "a string");
     if (!is_text) texts_[row.field] = simdjson::minify(value);
     return std::nullopt;
   }
 
-  std::optional<std::string> take_queues(const element& value) {
+  std::optional<std::string> add_queues(const element& value) {
     std::string_view text;
     if (value.get(text) == simdjson::SUCCESS) {
       texts_["queues"] = std::string(text);
@@ -144,8 +146,8 @@ class Document final : public detail::SettingSource {
     return std::nullopt;
   }
 
-  // The value of a field that may hold a key is not repeated.
-  static std::string wrong(const SettingRow& row, const element& value, std::string_view wanted) {
+  // Formats a type error. Omits the value if it may be a credential.
+  static std::string type_error(const SettingRow& row, const element& value, std::string_view wanted) {
     if (looks_secret(row.name) || std::string_view(row.field) == "accessKey")
       return fmt::format("{} is {}, which is not {}", row.field, kind_of(value), wanted);
     return fmt::format("{}={} is not {}", row.field, quoted(simdjson::minify(value)), wanted);
@@ -156,27 +158,27 @@ class Document final : public detail::SettingSource {
   std::optional<std::vector<std::string>> queues_;
 };
 
-Error refused(std::string sentence) {
-  return Error{Errc::invalid, std::move(sentence)};
+Error invalid_document(std::string message) {
+  return Error{Errc::invalid, std::move(message)};
 }
 
 }  // namespace
 
 Result<UnitSettings> read_tenant_document(TenantDocument document) {
-  if (trim(document.tenant).empty()) return refused("the tenant is empty");
+  if (trim(document.tenant).empty()) return invalid_document("the tenant is empty");
   simdjson::dom::parser parser;
   auto root = detail::parse_json(parser, document.config, "the document");
-  if (!root) return refused(root.error().what);
+  if (!root) return invalid_document(root.error().what);
   simdjson::dom::object fields;
   if (root->get(fields) != simdjson::SUCCESS)
-    return refused(fmt::format("the document is {}, not an object", kind_of(*root)));
+    return invalid_document(fmt::format("the document is {}, not an object", kind_of(*root)));
   Document source(std::move(document.secret_key));
   for (const auto& field : fields) {
-    if (auto why = source.take(field.key, field.value)) return refused(std::move(*why));
+    if (auto why = source.add_field(field.key, field.value)) return invalid_document(std::move(*why));
   }
   SettingReader reader(source);
   UnitSettings unit = detail::read_unit(reader);
-  if (reader.refusal()) return refused(*reader.refusal());
+  if (reader.error()) return invalid_document(*reader.error());
   return unit;
 }
 

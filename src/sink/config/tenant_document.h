@@ -1,5 +1,4 @@
-// The document of a tenant's sink, which the control plane stores, as the settings of that sink
-// (s3-sink.md 4.3, 4.5, 21.1).
+// Parses the JSON document in which the control plane stores the settings of a tenant's sink.
 #pragma once
 
 #include <string>
@@ -13,16 +12,15 @@ namespace queen::sink {
 struct TenantDocument {
   std::string_view tenant;
   std::string_view config;  // one JSON object
-  std::string secret_key;   // kept beside the document
+  std::string secret_key;   // stored separately from `config`
 };
 
-// A pure function of its argument. Fields are read by the rules of the variables: null and blank are absent,
-// texts are trimmed, enumerated values ignore case; numbers may be whole numbers or texts. Errors: invalid;
-// the sentence names the field, for a node-wide one also the variable that sets it, and never holds the
-// secret key or the access key.
+// Parses fields like the environment variables: null and blank mean unset, strings are trimmed and enumerated
+// values ignore case. Numbers may be integers or strings. Errors: invalid. The message names the field, and
+// the variable if the setting is node-wide. It never contains the secret key or the access key.
 Result<UnitSettings> read_tenant_document(TenantDocument document);
 
-// The verdict of read_tenant_document() in its own words, before a secret key is known.
+// Validates a document without its secret key. Returns the same errors as read_tenant_document().
 Status check_tenant_document(std::string_view tenant, std::string_view config);
 
 }  // namespace queen::sink

@@ -15,13 +15,13 @@ void add_queue(UnitSettings& unit, std::string name) {
 }
 
 void read_queue_list(SettingReader& reader, const std::vector<std::string>& names, UnitSettings& unit) {
-  const std::string called = reader.name("QUEEN_S3_QUEUES");
+  const std::string setting = reader.name("QUEEN_S3_QUEUES");
   for (const std::string& name : names) {
     if (trim(name) == "*")
-      reader.refuse(called + " is a list that holds *, which must stand alone as a string");
+      reader.fail(setting + " is a list that holds *, which must stand alone as a string");
     add_queue(unit, trim(name));
   }
-  if (unit.queues.empty()) reader.refuse(called + " names no queue");
+  if (unit.queues.empty()) reader.fail(setting + " names no queue");
 }
 
 void read_queues(SettingReader& reader, UnitSettings& unit) {
@@ -32,17 +32,17 @@ void read_queues(SettingReader& reader, UnitSettings& unit) {
     unit.all_queues = true;
     return;
   }
-  const std::string called = reader.name("QUEEN_S3_QUEUES");
+  const std::string setting = reader.name("QUEEN_S3_QUEUES");
   std::string_view rest = raw;
   while (true) {
     const auto comma = rest.find(',');
     std::string name = trim(rest.substr(0, comma));
-    if (name == "*") reader.refuse(fmt::format("{}={} holds a *, which must stand alone", called, raw));
+    if (name == "*") reader.fail(fmt::format("{}={} holds a *, which must stand alone", setting, raw));
     add_queue(unit, std::move(name));
     if (comma == std::string_view::npos) break;
     rest.remove_prefix(comma + 1);
   }
-  if (unit.queues.empty()) reader.refuse(fmt::format("{}={} names no queue", called, raw));
+  if (unit.queues.empty()) reader.fail(fmt::format("{}={} names no queue", setting, raw));
 }
 
 bool is_port(std::string_view text) {
@@ -61,7 +61,7 @@ std::pair<std::string_view, std::optional<std::string_view>> split_port(std::str
 }
 
 std::string read_endpoint(SettingReader& reader) {
-  const std::string called = reader.name("QUEEN_S3_ENDPOINT");
+  const std::string setting = reader.name("QUEEN_S3_ENDPOINT");
   std::string raw = reader.required("QUEEN_S3_ENDPOINT");
   if (raw.empty()) return raw;
   std::string value = raw;
@@ -71,40 +71,40 @@ std::string read_endpoint(SettingReader& reader) {
   if (lower.starts_with("http://") || lower == "http:/") scheme = 7;
   if (lower.starts_with("https://") || lower == "https:/") scheme = 8;
   if (scheme == 0) {
-    reader.refuse(fmt::format("{}={} has no scheme: write http:// or https:// before the host", called, raw));
+    reader.fail(fmt::format("{}={} has no scheme: write http:// or https:// before the host", setting, raw));
     return raw;
   }
   const std::string_view authority = std::string_view(value).substr(std::min(scheme, value.size()));
   if (authority.find_first_of("/?#") != std::string_view::npos) {
-    reader.refuse(fmt::format("{}={} carries a path: the place inside the bucket is {}", called, raw,
-                              reader.name("QUEEN_S3_PREFIX")));
+    reader.fail(fmt::format("{}={} carries a path: set the path within the bucket with {}", setting, raw,
+                            reader.name("QUEEN_S3_PREFIX")));
     return raw;
   }
   const auto [host, port] = split_port(authority);
   if (host.empty() || host.find_first_of(" \t@") != std::string_view::npos)
-    reader.refuse(fmt::format("{}={} has no host", called, raw));
+    reader.fail(fmt::format("{}={} has no host", setting, raw));
   if (port && !is_port(*port))
-    reader.refuse(fmt::format("{}={} has a port that is not one: use 1..=65535", called, raw));
+    reader.fail(fmt::format("{}={} has an invalid port: use 1..=65535", setting, raw));
   return lower.substr(0, scheme) + std::string(authority);
 }
 
 std::string read_bucket(SettingReader& reader) {
   std::string value = reader.required("QUEEN_S3_BUCKET");
   if (value.find_first_of("/ \t") != std::string::npos)
-    reader.refuse(fmt::format("{}={} is not a bucket name: the place inside the bucket is {}",
-                              reader.name("QUEEN_S3_BUCKET"), value, reader.name("QUEEN_S3_PREFIX")));
+    reader.fail(fmt::format("{}={} is not a bucket name: set the path within the bucket with {}",
+                            reader.name("QUEEN_S3_BUCKET"), value, reader.name("QUEEN_S3_PREFIX")));
   return value;
 }
 
 std::string read_prefix(SettingReader& reader) {
   const auto raw = reader.text("QUEEN_S3_PREFIX");
   if (!raw) return "queen";
-  const std::string called = reader.name("QUEEN_S3_PREFIX");
+  const std::string setting = reader.name("QUEEN_S3_PREFIX");
   std::string_view value = *raw;
   while (value.starts_with('/')) value.remove_prefix(1);
   while (value.ends_with('/')) value.remove_suffix(1);
   if (value.empty()) {
-    reader.refuse(fmt::format("{}={} is empty: name at least one path segment", called, *raw));
+    reader.fail(fmt::format("{}={} is empty: name at least one path segment", setting, *raw));
     return "queen";
   }
   std::string_view rest = value;
@@ -112,7 +112,7 @@ std::string read_prefix(SettingReader& reader) {
     const auto slash = rest.find('/');
     const std::string_view segment = rest.substr(0, slash);
     if (segment.empty() || segment == "." || segment == "..")
-      reader.refuse(fmt::format("{}={} has an empty or relative segment \"{}\"", called, *raw, segment));
+      reader.fail(fmt::format("{}={} has an empty or relative segment \"{}\"", setting, *raw, segment));
     if (slash == std::string_view::npos) break;
     rest.remove_prefix(slash + 1);
   }
@@ -123,7 +123,7 @@ std::string read_sink_name(SettingReader& reader) {
   const std::string value = reader.text("QUEEN_S3_SINK").value_or("default");
   constexpr std::string_view kAlphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._-";
   if (value.size() > 64 || value.find_first_not_of(kAlphabet) != std::string::npos)
-    reader.refuse(
+    reader.fail(
         fmt::format("{}={} is not a sink name: use 1..=64 characters of A-Z a-z 0-9 . _ -. It scopes the KV "
                     "documents of the "
                     "sink; two sinks on one queue also use different {} values",
@@ -139,11 +139,11 @@ void read_sse(SettingReader& reader, UnitSettings& unit) {
       "; the key of aws:kms is " + kms);
   unit.sse_kms_key_id = reader.text("QUEEN_S3_SSE_KMS_KEY_ID").value_or("");
   if (!unit.sse_kms_key_id.empty() && unit.sse != s3::Sse::aws_kms)
-    reader.refuse(fmt::format("{} is set but {}={}: it goes with aws:kms only", kms,
-                              reader.name("QUEEN_S3_SSE"), unit.sse == s3::Sse::aes256 ? "AES256" : "off"));
+    reader.fail(fmt::format("{} is set but {}={}: a KMS key requires aws:kms", kms,
+                            reader.name("QUEEN_S3_SSE"), unit.sse == s3::Sse::aes256 ? "AES256" : "off"));
 }
 
-// Both codecs are read whatever the format is, so that a mistake does not wait for the day of the change.
+// Validates both codecs, so that a bad value is reported before a later change of format exposes it.
 void read_format(SettingReader& reader, UnitSettings& unit) {
   using lake::Codec;
   using lake::Format;

@@ -1,4 +1,4 @@
-// The settings of one sink out of whatever source names them (s3-sink.md 4.3).
+// Reads the settings of one sink from any SettingSource.
 #pragma once
 
 #include "sink/config/setting_reader.h"
@@ -6,7 +6,7 @@
 
 namespace queen::sink::detail {
 
-// What `reader` refuses it keeps; the result counts only when it refused nothing.
+// The result is valid only if reader.error() is empty afterwards.
 UnitSettings read_unit(SettingReader& reader);
 
 }  // namespace queen::sink::detail

@@ -19,13 +19,13 @@ struct FreeDctx {
   void operator()(ZSTD_DCtx* context) const { ZSTD_freeDCtx(context); }
 };
 
-Error damaged(std::string_view why) {
+Error corrupt_checkpoint(std::string_view why) {
   return Error{Errc::corrupt, fmt::format("the checkpoint {}", why)};
 }
 
-// Exactly one frame. The size in the frame's head is not believed: the text grows as it comes, up to the
-// bound.
-Result<Bytes> inflate(BytesView object, std::uint64_t bytes_max) {
+// Decompresses exactly one frame. The size in its header is untrusted, so the output grows incrementally up
+// to `bytes_max`.
+Result<Bytes> decompress_frame(BytesView object, std::uint64_t bytes_max) {
   const std::unique_ptr<ZSTD_DCtx, FreeDctx> context(ZSTD_createDCtx());
   Bytes text;
   Bytes piece(ZSTD_DStreamOutSize(), '\0');
@@ -35,29 +35,31 @@ Result<Bytes> inflate(BytesView object, std::uint64_t bytes_max) {
     ZSTD_outBuffer out{piece.data(), piece.size(), 0};
     const std::size_t before = in.pos;
     left = ZSTD_decompressStream(context.get(), &out, &in);
-    if (ZSTD_isError(left) != 0) return damaged("is no zstd frame");
-    if (text.size() + out.pos > bytes_max) return damaged(fmt::format("inflates past {} bytes", bytes_max));
+    if (ZSTD_isError(left) != 0) return corrupt_checkpoint("is not a valid zstd frame");
+    if (text.size() + out.pos > bytes_max)
+      return corrupt_checkpoint(fmt::format("exceeds {} bytes when decompressed", bytes_max));
     text.append(piece.data(), out.pos);
-    if (left != 0 && out.pos == 0 && in.pos == before) return damaged("is cut short");
+    if (left != 0 && out.pos == 0 && in.pos == before) return corrupt_checkpoint("is truncated");
   }
-  if (in.pos != in.size) return damaged("has bytes after its zstd frame");
+  if (in.pos != in.size) return corrupt_checkpoint("has bytes after its zstd frame");
   return text;
 }
 
 Result<CheckpointPosition> parse_position(simdjson::dom::element element) {
   simdjson::dom::array list;
-  if (element.get(list) != simdjson::SUCCESS) return damaged("has a position that is no list");
+  if (element.get(list) != simdjson::SUCCESS) return corrupt_checkpoint("has a position that is not a list");
   std::string_view name;
   CheckpointPosition position;
   if (list.at(0).get(name) != simdjson::SUCCESS || list.at(1).get(position.offset) != simdjson::SUCCESS)
-    return damaged("has a position without name and offset");
+    return corrupt_checkpoint("has a position without name and offset");
   position.partition = std::string(name);
   const auto third = list.at(2);
   if (third.error() == simdjson::INDEX_OUT_OF_BOUNDS) return position;
   std::string_view id;
-  if (third.get(id) != simdjson::SUCCESS) return damaged("has a partition id that is no text");
+  if (third.get(id) != simdjson::SUCCESS)
+    return corrupt_checkpoint("has a partition id that is not a string");
   position.id = Uuid::parse(id);
-  if (!position.id) return damaged("has a partition id that is no UUID");
+  if (!position.id) return corrupt_checkpoint("has a partition id that is not a UUID");
   return position;
 }
 
@@ -80,14 +82,14 @@ Bytes encode_checkpoint(Checkpoint checkpoint) {
   text += "]}";
   Bytes object(ZSTD_compressBound(text.size()), '\0');
   const std::size_t size = ZSTD_compress(object.data(), object.size(), text.data(), text.size(), kLevel);
-  INVARIANT(ZSTD_isError(size) == 0, "zstd refused a checkpoint of {} bytes: {}", text.size(),
+  INVARIANT(ZSTD_isError(size) == 0, "zstd failed to compress a checkpoint of {} bytes: {}", text.size(),
             ZSTD_getErrorName(size));
   object.resize(size);
   return object;
 }
 
 Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max) {
-  auto text = inflate(object, bytes_max);
+  auto text = decompress_frame(object, bytes_max);
   if (!text) return std::move(text).error();
   simdjson::dom::parser parser;
   auto document = detail::parse_json(parser, *text, "the checkpoint");

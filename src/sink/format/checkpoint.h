@@ -1,5 +1,5 @@
-// Read positions after a window, so that the next owner need not read from the start (s3-sink.md 11). Losing
-// one costs a longer read and nothing else.
+// A checkpoint stores the read positions after a window, so that the next owner need not read from the start.
+// Losing one only causes more of the log to be reread.
 #pragma once
 
 #include <cstdint>
@@ -14,14 +14,13 @@
 
 namespace queen::sink {
 
-inline constexpr std::uint64_t kCheckpointBytesMax = 512ULL
-                                                     << 20;  // inflated; above it a checkpoint is refused
+inline constexpr std::uint64_t kCheckpointBytesMax = 512ULL << 20;  // limit on the decompressed size
 inline constexpr std::string_view kCheckpointContentType = "application/zstd";
 
 struct CheckpointPosition {
   std::string partition;
-  std::uint64_t offset = 0;  // where the next window starts in it
-  std::optional<Uuid> id;    // of the incarnation it was read under; nothing = unknown
+  std::uint64_t offset = 0;  // first offset of the next window
+  std::optional<Uuid> id;    // the partition incarnation, if known
   bool operator==(const CheckpointPosition&) const = default;
 };
 struct Checkpoint {
@@ -31,9 +30,9 @@ struct Checkpoint {
   bool operator==(const Checkpoint&) const = default;
 };
 
-// One zstd frame of level 3; positions are sorted by name, so the bytes do not depend on their order here.
+// Returns one zstd frame. Positions are sorted by name, so the output is independent of their order.
 Bytes encode_checkpoint(Checkpoint checkpoint);
-// Errors: corrupt (frame, JSON, a field, or larger than `bytes_max` inflated).
+// Errors: corrupt, also if the decompressed size exceeds `bytes_max`.
 Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max = kCheckpointBytesMax);
 
 }  // namespace queen::sink

@@ -13,7 +13,7 @@ std::int64_t committed_end(detail::JsonFields& fields) {
   std::string_view text;
   if (!raw || raw->get(text) != simdjson::SUCCESS) return fields.integer("tEnd");
   const auto us = parse_iso_micros_strict(text);
-  if (!us) fields.fail("has a tEnd that is no UTC time");
+  if (!us) fields.fail("has a tEnd that is not a UTC timestamp");
   return us.value_or(0);
 }
 
@@ -55,16 +55,17 @@ Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::
 }
 
 Result<WindowFormat> format_of(const Intent& intent) {
-  const auto refuse = [](std::string_view field, const std::string& value) {
+  const auto unsupported = [](std::string_view field, const std::string& value) {
     return Error{Errc::invalid, fmt::format("this build cannot write {} {}", field, json_string(value))};
   };
   const auto format = lake::parse_format(intent.format);
-  if (!format) return refuse("format", intent.format);
+  if (!format) return unsupported("format", intent.format);
   const auto codec = lake::parse_codec(intent.compression);
-  if (!codec || !lake::can_write({*format, *codec})) return refuse("compression", intent.compression);
+  if (!codec || !lake::can_write({*format, *codec})) return unsupported("compression", intent.compression);
   const auto layout = parse_layout(intent.layout);
-  if (!layout) return refuse("layout", intent.layout);
-  if (intent.details && !parse_align(intent.details->align)) return refuse("align", intent.details->align);
+  if (!layout) return unsupported("layout", intent.layout);
+  if (intent.details && !parse_align(intent.details->align))
+    return unsupported("align", intent.details->align);
   return WindowFormat{{*format, *codec}, *layout};
 }
 
@@ -111,7 +112,7 @@ Result<Intent> parse_intent(std::string_view json) {
   intent.writer = fields.text("writer");
   if (fields.has("prefix")) intent.details = parse_details(fields);
   if (intent.bounds.k == 0 || intent.bounds.t_start >= intent.bounds.t_end)
-    fields.fail("names no window: k starts at 1 and tStart lies below tEnd");
+    fields.fail("has invalid bounds: k must be at least 1 and tStart less than tEnd");
   if (auto status = fields.status(); !status) return std::move(status).error();
   return intent;
 }

@@ -1,6 +1,5 @@
-// Reads the fields of one JSON object that came from the KV or the bucket. Nothing throws; the first wrong
-// field is remembered and everything after it reads as zero or empty: read all fields, then look once at
-// status().
+// Reads the fields of a JSON object without throwing. After the first error, every field reads as zero or
+// empty, so callers can read all fields and check status() once.
 #pragma once
 
 #include <simdjson.h>
@@ -31,7 +30,7 @@ class JsonFields {
   }
   std::uint64_t count(std::string_view field) {
     std::uint64_t value = 0;
-    return read(field, "a whole number from 0", value) ? value : 0;
+    return read(field, "a non-negative integer", value) ? value : 0;
   }
   std::int64_t integer(std::string_view field) {
     std::int64_t value = 0;
@@ -42,7 +41,7 @@ class JsonFields {
     if (!read(field, "a list", value)) return std::nullopt;
     return value;
   }
-  // The field as it stands; nothing when it is absent.
+  // Returns the field without checking its type, or nullopt if it is absent.
   std::optional<simdjson::dom::element> raw(std::string_view field) const {
     simdjson::dom::element value;
     if (!ok() || object_.at_key(field).get(value) != simdjson::SUCCESS) return std::nullopt;

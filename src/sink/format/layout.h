@@ -1,5 +1,4 @@
-// Names of everything the sink writes: keys in the bucket and in the KV, and the window alignment they rest
-// on (s3-sink.md 5, 14; docs/formats/bucket.md). Pure functions of their arguments.
+// Pure functions that compute bucket keys, KV keys and window alignment (docs/formats/bucket.md).
 #pragma once
 
 #include <cstdint>
@@ -18,11 +17,11 @@ std::optional<Align> parse_align(
     std::string_view name);  // canonical names only; aliases belong to the settings
 std::optional<Layout> parse_layout(std::string_view name);
 
-// The unit in µs: 3600 s, 86400 s; nothing for none.
+// Returns the length of an hour or a day in µs, or nullopt for Align::none.
 std::optional<std::int64_t> align_unit_us(Align align);
-// The greatest multiple of the unit at or below `us`, also for times before 1970; `us` itself for none.
+// Rounds `us` down to a multiple of the unit, even if negative. Returns `us` for Align::none.
 std::int64_t align_floor(Align align, std::int64_t us);
-// The smallest multiple of the unit strictly above `us`; nothing for none.
+// Returns the first multiple of the unit after `us`, or nullopt for Align::none.
 std::optional<std::int64_t> next_boundary(Align align, std::int64_t us);
 
 // Names that would make a key segment longer than 255 bytes are shortened. Earlier versions wrote them in
@@ -37,7 +36,7 @@ struct LakePath {
   LongNames queue_name = LongNames::shortened;
 };
 struct WindowBounds {
-  std::uint64_t k = 0;       // from 1
+  std::uint64_t k = 0;       // window number, starting at 1
   std::int64_t t_start = 0;  // µs
   std::int64_t t_end = 0;    // µs, exclusive
   bool operator==(const WindowBounds&) const = default;
@@ -53,21 +52,21 @@ struct PartitionRun {  // the records of one object under layout per-partition
 std::string data_key(const LakePath& path, Align align, const WindowBounds& bounds,
                      std::string_view extension, const PartitionRun* run = nullptr,
                      LongNames partition_name = LongNames::shortened);
-// What the keys of all data objects of one window start with.
+// Returns the common key prefix of a window's data objects.
 std::string window_prefix(const LakePath& path, Align align, const WindowBounds& bounds);
 // The `queue=…` segment of the queue's keys.
 std::string queue_segment(const LakePath& path);
 // The `queue=…` segment of `key`, borrowed from it; empty if it has none.
 std::string_view queue_segment_of(std::string_view key);
-// `path` with the queue name in full; nothing if that gives the same keys.
+// Returns `path` with the full queue name, or nullopt if that yields the same keys.
 std::optional<LakePath> unshortened(const LakePath& path);
 std::string manifest_key(const LakePath& path, std::uint64_t k);
 std::string checkpoint_key(const LakePath& path, std::uint64_t k);
-// What every checkpoint key of the queue starts with (ends in a slash).
+// Returns the common prefix of the queue's checkpoint keys, ending in a slash.
 std::string checkpoint_prefix(const LakePath& path);
-// What every key of the queue starts with: its data objects, its sidecars.
+// Returns the prefix of the queue's data objects, then that of its manifests and checkpoints.
 std::vector<std::string> queue_prefixes(const LakePath& path);
-// The k of a checkpoint key of this queue; nothing for any other key, and for a number that does not fit.
+// Returns the window number, or nullopt if `key` is not a valid checkpoint key of this queue.
 std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::string_view key);
 
 // KV keys, in namespace `queen-s3` of the queue's tenant.

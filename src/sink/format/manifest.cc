@@ -60,7 +60,7 @@ void read_list(detail::JsonFields& fields, std::string_view field, std::vector<T
   if (!list) return;
   for (const simdjson::dom::element element : *list) {
     auto item = parse(element);
-    if (!item) return fields.fail("is wrong: " + item.error().what);
+    if (!item) return fields.fail("is invalid: " + item.error().what);
     into.push_back(*std::move(item));
   }
 }
@@ -116,7 +116,7 @@ Result<Manifest> parse_manifest(std::string_view json) {
   if (fields.has("previous")) manifest.previous = fields.text("previous");
   manifest.writer = fields.text("writer");
   const auto committed_at = parse_iso_micros_strict(fields.text("committedAt"));
-  if (!committed_at) fields.fail("has a committedAt that is no UTC time");
+  if (!committed_at) fields.fail("has a committedAt that is not a UTC timestamp");
   manifest.committed_at_us = committed_at.value_or(0);
   if (auto status = fields.status(); !status) return std::move(status).error();
   return manifest;

@@ -1,5 +1,4 @@
-// The manifest of one window: the last object of a window, and the proof of a finished upload
-// (s3-sink.md 10.4, 16; docs/formats/bucket.md).
+// A window's manifest is written after its objects and marks the upload as finished (docs/formats/bucket.md).
 #pragma once
 
 #include <cstdint>
@@ -31,21 +30,21 @@ struct Manifest {
   std::string format, compression, layout;
   std::vector<ManifestObject> objects;
   std::uint64_t records = 0, bytes = 0;        // sums over `objects`
-  std::uint64_t partitions = 0;                // distinct ones with a record
-  std::optional<std::int64_t> min_ts, max_ts;  // µs; nothing without a record
+  std::uint64_t partitions = 0;                // distinct partitions with records
+  std::optional<std::int64_t> min_ts, max_ts;  // µs; unset if there are no records
   std::vector<LostRange> lost;
   std::string previous = {};  // key of the manifest before this one, if it is under another prefix
   std::string writer;
-  std::int64_t committed_at_us = 0;  // wall clock of the writing node, cut to whole ms when written
+  std::int64_t committed_at_us = 0;  // the writer's wall clock; encoded in whole ms
   bool operator==(const Manifest&) const = default;
 };
 
-// Compact JSON in the field order of the format page.
+// Returns compact JSON in the documented field order.
 std::string encode(const Manifest& manifest);
 // Unknown fields are ignored; `tenant` and `lost` may be absent. Errors: corrupt, naming the field.
 Result<Manifest> parse_manifest(std::string_view json);
 
-// Whether `manifest` is the finished upload of `intent` by this very sink, tenant and queue.
+// Returns whether `manifest` is the finished upload of `intent` for this sink, tenant and queue.
 bool matches(const Manifest& manifest, const Intent& intent, std::string_view sink, const LakePath& path);
 
 }  // namespace queen::sink

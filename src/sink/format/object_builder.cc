@@ -28,8 +28,8 @@ std::size_t object_count(const WindowPlan& plan, Layout layout) {
   return layout == Layout::merged ? 1 : plan.partitions.size();
 }
 
-Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectFrame& frame) {
-  const auto& [format, path, align, product_version] = frame;
+Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec) {
+  const auto& [format, path, align, product_version] = spec;
   INVARIANT(index < object_count(plan, format.layout), "object {} of {}", index,
             object_count(plan, format.layout));
   const auto writer = lake::make_writer(format.kind, {path.queue, path.tenant, product_version});

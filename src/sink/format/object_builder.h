@@ -1,5 +1,4 @@
-// Turns a closed window into the objects that go to the bucket (s3-sink.md 14, 15). Pure: the same plan,
-// format and build give the same keys and bytes.
+// Encodes a closed window as objects. The same plan, format and build always yield the same keys and bytes.
 #pragma once
 
 #include <exception>
@@ -15,10 +14,10 @@
 
 namespace queen::sink {
 
-// What `work` gives, or `unavailable` when a library throws under it (for lack of memory, mostly): it costs
-// the run of one queue, not the process.
+// Runs `work` and converts an exception, typically std::bad_alloc, to `unavailable`, so that it fails one
+// queue rather than the process.
 template <class Work>
-auto guarded(Work work) -> decltype(work()) {
+auto catch_exceptions(Work work) -> decltype(work()) {
   try {
     return work();
   } catch (const std::exception& thrown) {
@@ -32,21 +31,21 @@ struct BuiltObject {
   std::shared_ptr<const Bytes> body;  // shared with the upload, which may outlive the caller's wait
 };
 
-// Objects of a plan: one under layout merged, one per partition otherwise. They are built one at a time, so
-// that memory holds one object besides the plan.
+// Returns 1 for the merged layout, otherwise the number of partitions. Objects are built one at a time to
+// bound memory use.
 std::size_t object_count(const WindowPlan& plan, Layout layout);
-// What an object is besides its records.
-struct ObjectFrame {
+// Determines an object's key and encoding.
+struct ObjectSpec {
   WindowFormat format;
   LakePath path;
   Align align = Align::hour;
-  std::string product_version;  // for formats that name it inside the object
+  std::string product_version;  // embedded in Parquet metadata
 };
-// Object `index` (below object_count) in key order of the partitions. Errors: invalid, naming partition and
-// offset that the writer refuses. Costs the time of compressing the object; no I/O.
-Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectFrame& frame);
-// What the manifest says of the plan, so that the plan need not outlive its last object's build. Still to
-// come: add_object() for each object in order, and `committed_at_us`.
+// Builds object `index` (less than object_count(), in partition name order). CPU-bound; does no I/O. Errors:
+// invalid, naming the partition and offset that the writer rejected.
+Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec);
+// Fills in the fields that come from the plan, so that the plan can be freed early. The caller then calls
+// add_object() for each object and sets `committed_at_us`.
 Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std::string sink,
                         const LakePath& path, std::string writer);
 void add_object(Manifest& manifest, ManifestObject object);

@@ -27,8 +27,8 @@ std::optional<std::int64_t> Health::stale_us(const std::string& queue, std::int6
   return found->second.lag_us + (now_us - found->second.since_us);
 }
 
-HealthVerdict Health::verdict(std::int64_t now_us) const {
-  HealthVerdict out;
+HealthStatus Health::status(std::int64_t now_us) const {
+  HealthStatus out;
   out.queues = queues_.size();
   out.limit_us = limit_us_;
   for (const auto& [name, queue] : queues_) {

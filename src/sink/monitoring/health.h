@@ -1,5 +1,4 @@
-// Whether the queues that this node runs keep up (s3-sink.md 22). Times in µs of the monotonic clock. Not
-// thread-safe.
+// Tracks whether the queues on this node keep up with the log. Times are monotonic µs. Not thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +8,10 @@
 
 namespace queen::sink {
 
-struct HealthVerdict {
+struct HealthStatus {
   bool ok = true;
-  std::size_t queues = 0;  // that this node runs
-  std::string queue;       // the first stale one by name, when not ok
+  std::size_t queues = 0;  // number of tracked queues
+  std::string queue;       // if not ok, the first stale queue by name
   std::int64_t stale_us = 0;
   std::int64_t limit_us = 0;
 };
@@ -20,19 +19,19 @@ struct HealthVerdict {
 class Health {
  public:
   explicit Health(std::int64_t max_window_us);
-  // A queue starts here. One that is known already keeps its last report, which gets older.
+  // Starts tracking a queue. A queue that is already tracked keeps its last report.
   void begin(const std::string& queue, std::int64_t now_us);
   void report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
-  // It is held elsewhere, fenced, drained or missing. A failed queue is not forgotten.
+  // Stops tracking a queue that is held elsewhere, fenced, drained or missing. Failed queues stay tracked.
   void forget(const std::string& queue);
-  // The last reported lag plus the time since; nothing for a queue that is not tracked.
+  // Returns the last reported lag plus the age of that report, or nullopt for an untracked queue.
   std::optional<std::int64_t> stale_us(const std::string& queue, std::int64_t now_us) const;
-  // Red when a queue is stale by strictly more than three windows, 30 s at least.
-  HealthVerdict verdict(std::int64_t now_us) const;
+  // Reports unhealthy if any queue is stale by more than max(3 × max_window_us, 30 s).
+  HealthStatus status(std::int64_t now_us) const;
 
  private:
   struct Queue {
-    std::int64_t since_us = 0;  // of the report, or of the start without one
+    std::int64_t since_us = 0;  // time of the last report, or of begin()
     std::int64_t lag_us = 0;
   };
   std::int64_t limit_us_;

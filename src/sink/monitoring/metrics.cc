@@ -13,7 +13,7 @@ namespace {
 using Type = MetricsPage::Type;
 using Counters = std::map<std::string, TenantCounters>;
 
-// Tenants in the order of their series: `queue` sorts before `tenant`, so the default tenant is first.
+// Visits tenants in series order. The default tenant has no `tenant` label, so it comes first.
 template <class Map, class Visit>
 void each_tenant(const Map& tenants, const Visit& visit) {
   const std::string first(kDefaultTenant);
@@ -34,8 +34,8 @@ void gauge_of_queues(MetricsPage& out, const SinkQueues& running, const auto& va
 }
 
 void counter_of_queues(MetricsPage& out, const Counters& counters, const auto& value) {
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    for (const auto& [queue, counted] : of.queues)
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    for (const auto& [queue, counted] : totals.queues)
       out.sample(tenant_labels(tenant, {{"queue", queue}}), value(counted));
   });
 }
@@ -67,8 +67,8 @@ void write_windows(MetricsPage& out, const Counters& counters) {
   out.family("queen_s3_records_written_total", Type::Counter, "Records in committed windows.");
   counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.records; });
   out.family("queen_s3_bytes_written_total", Type::Counter, "Bytes of the objects of committed windows.");
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    for (const auto& [queue, counted] : of.queues) {
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    for (const auto& [queue, counted] : totals.queues) {
       for (const auto& [format, bytes] : counted.bytes)
         out.sample(tenant_labels(tenant, {{"queue", queue}, {"format", format}}), bytes);
     }
@@ -77,30 +77,30 @@ void write_windows(MetricsPage& out, const Counters& counters) {
              "Records that retention or a deletion removed before they reached the bucket.");
   counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.lost; });
   out.family("queen_s3_window_records", Type::Histogram, "Records of a committed window.");
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    out.histogram(tenant_labels(tenant), kWindowRecordBounds, of.window_records.counts,
-                  of.window_records.sum);
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    out.histogram(tenant_labels(tenant), kWindowRecordBounds, totals.window_records.counts,
+                  totals.window_records.sum);
   });
   out.family("queen_s3_window_bytes", Type::Histogram, "Bytes of the objects of a committed window.");
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    out.histogram(tenant_labels(tenant), kWindowByteBounds, of.window_bytes.counts, of.window_bytes.sum);
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    out.histogram(tenant_labels(tenant), kWindowByteBounds, totals.window_bytes.counts,
+                  totals.window_bytes.sum);
   });
 }
 
 void write_reads(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
   out.family("queen_s3_fetch_calls_total", Type::Counter, "Reads of the log.");
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    for (const auto& [queue, counted] : of.queues) {
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    for (const auto& [queue, counted] : totals.queues) {
       out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "error"}}), counted.fetch_failed);
       out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "ok"}}), counted.fetch_ok);
     }
   });
   out.family("queen_s3_discovery_partitions", Type::Gauge, "Partitions that the last complete sweep found.");
   gauge_of_queues(out, running, [](const QueueRow& row) { return row.swept_partitions; });
-  out.family("queen_s3_s3_requests_total", Type::Counter,
-             "Attempts of requests to the bucket; code 0 is no answer.");
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    for (const auto& [request, count] : of.requests) {
+  out.family("queen_s3_s3_requests_total", Type::Counter, "S3 request attempts; code 0 means no response.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    for (const auto& [request, count] : totals.requests) {
       const std::string code = fmt::format("{}", request.second);
       out.sample(tenant_labels(tenant, {{"op", request.first}, {"code", code}}), count);
     }
@@ -110,14 +110,14 @@ void write_reads(MetricsPage& out, const Counters& counters, const SinkQueues& r
 void write_placement(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
   out.family("queen_s3_commit_precondition_lost_total", Type::Counter,
              "Intents and commits that lost a precondition, because another node owns the queue.");
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    out.sample(tenant_labels(tenant), of.precondition_lost);
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    out.sample(tenant_labels(tenant), totals.precondition_lost);
   });
   out.family("queen_s3_checkpoint_age_windows", Type::Gauge, "Windows committed since the last checkpoint.");
   gauge_of_queues(out, running, [](const QueueRow& row) { return row.checkpoint_age_windows; });
-  out.family("queen_s3_queues_given_back_total", Type::Counter, "Queues given back to other nodes.");
-  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& of) {
-    out.sample(tenant_labels(tenant), of.given_back);
+  out.family("queen_s3_queues_given_back_total", Type::Counter, "Queues handed off to other nodes.");
+  each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
+    out.sample(tenant_labels(tenant), totals.hand_offs);
   });
 }
 
@@ -136,13 +136,13 @@ void MetricRegistry::begin_queue(const std::string& tenant, const std::string& q
 void MetricRegistry::count_window(const std::string& tenant, const std::string& queue, lake::Format format,
                                   const CommittedWindow& window) {
   const std::lock_guard lock(mutex_);
-  TenantCounters& of = tenants_[tenant];
-  QueueCounters& counted = of.queues[queue];
+  TenantCounters& totals = tenants_[tenant];
+  QueueCounters& counted = totals.queues[queue];
   ++counted.windows;
   counted.records += window.records;
   counted.bytes[std::string(lake::name_of(format))] += window.bytes;
-  of.window_records.observe(kWindowRecordBounds, window.records);
-  of.window_bytes.observe(kWindowByteBounds, window.bytes);
+  totals.window_records.observe(kWindowRecordBounds, window.records);
+  totals.window_bytes.observe(kWindowByteBounds, window.bytes);
 }
 
 void MetricRegistry::count_lost(const std::string& tenant, const std::string& queue, std::uint64_t records) {
@@ -150,10 +150,10 @@ void MetricRegistry::count_lost(const std::string& tenant, const std::string& qu
   tenants_[tenant].queues[queue].lost += records;
 }
 
-void MetricRegistry::count_fetch(const std::string& tenant, const std::string& queue, bool answered) {
+void MetricRegistry::count_fetch(const std::string& tenant, const std::string& queue, bool succeeded) {
   const std::lock_guard lock(mutex_);
   QueueCounters& counted = tenants_[tenant].queues[queue];
-  ++(answered ? counted.fetch_ok : counted.fetch_failed);
+  ++(succeeded ? counted.fetch_ok : counted.fetch_failed);
 }
 
 void MetricRegistry::count_request(const std::string& tenant, std::string_view op, int status) {
@@ -166,9 +166,9 @@ void MetricRegistry::count_precondition_lost(const std::string& tenant) {
   ++tenants_[tenant].precondition_lost;
 }
 
-void MetricRegistry::count_given_back(const std::string& tenant) {
+void MetricRegistry::count_hand_off(const std::string& tenant) {
   const std::lock_guard lock(mutex_);
-  ++tenants_[tenant].given_back;
+  ++tenants_[tenant].hand_offs;
 }
 
 void MetricRegistry::forget(const std::string& tenant) {

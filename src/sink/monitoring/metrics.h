@@ -1,5 +1,4 @@
-// The counters of every sink of a node, and the families that GET /metrics/prometheus shows of them
-// (s3-sink.md 23).
+// Counters for all sinks of a node, and their rendering for GET /metrics/prometheus.
 #pragma once
 
 #include <array>
@@ -17,7 +16,7 @@
 
 namespace queen::sink {
 
-// Buckets of a histogram by upper bound; the last of `counts` is above all of them.
+// Holds one count per upper bound, plus an overflow bucket.
 template <std::size_t N>
 struct Histogram {
   std::array<std::uint64_t, N + 1> counts{};
@@ -42,29 +41,28 @@ struct TenantCounters {
   std::map<std::string, QueueCounters> queues;
   Histogram<kWindowRecordBounds.size()> window_records;
   Histogram<kWindowByteBounds.size()> window_bytes;
-  std::map<std::pair<std::string, int>, std::uint64_t> requests;  // by operation and status, 0 = no answer
-  std::uint64_t precondition_lost = 0, given_back = 0;
+  std::map<std::pair<std::string, int>, std::uint64_t> requests;  // by operation and status (0 if none)
+  std::uint64_t precondition_lost = 0, hand_offs = 0;
 };
 
 struct CommittedWindow {
   std::uint64_t records = 0, bytes = 0;
 };
 
-// Counters outlive runs, restarts and a sink that is built anew; only forget() drops them. Thread-safe.
+// Counters survive sink restarts and reconfiguration; only forget() drops them. Thread-safe.
 class MetricRegistry {
  public:
-  // Series of a tenant and of a queue begin at 0, so that the first count shows as a step.
+  // Initializes series to 0, so that Prometheus sees the first increment.
   void begin_tenant(const std::string& tenant);
   void begin_queue(const std::string& tenant, const std::string& queue, lake::Format format);
   void count_window(const std::string& tenant, const std::string& queue, lake::Format format,
                     const CommittedWindow& window);
   void count_lost(const std::string& tenant, const std::string& queue, std::uint64_t records);
-  void count_fetch(const std::string& tenant, const std::string& queue, bool answered);
+  void count_fetch(const std::string& tenant, const std::string& queue, bool succeeded);
   void count_request(const std::string& tenant, std::string_view op, int status);
   void count_precondition_lost(const std::string& tenant);
-  void count_given_back(const std::string& tenant);
-  // Every series of a tenant whose sink is gone for good. Counts that come later would begin them anew, so
-  // its requests have ended by now.
+  void count_hand_off(const std::string& tenant);
+  // Drops all series of a removed sink. Its requests must have finished, or they would recreate the series.
   void forget(const std::string& tenant);
 
   std::map<std::string, TenantCounters> snapshot() const;
@@ -74,10 +72,10 @@ class MetricRegistry {
   std::map<std::string, TenantCounters> tenants_;  // bounded by the sinks of the node and their queues
 };
 
-// What the gauges show: of each sink that runs, by tenant, its queues.
+// The source of the gauges: the queues of running sinks, by tenant and queue name.
 using SinkQueues = std::map<std::string, std::map<std::string, QueueRow>>;
 
-// All families as text, each declared once whether it has samples or not. `wall_us`: the clock of this node.
+// Renders every metric family, including those without samples. `wall_us` is this node's current time.
 std::string metrics_text(const std::map<std::string, TenantCounters>& counters, const SinkQueues& running,
                          std::uint64_t buffered_bytes, std::int64_t wall_us);
 

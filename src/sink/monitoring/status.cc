@@ -33,7 +33,7 @@ std::string bucket_json(const UnitSettings& settings, const BucketState& bucket)
   return out.text("prefix", settings.prefix).str();
 }
 
-std::string health_json(const HealthVerdict& health) {
+std::string health_json(const HealthStatus& health) {
   JsonObject out;
   out.add("ok", health.ok);
   if (health.ok) return out.add("queues", health.queues).str();
@@ -44,7 +44,7 @@ std::string health_json(const HealthVerdict& health) {
 std::string placement_json(const PlacementState& placement) {
   JsonObject out;
   out.add("nodes", placement.nodes).add("queues", placement.queues).add("share", placement.share);
-  return out.add("held", placement.held).text_or_null("givingBack", placement.giving_back.value_or("")).str();
+  return out.add("held", placement.held).text_or_null("givingBack", placement.handing_off.value_or("")).str();
 }
 
 }  // namespace
@@ -125,7 +125,7 @@ void StatusBoard::health_forget(const std::string& queue) {
 StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   const std::lock_guard lock(mutex_);
   Snapshot out{
-      .queues = queues_, .bucket = bucket_, .placement = placement_, .health = health_.verdict(now_us)};
+      .queues = queues_, .bucket = bucket_, .placement = placement_, .health = health_.status(now_us)};
   for (auto& [name, row] : out.queues) {
     const auto attempt = attempt_errors_.find(row.key_segment);
     if (attempt != attempt_errors_.end() &&

@@ -1,5 +1,4 @@
-// What a sink says about itself: rows written by the tasks, read by status calls from any thread (s3-sink.md
-// 22).
+// The status of a sink. Its tasks write it, and status requests read it from any thread.
 #pragma once
 
 #include <cstdint>
@@ -36,7 +35,7 @@ struct LastError {
   std::string message;
 };
 
-// One queue of a sink as this node sees it. Times are stamps in µs.
+// The status of one queue on this node. Times are log timestamps in µs.
 struct QueueRow {
   QueueState state = QueueState::claiming;
   bool owned_here = false;
@@ -47,7 +46,7 @@ struct QueueRow {
   std::uint64_t buffered_bytes = 0, partitions = 0;
   std::uint64_t windows_committed = 0, records = 0, bytes = 0,
                 records_lost = 0;                       // since the sink started here
-  std::optional<std::uint64_t> swept_partitions;        // of the last complete full sweep
+  std::optional<std::uint64_t> swept_partitions;        // count from the last complete full sweep
   std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
   std::optional<LastError> last_error;
   std::uint64_t records_skipped = 0;  // older than the starting point of `latest`
@@ -57,13 +56,13 @@ struct QueueRow {
 };
 
 struct BucketState {
-  std::optional<bool> reachable;  // nothing before the first probe
+  std::optional<bool> reachable;  // unset before the first probe
   std::string error;
   std::optional<std::int64_t> checked_at_us;  // wall clock
 };
 struct PlacementState {
   std::uint64_t nodes = 1, queues = 0, share = 0, held = 0;
-  std::optional<std::string> giving_back;
+  std::optional<std::string> handing_off;
 };
 
 // Thread-safe.
@@ -73,8 +72,7 @@ class StatusBoard {
 
   void set_queue(const std::string& queue, const QueueRow& row);
   void set_bucket(BucketState bucket);
-  // Shows one attempt of a request at once, while the client may still be retrying. `error` is empty on
-  // success.
+  // Publishes the result of an attempt while the client may still be retrying. `error` is empty on success.
   void record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us);
   void set_placement(PlacementState placement);
 
@@ -87,7 +85,7 @@ class StatusBoard {
     std::map<std::string, QueueRow> queues;
     BucketState bucket;
     PlacementState placement;
-    HealthVerdict health;
+    HealthStatus health;
   };
   Snapshot snapshot(std::int64_t now_us) const;
 
@@ -100,26 +98,25 @@ class StatusBoard {
   Health health_;
 };
 
-// What the supervisor of a node knows of one sink (20).
+// The supervisor's view of one sink.
 struct UnitState {
   std::string tenant;
   std::string source = "env";      // or `cp`: the control plane
-  std::string cluster;             // of a control-plane sink, else empty
+  std::string cluster;             // empty unless the source is `cp`
   std::string phase = "starting";  // starting, running, backoff, stopped, error
   std::string error;               // why it cannot run
   std::uint64_t restarts = 0;
-  std::string last_exit;       // why its last run ended unasked
-  std::int64_t uptime_us = 0;  // of the run that goes on
+  std::string last_exit;       // reason for the last unexpected exit
+  std::int64_t uptime_us = 0;  // duration of the current run
   std::int64_t backoff_us = 0;
 };
-// What it shares with the other sinks of the node.
+// State shared by all sinks of the node.
 struct NodeState {
   const NodeSettings& node;
   std::string_view version;
   std::uint64_t buffered_bytes = 0;
 };
-// The object of `sinks[]` for one sink, fields as in s3-sink.md 22. Never a key or a secret. `settings` is
-// null for a sink whose configuration cannot be read.
+// Renders one element of `sinks[]`, without credentials. `settings` is null if the configuration is invalid.
 std::string unit_json(const UnitState& unit, const UnitSettings* settings, const NodeState& node,
                       const StatusBoard::Snapshot& now);
 

@@ -13,20 +13,20 @@ constexpr std::int64_t kReleaseFirstWaitUs = 100'000;
 constexpr std::int64_t kReleaseLongestWaitUs = 1'000'000;
 constexpr std::int64_t kReleaseGiveUpUs = 10'000'000;
 
-enum class DeleteEnd : std::uint8_t { done, repeat };
+enum class DeleteResult : std::uint8_t { done, repeat };
 
-Task<DeleteEnd> try_delete_own_row(BrokerCalls& calls, const std::string& key,
-                                   const std::string& incarnation) {
-  std::vector<machine::KvOp> look{kv_get(key)};
-  auto found = co_await calls.kv(std::move(look));
-  if (!found) co_return found.error().retriable ? DeleteEnd::repeat : DeleteEnd::done;
-  if (found->ops.empty() || !found->ops[0].row) co_return DeleteEnd::done;
+Task<DeleteResult> try_delete_own_row(BrokerCalls& calls, const std::string& key,
+                                      const std::string& incarnation) {
+  std::vector<machine::KvOp> read_ops{kv_get(key)};
+  auto found = co_await calls.kv(std::move(read_ops));
+  if (!found) co_return found.error().retriable ? DeleteResult::repeat : DeleteResult::done;
+  if (found->ops.empty() || !found->ops[0].row) co_return DeleteResult::done;
   const auto row = parse_lease_row(found->ops[0].row->value);
-  if (!row || row->incarnation != incarnation) co_return DeleteEnd::done;
+  if (!row || row->incarnation != incarnation) co_return DeleteResult::done;
   std::vector<machine::KvOp> remove{kv_delete(key, found->ops[0].row->version)};
   auto removed = co_await calls.kv(std::move(remove));
   const bool repeat = !removed && removed.error().retriable;
-  co_return repeat ? DeleteEnd::repeat : DeleteEnd::done;
+  co_return repeat ? DeleteResult::repeat : DeleteResult::done;
 }
 
 CallError lost_error(std::string text) {
@@ -51,13 +51,13 @@ Task<void> delete_own_row(BrokerCalls& calls, std::string key, std::string incar
   const std::int64_t give_up = calls.executor().clock().mono_us() + kReleaseGiveUpUs;
   std::int64_t wait = kReleaseFirstWaitUs;
   while (true) {
-    const DeleteEnd end = co_await try_delete_own_row(calls, key, incarnation);
-    if (end == DeleteEnd::done) co_return;
+    const DeleteResult end = co_await try_delete_own_row(calls, key, incarnation);
+    if (end == DeleteResult::done) co_return;
     if (calls.executor().clock().mono_us() + wait > give_up) break;
     co_await sleep_for(calls.executor(), wait);
     wait = std::min(wait * 2, kReleaseLongestWaitUs);
   }
-  log.warn("row_not_given_back", {{"key", key}});
+  log.warn("row_release_failed", {{"key", key}});
 }
 
 Lease::Lease(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Logger log)
@@ -83,9 +83,8 @@ void Lease::mark_lost() {
   if (on_lost_) on_lost_();
 }
 
-// Takes the version that a write of the row was given. False: the answer carries none, so nothing is known
-// about the row.
-bool Lease::absorb(const machine::KvOpOutcome& written) {
+// Stores the row's new version. If the result has none, marks the lease as lost and returns false.
+bool Lease::update_version(const machine::KvOpOutcome& written) {
   if (!written.applied || !written.row || written.row->version == 0) {
     mark_lost();
     return false;
@@ -94,20 +93,21 @@ bool Lease::absorb(const machine::KvOpOutcome& written) {
   return true;
 }
 
-Task<CallOutcome<LookResult>> Lease::look() {
+Task<CallOutcome<LeasePollResult>> Lease::poll() {
   std::vector<machine::KvOp> ops{kv_get(names_.key)};
   auto found = co_await calls_.kv(std::move(ops));
   if (!found) co_return tl::unexpected(found.error());
-  LookResult out;
+  LeasePollResult out;
   if (found->ops.empty() || !found->ops[0].row) co_return out;
   const auto row = parse_lease_row(found->ops[0].row->value);
   out.holder = row ? row->instance : "unknown";
-  out.row = row && row->instance == names_.instance ? LookResult::Row::mine : LookResult::Row::other;
+  out.row =
+      row && row->instance == names_.instance ? LeasePollResult::Row::mine : LeasePollResult::Row::other;
   co_return out;
 }
 
 Task<CallOutcome<ClaimResult>> Lease::claim() {
-  const AsyncPermits::Permit permit = co_await writer_.take();
+  const AsyncSemaphore::Permit permit = co_await writer_.acquire();
   written_at_us_ = calls_.executor().clock().mono_us();
   since_ms_ = calls_.executor().clock().wall_us() / 1000;
   machine::KvOp op = kv_put(names_.key, row(), ttl_seconds_of(lease_ttl_us_));
@@ -116,18 +116,19 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
   auto put = co_await calls_.kv(std::move(ops));
   if (!put) co_return tl::unexpected(put.error());
   if (put->ops.empty())
-    co_return tl::unexpected(make_call_error(CallClass::body, 0, "a claim without a result"));
+    co_return tl::unexpected(make_call_error(CallClass::body, 0, "the lease claim returned no result"));
   const machine::KvOpOutcome& result = put->ops[0];
   if (result.applied && result.row && result.row->version != 0) {
     version_ = result.row->version;
     co_return ClaimResult{.taken = true, .holder = {}};
   }
   if (!result.row)
-    co_return tl::unexpected(make_call_error(CallClass::body, 0, "a lost claim without the winner"));
+    co_return tl::unexpected(
+        make_call_error(CallClass::body, 0, "the failed lease claim returned no holder"));
   const auto winner = parse_lease_row(result.row->value);
   if (!winner) co_return ClaimResult{.taken = false, .holder = "unknown"};
   if (winner->instance != names_.instance) co_return ClaimResult{.taken = false, .holder = winner->instance};
-  // An earlier life of this instance: its next write is fenced out by the version this one takes.
+  // An earlier incarnation of this instance holds the row. Bumping the version fences its next write.
   const std::uint64_t version = result.row->version;
   co_return co_await take_over(version);
 }
@@ -150,7 +151,7 @@ Task<CallOutcome<ClaimResult>> Lease::take_over(std::uint64_t version) {
 
 Task<CallOutcome<machine::Nothing>> Lease::refresh() {
   std::vector<machine::KvOp> none;
-  auto done = co_await fenced(std::move(none));
+  auto done = co_await write_fenced(std::move(none));
   if (!done) {
     if (!done.error().retriable) mark_lost();
     co_return tl::unexpected(done.error());
@@ -158,8 +159,8 @@ Task<CallOutcome<machine::Nothing>> Lease::refresh() {
   co_return machine::Nothing{};
 }
 
-Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::fenced(std::vector<machine::KvOp> ops) {
-  const AsyncPermits::Permit permit = co_await writer_.take();
+Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::write_fenced(std::vector<machine::KvOp> ops) {
+  const AsyncSemaphore::Permit permit = co_await writer_.acquire();
   if (!held()) co_return tl::unexpected(lost_error("the lease is not held"));
   ops.insert(ops.begin(), refresh_op());
   const std::vector<machine::KvOp> sent = ops;
@@ -172,9 +173,9 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::fenced(std::vector<m
     if (index == 0) mark_lost();
     const std::string key = index < sent.size() ? sent[index].key : "";
     co_return tl::unexpected(lost_error(
-        fmt::format("the row {} is not as this node last saw it ({})", key, written->failed_reason)));
+        fmt::format("the row {} has changed since this node last saw it ({})", key, written->failed_reason)));
   }
-  if (written->ops.empty() || !absorb(written->ops[0])) {
+  if (written->ops.empty() || !update_version(written->ops[0])) {
     mark_lost();
     co_return tl::unexpected(lost_error("the lease row was not written"));
   }
@@ -185,7 +186,7 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::fenced(std::vector<m
 
 Task<void> Lease::release() {
   if (version_ == 0) co_return;
-  const AsyncPermits::Permit permit = co_await writer_.take();
+  const AsyncSemaphore::Permit permit = co_await writer_.acquire();
   co_await delete_own_row(calls_, names_.key, names_.incarnation, log_);
   version_ = 0;
 }

@@ -1,5 +1,4 @@
-// Who runs a queue: one KV row per queue, and the fence that makes two owners impossible
-// (s3-sink.md 6.1, 6.2).
+// Queue ownership. Each queue has one KV lease row, whose version fences the writes of former owners.
 #pragma once
 
 #include <cstdint>
@@ -17,25 +16,25 @@ namespace queen::sink {
 // The KV TTL of lease and presence rows, in seconds, and how often both are written, in µs.
 std::int64_t ttl_seconds_of(std::int64_t lease_ttl_us);
 std::int64_t refresh_interval_us(std::int64_t lease_ttl_us);
-// 16 lower-case hex digits.
+// Returns 16 random lower-case hex digits.
 std::string make_incarnation(Random& random);
-// Deletes the row at `key` while it names `incarnation`, through ten seconds of retriable failures; then one
-// warning and the row is left to its TTL. Never fails.
+// Deletes the row at `key` if it belongs to `incarnation`. Retries transient errors for ten seconds, then
+// logs a warning and lets the row expire.
 Task<void> delete_own_row(BrokerCalls& calls, std::string key, std::string incarnation, Logger log);
 
-struct LookResult {
+struct LeasePollResult {
   enum class Row : std::uint8_t { free, mine, other };
   Row row = Row::free;
-  std::string holder;  // of other; "unknown" when the row does not parse
+  std::string holder;  // "unknown" if the row is corrupt
 };
 struct ClaimResult {
   bool taken = false;
-  std::string holder;  // when not taken
+  std::string holder;  // meaningful only if `taken` is false
 };
 
-// One claim of one queue by one node. Used on one executor. Claim, refresh, fenced and release are
-// serialised: each holds the handle from reading the version it expects until its answer is absorbed, so a
-// node never fences itself.
+// One node's claim on one queue. Used on a single executor. claim(), refresh(), write_fenced() and release()
+// are serialised, so that each expects the version written by the previous one and a node never fences
+// itself.
 class Lease {
  public:
   struct Names {
@@ -45,29 +44,27 @@ class Lease {
   };
   Lease(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Logger log);
 
-  // Reads the row, writes nothing.
-  Task<CallOutcome<LookResult>> look();
-  // Takes a free row, or one of an earlier life of this instance.
+  // Reads the current holder without writing.
+  Task<CallOutcome<LeasePollResult>> poll();
+  // Acquires the lease if it is free or held by an earlier incarnation of this instance.
   Task<CallOutcome<ClaimResult>> claim();
-  // Error of class precondition, or any that is not retriable: the handle is lost.
+  // Extends the TTL. Any non-retriable error marks the lease as lost.
   Task<CallOutcome<machine::Nothing>> refresh();
-  // The lease row at the version last written, then `ops`, as one batch. Gives the results of `ops`. A lost
-  // precondition is an error of class precondition whose text says which; the handle is lost when it was the
-  // lease's.
-  Task<CallOutcome<std::vector<machine::KvOpOutcome>>> fenced(std::vector<machine::KvOp> ops);
-  // Nothing when this handle never held the row.
+  // Atomically refreshes the lease and applies `ops`, and returns the results of `ops`. A failed precondition
+  // returns CallClass::precondition, naming the row. If that is the lease row, the lease is lost.
+  Task<CallOutcome<std::vector<machine::KvOpOutcome>>> write_fenced(std::vector<machine::KvOp> ops);
+  // Deletes the row. Does nothing if the lease was never acquired.
   Task<void> release();
 
   bool held() const { return version_ != 0 && !lost_; }
-  // The row was last written so long ago that it may have expired: the process was paused, or the broker does
-  // not answer.
+  // Returns true if the row may have expired, for example after a process pause or a broker stall.
   bool overdue() const { return calls_.executor().clock().mono_us() - written_at_us_ > lease_ttl_us_; }
-  // Sticky.
+  // A lost lease stays lost.
   bool lost() const { return lost_; }
   void mark_lost();
-  // Batches that lost a precondition and were rolled back, refreshes not counted.
+  // Counts batches that failed a precondition, excluding plain refreshes.
   std::uint64_t batches_rolled_back() const { return batches_rolled_back_; }
-  // Called once, when the handle gets lost.
+  // Sets a hook that runs once, when the lease is lost.
   void on_lost(std::function<void()> hook) { on_lost_ = std::move(hook); }
   std::int64_t refresh_every_us() const { return refresh_interval_us(lease_ttl_us_); }
 
@@ -75,13 +72,13 @@ class Lease {
   std::string row() const;
   machine::KvOp refresh_op() const;
   Task<CallOutcome<ClaimResult>> take_over(std::uint64_t version);
-  bool absorb(const machine::KvOpOutcome& written);
+  bool update_version(const machine::KvOpOutcome& written);
 
   BrokerCalls& calls_;
   Names names_;
   std::int64_t lease_ttl_us_;
   Logger log_;
-  AsyncPermits writer_;
+  AsyncSemaphore writer_;
   std::int64_t since_ms_ = 0;
   std::int64_t written_at_us_ = 0;  // when the last successful write was sent, monotonic
   std::uint64_t version_ = 0;       // last written; 0 = never held

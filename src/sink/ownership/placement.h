@@ -1,5 +1,5 @@
-// Which node runs which queue: fair share, turns before a claim, and giving one queue back (s3-sink.md 6.3
-// to 6.5). Decisions only: no I/O, no clock of its own. Times in µs of the monotonic clock.
+// Policy for assigning queues to nodes: fair shares, claim delays and rebalancing. Does no I/O. Callers pass
+// in times as monotonic µs.
 #pragma once
 
 #include <cstdint>
@@ -11,33 +11,34 @@
 
 namespace queen::sink {
 
-// Tasks that run a queue or are about to claim one, in the order in which they came. A task is counted before
-// it compares, so that two tasks of one node cannot pass on the same count. On one executor.
-class ClaimLine {
+// Orders the tasks that hold or are about to claim a queue. A task takes a ticket before it checks the load,
+// so no two tasks see the same count. Used on a single executor.
+class ClaimOrder {
  public:
-  class Place {
+  class Ticket {
    public:
-    Place() = default;
-    Place(ClaimLine* line, std::uint64_t ticket) : line_(line), ticket_(ticket) {}
-    Place(Place&& other) noexcept : line_(std::exchange(other.line_, nullptr)), ticket_(other.ticket_) {}
-    Place& operator=(Place&& other) noexcept {
-      std::swap(line_, other.line_);
+    Ticket() = default;
+    Ticket(ClaimOrder* claims, std::uint64_t ticket) : claims_(claims), ticket_(ticket) {}
+    Ticket(Ticket&& other) noexcept
+        : claims_(std::exchange(other.claims_, nullptr)), ticket_(other.ticket_) {}
+    Ticket& operator=(Ticket&& other) noexcept {
+      std::swap(claims_, other.claims_);
       std::swap(ticket_, other.ticket_);
       return *this;
     }
-    ~Place() {
-      if (line_ != nullptr) line_->tickets_.erase(ticket_);
+    ~Ticket() {
+      if (claims_ != nullptr) claims_->tickets_.erase(ticket_);
     }
-    // Places taken before this one and still held.
-    std::size_t ahead() const { return line_ == nullptr ? 0 : line_->before(ticket_); }
+    // Returns the number of earlier tickets that are still held.
+    std::size_t ahead() const { return claims_ == nullptr ? 0 : claims_->before(ticket_); }
 
    private:
-    ClaimLine* line_ = nullptr;
+    ClaimOrder* claims_ = nullptr;
     std::uint64_t ticket_ = 0;
   };
-  Place take() {
+  Ticket take() {
     tickets_.insert(++last_);
-    return Place(this, last_);
+    return Ticket(this, last_);
   }
   std::size_t size() const { return tickets_.size(); }
 
@@ -50,44 +51,43 @@ class ClaimLine {
 // ceil(queues / max(nodes, 1)).
 std::size_t fair_share(std::size_t queues, std::size_t nodes);
 
-// When a task may claim a row that it found free.
-struct Turn {
+// Inputs of claim_at_us(), which returns when a task may claim a free lease.
+struct ClaimTiming {
   std::int64_t found_free_us = 0;
   std::int64_t jitter_us = 0;
   std::int64_t lease_ttl_us = 0;
-  std::size_t node_load = 0;                    // queues that this node runs or claims, ahead of this one
-  std::size_t sink_load = 0;                    // the same of this sink alone
-  std::size_t share = 1;                        // of this sink on this node
-  std::optional<std::int64_t> gave_back_at_us;  // this node gave this very queue back then; two TTLs later
-                                                // that is forgotten
+  std::size_t node_load = 0;                     // earlier tickets on this node
+  std::size_t sink_load = 0;                     // earlier tickets in this sink
+  std::size_t share = 1;                         // this node's fair share of the sink's queues
+  std::optional<std::int64_t> handed_off_at_us;  // when this node handed the queue off; ignored after 2 TTLs
 };
-std::int64_t claim_at_us(const Turn& turn);
-// The wait before a row held by another node is looked at again.
-std::int64_t look_again_us(std::int64_t lease_ttl_us, std::size_t held, std::size_t share,
-                           std::int64_t jitter_us);
+std::int64_t claim_at_us(const ClaimTiming& timing);
+// Returns the delay before polling a lease that another node holds.
+std::int64_t lease_poll_delay_us(std::int64_t lease_ttl_us, std::size_t held, std::size_t share,
+                                 std::int64_t jitter_us);
 
 struct HeldQueue {
   std::string name;
   std::uint64_t buffered = 0;
 };
 
-// Gives one queue at a time back while the node holds more than its share for a whole TTL.
-class GiveBack {
+// Hands off one queue at a time once the node has held more than its share for a full TTL.
+class Rebalancer {
  public:
-  explicit GiveBack(std::int64_t lease_ttl_us) : ttl_us_(lease_ttl_us) {}
-  // A decision round; gives the queue whose task is to drain and release now, if any.
-  std::optional<std::string> round(std::int64_t now_us, std::size_t share,
-                                   const std::vector<HeldQueue>& held);
+  explicit Rebalancer(std::int64_t lease_ttl_us) : ttl_us_(lease_ttl_us) {}
+  // Returns the queue to drain and release now, if any. Called periodically.
+  std::optional<std::string> evaluate(std::int64_t now_us, std::size_t share,
+                                      const std::vector<HeldQueue>& held);
   void on_released(const std::string& queue, std::int64_t now_us);
-  // Another node holds the queue.
+  // Completes a hand-off once another node holds the queue.
   void on_held_elsewhere(const std::string& queue);
-  // The task of the queue ended before it could give it back.
+  // Cancels a hand-off that the queue's task did not carry out.
   void on_abandoned(const std::string& queue);
-  const std::optional<std::string>& giving() const { return giving_; }
+  const std::optional<std::string>& current_hand_off() const { return hand_off_; }
 
  private:
   std::int64_t ttl_us_;
-  std::optional<std::string> giving_;
+  std::optional<std::string> hand_off_;
   std::optional<std::int64_t> released_at_us_;
   std::optional<std::int64_t> above_since_us_;
 };

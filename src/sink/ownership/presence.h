@@ -1,4 +1,4 @@
-// One KV row per node that runs the sink, so that each knows how many share the queues (s3-sink.md 6.3).
+// Each node that runs a sink keeps one KV row alive, so that nodes can count their peers.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace queen::sink {
 
-// On one executor.
+// Used on a single executor.
 class Presence {
  public:
   struct Names {
@@ -21,25 +21,25 @@ class Presence {
   };
   Presence(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Random& random, Logger log);
 
-  // Writes the row and counts the others, every third of the TTL, until `interrupt` stops.
+  // Refreshes this node's row and counts all rows every third of the TTL, until stopped.
   Task<void> run(Interrupt& interrupt);
-  // Called with nodes() after every beat that counted.
+  // Sets a hook that receives nodes() after every successful heartbeat.
   void on_counted(std::function<void(std::size_t)> hook) { on_counted_ = std::move(hook); }
-  // Deletes the row, after run() ended and every queue is released.
+  // Deletes the row. Call it after run() has returned and every queue is released.
   Task<void> leave();
-  // Nodes that run this sink, this one always among them.
+  // Returns the number of nodes that run this sink, including this one.
   std::size_t nodes() const { return nodes_; }
 
  private:
-  Task<CallOutcome<std::size_t>> beat();
-  Task<CallOutcome<std::size_t>> count_further(std::string after, std::size_t counted, bool own_seen);
+  Task<CallOutcome<std::size_t>> heartbeat();
+  Task<CallOutcome<std::size_t>> count_remaining_pages(std::string after, std::size_t counted, bool own_seen);
 
   BrokerCalls& calls_;
   Names names_;
   std::int64_t lease_ttl_us_;
   Random& random_;
   Logger log_;
-  LogLimit limit_;
+  LogRateLimiter limit_;
   std::int64_t since_ms_ = 0;
   std::size_t nodes_ = 1;
   std::function<void(std::size_t)> on_counted_;

@@ -1,4 +1,4 @@
-// Small helpers for coroutines of one executor: permits that are waited for in turn, and waiting for a group.
+// Synchronisation primitives for coroutines on a single executor.
 #pragma once
 
 #include <coroutine>
@@ -11,33 +11,33 @@
 
 namespace queen::sink {
 
-// `count` permits, given in the order asked for. All use is on one executor. A mutex is AsyncPermits of 1.
-class AsyncPermits {
+// A FIFO counting semaphore. With a count of 1 it is a mutex.
+class AsyncSemaphore {
  public:
-  AsyncPermits(Executor& executor, int count) : executor_(executor), free_(count) {}
-  AsyncPermits(const AsyncPermits&) = delete;
-  AsyncPermits& operator=(const AsyncPermits&) = delete;
+  AsyncSemaphore(Executor& executor, int count) : executor_(executor), free_(count) {}
+  AsyncSemaphore(const AsyncSemaphore&) = delete;
+  AsyncSemaphore& operator=(const AsyncSemaphore&) = delete;
 
-  // Held until destroyed. Outlived by its AsyncPermits.
+  // Releases on destruction. Must not outlive its semaphore.
   class Permit {
    public:
-    explicit Permit(AsyncPermits* owner) : owner_(owner) {}
+    explicit Permit(AsyncSemaphore* owner) : owner_(owner) {}
     Permit(Permit&& other) noexcept : owner_(std::exchange(other.owner_, nullptr)) {}
     Permit& operator=(Permit&& other) noexcept {
       std::swap(owner_, other.owner_);
       return *this;
     }
     ~Permit() {
-      if (owner_ != nullptr) owner_->give_back();
+      if (owner_ != nullptr) owner_->release();
     }
 
    private:
-    AsyncPermits* owner_;
+    AsyncSemaphore* owner_;
   };
 
   class Awaiter {
    public:
-    explicit Awaiter(AsyncPermits& owner) : owner_(owner) {}
+    explicit Awaiter(AsyncSemaphore& owner) : owner_(owner) {}
     bool await_ready() noexcept {
       if (owner_.free_ == 0) return false;
       --owner_.free_;
@@ -47,14 +47,14 @@ class AsyncPermits {
     Permit await_resume() noexcept { return Permit(&owner_); }
 
    private:
-    AsyncPermits& owner_;
+    AsyncSemaphore& owner_;
   };
-  Awaiter take() { return Awaiter(*this); }
+  Awaiter acquire() { return Awaiter(*this); }
   bool available() const { return free_ > 0; }
 
  private:
-  // The permit goes straight to the first waiter, so that nobody who comes later takes it away.
-  void give_back() {
+  // Passes the permit directly to the first waiter, so that later arrivals cannot overtake it.
+  void release() {
     if (waiting_.empty()) {
       ++free_;
       return;
@@ -69,9 +69,8 @@ class AsyncPermits {
   std::deque<std::coroutine_handle<>> waiting_;
 };
 
-// Tasks that run beside each other on one executor; one coroutine waits for the end of all of them. Must be
-// waited for before it is destroyed. What a task throws, the wait throws once all have ended: the first of
-// them.
+// Runs tasks concurrently. One coroutine must await join() before the group is destroyed. join() rethrows the
+// first exception after all tasks have finished.
 class TaskGroup {
  public:
   explicit TaskGroup(Executor& executor) : executor_(executor) {}
@@ -96,7 +95,7 @@ class TaskGroup {
    private:
     TaskGroup& group_;
   };
-  Awaiter all_ended() { return Awaiter(*this); }
+  Awaiter join() { return Awaiter(*this); }
 
  private:
   Task<void> guarded(Task<void> task) {

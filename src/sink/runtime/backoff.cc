@@ -16,11 +16,11 @@ double uniform(Random& random, double low, double high) {
 }
 
 std::int64_t claim_jitter_us(Random& random) {
-  return spread_us(random, 200'000);
+  return random_delay_us(random, 200'000);
 }
 
-std::int64_t spread_us(Random& random, std::int64_t most_us) {
-  return static_cast<std::int64_t>(uniform(random, 0, static_cast<double>(most_us)));
+std::int64_t random_delay_us(Random& random, std::int64_t max_us) {
+  return static_cast<std::int64_t>(uniform(random, 0, static_cast<double>(max_us)));
 }
 
 std::int64_t Backoff::next_us(Random& random, std::optional<std::int64_t> retry_after_us) {
@@ -45,16 +45,16 @@ void Interrupt::hand_off_done() {
   if (!stopping_) wake_.clear();
 }
 
-Task<void> Interrupt::pause(std::int64_t us, std::int64_t cut_us) {
+Task<void> Interrupt::pause(std::int64_t us, std::int64_t interrupted_us) {
   if (any()) {
-    co_await sleep_for(executor_, std::min(us, cut_us));
+    co_await sleep_for(executor_, std::min(us, interrupted_us));
   } else {
     co_await wake_.wait_for(us);
   }
 }
 
-std::optional<std::uint64_t> LogLimit::pass(std::string_view kind, std::int64_t now_mono_us,
-                                            std::int64_t period_us) {
+std::optional<std::uint64_t> LogRateLimiter::allow(std::string_view kind, std::int64_t now_mono_us,
+                                                   std::int64_t period_us) {
   auto found = kinds_.find(kind);
   if (found == kinds_.end()) found = kinds_.emplace(std::string(kind), Kind{}).first;
   Kind& line = found->second;

@@ -1,4 +1,4 @@
-// Waiting and repeating: back-off steps, waits that a stop cuts short, and log lines that may repeat.
+// Retry backoff, interruptible sleeps and log rate limiting.
 #pragma once
 
 #include <cstdint>
@@ -18,16 +18,15 @@ double uniform(Random& random, double low, double high);
 // 0..200 ms, in µs.
 std::int64_t claim_jitter_us(Random& random);
 
-// How far nodes and queues that have the same reason to ask the bucket at the same time are spread (HD-6):
-// what starts, what restores, and every queue at once when an hour or a day ends.
-inline constexpr std::int64_t kStartSpreadUs = 200'000;
-inline constexpr std::int64_t kRestoreSpreadUs = 500'000;
-inline constexpr std::int64_t kBoundarySpreadUs = 5 * kSecondUs;
-// 0..`most_us`.
-std::int64_t spread_us(Random& random, std::int64_t most_us);
+// Maximum jitter for events that make many queues contact the bucket at once: startup, recovery and the end
+// of an hour or day.
+inline constexpr std::int64_t kStartJitterUs = 200'000;
+inline constexpr std::int64_t kRestoreJitterUs = 500'000;
+inline constexpr std::int64_t kBoundaryJitterUs = 5 * kSecondUs;
+// Returns a uniform random delay in [0, max_us).
+std::int64_t random_delay_us(Random& random, std::int64_t max_us);
 
-// Waits of a call that is repeated (s3-sink.md 3.3): min(1 s × 2^(n-1), 60 s) × 0.75..1.25, or exactly what
-// the answer asked for.
+// Exponential backoff: min(1 s × 2^(n-1), 60 s) × 0.75..1.25, or exactly `retry_after_us` if given.
 class Backoff {
  public:
   std::int64_t next_us(Random& random, std::optional<std::int64_t> retry_after_us);
@@ -37,20 +36,19 @@ class Backoff {
   int attempts_ = 0;
 };
 
-// What may end the wait of one queue's task: the stop of its sink, or that the queue is given back. On one
-// executor.
+// Wakes a sleeping task when its sink stops or its queue is handed off. Used on a single executor.
 class Interrupt {
  public:
   explicit Interrupt(Executor& executor) : executor_(executor), wake_(executor) {}
   void stop();
   void hand_off();
-  // The queue was given back: its task goes on without the signal.
+  // Clears the hand-off request, so that the task can continue.
   void hand_off_done();
   bool stopping() const { return stopping_; }
   bool any() const { return stopping_ || handing_off_; }
 
-  // Until `us` have passed or a signal comes. After a signal at most `cut_us`.
-  Task<void> pause(std::int64_t us, std::int64_t cut_us = 250'000);
+  // Sleeps for `us` or until interrupted. If already interrupted, sleeps for at most `interrupted_us`.
+  Task<void> pause(std::int64_t us, std::int64_t interrupted_us = 250'000);
 
  private:
   Executor& executor_;
@@ -59,12 +57,11 @@ class Interrupt {
   bool handing_off_ = false;
 };
 
-// Lets a line through once per period and kind, and counts what it held back. On one executor.
-class LogLimit {
+// Allows one log line per kind and period, and counts the suppressed lines. Used on a single executor.
+class LogRateLimiter {
  public:
-  // How many lines of `kind` were held back since the last one; nothing when this one must be held back as
-  // well.
-  std::optional<std::uint64_t> pass(std::string_view kind, std::int64_t now_mono_us, std::int64_t period_us);
+  // Returns nullopt if the line must be suppressed, otherwise the number suppressed since the last line.
+  std::optional<std::uint64_t> allow(std::string_view kind, std::int64_t now_mono_us, std::int64_t period_us);
 
  private:
   struct Kind {

@@ -7,90 +7,91 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::int64_t kReadBudgetUs = 30'000'000;
-constexpr std::int64_t kKvBudgetUs = 10'000'000;
+constexpr std::int64_t kReadTimeoutUs = 30'000'000;
+constexpr std::int64_t kKvTimeoutUs = 10'000'000;
 
-// The first of answer and time-out wins. Lives on the executor; both ends arrive there as posted work.
+// Holds the response or the timeout, whichever arrives first. Both are delivered on the executor.
 template <class T>
-struct Race {
+struct PendingCall {
   std::optional<CallOutcome<T>> value;
   std::coroutine_handle<> waiter;
-  bool over = false;
+  bool finished = false;
 
   void finish(CallOutcome<T> outcome) {
-    if (over) return;
-    over = true;
+    if (finished) return;
+    finished = true;
     value.emplace(std::move(outcome));
     if (waiter) waiter.resume();
   }
 };
 
 template <class T>
-class RaceAwaiter {
+class PendingCallAwaiter {
  public:
-  explicit RaceAwaiter(std::shared_ptr<Race<T>> race) : race_(std::move(race)) {}
-  bool await_ready() const noexcept { return race_->over; }
-  void await_suspend(std::coroutine_handle<> caller) { race_->waiter = caller; }
+  explicit PendingCallAwaiter(std::shared_ptr<PendingCall<T>> call) : call_(std::move(call)) {}
+  bool await_ready() const noexcept { return call_->finished; }
+  void await_suspend(std::coroutine_handle<> caller) { call_->waiter = caller; }
   CallOutcome<T> await_resume() {
-    CallOutcome<T> out = std::move(*race_->value);
-    race_->value.reset();
+    CallOutcome<T> out = std::move(*call_->value);
+    call_->value.reset();
     return out;
   }
 
  private:
-  std::shared_ptr<Race<T>> race_;
+  std::shared_ptr<PendingCall<T>> call_;
 };
 
 template <class T>
-std::shared_ptr<Race<T>> start_race(Executor& executor, std::int64_t budget_us, const char* what) {
-  auto race = std::make_shared<Race<T>>();
-  executor.post_after(budget_us, [race, budget_us, what] {
-    if (race->over) return;
-    auto text = fmt::format("{} was not answered in {} s", what, budget_us / 1'000'000);
-    race->finish(tl::unexpected(make_call_error(CallClass::transport, 0, std::move(text))));
+std::shared_ptr<PendingCall<T>> start_with_timeout(Executor& executor, std::int64_t timeout_us,
+                                                   const char* what) {
+  auto call = std::make_shared<PendingCall<T>>();
+  executor.post_after(timeout_us, [call, timeout_us, what] {
+    if (call->finished) return;
+    auto text = fmt::format("{} timed out after {} s", what, timeout_us / 1'000'000);
+    call->finish(tl::unexpected(make_call_error(CallClass::transport, 0, std::move(text))));
   });
-  return race;
+  return call;
 }
 
 template <class T>
-CallDone<T> end_of(Executor& executor, const std::shared_ptr<Race<T>>& race) {
-  return [&executor, race](CallOutcome<T> outcome) {
+CallDone<T> completion_for(Executor& executor, const std::shared_ptr<PendingCall<T>>& call) {
+  return [&executor, call](CallOutcome<T> outcome) {
     auto held = std::make_shared<CallOutcome<T>>(std::move(outcome));
-    executor.post([race, held] { race->finish(std::move(*held)); });
+    executor.post([call, held] { call->finish(std::move(*held)); });
   };
 }
 
 }  // namespace
 
 Task<CallOutcome<FetchResponse>> BrokerCalls::fetch(std::string queue, std::vector<FetchRequest> requests) {
-  const std::size_t asked = requests.size();
-  auto race = start_race<FetchResponse>(executor_, kReadBudgetUs, "fetch");
-  port_.fetch(std::move(queue), std::move(requests), end_of(executor_, race));
-  RaceAwaiter<FetchResponse> awaiter(race);
+  const std::size_t requested = requests.size();
+  auto call = start_with_timeout<FetchResponse>(executor_, kReadTimeoutUs, "fetch");
+  port_.fetch(std::move(queue), std::move(requests), completion_for(executor_, call));
+  PendingCallAwaiter<FetchResponse> awaiter(call);
   CallOutcome<FetchResponse> out = co_await awaiter;
-  if (out && out->entries.size() != asked) {
-    auto text = fmt::format("{} entries answered for {} asked", out->entries.size(), asked);
+  if (out && out->entries.size() != requested) {
+    auto text = fmt::format("received {} entries for {} requests", out->entries.size(), requested);
     out = tl::unexpected(make_call_error(CallClass::body, 0, std::move(text)));
   }
   co_return out;
 }
 
 Task<CallOutcome<ChangedPage>> BrokerCalls::changed(std::string queue, ChangedRequest request) {
-  auto race = start_race<ChangedPage>(executor_, kReadBudgetUs, "partitions/changed");
-  port_.changed(std::move(queue), std::move(request), end_of(executor_, race));
-  RaceAwaiter<ChangedPage> awaiter(race);
+  auto call = start_with_timeout<ChangedPage>(executor_, kReadTimeoutUs, "partitions/changed");
+  port_.changed(std::move(queue), std::move(request), completion_for(executor_, call));
+  PendingCallAwaiter<ChangedPage> awaiter(call);
   co_return co_await awaiter;
 }
 
 Task<CallOutcome<machine::KvOutcome>> BrokerCalls::kv(std::vector<machine::KvOp> ops) {
-  const std::size_t asked = ops.size();
-  auto race = start_race<machine::KvOutcome>(executor_, kKvBudgetUs, "kv");
-  port_.kv(std::move(ops), end_of(executor_, race));
-  RaceAwaiter<machine::KvOutcome> awaiter(race);
+  const std::size_t requested = ops.size();
+  auto call = start_with_timeout<machine::KvOutcome>(executor_, kKvTimeoutUs, "kv");
+  port_.kv(std::move(ops), completion_for(executor_, call));
+  PendingCallAwaiter<machine::KvOutcome> awaiter(call);
   CallOutcome<machine::KvOutcome> out = co_await awaiter;
-  const bool readable = !out || out->failed_index || out->ops.size() == asked;
+  const bool readable = !out || out->failed_index || out->ops.size() == requested;
   if (!readable) {
-    auto text = fmt::format("{} results answered for {} operations", out->ops.size(), asked);
+    auto text = fmt::format("received {} results for {} operations", out->ops.size(), requested);
     out = tl::unexpected(make_call_error(CallClass::body, 0, std::move(text)));
   }
   co_return out;
@@ -98,9 +99,9 @@ Task<CallOutcome<machine::KvOutcome>> BrokerCalls::kv(std::vector<machine::KvOp>
 
 Task<CallOutcome<std::vector<std::string>>> BrokerCalls::list_queues() {
   using Names = std::vector<std::string>;
-  auto race = start_race<Names>(executor_, kReadBudgetUs, "the list of queues");
-  port_.list_queues(end_of(executor_, race));
-  RaceAwaiter<Names> awaiter(race);
+  auto call = start_with_timeout<Names>(executor_, kReadTimeoutUs, "the list of queues");
+  port_.list_queues(completion_for(executor_, call));
+  PendingCallAwaiter<Names> awaiter(call);
   co_return co_await awaiter;
 }
 
@@ -139,13 +140,13 @@ Task<s3::Outcome<s3::Listing>> StoreCalls::list(std::string prefix, std::string 
   co_return co_await awaiter;
 }
 
-std::string sentence(std::string_view what, const CallError& error) {
+std::string format_error(std::string_view what, const CallError& error) {
   if (error.cls == CallClass::status) return fmt::format("{}: status {}: {}", what, error.status, error.text);
   return fmt::format("{}: {}: {}", what, name_of(error.cls), error.text);
 }
 
-std::string sentence(std::string_view what, const s3::S3Error& error) {
-  return fmt::format("{}: {}", what, error.sentence);
+std::string format_error(std::string_view what, const s3::S3Error& error) {
+  return fmt::format("{}: {}", what, error.message);
 }
 
 machine::KvOp kv_get(std::string key) {

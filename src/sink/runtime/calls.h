@@ -1,4 +1,4 @@
-// The broker port and the object store as coroutines of one executor, each broker call with its time budget.
+// Coroutine wrappers for BrokerPort and ObjectStore.
 #pragma once
 
 #include <cstdint>
@@ -13,9 +13,8 @@
 
 namespace queen::sink {
 
-// Calls of one sink. Only on its executor, which must outlive the last callback of `port`. A call that is not
-// answered within its budget (fetch, changed, list: 30 s; kv: 10 s) fails as transport; its late answer is
-// dropped.
+// Used only on `executor`, which must outlive the last callback of `port`. KV calls time out after 10 s and
+// other calls after 30 s, with a transport error. Late responses are dropped.
 class BrokerCalls {
  public:
   BrokerCalls(BrokerPort& port, Executor& executor) : port_(port), executor_(executor) {}
@@ -46,15 +45,15 @@ class StoreCalls {
   Executor& executor_;
 };
 
-// `what` is the step that failed, for status and logs: `kv intent: …`.
-std::string sentence(std::string_view what, const CallError& error);
-std::string sentence(std::string_view what, const s3::S3Error& error);
+// Formats an error for status and logs, prefixed with the failed step: `kv intent: …`.
+std::string format_error(std::string_view what, const CallError& error);
+std::string format_error(std::string_view what, const s3::S3Error& error);
 
 // KV operations in the sink's namespace.
 machine::KvOp kv_get(std::string key);
 machine::KvOp kv_put(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds);
 machine::KvOp kv_delete(std::string key, std::optional<std::uint64_t> expect);
-// With `expect` and `required`: the whole batch rolls back when the row is at another version.
+// A conditional put that rolls back the whole batch unless the row's version is `expect`.
 machine::KvOp kv_put_required(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds,
                               std::uint64_t expect);
 

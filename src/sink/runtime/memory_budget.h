@@ -1,5 +1,5 @@
-// One buffer budget for every queue of every sink of a node (s3-sink.md 18; HD-14). On one
-// executor; only total() and limit() may be called elsewhere.
+// The buffer budget shared by all queues of a node. Used on a single executor, except that total() and
+// limit() are thread-safe.
 #pragma once
 
 #include <atomic>
@@ -15,16 +15,15 @@ class MemoryBudget {
  public:
   explicit MemoryBudget(std::uint64_t limit_bytes) : limit_(limit_bytes) {}
 
-  // What the queue `key` (tenant and queue, each percent-encoded, joined by a slash) holds now, in bytes of
-  // weight.
+  // Sets the weight, in bytes, that a queue has buffered. `key` is `<tenant>/<queue>`, each percent-encoded.
   void report(const std::string& key, std::uint64_t bytes);
   void leave(const std::string& key);
-  // The queue's tenant has used its reservation, and the shared half is full.
+  // Returns true if the queue's tenant has used its reservation and the shared half is full.
   bool exceeded(const std::string& key) const;
-  // exceeded(), and this queue holds the most of its tenant: it closes its window.
+  // Returns true if exceeded() and this is the tenant's largest queue, which must then close its window.
   bool must_close(const std::string& key) const;
-  // While exceeded(), only the tenant's largest queue goes on reading, because it may need the rest of its
-  // partitions before it can close. The total passes the limit by the reads of one queue per tenant.
+  // While exceeded(), only the tenant's largest queue may read, because it may need its remaining partitions
+  // before it can close. The total can therefore exceed the limit by the reads of one queue per tenant.
   bool may_read(const std::string& key) const;
   std::uint64_t total() const { return total_; }
   std::uint64_t limit() const { return limit_; }

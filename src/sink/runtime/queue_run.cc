@@ -11,31 +11,31 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::uint64_t kWorthDrainingBytes = 1ULL << 20;
-constexpr std::int64_t kWorthDrainingUs = 10 * kSecondUs;
+constexpr std::uint64_t kDrainCommitMinBytes = 1ULL << 20;
+constexpr std::int64_t kDrainCommitMinLagUs = 10 * kSecondUs;
 constexpr std::int64_t kMemoryPollUs = 100'000;
-constexpr std::int64_t kWatchEveryUs = kSecondUs;
+constexpr std::int64_t kWatchIntervalUs = kSecondUs;
 constexpr int kProbeTries = 3;
 constexpr std::int64_t kProbeWaitUs = 200'000;
 
-EngineSettings engine_settings(const SinkWorld& world, StartFrom start) {
+EngineSettings engine_settings(const SinkContext& sink, StartFrom start) {
   EngineSettings out;
-  out.target_bytes = world.unit.target_bytes;
-  out.max_window_us = world.unit.max_window_us;
-  out.guard_us = world.node.safe_guard_us;
-  out.align = world.unit.align;
+  out.target_bytes = sink.unit.target_bytes;
+  out.max_window_us = sink.unit.max_window_us;
+  out.guard_us = sink.node.safe_guard_us;
+  out.align = sink.unit.align;
   out.start = start;
-  // Calls in flight come on top of the budget: all of the node together ask for a sixteenth of it.
+  // In-flight fetches are not charged to the budget, so limit their total size to a sixteenth of it.
   constexpr std::uint64_t kPartsOfBudget = 16;
-  out.fetch_calls_max = static_cast<std::size_t>(world.node.fetch_concurrency);
+  out.fetch_calls_max = static_cast<std::size_t>(sink.node.fetch_concurrency);
   out.fetch_call_bytes_max =
-      std::min(out.fetch_call_bytes_max, world.node.memory_bytes / kPartsOfBudget / out.fetch_calls_max);
+      std::min(out.fetch_call_bytes_max, sink.node.memory_bytes / kPartsOfBudget / out.fetch_calls_max);
   constexpr std::size_t kEntriesMin = 64;
   out.fetch_entries_max = std::clamp<std::size_t>(out.fetch_call_bytes_max / kFetchEntryBytesMin, kEntriesMin,
                                                   out.fetch_entries_max);
-  // Their probes take turns like other reads. Each step looks over all partitions that wait.
+  // Seek probes share the read semaphore. Use large batches, because each step scans all waiting partitions.
   out.seeks_max = out.fetch_entries_max;
-  out.checkpoint_every = world.node.checkpoint_every;
+  out.checkpoint_every = sink.node.checkpoint_every;
   return out;
 }
 
@@ -53,10 +53,10 @@ QueueState state_of(EngineState state) {
   return QueueState::filling;
 }
 
-// An entry error that the engine repeats, empty when there is none: without a wait the same call would come
-// back at once.
-std::string error_to_wait_for(const FetchResponse& answer) {
-  for (const FetchedEntry& entry : answer.entries) {
+// Returns the first entry error that the engine will retry, or an empty string. The caller must back off to
+// avoid a busy loop.
+std::string retriable_entry_error(const FetchResponse& response) {
+  for (const FetchedEntry& entry : response.entries) {
     if (entry.error != kErrorUnknown && entry.error != kErrorOutOfRange && !entry.error.empty())
       return entry.error;
   }
@@ -95,21 +95,21 @@ Task<RunStop> QueueRun::run() {
 }
 
 Task<void> QueueRun::watch(Signal& end) {
-  const NodeSettings& node = context_.world.node;
+  const NodeSettings& node = context_.sink.node;
   std::optional<std::int64_t> give_up_at_us;
   while (true) {
-    const bool over = co_await end.wait_for(kWatchEveryUs);
+    const bool over = co_await end.wait_for(kWatchIntervalUs);
     if (over) co_return;
     const std::int64_t now = context_.now_us();
     if (context_.interrupt.stopping() && !give_up_at_us) give_up_at_us = now + node.shutdown_grace_us;
-    // The intent stays for the next run, which may be that of a tenant's mended settings.
+    // The intent remains for the next run, which may have corrected tenant settings.
     if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
-    if (!engine_ || now - safe_time_seen_us_ < node.discovery_interval_us + kWatchEveryUs) continue;
+    if (!engine_ || now - safe_time_seen_us_ < node.discovery_interval_us + kWatchIntervalUs) continue;
     ChangedRequest one_row;
     one_row.limit = 1;
-    const auto page = co_await context_.world.calls.changed(context_.queue, std::move(one_row));
+    const auto page = co_await context_.sink.calls.changed(context_.queue, std::move(one_row));
     if (!page || !page->error.empty()) continue;
-    note_safe_time(page->safe_time);
+    update_safe_time(page->safe_time);
     report_lag();
     context_.publish();
   }
@@ -126,7 +126,7 @@ Task<std::optional<RunStop>> QueueRun::start() {
   const std::uint64_t checkpoint_k = restored->point.checkpoint ? restored->point.checkpoint->k : 0;
   const std::size_t positions = restored->point.checkpoint ? restored->point.checkpoint->positions.size() : 0;
   std::optional<Committed> last = restored->point.committed;
-  engine_ = std::make_unique<WindowEngine>(engine_settings(context_.world, restored->start),
+  engine_ = std::make_unique<WindowEngine>(engine_settings(context_.sink, restored->start),
                                            std::move(restored->point));
   context_.log.info("queue_restored", {{"committed_k", committed_k},
                                        {"redo", engine_->redo().has_value()},
@@ -139,11 +139,11 @@ Task<std::optional<RunStop>> QueueRun::start() {
     if (*found) {
       sequence_.adopt(**found);
       engine_->adopt_finished();
-    } else if (auto refusal = sequence_.refuse_redo(intent)) {
-      co_return refusal;
+    } else if (auto unsupported = sequence_.check_redo_supported(intent)) {
+      co_return unsupported;
     }
   }
-  if (last && !lease_.lost()) co_await compare_paths(context_, std::move(*last));
+  if (last && !lease_.lost()) co_await warn_if_alignment_changed(context_, std::move(*last));
   publish();
   co_return std::nullopt;
 }
@@ -157,7 +157,7 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
   if (engine_->records_skipped() <= context_.row.records_skipped) co_return std::nullopt;
   context_.row.records_skipped = engine_->records_skipped();
   context_.log.warn("records_skipped", {{"records", context_.row.records_skipped},
-                                        {"why", "older than the starting point; see QUEEN_S3_START"}});
+                                        {"reason", "older than the starting point; see QUEEN_S3_START"}});
   co_return std::nullopt;
 }
 
@@ -172,13 +172,13 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
 Task<std::optional<RunStop>> QueueRun::verify_lost() {
   std::vector<RemovedRange> removed = engine_->take_unverified_lost();
   if (removed.empty()) co_return std::nullopt;
-  auto lost = co_await loss_check_.lost_of(std::move(removed));
+  auto lost = co_await loss_check_.find_lost(std::move(removed));
   if (!lost) co_return std::move(lost.error());
   engine_->add_lost(std::move(*lost));
   co_return std::nullopt;
 }
 
-// Deletes those whose records are all committed or named as lost. After a failure, the next step or run does.
+// Deletes tombstones whose records are all committed or reported lost. A later step retries failures.
 Task<void> QueueRun::delete_tombstones() {
   auto& keys = tombstones_.keys;
   while (!keys.empty() && engine_->accounted_for(keys.begin()->first) && !context_.interrupt.any()) {
@@ -186,18 +186,18 @@ Task<void> QueueRun::delete_tombstones() {
     auto at = keys.begin();
     for (; at != keys.end() && engine_->accounted_for(at->first) && ops.size() < kTombstonesPerCall; ++at)
       ops.push_back(kv_delete(at->second, std::nullopt));
-    const auto deleted = co_await lease_.fenced(std::move(ops));
+    const auto deleted = co_await lease_.write_fenced(std::move(ops));
     if (!deleted) co_return;
     keys.erase(keys.begin(), at);
   }
 }
 
-// A window worth finishing is closed and committed; what is young and small is read again by the next owner.
+// Commits the open window if it is old, large or cannot be reread. Otherwise the next owner rereads it.
 void QueueRun::begin_drain() {
   const EngineStatus status = engine_->status();
-  const bool aged = status.lag_us.value_or(0) >= kWorthDrainingUs && status.buffered_weight > 0;
+  const bool aged = status.lag_us.value_or(0) >= kDrainCommitMinLagUs && status.buffered_weight > 0;
   const bool closing =
-      aged || status.buffered_weight >= kWorthDrainingBytes || engine_->buffers_removed_records();
+      aged || status.buffered_weight >= kDrainCommitMinBytes || engine_->buffers_removed_records();
   context_.log.info("stopping the reads", {{"buffered", status.buffered_weight},
                                            {"aged", aged},
                                            {"closing", closing},
@@ -219,7 +219,7 @@ Task<std::optional<RunStop>> QueueRun::step() {
   std::vector<Action> actions = engine_->take_actions();
   acted_ = !actions.empty();
   fetch_wait_us_.reset();
-  TaskGroup seeks(context_.world.executor);
+  TaskGroup seeks(context_.sink.executor);
   std::vector<SeekAction> to_seek;
   std::vector<FetchAction> to_fetch;
   for (Action& action : actions) {
@@ -233,12 +233,12 @@ Task<std::optional<RunStop>> QueueRun::step() {
     }
   }
   for (SeekAction& action : to_seek) seeks.start(seek(std::move(action)));
-  co_await seeks.all_ended();
+  co_await seeks.join();
   co_await read(std::move(to_fetch));
   if (fetch_wait_us_) co_await context_.interrupt.pause(*fetch_wait_us_);
-  // Everything owed was answered, so the engine has something to do unless the queue is gone or drains.
+  // No action is outstanding, so the engine should have issued one. Sleep rather than spin if it did not.
   if (!acted_ && !engine_->draining() && !engine_->missing())
-    co_await context_.interrupt.pause(context_.world.node.discovery_interval_us);
+    co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   co_return std::nullopt;
 }
 
@@ -253,8 +253,8 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
   if (auto* due = std::get_if<CommitAction>(&action)) co_return co_await perform_commit(*due);
   if (auto* due = std::get_if<CheckpointAction>(&action))
     co_return co_await perform_checkpoint(std::move(due->checkpoint));
-  co_await context_.interrupt.pause(context_.world.node.discovery_interval_us);
-  engine_->on_idle_over();
+  co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
+  engine_->on_idle_done();
   co_return std::nullopt;
 }
 
@@ -286,7 +286,7 @@ Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
   sequence_.committed(engine_->status());
   if (redone) loss_check_.inherit(action, sequence_.last_manifest());
   publish();
-  if (sequence_.crash_here(CrashPoint::after_commit))
+  if (sequence_.maybe_crash(CrashPoint::after_commit))
     co_return RunStop{QueueState::crashed, std::string(name_of(CrashPoint::after_commit))};
   co_return std::nullopt;
 }
@@ -298,14 +298,14 @@ Task<std::optional<RunStop>> QueueRun::perform_checkpoint(Checkpoint checkpoint)
   co_return std::nullopt;
 }
 
-// One page of discovery; the last of a pass has all tombstones that the engine has not seen.
+// Reads one discovery page. The last page of a pass includes all tombstones that the engine has not seen.
 Task<CallOutcome<ChangedPage>> QueueRun::read_page(ChangedRequest request) {
-  request.tombstones_of_sink = context_.world.unit.sink;
+  request.tombstones_of_sink = context_.sink.unit.sink;
   request.tombstones_after = tombstones_.after;
   std::vector<Tombstone> read;
   CallOutcome<ChangedPage> page;
   do {
-    page = co_await context_.world.calls.changed(context_.queue, request);
+    page = co_await context_.sink.calls.changed(context_.queue, request);
     if (!page || page->next || page->error == kErrorBadCursor) co_return page;
     std::ranges::move(page->tombstones, std::back_inserter(read));
     if (!read.empty()) request.tombstones_after = read.back().key;
@@ -329,28 +329,28 @@ Task<void> QueueRun::discover(ChangedRequest request) {
     engine_->on_discovered(*page);
     if (page->error.empty()) {
       context_.set_absent(false);
-      note_safe_time(page->safe_time);
+      update_safe_time(page->safe_time);
     }
     if (page->error.empty() || page->error == kErrorUnknown) co_return;
-    context_.note_error("discovery_failed", "discovery: " + page->error);
+    context_.record_error("discovery_failed", "discovery: " + page->error);
   } else {
     engine_->on_discovery_failed();
     retry_after_us = page.error().retry_after_us;
-    context_.note_error("discovery_failed", sentence("discovery", page.error()));
+    context_.record_error("discovery_failed", format_error("discovery", page.error()));
   }
   Backoff backoff;
-  co_await context_.interrupt.pause(backoff.next_us(context_.world.random, retry_after_us));
+  co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, retry_after_us));
 }
 
-// One probe with its repeats; nothing when it failed for good or a signal came.
+// Runs one seek probe with retries. Returns nullopt on failure or interruption.
 Task<std::optional<FetchedEntry>> QueueRun::probe(FetchRequest request) {
   for (int attempt = 1; attempt <= kProbeTries; ++attempt) {
-    const AsyncPermits::Permit turn = co_await context_.world.shared.reads.take();
+    const AsyncSemaphore::Permit permit = co_await context_.sink.shared.reads.acquire();
     if (context_.interrupt.any() || lease_.lost()) co_return std::nullopt;
     std::vector<FetchRequest> requests{request};
-    auto answer = co_await context_.world.calls.fetch(context_.queue, std::move(requests));
-    if (answer && !answer->entries.empty()) co_return std::move(answer->entries[0]);
-    if (!answer && !answer.error().retriable) co_return std::nullopt;
+    auto response = co_await context_.sink.calls.fetch(context_.queue, std::move(requests));
+    if (response && !response->entries.empty()) co_return std::move(response->entries[0]);
+    if (!response && !response.error().retriable) co_return std::nullopt;
     if (attempt < kProbeTries) co_await context_.interrupt.pause(kProbeWaitUs << (attempt - 1));
   }
   co_return std::nullopt;
@@ -362,78 +362,78 @@ Task<void> QueueRun::seek(SeekAction action) {
   while (!search.finished()) {
     auto entry = co_await probe(search.request());
     if (context_.interrupt.any() || lease_.lost())
-      co_return;  // the run ends; a seek may stay unanswered then
+      co_return;  // the run is ending, so the engine needs no result
     if (entry && (entry->high_watermark == 0 || (entry->id && action.id && *entry->id != *action.id))) {
       search.give_up("the partition was deleted");
     } else if (entry) {
       log_start = std::max(log_start, entry->log_start);
-      search.on_answer(*entry);
+      search.on_response(*entry);
     } else {
       search.give_up("the probe failed");
     }
   }
   // If retention has reached the result meanwhile, it may have removed the record that was sought.
   const bool overtaken = log_start > action.bounds.log_start && search.result() <= log_start;
-  engine_->on_sought(action.seek, overtaken ? std::nullopt : search.result());
+  engine_->on_seek_done(action.seek, overtaken ? std::nullopt : search.result());
 }
 
 Task<void> QueueRun::read(std::vector<FetchAction> calls) {
   if (calls.empty()) co_return;
-  TaskGroup group(context_.world.executor);
+  TaskGroup group(context_.sink.executor);
   for (FetchAction& action : calls) group.start(fetch(std::move(action)));
-  co_await group.all_ended();
+  co_await group.join();
 }
 
-// The budget is asked when the turn has come: those before it may have filled it.
-Task<AsyncPermits::Permit> QueueRun::turn_to_read() {
-  SinkNode& node = context_.world.shared;
+// Checks the budget after acquiring the permit, because earlier readers may have used it up.
+Task<AsyncSemaphore::Permit> QueueRun::acquire_read_permit() {
+  SinkNode& node = context_.sink.shared;
   while (true) {
     {
-      AsyncPermits::Permit turn = co_await node.reads.take();
+      AsyncSemaphore::Permit permit = co_await node.reads.acquire();
       if (node.memory.may_read(context_.memory_key) || context_.interrupt.any() || lease_.lost())
-        co_return turn;
+        co_return permit;
     }
     co_await context_.interrupt.pause(kMemoryPollUs);
   }
 }
 
 Task<void> QueueRun::fetch(FetchAction action) {
-  const AsyncPermits::Permit turn = co_await turn_to_read();
+  const AsyncSemaphore::Permit permit = co_await acquire_read_permit();
   if (context_.interrupt.any() || lease_.lost()) {
     engine_->on_fetch_failed(action.call);
     co_return;
   }
-  auto answer = co_await context_.world.calls.fetch(context_.queue, std::move(action.requests));
-  const SinkWorld& world = context_.world;
-  world.shared.metrics.count_fetch(world.tenant, context_.queue, answer.has_value());
+  auto response = co_await context_.sink.calls.fetch(context_.queue, std::move(action.requests));
+  const SinkContext& sink = context_.sink;
+  sink.shared.metrics.count_fetch(sink.tenant, context_.queue, response.has_value());
   Backoff backoff;
-  if (answer) {
-    const std::string wait = error_to_wait_for(*answer);
-    engine_->on_fetched(action.call, std::move(*answer));
+  if (response) {
+    const std::string wait = retriable_entry_error(*response);
+    engine_->on_fetched(action.call, std::move(*response));
     context_.report_memory(engine_->buffered_weight());
     if (wait.empty()) co_return;
-    fetch_wait_us_ = backoff.next_us(context_.world.random, std::nullopt);
-    context_.note_error("fetch_failed", "fetch: " + wait);
+    fetch_wait_us_ = backoff.next_us(context_.sink.random, std::nullopt);
+    context_.record_error("fetch_failed", "fetch: " + wait);
     co_return;
   }
   engine_->on_fetch_failed(action.call);
-  fetch_wait_us_ = backoff.next_us(context_.world.random, answer.error().retry_after_us);
-  context_.note_error("fetch_failed", sentence("fetch", answer.error()));
+  fetch_wait_us_ = backoff.next_us(context_.sink.random, response.error().retry_after_us);
+  context_.record_error("fetch_failed", format_error("fetch", response.error()));
 }
 
-void QueueRun::note_safe_time(std::int64_t safe_time) {
+void QueueRun::update_safe_time(std::int64_t safe_time) {
   safe_time_ = std::max(safe_time_.value_or(safe_time), safe_time);
   safe_time_seen_us_ = context_.now_us();
 }
 
-// A lag is as old as the safeTime that it was computed from, however often it is told.
+// Dates the health report by when the safe time was observed, so that repeating it does not make it fresh.
 void QueueRun::report_lag() {
   QueueRow& row = context_.row;
   row.safe_time = safe_time_;
   row.lag_us.reset();
   if (!safe_time_ || !row.complete_through) return;
   row.lag_us = std::max<std::int64_t>(0, *safe_time_ - *row.complete_through);
-  context_.world.board.health_report(context_.queue, *row.lag_us, safe_time_seen_us_);
+  context_.sink.board.health_report(context_.queue, *row.lag_us, safe_time_seen_us_);
 }
 
 void QueueRun::publish() {
@@ -452,13 +452,13 @@ void QueueRun::publish() {
   report_lag();
   context_.report_memory(status.buffered_weight + status.closed_weight);
   context_.publish();
-  const MemoryBudget& memory = context_.world.shared.memory;
-  // Over the budget only what blocks the close is read (HD-14).
+  const MemoryBudget& memory = context_.sink.shared.memory;
+  // When over budget, read only what is needed to close the window.
   engine_->set_read_pace(memory.exceeded(context_.memory_key) ? WindowEngine::ReadPace::narrow
                                                               : WindowEngine::ReadPace::full);
   if (status.state != EngineState::filling || !memory.must_close(context_.memory_key)) return;
   engine_->force_close();
-  if (const auto suppressed = context_.world.limit.pass("memory", context_.now_us(), kRepeatLogUs))
+  if (const auto suppressed = context_.sink.limit.allow("memory", context_.now_us(), kLogIntervalUs))
     context_.log.info("memory_budget_closes_window", {{"buffered", status.buffered_weight},
                                                       {"total", memory.total()},
                                                       {"limit", memory.limit()},

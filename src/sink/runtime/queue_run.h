@@ -1,5 +1,5 @@
-// One run of a queue by the node that holds its lease: restore, then steps of its window engine until
-// something ends it (s3-sink.md 7.4, 19). Nothing survives in memory from run to run but the status row.
+// One run of a queue on the node that holds its lease. It restores the queue's state, then executes the
+// window engine's actions. Only the QueueContext survives between runs.
 #pragma once
 
 #include <cstdint>
@@ -19,10 +19,10 @@ class QueueRun {
  public:
   // `context` and `lease` outlive the run.
   QueueRun(QueueContext& context, Lease& lease);
-  // Runs until the lease is lost, the queue is gone, a signal has drained it, or a step fails for good.
+  // Runs until the lease is lost, the queue is missing or drained, or a step fails permanently.
   Task<RunStop> run();
-  // Beside run(), until `end` is set, for a run that stands in one step for long: keeps its lag true, and
-  // ends it when the grace of a stop is over.
+  // Runs concurrently with run() until `end` is set. Keeps the lag current during long steps, and aborts the
+  // run when the shutdown grace period expires.
   Task<void> watch(Signal& end);
 
  private:
@@ -37,7 +37,7 @@ class QueueRun {
   Task<void> seek(SeekAction action);
   Task<std::optional<FetchedEntry>> probe(FetchRequest request);
   Task<void> read(std::vector<FetchAction> calls);
-  Task<AsyncPermits::Permit> turn_to_read();
+  Task<AsyncSemaphore::Permit> acquire_read_permit();
   Task<void> fetch(FetchAction action);
   Task<std::optional<RunStop>> record_start();
   Task<std::optional<RunStop>> verify_lost();
@@ -47,23 +47,23 @@ class QueueRun {
   Task<void> finish_drain();
   void begin_drain();
   void publish();
-  void note_safe_time(std::int64_t safe_time);
+  void update_safe_time(std::int64_t safe_time);
   void report_lag();
 
   QueueContext& context_;
   Lease& lease_;
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
-  std::optional<std::int64_t> safe_time_;  // the highest that the broker told
-  std::int64_t safe_time_seen_us_ = 0;     // when it last told one, monotonic
+  std::optional<std::int64_t> safe_time_;  // the highest reported by the broker
+  std::int64_t safe_time_seen_us_ = 0;     // monotonic time of the last report
   LossCheck loss_check_{context_, lease_};
   struct {
-    std::string after;                              // key of the last one given to the engine
-    std::multimap<std::int64_t, std::string> keys;  // of those not yet deleted, by their newest stamp
+    std::string after;                              // key of the last tombstone passed to the engine
+    std::multimap<std::int64_t, std::string> keys;  // not yet deleted, by newest timestamp
   } tombstones_;
   bool baseline_due_ = false;
   bool acted_ = false;                         // the last step had something to do
-  std::optional<std::int64_t> fetch_wait_us_;  // a fetch of this step failed: wait this long
+  std::optional<std::int64_t> fetch_wait_us_;  // backoff after a failed fetch in this step
 };
 
 }  // namespace queen::sink

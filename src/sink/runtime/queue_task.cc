@@ -12,23 +12,23 @@ namespace {
 constexpr std::int64_t kMissingWaitUs = 5 * kSecondUs;
 constexpr std::int64_t kFailedWaitUs = 60 * kSecondUs;
 
-RunStop died(const std::exception& thrown) {
-  return {QueueState::failed, std::string("the task died: ") + thrown.what()};
+RunStop stop_from_exception(const std::exception& thrown) {
+  return {QueueState::failed, std::string("the queue task threw an exception: ") + thrown.what()};
 }
 
-// Refreshes the row beside the run until `end` is set.
-Task<void> keep_fresh(QueueContext& context, Lease& lease, Signal& end) {
+// Refreshes the lease periodically until `end` is set.
+Task<void> refresh_lease_loop(QueueContext& context, Lease& lease, Signal& end) {
   while (!end.is_set() && !lease.lost()) {
     const bool over = co_await end.wait_for(lease.refresh_every_us());
     if (over || lease.lost()) co_return;
     auto refreshed = co_await lease.refresh();
     if (refreshed) continue;
-    const std::string message = sentence("lease refresh", refreshed.error());
+    const std::string message = format_error("lease refresh", refreshed.error());
     if (lease.lost()) {
       context.log.error("lease_lost", {{"error", message}});
       co_return;
     }
-    if (const auto suppressed = context.world.limit.pass("refresh", context.now_us(), kRepeatLogUs))
+    if (const auto suppressed = context.sink.limit.allow("refresh", context.now_us(), kLogIntervalUs))
       context.log.warn("lease_refresh_failed", {{"error", message}, {"suppressed", *suppressed}});
   }
 }
@@ -39,30 +39,30 @@ Task<void> QueueTask::run() {
   while (true) {
     RunStop stop;
     try {
-      co_await live();
+      co_await ownership_loop();
       co_return;
     } catch (const std::exception& thrown) {
-      stop = died(thrown);
+      stop = stop_from_exception(thrown);
     }
-    forget_run();
-    const Next next = co_await ended(std::move(stop));
+    reset_run_state();
+    const Next next = co_await on_run_ended(std::move(stop));
     if (next == Next::end) co_return;
   }
 }
 
-Task<void> QueueTask::live() {
-  SinkWorld& world = context_.world;
-  context_.log.info("queue_task_started", {{"instance", world.node.instance}});
+Task<void> QueueTask::ownership_loop() {
+  SinkContext& sink = context_.sink;
+  context_.log.info("queue_task_started", {{"instance", sink.node.instance}});
   Next next = Next::again;
   while (next == Next::again && !context_.interrupt.stopping()) {
-    // A queue that was given back says so until somebody holds it again.
+    // A queue that was handed off stays `released` until a node holds it again.
     if (context_.row.state != QueueState::released) context_.set_state(QueueState::claiming);
-    Lease lease(world.calls,
-                {.key = lease_key(world.unit.sink, context_.queue),
-                 .instance = world.node.instance,
-                 .incarnation = make_incarnation(world.random)},
-                world.node.lease_ttl_us, context_.log);
-    const bool taken = co_await take(lease);
+    Lease lease(sink.calls,
+                {.key = lease_key(sink.unit.sink, context_.queue),
+                 .instance = sink.node.instance,
+                 .incarnation = make_incarnation(sink.random)},
+                sink.node.lease_ttl_us, context_.log);
+    const bool taken = co_await acquire(lease);
     if (!taken) break;
     RunStop stop = co_await run_held(lease);
     if (stop.state == QueueState::crashed) {
@@ -70,77 +70,77 @@ Task<void> QueueTask::live() {
       co_return;
     }
     co_await lease.release();
-    forget_run();
-    next = co_await ended(std::move(stop));
+    reset_run_state();
+    next = co_await on_run_ended(std::move(stop));
   }
-  leave_line();
-  world.give_back.on_abandoned(context_.queue);
+  drop_tickets();
+  sink.rebalancer.on_abandoned(context_.queue);
   context_.log.info("queue_drained");
 }
 
 // Claiming.
 
-Task<bool> QueueTask::take(Lease& lease) {
+Task<bool> QueueTask::acquire(Lease& lease) {
   while (!context_.interrupt.stopping()) {
     drop_hand_off();
-    std::optional<LookResult> found = co_await look(lease);
+    std::optional<LeasePollResult> found = co_await poll_lease(lease);
     if (!found) continue;
     bool taken = false;
-    if (found->row == LookResult::Row::other) {
-      co_await rest_while_held(std::move(found->holder));
-    } else if (found->row == LookResult::Row::mine) {
-      take_places();
+    if (found->row == LeasePollResult::Row::other) {
+      co_await wait_while_held(std::move(found->holder));
+    } else if (found->row == LeasePollResult::Row::mine) {
+      take_tickets();
       taken = co_await claim(lease);
     } else {
-      taken = co_await wait_turn(lease);
+      taken = co_await claim_after_delay(lease);
     }
     if (taken) co_return true;
-    leave_line();
+    drop_tickets();
   }
   co_return false;
 }
 
-// A free row is claimed when this task's turn has come; meanwhile the row is looked at again.
-Task<bool> QueueTask::wait_turn(Lease& lease) {
-  SinkWorld& world = context_.world;
-  take_places();
-  Turn turn{.found_free_us = context_.now_us(),
-            .jitter_us = claim_jitter_us(world.random),
-            .lease_ttl_us = world.node.lease_ttl_us,
-            .gave_back_at_us = gave_back_at_us_};
-  const std::int64_t look_every = world.node.lease_ttl_us / 3;
-  std::int64_t look_at = turn.found_free_us + look_every;
+// Claims a free lease after the placement delay, polling it in the meantime.
+Task<bool> QueueTask::claim_after_delay(Lease& lease) {
+  SinkContext& sink = context_.sink;
+  take_tickets();
+  ClaimTiming timing{.found_free_us = context_.now_us(),
+                     .jitter_us = claim_jitter_us(sink.random),
+                     .lease_ttl_us = sink.node.lease_ttl_us,
+                     .handed_off_at_us = handed_off_at_us_};
+  const std::int64_t poll_interval = sink.node.lease_ttl_us / 3;
+  std::int64_t poll_at = timing.found_free_us + poll_interval;
   while (!context_.interrupt.stopping()) {
-    turn.node_load = node_place_.ahead();
-    turn.sink_load = context_.absent ? world.line.size() : context_.sink_place.ahead();
-    turn.share = context_.absent ? world.share_with_one_more() : world.share();
+    timing.node_load = node_ticket_.ahead();
+    timing.sink_load = context_.absent ? sink.claims.size() : context_.sink_ticket.ahead();
+    timing.share = context_.absent ? sink.share_with_one_more() : sink.share();
     const std::int64_t now = context_.now_us();
-    const std::int64_t wait = claim_at_us(turn) - now;
+    const std::int64_t wait = claim_at_us(timing) - now;
     if (wait <= 0) co_return co_await claim(lease);
-    co_await context_.interrupt.pause(std::min(wait, std::max<std::int64_t>(look_at - now, 1)));
-    if (context_.now_us() < look_at) continue;
-    look_at = context_.now_us() + look_every;
-    auto found = co_await look(lease);
-    if (!found || found->row != LookResult::Row::free) co_return false;
+    co_await context_.interrupt.pause(std::min(wait, std::max<std::int64_t>(poll_at - now, 1)));
+    if (context_.now_us() < poll_at) continue;
+    poll_at = context_.now_us() + poll_interval;
+    auto found = co_await poll_lease(lease);
+    if (!found || found->row != LeasePollResult::Row::free) co_return false;
   }
   co_return false;
 }
 
-// A queue that does not exist counts for nobody's share; its claim still waits its turn on the node.
-void QueueTask::take_places() {
-  node_place_ = context_.world.shared.line.take();
-  context_.sink_place = context_.absent ? ClaimLine::Place() : context_.world.line.take();
+// A nonexistent queue does not count towards the sink's share, but is still delayed by the node's load.
+void QueueTask::take_tickets() {
+  node_ticket_ = context_.sink.shared.claims.take();
+  context_.sink_ticket = context_.absent ? ClaimOrder::Ticket() : context_.sink.claims.take();
 }
 
-void QueueTask::leave_line() {
-  node_place_ = ClaimLine::Place();
-  context_.sink_place = ClaimLine::Place();
+void QueueTask::drop_tickets() {
+  node_ticket_ = ClaimOrder::Ticket();
+  context_.sink_ticket = ClaimOrder::Ticket();
 }
 
-Task<std::optional<LookResult>> QueueTask::look(Lease& lease) {
-  auto found = co_await lease.look();
+Task<std::optional<LeasePollResult>> QueueTask::poll_lease(Lease& lease) {
+  auto found = co_await lease.poll();
   if (found) {
-    if (found->row == LookResult::Row::other) failures_ = 0;
+    if (found->row == LeasePollResult::Row::other) failures_ = 0;
     co_return std::move(*found);
   }
   const CallError error = found.error();
@@ -157,29 +157,29 @@ Task<bool> QueueTask::claim(Lease& lease) {
   }
   failures_ = 0;
   if (claimed->taken) co_return true;
-  co_await rest_while_held(std::move(claimed->holder));
+  co_await wait_while_held(std::move(claimed->holder));
   co_return false;
 }
 
 Task<void> QueueTask::wait_after_failure(const CallError& error) {
-  SinkWorld& world = context_.world;
-  const std::int64_t ttl = world.node.lease_ttl_us;
-  const std::string message = sentence("lease claim", error);
-  std::optional<std::int64_t> asked = error.retry_after_us;
+  SinkContext& sink = context_.sink;
+  const std::int64_t ttl = sink.node.lease_ttl_us;
+  const std::string message = format_error("lease claim", error);
+  std::optional<std::int64_t> retry_after_us = error.retry_after_us;
   const bool retriable = error.retriable;
-  context_.note_error("cannot_claim", message);
+  context_.record_error("cannot_claim", message);
   failures_ = std::min(failures_ + 1, 16);
-  std::int64_t wait = std::min(kSecondUs << (failures_ - 1), ttl) + claim_jitter_us(world.random);
-  if (asked) wait = std::min(*asked, ttl);
+  std::int64_t wait = std::min(kSecondUs << (failures_ - 1), ttl) + claim_jitter_us(sink.random);
+  if (retry_after_us) wait = std::min(*retry_after_us, ttl);
   if (!retriable) wait = ttl;
   co_await context_.interrupt.pause(wait);
 }
 
-Task<void> QueueTask::rest_while_held(std::string holder) {
-  SinkWorld& world = context_.world;
-  leave_line();
+Task<void> QueueTask::wait_while_held(std::string holder) {
+  SinkContext& sink = context_.sink;
+  drop_tickets();
   if (holder != last_holder_) context_.log.info("queue_held_elsewhere", {{"owner", holder}});
-  // Nobody holds a queue that does not exist for longer than it takes to see that.
+  // Leases on nonexistent queues are released quickly, so the same holder twice implies that it exists.
   if (holder == last_holder_) context_.set_absent(false);
   last_holder_ = holder;
   QueueRow& row = context_.row;
@@ -189,12 +189,12 @@ Task<void> QueueTask::rest_while_held(std::string holder) {
   row.complete_through = row.safe_time = row.lag_us = std::nullopt;
   row.buffered_bytes = row.partitions = 0;
   row.redo = false;
-  world.board.health_forget(context_.queue);
+  sink.board.health_forget(context_.queue);
   context_.set_state(QueueState::held);
-  world.give_back.on_held_elsewhere(context_.queue);
-  const std::size_t held = world.line.size();
+  sink.rebalancer.on_held_elsewhere(context_.queue);
+  const std::size_t held = sink.claims.size();
   const std::int64_t wait =
-      look_again_us(world.node.lease_ttl_us, held, world.share(), claim_jitter_us(world.random));
+      lease_poll_delay_us(sink.node.lease_ttl_us, held, sink.share(), claim_jitter_us(sink.random));
   co_await context_.interrupt.pause(wait);
   if (context_.interrupt.any() && !context_.interrupt.stopping()) context_.interrupt.hand_off_done();
 }
@@ -202,43 +202,43 @@ Task<void> QueueTask::rest_while_held(std::string holder) {
 // Running.
 
 Task<RunStop> QueueTask::run_held(Lease& lease) {
-  SinkWorld& world = context_.world;
-  if (last_holder_ != world.node.instance)
-    context_.log.info("queue_owned", {{"instance", world.node.instance}});
-  last_holder_ = world.node.instance;
+  SinkContext& sink = context_.sink;
+  if (last_holder_ != sink.node.instance)
+    context_.log.info("queue_owned", {{"instance", sink.node.instance}});
+  last_holder_ = sink.node.instance;
   context_.row.owned_here = true;
   context_.row.held_by.clear();
-  world.board.health_begin(context_.queue, context_.now_us());
-  world.shared.metrics.begin_queue(world.tenant, context_.queue, world.unit.kind.format);
-  // Requests under way for this queue belong to an owner that is none any more (HD-13).
+  sink.board.health_begin(context_.queue, context_.now_us());
+  sink.shared.metrics.begin_queue(sink.tenant, context_.queue, sink.unit.kind.format);
+  // Cancel this queue's in-flight requests as soon as the node stops being its owner.
   lease.on_lost([this] {
-    s3::ObjectStore& store = context_.world.store.store();
+    s3::ObjectStore& store = context_.sink.store.store();
     store.cancel_keys(queue_prefixes(context_.path));
     if (context_.redo_path.prefix != context_.path.prefix)
       store.cancel_keys(queue_prefixes(context_.redo_path));
   });
-  Signal end(world.executor);
-  TaskGroup beside(world.executor);
-  beside.start(keep_fresh(context_, lease, end));
+  Signal end(sink.executor);
+  TaskGroup background(sink.executor);
+  background.start(refresh_lease_loop(context_, lease, end));
   QueueRun run(context_, lease);
-  beside.start(run.watch(end));
-  // Whatever a run dies of ends that run alone: it is a failed one, tried again in a minute (7.3).
+  background.start(run.watch(end));
+  // An exception fails only this run, which is retried after a minute.
   RunStop stop;
   try {
     stop = co_await run.run();
   } catch (const std::exception& thrown) {
-    stop = died(thrown);
+    stop = stop_from_exception(thrown);
   }
   end.set();
   try {
-    co_await beside.all_ended();
+    co_await background.join();
   } catch (const std::exception& thrown) {
-    stop = died(thrown);
+    stop = stop_from_exception(thrown);
   }
   co_return stop;
 }
 
-void QueueTask::forget_run() {
+void QueueTask::reset_run_state() {
   QueueRow& row = context_.row;
   row.owned_here = false;
   row.buffered_bytes = 0;
@@ -246,54 +246,54 @@ void QueueTask::forget_run() {
   row.redo = false;
   row.swept_partitions.reset();
   row.checkpoint_age_windows.reset();
-  context_.world.shared.memory.leave(context_.memory_key);
-  leave_line();
+  context_.sink.shared.memory.leave(context_.memory_key);
+  drop_tickets();
 }
 
-// A hand-off that comes while the queue does not run has nothing to give back.
+// Discards a hand-off request that arrived while the queue was not running.
 void QueueTask::drop_hand_off() {
   if (!context_.interrupt.any() || context_.interrupt.stopping()) return;
   context_.interrupt.hand_off_done();
-  context_.world.give_back.on_abandoned(context_.queue);
+  context_.sink.rebalancer.on_abandoned(context_.queue);
 }
 
-Task<QueueTask::Next> QueueTask::rest(std::int64_t us) {
-  drop_hand_off();  // it must not cut the wait either
+Task<QueueTask::Next> QueueTask::wait_before_retry(std::int64_t us) {
+  drop_hand_off();  // a stale request must not shorten the delay
   co_await context_.interrupt.pause(us);
   drop_hand_off();
   co_return context_.interrupt.stopping() ? Next::end : Next::again;
 }
 
-Task<QueueTask::Next> QueueTask::ended(RunStop stop) {
-  SinkWorld& world = context_.world;
+Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
+  SinkContext& sink = context_.sink;
   context_.set_absent(stop.state == QueueState::missing);
   context_.row.failing = stop.state == QueueState::failed;
-  if (stop.state != QueueState::failed) world.board.health_forget(context_.queue);
+  if (stop.state != QueueState::failed) sink.board.health_forget(context_.queue);
   if (stop.state == QueueState::drained && !context_.interrupt.stopping()) {
     context_.interrupt.hand_off_done();
-    gave_back_at_us_ = context_.now_us();
-    world.give_back.on_released(context_.queue, context_.now_us());
-    world.shared.metrics.count_given_back(world.tenant);
-    context_.log.info("queue_given_back");
+    handed_off_at_us_ = context_.now_us();
+    sink.rebalancer.on_released(context_.queue, context_.now_us());
+    sink.shared.metrics.count_hand_off(sink.tenant);
+    context_.log.info("queue_handed_off");
     context_.set_state(QueueState::released);
     co_return Next::again;
   }
   if (stop.state == QueueState::failed || stop.state == QueueState::fenced)
-    context_.row.last_error = LastError{.at_us = world.executor.clock().wall_us(), .message = stop.why};
+    context_.row.last_error = LastError{.at_us = sink.executor.clock().wall_us(), .message = stop.why};
   context_.set_state(stop.state);
   if (stop.state == QueueState::drained) co_return Next::end;
   if (stop.state != QueueState::missing) missing_logged_ = false;
   if (stop.state == QueueState::missing) {
     if (!missing_logged_) context_.log.info("queue_missing", {{"retry_ms", 5000}});
     missing_logged_ = true;
-    co_return co_await rest(kMissingWaitUs);
+    co_return co_await wait_before_retry(kMissingWaitUs);
   }
   if (stop.state == QueueState::fenced) {
-    context_.log.warn("queue_fenced", {{"why", stop.why}});
-    co_return co_await rest(world.node.lease_ttl_us);
+    context_.log.warn("queue_fenced", {{"reason", stop.why}});
+    co_return co_await wait_before_retry(sink.node.lease_ttl_us);
   }
-  context_.log.error("queue_failed", {{"why", stop.why}, {"retry_ms", 60000}});
-  co_return co_await rest(kFailedWaitUs);
+  context_.log.error("queue_failed", {{"reason", stop.why}, {"retry_ms", 60000}});
+  co_return co_await wait_before_retry(kFailedWaitUs);
 }
 
 }  // namespace queen::sink

@@ -1,5 +1,4 @@
-// The life of one queue on one node: look for its lease, claim it in turn, run it, give it back, and again
-// (s3-sink.md 6.4, 7.3).
+// The ownership loop of one queue on one node: poll the lease, claim it, run the queue and release the lease.
 #pragma once
 
 #include <cstdint>
@@ -11,48 +10,48 @@
 
 namespace queen::sink {
 
-// On the sink's executor; outlives its run().
+// Used on the sink's executor. Must outlive run().
 class QueueTask {
  public:
-  QueueTask(SinkWorld& world, std::string queue) : context_(world, std::move(queue)) {}
+  QueueTask(SinkContext& sink, std::string queue) : context_(sink, std::move(queue)) {}
 
-  // Ends after stop(), with the lease released; and in a crash test. A task that dies begins anew after a
-  // minute.
+  // Returns after stop(), with the lease released, or after a simulated crash. Restarts a minute after an
+  // exception.
   Task<void> run();
-  // Drains and ends.
+  // Drains the queue and makes run() return.
   void stop() { context_.interrupt.stop(); }
-  // Drains, releases the lease and goes on looking.
+  // Drains the queue, releases the lease and resumes polling.
   void hand_off() { context_.interrupt.hand_off(); }
 
   const std::string& queue() const { return context_.queue; }
-  // The state machine runs it here now; a queue that is being given back no longer counts.
+  // Returns true from the claim of the lease until its release.
   bool held() const { return context_.row.owned_here; }
   std::uint64_t buffered() const { return context_.row.buffered_bytes; }
   QueueState state() const { return context_.row.state; }
 
  private:
   enum class Next : std::uint8_t { again, end };
-  Task<void> live();
-  // Waits until the row is ours; false when a stop came first.
-  Task<bool> take(Lease& lease);
-  Task<bool> wait_turn(Lease& lease);
-  Task<std::optional<LookResult>> look(Lease& lease);
+  Task<void> ownership_loop();
+  // Waits until the lease is acquired. Returns false if stopped first.
+  Task<bool> acquire(Lease& lease);
+  Task<bool> claim_after_delay(Lease& lease);
+  Task<std::optional<LeasePollResult>> poll_lease(Lease& lease);
   Task<bool> claim(Lease& lease);
   Task<void> wait_after_failure(const CallError& error);
-  Task<void> rest_while_held(std::string holder);
+  Task<void> wait_while_held(std::string holder);
   Task<RunStop> run_held(Lease& lease);
-  Task<Next> ended(RunStop stop);
-  Task<Next> rest(std::int64_t us);
-  void take_places();
-  void leave_line();
+  Task<Next> on_run_ended(RunStop stop);
+  Task<Next> wait_before_retry(std::int64_t us);
+  void take_tickets();
+  void drop_tickets();
   void drop_hand_off();
-  void forget_run();
+  void reset_run_state();
 
   QueueContext context_;
-  ClaimLine::Place node_place_;  // held from the turn to the release
-  std::optional<std::int64_t> gave_back_at_us_;
+  ClaimOrder::Ticket node_ticket_;  // held from the start of a claim until release
+  std::optional<std::int64_t> handed_off_at_us_;
   std::string last_holder_;
-  int failures_ = 0;  // of looks and claims in a row
+  int failures_ = 0;  // consecutive failed polls and claims
   bool missing_logged_ = false;
 };
 

@@ -8,10 +8,10 @@ std::string QueueContext::percent_name(std::string_view name) {
   return percent_encode_name(name);
 }
 
-void QueueContext::note_error(const char* event, const std::string& message) {
-  row.last_error = LastError{.at_us = world.executor.clock().wall_us(), .message = message};
+void QueueContext::record_error(const char* event, const std::string& message) {
+  row.last_error = LastError{.at_us = sink.executor.clock().wall_us(), .message = message};
   publish();
-  if (const auto suppressed = world.limit.pass(event, now_us(), kRepeatLogUs))
+  if (const auto suppressed = sink.limit.allow(event, now_us(), kLogIntervalUs))
     log.warn(event, {{"error", message}, {"suppressed", *suppressed}});
 }
 
@@ -19,24 +19,24 @@ void QueueContext::set_absent(bool now) {
   if (now == absent) return;
   absent = now;
   if (absent) {
-    --world.queues;
+    --sink.queues;
     return;
   }
-  ++world.queues;
-  if (row.owned_here) sink_place = world.line.take();
+  ++sink.queues;
+  if (row.owned_here) sink_ticket = sink.claims.take();
 }
 
 void QueueContext::count_lost(std::uint64_t uncommitted) {
   if (uncommitted <= lost_counted) return;
   const std::uint64_t records = uncommitted - std::exchange(lost_counted, uncommitted);
   row.records_lost += records;
-  world.shared.metrics.count_lost(world.tenant, queue, records);
-  if (const auto suppressed = world.limit.pass("loss", now_us(), kRepeatLogUs))
+  sink.shared.metrics.count_lost(sink.tenant, queue, records);
+  if (const auto suppressed = sink.limit.allow("loss", now_us(), kLogIntervalUs))
     log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
 }
 
 void QueueContext::report_memory(std::uint64_t bytes) {
-  world.shared.memory.report(memory_key, bytes);
+  sink.shared.memory.report(memory_key, bytes);
 }
 
 }  // namespace queen::sink

@@ -1,4 +1,4 @@
-// What the tasks of one sink share. Everything here is used on the sink's executor and outlives its tasks.
+// Node, sink and queue state shared by tasks. It is used on the sink's executor and outlives the tasks.
 #pragma once
 
 #include <fmt/format.h>
@@ -22,54 +22,53 @@
 
 namespace queen::sink {
 
-// Windows that a node encodes or uploads at once. Memory is bounded by the budget plus this many objects
-// (HD-14).
-inline constexpr int kWindowsAtOnce = 4;
-// Of them for one sink: a bucket that hangs leaves a turn to the other tenants.
-inline constexpr int kWindowsOfSink = kWindowsAtOnce - 1;
-inline constexpr std::int64_t kRepeatLogUs = 5 * kSecondUs;
+// Shared slots for encoding and uploading windows. Their objects are not charged to the memory budget.
+inline constexpr int kNodeWindowSlots = 4;
+// The per-sink limit leaves a slot for other tenants when one bucket is unresponsive.
+inline constexpr int kSinkWindowSlots = kNodeWindowSlots - 1;
+inline constexpr std::int64_t kLogIntervalUs = 5 * kSecondUs;
 
 // Shared by all sinks of a node.
 struct SinkNode {
   SinkNode(Executor& executor, const NodeSettings& settings)
       : memory(settings.memory_bytes),
-        windows(executor, kWindowsAtOnce),
+        windows(executor, kNodeWindowSlots),
         reads(executor, settings.fetch_concurrency) {}
   MemoryBudget memory;
-  ClaimLine line;
-  AsyncPermits windows;
-  AsyncPermits reads;  // fetch calls in flight, of all queues: their answers come on top of the budget
+  ClaimOrder claims;
+  AsyncSemaphore windows;
+  AsyncSemaphore reads;  // limits in-flight fetches, which are not charged to `memory`
   MetricRegistry metrics;
 };
 
-// One sink.
-struct SinkWorld {
+// Shared by all queues of a sink.
+struct SinkContext {
   const UnitSettings& unit;
   const NodeSettings& node;
   std::string tenant;
   std::string version;
   Executor& executor;
-  std::vector<Executor*> builders;  // that encode objects; at least one
+  std::vector<Executor*> builders;  // object encoders; at least one
   Random& random;
   Logger log;
   BrokerCalls& calls;
   StoreCalls& store;
   SinkNode& shared;
   StatusBoard& board;
-  std::function<void(CrashPoint)> crash;  // ends the process; a test's may come back
-  ClaimLine line;                         // of this sink
-  GiveBack give_back;
-  std::size_t nodes = 1;   // that run this sink
-  std::size_t queues = 0;  // that this sink has here, without those that do not exist
-  LogLimit limit;
+  std::function<void(CrashPoint)> crash;  // aborts the process, but may return in tests
+  ClaimOrder claims;                      // covers this sink only
+  Rebalancer rebalancer;
+  std::size_t nodes = 1;   // nodes that run this sink
+  std::size_t queues = 0;  // excludes queues known not to exist
+  LogRateLimiter limit;
   std::size_t next_builder = 0;
-  AsyncPermits windows{executor, kWindowsOfSink};  // taken before those of the node
+  AsyncSemaphore windows{executor, kSinkWindowSlots};  // acquired before the node's slot
   // Used when the node has no free slot, so that a sink never waits for another tenant's bucket.
-  AsyncPermits reserved_window{executor, 1};
+  AsyncSemaphore reserved_window{executor, 1};
 
-  AsyncPermits& window_slots() { return shared.windows.available() ? shared.windows : reserved_window; }
+  AsyncSemaphore& window_slots() { return shared.windows.available() ? shared.windows : reserved_window; }
   std::size_t share() const { return fair_share(queues, nodes); }
-  // Of a node that runs one queue more than is known to exist.
+  // Returns the share that would apply if one more queue existed.
   std::size_t share_with_one_more() const { return fair_share(queues + 1, nodes); }
   Executor& builder() { return *builders[next_builder++ % builders.size()]; }
 };
@@ -82,42 +81,42 @@ struct RunStop {
 
 // One queue of a sink.
 struct QueueContext {
-  QueueContext(SinkWorld& sink, std::string name)
-      : world(sink),
+  QueueContext(SinkContext& parent, std::string name)
+      : sink(parent),
         queue(std::move(name)),
-        path{.prefix = sink.unit.prefix, .tenant = sink.tenant, .queue = queue},
-        log(sink.log.inside({"queue", queue})),
-        memory_key(percent_name(sink.tenant) + "/" + percent_name(queue)),
-        interrupt(sink.executor) {}
+        path{.prefix = parent.unit.prefix, .tenant = parent.tenant, .queue = queue},
+        log(parent.log.with_field({"queue", queue})),
+        memory_key(percent_name(parent.tenant) + "/" + percent_name(queue)),
+        interrupt(parent.executor) {}
 
-  SinkWorld& world;
+  SinkContext& sink;
   std::string queue;
   LakePath path;
-  LakePath redo_path = path;  // of the window being redone: its intent may name another prefix
-  Logger log;                 // every line of the queue's task
+  LakePath redo_path = path;  // differs if the intent being redone has another prefix
+  Logger log;                 // adds the queue name to every line
   std::string memory_key;
   Interrupt interrupt;
   QueueRow row;
-  bool paths_compared = false;          // with the windows that the bucket has already
-  ClaimLine::Place sink_place;          // held from the turn to the release
-  bool absent = false;                  // the queue was found not to exist: it is in no share
+  bool alignment_checked = false;       // warn_if_alignment_changed() has run
+  ClaimOrder::Ticket sink_ticket;       // held from the start of a claim until release
+  bool absent = false;                  // the queue does not exist and counts towards no share
   std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
   std::uint64_t lost_counted = 0;       // records counted as lost that no committed manifest names yet
 
-  std::int64_t now_us() const { return world.executor.clock().mono_us(); }
-  // Puts the row on the board.
-  void publish() { world.board.set_queue(queue, row); }
+  std::int64_t now_us() const { return sink.executor.clock().mono_us(); }
+  // Makes `row` visible to status requests.
+  void publish() { sink.board.set_queue(queue, row); }
   void set_state(QueueState state) {
     row.state = state;
     publish();
   }
   void set_absent(bool now);
-  // For the status row, and at most one log line per 5 s of each `event` over all queues.
-  void note_error(const char* event, const std::string& message);
+  // Sets the queue's last error. Logs each `event` at most once per 5 s across the sink.
+  void record_error(const char* event, const std::string& message);
   // `uncommitted` records are lost and not yet in a committed manifest. Counts those not counted before, so a
   // run that detects the same loss again adds nothing.
   void count_lost(std::uint64_t uncommitted);
-  // What this queue holds against the node's budget.
+  // Sets this queue's usage of the node's memory budget.
   void report_memory(std::uint64_t bytes);
 
  private:

@@ -16,43 +16,43 @@ constexpr int kListEveryIntervals = 10;
 
 }  // namespace
 
-std::string probe_sentence(const UnitSettings& unit, const s3::S3Error& error) {
+std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& error) {
   return fmt::format(
-      "the bucket {} at {} does not answer: {}. The sink needs s3:PutObject, s3:GetObject and "
-      "s3:ListBucket on {}/*; QUEEN_S3_PATH_STYLE=true is the usual cure for a gateway",
-      unit.bucket, unit.endpoint, error.sentence, unit.prefix);
+      "the bucket {} at {} is not accessible: {}. The sink needs s3:PutObject, s3:GetObject and "
+      "s3:ListBucket on {}/*; QUEEN_S3_PATH_STYLE=true is usually required for a gateway",
+      unit.bucket, unit.endpoint, error.message, unit.prefix);
 }
 
-SinkUnit::SinkUnit(SinkWorld& world)
-    : world_(world),
-      interrupt_(world.executor),
-      presence_(world.calls,
-                {.sink = world.unit.sink,
-                 .instance = world.node.instance,
-                 .incarnation = make_incarnation(world.random)},
-                world.node.lease_ttl_us, world.random, world.log),
-      tasks_(world.executor) {
-  presence_.on_counted([this](std::size_t nodes) { world_.nodes = nodes; });
+SinkUnit::SinkUnit(SinkContext& sink)
+    : sink_(sink),
+      interrupt_(sink.executor),
+      presence_(sink.calls,
+                {.sink = sink.unit.sink,
+                 .instance = sink.node.instance,
+                 .incarnation = make_incarnation(sink.random)},
+                sink.node.lease_ttl_us, sink.random, sink.log),
+      tasks_(sink.executor) {
+  presence_.on_counted([this](std::size_t nodes) { sink_.nodes = nodes; });
 }
 
 Task<void> SinkUnit::run() {
   co_await register_sink();
   const bool reachable = co_await probe_bucket();
   if (!reachable) co_return;
-  TaskGroup beside(world_.executor);
-  for (const std::string& queue : world_.unit.queues) add_queue(queue);
-  beside.start(watched(presence_.run(interrupt_)));
-  beside.start(watched(place()));
-  beside.start(watched(publish_placement()));
-  if (world_.unit.all_queues) beside.start(watched(watch_queues()));
-  co_await beside.all_ended();
-  co_await tasks_.all_ended();
-  co_await watched(presence_.leave());
-  world_.log.info("sink_stopped", {{"sink", world_.unit.sink}});
+  TaskGroup background(sink_.executor);
+  for (const std::string& queue : sink_.unit.queues) add_queue(queue);
+  background.start(stop_on_exception(presence_.run(interrupt_)));
+  background.start(stop_on_exception(rebalance_loop()));
+  background.start(stop_on_exception(publish_placement()));
+  if (sink_.unit.all_queues) background.start(stop_on_exception(watch_queues()));
+  co_await background.join();
+  co_await tasks_.join();
+  co_await stop_on_exception(presence_.leave());
+  sink_.log.info("sink_stopped", {{"sink", sink_.unit.sink}});
 }
 
-// A part that dies takes the sink with it, in order: its queues drain and their leases are released.
-Task<void> SinkUnit::watched(Task<void> part) {
+// If `part` throws, stops the whole sink gracefully: queues drain and release their leases.
+Task<void> SinkUnit::stop_on_exception(Task<void> part) {
   try {
     co_await std::move(part);
   } catch (const std::exception& thrown) {
@@ -63,28 +63,23 @@ Task<void> SinkUnit::watched(Task<void> part) {
 
 void SinkUnit::stop() {
   interrupt_.stop();
-  // The client would go on asking for a while; nothing else is on its way yet.
-  if (probing_) world_.store.store().cancel();
+  // Cancel the probe's retries. No other request is in flight yet.
+  if (probing_) sink_.store.store().cancel();
   for (auto& [name, task] : queues_) task->stop();
-}
-
-QueueTask* SinkUnit::task(const std::string& queue) {
-  const auto found = queues_.find(queue);
-  return found == queues_.end() ? nullptr : found->second.get();
 }
 
 void SinkUnit::add_queue(const std::string& queue) {
   if (queues_.contains(queue) || interrupt_.stopping()) return;
   auto& task = queues_[queue];
-  task = std::make_unique<QueueTask>(world_, queue);
-  ++world_.queues;  // until it is found not to exist
-  tasks_.start(watched(task->run()));
+  task = std::make_unique<QueueTask>(sink_, queue);
+  ++sink_.queues;  // until it is found not to exist
+  tasks_.start(stop_on_exception(task->run()));
 }
 
 // Runs before the probe, so that it covers queues created or deleted while the bucket is unreachable.
 Task<void> SinkUnit::register_sink() {
   constexpr std::size_t kRowsPerBatch = 64;
-  const UnitSettings& unit = world_.unit;
+  const UnitSettings& unit = sink_.unit;
   std::vector<std::string> keys;
   std::vector<machine::KvOp> batch;
   if (unit.start == StartFrom::new_queues) keys.push_back(first_start_key(unit.sink));
@@ -95,7 +90,7 @@ Task<void> SinkUnit::register_sink() {
       co_await write_until_done(batch);
       batch.clear();
     }
-    batch.push_back(kv_put(key, encode_start(world_.executor.clock().wall_us()), std::nullopt));
+    batch.push_back(kv_put(key, encode_start(sink_.executor.clock().wall_us()), std::nullopt));
     batch.back().kind = machine::KvKind::put_if_absent;
   }
   if (!unit.all_queues) batch.push_back(kv_delete(mirror_all_key(unit.sink), std::nullopt));
@@ -105,38 +100,38 @@ Task<void> SinkUnit::register_sink() {
 Task<void> SinkUnit::write_until_done(std::vector<machine::KvOp> batch) {
   constexpr std::int64_t kRetryUs = 250'000;  // short, because no queue starts before this
   while (!interrupt_.stopping()) {
-    const auto written = co_await world_.calls.kv(batch);
+    const auto written = co_await sink_.calls.kv(batch);
     if (written) co_return;
     if (const auto suppressed =
-            world_.limit.pass("register", world_.executor.clock().mono_us(), kRepeatLogUs))
-      world_.log.warn("kv_failed",
-                      {{"error", sentence("kv register", written.error())}, {"suppressed", *suppressed}});
+            sink_.limit.allow("register", sink_.executor.clock().mono_us(), kLogIntervalUs))
+      sink_.log.warn("kv_failed",
+                     {{"error", format_error("kv register", written.error())}, {"suppressed", *suppressed}});
     co_await interrupt_.pause(written.error().retry_after_us.value_or(kRetryUs));
   }
 }
 
-// True once the bucket answered; false when a stop came first. A listing tells a missing bucket from an empty
-// one and needs the permission that restoring needs.
+// Returns true once the bucket responds, or false if stopped first. It uses a listing, which distinguishes a
+// missing bucket from an empty one and needs the same permission as recovery.
 Task<bool> SinkUnit::probe_bucket() {
   Backoff backoff;
   bool failed = false;
-  co_await interrupt_.pause(spread_us(world_.random, kStartSpreadUs));
+  co_await interrupt_.pause(random_delay_us(sink_.random, kStartJitterUs));
   while (!interrupt_.stopping()) {
     probing_ = true;
-    auto page = co_await world_.store.list(world_.unit.prefix + "/", "", 1);
+    auto page = co_await sink_.store.list(sink_.unit.prefix + "/", "", 1);
     probing_ = false;
-    const std::int64_t at = world_.executor.clock().wall_us();
+    const std::int64_t at = sink_.executor.clock().wall_us();
     if (page.ok()) {
-      world_.board.set_bucket({.reachable = true, .error = "", .checked_at_us = at});
-      if (failed) world_.log.info("bucket_answers_again", {{"bucket", world_.unit.bucket}});
+      sink_.board.set_bucket({.reachable = true, .error = "", .checked_at_us = at});
+      if (failed) sink_.log.info("bucket_reachable", {{"bucket", sink_.unit.bucket}});
       co_return true;
     }
     failed = true;
-    const std::string message = probe_sentence(world_.unit, *page.error);
-    world_.board.set_bucket({.reachable = false, .error = message, .checked_at_us = at});
-    if (const auto suppressed = world_.limit.pass("bucket", world_.executor.clock().mono_us(), kProbeLogUs))
-      world_.log.error("bucket_does_not_answer", {{"error", message}, {"suppressed", *suppressed}});
-    const std::int64_t wait = backoff.next_us(world_.random, page.error->retry_after_us);
+    const std::string message = format_probe_error(sink_.unit, *page.error);
+    sink_.board.set_bucket({.reachable = false, .error = message, .checked_at_us = at});
+    if (const auto suppressed = sink_.limit.allow("bucket", sink_.executor.clock().mono_us(), kProbeLogUs))
+      sink_.log.error("bucket_unreachable", {{"error", message}, {"suppressed", *suppressed}});
+    const std::int64_t wait = backoff.next_us(sink_.random, page.error->retry_after_us);
     co_await interrupt_.pause(std::max(kSecondUs, wait));
   }
   co_return false;
@@ -144,44 +139,44 @@ Task<bool> SinkUnit::probe_bucket() {
 
 Task<void> SinkUnit::watch_queues() {
   const std::int64_t every =
-      std::max(kListEveryAtLeastUs, world_.node.discovery_interval_us * kListEveryIntervals);
+      std::max(kListEveryAtLeastUs, sink_.node.discovery_interval_us * kListEveryIntervals);
   while (!interrupt_.stopping()) {
-    auto names = co_await world_.calls.list_queues();
+    auto names = co_await sink_.calls.list_queues();
     if (names) {
       for (const std::string& name : *names) add_queue(name);
-      names = co_await queues_with_tombstones(world_.calls, world_.unit.sink);
+      names = co_await queues_with_tombstones(sink_.calls, sink_.unit.sink);
     }
     if (names) {
       for (const std::string& name : *names) add_queue(name);
     } else if (const auto suppressed =
-                   world_.limit.pass("list", world_.executor.clock().mono_us(), kRepeatLogUs)) {
-      world_.log.warn("queues_not_listed",
-                      {{"error", sentence("list queues", names.error())}, {"suppressed", *suppressed}});
+                   sink_.limit.allow("list", sink_.executor.clock().mono_us(), kLogIntervalUs)) {
+      sink_.log.warn("queue_list_failed",
+                     {{"error", format_error("list queues", names.error())}, {"suppressed", *suppressed}});
     }
     co_await interrupt_.pause(every);
   }
 }
 
-Task<void> SinkUnit::place() {
+Task<void> SinkUnit::rebalance_loop() {
   while (!interrupt_.stopping()) {
-    decide_placement();
-    co_await interrupt_.pause(refresh_interval_us(world_.node.lease_ttl_us));
+    rebalance();
+    co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
   }
 }
 
-void SinkUnit::decide_placement() {
+void SinkUnit::rebalance() {
   std::vector<HeldQueue> held;
   for (const auto& [name, task] : queues_) {
     if (task->held()) held.push_back({.name = name, .buffered = task->buffered()});
   }
-  const std::size_t share = world_.share();
-  const auto chosen = world_.give_back.round(world_.executor.clock().mono_us(), share, held);
+  const std::size_t share = sink_.share();
+  const auto chosen = sink_.rebalancer.evaluate(sink_.executor.clock().mono_us(), share, held);
   if (chosen) {
-    world_.log.info("giving_a_queue_back", {{"queue", *chosen},
-                                            {"held", held.size()},
-                                            {"share", share},
-                                            {"nodes", world_.nodes},
-                                            {"queues", world_.queues}});
+    sink_.log.info("queue_hand_off_started", {{"queue", *chosen},
+                                              {"held", held.size()},
+                                              {"share", share},
+                                              {"nodes", sink_.nodes},
+                                              {"queues", sink_.queues}});
     queues_.at(*chosen)->hand_off();
   }
 }
@@ -190,11 +185,11 @@ Task<void> SinkUnit::publish_placement() {
   while (!interrupt_.stopping()) {
     std::uint64_t held = 0;
     for (const auto& [name, task] : queues_) held += task->held() ? 1 : 0;
-    world_.board.set_placement({.nodes = world_.nodes,
-                                .queues = world_.queues,
-                                .share = world_.share(),
-                                .held = held,
-                                .giving_back = world_.give_back.giving()});
+    sink_.board.set_placement({.nodes = sink_.nodes,
+                               .queues = sink_.queues,
+                               .share = sink_.share(),
+                               .held = held,
+                               .handing_off = sink_.rebalancer.current_hand_off()});
     co_await interrupt_.pause(kSecondUs);
   }
 }

@@ -1,5 +1,4 @@
-// One sink: probe the bucket, then run a task per queue, presence and placement beside them (s3-sink.md
-// 6, 7.2, 19).
+// Runs one sink: probes the bucket, then runs the queue tasks, presence heartbeats and rebalancing.
 #pragma once
 
 #include <functional>
@@ -15,41 +14,38 @@
 namespace queen::sink {
 
 // The status text for a failed probe of the bucket.
-std::string probe_sentence(const UnitSettings& unit, const s3::S3Error& error);
+std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& error);
 
-// On one executor; outlives its run().
+// Used on a single executor. Must outlive run().
 class SinkUnit {
  public:
-  // `store` and everything named in `world` outlive it.
-  explicit SinkUnit(SinkWorld& world);
-  // Ends after stop(), when every lease and the presence row are released; and likewise, unasked, when a part
-  // of it fails that it cannot go on without.
+  // `sink` and everything it refers to must outlive this object.
+  explicit SinkUnit(SinkContext& sink);
+  // Returns after stop() or an exception in a subtask, once all leases and the presence row are released.
   Task<void> run();
-  // Why it ended unasked; empty otherwise.
+  // Returns the reason for an unexpected exit, or an empty string.
   const std::string& failure() const { return failure_; }
   void stop();
   bool stopping() const { return interrupt_.stopping(); }
-  // For tests and for giving queues back.
-  QueueTask* task(const std::string& queue);
 
  private:
-  Task<void> watched(Task<void> part);
+  Task<void> stop_on_exception(Task<void> part);
   Task<void> register_sink();
   Task<void> write_until_done(std::vector<machine::KvOp> batch);
   Task<bool> probe_bucket();
   Task<void> watch_queues();
-  Task<void> place();
-  void decide_placement();
+  Task<void> rebalance_loop();
+  void rebalance();
   Task<void> publish_placement();
   void add_queue(const std::string& queue);
 
-  SinkWorld& world_;
+  SinkContext& sink_;
   Interrupt interrupt_;
   std::string failure_;
-  bool probing_ = false;  // the first question to the bucket is on its way
+  bool probing_ = false;  // a bucket probe is in flight
   Presence presence_;
   TaskGroup tasks_;
-  std::map<std::string, std::unique_ptr<QueueTask>> queues_;  // never removed: a deleted queue keeps looking
+  std::map<std::string, std::unique_ptr<QueueTask>> queues_;  // tasks of deleted queues keep polling
 };
 
 }  // namespace queen::sink

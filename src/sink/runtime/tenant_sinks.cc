@@ -9,24 +9,25 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::int64_t kReadEveryUs = 5 * kSecondUs;
+constexpr std::int64_t kReconcileIntervalUs = 5 * kSecondUs;
 constexpr std::int64_t kWarnEveryUs = 60 * kSecondUs;
 
-// A sink runs while its cluster and the cluster's owner may at least be read.
-bool runs(const ClusterStanding& standing) {
-  const Standing worse = std::max(standing.cluster, standing.owner);
-  return worse == Standing::active || worse == Standing::push_blocked;
+// A sink runs as long as both its cluster and the cluster's owner have read access.
+bool may_run(const ClusterStatus& cluster_status) {
+  const AccountStatus worse = std::max(cluster_status.cluster, cluster_status.owner);
+  return worse == AccountStatus::active || worse == AccountStatus::push_blocked;
 }
 
 }  // namespace
 
-TenantSinks::TenantSinks(const HostParts& parts, ControlPlanePort& rows, const crypto::PayloadCipher* cipher)
+TenantSinks::TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows,
+                         const crypto::PayloadCipher* cipher)
     : parts_(parts),
       rows_(rows),
       cipher_(cipher),
       log_(parts.log),
       interrupt_(parts.executor),
-      hosts_(parts.executor) {}
+      supervisors_(parts.executor) {}
 
 void TenantSinks::stop() {
   interrupt_.stop();
@@ -45,98 +46,98 @@ void TenantSinks::set_error(std::string error) {
   error_ = std::move(error);
 }
 
-void TenantSinks::visit(const std::function<void(const HostedUnit&)>& look) const {
+void TenantSinks::visit(const std::function<void(const SinkSupervisor&)>& visitor) const {
   const std::lock_guard lock(mutex_);
   for (const auto& [tenant, slot] : slots_) {
-    if (slot.unit) look(*slot.unit);
+    if (slot.unit) visitor(*slot.unit);
   }
 }
 
 Task<void> TenantSinks::run() {
   while (!interrupt_.stopping()) {
     co_await reconcile();
-    co_await interrupt_.pause(kReadEveryUs);
+    co_await interrupt_.pause(kReconcileIntervalUs);
   }
-  co_await hosts_.all_ended();
+  co_await supervisors_.join();
 }
 
-// A failed read changes nothing: the sinks go on as the last good one said.
+// If the read fails, the sinks keep their current configuration.
 Task<void> TenantSinks::reconcile() {
-  auto wanted = co_await read();
+  auto desired = co_await read();
   if (interrupt_.stopping()) co_return;
-  if (wanted) {
+  if (desired) {
     set_error("");
-    match(std::move(*wanted));
+    apply(std::move(*desired));
     co_return;
   }
-  const std::string why = sentence("the sinks of tenants", wanted.error());
+  const std::string why = format_error("read tenant sinks", desired.error());
   set_error(why);
-  if (const auto suppressed = limit_.pass("rows", parts_.executor.clock().mono_us(), kWarnEveryUs))
+  if (const auto suppressed = limit_.allow("rows", parts_.executor.clock().mono_us(), kWarnEveryUs))
     log_.warn("control_plane_unreadable", {{"error", why}, {"suppressed", *suppressed}});
 }
 
-Task<CallOutcome<TenantSinks::AllWanted>> TenantSinks::read() {
-  AllWanted wanted;
+Task<CallOutcome<TenantSinks::DesiredSinks>> TenantSinks::read() {
+  DesiredSinks desired;
   std::string after;
   while (true) {
     auto page = co_await rows_.page(after);
     if (!page) co_return tl::unexpected(page.error());
-    for (const SinkRow& row : page->rows) take_row(row, wanted);
-    if (!page->next || *page->next <= after) co_return wanted;
+    for (const SinkRow& row : page->rows) add_row(row, desired);
+    if (!page->next || *page->next <= after) co_return desired;
     after = std::move(*page->next);
   }
 }
 
-void TenantSinks::take_row(const SinkRow& row, AllWanted& wanted) {
+void TenantSinks::add_row(const SinkRow& row, DesiredSinks& desired) {
   auto sink = parse_sink_row(row.value);
   if (!sink) {
-    if (const auto suppressed = limit_.pass("row", parts_.executor.clock().mono_us(), kWarnEveryUs))
+    if (const auto suppressed = limit_.allow("row", parts_.executor.clock().mono_us(), kWarnEveryUs))
       log_.warn("control_plane_row_skipped",
                 {{"key", row.key}, {"error", sink.error().what}, {"suppressed", *suppressed}});
     return;
   }
   const bool reserved = sink->tenant == kDefaultTenant || sink->tenant == kProxyTenant;
-  if (reserved || !sink->enabled || !runs(row.standing)) return;
+  if (reserved || !sink->enabled || !may_run(row.cluster_status)) return;
   const std::string tenant = sink->tenant;
-  // One sink for a tenant; of two clusters of one tenant the first by id has it.
-  const auto [place, fresh] =
-      wanted.try_emplace(tenant, Wanted{.sink = std::move(*sink), .cluster = row.standing.slug});
+  // A tenant has at most one sink. If several clusters define one, the lowest cluster id wins.
+  const auto [existing, fresh] =
+      desired.try_emplace(tenant, DesiredSink{.sink = std::move(*sink), .cluster = row.cluster_status.slug});
   if (!fresh) {
-    if (const auto suppressed = limit_.pass("second", parts_.executor.clock().mono_us(), kWarnEveryUs))
-      log_.warn("tenant_has_sink", {{"key", row.key},
-                                    {"tenant", tenant},
-                                    {"cluster_id", place->second.sink.cluster_id},
-                                    {"suppressed", *suppressed}});
+    if (const auto suppressed = limit_.allow("second", parts_.executor.clock().mono_us(), kWarnEveryUs))
+      log_.warn("duplicate_tenant_sink", {{"key", row.key},
+                                          {"tenant", tenant},
+                                          {"cluster_id", existing->second.sink.cluster_id},
+                                          {"suppressed", *suppressed}});
   }
 }
 
-void TenantSinks::match(AllWanted wanted) {
+void TenantSinks::apply(DesiredSinks desired) {
   for (auto& [tenant, slot] : slots_) {
-    const auto found = wanted.find(tenant);
-    const bool same = found != wanted.end() && found->second.sink.updated_at_us == slot.built_from_us;
-    if (found == wanted.end()) {
-      slot.wanted.reset();
+    const auto found = desired.find(tenant);
+    const bool same = found != desired.end() && found->second.sink.updated_at_us == slot.built_from_us;
+    if (found == desired.end()) {
+      slot.desired.reset();
     } else {
-      slot.wanted = std::move(found->second);
-      wanted.erase(found);
+      slot.desired = std::move(found->second);
+      desired.erase(found);
     }
     if (!same && slot.unit) slot.unit->stop();
   }
-  for (auto& [tenant, fresh] : wanted) {
+  for (auto& [tenant, fresh] : desired) {
     {
       const std::lock_guard lock(mutex_);
-      slots_[tenant].wanted = std::move(fresh);
+      slots_[tenant].desired = std::move(fresh);
     }
-    hosts_.start(host(tenant));
+    supervisors_.start(supervise(tenant));
   }
 }
 
-// The sinks of one tenant, one after the other, until none is wanted.
-Task<void> TenantSinks::host(std::string tenant) {
+// Runs successive configurations of a tenant's sink until it is removed.
+Task<void> TenantSinks::supervise(std::string tenant) {
   Slot& slot = slots_.at(tenant);
-  while (slot.wanted && !interrupt_.stopping()) {
-    slot.built_from_us = slot.wanted->sink.updated_at_us;
-    auto next = make_unit(*slot.wanted);
+  while (slot.desired && !interrupt_.stopping()) {
+    slot.built_from_us = slot.desired->sink.updated_at_us;
+    auto next = make_unit(*slot.desired);
     {
       const std::lock_guard lock(mutex_);
       std::swap(slot.unit, next);
@@ -145,7 +146,7 @@ Task<void> TenantSinks::host(std::string tenant) {
     co_await slot.unit->run();
   }
   if (interrupt_.stopping()) co_return;  // it stays in the status as stopped
-  std::unique_ptr<HostedUnit> last;
+  std::unique_ptr<SinkSupervisor> last;
   {
     const std::lock_guard lock(mutex_);
     last = std::move(slot.unit);
@@ -155,20 +156,21 @@ Task<void> TenantSinks::host(std::string tenant) {
   parts_.shared.metrics.forget(tenant);
 }
 
-std::unique_ptr<HostedUnit> TenantSinks::make_unit(const Wanted& wanted) const {
-  UnitOwner owner{.tenant = wanted.sink.tenant, .source = "cp", .cluster = wanted.cluster};
-  return std::make_unique<HostedUnit>(parts_, std::move(owner), settings_of(wanted.sink));
+std::unique_ptr<SinkSupervisor> TenantSinks::make_unit(const DesiredSink& desired) const {
+  UnitOwner owner{.tenant = desired.sink.tenant, .source = "cp", .cluster = desired.cluster};
+  return std::make_unique<SinkSupervisor>(parts_, std::move(owner), settings_of(desired.sink));
 }
 
 Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
   if (cipher_ == nullptr)
-    return Error{Errc::invalid,
-                 "QUEEN_ENCRYPTION_KEY is not set on this node, which opens the secret key of the sink"};
-  auto secret = cipher_->open(sink.secret_key_sealed);
+    return Error{
+        Errc::invalid,
+        "QUEEN_ENCRYPTION_KEY is not set on this node; it is needed to decrypt the sink's secret key"};
+  auto secret = cipher_->decrypt(sink.encrypted_secret_key);
   if (!secret)
     return Error{Errc::invalid,
-                 "the secret key of the sink was not sealed with the QUEEN_ENCRYPTION_KEY of this node"};
-  keep_out_of_core(*secret);  // also when the document is refused, and no client is ever made with it
+                 "the secret key of the sink was not encrypted with the QUEEN_ENCRYPTION_KEY of this node"};
+  register_secret(*secret);  // needed here because an invalid document never reaches the S3 client
   auto settings = read_tenant_document(
       {.tenant = sink.tenant, .config = sink.config, .secret_key = std::string(*secret)});
   crypto::wipe(*secret);

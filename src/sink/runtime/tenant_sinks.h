@@ -1,4 +1,4 @@
-// The sinks of tenants on this node, kept as the control plane's rows say (s3-sink.md 20, 21.3).
+// Reconciles the tenant sinks on this node with the control plane's definitions.
 #pragma once
 
 #include <cstdint>
@@ -11,54 +11,54 @@
 
 #include "crypto/payload_cipher.h"
 #include "sink/control_plane.h"
-#include "sink/runtime/hosted_unit.h"
+#include "sink/runtime/sink_supervisor.h"
 
 namespace queen::sink {
 
-// On the executor of `parts`; error() and visit() from any thread.
+// Used on the executor of `parts`, except that error() and visit() are thread-safe.
 class TenantSinks {
  public:
-  // `cipher` opens the secrets; null on a node without a key. Everything outlives it.
-  TenantSinks(const HostParts& parts, ControlPlanePort& rows, const crypto::PayloadCipher* cipher);
+  // `cipher` decrypts secret keys and is null if the node has no key. The arguments must outlive the object.
+  TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows, const crypto::PayloadCipher* cipher);
 
-  // Reads the rows every 5 s and makes the sinks match. Ends after stop(), once every sink has drained.
+  // Reconciles every 5 s. Returns after stop(), once every sink has drained.
   Task<void> run();
   void stop();
 
-  // The last failed read of the rows, until one succeeds; empty otherwise.
+  // Returns the error of the last control plane read, or an empty string if it succeeded.
   std::string error() const;
-  // Every sink of a tenant on this node, in the order of the tenants.
-  void visit(const std::function<void(const HostedUnit&)>& look) const;
+  // Visits every sink in tenant order, with the lock held.
+  void visit(const std::function<void(const SinkSupervisor&)>& visitor) const;
 
  private:
-  struct Wanted {
+  struct DesiredSink {
     StoredSink sink;
     std::string cluster;
   };
-  // One tenant. It has one sink at a time: the next one is built when the last has drained.
+  // A tenant runs one sink at a time. A replacement starts after its predecessor has drained.
   struct Slot {
-    std::optional<Wanted> wanted;
-    std::unique_ptr<HostedUnit> unit;
-    std::int64_t built_from_us = 0;  // updated_at_us of what `unit` was built from
+    std::optional<DesiredSink> desired;
+    std::unique_ptr<SinkSupervisor> unit;
+    std::int64_t built_from_us = 0;  // updated_at_us of the row that `unit` was built from
   };
-  using AllWanted = std::map<std::string, Wanted>;
+  using DesiredSinks = std::map<std::string, DesiredSink>;
 
   Task<void> reconcile();
-  Task<CallOutcome<AllWanted>> read();
-  void take_row(const SinkRow& row, AllWanted& wanted);
-  void match(AllWanted wanted);
-  Task<void> host(std::string tenant);
-  std::unique_ptr<HostedUnit> make_unit(const Wanted& wanted) const;
+  Task<CallOutcome<DesiredSinks>> read();
+  void add_row(const SinkRow& row, DesiredSinks& desired);
+  void apply(DesiredSinks desired);
+  Task<void> supervise(std::string tenant);
+  std::unique_ptr<SinkSupervisor> make_unit(const DesiredSink& desired) const;
   Result<UnitSettings> settings_of(const StoredSink& sink) const;
   void set_error(std::string error);
 
-  const HostParts& parts_;
+  const SupervisorParts& parts_;
   ControlPlanePort& rows_;
   const crypto::PayloadCipher* cipher_;
   Logger log_;
-  LogLimit limit_;
+  LogRateLimiter limit_;
   Interrupt interrupt_;
-  TaskGroup hosts_;
+  TaskGroup supervisors_;
   mutable std::mutex mutex_;  // guards error_, the keys of slots_ and each slot's unit pointer
   std::string error_;
   std::map<std::string, Slot> slots_;  // by tenant; changed on the executor only

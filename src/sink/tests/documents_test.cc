@@ -1,4 +1,4 @@
-// KV documents, manifest and checkpoint: exact bytes out, hostile bytes in (docs/formats/bucket.md; [I10]).
+// Tests the exact encoding of KV documents, manifests and checkpoints, and the rejection of malformed input.
 #include "sink/format/documents.h"
 
 #include <gtest/gtest.h>
@@ -16,7 +16,7 @@
 namespace queen::sink::documents_test {
 namespace {
 
-// A file of tests/golden/sink without its last line end.
+// Reads a file in tests/golden/sink, without its final newline.
 std::string golden(const std::string& name) {
   std::ifstream in(source_dir() + "/tests/golden/sink/" + name, std::ios::binary);
   std::stringstream text;
@@ -83,7 +83,7 @@ TEST(Documents, AreReadBack) {
   EXPECT_EQ(parse_manifest(encode(sample_manifest())).value(), sample_manifest());
 }
 
-TEST(Documents, RefuseEveryTruncation) {
+TEST(Documents, RejectEveryTruncation) {
   const auto each = [](const std::string& text, const auto& parse) {
     for (std::size_t n = 0; n < text.size(); ++n) {
       const auto parsed = parse(std::string_view(text).substr(0, n));
@@ -125,8 +125,8 @@ TEST(Committed, ReadsItsEndAsIsoTextOrAsMicroseconds) {
   EXPECT_EQ(parse_committed(text).value(), sample_committed());
 }
 
-// A pointer that is not understood must never count as none: numbering would start again at 1.
-TEST(Committed, RefusesWhatIsNoPointer) {
+// A corrupt pointer must not be treated as absent, or window numbers would restart at 1.
+TEST(Committed, RejectsInvalidPointers) {
   for (
       const char* text :
       {"null", "[]", "{}", "7",
@@ -138,17 +138,17 @@ TEST(Committed, RefusesWhatIsNoPointer) {
     EXPECT_FALSE(parse_committed(text)) << text;
 }
 
-TEST(Intent, SaysWhatThisBuildCannotWrite) {
+TEST(Intent, ReportsUnsupportedFormats) {
   EXPECT_EQ(format_of(sample_intent()).value().layout, Layout::merged);
   Intent other = sample_intent();
   other.format = "avro";
-  const auto refused = format_of(other);
-  ASSERT_FALSE(refused);
-  EXPECT_EQ(refused.error().what, "this build cannot write format \"avro\"");
+  const auto rejected = format_of(other);
+  ASSERT_FALSE(rejected);
+  EXPECT_EQ(rejected.error().what, "this build cannot write format \"avro\"");
   other = sample_intent();
   other.compression = "lz4";
   EXPECT_FALSE(format_of(other));
-  // Each is known, but not one with the other.
+  // Both values are valid, but not in combination.
   other.format = "parquet";
   other.compression = "gzip";
   EXPECT_EQ(format_of(other).error().what, "this build cannot write compression \"gzip\"");
@@ -183,7 +183,7 @@ TEST(OffsetRanges, SubtractHandlesUnsortedAndOverlappingRanges) {
             (OffsetRanges{{"a", 3, 5}, {"a", 13, 20}, {"b", 0, 0}}));
 }
 
-TEST(Intent, RefusesBoundsThatAreNoWindow) {
+TEST(Intent, RejectsInvalidWindowBounds) {
   Intent intent = sample_intent();
   intent.bounds.t_end = intent.bounds.t_start;
   EXPECT_FALSE(parse_intent(encode(intent)));
@@ -192,7 +192,7 @@ TEST(Intent, RefusesBoundsThatAreNoWindow) {
   EXPECT_FALSE(parse_intent(encode(intent)));
 }
 
-TEST(Manifest, LeavesOutStampsWithoutARecordAndDefaultsTenantAndLost) {
+TEST(Manifest, TimestampsTenantAndLostAreOptional) {
   Manifest manifest = sample_manifest();
   manifest.objects.clear();
   manifest.min_ts.reset();
@@ -210,7 +210,7 @@ TEST(Manifest, LeavesOutStampsWithoutARecordAndDefaultsTenantAndLost) {
   EXPECT_TRUE(parsed->lost.empty());
 }
 
-TEST(Manifest, RefusesALostRangeThatEndsBeforeItBegins) {
+TEST(Manifest, RejectsAnInvertedLostRange) {
   Manifest manifest = sample_manifest();
   manifest.lost = {{"car-1", 5, 4}};
   EXPECT_FALSE(parse_manifest(encode(manifest)));
@@ -250,7 +250,7 @@ TEST(Checkpoint, BytesAreGoldenAndDoNotDependOnTheOrder) {
   EXPECT_EQ(decode_checkpoint(encode_checkpoint(sample_checkpoint())).value(), turned);
 }
 
-TEST(Checkpoint, RefusesTruncationLeftoverAndTooMuch) {
+TEST(Checkpoint, RejectsTruncatedTrailingAndOversizedData) {
   const Bytes object = encode_checkpoint(sample_checkpoint());
   for (std::size_t n = 0; n < object.size(); ++n)
     EXPECT_FALSE(decode_checkpoint(BytesView(object).substr(0, n))) << n;
@@ -259,7 +259,7 @@ TEST(Checkpoint, RefusesTruncationLeftoverAndTooMuch) {
   EXPECT_FALSE(decode_checkpoint(object, 20));
 }
 
-// One raw zstd block around `text`, so that documents no encoder of ours writes can be fed in.
+// Wraps `text` in an uncompressed zstd frame, to test documents that the encoder would never write.
 Bytes framed(std::string_view text) {
   Bytes object("\x28\xB5\x2F\xFD\x00\x58", 6);  // magic, no size, 2 MiB window
   append_le(object, static_cast<std::uint8_t>((text.size() << 3 | 1) & 0xFF));
@@ -277,7 +277,7 @@ TEST(Checkpoint, ReadsTheTwoElementFormAndIgnoresElementsAfterTheThird) {
   EXPECT_TRUE(read->positions[1].id.has_value());
 }
 
-TEST(Checkpoint, RefusesPositionsThatAreNone) {
+TEST(Checkpoint, RejectsInvalidPositions) {
   for (const char* positions : {R"(["a"])", "[5,5]", R"(["a",-1])", R"(["a","5"])", R"(["a",5,"no id"])",
                                 R"(["a",5,7])", R"({"a":5})", "7"})
     EXPECT_FALSE(

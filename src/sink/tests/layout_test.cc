@@ -1,4 +1,4 @@
-// Keys and boundaries ([I9], [I12]; docs/formats/bucket.md).
+// Tests key names and window boundaries (docs/formats/bucket.md).
 #include "sink/format/layout.h"
 
 #include <gtest/gtest.h>
@@ -16,7 +16,7 @@ const LakePath kRides{"queen", "00000000-0000-0000-0000-000000000001", "rides"};
 const std::string kRoot = "queen/tenant=00000000-0000-0000-0000-000000000001/queue=rides/";
 const WindowBounds kWindow{57, 1794042000000000, 1794042291004417};
 
-TEST(Keys, OfDataObjects) {
+TEST(Keys, DataObjectFormat) {
   const std::string run = "w-0000000057-1794042000000000-1794042291004417";
   EXPECT_EQ(data_key(kRides, Align::hour, kWindow, "jsonl.zst"),
             kRoot + "dt=2026-11-07/hour=09/" + run + ".jsonl.zst");
@@ -29,14 +29,14 @@ TEST(Keys, OfDataObjects) {
       kRoot + "dt=2026-11-07/hour=09/" + run + "-p-bike%2F7%20%C3%A9-000000000900-000000000911.jsonl.zst");
 }
 
-TEST(Keys, OfSidecars) {
+TEST(Keys, ManifestAndCheckpointFormat) {
   const std::string root = "queen/_queen/tenant=00000000-0000-0000-0000-000000000001/queue=rides/";
   EXPECT_EQ(manifest_key(kRides, 57), root + "windows/0000000057.json");
   EXPECT_EQ(checkpoint_key(kRides, 40), root + "checkpoint/0000000040.json.zst");
   EXPECT_EQ(checkpoint_prefix(kRides), root + "checkpoint/");
 }
 
-TEST(Keys, OfACheckpointAreReadBackAndOthersAreNot) {
+TEST(Keys, ParsesOnlyCheckpointKeys) {
   EXPECT_EQ(parse_checkpoint_key(kRides, checkpoint_key(kRides, 40)), 40U);
   EXPECT_EQ(parse_checkpoint_key(kRides, checkpoint_key(kRides, 12345678901)), 12345678901U);
   const std::string prefix = checkpoint_prefix(kRides);
@@ -60,7 +60,7 @@ TEST(Keys, SortInCommitOrderAndNeverAddASlash) {
             slashes(data_key(kRides, Align::hour, kWindow, "jsonl")));
 }
 
-TEST(Keys, OfTwoTenantsNeverCollide) {
+TEST(Keys, TenantsNeverCollide) {
   const LakePath one{"queen", "a", "b"}, two{"queen", "a/queue=b", "b"};
   EXPECT_NE(data_key(one, Align::hour, kWindow, "jsonl"), data_key(two, Align::hour, kWindow, "jsonl"));
   EXPECT_FALSE(manifest_key(two, 1).starts_with("queen/_queen/tenant=a/"));

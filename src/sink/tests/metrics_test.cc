@@ -1,4 +1,4 @@
-// The families of the sink on GET /metrics/prometheus (s3-sink.md 23).
+// Tests the sink's Prometheus metrics.
 #include "sink/monitoring/metrics.h"
 
 #include <gmock/gmock.h>
@@ -54,7 +54,7 @@ TEST(SinkMetrics, DeclaresEachFamilyOnceAlsoWithoutASample) {
   EXPECT_THAT(text, Not(HasSubstr("\nqueen_s3_safe_lag_seconds ")));
 }
 
-TEST(SinkMetrics, GaugesAreOfTheQueuesThatThisNodeRuns) {
+TEST(SinkMetrics, GaugesCoverOnlyLocalQueues) {
   QueueRow held;
   held.lag_us = 1;
   const std::string text =
@@ -76,7 +76,7 @@ TEST(SinkMetrics, CountersBeginAtZeroAndKeepTheirLabelsInOrder) {
   registry.count_request("t-1", "put", 503);
   registry.count_request("t-1", "put", 0);
   registry.count_precondition_lost("t-1");
-  registry.count_given_back("t-1");
+  registry.count_hand_off("t-1");
   const std::string text = metrics_text(registry.snapshot(), {}, 0, 0);
   for (const char* sample :
        {"queen_s3_windows_committed_total{tenant=\"t-1\",queue=\"q\"} 0\n",

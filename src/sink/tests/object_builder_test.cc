@@ -1,4 +1,4 @@
-// From a plan to objects and a manifest (docs/formats/bucket.md).
+// Tests building objects and a manifest from a window plan.
 #include "sink/format/object_builder.h"
 
 #include <gtest/gtest.h>
@@ -11,7 +11,7 @@ namespace {
 const LakePath kPath{"queen", "t", "q"};
 const WindowFormat kPlain{{lake::Format::jsonl, lake::Codec::none}, Layout::merged};
 
-ObjectFrame frame_of(const WindowFormat& format) {
+ObjectSpec spec_of(const WindowFormat& format) {
   return {format, kPath, Align::hour, "1.2.3"};
 }
 
@@ -30,7 +30,7 @@ WindowPlan sample_plan() {
 TEST(ObjectBuilder, MergedIsOneObject) {
   const WindowPlan plan = sample_plan();
   ASSERT_EQ(object_count(plan, Layout::merged), 1U);
-  const auto built = build_object(plan, 0, frame_of(kPlain));
+  const auto built = build_object(plan, 0, spec_of(kPlain));
   ASSERT_TRUE(built);
   EXPECT_EQ(
       *built->body,
@@ -53,8 +53,8 @@ TEST(ObjectBuilder, PerPartitionIsOneObjectEachNamingItsRun) {
   WindowFormat format = kPlain;
   format.layout = Layout::per_partition;
   ASSERT_EQ(object_count(plan, format.layout), 2U);
-  const auto first = build_object(plan, 0, frame_of(format));
-  const auto second = build_object(plan, 1, frame_of(format));
+  const auto first = build_object(plan, 0, spec_of(format));
+  const auto second = build_object(plan, 1, spec_of(format));
   ASSERT_TRUE(first && second);
   EXPECT_EQ(first->entry.run, (PartitionRun{"a", 5, 6}));
   EXPECT_TRUE(first->entry.key.ends_with("-p-a-000000000005-000000000006.jsonl"));
@@ -64,26 +64,26 @@ TEST(ObjectBuilder, PerPartitionIsOneObjectEachNamingItsRun) {
 
 TEST(ObjectBuilder, AParquetObjectNamesItsQueueItsTenantAndTheProduct) {
   const auto built =
-      build_object(sample_plan(), 0, frame_of({{lake::Format::parquet, lake::Codec::zstd}, Layout::merged}));
+      build_object(sample_plan(), 0, spec_of({{lake::Format::parquet, lake::Codec::zstd}, Layout::merged}));
   ASSERT_TRUE(built);
   EXPECT_TRUE(built->entry.key.ends_with(".parquet"));
   EXPECT_EQ(built->content_type, "application/vnd.apache.parquet");
-  // Thrift's compact strings: their length in front.
-  for (const std::string_view told :
+  // Strings in Thrift's compact protocol are length-prefixed.
+  for (const std::string_view expected :
        {"\x0Bqueen.queue\x18\x01q", "\x0Cqueen.tenant\x18\x01t", "queen-s3 version 1.2.3 (build 2)"})
-    EXPECT_NE(built->body->find(told), Bytes::npos) << told;
+    EXPECT_NE(built->body->find(expected), Bytes::npos) << expected;
 }
 
 TEST(ObjectBuilder, GivesTheSameBytesTwice) {
   const WindowFormat format{{lake::Format::jsonl, lake::Codec::zstd}, Layout::merged};
-  EXPECT_EQ(*build_object(sample_plan(), 0, frame_of(format))->body,
-            *build_object(sample_plan(), 0, frame_of(format))->body);
+  EXPECT_EQ(*build_object(sample_plan(), 0, spec_of(format))->body,
+            *build_object(sample_plan(), 0, spec_of(format))->body);
 }
 
-TEST(ObjectBuilder, PassesOnWhatTheWriterRefuses) {
+TEST(ObjectBuilder, PropagatesWriterErrors) {
   WindowPlan plan = sample_plan();
   plan.partitions[0].records.append({{5, 3'600'000'002, "t1", "1"}});
-  const auto built = build_object(plan, 0, frame_of(kPlain));
+  const auto built = build_object(plan, 0, spec_of(kPlain));
   ASSERT_FALSE(built);
   EXPECT_EQ(built.error().code, Errc::invalid);
   EXPECT_NE(built.error().what.find("offset 5"), std::string::npos) << built.error().what;
@@ -91,7 +91,7 @@ TEST(ObjectBuilder, PassesOnWhatTheWriterRefuses) {
 
 TEST(ObjectBuilder, TheManifestSumsItsObjects) {
   const WindowPlan plan = sample_plan();
-  const auto built = build_object(plan, 0, frame_of(kPlain));
+  const auto built = build_object(plan, 0, spec_of(kPlain));
   Manifest manifest = begin_manifest(plan, kPlain, "default", kPath, "w");
   add_object(manifest, built->entry);
   EXPECT_EQ(manifest.records, 3U);

@@ -1,4 +1,4 @@
-// A list of packed records against a vector of the same ones.
+// Tests RecordList against a std::vector model.
 #include "sink/window/record_list.h"
 
 #include <gtest/gtest.h>
@@ -22,8 +22,8 @@ void expect_same(const RecordList& list, std::span<const RecordView> model) {
   EXPECT_TRUE(model.empty() || same(list.back(), model.back()));
 }
 
-// Records from nothing to more than a block, three to a stamp: stamps end inside blocks and across them.
-TEST(RecordList, SplitsAtEveryStampAndJoinsAgain) {
+// Sizes range from zero to over a block. Three records share each timestamp, so some groups span blocks.
+TEST(RecordList, SplitsAtEveryTimestampAndRejoins) {
   std::string text;
   while (text.size() < 80'000) text += std::to_string(text.size());
   std::vector<RecordView> model;
@@ -34,7 +34,7 @@ TEST(RecordList, SplitsAtEveryStampAndJoinsAgain) {
   }
   for (std::size_t ts = 0; ts <= 20; ++ts) {
     RecordList list(model);
-    RecordList tail = list.split_off(list.stamped_from(static_cast<std::int64_t>(ts)));
+    RecordList tail = list.split_off(list.lower_bound(static_cast<std::int64_t>(ts)));
     expect_same(list, std::span(model).first(3 * ts));
     expect_same(tail, std::span(model).subspan(3 * ts));
     list.append(std::move(tail));

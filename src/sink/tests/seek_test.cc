@@ -1,4 +1,4 @@
-// The bracket search over a log in memory ([I11]).
+// Tests Seek against an in-memory log.
 #include "sink/window/seek.h"
 
 #include <gtest/gtest.h>
@@ -8,11 +8,11 @@
 namespace queen::sink::seek_test {
 namespace {
 
-// Offsets from log_start; the stamp of an offset is a function, so a million records cost nothing.
+// Computes timestamps from offsets, so that a large log needs no storage.
 struct Log {
   std::uint64_t start = 0, end = 0;
-  std::int64_t (*stamp)(std::uint64_t) = [](std::uint64_t offset) {
-    return static_cast<std::int64_t>(offset / 3) * 10;  // three records of one push share a stamp
+  std::int64_t (*timestamp)(std::uint64_t) = [](std::uint64_t offset) {
+    return static_cast<std::int64_t>(offset / 3) * 10;  // three records of one push share a timestamp
   };
 
   FetchedEntry fetch(const FetchRequest& request) const {
@@ -22,19 +22,19 @@ struct Log {
     if (request.offset < start || request.offset > end) {
       entry.error = kErrorOutOfRange;
     } else if (request.offset < end) {
-      entry.records = {{request.offset, stamp(request.offset), "", ""}};
+      entry.records = {{request.offset, timestamp(request.offset), "", ""}};
     }
     return entry;
   }
-  std::uint64_t answer(std::int64_t t) const {
+  std::uint64_t expected_offset(std::int64_t t) const {
     for (std::uint64_t offset = start; offset < end; ++offset)
-      if (stamp(offset) >= t) return offset;
+      if (timestamp(offset) >= t) return offset;
     return end;
   }
 };
 
 std::optional<std::uint64_t> run(Seek& seek, const Log& log) {
-  while (!seek.finished()) seek.on_answer(log.fetch(seek.request()));
+  while (!seek.finished()) seek.on_response(log.fetch(seek.request()));
   return seek.result();
 }
 SeekBounds bounds_of(const Log& log) {
@@ -46,7 +46,7 @@ TEST(Seek, IsExactOverAMillionRecordsInAtMost42Probes) {
   for (const std::int64_t t :
        {-5L, 0L, 1L, 10L, 1'666'660L, 3'333'320L, 3'333'330L, 3'333'331L, 9'999'999L}) {
     Seek seek("p", bounds_of(log), t);
-    EXPECT_EQ(run(seek, log), log.answer(t)) << t;
+    EXPECT_EQ(run(seek, log), log.expected_offset(t)) << t;
     EXPECT_LE(seek.probes(), 42) << t;
   }
 }
@@ -57,12 +57,12 @@ TEST(Seek, IsExactForEveryTargetAndLength) {
       const Log log{start, start + length};
       for (std::int64_t t = -1; t < 170; ++t) {
         Seek seek("p", bounds_of(log), t);
-        ASSERT_EQ(run(seek, log), log.answer(t)) << start << "+" << length << " t " << t;
+        ASSERT_EQ(run(seek, log), log.expected_offset(t)) << start << "+" << length << " t " << t;
       }
     }
 }
 
-TEST(Seek, AnswersWithoutAProbeForMinusInfinityAndForAnEmptyPartition) {
+TEST(Seek, NeedsNoProbeForMinusInfinityOrAnEmptyPartition) {
   Seek all("p", {5, 100}, std::nullopt);
   EXPECT_TRUE(all.finished());
   EXPECT_EQ(all.result(), 5U);
@@ -75,15 +75,15 @@ TEST(Seek, AnswersWithoutAProbeForMinusInfinityAndForAnEmptyPartition) {
 TEST(Seek, FollowsRetentionThatMovesTheStartMeanwhile) {
   Log log{0, 1000};
   Seek seek("p", bounds_of(log), 5);
-  seek.on_answer(log.fetch(seek.request()));
+  seek.on_response(log.fetch(seek.request()));
   log.start = 600;
   EXPECT_EQ(run(seek, log), 600U);
 }
 
-TEST(Seek, FollowsAHeadThatIsLowerHere) {
+TEST(Seek, HandlesALowerHighWatermark) {
   const Log log{0, 500};
   Seek seek("p", {0, 999}, 900);
-  EXPECT_EQ(run(seek, log), log.answer(900));
+  EXPECT_EQ(run(seek, log), log.expected_offset(900));
   Seek beyond("p", {0, 999}, 1'000'000);
   EXPECT_EQ(run(beyond, log), 500U);
 }
@@ -92,30 +92,30 @@ TEST(Seek, FailsAtOnceForAnUnknownPartitionAndWithinItsBudget) {
   Seek unknown("p", {0, 999}, 900);
   FetchedEntry entry;
   entry.error = kErrorUnknown;
-  unknown.on_answer(entry);
+  unknown.on_response(entry);
   EXPECT_TRUE(unknown.finished());
   EXPECT_EQ(unknown.result(), std::nullopt);
   EXPECT_NE(unknown.failure().find("UNKNOWN_TOPIC_OR_PARTITION"), std::string::npos);
 
   Seek silent("p", {0, 999}, 900);
-  int answers = 0;
-  for (; !silent.finished(); ++answers) {
-    const auto asked = silent.request().offset;
-    silent.on_answer(FetchedEntry{});
+  int responses = 0;
+  for (; !silent.finished(); ++responses) {
+    const auto requested = silent.request().offset;
+    silent.on_response(FetchedEntry{});
     if (!silent.finished()) {
-      EXPECT_EQ(silent.request().offset, asked);  // an empty answer re-probes
+      EXPECT_EQ(silent.request().offset, requested);  // an empty response repeats the probe
     }
   }
-  EXPECT_EQ(answers, 2 * 10 + 8);
+  EXPECT_EQ(responses, 2 * 10 + 8);
   EXPECT_EQ(silent.result(), std::nullopt);
 }
 
 TEST(Seek, GivesUpWhenTheCallerDoes) {
   Seek seek("p", {0, 9}, 50);
-  seek.give_up("no answer");
+  seek.give_up("no response");
   EXPECT_TRUE(seek.finished());
   EXPECT_EQ(seek.result(), std::nullopt);
-  EXPECT_EQ(seek.failure(), "seek in p: no answer");
+  EXPECT_EQ(seek.failure(), "seek in p: no response");
 }
 
 }  // namespace

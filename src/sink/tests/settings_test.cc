@@ -1,4 +1,4 @@
-// How the sink's variables are read and refused (s3-sink.md 4; acceptance list A).
+// Tests parsing and validation of the sink's environment variables.
 #include "sink/config/settings.h"
 
 #include <fmt/format.h>
@@ -43,9 +43,9 @@ Env with(std::string name, std::string value) {
   return env;
 }
 
-std::string refusal(const Env& env) {
+std::string error_for(const Env& env) {
   auto got = read(env);
-  return got ? "no refusal" : got.error().what;
+  return got ? "no error" : got.error().what;
 }
 
 TEST(SinkSettings, DefaultsAreThoseOfTheTable) {
@@ -78,7 +78,7 @@ TEST(SinkSettings, DefaultsAreThoseOfTheTable) {
   EXPECT_EQ(node.crash_at, CrashPoint::never);
 }
 
-TEST(SinkSettings, RangesOfTheTableAreSpeltAsTheyAreChecked) {
+TEST(SinkSettings, DisplayedRangesMatchTheBounds) {
   for (const SettingRow& row : kSettingRows) {
     if (std::string_view(row.type) == "int") {
       EXPECT_EQ(row.range, fmt::format("{}..={}", row.min, row.max)) << row.name;
@@ -88,25 +88,26 @@ TEST(SinkSettings, RangesOfTheTableAreSpeltAsTheyAreChecked) {
   }
 }
 
-TEST(SinkSettings, EveryNumberIsHeldToItsRange) {
+TEST(SinkSettings, EveryNumberIsRangeChecked) {
   for (const SettingRow& row : kSettingRows) {
     if (std::string_view(row.type) != "int") continue;
     EXPECT_TRUE(read(with(row.name, std::to_string(row.min)))) << row.name;
     EXPECT_TRUE(read(with(row.name, std::to_string(row.max)))) << row.name;
     for (const std::string& bad :
          {std::to_string(row.min - 1), std::to_string(row.max + 1), std::string("x1")})
-      EXPECT_THAT(refusal(with(row.name, bad)),
+      EXPECT_THAT(error_for(with(row.name, bad)),
                   AllOf(StartsWith("QUEEN_S3_EMBEDDED=true: "),
                         HasSubstr(fmt::format("{}={} is ", row.name, bad)), HasSubstr(row.range)));
   }
 }
 
 TEST(SinkSettings, OutOfRangeHasTheExactForm) {
-  EXPECT_EQ(refusal(with("QUEEN_S3_MAX_WINDOW_MS", "50")),
-            "QUEEN_S3_EMBEDDED=true: QUEEN_S3_MAX_WINDOW_MS=50 is outside 100..=86400000. The longest that a "
-            "window "
-            "stays open, in milliseconds on the broker's clock.");
-  EXPECT_EQ(refusal(with("QUEEN_S3_THREADS", "1.5")),
+  EXPECT_EQ(
+      error_for(with("QUEEN_S3_MAX_WINDOW_MS", "50")),
+      "QUEEN_S3_EMBEDDED=true: QUEEN_S3_MAX_WINDOW_MS=50 is outside 100..=86400000. The maximum time that a "
+      "window "
+      "stays open, in milliseconds on the broker's clock.");
+  EXPECT_EQ(error_for(with("QUEEN_S3_THREADS", "1.5")),
             "QUEEN_S3_EMBEDDED=true: QUEEN_S3_THREADS=1.5 is not an integer in 1..=64");
 }
 
@@ -134,20 +135,20 @@ TEST(SinkSettings, BlankIsUnsetAndEnumsIgnoreCase) {
 TEST(SinkSettings, EachRequiredVariableIsNamedWhenMissing) {
   for (const char* name : {"QUEEN_S3_ENDPOINT", "QUEEN_S3_REGION", "QUEEN_S3_BUCKET", "QUEEN_S3_ACCESS_KEY",
                            "QUEEN_S3_SECRET_KEY"}) {
-    EXPECT_THAT(refusal(with(name, " ")), HasSubstr(std::string(name) + " is not set"));
+    EXPECT_THAT(error_for(with(name, " ")), HasSubstr(std::string(name) + " is not set"));
   }
 }
 
 struct Alias {
   const char* name;
   const char* value;
-  const char* shown;  // in the start line
+  const char* expected_text;  // in the start line
 };
 class AliasOf : public ::testing::TestWithParam<Alias> {};
-TEST_P(AliasOf, IsReadAsWhatItStandsFor) {
+TEST_P(AliasOf, ParsesToTheCanonicalValue) {
   const auto got = read(with(GetParam().name, GetParam().value));
   ASSERT_TRUE(got) << got.error().what;
-  EXPECT_THAT(start_line(*got->environment, got->node, "t", "0.1.0"), HasSubstr(GetParam().shown));
+  EXPECT_THAT(start_line(*got->environment, got->node, "t", "0.1.0"), HasSubstr(GetParam().expected_text));
 }
 INSTANTIATE_TEST_SUITE_P(All, AliasOf,
                          ::testing::Values(Alias{"QUEEN_S3_FORMAT", "JSON", "format=jsonl "},
@@ -171,7 +172,7 @@ INSTANTIATE_TEST_SUITE_P(All, AliasOf,
                                            Alias{"QUEEN_S3_PATH_STYLE", "Yes", "addressing=path-style "},
                                            Alias{"QUEEN_S3_PATH_STYLE", "0", "addressing=virtual-host "}));
 
-TEST(SinkSettings, TheCodecIsTheOneOfTheFormat) {
+TEST(SinkSettings, FormatSelectsTheCodecSetting) {
   Env env = with("QUEEN_S3_COMPRESSION", "gzip");
   env["QUEEN_S3_PARQUET_CODEC"] = "SNAP";
   EXPECT_EQ(read(env)->environment->kind.codec, lake::Codec::gzip);
@@ -182,14 +183,14 @@ TEST(SinkSettings, TheCodecIsTheOneOfTheFormat) {
 struct Bad {
   const char* name;
   const char* value;
-  const char* says;
+  const char* expected_error;
 };
 class BadValue : public ::testing::TestWithParam<Bad> {};
-TEST_P(BadValue, IsRefusedByNameAndReason) {
+TEST_P(BadValue, IsRejectedWithNameAndReason) {
   const Bad& bad = GetParam();
-  EXPECT_THAT(refusal(with(bad.name, bad.value)),
-              AllOf(StartsWith("QUEEN_S3_EMBEDDED=true: "), HasSubstr(bad.name), HasSubstr(bad.says),
-                    Not(HasSubstr("hush-hush"))));
+  EXPECT_THAT(error_for(with(bad.name, bad.value)),
+              AllOf(StartsWith("QUEEN_S3_EMBEDDED=true: "), HasSubstr(bad.name),
+                    HasSubstr(bad.expected_error), Not(HasSubstr("hush-hush"))));
 }
 INSTANTIATE_TEST_SUITE_P(
     All, BadValue,
@@ -197,8 +198,8 @@ INSTANTIATE_TEST_SUITE_P(
         Bad{"QUEEN_S3_ENDPOINT", "minio:9000", "has no scheme"},
         Bad{"QUEEN_S3_ENDPOINT", "http://", "has no host"},
         Bad{"QUEEN_S3_ENDPOINT", "http://h/p", "QUEEN_S3_PREFIX"},
-        Bad{"QUEEN_S3_ENDPOINT", "http://h:0", "is not one"},
-        Bad{"QUEEN_S3_ENDPOINT", "http://h:1x", "is not one"},
+        Bad{"QUEEN_S3_ENDPOINT", "http://h:0", "has an invalid port"},
+        Bad{"QUEEN_S3_ENDPOINT", "http://h:1x", "has an invalid port"},
         Bad{"QUEEN_S3_ENDPOINT", "https://h//", "carries a path"},
         Bad{"QUEEN_S3_BUCKET", "a/b", "is not a bucket name"},
         Bad{"QUEEN_S3_BUCKET", "a b", "QUEEN_S3_PREFIX"}, Bad{"QUEEN_S3_PREFIX", "//", "is empty"},
@@ -244,11 +245,11 @@ TEST(SinkSettings, NodeVariablesAloneTurnNoSinkOn) {
   EXPECT_FALSE(got->environment);
 }
 
-TEST(SinkSettings, AnyQueueVariableWithoutQueuesIsRefused) {
+TEST(SinkSettings, PerSinkVariablesRequireQueues) {
   for (const SettingRow& row : kSettingRows) {
     if (row.scope != SettingScope::queues || std::string_view(row.name) == "QUEEN_S3_QUEUES") continue;
     EXPECT_THAT(
-        refusal({{row.name, "x"}}),
+        error_for({{row.name, "x"}}),
         AllOf(HasSubstr(fmt::format("{} is set but QUEEN_S3_QUEUES is not", row.name)), HasSubstr("on")));
   }
 }
@@ -261,9 +262,9 @@ TEST(SinkSettings, InstanceCarriesTheNodeOnce) {
   nowhere.os_host_name = " ";
   EXPECT_EQ(read(minimal(), nowhere)->node.instance, "node-2@localhost");
   nowhere.node_id = 0;
-  const auto made_up = read(minimal(), nowhere);
-  EXPECT_EQ(made_up->node.instance, "s3-0000000000000abc");
-  EXPECT_TRUE(made_up->node.instance_generated);
+  const auto generated = read(minimal(), nowhere);
+  EXPECT_EQ(generated->node.instance, "s3-0000000000000abc");
+  EXPECT_TRUE(generated->node.instance_generated);
 }
 
 TEST(SinkSettings, ThreadsDefaultToAQuarterOfTheCoresWithinOneAndTwo) {
@@ -274,7 +275,7 @@ TEST(SinkSettings, ThreadsDefaultToAQuarterOfTheCoresWithinOneAndTwo) {
   }
 }
 
-TEST(SinkSettings, LeftoversOfAStandaloneEditionAreOnlyNamed) {
+TEST(SinkSettings, StandaloneVariablesAreReportedAsIgnored) {
   Env env = with("QUEEN_S3_LISTEN", "0.0.0.0:1");
   env["QUEEN_S3_LOG_FORMAT"] = "json";
   EXPECT_EQ(read(env)->ignored, (std::vector<std::string>{"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT"}));

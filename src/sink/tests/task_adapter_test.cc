@@ -1,4 +1,4 @@
-// The broker as the sink's port: classes of refusals, and who keeps the bytes of a record alive.
+// Tests the broker adapter, backoff, the memory budget and health tracking.
 #include <gtest/gtest.h>
 
 #include "sink/broker_adapter.h"
@@ -9,7 +9,7 @@
 namespace queen::sink::task_adapter_test {
 namespace {
 
-TEST(BrokerAdapter, RefusalsCarryTheStatusOfThePublicRoute) {
+TEST(BrokerAdapter, ErrorsUseThePublicHttpStatus) {
   struct Case {
     const char* code;
     int status;
@@ -46,21 +46,21 @@ TEST(BrokerAdapter, RecordsHoldNoBufferOfTheBroker) {
   EXPECT_EQ(records.front().payload_kind, lake::Payload::json);
 }
 
-TEST(BrokerAdapter, NullEncryptedAndForeignTextsAreTold) {
+TEST(BrokerAdapter, CopiesNullAndEncryptedPayloads) {
   broker::Messages messages;
   broker::Message null;
   null.transaction_id = "outside of any buffer";
   null.null_payload = true;
-  broker::Message sealed;
-  sealed.transaction_id = "id";
-  sealed.payload = "{\"encrypted\":1}";
-  sealed.encrypted = true;
-  messages.messages = {null, sealed};
+  broker::Message ciphertext;
+  ciphertext.transaction_id = "id";
+  ciphertext.payload = "{\"encrypted\":1}";
+  ciphertext.encrypted = true;
+  messages.messages = {null, ciphertext};
   const auto records = records_of(messages);
   EXPECT_EQ(records.front().payload_kind, lake::Payload::null);
   EXPECT_EQ(records.front().transaction_id, "outside of any buffer");
   EXPECT_NE(records.front().transaction_id.data(), null.transaction_id.data())
-      << "copied, so that it outlives the answer";
+      << "copied, so that it outlives the response";
   EXPECT_EQ(records.back().payload_kind, lake::Payload::raw_bytes);
   EXPECT_EQ(records.back().payload, "{\"encrypted\":1}");
 }
@@ -106,26 +106,26 @@ TEST(MemoryBudget, OneTenantCannotUseTheReservationOfAnother) {
   EXPECT_TRUE(budget.may_read("live/a"));
 }
 
-TEST(Health, RedIsStrictlyAboveThreeWindowsAndThirtySeconds) {
+TEST(Health, UnhealthyAboveThreeWindowsAndThirtySeconds) {
   Health health(20'000'000);
   health.begin("b", 0);
-  EXPECT_TRUE(health.verdict(60'000'000).ok) << "a queue without a report counts from its start";
-  EXPECT_FALSE(health.verdict(60'000'001).ok);
+  EXPECT_TRUE(health.status(60'000'000).ok) << "a queue without a report counts from its start";
+  EXPECT_FALSE(health.status(60'000'001).ok);
   health.begin("a", 60'000'000);
   health.report("a", 50'000'000, 60'000'000);
-  const HealthVerdict red = health.verdict(75'000'000);
+  const HealthStatus red = health.status(75'000'000);
   EXPECT_EQ(red.queue, "a");
   EXPECT_EQ(red.stale_us, 65'000'000);
   EXPECT_EQ(red.limit_us, 60'000'000);
   health.begin("a", 75'000'000);
-  EXPECT_EQ(health.verdict(75'000'000).queue, "a") << "starting again does not make it fresh";
+  EXPECT_EQ(health.status(75'000'000).queue, "a") << "starting again does not make it fresh";
   health.forget("a");
   health.report("b", 0, 75'000'000);
   health.report("b", 90'000'000, 74'000'000);  // older than the last one
   health.report("never-begun", 1'000'000'000, 75'000'000);
-  EXPECT_TRUE(health.verdict(75'000'000).ok);
-  EXPECT_EQ(health.verdict(75'000'000).queues, 1U);
-  EXPECT_FALSE(Health(1).verdict(0).limit_us != 30'000'000);
+  EXPECT_TRUE(health.status(75'000'000).ok);
+  EXPECT_EQ(health.status(75'000'000).queues, 1U);
+  EXPECT_FALSE(Health(1).status(0).limit_us != 30'000'000);
 }
 
 }  // namespace

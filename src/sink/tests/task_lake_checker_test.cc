@@ -1,4 +1,4 @@
-// The checker itself: a lake put together by hand is right, and each damage is refused for its own reason.
+// Tests that LakeChecker accepts a hand-written lake and identifies each kind of corruption.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -27,7 +27,7 @@ struct HandWritten {
     const auto hours = static_cast<std::int64_t>(k);
     return {.k = k, .t_start = kEpoch + (hours - 1) * kHour, .t_end = kEpoch + hours * kHour};
   }
-  // Writes window k as `lines` say, with a manifest that agrees with its bytes.
+  // Writes window k from `lines`, with a matching manifest.
   void write(std::uint64_t k) {
     Bytes body;
     for (const std::string& line : lines[k - 1]) body += line + "\n";
@@ -48,15 +48,15 @@ struct HandWritten {
     manifest.bytes = body.size();
     manifest.partitions = 2;
     manifest.writer = "w";
-    std::vector<std::int64_t> stamps;
+    std::vector<std::int64_t> timestamps;
     for (const auto& [name, partition] : log.partitions) {
       for (const LogRecord& record : partition.records) {
         if (record.ts >= manifest.bounds.t_start && record.ts < manifest.bounds.t_end)
-          stamps.push_back(record.ts);
+          timestamps.push_back(record.ts);
       }
     }
-    manifest.min_ts = *std::min_element(stamps.begin(), stamps.end());
-    manifest.max_ts = *std::max_element(stamps.begin(), stamps.end());
+    manifest.min_ts = *std::min_element(timestamps.begin(), timestamps.end());
+    manifest.max_ts = *std::max_element(timestamps.begin(), timestamps.end());
     objects[key_of(k)] = body;
     objects[manifest_key(path, k)] = encode(manifest);
   }
@@ -75,7 +75,7 @@ struct HandWritten {
     write(1);
     write(2);
   }
-  LakeVerdict verdict() const { return check(objects, path, "s", Align::hour, log, true); }
+  LakeReport report() const { return check(objects, path, "s", Align::hour, log, true); }
 };
 
 void replace(std::string& in, const std::string& from, const std::string& to) {
@@ -86,9 +86,9 @@ void replace(std::string& in, const std::string& from, const std::string& to) {
 
 TEST(LakeChecker, AcceptsAHandWrittenLake) {
   const HandWritten lake;
-  EXPECT_TRUE(lake.verdict().right()) << lake.verdict().text();
-  EXPECT_EQ(lake.verdict().records, 8U);
-  EXPECT_EQ(lake.verdict().windows, 2U);
+  EXPECT_TRUE(lake.report().ok()) << lake.report().text();
+  EXPECT_EQ(lake.report().records, 8U);
+  EXPECT_EQ(lake.report().windows, 2U);
 }
 
 struct Damage {
@@ -96,11 +96,11 @@ struct Damage {
   std::function<void(HandWritten&)> make;
 };
 class Damaged : public ::testing::TestWithParam<Damage> {};
-TEST_P(Damaged, IsRefusedForItsOwnReason) {
+TEST_P(Damaged, IsRejectedWithTheRightReason) {
   HandWritten lake;
   GetParam().make(lake);
-  ASSERT_FALSE(lake.verdict().right());
-  EXPECT_THAT(lake.verdict().complaints.front(), HasSubstr(GetParam().reason)) << lake.verdict().text();
+  ASSERT_FALSE(lake.report().ok());
+  EXPECT_THAT(lake.report().errors.front(), HasSubstr(GetParam().reason)) << lake.report().text();
 }
 INSTANTIATE_TEST_SUITE_P(
     Nine, Damaged,

@@ -1,9 +1,9 @@
-// The manager of a node: probe, tasks, placement, status, drain (s3-sink.md 7.2, 19, 20, 22).
+// Tests SinkManager: the bucket probe, placement, status and draining.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <simdjson.h>
 
-#include "sink/tests/support/manager_rig.h"
+#include "sink/tests/support/manager_fixture.h"
 
 namespace queen::sink::test::task_manager_test {
 namespace {
@@ -12,11 +12,11 @@ using ::testing::HasSubstr;
 using ::testing::Not;
 
 TEST(SinkManager, ShipsReportsAndReleasesEverything) {
-  Cell cell;
-  cell.broker.push(kQueue, "p", "1");
-  Managed node(cell, quick_unit(), "node-1@a");
-  ASSERT_TRUE(cell.run_until([&] { return cell.committed_k() == 1; }));
-  cell.run_for(4 * kSecond);
+  TestEnv env;
+  env.broker.push(kQueue, "p", "1");
+  ManagerNode node(env, quick_unit(), "node-1@a");
+  ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 1; }));
+  env.run_for(4 * kSecond);
   const std::string status = node.status();
   simdjson::dom::parser parser;
   simdjson::dom::element json;
@@ -37,87 +37,87 @@ TEST(SinkManager, ShipsReportsAndReleasesEverything) {
   EXPECT_TRUE(node.manager().healthy());
   EXPECT_TRUE(node.drain(5 * kSecond));
   EXPECT_THAT(node.status(), HasSubstr(R"("phase":"stopped")"));
-  EXPECT_FALSE(cell.broker.live(lease_key("default", kQueue)));
-  EXPECT_FALSE(cell.broker.live(presence_key("default", "node-1@a")));
+  EXPECT_FALSE(env.broker.live(lease_key("default", kQueue)));
+  EXPECT_FALSE(env.broker.live(presence_key("default", "node-1@a")));
 }
 
 TEST(SinkManager, UnreachableBucketStartsNothingAndRecovers) {
-  Cell cell;
-  cell.broker.push(kQueue, "p", "1");
-  s3::S3Error refused;
-  refused.failure = s3::Failure::status;
-  refused.status = 403;
-  refused.retriable = false;
-  refused.sentence = "LIST answers 403 AccessDenied";
-  cell.store.fail_next(s3::MemoryObjectStore::Kind::list, 4, refused);
-  Managed node(cell, quick_unit(), "node-1@a");
-  cell.run_for(3 * kSecond);
-  EXPECT_EQ(cell.broker.kv_calls, 1U);  // the registration
+  TestEnv env;
+  env.broker.push(kQueue, "p", "1");
+  s3::S3Error rejected;
+  rejected.failure = s3::Failure::status;
+  rejected.status = 403;
+  rejected.retriable = false;
+  rejected.message = "LIST returned 403 AccessDenied";
+  env.store.fail_next(s3::MemoryObjectStore::Kind::list, 4, rejected);
+  ManagerNode node(env, quick_unit(), "node-1@a");
+  env.run_for(3 * kSecond);
+  EXPECT_EQ(env.broker.kv_calls, 1U);  // the registration
   EXPECT_THAT(node.status(), HasSubstr(R"("ok":false)"));
   EXPECT_THAT(node.status(), HasSubstr(R"("reachable":false,"error":"the bucket lake at http://minio:9000)"));
   EXPECT_THAT(node.status(), HasSubstr("QUEEN_S3_PATH_STYLE"));
-  EXPECT_TRUE(cell.run_until([&] { return cell.committed_k() == 1; }, 60 * kSecond));
+  EXPECT_TRUE(env.run_until([&] { return env.committed_k() == 1; }, 60 * kSecond));
   EXPECT_TRUE(node.manager().healthy());
 }
 
-TEST(SinkManager, StopBeforeTheBucketAnswersEndsAtOnce) {
-  Cell cell;
+TEST(SinkManager, StopsPromptlyWhileTheBucketIsUnreachable) {
+  TestEnv env;
   s3::S3Error down;
-  cell.store.fail_next(s3::MemoryObjectStore::Kind::list, 1000, down);
-  Managed node(cell, quick_unit(), "node-1@a");
-  cell.run_for(10 * kSecond);
+  env.store.fail_next(s3::MemoryObjectStore::Kind::list, 1000, down);
+  ManagerNode node(env, quick_unit(), "node-1@a");
+  env.run_for(10 * kSecond);
   EXPECT_TRUE(node.drain(2 * kSecond));
-  EXPECT_EQ(cell.broker.kv_calls, 1U);  // the registration
+  EXPECT_EQ(env.broker.kv_calls, 1U);  // the registration
 }
 
 TEST(SinkManager, StarPicksUpAQueueMadeLater) {
-  Cell cell;
+  TestEnv env;
   UnitSettings unit = quick_unit();
   unit.queues.clear();
   unit.all_queues = true;
-  Managed node(cell, unit, "node-1@a");
-  cell.run_for(7 * kSecond);
-  cell.broker.push(kQueue, "p", "1");
-  EXPECT_TRUE(cell.run_until([&] { return cell.committed_k() == 1; }, 60 * kSecond));
+  ManagerNode node(env, unit, "node-1@a");
+  env.run_for(7 * kSecond);
+  env.broker.push(kQueue, "p", "1");
+  EXPECT_TRUE(env.run_until([&] { return env.committed_k() == 1; }, 60 * kSecond));
 }
 
-TEST(SinkManager, GraceThatRunsOutEndsTheWaitAndLeavesTheIntent) {
-  Cell cell;
-  cell.broker.push(kQueue, "p", "1");
+TEST(SinkManager, DrainTimeoutLeavesTheIntent) {
+  TestEnv env;
+  env.broker.push(kQueue, "p", "1");
   {
-    Managed node(cell, quick_unit(), "node-1@a");
-    ASSERT_TRUE(cell.run_until([&] { return cell.committed_k() == 1; }));
-    cell.broker.push(kQueue, "p", "2");
-    cell.run_for(kSecond);
-    cell.store.hang();
-    ASSERT_TRUE(cell.run_until([&] { return cell.store.in_flight() > 0; }));
+    ManagerNode node(env, quick_unit(), "node-1@a");
+    ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 1; }));
+    env.broker.push(kQueue, "p", "2");
+    env.run_for(kSecond);
+    env.store.hang();
+    ASSERT_TRUE(env.run_until([&] { return env.store.in_flight() > 0; }));
     EXPECT_FALSE(node.drain(29 * kSecond));
     EXPECT_TRUE(node.drain(2 * kSecond));
-    EXPECT_EQ(parse_intent(cell.broker.live(intent_key("default", kQueue))->value)->bounds.k, 2U);
-    EXPECT_EQ(cell.committed_k(), 1U);
-    cell.store.release();
-    cell.run_for(5 * kSecond);  // what the cut left behind ends before its owner goes
+    EXPECT_EQ(parse_intent(env.broker.live(intent_key("default", kQueue))->value)->bounds.k, 2U);
+    EXPECT_EQ(env.committed_k(), 1U);
+    env.store.release();
+    env.run_for(5 * kSecond);  // let the abandoned work finish before the node is destroyed
   }
-  Managed next(cell, quick_unit(), "node-1@a");
-  EXPECT_TRUE(cell.run_until([&] { return cell.committed_k() == 2; }));
+  ManagerNode next(env, quick_unit(), "node-1@a");
+  EXPECT_TRUE(env.run_until([&] { return env.committed_k() == 2; }));
 }
 
 TEST(SinkManager, ThreeNodesShareSixQueuesAndAStoppedNodesShareMoves) {
-  Cell cell;
+  TestEnv env;
   UnitSettings unit = quick_unit();
   unit.queues = {"a", "b", "c", "d", "e", "f"};
-  for (const std::string& queue : unit.queues) cell.broker.push(queue, "p", "1");
-  Managed first(cell, unit, "node-1@a");
-  cell.run_for(30 * kSecond);
+  for (const std::string& queue : unit.queues) env.broker.push(queue, "p", "1");
+  ManagerNode first(env, unit, "node-1@a");
+  env.run_for(30 * kSecond);
   EXPECT_EQ(first.held(), 6) << "a lone node owns everything";
-  Managed second(cell, unit, "node-2@bb");
-  Managed third(cell, unit, "node-3@ccc");
+  ManagerNode second(env, unit, "node-2@bb");
+  ManagerNode third(env, unit, "node-3@ccc");
   const auto spread = [&] { return first.held() == 2 && second.held() == 2 && third.held() == 2; };
-  EXPECT_TRUE(cell.run_until(spread, 600 * kSecond));
-  cell.run_for(180 * kSecond);
+  EXPECT_TRUE(env.run_until(spread, 600 * kSecond));
+  env.run_for(180 * kSecond);
   EXPECT_TRUE(spread()) << "a steady state moves nothing";
   EXPECT_TRUE(third.drain(10 * kSecond));
-  EXPECT_TRUE(cell.run_until([&] { return first.held() == 3 && second.held() == 3; }, 30 * kSecond));
+  EXPECT_TRUE(env.run_until([&] { return first.held() == 3 && second.held() == 3; }, 30 * kSecond));
 }
 
 }  // namespace

@@ -3,23 +3,23 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "sink/tests/support/manager_rig.h"
+#include "sink/tests/support/manager_fixture.h"
 
 namespace queen::sink::test::task_recovery_test {
 namespace {
 
 using ::testing::HasSubstr;
 
-void push(Cell& cell, const std::string& partition, int count) {
-  for (int i = 0; i < count; ++i) cell.broker.push(kQueue, partition, "1");
+void push(TestEnv& env, const std::string& partition, int count) {
+  for (int i = 0; i < count; ++i) env.broker.push(kQueue, partition, "1");
 }
 
-bool commits(Cell& cell, std::uint64_t k) {
-  return cell.run_until([&] { return cell.committed_k() == k; });
+bool commits(TestEnv& env, std::uint64_t k) {
+  return env.run_until([&] { return env.committed_k() == k; });
 }
 
-Manifest manifest_of(Cell& cell, std::uint64_t k) {
-  return parse_manifest(cell.store.object(manifest_key(cell.path(), k)).value()).value();
+Manifest manifest_of(TestEnv& env, std::uint64_t k) {
+  return parse_manifest(env.store.object(manifest_key(env.path(), k)).value()).value();
 }
 
 UnitSettings unit_with(Layout layout) {
@@ -28,197 +28,197 @@ UnitSettings unit_with(Layout layout) {
   return unit;
 }
 
-void crash_at(Cell& cell, CrashPoint point, const UnitSettings& unit = quick_unit()) {
+void crash_at(TestEnv& env, CrashPoint point, const UnitSettings& unit = quick_unit()) {
   NodeSettings settings = quick_node();
   settings.crash_at = point;
-  cell.run_for(2 * kSecond);
-  Node node(cell, settings, unit);
-  ASSERT_TRUE(cell.run_until([&] { return node.ended(); }));
+  env.run_for(2 * kSecond);
+  Node node(env, settings, unit);
+  ASSERT_TRUE(env.run_until([&] { return node.ended(); }));
 }
 
 template <class Change>
-void change_intent(Cell& cell, const Change& change) {
+void change_intent(TestEnv& env, const Change& change) {
   const std::string key = intent_key("default", kQueue);
-  Intent intent = parse_intent(cell.broker.live(key)->value).value();
+  Intent intent = parse_intent(env.broker.live(key)->value).value();
   change(intent);
-  cell.broker.put_behind(key, encode(intent));
+  env.broker.force_put(key, encode(intent));
 }
 
-void expect_bucket_ahead(Cell& cell) {
-  const auto puts = cell.store.puts().size();
-  Node node(cell);
-  cell.run_for(100 * kSecond);
+void expect_bucket_ahead(TestEnv& env) {
+  const auto puts = env.store.puts().size();
+  Node node(env);
+  env.run_for(100 * kSecond);
   ASSERT_EQ(node.row().state, QueueState::failed);
   EXPECT_THAT(node.row().last_error->message, HasSubstr("the bucket is ahead"));
-  EXPECT_EQ(cell.store.puts().size(), puts);
+  EXPECT_EQ(env.store.puts().size(), puts);
 }
 
-TEST(BucketAhead, OfABackupTakenAtAnyStepFailsTheQueue) {
+TEST(BucketAhead, RestoredBackupFailsTheQueue) {
   for (const CrashPoint point :
        {CrashPoint::after_intent, CrashPoint::after_upload, CrashPoint::after_commit}) {
-    Cell cell;
-    push(cell, "a", 1);
-    crash_at(cell, point);
-    const auto backup = cell.broker.rows;
+    TestEnv env;
+    push(env, "a", 1);
+    crash_at(env, point);
+    const auto backup = env.broker.rows;
     {
-      Node node(cell);
-      push(cell, "a", 2);
-      ASSERT_TRUE(commits(cell, 2));
+      Node node(env);
+      push(env, "a", 2);
+      ASSERT_TRUE(commits(env, 2));
     }
-    cell.broker.rows = backup;
-    expect_bucket_ahead(cell);
+    env.broker.rows = backup;
+    expect_bucket_ahead(env);
   }
 }
 
 TEST(BucketAhead, WithOtherBoundsThanTheIntentFailsTheQueue) {
-  Cell cell;
-  push(cell, "a", 1);
-  crash_at(cell, CrashPoint::after_upload);
-  change_intent(cell, [](Intent& intent) { --intent.bounds.t_end; });
-  expect_bucket_ahead(cell);
+  TestEnv env;
+  push(env, "a", 1);
+  crash_at(env, CrashPoint::after_upload);
+  change_intent(env, [](Intent& intent) { --intent.bounds.t_end; });
+  expect_bucket_ahead(env);
 }
 
 TEST(RedoObjects, AreKeptForAnIntentWithoutAlignment) {
-  Cell cell;
-  push(cell, "a", 2);
-  push(cell, "b", 2);
-  crash_at(cell, CrashPoint::mid_upload, unit_with(Layout::per_partition));
-  change_intent(cell, [](Intent& intent) { intent.details.reset(); });
+  TestEnv env;
+  push(env, "a", 2);
+  push(env, "b", 2);
+  crash_at(env, CrashPoint::mid_upload, unit_with(Layout::per_partition));
+  change_intent(env, [](Intent& intent) { intent.details.reset(); });
   UnitSettings daily = quick_unit();
   daily.align = Align::day;
-  Node node(cell, quick_node(), daily);
-  ASSERT_TRUE(commits(cell, 1));
-  EXPECT_EQ(cell.data_objects().size(), 2U);
-  for (const auto& [key, body] : cell.data_objects()) EXPECT_THAT(key, HasSubstr("/hour="));
+  Node node(env, quick_node(), daily);
+  ASSERT_TRUE(commits(env, 1));
+  EXPECT_EQ(env.data_objects().size(), 2U);
+  for (const auto& [key, body] : env.data_objects()) EXPECT_THAT(key, HasSubstr("/hour="));
 }
 
-TEST(RedoObjects, OfAnotherWriterAreNotOverwritten) {
-  Cell cell;
-  push(cell, "a", 2);
-  crash_at(cell, CrashPoint::mid_upload);
-  change_intent(cell, [](Intent& intent) { intent.writer = "queen-s3/0.0.1 jsonl+zstd/1"; });
-  Node node(cell);
-  ASSERT_TRUE(commits(cell, 1));
-  EXPECT_EQ(cell.store.puts().size(), 2U) << "the first attempt's object and the manifest";
-  EXPECT_TRUE(cell.check_lake().right()) << cell.check_lake().text();
+TEST(RedoObjects, AreKeptIfTheWriterChanged) {
+  TestEnv env;
+  push(env, "a", 2);
+  crash_at(env, CrashPoint::mid_upload);
+  change_intent(env, [](Intent& intent) { intent.writer = "queen-s3/0.0.1 jsonl+zstd/1"; });
+  Node node(env);
+  ASSERT_TRUE(commits(env, 1));
+  EXPECT_EQ(env.store.puts().size(), 2U) << "the first attempt's object and the manifest";
+  EXPECT_TRUE(env.check_lake().ok()) << env.check_lake().text();
 }
 
 TEST(RedoObjects, AreKeptAfterRetentionAndOnlyTheRestIsLost) {
   for (const Layout layout : {Layout::merged, Layout::per_partition}) {
-    Cell cell;
-    for (const char* partition : {"a", "b"}) push(cell, partition, 4);
-    crash_at(cell, CrashPoint::mid_upload, unit_with(layout));
-    const auto [key, body] = *cell.data_objects().begin();
-    for (const char* partition : {"a", "b"}) cell.broker.at(kQueue).trim(partition, 3);
-    Node node(cell);
-    ASSERT_TRUE(commits(cell, 1));
-    const Manifest manifest = manifest_of(cell, 1);
-    EXPECT_EQ(cell.store.object(key), body);
-    EXPECT_EQ(cell.data_objects().size(), manifest.objects.size());
+    TestEnv env;
+    for (const char* partition : {"a", "b"}) push(env, partition, 4);
+    crash_at(env, CrashPoint::mid_upload, unit_with(layout));
+    const auto [key, body] = *env.data_objects().begin();
+    for (const char* partition : {"a", "b"}) env.broker.at(kQueue).trim(partition, 3);
+    Node node(env);
+    ASSERT_TRUE(commits(env, 1));
+    const Manifest manifest = manifest_of(env, 1);
+    EXPECT_EQ(env.store.object(key), body);
+    EXPECT_EQ(env.data_objects().size(), manifest.objects.size());
     EXPECT_EQ(manifest.lost, (layout == Layout::merged ? OffsetRanges{} : OffsetRanges{{"b", 0, 2}}));
     EXPECT_EQ(manifest.records + node.row().records_lost, 8U);
   }
 }
 
-TEST(Lost, OfARedoIsCountedInFullWhenTheIntentCannotListIt) {
-  Cell cell;
-  for (int i = 0; i < 900; ++i) push(cell, "p" + std::to_string(i), 1);
-  crash_at(cell, CrashPoint::after_intent);
-  cell.broker.queues.erase(kQueue);
-  Node node(cell);
-  ASSERT_TRUE(commits(cell, 1));
+TEST(Lost, RedoCountsRecordsThatTheIntentCannotList) {
+  TestEnv env;
+  for (int i = 0; i < 900; ++i) push(env, "p" + std::to_string(i), 1);
+  crash_at(env, CrashPoint::after_intent);
+  env.broker.queues.erase(kQueue);
+  Node node(env);
+  ASSERT_TRUE(commits(env, 1));
   EXPECT_EQ(node.row().records_lost, 900U);
 }
 
 TEST(Lost, ExcludesWindowsCommittedSinceTheCheckpointAndIsCountedOnceWhenDetected) {
   for (const Layout layout : {Layout::merged, Layout::per_partition}) {
-    Cell cell;
+    TestEnv env;
     {
-      Node first(cell, quick_node(), unit_with(layout));
+      Node first(env, quick_node(), unit_with(layout));
       for (std::uint64_t k = 1; k <= 3; ++k) {
-        push(cell, "a", 2);
-        ASSERT_TRUE(commits(cell, k));
+        push(env, "a", 2);
+        ASSERT_TRUE(commits(env, k));
       }
     }
-    push(cell, "a", 3);
-    cell.broker.at(kQueue).trim("a", 9);
-    Node second(cell);
-    cell.run_for(5 * kSecond);
+    push(env, "a", 3);
+    env.broker.at(kQueue).trim("a", 9);
+    Node second(env);
+    env.run_for(5 * kSecond);
     EXPECT_EQ(second.row().records_lost, 3U);
-    cell.store.refuse_puts(403);
-    push(cell, "a", 1);
-    cell.run_for(150 * kSecond);
-    cell.store.refuse_puts(std::nullopt);
-    ASSERT_TRUE(commits(cell, 4));
-    EXPECT_EQ(manifest_of(cell, 4).lost, (OffsetRanges{{"a", 6, 8}}));
+    env.store.reject_puts(403);
+    push(env, "a", 1);
+    env.run_for(150 * kSecond);
+    env.store.reject_puts(std::nullopt);
+    ASSERT_TRUE(commits(env, 4));
+    EXPECT_EQ(manifest_of(env, 4).lost, (OffsetRanges{{"a", 6, 8}}));
     EXPECT_EQ(second.counters().queues[kQueue].lost, 3U);
   }
 }
 
 TEST(Lost, IsDetectedBeforeTheFirstCheckpoint) {
-  Cell cell;
-  push(cell, "a", 2);
-  crash_at(cell, CrashPoint::after_commit);
-  push(cell, "a", 3);
-  cell.broker.at(kQueue).trim("a", 4);
-  Node node(cell);
-  ASSERT_TRUE(commits(cell, 2));
-  EXPECT_EQ(manifest_of(cell, 2).lost, (OffsetRanges{{"a", 2, 3}}));
+  TestEnv env;
+  push(env, "a", 2);
+  crash_at(env, CrashPoint::after_commit);
+  push(env, "a", 3);
+  env.broker.at(kQueue).trim("a", 4);
+  Node node(env);
+  ASSERT_TRUE(commits(env, 2));
+  EXPECT_EQ(manifest_of(env, 2).lost, (OffsetRanges{{"a", 2, 3}}));
 }
 
 TEST(DeletedPartition, HasItsBufferedRecordsCommittedAtAStop) {
-  Cell cell;
-  push(cell, "a", 1);
-  Node node(cell);
-  ASSERT_TRUE(commits(cell, 1));
-  push(cell, "a", 2);
-  cell.run_for(2 * kSecond);
-  cell.broker.at(kQueue).remake("a");
-  cell.run_for(kSecond);
+  TestEnv env;
+  push(env, "a", 1);
+  Node node(env);
+  ASSERT_TRUE(commits(env, 1));
+  push(env, "a", 2);
+  env.run_for(2 * kSecond);
+  env.broker.at(kQueue).recreate("a");
+  env.run_for(kSecond);
   EXPECT_TRUE(node.stop());
   EXPECT_EQ(node.row().records, 3U);
 }
 
 TEST(DeletedQueue, CommitsWhatWasReadAndRecordsTheRestAsLostEvenDuringAStop) {
   for (const int read : {0, 2}) {
-    Cell cell;
+    TestEnv env;
     NodeSettings settings = quick_node();
     settings.safe_guard_us = 5 * kSecond;
-    push(cell, "read", read);
-    push(cell, "unread", 3);
-    cell.broker.at(kQueue).entry_errors["unread"] = "BUSY";
-    Node node(cell, settings);
-    cell.run_for(2 * kSecond);
-    cell.broker.queues.erase(kQueue);
-    cell.run_for(2'500'000);
+    push(env, "read", read);
+    push(env, "unread", 3);
+    env.broker.at(kQueue).entry_errors["unread"] = "BUSY";
+    Node node(env, settings);
+    env.run_for(2 * kSecond);
+    env.broker.queues.erase(kQueue);
+    env.run_for(2'500'000);
     EXPECT_TRUE(node.stop());
-    ASSERT_EQ(cell.committed_k(), 1U);
-    EXPECT_EQ(manifest_of(cell, 1).records, static_cast<std::uint64_t>(read));
-    EXPECT_EQ(manifest_of(cell, 1).lost, (OffsetRanges{{"unread", 0, 2}}));
+    ASSERT_EQ(env.committed_k(), 1U);
+    EXPECT_EQ(manifest_of(env, 1).records, static_cast<std::uint64_t>(read));
+    EXPECT_EQ(manifest_of(env, 1).lost, (OffsetRanges{{"unread", 0, 2}}));
     EXPECT_EQ(node.row().records_lost, 3U);
   }
 }
 
 TEST(LongQueueName, StaysUnderTheSegmentThatAnEarlierVersionUsed) {
-  Cell cell;
+  TestEnv env;
   const LakePath full{"queen", std::string(kDefaultTenant), std::string(300, 'q'), LongNames::full};
-  cell.broker.put_behind(committed_key("default", full.queue),
-                         encode(Committed{1, kEpoch, manifest_key(full, 1), 0, 0, 0}));
-  cell.broker.push(full.queue, "p", "1");
+  env.broker.force_put(committed_key("default", full.queue),
+                       encode(Committed{1, kEpoch, manifest_key(full, 1), 0, 0, 0}));
+  env.broker.push(full.queue, "p", "1");
   UnitSettings unit = quick_unit();
   unit.queues = {full.queue};
-  Managed node(cell, unit, "node-1@a");
-  EXPECT_TRUE(cell.run_until([&] { return cell.store.object(manifest_key(full, 2)).has_value(); }));
+  ManagerNode node(env, unit, "node-1@a");
+  EXPECT_TRUE(env.run_until([&] { return env.store.object(manifest_key(full, 2)).has_value(); }));
 }
 
 TEST(PlacementStatus, IsCurrentWithinASecond) {
-  Cell cell;
-  push(cell, "a", 1);
+  TestEnv env;
+  push(env, "a", 1);
   NodeSettings settings = quick_node();
   settings.lease_ttl_us = 30 * kSecond;
-  Managed node(cell, quick_unit(), "node-1@a", settings);
-  ASSERT_TRUE(cell.run_until([&] { return held_by(cell, {kQueue}, "node-1@a") == 1; }));
-  cell.run_for(kSecond);
+  ManagerNode node(env, quick_unit(), "node-1@a", settings);
+  ASSERT_TRUE(env.run_until([&] { return held_by(env, {kQueue}, "node-1@a") == 1; }));
+  env.run_for(kSecond);
   EXPECT_EQ(node.held(), 1);
 }
 

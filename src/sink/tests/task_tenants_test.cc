@@ -1,11 +1,10 @@
-// The sinks of several tenants on one node: rows, phases, restarts, shared budget and metrics (s3-sink.md
-// 20, 21.3; acceptance list G12, G13, J5).
+// Tests several tenant sinks on one node: reconciliation, restarts, the shared budget and metrics.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <stdexcept>
 
-#include "sink/tests/support/tenants_rig.h"
+#include "sink/tests/support/tenants_fixture.h"
 
 namespace queen::sink::test::task_tenants_test {
 namespace {
@@ -28,7 +27,6 @@ std::size_t count_of(const std::string& text, const std::string& part) {
   return found;
 }
 
-// G12
 TEST(TenantSinks, ShareABucketAnExpositionAndABudgetWithoutSharingAKey) {
   Cluster cluster;
   push_to_all(cluster);
@@ -58,7 +56,7 @@ TEST(TenantSinks, ShareABucketAnExpositionAndABudgetWithoutSharingAKey) {
   cluster.control_plane.rows.erase("#2");
   EXPECT_TRUE(
       cluster.run_until([&] { return node.metrics().find("bbbbbbbb") == std::string::npos; }, 60 * kSecond))
-      << "every series of a sink that is gone goes";
+      << "a removed sink leaves no series";
   EXPECT_THAT(node.status(), AllOf(Not(HasSubstr("bbbbbbbb")), HasSubstr("aaaaaaaa")));
   EXPECT_TRUE(node.drain());
   EXPECT_THAT(node.metrics(),
@@ -67,8 +65,7 @@ TEST(TenantSinks, ShareABucketAnExpositionAndABudgetWithoutSharingAKey) {
       << "a stopped sink keeps its counters";
 }
 
-// J5
-TEST(TenantSinks, RunAsTheirRowsAndStandingsSay) {
+TEST(TenantSinks, FollowTheirRowsAndClusterStatus) {
   Cluster cluster;
   push_to_all(cluster);
   cluster.set_row("1", kTenantA, 7, "lake-a");
@@ -76,9 +73,9 @@ TEST(TenantSinks, RunAsTheirRowsAndStandingsSay) {
   for (const auto& [cluster_id, tenant] :
        {std::pair{"3", "cccccccc-suspended"}, {"4", "dddddddd-owner"}, {"5", "eeeeeeee-blocked"}})
     cluster.set_row(cluster_id, tenant, 7, "lake-c");
-  cluster.standing("3").cluster = Standing::suspended;
-  cluster.standing("4").owner = Standing::suspended;
-  cluster.standing("5").owner = Standing::push_blocked;
+  cluster.cluster_status("3").cluster = AccountStatus::suspended;
+  cluster.cluster_status("4").owner = AccountStatus::suspended;
+  cluster.cluster_status("5").owner = AccountStatus::push_blocked;
   cluster.set_row("6", kDefault, 7, "lake-d");
   TenantNode node(cluster, quick_unit());
   ASSERT_TRUE(cluster.run_until(
@@ -87,13 +84,13 @@ TEST(TenantSinks, RunAsTheirRowsAndStandingsSay) {
   EXPECT_THAT(status, HasSubstr(R"("source":"cp","cluster":"slug-1","phase":"running","error":null)"));
   EXPECT_THAT(
       status,
-      HasSubstr(R"("cluster":"slug-2","phase":"error","error":"the secret key of the sink was not sealed )"
+      HasSubstr(R"("cluster":"slug-2","phase":"error","error":"the secret key of the sink was not encrypted )"
                 R"(with the QUEEN_ENCRYPTION_KEY of this node")"));
   EXPECT_THAT(status, HasSubstr(R"("tenant":"eeeeeeee-blocked")"));
   EXPECT_THAT(status, AllOf(Not(HasSubstr("cccccccc")), Not(HasSubstr("dddddddd")), Not(HasSubstr("slug-6")),
                             Not(HasSubstr("hush-hush"))));
   EXPECT_EQ(cluster.broker(kTenantB).kv_calls, 0U)
-      << "a node that cannot open the secret runs none of the queues";
+      << "a node that cannot decrypt the secret runs none of the queues";
   EXPECT_THAT(node.secrets, Each(std::string("hush-hush")));
 
   cluster.set_row("1", kTenantA, 8, "lake-a", kKeyHex, false);
@@ -107,13 +104,13 @@ TEST(TenantSinks, RunAsTheirRowsAndStandingsSay) {
   EXPECT_TRUE(node.drain(30 * kSecond)) << "all stops inside the grace";
 }
 
-TEST(TenantSinks, ARowThatMovedBuildsTheSinkAnewWithItsCountersAndItsPointer) {
+TEST(TenantSinks, UpdateRestartsTheSinkAndKeepsItsProgress) {
   Cluster cluster;
   cluster.broker(kTenantA).push(kQueue, "p", "1");
   cluster.set_row("1", kTenantA, 7, "lake-a");
   TenantNode node(cluster, std::nullopt);
   ASSERT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 1; }));
-  cluster.standing("1").cluster = Standing::push_blocked;
+  cluster.cluster_status("1").cluster = AccountStatus::push_blocked;
   cluster.executor.run_for(12 * kSecond);
   EXPECT_EQ(node.secrets.size(), 1U) << "a change between active and push_blocked builds nothing";
   cluster.set_row("1", kTenantA, 8, "lake-a", kKeyHex, true, R"(,"compression":"none")");
@@ -127,7 +124,7 @@ TEST(TenantSinks, ARowThatMovedBuildsTheSinkAnewWithItsCountersAndItsPointer) {
   EXPECT_EQ(records, 2U) << "no window twice";
 }
 
-TEST(TenantSinks, ASinkWhoseBucketHangsGivesWayToItsMendedRowAfterTheGrace) {
+TEST(TenantSinks, HungSinkIsReplacedAfterTheGracePeriod) {
   Cluster cluster;
   cluster.broker(kTenantA).push(kQueue, "p", "1");
   cluster.set_row("1", kTenantA, 7, "lake-a");
@@ -141,7 +138,7 @@ TEST(TenantSinks, ASinkWhoseBucketHangsGivesWayToItsMendedRowAfterTheGrace) {
   cluster.bucket("lake-a").release();
 }
 
-TEST(TenantSinks, ABucketThatHangsLeavesATurnToTheOthers) {
+TEST(TenantSinks, HungBucketDoesNotBlockOtherTenants) {
   Cluster cluster;
   UnitSettings unit = quick_unit();
   unit.queues = {"a", "b", "c", "d", "e"};
@@ -177,19 +174,19 @@ TEST(TenantSinks, TwoBucketsThatHangDoNotBlockTheUploadsOfAThird) {
   cluster.bucket("lake").release();
 }
 
-TEST(TenantSinks, AFailedReadOfTheRowsChangesNothingAndIsTold) {
+TEST(TenantSinks, FailedReadIsReportedAndChangesNothing) {
   Cluster cluster;
   cluster.broker(kTenantA).push(kQueue, "p", "1");
   cluster.set_row("1", kTenantA, 7, "lake-a");
-  cluster.control_plane.rows["#0"] = {.key = "#0", .value = "{}", .standing = {}};
+  cluster.control_plane.rows["#0"] = {.key = "#0", .value = "{}", .cluster_status = {}};
   TenantNode node(cluster, std::nullopt);
   ASSERT_TRUE(cluster.run_until([&] { return cluster.committed_k(kTenantA) == 1; }))
-      << "a row that is none is skipped";
+      << "an invalid row is skipped";
   EXPECT_THAT(node.status(), HasSubstr(R"("controlPlane":{"error":null})"));
   cluster.control_plane.fail = 2;
   ASSERT_TRUE(cluster.run_until(
       [&] {
-        return node.status().find(R"("controlPlane":{"error":"the sinks of tenants: status 503)") !=
+        return node.status().find(R"("controlPlane":{"error":"read tenant sinks: status 503)") !=
                std::string::npos;
       },
       12 * kSecond));
@@ -200,7 +197,7 @@ TEST(TenantSinks, AFailedReadOfTheRowsChangesNothingAndIsTold) {
   EXPECT_EQ(node.secrets.size(), 1U);
 }
 
-TEST(TenantSinks, OfTwoClustersOfATenantTheFirstHasTheSink) {
+TEST(TenantSinks, FirstClusterOfATenantWins) {
   Cluster cluster;
   cluster.set_row("1", kTenantA, 7, "lake-a");
   cluster.set_row("2", kTenantA, 9, "lake-b");
@@ -209,7 +206,7 @@ TEST(TenantSinks, OfTwoClustersOfATenantTheFirstHasTheSink) {
   EXPECT_THAT(node.status(), AllOf(HasSubstr("slug-1"), Not(HasSubstr("slug-2"))));
 }
 
-// A broker whose presence rows cannot be written: the call throws, as one does when memory is gone.
+// A broker that throws on presence writes, to simulate running out of memory.
 class Throwing final : public BrokerPort {
  public:
   explicit Throwing(BrokerPort& to) : to_(to) {}
@@ -230,7 +227,7 @@ class Throwing final : public BrokerPort {
   BrokerPort& to_;
 };
 
-TEST(HostedUnit, ARunThatEndsUnaskedIsBuiltAnewAfterAGrowingWait) {
+TEST(SinkSupervisor, RestartsWithBackoffAfterAnUnexpectedExit) {
   Cluster cluster;
   TenantNode node(cluster, quick_unit());
   bool broken = true;
@@ -253,8 +250,7 @@ TEST(HostedUnit, ARunThatEndsUnaskedIsBuiltAnewAfterAGrowingWait) {
   EXPECT_TRUE(shows(R"("phase":"running")"));
 }
 
-// G13
-TEST(TenantSinks, EveryLineOfATenantNamesItAndEveryLineOfAQueueTheQueue) {
+TEST(TenantSinks, LogLinesIncludeTenantAndQueue) {
   Cluster cluster;
   push_to_all(cluster);
   cluster.set_row("1", kTenantA, 7, "lake-a");
@@ -278,7 +274,7 @@ TEST(TenantSinks, EveryLineOfATenantNamesItAndEveryLineOfAQueueTheQueue) {
   EXPECT_EQ(of_sinks, (std::map<std::string, int>{{"", 2}, {kTenantA, 2}}));
 }
 
-TEST(SinkRows, AreReadAsStoredAndRefusedByTheNameOfTheField) {
+TEST(SinkRows, ParseOrNameTheInvalidField) {
   const auto row = parse_sink_row(
       R"({"cluster_id":"c","broker_tenant":"t","enabled":false,"config":{"queues":"*"},"secret_key_sealed":"s","updated_at_us":5,"more":1})");
   ASSERT_TRUE(row) << row.error().what;
@@ -286,7 +282,7 @@ TEST(SinkRows, AreReadAsStoredAndRefusedByTheNameOfTheField) {
   EXPECT_FALSE(row->enabled);
   EXPECT_EQ(row->updated_at_us, 5);
   for (
-      const auto& [text, says] :
+      const auto& [text, expected_error] :
       {std::pair{"7", "not a JSON object"},
        {R"({"cluster_id":"c","broker_tenant":"t","enabled":1,"config":{},"secret_key_sealed":"s","updated_at_us":5})",
         "enabled"},
@@ -294,31 +290,32 @@ TEST(SinkRows, AreReadAsStoredAndRefusedByTheNameOfTheField) {
         "config"},
        {R"({"cluster_id":"c","broker_tenant":"","enabled":true,"config":{},"secret_key_sealed":"s","updated_at_us":5})",
         "no cluster or no tenant"}}) {
-    const auto refused = parse_sink_row(text);
-    ASSERT_FALSE(refused);
-    EXPECT_THAT(refused.error().what, HasSubstr(says));
+    const auto rejected = parse_sink_row(text);
+    ASSERT_FALSE(rejected);
+    EXPECT_THAT(rejected.error().what, HasSubstr(expected_error));
   }
 }
 
 TEST(SinkRows, AreReadFromTheKvOfTheProxyInPages) {
   Cluster cluster;
   FakeBroker& proxy = cluster.broker(std::string(kProxyTenant));
-  proxy.put_behind("#c1", "one");
-  proxy.put_behind("other", "none of ours");
+  proxy.force_put("#c1", "one");
+  proxy.force_put("other", "none of ours");
   const auto rows = make_kv_control_plane(proxy, cluster.executor, [](const std::string& cluster_id) {
-    return ClusterStanding{.slug = cluster_id, .cluster = Standing::active, .owner = Standing::active};
+    return ClusterStatus{
+        .slug = cluster_id, .cluster = AccountStatus::active, .owner = AccountStatus::active};
   });
   std::optional<SinkRowPage> page;
   auto read = [&]() -> Task<void> {
-    auto answer = co_await rows->page("");
-    if (answer) page = std::move(*answer);
+    auto response = co_await rows->page("");
+    if (response) page = std::move(*response);
   };
   spawn(cluster.executor, read());
   cluster.executor.run_for(kSecond);
   ASSERT_TRUE(page);
   ASSERT_EQ(page->rows.size(), 1U);
   EXPECT_EQ(page->rows[0].value, "one");
-  EXPECT_EQ(page->rows[0].standing.slug, "c1");
+  EXPECT_EQ(page->rows[0].cluster_status.slug, "c1");
   EXPECT_FALSE(page->next);
 }
 

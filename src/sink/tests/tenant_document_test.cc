@@ -1,4 +1,4 @@
-// The document of a tenant's sink is read as the environment is (s3-sink.md 4.5; acceptance list A8).
+// Tests that tenant documents are parsed by the same rules as the environment.
 #include "sink/config/tenant_document.h"
 
 #include <fmt/format.h>
@@ -42,12 +42,11 @@ Fields with(const std::string& name, const std::string& json) {
   return fields;
 }
 
-std::string refusal(const std::string& config) {
+std::string error_for(const std::string& config) {
   const auto got = read(config);
-  return got ? "no refusal" : got.error().what;
+  return got ? "no error" : got.error().what;
 }
 
-// What the environment reads from the same values.
 UnitSettings from_environment(const std::map<std::string, std::string, std::less<>>& variables) {
   const Lookup lookup = [&](std::string_view name) -> std::optional<std::string> {
     const auto found = variables.find(name);
@@ -59,7 +58,7 @@ UnitSettings from_environment(const std::map<std::string, std::string, std::less
   return *read->environment;
 }
 
-TEST(TenantDocument, EveryFieldLandsOnTheSettingOfItsVariable) {
+TEST(TenantDocument, EveryFieldMatchesItsVariable) {
   const std::map<std::string, std::string> texts = {
       {"queues", "a, b"},          {"endpoint", "HTTPS://s3.example:8443/"},
       {"region", "eu-1"},          {"bucket", "lake"},
@@ -116,16 +115,16 @@ TEST(TenantDocument, QueuesAreAStarACommaListOrAList) {
 struct Bad {
   const char* name;
   const char* json;
-  const char* says;
+  const char* expected_error;
 };
 class BadField : public ::testing::TestWithParam<Bad> {};
-TEST_P(BadField, IsRefusedByTheNameOfTheField) {
+TEST_P(BadField, IsRejectedWithTheFieldName) {
   const Bad& bad = GetParam();
-  const std::string sentence = refusal(text_of(with(bad.name, bad.json)));
-  EXPECT_THAT(sentence, AllOf(HasSubstr(bad.name), HasSubstr(bad.says), Not(HasSubstr("hush-hush")),
-                              Not(HasSubstr("AKIDEXAMPLE"))));
-  const bool node_wide = std::string_view(bad.says).starts_with("is node-wide");
-  EXPECT_EQ(sentence.find("QUEEN_") != std::string::npos, node_wide) << sentence;
+  const std::string message = error_for(text_of(with(bad.name, bad.json)));
+  EXPECT_THAT(message, AllOf(HasSubstr(bad.name), HasSubstr(bad.expected_error), Not(HasSubstr("hush-hush")),
+                             Not(HasSubstr("AKIDEXAMPLE"))));
+  const bool node_wide = std::string_view(bad.expected_error).starts_with("is node-wide");
+  EXPECT_EQ(message.find("QUEEN_") != std::string::npos, node_wide) << message;
 }
 INSTANTIATE_TEST_SUITE_P(
     All, BadField,
@@ -139,7 +138,7 @@ INSTANTIATE_TEST_SUITE_P(
         Bad{"queues", R"(["a",1])", "1, which is not a queue name"},
         Bad{"queues", "7", "queues=7 is not a list of queues"}, Bad{"queues", "\"a,*\"", "must stand alone"},
         Bad{"endpoint", "\"minio\"", "endpoint=minio has no scheme"},
-        Bad{"endpoint", "\"http://h/p\"", "carries a path: the place inside the bucket is prefix"},
+        Bad{"endpoint", "\"http://h/p\"", "carries a path: set the path within the bucket with prefix"},
         Bad{"endpoint", "7", "endpoint=7 is not a string"}, Bad{"bucket", "\"a/b\"", "is not a bucket name"},
         Bad{"prefix", "\"a/../b\"", "segment \"..\""}, Bad{"sink", "\"a:b\"", "different prefix values"},
         Bad{"pathStyle", "7", "pathStyle=7 is not a boolean"},
@@ -174,22 +173,22 @@ INSTANTIATE_TEST_SUITE_P(
         Bad{"instance", "\"i\"", "is node-wide: QUEEN_S3_INSTANCE"},
         Bad{"crashAt", "\"never\"", "is node-wide: QUEEN_S3_CRASH_AT"}));
 
-TEST(TenantDocument, NamesTheFieldsThatThereAreInTheirOrder) {
+TEST(TenantDocument, UnknownFieldErrorListsValidFields) {
   EXPECT_THAT(
-      refusal(R"({"x":1})"),
+      error_for(R"({"x":1})"),
       HasSubstr(
           "use queues, endpoint, region, bucket, accessKey, prefix, pathStyle, sse, sseKmsKeyId, format, "
           "compression, parquetCodec, layout, align, start, targetMb, maxWindowMs, sink"));
 }
 
-TEST(TenantDocument, SaysWhatItIsInsteadOfAnObject) {
+TEST(TenantDocument, NonObjectErrorNamesTheType) {
   for (const auto& [json, kind] : {std::pair{"null", "null"},
                                    {"true", "a boolean"},
                                    {"7", "a number"},
                                    {"\"x\"", "a string"},
                                    {"[]", "a list"}})
-    EXPECT_EQ(refusal(json), fmt::format("the document is {}, not an object", kind));
-  EXPECT_THAT(refusal("{"), HasSubstr("the document is not JSON"));
+    EXPECT_EQ(error_for(json), fmt::format("the document is {}, not an object", kind));
+  EXPECT_THAT(error_for("{"), HasSubstr("the document is not JSON"));
 }
 
 TEST(TenantDocument, NeedsATenantAndASecret) {
@@ -199,12 +198,12 @@ TEST(TenantDocument, NeedsATenantAndASecret) {
   EXPECT_THAT(read(config, "  ").error().what, HasSubstr("the secret key is not set"));
 }
 
-TEST(TenantDocument, TheCheckOfTheControlPlaneIsTheReadingWordForWord) {
+TEST(TenantDocument, CheckAndReadReturnTheSameErrors) {
   EXPECT_TRUE(check_tenant_document("t-1", text_of(minimal())));
   for (const auto& [name, json] :
        Fields{{"queues", "7"}, {"endpoint", "\"x\""}, {"memoryMb", "1"}, {"a", "1"}}) {
     const std::string config = text_of(with(name, json));
-    EXPECT_EQ(check_tenant_document("t-1", config).error().what, refusal(config));
+    EXPECT_EQ(check_tenant_document("t-1", config).error().what, error_for(config));
   }
   EXPECT_EQ(check_tenant_document("", "{}").error().what, "the tenant is empty");
 }

@@ -1,4 +1,4 @@
-// A backlog that is many times the budget goes through it (s3-sink.md 18; HD-14).
+// Tests that a backlog many times larger than the memory budget is processed within it.
 #include <gtest/gtest.h>
 
 #include "sink/tests/support/fake_log.h"
@@ -10,7 +10,7 @@ namespace {
 constexpr std::uint64_t kBudget = 200'000, kCallBytes = 16'384;
 const std::string kPayload(1000, '1');
 
-// Presses as the queue's task does. Checks the buffer after each step, and all windows in the end.
+// Applies memory pressure as QueueRun does. Checks the buffer after each step and all windows at the end.
 void expect_shipped_within_budget(FakeLog& log, std::size_t records) {
   log.tick(100 * kSecond);
   EngineSettings settings = small_windows();
@@ -33,14 +33,14 @@ void expect_shipped_within_budget(FakeLog& log, std::size_t records) {
 }
 
 // No window can close before each partition was read once, and that alone is ten budgets.
-TEST(Backlog, OfManyPartitionsStaysWithinTheBudget) {
+TEST(Backlog, ManyPartitionsStayWithinTheBudget) {
   FakeLog log;
   for (int i = 0; i < 3000; ++i) log.push("p" + std::to_string(i % 500), kPayload);
   expect_shipped_within_budget(log, 3000);
 }
 
 // Each read takes the quiet partitions much further in time than the busy one.
-TEST(Backlog, OfOneBusyPartitionAmongQuietOnesStaysWithinTheBudget) {
+TEST(Backlog, SkewedPartitionsStayWithinTheBudget) {
   FakeLog log;
   for (int i = 0; i < 4000; ++i) log.push(i % 4 != 0 ? "busy" : "p" + std::to_string(i % 40), kPayload);
   expect_shipped_within_budget(log, 4000);

@@ -1,5 +1,4 @@
-// Where reading starts, what counts as lost, and partitions made again (s3-sink.md 8.5, 12; [B13], [B14],
-// [B25], [B26]).
+// Tests initial read positions, loss detection and recreated partitions.
 #include <gtest/gtest.h>
 
 #include "sink/tests/support/fake_log.h"
@@ -17,7 +16,7 @@ EngineSettings latest() {
   return settings;
 }
 
-// The offset at which `partition` was first read, or nothing.
+// The offset at which `partition` was first read, if any.
 std::optional<std::uint64_t> first_read(const Driver& driver, const std::string& partition) {
   for (const FetchAction& call : driver.fetches)
     for (const FetchRequest& request : call.requests)
@@ -52,7 +51,7 @@ TEST(Positions, ACheckpointEntryOfTheSameOrAnUnknownIdGivesTheOffset) {
   }
 }
 
-TEST(Positions, ACheckpointEntryOfAnotherIncarnationCountsNothing) {
+TEST(Positions, IgnoresACheckpointOfAnotherIncarnation) {
   Restored at(small_windows());
   Uuid other;
   other.bytes[15] = 9;
@@ -65,14 +64,12 @@ TEST(Positions, ACheckpointEntryOfAnotherIncarnationCountsNothing) {
   EXPECT_TRUE(at.driver->windows[0].lost.empty());
 }
 
-// [B24]
 TEST(Positions, ACheckpointAheadOfTheCommitIsIgnored) {
   Restored at(small_windows());
   at.start({{"a", 7, std::nullopt}}, 2);
   EXPECT_EQ(first_read(*at.driver, "a"), 0U);
 }
 
-// [B14]
 TEST(Positions, ACheckpointBelowTheStartOfTheLogIsClampedAndTheRestIsLostOnce) {
   Restored at(small_windows());
   at.log.trim("a", 6);
@@ -122,7 +119,7 @@ TEST(Positions, AFailedSeekReadsFromTheStartOfTheLog) {
   ASSERT_NE(at, driver.pending.end());
   const auto seek = std::get<SeekAction>(*at).seek;
   driver.pending.erase(at);
-  driver.engine().on_sought(seek, std::nullopt);
+  driver.engine().on_seek_done(seek, std::nullopt);
   driver.settle();
   EXPECT_EQ(first_read(driver, "warm"), 0U);
 }
@@ -133,7 +130,7 @@ TEST(Positions, LatestWithoutAPointerStartsAboveWhatItSkips) {
   Driver driver(log, latest());
   driver.settle();
   EXPECT_EQ(driver.seeks, 0U);
-  // The record that is skipped is stamped at the page's safeTime.
+  // The record that is skipped is timestamped at the page's safeTime.
   EXPECT_EQ(driver.engine().status().complete_through, log.now + 1);
   log.push("old");
   log.push("new");
@@ -174,8 +171,8 @@ TEST(Lost, DiscoveryThatShowsALaterStart) {
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 3}}));
 }
 
-// A trim between the two reads of one fetch: the answer starts above the asked offset, without an error.
-TEST(Lost, AJumpInAnAnswerCountsOnceAndOnlyAboveTheHorizon) {
+// A trim during a fetch makes the response skip offsets without an error.
+TEST(Lost, OffsetGapCountsOnceAndOnlyIfUncommitted) {
   Restored at(small_windows());
   at.driver->restart();
   at.log.push("a");
@@ -202,7 +199,7 @@ TEST(Lost, APositionAboveTheLogComesDownToTheHighWatermark) {
   EXPECT_EQ(at.driver->all_shipped(), (Pairs{{"a", 15}, {"a", 16}, {"a", 17}}));
 }
 
-// [B25] The old incarnation has two buffered and two unread records when it goes.
+// The old incarnation has two buffered and two unread records when it is deleted.
 TEST(Incarnation, OldRecordsShipFirstUnreadOnesAreLostAndTheNewOneIsReadFromItsStart) {
   for (const int made : {1, 8}) {  // the new watermark below and above the old position
     FakeLog log;
@@ -214,14 +211,14 @@ TEST(Incarnation, OldRecordsShipFirstUnreadOnesAreLostAndTheNewOneIsReadFromItsS
     driver.settle();
     log.push("a");
     log.push("a");
-    // Discovery learns of four records, the reads fail, and the partition is made again.
-    driver.engine().on_idle_over();
+    // Discovery learns of four records, the reads fail, and the partition is recreated.
+    driver.engine().on_idle_done();
     driver.pending.clear();
     driver.take();
     driver.perform(0);
     driver.take();
     const auto call = std::get<FetchAction>(driver.pending.at(0)).call;
-    log.remake("a");
+    log.recreate("a");
     for (int i = 0; i < made; ++i) log.push("a");
     driver.pending.clear();
     driver.engine().on_fetch_failed(call);
@@ -242,14 +239,14 @@ TEST(Incarnation, OldRecordsShipFirstUnreadOnesAreLostAndTheNewOneIsReadFromItsS
   }
 }
 
-// Nobody told the engine yet that the partition was made again, and a read already brings its records.
+// A fetch returns records of a recreated partition before discovery has reported it.
 TEST(Incarnation, ARecordReadBeforeDiscoveryNamedItsIncarnationShipsOnce) {
   FakeLog log;
   log.push("a", "\"old\"");
   Driver driver(log, small_windows());
   driver.take();
   driver.perform(0);
-  log.remake("a");
+  log.recreate("a");
   log.push("a", "\"new\"");
   log.push("a", "\"new\"");
   driver.settle();
@@ -263,13 +260,13 @@ TEST(Incarnation, ARecordReadBeforeDiscoveryNamedItsIncarnationShipsOnce) {
 TEST(Incarnation, ALogThatShrankUnderAReadNamesWhatItLost) {
   FakeLog log;
   for (int i = 0; i < 3; ++i) log.push("a");
-  log.records_per_answer = 1;
+  log.records_per_response = 1;
   Driver driver(log, small_windows());
   for (int i = 0; i < 3; ++i) {  // discovery, and two of three records
     driver.take();
     driver.perform(0);
   }
-  log.remake("a");
+  log.recreate("a");
   log.push("a");
   driver.settle();
   driver.idle_for(10 * kSecond);
@@ -280,7 +277,7 @@ TEST(Incarnation, ALogThatShrankUnderAReadNamesWhatItLost) {
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 1}, {"a", 0}}));
 }
 
-// A fetch of a partition that does not exist answers no error, and discovery never names it again.
+// Fetching a deleted partition returns no error, and discovery never reports it again.
 TEST(Incarnation, APartitionDeletedBeforeItsFirstReadHoldsNoWindowBack) {
   FakeLog log;
   log.push("gone");
@@ -293,40 +290,40 @@ TEST(Incarnation, APartitionDeletedBeforeItsFirstReadHoldsNoWindowBack) {
   EXPECT_EQ(driver.windows[0].lost, (std::vector<LostRange>{{"gone", 0, 0}}));
 }
 
-TEST(Incarnation, ASuccessorThatIsLongerAlreadyIsNotTakenForTheRestOfTheOldOne) {
+TEST(Incarnation, LongerSuccessorIsReadFromItsStart) {
   FakeLog log;
   for (int i = 0; i < 3; ++i) log.push("a");
-  log.records_per_answer = 1;
+  log.records_per_response = 1;
   Driver driver(log, small_windows());
   driver.settle(2);  // discovery, and one of three records
-  log.remake("a");
+  log.recreate("a");
   for (int i = 0; i < 3; ++i) log.push("a");
   driver.idle_for(80 * kSecond);
   ASSERT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 0}, {"a", 1}, {"a", 2}}));
   EXPECT_EQ(driver.windows[0].lost, (std::vector<LostRange>{{"a", 1, 2}}));
 }
 
-// The void itself, below the engine: a pass that was half read when the call went out can name the new
-// incarnation.
-TEST(Incarnation, TheTableAbsorbsAnAnswerOfAnOlderGenerationIntoTheVoid) {
+// A discovery pass can report a new incarnation while a fetch of the old one is in flight.
+TEST(Incarnation, DiscardsAResponseFromAnOlderGeneration) {
   detail::PartitionTable table;
   const detail::PageContext page{kEpoch, 1, 1, true, detail::kNever};
   ChangedRow row{"a", Uuid{}, 4, 0, kEpoch};
   table.merge(row, page);
-  detail::Partition* a = table.wanting_fetch({1, kEpoch}).at(0).second;
+  detail::Partition* a = table.fetch_candidates({1, kEpoch}).at(0).second;
   a->in_flight = true;
   row.id->bytes[0] = 7;
   row.last_offset = 0;
   table.merge(row, page);
-  EXPECT_TRUE(table.wanting_fetch({1, kEpoch}).empty());  // one call per partition, also across incarnations
+  EXPECT_TRUE(
+      table.fetch_candidates({1, kEpoch}).empty());  // one call per partition, also across incarnations
   FetchedEntry late;
   late.high_watermark = 5;
   late.records = {{0, kEpoch - 1, "t", "{}"}};
-  table.absorb(*a, 0, std::move(late), {}, kEpoch);
+  table.apply_fetch(*a, 0, std::move(late), {}, kEpoch);
   EXPECT_EQ(table.weight(), 0U);
   EXPECT_EQ(a->next, 0U);
-  EXPECT_EQ(table.wanting_fetch({1, kEpoch}).size(), 1U);
-  EXPECT_EQ(table.cut({1, 0, kEpoch}).lost, (std::vector<LostRange>{{"a", 0, 4}}));
+  EXPECT_EQ(table.fetch_candidates({1, kEpoch}).size(), 1U);
+  EXPECT_EQ(table.take_window({1, 0, kEpoch}).lost, (std::vector<LostRange>{{"a", 0, 4}}));
 }
 
 TEST(Incarnation, AnIdIsLearnedForAPartitionThatHadNone) {
@@ -336,31 +333,31 @@ TEST(Incarnation, AnIdIsLearnedForAPartitionThatHadNone) {
   table.merge(row, page);
   row.id = Uuid{};
   table.merge(row, page);
-  EXPECT_TRUE(table.cut({1, 0, kEpoch}).lost.empty());
+  EXPECT_TRUE(table.take_window({1, 0, kEpoch}).lost.empty());
   EXPECT_EQ(table.positions(1, 0).positions.at(0).id, Uuid{});
 }
 
-// Records of an older incarnation wait in the buffer when a checkpoint is written: they name no position.
+// Buffered records of an older incarnation must not determine the checkpoint position.
 TEST(Incarnation, OlderBufferedRecordsNeverNameAPosition) {
   detail::PartitionTable table;
   const detail::PageContext page{kEpoch, 1, 1, true, detail::kNever};
   ChangedRow row{"a", Uuid{}, 41, 40, kEpoch};
   table.merge(row, page);
-  detail::Partition* a = table.wanting_fetch({1, kEpoch}).at(0).second;
-  const auto answer = [&](std::uint64_t offset, std::int64_t ts) {
+  detail::Partition* a = table.fetch_candidates({1, kEpoch}).at(0).second;
+  const auto response = [&](std::uint64_t offset, std::int64_t ts) {
     FetchedEntry entry;
     entry.high_watermark = offset + 1;
     entry.records = {{offset, ts, "t", "{}"}};
     return entry;
   };
-  table.absorb(*a, 0, answer(40, kEpoch + 1), {}, kEpoch);
+  table.apply_fetch(*a, 0, response(40, kEpoch + 1), {}, kEpoch);
   row = {"a", Uuid{{1}}, 0, 0, kEpoch + 2};
   table.merge(row, page);
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
-  table.absorb(*a, 1, answer(0, kEpoch + 3), {}, kEpoch);
-  table.absorb(*a, 1, answer(1, kEpoch + 4), {}, kEpoch);
+  table.apply_fetch(*a, 1, response(0, kEpoch + 3), {}, kEpoch);
+  table.apply_fetch(*a, 1, response(1, kEpoch + 4), {}, kEpoch);
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
-  table.cut({1, 0, kEpoch + 4});
+  table.take_window({1, 0, kEpoch + 4});
   EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 1U);
 }
 

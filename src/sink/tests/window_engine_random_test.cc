@@ -1,5 +1,5 @@
-// Seeded interleavings of pushes, clock moves, action orders, failures and kills: whatever happens, every
-// record is shipped exactly once, in the window its stamp belongs to, and the windows tile ([B1]).
+// Runs seeded interleavings of pushes, clock changes, actions, failures and restarts. Every record must be
+// committed exactly once, in the window that covers its timestamp, and windows must not overlap.
 #include <gtest/gtest.h>
 
 #include <random>
@@ -10,10 +10,10 @@
 namespace queen::sink::test::window_engine_random_test {
 namespace {
 
-class Storm {
+class Simulation {
  public:
-  explicit Storm(unsigned seed) : random_(seed), driver_(log_, settings(seed)) {
-    log_.records_per_answer = 1 + seed % 5;
+  explicit Simulation(unsigned seed) : random_(seed), driver_(log_, settings(seed)) {
+    log_.records_per_response = 1 + seed % 5;
   }
 
   void run(int steps) {
@@ -98,11 +98,11 @@ class Storm {
 };
 
 // Every window holds exactly the log's records of its span.
-void expect_exactly_once(const Storm& storm) {
+void expect_exactly_once(const Simulation& sim) {
   std::size_t shipped = 0;
-  for (const Shipped& window : storm.driver().windows) {
+  for (const Shipped& window : sim.driver().windows) {
     std::vector<std::pair<std::string, std::uint64_t>> want;
-    for (const auto& [name, partition] : storm.log().partitions)
+    for (const auto& [name, partition] : sim.log().partitions)
       for (const LogRecord& record : partition.records)
         if (record.ts >= window.bounds.t_start && record.ts < window.bounds.t_end)
           want.emplace_back(name, record.offset);
@@ -111,18 +111,18 @@ void expect_exactly_once(const Storm& storm) {
     shipped += want.size();
   }
   std::size_t all = 0;
-  for (const auto& [name, partition] : storm.log().partitions) all += partition.records.size();
+  for (const auto& [name, partition] : sim.log().partitions) all += partition.records.size();
   EXPECT_EQ(shipped, all);
 }
 
-void expect_tiles(const Storm& storm) {
+void expect_tiles(const Simulation& sim) {
   std::optional<std::int64_t> end;
   std::uint64_t k = 0;
-  for (const Shipped& window : storm.driver().windows) {
+  for (const Shipped& window : sim.driver().windows) {
     EXPECT_EQ(window.bounds.k, ++k);
     EXPECT_FALSE(window.records.empty());
     EXPECT_LE(window.bounds.t_end, *next_boundary(Align::hour, window.bounds.t_start));
-    EXPECT_LE(window.bounds.t_end, storm.log().now - storm.driver().engine_settings().guard_us);
+    EXPECT_LE(window.bounds.t_end, sim.log().now - sim.driver().engine_settings().guard_us);
     const bool stepped = window.bounds.t_start == align_floor(Align::hour, window.bounds.t_start);
     if (end) {
       EXPECT_GE(window.bounds.t_start, *end);
@@ -135,11 +135,11 @@ void expect_tiles(const Storm& storm) {
 class Interleavings : public testing::TestWithParam<unsigned> {};
 
 TEST_P(Interleavings, ShipEveryRecordOnceInWindowsThatTile) {
-  Storm storm(GetParam());
-  storm.run(3000);
-  EXPECT_GT(storm.driver().windows.size(), 5U);
-  expect_exactly_once(storm);
-  expect_tiles(storm);
+  Simulation sim(GetParam());
+  sim.run(3000);
+  EXPECT_GT(sim.driver().windows.size(), 5U);
+  expect_exactly_once(sim);
+  expect_tiles(sim);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, Interleavings, testing::Range(1U, 41U));

@@ -1,5 +1,4 @@
-// The commit sequence, and what a new owner does with an intent it finds (s3-sink.md 10; [B16] to [B18],
-// [B20], [B27]).
+// Tests the commit sequence, and how a new owner redoes a pending intent.
 #include <gtest/gtest.h>
 
 #include <random>
@@ -10,7 +9,7 @@
 namespace queen::sink::test::window_engine_redo_test {
 namespace {
 
-// Runs until the intent of a window is written, its upload is handed out, and stops there.
+// Runs until the engine issues an upload, and leaves it pending.
 Shipped run_to_upload(Driver& driver) {
   for (int i = 0; i < 10'000; ++i) {
     driver.take();
@@ -43,7 +42,7 @@ TEST(Commit, GoesIntentUploadCommitCheckpointAndNothingElseMeanwhile) {
   for (const char* step : {"intent", "upload", "commit", "checkpoint"}) {
     ASSERT_EQ(driver.take(), 1U) << step;
     EXPECT_EQ(driver.trace.back(), step);
-    EXPECT_EQ(driver.take(), 0U) << "while the " << step << " is owed";
+    EXPECT_EQ(driver.take(), 0U) << "while the " << step << " is outstanding";
     driver.perform(0);
   }
   // The checkpoint names the record that waits for the next window, and the incarnation.
@@ -68,7 +67,6 @@ TEST(Commit, WritesACheckpointOnlyEveryNWindows) {
   EXPECT_EQ(driver.checkpoint->k % 3, 0U);
 }
 
-// [B17]
 TEST(Redo, RebuildsTheIdenticalPlanAlthoughTheLogMovedOn) {
   FakeLog log;
   for (int i = 0; i < 20; ++i) log.push("p" + std::to_string(i % 4));
@@ -101,7 +99,7 @@ TEST(Redo, UnderLatestSeeksAndLeavesOutWhatWasQuietBeforeTheStart) {
   log.push("fresh");
   log.tick(70 * kSecond);
   driver.pending.clear();
-  driver.engine().on_idle_over();
+  driver.engine().on_idle_done();
   const Shipped first = run_to_upload(driver);
   EXPECT_EQ(first.records.size(), 2U);
   log.push("busy");
@@ -116,7 +114,7 @@ TEST(Redo, UnderLatestSeeksAndLeavesOutWhatWasQuietBeforeTheStart) {
   EXPECT_EQ(driver.all_shipped().size(), 4U);
 }
 
-// [B18] The new owner's node is behind: nothing of the window is applied there yet.
+// The new owner's node is behind: nothing of the window is applied there yet.
 TEST(Redo, WaitsUntilThisNodeHasAppliedTheWindow) {
   FakeLog log;
   log.push("a");
@@ -140,7 +138,7 @@ TEST(Redo, WaitsUntilThisNodeHasAppliedTheWindow) {
   EXPECT_EQ(other.windows[0], first);
 }
 
-// HD-15: the pointer moves although nobody ever pushes again.
+// The commit pointer advances even if nothing more is pushed.
 TEST(Redo, NeedsNoNewRecord) {
   FakeLog log;
   for (int i = 0; i < 5; ++i) log.push("a");
@@ -152,7 +150,6 @@ TEST(Redo, NeedsNoNewRecord) {
   EXPECT_EQ(driver.windows[0], first);
 }
 
-// [B27]
 TEST(Redo, AFinishedUploadIsCommittedWithoutDiscoveryReadOrUpload) {
   FakeLog log;
   log.push("a");
@@ -160,7 +157,7 @@ TEST(Redo, AFinishedUploadIsCommittedWithoutDiscoveryReadOrUpload) {
   settings.checkpoint_every = 1;
   Driver driver(log, settings);
   run_to_upload(driver);
-  driver.perform(0);  // the upload is through, the commit never happens
+  driver.perform(0);  // upload, but do not commit
   driver.restart();
   driver.trace.clear();
   driver.engine().adopt_finished();
@@ -196,7 +193,7 @@ TEST(Redo, AManifestThatLandsBeforeTheFirstPutIsTaken) {
   EXPECT_EQ(driver.all_shipped().size(), 2U);
 }
 
-TEST(Redo, WhatItFoundLostIsToldByTheWindowBehindAManifestThatIsTaken) {
+TEST(Redo, NextWindowReportsLossAfterAnAdoptedManifest) {
   FakeLog log;
   log.push("a");
   Driver driver(log, small_windows());
@@ -214,7 +211,6 @@ TEST(Redo, WhatItFoundLostIsToldByTheWindowBehindAManifestThatIsTaken) {
   EXPECT_EQ(driver.windows[1].lost, (std::vector<LostRange>{{"b", 0, 0}}));
 }
 
-// [B24]
 TEST(Redo, AStaleIntentIsIgnored) {
   FakeLog log;
   log.push("a");
@@ -229,14 +225,13 @@ TEST(Redo, AStaleIntentIsIgnored) {
   EXPECT_FALSE(driver.engine().redo().has_value());
 }
 
-// [B20]
-TEST(Plan, DoesNotDependOnTheOrderInWhichReadsAreAnswered) {
+TEST(Plan, IsIndependentOfFetchCompletionOrder) {
   std::optional<Shipped> want;
   for (unsigned seed = 0; seed < 10; ++seed) {
     FakeLog log;
     for (int i = 0; i < 200; ++i) log.push("p" + std::to_string(i % 17));
     log.tick(70 * kSecond);
-    log.records_per_answer = 3;
+    log.records_per_response = 3;
     auto settings = small_windows();
     settings.fetch_entries_max = 2;
     Driver driver(log, settings);

@@ -1,5 +1,4 @@
-// When windows close, what is read, and what discovery asks (s3-sink.md 8; the numbers in brackets are its
-// scenarios).
+// Tests window closing, fetch scheduling and discovery.
 #include "sink/window/window_engine.h"
 
 #include <gtest/gtest.h>
@@ -26,7 +25,7 @@ TEST(WindowEngine, ShipsAFirstWindowFromTheStartOfItsHour) {
   EXPECT_EQ(driver.engine().status().k, 1U);
 }
 
-// [B1] The pass's safeTime counts, not a newer one.
+// The pass's safeTime counts, not a newer one.
 TEST(WindowEngine, NeverClosesAboveTheSafeTimeOfTheLastCompletePassLessTheGuard) {
   FakeLog log;
   log.pinned_safe = log.now + 20 * kSecond;
@@ -41,7 +40,7 @@ TEST(WindowEngine, NeverClosesAboveTheSafeTimeOfTheLastCompletePassLessTheGuard)
   EXPECT_EQ(driver.windows[0].records, (Pairs{{"a", 0}}));
 }
 
-// [B2] One partition answers one record at a time; its last stamp caps the window.
+// Fetches return one record at a time, so the slow partition's last timestamp caps the window.
 TEST(WindowEngine, TheSlowestPartitionCapsTheWindow) {
   FakeLog log;
   const auto first = log.push("slow");
@@ -50,7 +49,7 @@ TEST(WindowEngine, TheSlowestPartitionCapsTheWindow) {
   log.tick(kSecond);
   log.push("slow");
   log.tick(100 * kSecond);
-  log.records_per_answer = 1;
+  log.records_per_response = 1;
   Driver driver(log, small_windows());
   driver.take();
   driver.perform(0);  // discovery
@@ -59,7 +58,7 @@ TEST(WindowEngine, TheSlowestPartitionCapsTheWindow) {
   driver.perform(0);  // slow is known up to its first record, fast is caught up
   driver.engine().force_close();
   driver.take();
-  // The cap is the stamp of slow's first record itself, and nothing lies below it.
+  // The cap is the timestamp of slow's first record itself, and nothing lies below it.
   EXPECT_EQ(driver.intents, 0U);
   EXPECT_EQ(driver.engine().status().complete_through, std::nullopt);
   driver.settle();
@@ -68,7 +67,6 @@ TEST(WindowEngine, TheSlowestPartitionCapsTheWindow) {
   EXPECT_EQ(driver.all_shipped().size(), 3U);
 }
 
-// [B3, B4]
 TEST(WindowEngine, StepsOverSilentHoursAndCrossesNoBoundary) {
   FakeLog log;
   log.push("a");
@@ -88,11 +86,11 @@ TEST(WindowEngine, StepsOverSilentHoursAndCrossesNoBoundary) {
   EXPECT_EQ(driver.windows[1].bounds.t_start, kEpoch + 5 * kHour);
 }
 
-// [B5]
-TEST(WindowEngine, ASizeCloseEndsAtARecordStampAndWeighsAtLeastTheTarget) {
+TEST(WindowEngine, SizeCloseReachesTheTargetAndEndsAtARecord) {
   FakeLog log;
-  std::set<std::int64_t> stamps;
-  for (int i = 0; i < 100; ++i) stamps.insert(log.push("p" + std::to_string(i % 3), std::string(100, '1')));
+  std::set<std::int64_t> timestamps;
+  for (int i = 0; i < 100; ++i)
+    timestamps.insert(log.push("p" + std::to_string(i % 3), std::string(100, '1')));
   log.tick(20 * kSecond);
   auto settings = small_windows();
   settings.target_bytes = 4000;
@@ -103,12 +101,11 @@ TEST(WindowEngine, ASizeCloseEndsAtARecordStampAndWeighsAtLeastTheTarget) {
   for (std::size_t i = 0; i + 1 < driver.windows.size(); ++i) {
     EXPECT_GE(driver.windows[i].weight, settings.target_bytes);
     EXPECT_LT(driver.windows[i].weight, settings.target_bytes + 300);
-    EXPECT_TRUE(stamps.contains(driver.windows[i].bounds.t_end)) << i;
+    EXPECT_TRUE(timestamps.contains(driver.windows[i].bounds.t_end)) << i;
     EXPECT_EQ(driver.windows[i].bounds.t_end, driver.windows[i + 1].bounds.t_start);
   }
 }
 
-// [B6]
 TEST(WindowEngine, AnAgeCloseComesFarBelowTheTarget) {
   FakeLog log;
   log.push("a");
@@ -123,20 +120,18 @@ TEST(WindowEngine, AnAgeCloseComesFarBelowTheTarget) {
   EXPECT_EQ(driver.windows.size(), 2U);
 }
 
-// A backlog older than the age limit is not cut at every answer: while it can be read on, only size and
-// boundary close.
+// While an old backlog is being read, windows close only by size or at a boundary.
 TEST(WindowEngine, AnAgeCloseWaitsForABacklogThatIsBeingRead) {
   FakeLog log;
   for (int i = 0; i < 200; ++i) log.push("p" + std::to_string(i % 7));
   log.tick(200 * kSecond);
-  log.records_per_answer = 2;
+  log.records_per_response = 2;
   Driver driver(log, small_windows());
   driver.settle();
   ASSERT_EQ(driver.windows.size(), 1U);
   EXPECT_EQ(driver.windows[0].records.size(), 200U);
 }
 
-// [B7]
 TEST(WindowEngine, APartitionWithoutARecordEmitsNothingAndIdles) {
   FakeLog log;
   log.make("empty");
@@ -149,7 +144,6 @@ TEST(WindowEngine, APartitionWithoutARecordEmitsNothingAndIdles) {
   EXPECT_LT(driver.engine().status().lag_us.value_or(kHour), 120 * kSecond);
 }
 
-// [B8]
 TEST(WindowEngine, AStalePositionCostsAReadAndShipsNothingTwice) {
   FakeLog log;
   for (int i = 0; i < 10; ++i) log.push("a");
@@ -168,8 +162,7 @@ TEST(WindowEngine, AStalePositionCostsAReadAndShipsNothingTwice) {
   EXPECT_EQ(driver.all_shipped().back().second, 10U);
 }
 
-// [B9]
-TEST(WindowEngine, KeepsTheCeilingsOfEntriesAndCalls) {
+TEST(WindowEngine, RespectsEntryAndCallLimits) {
   FakeLog log;
   for (int i = 0; i < 6000; ++i) log.push("p" + std::to_string(i));
   log.tick(70 * kSecond);
@@ -207,7 +200,7 @@ std::uint64_t peak_of(int cold) {
   return peak;
 }
 
-// [B10] Cold partitions are neither read nor sought; a restart against the pointer does not seek them either.
+// Cold partitions are neither read nor sought; a restart against the pointer does not seek them either.
 TEST(WindowEngine, ColdPartitionsCostNoBufferAndNoSeek) {
   const std::uint64_t few = peak_of(5'000);
   EXPECT_EQ(peak_of(100'000), few);
@@ -224,7 +217,6 @@ TEST(WindowEngine, ColdPartitionsCostNoBufferAndNoSeek) {
   EXPECT_TRUE(driver.fetches.empty());
 }
 
-// [B11]
 TEST(WindowEngine, ACaughtUpPartitionIsNotReadAgainUntilDiscoveryNamesIt) {
   FakeLog log;
   log.push("a");
@@ -240,7 +232,6 @@ TEST(WindowEngine, ACaughtUpPartitionIsNotReadAgainUntilDiscoveryNamesIt) {
   EXPECT_EQ(driver.fetches.size(), reads + 1);
 }
 
-// [B12]
 TEST(WindowEngine, SweepsInFullFirstAndEveryThirtiethPass) {
   FakeLog log;
   for (int i = 0; i < 25; ++i) log.push("p" + std::to_string(i));
@@ -293,7 +284,6 @@ TEST(WindowEngine, AFailedPageStartsThePassAgain) {
   EXPECT_EQ(driver.engine().status().swept_partitions, 5U);
 }
 
-// [B15]
 TEST(WindowEngine, AnUnknownQueueIsTerminal) {
   FakeLog log;
   log.push("a");
@@ -332,7 +322,6 @@ TEST(WindowEngine, AnyOtherEntryErrorIsRetriedAndBlocksTheClose) {
   EXPECT_EQ(driver.windows[0].records.size(), 2U);
 }
 
-// [B23]
 TEST(WindowEngine, AFailedCallFreesItsPartitions) {
   FakeLog log;
   log.push("a");
@@ -349,7 +338,6 @@ TEST(WindowEngine, AFailedCallFreesItsPartitions) {
   EXPECT_NE(std::get<FetchAction>(driver.pending.at(0)).call, call);
 }
 
-// [B21]
 TEST(WindowEngine, AForcedCloseIsEarlyButLegal) {
   FakeLog log;
   log.push("a");
@@ -372,7 +360,6 @@ TEST(WindowEngine, AForcedCloseIsEarlyButLegal) {
   EXPECT_EQ(driver.windows.size(), 2U);
 }
 
-// [B22]
 TEST(WindowEngine, LagOfAnIdleQueueStaysSmallAndPendingRecordsHoldIt) {
   FakeLog log;
   log.push("a");
@@ -397,7 +384,6 @@ TEST(WindowEngine, LagOfAnIdleQueueStaysSmallAndPendingRecordsHoldIt) {
   EXPECT_LE(driver.engine().status().lag_us.value(), 20 * kSecond);
 }
 
-// [B19]
 TEST(WindowEngine, ForgetsAPartitionThatDiscoveryStoppedNaming) {
   FakeLog log;
   log.push("gone");
@@ -418,8 +404,7 @@ TEST(WindowEngine, ForgetsAPartitionThatDiscoveryStoppedNaming) {
   EXPECT_EQ(driver.engine().status().partitions, 1U);
 }
 
-// Over its memory budget a queue still closes: what blocks the close is read, in small pieces, and nothing
-// ahead of it.
+// Over its memory budget, a queue uses small fetches and does not read ahead, but still closes its window.
 TEST(WindowEngine, ANarrowPaceReadsOnlyWhatBlocksTheClose) {
   FakeLog log;
   for (int i = 0; i < 300; ++i) log.push("p" + std::to_string(i), std::string(3000, '1'));

@@ -10,13 +10,13 @@ namespace queen::sink {
 
 using detail::kForever;
 using detail::kNever;
-using detail::stamp_minus;
-using detail::stamp_plus;
+using detail::saturating_add;
+using detail::saturating_sub;
 
 namespace detail {
 
 void DiscoveryPass::restart() {
-  page_out = false;
+  page_in_flight = false;
   after.clear();
   safe_time = kForever;
   rows = 0;
@@ -65,24 +65,24 @@ std::int64_t WindowEngine::State::filter() const {
 std::int64_t WindowEngine::State::horizon() const {
   if (redo) return redo->bounds.t_end;
   const std::int64_t unit = align_unit_us(settings.align).value_or(settings.max_window_us);
-  const auto boundary = detail::boundary_of(settings.align, t_prev.value_or(kNever), table.smallest_stamp());
+  const auto boundary = detail::boundary_of(settings.align, t_prev.value_or(kNever), table.min_timestamp());
   const std::int64_t end =
-      std::min(stamp_minus(pass.last.safe_time, settings.guard_us), boundary.value_or(kForever));
-  return std::min(ceiling, pace == ReadPace::full ? stamp_plus(end, unit) : end);
+      std::min(saturating_sub(pass.last.safe_time, settings.guard_us), boundary.value_or(kForever));
+  return std::min(ceiling, pace == ReadPace::full ? saturating_add(end, unit) : end);
 }
 
-// A backlog fills the budget with what was read ahead of its slowest partition. A close frees nothing of
-// that: windows would get tiny while the buffers grow on.
-bool WindowEngine::State::memory_closes() {
-  const bool pressed = std::exchange(force, false);
-  if (!pressed && ceiling == kForever) return false;
+// Returns whether memory pressure should close the window now. With a backlog, most buffered records are
+// ahead of the slowest partition and closing would not free them, so the newer half is evicted instead.
+bool WindowEngine::State::relieve_memory_pressure() {
+  const bool under_pressure = std::exchange(force, false);
+  if (!under_pressure && ceiling == kForever) return false;
   const std::int64_t frontier = table.queue_frontier(pass.last).value_or(kForever);
-  if (frontier >= std::min(ceiling, stamp_minus(pass.last.safe_time, settings.guard_us))) return true;
-  const auto middle = pressed ? table.median_stamp() : std::nullopt;
+  if (frontier >= std::min(ceiling, saturating_sub(pass.last.safe_time, settings.guard_us))) return true;
+  const auto middle = under_pressure ? table.median_timestamp() : std::nullopt;
   if (!middle) return false;
   if (frontier > *middle) return true;
   ceiling = std::min(ceiling, *middle + 1);
-  table.give_back(ceiling);
+  table.evict_from(ceiling);
   return false;
 }
 
@@ -90,9 +90,9 @@ void WindowEngine::State::try_close() {
   if (pass.completed == 0 || !t_prev) return;
   if (draining && (!finish_open || committed_in_drain)) return;
   if (redo) return try_close_redo();
-  // A drain closes against the pass there is: it makes no further one.
+  // A drain starts no new discovery pass and uses the last one.
   if (pass.wanted && !draining) return;
-  const bool forced = draining || deleted || memory_closes();
+  const bool forced = draining || deleted || relieve_memory_pressure();
   detail::CloseInput input;
   input.t_prev = *t_prev;
   input.safe_time = pass.last.safe_time;
@@ -107,12 +107,12 @@ void WindowEngine::State::try_close() {
   phase = EngineState::intent;
 }
 
-// There may be no further record whose window could name the loss, so an empty window does.
+// Reports a loss in an empty window, because no further record may arrive to open one.
 void WindowEngine::State::try_close_lost_only() {
   if (table.weight() > 0 || !table.has_lost()) return;
-  const std::int64_t known = stamp_minus(pass.last.safe_time, settings.guard_us);
+  const std::int64_t known = saturating_sub(pass.last.safe_time, settings.guard_us);
   if (!lost_only_since) lost_only_since = pass.last.safe_time;
-  const bool old = pass.last.safe_time >= stamp_plus(*lost_only_since, settings.max_window_us);
+  const bool old = pass.last.safe_time >= saturating_add(*lost_only_since, settings.max_window_us);
   if (!deleted && (!old || table.queue_frontier(pass.last).value_or(kForever) < known)) return;
   const std::int64_t start = *t_prev == kNever ? known - 1 : *t_prev;
   const std::int64_t end = std::min(known, next_boundary(settings.align, start).value_or(kForever));
@@ -121,14 +121,14 @@ void WindowEngine::State::try_close_lost_only() {
   phase = EngineState::intent;
 }
 
-// The intent's bounds stand. An upload before every record below tEnd is here would overwrite the window's
-// object with less than it holds.
+// A redo keeps the intent's bounds. It waits for every record before tEnd, because an earlier upload would
+// overwrite the object with fewer records.
 void WindowEngine::State::try_close_redo() {
   const std::int64_t end = redo->bounds.t_end;
-  if (stamp_minus(pass.last.safe_time, settings.guard_us) < end) return;
+  if (saturating_sub(pass.last.safe_time, settings.guard_us) < end) return;
   if (table.queue_frontier(pass.last).value_or(kForever) < end) return;
   if (planted(PlantedBug::sink_redo_takes_new_bounds))
-    redo->bounds.t_end = std::max(end, stamp_minus(pass.last.safe_time, settings.guard_us));
+    redo->bounds.t_end = std::max(end, saturating_sub(pass.last.safe_time, settings.guard_us));
   plan = begin_closing(redo->bounds);
   phase = EngineState::upload;
 }
@@ -136,13 +136,13 @@ void WindowEngine::State::try_close_redo() {
 std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBounds& window) {
   closing = window;
   lost_only_since.reset();
-  auto closed = std::make_shared<WindowPlan>(table.cut(window));
+  auto closed = std::make_shared<WindowPlan>(table.take_window(window));
   closing_lost = closed->lost;
   return closed;
 }
 
 Action WindowEngine::State::commit_step() {
-  owed = true;
+  awaiting_completion = true;
   if (phase == EngineState::intent) {
     IntentAction intent{closing, plan->records, plan->lost};
     append_ranges(intent.offsets, offsets_of(*plan));
@@ -153,10 +153,10 @@ Action WindowEngine::State::commit_step() {
 }
 
 void WindowEngine::State::advance(EngineState from, EngineState to) {
-  INVARIANT(phase == from && owed, "an answer for phase {} in phase {}", static_cast<int>(from),
-            static_cast<int>(phase));
+  INVARIANT(phase == from && awaiting_completion, "completion for phase {} arrived in phase {}",
+            static_cast<int>(from), static_cast<int>(phase));
   phase = to;
-  owed = false;
+  awaiting_completion = false;
 }
 
 void WindowEngine::State::committed() {
@@ -172,7 +172,7 @@ void WindowEngine::State::committed() {
   table.prune(k, settings.prune_after_windows);
   // Before the first pass the positions are empty; such a checkpoint would shadow an older useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
-  // Nor may its positions pass a loss that no committed window names.
+  // A checkpoint also must not skip past a loss that no committed window reports.
   if (due && pass.completed > 0 && !table.has_unverified_lost())
     next_checkpoint = table.positions(k, closing.t_end);
 }
@@ -186,33 +186,33 @@ void WindowEngine::State::queue_not_found(const ChangedPage& page) {
   table.drop_unread(safe_time);
   missing = all_committed();
   if (missing) return;
-  pass.page_out = false;
+  pass.page_in_flight = false;
   pass.safe_time = safe_time;
   pass.highest_safe = std::max(known_safe(), safe_time);
   pass.complete();
 }
 
 void WindowEngine::State::discovered(const ChangedPage& page) {
-  INVARIANT(pass.page_out, "a page of discovery that was not asked for");
+  INVARIANT(pass.page_in_flight, "received an unrequested discovery page");
   if (page.error == kErrorUnknown) return queue_not_found(page);
   if (!page.error.empty()) {
     pass.restart();
     pass.parked = true;
     return;
   }
-  pass.page_out = false;
+  pass.page_in_flight = false;
   pass.safe_time = std::min(pass.safe_time, page.safe_time);
   pass.highest_safe = std::max(pass.highest_safe.value_or(page.safe_time), page.safe_time);
   deleted = false;
   pass.rows += page.partitions.size();
-  // What the first pass did not name is younger than this run: a seek would end at its first record.
+  // A partition absent from the first pass was created during this run, so it needs no seek.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
   const detail::PageContext context{page.safe_time, pass.attempt, k + 1,
                                     from_log_start, t_prev,       pass.completed == 0 && (k > 0 || redo)};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
-  // T(0) of `latest`. Only now: the partitions of this very page are read from their heads.
-  // Above everything that is skipped: the last record of the page may be stamped at its safeTime, and rows
-  // are read a moment after it. A redo seeks from here, and must find what the first attempt found.
+  // Choose the starting point for `latest` after the merge, so that this page's partitions start at their
+  // ends. It must follow every skipped record, and those may be at or after the page's safe time. Otherwise a
+  // redo, which seeks to this time, would find different records.
   if (!t_prev) {
     t_prev = page.safe_time;
     for (const ChangedRow& row : page.partitions) t_prev = std::max(*t_prev, row.last_write_at + 1);
@@ -224,11 +224,11 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   }
   table.merge_tombstones(page, *t_prev);
   pass.complete();
-  note_complete();
+  update_complete_through();
 }
 
 void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
-  for (detail::Partition* partition : table.wanting_seek()) {
+  for (detail::Partition* partition : table.seek_candidates()) {
     if (seeks.size() >= settings.seeks_max) return;
     partition->in_flight = true;
     const std::uint64_t id = ++last_call;
@@ -251,7 +251,7 @@ void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
   if (calls.size() >= calls_max) return;
   const std::int64_t end = horizon();
   std::vector<detail::Partition*> batch;
-  for (const auto& [frontier, partition] : table.wanting_fetch(pass.last)) {
+  for (const auto& [frontier, partition] : table.fetch_candidates(pass.last)) {
     if (frontier >= end || calls.size() >= calls_max) break;
     batch.push_back(partition);
     if (batch.size() < entries_max) continue;
@@ -270,40 +270,40 @@ FetchAction WindowEngine::State::make_fetch(const std::vector<detail::Partition*
   call.issued_at = known_safe();
   for (detail::Partition* partition : batch) {
     partition->in_flight = true;
-    call.asked.emplace_back(partition, partition->generation);
+    call.partitions.emplace_back(partition, partition->generation);
     action.requests.push_back({partition->name, partition->next, bytes});
   }
   return action;
 }
 
 void WindowEngine::State::schedule_discovery(std::vector<Action>& actions) {
-  if (pass.page_out || pass.parked) return;
+  if (pass.page_in_flight || pass.parked) return;
   if (!pass.running) {
     const bool reading = !calls.empty() || !seeks.empty();
     if (!pass.wanted && (!pass.cadence_due || reading)) return;
     const bool full = pass.completed % std::max<std::uint64_t>(settings.full_sweep_every, 1) == 0;
     const bool all = full || !t_prev || *t_prev == kNever;
-    pass.begin(all ? std::nullopt : std::optional(stamp_minus(*t_prev, settings.discovery_slack_us)));
+    pass.begin(all ? std::nullopt : std::optional(saturating_sub(*t_prev, settings.discovery_slack_us)));
   }
-  pass.page_out = true;
+  pass.page_in_flight = true;
   actions.emplace_back(DiscoverAction{{pass.since, pass.after, settings.discovery_page}});
 }
 
 void WindowEngine::State::schedule_idle(std::vector<Action>& actions) {
-  const bool waiting = pass.page_out || idle_out || !calls.empty() || !seeks.empty();
+  const bool waiting = pass.page_in_flight || idle_pending || !calls.empty() || !seeks.empty();
   if (!actions.empty() || waiting) return;
-  idle_out = true;
+  idle_pending = true;
   actions.emplace_back(IdleAction{});
 }
 
-void WindowEngine::State::note_complete() {
+void WindowEngine::State::update_complete_through() {
   if (t_prev && *t_prev != kNever) complete_through = std::max(complete_through.value_or(*t_prev), *t_prev);
-  const bool nothing_owed = phase == EngineState::filling && !redo && table.weight() == 0;
-  if (!nothing_owed || pass.completed == 0 || !t_prev) return;
+  const bool nothing_pending = phase == EngineState::filling && !redo && table.weight() == 0;
+  if (!nothing_pending || pass.completed == 0 || !t_prev) return;
   const bool unread = planted(PlantedBug::sink_understates_lag);
   const std::int64_t frontier = table.queue_frontier(pass.last).value_or(kForever);
   const std::int64_t known =
-      std::min(stamp_minus(pass.last.safe_time, settings.guard_us), unread ? kForever : frontier);
+      std::min(saturating_sub(pass.last.safe_time, settings.guard_us), unread ? kForever : frontier);
   if (known == kNever) return;
   complete_through = std::max(complete_through.value_or(known), known);
 }

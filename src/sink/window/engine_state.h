@@ -1,4 +1,4 @@
-// What a window engine knows between two calls, and the steps that change it (window_engine.h is the face).
+// The internal state and transitions of WindowEngine.
 #pragma once
 
 #include <cstdint>
@@ -16,13 +16,13 @@ namespace queen::sink {
 
 namespace detail {
 
-// Enumeration of the partitions that changed (s3-sink.md 8.3). An attempt is one run over all pages.
+// Enumerates the partitions that changed. An attempt is one traversal of all pages.
 struct DiscoveryPass {
-  bool wanted = true;        // the pass that every window needs before it may close
+  bool wanted = true;        // each window needs a new pass before it can close
   bool cadence_due = false;  // an idle wait is over
   bool running = false;
-  bool page_out = false;
-  bool parked = false;  // the last page answered an error: not asked again before an idle wait
+  bool page_in_flight = false;
+  bool parked = false;  // the last page returned an error; retry after an idle wait
   std::optional<std::int64_t> since;
   std::string after;
   std::uint64_t attempt = 0;          // from 1
@@ -33,7 +33,7 @@ struct DiscoveryPass {
   std::optional<std::int64_t> highest_safe;
   std::optional<std::uint64_t> swept;
 
-  // Back to the first page; the pages answered so far count for nothing.
+  // Starts a new attempt at the first page.
   void restart();
   void begin(std::optional<std::int64_t> from);
   void complete();
@@ -43,8 +43,8 @@ struct DiscoveryPass {
 
 struct WindowEngine::State {
   struct Call {
-    std::vector<std::pair<detail::Partition*, std::uint32_t>> asked;  // with the generation asked for
-    std::int64_t issued_at = detail::kNever;                          // safeTime known when it went out
+    std::vector<std::pair<detail::Partition*, std::uint32_t>> partitions;  // with generation at request time
+    std::int64_t issued_at = detail::kNever;                               // safe time at request time
   };
 
   explicit State(EngineSettings given) : settings(given) {}
@@ -57,7 +57,7 @@ struct WindowEngine::State {
   bool all_committed() const {
     return phase == EngineState::filling && !redo && table.weight() == 0 && !table.has_lost();
   }
-  bool memory_closes();
+  bool relieve_memory_pressure();
   std::shared_ptr<WindowPlan> begin_closing(const WindowBounds& window);
   Action commit_step();
   void advance(EngineState from, EngineState to);
@@ -68,36 +68,36 @@ struct WindowEngine::State {
   void schedule_discovery(std::vector<Action>& actions);
   void schedule_idle(std::vector<Action>& actions);
   FetchAction make_fetch(const std::vector<detail::Partition*>& batch);
-  void note_complete();
+  void update_complete_through();
 
-  // Records below this stamp are committed already, or will be by the window in its commit sequence.
+  // Returns the timestamp before which records are committed or being committed.
   std::int64_t filter() const;
-  detail::Stamps wanted() const { return {filter(), redo ? redo->bounds.t_end : ceiling}; }
-  // Partitions known up to here are not read further for now.
+  detail::TimeRange wanted() const { return {filter(), redo ? redo->bounds.t_end : ceiling}; }
+  // Returns the read-ahead limit. Partitions whose frontier has reached it are not fetched.
   std::int64_t horizon() const;
   std::int64_t known_safe() const { return pass.highest_safe.value_or(detail::kNever); }
 
   EngineSettings settings;
   EngineState phase = EngineState::filling;
-  bool owed = false;  // an intent, upload, commit or checkpoint is out
+  bool awaiting_completion = false;  // an intent, upload, commit or checkpoint is outstanding
   bool missing = false;
   bool deleted = false;
   bool resumed = false;  // the run began with a committed window
-  bool idle_out = false;
+  bool idle_pending = false;
   bool force = false;
   bool draining = false, finish_open = false, committed_in_drain = false;
   ReadPace pace = ReadPace::full;
 
-  std::uint64_t k = 0;  // committed
+  std::uint64_t k = 0;  // last committed window
   std::optional<std::int64_t> committed_end;
   std::optional<std::int64_t>
-      t_prev;  // kNever = minus infinity; nothing = `latest` before its first safeTime
-  std::int64_t ceiling = detail::kForever;  // memory is short: this window buffers nothing from here on
+      t_prev;  // start of the open window; unset until `latest` has chosen a starting point
+  std::int64_t ceiling = detail::kForever;  // exclusive limit on buffered timestamps under memory pressure
   std::optional<std::int64_t> chosen_start;
   std::optional<Intent> redo;
-  WindowBounds closing;                         // of the window in its commit sequence
-  std::shared_ptr<const WindowPlan> plan;       // of it, until its upload is handed out
-  std::vector<LostRange> closing_lost;          // that its plan names
+  WindowBounds closing;                         // the window being committed
+  std::shared_ptr<const WindowPlan> plan;       // its plan, until the upload is issued
+  std::vector<LostRange> closing_lost;          // its lost ranges
   std::optional<std::int64_t> lost_only_since;  // safe time since which the open window has only a loss
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;

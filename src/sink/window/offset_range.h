@@ -12,8 +12,8 @@ namespace queen::sink {
 struct OffsetRange {
   std::string partition;
   std::uint64_t from = 0, to = 0;
-  // A period in the life of the partition, in µs, which tells it from others of the same name. For records
-  // that were read: their stamps. For lost ones: from the partition's creation to its last write.
+  // A time span, in µs, that distinguishes incarnations of a partition. It covers the records' timestamps if
+  // they were read, or the partition's creation to its last write if they were lost.
   std::int64_t ts_min = 0, ts_max = INT64_MAX;
   bool overlaps_in_time(const OffsetRange& other) const {
     return ts_min <= other.ts_max && other.ts_min <= ts_max;

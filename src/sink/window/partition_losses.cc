@@ -26,7 +26,7 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
     Partition& partition = tracked->second;
     partition.last_offset = row.last_offset;
     partition.last_write_at = row.last_write_at;
-    lose_unread(partition);
+    mark_unread_lost(partition);
     partition.next = partition.log_start = range.to + 1;
     partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
   } else if (const auto replaced = replaced_.find(row.id->str()); replaced != replaced_.end()) {
@@ -59,7 +59,7 @@ bool PartitionTable::follows_buffered(const LostRange& range) const {
   const auto found = partitions_.find(range.partition);
   if (found == partitions_.end()) return false;
   const RecordList& buffer = found->second.buffer;
-  const auto first = buffer.stamped_from(range.ts_min);
+  const auto first = buffer.lower_bound(range.ts_min);
   return first != buffer.end() && (*first).ts <= range.ts_max && (*first).offset < range.from;
 }
 

@@ -7,8 +7,7 @@
 namespace queen::sink::detail {
 namespace {
 
-// Partitions not written for this long before T(prev) have no record of the window: read from their head,
-// unseen.
+// A partition last written this long before the window start has no record in it and needs no seek.
 constexpr std::int64_t kColdUs = 1'000'000;
 
 std::uint64_t after(std::int64_t last_offset) {
@@ -19,8 +18,8 @@ bool other_incarnation(const std::optional<Uuid>& known, const std::optional<Uui
   return known && named && *known != *named && !planted(PlantedBug::sink_misses_new_incarnation);
 }
 
-// The partition was deleted since discovery named it: the answer is of its successor, or of nothing.
-bool is_gone(const Partition& partition, const FetchedEntry& entry) {
+// Returns true if the partition was deleted, and possibly recreated, since discovery reported it.
+bool was_deleted(const Partition& partition, const FetchedEntry& entry) {
   if (entry.error == kErrorUnknown) return true;
   if (!partition.id || (!entry.error.empty() && entry.error != kErrorOutOfRange)) return false;
   return entry.id ? other_incarnation(partition.id, entry.id) : entry.high_watermark == 0;
@@ -58,14 +57,14 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
     partition.last_write_at = std::max(partition.last_write_at, row.last_write_at);
     partition.last_offset = std::max(partition.last_offset, row.last_offset);
     partition.log_start = std::max(partition.log_start, row.log_start);
-    // A read in flight may still bring what was trimmed meanwhile; its answer settles the matter.
+    // An in-flight read may still return the trimmed records, so wait for its response.
     if (!partition.in_flight) skip_trimmed(partition);
   }
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, page.safe_time);
   open_.insert(&partition);
 }
 
-// The rules of s3-sink.md 8.5, in their order.
+// Chooses the initial read position of a partition. The first rule that applies wins.
 void PartitionTable::set_position(Partition& partition, const ChangedRow& row, const PageContext& page) {
   if (position_from_checkpoint(partition, row)) return;
   if (page.from_log_start) {
@@ -97,9 +96,9 @@ void PartitionTable::count_skipped(const Partition& partition) {
   if (partition.next > partition.log_start) skipped_ += partition.next - partition.log_start;
 }
 
-void PartitionTable::lose_unread(Partition& partition) {
+void PartitionTable::mark_unread_lost(Partition& partition) {
   if (static_cast<std::int64_t>(partition.next) <= partition.last_offset)
-    lose(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
+    record_loss(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
   ++partition.generation;
   partition.position_pending = false;
   partition.replaying = false;
@@ -107,14 +106,14 @@ void PartitionTable::lose_unread(Partition& partition) {
 
 void PartitionTable::drop_unread(std::int64_t safe_time) {
   for (auto& [name, partition] : partitions_) {
-    lose_unread(partition);
+    mark_unread_lost(partition);
     partition.next = partition.log_start = after(partition.last_offset);
     partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
   }
 }
 
 void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page) {
-  lose_unread(partition);
+  mark_unread_lost(partition);
   replaced_[partition.id->str()] = after(partition.last_offset);
   check_trimmed(row);
   partition.id = row.id;
@@ -127,22 +126,22 @@ void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& r
   partition.caught_up_at = kNever;
   partition.first_seen_attempt = page.attempt;
   partition.parked = false;
-  if (!partition.buffer.empty()) partition.own_from = partition.buffer.back().ts + 1;
+  if (!partition.buffer.empty()) partition.incarnation_start = partition.buffer.back().ts + 1;
 }
 
 void PartitionTable::skip_trimmed(Partition& partition) {
   if (partition.position_pending || partition.next >= partition.log_start) return;
-  lose(partition, partition.next, partition.log_start - 1);
+  record_loss(partition, partition.next, partition.log_start - 1);
   partition.next = partition.log_start;
   partition.read_up_to = kNever;
 }
 
-void PartitionTable::absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
-                            std::int64_t issued_at) {
+void PartitionTable::apply_fetch(Partition& partition, std::uint32_t generation, FetchedEntry entry,
+                                 TimeRange wanted, std::int64_t issued_at) {
   partition.in_flight = false;
   if (entry.deferred || generation != partition.generation) return;
-  if (is_gone(partition, entry)) {
-    // A successor is left to discovery: all of it is stamped above the last complete pass.
+  if (was_deleted(partition, entry)) {
+    // Discovery will find a recreated partition, because all its records are newer than the last pass.
     partition.log_start = after(partition.last_offset);
     skip_trimmed(partition);
   } else if (entry.error == kErrorOutOfRange) {
@@ -158,8 +157,7 @@ void PartitionTable::absorb(Partition& partition, std::uint32_t generation, Fetc
     skip_trimmed(partition);
     if (!progress && partition.next == before && !partition.caught_up()) partition.parked = true;
   }
-  // Discovery may have named later records while the call was out; then this answer is no observation of the
-  // end.
+  // If discovery reported newer records during the fetch, the partition is not caught up.
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
   open_.insert(&partition);
 }
@@ -173,10 +171,10 @@ void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entr
     return;
   }
   if (partition.next > entry.high_watermark) {
-    // The log shrank under what discovery told: the partition was made again and discovery has not said so
-    // yet. (A position from a node ahead of this one lies above last_offset and is not read at all.)
+    // The log is shorter than discovery reported, so the partition has been recreated. (A position restored
+    // from a node that is ahead of this one exceeds last_offset and is never fetched.)
     if (partition.last_offset >= static_cast<std::int64_t>(partition.next))
-      lose(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
+      record_loss(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
     partition.next = entry.high_watermark;
     partition.last_offset = static_cast<std::int64_t>(entry.high_watermark) - 1;
     partition.read_up_to = kNever;
@@ -185,14 +183,14 @@ void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entr
   partition.parked = true;
 }
 
-bool PartitionTable::take_records(Partition& partition, RecordList records, Stamps wanted) {
+bool PartitionTable::take_records(Partition& partition, RecordList records, TimeRange wanted) {
   const auto unread = [&](const RecordView& record) { return record.offset >= partition.next; };
   records = records.split_off(std::find_if(records.begin(), records.end(), unread));
   if (records.empty()) return false;
   for (const RecordView record : records) {
-    // A gap below the filter was shipped by the window that is closed already.
+    // A gap before wanted.from belongs to a window that is already closed.
     if (record.offset > partition.next && record.ts >= wanted.from)
-      lose(partition, partition.next, record.offset - 1);
+      record_loss(partition, partition.next, record.offset - 1);
     partition.read_up_to = std::max(partition.read_up_to, record.ts);
     partition.next = record.offset;
     partition.last_write_at = std::max(partition.last_write_at, record.ts);
@@ -200,15 +198,15 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Stam
     if (record.ts >= wanted.end) break;
     ++partition.next;
   }
-  records.split_off(records.stamped_from(wanted.end));
-  records = records.split_off(records.stamped_from(wanted.from));
+  records.split_off(records.lower_bound(wanted.end));
+  records = records.split_off(records.lower_bound(wanted.from));
   if (!records.empty()) buffered_.insert(&partition);
   weight_ += records.weight(partition.name);
   partition.buffer.append(std::move(records));
   return true;
 }
 
-void PartitionTable::lose(const Partition& partition, std::uint64_t from, std::uint64_t to) {
+void PartitionTable::record_loss(const Partition& partition, std::uint64_t from, std::uint64_t to) {
   if (planted(PlantedBug::sink_hides_lost_range)) return;
   LostRange range{partition.name, from, to, partition.created_at, partition.last_write_at};
   if (partition.replaying) {
@@ -222,8 +220,8 @@ void PartitionTable::release(Partition& partition) {
   partition.in_flight = false;
 }
 
-void PartitionTable::place(Partition& partition, std::uint32_t generation,
-                           std::optional<std::uint64_t> offset, std::int64_t issued_at) {
+void PartitionTable::apply_seek(Partition& partition, std::uint32_t generation,
+                                std::optional<std::uint64_t> offset, std::int64_t issued_at) {
   partition.in_flight = false;
   if (generation != partition.generation) return;
   partition.position_pending = false;
@@ -243,8 +241,8 @@ void PartitionTable::unpark_all() {
 std::int64_t PartitionTable::frontier(const Partition& partition, const CompletePass& pass) const {
   if (partition.position_pending) return kNever;
   if (!partition.caught_up()) return partition.read_up_to;
-  // A complete pass that began after the partition was first seen would have named any record at or above its
-  // `since`; whatever is newer lies above the pass's own safeTime.
+  // A complete pass that began after the partition was first seen would have reported any record since its
+  // `since`. Newer records are after the pass's safe time.
   const bool covered = partition.first_seen_attempt < pass.attempt;
   return covered ? std::max(partition.caught_up_at, pass.safe_time) : partition.caught_up_at;
 }
@@ -259,8 +257,7 @@ std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& p
     const bool settled = (*at)->caught_up() && !(*at)->in_flight && own >= pass.safe_time;
     at = settled ? open_.erase(at) : std::next(at);
   }
-  // Those left out stay at or above every later pass: they are covered by it. Nothing ever compares above
-  // safeTime.
+  // Settled partitions are covered by every later pass, and no caller needs a value above the safe time.
   const bool some_settled = open_.size() < partitions_.size();
   return some_settled ? std::min(smallest, pass.safe_time) : smallest;
 }
@@ -275,7 +272,7 @@ std::optional<std::int64_t> PartitionTable::reading_from(const CompletePass& pas
   return smallest;
 }
 
-std::vector<Partition*> PartitionTable::wanting_seek() const {
+std::vector<Partition*> PartitionTable::seek_candidates() const {
   std::vector<Partition*> out;
   for (Partition* partition : open_)
     if (partition->position_pending && !partition->in_flight) out.push_back(partition);
@@ -283,7 +280,7 @@ std::vector<Partition*> PartitionTable::wanting_seek() const {
   return out;
 }
 
-std::vector<std::pair<std::int64_t, Partition*>> PartitionTable::wanting_fetch(
+std::vector<std::pair<std::int64_t, Partition*>> PartitionTable::fetch_candidates(
     const CompletePass& pass) const {
   std::vector<std::pair<std::int64_t, Partition*>> out;
   for (Partition* partition : open_) {
@@ -296,7 +293,7 @@ std::vector<std::pair<std::int64_t, Partition*>> PartitionTable::wanting_fetch(
   return out;
 }
 
-std::optional<std::int64_t> PartitionTable::smallest_stamp() const {
+std::optional<std::int64_t> PartitionTable::min_timestamp() const {
   std::optional<std::int64_t> smallest;
   for (const Partition* partition : buffered_) {
     const std::int64_t ts = partition->buffer.front().ts;
@@ -305,7 +302,7 @@ std::optional<std::int64_t> PartitionTable::smallest_stamp() const {
   return smallest;
 }
 
-std::optional<std::int64_t> PartitionTable::median_stamp() const {
+std::optional<std::int64_t> PartitionTable::median_timestamp() const {
   std::uint64_t sum = 0;
   for (const auto& [ts, weight] : weights_below(kForever)) {
     sum += weight;
@@ -327,14 +324,14 @@ std::vector<std::pair<std::int64_t, std::uint64_t>> PartitionTable::weights_belo
   return out;
 }
 
-WindowPlan PartitionTable::cut(const WindowBounds& bounds) {
+WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
   WindowPlan plan;
   plan.bounds = bounds;
   for (auto at = buffered_.begin(); at != buffered_.end();) {
     Partition& partition = **at;
     auto& buffer = partition.buffer;
     const std::int64_t above = bounds.t_end + (planted(PlantedBug::sink_takes_window_end) ? 1 : 0);
-    RecordList rest = buffer.split_off(buffer.stamped_from(above));
+    RecordList rest = buffer.split_off(buffer.lower_bound(above));
     plan.weight += buffer.weight(partition.name);
     plan.records += buffer.size();
     if (!buffer.empty()) plan.partitions.push_back({partition.name, std::move(buffer)});
@@ -355,11 +352,11 @@ WindowPlan PartitionTable::cut(const WindowBounds& bounds) {
   return plan;
 }
 
-void PartitionTable::give_back(std::int64_t from) {
+void PartitionTable::evict_from(std::int64_t from) {
   for (Partition* partition : buffered_) {
-    if (partition->in_flight) continue;  // its answer goes on from the position as it is
+    if (partition->in_flight) continue;  // the response continues from the current position
     RecordList& buffer = partition->buffer;
-    RecordList later = buffer.split_off(buffer.stamped_from(std::max(from, partition->own_from)));
+    RecordList later = buffer.split_off(buffer.lower_bound(std::max(from, partition->incarnation_start)));
     if (later.empty()) continue;
     const RecordView first = later.front();
     const bool in_log =
@@ -379,7 +376,7 @@ void PartitionTable::give_back(std::int64_t from) {
 bool PartitionTable::buffers_removed_records() const {
   return std::ranges::any_of(buffered_, [](const Partition* partition) {
     const RecordView first = partition->buffer.front();
-    return first.offset < partition->log_start || first.ts < partition->own_from;
+    return first.offset < partition->log_start || first.ts < partition->incarnation_start;
   });
 }
 
@@ -407,9 +404,9 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const 
   for (const auto& [name, partition] : partitions_) {
     // Without a position the next owner seeks again, as this one would have.
     if (partition.position_pending) continue;
-    // Its position may be past a loss that cut() has kept for a later window.
+    // Its position may be past a loss that take_window() has kept for a later window.
     if (partition.created_at >= t_end && partition.log_start > 0) continue;
-    const auto own = partition.buffer.stamped_from(partition.own_from);
+    const auto own = partition.buffer.lower_bound(partition.incarnation_start);
     const bool waiting =
         own != partition.buffer.end() && !planted(PlantedBug::sink_checkpoint_skips_buffered);
     const std::uint64_t offset = waiting ? (*own).offset : partition.next;

@@ -1,5 +1,5 @@
-// The partitions of one queue that discovery named: where each is read from, what of it is buffered, and up
-// to which stamp it is known (s3-sink.md 8.4, 8.5, 12). Part of the window engine; no I/O, no clock.
+// Tracks each discovered partition of a queue: its read position, its buffered records and its frontier, the
+// timestamp before which all its records have been read. Does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +18,7 @@
 
 namespace queen::sink::detail {
 
-// Minus infinity on the axis of stamps.
+// Timestamps for minus and plus infinity.
 inline constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::min();
 inline constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max();
 
@@ -29,40 +29,40 @@ struct Partition {
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
   std::int64_t created_at = 0, last_write_at = 0;
-  std::int64_t read_up_to = kNever;    // no record from `next` on is stamped below
-  std::int64_t caught_up_at = kNever;  // safeTime that goes with the observation that nothing was left
+  std::int64_t read_up_to = kNever;    // lower bound on the timestamps of unread records
+  std::int64_t caught_up_at = kNever;  // safe time at which no unread record remained
   std::uint64_t first_seen_attempt = 0;
   std::uint64_t last_seen_k = 0;
-  std::uint32_t generation = 0;  // raised when the partition was deleted and made again
+  std::uint32_t generation = 0;  // incremented on deletion, to invalidate in-flight reads
   bool position_pending = false;
-  bool replaying = false;          // `next` may be below committed or skipped records
-  bool from_checkpoint = false;    // its first position was
-  bool in_flight = false;          // a fetch or a seek
-  bool parked = false;             // its last answer brought nothing: not asked again before an idle wait
-  std::int64_t own_from = kNever;  // buffered records stamped below are of an earlier incarnation
-  RecordList buffer;               // in stamp order
+  bool replaying = false;                   // `next` may be below committed or skipped records
+  bool from_checkpoint = false;             // the initial position came from a checkpoint
+  bool in_flight = false;                   // a fetch or a seek
+  bool parked = false;                      // the last fetch made no progress; retry after an idle wait
+  std::int64_t incarnation_start = kNever;  // older buffered records belong to an earlier incarnation
+  RecordList buffer;                        // in timestamp order
 
   bool caught_up() const { return !position_pending && static_cast<std::int64_t>(next) > last_offset; }
 };
 
-// What holds while one page of discovery is merged.
+// Engine state needed to merge one discovery page.
 struct PageContext {
   std::int64_t safe_time = 0;
   std::uint64_t attempt = 0;
   std::uint64_t k = 0;                 // the window being filled
-  bool from_log_start = false;         // where a partition without a checkpoint position is read from
-  std::optional<std::int64_t> t_prev;  // as known before the page
+  bool from_log_start = false;         // applies to partitions without a checkpoint position
+  std::optional<std::int64_t> t_prev;  // start of the open window, before this page
   bool inherited = false;              // an earlier run may have committed records of its partitions
 };
 
-// The last complete pass, as frontiers need it.
+// The last complete discovery pass.
 struct CompletePass {
   std::uint64_t attempt = 0;  // 0 = none yet
   std::int64_t safe_time = kNever;
 };
 
-// From one stamp to below another.
-struct Stamps {
+// The half-open interval [from, end).
+struct TimeRange {
   std::int64_t from = kNever, end = kForever;
 };
 
@@ -70,45 +70,43 @@ class PartitionTable {
  public:
   void restore_positions(const Checkpoint& checkpoint);
   void merge(const ChangedRow& row, const PageContext& page);
-  // At the end of a pass. Records stamped below `t_prev` are committed or skipped.
+  // Called at the end of a pass. Records older than `t_prev` are already committed or skipped.
   void merge_tombstones(const ChangedPage& page, std::int64_t t_prev);
-  // One entry of a fetch answer. Records below `wanted` are committed already and dropped, those above it
-  // stay unread. `issued_at` is the safeTime that was known when the call went out.
-  void absorb(Partition& partition, std::uint32_t generation, FetchedEntry entry, Stamps wanted,
-              std::int64_t issued_at);
-  // The call of this partition failed: it may be asked again.
+  // Buffers the fetched records within `wanted`. Older records are already committed and are dropped; newer
+  // ones stay unread. `issued_at` is the safe time when the fetch was issued.
+  void apply_fetch(Partition& partition, std::uint32_t generation, FetchedEntry entry, TimeRange wanted,
+                   std::int64_t issued_at);
+  // Makes the partition fetchable again after a failed call.
   void release(Partition& partition);
-  // The answer of a seek; nothing when it failed.
-  void place(Partition& partition, std::uint32_t generation, std::optional<std::uint64_t> offset,
-             std::int64_t issued_at);
+  // Applies the result of a seek. `offset` is nullopt if the seek failed.
+  void apply_seek(Partition& partition, std::uint32_t generation, std::optional<std::uint64_t> offset,
+                  std::int64_t issued_at);
   void unpark_all();
   // The queue was deleted: every unread record is lost, and reads in flight are ignored.
   void drop_unread(std::int64_t safe_time);
 
   std::int64_t frontier(const Partition& partition, const CompletePass& pass) const;
-  // The smallest frontier; nothing when no partition is tracked. Partitions known up to the pass are left out
-  // of the scan, so that cold ones cost nothing here.
+  // Returns the smallest frontier, or nullopt if there are no partitions. Removes caught-up partitions from
+  // future scans, so that idle partitions cost nothing.
   std::optional<std::int64_t> queue_frontier(const CompletePass& pass);
-  // The smallest frontier of the partitions whose unread records are on their way or can be asked for;
-  // nothing when nothing is. Partitions whose last answer brought nothing do not count.
+  // Returns the smallest frontier among the partitions that have unread records and are not parked.
   std::optional<std::int64_t> reading_from(const CompletePass& pass) const;
-  // Partitions that want a seek, and those with unread records that may be asked, by frontier and then name.
-  std::vector<Partition*> wanting_seek() const;
-  std::vector<std::pair<std::int64_t, Partition*>> wanting_fetch(const CompletePass& pass) const;
+  // Return the partitions ready for a seek (by name) or a fetch (by frontier, then name).
+  std::vector<Partition*> seek_candidates() const;
+  std::vector<std::pair<std::int64_t, Partition*>> fetch_candidates(const CompletePass& pass) const;
 
-  std::optional<std::int64_t> smallest_stamp() const;  // of what is buffered
-  std::optional<std::int64_t> median_stamp() const;    // by weight
-  // (stamp, weight) of each buffered append stamped below `cap`, by stamp.
+  std::optional<std::int64_t> min_timestamp() const;     // over buffered records
+  std::optional<std::int64_t> median_timestamp() const;  // by weight
+  // Returns the (timestamp, weight) of each buffered append older than `cap`, sorted.
   std::vector<std::pair<std::int64_t, std::uint64_t>> weights_below(std::int64_t cap) const;
-  // Takes every buffered record stamped below `end`, and the lost ranges except those that follow a record
-  // which stays buffered or whose partition was created after the window.
-  WindowPlan cut(const WindowBounds& bounds);
-  // Buffered records stamped from `from` on become unread again, except where the log is known not to hold
-  // them any more.
-  void give_back(std::int64_t from);
-  // Puts lost ranges back that belong to a window still to come.
+  // Removes and returns the records older than bounds.t_end, and the lost ranges. A range is kept for later
+  // if it follows a record that stays buffered, or if its partition was created after the window.
+  WindowPlan take_window(const WindowBounds& bounds);
+  // Drops buffered records at or after `from`, to be reread later. Keeps those known to have left the log.
+  void evict_from(std::int64_t from);
+  // Adds lost ranges for a later window to report.
   void keep_lost(std::vector<LostRange> lost);
-  // Lost ranges that may overlap committed windows. cut() includes those that were not taken.
+  // Lost ranges that may overlap committed windows. take_window() reports any that were not taken.
   void keep_unverified_lost(const OffsetRanges& lost);
   std::vector<RemovedRange> take_unverified_lost() { return std::exchange(unverified_lost_, {}); }
   bool has_unverified_lost() const { return !unverified_lost_.empty(); }
@@ -132,21 +130,21 @@ class PartitionTable {
   void merge_removed(const ChangedRow& row, std::int64_t safe_time, std::int64_t t_prev);
   void check_trimmed(const ChangedRow& row);
   bool follows_buffered(const LostRange& range) const;
-  void lose_unread(Partition& partition);
+  void mark_unread_lost(Partition& partition);
   void count_skipped(const Partition& partition);
   void skip_trimmed(Partition& partition);
   void out_of_range(Partition& partition, const FetchedEntry& entry);
-  bool take_records(Partition& partition, RecordList records, Stamps wanted);
-  void lose(const Partition& partition, std::uint64_t from, std::uint64_t to);
+  bool take_records(Partition& partition, RecordList records, TimeRange wanted);
+  void record_loss(const Partition& partition, std::uint64_t from, std::uint64_t to);
 
   std::unordered_map<std::string, Partition> partitions_;
   std::unordered_map<std::string, CheckpointPosition>
-      restored_;                             // each consumed when discovery names its partition
-  std::unordered_set<Partition*> open_;      // not known up to the last complete pass, or not looked at since
+      restored_;                             // consumed when discovery reports the partition
+  std::unordered_set<Partition*> open_;      // not yet known to be caught up with the last pass
   std::unordered_set<Partition*> buffered_;  // with records in their buffer
   std::vector<LostRange> lost_;
   std::vector<RemovedRange> unverified_lost_;
-  // By id, the end offsets of partitions that this pass found replaced; their tombstones come at its end.
+  // End offsets, by id, of the partitions replaced during this pass. Their tombstones arrive at its end.
   std::unordered_map<std::string, std::uint64_t> replaced_;
   std::uint64_t skipped_ = 0;
   std::uint64_t weight_ = 0;

@@ -6,20 +6,20 @@
 namespace queen::sink {
 namespace {
 
-// Below the size from which the heap maps and unmaps each piece, and little to copy at a split.
+// Small enough to stay below malloc's mmap threshold and to make splits cheap.
 constexpr std::size_t kBlockBytes = 64 << 10;
 
-// In front of a record's two texts. Never leaves the process.
-struct [[gnu::packed]] Head {
+// Precedes each record's transaction id and payload. This format is never persisted.
+struct [[gnu::packed]] RecordHeader {
   std::uint64_t offset;
   std::int64_t ts;
   std::uint32_t id_bytes, payload_bytes;
   lake::Payload payload_kind;
 };
-static_assert(sizeof(Head) == 25);
+static_assert(sizeof(RecordHeader) == 25);
 
 std::size_t packed_bytes(const RecordView& record) {
-  return sizeof(Head) + record.transaction_id.size() + record.payload.size();
+  return sizeof(RecordHeader) + record.transaction_id.size() + record.payload.size();
 }
 
 }  // namespace
@@ -32,7 +32,7 @@ std::uint64_t weight_of(std::string_view partition, const RecordView& record) {
 }
 
 RecordView RecordList::Iterator::operator*() const {
-  Head head;
+  RecordHeader head;
   std::memcpy(&head, block_->bytes.data() + at_, sizeof head);
   const char* const texts = block_->bytes.data() + at_ + sizeof head;
   return {head.offset,
@@ -62,8 +62,9 @@ void RecordList::add_block(std::span<const RecordView> records, std::size_t byte
   block.bytes.reserve(bytes);
   block.records = records.size();
   for (const RecordView& record : records) {
-    const Head head{record.offset, record.ts, static_cast<std::uint32_t>(record.transaction_id.size()),
-                    static_cast<std::uint32_t>(record.payload.size()), record.payload_kind};
+    const RecordHeader head{record.offset, record.ts,
+                            static_cast<std::uint32_t>(record.transaction_id.size()),
+                            static_cast<std::uint32_t>(record.payload.size()), record.payload_kind};
     block.bytes.append(reinterpret_cast<const char*>(&head), sizeof head);
     block.bytes.append(record.transaction_id).append(record.payload);
     block.weight += weight_of("", record);
@@ -93,7 +94,7 @@ RecordList RecordList::split_off(Iterator from) {
   return tail;
 }
 
-RecordList::Iterator RecordList::stamped_from(std::int64_t ts) const {
+RecordList::Iterator RecordList::lower_bound(std::int64_t ts) const {
   const auto above = std::partition_point(blocks_.begin(), blocks_.end(),
                                           [ts](const Block& block) { return (*Iterator(&block)).ts < ts; });
   if (above == blocks_.begin()) return begin();

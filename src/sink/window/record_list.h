@@ -1,5 +1,4 @@
-// Records of one partition on their way from the log to an object, packed so that they take less memory than
-// they weigh in the budget (s3-sink.md 8.1, 18).
+// Buffers the records of one partition, packed so that they use less memory than their budgeted weight.
 #pragma once
 
 #include <cstdint>
@@ -14,22 +13,21 @@
 
 namespace queen::sink {
 
-// One record. Given to a list, its texts are borrowed until the call returns; taken from one, until the list
-// changes.
+// A borrowed record. A RecordList copies views on insertion; the views it returns are valid until it changes.
 struct RecordView {
   std::uint64_t offset = 0;
   std::int64_t ts = 0;  // µs
   std::string_view transaction_id;
-  std::string_view payload;  // empty when payload_kind is null; each text is shorter than 4 GiB
+  std::string_view payload;  // empty for a null payload; both strings are under 4 GiB
   lake::Payload payload_kind = lake::Payload::json;
 };
 
-// What a record counts against the targets and the memory budget: 64 + transactionId + partition name +
-// payload text (4 for a null payload).
+// Returns the bytes charged to the window size and the memory budget: 64 plus the lengths of the transaction
+// id, partition name and payload (4 if null).
 std::uint64_t weight_of(std::string_view partition, const RecordView& record);
 
-// Owns its texts, in blocks of about 64 KiB without room to spare: a record takes its texts and 25 bytes.
-// Lists are joined and split by moving blocks. Not thread-safe.
+// Stores records in exactly sized blocks of about 64 KiB, with 25 bytes of overhead per record. Appending and
+// splitting move whole blocks. Not thread-safe.
 class RecordList {
   struct Block {
     Bytes bytes;  // never empty
@@ -59,23 +57,23 @@ class RecordList {
   };
 
   RecordList() = default;
-  // Copies the texts.
+  // Copies the records' data.
   explicit RecordList(std::span<const RecordView> records);
   RecordList(std::initializer_list<RecordView> records) : RecordList(std::span(records)) {}
 
   void append(RecordList more);
-  // Takes out the records from `from` on. Copies one block at most.
+  // Removes and returns [from, end()). Copies at most one block.
   RecordList split_off(Iterator from);
 
   Iterator begin() const { return Iterator(blocks_.data()); }
   Iterator end() const { return Iterator(blocks_.data() + blocks_.size()); }
-  // The first record stamped at or above `ts`, of a list in stamp order.
-  Iterator stamped_from(std::int64_t ts) const;
+  // Returns the first record at or after `ts`. Requires a list sorted by timestamp.
+  Iterator lower_bound(std::int64_t ts) const;
   bool empty() const { return blocks_.empty(); }
-  // Of a list that is not empty.
+  // Both require a non-empty list.
   RecordView front() const { return *begin(); }
   RecordView back() const;
-  // Each costs a step per block.
+  // Both are linear in the number of blocks.
   std::uint64_t size() const;
   std::uint64_t weight(std::string_view partition) const;
 

@@ -8,7 +8,7 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::uint64_t kProbeBytes = 4096;  // of one record; the broker delivers it whatever its size
+constexpr std::uint64_t kProbeBytes = 4096;  // the broker returns at least one record regardless
 
 }  // namespace
 
@@ -31,23 +31,22 @@ std::optional<std::uint64_t> Seek::result() const {
 }
 
 FetchRequest Seek::request() const {
-  INVARIANT(state_ == State::probing, "a probe of a finished seek in {}", partition_);
+  INVARIANT(state_ == State::probing, "request() called on a finished seek in {}", partition_);
   return FetchRequest{partition_, static_cast<std::uint64_t>(probe_), kProbeBytes};
 }
 
-void Seek::on_answer(const FetchedEntry& entry) {
-  INVARIANT(state_ == State::probing, "an answer for a finished seek in {}", partition_);
+void Seek::on_response(const FetchedEntry& entry) {
+  INVARIANT(state_ == State::probing, "on_response() called on a finished seek in {}", partition_);
   ++probes_;
   if (!entry.error.empty() && entry.error != kErrorOutOfRange)
-    return give_up("the probe answered " + entry.error);
+    return give_up("the probe returned " + entry.error);
   if (entry.error == kErrorOutOfRange) {
     out_of_range(entry);
     return choose();
   }
-  // A valid answer without a record leaves the bracket as it is, so choose() would gallop on past an offset
-  // that was never looked at; the same probe goes out again instead.
+  // An empty response does not narrow the range. Repeat the probe, because choose() would skip this offset.
   if (entry.records.empty()) {
-    if (probes_ >= probes_max_) give_up("no answer within the probes allowed");
+    if (probes_ >= probes_max_) give_up("no record returned within the probe limit");
     return;
   }
   for (const RecordView record : entry.records) narrow(record);
@@ -80,13 +79,14 @@ void Seek::out_of_range(const FetchedEntry& entry) {
   hi_ = std::min(hi_, head_);
 }
 
-// Gallops back from the head while nothing below t is known: most seeks want something recent. Then bisects.
+// Searches backwards in doubling steps until it finds a record before t, because most targets are recent.
+// Then bisects.
 void Seek::choose() {
   if (hi_ <= floor_ || lo_ + 1 >= hi_) {
     state_ = State::found;
     return;
   }
-  if (probes_ >= probes_max_) return give_up("the bracket did not close within the probes allowed");
+  if (probes_ >= probes_max_) return give_up("the search did not converge within the probe limit");
   if (has_lower_) {
     probe_ = lo_ + (hi_ - lo_) / 2;
     return;

@@ -1,5 +1,5 @@
-// Finds the first offset stamped at or above a time, with fetches of one record (s3-sink.md 9). No I/O: the
-// caller makes the probes. Stamps never go back with the offset, so the search is exact.
+// Finds the first offset whose timestamp is at or after a given time. The caller performs the fetches.
+// Timestamps never decrease within a partition, so the result is exact.
 #pragma once
 
 #include <cstdint>
@@ -15,20 +15,20 @@ struct SeekBounds {
   std::int64_t last_offset = -1;
 };
 
-// Protocol: while !finished(): fetch request(), then on_answer(). A probe whose call fails is repeated by the
-// caller (3 tries, 200 ms and 400 ms apart); after that give_up(). Not thread-safe.
+// Until finished(), fetch request() and pass the result to on_response(). The caller retries failed fetches
+// and calls give_up() if they keep failing. Not thread-safe.
 class Seek {
  public:
-  // `t` in µs; nothing stands for minus infinity, which is answered by log_start without a probe.
+  // `t` is in µs. nullopt means minus infinity, which yields log_start without a probe.
   Seek(std::string partition, SeekBounds bounds, std::optional<std::int64_t> t);
 
   bool finished() const { return state_ != State::probing; }
-  // The answer; nothing while probing and after a failure (then the partition is read from its log start).
+  // Returns the offset, or nullopt while probing or after a failure.
   std::optional<std::uint64_t> result() const;
-  const std::string& failure() const { return failure_; }  // a sentence, after a failure
-  // The next probe: one record. Only while !finished().
+  const std::string& failure() const { return failure_; }  // empty unless the seek failed
+  // Returns the next probe. Requires !finished().
   FetchRequest request() const;
-  void on_answer(const FetchedEntry& entry);
+  void on_response(const FetchedEntry& entry);
   void give_up(std::string why);
   int probes() const { return probes_; }
   // 2 × bits(n) + 8 for n retained records.
@@ -42,11 +42,11 @@ class Seek {
 
   std::string partition_;
   std::optional<std::int64_t> t_;
-  std::int64_t floor_;      // log_start as last told
-  std::int64_t head_;       // last offset + 1 as last told
-  std::int64_t lo_, hi_;    // lo_ known below t (floor_ - 1: none), hi_ known at or above it
+  std::int64_t floor_;      // latest known log start
+  std::int64_t head_;       // latest known high watermark
+  std::int64_t lo_, hi_;    // lo_ is before t (floor_ - 1 if unknown); hi_ is at or after t
   bool has_lower_ = false;  // a record below t was seen
-  int gallop_ = 0;          // n of the next gallop step
+  int gallop_ = 0;          // exponent of the next backward step
   std::int64_t probe_ = 0;
   int probes_ = 0, probes_max_ = 0;
   State state_ = State::probing;

@@ -7,8 +7,8 @@
 namespace queen::sink::detail {
 namespace {
 
-// The smallest stamp such that the records strictly below it weigh the target; `cap` when only all records
-// below `cap` do; nothing when even those weigh less.
+// Returns the earliest end, up to `cap`, at which the window reaches its target size, or nullopt if none
+// does.
 std::optional<std::int64_t> size_end(const EngineSettings& settings, const PartitionTable& table,
                                      std::int64_t cap) {
   if (table.weight() < settings.target_bytes) return std::nullopt;
@@ -25,14 +25,14 @@ std::optional<std::int64_t> size_end(const EngineSettings& settings, const Parti
 
 }  // namespace
 
-std::int64_t stamp_minus(std::int64_t a, std::int64_t b) {
+std::int64_t saturating_sub(std::int64_t a, std::int64_t b) {
   std::int64_t out = 0;
   if (a == kNever || a == kForever) return a;
   if (__builtin_sub_overflow(a, b, &out)) return b > 0 ? kNever : kForever;
   return out;
 }
 
-std::int64_t stamp_plus(std::int64_t a, std::int64_t b) {
+std::int64_t saturating_add(std::int64_t a, std::int64_t b) {
   std::int64_t out = 0;
   if (a == kNever || a == kForever) return a;
   if (__builtin_add_overflow(a, b, &out)) return b > 0 ? kForever : kNever;
@@ -50,11 +50,11 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
                            const PartitionTable& table) {
   CloseDecision out;
   out.t_prev = input.t_prev;
-  const auto smallest = table.smallest_stamp();
+  const auto smallest = table.min_timestamp();
   const std::int64_t frontier = input.frontier.value_or(kForever);
   const bool above = planted(PlantedBug::sink_closes_above_safe_time) && frontier >= input.safe_time;
-  const std::int64_t known = above ? stamp_plus(input.safe_time, settings.guard_us)
-                                   : std::min(stamp_minus(input.safe_time, settings.guard_us), frontier);
+  const std::int64_t known = above ? saturating_add(input.safe_time, settings.guard_us)
+                                   : std::min(saturating_sub(input.safe_time, settings.guard_us), frontier);
   while (true) {
     const auto boundary = boundary_of(settings.align, out.t_prev, smallest);
     const std::int64_t cap = std::min(known, boundary.value_or(kForever));
@@ -68,7 +68,7 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
       continue;
     }
     const bool old =
-        out.t_prev == kNever || input.safe_time >= stamp_plus(out.t_prev, settings.max_window_us);
+        out.t_prev == kNever || input.safe_time >= saturating_add(out.t_prev, settings.max_window_us);
     const bool reading = input.reading_from && *input.reading_from <= cap;
     const bool by_age = old && !reading;
     const auto by_size = size_end(settings, table, cap);

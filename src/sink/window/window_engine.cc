@@ -20,9 +20,9 @@ WindowEngine::~WindowEngine() = default;
 std::vector<Action> WindowEngine::take_actions() {
   State& s = *state_;
   std::vector<Action> actions;
-  if (s.missing || s.owed) return actions;
+  if (s.missing || s.awaiting_completion) return actions;
   if (s.next_checkpoint) {
-    s.owed = true;
+    s.awaiting_completion = true;
     actions.emplace_back(CheckpointAction{*std::exchange(s.next_checkpoint, std::nullopt)});
     return actions;
   }
@@ -31,7 +31,7 @@ std::vector<Action> WindowEngine::take_actions() {
     actions.push_back(s.commit_step());
     return actions;
   }
-  s.note_complete();
+  s.update_complete_through();
   if (s.draining) return actions;
   s.schedule_seeks(actions);
   s.schedule_fetches(actions);
@@ -46,16 +46,16 @@ const std::optional<Intent>& WindowEngine::redo() const {
 
 void WindowEngine::adopt_finished() {
   State& s = *state_;
-  INVARIANT(s.redo.has_value(), "a finished upload is taken over, but no window is being redone");
+  INVARIANT(s.redo.has_value(), "adopt_finished() called without a redo");
   INVARIANT(s.phase == EngineState::filling || s.phase == EngineState::upload,
-            "a finished upload is taken over in phase {}", static_cast<int>(s.phase));
-  // What was read of the window already is in its objects.
+            "adopt_finished() called in phase {}", static_cast<int>(s.phase));
+  // Discard the window's buffered records, which the uploaded objects already contain.
   if (s.phase == EngineState::filling) s.begin_closing(s.redo->bounds);
-  // Its manifest knows nothing of what was lost since: the next one tells.
+  // The adopted manifest lacks the losses found since it was written, so the next one reports them.
   s.table.keep_unverified_lost(std::exchange(s.closing_lost, {}));
   s.plan.reset();
   s.phase = EngineState::commit;
-  s.owed = false;
+  s.awaiting_completion = false;
 }
 
 void WindowEngine::on_discovered(const ChangedPage& page) {
@@ -66,34 +66,35 @@ void WindowEngine::on_discovery_failed() {
   state_->pass.restart();
 }
 
-void WindowEngine::on_fetched(std::uint64_t call, FetchResponse answer) {
+void WindowEngine::on_fetched(std::uint64_t call, FetchResponse response) {
   State& s = *state_;
   const auto found = s.calls.find(call);
-  INVARIANT(found != s.calls.end(), "an answer to fetch call {}, which is not out", call);
-  if (answer.entries.size() != found->second.asked.size()) return on_fetch_failed(call);
-  const State::Call asked = std::move(found->second);
+  INVARIANT(found != s.calls.end(), "response for unknown fetch call {}", call);
+  if (response.entries.size() != found->second.partitions.size()) return on_fetch_failed(call);
+  const State::Call completed = std::move(found->second);
   s.calls.erase(found);
-  for (std::size_t i = 0; i < asked.asked.size(); ++i) {
-    const auto& [partition, generation] = asked.asked[i];
-    s.table.absorb(*partition, generation, std::move(answer.entries[i]), s.wanted(), asked.issued_at);
+  for (std::size_t i = 0; i < completed.partitions.size(); ++i) {
+    const auto& [partition, generation] = completed.partitions[i];
+    s.table.apply_fetch(*partition, generation, std::move(response.entries[i]), s.wanted(),
+                        completed.issued_at);
   }
-  s.note_complete();
+  s.update_complete_through();
 }
 
 void WindowEngine::on_fetch_failed(std::uint64_t call) {
   State& s = *state_;
   const auto found = s.calls.find(call);
-  INVARIANT(found != s.calls.end(), "a failure of fetch call {}, which is not out", call);
-  for (const auto& [partition, generation] : found->second.asked) s.table.release(*partition);
+  INVARIANT(found != s.calls.end(), "failure for unknown fetch call {}", call);
+  for (const auto& [partition, generation] : found->second.partitions) s.table.release(*partition);
   s.calls.erase(found);
 }
 
-void WindowEngine::on_sought(std::uint64_t seek, std::optional<std::uint64_t> offset) {
+void WindowEngine::on_seek_done(std::uint64_t seek, std::optional<std::uint64_t> offset) {
   State& s = *state_;
   const auto found = s.seeks.find(seek);
-  INVARIANT(found != s.seeks.end(), "an answer to seek {}, which is not out", seek);
-  const auto [partition, generation] = found->second.asked.front();
-  s.table.place(*partition, generation, offset, found->second.issued_at);
+  INVARIANT(found != s.seeks.end(), "result for unknown seek {}", seek);
+  const auto [partition, generation] = found->second.partitions.front();
+  s.table.apply_seek(*partition, generation, offset, found->second.issued_at);
   s.seeks.erase(found);
 }
 
@@ -110,13 +111,14 @@ void WindowEngine::on_committed() {
 }
 
 void WindowEngine::on_checkpoint_done() {
-  INVARIANT(state_->owed && state_->phase == EngineState::filling, "no checkpoint is being written");
-  state_->owed = false;
+  INVARIANT(state_->awaiting_completion && state_->phase == EngineState::filling,
+            "no checkpoint is being written");
+  state_->awaiting_completion = false;
 }
 
-void WindowEngine::on_idle_over() {
+void WindowEngine::on_idle_done() {
   State& s = *state_;
-  s.idle_out = false;
+  s.idle_pending = false;
   s.pass.cadence_due = true;
   s.pass.parked = false;
   s.table.unpark_all();
@@ -161,7 +163,7 @@ bool WindowEngine::accounted_for(std::int64_t ts) const {
   return ts < state_->committed_end || state_->all_committed();
 }
 std::optional<Baseline> WindowEngine::baseline(std::int64_t created_before) const {
-  if (state_->pass.completed == 0 || !state_->t_prev || !state_->table.wanting_seek().empty())
+  if (state_->pass.completed == 0 || !state_->t_prev || !state_->table.seek_candidates().empty())
     return std::nullopt;
   return state_->table.baseline(created_before);
 }
@@ -183,13 +185,13 @@ std::uint64_t WindowEngine::complete_passes() const {
 }
 
 std::optional<std::int64_t> WindowEngine::complete_through() const {
-  state_->note_complete();
+  state_->update_complete_through();
   return state_->complete_through;
 }
 
 EngineStatus WindowEngine::status() const {
   State& s = *state_;
-  s.note_complete();
+  s.update_complete_through();
   EngineStatus out;
   out.state = s.phase;
   out.k = s.k;
@@ -197,7 +199,7 @@ EngineStatus WindowEngine::status() const {
   out.complete_through = s.complete_through;
   out.safe_time = s.pass.highest_safe;
   if (out.complete_through && out.safe_time)
-    out.lag_us = std::max<std::int64_t>(0, detail::stamp_minus(*out.safe_time, *out.complete_through));
+    out.lag_us = std::max<std::int64_t>(0, detail::saturating_sub(*out.safe_time, *out.complete_through));
   out.redo = s.redo.has_value();
   out.buffered_weight = s.table.weight();
   out.closed_weight = s.plan ? s.plan->weight : 0;

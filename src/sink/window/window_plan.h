@@ -1,4 +1,4 @@
-// A closed window: its records in object order, ready to be written (s3-sink.md 8.6).
+// A closed window: its records in object order, ready to be written.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// LMDB handles that close themselves, and its error codes as ours.
+// RAII wrappers and error mapping for LMDB.
 #pragma once
 
 #include <lmdb.h>
@@ -32,14 +32,12 @@ inline BytesView to_view(const MDB_val& value) {
   return {static_cast<const char*>(value.mv_data), value.mv_size};
 }
 
-// full: no room in the map or on the volume; corrupt: LMDB found its own structure wrong; unavailable: the
-// rest.
+// Maps `code` to full (map or volume), corrupt (invalid LMDB structure) or unavailable (all others).
 Error lmdb_error(int code, std::string_view doing, const std::string& path);
 
-// Opens `directory`/data.mdb with full sync; makes it when it is not there. Errors: corrupt (LMDB cannot use
-// it: names path and cause).
+// Opens or creates `directory`/data.mdb with synchronous commits. Errors: corrupt (names the path and cause).
 Result<Env> open_env(const std::string& directory, std::uint64_t map_bytes);
-// A map size that LMDB takes as it is.
+// Rounds a map size up to a multiple of 64 KiB.
 std::uint64_t rounded_map(std::uint64_t bytes);
 
 }  // namespace queen::store::detail

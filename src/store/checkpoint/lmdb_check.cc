@@ -64,29 +64,29 @@ struct Meta {
 
 struct Node {
   std::uint16_t flags = 0;
-  std::uint64_t child = 0;  // of a branch
+  std::uint64_t child = 0;  // branch nodes only
   BytesView key;
-  std::uint64_t data_bytes = 0;  // of a leaf
-  BytesView data;                // as far as it lies in the page
+  std::uint64_t data_bytes = 0;  // leaf nodes only
+  BytesView data;                // the inline value, or an overflow page number
 };
 
-// What to do with the values of a tree.
-enum class Holds : std::uint8_t { rows, trees, free_pages };
+// The kind of values that a B-tree holds.
+enum class TreeKind : std::uint8_t { rows, trees, free_pages };
 
-class FileWalk {
+class FileChecker {
  public:
-  FileWalk(std::string path, LmdbVisitor* visitor) : path_(std::move(path)), visitor_(visitor) {}
-  ~FileWalk() {
+  FileChecker(std::string path, LmdbVisitor* visitor) : path_(std::move(path)), visitor_(visitor) {}
+  ~FileChecker() {
     if (fd_ >= 0) ::close(fd_);
   }
-  FileWalk(const FileWalk&) = delete;
-  FileWalk& operator=(const FileWalk&) = delete;
+  FileChecker(const FileChecker&) = delete;
+  FileChecker& operator=(const FileChecker&) = delete;
 
-  Result<LmdbFacts> run();
+  Result<LmdbFileInfo> run();
 
  private:
-  Error damaged(std::string_view cause, int sys_errno = 0) const {
-    // A damaged name is not printed.
+  Error corruption(std::string_view cause, int sys_errno = 0) const {
+    // Print the table name only if it is valid.
     const std::string where =
         std::ranges::count(kKeyspaceNames, table_) > 0 ? " (in table " + table_ + ")" : "";
     return {Errc::corrupt, fmt::format("{} cannot be opened: {}{}", path_, cause, where), sys_errno};
@@ -98,57 +98,57 @@ class FileWalk {
   Status claim(std::uint64_t first, std::uint64_t pages);
   Result<Bytes> read_page(std::uint64_t number);
   Result<Node> read_node(BytesView page, std::size_t index, bool leaf, std::uint64_t number) const;
-  Status walk(const Tree& tree, Holds holds);
+  Status walk(const Tree& tree, TreeKind kind);
   Status walk_table(const Tree& tree);
-  Status walk_page(std::uint64_t number, std::uint16_t levels, Holds holds, std::uint64_t& entries);
-  bool separates(BytesView key, Holds holds);
+  Status walk_page(std::uint64_t number, std::uint16_t levels, TreeKind kind, std::uint64_t& entries);
+  bool separates(BytesView key, TreeKind kind);
   Result<std::vector<Node>> read_nodes(BytesView page, bool leaf, std::uint64_t number) const;
-  Status walk_branch(const std::vector<Node>& nodes, std::uint64_t number, std::uint16_t levels, Holds holds,
-                     std::uint64_t& entries);
-  Status walk_leaf(const Node& node, Holds holds);
+  Status walk_branch(const std::vector<Node>& nodes, std::uint64_t number, std::uint16_t levels,
+                     TreeKind kind, std::uint64_t& entries);
+  Status walk_leaf(const Node& node, TreeKind kind);
   Result<Bytes> value_of(const Node& node);
   Status check_free_pages() const;
-  // What is done about damage found in a page.
-  Status judge(Status found, std::uint64_t page);
+  // Passes an error to the visitor, if any, which decides whether the walk continues.
+  Status report(Status found, std::uint64_t page);
 
   std::string path_;
-  LmdbVisitor* visitor_;      // nullptr: the first damage stops the walk
-  Bytes table_;               // whose rows are walked
-  std::uint64_t judged_ = 0;  // damages that did not stop it
+  LmdbVisitor* visitor_;               // if null, the first error stops the walk
+  Bytes table_;                        // current table
+  std::uint64_t errors_reported_ = 0;  // errors passed to the visitor
   int fd_ = -1;
   std::uint64_t file_bytes_ = 0;
   std::uint64_t page_bytes_ = 0;
   std::uint64_t last_page_ = 0;
-  Bytes last_key_;   // of the tree that is walked, so far
-  Bytes lower_key_;  // no key from here on may be below
+  Bytes last_key_;   // last key seen in the current tree
+  Bytes lower_key_;  // lower bound for subsequent keys
   std::vector<bool> seen_;
   std::vector<std::uint64_t> free_;
 };
 
-Status FileWalk::open() {
+Status FileChecker::open() {
   fd_ = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd_ < 0) return damaged(std::generic_category().message(errno), errno);
-  struct stat facts{};
-  if (::fstat(fd_, &facts) != 0) return damaged(std::generic_category().message(errno), errno);
-  if (!S_ISREG(facts.st_mode)) return damaged("it is not a file");
-  file_bytes_ = static_cast<std::uint64_t>(facts.st_size);
+  if (fd_ < 0) return corruption(std::generic_category().message(errno), errno);
+  struct stat info{};
+  if (::fstat(fd_, &info) != 0) return corruption(std::generic_category().message(errno), errno);
+  if (!S_ISREG(info.st_mode)) return corruption("it is not a file");
+  file_bytes_ = static_cast<std::uint64_t>(info.st_size);
   return {};
 }
 
-Status FileWalk::read_at(std::uint64_t offset, std::size_t bytes, Bytes& into) const {
+Status FileChecker::read_at(std::uint64_t offset, std::size_t bytes, Bytes& into) const {
   into.resize(bytes);
   std::size_t done = 0;
   while (done < bytes) {
     const ssize_t got = ::pread(fd_, into.data() + done, bytes - done, static_cast<off_t>(offset + done));
     if (got < 0 && errno == EINTR) continue;
-    if (got < 0) return damaged(std::generic_category().message(errno), errno);
-    if (got == 0) return damaged(fmt::format("it is truncated: it ends at byte {}", offset + done));
+    if (got < 0) return corruption(std::generic_category().message(errno), errno);
+    if (got == 0) return corruption(fmt::format("it is truncated: it ends at byte {}", offset + done));
     done += static_cast<std::size_t>(got);
   }
   return {};
 }
 
-Result<Meta> FileWalk::read_meta(std::uint64_t page) {
+Result<Meta> FileChecker::read_meta(std::uint64_t page) {
   Bytes bytes;
   if (auto read = read_at(page * page_bytes_, kMetaBytes, bytes); !read) return read.error();
   ByteReader reader(BytesView(bytes).substr(8));
@@ -157,9 +157,9 @@ Result<Meta> FileWalk::read_meta(std::uint64_t page) {
   reader.take(4);
   const auto magic = reader.le<std::uint32_t>();
   const auto version = reader.le<std::uint32_t>();
-  if ((flags & kMeta) == 0 || magic != kMagic) return damaged("it is not an LMDB file");
+  if ((flags & kMeta) == 0 || magic != kMagic) return corruption("it is not an LMDB file");
   if (version != kDataVersion)
-    return damaged(fmt::format("LMDB data version {} is not {}", version, kDataVersion));
+    return corruption(fmt::format("LMDB data version {} is not {}", version, kDataVersion));
   reader.take(16);  // address and size of the map
   Meta out;
   out.free_pages = read_tree(reader.take(kTreeBytes));
@@ -167,58 +167,60 @@ Result<Meta> FileWalk::read_meta(std::uint64_t page) {
   out.last_page = reader.le<std::uint64_t>();
   out.transaction = reader.le<std::uint64_t>();
   if (out.free_pages.flags != kIntegerKey || out.main.flags != 0)
-    return damaged(fmt::format("meta page {} is damaged: flags {:#x} and {:#x}", page, out.free_pages.flags,
-                               out.main.flags));
+    return corruption(fmt::format("meta page {} is damaged: flags {:#x} and {:#x}", page,
+                                  out.free_pages.flags, out.main.flags));
   return out;
 }
 
-Result<Meta> FileWalk::newest_meta() {
+Result<Meta> FileChecker::newest_meta() {
   const auto first = read_meta(0);
   if (!first) return first.error();
   page_bytes_ = first->free_pages.pad;
   if (page_bytes_ < 512 || page_bytes_ > 65536 || (page_bytes_ & (page_bytes_ - 1)) != 0)
-    return damaged(fmt::format("page size {} is impossible", page_bytes_));
+    return corruption(fmt::format("page size {} is invalid", page_bytes_));
   const auto second = read_meta(1);
   if (!second) return second.error();
-  if (second->free_pages.pad != page_bytes_) return damaged("its two meta pages differ in page size");
-  // Transactions write the two in turn, by their lowest bit; a new file has none in either. Other numbers are
-  // damage that would make LMDB take the older page for the newer.
+  if (second->free_pages.pad != page_bytes_) return corruption("its two meta pages differ in page size");
+  // Transaction n writes meta page n % 2, and both ids are 0 in a new file. Any other combination is
+  // corruption that could make LMDB select the older page.
   const std::uint64_t even = first->transaction;
   const std::uint64_t odd = second->transaction;
-  const bool made = even == 0 && odd == 0;
-  if (!made && (even % 2 != 0 || odd % 2 != 1 || (even + 1 != odd && odd + 1 != even)))
-    return damaged(fmt::format("its meta pages are damaged: transactions {} and {}", even, odd));
+  const bool is_new = even == 0 && odd == 0;
+  if (!is_new && (even % 2 != 0 || odd % 2 != 1 || (even + 1 != odd && odd + 1 != even)))
+    return corruption(fmt::format("its meta pages are damaged: transactions {} and {}", even, odd));
   const Meta newest = second->transaction > first->transaction ? *second : *first;
   if (newest.last_page < 1 || newest.last_page > (std::uint64_t{1} << 47) / page_bytes_)
-    return damaged(fmt::format("last page {} is impossible", newest.last_page));
+    return corruption(fmt::format("last page {} is invalid", newest.last_page));
   return newest;
 }
 
-// A page belongs to one place: a second claim is a loop or a cross link.
-Status FileWalk::claim(std::uint64_t first, std::uint64_t pages) {
+// Marks pages as visited. A second visit indicates a cycle or a cross-link.
+Status FileChecker::claim(std::uint64_t first, std::uint64_t pages) {
   if (first < 2 || first > last_page_ || pages == 0 || pages > last_page_ - first + 1)
-    return damaged(fmt::format("page {} is outside of its {} pages", first, last_page_ + 1));
+    return corruption(fmt::format("page {} is outside of its {} pages", first, last_page_ + 1));
   if (first + pages > seen_.size())
-    return damaged(fmt::format("it is truncated: page {} of {} bytes lies beyond its end at byte {}",
-                               first + pages - 1, page_bytes_, file_bytes_));
+    return corruption(fmt::format("it is truncated: page {} of {} bytes lies beyond its end at byte {}",
+                                  first + pages - 1, page_bytes_, file_bytes_));
   for (std::uint64_t page = first; page < first + pages; ++page) {
-    if (seen_[page]) return damaged(fmt::format("page {} is in use twice", page));
+    if (seen_[page]) return corruption(fmt::format("page {} is referenced twice", page));
     seen_[page] = true;
   }
   return {};
 }
 
-Result<Bytes> FileWalk::read_page(std::uint64_t number) {
+Result<Bytes> FileChecker::read_page(std::uint64_t number) {
   if (auto claimed = claim(number, 1); !claimed) return claimed.error();
   Bytes page;
   if (auto read = read_at(number * page_bytes_, page_bytes_, page); !read) return read.error();
   if (load_le<std::uint64_t>(page.data()) != number)
-    return damaged(fmt::format("page {} carries number {}", number, load_le<std::uint64_t>(page.data())));
+    return corruption(
+        fmt::format("page {} has page number {} in its header", number, load_le<std::uint64_t>(page.data())));
   return page;
 }
 
-Result<Node> FileWalk::read_node(BytesView page, std::size_t index, bool leaf, std::uint64_t number) const {
-  const auto broken = [&] { return damaged(fmt::format("node {} of page {} is damaged", index, number)); };
+Result<Node> FileChecker::read_node(BytesView page, std::size_t index, bool leaf,
+                                    std::uint64_t number) const {
+  const auto broken = [&] { return corruption(fmt::format("node {} of page {} is damaged", index, number)); };
   const auto lower = load_le<std::uint16_t>(page.data() + 12);
   const auto at = load_le<std::uint16_t>(page.data() + kPageHeaderBytes + index * 2);
   if (at < lower || at + kNodeHeaderBytes > page.size() || at % 2 != 0) return broken();
@@ -239,8 +241,8 @@ Result<Node> FileWalk::read_node(BytesView page, std::size_t index, bool leaf, s
   return out;
 }
 
-// The whole value, from overflow pages when it is big.
-Result<Bytes> FileWalk::value_of(const Node& node) {
+// Reads the value, following overflow pages.
+Result<Bytes> FileChecker::value_of(const Node& node) {
   if ((node.flags & kNodeBig) == 0) return Bytes(node.data);
   const auto first = load_le<std::uint64_t>(node.data.data());
   const std::uint64_t pages = (kPageHeaderBytes + node.data_bytes + page_bytes_ - 1) / page_bytes_;
@@ -249,60 +251,61 @@ Result<Bytes> FileWalk::value_of(const Node& node) {
   if (auto read = read_at(first * page_bytes_, kPageHeaderBytes, head); !read) return read.error();
   if (load_le<std::uint64_t>(head.data()) != first || load_le<std::uint16_t>(head.data() + 10) != kOverflow ||
       load_le<std::uint32_t>(head.data() + 12) != pages)
-    return damaged(fmt::format("overflow page {} is damaged", first));
+    return corruption(fmt::format("overflow page {} is damaged", first));
   Bytes value;
   if (auto read = read_at(first * page_bytes_ + kPageHeaderBytes, node.data_bytes, value); !read)
     return read.error();
   return value;
 }
 
-Status FileWalk::walk_leaf(const Node& node, Holds holds) {
-  if (((node.flags & kNodeTree) != 0) != (holds == Holds::trees)) return damaged("a table lies among rows");
-  if (holds == Holds::rows && (node.flags & kNodeBig) == 0) {
+Status FileChecker::walk_leaf(const Node& node, TreeKind kind) {
+  if (((node.flags & kNodeTree) != 0) != (kind == TreeKind::trees))
+    return corruption("a node has the wrong type for its tree");
+  if (kind == TreeKind::rows && (node.flags & kNodeBig) == 0) {
     if (visitor_ != nullptr) visitor_->row(table_, node.key, node.data);
     return {};
   }
   auto value = value_of(node);
   if (!value) return value.error();
-  if (holds == Holds::rows) {
+  if (kind == TreeKind::rows) {
     if (visitor_ != nullptr) visitor_->row(table_, node.key, *value);
     return {};
   }
-  if (holds == Holds::trees) {
-    if (value->size() != kTreeBytes) return damaged("a table's root is damaged");
+  if (kind == TreeKind::trees) {
+    if (value->size() != kTreeBytes) return corruption("a table's root is damaged");
     const Tree tree = read_tree(*value);
-    if (tree.flags != 0) return damaged(fmt::format("a table has flags {:#x}", tree.flags));
+    if (tree.flags != 0) return corruption(fmt::format("a table has flags {:#x}", tree.flags));
     table_ = node.key;
     return walk_table(tree);
   }
   ByteReader reader(*value);
   const auto count = reader.le<std::uint64_t>();
-  if (!reader.ok() || reader.left() / 8 < count) return damaged("its list of free pages is damaged");
+  if (!reader.ok() || reader.left() / 8 < count) return corruption("its list of free pages is damaged");
   for (std::uint64_t i = 0; i < count; ++i) free_.push_back(reader.le<std::uint64_t>());
   return {};
 }
 
-// The key of a branch's node is above all keys before it and not above those in it. A wrong one does not
-// change what a load reads, but the next write of a key would go to the wrong page.
-bool FileWalk::separates(BytesView key, Holds holds) {
-  if (holds == Holds::free_pages) return true;  // those are numbers, and the list is verified whole
+// A separator must be greater than all preceding keys and at most the first key of its subtree. A bad one
+// does not affect loading, but would send a later write to the wrong page.
+bool FileChecker::separates(BytesView key, TreeKind kind) {
+  if (kind == TreeKind::free_pages) return true;  // keys are integers; see check_free_pages()
   if (key <= last_key_ || key < lower_key_) return false;
   lower_key_.assign(key);
   return true;
 }
 
-// LMDB keeps the nodes of a page packed at its end: one that is not there, or leaves a gap, is damage, and a
-// wrong header would let the next write run over nodes.
-Result<std::vector<Node>> FileWalk::read_nodes(BytesView page, bool leaf, std::uint64_t number) const {
+// LMDB packs nodes contiguously at the end of a page. Verify this, because a bad header would let the next
+// write overwrite nodes.
+Result<std::vector<Node>> FileChecker::read_nodes(BytesView page, bool leaf, std::uint64_t number) const {
   const auto flags = load_le<std::uint16_t>(page.data() + 10);
   const auto lower = load_le<std::uint16_t>(page.data() + 12);
   const auto upper = load_le<std::uint16_t>(page.data() + 14);
   if (flags != (leaf ? kLeaf : kBranch))
-    return damaged(fmt::format("page {} has flags {:#x}", number, flags));
+    return corruption(fmt::format("page {} has flags {:#x}", number, flags));
   if (lower < kPageHeaderBytes || lower % 2 != 0 || lower > upper || upper > page.size())
-    return damaged(fmt::format("the header of page {} is damaged", number));
+    return corruption(fmt::format("the header of page {} is damaged", number));
   const std::size_t count = (lower - kPageHeaderBytes) / 2;
-  if (count < (leaf ? 1 : 2)) return damaged(fmt::format("page {} has {} nodes", number, count));
+  if (count < (leaf ? 1 : 2)) return corruption(fmt::format("page {} has {} nodes", number, count));
   std::vector<Node> out;
   out.reserve(count);
   std::size_t bytes = 0;
@@ -316,106 +319,109 @@ Result<std::vector<Node>> FileWalk::read_nodes(BytesView page, bool leaf, std::u
     out.push_back(*node);
   }
   if (first != upper || bytes != page.size() - upper)
-    return damaged(fmt::format("the nodes of page {} do not fill it from byte {} on", number, upper));
+    return corruption(fmt::format("the nodes of page {} are not contiguous from byte {}", number, upper));
   return out;
 }
 
-Status FileWalk::walk_page(std::uint64_t number, std::uint16_t levels, Holds holds, std::uint64_t& entries) {
+Status FileChecker::walk_page(std::uint64_t number, std::uint16_t levels, TreeKind kind,
+                              std::uint64_t& entries) {
   const auto page = read_page(number);
   if (!page) return page.error();
   const bool leaf = levels == 1;
   const auto nodes = read_nodes(*page, leaf, number);
   if (!nodes) return nodes.error();
-  if (!leaf) return walk_branch(*nodes, number, levels, holds, entries);
-  if (holds != Holds::free_pages) {
+  if (!leaf) return walk_branch(*nodes, number, levels, kind, entries);
+  if (kind != TreeKind::free_pages) {
     if (nodes->front().key < lower_key_)
-      return damaged(fmt::format("the first key of page {} is below its branch's", number));
+      return corruption(fmt::format("the first key of page {} is less than its separator", number));
     last_key_.assign(nodes->back().key);
   }
   for (const Node& node : *nodes)
-    if (Status walked = judge(walk_leaf(node, holds), number); !walked) return walked;
+    if (Status walked = report(walk_leaf(node, kind), number); !walked) return walked;
   entries += nodes->size();
   return {};
 }
 
-Status FileWalk::walk_branch(const std::vector<Node>& nodes, std::uint64_t number, std::uint16_t levels,
-                             Holds holds, std::uint64_t& entries) {
+Status FileChecker::walk_branch(const std::vector<Node>& nodes, std::uint64_t number, std::uint16_t levels,
+                                TreeKind kind, std::uint64_t& entries) {
   for (std::size_t i = 0; i < nodes.size(); ++i) {
     Status walked;
-    if (i != 0 && !separates(nodes[i].key, holds))
-      walked =
-          judge(damaged(fmt::format("node {} of page {} does not separate its keys", i, number)), number);
+    if (i != 0 && !separates(nodes[i].key, kind))
+      walked = report(corruption(fmt::format("node {} of page {} has an out-of-order separator", i, number)),
+                      number);
     if (!walked) return walked;
     const auto below = static_cast<std::uint16_t>(levels - 1);
-    walked = judge(walk_page(nodes[i].child, below, holds, entries), nodes[i].child);
+    walked = report(walk_page(nodes[i].child, below, kind, entries), nodes[i].child);
     if (!walked) return walked;
   }
   return {};
 }
 
-Status FileWalk::walk(const Tree& tree, Holds holds) {
+Status FileChecker::walk(const Tree& tree, TreeKind kind) {
   if (tree.root == kNoPage) {
-    if (tree.entries != 0) return damaged("a table with rows has no pages");
+    if (tree.entries != 0) return corruption("a table with rows has no pages");
     return {};
   }
   if (tree.depth < 1 || tree.depth > kDepthMax)
-    return damaged(fmt::format("a table is {} levels deep", tree.depth));
+    return corruption(fmt::format("a table is {} levels deep", tree.depth));
   std::uint64_t entries = 0;
-  const std::uint64_t judged_before = judged_;
-  if (auto walked = judge(walk_page(tree.root, tree.depth, holds, entries), tree.root); !walked)
+  const std::uint64_t errors_before = errors_reported_;
+  if (auto walked = report(walk_page(tree.root, tree.depth, kind, entries), tree.root); !walked)
     return walked;
-  if (entries != tree.entries && judged_ == judged_before)
-    return damaged(fmt::format("a table says it has {} rows and has {}", tree.entries, entries));
+  if (entries != tree.entries && errors_reported_ == errors_before)
+    return corruption(
+        fmt::format("a table header records {} rows, but {} were found", tree.entries, entries));
   return {};
 }
 
-// In the middle of the walk over the tree that names it.
-Status FileWalk::walk_table(const Tree& tree) {
+// Walks a named table, preserving the key bounds of the enclosing walk.
+Status FileChecker::walk_table(const Tree& tree) {
   const Bytes last = std::exchange(last_key_, {});
   const Bytes lower = std::exchange(lower_key_, {});
-  const Status walked = walk(tree, Holds::rows);
+  const Status walked = walk(tree, TreeKind::rows);
   last_key_ = last;
   lower_key_ = lower;
   table_.clear();
   return walked;
 }
 
-Status FileWalk::judge(Status found, std::uint64_t page) {
+Status FileChecker::report(Status found, std::uint64_t page) {
   if (found || visitor_ == nullptr) return found;
-  ++judged_;
-  return visitor_->damaged(std::move(found).error(), page * page_bytes_);
+  ++errors_reported_;
+  return visitor_->on_corruption(std::move(found).error(), page * page_bytes_);
 }
 
-Status FileWalk::check_free_pages() const {
+Status FileChecker::check_free_pages() const {
   for (const std::uint64_t page : free_) {
-    if (page < 2 || page > last_page_) return damaged(fmt::format("free page {} does not exist", page));
-    if (page < seen_.size() && seen_[page]) return damaged(fmt::format("page {} is free and in use", page));
+    if (page < 2 || page > last_page_) return corruption(fmt::format("free page {} does not exist", page));
+    if (page < seen_.size() && seen_[page])
+      return corruption(fmt::format("page {} is free and in use", page));
   }
   return {};
 }
 
-Result<LmdbFacts> FileWalk::run() {
+Result<LmdbFileInfo> FileChecker::run() {
   if (auto opened = open(); !opened) return opened.error();
   const auto meta = newest_meta();
   if (!meta) return meta.error();
   last_page_ = meta->last_page;
   seen_.resize(file_bytes_ / page_bytes_);
   const std::uint64_t meta_page = meta->transaction % 2;
-  if (auto walked = judge(walk(meta->free_pages, Holds::free_pages), meta_page); !walked)
+  if (auto walked = report(walk(meta->free_pages, TreeKind::free_pages), meta_page); !walked)
     return walked.error();
-  if (auto walked = judge(walk(meta->main, Holds::trees), meta_page); !walked) return walked.error();
-  if (auto checked = judge(check_free_pages(), meta_page); !checked) return checked.error();
-  return LmdbFacts{page_bytes_, last_page_, meta->transaction};
+  if (auto walked = report(walk(meta->main, TreeKind::trees), meta_page); !walked) return walked.error();
+  if (auto checked = report(check_free_pages(), meta_page); !checked) return checked.error();
+  return LmdbFileInfo{page_bytes_, last_page_, meta->transaction};
 }
 
 }  // namespace
 
-Result<LmdbFacts> check_lmdb_file(const std::string& path) {
-  return FileWalk(path, nullptr).run();
+Result<LmdbFileInfo> check_lmdb_file(const std::string& path) {
+  return FileChecker(path, nullptr).run();
 }
 
-Result<LmdbFacts> walk_lmdb_file(const std::string& path, LmdbVisitor& visitor) {
-  return FileWalk(path, &visitor).run();
+Result<LmdbFileInfo> walk_lmdb_file(const std::string& path, LmdbVisitor& visitor) {
+  return FileChecker(path, &visitor).run();
 }
 
 }  // namespace queen::store::detail

@@ -1,7 +1,6 @@
-// Looks over an LMDB file before LMDB maps it. LMDB trusts its pages: a file that was cut short ends the
-// process with a bus error, a damaged page with a wild read, and a damaged list of free pages overwrites live
-// ones at the next write. So every reachable page is read and its structure verified first; what the pages
-// hold is verified by row checksums.
+// Validates an LMDB file before it is mapped. LMDB trusts its pages: truncation causes SIGBUS, a corrupt page
+// causes out-of-bounds reads, and a corrupt freelist overwrites live data. This checks the structure of every
+// reachable page; row checksums cover the contents.
 #pragma once
 
 #include <cstdint>
@@ -12,27 +11,26 @@
 
 namespace queen::store::detail {
 
-struct LmdbFacts {
+struct LmdbFileInfo {
   std::uint64_t page_bytes = 0;
   std::uint64_t last_page = 0;
-  std::uint64_t transaction = 0;  // 0: nothing has been written since the file was made
+  std::uint64_t transaction = 0;  // 0 if nothing was ever committed
 };
 
-// Who wants to see what the walk finds.
+// Receives the rows and errors found by walk_lmdb_file().
 class LmdbVisitor {
  public:
   virtual ~LmdbVisitor() = default;
-  // A row of a table as it lies there; all is borrowed until return. Rows of one table come in the order of
-  // the file.
+  // Called for each row in stored order. The arguments are valid only during the call.
   virtual void row(BytesView table, BytesView key, BytesView stored) = 0;
-  // Damage at `position` of the file. The error to stop with, or nothing to go on with the next page.
-  virtual Status damaged(Error error, std::uint64_t position) = 0;
+  // Called for corruption at byte `position`. Return an error to stop, or success to continue.
+  virtual Status on_corruption(Error error, std::uint64_t position) = 0;
 };
 
-// Reads the file once, page by page, and changes nothing. Errors: corrupt, naming the path and the cause.
-Result<LmdbFacts> check_lmdb_file(const std::string& path);
-// The same, with a visitor that decides about damage. What lies below a damaged page is not seen. Errors:
-// what the visitor stops with; corrupt for a file without a usable meta page.
-Result<LmdbFacts> walk_lmdb_file(const std::string& path, LmdbVisitor& visitor);
+// Reads each reachable page once without modifying the file. Errors: corrupt (names the path and cause).
+Result<LmdbFileInfo> check_lmdb_file(const std::string& path);
+// Like check_lmdb_file(), but reports to `visitor` and skips the subtrees of corrupt pages. Returns the
+// visitor's error, or corrupt if the meta pages are unusable.
+Result<LmdbFileInfo> walk_lmdb_file(const std::string& path, LmdbVisitor& visitor);
 
 }  // namespace queen::store::detail

@@ -1,4 +1,4 @@
-// The checkpoint file on LMDB, with the size rule of its map as a parameter.
+// The LMDB implementation of CheckpointFile, with a configurable map size policy.
 #pragma once
 
 #include <memory>
@@ -10,16 +10,17 @@
 namespace queen::store::detail {
 
 inline constexpr std::uint64_t kStoreFormat = 1;
-// What to do about a file of another version of Queen.
-inline constexpr std::string_view kOtherVersionRepair =
+// Advice appended to errors about a file written by another version of Queen.
+inline constexpr std::string_view kIncompatibleVersionAdvice =
     "start the version of Queen that wrote it, or restore a backup that this one made; in a cluster, empty "
     "this node's directory and let it rejoin";
 
-struct MapRule {
+struct MapSizePolicy {
   std::uint64_t bytes = std::uint64_t{64} << 30;
-  bool grows = true;  // to four times the used size when more than half of it is used
+  bool grows = true;  // grow to four times the used size when more than half full
 };
 
-Result<std::unique_ptr<CheckpointFile>> open_lmdb(const std::string& directory, MapRule rule, Logger log);
+Result<std::unique_ptr<CheckpointFile>> open_lmdb(const std::string& directory, MapSizePolicy policy,
+                                                  Logger log);
 
 }  // namespace queen::store::detail

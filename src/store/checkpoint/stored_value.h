@@ -1,4 +1,4 @@
-// How a row lies in the LMDB file: its value with its checksum behind it (storage.md CK-2).
+// Encoding of a row in the LMDB file: the value followed by an 8-byte checksum.
 #pragma once
 
 #include "base/bytes.h"
@@ -7,25 +7,25 @@
 
 namespace queen::store::detail {
 
-// What the file holds of a row, borrowed from its pages.
-struct Stored {
+// Borrows from the file's pages.
+struct StoredValue {
   BytesView value;
   std::uint64_t checksum = 0;
 };
 
-// Splits it into value and checksum, and verifies it. Errors: corrupt, naming keyspace and key (BR-5).
-Result<Stored> verified(Keyspace keyspace, BytesView key, BytesView stored);
+// Splits `stored` into value and checksum and verifies it. Errors: corrupt (names the keyspace and key).
+Result<StoredValue> decode_stored(Keyspace keyspace, BytesView key, BytesView stored);
 
-// Rows of `meta` that describe the file and never come into RAM.
-bool is_of_file(Keyspace keyspace, BytesView key);
+// Returns true for `meta` rows that describe the file and are not loaded into the store.
+bool is_file_metadata(Keyspace keyspace, BytesView key);
 
-// Keys of one table as they come: of a possible length, and ascending. Errors: corrupt (BR-5).
-class KeyOrder {
+// Checks that the keys of a table have valid lengths and strictly ascend. Errors: corrupt.
+class KeyOrderChecker {
  public:
   Status next(Keyspace keyspace, BytesView key);
 
  private:
-  Bytes before_;
+  Bytes previous_;
 };
 
 }  // namespace queen::store::detail

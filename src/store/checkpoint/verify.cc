@@ -17,30 +17,30 @@
 namespace queen::store {
 namespace {
 
-class RowCheck final : public detail::LmdbVisitor {
+class RowChecker final : public detail::LmdbVisitor {
  public:
-  RowCheck(std::string path, Findings& findings, const std::function<void(const StoredRow&)>& good_row)
+  RowChecker(std::string path, Findings& findings, const std::function<void(const StoredRow&)>& good_row)
       : path_(std::move(path)), findings_(findings), good_row_(good_row) {}
 
   void row(BytesView table, BytesView key, BytesView stored) override {
     const auto keyspace = keyspace_of(table);
     if (!keyspace) return;
-    auto& rows = facts.rows[static_cast<std::size_t>(*keyspace)];
-    if (!detail::is_of_file(*keyspace, key)) ++rows;
+    auto& rows = info.rows[static_cast<std::size_t>(*keyspace)];
+    if (!detail::is_file_metadata(*keyspace, key)) ++rows;
     if (const auto ordered = order_.next(*keyspace, key); !ordered)
       return add_row("BR-5", Boot::refused, *keyspace, key, ordered.error().what);
-    const auto good = detail::verified(*keyspace, key, stored);
+    const auto good = detail::decode_stored(*keyspace, key, stored);
     if (!good) return add_row("BR-5", Boot::refused, *keyspace, key, good.error().what);
     if (*keyspace == Keyspace::meta) keep_meta(key, good->value);
     if (const auto fits = check_row(*keyspace, key, good->value); !fits)
       return add_row("CK-3", Boot::starts, *keyspace, key,
-                     row_damage(*keyspace, key, fits.error().what).what);
+                     row_corruption(*keyspace, key, fits.error().what).what);
     good_row_({*keyspace, key, good->value, good->checksum});
   }
 
-  Status damaged(Error error, std::uint64_t position) override {
+  Status on_corruption(Error error, std::uint64_t position) override {
     pages_damaged_ = true;
-    facts.complete = false;
+    info.complete = false;
     findings_.add({.boot = Boot::refused,
                    .rule = "BR-8",
                    .what = std::move(error.what),
@@ -51,15 +51,15 @@ class RowCheck final : public detail::LmdbVisitor {
     return {};
   }
 
-  // What only the whole file can show.
+  // Runs the checks that need the whole file.
   void finish() {
     check_format();
-    // Rows below a damaged page are missing anyway.
+    // Row counts cannot match if a corrupt page was skipped.
     if (pages_damaged_) return;
     for (std::size_t i = 0; i < kKeyspaceCount; ++i) check_count(static_cast<Keyspace>(i));
   }
 
-  StoreFacts facts;
+  StoreFileInfo info;
 
  private:
   std::optional<Keyspace> keyspace_of(BytesView table) {
@@ -83,7 +83,7 @@ class RowCheck final : public detail::LmdbVisitor {
   }
 
   void add_row(const char* rule, Boot boot, Keyspace keyspace, BytesView key, std::string what) {
-    facts.complete = false;
+    info.complete = false;
     findings_.add({.boot = boot,
                    .rule = rule,
                    .what = std::move(what),
@@ -102,7 +102,7 @@ class RowCheck final : public detail::LmdbVisitor {
 
   void check_format() {
     if (format_ == detail::kStoreFormat) return;
-    if (!format_ && std::ranges::all_of(facts.rows, [](auto rows) { return rows == 0; })) return;
+    if (!format_ && std::ranges::all_of(info.rows, [](auto rows) { return rows == 0; })) return;
     add_row("BR-6", Boot::refused, Keyspace::meta, kMetaStoreFormat,
             fmt::format("{} has store_format {}; this build supports {}", path_,
                         format_ ? std::to_string(*format_) : "none", detail::kStoreFormat));
@@ -112,22 +112,22 @@ class RowCheck final : public detail::LmdbVisitor {
     const Bytes key = meta_rows(keyspace);
     const auto found = counts_.find(key);
     const std::uint64_t recorded = found == counts_.end() ? 0 : found->second;
-    const std::uint64_t rows = facts.rows[static_cast<std::size_t>(keyspace)];
+    const std::uint64_t rows = info.rows[static_cast<std::size_t>(keyspace)];
     if (recorded == rows) return;
-    add_row(
-        "BR-5", Boot::refused, Keyspace::meta, key,
-        row_damage(Keyspace::meta, key,
-                   fmt::format("table {} should have {} rows and has {}", name_of(keyspace), recorded, rows))
-            .what);
+    add_row("BR-5", Boot::refused, Keyspace::meta, key,
+            row_corruption(
+                Keyspace::meta, key,
+                fmt::format("table {} should have {} rows and has {}", name_of(keyspace), recorded, rows))
+                .what);
   }
 
   const std::string path_;
   Findings& findings_;
   const std::function<void(const StoredRow&)>& good_row_;
-  Bytes table_;  // that the rows come from
+  Bytes table_;  // current table
   bool known_ = false;
   Keyspace at_ = Keyspace::meta;
-  detail::KeyOrder order_;
+  detail::KeyOrderChecker order_;
   bool pages_damaged_ = false;
   std::optional<std::uint64_t> format_;
   std::map<Bytes, std::uint64_t> counts_;
@@ -135,26 +135,26 @@ class RowCheck final : public detail::LmdbVisitor {
 
 }  // namespace
 
-Result<StoreFacts> verify_store_file(const std::string& directory, Findings& findings,
-                                     const std::function<void(const StoredRow&)>& good_row) {
+Result<StoreFileInfo> verify_store_file(const std::string& directory, Findings& findings,
+                                        const std::function<void(const StoredRow&)>& good_row) {
   const std::string path = directory + "/data.mdb";
-  const auto there = checkpoint_exists(directory);
-  if (!there) return there.error();
-  if (!*there) return StoreFacts{};
-  RowCheck check(path, findings, good_row);
-  check.facts.there = check.facts.complete = true;
+  const auto exists = checkpoint_exists(directory);
+  if (!exists) return exists.error();
+  if (!*exists) return StoreFileInfo{};
+  RowChecker check(path, findings, good_row);
+  check.info.exists = check.info.complete = true;
   std::error_code ignored;
-  check.facts.bytes = std::filesystem::file_size(path, ignored);
+  check.info.bytes = std::filesystem::file_size(path, ignored);
   const auto walked = detail::walk_lmdb_file(path, check);
   if (!walked) {
-    ignore(check.damaged(walked.error(), 0), "told; nothing else can be read");
-    return check.facts;
+    ignore(check.on_corruption(walked.error(), 0), "already recorded as a finding");
+    return check.info;
   }
-  check.facts.readable = true;
-  check.facts.transaction = walked->transaction;
-  check.facts.written = walked->transaction > 0;
+  check.info.readable = true;
+  check.info.transaction = walked->transaction;
+  check.info.written = walked->transaction > 0;
   check.finish();
-  return check.facts;
+  return check.info;
 }
 
 }  // namespace queen::store

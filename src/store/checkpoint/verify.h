@@ -1,5 +1,5 @@
-// Every check of the checkpoint file without a node, and without LMDB: the pages are read one by one, so that
-// nothing is changed and damage of one page hides only what hangs below it. For `queenctl data`.
+// Offline verification of the checkpoint file for `queenctl data`. Reads pages directly instead of through
+// LMDB, so the file is never modified and a corrupt page hides only its own subtree.
 #pragma once
 
 #include <array>
@@ -15,23 +15,22 @@ namespace queen::store {
 
 struct StoredRow {
   Keyspace keyspace = Keyspace::meta;
-  BytesView key, value;  // borrowed until return
+  BytesView key, value;  // valid only during the callback
   std::uint64_t checksum = 0;
 };
-struct StoreFacts {
-  bool there = false;     // data.mdb exists and is not empty
+struct StoreFileInfo {
+  bool exists = false;    // data.mdb exists and is not empty
   bool readable = false;  // its meta pages could be read
-  bool written = false;   // at least one checkpoint was
-  bool complete = false;  // no damage was found: every row was given
+  bool written = false;   // at least one checkpoint was written
+  bool complete = false;  // no corruption was found, so every row was visited
   std::uint64_t bytes = 0, transaction = 0;
-  std::array<std::uint64_t, kKeyspaceCount> rows{};  // found, those that describe the file not counted
+  std::array<std::uint64_t, kKeyspaceCount> rows{};  // excludes file metadata rows
 };
 
-// Finds the damage of pages and trees (BR-8), of rows, their order and their counts (BR-5), of the format
-// (BR-6), and rows that do not parse in their table (CK-3). Gives every row whose checksum and order are
-// right to `good_row`, table by table in key order, the rows that describe the file included. Errors:
-// unavailable.
-Result<StoreFacts> verify_store_file(const std::string& directory, Findings& findings,
-                                     const std::function<void(const StoredRow&)>& good_row);
+// Checks page structure, checksums, key order, row counts, the format version and row encodings, and reports
+// problems to `findings`. Passes each valid row, including file metadata, to `good_row`, table by table in
+// key order. Errors: unavailable.
+Result<StoreFileInfo> verify_store_file(const std::string& directory, Findings& findings,
+                                        const std::function<void(const StoredRow&)>& good_row);
 
 }  // namespace queen::store

@@ -1,5 +1,4 @@
-// The rows that there are many of, of partitions and timers, in as few bytes as they need: memory grows with
-// them (LIM-2).
+// Compact encodings for the partition, append and timer rows, which dominate memory use.
 #include <fmt/format.h>
 
 #include "base/invariant.h"
@@ -14,24 +13,27 @@ using namespace detail;
 
 constexpr char kVersion = '\2';
 
-// How a partition's tenant is written.
-enum class TenantAs : std::uint8_t { nothing = 0, uuid = 1, text = 2 };  // nothing: the default tenant
+// Encoding of a partition's tenant.
+enum class TenantEncoding : std::uint8_t {
+  omitted = 0,
+  uuid = 1,
+  text = 2
+};  // the default tenant is omitted
 constexpr std::uint8_t kTenantMask = 3;
 constexpr std::uint8_t kOldestLiveBit = 4;
 constexpr std::uint8_t kFlagsMax = kTenantMask | kOldestLiveBit;
 
-// What a timer has beside the usual: a partition of its own, and so on. `kTimerUuid`: the transactionId is a
-// UUID and written as one.
+// Timer flags mark non-default fields. kTimerUuid means that the transaction id is stored as a binary UUID.
 constexpr std::uint8_t kTimerNamed = 1, kTimerVisible = 2, kTimerRaw = 4, kTimerEncrypted = 8;
-constexpr std::uint8_t kTimerRefused = 16, kTimerSubject = 32, kTimerUuid = 64;
+constexpr std::uint8_t kTimerFailed = 16, kTimerSubject = 32, kTimerUuid = 64;
 constexpr std::uint8_t kTimerFlags = 127;
-constexpr std::string_view kUsualPartition = "Default";
+constexpr std::string_view kDefaultPartitionName = "Default";
 
 bool take_version(ByteReader& reader) {
   return reader.le<std::uint8_t>() == static_cast<std::uint8_t>(kVersion);
 }
 
-// The UUID whose spelling `text` is.
+// Parses `text` only if it is a UUID in canonical form.
 std::optional<Uuid> uuid_of(std::string_view text) {
   auto uuid = Uuid::parse(text);
   if (uuid && uuid->str() != text) uuid.reset();
@@ -39,24 +41,24 @@ std::optional<Uuid> uuid_of(std::string_view text) {
 }
 
 struct Tenant {
-  TenantAs as = TenantAs::text;
+  TenantEncoding encoding = TenantEncoding::text;
   Uuid uuid;
 };
 Tenant tenant_of(std::string_view text) {
-  if (text == kDefaultTenant) return {TenantAs::nothing, {}};
+  if (text == kDefaultTenant) return {TenantEncoding::omitted, {}};
   const auto uuid = uuid_of(text);
   if (!uuid) return {};
-  return {TenantAs::uuid, *uuid};
+  return {TenantEncoding::uuid, *uuid};
 }
 
-std::string take_tenant(ByteReader& reader, std::uint8_t as) {
-  switch (static_cast<TenantAs>(as)) {
-    case TenantAs::nothing:
+std::string take_tenant(ByteReader& reader, std::uint8_t encoding) {
+  switch (static_cast<TenantEncoding>(encoding)) {
+    case TenantEncoding::omitted:
       return std::string(kDefaultTenant);
-    case TenantAs::uuid:
+    case TenantEncoding::uuid:
       return Uuid{reader.array<16>()}.str();
-    case TenantAs::text:
-      return std::string(take_short(reader));
+    case TenantEncoding::text:
+      return std::string(read_length_prefixed(reader));
   }
   reader.fail();
   return {};
@@ -70,20 +72,20 @@ Bytes PartitionRow::encode() const {
   out.reserve(64 + tenant.size() + queue.size() + partition.size());
   out.push_back(kVersion);
   out.push_back(
-      static_cast<char>(static_cast<std::uint8_t>(owner.as) | (oldest_live_at ? kOldestLiveBit : 0)));
+      static_cast<char>(static_cast<std::uint8_t>(owner.encoding) | (oldest_live_at ? kOldestLiveBit : 0)));
   out.append(uuid.view());
-  if (owner.as == TenantAs::uuid) out.append(owner.uuid.view());
-  if (owner.as == TenantAs::text) append_short(out, tenant);
-  append_short(out, queue);
-  append_short(out, partition);
-  append_distance(out, last_offset, -1);
-  append_distance(out, log_start, 0);
-  append_distance(out, txns_start, log_start);
-  append_distance(out, rows_start, txns_start);
+  if (owner.encoding == TenantEncoding::uuid) out.append(owner.uuid.view());
+  if (owner.encoding == TenantEncoding::text) append_length_prefixed(out, tenant);
+  append_length_prefixed(out, queue);
+  append_length_prefixed(out, partition);
+  append_delta(out, last_offset, -1);
+  append_delta(out, log_start, 0);
+  append_delta(out, txns_start, log_start);
+  append_delta(out, rows_start, txns_start);
   append_le(out, created_at);
-  append_distance(out, last_write_at, created_at);
-  append_distance(out, last_created_at, last_write_at);
-  if (oldest_live_at) append_distance(out, *oldest_live_at, last_write_at);
+  append_delta(out, last_write_at, created_at);
+  append_delta(out, last_created_at, last_write_at);
+  if (oldest_live_at) append_delta(out, *oldest_live_at, last_write_at);
   return out;
 }
 
@@ -92,22 +94,22 @@ Result<PartitionRow> PartitionRow::decode(BytesView bytes) {
   if (!take_version(reader)) return detail::undecodable_row("partition");
   const auto flags = reader.le<std::uint8_t>();
   if (flags > kFlagsMax) return detail::undecodable_row("partition");
-  const auto as = static_cast<std::uint8_t>(flags & kTenantMask);
+  const auto encoding = static_cast<std::uint8_t>(flags & kTenantMask);
   PartitionRow row;
   row.uuid.bytes = reader.array<16>();
-  row.tenant = take_tenant(reader, as);
-  row.queue.assign(take_short(reader));
-  row.partition.assign(take_short(reader));
-  row.last_offset = take_distance(reader, -1);
-  row.log_start = take_distance(reader, 0);
-  row.txns_start = take_distance(reader, row.log_start);
-  row.rows_start = take_distance(reader, row.txns_start);
+  row.tenant = take_tenant(reader, encoding);
+  row.queue.assign(read_length_prefixed(reader));
+  row.partition.assign(read_length_prefixed(reader));
+  row.last_offset = read_delta(reader, -1);
+  row.log_start = read_delta(reader, 0);
+  row.txns_start = read_delta(reader, row.log_start);
+  row.rows_start = read_delta(reader, row.txns_start);
   row.created_at = reader.le<std::int64_t>();
-  row.last_write_at = take_distance(reader, row.created_at);
-  row.last_created_at = take_distance(reader, row.last_write_at);
-  if ((flags & kOldestLiveBit) != 0) row.oldest_live_at = take_distance(reader, row.last_write_at);
-  // A tenant has one spelling: as text only what is no UUID, as UUID only what is not the default tenant.
-  if (!reader.done() || tenant_of(row.tenant).as != static_cast<TenantAs>(as))
+  row.last_write_at = read_delta(reader, row.created_at);
+  row.last_created_at = read_delta(reader, row.last_write_at);
+  if ((flags & kOldestLiveBit) != 0) row.oldest_live_at = read_delta(reader, row.last_write_at);
+  // Reject non-canonical encodings: a UUID stored as text, or the default tenant stored explicitly.
+  if (!reader.done() || tenant_of(row.tenant).encoding != static_cast<TenantEncoding>(encoding))
     return detail::undecodable_row("partition");
   return row;
 }
@@ -168,31 +170,31 @@ Result<AppendRowView> AppendRowView::decode(BytesView bytes) {
 
 Bytes TimerRow::encode() const {
   const auto uuid = uuid_of(transaction_id);
-  const bool refused = attempts != 0 || last_error.has_value();
+  const bool failed = attempts != 0 || last_error.has_value();
   const auto flag = [](bool is, std::uint8_t bit) { return is ? int{bit} : 0; };
-  const int flags = flag(partition != kUsualPartition, kTimerNamed) |
+  const int flags = flag(partition != kDefaultPartitionName, kTimerNamed) |
                     flag(visible_at.has_value(), kTimerVisible) | flag(raw, kTimerRaw) |
-                    flag(encrypted, kTimerEncrypted) | flag(refused, kTimerRefused) |
+                    flag(encrypted, kTimerEncrypted) | flag(failed, kTimerFailed) |
                     flag(producer_sub.has_value(), kTimerSubject) | flag(uuid.has_value(), kTimerUuid);
   Bytes out;
   out.reserve(96 + partition.size() + transaction_id.size() + payload.size());
   out.push_back(kVersion);
   out.push_back(static_cast<char>(flags));
   append_le(out, deliver_at);
-  append_distance(out, created, deliver_at);
-  append_distance(out, updated, created);
+  append_delta(out, created, deliver_at);
+  append_delta(out, updated, created);
   out.append(message_id.view());
   if (uuid) out.append(uuid->view());
-  if (!uuid) append_short(out, transaction_id);
-  if (partition != kUsualPartition) append_short(out, partition);
-  if (visible_at) append_distance(out, *visible_at, deliver_at);
-  if (refused) {
+  if (!uuid) append_length_prefixed(out, transaction_id);
+  if (partition != kDefaultPartitionName) append_length_prefixed(out, partition);
+  if (visible_at) append_delta(out, *visible_at, deliver_at);
+  if (failed) {
     append_varint(out, attempts);
     append_varint(out, last_error ? last_error->size() + 1 : 0);
     out.append(last_error.value_or(std::string()));
   }
-  if (producer_sub) append_short(out, *producer_sub);
-  append_short(out, payload);
+  if (producer_sub) append_length_prefixed(out, *producer_sub);
+  append_length_prefixed(out, payload);
   return out;
 }
 
@@ -202,43 +204,42 @@ Result<TimerRow> TimerRow::decode(BytesView bytes) {
   const auto flags = reader.le<std::uint8_t>();
   TimerRow row;
   row.deliver_at = reader.le<std::int64_t>();
-  row.created = take_distance(reader, row.deliver_at);
-  row.updated = take_distance(reader, row.created);
+  row.created = read_delta(reader, row.deliver_at);
+  row.updated = read_delta(reader, row.created);
   row.message_id.bytes = reader.array<16>();
   if ((flags & kTimerUuid) != 0) row.transaction_id = Uuid{reader.array<16>()}.str();
-  if ((flags & kTimerUuid) == 0) row.transaction_id.assign(take_short(reader));
-  row.partition.assign((flags & kTimerNamed) != 0 ? take_short(reader) : kUsualPartition);
-  if ((flags & kTimerVisible) != 0) row.visible_at = take_distance(reader, row.deliver_at);
+  if ((flags & kTimerUuid) == 0) row.transaction_id.assign(read_length_prefixed(reader));
+  row.partition.assign((flags & kTimerNamed) != 0 ? read_length_prefixed(reader) : kDefaultPartitionName);
+  if ((flags & kTimerVisible) != 0) row.visible_at = read_delta(reader, row.deliver_at);
   std::uint64_t attempts = 0, error = 0;
-  if ((flags & kTimerRefused) != 0) {
+  if ((flags & kTimerFailed) != 0) {
     attempts = take_varint(reader);
     error = take_varint(reader);
     if (error != 0) row.last_error = std::string(reader.take(error - 1));
   }
-  if ((flags & kTimerSubject) != 0) row.producer_sub = std::string(take_short(reader));
+  if ((flags & kTimerSubject) != 0) row.producer_sub = std::string(read_length_prefixed(reader));
   row.attempts = static_cast<std::uint32_t>(attempts);
   row.raw = (flags & kTimerRaw) != 0;
   row.encrypted = (flags & kTimerEncrypted) != 0;
-  row.payload.assign(take_short(reader));
-  // Everything has one spelling.
-  const bool one_spelling = ((flags & kTimerNamed) != 0) == (row.partition != kUsualPartition) &&
-                            ((flags & kTimerUuid) != 0) == uuid_of(row.transaction_id).has_value() &&
-                            ((flags & kTimerRefused) != 0) == (attempts != 0 || error != 0) &&
-                            attempts <= UINT32_MAX;
-  if (!known || !reader.done() || flags > kTimerFlags || !one_spelling)
-    return detail::undecodable_row("timer");
+  row.payload.assign(read_length_prefixed(reader));
+  // Reject non-canonical encodings.
+  const bool canonical = ((flags & kTimerNamed) != 0) == (row.partition != kDefaultPartitionName) &&
+                         ((flags & kTimerUuid) != 0) == uuid_of(row.transaction_id).has_value() &&
+                         ((flags & kTimerFailed) != 0) == (attempts != 0 || error != 0) &&
+                         attempts <= UINT32_MAX;
+  if (!known || !reader.done() || flags > kTimerFlags || !canonical) return detail::undecodable_row("timer");
   return row;
 }
 
 Bytes encode_i64_row(std::int64_t value) {
   Bytes out(1, kVersion);
-  append_varint(out, fold(value));
+  append_varint(out, zigzag_encode(value));
   return out;
 }
 Result<std::int64_t> decode_i64_row(BytesView bytes) {
   ByteReader reader(bytes);
   const bool known = take_version(reader);
-  const std::int64_t value = unfold(take_varint(reader));
+  const std::int64_t value = zigzag_decode(take_varint(reader));
   if (!known || !reader.done()) return detail::undecodable_row("a number");
   return value;
 }

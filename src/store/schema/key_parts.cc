@@ -1,4 +1,4 @@
-// The parts that keys are made of, and the names of `meta` rows.
+// Encodings of key components and the names of `meta` rows.
 #include <bit>
 #include <charconv>
 
@@ -39,7 +39,7 @@ void append_key_count(Bytes& key, std::uint64_t value) {
 
 std::uint64_t KeyReader::count() {
   const BytesView digits = reader_.take(reader_.le<std::uint8_t>());
-  // A leading zero would be a second spelling of the same number.
+  // A leading zero is not canonical.
   if (digits.size() > sizeof(std::uint64_t) || digits.starts_with('\0')) reader_.fail();
   if (!reader_.ok()) return 0;
   std::uint64_t value = 0;
@@ -111,7 +111,7 @@ std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key) {
   std::uint64_t value = 0;
   const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), value);
   if (error != std::errc{} || end != digits.data() + digits.size()) return std::nullopt;
-  // One spelling per log: leading zeros would make two rows of one log.
+  // Reject leading zeros, which would allow two rows for one log.
   if (std::to_string(value) != digits) return std::nullopt;
   return LogId{value};
 }

@@ -1,11 +1,9 @@
-// Keys of the store's tables, built and taken apart (storage.md 9; bytes: docs/formats/store.md). Byte order
-// of the keys is the order of the tuples they stand for: names are escaped (00 as 00 FF) and ended by 00 00,
-// integers are big-endian, signed ones with the sign bit flipped. Only `meta` keys and the last part of a
-// `kv` key are raw.
-//
-// Builders never fail: a key may come out longer than kKeyBytesMax, and intake is what refuses such names. A
-// `…_prefix` is the common start of the keys it names, for View::scan. Parsers take bytes from disk: they
-// give nothing when the key is not exactly of the table's form. Times are µs since the epoch.
+// Key builders and parsers for the store's tables. See docs/formats/store.md. The encoding preserves tuple
+// order: names are escaped (00 as 00 FF) and terminated by 00 00, and integers are big-endian, with the sign
+// bit flipped if signed. Only `meta` keys and the last part of a `kv` key are raw.
+// Builders never fail, so callers must reject names that would exceed kKeyBytesMax. The *_prefix functions
+// return prefixes for View::scan(). Parsers return nullopt for a malformed key. Times are microseconds since
+// the epoch.
 #pragma once
 
 #include <cstdint>
@@ -25,17 +23,17 @@ inline constexpr std::uint64_t kSignBit = 1ULL << 63;
 
 void append_key_name(Bytes& key, std::string_view name);
 void append_key_i64(Bytes& key, std::int64_t value);
-// How many bytes the number needs, then these, big-endian: small numbers are short and order stays.
+// Appends an order-preserving varint: a length byte, then the significant bytes in big-endian order.
 void append_key_count(Bytes& key, std::uint64_t value);
-// Bytes `append_key_name` would add.
+// Returns the encoded size of `name`.
 std::size_t key_name_bytes(std::string_view name);
 
-// Takes parts off the front of a key; like ByteReader, check done() once at the end.
+// Reads key components in order. As with ByteReader, check done() once at the end.
 class KeyReader {
  public:
   explicit KeyReader(BytesView key) : reader_(key) {}
   std::string name();
-  // Steps over a name without building it.
+  // Skips a name without allocating.
   void skip_name();
   std::uint8_t u8() { return reader_.le<std::uint8_t>(); }
   std::uint16_t u16() { return reader_.be<std::uint16_t>(); }
@@ -43,7 +41,7 @@ class KeyReader {
   std::int64_t i64() { return static_cast<std::int64_t>(reader_.be<std::uint64_t>() ^ (1ULL << 63)); }
   std::uint64_t count();
   Uuid uuid() { return {reader_.array<16>()}; }
-  // All that is left, borrowed from the key.
+  // Consumes the rest of the key and returns a view of it.
   BytesView raw() { return reader_.take(reader_.left()); }
   bool done() const { return reader_.done(); }
 
@@ -75,7 +73,7 @@ Bytes meta_apply_skipped(EntryIndex index);
 Bytes meta_qlog_tail(LogId log);
 Bytes meta_qlog_files(LogId log);
 Bytes meta_rows(Keyspace keyspace);
-// The log id of a `qlog_tail/…` or `qlog_files/…` name whose prefix is given.
+// Parses the log id after `prefix` in a `qlog_tail/` or `qlog_files/` key.
 std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key);
 // True for rows that differ between nodes at one applied index: durable_index, qlog_durable_index,
 // qlog_tail/, qlog_files/, qlog_layout, rows/, store_format.
@@ -103,7 +101,7 @@ Bytes partition_key(Pid pid);
 std::optional<Pid> parse_partition_key(BytesView key);
 
 Bytes partition_by_key(std::string_view tenant, std::string_view queue, std::string_view partition);
-// The partition's name.
+// Returns the partition name.
 std::optional<std::string> parse_partition_by_key(BytesView key);
 
 Bytes queue_partition_key(std::string_view tenant, std::string_view queue, Pid pid);
@@ -137,9 +135,9 @@ struct PendingKey {
   Pid pid;
 };
 std::optional<PendingKey> parse_pending_key(BytesView key);
-// The pid of a pending key without building its names.
+// Extracts the pid of a pending key without allocating.
 std::optional<Pid> pending_pid(BytesView key);
-// The same with the part before it, which is the group's key: borrowed. Names are not looked at.
+// A pending key split into its group key (borrowed, not validated) and pid.
 struct PendingGroup {
   BytesView group_key;
   Pid pid;
@@ -165,7 +163,7 @@ struct DlqKey {
 };
 std::optional<DlqKey> parse_dlq_key(BytesView key);
 
-// `offset` is -1 for a dead timer.
+// `offset` is -1 for a dead-lettered timer.
 Bytes dlq_by_pos_key(Pid pid, std::string_view group, std::int64_t offset);
 Bytes dlq_by_pos_prefix(Pid pid);
 Bytes dlq_by_pos_prefix(Pid pid, std::string_view group);
@@ -187,7 +185,7 @@ struct KvKey {
 std::optional<KvKey> parse_kv_key(BytesView key);
 
 Bytes kv_expiry_key(std::int64_t expires_at, std::uint64_t version);
-// Every key that expires before `expires_at` is below it.
+// Returns an exclusive upper bound for the keys that expire before `expires_at`.
 Bytes kv_expiry_bound(std::int64_t expires_at);
 struct KvExpiryKey {
   std::int64_t expires_at = 0;
@@ -235,7 +233,7 @@ enum class Counter : std::uint16_t {
 };
 // `id` comes from one of the counter_id builders of the same scope.
 Bytes counter_key(CounterScope scope, BytesView id, Counter counter);
-// All counters of one thing.
+// Covers all counters of one partition, queue, tenant or group.
 Bytes counters_prefix(CounterScope scope, BytesView id);
 Bytes counter_id(Pid pid);                                                                  // partition
 Bytes counter_id(std::string_view tenant, std::string_view queue);                          // queue

@@ -1,4 +1,4 @@
-// The store's tables (storage.md 9). Names are permanent.
+// The store's tables. Their names are part of the on-disk format and must not change.
 #pragma once
 
 #include <array>

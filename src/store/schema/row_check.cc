@@ -11,28 +11,28 @@
 namespace queen::store {
 namespace {
 
-Error unfit(std::string_view what) {
+Error invalid_row(std::string_view what) {
   return {Errc::corrupt, std::string(what)};
 }
 
 template <class Parsed>
-Status form(const std::optional<Parsed>& key) {
+Status check_key(const std::optional<Parsed>& key) {
   if (key) return {};
-  return unfit("the key is not of the table's form");
+  return invalid_row("the key is malformed");
 }
 template <class Row>
-Status decodes(const Result<Row>& row) {
+Status check_value(const Result<Row>& row) {
   if (row) return {};
   return row.error();
 }
 template <class Parsed, class Row>
-Status both(const std::optional<Parsed>& key, const Result<Row>& row) {
-  if (Status status = form(key); !status) return status;
-  return decodes(row);
+Status check_key_value(const std::optional<Parsed>& key, const Result<Row>& row) {
+  if (Status status = check_key(key); !status) return status;
+  return check_value(row);
 }
 Status empty_row(BytesView value) {
   if (value.empty()) return {};
-  return unfit("the row must be empty");
+  return invalid_row("the row must be empty");
 }
 
 constexpr std::array kMetaNumbers = {kMetaAppliedIndex,  kMetaAppliedTerm,      kMetaNextPid,
@@ -41,81 +41,81 @@ constexpr std::array kMetaNumbers = {kMetaAppliedIndex,  kMetaAppliedTerm,      
 
 Status check_meta(BytesView key, BytesView value) {
   if (std::ranges::find(kMetaNumbers, key) != kMetaNumbers.end() || key.starts_with(kMetaRowsPrefix))
-    return decodes(decode_meta_u64(value));
+    return check_value(decode_meta_u64(value));
   if (key.starts_with(kMetaQlogTailPrefix))
-    return both(meta_log_id(kMetaQlogTailPrefix, key), decode_meta_u64(value));
-  if (key == kMetaQlogLayout) return decodes(decode_meta_u32_list(value));
+    return check_key_value(meta_log_id(kMetaQlogTailPrefix, key), decode_meta_u64(value));
+  if (key == kMetaQlogLayout) return check_value(decode_meta_u32_list(value));
   if (!key.starts_with(kMetaQlogFilesPrefix)) return {};
   const auto files = decode_meta_u32_list(value);
-  if (Status status = both(meta_log_id(kMetaQlogFilesPrefix, key), files); !status) return status;
+  if (Status status = check_key_value(meta_log_id(kMetaQlogFilesPrefix, key), files); !status) return status;
   if (std::ranges::adjacent_find(*files, std::greater_equal{}) == files->end()) return {};
-  return unfit("the file ids do not ascend");
+  return invalid_row("the file ids are not in ascending order");
 }
 
 Status check_messages(Keyspace keyspace, BytesView key, BytesView value) {
   switch (keyspace) {
     case Keyspace::queues:
-      return both(parse_queue_key(key), QueueRow::decode(value));
+      return check_key_value(parse_queue_key(key), QueueRow::decode(value));
     case Keyspace::groups:
-      return both(parse_group_key(key), GroupRow::decode(value));
+      return check_key_value(parse_group_key(key), GroupRow::decode(value));
     case Keyspace::partitions:
-      return both(parse_partition_key(key), PartitionRow::decode(value));
+      return check_key_value(parse_partition_key(key), PartitionRow::decode(value));
     case Keyspace::partitions_by_key:
-      return both(parse_partition_by_key(key), decode_pid_row(value));
+      return check_key_value(parse_partition_by_key(key), decode_pid_row(value));
     case Keyspace::queue_partitions:
-      if (Status status = form(parse_queue_partition_key(key)); !status) return status;
+      if (Status status = check_key(parse_queue_partition_key(key)); !status) return status;
       return empty_row(value);
     case Keyspace::cursors:
-      return both(parse_cursor_key(key), CursorRow::decode(value));
+      return check_key_value(parse_cursor_key(key), CursorRow::decode(value));
     case Keyspace::leases_by_worker:
-      return both(parse_lease_by_worker_key(key), decode_i64_row(value));
+      return check_key_value(parse_lease_by_worker_key(key), decode_i64_row(value));
     case Keyspace::pending:
-      return both(parse_pending_key(key), decode_i64_row(value));
+      return check_key_value(parse_pending_key(key), decode_i64_row(value));
     case Keyspace::txns:
-      return both(parse_txns_key(key), AppendRowView::decode(value));
+      return check_key_value(parse_txns_key(key), AppendRowView::decode(value));
     case Keyspace::dlq:
-      return both(parse_dlq_key(key), DeadLetterRow::decode(value));
+      return check_key_value(parse_dlq_key(key), DeadLetterRow::decode(value));
     case Keyspace::dlq_by_pos:
-      return both(parse_dlq_by_pos_key(key), decode_uuids_row(value));
+      return check_key_value(parse_dlq_by_pos_key(key), decode_uuids_row(value));
     case Keyspace::counters:
-      return both(parse_counter_key(key), decode_i64_row(value));
+      return check_key_value(parse_counter_key(key), decode_i64_row(value));
     default:
-      return both(parse_garbage_key(key), GarbageRow::decode(value));
+      return check_key_value(parse_garbage_key(key), GarbageRow::decode(value));
   }
 }
 
 Status check_state(Keyspace keyspace, BytesView key, BytesView value) {
   switch (keyspace) {
     case Keyspace::kv:
-      return both(parse_kv_key(key), KvRow::decode(value));
+      return check_key_value(parse_kv_key(key), KvRow::decode(value));
     case Keyspace::kv_expiry:
-      return both(parse_kv_expiry_key(key), decode_bytes_row(value));
+      return check_key_value(parse_kv_expiry_key(key), decode_bytes_row(value));
     case Keyspace::timers:
-      return both(parse_timer_key(key), TimerRow::decode(value));
+      return check_key_value(parse_timer_key(key), TimerRow::decode(value));
     case Keyspace::timers_due:
-      if (Status status = form(parse_timer_due_key(key)); !status) return status;
+      if (Status status = check_key(parse_timer_due_key(key)); !status) return status;
       return empty_row(value);
     case Keyspace::request_ids:
-      return both(parse_request_id_key(key), RequestIdRow::decode(value));
+      return check_key_value(parse_request_id_key(key), RequestIdRow::decode(value));
     case Keyspace::request_expiry:
-      if (Status status = form(parse_request_expiry_key(key)); !status) return status;
+      if (Status status = check_key(parse_request_expiry_key(key)); !status) return status;
       return empty_row(value);
     case Keyspace::streams_queries:
-      return both(parse_streams_query_key(key), StreamsQueryRow::decode(value));
+      return check_key_value(parse_streams_query_key(key), StreamsQueryRow::decode(value));
     case Keyspace::streams_state:
-      return both(parse_streams_state_key(key), StreamsStateRow::decode(value));
+      return check_key_value(parse_streams_state_key(key), StreamsStateRow::decode(value));
     case Keyspace::flags:
-      return both(parse_flag_key(key), decode_bytes_row(value));
+      return check_key_value(parse_flag_key(key), decode_bytes_row(value));
     case Keyspace::quotas:
-      return decodes(QuotaRow::decode(value));
+      return check_value(QuotaRow::decode(value));
     case Keyspace::eph_config:
-      return both(parse_eph_config_key(key), EphemeralRow::decode(value));
+      return check_key_value(parse_eph_config_key(key), EphemeralRow::decode(value));
     case Keyspace::traces:
-      return both(parse_trace_key(key), TraceRow::decode(value));
+      return check_key_value(parse_trace_key(key), TraceRow::decode(value));
     case Keyspace::trace_names:
-      return both(parse_trace_name_key(key), decode_bytes_row(value));
+      return check_key_value(parse_trace_name_key(key), decode_bytes_row(value));
     case Keyspace::trace_expiry:
-      return both(parse_trace_expiry_key(key), decode_bytes_row(value));
+      return check_key_value(parse_trace_expiry_key(key), decode_bytes_row(value));
     default:
       return {};
   }
@@ -144,7 +144,7 @@ Status check_row(Keyspace keyspace, BytesView key, BytesView value) {
     case Keyspace::partition_files:
     case Keyspace::seg_loc:
     case Keyspace::files:
-      return unfit("the table is always empty");
+      return invalid_row("the table must be empty");
     default:
       return check_state(keyspace, key, value);
   }

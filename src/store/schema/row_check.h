@@ -1,4 +1,4 @@
-// Whether the bytes of a row are what its table holds: the key is of the table's form and the value decodes.
+// Validates a row against the schema of its table.
 #pragma once
 
 #include "base/bytes.h"
@@ -7,7 +7,7 @@
 
 namespace queen::store {
 
-// Errors: corrupt, saying what does not fit.
+// Fails with Errc::corrupt if the key does not parse or the value does not decode.
 Status check_row(Keyspace keyspace, BytesView key, BytesView value);
 
 }  // namespace queen::store

@@ -1,6 +1,6 @@
-// The primitive encodings of rows (storage.md 6.1): fixed-width little-endian integers, bool one byte 0/1,
-// string u32 length and bytes, optional one byte 0/1 and the value, list u32 count and items. One list of
-// fields per row drives both directions, so that they cannot disagree.
+// Field encodings for rows. Integers are fixed-width little-endian, a bool is one byte, strings and lists
+// have a u32 length prefix, and an optional has a presence byte. The writer and reader have the same
+// interface, so one field list can drive both.
 #pragma once
 
 #include <optional>
@@ -16,7 +16,7 @@
 namespace queen::store::detail {
 
 inline Error undecodable_row(std::string_view row) {
-  return {Errc::corrupt, "a row of the store does not decode as " + std::string(row)};
+  return {Errc::corrupt, "cannot decode store row as " + std::string(row)};
 }
 
 class RowWriter {
@@ -81,13 +81,13 @@ class RowReader {
     value.reset();
     if (reader_.boolean()) take(value.emplace());
   }
-  // One by one: what is read bounds what is allocated.
+  // Grows incrementally, so that the input size bounds the allocation.
   void take(std::vector<std::string>& values) {
     const std::size_t count = reader_.le<std::uint32_t>();
     values.clear();
     for (std::size_t i = 0; i < count && reader_.ok(); ++i) take(values.emplace_back());
   }
-  // Items are at least as large as they are in memory, so a hostile count is refused before it is allocated.
+  // An encoded item takes at least sizeof(T) bytes, so an impossible count is rejected before allocating.
   template <class T>
   void take(std::vector<T>& values) {
     const std::size_t count = reader_.le<std::uint32_t>();

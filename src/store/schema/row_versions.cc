@@ -5,25 +5,25 @@
 #include <bitset>
 
 #include "store/checkpoint/lmdb_checkpoint.h"
-#include "store/damage.h"
+#include "store/integrity.h"
 #include "store/schema/row_check.h"
 
 namespace queen::store {
 namespace {
 
-// `meta` values, and rows of tables that only say that a key is there, have no version byte.
+// `meta` values and the empty values of index tables have no version byte.
 bool has_version(Keyspace keyspace, BytesView value) {
   return keyspace != Keyspace::meta && !value.empty();
 }
 
-Error of_another_version(const std::string& path, Keyspace keyspace, BytesView key, BytesView value,
-                         const Error& why) {
-  return row_damage(
+Error version_error(const std::string& path, Keyspace keyspace, BytesView key, BytesView value,
+                    const Error& why) {
+  return row_corruption(
       keyspace, key,
       fmt::format("the row has version {}, which this build (store_format {}) does not read ({}): {} was "
                   "written by another version of Queen: {}",
                   static_cast<unsigned char>(value.front()), detail::kStoreFormat, why.what, path,
-                  detail::kOtherVersionRepair));
+                  detail::kIncompatibleVersionAdvice));
 }
 
 }  // namespace
@@ -39,7 +39,7 @@ Status check_row_versions(const Store& store, const std::string& path) {
       if (seen.test(version)) return true;
       seen.set(version);
       const auto fits = check_row(keyspace, key, value);
-      if (!fits) status = of_another_version(path, keyspace, key, value, fits.error());
+      if (!fits) status = version_error(path, keyspace, key, value, fits.error());
       return fits.has_value();
     });
   }

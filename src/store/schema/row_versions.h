@@ -1,4 +1,4 @@
-// Rows that another version of Queen wrote, found before anything is done with them.
+// Detects rows written by an incompatible version of Queen before they are used.
 #pragma once
 
 #include <string>
@@ -8,9 +8,8 @@
 
 namespace queen::store {
 
-// Looks at the version byte of every row, and decodes one row of each version of a table. `path` is the file
-// that they came from, for the text. Nobody changes the store meanwhile. Errors: corrupt, naming table, key,
-// the version found and what to do.
+// Decodes one row per table and version byte. `path` is used in error messages. The store must not change
+// during the call. Errors: corrupt (names the table, key, version and remedy).
 Status check_row_versions(const Store& store, const std::string& path);
 
 }  // namespace queen::store

@@ -12,7 +12,7 @@ namespace {
 using detail::RowReader;
 using detail::RowWriter;
 
-// Enumerations travel as one byte. Decoding checks the range before the value becomes an enumerator.
+// Reads a one-byte enum and checks its range before the cast.
 template <class Enum>
 void read_enum(RowReader& reader, Enum& value, Enum last) {
   std::uint8_t raw = 0;
@@ -125,7 +125,7 @@ Result<QueueRow> QueueRow::decode(BytesView bytes) {
   queue_fields(row, reader);
   if (reader.version() >= 2) reader.fields(row.window_buffer_max_seconds);
   if (reader.version() >= 3) reader.fields(row.max_deliveries);
-  // A version that the row does not need would give one queue two encodings.
+  // Only the lowest sufficient version is canonical.
   if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("queue config");
   return row;
 }
@@ -184,7 +184,7 @@ Result<CursorRow> CursorRow::decode(BytesView bytes) {
     LeaseExpiries& expiries = row.expiries.emplace();
     reader.fields(expiries.first, expiries.last, expiries.count, expiries.alone);
   }
-  // A version that the row does not need would give one cursor two encodings.
+  // Only the lowest sufficient version is canonical.
   if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("cursor");
   return row;
 }

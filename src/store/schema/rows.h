@@ -1,9 +1,7 @@
-// The typed rows of the store's tables (storage.md 9.1; bytes: docs/formats/store.md). encode() gives the
-// row's bytes, which start with a version byte; decode() takes bytes from disk or from a peer. Errors of
-// every decode: corrupt (unknown version, a field that does not fit, a bool that is neither 0 nor 1, a
-// leftover byte).
-//
-// Times are µs since the epoch. Offsets are of messages in their partition, from 0; -1 is "before the first".
+// Row types of the store's tables. See docs/formats/store.md. An encoded row starts with a version byte.
+// decode() accepts untrusted input and fails with Errc::corrupt on an unknown version, a truncated field, an
+// invalid bool or trailing bytes.
+// Times are microseconds since the epoch. Offsets are per partition and start at 0; -1 precedes the first.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +16,7 @@
 
 namespace queen::store {
 
-// Default values are those of a queue that a push or a timer makes.
+// The defaults apply to a queue created implicitly by a push or timer.
 struct QueueRow {
   Uuid uuid;
   std::optional<std::string> namespace_name;
@@ -26,7 +24,7 @@ struct QueueRow {
   std::int32_t priority = 0;
   std::int32_t lease_time = 60;  // s
   std::int32_t retry_limit = 3;
-  std::int32_t retry_delay = 1000;  // ms that a `failed` ack holds its partition for the group
+  std::int32_t retry_delay = 1000;  // ms before redelivery after a `failed` ack
   std::int32_t ttl = 3600;          // s; stored and echoed only
   bool dead_letter_queue = true;
   bool dlq_after_max_retries = true;
@@ -43,22 +41,21 @@ struct QueueRow {
   std::string retention_sink_hold;                   // sink name, empty = off
   std::int32_t retention_sink_hold_max_seconds = 0;  // 0 is read as 604800
   std::int64_t created_at = 0;
-  // Version 2. s: the window holds nobody back longer than this after the first waiting message; 0 =
-  // window_buffer.
+  // Version 2. Maximum buffering delay after the first waiting message; 0 = window_buffer.
   std::int32_t window_buffer_max_seconds = 0;
   // Version 3. A message whose lease has expired this often is dead-lettered; 0 = never.
   std::int32_t max_deliveries = 0;
 
-  // How long the window may hold a message that comes when nothing waits.
+  // Returns how long the window buffer may delay a message when no others are waiting.
   std::int32_t window_hold_seconds() const {
     if (window_buffer_max_seconds <= 0) return window_buffer;
     return window_buffer < window_buffer_max_seconds ? window_buffer : window_buffer_max_seconds;
   }
-  // As `configure` makes a queue when no option is given: lease 300 s, empty labels, hold of a week.
+  // Returns the defaults of `configure`: a 300 s lease, empty labels and a one-week sink hold limit.
   static QueueRow configure_defaults();
 
   bool operator==(const QueueRow&) const = default;
-  // The lowest version that can hold the row.
+  // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
   Bytes encode() const;
   static Result<QueueRow> decode(BytesView bytes);
@@ -76,8 +73,8 @@ struct GroupRow {
   bool conflation = false;
   bool seeded = false;
   std::int64_t registered_at = 0;
-  std::uint64_t reg_index = 0;   // entry of the first registration
-  std::uint32_t reg_effect = 0;  // and the ordinal of its effect there
+  std::uint64_t reg_index = 0;   // index of the entry that first registered the group
+  std::uint32_t reg_effect = 0;  // position of the effect in that entry
 
   bool operator==(const GroupRow&) const = default;
   Bytes encode() const;
@@ -92,7 +89,7 @@ struct PartitionRow {
   std::int64_t last_offset = -1;  // -1 = empty
   std::int64_t log_start = 0;     // first offset that is retained
   std::int64_t txns_start = 0;    // at most log_start
-  std::int64_t rows_start = 0;    // append rows exist for what ends at or above it
+  std::int64_t rows_start = 0;    // append rows that end below this are evicted
   std::int64_t last_write_at = 0;
   std::optional<std::int64_t> oldest_live_at;
   std::int64_t created_at = 0;
@@ -103,7 +100,7 @@ struct PartitionRow {
   static Result<PartitionRow> decode(BytesView bytes);
 };
 
-// The lease that an ack ended by settling its whole batch, so that the repeat of that ack can be answered.
+// A lease whose whole batch was acknowledged. Kept so that a retried ack gets the same result.
 struct ReleasedLease {
   std::string worker;      // the lease id
   std::int64_t first = 0;  // offsets of the settled batch, both inclusive
@@ -130,11 +127,11 @@ struct CursorRow {
   std::uint32_t attempt_count = 0;
   std::uint64_t total_consumed = 0;
   bool lease_conflated = false;
-  std::vector<Hash128> delivered;  // of a conflated lease: transaction id hashes of what was handed out
+  std::vector<Hash128> delivered;  // conflated leases only: hashes of the delivered transaction ids
   std::int64_t created_at = 0;
   std::string metadata;                   // version 2; empty = none
   std::optional<ReleasedLease> released;  // version 3
-  // Version 4. The first offset of the live lease, once an ack has settled a part of it.
+  // Version 4. First offset of the active lease, set after a partial ack.
   std::optional<std::int64_t> batch_start;
   // Version 5.
   std::optional<std::int64_t> retry_at;  // after a `failed` ack, nothing is delivered before this time
@@ -142,7 +139,7 @@ struct CursorRow {
   bool set_to_start = false;  // a client set the position to offset 0
 
   bool operator==(const CursorRow&) const = default;
-  // The lowest version that can hold the row.
+  // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
   Bytes encode() const;
   static Result<CursorRow> decode(BytesView bytes);
@@ -152,7 +149,7 @@ struct CursorRow {
 struct AppendRow {
   std::int64_t end = 0;  // last offset, inclusive
   std::int64_t created_at = 0;
-  std::vector<Hash128> hashes;  // of the transaction ids, in offset order
+  std::vector<Hash128> hashes;  // transaction id hashes in offset order
   std::optional<std::uint32_t> retained_bytes;
 
   bool operator==(const AppendRow&) const = default;
@@ -160,7 +157,7 @@ struct AppendRow {
   static Result<AppendRow> decode(BytesView bytes);
 };
 
-// The same row with the hashes left where they are: valid while the bytes given to decode() are.
+// A zero-copy view of an AppendRow. Borrows from the bytes passed to decode().
 struct AppendRowView {
   std::int64_t end = 0;
   std::int64_t created_at = 0;
@@ -169,12 +166,12 @@ struct AppendRowView {
 
   std::size_t count() const { return hashes.size() / 16; }
   Hash128 hash(std::size_t index) const;  // index < count()
-  // The first position of `hash`.
+  // Returns the index of the first occurrence of `hash`.
   std::optional<std::size_t> find(const Hash128& hash) const;
-  // Never allocates when the bytes are right.
+  // Does not allocate on success.
   static Result<AppendRowView> decode(BytesView bytes);
 };
-// What AppendRow::encode() gives, from hashes that already lie one after another (16 bytes each).
+// Equivalent to AppendRow::encode(), for concatenated 16-byte hashes.
 Bytes encode_append_row(std::int64_t end, std::int64_t created_at, BytesView hashes,
                         std::optional<std::uint32_t> retained_bytes);
 
@@ -194,8 +191,7 @@ struct DeadLetterRow {
   static Result<DeadLetterRow> decode(BytesView bytes);
 };
 
-// The front of a dead letter and when it was filed, without its payload: valid while the bytes given to
-// decode() are. Never allocates when the bytes are right.
+// The metadata of a DeadLetterRow. Borrows from the input of decode(), which does not allocate on success.
 struct DeadLetterHead {
   Pid pid;
   std::string_view group;
@@ -223,9 +219,9 @@ struct TimerRow {
   std::string partition;
   std::int64_t deliver_at = 0;
   std::optional<std::int64_t> visible_at;
-  Bytes payload;           // as it was scheduled, or its sealed form
-  bool raw = false;        // `payload` is no JSON text
-  bool encrypted = false;  // `payload` is sealed
+  Bytes payload;
+  bool raw = false;        // `payload` is not JSON
+  bool encrypted = false;  // `payload` is an encryption envelope
   std::string transaction_id;
   Uuid message_id;
   std::uint32_t attempts = 0;
@@ -281,10 +277,10 @@ struct EphemeralRow {
   static Result<EphemeralRow> decode(BytesView bytes);
 };
 
-// A trace event; the key has the message it is about.
+// A trace event. The key identifies the message.
 struct TraceRow {
-  Uuid id;        // of this event
-  Uuid trace_id;  // as the client names the trace it belongs to
+  Uuid id;        // event id
+  Uuid trace_id;  // supplied by the client
   std::string event_type;
   Bytes data;  // JSON text
   std::optional<std::string> message_id, group, worker;
@@ -318,9 +314,9 @@ enum class GarbageScope : std::uint8_t { queue = 0, tenant = 1, group = 2 };
 struct GarbageRow {
   std::int64_t deleted_at = 0;
   GarbageScope scope = GarbageScope::queue;
-  std::string name;                // of the group, for scope group; else empty
+  std::string name;                // group name, or empty for other scopes
   std::optional<Uuid> queue_uuid;  // for scope queue
-  std::optional<Bytes> resume;     // where the next DeleteChunk goes on
+  std::optional<Bytes> resume;     // where the next DeleteChunk resumes
 
   bool operator==(const GarbageRow&) const = default;
   Bytes encode() const;
@@ -328,8 +324,8 @@ struct GarbageRow {
 };
 
 struct RequestIdRow {
-  std::int64_t now = 0;  // of the entry that carried it
-  Bytes outcome;         // as the entry holds it: tag, version and bytes
+  std::int64_t now = 0;  // timestamp of the entry that contained the request
+  Bytes outcome;         // encoded as in the entry: tag, version and bytes
 
   bool operator==(const RequestIdRow&) const = default;
   Bytes encode() const;

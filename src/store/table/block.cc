@@ -9,10 +9,10 @@
 #include "base/invariant.h"
 #include "store/table/key_order.h"
 
-// The allocation: shared prefix | rows in any order | room | slots, u16 each: where each row begins.
-// A row: flags u8 (mark 2 bits, external, wide, low 4 bits of the suffix length) | value length u8, or when
-// wide u16: value length 10 bits, high bits of the suffix length 6 | checksum u64 | suffix | value, or the
-// pointer to u32 length and bytes.
+// Block: shared prefix | rows in any order | free space | u16 row offsets (slots)
+// Row: flags u8 | lengths | checksum u64 | key suffix | value, or a pointer to a u32 length and the value
+// Flags: mark (2 bits), external, wide, low 4 bits of the suffix length
+// Lengths: value length u8 or, if wide, a u16 of value length (10 bits) and high suffix length (6 bits)
 namespace queen::store::detail {
 namespace {
 
@@ -24,7 +24,7 @@ constexpr std::size_t kSuffixLowMax = 15;
 constexpr unsigned kStoredBits = 10;
 constexpr std::size_t kNarrowBytes = 10;
 constexpr std::size_t kWideBytes = 11;
-// Few sizes of allocation, so that what one block gives back fits another.
+// A small number of size classes lets blocks reuse each other's freed memory.
 constexpr std::size_t kSmallStepBytes = 64;
 constexpr std::size_t kStepBytes = 256;
 
@@ -56,11 +56,11 @@ char* copy(BytesView bytes, char* into) {
   return into + bytes.size();
 }
 
-// The allocator keeps 8 bytes of its own beside each allocation, and rounds to 16.
-std::size_t room_for(std::size_t bytes) {
-  constexpr std::size_t kOwn = 8;
+// Rounds up to a size class, allowing for malloc's 8-byte header and 16-byte alignment.
+std::size_t capacity_for(std::size_t bytes) {
+  constexpr std::size_t kMallocOverhead = 8;
   const std::size_t step = bytes < 2 * kStepBytes ? kSmallStepBytes : kStepBytes;
-  const std::size_t rounded = (bytes + kOwn + step - 1) / step * step - kOwn;
+  const std::size_t rounded = (bytes + kMallocOverhead + step - 1) / step * step - kMallocOverhead;
   return bytes <= kBlockBytes ? std::min(rounded, kBlockBytes) : rounded;
 }
 
@@ -213,7 +213,7 @@ void Block::set_mark(std::size_t index, Mark mark) {
 }
 
 void Block::open_slot(std::size_t index) {
-  char* end = slot(count_) + slot_bytes(1);  // of the slots in use
+  char* end = slot(count_) + slot_bytes(1);  // lowest slot in use
   std::memmove(end - slot_bytes(1), end, slot_bytes(count_ - index));
   ++count_;
 }
@@ -231,8 +231,8 @@ char* Block::append(const Header& header, BytesView lead, BytesView suffix) {
 }
 
 void Block::begin(BytesView prefix, std::size_t capacity) {
-  INVARIANT(data_ == nullptr && capacity <= std::numeric_limits<std::uint16_t>::max(), "a block of {} bytes",
-            capacity);
+  INVARIANT(data_ == nullptr && capacity <= std::numeric_limits<std::uint16_t>::max(),
+            "cannot initialize a block of {} bytes", capacity);
   data_ = allocate(capacity);
   capacity_ = static_cast<std::uint16_t>(capacity);
   copy(prefix, data_);
@@ -241,7 +241,7 @@ void Block::begin(BytesView prefix, std::size_t capacity) {
 }
 
 void Block::append_moved(const Block& other, std::size_t from, std::size_t to) {
-  // Of the two prefixes one is the start of the other.
+  // One block's prefix is a prefix of the other's.
   const std::size_t same = std::min(prefix_bytes_, other.prefix_bytes_);
   const BytesView lead = other.prefix().substr(same);
   const std::size_t skip = prefix_bytes_ - same;
@@ -251,11 +251,11 @@ void Block::append_moved(const Block& other, std::size_t from, std::size_t to) {
     const BytesView whole(at + header.bytes(), header.suffix_bytes);
     const BytesView suffix = whole.substr(skip);
     header.suffix_bytes = static_cast<std::uint16_t>(lead.size() + suffix.size());
-    const auto begins = used_;
+    const auto offset = used_;
     char* into = append(header, lead, suffix);
     copy({whole.data() + whole.size(), header.stored_bytes}, into);
     ++count_;
-    store_le(slot(count_ - std::size_t{1}), begins);
+    store_le(slot(count_ - std::size_t{1}), offset);
   }
 }
 
@@ -282,51 +282,51 @@ void Block::rebuild(std::size_t capacity) {
     fresh.append_moved(*this, 0, count_);
   }
   fresh.inserted_ = inserted_;
-  forget_all();
+  disown_rows();
   *this = std::move(fresh);
 }
 
-void Block::make_room(std::size_t bytes) {
+void Block::reserve(std::size_t bytes) {
   if (used_ + bytes + slot_bytes(count_) <= capacity_) return;
   const std::size_t needed = this->bytes() + bytes;
-  rebuild(holes_ != 0 && needed <= capacity_ ? capacity_ : room_for(needed));
+  rebuild(holes_ != 0 && needed <= capacity_ ? capacity_ : capacity_for(needed));
 }
 
-void Block::fit() {
-  const std::size_t room = room_for(bytes());
-  if (room < capacity_) rebuild(room);
+void Block::shrink_to_fit() {
+  const std::size_t needed = capacity_for(bytes());
+  if (needed < capacity_) rebuild(needed);
 }
 
 void Block::set_prefix(BytesView prefix) {
   if (prefix.size() == prefix_bytes_) return;
   Block fresh;
-  fresh.begin(prefix, room_for(bytes_of(0, count_, prefix.size())));
+  fresh.begin(prefix, capacity_for(bytes_of(0, count_, prefix.size())));
   fresh.append_moved(*this, 0, count_);
   fresh.inserted_ = inserted_;
-  forget_all();
+  disown_rows();
   *this = std::move(fresh);
 }
 
 void Block::insert(std::size_t index, BytesView key, BytesView value, std::uint64_t checksum, Mark mark) {
   if (count_ == 0) {
     *this = Block();
-    begin(key, room_for(key.size() + header_for(0, value, checksum, mark).row_bytes() + slot_bytes(1)));
+    begin(key, capacity_for(key.size() + header_for(0, value, checksum, mark).row_bytes() + slot_bytes(1)));
   } else if (!key.starts_with(prefix())) {
     set_prefix(key.substr(0, shared_with(key)));
   }
   const BytesView suffix = key.substr(prefix_bytes_);
   const Header header = header_for(suffix.size(), value, checksum, mark);
-  make_room(header.row_bytes() + slot_bytes(1));
-  const auto begins = used_;
+  reserve(header.row_bytes() + slot_bytes(1));
+  const auto offset = used_;
   char* stored = append(header, {}, suffix);
   if (header.external) {
-    char* outside = make_external(value);
-    std::memcpy(stored, static_cast<const void*>(&outside), sizeof outside);
+    char* external_data = make_external(value);
+    std::memcpy(stored, static_cast<const void*>(&external_data), sizeof external_data);
   } else {
     copy(value, stored);
   }
   open_slot(index);
-  store_le(slot(index), begins);
+  store_le(slot(index), offset);
   inserted_ = static_cast<std::uint16_t>(index);
 }
 
@@ -335,27 +335,28 @@ void Block::replace(std::size_t index, BytesView value, std::uint64_t checksum) 
   const Header old = parse(at);
   char* stored = at + old.bytes() + old.suffix_bytes;
   const Header header = header_for(old.suffix_bytes, value, checksum, old.mark);
-  char* outside = header.external ? make_external(value) : nullptr;
-  const BytesView bytes =
-      header.external ? BytesView(reinterpret_cast<const char*>(&outside), sizeof outside) : value;
+  char* external_data = header.external ? make_external(value) : nullptr;
+  const BytesView bytes = header.external
+                              ? BytesView(reinterpret_cast<const char*>(&external_data), sizeof external_data)
+                              : value;
   if (old.external) std::free(load_pointer(stored));
   if (header.row_bytes() <= old.row_bytes()) {
-    // A header may become shorter than it was: the suffix moves down before the value comes behind it.
+    // The header may shrink, so move the suffix before writing the value.
     std::memmove(at + header.bytes(), at + old.bytes(), old.suffix_bytes);
     write(at, header);
     copy(bytes, at + header.bytes() + header.suffix_bytes);
     holes_ = static_cast<std::uint16_t>(holes_ + old.row_bytes() - header.row_bytes());
     return;
   }
-  // The value there no longer owns anything, whatever a rebuild makes of it.
+  // Empty the old row first, so that a rebuild does not see a freed external pointer.
   write(at, header_for(old.suffix_bytes, {}, 0, old.mark));
   holes_ = static_cast<std::uint16_t>(holes_ + old.row_bytes() - parse(at).row_bytes());
   std::memmove(at + parse(at).bytes(), at + old.bytes(), old.suffix_bytes);
   const std::size_t left = parse(at).row_bytes();
-  make_room(header.row_bytes());
-  const auto begins = used_;
+  reserve(header.row_bytes());
+  const auto offset = used_;
   copy(bytes, append(header, {}, suffix_at(index)));
-  store_le(slot(index), begins);
+  store_le(slot(index), offset);
   holes_ = static_cast<std::uint16_t>(holes_ + left);
 }
 
@@ -366,17 +367,17 @@ void Block::erase(std::size_t index) {
   holes_ = static_cast<std::uint16_t>(holes_ + header.row_bytes());
   close_slot(index);
   inserted_ = 0;
-  if (count_ != 0 && bytes() < capacity_ / 2U) fit();
+  if (count_ != 0 && bytes() < capacity_ / 2U) shrink_to_fit();
 }
 
 Block Block::part(std::size_t from, std::size_t to) const {
-  // All keys lie between the first and the last, so what these two share is shared by all.
+  // The common prefix of the first and last keys is common to all keys between them.
   const BytesView first = suffix_at(from);
   const BytesView last = suffix_at(to - 1);
   Bytes prefix(this->prefix());
   prefix.append(first.substr(0, common_prefix(first, last)));
   Block out;
-  out.begin(prefix, room_for(bytes_of(from, to, prefix.size())));
+  out.begin(prefix, capacity_for(bytes_of(from, to, prefix.size())));
   out.append_moved(*this, from, to);
   return out;
 }
@@ -386,12 +387,12 @@ Block Block::split(std::size_t index) {
   Block right = part(index, count_);
   Block left = part(0, index);
   left.inserted_ = static_cast<std::uint16_t>(index - 1);
-  forget_all();
+  disown_rows();
   *this = std::move(left);
   return right;
 }
 
-void Block::absorb(Block&& next) {
+void Block::merge(Block&& next) {
   if (next.count() == 0) return;
   if (count() == 0) {
     *this = std::move(next);
@@ -400,11 +401,11 @@ void Block::absorb(Block&& next) {
   const Bytes prefix(this->prefix().substr(0, shared_with(next)));
   Block out;
   out.begin(prefix,
-            room_for(bytes_of(0, count_, prefix.size()) + next.bytes_of(0, next.count_, prefix.size())));
+            capacity_for(bytes_of(0, count_, prefix.size()) + next.bytes_of(0, next.count_, prefix.size())));
   out.append_moved(*this, 0, count_);
   out.append_moved(next, 0, next.count_);
-  forget_all();
-  next.forget_all();
+  disown_rows();
+  next.disown_rows();
   *this = std::move(out);
 }
 

@@ -8,8 +8,7 @@
 
 namespace queen::store::detail {
 
-// Keys that differ behind these eight bytes, or in whether they end there, have the same head: then the keys
-// themselves decide.
+// Different keys can have equal heads. find() then compares the full keys.
 std::uint64_t BlockIndex::Heads::head_of(BytesView key) const {
   std::uint64_t out = 0;
   const BytesView rest = key.substr(std::min(key.size(), prefix.size()), sizeof out);
@@ -42,7 +41,7 @@ std::size_t BlockIndex::Heads::find(BytesView key, std::size_t count, const KeyA
 template <class KeyAt>
 void BlockIndex::Heads::rebuild(std::size_t count, const KeyAt& key_at) {
   prefix.clear();
-  // What the outermost share is shared by all between.
+  // The common prefix of the outermost keys is common to all keys between them.
   if (count > 1) prefix = key_at(1).substr(0, common_prefix(key_at(1), key_at(count - 1)));
   heads.assign(count, 0);
   for (std::size_t i = 1; i < count; ++i) heads[i] = head_of(key_at(i));
@@ -57,7 +56,7 @@ BlockIndex::BlockIndex() {
   rebuild_top();
 }
 
-BlockIndex::Place BlockIndex::find(BytesView key) const {
+BlockIndex::Location BlockIndex::find(BytesView key) const {
   const std::size_t run =
       top_.find(key, runs_.size(), [&](std::size_t i) { return BytesView(runs_[i]->bounds.front()); });
   const Run& found = *runs_[run];
@@ -65,38 +64,38 @@ BlockIndex::Place BlockIndex::find(BytesView key) const {
                                 [&](std::size_t i) { return BytesView(found.bounds[i]); })};
 }
 
-bool BlockIndex::next(Place& place) const {
-  if (place.at + 1 < runs_[place.run]->blocks.size()) {
-    ++place.at;
+bool BlockIndex::next(Location& location) const {
+  if (location.at + 1 < runs_[location.run]->blocks.size()) {
+    ++location.at;
     return true;
   }
-  if (place.run + 1 == runs_.size()) return false;
-  place = {place.run + 1, 0};
+  if (location.run + 1 == runs_.size()) return false;
+  location = {location.run + 1, 0};
   return true;
 }
 
-bool BlockIndex::previous(Place& place) const {
-  if (place.at > 0) {
-    --place.at;
+bool BlockIndex::previous(Location& location) const {
+  if (location.at > 0) {
+    --location.at;
     return true;
   }
-  if (place.run == 0) return false;
-  place = {place.run - 1, runs_[place.run - 1]->blocks.size() - 1};
+  if (location.run == 0) return false;
+  location = {location.run - 1, runs_[location.run - 1]->blocks.size() - 1};
   return true;
 }
 
-BlockIndex::Place BlockIndex::insert_behind(Place place, Bytes bound, Block block) {
-  if (runs_[place.run]->blocks.size() == kRunMax) {
-    halve(place.run);
-    const std::size_t left = runs_[place.run]->blocks.size();
-    if (place.at >= left) place = {place.run + 1, place.at - left};
+BlockIndex::Location BlockIndex::insert_after(Location location, Bytes bound, Block block) {
+  if (runs_[location.run]->blocks.size() == kRunMax) {
+    split_run(location.run);
+    const std::size_t left = runs_[location.run]->blocks.size();
+    if (location.at >= left) location = {location.run + 1, location.at - left};
   }
-  Run& run = *runs_[place.run];
-  ++place.at;
-  run.blocks.insert(run.blocks.begin() + static_cast<std::ptrdiff_t>(place.at), std::move(block));
-  insert_bound(run, place.at, std::move(bound));
+  Run& run = *runs_[location.run];
+  ++location.at;
+  run.blocks.insert(run.blocks.begin() + static_cast<std::ptrdiff_t>(location.at), std::move(block));
+  insert_bound(run, location.at, std::move(bound));
   ++size_;
-  return place;
+  return location;
 }
 
 void BlockIndex::insert_bound(Run& run, std::size_t at, Bytes bound) {
@@ -108,7 +107,7 @@ void BlockIndex::insert_bound(Run& run, std::size_t at, Bytes bound) {
   run.order.heads.insert(run.order.heads.begin() + static_cast<std::ptrdiff_t>(at), head);
 }
 
-void BlockIndex::halve(std::size_t at) {
+void BlockIndex::split_run(std::size_t at) {
   Run& run = *runs_[at];
   auto right = std::make_unique<Run>();
   const auto middle = static_cast<std::ptrdiff_t>(run.blocks.size() / 2);
@@ -124,22 +123,22 @@ void BlockIndex::halve(std::size_t at) {
   rebuild_top();
 }
 
-void BlockIndex::erase(Place place) {
-  INVARIANT(place != first(), "the first block of a table stays");
-  Run& run = *runs_[place.run];
-  const auto at = static_cast<std::ptrdiff_t>(place.at);
+void BlockIndex::erase(Location location) {
+  INVARIANT(location != first(), "cannot erase the first block of a table");
+  Run& run = *runs_[location.run];
+  const auto at = static_cast<std::ptrdiff_t>(location.at);
   run.blocks.erase(run.blocks.begin() + at);
   run.bounds.erase(run.bounds.begin() + at);
   --size_;
   if (run.blocks.empty()) {
-    runs_.erase(runs_.begin() + static_cast<std::ptrdiff_t>(place.run));
+    runs_.erase(runs_.begin() + static_cast<std::ptrdiff_t>(location.run));
     return rebuild_top();
   }
-  if (place.at > 0) {
+  if (location.at > 0) {
     run.order.heads.erase(run.order.heads.begin() + at);
     return;
   }
-  // Another key is the first now, and the first is not compared.
+  // The first bound of the run changed, which invalidates the heads at both levels.
   rebuild(run);
   rebuild_top();
 }

@@ -1,6 +1,5 @@
-// The blocks of a table in key order, and which of them a key belongs to. Two levels of sorted arrays: a
-// bound is compared by eight of its bytes behind what its neighbours share, so that a search stays in a few
-// lines of memory.
+// Maps keys to blocks with two levels of sorted arrays. A search compares the eight bytes after the common
+// prefix of the blocks' lower bounds, so it touches few cache lines.
 #pragma once
 
 #include <cstdint>
@@ -14,41 +13,41 @@ namespace queen::store::detail {
 
 class BlockIndex {
  public:
-  // Where a block is; valid until the index changes.
-  struct Place {
+  // Valid until the index changes.
+  struct Location {
     std::size_t run = 0, at = 0;
-    bool operator==(const Place&) const = default;
+    bool operator==(const Location&) const = default;
   };
 
-  // One empty block, whose bound is the empty key: every key has a block.
+  // Starts with one empty block whose lower bound is the empty key, so every key maps to a block.
   BlockIndex();
 
-  // The last block whose bound is not above `key`.
-  Place find(BytesView key) const;
-  Block& block(Place place) { return runs_[place.run]->blocks[place.at]; }
-  const Block& block(Place place) const { return runs_[place.run]->blocks[place.at]; }
-  const Bytes& bound(Place place) const { return runs_[place.run]->bounds[place.at]; }
-  static Place first() { return {}; }
-  Place last() const { return {runs_.size() - 1, runs_.back()->blocks.size() - 1}; }
-  // false: there is none, and `place` stays.
-  bool next(Place& place) const;
-  bool previous(Place& place) const;
+  // Returns the last block whose lower bound is <= `key`.
+  Location find(BytesView key) const;
+  Block& block(Location location) { return runs_[location.run]->blocks[location.at]; }
+  const Block& block(Location location) const { return runs_[location.run]->blocks[location.at]; }
+  const Bytes& bound(Location location) const { return runs_[location.run]->bounds[location.at]; }
+  static Location first() { return {}; }
+  Location last() const { return {runs_.size() - 1, runs_.back()->blocks.size() - 1}; }
+  // At either end, these return false and leave `location` unchanged.
+  bool next(Location& location) const;
+  bool previous(Location& location) const;
   std::size_t size() const { return size_; }
 
-  // A block behind the one at `place`; `bound` is above that one's and below the next one's.
-  Place insert_behind(Place place, Bytes bound, Block block);
-  // Never the first.
-  void erase(Place place);
+  // `bound` must be strictly between the bounds of the block at `location` and its successor.
+  Location insert_after(Location location, Bytes bound, Block block);
+  // The first block must not be erased.
+  void erase(Location location);
 
  private:
-  // Sorted keys; what is compared of each but the first is `heads`: eight bytes behind `prefix`, which all
-  // but the first share, as a big-endian number. The first is below whatever comes here.
+  // Abbreviated keys. Each head is the eight bytes after `prefix` as a big-endian integer. The first key acts
+  // as negative infinity: it is never compared and need not have the prefix.
   struct Heads {
     Bytes prefix;
     std::vector<std::uint64_t> heads;
 
     std::uint64_t head_of(BytesView key) const;
-    // The last of `keys` that is not above `key`; 0 when only the first is not.
+    // Returns the index of the last key that is <= `key`.
     template <class KeyAt>
     std::size_t find(BytesView key, std::size_t count, const KeyAt& key_at) const;
     template <class KeyAt>
@@ -59,10 +58,10 @@ class BlockIndex {
     std::vector<Bytes> bounds;
     std::vector<Block> blocks;
   };
-  static constexpr std::size_t kRunMax = 256;  // blocks of one run
+  static constexpr std::size_t kRunMax = 256;  // blocks per run
 
   void insert_bound(Run& run, std::size_t at, Bytes bound);
-  void halve(std::size_t run);
+  void split_run(std::size_t run);
   void rebuild(Run& run);
   void rebuild_top();
 

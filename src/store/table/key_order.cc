@@ -11,7 +11,7 @@ std::size_t common_prefix(BytesView a, BytesView b) {
   return static_cast<std::size_t>(ends.first - a.begin());
 }
 
-std::optional<Bytes> above_prefix(BytesView prefix) {
+std::optional<Bytes> prefix_successor(BytesView prefix) {
   Bytes out(prefix);
   while (!out.empty() && out.back() == '\xFF') out.pop_back();
   if (out.empty()) return std::nullopt;
@@ -23,7 +23,7 @@ Bytes separator(BytesView low, BytesView high) {
   return Bytes(high.substr(0, common_prefix(low, high) + 1));
 }
 
-Bytes key_below(BytesView key) {
+Bytes key_predecessor(BytesView key) {
   Bytes out(key);
   if (out.back() == '\0') {
     out.pop_back();

@@ -1,4 +1,4 @@
-// Neighbours of a key in byte order.
+// Helpers for keys in lexicographic byte order.
 #pragma once
 
 #include <optional>
@@ -8,11 +8,11 @@
 namespace queen::store::detail {
 
 std::size_t common_prefix(BytesView a, BytesView b);
-// The smallest key above every key that starts with `prefix`; nothing when there is none.
-std::optional<Bytes> above_prefix(BytesView prefix);
-// The shortest key that is above `low` and not above `high`, which must be above `low`.
+// Returns the smallest key greater than all keys with `prefix`, or nullopt if there is none.
+std::optional<Bytes> prefix_successor(BytesView prefix);
+// Returns the shortest key in (low, high]. Requires low < high.
 Bytes separator(BytesView low, BytesView high);
-// The largest key of at most kKeyBytesMax bytes that is below `key`, which must not be empty.
-Bytes key_below(BytesView key);
+// Returns the largest key of at most kKeyBytesMax bytes that is less than the non-empty `key`.
+Bytes key_predecessor(BytesView key);
 
 }  // namespace queen::store::detail

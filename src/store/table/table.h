@@ -1,5 +1,4 @@
-// One table of the store: rows in byte order of their keys, in blocks; and the keys that changed since the
-// last cut.
+// An ordered in-memory table that tracks the keys changed since the last delta.
 #pragma once
 
 #include <cstdint>
@@ -16,11 +15,11 @@
 
 namespace queen::store::detail {
 
-// Keys in one allocation, in the order they came, possibly more than once.
+// An append-only list of keys in one buffer. May contain duplicates.
 class KeyList {
  public:
   void add(BytesView key);
-  // Sorted, each once. Borrowed from the list.
+  // Returns the sorted, distinct keys as views into the list.
   std::vector<BytesView> sorted() const;
   std::size_t size() const { return ends_.size(); }
 
@@ -31,26 +30,26 @@ class KeyList {
 
 enum class Dirty : bool { no, yes };
 
-// Rows change in rounds. A cut ends the round: its changes are then taken out piece by piece, while the next
-// round goes on. A row that changes again before it was taken out leaves its value of the round before aside.
+// Changes are grouped into generations. Starting a delta ends the current generation, whose rows are then
+// collected while writes continue. A row modified before it is collected has its old value saved first.
 class Table {
  public:
-  struct Found {
+  struct RowRef {
     BytesView value;  // borrowed until the table changes
     std::uint64_t checksum = 0;
   };
-  std::optional<Found> find(BytesView key) const;
-  // Dirty::yes notes the key for the next cut.
+  std::optional<RowRef> find(BytesView key) const;
+  // Dirty::yes includes the key in the next delta.
   void put(BytesView key, BytesView value, std::uint64_t checksum, Dirty dirty);
   bool erase(BytesView key);
   void scan(BytesView prefix, BytesView from, const View::Visit& visit) const;
-  // As scan, with the checksum of each row.
-  using VisitRow = std::function<bool(BytesView key, const Found& row)>;
+  // Like scan(), but also passes the checksum.
+  using VisitRow = std::function<bool(BytesView key, const RowRef& row)>;
   void scan_rows(BytesView prefix, BytesView from, const VisitRow& visit) const;
   std::optional<View::Row> last_at_or_below(BytesView prefix, BytesView to) const;
   std::size_t rows() const { return rows_; }
 
-  // Rows in ascending order, all above those that are there. Not noted for a cut. Costs no search.
+  // Bulk loading. append() requires a key greater than all existing ones and does not mark it dirty.
   struct NewRow {
     BytesView key;
     BytesView value;
@@ -58,14 +57,14 @@ class Table {
   };
   void append(const NewRow& row);
 
-  // Ends the round: gives the keys that changed in it. The round before must have been taken out whole.
-  KeyList end_round();
-  // The row of `key` as it was when the last round ended; nothing when it was gone. Once for each key of
-  // that round. The value is borrowed until the table changes or the next call.
-  std::optional<Found> take_changed(BytesView key);
-  // Changes of this round so far, an upper bound.
+  // Ends the generation and returns its changed keys. The previous one must be fully collected.
+  KeyList end_generation();
+  // Returns the row as of the last end_generation(), or nullopt if it was deleted. Call once per changed key.
+  // The value is valid until the next call or modification.
+  std::optional<RowRef> take_changed(BytesView key);
+  // Returns an upper bound on the keys changed in this generation.
   std::size_t dirty() const { return dirty_.size(); }
-  // Notes `key` as changed in this round, whether its row exists or not.
+  // Marks `key` as changed in this generation, even if it has no row.
   void mark_dirty(BytesView key);
 
   // Bytes allocated for rows, without the allocator's own overhead.
@@ -73,26 +72,26 @@ class Table {
   std::size_t blocks() const { return blocks_.size(); }
 
  private:
-  using Place = BlockIndex::Place;
-  struct Old {
+  using Location = BlockIndex::Location;
+  struct SavedRow {
     Bytes value;
     std::uint64_t checksum = 0;
   };
-  // The block that has room for a new row of this key. May split, and make blocks.
-  Place make_place(Place at, BytesView key, BytesView value);
-  Place block_before(Place at, BytesView key);
-  Place block_behind(Place at, BytesView key);
-  // Gives the right half.
-  Place split(Place at, std::size_t index);
-  void note_change(Block& block, std::size_t index, BytesView key);
-  void shrink(Place at);
+  // Returns a block with space for the new row, splitting or adding blocks as needed.
+  Location find_space(Location at, BytesView key, BytesView value);
+  Location add_block_before(Location at, BytesView key);
+  Location add_block_after(Location at, BytesView key);
+  // Returns the location of the right half.
+  Location split(Location at, std::size_t index);
+  void record_change(Block& block, std::size_t index, BytesView key);
+  void shrink(Location at);
 
   BlockIndex blocks_;
   std::size_t rows_ = 0;
-  Mark round_ = Mark::odd;
-  KeyList dirty_;                            // of this round
-  std::map<Bytes, Old, std::less<>> aside_;  // of the round before, changed since
-  Old taken_;
+  Mark generation_ = Mark::odd;
+  KeyList dirty_;                                 // keys changed in this generation
+  std::map<Bytes, SavedRow, std::less<>> saved_;  // old values of uncollected rows
+  SavedRow taken_;
 };
 
 }  // namespace queen::store::detail

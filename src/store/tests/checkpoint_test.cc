@@ -11,7 +11,7 @@
 #include "store/checkpoint/lmdb_checkpoint.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
-#include "store/tests/lmdb_folder.h"
+#include "store/tests/lmdb_test_util.h"
 #include "store/tests/model.h"
 #include "support/memory_checkpoint.h"
 
@@ -34,8 +34,8 @@ void replace_file(const std::string& path, const std::string& bytes) {
   std::ofstream(path, std::ios::binary | std::ios::trunc) << bytes;
 }
 
-// Opening and loading, as a boot does it. The text of a refusal, or "" with the rows in `store`.
-std::string boot(const LmdbFolder& folder, Store& store) {
+// Opens and loads the file as startup does. Returns the error message, or "" on success.
+std::string boot(const TempCheckpointDir& folder, Store& store) {
   auto file = open_small(folder);
   if (!file) return file.error().what;
   const Status loaded = (*file)->load(store);
@@ -43,7 +43,7 @@ std::string boot(const LmdbFolder& folder, Store& store) {
 }
 
 void write_all(CheckpointFile& file, Store& store) {
-  const Status written = file.write(store.cut());
+  const Status written = file.write(store.take_delta());
   ASSERT_TRUE(written) << written.error().what;
 }
 
@@ -70,31 +70,31 @@ class CheckpointOnDisk : public ::testing::Test {
     fill(store_);
     write_all(**file, store_);
   }
-  // The boot is refused with these words and leaves the file as it is.
+  // Expects loading to fail with a matching message and to leave the file unchanged.
   template <class Matcher>
-  void expect_refused(Matcher matcher) {
+  void expect_rejected(Matcher matcher) {
     const std::string before = bytes_of(folder_.file());
     Store loaded;
     EXPECT_THAT(boot(folder_, loaded), matcher);
     EXPECT_TRUE(bytes_of(folder_.file()) == before);
   }
-  LmdbFolder folder_;
+  TempCheckpointDir folder_;
   Store store_;
   const Bytes queue_ = queue_key("tenant", "queue-5");
 };
 
-TEST_F(CheckpointOnDisk, LoadGivesBackEveryRow) {
+TEST_F(CheckpointOnDisk, LoadRestoresEveryRow) {
   Store loaded;
   EXPECT_EQ(boot(folder_, loaded), "");
   EXPECT_EQ(loaded.digest(), store_.digest());
   for (std::size_t i = 0; i < kKeyspaceCount; ++i)
     EXPECT_EQ(loaded.rows(static_cast<Keyspace>(i)), store_.rows(static_cast<Keyspace>(i)))
         << kKeyspaceNames[i];
-  EXPECT_EQ(loaded.cut().count(), 0U);
+  EXPECT_EQ(loaded.take_delta().count(), 0U);
   EXPECT_EQ(loaded.get(Keyspace::meta, kMetaStoreFormat), std::nullopt);
 }
 
-TEST_F(CheckpointOnDisk, LoadLeavesTheFileAsItIs) {
+TEST_F(CheckpointOnDisk, LoadDoesNotModifyFile) {
   const std::string before = bytes_of(folder_.file());
   Store loaded;
   EXPECT_EQ(boot(folder_, loaded), "");
@@ -107,38 +107,38 @@ TEST_F(CheckpointOnDisk, FlippedValueNamesKeyspaceKeyAndCause) {
     stored[3] ^= 1;
     raw_put(txn, dbi, queue_, stored);
   });
-  expect_refused(AllOf(HasSubstr("keyspace queues"), HasSubstr("74656e616e740000"),
-                       HasSubstr("tenant..queue-5"), HasSubstr("checksum does not match")));
+  expect_rejected(AllOf(HasSubstr("keyspace queues"), HasSubstr("74656e616e740000"),
+                        HasSubstr("tenant..queue-5"), HasSubstr("checksum does not match")));
 }
 
-TEST_F(CheckpointOnDisk, ValueUnderAnotherKeyIsRefused) {
+TEST_F(CheckpointOnDisk, ValueUnderAnotherKeyIsRejected) {
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) {
     raw_put(txn, dbi, queue_, raw_get(txn, dbi, queue_key("tenant", "queue-6")));
   });
-  expect_refused(AllOf(HasSubstr("queue-5"), HasSubstr("checksum does not match")));
+  expect_rejected(AllOf(HasSubstr("queue-5"), HasSubstr("checksum does not match")));
 }
 
-TEST_F(CheckpointOnDisk, ValueInAnotherTableIsRefused) {
+TEST_F(CheckpointOnDisk, ValueInAnotherTableIsRejected) {
   change_table(folder_, "eph_config", [&](MDB_txn* txn, MDB_dbi dbi) {
     raw_put(txn, dbi, queue_, with_checksum(Keyspace::queues, queue_, "value"));
   });
-  expect_refused(AllOf(HasSubstr("keyspace eph_config"), HasSubstr("checksum does not match")));
+  expect_rejected(AllOf(HasSubstr("keyspace eph_config"), HasSubstr("checksum does not match")));
 }
 
-TEST_F(CheckpointOnDisk, ValueShorterThanItsChecksumIsRefused) {
+TEST_F(CheckpointOnDisk, ValueShorterThanItsChecksumIsRejected) {
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) { raw_put(txn, dbi, queue_, "1234567"); });
-  expect_refused(AllOf(HasSubstr("keyspace queues"), HasSubstr("shorter than its checksum")));
+  expect_rejected(AllOf(HasSubstr("keyspace queues"), HasSubstr("shorter than its checksum")));
 }
 
-TEST_F(CheckpointOnDisk, LostRowIsRefusedByItsTablesCount) {
+TEST_F(CheckpointOnDisk, RowCountDetectsLostRow) {
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) {
     MDB_val name = val(queue_);
     EXPECT_EQ(mdb_del(txn, dbi, &name, nullptr), 0);
   });
-  expect_refused(AllOf(HasSubstr("rows/queues"), HasSubstr("should have 300 rows and has 299")));
+  expect_rejected(AllOf(HasSubstr("rows/queues"), HasSubstr("should have 300 rows and has 299")));
 }
 
-// The checkpoint after the loss must not bless it with a new count.
+// A later checkpoint must not hide the loss by recording a new count.
 TEST_F(CheckpointOnDisk, LostRowIsStillSeenAfterTheNextCheckpoint) {
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) {
     MDB_val name = val(queue_);
@@ -150,101 +150,99 @@ TEST_F(CheckpointOnDisk, LostRowIsStillSeenAfterTheNextCheckpoint) {
     store_.put(Keyspace::queues, queue_key("tenant", "new"), "v");
     write_all(**file, store_);
   }
-  expect_refused(HasSubstr("should have 301 rows and has 300"));
+  expect_rejected(HasSubstr("should have 301 rows and has 300"));
 }
 
-TEST_F(CheckpointOnDisk, LostTableIsRefused) {
+TEST_F(CheckpointOnDisk, LostTableIsRejected) {
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) { EXPECT_EQ(mdb_drop(txn, dbi, 1), 0); });
-  expect_refused(HasSubstr("should have 300 rows and has 0"));
+  expect_rejected(HasSubstr("should have 300 rows and has 0"));
 }
 
-TEST_F(CheckpointOnDisk, UnrecordedRowIsRefused) {
+TEST_F(CheckpointOnDisk, UnrecordedRowIsRejected) {
   change_table(folder_, "flags", [&](MDB_txn* txn, MDB_dbi dbi) {
     raw_put(txn, dbi, "f", with_checksum(Keyspace::flags, "f", "v"));
   });
-  expect_refused(HasSubstr("table flags should have 0 rows and has 1"));
+  expect_rejected(HasSubstr("table flags should have 0 rows and has 1"));
 }
 
 TEST_F(CheckpointOnDisk, NewerFormatNamesFoundAndSupported) {
   change_table(folder_, "meta", [&](MDB_txn* txn, MDB_dbi dbi) {
     raw_put(txn, dbi, "store_format", with_checksum(Keyspace::meta, "store_format", encode_meta_u64(2)));
   });
-  expect_refused(AllOf(HasSubstr("store_format 2"), HasSubstr("supports 1"), HasSubstr("restore a backup")));
+  expect_rejected(AllOf(HasSubstr("store_format 2"), HasSubstr("supports 1"), HasSubstr("restore a backup")));
 }
 
-TEST_F(CheckpointOnDisk, RowsWithoutFormatAreRefused) {
+TEST_F(CheckpointOnDisk, RowsWithoutFormatAreRejected) {
   change_table(folder_, "meta", [&](MDB_txn* txn, MDB_dbi dbi) {
     const Bytes key(kMetaStoreFormat);
     MDB_val name = val(key);
     EXPECT_EQ(mdb_del(txn, dbi, &name, nullptr), 0);
   });
-  expect_refused(AllOf(HasSubstr("no store_format"), HasSubstr("supports 1")));
+  expect_rejected(AllOf(HasSubstr("no store_format"), HasSubstr("supports 1")));
 }
 
-TEST_F(CheckpointOnDisk, ForeignFileIsRefusedByPath) {
+TEST_F(CheckpointOnDisk, ForeignFileIsRejectedByPath) {
   replace_file(folder_.file(), std::string(20'000, 'x'));
-  expect_refused(AllOf(HasSubstr(folder_.file()), HasSubstr("not an LMDB file")));
+  expect_rejected(AllOf(HasSubstr(folder_.file()), HasSubstr("not an LMDB file")));
 }
 
-// Cut at each page, and inside pages: refused, never a bus error, or (when only free pages went) loaded
-// whole.
-TEST_F(CheckpointOnDisk, EveryTruncationIsRefusedOrHarmless) {
+// A truncated file must be rejected without SIGBUS, or load completely if only free pages were lost.
+TEST_F(CheckpointOnDisk, EveryTruncationIsRejectedOrHarmless) {
   const std::string whole = bytes_of(folder_.file());
   const std::uint64_t expected = store_.digest();
-  int refused = 0;
+  int rejected = 0;
   for (std::size_t size = whole.size() - 1; size > 0; size -= std::min<std::size_t>(size, 1500)) {
     replace_file(folder_.file(), whole.substr(0, size));
     Store loaded;
-    const std::string refusal = boot(folder_, loaded);
-    if (refusal.empty()) {
+    const std::string error = boot(folder_, loaded);
+    if (error.empty()) {
       EXPECT_EQ(loaded.digest(), expected) << size;
       continue;
     }
-    EXPECT_THAT(refusal, AllOf(HasSubstr(folder_.file()), HasSubstr("truncated"))) << size;
+    EXPECT_THAT(error, AllOf(HasSubstr(folder_.file()), HasSubstr("truncated"))) << size;
     EXPECT_EQ(fs::file_size(folder_.file()), size);
-    ++refused;
+    ++rejected;
   }
-  EXPECT_GT(refused, 10);
+  EXPECT_GT(rejected, 10);
 }
 
-// A flipped bit anywhere: refused, or it lay where nothing is (free pages, page gaps), or in the newest meta
-// page so that LMDB goes by the older one, which here is the empty file. Never a crash, never a wrong row.
-TEST_F(CheckpointOnDisk, EveryDamagedByteIsRefusedOrHarmless) {
+// A bit flip must never cause a crash or a wrong row. It may go undetected in unused space, or in the newest
+// meta page if LMDB falls back to the older one, which here describes an empty file.
+TEST_F(CheckpointOnDisk, EveryCorruptByteIsRejectedOrHarmless) {
   const std::string whole = bytes_of(folder_.file());
   const std::uint64_t expected = store_.digest();
   const std::uint64_t empty = Store().digest();
   SeededRandom random(11);
-  int refused = 0;
+  int rejected = 0;
   for (int i = 0; i < 1500; ++i) {
     std::string bytes = whole;
-    // Every second one hits the first bytes of a page, where the structure is.
+    // Half of the flips target page headers.
     std::size_t at = random.next() % bytes.size();
     if (i % 2 == 0) at = at / 4096 * 4096 + random.next() % 160;
     bytes[at] = static_cast<char>(bytes[at] ^ (1 << random.next() % 8));
     replace_file(folder_.file(), bytes);
     Store loaded;
-    const std::string refusal = boot(folder_, loaded);
-    if (!refusal.empty()) {
-      ++refused;
+    const std::string error = boot(folder_, loaded);
+    if (!error.empty()) {
+      ++rejected;
       continue;
     }
     EXPECT_TRUE(loaded.digest() == expected || loaded.digest() == empty) << at;
   }
-  EXPECT_GT(refused, 300);
+  EXPECT_GT(rejected, 300);
 }
 
-// A branch page says where a key belongs: what is damaged there does not show in a load, but would send the
-// next write of a key to the wrong page. Each byte of one is changed; what is not refused must take writes as
-// before.
-TEST_F(CheckpointOnDisk, DamagedBranchesAreRefusedBeforeTheyAreWrittenTo) {
+// A corrupt branch page does not affect loading but misdirects later writes. Every corrupted file that is
+// accepted must therefore still handle writes correctly.
+TEST_F(CheckpointOnDisk, CorruptBranchesAreRejectedBeforeTheyAreWrittenTo) {
   const std::string whole = bytes_of(folder_.file());
   std::size_t branch = 2 * 4096;
   while (branch < whole.size() && load_le<std::uint16_t>(whole.data() + branch + 10) != 1) branch += 4096;
   ASSERT_LT(branch, whole.size());
   for (int i = 0; i < 300; ++i)
     store_.put(Keyspace::queues, queue_key("tenant", "queue-" + std::to_string(i)), Bytes(61, 'r'));
-  const Delta cut = store_.cut();
-  int refused = 0;
+  const Delta delta = store_.take_delta();
+  int rejected = 0;
   for (std::size_t at = branch; at < branch + 4096; ++at) {
     if (whole[at] == 0 && at % 16 != 0) continue;
     std::string bytes = whole;
@@ -252,23 +250,23 @@ TEST_F(CheckpointOnDisk, DamagedBranchesAreRefusedBeforeTheyAreWrittenTo) {
     replace_file(folder_.file(), bytes);
     Store loaded;
     if (!boot(folder_, loaded).empty()) {
-      ++refused;
+      ++rejected;
       continue;
     }
     {
       auto file = open_small(folder_);
-      ASSERT_TRUE((*file)->write(cut)) << at;
+      ASSERT_TRUE((*file)->write(delta)) << at;
     }
     Store again;
     EXPECT_EQ(boot(folder_, again), "") << at;
     EXPECT_EQ(again.digest(), store_.digest()) << at;
   }
-  EXPECT_GT(refused, 50);
+  EXPECT_GT(rejected, 50);
 }
 
-// What the check of pages demands holds in every file that LMDB makes.
+// The page check has no false positives on files written by LMDB.
 TEST(Checkpoint, PagesPassTheCheckAfterAnyHistory) {
-  LmdbFolder folder;
+  TempCheckpointDir folder;
   Store store;
   SeededRandom random(5);
   for (int round = 0; round < 25; ++round) {
@@ -291,16 +289,16 @@ TEST(Checkpoint, PagesPassTheCheckAfterAnyHistory) {
   }
 }
 
-TEST_F(CheckpointOnDisk, DamagedRowInMemoryIsNotWrittenAndNothingElseEither) {
+TEST_F(CheckpointOnDisk, CorruptRowAbortsWholeWrite) {
   auto file = open_small(folder_);
   ASSERT_TRUE(file);
   const std::uint64_t before = store_.digest();
   Store changed;
   changed.put(Keyspace::queues, queue_, "new");
   changed.put(Keyspace::kv, "k", "v");
-  Delta cut = changed.cut();
-  cut.rows[static_cast<std::size_t>(Keyspace::kv)][0].value->at(0) ^= 1;
-  const Status written = (*file)->write(cut);
+  Delta delta = changed.take_delta();
+  delta.rows[static_cast<std::size_t>(Keyspace::kv)][0].value->at(0) ^= 1;
+  const Status written = (*file)->write(delta);
   ASSERT_FALSE(written);
   EXPECT_EQ(written.error().code, Errc::corrupt);
   EXPECT_THAT(written.error().what,
@@ -311,7 +309,7 @@ TEST_F(CheckpointOnDisk, DamagedRowInMemoryIsNotWrittenAndNothingElseEither) {
 }
 
 TEST_F(CheckpointOnDisk, FreshOnlyUntilTheFirstCheckpoint) {
-  LmdbFolder other;
+  TempCheckpointDir other;
   {
     EXPECT_FALSE(checkpoint_exists(other.store()).value());
     auto file = open_small(other);
@@ -329,21 +327,21 @@ TEST_F(CheckpointOnDisk, FreshOnlyUntilTheFirstCheckpoint) {
   EXPECT_FALSE(open_small(other).value()->fresh());
 }
 
-TEST_F(CheckpointOnDisk, EmptyFileCountsAsNone) {
+TEST_F(CheckpointOnDisk, EmptyFileIsTreatedAsMissing) {
   replace_file(folder_.file(), "");
   EXPECT_FALSE(checkpoint_exists(folder_.store()).value());
   EXPECT_TRUE(open_small(folder_).value()->fresh());
 }
 
-TEST_F(CheckpointOnDisk, UnreadablePathIsRefusedByName) {
+TEST_F(CheckpointOnDisk, UnreadablePathIsRejectedByName) {
   fs::remove(folder_.file());
   fs::create_directory(folder_.file());
   Store loaded;
   EXPECT_THAT(boot(folder_, loaded), AllOf(HasSubstr(folder_.file()), HasSubstr("not a file")));
 }
 
-TEST(Checkpoint, FullMapIsFullAndLeavesTheFileAsItWas) {
-  LmdbFolder folder;
+TEST(Checkpoint, FullMapFailsWithoutModifyingFile) {
+  TempCheckpointDir folder;
   auto file = detail::open_lmdb(folder.store(), {1 << 20, false}, quiet());
   ASSERT_TRUE(file);
   Store store;
@@ -351,24 +349,23 @@ TEST(Checkpoint, FullMapIsFullAndLeavesTheFileAsItWas) {
   write_all(**file, store);
   const std::uint64_t before = store.digest();
   for (int i = 0; i < 2000; ++i) store.put(Keyspace::kv, "k" + std::to_string(i), Bytes(1000, 'v'));
-  const Delta cut = store.cut();
-  const Status written = (*file)->write(cut);
+  const Delta delta = store.take_delta();
+  const Status written = (*file)->write(delta);
   ASSERT_FALSE(written);
   EXPECT_EQ(written.error().code, Errc::full);
   EXPECT_THAT(written.error().what, HasSubstr("the next open makes it larger"));
   Store loaded;
   ASSERT_TRUE((*file)->load(loaded));
   EXPECT_EQ(loaded.digest(), before);
-  store.put_back(cut);
+  store.requeue_delta(delta);
   file->reset();
   auto larger = detail::open_lmdb(folder.store(), {8 << 20, true}, quiet());
   ASSERT_TRUE(larger);
   write_all(**larger, store);
 }
 
-// HD-33
-TEST(Checkpoint, UsageSaysWhenFourFifthsOfTheMapAreInUse) {
-  LmdbFolder folder;
+TEST(Checkpoint, ReportsNearlyFullAbove80Percent) {
+  TempCheckpointDir folder;
   auto file = detail::open_lmdb(folder.store(), {1 << 20, false}, quiet());
   ASSERT_TRUE(file);
   Store store;
@@ -376,7 +373,7 @@ TEST(Checkpoint, UsageSaysWhenFourFifthsOfTheMapAreInUse) {
   EXPECT_FALSE(before);
   for (int i = 0; i < 250; ++i) {
     store.put(Keyspace::kv, "k" + std::to_string(1000 + i), Bytes(3000, 'v'));
-    if (!(*file)->write(store.cut())) break;
+    if (!(*file)->write(store.take_delta())) break;
     const auto usage = (*file)->usage();
     EXPECT_EQ(usage.nearly_full(), usage.used_bytes > (1 << 20) / 5 * 4);
     before = before || usage.nearly_full();
@@ -385,7 +382,7 @@ TEST(Checkpoint, UsageSaysWhenFourFifthsOfTheMapAreInUse) {
 }
 
 TEST(Checkpoint, MapGrowsBeforeItIsFull) {
-  LmdbFolder folder;
+  TempCheckpointDir folder;
   auto file = detail::open_lmdb(folder.store(), {1 << 20, true}, quiet());
   ASSERT_TRUE(file);
   Store store;
@@ -398,10 +395,9 @@ TEST(Checkpoint, MapGrowsBeforeItIsFull) {
   EXPECT_EQ(loaded.digest(), store.digest());
 }
 
-// More dirty pages than LMDB keeps in memory (131,071): values of a page each, in an order that scatters
-// them.
-TEST(Checkpoint, CutOfMoreThan512MiBIsWritten) {
-  LmdbFolder folder;
+// Uses page-sized values under random keys to exceed LMDB's limit of 131,071 dirty pages.
+TEST(Checkpoint, WritesDeltaOver512MiB) {
+  TempCheckpointDir folder;
   auto file = detail::open_lmdb(folder.store(), {std::uint64_t{4} << 30, true}, quiet());
   ASSERT_TRUE(file);
   Store store;
@@ -414,10 +410,10 @@ TEST(Checkpoint, CutOfMoreThan512MiBIsWritten) {
   EXPECT_EQ(loaded.rows(Keyspace::kv), store.rows(Keyspace::kv));
 }
 
-// HD-29: the file is closed after a large transaction. What stands under its name when it is opened again
-// must be that file: in a new one a checkpoint of the changes alone would look whole.
-TEST(Checkpoint, FileThatWentWhileItWasClosedIsNotMadeAnew) {
-  LmdbFolder folder;
+// The file is closed after a large transaction. If it were recreated on reopening, the next delta would pass
+// for a complete checkpoint.
+TEST(Checkpoint, FileDeletedWhileClosedIsNotRecreated) {
+  TempCheckpointDir folder;
   auto file = open_small(folder);
   ASSERT_TRUE(file);
   Store store;
@@ -425,7 +421,7 @@ TEST(Checkpoint, FileThatWentWhileItWasClosedIsNotMadeAnew) {
   write_all(**file, store);
   fs::remove(folder.file());
   store.put(Keyspace::kv, "one more", "v");
-  const Status written = (*file)->write(store.cut());
+  const Status written = (*file)->write(store.take_delta());
   ASSERT_FALSE(written);
   EXPECT_EQ(written.error().code, Errc::unavailable);
   EXPECT_THAT(written.error().what, HasSubstr("data.mdb"));
@@ -434,10 +430,10 @@ TEST(Checkpoint, FileThatWentWhileItWasClosedIsNotMadeAnew) {
   EXPECT_EQ(loaded.rows(Keyspace::kv), 0U);
 }
 
-// Both kinds of file, checkpoint after checkpoint, against the store they came from.
-RC_GTEST_PROP(Checkpoint, AnyHistoryLoadsAsTheStore, ()) {
+// Covers both the LMDB and the in-memory implementation.
+RC_GTEST_PROP(Checkpoint, RandomHistoryRoundTrips, ()) {
   const bool in_memory = *rc::gen::arbitrary<bool>();
-  LmdbFolder folder;
+  TempCheckpointDir folder;
   std::unique_ptr<CheckpointFile> file =
       in_memory ? make_memory_checkpoint() : std::move(*open_small(folder));
   RC_ASSERT(file->fresh());
@@ -452,7 +448,7 @@ RC_GTEST_PROP(Checkpoint, AnyHistoryLoadsAsTheStore, ()) {
       else
         store.erase(keyspace, key);
     }
-    RC_ASSERT(file->write(store.cut()).has_value());
+    RC_ASSERT(file->write(store.take_delta()).has_value());
     if (!in_memory && *rc::gen::arbitrary<bool>()) {
       file.reset();
       file = std::move(*open_small(folder));

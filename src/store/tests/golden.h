@@ -1,4 +1,4 @@
-// Golden files of the store's formats: tests/golden/store/<name>.hex, hex digits with free white space.
+// Reads tests/golden/store/<name>.hex, ignoring whitespace.
 #pragma once
 
 #include <cctype>

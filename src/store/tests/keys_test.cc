@@ -44,7 +44,7 @@ TEST(Keys, EncodeExactlyAsGolden) {
   EXPECT_EQ(hex_lower(txns_key(Pid{7}, 258)), golden("key-txns"));
 }
 
-RC_GTEST_PROP(Keys, TraceKeysComeApartAsTheyWereBuilt, ()) {
+RC_GTEST_PROP(Keys, TraceKeysRoundTrip, ()) {
   const auto [tenant, text] = *rc::gen::pair(names(), names());
   const std::optional<Pid> pid =
       *rc::gen::arbitrary<bool>() ? std::optional(Pid{*rc::gen::arbitrary<std::uint64_t>()}) : std::nullopt;
@@ -73,13 +73,13 @@ TEST(Keys, MetaNamesAreRawAscii) {
   EXPECT_EQ(meta_log_id(kMetaQlogTailPrefix, "qlog_tail/17"), LogId{17});
 }
 
-TEST(Keys, MetaLogIdRefusesEveryOtherSpelling) {
+TEST(Keys, MetaLogIdRejectsNonCanonicalForms) {
   for (const char* bad : {"qlog_tail/", "qlog_tail/017", "qlog_tail/+1", "qlog_tail/1x", "qlog_files/1",
                           "qlog_tail/18446744073709551616"})
     EXPECT_FALSE(meta_log_id(kMetaQlogTailPrefix, bad)) << bad;
 }
 
-TEST(Keys, MetaNodeLocalNamesAreExactlyThoseOfTheSpecification) {
+TEST(Keys, ClassifiesNodeLocalMetaKeys) {
   for (const char* local :
        {"durable_index", "qlog_durable_index", "qlog_tail/1", "qlog_files/1", "rows/kv", "store_format"})
     EXPECT_TRUE(meta_is_node_local(local)) << local;
@@ -123,7 +123,7 @@ RC_GTEST_PROP(Keys, TxnsKeysSortAsTheirTuples, ()) {
   RC_ASSERT((key(a) == key(b)) == (a == b));
 }
 
-TEST(Keys, AnOffsetHasOneSpelling) {
+TEST(Keys, OffsetEncodingIsCanonical) {
   const Bytes pid(8, '\0');
   EXPECT_TRUE(parse_txns_key(pid + Bytes("\0", 1)));
   for (const Bytes& bad : {Bytes(), Bytes("\1\0", 2), Bytes("\2\0\1", 3), Bytes("\1"), Bytes("\0\0", 2),
@@ -168,7 +168,7 @@ RC_GTEST_PROP(Keys, PrefixHoldsExactlyTheKeysOfItsNames, ()) {
   RC_ASSERT(key.starts_with(queue_partitions_prefix(tenant, queue)) == same);
 }
 
-RC_GTEST_PROP(Keys, ParsersGiveBackWhatBuildersTook, (std::uint64_t number, std::int64_t time)) {
+RC_GTEST_PROP(Keys, MessagingKeysRoundTrip, (std::uint64_t number, std::int64_t time)) {
   const auto a = *names();
   const auto b = *names();
   const auto c = *names();
@@ -197,7 +197,7 @@ RC_GTEST_PROP(Keys, ParsersGiveBackWhatBuildersTook, (std::uint64_t number, std:
   RC_ASSERT(position && position->pid == pid && position->group == a && position->offset == time);
 }
 
-RC_GTEST_PROP(Keys, ParsersGiveBackWhatBuildersTookInOtherTables, (std::uint64_t number, std::int64_t time)) {
+RC_GTEST_PROP(Keys, StateKeysRoundTrip, (std::uint64_t number, std::int64_t time)) {
   const auto a = *names();
   const auto b = *names();
   const auto c = *names();
@@ -235,8 +235,7 @@ RC_GTEST_PROP(Keys, CounterKeysParseInEveryScope, (std::uint64_t number)) {
   }
 }
 
-// A key cut anywhere, or with a byte more, is no key of its table.
-TEST(Keys, ParsersRefuseEveryTruncationAndALeftoverByte) {
+TEST(Keys, ParsersRejectEveryTruncationAndALeftoverByte) {
   const std::string zero("a\0", 2);
   const Bytes group = group_key("t", zero, "g");
   for (std::size_t n = 0; n < group.size(); ++n)
@@ -252,13 +251,13 @@ TEST(Keys, ParsersRefuseEveryTruncationAndALeftoverByte) {
   EXPECT_FALSE(parse_lease_by_worker_key(lease + "x"));
 }
 
-TEST(Keys, ParsersRefuseAnEscapeThatDoesNotExist) {
+TEST(Keys, ParsersRejectInvalidEscapes) {
   EXPECT_FALSE(parse_flag_key(BytesView("a\0\1b\0\0", 6)));
   EXPECT_FALSE(parse_queue_key(BytesView("a\0\1b\0\0c\0\0", 9)));
   EXPECT_FALSE(parse_counter_key(BytesView("\4aaaaaaaa\0\0", 11)));
 }
 
-RC_GTEST_PROP(Keys, NameBytesIsWhatTheNameTakes, ()) {
+RC_GTEST_PROP(Keys, NameBytesMatchesEncodedSize, ()) {
   const auto name = *names();
   Bytes key;
   append_key_name(key, name);

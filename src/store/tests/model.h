@@ -1,4 +1,4 @@
-// What a view must do, in a std::map: the model of the store and of the overlay.
+// A std::map reference model for Store and Overlay.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -53,7 +53,7 @@ inline rc::Gen<Bytes> keys() {
       });
 }
 
-// Values on both sides of what a block holds itself.
+// Value sizes on both sides of kInlineValueBytesMax.
 inline rc::Gen<Bytes> values() {
   return rc::gen::map(rc::gen::pair(rc::gen::element<std::size_t>(0, 1, 8, 100, 511, 512, 513, 3000),
                                     rc::gen::arbitrary<char>()),

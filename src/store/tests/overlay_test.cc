@@ -17,7 +17,7 @@ struct Change {
 };
 using Entry = std::vector<Change>;
 
-void bring(View& view, const Entry& entry) {
+void apply_entry(View& view, const Entry& entry) {
   for (const Change& change : entry) {
     if (change.value)
       view.put(kSpace, change.key, *change.value);
@@ -26,8 +26,7 @@ void bring(View& view, const Entry& entry) {
   }
 }
 
-// Entries are planned into the overlay and later applied to the base, in order, at any distance: the overlay
-// must always show the state after the last planned entry.
+// However far apply lags behind planning, the overlay must show the state after the last planned entry.
 RC_GTEST_PROP(Overlay, ShowsTheBaseWithAllPlannedEntries, ()) {
   Store base;
   Overlay overlay(base);
@@ -37,7 +36,7 @@ RC_GTEST_PROP(Overlay, ShowsTheBaseWithAllPlannedEntries, ()) {
   const int steps = *rc::gen::inRange(1, 60);
   for (int i = 0; i < steps; ++i) {
     if (applied < entries.size() && *rc::gen::inRange(0, 3) == 0) {
-      bring(base, entries[applied++]);
+      apply_entry(base, entries[applied++]);
       if (*rc::gen::arbitrary<bool>()) overlay.prune(applied);
     } else {
       Entry entry;
@@ -51,7 +50,7 @@ RC_GTEST_PROP(Overlay, ShowsTheBaseWithAllPlannedEntries, ()) {
           model.erase(change.key);
         entry.push_back(change);
       }
-      bring(overlay, entry);
+      apply_entry(overlay, entry);
       entries.push_back(entry);
     }
     const Bytes at = *keys();
@@ -61,7 +60,7 @@ RC_GTEST_PROP(Overlay, ShowsTheBaseWithAllPlannedEntries, ()) {
     expect_same(overlay, kSpace, model, BytesView(at).substr(0, *rc::gen::inRange<std::size_t>(0, at.size())),
                 at);
   }
-  while (applied < entries.size()) bring(base, entries[applied++]);
+  while (applied < entries.size()) apply_entry(base, entries[applied++]);
   overlay.prune(applied);
   RC_ASSERT(overlay.changes() == 0U);
   expect_same(overlay, kSpace, model, {}, {});
@@ -79,7 +78,7 @@ TEST(Overlay, NeverWritesToTheBase) {
   EXPECT_EQ(base.rows(kSpace), 1U);
 }
 
-TEST(Overlay, EraseTellsWhetherTheRowWasThere) {
+TEST(Overlay, EraseReturnsWhetherRowExisted) {
   Store base;
   base.put(kSpace, "a", "1");
   Overlay overlay(base);
@@ -105,7 +104,7 @@ TEST(Overlay, PruneKeepsARowThatALaterEntryChangedAgain) {
   EXPECT_EQ(overlay.get(kSpace, "b"), "1");
 }
 
-TEST(Overlay, ClearShowsTheBaseAgainAndMayGoBackInEpochs) {
+TEST(Overlay, ClearRestoresBaseAndAllowsEarlierEpoch) {
   Store base;
   base.put(kSpace, "a", "1");
   Overlay overlay(base);
@@ -117,7 +116,7 @@ TEST(Overlay, ClearShowsTheBaseAgainAndMayGoBackInEpochs) {
   EXPECT_EQ(overlay.changes(), 0U);
 }
 
-TEST(Overlay, ScanStopsWhenTheVisitorSaysSo) {
+TEST(Overlay, ScanStopsWhenVisitorReturnsFalse) {
   Store base;
   base.put(kSpace, "b", "base");
   Overlay overlay(base);

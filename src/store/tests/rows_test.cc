@@ -139,7 +139,7 @@ RequestIdRow sample_request() {
   return {88, "outcome"};
 }
 
-// One kind of row: its name, a sample's bytes, and whether bytes decode (and encode back to themselves).
+// A row type, an encoded sample, and a predicate that decodes bytes and checks the round trip.
 struct Kind {
   std::string name;
   Bytes bytes;
@@ -150,8 +150,7 @@ template <class Row>
 Kind kind(const std::string& name, const Row& row) {
   return {name, row.encode(), [](BytesView bytes) {
             const auto back = Row::decode(bytes);
-            // What decodes has one encoding only: two spellings of a row would give two nodes different
-            // digests.
+            // Encodings must be canonical, or nodes with equal rows could have different digests.
             if (!back) return false;
             EXPECT_EQ(hex_lower(back->encode()), hex_lower(bytes));
             return true;
@@ -193,17 +192,17 @@ TEST(Rows, DecodeGoldenBytes) {
   for (const Kind& one : kinds()) EXPECT_TRUE(one.accepts(hex_decode(golden(one.name)).value())) << one.name;
 }
 
-TEST(Rows, RefuseEveryTruncation) {
+TEST(Rows, RejectEveryTruncation) {
   for (const Kind& one : kinds())
     for (std::size_t n = 0; n < one.bytes.size(); ++n)
       EXPECT_FALSE(one.accepts(BytesView(one.bytes).substr(0, n))) << one.name << " at " << n;
 }
 
-TEST(Rows, RefuseALeftoverByte) {
+TEST(Rows, RejectALeftoverByte) {
   for (const Kind& one : kinds()) EXPECT_FALSE(one.accepts(one.bytes + '\0')) << one.name;
 }
 
-TEST(Rows, RefuseUnknownVersions) {
+TEST(Rows, RejectUnknownVersions) {
   for (const Kind& one : kinds()) {
     for (const char version : {'\0', '\6', '\xFF'}) {
       Bytes bytes = one.bytes;
@@ -213,8 +212,8 @@ TEST(Rows, RefuseUnknownVersions) {
   }
 }
 
-// Any byte changed: refused, or another row with this one encoding (checked by accepts).
-TEST(Rows, ChangedBytesDecodeToWhatTheySayOrNotAtAll) {
+// A mutated row must be rejected or be the canonical encoding of another row, which accepts() checks.
+TEST(Rows, MutatedRowsAreCanonicalOrRejected) {
   for (const Kind& one : kinds()) {
     for (std::size_t at = 0; at < one.bytes.size(); ++at) {
       for (const int flip : {0x01, 0x02, 0x80, 0xFF}) {
@@ -226,7 +225,7 @@ TEST(Rows, ChangedBytesDecodeToWhatTheySayOrNotAtAll) {
   }
 }
 
-TEST(Rows, DecodeGivesBackTheFields) {
+TEST(Rows, AllRowTypesRoundTrip) {
   EXPECT_EQ(QueueRow::decode(sample_queue().encode()).value(), sample_queue());
   EXPECT_EQ(GroupRow::decode(sample_group().encode()).value(), sample_group());
   for (const PartitionRow& row :
@@ -249,7 +248,7 @@ TEST(Rows, DecodeGivesBackTheFields) {
   EXPECT_EQ(RequestIdRow::decode(sample_request().encode()).value(), sample_request());
 }
 
-TEST(Rows, TheHeadOfADeadLetterIsWhatTheRowSays) {
+TEST(Rows, DeadLetterHeadMatchesRow) {
   for (const bool with_id : {true, false}) {
     DeadLetterRow row = sample_dead_letter();
     if (!with_id) row.message_id.reset();
@@ -267,7 +266,7 @@ TEST(Rows, TheHeadOfADeadLetterIsWhatTheRowSays) {
   }
 }
 
-TEST(Rows, QueueDefaultsAreThoseOfPushAndOfConfigure) {
+TEST(Rows, QueueDefaultsDifferForPushAndConfigure) {
   const QueueRow pushed;
   EXPECT_EQ(pushed.lease_time, 60);
   EXPECT_EQ(pushed.retention_sink_hold_max_seconds, 0);
@@ -282,23 +281,23 @@ TEST(Rows, CursorTakesTheLowestVersionThatHoldsIt) {
   EXPECT_EQ(sample_cursor().version(), 1);
   EXPECT_EQ(sample_cursor_v2().version(), 2);
   EXPECT_EQ(sample_cursor_v3().version(), 3);
-  // Version 2 with empty metadata would be a second spelling of version 1.
+  // Version 2 with empty metadata is a non-canonical encoding of version 1.
   Bytes padded = sample_cursor().encode();
   padded[0] = '\2';
   padded.append(4, '\0');
   EXPECT_FALSE(CursorRow::decode(padded));
 }
 
-TEST(Rows, HostileCountsAreRefusedBeforeTheyAreAllocated) {
+TEST(Rows, RejectsHugeCountsBeforeAllocating) {
   Bytes cursor = CursorRow{}.encode();
-  // The count of delivered ids stands before created_at, at the end.
+  // The count of delivered ids precedes the final field, created_at.
   store_le(cursor.data() + cursor.size() - 12, std::uint32_t{0xFFFFFFFF});
   EXPECT_FALSE(CursorRow::decode(cursor));
   Bytes append = AppendRow{}.encode();
   append.replace(10, 1, "\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF\x0F");
   EXPECT_FALSE(AppendRow::decode(append));
   Bytes trace = TraceRow{}.encode();
-  // The count of names stands before created_at, at the end.
+  // The count of names precedes the final field, created_at.
   store_le(trace.data() + trace.size() - 12, std::uint32_t{0xFFFFFFFF});
   EXPECT_FALSE(TraceRow::decode(trace));
   Bytes list;
@@ -334,8 +333,8 @@ RC_GTEST_PROP(Rows, AppendsRoundTrip, (std::int64_t end, std::int64_t created, b
   RC_ASSERT(AppendRow::decode(row.encode()).value() == row);
 }
 
-// LIM-2: what the rows of an idle partition take in a tenant's queue, beside what a block adds to each.
-TEST(Rows, OfAPartitionAreShort) {
+// Bounds the row sizes of an idle partition, excluding block overhead.
+TEST(Rows, PartitionRowsAreCompact) {
   PartitionRow row = sample_partition_of_default();
   row.partition = "device-12345678";
   row.last_offset = 0;
@@ -345,8 +344,7 @@ TEST(Rows, OfAPartitionAreShort) {
   EXPECT_LE(append.encode().size(), 29U);
 }
 
-// A tenant that is written in two ways would give one partition two rows.
-TEST(Rows, ATenantHasOneSpelling) {
+TEST(Rows, TenantEncodingIsCanonical) {
   Bytes text = sample_partition().encode();
   ASSERT_EQ(text.substr(18, 2), Bytes("\x01t"));
   const Bytes canonical = sample_partition_of_tenant().tenant;

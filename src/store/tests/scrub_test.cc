@@ -1,5 +1,3 @@
-// The pass over everything that the store holds: it visits each row once, in whatever pieces, and names what
-// is damaged.
 #include "store/scrub.h"
 
 #include <gmock/gmock.h>
@@ -7,7 +5,7 @@
 
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
-#include "store/tests/lmdb_folder.h"
+#include "store/tests/lmdb_test_util.h"
 
 namespace queen::store::scrub_test {
 namespace {
@@ -24,7 +22,7 @@ void fill(Store& store) {
   store.put(Keyspace::files, "last table", "v");
 }
 
-// Steps until the pass is over; the rows it verified, or what it found.
+// Runs a full pass and returns the number of rows verified.
 Result<std::size_t> pass(Scrub& scrub, std::size_t rows_max) {
   std::size_t rows = 0;
   for (int steps = 0; steps < 10'000; ++steps) {
@@ -43,29 +41,27 @@ class ScrubTest : public ::testing::Test {
     fill(store_);
     auto file = open_small(folder_);
     ASSERT_TRUE(file) << file.error().what;
-    ASSERT_TRUE((*file)->write(store_.cut()));
+    ASSERT_TRUE((*file)->write(store_.take_delta()));
     file_ = std::move(*file);
   }
-  LmdbFolder folder_;
+  TempCheckpointDir folder_;
   Store store_;
   std::unique_ptr<CheckpointFile> file_;
 };
 
-// CR-2
 TEST_F(ScrubTest, CoversTheFileAndThenRamInStepsOfAnySize) {
   Scrub scrub(store_, *file_);
-  // The file has its format and the counts of four tables beside the rows.
+  // The file also holds its format version and the row counts of four tables.
   constexpr std::size_t kRows = kQueues + 2;
-  constexpr std::size_t kOfFile = 1 + 4;
+  constexpr std::size_t kMetadataRows = 1 + 4;
   for (const std::size_t rows_max : {std::size_t{1}, std::size_t{7}, kQueues, std::size_t{100'000}}) {
     const auto rows = pass(scrub, rows_max);
     ASSERT_TRUE(rows) << rows.error().what;
-    EXPECT_EQ(*rows, 2 * kRows + kOfFile) << rows_max;
+    EXPECT_EQ(*rows, 2 * kRows + kMetadataRows) << rows_max;
   }
 }
 
-// CR-1, CR-7
-TEST_F(ScrubTest, NamesKeyspaceKeyAndCauseOfAValueThatIsWrongInTheFile) {
+TEST_F(ScrubTest, ReportsCorruptValueInFile) {
   const Bytes key = queue_key("tenant", "queue-17");
   file_.reset();
   change_table(folder_, "queues", [&](MDB_txn* txn, MDB_dbi dbi) {
@@ -82,8 +78,7 @@ TEST_F(ScrubTest, NamesKeyspaceKeyAndCauseOfAValueThatIsWrongInTheFile) {
                                         HasSubstr("checksum does not match")));
 }
 
-// CR-1
-TEST_F(ScrubTest, NamesKeyspaceKeyAndCauseOfAValueThatIsWrongInRam) {
+TEST_F(ScrubTest, ReportsCorruptValueInMemory) {
   Store damaged;
   fill(damaged);
   damaged.load(Keyspace::timers, "a", "right", row_checksum(Keyspace::timers, "a", "right"));
@@ -96,8 +91,7 @@ TEST_F(ScrubTest, NamesKeyspaceKeyAndCauseOfAValueThatIsWrongInRam) {
                                         HasSubstr("checksum does not match in memory")));
 }
 
-// CP-5: rows that come and go between two steps neither end the pass nor fail it.
-TEST_F(ScrubTest, GoesOnWhenRowsChangeBetweenItsSteps) {
+TEST_F(ScrubTest, ToleratesChangesBetweenSteps) {
   Scrub scrub(store_, *file_);
   SeededRandom random(3);
   for (int i = 0; i < 400; ++i) {
@@ -107,20 +101,19 @@ TEST_F(ScrubTest, GoesOnWhenRowsChangeBetweenItsSteps) {
     else
       store_.erase(Keyspace::queues, key);
     if (i % 5 == 0) {
-      ASSERT_TRUE(file_->write(store_.cut()));
+      ASSERT_TRUE(file_->write(store_.take_delta()));
     }
     const auto step = scrub.step(9);
     ASSERT_TRUE(step) << step.error().what;
   }
 }
 
-// CK-3
-TEST(VerifyReads, EndsTheProcessAtADamagedRow) {
+TEST(VerifyReads, AbortsOnCorruptRow) {
   Store store(Store::VerifyReads::yes);
   store.load(Keyspace::kv, "good", "v", row_checksum(Keyspace::kv, "good", "v"));
   store.load(Keyspace::kv, "k", "wrong", row_checksum(Keyspace::kv, "k", "right"));
   EXPECT_EQ(store.get(Keyspace::kv, "good"), "v");
-  // The line that names the row goes to the log, which a death test does not see.
+  // The message goes to stdout, which death tests do not capture.
   EXPECT_DEATH(store.get(Keyspace::kv, "k"), "");
   EXPECT_DEATH(store.scan(Keyspace::kv, {}, {}, [](BytesView, BytesView) { return true; }), "");
   EXPECT_DEATH(store.last_at_or_below(Keyspace::kv, {}, "z"), "");

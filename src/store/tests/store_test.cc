@@ -18,11 +18,11 @@ namespace {
 
 constexpr Keyspace kSpace = Keyspace::kv;
 
-Delta cut_of(Store& store) {
-  return store.cut();
+Delta delta_of(Store& store) {
+  return store.take_delta();
 }
-const std::vector<DeltaRow>& rows_of(const Delta& cut, Keyspace keyspace) {
-  return cut.rows[static_cast<std::size_t>(keyspace)];
+const std::vector<DeltaRow>& rows_of(const Delta& delta, Keyspace keyspace) {
+  return delta.rows[static_cast<std::size_t>(keyspace)];
 }
 
 RC_GTEST_PROP(Store, BehavesAsAnOrderedMap, ()) {
@@ -50,8 +50,8 @@ RC_GTEST_PROP(Store, BehavesAsAnOrderedMap, ()) {
   }
 }
 
-// Many rows of one shape, so that blocks split, empty and join; every row is checked after each phase.
-TEST(Store, KeepsOrderThroughGrowthAndDecay) {
+// Uses enough rows to split, empty and merge blocks, and checks all rows after each phase.
+TEST(Store, KeepsOrderThroughSplitsAndMerges) {
   SeededRandom random(7);
   Store store;
   Model model;
@@ -74,9 +74,8 @@ TEST(Store, KeepsOrderThroughGrowthAndDecay) {
   EXPECT_TRUE(scan_of(store, kSpace, {}, {}).empty());
 }
 
-// A block full of rows under one very long prefix must not swell past its 16-bit offsets when a stranger
-// comes.
-TEST(Store, LongSharedPrefixesSurviveStrangersOnBothSides) {
+// Inserting an unrelated key shortens a block's shared prefix. This must not overflow its 16-bit offsets.
+TEST(Store, InsertsUnrelatedKeysAroundLongPrefix) {
   Store store;
   Model model;
   const Bytes lead(480, 'm');
@@ -85,7 +84,7 @@ TEST(Store, LongSharedPrefixesSurviveStrangersOnBothSides) {
     model[key] = "v";
   };
   for (int i = 0; i < 280; ++i) put(lead + std::to_string(1000 + i));
-  for (const char* stranger : {"a", "z", "mm", "n"}) put(stranger);
+  for (const char* unrelated : {"a", "z", "mm", "n"}) put(unrelated);
   for (int i = 0; i < 280; ++i) put(lead + std::to_string(1000 + i) + "x");
   EXPECT_EQ(scan_of(store, kSpace, {}, {}), scan_of(model, {}, {}));
 }
@@ -118,7 +117,7 @@ TEST(Checksum, IsTheChainOfKeyspaceKeyAndValue) {
 }
 
 // The worked example of docs/formats/store.md.
-TEST(Checksum, OfTheWorkedExampleIsAsDocumented) {
+TEST(Checksum, MatchesDocumentedExample) {
   const Bytes value = KvRow{"value", 9, 3000, 1000, 2000}.encode();
   EXPECT_EQ(row_checksum(Keyspace::kv, kv_key("t", "n", "k"), value), 0x5EB413D24BFD6D3EU);
 }
@@ -130,9 +129,9 @@ TEST(Delta, HoldsEveryChangeOnceInKeyOrderWithItsChecksum) {
   store.put(kSpace, "b", "2");
   store.put(kSpace, "c", "3");
   store.erase(kSpace, "c");
-  const Delta cut = cut_of(store);
-  ASSERT_EQ(cut.count(), 3U);
-  const auto& rows = rows_of(cut, kSpace);
+  const Delta delta = delta_of(store);
+  ASSERT_EQ(delta.count(), 3U);
+  const auto& rows = rows_of(delta, kSpace);
   EXPECT_EQ(rows[0].key, "a");
   EXPECT_EQ(rows[1].key, "b");
   EXPECT_EQ(rows[1].value, "2");
@@ -144,44 +143,44 @@ TEST(Delta, HoldsEveryChangeOnceInKeyOrderWithItsChecksum) {
 TEST(Delta, IsEmptyWhenNothingChangedSinceTheLast) {
   Store store;
   store.put(kSpace, "a", "1");
-  cut_of(store);
-  EXPECT_EQ(store.cut().count(), 0U);
+  delta_of(store);
+  EXPECT_EQ(store.take_delta().count(), 0U);
   EXPECT_FALSE(store.erase(kSpace, "absent"));
-  EXPECT_EQ(store.cut().count(), 0U);
+  EXPECT_EQ(store.take_delta().count(), 0U);
 }
 
 TEST(Delta, LoadedRowsAreClean) {
   Store store;
   store.load(kSpace, "a", "1", row_checksum(kSpace, "a", "1"));
-  EXPECT_EQ(store.cut().count(), 0U);
+  EXPECT_EQ(store.take_delta().count(), 0U);
   store.put(kSpace, "a", "2");
-  EXPECT_EQ(store.cut().count(), 1U);
+  EXPECT_EQ(store.take_delta().count(), 1U);
 }
 
-TEST(Delta, PutBackComesAgainAndNewerValuesWin) {
+TEST(Delta, RequeuedKeysUseNewestValues) {
   Store store;
   store.put(kSpace, "kept", "1");
   store.put(kSpace, "newer", "1");
   store.put(kSpace, "gone", "1");
   store.put(kSpace, "back", "1");
-  cut_of(store);
+  delta_of(store);
   store.erase(kSpace, "back");
   store.put(kSpace, "kept", "2");
-  const Delta failed = cut_of(store);
+  const Delta failed = delta_of(store);
   store.put(kSpace, "back", "3");
   store.put(kSpace, "other", "4");
-  store.put_back(failed);
-  const Delta again = cut_of(store);
+  store.requeue_delta(failed);
+  const Delta again = delta_of(store);
   const auto& rows = rows_of(again, kSpace);
   ASSERT_EQ(rows.size(), 3U);
   EXPECT_EQ(rows[0].value, "3");
   EXPECT_EQ(rows[1].value, "2");
   EXPECT_EQ(rows[2].value, "4");
-  EXPECT_EQ(store.cut().count(), 0U);
+  EXPECT_EQ(store.take_delta().count(), 0U);
 }
 
-// The rows that cuts carry, applied in order, always make the store's rows: whatever is put back in between.
-RC_GTEST_PROP(Delta, CutsInOrderRebuildTheStore, ()) {
+// Applying the deltas in order reproduces the store, even if some are requeued.
+RC_GTEST_PROP(Delta, DeltasInOrderRebuildTheStore, ()) {
   Store store;
   Model copy;
   const int steps = *rc::gen::inRange(1, 120);
@@ -192,12 +191,12 @@ RC_GTEST_PROP(Delta, CutsInOrderRebuildTheStore, ()) {
     else
       store.erase(kSpace, key);
     if (*rc::gen::inRange(0, 8) != 0 && i + 1 != steps) continue;
-    const Delta cut = store.cut();
+    const Delta delta = store.take_delta();
     if (i + 1 != steps && *rc::gen::arbitrary<bool>()) {
-      store.put_back(cut);
+      store.requeue_delta(delta);
       continue;
     }
-    for (const DeltaRow& row : rows_of(cut, kSpace)) {
+    for (const DeltaRow& row : rows_of(delta, kSpace)) {
       if (row.value)
         copy[row.key] = *row.value;
       else
@@ -207,8 +206,8 @@ RC_GTEST_PROP(Delta, CutsInOrderRebuildTheStore, ()) {
   RC_ASSERT(scan_of(store, kSpace, {}, {}) == scan_of(copy, {}, {}));
 }
 
-// CP-1: the cut is as of begin_delta(), whatever the writer does until it is collected.
-TEST(Delta, CollectedLateHoldsTheRowsAsTheyWere) {
+// The delta reflects begin_delta(), regardless of writes before it is collected.
+TEST(Delta, IsIsolatedFromLaterWrites) {
   Store store;
   store.put(kSpace, "changed", "1");
   store.put(kSpace, "twice", "1");
@@ -234,7 +233,7 @@ TEST(Delta, CollectedLateHoldsTheRowsAsTheyWere) {
   EXPECT_EQ(found,
             (Model{{"again", "1"}, {"changed", "1"}, {"erased", "1"}, {"never", "gone"}, {"twice", "1"}}));
   found.clear();
-  const Delta second = cut_of(store);
+  const Delta second = delta_of(store);
   for (const DeltaRow& row : rows_of(second, kSpace)) found[row.key] = row.value.value_or("gone");
   EXPECT_EQ(found, (Model{{"again", "2"},
                           {"changed", "2"},
@@ -242,10 +241,10 @@ TEST(Delta, CollectedLateHoldsTheRowsAsTheyWere) {
                           {"never", "2"},
                           {"new", "2"},
                           {"twice", "3"}}));
-  EXPECT_EQ(store.cut().count(), 0U);
+  EXPECT_EQ(store.take_delta().count(), 0U);
 }
 
-// The same at random, with cuts put back, so that a lost or a newer row anywhere shows.
+// Randomized version of the previous test, with requeued deltas.
 RC_GTEST_PROP(Delta, CollectedLateInOrderRebuildsTheStore, ()) {
   Store store;
   Model copy;
@@ -256,18 +255,18 @@ RC_GTEST_PROP(Delta, CollectedLateInOrderRebuildsTheStore, ()) {
     else
       store.erase(kSpace, key);
   };
-  const int cuts = *rc::gen::inRange(1, 8);
-  for (int i = 0; i < cuts; ++i) {
+  const int deltas = *rc::gen::inRange(1, 8);
+  for (int i = 0; i < deltas; ++i) {
     for (int n = *rc::gen::inRange(0, 40); n > 0; --n) change();
     const auto then = scan_of(store, kSpace, {}, {});
     store.begin_delta();
     for (int n = *rc::gen::inRange(0, 40); n > 0; --n) change();
-    const Delta cut = store.collect_delta();
+    const Delta delta = store.collect_delta();
     if (*rc::gen::arbitrary<bool>()) {
-      store.put_back(cut);
+      store.requeue_delta(delta);
       continue;
     }
-    for (const DeltaRow& row : rows_of(cut, kSpace)) {
+    for (const DeltaRow& row : rows_of(delta, kSpace)) {
       if (row.value)
         copy[row.key] = *row.value;
       else
@@ -277,8 +276,7 @@ RC_GTEST_PROP(Delta, CollectedLateInOrderRebuildsTheStore, ()) {
   }
 }
 
-// A writer goes on under its gate while another thread collects.
-TEST(Delta, IsCollectedWhileTheWriterGoesOn) {
+TEST(Delta, IsCollectedDuringConcurrentWrites) {
   Store store;
   for (int i = 0; i < 20'000; ++i) store.put(kSpace, "k" + std::to_string(i), "old");
   {
@@ -291,14 +289,14 @@ TEST(Delta, IsCollectedWhileTheWriterGoesOn) {
       store.put(kSpace, "k" + std::to_string(i), "new");
     }
   });
-  const Delta cut = store.collect_delta();
+  const Delta delta = store.collect_delta();
   writer.join();
-  EXPECT_EQ(rows_of(cut, kSpace).size(), 20'000U);
-  for (const DeltaRow& row : rows_of(cut, kSpace)) ASSERT_EQ(row.value, "old") << row.key;
-  EXPECT_EQ(store.cut().count(), 20'000U);
+  EXPECT_EQ(rows_of(delta, kSpace).size(), 20'000U);
+  for (const DeltaRow& row : rows_of(delta, kSpace)) ASSERT_EQ(row.value, "old") << row.key;
+  EXPECT_EQ(store.take_delta().count(), 20'000U);
 }
 
-TEST(Digest, LeavesOutWhatDiffersBetweenNodes) {
+TEST(Digest, ExcludesNodeLocalRows) {
   Store a;
   Store b;
   a.put(Keyspace::meta, kMetaAppliedIndex, encode_meta_u64(5));
@@ -310,7 +308,7 @@ TEST(Digest, LeavesOutWhatDiffersBetweenNodes) {
   EXPECT_NE(a.digest(), b.digest());
 }
 
-TEST(Digest, SeesTableKeyAndValueBorders) {
+TEST(Digest, DistinguishesTableKeyAndValueBoundaries) {
   Store a;
   Store b;
   a.put(Keyspace::kv, "ab", "c");
@@ -321,7 +319,7 @@ TEST(Digest, SeesTableKeyAndValueBorders) {
   EXPECT_NE(a.digest(), c.digest());
 }
 
-TEST(Digest, DoesNotDependOnTheWayThere) {
+TEST(Digest, IsIndependentOfWriteHistory) {
   Store a;
   Store b;
   for (int i = 0; i < 500; ++i) a.put(kSpace, "k" + std::to_string(i), "v");
@@ -331,8 +329,8 @@ TEST(Digest, DoesNotDependOnTheWayThere) {
   EXPECT_EQ(a.digest(), b.digest());
 }
 
-// One writer changes two rows under one gate; readers must never see one without the other.
-TEST(Gates, ReadersSeeWholeEntriesOnly) {
+// The writer changes two rows under one lock. Readers must never see only one of the changes.
+TEST(StoreLock, ReadersSeeWholeEntriesOnly) {
   Store store;
   std::atomic<bool> stop{false};
   std::atomic<int> torn{0};
@@ -359,9 +357,8 @@ TEST(Gates, ReadersSeeWholeEntriesOnly) {
   EXPECT_EQ(store.get(kSpace, "left"), "1999");
 }
 
-// The budget of an idle partition counts on rows that cost little beside their bytes. Keys here are 58 bytes,
-// of which a block keeps the part that differs.
-TEST(Table, RowsCostLittleBesideTheirBytes) {
+// The memory budget of an idle partition depends on prefix compression. These keys are 58 bytes long.
+TEST(Table, PerRowOverheadIsSmall) {
   detail::Table table;
   constexpr std::size_t kRows = 20'000;
   for (std::size_t i = 0; i < kRows; ++i)
@@ -370,7 +367,7 @@ TEST(Table, RowsCostLittleBesideTheirBytes) {
   EXPECT_GT(kRows / table.blocks(), 100U);
 }
 
-// The rows that a first push makes, put as apply puts them: partitions ascend, names do not.
+// Inserts the rows of a partition's first push as apply does, with ascending pids and unordered names.
 void first_push(Store& store, Pid pid) {
   const std::uint64_t scattered = pid.value * 0x9E3779B97F4A7C15ULL;
   PartitionRow row;
@@ -399,7 +396,7 @@ std::size_t bytes_of(const Store& store) {
   return out;
 }
 
-// ST-3, LIM-2: 190 bytes of rows leave room for the rest of the 300 that an idle partition may take.
+// Rows may use 190 of the 300 bytes budgeted for an idle partition.
 TEST(Memory, APartitionOfOneMessageTakesAtMost190Bytes) {
   Store store;
   constexpr std::size_t kPartitions = 50'000;
@@ -407,8 +404,7 @@ TEST(Memory, APartitionOfOneMessageTakesAtMost190Bytes) {
   EXPECT_LE(bytes_of(store) / kPartitions, 190U);
 }
 
-// ST-6
-TEST(Memory, ComesBackWhenTheRowsOfPartitionsGo) {
+TEST(Memory, IsReleasedWhenPartitionsAreErased) {
   Store store;
   constexpr std::uint64_t kPartitions = 20'000;
   for (std::uint64_t i = 1; i <= kPartitions; ++i) first_push(store, Pid{i});

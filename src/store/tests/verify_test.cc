@@ -9,24 +9,24 @@
 #include "store/schema/keys.h"
 #include "store/schema/row_check.h"
 #include "store/schema/rows.h"
-#include "store/tests/lmdb_folder.h"
+#include "store/tests/lmdb_test_util.h"
 
 namespace queen::store::verify_test {
 namespace {
 
 struct Outcome {
   FindingList found;
-  StoreFacts facts;
-  std::map<std::string, std::size_t> rows;  // good ones by table
+  StoreFileInfo info;
+  std::map<std::string, std::size_t> rows;  // valid rows per table
 };
 
-Outcome verify(const LmdbFolder& folder) {
+Outcome verify(const TempCheckpointDir& folder) {
   Outcome out;
-  auto facts = verify_store_file(folder.store(), out.found, [&](const StoredRow& row) {
+  auto info = verify_store_file(folder.store(), out.found, [&](const StoredRow& row) {
     ++out.rows[std::string(name_of(row.keyspace))];
   });
-  EXPECT_TRUE(facts) << facts.error().what;
-  if (facts) out.facts = *facts;
+  EXPECT_TRUE(info) << info.error().what;
+  if (info) out.info = *info;
   return out;
 }
 
@@ -40,7 +40,7 @@ class VerifyStore : public ::testing::Test {
     KvRow big;
     big.value = Bytes(9000, 'b');
     store_.put(Keyspace::kv, kv_key("tenant", "ns", "big"), big.encode());
-    ASSERT_TRUE((*file)->write(store_.cut()));
+    ASSERT_TRUE((*file)->write(store_.take_delta()));
   }
   void flip(std::size_t at) {
     std::fstream file(folder_.file(), std::ios::in | std::ios::out | std::ios::binary);
@@ -53,36 +53,36 @@ class VerifyStore : public ::testing::Test {
     std::ifstream file(folder_.file(), std::ios::binary);
     return {std::istreambuf_iterator<char>(file), {}};
   }
-  // Everywhere in the file: also in copies of pages that are no longer used.
+  // Corrupts every occurrence of `text`, including those in stale pages.
   void flip_every(const std::string& text) {
     const std::string all = bytes();
     for (auto at = all.find(text); at != std::string::npos; at = all.find(text, at + 1)) flip(at);
   }
 
-  LmdbFolder folder_;
+  TempCheckpointDir folder_;
   Store store_;
 };
 
-TEST_F(VerifyStore, GivesEveryRowOfASoundFileAndFindsNothing) {
+TEST_F(VerifyStore, VisitsEveryRowOfValidFile) {
   const auto before = bytes();
   const auto seen = verify(folder_);
   EXPECT_TRUE(seen.found.all.empty());
-  EXPECT_TRUE(seen.facts.complete);
+  EXPECT_TRUE(seen.info.complete);
   EXPECT_EQ(seen.rows.at("queues"), 300u);
   EXPECT_EQ(seen.rows.at("kv"), 1u);
   EXPECT_TRUE(bytes() == before);
 }
 
-TEST_F(VerifyStore, AFileThatIsNotThereIsNoDamage) {
+TEST_F(VerifyStore, MissingFileIsNotCorruption) {
   std::filesystem::remove(folder_.file());
   const auto seen = verify(folder_);
   EXPECT_TRUE(seen.found.all.empty());
-  EXPECT_FALSE(seen.facts.there);
+  EXPECT_FALSE(seen.info.exists);
   EXPECT_FALSE(std::filesystem::exists(folder_.file()));
 }
 
-// BR-5: a boot stops at the first.
-TEST_F(VerifyStore, NamesEveryDamagedRowAndGivesTheOthers) {
+// Startup stops at the first corrupt row; verification continues.
+TEST_F(VerifyStore, ReportsCorruptRowsAndVisitsTheRest) {
   flip_every(Bytes("queue-17\0", 9));
   flip_every("queue-205");
   const auto seen = verify(folder_);
@@ -93,14 +93,13 @@ TEST_F(VerifyStore, NamesEveryDamagedRowAndGivesTheOthers) {
     EXPECT_EQ(finding.keyspace, "queues");
   }
   EXPECT_EQ(seen.rows.at("queues"), 298u);
-  EXPECT_FALSE(seen.facts.complete);
+  EXPECT_FALSE(seen.info.complete);
 }
 
-// BR-8: what hangs below other pages is still read.
-TEST_F(VerifyStore, ADamagedPageHidesOnlyItsOwnRows) {
+TEST_F(VerifyStore, ACorruptPageHidesOnlyItsOwnRows) {
   const std::string all = bytes();
   const std::size_t page = all.find("queue-250") / 4096 * 4096;
-  flip(page);  // the number that the page carries
+  flip(page);  // corrupts the page number
   const auto seen = verify(folder_);
   ASSERT_FALSE(seen.found.all.empty());
   EXPECT_EQ(seen.found.all.front().rule, "BR-8");
@@ -109,7 +108,7 @@ TEST_F(VerifyStore, ADamagedPageHidesOnlyItsOwnRows) {
   EXPECT_LT(seen.rows.at("queues"), 300u);
 }
 
-TEST(CheckRow, RefusesKeysAndValuesOfOtherTables) {
+TEST(CheckRow, RejectsKeysAndValuesOfOtherTables) {
   EXPECT_TRUE(check_row(Keyspace::queues, queue_key("t", "q"), QueueRow{}.encode()));
   EXPECT_FALSE(check_row(Keyspace::queues, "t", QueueRow{}.encode()));
   EXPECT_FALSE(check_row(Keyspace::queues, queue_key("t", "q"), KvRow{}.encode()));

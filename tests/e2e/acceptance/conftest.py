@@ -11,7 +11,7 @@ from harness import Broker
 
 @pytest.fixture(scope="module")
 def broker(request):
-    """One broker for the tests of a module; each has a queue of its own. `SETTINGS` of the module are its settings."""
+    """One broker shared by the tests of a module, configured by the module's `SETTINGS`."""
     directory = pathlib.Path(tempfile.mkdtemp(prefix="queen-acceptance-"))
     broker = Broker(directory / "data", **getattr(request.module, "SETTINGS", {})).start()
     yield broker
@@ -21,11 +21,11 @@ def broker(request):
 
 @pytest.fixture
 def queue(request):
-    """A queue name that no other test has; it has no dot, so it brings no second label."""
+    """A unique queue name. It contains no dot, so no task label is derived from it."""
     return re.sub(r"\W+", "-", request.node.name)[:80] + "-" + uuid.uuid4().hex[:8]
 
 
 @pytest.fixture
 def other(queue):
-    """A second queue of the test's own."""
+    """A second unique queue name."""
     return f"other-{queue}"

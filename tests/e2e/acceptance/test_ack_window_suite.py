@@ -1,4 +1,4 @@
-"""Ack-window suite, one test per number: acks of ids that the broker does not, or no longer, know."""
+"""Acks of transaction ids that are unknown to the broker or have expired."""
 
 import re
 import time
@@ -13,22 +13,22 @@ SETTINGS = {"RETENTION_INTERVAL": "50", "QUEEN_RAFT_TXN_WINDOW_MIN_S": "1"}
 
 @pytest.mark.parametrize("status", ["completed", "failed"])
 def test_an_id_never_pushed_is_unresolvable(broker, queue, status):
-    """Ack-window 1: the real batch can be acked afterwards."""
+    """The real batch can be acked afterwards."""
     wire.push(broker, queue, 1, 2)
     messages = broker.pop(queue, batch=10)["messages"]
-    refused = wire.ack(broker, messages[:1], status, transactionId="never-pushed")[0]
-    assert refused["success"] is False and re.search("unresolv", refused["error"], re.IGNORECASE)
+    rejected = wire.ack(broker, messages[:1], status, transactionId="never-pushed")[0]
+    assert rejected["success"] is False and re.search("unresolv", rejected["error"], re.IGNORECASE)
     assert wire.acked(wire.ack(broker, messages)) and wire.nothing_deliverable(broker, queue)
 
 
 @pytest.mark.parametrize("status", ["completed", "failed"])
-def test_a_retained_message_is_acked_after_its_dedup_data_went(broker, queue, status):
-    """Ack-window 2: ids of retained messages come from the log, so this succeeds, and not by word only."""
+def test_a_retained_message_can_be_acked_after_its_dedup_data_expires(broker, queue, status):
+    """The ids of retained messages are read from the log, so the ack succeeds and moves the cursor."""
     wire.configure(broker, queue, dedupWindowSeconds=1, retryLimit=0)
     wire.push(broker, queue, 1, ids=["early"])
     message = broker.pop(queue)["messages"][0]
     wait_until(lambda: wire.push(broker, queue, "again", ids=["early"], partition="p")[0]["status"] == "queued")
-    time.sleep(1.2)  # the rows of the id go after their window, in a round of their own
+    time.sleep(1.2)  # a separate retention pass removes the rows after the dedup window
     result = wire.ack(broker, [message], status)[0]
     assert result["success"] is True and result["dlq"] is (status == "failed")
     rest = broker.pop(queue, batch=10)
@@ -37,7 +37,7 @@ def test_a_retained_message_is_acked_after_its_dedup_data_went(broker, queue, st
 
 @pytest.mark.parametrize("status", ["completed", "failed"])
 def test_no_ack_is_silently_successful_once_message_and_id_are_gone(broker, queue, status):
-    """Ack-window 2: retention took the leased message and its id; either it says so, or it moves the cursor."""
+    """Retention removed the leased message and its id. The ack must either fail or move the cursor."""
     wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1, dedupWindowSeconds=1, retryLimit=3)
     wire.push(broker, queue, 1, 2, 3)
     messages = broker.pop(queue, batch=10)["messages"]
@@ -51,8 +51,7 @@ def test_no_ack_is_silently_successful_once_message_and_id_are_gone(broker, queu
         assert wire.next_offset(broker, queue) is None
 
 
-def test_a_pop_passes_what_retention_took(broker, queue):
-    """Ack-window 3, S-6."""
+def test_a_pop_skips_messages_removed_by_retention(broker, queue):
     wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, queue, *range(6))
     assert wire.acked(wire.ack(broker, broker.pop(queue, batch=2)["messages"]))
@@ -61,8 +60,7 @@ def test_a_pop_passes_what_retention_took(broker, queue):
     assert wire.next_offset(broker, queue) == 6 and wire.depth(broker, queue)["pending"] == 0
 
 
-def test_a_pop_passes_no_message_that_is_only_delayed(broker, queue):
-    """Ack-window 4."""
+def test_a_pop_does_not_skip_delayed_messages(broker, queue):
     wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=60, delayedProcessing=30)
     wire.push(broker, queue, *range(6))
     assert broker.pop(queue, "p", batch=10) is None

@@ -1,4 +1,4 @@
-"""Every call of the published Python client: the table of docs/contract.md has it, and what no other test uses is used here."""
+"""Checks that docs/internals/contract.md lists every call of the published Python client, and covers the calls that no other test uses."""
 
 import asyncio
 import datetime
@@ -31,7 +31,7 @@ def public(kind) -> set[str]:
 
 
 def rows_of_the_table() -> dict[str, str]:
-    page = pathlib.Path(ROOT / "docs/contract.md").read_text()
+    page = pathlib.Path(ROOT / "docs/internals/contract.md").read_text()
     rows = re.findall(r"^\| `([A-Z]\w+\.[\w*]+)` \|(.*)\|$", page, re.MULTILINE)
     assert len(rows) == len(dict(rows)), "a call has two rows"
     return dict(rows)
@@ -49,10 +49,10 @@ def test_the_table_has_every_call_of_the_client():
 
 
 def test_the_list_of_classes_has_all_that_the_client_exports():
-    """A new class of a later client is not overlooked. Errors, typed dicts and answers are no calls."""
+    """Detects classes added by a newer client. Errors, typed dicts and result types are excluded."""
     exported = {value for name in published.__all__ if inspect.isclass(value := getattr(published, name))}
-    answers = {kind for kind in exported if issubclass(kind, (dict, Exception)) or not public(kind)}
-    assert {kind.__name__ for kind in exported - answers - set(CALLED)} == set()
+    responses = {kind for kind in exported if issubclass(kind, (dict, Exception)) or not public(kind)}
+    assert {kind.__name__ for kind in exported - responses - set(CALLED)} == set()
 
 
 # ---- queues and builders ----
@@ -109,12 +109,12 @@ async def test_callbacks_of_a_consumer_leave_the_ack_to_them(client, queue):
 
     await client.queue(queue).batch(1).limit(2).consume(handler).on_success(good).on_error(bad)
     assert await pinned(client, queue).pop() == []
-    letters = await client.queue(queue).dlq().get()
-    assert [(letter["data"], letter["errorMessage"]) for letter in letters["messages"]] == [("bad", "no")]
+    dead_letters = await client.queue(queue).dlq().get()
+    assert [(dead_letter["data"], dead_letter["errorMessage"]) for dead_letter in dead_letters["messages"]] == [("bad", "no")]
 
 
 @with_client()
-async def test_a_supervised_consumer_tells_of_itself_in_kv(client, queue):
+async def test_a_supervised_consumer_reports_its_status_in_kv(client, queue):
     await push(client, queue, {"data": 1})
     await client.queue(queue).supervision({"group": "app"}).batch(1).limit(1).consume(collector([]))
     rows = await client.kv.list_all("queen-supervisor", "app/")
@@ -122,7 +122,7 @@ async def test_a_supervised_consumer_tells_of_itself_in_kv(client, queue):
 
 
 @with_client()
-async def test_a_pop_result_tells_what_the_broker_chose(client, queue):
+async def test_a_pop_result_reports_the_brokers_choices(client, queue):
     await push(client, queue, *[{"data": n} for n in range(3)])
     result = await client.queue(queue).wait(False).pop_result()
     assert payloads(result.messages) == [0, 1, 2]
@@ -132,7 +132,7 @@ async def test_a_pop_result_tells_what_the_broker_chose(client, queue):
 
 
 @with_client()
-async def test_a_subscription_from_an_instant_skips_what_is_older(client, queue):
+async def test_a_subscription_from_a_timestamp_skips_older_messages(client, queue):
     await push(client, queue, {"data": "old"}, partition="p")
     await asyncio.sleep(0.02)
     instant = datetime.datetime.now(datetime.timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
@@ -214,7 +214,7 @@ async def test_messages_are_listed_and_dead_letters_deleted_and_sent_again(clien
     assert (await client.admin.retry_message(partition, "t0"))["result"] == "moved"
     assert payloads(await pinned(client, queue, 3).pop()) == [0]
     assert (await client.admin.delete_message(partition, "t1"))["deleted"] == 1
-    assert [letter["transactionId"] for letter in (await client.queue(queue).dlq().get())["messages"]] == ["t2"]
+    assert [dead_letter["transactionId"] for dead_letter in (await client.queue(queue).dlq().get())["messages"]] == ["t2"]
 
 
 @with_client()
@@ -230,7 +230,7 @@ async def test_trace_names_are_listed(client, queue):
 
 
 @with_client()
-async def test_calls_that_the_client_itself_refuses(client):
+async def test_calls_that_the_client_itself_rejects(client):
     with pytest.raises(NotImplementedError):
         await client.admin.clear_queue("q")
     with pytest.raises(NotImplementedError):
@@ -241,7 +241,7 @@ async def test_calls_that_the_client_itself_refuses(client):
         client.queue("q").commit_on_delivery().consume(collector([]))
 
 
-def test_a_closed_client_has_sent_what_it_buffered(broker, queue):
+def test_closing_the_client_flushes_its_buffer(broker, queue):
     async def body():
         client = published.Queen(broker.url(""))
         await client.queue(queue).buffer({"message_count": 100, "time_millis": 60_000}).push({"data": 1})
@@ -272,9 +272,9 @@ async def test_kv_operations_of_a_transaction(client, queue, other):
     bundle = client.transaction().once(ns, "step-1", ttl_seconds=60).kv.get(ns, "state").kv.get_many(ns, ["state", "none"])
     bundle = bundle.kv.put(ns, "a", 1, forever=True).kv.put_if_absent(ns, "b", 2, forever=True)
     bundle = bundle.queue(other).partition("p").push([{"data": "out"}])
-    answer = await bundle.commit()
-    assert answer["success"] is True and [row["type"] for row in answer["results"]] == ["push"] + ["kv"] * 5
-    assert answer["results"][2]["value"] == 1 and (await client.kv.get(ns, "b"))["value"] == 2
+    response = await bundle.commit()
+    assert response["success"] is True and [row["type"] for row in response["results"]] == ["push"] + ["kv"] * 5
+    assert response["results"][2]["value"] == 1 and (await client.kv.get(ns, "b"))["value"] == 2
     again = await client.transaction().once(ns, "step-1", ttl_seconds=60).queue(other).push([{"data": "twice"}]).commit()
     assert not again and again["reason"] == "kv_precondition" and again["kvReason"] == "exists"
     assert (await client.transaction().kv.delete(ns, "a").commit())["success"] is True

@@ -1,4 +1,4 @@
-"""Consume suite, one test per number."""
+"""Consumers of the published Python client."""
 
 import asyncio
 import time
@@ -11,17 +11,16 @@ from published_client import collector, make, payloads, pinned, push, with_clien
 
 @with_client()
 async def test_a_handler_traces_its_message_and_the_consumer_acks_it(client, queue):
-    """Consume 1."""
     await make(client, queue)
     await client.queue(queue).push({"data": {"n": 1}, "transactionId": f"{queue}-1"})
-    names, answers, seen = [f"{queue}-import", f"{queue}-billing"], [], []
+    names, responses, seen = [f"{queue}-import", f"{queue}-billing"], [], []
 
     async def handler(message):
         seen.append(message)
-        answers.append(await message["trace"]({"traceName": names, "eventType": "info", "data": {"step": 1}}))
+        responses.append(await message["trace"]({"traceName": names, "eventType": "info", "data": {"step": 1}}))
 
     await client.queue(queue).batch(1).limit(1).consume(handler)
-    assert [answer["success"] for answer in answers] == [True]
+    assert [response["success"] for response in responses] == [True]
     for name in names:
         traces = (await client.admin.get_traces_by_name(name))["traces"]
         assert [(trace["transactionId"], trace["eventType"], trace["data"]) for trace in traces] == [(f"{queue}-1", "info", {"step": 1})]
@@ -32,7 +31,6 @@ async def test_a_handler_traces_its_message_and_the_consumer_acks_it(client, que
 
 @with_client()
 async def test_buffered_messages_of_two_partitions_are_popped_by_partition(client, queue):
-    """Consume 2."""
     await make(client, queue)
     for name in ("a", "b"):
         for n in range(100):
@@ -45,7 +43,6 @@ async def test_buffered_messages_of_two_partitions_are_popped_by_partition(clien
 
 @with_client()
 async def test_a_batch_returns_one_push_in_order(client, queue):
-    """Consume 3."""
     await make(client, queue)
     await push(client, queue, *[{"data": n} for n in range(3)])
     assert payloads(await pinned(client, queue, 10).pop()) == [0, 1, 2]
@@ -54,7 +51,6 @@ async def test_a_batch_returns_one_push_in_order(client, queue):
 @pytest.mark.parametrize("batch,workers", [(1, 1), (100, 1), (1, 10), (10, 10)])
 @with_client(seconds=180)
 async def test_a_partition_is_in_order_over_the_whole_run(client, queue, batch, workers):
-    """Consume 4."""
     await make(client, queue)
     for n in range(100):
         await client.queue(queue).partition("p").push({"data": n})
@@ -66,7 +62,6 @@ async def test_a_partition_is_in_order_over_the_whole_run(client, queue, batch, 
 
 @with_client()
 async def test_ten_thousand_messages_in_batches_of_a_thousand(client, queue):
-    """Consume 5."""
     await make(client, queue)
     for start in range(0, 10_000, 1000):
         await push(client, queue, *[{"data": n} for n in range(start, start + 1000)])
@@ -83,7 +78,6 @@ async def test_ten_thousand_messages_in_batches_of_a_thousand(client, queue):
 @pytest.mark.parametrize("partition", [None, "p"])
 @with_client()
 async def test_two_groups_get_every_message_from_the_beginning(client, queue, partition):
-    """Consume 6."""
     await make(client, queue)
     await push(client, queue, *[{"data": n} for n in range(100)], partition="p")
     for group in ("one", "two"):
@@ -96,7 +90,7 @@ async def test_two_groups_get_every_message_from_the_beginning(client, queue, pa
 @pytest.mark.parametrize("group", [None, "first"])
 @with_client()
 async def test_a_handler_that_fails_twice_gets_the_batch_three_times(client, queue, group):
-    """Consume 7: a second group gets all once all the same."""
+    """A second group still receives each message once."""
     await make(client, queue, retry_limit=3)
     await push(client, queue, *[{"data": n} for n in range(100)])
     deliveries: list = []
@@ -120,7 +114,7 @@ async def test_a_handler_that_fails_twice_gets_the_batch_three_times(client, que
 
 @with_client()
 async def test_a_renewed_lease_outlives_its_handler(client, queue):
-    """Consume 8: a handler of twice the lease, renewed well within it."""
+    """The handler runs for twice the lease time."""
     await make(client, queue, lease_time=1)
     await client.queue(queue).push({"data": 1})
     acks = []
@@ -130,12 +124,11 @@ async def test_a_renewed_lease_outlives_its_handler(client, queue):
         acks.append(await client.ack(message, True))
 
     await client.queue(queue).batch(1).renew_lease(True, 300).auto_ack(False).limit(1).consume(handler)
-    assert [answer["success"] for answer in acks] == [True]
+    assert [response["success"] for response in acks] == [True]
     assert await pinned(client, queue).pop() == []
 
 
 def test_partitions_are_drained_together_up_to_the_batch(broker, queue, other):
-    """Consume 9."""
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": n} for p in range(3) for n in range(4)])
     got = broker.pop(queue, partitions=3, batch=100)
     assert len(got["messages"]) == 12 and len({message["leaseId"] for message in got["messages"]}) == 1
@@ -144,8 +137,7 @@ def test_partitions_are_drained_together_up_to_the_batch(broker, queue, other):
 
 
 @with_client()
-async def test_a_queue_made_again_has_only_later_messages(client, queue):
-    """Consume 10."""
+async def test_a_recreated_queue_has_only_later_messages(client, queue):
     await make(client, queue)
     await push(client, queue, {"data": "old"}, partition="p")
     assert (await client.queue(queue).delete())["deleted"] is True
@@ -156,8 +148,8 @@ async def test_a_queue_made_again_has_only_later_messages(client, queue):
 
 
 @with_client()
-async def test_a_stopped_consumer_takes_no_message_with_it(client, queue, broker):
-    """Section 15, client behaviour: stopped while it polls, it closes the connection (W-5)."""
+async def test_a_stopped_consumer_leases_no_message(client, queue, broker):
+    """A consumer that is stopped during a long poll closes its connection."""
     await make(client, queue)
     stop = asyncio.Event()
     running = asyncio.ensure_future(client.queue(queue).timeout_millis(20_000).consume(collector([]), signal=stop))

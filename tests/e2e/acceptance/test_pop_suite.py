@@ -1,4 +1,4 @@
-"""Pop suite, one test per number."""
+"""Pop behaviour that the published clients rely on."""
 
 import asyncio
 import time
@@ -8,8 +8,7 @@ from published_client import make, payloads, pinned, push, with_client
 
 
 @with_client()
-async def test_an_empty_queue_gives_nothing_and_a_pushed_message_one(client, queue):
-    """Pop 1."""
+async def test_a_pop_is_empty_until_a_message_is_pushed(client, queue):
     await make(client, queue)
     assert await pinned(client, queue).pop() == []
     await client.queue(queue).push({"data": 1})
@@ -18,7 +17,6 @@ async def test_an_empty_queue_gives_nothing_and_a_pushed_message_one(client, que
 
 @with_client()
 async def test_a_long_poll_begun_before_the_push_gets_the_message(client, broker, queue):
-    """Pop 2."""
     await make(client, queue)
     waiting = asyncio.ensure_future(client.queue(queue).batch(1).timeout_millis(20_000).pop())
     await asyncio.to_thread(broker.wait_parked, queue)
@@ -30,7 +28,6 @@ async def test_a_long_poll_begun_before_the_push_gets_the_message(client, broker
 
 @with_client()
 async def test_a_popped_message_is_acked(client, queue):
-    """Pop 3."""
     await make(client, queue)
     await client.queue(queue).push({"data": 1})
     message = (await pinned(client, queue).pop())[0]
@@ -39,8 +36,7 @@ async def test_a_popped_message_is_acked(client, queue):
 
 
 @with_client()
-async def test_an_unacked_message_comes_again_after_its_lease(client, queue):
-    """Pop 4."""
+async def test_an_unacked_message_is_redelivered_after_its_lease(client, queue):
     await make(client, queue, lease_time=1)
     await client.queue(queue).push({"data": 1})
     first = (await pinned(client, queue).pop())[0]
@@ -50,7 +46,6 @@ async def test_an_unacked_message_comes_again_after_its_lease(client, queue):
 
 
 def test_three_partitions_share_the_lease_of_one_pop(broker, queue):
-    """Pop 5."""
     wire.configure(broker, queue)
     for name in "abc":
         wire.push(broker, queue, 1, 2, partition=name)
@@ -60,15 +55,13 @@ def test_three_partitions_share_the_lease_of_one_pop(broker, queue):
     assert {message["leaseId"] for message in got["messages"]} == {got["leaseId"]}
 
 
-def test_the_batch_is_the_size_of_the_whole_answer(broker, queue):
-    """Pop 6."""
+def test_batch_limits_the_whole_response(broker, queue):
     wire.configure(broker, queue)
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": n} for p in range(5) for n in range(100)])
     assert len(broker.pop(queue, partitions=5, batch=10)["messages"]) == 10
 
 
 def test_without_partitions_one_partition_is_drained(broker, queue):
-    """Pop 7."""
     wire.configure(broker, queue)
     broker.push([{"queue": queue, "partition": f"p{p}", "payload": n} for p in range(4) for n in range(5)])
     got = broker.pop(queue, batch=100)
@@ -77,20 +70,19 @@ def test_without_partitions_one_partition_is_drained(broker, queue):
 
 @with_client()
 async def test_one_batch_ack_over_two_partitions_succeeds(client, queue):
-    """Pop 8."""
     await make(client, queue)
     for name in ("a", "b"):
         await push(client, queue, *[{"data": n} for n in range(3)], partition=name)
     messages = await pinned(client, queue, 100, 2).pop()
-    answer = await client.ack(messages, True)
-    assert answer["success"] is True
-    assert [item["success"] for item in answer["results"]] == [True] * 6
+    response = await client.ack(messages, True)
+    assert response["success"] is True
+    assert [item["success"] for item in response["results"]] == [True] * 6
     assert await pinned(client, queue, 100, 2).pop() == []
 
 
 @with_client()
 async def test_one_extension_renews_every_partition_of_the_pop(client, queue):
-    """Pop 9: and the messages stay with their holder past the first expiry."""
+    """The messages stay leased after the original expiry time."""
     await make(client, queue, lease_time=1)
     for name in "abc":
         await push(client, queue, {"data": name}, partition=name)

@@ -1,4 +1,4 @@
-"""Push suite: what live suites of the published clients assert of a push, one test per number."""
+"""Push behaviour that the published clients rely on."""
 
 import asyncio
 import json
@@ -13,7 +13,6 @@ from published_client import make, payloads, pinned, push, statuses, with_client
 
 @with_client()
 async def test_one_object_is_queued_and_popped(client, queue):
-    """Push 1."""
     await make(client, queue)
     assert statuses(await client.queue(queue).push({"data": {"meter": "é", "kwh": 12.5}})) == ["queued"]
     assert payloads(await pinned(client, queue).pop()) == [{"meter": "é", "kwh": 12.5}]
@@ -21,7 +20,6 @@ async def test_one_object_is_queued_and_popped(client, queue):
 
 @with_client()
 async def test_an_id_is_a_duplicate_in_its_partition_only(client, queue):
-    """Push 2."""
     await make(client, queue)
     item = {"transactionId": "one", "data": 1}
     for partition in (None, "named"):
@@ -32,7 +30,7 @@ async def test_an_id_is_a_duplicate_in_its_partition_only(client, queue):
 
 @with_client()
 async def test_a_duplicate_with_another_payload_has_the_message_id_of_the_first(client, queue):
-    """Push 3: and the first payload stays."""
+    """The first payload is kept."""
     await make(client, queue)
     first = (await push(client, queue, {"transactionId": "one", "data": "first"}))[0]
     again = (await push(client, queue, {"transactionId": "one", "data": "second"}))[0]
@@ -42,7 +40,6 @@ async def test_a_duplicate_with_another_payload_has_the_message_id_of_the_first(
 
 @with_client()
 async def test_three_items_of_one_new_id_are_one_message(client, queue):
-    """Push 4."""
     await make(client, queue)
     results = await push(client, queue, *[{"transactionId": "same", "data": n} for n in range(3)])
     assert statuses(results) == ["queued", "duplicate", "duplicate"]
@@ -51,7 +48,6 @@ async def test_three_items_of_one_new_id_are_one_message(client, queue):
 
 @with_client()
 async def test_two_items_of_a_stored_id_name_the_stored_message(client, queue):
-    """Push 5."""
     await make(client, queue)
     stored = (await push(client, queue, {"transactionId": "same", "data": 0}))[0]
     results = await push(client, queue, *[{"transactionId": "same", "data": n} for n in (1, 2)])
@@ -61,17 +57,16 @@ async def test_two_items_of_a_stored_id_name_the_stored_message(client, queue):
 
 @with_client()
 async def test_of_eight_concurrent_pushes_one_wins(client, queue):
-    """Push 6."""
     await make(client, queue)
-    answers = await asyncio.gather(*[push(client, queue, {"transactionId": "same", "data": n}) for n in range(8)])
-    winner = [answer[0] for answer in answers if answer[0]["status"] == "queued"]
-    losers = [answer[0] for answer in answers if answer[0]["status"] == "duplicate"]
+    responses = await asyncio.gather(*[push(client, queue, {"transactionId": "same", "data": n}) for n in range(8)])
+    winner = [response[0] for response in responses if response[0]["status"] == "queued"]
+    losers = [response[0] for response in responses if response[0]["status"] == "duplicate"]
     assert len(winner) == 1 and len(losers) == 7
     assert {loser["message_id"] for loser in losers} == {winner[0]["message_id"]}
 
 
 def test_a_hundred_items_without_an_id_are_a_hundred_messages(broker, queue):
-    """Push 7: raw, since the client mints ids itself."""
+    """Uses raw HTTP because the client generates missing ids itself."""
     wire.configure(broker, queue)
     results = wire.push(broker, queue, *range(100))
     assert statuses(results) == ["queued"] * 100
@@ -80,30 +75,27 @@ def test_a_hundred_items_without_an_id_are_a_hundred_messages(broker, queue):
 
 
 @with_client()
-async def test_nothing_pushed_is_nothing_answered(client, queue):
-    """Push 8."""
+async def test_an_empty_push_returns_no_results(client, queue):
     await make(client, queue)
     assert await client.queue(queue).push([]) == []
 
 
 @with_client()
-async def test_a_push_makes_its_queue_and_partition(client, queue):
-    """Push 9."""
+async def test_a_push_creates_its_queue_and_partition(client, queue):
     assert statuses(await push(client, queue, {"data": "first"}, partition="never-seen")) == ["queued"]
     assert payloads(await client.queue(queue).partition("never-seen").timeout_millis(10_000).pop()) == ["first"]
 
 
-def test_a_trace_id_that_is_no_uuid_harms_nothing(broker, queue):
-    """Push 10."""
-    answer = broker.push([{"queue": queue, "payload": {"n": 1}, "traceId": "not-a-uuid"}])
-    assert statuses(answer) == ["queued"]
+def test_a_non_uuid_trace_id_does_not_fail_the_push(broker, queue):
+    response = broker.push([{"queue": queue, "payload": {"n": 1}, "traceId": "not-a-uuid"}])
+    assert statuses(response) == ["queued"]
     message = broker.pop(queue)["messages"][0]
     assert message["data"] == {"n": 1} and message["traceId"] is None
 
 
 @with_client()
 async def test_the_producer_of_an_unauthenticated_push_is_null(client, queue):
-    """Push 11: a body cannot set it either."""
+    """The request body cannot set the producer."""
     await make(client, queue)
     await client.queue(queue).push({"data": {"producerSub": "me"}, "producerSub": "me"})
     message = (await pinned(client, queue).pop())[0]
@@ -112,8 +104,7 @@ async def test_the_producer_of_an_unauthenticated_push_is_null(client, queue):
 
 @pytest.mark.parametrize("payload", [{"values": list(range(10_000)), "text": "v" * 1_450_000}, None, {}], ids=["large", "null", "empty"])
 @with_client()
-async def test_payloads_come_back_as_they_went(client, queue, payload):
-    """Push 12."""
+async def test_payloads_round_trip_unchanged(client, queue, payload):
     await make(client, queue)
     await client.queue(queue).push({"data": payload})
     assert payloads(await pinned(client, queue).pop()) == [payload]
@@ -121,7 +112,6 @@ async def test_payloads_come_back_as_they_went(client, queue, payload):
 
 @with_client()
 async def test_a_delayed_message_is_popped_after_its_delay(client, queue):
-    """Push 13."""
     await make(client, queue, delayed_processing=1)
     pushed = time.monotonic()
     await client.queue(queue).push({"data": "later"})
@@ -132,7 +122,6 @@ async def test_a_delayed_message_is_popped_after_its_delay(client, queue):
 
 @with_client()
 async def test_a_window_holds_its_messages_together(client, queue):
-    """Push 14."""
     await make(client, queue, window_buffer=1)
     await push(client, queue, *[{"data": n} for n in range(3)])
     assert await pinned(client, queue).pop() == []
@@ -141,16 +130,15 @@ async def test_a_window_holds_its_messages_together(client, queue):
 
 
 def test_an_encrypted_queue_without_a_key_stores_no_plaintext(broker, queue):
-    """Push 15, without a key: the push is refused and nothing of it is stored."""
+    """The push is rejected."""
     wire.configure(broker, queue, encryptionEnabled=True)
-    answer = broker.post("/api/v1/push", {"items": [{"queue": queue, "payload": "secret"}]})
-    assert answer.status_code == 400 and answer.json()["code"] == "encryption_required"
+    response = broker.post("/api/v1/push", {"items": [{"queue": queue, "payload": "secret"}]})
+    assert response.status_code == 400 and response.json()["code"] == "encryption_required"
     assert wire.nothing_deliverable(broker, queue)
 
 
 @with_client()
 async def test_buffered_messages_are_seen_after_the_flush_only(client, queue):
-    """Push 16."""
     await make(client, queue)
     buffered = client.queue(queue).buffer({"message_count": 1000, "time_millis": 700})
     for n in range(5):
@@ -162,8 +150,7 @@ async def test_buffered_messages_are_seen_after_the_flush_only(client, queue):
 
 
 def test_the_text_of_a_payload_is_kept(broker, queue):
-    """Push 12, and 1.5: on the wire it is the producer's own text."""
     text = '{"kwh":42.00,"big":12345678901234567890,"id":"%s"}' % uuid.uuid4()
     broker.post("/api/v1/push", f'{{"items":[{{"queue":"{queue}","payload":{text}}}]}}')
-    answer = broker.get(f"/api/v1/pop/queue/{queue}")
-    assert f'"data":{text},' in answer.text and json.loads(text) == answer.json()["messages"][0]["data"]
+    response = broker.get(f"/api/v1/pop/queue/{queue}")
+    assert f'"data":{text},' in response.text and json.loads(text) == response.json()["messages"][0]["data"]

@@ -1,4 +1,4 @@
-"""Retention suite, one test per number, with times as short as the options allow."""
+"""Retention of unconsumed messages, with the shortest times that the options allow."""
 
 import wire
 from waiting import wait_until
@@ -17,16 +17,15 @@ def push_a_hundred(broker, queue):
         broker.push([{"queue": queue, "partition": f"p{n}", "payload": {"n": n}} for n in range(10)])
 
 
-def test_messages_never_consumed_go_after_their_retention(broker, queue):
-    """Retention 1."""
+def test_unconsumed_messages_expire_after_retention(broker, queue):
     wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=2, completedRetentionSeconds=1)
     push_a_hundred(broker, queue)
     assert wire.bounds(broker, queue, "p0") == (0, 10)
     gone_within(broker, queue, 6)
 
 
-def test_messages_go_after_the_longest_wait(broker, queue):
-    """Retention 2: without `retentionEnabled`."""
+def test_messages_expire_after_the_max_wait_time(broker, queue):
+    """The limit applies without `retentionEnabled`."""
     wire.configure(broker, queue, maxWaitTimeSeconds=2)
     push_a_hundred(broker, queue)
     assert wire.bounds(broker, queue, "p0") == (0, 10)

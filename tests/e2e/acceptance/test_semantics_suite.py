@@ -1,4 +1,4 @@
-"""Semantics suite, one test per number."""
+"""Delivery semantics: partial acks, retry budgets, lease expiry and subscription modes."""
 
 import time
 
@@ -15,12 +15,11 @@ def leased(broker, queue, *payloads, **params):
 
 
 def redelivered(broker, queue, **params):
-    """What comes when the lease of a second has passed."""
+    """Returns what is redelivered after the one-second lease expires."""
     return wire.data_of(broker.pop(queue, batch=100, wait="true", timeout=3000, **params))
 
 
 def test_the_last_ack_finishes_the_batch(broker, queue):
-    """Semantics 1."""
     wire.configure(broker, queue, leaseTime=1)
     messages = leased(broker, queue, *range(5))
     assert wire.acked(wire.ack(broker, messages[4:]))
@@ -29,7 +28,6 @@ def test_the_last_ack_finishes_the_batch(broker, queue):
 
 
 def test_an_ack_in_the_middle_leaves_the_rest(broker, queue):
-    """Semantics 2."""
     wire.configure(broker, queue, leaseTime=1)
     messages = leased(broker, queue, "a", "b", "c")
     assert wire.acked(wire.ack(broker, messages[1:2]))
@@ -37,8 +35,8 @@ def test_an_ack_in_the_middle_leaves_the_rest(broker, queue):
     assert redelivered(broker, queue) == ["c"]
 
 
-def test_retries_file_nothing_and_failures_do(broker, queue):
-    """Semantics 3: on a queue that nobody configured."""
+def test_failed_acks_dead_letter_and_retry_acks_do_not(broker, queue):
+    """Uses the default queue options."""
     wire.push(broker, queue, "m")
     for _ in range(6):
         assert wire.acked(wire.ack(broker, broker.pop(queue)["messages"], "retry"))
@@ -46,20 +44,18 @@ def test_retries_file_nothing_and_failures_do(broker, queue):
     for failure in range(1, 5):
         [result] = wire.ack(broker, broker.pop(queue, wait="true")["messages"], "failed")
         assert result["success"] is True and result["dlq"] is (failure == 4)
-    assert broker.pop(queue) is None and [letter["data"] for letter in wire.dead_letters(broker, queue)] == ["m"]
+    assert broker.pop(queue) is None and [dead_letter["data"] for dead_letter in wire.dead_letters(broker, queue)] == ["m"]
 
 
-def test_a_dlq_ack_files_on_the_first_delivery(broker, queue):
-    """Semantics 4."""
+def test_a_dlq_ack_dead_letters_on_the_first_delivery(broker, queue):
     messages = leased(broker, queue, "m")
     assert wire.ack(broker, messages, "dlq", error="meter offline")[0]["dlq"] is True
-    letters = wire.dead_letters(broker, queue)
-    assert [(letter["data"], letter["errorMessage"]) for letter in letters] == [("m", "meter offline")]
+    dead_letters = wire.dead_letters(broker, queue)
+    assert [(dead_letter["data"], dead_letter["errorMessage"]) for dead_letter in dead_letters] == [("m", "meter offline")]
     assert wire.nothing_deliverable(broker, queue)
 
 
-def test_expiries_spend_nothing_of_the_budget(broker, queue):
-    """Semantics 5."""
+def test_lease_expiry_does_not_use_the_retry_budget(broker, queue):
     wire.configure(broker, queue, leaseTime=1, retryLimit=2, retryDelay=0)
     leased(broker, queue, "m")
     for _ in range(4):
@@ -67,28 +63,26 @@ def test_expiries_spend_nothing_of_the_budget(broker, queue):
     assert wire.dead_letters(broker, queue) == []
     for failure in range(3):
         got = broker.pop(queue, wait="true", timeout=3000)
-        assert got is not None, f"filed before failure {failure}"
+        assert got is not None, f"dead-lettered before failure {failure}"
         wire.ack(broker, got["messages"], "failed")
     assert wire.nothing_deliverable(broker, queue)
     assert len(wire.dead_letters(broker, queue)) == 1
 
 
-def test_an_expired_lease_fences_and_no_lease_does_not(broker, queue, other):
-    """Semantics 6."""
+def test_an_expired_lease_id_is_fenced_and_an_ack_without_one_is_not(broker, queue, other):
     for name in (queue, other):
         wire.configure(broker, name, leaseTime=1)
     bare, fenced = leased(broker, queue, "bare"), leased(broker, other, "fenced")
     time.sleep(1.3)
     assert wire.acked(wire.ack(broker, bare, leaseId=None))
     assert wire.nothing_deliverable(broker, queue)
-    refused = wire.ack(broker, fenced)[0]
-    assert refused["success"] is False and "lease" in refused["error"]
+    rejected = wire.ack(broker, fenced)[0]
+    assert rejected["success"] is False and "lease" in rejected["error"]
     assert redelivered(broker, other) == ["fenced"]
 
 
 @with_client()
 async def test_a_group_in_mode_new_gets_all_of_a_later_partition(client, queue):
-    """Semantics 7."""
     await push(client, queue, {"data": "backlog"}, partition="a")
     group = pinned(client, queue, 10, 10).group("late").subscription_mode("new")
     assert await group.pop() == []
@@ -97,14 +91,13 @@ async def test_a_group_in_mode_new_gets_all_of_a_later_partition(client, queue):
 
 
 @with_client()
-async def test_queue_mode_knows_no_mode_new(client, queue):
-    """Semantics 8."""
+async def test_queue_mode_ignores_subscription_mode_new(client, queue):
     await push(client, queue, *[{"data": n} for n in range(5)], partition="p")
     assert payloads(await pinned(client, queue, 10).subscription_mode("new").pop()) == list(range(5))
 
 
-def test_a_lapsed_lease_goes_to_the_next_worker(broker, queue):
-    """Semantics 9: B waits, and nobody pushes."""
+def test_an_expired_lease_goes_to_the_next_worker(broker, queue):
+    """The waiting worker is woken without a new push."""
     wire.configure(broker, queue, leaseTime=1)
     wire.push(broker, queue, "m")
     params = {"consumerGroup": "workers", "subscriptionMode": "all"}
@@ -116,8 +109,7 @@ def test_a_lapsed_lease_goes_to_the_next_worker(broker, queue):
 
 
 @with_client()
-async def test_a_queue_made_by_a_push_is_found_by_its_label(client, queue):
-    """Semantics 10."""
+async def test_a_queue_created_by_a_push_is_found_by_its_label(client, queue):
     name = f"ns{queue}.taskA.q"
     await client.queue(name).push({"data": "found"})
     rows = {row["name"]: row for row in (await client.admin.list_queues())["queues"]}
@@ -131,7 +123,6 @@ async def test_a_queue_made_by_a_push_is_found_by_its_label(client, queue):
 
 @with_client()
 async def test_the_detail_of_a_message_by_the_id_of_its_pop(client, queue):
-    """Semantics 11."""
     await make(client, queue, lease_time=17)
     await push(client, queue, {"transactionId": "t-1", "data": {"n": 1}}, partition="p")
     message = (await pinned(client, queue).group("g").subscription_mode("all").pop())[0]
@@ -147,7 +138,6 @@ async def test_the_detail_of_a_message_by_the_id_of_its_pop(client, queue):
 
 @with_client()
 async def test_statuses_keep_their_meaning_in_a_transaction(client, queue):
-    """Semantics 12."""
     await make(client, queue, retry_limit=2)
     await client.queue(queue).push({"data": "m"})
     for _ in range(5):
@@ -156,13 +146,12 @@ async def test_statuses_keep_their_meaning_in_a_transaction(client, queue):
     assert (await client.queue(queue).dlq().get())["total"] == 0
     message = (await pinned(client, queue).pop())[0]
     await client.transaction().ack(message, "dlq").commit()
-    letters = await client.queue(queue).dlq().get()
-    assert letters["total"] == 1 and payloads(letters["messages"]) == ["m"]
+    dead_letters = await client.queue(queue).dlq().get()
+    assert dead_letters["total"] == 1 and payloads(dead_letters["messages"]) == ["m"]
     assert await pinned(client, queue).pop() == []
 
 
-def test_the_lease_of_a_pop_wins_over_the_queues(broker, queue):
-    """Semantics 13."""
+def test_the_lease_time_of_a_pop_overrides_the_queue_option(broker, queue):
     wire.configure(broker, queue, leaseTime=60)
     leased(broker, queue, "m", leaseSeconds=1)
     started = time.monotonic()

@@ -1,35 +1,35 @@
-"""Raw calls of the message plane that several suites share."""
+"""Raw HTTP messaging calls shared by the acceptance tests."""
 
 
 def configure(broker, queue: str, **options) -> None:
-    answer = broker.post("/api/v1/configure", {"queue": queue, "options": options})
-    assert answer.status_code == 200 and answer.json()["configured"] is True, answer.text
+    response = broker.post("/api/v1/configure", {"queue": queue, "options": options})
+    assert response.status_code == 200 and response.json()["configured"] is True, response.text
 
 
 def push(broker, queue: str, *payloads, partition: str = "p", ids=None) -> list[dict]:
-    """One push; `ids` are the transaction ids of the payloads, without them the broker mints them."""
+    """Sends one push. `ids` are the transaction ids; the broker generates them if omitted."""
     named = [{"transactionId": one} for one in ids] if ids else [{}] * len(payloads)
     return broker.push([{"queue": queue, "partition": partition, "payload": payload, **name} for payload, name in zip(payloads, named)])
 
 
-def data_of(answer: dict | None) -> list:
-    return [message["data"] for message in answer["messages"]] if answer else []
+def data_of(response: dict | None) -> list:
+    return [message["data"] for message in response["messages"]] if response else []
 
 
-def offsets_of(answer: dict | None) -> list[int]:
-    return [message["offset"] for message in answer["messages"]] if answer else []
+def offsets_of(response: dict | None) -> list[int]:
+    return [message["offset"] for message in response["messages"]] if response else []
 
 
 def ack(broker, messages: list[dict], status="completed", group: str | None = None, **changes) -> list[dict]:
-    """Acks messages one status for all; `changes` replace or, with None, remove fields of each item."""
+    """Acks all messages with one status. `changes` replaces fields of each item; None removes a field."""
     rows = []
     for message in messages:
         row = {"transactionId": message["transactionId"], "partitionId": message["partitionId"], "leaseId": message["leaseId"],
                "status": status, **changes}
         rows.append({name: value for name, value in row.items() if value is not None})
-    answer = broker.post("/api/v1/ack/batch", {"acknowledgments": rows, "consumerGroup": group})
-    assert answer.status_code == 200, answer.text
-    results = answer.json()
+    response = broker.post("/api/v1/ack/batch", {"acknowledgments": rows, "consumerGroup": group})
+    assert response.status_code == 200, response.text
+    results = response.json()
     assert [row["index"] for row in results] == list(range(len(rows)))
     return results
 
@@ -43,38 +43,38 @@ def nothing_deliverable(broker, queue: str, **params) -> bool:
 
 
 def dead_letters(broker, queue: str, **params) -> list[dict]:
-    answer = broker.get("/api/v1/dlq", queue=queue, **params)
-    assert answer.status_code == 200, answer.text
-    body = answer.json()
+    response = broker.get("/api/v1/dlq", queue=queue, **params)
+    assert response.status_code == 200, response.text
+    body = response.json()
     assert body["total"] == len(body["messages"])
     return body["messages"]
 
 
 def depth(broker, queue: str, group: str | None = None) -> dict:
-    answer = broker.get(f"/api/v1/resources/queues/{queue}/depth", **({"group": group} if group else {}))
-    assert answer.status_code == 200, answer.text
-    return answer.json()
+    response = broker.get(f"/api/v1/resources/queues/{queue}/depth", **({"group": group} if group else {}))
+    assert response.status_code == 200, response.text
+    return response.json()
 
 
 def next_offset(broker, queue: str, partition: str = "p", group: str = "__QUEUE_MODE__") -> int | None:
-    """Where the group reads on; None where it has finished nothing."""
+    """Returns the group's next offset, or None if it has completed nothing."""
     body = {"consumerGroup": group, "entries": [{"queue": queue, "partition": partition}]}
-    answer = broker.post("/api/v1/consumer-groups/positions", body)
-    assert answer.status_code == 200, answer.text
-    return answer.json()["entries"][0]["offset"]
+    response = broker.post("/api/v1/consumer-groups/positions", body)
+    assert response.status_code == 200, response.text
+    return response.json()["entries"][0]["offset"]
 
 
 def bounds(broker, queue: str, partition: str = "p") -> tuple[int, int]:
     """First retained offset and next offset to be assigned."""
-    answer = broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": 0}]})
-    entry = answer.json()["entries"][0]
+    response = broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": 0}]})
+    entry = response.json()["entries"][0]
     return entry["logStartOffset"], entry["highWatermark"]
 
 
 def transaction(broker, *operations, **more) -> dict:
-    answer = broker.post("/api/v1/transaction", {"operations": list(operations), **more})
-    assert answer.status_code == 200, answer.text
-    return answer.json()
+    response = broker.post("/api/v1/transaction", {"operations": list(operations), **more})
+    assert response.status_code == 200, response.text
+    return response.json()
 
 
 def ack_operation(message: dict, status: str = "completed", group: str | None = None, **changes) -> dict:
@@ -90,6 +90,6 @@ def push_operation(queue: str, *payloads, partition: str = "p", ids=None) -> dic
 
 
 def seek(broker, group: str, queue: str, **body) -> dict:
-    answer = broker.post(f"/api/v1/consumer-groups/{group}/queues/{queue}/seek", body)
-    assert answer.status_code == 200, answer.text
-    return answer.json()
+    response = broker.post(f"/api/v1/consumer-groups/{group}/queues/{queue}/seek", body)
+    assert response.status_code == 200, response.text
+    return response.json()

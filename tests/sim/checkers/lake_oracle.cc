@@ -36,92 +36,91 @@ std::string line_of(std::string_view partition, const LakeRecord& record) {
 
 struct Known {
   const LakeRecord* record = nullptr;
-  const PartitionLife* life = nullptr;
-  std::uint64_t shipped = 0;  // lines that are it
-  bool named_lost = false;
+  const PartitionIncarnation* incarnation = nullptr;
+  std::uint64_t shipped = 0;  // occurrences in the lake
+  bool declared_lost = false;
 };
 
 class Oracle {
  public:
-  explicit Oracle(const LakeQuestion& question) : question_(question), paths_{question.path} {
-    for (const std::string& prefix : question.later_prefixes)
-      paths_.emplace_back(question.path).prefix = prefix;
-    for (const PartitionLife& life : question_.log)
-      for (const LakeRecord& record : life.records)
-        log_[life.partition].emplace(record.offset, Known{&record, &life});
+  explicit Oracle(const LakeCheckInput& input) : input_(input), paths_{input.path} {
+    for (const std::string& prefix : input.later_prefixes) paths_.emplace_back(input.path).prefix = prefix;
+    for (const PartitionIncarnation& incarnation : input_.log)
+      for (const LakeRecord& record : incarnation.records)
+        log_[incarnation.partition].emplace(record.offset, Known{&record, &incarnation});
   }
 
-  LakeResponse run() {
+  LakeCheckResult run() {
     check_windows();
     check_pointer();
     check_lost();
     check_records();
     for (const sink::LakePath& path : paths_) check_orphans(path);
     check_puts();
-    return std::move(answer_);
+    return std::move(result_);
   }
 
  private:
   const sink::LakePath& path() const { return paths_[current_]; }
-  std::uint64_t committed() const { return question_.pointer ? question_.pointer->k : 0; }
+  std::uint64_t committed() const { return input_.pointer ? input_.pointer->k : 0; }
 
-  void say(std::string_view reason, std::uint64_t k, std::string_view what) {
-    answer_.complaints.push_back(fmt::format("{}: window {}: {}", reason, k, what));
+  void report(std::string_view reason, std::uint64_t k, std::string_view what) {
+    result_.violations.push_back(fmt::format("{}: window {}: {}", reason, k, what));
   }
-  void say(std::string_view reason, std::string_view what) {
-    answer_.complaints.push_back(fmt::format("{}: {}", reason, what));
+  void report(std::string_view reason, std::string_view what) {
+    result_.violations.push_back(fmt::format("{}: {}", reason, what));
   }
 
   void check_windows() {
     for (std::uint64_t k = 1; k <= committed(); ++k) {
       const std::string previous = sink::manifest_key(path(), k - 1);
       const std::size_t before = current_;
-      while (current_ + 1 < paths_.size() && !question_.objects.contains(sink::manifest_key(path(), k)))
+      while (current_ + 1 < paths_.size() && !input_.objects.contains(sink::manifest_key(path(), k)))
         ++current_;
       const std::string key = sink::manifest_key(path(), k);
       named_.insert(key);
-      const auto found = question_.objects.find(key);
-      if (found == question_.objects.end()) {
-        say("numbering", k, key + " is not there");
+      const auto found = input_.objects.find(key);
+      if (found == input_.objects.end()) {
+        report("numbering", k, key + " is missing");
         continue;
       }
       auto manifest = sink::parse_manifest(found->second);
-      if (!manifest) say("manifest", k, manifest.error().what);
+      if (!manifest) report("manifest", k, manifest.error().what);
       if (manifest && manifest->previous != (k > 1 && current_ != before ? previous : ""))
-        say("manifest", k, "`previous` does not lead to the window before");
+        report("manifest", k, "`previous` does not lead to the window before");
       if (manifest) check_window(std::move(*manifest), k, found->second);
     }
   }
 
   void check_window(Manifest manifest, std::uint64_t k, BytesView text) {
-    if (sink::encode(manifest) != text)
-      say("manifest", k, "its text is not the compact form of what it says");
-    const bool ours = manifest.bounds.k == k && manifest.sink == question_.sink &&
-                      manifest.tenant == question_.path.tenant && manifest.queue == question_.path.queue;
-    if (!ours) say("names", k, "the manifest is of another window, sink, tenant or queue");
+    if (sink::encode(manifest) != text) report("manifest", k, "not in canonical form");
+    const bool identity_matches = manifest.bounds.k == k && manifest.sink == input_.sink &&
+                                  manifest.tenant == input_.path.tenant &&
+                                  manifest.queue == input_.path.queue;
+    if (!identity_matches) report("names", k, "the manifest is of another window, sink, tenant or queue");
     std::uint64_t bytes = 0, records = 0;
     for (const ManifestObject& object : manifest.objects) {
       bytes += object.bytes;
       records += object.records;
     }
     if (bytes != manifest.bytes || records != manifest.records)
-      say("sums", k, "bytes or records are not those of the objects");
+      report("sums", k, "bytes or records do not match the objects");
     check_tiling(manifest);
     if (manifest.layout == "merged" && manifest.objects.size() != 1)
-      say("names", k, fmt::format("layout merged with {} objects", manifest.objects.size()));
+      report("names", k, fmt::format("layout merged with {} objects", manifest.objects.size()));
     summary_ = {};
     for (const ManifestObject& object : manifest.objects) check_object(manifest, object);
     if (summary_.partitions.size() != manifest.partitions || manifest.min_ts != summary_.min_ts ||
         manifest.max_ts != summary_.max_ts)
-      say("summary", k, "partitions, minTs or maxTs are not those of the lines");
+      report("summary", k, "partitions, minTs or maxTs do not match the lines");
     for (const LostRange& range : manifest.lost) lost_.emplace_back(k, range);
     previous_end_ = manifest.bounds.t_end;
     last_ = std::move(manifest);
-    ++answer_.windows;
+    ++result_.windows;
   }
 
   sink::Align align_of(const Manifest& manifest) const {
-    if (!question_.hour_and_day) return question_.align;
+    if (!input_.hour_and_day) return input_.align;
     const bool hourly =
         !manifest.objects.empty() && manifest.objects.front().key.find("/hour=") != std::string::npos;
     return hourly ? sink::Align::hour : sink::Align::day;
@@ -129,36 +128,36 @@ class Oracle {
 
   void check_tiling(const Manifest& manifest) {
     const auto& [k, start, end] = manifest.bounds;
-    if (start >= end) say("tiling", k, "the window is empty");
+    if (start >= end) report("tiling", k, "the window is empty");
     const auto boundary = sink::next_boundary(align_of(manifest), start);
-    if (boundary && end > *boundary) say("tiling", k, "the window crosses a boundary");
+    if (boundary && end > *boundary) report("tiling", k, "the window crosses a boundary");
     if (!previous_end_ || start == *previous_end_) return;
-    if (start < *previous_end_) return say("tiling", k, "the window overlaps the one before");
-    const bool unknown = question_.hour_and_day && manifest.objects.empty();
+    if (start < *previous_end_) return report("tiling", k, "the window overlaps the one before");
+    const bool unknown = input_.hour_and_day && manifest.objects.empty();
     const sink::Align step = unknown ? sink::Align::hour : align_of(manifest);
     if (!sink::align_unit_us(step) || sink::align_floor(step, start) != start)
-      say("tiling", k, "there is a gap before the window");
+      report("tiling", k, "there is a gap before the window");
   }
 
   void check_object(const Manifest& manifest, const ManifestObject& object) {
     const std::uint64_t k = manifest.bounds.k;
-    if (!named_.insert(object.key).second) say("key", k, object.key + " is named twice");
+    if (!named_.insert(object.key).second) report("key", k, object.key + " is named twice");
     const std::size_t name = object.key.rfind('/');
     std::size_t dot = name == std::string::npos ? name : object.key.find(".jsonl", name);
     if (dot == std::string::npos && object.key.ends_with(".parquet")) dot = object.key.rfind('.');
     const std::string extension = dot == std::string::npos ? "" : object.key.substr(dot + 1);
     const std::string derived = sink::data_key(path(), align_of(manifest), manifest.bounds, extension,
                                                object.run ? &*object.run : nullptr);
-    if (object.key != derived) say("key", k, object.key + " is not " + derived);
+    if (object.key != derived) report("key", k, object.key + " is not " + derived);
     if (!agrees(manifest, extension))
-      say("format", k, fmt::format("{} is {} with {}", object.key, manifest.format, manifest.compression));
-    const auto found = question_.objects.find(object.key);
-    if (found == question_.objects.end()) return say("object", k, object.key + " is not there");
+      report("format", k, fmt::format("{} is {} with {}", object.key, manifest.format, manifest.compression));
+    const auto found = input_.objects.find(object.key);
+    if (found == input_.objects.end()) return report("object", k, object.key + " is missing");
     if (found->second.size() != object.bytes || sha256(found->second) != object.sha256)
-      return say("bytes", k, object.key + " is not what the manifest says");
+      return report("bytes", k, object.key + " does not match the manifest");
     const auto lines = lines_of(object.key, found->second);
-    if (!lines) return say("line", k, lines.error().what);
-    if (lines->size() != object.records) say("sums", k, object.key + " holds another number of records");
+    if (!lines) return report("line", k, lines.error().what);
+    if (lines->size() != object.records) report("sums", k, object.key + " has the wrong record count");
     check_lines(manifest, object, *lines);
   }
 
@@ -176,11 +175,11 @@ class Oracle {
     const auto& [k, start, end] = manifest.bounds;
     const LakeLine* before = nullptr;
     for (const LakeLine& line : lines) {
-      ++answer_.records;
-      if (before != nullptr && !ascends(*before, line)) say("order", k, line.text);
+      ++result_.records;
+      if (before != nullptr && !ascends(*before, line)) report("order", k, line.text);
       before = &line;
-      if (line.ts < start || line.ts >= end) say("ts", k, line.text);
-      if (object.run && object.run->partition != line.partition) say("names", k, line.text);
+      if (line.ts < start || line.ts >= end) report("ts", k, line.text);
+      if (object.run && object.run->partition != line.partition) report("names", k, line.text);
       summary_.partitions.insert(line.partition);
       summary_.min_ts = std::min(summary_.min_ts.value_or(line.ts), line.ts);
       summary_.max_ts = std::max(summary_.max_ts.value_or(line.ts), line.ts);
@@ -189,10 +188,10 @@ class Oracle {
     if (!object.run) return;
     const bool run = !lines.empty() && lines.front().offset == object.run->first_offset &&
                      lines.back().offset == object.run->last_offset;
-    if (!run) say("summary", k, object.key + " holds another run of offsets");
+    if (!run) report("summary", k, object.key + " has the wrong offset range");
   }
 
-  // Offsets may begin again where the stamp is greater: a partition made again.
+  // Offsets may restart at a greater timestamp, which indicates a recreated partition.
   static bool ascends(const LakeLine& before, const LakeLine& line) {
     const int partitions = before.partition.compare(line.partition);
     if (partitions != 0) return partitions < 0;
@@ -206,36 +205,36 @@ class Oracle {
 
   void check_line(std::uint64_t k, const LakeLine& line) {
     const auto partition = log_.find(line.partition);
-    if (partition == log_.end()) return say("foreign", k, line.text);
+    if (partition == log_.end()) return report("foreign", k, line.text);
     const auto [first, last] = partition->second.equal_range(line.offset);
     const auto at =
         std::find_if(first, last, [&](const auto& one) { return is_at(*one.second.record, line.ts); });
-    if (at == last) return say("foreign", k, line.text);
+    if (at == last) return report("foreign", k, line.text);
     Known& known = at->second;
-    if (++known.shipped > 1) say("duplicate", k, line.text);
+    if (++known.shipped > 1) report("duplicate", k, line.text);
     LakeRecord expected = *known.record;
     expected.ts = line.ts;
-    if (line.text != line_of(line.partition, expected)) say("payload", k, line.text);
-    if (known.record->fate == Fate::lost_unread) say("shipped_lost", k, line.text);
-    if (question_.ships_from && line.ts < *question_.ships_from) say("foreign", k, line.text);
+    if (line.text != line_of(line.partition, expected)) report("payload", k, line.text);
+    if (known.record->state == RecordState::lost_unread) report("shipped_lost", k, line.text);
+    if (input_.ships_from && line.ts < *input_.ships_from) report("foreign", k, line.text);
   }
 
   void check_pointer() {
     if (!last_ || last_->bounds.k != committed()) return;
-    const sink::Committed& pointer = *question_.pointer;
+    const sink::Committed& pointer = *input_.pointer;
     const bool same = pointer.t_end == last_->bounds.t_end && pointer.records == last_->records &&
                       pointer.bytes == last_->bytes &&
                       pointer.manifest == sink::manifest_key(path(), pointer.k);
-    if (!same) say("pointer", pointer.k, "the commit pointer is not of its manifest");
+    if (!same) report("pointer", pointer.k, "the commit pointer does not match its manifest");
   }
 
   void check_lost() {
     for (const auto& [k, range] : lost_) {
       const auto partition = log_.find(range.partition);
       for (std::uint64_t offset = range.from; offset <= range.to; ++offset) {
-        ++answer_.lost;
+        ++result_.lost;
         if (partition == log_.end() || !partition->second.contains(offset)) {
-          say("lost_unknown", k, fmt::format("{} {}..{}", range.partition, range.from, range.to));
+          report("lost_unknown", k, fmt::format("{} {}..{}", range.partition, range.from, range.to));
           break;
         }
         check_lost_offset(k, range, partition->second.equal_range(offset));
@@ -243,67 +242,68 @@ class Oracle {
     }
   }
 
-  using Place = std::multimap<std::uint64_t, Known>::iterator;
+  using RecordIterator = std::multimap<std::uint64_t, Known>::iterator;
 
-  void check_lost_offset(std::uint64_t k, const LostRange& range, std::pair<Place, Place> lives) {
-    const std::string what = fmt::format("{} offset {}", range.partition, lives.first->first);
-    const auto at = std::find_if(lives.first, lives.second, [&](const auto& one) {
-      return one.second.life->created_at == range.ts_min;
+  void check_lost_offset(std::uint64_t k, const LostRange& range,
+                         std::pair<RecordIterator, RecordIterator> incarnations) {
+    const std::string what = fmt::format("{} offset {}", range.partition, incarnations.first->first);
+    const auto at = std::find_if(incarnations.first, incarnations.second, [&](const auto& one) {
+      return one.second.incarnation->created_at == range.ts_min;
     });
-    if (at == lives.second) return say("lost_unknown", k, what);
+    if (at == incarnations.second) return report("lost_unknown", k, what);
     Known& known = at->second;
-    if (std::exchange(known.named_lost, true)) say("lost_twice", k, what);
-    if (known.shipped > 0) return say("lost_shipped", k, what);
-    if (known.record->fate == Fate::kept) say("lost_kept", k, what);
+    if (std::exchange(known.declared_lost, true)) report("lost_twice", k, what);
+    if (known.shipped > 0) return report("lost_shipped", k, what);
+    if (known.record->state == RecordState::kept) report("lost_kept", k, what);
   }
 
   void check_records() {
     constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::min();
-    const std::int64_t end = question_.pointer ? question_.pointer->t_end : kNever;
-    const std::int64_t from = question_.ships_from.value_or(kNever);
-    for (const auto& [name, places] : log_) {
-      std::set<const PartitionLife*> begun;
-      for (const auto& [offset, known] : places) {
+    const std::int64_t end = input_.pointer ? input_.pointer->t_end : kNever;
+    const std::int64_t from = input_.ships_from.value_or(kNever);
+    for (const auto& [name, by_offset] : log_) {
+      std::set<const PartitionIncarnation*> begun;
+      for (const auto& [offset, known] : by_offset) {
         const LakeRecord& record = *known.record;
-        const bool removed = record.fate != Fate::kept;
-        if (known.shipped > 0 || (known.named_lost && removed)) {
-          begun.insert(known.life);
+        const bool removed = record.state != RecordState::kept;
+        if (known.shipped > 0 || (known.declared_lost && removed)) {
+          begun.insert(known.incarnation);
           continue;
         }
-        if (record.ts < from || (record.ts >= end && record.fate != Fate::deleted)) continue;
-        if (removed && offset < known.life->mirrored_from) continue;
-        if (removed && !known.life->mirrored_from && !begun.contains(known.life)) {
-          ++answer_.before_baseline;
+        if (record.ts < from || (record.ts >= end && record.state != RecordState::deleted)) continue;
+        if (removed && offset < known.incarnation->mirrored_from) continue;
+        if (removed && !known.incarnation->mirrored_from && !begun.contains(known.incarnation)) {
+          ++result_.before_baseline;
           continue;
         }
-        say("missing", fmt::format("{} offset {} stamped {}", name, offset, iso_micros(record.ts)));
+        report("missing", fmt::format("{} offset {} timestamp {}", name, offset, iso_micros(record.ts)));
       }
     }
   }
 
   void check_orphans(const sink::LakePath& path) {
-    const std::string example = sink::data_key(path, question_.align, {}, "x");
+    const std::string example = sink::data_key(path, input_.align, {}, "x");
     const std::string root = example.substr(0, example.rfind("/dt=") + 1);
     const std::string first = sink::manifest_key(path, 1);
     const std::string manifests = first.substr(0, first.rfind('/') + 1);
-    const bool next_allowed = question_.in_flight == LakeQuestion::InFlight::allowed;
+    const bool next_allowed = input_.in_flight == LakeCheckInput::InFlight::allowed;
     const std::string next = sink::manifest_key(path, committed() + 1);
-    for (const auto& [key, body] : question_.objects) {
+    for (const auto& [key, body] : input_.objects) {
       const bool of_next = next_allowed && window_of(key) == committed() + 1;
       if (key.starts_with(root) && !named_.contains(key) && !of_next)
-        say("orphan", key + " is named by no manifest");
+        report("orphan", key + " is not in any manifest");
       const bool numbered = key.starts_with(manifests) && !(next_allowed && key == next);
-      if (numbered && !named_.contains(key)) say("numbering", key + " is beyond the commit pointer");
+      if (numbered && !named_.contains(key)) report("numbering", key + " is beyond the commit pointer");
     }
   }
 
   void check_puts() {
     std::map<std::string_view, std::string_view> content;
-    for (const auto& [key, sha] : question_.puts) {
+    for (const auto& [key, sha] : input_.puts) {
       if (!window_of(key)) continue;
       const auto [at, fresh] = content.emplace(key, sha);
       if (!fresh && at->second != sha)
-        say("rewritten", fmt::format("{} was {} and became {}", key, at->second, sha));
+        report("rewritten", fmt::format("{} was {} and became {}", key, at->second, sha));
     }
   }
 
@@ -312,14 +312,14 @@ class Oracle {
     std::optional<std::int64_t> min_ts, max_ts;
   };
 
-  const LakeQuestion& question_;
+  const LakeCheckInput& input_;
   std::vector<sink::LakePath> paths_;
-  std::size_t current_ = 0;  // in paths_, of the window being looked at
-  LakeResponse answer_;
+  std::size_t current_ = 0;  // index in paths_ for the current window
+  LakeCheckResult result_;
   std::map<std::string, std::multimap<std::uint64_t, Known>, std::less<>> log_;
   std::set<std::string> named_;  // objects and manifests of committed windows
   std::vector<std::pair<std::uint64_t, LostRange>> lost_;
-  Summary summary_;  // of the window being looked at
+  Summary summary_;  // of the current window
   std::optional<std::int64_t> previous_end_;
   std::optional<Manifest> last_;
 };
@@ -335,14 +335,14 @@ std::optional<std::uint64_t> window_of(std::string_view key) {
   return k;
 }
 
-std::string LakeResponse::text() const {
+std::string LakeCheckResult::text() const {
   std::string out;
-  for (const std::string& one : complaints) out += one + "\n";
+  for (const std::string& one : violations) out += one + "\n";
   return out;
 }
 
-LakeResponse check_lake(const LakeQuestion& question) {
-  return Oracle(question).run();
+LakeCheckResult check_lake(const LakeCheckInput& input) {
+  return Oracle(input).run();
 }
 
 }  // namespace queen::sim

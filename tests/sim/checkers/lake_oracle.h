@@ -1,5 +1,5 @@
-// Whether a bucket holds exactly what was committed to one queue ("Lake is right", s3-sink.md 26;
-// docs/formats/bucket.md, lake.md). Pure: bytes in, complaints out.
+// Checks that a bucket holds exactly the committed records of one queue. See docs/formats/bucket.md and
+// docs/formats/lake.md.
 #pragma once
 
 #include <cstdint>
@@ -16,67 +16,65 @@
 
 namespace queen::sim {
 
-// What became of a committed record outside the lake.
-enum class Fate : std::uint8_t {
-  kept,         // it is in an object once the pointer has passed it
-  lost_unread,  // retention took it before the sink read it: it is in no object
-  lost_maybe,   // retention took it: shipped or named as lost once the pointer has passed it
-  deleted,      // its partition was deleted: shipped or named as lost, wherever the pointer is
+// The state of a committed record in the broker, which determines what the lake must contain.
+enum class RecordState : std::uint8_t {
+  kept,         // must be shipped once the pointer has passed it
+  lost_unread,  // expired before the sink read it; must not be shipped
+  lost_maybe,   // expired; must be shipped or declared lost once the pointer has passed it
+  deleted,      // partition deleted; must be shipped or declared lost regardless of the pointer
 };
 
 struct LakeRecord {
   std::uint64_t offset = 0;
   std::int64_t ts = 0;  // µs
   std::string transaction_id;
-  std::optional<std::string> payload;  // JSON text as pushed; nothing for null
-  Fate fate = Fate::kept;
-  bool ts_known = true;  // otherwise `ts` is not below it: nobody read the record before it was gone
+  std::optional<std::string> payload;  // JSON text; unset for null
+  RecordState state = RecordState::kept;
+  bool ts_known = true;  // false: the record was never read and `ts` is an upper bound
 };
 
-// One life of a partition: from its first push until it is deleted. Records in order of offset.
-struct PartitionLife {
+// A partition from its first push until its deletion. Records are in offset order.
+struct PartitionIncarnation {
   std::string partition;
   std::vector<LakeRecord> records;
   std::int64_t created_at = 0;  // µs; 0 = unknown
-  // Records below this offset left the log, or were skipped, before the queue was mirrored. Nothing for a
-  // partition that is older than the mirroring and has no stored baseline: it is mirrored from its first
-  // record that the lake or the log has.
+  // Records below this offset were removed or skipped before mirroring began. Unset for an older partition
+  // without a stored baseline, which is mirrored from its first record in the lake or the log.
   std::optional<std::uint64_t> mirrored_from = 0;
 };
 
-struct LakeQuestion {
-  std::map<std::string, Bytes> objects;  // of the bucket, by key
+struct LakeCheckInput {
+  std::map<std::string, Bytes> objects;  // bucket contents by key
   sink::LakePath path;
   std::vector<std::string> later_prefixes;  // that replaced path.prefix, in order
   std::string sink;
   sink::Align align = sink::Align::hour;
-  bool hour_and_day = false;       // the setting changed: each window has the alignment that its keys show
-  std::vector<PartitionLife> log;  // lives of the queue, those of one partition in order
-  // Records stamped below are not for the lake (a sink that starts with what is new); nothing: all are.
+  bool hour_and_day = false;              // the setting changed; infer alignment from each window's keys
+  std::vector<PartitionIncarnation> log;  // incarnations of one partition are in order
+  // Older records must not be shipped. Set for a sink that starts from `latest`.
   std::optional<std::int64_t> ships_from;
-  // The commit pointer. Nothing: no window is committed.
+  // The commit pointer; unset if no window is committed.
   std::optional<sink::Committed> pointer;
-  // The window behind the pointer's, whose upload may be under way: its objects and its manifest may be
-  // there.
+  // Whether objects and a manifest of the next, uncommitted window may exist.
   enum class InFlight : bool { none, allowed } in_flight = InFlight::none;
-  // Every PUT that the bucket took: key, and sha256 of the content in lower-case hex.
+  // The key and lower-case hex SHA-256 of every applied PUT.
   std::vector<std::pair<std::string, std::string>> puts;
 };
 
-struct LakeResponse {
-  std::vector<std::string> complaints;  // `<reason>: window <k>: <what>`, or `<reason>: <what>`; none: right
+struct LakeCheckResult {
+  std::vector<std::string> violations;               // `<reason>: [window <k>: ]<what>`
   std::uint64_t windows = 0, records = 0, lost = 0;  // committed
   std::uint64_t before_baseline = 0;  // records that left a partition before it had a `mirrored_from`
-  bool right() const { return complaints.empty(); }
+  bool ok() const { return violations.empty(); }
   std::string text() const;
 };
 
 // Reasons: pointer, numbering, manifest, names, sums, tiling, key, object, bytes, format, line, order,
 // summary, foreign, payload, ts, duplicate, missing, lost_kept, lost_shipped, lost_twice, lost_unknown,
 // shipped_lost, orphan, rewritten.
-LakeResponse check_lake(const LakeQuestion& question);
+LakeCheckResult check_lake(const LakeCheckInput& input);
 
-// The number of the window that a data object belongs to; nothing for a name of another form.
+// Returns the window number in a data object's key, or nullopt for other keys.
 std::optional<std::uint64_t> window_of(std::string_view key);
 
 }  // namespace queen::sim

@@ -1,4 +1,4 @@
-// A lake written by hand is right, and each damage to it is named for its own reason.
+// Checks that a handwritten lake passes and that each corruption is reported with the expected reason.
 #include "sim/checkers/lake_oracle.h"
 
 #include <gtest/gtest.h>
@@ -28,21 +28,21 @@ const std::string kBike0 =
 const std::string kCar2 =
     R"({"partition":"car","offset":2,"transactionId":"d","ts":"2026-11-07T09:00:00.000150Z","payload":"x"})";
 
-// Two windows of three records and one, and one record more in the log that is not due yet.
+// Two windows, with three records and one record. A fifth record is in the log but not yet due.
 struct Lake {
-  LakeQuestion question;
+  LakeCheckInput input;
   sink::Manifest first, second;
 
   Lake() {
-    question.path = {"queen", "t", "rides"};
-    question.sink = "default";
-    question.log = {
+    input.path = {"queen", "t", "rides"};
+    input.sink = "default";
+    input.log = {
         {"car",
-         {{0, kHour + 10, "a", R"({"n":1})", Fate::kept},
-          {1, kHour + 20, "b", std::nullopt, Fate::kept},
-          {2, kHour + 150, "d", R"("x")", Fate::kept},
-          {3, kHour + 250, "e", "5", Fate::kept}}},
-        {"bike", {{0, kHour + 30, "c", "[1,\r\n2]", Fate::kept}}},
+         {{0, kHour + 10, "a", R"({"n":1})", RecordState::kept},
+          {1, kHour + 20, "b", std::nullopt, RecordState::kept},
+          {2, kHour + 150, "d", R"("x")", RecordState::kept},
+          {3, kHour + 250, "e", "5", RecordState::kept}}},
+        {"bike", {{0, kHour + 30, "c", "[1,\r\n2]", RecordState::kept}}},
     };
     first = manifest(1, kHour, kHour + 100, 2, kHour + 10, kHour + 30);
     second = manifest(2, kHour + 100, kHour + 200, 1, kHour + 150, kHour + 150);
@@ -67,7 +67,7 @@ struct Lake {
   }
 
   void put_object(sink::Manifest& of, const std::string& key, const Bytes& bytes, std::uint64_t records) {
-    question.objects[key] = bytes;
+    input.objects[key] = bytes;
     of.objects.push_back({key, bytes.size(), records, s3::sha256_hex(bytes), std::nullopt});
     of.records += records;
     of.bytes += bytes.size();
@@ -83,119 +83,119 @@ struct Lake {
     };
     put_object(first, kFirst, one, lines(one));
     put_object(second, kSecond, two, lines(two));
-    seal();
+    commit();
   }
 
-  void seal() {
-    question.objects[kWindows + "0000000001.json"] = sink::encode(first);
-    question.objects[kWindows + "0000000002.json"] = sink::encode(second);
-    question.pointer = sink::Committed{
+  void commit() {
+    input.objects[kWindows + "0000000001.json"] = sink::encode(first);
+    input.objects[kWindows + "0000000002.json"] = sink::encode(second);
+    input.pointer = sink::Committed{
         2, second.bounds.t_end, kWindows + "0000000002.json", second.records, second.bytes, 0};
   }
 
-  LakeRecord& car(std::size_t offset) { return question.log[0].records[offset]; }
+  LakeRecord& car(std::size_t offset) { return input.log[0].records[offset]; }
 };
 
-std::vector<std::string> reasons(const LakeQuestion& question) {
+std::vector<std::string> reasons(const LakeCheckInput& input) {
   std::vector<std::string> out;
-  for (const std::string& one : check_lake(question).complaints) out.push_back(one.substr(0, one.find(':')));
+  for (const std::string& one : check_lake(input).violations) out.push_back(one.substr(0, one.find(':')));
   return out;
 }
 using Reasons = std::vector<std::string>;
 
-TEST(LakeOracle, AcceptsALakeThatIsRight) {
-  const LakeResponse answer = check_lake(Lake().question);
-  EXPECT_TRUE(answer.right()) << answer.text();
-  EXPECT_EQ(answer.windows, 2u);
-  EXPECT_EQ(answer.records, 4u);
-  EXPECT_EQ(answer.lost, 0u);
+TEST(LakeOracle, AcceptsValidLake) {
+  const LakeCheckResult response = check_lake(Lake().input);
+  EXPECT_TRUE(response.ok()) << response.text();
+  EXPECT_EQ(response.windows, 2u);
+  EXPECT_EQ(response.records, 4u);
+  EXPECT_EQ(response.lost, 0u);
 }
 
 TEST(LakeOracle, AcceptsAnEmptyBucketWhereNothingIsCommitted) {
   Lake lake;
-  lake.question.objects.clear();
-  lake.question.pointer.reset();
-  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.input.objects.clear();
+  lake.input.pointer.reset();
+  EXPECT_EQ(reasons(lake.input), Reasons{});
 }
 
-TEST(LakeOracle, NamesARecordThatIsNotThere) {
+TEST(LakeOracle, ReportsMissingRecord) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar0 + "\n", kCar2 + "\n");
   lake.first.max_ts = kHour + 30;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
 }
 
-TEST(LakeOracle, NamesARecordThatIsThereTwice) {
+TEST(LakeOracle, ReportsDuplicateRecord) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar0 + "\n" + kCar1 + "\n", kCar1 + "\n" + kCar2 + "\n");
   lake.second.min_ts = kHour + 20;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), (Reasons{"ts", "duplicate"}));
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), (Reasons{"ts", "duplicate"}));
 }
 
-TEST(LakeOracle, NamesARecordThatWasNeverCommitted) {
+TEST(LakeOracle, ReportsUncommittedRecord) {
   Lake lake;
-  lake.question.log[1].records.clear();
-  EXPECT_EQ(reasons(lake.question), Reasons{"foreign"});
+  lake.input.log[1].records.clear();
+  EXPECT_EQ(reasons(lake.input), Reasons{"foreign"});
 }
 
-TEST(LakeOracle, NamesAPayloadOrATransactionThatIsAnother) {
+TEST(LakeOracle, ReportsWrongPayloadOrTransactionId) {
   Lake lake;
   lake.car(0).payload = R"({"n":2})";
   lake.car(2).transaction_id = "z";
-  EXPECT_EQ(reasons(lake.question), (Reasons{"payload", "payload"}));
+  EXPECT_EQ(reasons(lake.input), (Reasons{"payload", "payload"}));
 }
 
-TEST(LakeOracle, WantsALossNamedExactlyOnce) {
+TEST(LakeOracle, RequiresLossDeclaredOnce) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar0 + "\n", kCar2 + "\n");
-  lake.car(1).fate = Fate::lost_maybe;
+  lake.car(1).state = RecordState::lost_maybe;
   lake.car(1).ts = kHour + 120;
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
   lake.first.lost = lake.second.lost = {{"car", 1, 1}};
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"lost_twice"});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"lost_twice"});
 }
 
-TEST(LakeOracle, NamesLinesOutOfOrder) {
+TEST(LakeOracle, ReportsUnorderedLines) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n" + kCar0 + "\n", kCar2 + "\n");
-  EXPECT_EQ(reasons(lake.question), Reasons{"order"});
+  EXPECT_EQ(reasons(lake.input), Reasons{"order"});
 }
 
-TEST(LakeOracle, NamesAnObjectThatIsGoneOrAnother) {
+TEST(LakeOracle, ReportsMissingOrModifiedObject) {
   Lake lake;
-  lake.question.objects.erase(kSecond);
-  EXPECT_EQ(reasons(lake.question), (Reasons{"object", "summary", "missing"}));
+  lake.input.objects.erase(kSecond);
+  EXPECT_EQ(reasons(lake.input), (Reasons{"object", "summary", "missing"}));
   Lake other;
-  other.question.objects[kSecond] += "\n";
-  EXPECT_EQ(reasons(other.question), (Reasons{"bytes", "summary", "missing"}));
+  other.input.objects[kSecond] += "\n";
+  EXPECT_EQ(reasons(other.input), (Reasons{"bytes", "summary", "missing"}));
 }
 
-TEST(LakeOracle, NamesSumsAndSummariesThatDoNotAgree) {
+TEST(LakeOracle, ReportsWrongTotals) {
   Lake lake;
   ++lake.first.records;
   lake.second.min_ts = kHour + 140;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), (Reasons{"sums", "summary"}));
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), (Reasons{"sums", "summary"}));
 }
 
-TEST(LakeOracle, NamesAManifestOfAnotherQueueOrWindow) {
+TEST(LakeOracle, ReportsForeignManifest) {
   Lake lake;
   lake.first.queue = "trips";
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"names"});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"names"});
 }
 
-TEST(LakeOracle, NamesWindowsThatDoNotMeet) {
+TEST(LakeOracle, ReportsOverlappingWindows) {
   Lake lake;
   lake.first.bounds.t_end = kHour + 110;
   lake.first.objects[0].key = kRoot + "w-0000000001-1794042000000000-1794042000000110.jsonl";
-  lake.question.objects[lake.first.objects[0].key] = lake.question.objects[kFirst];
-  lake.question.objects.erase(kFirst);
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"tiling"});
+  lake.input.objects[lake.first.objects[0].key] = lake.input.objects[kFirst];
+  lake.input.objects.erase(kFirst);
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"tiling"});
 }
 
 TEST(LakeOracle, LetsAWindowBeginAtALaterBoundary) {
@@ -203,172 +203,172 @@ TEST(LakeOracle, LetsAWindowBeginAtALaterBoundary) {
   constexpr std::int64_t kNext = kHour + 3'600'000'000;
   const std::string key =
       "queen/tenant=t/queue=rides/dt=2026-11-07/hour=10/w-0000000002-1794045600000000-1794045600000200.jsonl";
-  lake.question.objects.erase(kSecond);
+  lake.input.objects.erase(kSecond);
   std::string line = kCar2;
   line.replace(line.find("T09"), 3, "T10");
   lake.second = Lake::manifest(2, kNext, kNext + 200, 1, kNext + 150, kNext + 150);
   lake.put_object(lake.second, key, line + "\n", 1);
-  lake.seal();
+  lake.commit();
   lake.car(2).ts = kNext + 150;
   lake.car(3).ts = kNext + 250;
-  EXPECT_EQ(reasons(lake.question), Reasons{});
-  lake.car(3).ts = kHour + 250;  // in the stretch that was stepped over
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  EXPECT_EQ(reasons(lake.input), Reasons{});
+  lake.car(3).ts = kHour + 250;  // in the skipped interval
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
 }
 
-TEST(LakeOracle, NamesAKeyOfAnotherForm) {
+TEST(LakeOracle, ReportsMalformedKey) {
   Lake lake;
   const std::string key = kRoot + "w-2-1794042000000100-1794042000000200.jsonl";
-  lake.question.objects[key] = lake.question.objects[kSecond];
-  lake.question.objects.erase(kSecond);
+  lake.input.objects[key] = lake.input.objects[kSecond];
+  lake.input.objects.erase(kSecond);
   lake.second.objects[0].key = key;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"key"});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"key"});
 }
 
-TEST(LakeOracle, NamesAWindowThatIsNotThere) {
+TEST(LakeOracle, ReportsMissingWindow) {
   Lake lake;
-  lake.question.objects.erase(kWindows + "0000000001.json");
-  EXPECT_EQ(reasons(lake.question), (Reasons{"numbering", "missing", "missing", "missing", "orphan"}));
+  lake.input.objects.erase(kWindows + "0000000001.json");
+  EXPECT_EQ(reasons(lake.input), (Reasons{"numbering", "missing", "missing", "missing", "orphan"}));
 }
 
-TEST(LakeOracle, NamesAManifestThatIsNotCompact) {
+TEST(LakeOracle, ReportsNonCanonicalManifest) {
   Lake lake;
-  lake.question.objects[kWindows + "0000000001.json"] += " ";
-  EXPECT_EQ(reasons(lake.question), Reasons{"manifest"});
+  lake.input.objects[kWindows + "0000000001.json"] += " ";
+  EXPECT_EQ(reasons(lake.input), Reasons{"manifest"});
 }
 
-TEST(LakeOracle, NamesAPointerOfAnotherWindow) {
+TEST(LakeOracle, ReportsPointerMismatch) {
   Lake lake;
-  lake.question.pointer->t_end = kHour + 201;
-  EXPECT_EQ(reasons(lake.question), Reasons{"pointer"});
+  lake.input.pointer->t_end = kHour + 201;
+  EXPECT_EQ(reasons(lake.input), Reasons{"pointer"});
 }
 
-TEST(LakeOracle, NamesObjectsOfNoWindow) {
+TEST(LakeOracle, ReportsOrphanObjects) {
   Lake lake;
   const std::string key = kRoot + "w-0000000001-1794042000000000-1794042000000090.jsonl";
-  lake.question.objects[key] = "";
-  EXPECT_EQ(reasons(lake.question), Reasons{"orphan"});
+  lake.input.objects[key] = "";
+  EXPECT_EQ(reasons(lake.input), Reasons{"orphan"});
 }
 
-TEST(LakeOracle, AllowsTheNextWindowAloneToBeUnderWay) {
+TEST(LakeOracle, AllowsOnlyNextWindowInFlight) {
   Lake lake;
-  lake.question.objects[kRoot + "w-0000000003-1794042000000200-1794042000000300.jsonl"] = "";
-  lake.question.objects[kWindows + "0000000003.json"] = "";
-  EXPECT_EQ(reasons(lake.question), (Reasons{"numbering", "orphan"}));
-  lake.question.in_flight = LakeQuestion::InFlight::allowed;
-  EXPECT_EQ(reasons(lake.question), Reasons{});
-  lake.question.objects[kWindows + "0000000004.json"] = "";
-  EXPECT_EQ(reasons(lake.question), Reasons{"numbering"});
+  lake.input.objects[kRoot + "w-0000000003-1794042000000200-1794042000000300.jsonl"] = "";
+  lake.input.objects[kWindows + "0000000003.json"] = "";
+  EXPECT_EQ(reasons(lake.input), (Reasons{"numbering", "orphan"}));
+  lake.input.in_flight = LakeCheckInput::InFlight::allowed;
+  EXPECT_EQ(reasons(lake.input), Reasons{});
+  lake.input.objects[kWindows + "0000000004.json"] = "";
+  EXPECT_EQ(reasons(lake.input), Reasons{"numbering"});
 }
 
-TEST(LakeOracle, WantsEachLostRecordNamedAndNoOther) {
+TEST(LakeOracle, RequiresExactLostRanges) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n", kCar2 + "\n");
   lake.first.min_ts = kHour + 20;
-  lake.car(0).fate = Fate::lost_unread;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.car(0).state = RecordState::lost_unread;
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
   lake.second.lost = {{"car", 0, 0}};
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{});
-  EXPECT_EQ(check_lake(lake.question).lost, 1u);
-  lake.car(0).fate = Fate::lost_maybe;
-  EXPECT_EQ(reasons(lake.question), Reasons{});
-  lake.car(0).fate = Fate::kept;
-  EXPECT_EQ(reasons(lake.question), (Reasons{"lost_kept", "missing"}));
-  lake.car(0).fate = Fate::lost_unread;
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{});
+  EXPECT_EQ(check_lake(lake.input).lost, 1u);
+  lake.car(0).state = RecordState::lost_maybe;
+  EXPECT_EQ(reasons(lake.input), Reasons{});
+  lake.car(0).state = RecordState::kept;
+  EXPECT_EQ(reasons(lake.input), (Reasons{"lost_kept", "missing"}));
+  lake.car(0).state = RecordState::lost_unread;
   lake.second.lost = {{"car", 0, 1}};
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"lost_shipped"});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"lost_shipped"});
   lake.second.lost = {{"car", 0, 0}, {"car", 4, 4}};
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"lost_unknown"});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"lost_unknown"});
 }
 
-TEST(LakeOracle, NamesARecordThatIsThereAndCannotBe) {
+TEST(LakeOracle, ReportsShippedRecordThatExpiredUnread) {
   Lake lake;
-  lake.car(0).fate = Fate::lost_unread;
-  EXPECT_EQ(reasons(lake.question), Reasons{"shipped_lost"});
+  lake.car(0).state = RecordState::lost_unread;
+  EXPECT_EQ(reasons(lake.input), Reasons{"shipped_lost"});
 }
 
-TEST(LakeOracle, WantsADeletedRecordNamedWithItsIncarnation) {
+TEST(LakeOracle, RequiresIncarnationInLostRange) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n", kCar2 + "\n");
   lake.first.min_ts = kHour + 20;
-  lake.car(0).fate = Fate::deleted;
-  lake.question.log[0].created_at = kHour;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.car(0).state = RecordState::deleted;
+  lake.input.log[0].created_at = kHour;
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
   lake.first.lost = {{"car", 0, 0, kHour + 1}};
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), (Reasons{"lost_unknown", "missing"}));
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), (Reasons{"lost_unknown", "missing"}));
   lake.first.lost = {{"car", 0, 0, kHour}};
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{});
 }
 
-TEST(LakeOracle, WantsANameForEveryRecordFromTheBaselineOn) {
+TEST(LakeOracle, RequiresLossesDeclaredFromBaseline) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n", kCar2 + "\n");
   lake.first.min_ts = kHour + 20;
-  lake.car(0).fate = Fate::lost_maybe;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
-  lake.question.log[0].mirrored_from = 1;
-  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.car(0).state = RecordState::lost_maybe;
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
+  lake.input.log[0].mirrored_from = 1;
+  EXPECT_EQ(reasons(lake.input), Reasons{});
 }
 
-TEST(LakeOracle, WantsANameForWhatWentBehindAShippedRecord) {
+TEST(LakeOracle, RequiresLossDeclaredAfterShippedRecord) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar0 + "\n", kCar2 + "\n");
-  lake.car(1).fate = Fate::lost_maybe;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.car(1).state = RecordState::lost_maybe;
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
   lake.second.lost = {{"car", 1, 1}};
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{});
 }
 
-TEST(LakeOracle, TellsTheLivesOfAPartitionApart) {
+TEST(LakeOracle, DistinguishesPartitionIncarnations) {
   Lake lake;
   const std::string again =
       R"({"partition":"car","offset":0,"transactionId":"f","ts":"2026-11-07T09:00:00.000160Z","payload":1})";
-  lake.question.log.push_back({"car", {{0, kHour + 160, "f", "1", Fate::kept}}});
-  EXPECT_EQ(reasons(lake.question), Reasons{"missing"});
+  lake.input.log.push_back({"car", {{0, kHour + 160, "f", "1", RecordState::kept}}});
+  EXPECT_EQ(reasons(lake.input), Reasons{"missing"});
   lake.write_objects(kBike0 + "\n" + kCar0 + "\n" + kCar1 + "\n", kCar2 + "\n" + again + "\n");
   lake.second.max_ts = kHour + 160;
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{});
 }
 
-TEST(LakeOracle, LeavesOutWhatWasThereBeforeTheSinkStarted) {
+TEST(LakeOracle, ExcludesRecordsBeforeSinkStart) {
   Lake lake;
   lake.write_objects(kBike0 + "\n" + kCar1 + "\n", kCar2 + "\n");
   lake.first.min_ts = kHour + 20;
-  lake.seal();
-  lake.question.ships_from = kHour + 15;
-  EXPECT_EQ(reasons(lake.question), Reasons{});
+  lake.commit();
+  lake.input.ships_from = kHour + 15;
+  EXPECT_EQ(reasons(lake.input), Reasons{});
   EXPECT_EQ(reasons([] {
               Lake whole;
-              whole.question.ships_from = kHour + 15;
-              return whole.question;
+              whole.input.ships_from = kHour + 15;
+              return whole.input;
             }()),
             Reasons{"foreign"});
 }
 
-TEST(LakeOracle, NamesADataObjectThatWasWrittenWithTwoContents) {
+TEST(LakeOracle, ReportsRewrittenObject) {
   Lake lake;
-  lake.question.puts = {{kFirst, "aa"},
-                        {kFirst, "aa"},
-                        {kWindows + "0000000001.json", "bb"},
-                        {kWindows + "0000000001.json", "cc"}};
-  EXPECT_EQ(reasons(lake.question), Reasons{});
-  lake.question.puts.emplace_back(kFirst, "ab");
-  EXPECT_EQ(reasons(lake.question), Reasons{"rewritten"});
+  lake.input.puts = {{kFirst, "aa"},
+                     {kFirst, "aa"},
+                     {kWindows + "0000000001.json", "bb"},
+                     {kWindows + "0000000001.json", "cc"}};
+  EXPECT_EQ(reasons(lake.input), Reasons{});
+  lake.input.puts.emplace_back(kFirst, "ab");
+  EXPECT_EQ(reasons(lake.input), Reasons{"rewritten"});
 }
 
-// The lines of the second window in the codec, and what the oracle says of that object cut short by a byte.
+// Encodes the second window with `codec` and checks it intact, truncated and with a trailing byte.
 void expect_codec(lake::Codec codec) {
   Lake lake;
   const lake::Kind kind{lake::Format::jsonl, codec};
@@ -377,31 +377,31 @@ void expect_codec(lake::Codec codec) {
   const Bytes bytes = *writer->finish();
   const std::string key = kSecond.substr(0, kSecond.size() - 5) + std::string(lake::extension(kind));
   const auto with = [&](const Bytes& object) {
-    lake.question.objects.erase(kSecond);
+    lake.input.objects.erase(kSecond);
     lake.second.objects.clear();
     lake.second.records = lake.second.bytes = 0;
     lake.second.compression = std::string(lake::name_of(codec));
     lake.put_object(lake.second, key, object, 1);
-    lake.seal();
-    return reasons(lake.question);
+    lake.commit();
+    return reasons(lake.input);
   };
   EXPECT_EQ(with(bytes), Reasons{});
   EXPECT_EQ(with(bytes.substr(0, bytes.size() - 1)), (Reasons{"line", "summary", "missing"}));
   EXPECT_EQ(with(bytes + "x"), (Reasons{"line", "summary", "missing"}));
 }
 
-TEST(LakeOracle, ReadsEveryCodecAndRefusesWhatIsCutShort) {
+TEST(LakeOracle, ReadsEveryCodecAndRejectsTruncation) {
   for (const auto codec : {lake::Codec::zstd, lake::Codec::gzip, lake::Codec::none}) {
     SCOPED_TRACE(lake::name_of(codec));
     expect_codec(codec);
   }
 }
 
-TEST(LakeOracle, NamesACodecThatIsNotTheKeys) {
+TEST(LakeOracle, ReportsCodecMismatch) {
   Lake lake;
   lake.second.compression = "gzip";
-  lake.seal();
-  EXPECT_EQ(reasons(lake.question), Reasons{"format"});
+  lake.commit();
+  EXPECT_EQ(reasons(lake.input), Reasons{"format"});
 }
 
 }  // namespace

@@ -22,7 +22,7 @@ Error damaged(std::string_view key, std::string_view why) {
 Result<Bytes> unzstd(std::string_view key, BytesView object) {
   const auto size = ZSTD_getFrameContentSize(object.data(), object.size());
   if (size == ZSTD_CONTENTSIZE_ERROR || size == ZSTD_CONTENTSIZE_UNKNOWN)
-    return damaged(key, "no zstd frame that says its size");
+    return damaged(key, "missing zstd content size");
   if (ZSTD_findFrameCompressedSize(object.data(), object.size()) != object.size())
     return damaged(key, "not one whole zstd frame");
   Bytes out(size, '\0');
@@ -34,7 +34,7 @@ Result<Bytes> unzstd(std::string_view key, BytesView object) {
 Result<Bytes> gunzip(std::string_view key, BytesView object) {
   z_stream stream{};
   constexpr int kGzipWindow = 15 + 16;
-  if (inflateInit2(&stream, kGzipWindow) != Z_OK) return damaged(key, "zlib does not start");
+  if (inflateInit2(&stream, kGzipWindow) != Z_OK) return damaged(key, "inflateInit2 failed");
   Bytes in(object);
   stream.next_in = reinterpret_cast<Bytef*>(in.data());
   stream.avail_in = static_cast<uInt>(in.size());
@@ -57,20 +57,20 @@ Result<Bytes> plain(std::string_view key, BytesView object) {
   if (key.ends_with(".jsonl.zst")) return unzstd(key, object);
   if (key.ends_with(".jsonl.gz")) return gunzip(key, object);
   if (key.ends_with(".jsonl")) return Bytes(object);
-  return Error{Errc::invalid, fmt::format("{}: an extension that is none of JSONL", key)};
+  return Error{Errc::invalid, fmt::format("{}: unknown extension", key)};
 }
 
 Result<LakeLine> parse(std::string_view key, std::string_view text, simdjson::dom::parser& parser) {
   simdjson::dom::element json;
-  std::string_view partition, stamp;
+  std::string_view partition, timestamp;
   LakeLine line;
   line.text = std::string(text);
-  const bool sound = parser.parse(text.data(), text.size()).get(json) == simdjson::SUCCESS &&
+  const bool valid = parser.parse(text.data(), text.size()).get(json) == simdjson::SUCCESS &&
                      json["partition"].get(partition) == simdjson::SUCCESS &&
                      json["offset"].get(line.offset) == simdjson::SUCCESS &&
-                     json["ts"].get(stamp) == simdjson::SUCCESS;
-  const auto us = sound ? parse_iso_micros_strict(stamp) : std::nullopt;
-  if (!us) return damaged(key, fmt::format("a line that is no record: {}", text));
+                     json["ts"].get(timestamp) == simdjson::SUCCESS;
+  const auto us = valid ? parse_iso_micros_strict(timestamp) : std::nullopt;
+  if (!us) return damaged(key, fmt::format("malformed record: {}", text));
   line.partition = std::string(partition);
   line.ts = *us;
   return line;
@@ -80,7 +80,7 @@ Result<LakeLine> parse(std::string_view key, std::string_view text, simdjson::do
 
 namespace {
 
-// As the same records would stand in JSONL.
+// Renders Parquet rows as JSON lines.
 Result<std::vector<LakeLine>> rows_of(std::string_view key, BytesView object) {
   auto reader = lake::open_object(key, object);
   if (!reader) return std::move(reader).error();
@@ -108,7 +108,7 @@ Result<std::vector<LakeLine>> lines_of(std::string_view key, BytesView object) {
   std::vector<LakeLine> lines;
   for (std::size_t at = 0; at < text->size();) {
     const std::size_t end = text->find('\n', at);
-    if (end == Bytes::npos) return damaged(key, "the last line has no end");
+    if (end == Bytes::npos) return damaged(key, "unterminated last line");
     auto line = parse(key, std::string_view(*text).substr(at, end - at), parser);
     if (!line) return std::move(line).error();
     lines.push_back(std::move(*line));

@@ -1,4 +1,4 @@
-// The lines of an object, for the lake's oracle: of JSONL in any codec, and of Parquet as if it were JSONL.
+// Decodes a JSONL or Parquet object into JSON lines for the lake oracle.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@
 
 namespace queen::sim {
 
-// One line, and the fields that say which record it is.
+// One line and the fields that identify its record.
 struct LakeLine {
   std::string text;  // without its line end
   std::string partition;
@@ -19,8 +19,7 @@ struct LakeLine {
   std::int64_t ts = 0;  // µs
 };
 
-// By the extension of `key`. Errors: invalid (an extension that is none of ours), corrupt (damaged, cut off,
-// bytes behind the end, a line that is no record).
+// The extension of `key` selects the format. Errors: invalid (unknown extension), corrupt.
 Result<std::vector<LakeLine>> lines_of(std::string_view key, BytesView object);
 
 }  // namespace queen::sim

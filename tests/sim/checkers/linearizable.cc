@@ -15,31 +15,31 @@ namespace queen::sim {
 namespace {
 
 constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
-constexpr std::size_t kNobody = std::numeric_limits<std::size_t>::max();
+constexpr std::size_t kNoStep = std::numeric_limits<std::size_t>::max();
 
-// One thing that may happen next: a call of the history, or the end of the lifetime of a row that one wrote.
+// A call, or the expiry of a row that a call wrote.
 struct Step {
   const KvCall* call = nullptr;
-  std::size_t ends = kNobody;  // the step whose row goes; kNobody for a call
+  std::size_t ends = kNoStep;  // the step whose row expires; kNoStep for a call
   std::int64_t from = 0;
-  std::int64_t to = kNever;  // must have happened before whatever begins later
-  bool answered = false;
+  std::int64_t to = kNever;  // must precede every step that starts after this time
+  bool completed = false;
 };
 
-// The row as one order of steps leaves it.
-struct Stand {
-  bool there = false;
+// The state of the key after a sequence of steps.
+struct KeyState {
+  bool exists = false;
   std::string value;
-  std::uint64_t version = 0;  // 0: of a write without an answer, not seen by anybody yet
-  std::size_t lifetime_of = kNobody;
-  std::vector<std::uint64_t> seen;  // versions given to writes without an answer
+  std::uint64_t version = 0;  // 0: written by a pending call and not yet observed
+  std::size_t lifetime_of = kNoStep;
+  std::vector<std::uint64_t> seen;  // versions assigned to pending writes
 };
 
-std::optional<std::int64_t> number(const Stand& stand) {
+std::optional<std::int64_t> number(const KeyState& state) {
   std::int64_t out = 0;
-  if (!stand.there) return 0;
-  const char* const end = stand.value.data() + stand.value.size();
-  const auto [at, error] = std::from_chars(stand.value.data(), end, out);
+  if (!state.exists) return 0;
+  const char* const end = state.value.data() + state.value.size();
+  const auto [at, error] = std::from_chars(state.value.data(), end, out);
   if (error != std::errc() || at != end) return std::nullopt;
   return out;
 }
@@ -48,7 +48,7 @@ bool changes(const KvCall& call) {
   return call.kind != KvKind::get;
 }
 
-// Of those that change the row, the ones that leave one of a new version.
+// Returns true for operations that create a new version.
 bool writes(const KvCall& call) {
   return changes(call) && call.kind != KvKind::del;
 }
@@ -63,167 +63,168 @@ class Search {
   Search(std::vector<Step> steps, std::size_t steps_max) : steps_(std::move(steps)), left_(steps_max) {
     done_.resize(steps_.size());
     for (const Step& step : steps_)
-      if (step.answered && writes(*step.call) && step.call->answer.applied && step.call->answer.row)
-        answered_.push_back(step.call->answer.row->version);
-    std::ranges::sort(answered_);
+      if (step.completed && writes(*step.call) && step.call->response.applied && step.call->response.row)
+        acknowledged_versions_.push_back(step.call->response.row->version);
+    std::ranges::sort(acknowledged_versions_);
   }
 
-  Explained run() {
+  Linearizability run() {
     const auto twice = std::ranges::adjacent_find(
-        answered_, [](std::uint64_t a, std::uint64_t b) { return a == b && a != 0; });
-    if (twice != answered_.end()) return Explained::no;
-    if (explain(Stand{})) return Explained::yes;
-    return left_ == 0 ? Explained::undecided : Explained::no;
+        acknowledged_versions_, [](std::uint64_t a, std::uint64_t b) { return a == b && a != 0; });
+    if (twice != acknowledged_versions_.end()) return Linearizability::no;
+    if (search(KeyState{})) return Linearizability::yes;
+    return left_ == 0 ? Linearizability::undecided : Linearizability::no;
   }
 
  private:
-  bool explain(const Stand& stand) {
+  bool search(const KeyState& state) {
     std::int64_t latest = kNever;
     bool open = false;
     for (std::size_t i = 0; i < steps_.size(); ++i) {
       if (done_[i] || !due(i)) continue;
-      open = open || steps_[i].answered;
+      open = open || steps_[i].completed;
       latest = std::min(latest, steps_[i].to);
     }
     if (!open) return true;
-    if (left_ == 0 || !known_.insert(key_of(stand)).second) return false;
+    if (left_ == 0 || !visited_.insert(key_of(state)).second) return false;
     --left_;
     for (std::size_t i = 0; i < steps_.size(); ++i) {
       if (done_[i] || !due(i) || steps_[i].from > latest) continue;
-      Stand next = stand;
-      if (!happen(i, next)) continue;
+      KeyState next = state;
+      if (!apply(i, next)) continue;
       done_[i] = 1;
-      if (explain(next)) return true;
+      if (search(next)) return true;
       done_[i] = 0;
     }
     return false;
   }
 
-  // The end of a row's life comes behind the write of it, or not at all.
-  bool due(std::size_t i) const { return steps_[i].ends == kNobody || done_[steps_[i].ends] != 0; }
+  // An expiry is enabled only after the write of its row.
+  bool due(std::size_t i) const { return steps_[i].ends == kNoStep || done_[steps_[i].ends] != 0; }
 
-  std::string key_of(const Stand& stand) const {
+  std::string key_of(const KeyState& state) const {
     std::string key(done_.begin(), done_.end());
-    key += stand.there ? '+' : '-';
-    for (const std::uint64_t number : {stand.version, std::uint64_t{stand.lifetime_of}})
+    key += state.exists ? '+' : '-';
+    for (const std::uint64_t number : {state.version, std::uint64_t{state.lifetime_of}})
       append_le(key, number);
-    for (const std::uint64_t version : stand.seen) append_le(key, version);
-    return key + stand.value;
+    for (const std::uint64_t version : state.seen) append_le(key, version);
+    return key + state.value;
   }
 
-  // False: step `i` cannot happen here, or need not because it would change nothing.
-  bool happen(std::size_t i, Stand& stand) const {
+  // Returns false if step `i` is impossible in this state, or is optional and has no effect.
+  bool apply(std::size_t i, KeyState& state) const {
     const Step& step = steps_[i];
-    if (step.ends != kNobody) {
-      if (stand.there && stand.lifetime_of == step.ends) remove(stand);
+    if (step.ends != kNoStep) {
+      if (state.exists && state.lifetime_of == step.ends) remove(state);
       return true;
     }
-    if (step.answered && finds_it_expired_for_a_while(*step.call, stand)) {
-      Stand none;
-      if (happen_as_answered(i, none)) return true;
+    if (step.completed && may_see_temporary_expiry(*step.call, state)) {
+      KeyState none;
+      if (apply_completed(i, none)) return true;
     }
-    return step.answered ? happen_as_answered(i, stand) : happen_unanswered(i, stand);
+    return step.completed ? apply_completed(i, state) : apply_pending(i, state);
   }
 
-  bool finds_it_expired_for_a_while(const KvCall& call, const Stand& stand) const {
-    if (!stand.there || stand.lifetime_of == kNobody || (changes(call) && call.answer.applied)) return false;
-    const auto& lifetime = steps_[stand.lifetime_of].call->lifetime;
+  bool may_see_temporary_expiry(const KvCall& call, const KeyState& state) const {
+    if (!state.exists || state.lifetime_of == kNoStep || (changes(call) && call.response.applied))
+      return false;
+    const auto& lifetime = steps_[state.lifetime_of].call->lifetime;
     return lifetime && call.returned >= lifetime->earliest && call.called < lifetime->set_back_by;
   }
 
-  bool happen_as_answered(std::size_t i, Stand& stand) const {
+  bool apply_completed(std::size_t i, KeyState& state) const {
     const KvCall& call = *steps_[i].call;
-    const auto& row = call.answer.row;
-    if (call.kind == KvKind::get) return row && shows(stand, *row);
-    if (!call.answer.applied) return (!row || shows(stand, *row)) && refuses(stand, call);
+    const auto& row = call.response.row;
+    if (call.kind == KvKind::get) return row && matches(state, *row);
+    if (!call.response.applied) return (!row || matches(state, *row)) && rejects(state, call);
     if (call.kind == KvKind::del) {
-      if (row && !shows(stand, *row)) return false;
-      if (!takes(stand, call)) return false;
-      remove(stand);
+      if (row && !matches(state, *row)) return false;
+      if (!accepts(state, call)) return false;
+      remove(state);
       return true;
     }
-    if (!row || row->version == 0 || std::ranges::count(stand.seen, row->version) > 0) return false;
-    if (!takes(stand, call)) return false;
-    write(i, stand, row->version);
-    return stand.value == row->value;
+    if (!row || row->version == 0 || std::ranges::count(state.seen, row->version) > 0) return false;
+    if (!accepts(state, call)) return false;
+    write(i, state, row->version);
+    return state.value == row->value;
   }
 
-  bool happen_unanswered(std::size_t i, Stand& stand) const {
+  bool apply_pending(std::size_t i, KeyState& state) const {
     const KvCall& call = *steps_[i].call;
-    if (!changes(call) || !takes(stand, call)) return false;
-    if (call.kind == KvKind::del && !stand.there) return false;
+    if (!changes(call) || !accepts(state, call)) return false;
+    if (call.kind == KvKind::del && !state.exists) return false;
     if (call.kind == KvKind::del)
-      remove(stand);
+      remove(state);
     else
-      write(i, stand, 0);
+      write(i, state, 0);
     return true;
   }
 
-  // Whether the row is as an answer shows it; a version that nobody saw before is this one from now on.
-  bool shows(Stand& stand, const KvRow& row) const {
-    if (row.version == 0) return !stand.there;
-    return stand.there && stand.value == row.value && has_version(stand, row.version);
+  // Returns true if the state matches `row`. Binds an unobserved version to that of `row`.
+  bool matches(KeyState& state, const KvRow& row) const {
+    if (row.version == 0) return !state.exists;
+    return state.exists && state.value == row.value && has_version(state, row.version);
   }
 
-  bool has_version(Stand& stand, std::uint64_t version) const {
-    if (stand.version != 0) return stand.version == version;
-    if (std::ranges::binary_search(answered_, version)) return false;
-    if (std::ranges::count(stand.seen, version) > 0) return false;
-    stand.version = version;
-    stand.seen.insert(std::ranges::upper_bound(stand.seen, version), version);
+  bool has_version(KeyState& state, std::uint64_t version) const {
+    if (state.version != 0) return state.version == version;
+    if (std::ranges::binary_search(acknowledged_versions_, version)) return false;
+    if (std::ranges::count(state.seen, version) > 0) return false;
+    state.version = version;
+    state.seen.insert(std::ranges::upper_bound(state.seen, version), version);
     return true;
   }
 
-  bool takes(Stand& stand, const KvCall& call) const {
-    if (call.kind == KvKind::incr) return number(stand).has_value();
+  bool accepts(KeyState& state, const KvCall& call) const {
+    if (call.kind == KvKind::incr) return number(state).has_value();
     const auto expect = expected(call);
-    if (!expect) return call.kind != KvKind::del || stand.there;
-    if (*expect == 0) return !stand.there;
-    return stand.there && has_version(stand, *expect);
+    if (!expect) return call.kind != KvKind::del || state.exists;
+    if (*expect == 0) return !state.exists;
+    return state.exists && has_version(state, *expect);
   }
 
-  static bool refuses(const Stand& stand, const KvCall& call) {
-    if (call.kind == KvKind::incr) return !number(stand).has_value();
+  static bool rejects(const KeyState& state, const KvCall& call) {
+    if (call.kind == KvKind::incr) return !number(state).has_value();
     const auto expect = expected(call);
-    if (!expect) return call.kind == KvKind::del && !stand.there;
-    if (*expect == 0) return stand.there;
-    return !stand.there || stand.version != *expect;
+    if (!expect) return call.kind == KvKind::del && !state.exists;
+    if (*expect == 0) return state.exists;
+    return !state.exists || state.version != *expect;
   }
 
-  void write(std::size_t i, Stand& stand, std::uint64_t version) const {
+  void write(std::size_t i, KeyState& state, std::uint64_t version) const {
     const KvCall& call = *steps_[i].call;
-    const bool keeps = call.kind == KvKind::incr && stand.there;
+    const bool keeps = call.kind == KvKind::incr && state.exists;
     if (call.kind == KvKind::incr)
-      stand.value = fmt::format("{}", *number(stand) + call.delta);
+      state.value = fmt::format("{}", *number(state) + call.delta);
     else
-      stand.value = call.value;
-    stand.there = true;
-    stand.version = version;
-    if (!keeps) stand.lifetime_of = call.lifetime ? i : kNobody;
+      state.value = call.value;
+    state.exists = true;
+    state.version = version;
+    if (!keeps) state.lifetime_of = call.lifetime ? i : kNoStep;
   }
 
-  static void remove(Stand& stand) {
-    stand.there = false;
-    stand.value.clear();
-    stand.version = 0;
-    stand.lifetime_of = kNobody;
+  static void remove(KeyState& state) {
+    state.exists = false;
+    state.value.clear();
+    state.version = 0;
+    state.lifetime_of = kNoStep;
   }
 
   const std::vector<Step> steps_;
   std::size_t left_;
   std::vector<char> done_;
-  std::vector<std::uint64_t> answered_;  // versions of writes with an answer
-  std::unordered_set<std::string> known_;
+  std::vector<std::uint64_t> acknowledged_versions_;  // versions of acknowledged writes
+  std::unordered_set<std::string> visited_;
 };
 
-// What was called until `end`, with the answers that had come by then.
+// Returns the history as of time `end`.
 std::vector<Step> steps_until(std::span<const KvCall> history, std::int64_t end) {
   std::vector<Step> steps;
   for (const KvCall& call : history) {
     if (call.called > end) continue;
-    const bool answered = call.returned && *call.returned <= end;
-    if (!answered && !changes(call)) continue;
-    steps.push_back({&call, kNobody, call.called, answered ? *call.returned : kNever, answered});
+    const bool completed = call.returned && *call.returned <= end;
+    if (!completed && !changes(call)) continue;
+    steps.push_back({&call, kNoStep, call.called, completed ? *call.returned : kNever, completed});
   }
   const std::size_t calls = steps.size();
   for (std::size_t i = 0; i < calls; ++i) {
@@ -250,11 +251,11 @@ std::string describe(const KvCall& call) {
 
 std::string describe(const KvCall& call, std::int64_t end) {
   if (!call.returned || *call.returned > end)
-    return fmt::format("[{}, …] {}: no answer yet", call.called, describe(call));
-  std::string said = call.kind == KvKind::get ? "" : call.answer.applied ? "done" : "not done";
-  if (call.answer.row) said += (said.empty() ? "" : ", ") + describe(*call.answer.row);
-  const char* const mark = *call.returned == end ? " <- not explained" : "";
-  return fmt::format("[{}, {}] {}: {}{}", call.called, *call.returned, describe(call), said, mark);
+    return fmt::format("[{}, …] {}: no response yet", call.called, describe(call));
+  std::string result = call.kind == KvKind::get ? "" : call.response.applied ? "done" : "not done";
+  if (call.response.row) result += (result.empty() ? "" : ", ") + describe(*call.response.row);
+  const char* const mark = *call.returned == end ? " <- not linearizable" : "";
+  return fmt::format("[{}, {}] {}: {}{}", call.called, *call.returned, describe(call), result, mark);
 }
 
 std::string describe(std::span<const KvCall> history, std::int64_t end) {
@@ -269,27 +270,29 @@ std::string describe(std::span<const KvCall> history, std::int64_t end) {
 
 }  // namespace
 
-Explanation check_linearizable(std::span<const KvCall> history, std::size_t steps_max) {
+LinearizabilityResult check_linearizable(std::span<const KvCall> history, std::size_t steps_max) {
   std::vector<std::int64_t> returns;
   for (const KvCall& call : history)
     if (call.returned) returns.push_back(*call.returned);
   std::ranges::sort(returns);
   if (returns.empty()) return {};
-  const auto explained = [&](std::int64_t end) { return Search(steps_until(history, end), steps_max).run(); };
-  const Explained whole = explained(returns.back());
-  if (whole != Explained::no) return {.explained = whole, .answers = 0, .text = {}};
-  // A prefix of what can be explained can be explained: the first that cannot is found by halving.
+  const auto linearizable = [&](std::int64_t end) {
+    return Search(steps_until(history, end), steps_max).run();
+  };
+  const Linearizability whole = linearizable(returns.back());
+  if (whole != Linearizability::no) return {.linearizable = whole, .responses = 0, .text = {}};
+  // Linearizability is prefix-closed, so binary search finds the shortest failing prefix.
   std::size_t from = 0, to = returns.size() - 1;
   while (from < to) {
     const std::size_t middle = from + (to - from) / 2;
-    if (explained(returns[middle]) == Explained::no)
+    if (linearizable(returns[middle]) == Linearizability::no)
       to = middle;
     else
       from = middle + 1;
   }
   const std::int64_t end = returns[to];
-  const auto answers = static_cast<std::size_t>(std::ranges::upper_bound(returns, end) - returns.begin());
-  return {.explained = Explained::no, .answers = answers, .text = describe(history, end)};
+  const auto responses = static_cast<std::size_t>(std::ranges::upper_bound(returns, end) - returns.begin());
+  return {.linearizable = Linearizability::no, .responses = responses, .text = describe(history, end)};
 }
 
 }  // namespace queen::sim

@@ -1,4 +1,4 @@
-// What a row may be whose only writer was answered, or not.
+// Tracks the possible values of single-writer rows.
 #pragma once
 
 #include <algorithm>
@@ -8,17 +8,17 @@
 
 namespace queen::sim {
 
-// Rows by name. Each has one writer, whose calls come one after the other; a call that was not answered may
-// still take place later, or never.
+// Each row's writes are sequential. A write without a response may take effect later or never.
 template <class Row>
 class OneWriterModel {
  public:
-  void answered(const std::string& name, Row row) { rows_[name].sure = std::move(row); }
+  void completed(const std::string& name, Row row) { rows_[name].acknowledged = std::move(row); }
   void unknown(const std::string& name, Row row) { rows_[name].maybe.push_back(std::move(row)); }
-  // Whether a reader may see this, once nothing is on its way.
+  // Returns true if `seen` is a possible value once no writes are in flight.
   bool explains(const std::string& name, const Row& seen) const {
     const auto& known = rows_.at(name);
-    return known.sure == seen || std::find(known.maybe.begin(), known.maybe.end(), seen) != known.maybe.end();
+    return known.acknowledged == seen ||
+           std::find(known.maybe.begin(), known.maybe.end(), seen) != known.maybe.end();
   }
   std::vector<std::string> names() const {
     std::vector<std::string> out;
@@ -28,7 +28,7 @@ class OneWriterModel {
 
  private:
   struct Known {
-    Row sure{};  // none, before the first answer
+    Row acknowledged{};  // last acknowledged value
     std::vector<Row> maybe;
   };
   std::map<std::string, Known> rows_;

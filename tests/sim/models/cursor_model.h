@@ -1,5 +1,5 @@
-// What consumer groups were given and what they said of it: the rules of leases and cursors as far as a
-// client can judge them, whose answers may be lost.
+// Tracks deliveries and acks, and checks the lease and cursor invariants that clients can observe despite
+// lost responses.
 #pragma once
 
 #include <cstdint>
@@ -13,7 +13,7 @@
 
 namespace queen::sim {
 
-struct ClaimSeen {
+struct ObservedClaim {
   PartitionName where;
   std::string group, lease_id;
   std::uint64_t pid = 0;
@@ -23,38 +23,35 @@ struct ClaimSeen {
   Kept kept = Kept::all;
 };
 
-class Cursors {
+class CursorModel {
  public:
-  explicit Cursors(Story& story) : story_(story) {}
+  explicit CursorModel(Trace& trace) : trace_(trace) {}
 
-  void claimed(const ClaimSeen& claim);
-  // An ack is on its way that may move the cursor to `to`; `ends`: and end the lease.
-  void acking(const ClaimSeen& claim, std::int64_t to, bool ends);
-  // It did not take place and never will.
-  void not_acked(const ClaimSeen& claim, std::int64_t to, bool ends);
-  // It was taken: the cursor is at `to` or behind it.
-  void acked(const ClaimSeen& claim, std::int64_t to, std::int64_t before_us, std::int64_t after_us);
-  // All partitions that were claimed under that id.
+  void claimed(const ObservedClaim& claim);
+  // Records an ack in flight that may move the cursor to `to` and, if `ends`, end the lease.
+  void acking(const ObservedClaim& claim, std::int64_t to, bool ends);
+  // Records that the ack had no effect.
+  void not_acked(const ObservedClaim& claim, std::int64_t to, bool ends);
+  // Records an accepted ack. The cursor is now at or past `to`.
+  void acked(const ObservedClaim& claim, std::int64_t to, std::int64_t before_us, std::int64_t after_us);
+  // Records a renewal in flight for all partitions of the lease.
   void renewing(const std::string& lease_id) { renewed_.insert(lease_id); }
-  // Answered: it prolonged as many leases of that id as are there at all, to `us` from a moment behind
-  // `before_us`.
+  // Records that `count` leases were extended to `us` from a log time after `before_us`.
   void renewed(const std::string& lease_id, std::size_t count, std::int64_t us, std::int64_t before_us,
                std::int64_t after_us);
-  // A `failed` of the message at `offset` was taken, and the message not filed: it comes again, at most
-  // `retry_limit` times.
-  void failed(const ClaimSeen& claim, std::int64_t offset, std::int64_t retry_limit);
-  // Commit on delivery: given out once and never again.
-  void delivered_for_good(const PartitionName& where, const std::string& group, std::int64_t first,
-                          std::int64_t last);
-  // A call is on its way that sets all cursors of the group on the queue anywhere and ends its leases; until
-  // it is answered nothing of them is sure.
-  void moving(const std::string& queue, const std::string& group);
-  void moved(const std::string& queue, const std::string& group, std::int64_t after_us);
-  // It did not take place and never will.
-  void not_moved(const std::string& queue, const std::string& group) { --moves_[{queue, group}].open; }
-  // The cursors are back at the start, for good: everything has to be delivered once more.
+  // Records a `failed` ack that did not dead-letter the message. At most `retry_limit` are allowed.
+  void failed(const ObservedClaim& claim, std::int64_t offset, std::int64_t retry_limit);
+  // Records a commit-on-delivery pop, whose messages must never be redelivered.
+  void committed_on_delivery(const PartitionName& where, const std::string& group, std::int64_t first,
+                             std::int64_t last);
+  // Records a seek in flight. The group's cursors and leases are unknown until its response.
+  void seeking(const std::string& queue, const std::string& group);
+  void seek_applied(const std::string& queue, const std::string& group, std::int64_t after_us);
+  // Records that the seek had no effect.
+  void seek_rejected(const std::string& queue, const std::string& group) { --seeks_[{queue, group}].open; }
+  // Records the final rewind, after which every message must be delivered again.
   void deliver_again(const std::string& queue, const std::string& group);
-  // Once everything is drained: every message of `logs` was given to each of `groups` of its queue.
+  // Checks, after the drain, that each of `groups` received every message of `queue`.
   void check_all_delivered(const std::map<PartitionName, PartitionRead>& logs, const std::string& queue,
                            const std::set<std::string>& groups);
 
@@ -62,18 +59,17 @@ class Cursors {
   struct Lease {
     std::string id;
     std::int64_t before_us = 0, after_us = 0, lease_us = 0;
-    int settlings = 0;  // acks that may have settled all of it: a repeat of one is taken at any time
-    bool may_have_ended() const { return settlings > 0; }
+    int final_acks = 0;  // acks that may have ended the lease; duplicates are always accepted
+    bool may_have_ended() const { return final_acks > 0; }
   };
   struct Floor {
     std::int64_t before_us = 0, by_us = 0;  // log times around the ack
     std::int64_t offset = 0;
   };
-  struct Move {
+  struct SeekState {
     bool ever = false;
-    int open = 0;  // without an answer
-    std::int64_t sure_from =
-        0;  // what was called when log time had passed this came behind all answered ones
+    int open = 0;                 // seeks without a response
+    std::int64_t known_from = 0;  // calls after this log time follow all completed seeks
   };
   struct Cursor {
     std::vector<Floor> floors;                 // `by_us` and `offset` ascending
@@ -81,16 +77,16 @@ class Cursors {
     std::int64_t ceiling() const { return *ceilings.rbegin(); }
     std::vector<Lease> leases;
     std::set<std::int64_t> delivered;
-    std::int64_t failing = -1;  // the message that failed last, and how often
+    std::int64_t failing = -1;  // offset that failed last
     std::int64_t failures = 0;
   };
   Cursor& of(const PartitionName& where, const std::string& group) { return cursors_[{where, group}]; }
-  void judge_lease(const ClaimSeen& claim, const Cursor& cursor, const Move& move);
+  void check_lease(const ObservedClaim& claim, const Cursor& cursor, const SeekState& seek);
 
-  Story& story_;
-  std::map<std::pair<std::string, std::string>, Move> moves_;  // by queue and group
+  Trace& trace_;
+  std::map<std::pair<std::string, std::string>, SeekState> seeks_;  // by queue and group
   std::map<std::pair<PartitionName, std::string>, Cursor> cursors_;
-  std::set<std::string> renewed_;  // leases that may last longer than their pop said
+  std::set<std::string> renewed_;  // leases that may have been extended
 };
 
 }  // namespace queen::sim

@@ -4,32 +4,32 @@
 
 namespace queen::sim {
 
-void DeadLetterModel::filed(const Uuid& id, bool is) {
-  letters_[id.str()].filed = is;
+void DeadLetterModel::created(const Uuid& id, bool applied) {
+  dead_letters_[id.str()].created = applied;
 }
 
-void DeadLetterModel::sent_back(const Uuid& id) {
-  Letter& letter = letters_[id.str()];
-  if (letter.moved || letter.removed)
-    story_.violate("a dead letter ends once", "{} sent back, was {} before", id.str(),
-                   letter.moved ? "sent back" : "deleted");
-  letter.moved = true;
+void DeadLetterModel::replayed(const Uuid& id) {
+  DeadLetterState& state = dead_letters_[id.str()];
+  if (state.moved || state.removed)
+    trace_.violate("a dead letter ends once", "{} replayed, was {} before", id.str(),
+                   state.moved ? "replayed" : "deleted");
+  state.moved = true;
 }
 
-void DeadLetterModel::deleted(const Uuid& id, bool is, bool known) {
-  if (!is) return gone(id, known);
-  Letter& letter = letters_[id.str()];
-  if (letter.moved || letter.removed)
-    story_.violate("a dead letter ends once", "{} deleted, was {} before", id.str(),
-                   letter.moved ? "sent back" : "deleted");
-  letter.removed = true;
+void DeadLetterModel::deleted(const Uuid& id, bool applied, bool known) {
+  if (!applied) return gone(id, known);
+  DeadLetterState& state = dead_letters_[id.str()];
+  if (state.moved || state.removed)
+    trace_.violate("a dead letter ends once", "{} deleted, was {} before", id.str(),
+                   state.moved ? "replayed" : "deleted");
+  state.removed = true;
 }
 
-// Somebody must have ended it, or it never was.
+// A known dead letter may be missing only if another call could have removed it.
 void DeadLetterModel::gone(const Uuid& id, bool known) {
-  const Letter& letter = letters_[id.str()];
-  if (known && letter.replays + letter.deletions == 1)
-    story_.violate("nothing answered is lost", "dead letter {} was filed, and is gone when it is asked for",
+  const DeadLetterState& state = dead_letters_[id.str()];
+  if (known && state.replays + state.deletions == 1)
+    trace_.violate("acknowledged writes are durable", "dead letter {} was acknowledged but is missing",
                    id.str());
 }
 
@@ -41,45 +41,48 @@ void DeadLetterModel::check(SimNode& node, const std::string& queue,
   for (const Uuid& id : reads.of_queue(tenant, queue, std::nullopt)) {
     present.insert(id.str());
     const auto found = reads.by_id(tenant, id);
-    if (!found) return story_.violate("dead letters can be read", "{}", id.str());
+    if (!found) return trace_.violate("dead letters can be read", "{}", id.str());
     check_present(*found);
   }
   std::set<std::string> copies;
   for (const auto& [where, log] : logs)
     for (const auto& record : log.records)
       if (record.transaction_id.starts_with("dlq:")) copies.insert(record.transaction_id.substr(4));
-  for (const auto& [id, letter] : letters_)
-    check_letter(id, letter, present.contains(id), copies.contains(id));
+  for (const auto& [id, state] : dead_letters_)
+    check_dead_letter(id, state, present.contains(id), copies.contains(id));
 }
 
-// It holds what it was filed for.
+// Checks that the dead letter matches the failed message.
 void DeadLetterModel::check_present(const broker::DeadLetter& found) {
-  const auto known = letters_.find(found.id.str());
-  if (known == letters_.end())
-    return story_.violate("nothing that nobody failed", "dead letter {} of {}", found.id.str(),
+  const auto known = dead_letters_.find(found.id.str());
+  if (known == dead_letters_.end())
+    return trace_.violate("no phantom dead letters", "dead letter {} of {}", found.id.str(),
                           found.row.transaction_id);
-  const LetterName& name = known->second.name;
+  const DeadLetterSource& name = known->second.name;
   if (found.row.group != name.group || found.row.offset != name.offset ||
       found.row.transaction_id != name.transaction_id || found.partition != name.where.partition ||
       found.row.payload != payload_of(name.transaction_id))
-    story_.violate("dead letters are what was filed", "{}: {} offset {} of {} for group {}", found.id.str(),
+    trace_.violate("dead letters match their messages", "{}: {} offset {} of {} for group {}", found.id.str(),
                    found.row.transaction_id, found.row.offset, found.partition.value_or("-"),
                    found.row.group);
 }
 
-void DeadLetterModel::check_letter(const std::string& id, const Letter& letter, bool present, bool copied) {
-  if (letter.filed == false && (present || copied))
-    story_.violate("nothing that nobody failed", "dead letter {} was answered as not filed", id);
-  if (letter.moved && !copied) story_.violate("nothing answered is lost", "dead letter {} was sent back", id);
-  if (copied && present) story_.violate("sent back or kept", "dead letter {} is in its queue, and there", id);
-  if (copied && letter.removed) story_.violate("sent back or deleted", "dead letter {} is in its queue", id);
-  if (copied && letter.replays == 0)
-    story_.violate("nothing that nobody sent", "dead letter {} in its queue", id);
-  if (present && (letter.moved || letter.removed))
-    story_.violate("what is gone stays gone", "dead letter {} is back", id);
-  if (letter.filed == true && !present && !copied && letter.deletions == 0)
-    story_.violate("nothing answered is lost", "dead letter {} of {}/{} offset {}", id,
-                   letter.name.where.queue, letter.name.where.partition, letter.name.offset);
+void DeadLetterModel::check_dead_letter(const std::string& id, const DeadLetterState& state, bool present,
+                                        bool copied) {
+  if (state.created == false && (present || copied))
+    trace_.violate("no phantom dead letters", "dead letter {} exists although the ack did not create it", id);
+  if (state.moved && !copied)
+    trace_.violate("acknowledged writes are durable", "dead letter {} was replayed", id);
+  if (copied && present)
+    trace_.violate("replay removes the dead letter", "dead letter {} was replayed but still exists", id);
+  if (copied && state.removed)
+    trace_.violate("deleted dead letters are not replayed", "dead letter {} is in its queue", id);
+  if (copied && state.replays == 0) trace_.violate("no phantom data", "dead letter {} in its queue", id);
+  if (present && (state.moved || state.removed))
+    trace_.violate("deleted data stays deleted", "dead letter {} is back", id);
+  if (state.created == true && !present && !copied && state.deletions == 0)
+    trace_.violate("acknowledged writes are durable", "dead letter {} of {}/{} offset {}", id,
+                   state.name.where.queue, state.name.where.partition, state.name.offset);
 }
 
 }  // namespace queen::sim

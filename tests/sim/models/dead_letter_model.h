@@ -1,4 +1,4 @@
-// Which messages were filed as dead letters, and what became of those.
+// Tracks dead letters and their replays and deletions.
 #pragma once
 
 #include <cstdint>
@@ -13,8 +13,8 @@
 
 namespace queen::sim {
 
-// As the ack named it that may have filed it.
-struct LetterName {
+// The message that an ack may have dead-lettered.
+struct DeadLetterSource {
   PartitionName where;
   std::string group;
   std::int64_t offset = 0;
@@ -23,37 +23,37 @@ struct LetterName {
 
 class DeadLetterModel {
  public:
-  explicit DeadLetterModel(Story& story) : story_(story) {}
+  explicit DeadLetterModel(Trace& trace) : trace_(trace) {}
 
-  // An ack is on its way that may file it.
-  void may_file(const Uuid& id, LetterName name) { letters_[id.str()].name = std::move(name); }
-  void filed(const Uuid& id, bool is);
-  // A call is on its way that sends it back or removes it.
-  void sending_back(const Uuid& id) { ++letters_[id.str()].replays; }
-  void deleting(const Uuid& id) { ++letters_[id.str()].deletions; }
-  // Its answers. `known`: it was answered as filed when the call was made.
-  void sent_back(const Uuid& id);
-  void deleted(const Uuid& id, bool is, bool known);
+  // Records an ack in flight that may create the dead letter.
+  void may_create(const Uuid& id, DeadLetterSource name) { dead_letters_[id.str()].name = std::move(name); }
+  void created(const Uuid& id, bool applied);
+  // These record a replay or a deletion in flight.
+  void replaying(const Uuid& id) { ++dead_letters_[id.str()].replays; }
+  void deleting(const Uuid& id) { ++dead_letters_[id.str()].deletions; }
+  // These record responses. `known` means that the creation was acknowledged before the call.
+  void replayed(const Uuid& id);
+  void deleted(const Uuid& id, bool applied, bool known);
   void gone(const Uuid& id, bool known);
-  bool is_known(const Uuid& id) const { return letters_.at(id.str()).filed == true; }
-  const LetterName& name(const Uuid& id) const { return letters_.at(id.str()).name; }
+  bool is_known(const Uuid& id) const { return dead_letters_.at(id.str()).created == true; }
+  const DeadLetterSource& name(const Uuid& id) const { return dead_letters_.at(id.str()).name; }
 
   void check(SimNode& node, const std::string& queue, const std::map<PartitionName, PartitionRead>& logs);
-  // Of the message that a dead letter is sent back as.
+  // Returns the transaction id of the replayed message.
   static std::string copy_id(const Uuid& id) { return "dlq:" + id.str(); }
 
  private:
-  struct Letter {
-    LetterName name;
-    std::optional<bool> filed;  // as answered
+  struct DeadLetterState {
+    DeadLetterSource name;
+    std::optional<bool> created;  // unset until the ack has a response
     int replays = 0, deletions = 0;
     bool moved = false, removed = false;
   };
   void check_present(const broker::DeadLetter& found);
-  void check_letter(const std::string& id, const Letter& letter, bool present, bool copied);
+  void check_dead_letter(const std::string& id, const DeadLetterState& state, bool present, bool copied);
 
-  Story& story_;
-  std::map<std::string, Letter> letters_;
+  Trace& trace_;
+  std::map<std::string, DeadLetterState> dead_letters_;
 };
 
 }  // namespace queen::sim

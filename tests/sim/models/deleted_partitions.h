@@ -1,4 +1,4 @@
-// What the broker told the sink of partitions that were deleted since: nobody else need have read them.
+// Reconstructs deleted partitions from the broker's responses to the sink, which may be their only reader.
 #pragma once
 
 #include <map>
@@ -10,17 +10,17 @@
 
 namespace queen::sim {
 
-class PastLives {
+class DeletedPartitions {
  public:
-  void named(const sink::ChangedRow& row);
+  void discovered(const sink::ChangedRow& row);
   void read(const std::string& partition, const sink::FetchedEntry& entry);
-  // All lives but those of `living`. A record that was named and never read has no transaction id.
-  std::vector<PartitionLife> without(const std::vector<Uuid>& living) const;
+  // Returns the incarnations not in `living`. Records discovered but never read have no transaction id.
+  std::vector<PartitionIncarnation> without(const std::vector<Uuid>& living) const;
 
  private:
-  PartitionLife& reach(const Uuid& id, const std::string& partition, std::uint64_t end);
+  PartitionIncarnation& extend_to(const Uuid& id, const std::string& partition, std::uint64_t end);
 
-  std::map<std::string, PartitionLife> lives_;  // by id
+  std::map<std::string, PartitionIncarnation> incarnations_;  // by id
 };
 
 }  // namespace queen::sim

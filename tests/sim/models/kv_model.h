@@ -1,4 +1,4 @@
-// What was asked of keys and answered, and whether it can be explained.
+// Records KV operations and checks that they are linearizable.
 #pragma once
 
 #include <cstdint>
@@ -17,29 +17,29 @@ namespace queen::sim {
 
 class KvModel {
  public:
-  KvModel(Story& story, LogTime& time) : story_(story), time_(time) {}
+  KvModel(Trace& trace, LogTime& time) : trace_(trace), time_(time) {}
 
-  // A call of operations with distinct keys, apart from reads of many at its end. World times.
-  void answered(const std::vector<machine::KvOp>& ops, const machine::KvOutcome& outcome,
-                std::int64_t called_us, std::int64_t returned_us);
-  // It may take effect at any time, or never. `stamp_us`: a log time that had passed when it was called.
-  void unknown(const std::vector<machine::KvOp>& ops, std::int64_t called_us, std::int64_t stamp_us);
+  // Records a completed call, in virtual time. Keys must be distinct, except in a get_many.
+  void completed(const std::vector<machine::KvOp>& ops, const machine::KvOutcome& outcome,
+                 std::int64_t called_us, std::int64_t returned_us);
+  // Records a call that may take effect at any time or never. It was sent after log time `timestamp_us`.
+  void unknown(const std::vector<machine::KvOp>& ops, std::int64_t called_us, std::int64_t timestamp_us);
 
-  // The answers of each key, and of what stands there now, which nobody writes any more.
-  void check(const std::map<std::string, machine::KvFound>& rows, std::int64_t stamp_us);
+  // Checks each key's history and final row. Writes must have stopped.
+  void check(const std::map<std::string, machine::KvFound>& rows, std::int64_t timestamp_us);
 
  private:
-  struct Asked {
+  struct Operation {
     KvCall call;
-    std::optional<std::int64_t> expires_at;  // of the row that it writes, by log time
-    bool expires_from = false;               // or later
+    std::optional<std::int64_t> expires_at;  // log time at which the written row expires
+    bool expires_from = false;               // `expires_at` is only a lower bound
   };
   struct Key {
-    std::vector<Asked> asked;
-    std::optional<machine::KvFound> last;  // as the newest read has it
+    std::vector<Operation> operations;
+    std::optional<machine::KvFound> last;  // result of the latest read
   };
 
-  void answered_one(const machine::KvOp& op, const machine::KvOpOutcome& outcome, std::int64_t called_us,
+  void completed_op(const machine::KvOp& op, const machine::KvOpOutcome& outcome, std::int64_t called_us,
                     std::int64_t returned_us);
   void read(const std::string& key, const std::optional<machine::KvFound>& row, std::int64_t called_us,
             std::int64_t returned_us);
@@ -47,15 +47,15 @@ class KvModel {
              std::int64_t returned_us);
   void check_own_writes(const std::vector<machine::KvOp>& ops, const machine::KvOutcome& outcome);
   void check_row(const std::string& name, const Key& key, const std::map<std::string, machine::KvFound>& rows,
-                 std::int64_t stamp_us);
+                 std::int64_t timestamp_us);
   std::vector<KvCall> history_of(const Key& key) const;
 
-  Story& story_;
+  Trace& trace_;
   LogTime& time_;
   std::map<std::string, Key> keys_;
   std::map<std::string, std::vector<std::pair<std::int64_t, std::uint64_t>>>
-      versions_;  // by world time of answers
-  std::set<std::uint64_t> given_;
+      versions_;  // (response time, version) by key
+  std::set<std::uint64_t> issued_versions_;
 };
 
 }  // namespace queen::sim

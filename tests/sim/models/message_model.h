@@ -1,5 +1,4 @@
-// What was pushed where, what was answered to it, and what therefore must, may and must not stand in the
-// logs.
+// Tracks pushes and their responses, and checks which messages must, may and must not be in the logs.
 #pragma once
 
 #include <compare>
@@ -21,91 +20,88 @@ struct PartitionName {
   auto operator<=>(const PartitionName&) const = default;
 };
 
-// The payload that goes with a transaction id, always the same: whoever reads one knows the other.
+// Derives a payload from the transaction id, so that any reader can verify it.
 std::string payload_of(std::string_view transaction_id);
 
-// One record as the node gives it back.
+// A record read from the node.
 struct LogRecord {
   std::uint64_t offset = 0;
   std::int64_t ts_us = 0;
   std::string transaction_id, payload;
-  bool stamp_known = true;
+  bool timestamp_known = true;
 };
 struct PartitionRead {
   std::uint64_t log_start = 0, end = 0;
   std::vector<LogRecord> records;
 };
 
-// What of its queue retention leaves alone.
+// The messages that retention must preserve.
 enum class Kept : std::uint8_t { all, unread, nothing };
 
-// How long a queue keeps what nobody consumed; 0 = for ever.
+// The queue settings that the model needs. A `retention_us` of 0 means forever.
 struct QueueRules {
   std::int64_t retention_us = 0;
-  bool exists = false;  // as far as anybody was answered
+  bool exists = false;  // its creation was acknowledged
   bool encrypted = false;
   Kept kept = Kept::all;
 };
 
-class Ledger {
+class MessageModel {
  public:
-  explicit Ledger(Story& story) : story_(story) {}
+  explicit MessageModel(Trace& trace) : trace_(trace) {}
 
   void set_rules(const std::string& queue, QueueRules rules) { rules_[queue] = rules; }
   const QueueRules& rules(const std::string& queue) { return rules_[queue]; }
-  // A push with it is on its way; from now on it may be there. Order within a partition does not matter.
+  // Records a push in flight. From now on the message may appear in the log, at any offset.
   void sending(const PartitionName& where, const std::string& transaction_id);
-  // One push of all of these: what goes to one partition takes place together, whatever is answered.
-  void pushing_whole(const std::vector<std::pair<PartitionName, std::vector<std::string>>>& batches);
-  // Answered as stored, or as a repeat of what is stored, at `offset`. Log times around the call; of a repeat
-  // only the later one says something.
+  // Records that each batch must be appended atomically, whatever the response.
+  void expect_atomic(const std::vector<std::pair<PartitionName, std::vector<std::string>>>& batches);
+  // Records an acknowledgement and the log times around the call. `before_us` is unset for a duplicate.
   void stored(const PartitionName& where, const std::string& transaction_id, std::uint64_t offset,
               std::optional<std::int64_t> before_us, std::int64_t after_us);
-  // A message that a consumer or reader was given.
+  // Checks and records a message that a client received.
   void seen(const PartitionName& where, const LogRecord& record);
 
-  // The transaction id of what was seen there.
   const std::string& transaction_at(const PartitionName& where, std::uint64_t offset) {
     return partitions_[where].at.at(offset);
   }
 
-  // Reads every partition from its start to its end, and judges what is there. `drained`: nothing is on its
-  // way.
+  // Reads every partition in full and checks it against the model.
   void check(SimNode& node);
-  // What is known of the messages below `offset`, in their order. Of one that nobody ever read the stamp is
-  // the least that it is known not to be above, and `stamp_known` is false.
+  // Returns the known messages below `offset`, in order. For one that was never read, `ts_us` is only an
+  // upper bound.
   std::vector<LogRecord> gone(const PartitionName& where, std::uint64_t offset) const;
-  // All of a partition. Nothing, and a violation, when it cannot be read.
+  // Reads a whole partition. On failure, reports a violation and returns nullopt.
   std::optional<PartitionRead> read(SimNode& node, const PartitionName& where,
                                     std::string_view tenant = kDefaultTenant);
-  // What the last check() read.
+  // Returns the logs read by the last check().
   const std::map<PartitionName, PartitionRead>& logs() const { return logs_; }
   std::uint64_t messages() const { return messages_; }
 
  private:
   struct Sent {
-    std::optional<std::uint64_t> offset;  // that was answered
+    std::optional<std::uint64_t> offset;  // set once acknowledged
     std::optional<std::int64_t> before_us;
     std::int64_t after_us = INT64_MAX;
   };
   struct Partition {
     std::map<std::string, Sent> sent;
-    std::map<std::uint64_t, std::string> at;  // by offset, as answered or seen
-    std::map<std::uint64_t, std::int64_t> stamps;
+    std::map<std::uint64_t, std::string> at;  // transaction ids by offset
+    std::map<std::uint64_t, std::int64_t> timestamps;
   };
 
   void check_partition(const PartitionName& where, const Partition& partition, const PartitionRead& log,
                        std::int64_t now_us);
   void check_records(const PartitionName& where, const Partition& partition, const PartitionRead& log);
-  void check_strangers(SimNode& node);
-  void check_whole_pushes();
-  void place(const PartitionName& where, std::uint64_t offset, const std::string& transaction_id);
+  void check_partition_lists(SimNode& node);
+  void check_atomic_batches();
+  void record_offset(const PartitionName& where, std::uint64_t offset, const std::string& transaction_id);
 
-  Story& story_;
+  Trace& trace_;
   std::map<PartitionName, Partition> partitions_;
   std::map<std::string, QueueRules> rules_;
   std::map<PartitionName, PartitionRead> logs_;
-  std::vector<std::pair<PartitionName, std::vector<std::string>>> whole_;
+  std::vector<std::pair<PartitionName, std::vector<std::string>>> atomic_batches_;
   std::set<std::pair<PartitionName, std::string>> repeated_;  // sent by a later push as well
   std::uint64_t messages_ = 0;
 };

@@ -1,4 +1,4 @@
-// Where a consumer group must read on, for a group with one user who knows the outcome of each of its calls.
+// Predicts where a consumer group resumes. Requires one client per group, which knows every call's outcome.
 #pragma once
 
 #include <cstdint>
@@ -11,61 +11,61 @@
 
 namespace queen::sim {
 
-// A place in a partition.
+// A position in a partition.
 struct AtOffset {
   std::int64_t offset = 0;
 };
-struct SinceStamp {  // the first message stamped then or later
+struct SinceTimestamp {  // the first message at or after this timestamp
   std::int64_t us = 0;
 };
-struct AtMoment {  // the end of the partition, at a moment of log time in (before, after]
+struct AtEnd {  // the end of the partition at some log time in (before, after]
   std::int64_t before_us = 0, after_us = 0;
 };
-using Place = std::variant<AtOffset, SinceStamp, AtMoment>;
+using GroupPosition = std::variant<AtOffset, SinceTimestamp, AtEnd>;
 
 class PositionModel {
  public:
-  PositionModel(Story& story, std::string queue) : story_(story), queue_(std::move(queue)) {}
+  PositionModel(Trace& trace, std::string queue) : trace_(trace), queue_(std::move(queue)) {}
 
-  // Without a cursor in a partition a group starts where its registration says.
-  void registered(const std::string& group, Place start);
+  // Sets where the group starts in partitions without a cursor, unless it is already registered.
+  void registered(const std::string& group, GroupPosition start);
   bool is_registered(const std::string& group) const {
     const auto found = groups_.find(group);
     return found != groups_.end() && found->second.start.has_value();
   }
-  // A pop came that starts there where nothing else says. Of one `partition` alone it registers nothing, and
-  // is noted there when it was given something, or stands at the end (F-5).
-  void contact(const std::string& group, const std::optional<std::string>& partition, Place start,
-               bool given);
-  // A new policy; cursors stay.
+  // Records a pop whose default position is `start`. A single-partition pop does not register the group; it
+  // creates a cursor only if it delivered messages or starts at the end.
+  void popped(const std::string& group, const std::optional<std::string>& partition, GroupPosition start,
+              bool delivered);
+  // Changes the subscription policy. Existing cursors are unaffected.
   void subscribed(const std::string& group, std::int64_t from_us);
-  void placed(const std::string& group, const std::string& partition, Place place);
-  void forgotten(const std::string& group, const std::string& partition);
+  void set_position(const std::string& group, const std::string& partition, GroupPosition position);
+  void clear_position(const std::string& group, const std::string& partition);
   void deleted(const std::string& group, bool registration_too);
-  // A call whose outcome nobody knows: nothing is judged of the group any more.
+  // Stops tracking the group after a call with an unknown outcome.
   void lost(const std::string& group) { groups_.erase(group); }
-  // It was given messages from `first` on. To be judged.
-  void given(const std::string& group, const std::string& partition, std::int64_t first);
+  // Records a delivery that starts at offset `first`.
+  void delivered(const std::string& group, const std::string& partition, std::int64_t first);
 
-  // All that was given began where it had to, and the node's own word on where each group stands is right.
+  // Checks where each delivery started, and the positions that the node reports.
   void check(const std::map<PartitionName, PartitionRead>& logs, SimNode& node);
 
  private:
   struct Group {
-    std::optional<Place> start;
-    std::map<std::string, Place> places;  // by partition
+    std::optional<GroupPosition> start;
+    std::map<std::string, GroupPosition> positions;  // by partition
   };
-  struct Given {
+  struct Delivery {
     std::string group, partition;
-    Place place;
+    GroupPosition position;
     std::int64_t first;
   };
-  bool fits(const Place& place, std::int64_t first, const std::vector<LogRecord>& records) const;
+  bool fits(const GroupPosition& position, std::int64_t first, const std::vector<LogRecord>& records) const;
 
-  Story& story_;
+  Trace& trace_;
   const std::string queue_;
   std::map<std::string, Group> groups_;
-  std::vector<Given> given_;
+  std::vector<Delivery> deliveries_;
 };
 
 }  // namespace queen::sim

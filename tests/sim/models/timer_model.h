@@ -1,4 +1,4 @@
-// What was scheduled, cancelled and answered of timers, and what therefore must and must not have fired.
+// Tracks timer operations and checks which timers must and must not have fired.
 #pragma once
 
 #include <cstdint>
@@ -16,12 +16,12 @@ struct TimerName {
   std::string queue, key;
   auto operator<=>(const TimerName&) const = default;
 };
-// A schedule that was answered. Its stamp, the log time of its entry, is `deliver_at` less the delay.
+// An acknowledged schedule operation. Its log time is `deliver_at` minus the delay.
 struct TimerSet {
-  std::string transaction_id;  // of its message, never used twice
+  std::string transaction_id;  // unique
   std::string partition;
-  std::int64_t stamp_us = 0, deliver_at = 0;
-  bool again = false;  // it replaced a pending one
+  std::int64_t timestamp_us = 0, deliver_at = 0;
+  bool rescheduled = false;  // replaced a pending timer
 };
 // Log times around a call.
 struct CallTimes {
@@ -30,18 +30,18 @@ struct CallTimes {
 
 class TimerModel {
  public:
-  explicit TimerModel(Story& story) : story_(story) {}
+  explicit TimerModel(Trace& trace) : trace_(trace) {}
 
-  // An operation on the timer is on its way; of a cancel without an id. From now on it may take place, until
-  // it is answered by one of the others.
+  // Records a request in flight; the id is empty for a cancel. It may take effect at any time until one of
+  // the following methods records its response.
   void sending(const TimerName& name, const std::string& transaction_id);
   void scheduled(const TimerName& name, const TimerSet& set, CallTimes times);
   void cancelled(const TimerName& name, const std::string& transaction_id, CallTimes times);
   void absent(const TimerName& name, CallTimes times);
-  // It did not take place and never will.
-  void refused(const TimerName& name, const std::string& transaction_id);
+  // Records that the operation had no effect.
+  void rejected(const TimerName& name, const std::string& transaction_id);
 
-  // All timers have come to their end: each fired once or there is a reason why not.
+  // Checks that each timer fired once, or was replaced or cancelled. No timer may be pending.
   void check(const std::map<PartitionName, PartitionRead>& logs);
 
  private:
@@ -54,11 +54,11 @@ class TimerModel {
     CallTimes times;
   };
   struct Timer {
-    std::vector<TimerSet> sets;       // in the order of their answers
-    std::vector<Cancel> cancels;      // that removed something
+    std::vector<TimerSet> sets;       // in response order
+    std::vector<Cancel> cancels;      // cancels that removed a timer
     std::vector<CallTimes> absences;  // cancels that found nothing
-    std::set<std::string> sent, refused;
-    int open = 0;  // operations without an answer
+    std::set<std::string> sent, rejected;
+    int in_flight = 0;  // operations without a response
   };
   using FiredById = std::map<std::string, Fired, std::less<>>;
 
@@ -67,7 +67,7 @@ class TimerModel {
   void check_cancels(const TimerName& name, const Timer& timer, const FiredById& fired);
   bool may_replace(const Timer& timer, const TimerSet& set, const FiredById& fired) const;
 
-  Story& story_;
+  Trace& trace_;
   std::map<TimerName, Timer> timers_;
 };
 

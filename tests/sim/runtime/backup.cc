@@ -12,44 +12,44 @@ constexpr std::int64_t kCatchUpUsMax = 300 * kSecondUs;
 
 class RestoredNode {
  public:
-  RestoredNode(Scene& scene, Backup& backup)
-      : scene_(scene),
+  RestoredNode(Harness& harness, Backup& backup)
+      : harness_(harness),
         settings_(backup.settings),
         unit_(*settings_.sink->environment),
-        node_({scene.world, scene.node.place().network, *backup.disk, bucket_, scene.node.clock(),
-               scene.story}) {
+        node_({harness.scheduler, harness.node.env().network, *backup.disk, bucket_, harness.node.clock(),
+               harness.trace}) {
     settings_.sinks = 1;
     settings_.tenant_sinks = false;
     settings_.broker.retention.interval_us = 2 * kCatchUpUsMax;  // so that all of the log must be shipped
-    // The backup's settings come back with it, so a prefix that was set later is another lake.
-    const auto& prefixes = scene.later_prefixes;
+    // The backup restores its settings too, so prefixes configured later belong to a different lake.
+    const auto& prefixes = harness.later_prefixes;
     const auto own = std::ranges::find(prefixes, unit_.prefix);
     const std::set<std::string> later(own == prefixes.end() ? prefixes.begin() : own + 1, prefixes.end());
-    const std::span puts(scene.bucket.puts());
+    const std::span puts(harness.bucket.puts());
     for (const auto& put : puts.first(backup.bucket_puts.value_or(puts.size())))
       if (!later.contains(put.key.substr(0, put.key.find('/')))) bucket_.put(put.key, put.body);
     inherited_ = bucket_.puts().size();
   }
 
   void run() {
-    scene_.story.note("world", "restoring the backup, with {} objects in the bucket",
-                      bucket_.objects().size());
+    harness_.trace.note("sim", "restoring the backup, with {} objects in the bucket",
+                        bucket_.objects().size());
     if (const auto booted = node_.boot(settings_); !booted)
-      return scene_.story.violate("a backup boots", "{}", booted.error().what);
-    scene_.sink_figures.backup_restored = 1;
+      return harness_.trace.violate("a backup boots", "{}", booted.error().what);
+    harness_.sink_scenarios.backup_restored = 1;
     for (const std::string& queue : unit_.queues) push(queue, "first");
     for (const std::string& queue : unit_.queues) {
-      // By then `latest` has its starting point.
+      // Wait until a sink in `latest` mode has chosen its starting point.
       wait_for(queue, [&] { return status(queue).find("\"completeThrough\":\"") != std::string::npos; });
       push(queue, "last");
       wait_for(queue, [&] { return has_last_push(queue); });
-      if (!scene_.story.failed()) check(queue);
+      if (!harness_.trace.failed()) check(queue);
     }
     node_.stop();
   }
 
  private:
-  static bool is_of(const std::string& key, const std::string& queue) {
+  static bool belongs_to(const std::string& key, const std::string& queue) {
     return key.find(fmt::format("/tenant={}/queue={}/", kDefaultTenant, queue)) != std::string::npos;
   }
   std::string status(const std::string& queue) const {
@@ -57,49 +57,49 @@ class RestoredNode {
     const std::size_t at = all.find(fmt::format("{{\"name\":\"{}\"", queue));
     return at == std::string::npos ? "" : all.substr(at, all.find('}', at) - at);
   }
-  bool refused(const std::string& queue) const {
+  bool bucket_is_ahead(const std::string& queue) const {
     return status(queue).find("the bucket is ahead") != std::string::npos;
   }
 
   void push(const std::string& queue, const std::string& name) {
     machine::PushCommand body;
-    body.batches.push_back(batch_of(*client_, {queue, "p0"}, {"restored/" + name}, scene_.cipher));
-    bool answered = false;
+    body.batches.push_back(batch_of(*client_, {queue, "p0"}, {"restored/" + name}, harness_.cipher));
+    bool completed = false;
     pushed_after_us_ = node_.safe_time_us();
     node_.broker().writes().push(command_of(*client_, std::move(body)),
-                                 [&](const auto&) { answered = true; });
-    while (!answered && scene_.world.step()) {
+                                 [&](const auto&) { completed = true; });
+    while (!completed && harness_.scheduler.step()) {
     }
   }
 
   bool has_last_push(const std::string& queue) const {
     return std::ranges::any_of(std::span(bucket_.puts()).subspan(inherited_), [&](const auto& put) {
-      if (!is_of(put.key, queue) || !put.key.ends_with(".json")) return false;
+      if (!belongs_to(put.key, queue) || !put.key.ends_with(".json")) return false;
       return sink::parse_manifest(*put.body).value().max_ts > pushed_after_us_;
     });
   }
 
   void wait_for(const std::string& queue, const std::function<bool()>& done) {
-    World& world = scene_.world;
-    while (!refused(queue) && !done() && !scene_.story.failed()) {
-      if (world.now_us() > deadline_us_)
-        return scene_.story.violate("progress", "after a restore: {}", status(queue));
-      const std::int64_t next = world.now_us() + 500 * kMsUs;
-      while (world.now_us() < next && world.step()) {
+    Scheduler& scheduler = harness_.scheduler;
+    while (!bucket_is_ahead(queue) && !done() && !harness_.trace.failed()) {
+      if (scheduler.now_us() > deadline_us_)
+        return harness_.trace.violate("progress", "after a restore: {}", status(queue));
+      const std::int64_t next = scheduler.now_us() + 500 * kMsUs;
+      while (scheduler.now_us() < next && scheduler.step()) {
       }
     }
   }
 
   void check(const std::string& queue) {
-    if (!refused(queue)) return check_shipped(queue);
-    scene_.sink_figures.bucket_ahead = 1;
-    const auto of_queue = [&](const auto& put) { return is_of(put.key, queue); };
+    if (!bucket_is_ahead(queue)) return check_shipped(queue);
+    harness_.sink_scenarios.bucket_ahead = 1;
+    const auto of_queue = [&](const auto& put) { return belongs_to(put.key, queue); };
     const std::span puts(bucket_.puts());
     if (std::ranges::any_of(puts.subspan(inherited_), of_queue))
-      scene_.story.violate(kBackupRule, "{} was written to although it failed", queue);
+      harness_.trace.violate(kBackupRule, "{} was written to although it failed", queue);
     if (std::ranges::none_of(puts, of_queue))
-      scene_.story.violate(kBackupRule, "{} failed with an empty lake", queue);
-    if (node_.sink_healthy(0)) scene_.story.violate("health is not overstated", "{} has failed", queue);
+      harness_.trace.violate(kBackupRule, "{} failed with an empty lake", queue);
+    if (node_.sink_healthy(0)) harness_.trace.violate("health is not overstated", "{} has failed", queue);
   }
 
   void check_not_overwritten(const std::string& queue) {
@@ -107,10 +107,10 @@ class RestoredNode {
     std::size_t number = 0;
     for (const auto& put : bucket_.puts()) {
       const bool is_new = ++number > inherited_;
-      if (!is_of(put.key, queue)) continue;
+      if (!belongs_to(put.key, queue)) continue;
       const bool changed = window_of(put.key) && *put.body != *bucket_.objects().at(put.key);
       if (changed || (put.key.ends_with(".json") && !manifests.insert(put.key).second && is_new))
-        scene_.story.violate(kBackupRule, "{} was overwritten", put.key);
+        harness_.trace.violate(kBackupRule, "{} was overwritten", put.key);
     }
   }
 
@@ -120,7 +120,7 @@ class RestoredNode {
     std::set<std::tuple<std::string, std::uint64_t, std::int64_t>> records;
     std::int64_t start = INT64_MIN;
     for (const auto& [key, body] : bucket_.objects()) {
-      if (!is_of(key, queue)) continue;
+      if (!belongs_to(key, queue)) continue;
       if (key.ends_with(".json")) {
         const sink::Manifest manifest = sink::parse_manifest(*body).value();
         for (const auto& object : manifest.objects) named.insert(object.key);
@@ -131,36 +131,37 @@ class RestoredNode {
       const auto lines = lines_of(key, *body);
       for (const LakeLine& line : lines.value())
         if (!records.emplace(line.partition, line.offset, line.ts).second)
-          scene_.story.violate(kBackupRule, "{}: twice in the lake: {}", queue, line.text);
+          harness_.trace.violate(kBackupRule, "{}: twice in the lake: {}", queue, line.text);
     }
     if (named != stored)
-      scene_.story.violate(kBackupRule, "{}: the objects are not those of the manifests", queue);
+      harness_.trace.violate(kBackupRule, "{}: the objects do not match the manifests", queue);
     const broker::ChangedEntry all{queue, std::nullopt, "", 1000};
-    const auto answer = node_.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
-    for (const auto& partition : answer.entries.at(0).partitions) {
-      const PartitionRead log = scene_.ledger.read(node_, {queue, partition.name}).value_or(PartitionRead{});
+    const auto response = node_.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
+    for (const auto& partition : response.entries.at(0).partitions) {
+      const PartitionRead log =
+          harness_.messages.read(node_, {queue, partition.name}).value_or(PartitionRead{});
       for (const LogRecord& record : log.records)
         if (record.ts_us >= start && !records.contains({partition.name, record.offset, record.ts_us}))
-          scene_.story.violate(kBackupRule, "{}/{} offset {} is missing", queue, partition.name,
-                               record.offset);
+          harness_.trace.violate(kBackupRule, "{}/{} offset {} is missing", queue, partition.name,
+                                 record.offset);
     }
   }
 
-  Scene& scene_;
+  Harness& harness_;
   NodePlan settings_;
   const sink::UnitSettings& unit_;
   SimBucket bucket_;
   SimNode node_;
-  std::unique_ptr<Client> client_ = scene_.new_client();
-  const std::int64_t deadline_us_ = scene_.world.now_us() + kCatchUpUsMax;
+  std::unique_ptr<Client> client_ = harness_.new_client();
+  const std::int64_t deadline_us_ = harness_.scheduler.now_us() + kCatchUpUsMax;
   std::size_t inherited_ = 0;  // PUTs of the original node
   std::int64_t pushed_after_us_ = 0;
 };
 
 }  // namespace
 
-void judge_restored_backup(Scene& scene, Backup& backup) {
-  RestoredNode(scene, backup).run();
+void check_restored_backup(Harness& harness, Backup& backup) {
+  RestoredNode(harness, backup).run();
 }
 
 }  // namespace queen::sim

@@ -1,4 +1,4 @@
-// A restored backup: a node starts from an old copy of the disk, beside a bucket that has moved on.
+// Restores a node from an old copy of its disk, against a bucket that has newer data.
 #pragma once
 
 #include "sim/workloads/workload.h"
@@ -8,13 +8,13 @@ namespace queen::sim {
 struct Backup {
   std::unique_ptr<disk::RamDisk> disk;
   NodePlan settings;
-  // How many PUTs the bucket had taken when the original node was lost; nothing = all of the history.
+  // PUTs applied when the original node was lost; unset means all of them.
   std::optional<std::size_t> bucket_puts;
 };
 
-// A branch of the history, run after its end because a restore revokes what clients were told. Pushes to
-// every mirrored queue. Nothing in the bucket may be overwritten or duplicated, and each queue must either
-// ship its records or fail, without writing, because the bucket is ahead.
-void judge_restored_backup(Scene& scene, Backup& backup);
+// Runs after the history, because a restore loses acknowledged writes. Pushes to every mirrored queue.
+// Nothing in the bucket may be overwritten or duplicated, and each queue must either ship its records or
+// fail, without writing, because the bucket is ahead.
+void check_restored_backup(Harness& harness, Backup& backup);
 
 }  // namespace queen::sim

@@ -6,40 +6,40 @@
 namespace queen::sim {
 namespace {
 
-constexpr std::int64_t kProgressUs = 30 * kSecondUs;
+constexpr std::int64_t kBucketTimeoutUs = 30 * kSecondUs;
 
-struct Refused {
+struct InjectedError {
   int status;
   const char* code;
   bool retriable;
 };
-// What the real client makes of answers that it gave up on after its own attempts.
-constexpr std::array kRefusals = {
-    Refused{503, "SlowDown", true},
-    Refused{500, "InternalError", true},
-    Refused{400, "RequestTimeout", true},
-    Refused{409, "OperationAborted", true},
-    Refused{403, "RequestTimeTooSkewed", true},
-    Refused{503, "ServiceUnavailable", true},
-    Refused{403, "AccessDenied", false},
+// Errors that the real client reports after exhausting its retries.
+constexpr std::array kInjectedErrors = {
+    InjectedError{503, "SlowDown", true},
+    InjectedError{500, "InternalError", true},
+    InjectedError{400, "RequestTimeout", true},
+    InjectedError{409, "OperationAborted", true},
+    InjectedError{403, "RequestTimeTooSkewed", true},
+    InjectedError{503, "ServiceUnavailable", true},
+    InjectedError{403, "AccessDenied", false},
 };
 
-s3::S3Error refusal(Rng& rng) {
-  const Refused& drawn = kRefusals[rng.below(kRefusals.size())];
+s3::S3Error random_error(Rng& rng) {
+  const InjectedError& drawn = kInjectedErrors[rng.below(kInjectedErrors.size())];
   return {.failure = s3::Failure::status,
           .retriable = drawn.retriable,
           .status = drawn.status,
           .s3_code = drawn.code,
-          .sentence = drawn.code,
+          .message = drawn.code,
           .retry_after_us = std::nullopt};
 }
 
-s3::S3Error no_answer(s3::Failure failure) {
+s3::S3Error no_response(s3::Failure failure) {
   return {.failure = failure,
           .retriable = true,
           .status = 0,
           .s3_code = {},
-          .sentence = failure == s3::Failure::cancelled ? "cancelled" : "no answer",
+          .message = failure == s3::Failure::cancelled ? "cancelled" : "no response",
           .retry_after_us = std::nullopt};
 }
 
@@ -48,14 +48,15 @@ s3::Outcome<T> failed(s3::S3Error error) {
   return {.value = std::nullopt, .error = std::move(error)};
 }
 
-class BucketWay final : public s3::ObjectStore {
+class SimBucketClient final : public s3::ObjectStore {
  public:
-  BucketWay(World& world, SimBucket& bucket, Executor& network, std::shared_ptr<const bool> alive)
-      : world_(world), bucket_(bucket), network_(network), alive_(std::move(alive)) {}
-  // Whoever waits is answered, what is under way goes on.
-  ~BucketWay() override {
+  SimBucketClient(Scheduler& scheduler, SimBucket& bucket, Executor& network,
+                  std::shared_ptr<const bool> alive)
+      : scheduler_(scheduler), bucket_(bucket), network_(network), alive_(std::move(alive)) {}
+  // Cancels the callers. Requests in flight still reach the bucket.
+  ~SimBucketClient() override {
     if (*alive_) cancel();
-    *here_ = false;
+    *client_alive_ = false;
   }
 
   void put(std::string key, std::shared_ptr<const Bytes> body, s3::PutOptions options,
@@ -65,7 +66,7 @@ class BucketWay final : public s3::ObjectStore {
     const auto twice = [this, key, body] {
       network_.post_after(delay(), [bucket = &bucket_, key, body] { bucket->put(key, body); });
     };
-    if (world_.rng().chance(bucket_.faults.twice_pct)) twice();
+    if (scheduler_.rng().chance(bucket_.faults.duplicated_pct)) twice();
     send<s3::PutDone>(
         key,
         [bucket = &bucket_, key, body] {
@@ -113,26 +114,26 @@ class BucketWay final : public s3::ObjectStore {
   }
   void cancel() override {
     cancelled_ = true;
-    for (auto& [number, request] : std::exchange(under_way_, {})) request.give_up();
+    for (auto& [number, request] : std::exchange(in_flight_, {})) request.abort_call();
   }
   void resume() override { cancelled_ = false; }
   void cancel_keys(const std::vector<std::string>& prefixes) override {
     std::vector<std::function<void()>> ended;
-    for (auto at = under_way_.begin(); at != under_way_.end();) {
+    for (auto at = in_flight_.begin(); at != in_flight_.end();) {
       const auto& key = at->second.key;
-      const bool meant = std::any_of(prefixes.begin(), prefixes.end(),
-                                     [&](const auto& prefix) { return key.starts_with(prefix); });
-      if (meant) ended.push_back(std::move(at->second.give_up));
-      at = meant ? under_way_.erase(at) : std::next(at);
+      const bool matches = std::any_of(prefixes.begin(), prefixes.end(),
+                                       [&](const auto& prefix) { return key.starts_with(prefix); });
+      if (matches) ended.push_back(std::move(at->second.abort_call));
+      at = matches ? in_flight_.erase(at) : std::next(at);
     }
-    for (auto& give_up : ended) give_up();
+    for (auto& abort_call : ended) abort_call();
   }
 
  private:
   static constexpr std::size_t kPartBytes = 16ULL << 20;
 
   std::int64_t delay() {
-    Rng& rng = world_.rng();
+    Rng& rng = scheduler_.rng();
     if (rng.chance(bucket_.faults.slow_pct)) return rng.between(0, kBucketDelayUsMax);
     return rng.between(0, bucket_.faults.delay_us_max);
   }
@@ -142,52 +143,53 @@ class BucketWay final : public s3::ObjectStore {
     if (!*alive_) return;
     if (cancelled_) {
       network_.post(
-          [done = std::move(done)]() mutable { done(failed<T>(no_answer(s3::Failure::cancelled))); });
+          [done = std::move(done)]() mutable { done(failed<T>(no_response(s3::Failure::cancelled))); });
       return;
     }
     const std::uint64_t number = ++sent_;
     const auto waiting = std::make_shared<Done<T>>(std::move(done));
-    under_way_[number] = {std::move(key),
-                          [waiting] { (*waiting)(failed<T>(no_answer(s3::Failure::cancelled))); }};
-    // Whoever answers first takes the caller out; the request itself goes on.
-    auto answer = [this, number, waiting, alive = alive_, here = here_](s3::Outcome<T> outcome) {
-      if (!*alive || !*here || under_way_.erase(number) == 0) return;
+    in_flight_[number] = {std::move(key),
+                          [waiting] { (*waiting)(failed<T>(no_response(s3::Failure::cancelled))); }};
+    // The first of response, timeout and cancellation completes the caller. The request itself continues.
+    auto respond = [this, number, waiting, alive = alive_,
+                    client_alive = client_alive_](s3::Outcome<T> outcome) {
+      if (!*alive || !*client_alive || in_flight_.erase(number) == 0) return;
       (*waiting)(std::move(outcome));
     };
-    Rng& rng = world_.rng();
-    const std::int64_t there = delay(), back = delay();
-    const bool refused = rng.chance(bucket_.faults.refused_pct);
-    const bool lost = rng.chance(bucket_.faults.lost_answer_pct);
-    const s3::S3Error why = refused ? refusal(rng) : no_answer(s3::Failure::transport);
-    network_.post_after(there, [network = &network_, act = std::move(act), answer, refused, lost, why, back,
-                                alive = alive_]() mutable {
+    Rng& rng = scheduler_.rng();
+    const std::int64_t request_delay = delay(), response_delay = delay();
+    const bool rejected = rng.chance(bucket_.faults.rejected_pct);
+    const bool lost = rng.chance(bucket_.faults.lost_response_pct);
+    const s3::S3Error why = rejected ? random_error(rng) : no_response(s3::Failure::transport);
+    network_.post_after(request_delay, [network = &network_, act = std::move(act), respond, rejected, lost,
+                                        why, response_delay, alive = alive_]() mutable {
       s3::Outcome<T> outcome;
-      if (refused) {
+      if (rejected) {
         outcome.error = why;
       } else {
         outcome.value = act();
         if (lost) outcome = failed<T>(why);
       }
       if (!*alive) return;
-      network->post_after(back,
-                          [answer, outcome = std::move(outcome)]() mutable { answer(std::move(outcome)); });
+      network->post_after(response_delay,
+                          [respond, outcome = std::move(outcome)]() mutable { respond(std::move(outcome)); });
     });
-    network_.post_after(kProgressUs,
-                        [answer]() mutable { answer(failed<T>(no_answer(s3::Failure::transport))); });
+    network_.post_after(kBucketTimeoutUs,
+                        [respond]() mutable { respond(failed<T>(no_response(s3::Failure::transport))); });
   }
 
-  World& world_;
+  Scheduler& scheduler_;
   SimBucket& bucket_;
   Executor& network_;
-  std::shared_ptr<const bool> alive_;  // the node
-  const std::shared_ptr<bool> here_ = std::make_shared<bool>(true);
+  std::shared_ptr<const bool> alive_;  // false once the node has died
+  const std::shared_ptr<bool> client_alive_ = std::make_shared<bool>(true);
   bool cancelled_ = false;
   std::uint64_t sent_ = 0;
   struct Request {
     std::string key;
-    std::function<void()> give_up;
+    std::function<void()> abort_call;
   };
-  std::map<std::uint64_t, Request> under_way_;
+  std::map<std::uint64_t, Request> in_flight_;
 };
 
 }  // namespace
@@ -198,9 +200,9 @@ void SimBucket::put(const std::string& key, std::shared_ptr<const Bytes> body) {
   objects_[key] = std::move(body);
 }
 
-std::unique_ptr<s3::ObjectStore> make_bucket_way(World& world, SimBucket& bucket, Executor& network,
-                                                 std::shared_ptr<const bool> alive) {
-  return std::make_unique<BucketWay>(world, bucket, network, std::move(alive));
+std::unique_ptr<s3::ObjectStore> make_bucket_client(Scheduler& scheduler, SimBucket& bucket,
+                                                    Executor& network, std::shared_ptr<const bool> alive) {
+  return std::make_unique<SimBucketClient>(scheduler, bucket, network, std::move(alive));
 }
 
 }  // namespace queen::sim

@@ -1,5 +1,4 @@
-// A client of the node: coroutines on a lane of their own, whose calls go through the network and may get no
-// answer.
+// A simulated client. Its coroutines call the node over the simulated network and may time out.
 #pragma once
 
 #include <coroutine>
@@ -15,42 +14,42 @@
 
 namespace queen::sim {
 
-inline constexpr std::uint32_t kNodeEnd = 0;  // of the network
+inline constexpr std::uint32_t kNodeEndpoint = 0;
 
-// An answer, with the log time of the node when the call arrived and when its answer left.
+// A response, with the node's log time when the request arrived and when the response was sent.
 template <class T>
 struct Reply {
   T value;
   std::int64_t before_us = 0, after_us = 0;
 };
 
-// What all clients share.
-struct ClientWorld {
-  World& world;
+// State shared by all clients.
+struct ClientContext {
+  Scheduler& scheduler;
   Network& network;
   SimNode& node;
   Executor& lane;
-  Story& story;
-  // Calls that wait for an answer, by their number.
+  Trace& trace;
+  // Callbacks that abort the pending calls, by call number.
   std::map<std::uint64_t, std::function<void()>> waiting = {};
   std::uint64_t calls = 0;
 
-  // The node is gone, and most of those who wait for it are told so by its machine.
+  // Resets most pending calls after the node has died. The others time out.
   void reset_connections() {
     for (const auto& [number, end] : waiting)
-      if (world.rng().chance(80)) lane.post_after(world.rng().between(0, 20 * kMsUs), end);
+      if (scheduler.rng().chance(80)) lane.post_after(scheduler.rng().between(0, 20 * kMsUs), end);
   }
 };
 
 class Client {
  public:
-  // `end` is its own in the network, from 1.
-  Client(ClientWorld& shared, std::uint32_t end, std::uint64_t seed)
-      : shared_(shared), end_(end), rng_(seed, "client" + std::to_string(end)) {}
+  // `endpoint` is the client's network address, starting at 1.
+  Client(ClientContext& shared, std::uint32_t endpoint, std::uint64_t seed)
+      : shared_(shared), endpoint_(endpoint), rng_(seed, "client" + std::to_string(endpoint)) {}
   template <class T>
   using Start = std::function<void(broker::Broker&, UniqueFunction<void(T)>)>;
 
-  // Nothing: no answer within `timeout_us`. The call may have been carried out, may still be, or never.
+  // Returns nullopt on a timeout or connection reset. The call may take effect regardless, even later.
   template <class T>
   Task<std::optional<Reply<T>>> call(Start<T> start, std::int64_t timeout_us) {
     auto waiting = std::make_shared<Waiting<T>>();
@@ -58,40 +57,40 @@ class Client {
     const std::uint64_t number = ++shared_.calls;
     shared_.waiting[number] = [waiting] { waiting->end(); };
     shared_.lane.post_after(timeout_us, [waiting] { waiting->end(); });
-    // Named: GCC 12 destroys aggregate temporaries of a co_await twice.
-    Awaiter<T> answered(waiting);
-    auto reply = co_await answered;
+    // Use a named awaiter: GCC 12 destroys aggregate temporaries of a co_await twice.
+    Awaiter<T> awaiter(waiting);
+    auto reply = co_await awaiter;
     shared_.waiting.erase(number);
     co_return reply;
   }
   SleepAwaiter sleep(std::int64_t us) { return sleep_for(shared_.lane, us); }
   Rng& rng() { return rng_; }
-  Story& story() { return shared_.story; }
+  Trace& trace() { return shared_.trace; }
   SimNode& node() { return shared_.node; }
-  Uuid uuid() { return make_uuid_v7(kEpochUs + shared_.world.now_us(), rng_.random()); }
-  std::uint32_t end() const { return end_; }
+  Uuid uuid() { return make_uuid_v7(kEpochUs + shared_.scheduler.now_us(), rng_.random()); }
+  std::uint32_t endpoint() const { return endpoint_; }
 
  private:
   template <class T>
   struct Waiting {
-    bool over = false;
+    bool finished = false;
     std::optional<Reply<T>> reply;
     std::coroutine_handle<> caller;
-    void end(Reply<T> given) {
-      if (!over) reply.emplace(std::move(given));
+    void end(Reply<T> received) {
+      if (!finished) reply.emplace(std::move(received));
       end();
     }
     void end() {
-      if (over) return;
-      over = true;
+      if (finished) return;
+      finished = true;
       if (caller) caller.resume();
     }
   };
   template <class T>
   class Awaiter {
    public:
-    explicit Awaiter(std::shared_ptr<Waiting<T>> given) : waiting(std::move(given)) {}
-    bool await_ready() const { return waiting->over; }
+    explicit Awaiter(std::shared_ptr<Waiting<T>> initial) : waiting(std::move(initial)) {}
+    bool await_ready() const { return waiting->finished; }
     void await_suspend(std::coroutine_handle<> handle) { waiting->caller = handle; }
     std::optional<Reply<T>> await_resume() { return std::move(waiting->reply); }
 
@@ -101,32 +100,32 @@ class Client {
 
   template <class T>
   void send(Start<T> start, std::shared_ptr<Waiting<T>> waiting) {
-    shared_.network.send_once(end_, kNodeEnd, [this, start = std::move(start), waiting] {
+    shared_.network.send_once(endpoint_, kNodeEndpoint, [this, start = std::move(start), waiting] {
       if (!shared_.node.up() || !*shared_.node.alive()) return;
       shared_.node.calls().post([this, start, waiting, alive = shared_.node.alive()] {
         const std::int64_t before = shared_.node.safe_time_us();
         start(shared_.node.broker(), [this, waiting, alive, before](T value) mutable {
-          if (*alive) answer<T>(std::move(value), before, waiting, alive);
+          if (*alive) respond<T>(std::move(value), before, waiting, alive);
         });
       });
     });
   }
-  // An answer that was on its way to the network when the power went never left.
+  // The response is dropped if the node dies before it reaches the network.
   template <class T>
-  void answer(T value, std::int64_t before, std::shared_ptr<Waiting<T>> waiting,
-              std::shared_ptr<const bool> alive) {
+  void respond(T value, std::int64_t before, std::shared_ptr<Waiting<T>> waiting,
+               std::shared_ptr<const bool> alive) {
     shared_.node.calls().post([this, value = std::move(value), before, waiting, alive]() mutable {
-      if (!*alive || shared_.node.dark()) return;
+      if (!*alive || shared_.node.powered_off()) return;
       Reply<T> reply{std::move(value), before, shared_.node.safe_time_us()};
       auto held = std::make_shared<Reply<T>>(std::move(reply));
-      shared_.network.send_once(kNodeEnd, end_, [this, held, waiting] {
+      shared_.network.send_once(kNodeEndpoint, endpoint_, [this, held, waiting] {
         shared_.lane.post([held, waiting] { waiting->end(std::move(*held)); });
       });
     });
   }
 
-  ClientWorld& shared_;
-  const std::uint32_t end_;
+  ClientContext& shared_;
+  const std::uint32_t endpoint_;
   Rng rng_;
 };
 

@@ -12,16 +12,16 @@ namespace queen::sim {
 namespace {
 
 constexpr std::uint64_t kReadBackBytes = 1ULL << 20;
-constexpr std::int64_t kScrubUs = 2 * kSecondUs;  // more than a round of the scrub of a small disk takes
+constexpr std::int64_t kScrubUs = 2 * kSecondUs;  // longer than one scrub pass
 constexpr std::size_t kSector = 512;
 constexpr std::string_view kLogs = "/data/qlog/";
 constexpr std::string_view kStoreFile = "/data/store/data.mdb";
 
-// The bytes as the damage leaves them; nothing: the file is gone.
+// Returns the corrupted contents, or nullopt to delete the file.
 std::optional<Bytes> damaged(Rng& rng, DamagePlan::Kind kind, Bytes bytes) {
   if (kind == DamagePlan::Kind::removed || bytes.empty()) return std::nullopt;
   const std::size_t at = rng.below(bytes.size());
-  if (kind == DamagePlan::Kind::cut) {
+  if (kind == DamagePlan::Kind::truncated) {
     bytes.resize(at);
   } else if (kind == DamagePlan::Kind::flip) {
     bytes[at] = static_cast<char>(static_cast<std::uint8_t>(bytes[at]) ^ (1U << rng.below(8)));
@@ -33,44 +33,45 @@ std::optional<Bytes> damaged(Rng& rng, DamagePlan::Kind kind, Bytes bytes) {
   return bytes;
 }
 
-class Damaging {
+class DamageCheck {
  public:
-  Damaging(const DamagePlan& plan, const NodePlan& node, SimNode& whole, const Ledger& ledger)
+  DamageCheck(const DamagePlan& plan, const NodePlan& node, SimNode& original, const MessageModel& messages)
       : plan_(plan),
         node_(node),
-        place_(whole.place()),
-        ledger_(ledger),
-        disk_(place_.disk.copy()),
-        copy_({place_.world, place_.network, *disk_, place_.bucket, place_.clock, place_.story}) {
-    copy_.take_store(*whole.home());
+        env_(original.env()),
+        messages_(messages),
+        disk_(env_.disk.copy()),
+        copy_({env_.scheduler, env_.network, *disk_, env_.bucket, env_.clock, env_.trace}) {
+    copy_.copy_store_from(*original.home());
     node_.sink.reset();
   }
 
   void run() {
     const std::string what = damage();
-    const auto report = verify_offline(*disk_, *copy_.home(), place_.clock);
+    const auto report = verify_offline(*disk_, *copy_.home(), env_.clock);
     if (!report) return;
-    place_.story.note("damage", "{}: {} findings, {}", what, report->findings.size(),
-                      report->would_boot ? "would boot" : "would not boot");
+    env_.trace.note("damage", "{}: {} findings, {}", what, report->findings.size(),
+                    report->would_boot ? "would boot" : "would not boot");
     const auto booted = copy_.boot(node_);
     if (booted.has_value() != report->would_boot)
-      return violate(what, fmt::format("verify says {}, the boot: {}", report->would_boot ? "yes" : "no",
-                                       booted ? "fine" : booted.error().what));
+      return violate(what,
+                     fmt::format("verify predicted boot: {}, actual: {}", report->would_boot ? "yes" : "no",
+                                 booted ? "fine" : booted.error().what));
     if (!booted) {
       if (booted.error().code != Errc::corrupt) violate(what, booted.error().what);
       return;
     }
-    judge_reads(what, report->damaged);
-    judge_scrub(what, *report);
+    check_reads(what, report->damaged);
+    check_scrub(what, *report);
   }
 
  private:
   void violate(const std::string& what, const std::string& how) {
-    place_.story.violate("damage is told of", "{}: {}", what, how);
+    env_.trace.violate("damage is detected", "{}: {}", what, how);
   }
 
   std::string damage() {
-    static constexpr std::array kNames = {"flipped", "zeros", "cut", "removed"};
+    static constexpr std::array kNames = {"flipped", "zeros", "truncated", "removed"};
     const std::string path = plan_.store ? std::string(kStoreFile) : log_file();
     if (path.empty()) return "nothing to damage";
     if (plan_.store)
@@ -84,11 +85,11 @@ class Damaging {
     std::vector<std::string> paths;
     for (const auto& [path, bytes] : disk_->files())
       if (path.starts_with(kLogs) && !bytes.empty()) paths.push_back(path);
-    return paths.empty() ? std::string() : paths[place_.world.rng().below(paths.size())];
+    return paths.empty() ? std::string() : paths[env_.scheduler.rng().below(paths.size())];
   }
 
   void damage_log(const std::string& path) {
-    const auto bytes = damaged(place_.world.rng(), plan_.kind, disk_->files().at(path));
+    const auto bytes = damaged(env_.scheduler.rng(), plan_.kind, disk_->files().at(path));
     if (!bytes) return must(disk_->remove_file(path));
     auto file = disk_->open(path, disk::Open::read_write);
     INVARIANT(file.has_value(), "a file is gone");
@@ -100,17 +101,17 @@ class Damaging {
 
   void damage_store(const std::string& path) {
     std::ifstream from(path, std::ios::binary);
-    const Bytes whole{std::istreambuf_iterator<char>(from), {}};
-    const auto bytes = damaged(place_.world.rng(), plan_.kind, whole);
+    const Bytes original{std::istreambuf_iterator<char>(from), {}};
+    const auto bytes = damaged(env_.scheduler.rng(), plan_.kind, original);
     std::filesystem::remove(path);
     if (bytes) std::ofstream(path, std::ios::binary) << *bytes;
   }
 
-  // What is served is what was written; what cannot be is refused, and the check knew it.
-  void judge_reads(const std::string& what, bool known_damaged) {
-    for (const auto& [where, log] : ledger_.logs()) {
+  // Records must be served intact, and may be missing only if verification reported damage.
+  void check_reads(const std::string& what, bool known_damaged) {
+    for (const auto& [where, log] : messages_.logs()) {
       const auto read = read_all(what, where, log);
-      if (place_.story.failed()) return;
+      if (env_.trace.failed()) return;
       if (read < log.records.size() && !known_damaged)
         return violate(what, fmt::format("{}/{}: {} of {} records, and the check found nothing", where.queue,
                                          where.partition, read, log.records.size()));
@@ -121,13 +122,14 @@ class Damaging {
     std::uint64_t next = log.log_start;
     std::size_t read = 0;
     while (next < log.end) {
-      const std::array<broker::FetchEntry, 1> ask = {{{where.queue, where.partition, next, kReadBackBytes}}};
-      const auto answer = copy_.broker().queries().fetch(std::string(kDefaultTenant), ask);
-      if (!answer || !answer->at(0).error.empty()) {
-        ++next;  // what lies behind may be good
+      const std::array<broker::FetchEntry, 1> request = {
+          {{where.queue, where.partition, next, kReadBackBytes}}};
+      const auto response = copy_.broker().queries().fetch(std::string(kDefaultTenant), request);
+      if (!response || !response->at(0).error.empty()) {
+        ++next;  // later records may be intact
         continue;
       }
-      const auto& messages = answer->at(0).messages.messages;
+      const auto& messages = response->at(0).messages.messages;
       for (const auto& message : messages)
         if (!same(what, where, log, message)) return read;
       read += messages.size();
@@ -139,8 +141,8 @@ class Damaging {
   bool same(const std::string& what, const PartitionName& where, const PartitionRead& log,
             const broker::Message& message) {
     const std::uint64_t at = message.offset - log.log_start;
-    const bool there = message.offset >= log.log_start && at < log.records.size();
-    if (there && log.records[at].transaction_id == message.transaction_id &&
+    const bool present = message.offset >= log.log_start && at < log.records.size();
+    if (present && log.records[at].transaction_id == message.transaction_id &&
         log.records[at].payload == message.payload && log.records[at].ts_us == message.ts_us)
       return true;
     violate(what, fmt::format("{}/{} offset {}: {}", where.queue, where.partition, message.offset,
@@ -148,21 +150,21 @@ class Damaging {
     return false;
   }
 
-  // The scrub finds what the check found in files that are written no more.
-  void judge_scrub(const std::string& what, const cli::VerifyReport& report) {
-    const std::int64_t until = place_.world.now_us() + kScrubUs;
-    while (place_.world.now_us() < until && place_.world.step()) {
+  // The scrub must not find damage if verification found none.
+  void check_scrub(const std::string& what, const cli::VerifyReport& report) {
+    const std::int64_t until = env_.scheduler.now_us() + kScrubUs;
+    while (env_.scheduler.now_us() < until && env_.scheduler.step()) {
     }
     const auto health = copy_.broker().admin().health();
     if (!health.damaged.empty() && !report.damaged)
       return violate(what, fmt::format("a scrub found {}, the check nothing", health.damaged.front().what));
-    place_.story.note("damage", "the scrub knows {} damaged files", health.damaged.size());
+    env_.trace.note("damage", "the scrub knows {} damaged files", health.damaged.size());
   }
 
   const DamagePlan plan_;
   NodePlan node_;
-  const SimNode::Place place_;
-  const Ledger& ledger_;
+  const SimNode::Environment env_;
+  const MessageModel& messages_;
   std::unique_ptr<disk::RamDisk> disk_;
   SimNode copy_;
 };
@@ -171,12 +173,13 @@ class Damaging {
 
 DamagePlan draw_damage(Rng& rng) {
   using Kind = DamagePlan::Kind;
-  return {rng.pick({Kind::flip, Kind::flip, Kind::flip, Kind::zeros, Kind::cut, Kind::removed}),
+  return {rng.pick({Kind::flip, Kind::flip, Kind::flip, Kind::zeros, Kind::truncated, Kind::removed}),
           rng.chance(40)};
 }
 
-void judge_damage(const DamagePlan& plan, const NodePlan& node, SimNode& whole, const Ledger& ledger) {
-  Damaging(plan, node, whole, ledger).run();
+void check_damage(const DamagePlan& plan, const NodePlan& node, SimNode& original,
+                  const MessageModel& messages) {
+  DamageCheck(plan, node, original, messages).run();
 }
 
 }  // namespace queen::sim

@@ -1,6 +1,5 @@
-// Damage done to the disk of a node that stands still, and what the contract says of it: a boot refuses it or
-// serves what is right, reads report what they cannot give back, and the offline check says beforehand which
-// it will be.
+// Corrupts the files of a stopped node. The node must refuse to boot, fail the affected reads or serve
+// correct data, and offline verification must predict which.
 #pragma once
 
 #include "sim/models/message_model.h"
@@ -10,17 +9,18 @@ namespace queen::sim {
 
 struct DamagePlan {
   enum class Kind : std::uint8_t {
-    flip,     // one bit
-    zeros,    // 512 bytes of zeros
-    cut,      // the end of a file is missing
-    removed,  // a file is
+    flip,       // one bit
+    zeros,      // 512 bytes of zeros
+    truncated,  // the end of the file is lost
+    removed,    // the file is deleted
   };
   Kind kind = Kind::flip;
-  bool store = false;  // of the store's file, else of the logs
+  bool store = false;  // true: the store file; false: a log file
 };
 DamagePlan draw_damage(Rng& rng);
 
-// Damages a copy of what the node left behind, boots it and judges. The node is down.
-void judge_damage(const DamagePlan& plan, const NodePlan& node, SimNode& whole, const Ledger& ledger);
+// Corrupts a copy of the stopped node's data, boots from it and checks the result.
+void check_damage(const DamagePlan& plan, const NodePlan& node, SimNode& original,
+                  const MessageModel& messages);
 
 }  // namespace queen::sim

@@ -1,32 +1,33 @@
-// The sink's way to its broker, which is slow, fails and loses answers, as that of a follower will.
+// Injects delays, failures and lost responses into the sink's calls to the broker.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <string>
 
-#include "sim/runtime/world.h"
+#include "sim/runtime/scheduler.h"
 #include "sink/broker_port.h"
 
 namespace queen::sim {
 
 struct BrokerFaults {
-  std::int64_t delay_us_max = 0;  // of a call, and of its answer
-  std::uint64_t failed_pct = 0;   // of calls: half of them were carried out
+  std::int64_t delay_us_max = 0;  // in each direction
+  std::uint64_t failed_pct = 0;   // half of the failed calls take effect
 };
 
-// What the ways of all sinks and lives of a node share.
-struct BrokerWays {
+// Shared by all sinks of a node, across restarts.
+struct BrokerPortControls {
   BrokerFaults faults;
-  std::uint32_t page_rows_max = 1000;  // of discovery
-  // What the broker answered, whether it arrives or not.
+  std::uint32_t page_rows_max = 1000;  // discovery page size
+  // These observe the broker's responses, including lost ones.
   std::function<void(const std::string& queue, const sink::ChangedRow&)> on_row;
   std::function<void(const std::string& queue, const std::string& partition, const sink::FetchedEntry&)>
       on_read;
 };
 
-// Calls wait on `lane`, which is stopped before the broker behind `port` goes.
-std::unique_ptr<sink::BrokerPort> make_broker_way(World& world, BrokerWays& ways, Executor& lane,
-                                                  std::unique_ptr<sink::BrokerPort> port);
+// Delayed calls run on `lane`, which must be stopped before the broker is destroyed.
+std::unique_ptr<sink::BrokerPort> make_faulty_broker_port(Scheduler& scheduler, BrokerPortControls& controls,
+                                                          Executor& lane,
+                                                          std::unique_ptr<sink::BrokerPort> port);
 
 }  // namespace queen::sim

@@ -1,6 +1,5 @@
-// When log time passed an instant, as far as it can be known from outside: by the world's clock. Log time is
-// never behind the wall clock of the node nor behind a stamp that was applied, and runs as fast as the node's
-// clock does.
+// Bounds the node's log time from outside, in virtual time. Log time advances with the node's clock and is
+// never behind its wall clock or an applied timestamp.
 #pragma once
 
 #include <cstdint>
@@ -13,36 +12,36 @@ namespace queen::sim {
 
 class LogTime {
  public:
-  explicit LogTime(SimNode& node, const World& world) : node_(node), world_(world) {}
+  explicit LogTime(SimNode& node, const Scheduler& scheduler) : node_(node), scheduler_(scheduler) {}
 
-  // To be called often: before calls and behind them, with the newest stamp that was answered, or 0.
-  void note(std::int64_t stamp_us);
-  // The newest stamp known.
-  std::int64_t stamp_us() const { return marks_.empty() ? 0 : marks_.back().stamp_us; }
+  // Samples the clocks. Call before and after each request, with the newest timestamp received or 0.
+  void note(std::int64_t timestamp_us);
+  // Returns the newest timestamp observed.
+  std::int64_t timestamp_us() const { return marks_.empty() ? 0 : marks_.back().timestamp_us; }
 
-  // Log time is not beyond it now.
+  // Returns an upper bound on the current log time.
   std::int64_t at_most_us();
 
-  // World times: before the first it had not passed `log_us`; from the second on it had. INT64_MAX: it may
+  // Return the earliest and the latest virtual time at which log time passed `log_us`, or INT64_MAX if it may
   // never have.
   std::int64_t not_before(std::int64_t log_us) const;
   std::int64_t surely_by(std::int64_t log_us) const;
-  // The last world time by which a restart under a wall clock that had gone back may have set it below
-  // `log_us`.
+  // Returns the last virtual time at which a restart after a backward clock jump may have reset log time to
+  // below `log_us`.
   std::optional<std::int64_t> set_back_by(std::int64_t log_us) const;
 
  private:
   struct Mark {
-    std::int64_t at_us = 0;     // world time
+    std::int64_t at_us = 0;     // virtual time
     std::int64_t wall_us = 0;   // of the node
-    std::int64_t ahead_us = 0;  // the most that the wall clock was ahead of a clock that never jumped
-    std::int64_t stamp_us = 0;
-    std::uint64_t life = 0;
+    std::int64_t ahead_us = 0;  // SimClock::most_ahead_us()
+    std::int64_t timestamp_us = 0;
+    std::uint64_t boot = 0;
     bool wall_went_back = false;
   };
 
   SimNode& node_;
-  const World& world_;
+  const Scheduler& scheduler_;
   std::vector<Mark> marks_;
 };
 

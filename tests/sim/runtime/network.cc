@@ -13,18 +13,18 @@ std::int64_t Network::delay(const LinkFaults& link) {
 }
 
 bool Network::gets_through(std::uint32_t from, std::uint32_t to) {
-  return !cuts_.contains(std::minmax(from, to)) && !rng_.chance(link(from, to).lost_pct);
+  return !disconnected_.contains(std::minmax(from, to)) && !rng_.chance(link(from, to).lost_pct);
 }
 
-// A cut that comes while it is under way stops it too.
+// A partition also drops messages already in flight.
 void Network::deliver(std::uint32_t from, std::uint32_t to, std::function<void()> arrive) {
   lane_.post_after(delay(link(from, to)), [this, from, to, arrive = std::move(arrive)] {
-    if (!cuts_.contains(std::minmax(from, to))) arrive();
+    if (!disconnected_.contains(std::minmax(from, to))) arrive();
   });
 }
 
 void Network::send(std::uint32_t from, std::uint32_t to, std::function<void()> arrive) {
-  if (rng_.chance(link(from, to).twice_pct) && gets_through(from, to)) deliver(from, to, arrive);
+  if (rng_.chance(link(from, to).duplicated_pct) && gets_through(from, to)) deliver(from, to, arrive);
   if (gets_through(from, to)) deliver(from, to, std::move(arrive));
 }
 

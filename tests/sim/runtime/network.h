@@ -1,5 +1,4 @@
-// The network between processes: each message takes its time, and may be lost, doubled or overtaken, and ends
-// may be cut off from each other.
+// A simulated network with delay, loss, duplication, reordering and partitions.
 #pragma once
 
 #include <functional>
@@ -7,30 +6,30 @@
 #include <set>
 #include <utility>
 
-#include "sim/runtime/world.h"
+#include "sim/runtime/scheduler.h"
 
 namespace queen::sim {
 
-inline constexpr std::int64_t kLateUs = 3 * kSecondUs;  // the longest that a message is under way
+inline constexpr std::int64_t kLateUs = 3 * kSecondUs;  // maximum message delay
 
 struct LinkFaults {
   std::int64_t delay_us_min = 50, delay_us_max = 2 * kMsUs;
-  std::uint64_t lost_pct = 0;   // per cent of messages
-  std::uint64_t twice_pct = 0;  // arrive a second time
-  std::uint64_t late_pct = 0;   // overtaken: take up to 3 s
+  std::uint64_t lost_pct = 0;        // per cent of messages
+  std::uint64_t duplicated_pct = 0;  // arrive a second time
+  std::uint64_t late_pct = 0;        // delayed by up to kLateUs
 };
 
-// Ends are numbers that whoever uses it gives out. A message is what happens when it arrives.
+// Endpoints are numbers chosen by the caller. A message is a callback that runs on arrival.
 class Network {
  public:
-  Network(World& world, Executor& lane) : lane_(lane), rng_(world.rng().next(), "network") {}
+  Network(Scheduler& scheduler, Executor& lane) : lane_(lane), rng_(scheduler.rng().next(), "network") {}
 
-  // Of every link that has no faults of its own.
+  // The default for links without set_link().
   LinkFaults faults;
   void set_link(std::uint32_t from, std::uint32_t to, LinkFaults link) { links_[{from, to}] = link; }
-  // Cuts both ways until heal().
-  void cut(std::uint32_t one, std::uint32_t other) { cuts_.insert(std::minmax(one, other)); }
-  void heal() { cuts_.clear(); }
+  // Blocks both directions until heal().
+  void disconnect(std::uint32_t one, std::uint32_t other) { disconnected_.insert(std::minmax(one, other)); }
+  void heal() { disconnected_.clear(); }
   void clear_links() { links_.clear(); }
 
   // A datagram: `arrive` runs never, once or twice.
@@ -47,7 +46,7 @@ class Network {
   Executor& lane_;
   Rng rng_;
   std::map<std::pair<std::uint32_t, std::uint32_t>, LinkFaults> links_;
-  std::set<std::pair<std::uint32_t, std::uint32_t>> cuts_;
+  std::set<std::pair<std::uint32_t, std::uint32_t>> disconnected_;
 };
 
 }  // namespace queen::sim

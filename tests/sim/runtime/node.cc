@@ -12,30 +12,30 @@ constexpr std::uint64_t kStopStepsMax = 20'000'000;
 
 SimNode::~SimNode() {
   if (!up()) return;
-  place_.disk.power_off_after(0);
-  take_down();
+  env_.disk.power_off_after(0);
+  tear_down();
 }
 
-store::CheckpointHome& SimNode::checkpoint_home(bool lmdb) {
+store::CheckpointFactory& SimNode::checkpoint_home(bool lmdb) {
   if (!lmdb) return checkpoints_;
-  if (!home_) home_ = std::make_unique<StoreHome>(place_.disk, Logger(log_, "store"));
+  if (!home_) home_ = std::make_unique<LmdbDirectory>(env_.disk, Logger(log_, "store"));
   return *home_;
 }
 
-void SimNode::take_store(const StoreHome& other) {
-  INVARIANT(lives_ == 0, "the store comes before the first life");
-  home_ = std::make_unique<StoreHome>(place_.disk, Logger(log_, "store"));
-  home_->take_copy(other);
+void SimNode::copy_store_from(const LmdbDirectory& other) {
+  INVARIANT(boots_ == 0, "the store must be copied before the first boot");
+  home_ = std::make_unique<LmdbDirectory>(env_.disk, Logger(log_, "store"));
+  home_->copy_from(other);
 }
 
 Status SimNode::boot(const NodePlan& plan) {
-  INVARIANT(!up(), "a node boots once at a time");
-  ++lives_;
-  place_.story.note("world", "boot, life {}", lives_);
-  living_ = std::make_shared<bool>(true);
-  alive_ = living_;
-  random_ = std::make_unique<SeededRandom>(place_.world.rng().next());
-  process_ = std::make_unique<Process>(place_.world, place_.clock, plan.weights);
+  INVARIANT(!up(), "the node is already running");
+  ++boots_;
+  env_.trace.note("sim", "boot {}", boots_);
+  alive_flag_ = std::make_shared<bool>(true);
+  alive_ = alive_flag_;
+  random_ = std::make_unique<SeededRandom>(env_.scheduler.rng().next());
+  process_ = std::make_unique<Process>(env_.scheduler, env_.clock, plan.weights);
   calls_ = process_->thread("http");
   broker::Settings settings = plan.broker;
   settings.directory = kDataDirectory;
@@ -43,9 +43,9 @@ Status SimNode::boot(const NodePlan& plan) {
   settings.checkpoint_home = &checkpoint_home(plan.lmdb);
   settings.cipher = plan.cipher;
   auto opened =
-      broker::Broker::open(std::move(settings), place_.disk, place_.clock, *random_, Logger(log_, "rsm"), {});
+      broker::Broker::open(std::move(settings), env_.disk, env_.clock, *random_, Logger(log_, "rsm"), {});
   if (!opened) {
-    *living_ = false;
+    *alive_flag_ = false;
     calls_.reset();
     process_.reset();
     return opened.error();
@@ -56,71 +56,74 @@ Status SimNode::boot(const NodePlan& plan) {
 }
 
 void SimNode::start_sink(const NodePlan& plan, int number) {
-  Sink made;
-  made.lane = std::make_unique<SimExecutor>(place_.world, place_.clock, fmt::format("queen-s3-{}", number));
-  made.builder =
-      std::make_unique<SimExecutor>(place_.world, place_.clock, fmt::format("queen-s3-b-{}", number));
+  Sink instance;
+  instance.lane =
+      std::make_unique<SimExecutor>(env_.scheduler, env_.clock, fmt::format("queen-s3-{}", number));
+  instance.builder =
+      std::make_unique<SimExecutor>(env_.scheduler, env_.clock, fmt::format("queen-s3-b-{}", number));
   sink::SinkSettings settings = *plan.sink;
   settings.node.instance = fmt::format("node-{}@sim", number + 1);
   sink::SinkParts parts;
-  parts.builders.push_back(made.builder.get());
+  parts.builders.push_back(instance.builder.get());
   const auto feed = [this](UniqueFunction<void()> fetch) { broker_->queries().post(std::move(fetch)); };
   parts.broker = [this, feed](const std::string& tenant) {
-    return make_broker_way(place_.world, sink_ways_, *calls_,
-                           sink::make_broker_port(*broker_, tenant, place_.clock, *random_, feed));
+    return make_faulty_broker_port(env_.scheduler, sink_port_, *calls_,
+                                   sink::make_broker_port(*broker_, tenant, env_.clock, *random_, feed));
   };
   parts.store = [this](const s3::ClientSettings&) {
-    return make_bucket_way(place_.world, place_.bucket, place_.network, alive_);
+    return make_bucket_client(env_.scheduler, env_.bucket, env_.network, alive_);
   };
   if (plan.tenant_sinks) {
-    made.proxy =
-        sink::make_broker_port(*broker_, std::string(sink::kProxyTenant), place_.clock, *random_, feed);
-    made.rows = sink::make_kv_control_plane(*made.proxy, *made.lane, [](const std::string& cluster) {
-      return sink::ClusterStanding{cluster, sink::Standing::active, sink::Standing::active};
-    });
-    parts.control_plane = made.rows.get();
+    instance.proxy =
+        sink::make_broker_port(*broker_, std::string(sink::kProxyTenant), env_.clock, *random_, feed);
+    instance.rows =
+        sink::make_kv_control_plane(*instance.proxy, *instance.lane, [](const std::string& cluster) {
+          return sink::ClusterStatus{cluster, sink::AccountStatus::active, sink::AccountStatus::active};
+        });
+    parts.control_plane = instance.rows.get();
     parts.cipher = plan.cipher;
   }
-  made.manager = sink::make_sink(std::move(settings), std::move(parts), *made.lane, *random_,
-                                 Logger(log_, "queen-s3"), "0.0.0");
-  made.manager->start();
-  sinks_.push_back(std::move(made));
+  instance.manager = sink::make_sink(std::move(settings), std::move(parts), *instance.lane, *random_,
+                                     Logger(log_, "queen-s3"), "0.0.0");
+  instance.manager->start();
+  sinks_.push_back(std::move(instance));
 }
 
 void SimNode::freeze_sink(std::size_t number, std::int64_t us) {
   if (number >= sinks_.size()) return;
   for (const auto& lane : {sinks_[number].lane->shared_lane(), sinks_[number].builder->shared_lane()})
-    lane->frozen_until = place_.world.now_us() + us;
+    lane->frozen_until = env_.scheduler.now_us() + us;
 }
 
 std::int64_t SimNode::safe_time_us() {
   return broker_->queries().changed(std::string(kDefaultTenant), {}).safe_time_us;
 }
 
-// In the order of app::Node::stop().
+// Follows the order of app::Node::stop().
 void SimNode::stop() {
-  INVARIANT(up(), "a node stops once");
-  place_.story.note("world", "graceful stop");
+  INVARIANT(up(), "the node is not running");
+  env_.trace.note("sim", "graceful stop");
   std::size_t draining = sinks_.size();
   for (auto& sink : sinks_) sink.manager->drain([&draining] { --draining; });
   broker_->drain();
-  INVARIANT(place_.world.run_until([&] { return draining == 0; }, kStopStepsMax), "the sink does not drain");
-  take_down();
-  place_.story.note("world", "stopped");
+  INVARIANT(env_.scheduler.run_until([&] { return draining == 0; }, kStopStepsMax),
+            "the sink does not drain");
+  tear_down();
+  env_.trace.note("sim", "stopped");
 }
 
 void SimNode::kill(PowerLoss loss) {
-  place_.disk.power_off_after(0);
-  place_.story.note("world", "{}", loss == PowerLoss::none ? "kill -9" : "power loss");
-  if (up()) take_down();
-  if (loss == PowerLoss::none) place_.disk.end_process();
-  if (loss == PowerLoss::clean) place_.disk.crash();
-  if (loss == PowerLoss::torn) place_.disk.crash_torn(place_.world.rng().random());
-  if (loss == PowerLoss::careless) place_.disk.crash_any(place_.world.rng().random());
+  env_.disk.power_off_after(0);
+  env_.trace.note("sim", "{}", loss == PowerLoss::none ? "kill -9" : "power loss");
+  if (up()) tear_down();
+  if (loss == PowerLoss::none) env_.disk.end_process();
+  if (loss == PowerLoss::clean) env_.disk.crash();
+  if (loss == PowerLoss::torn) env_.disk.crash_torn(env_.scheduler.rng().random());
+  if (loss == PowerLoss::arbitrary) env_.disk.crash_any(env_.scheduler.rng().random());
 }
 
-void SimNode::take_down() {
-  *living_ = false;
+void SimNode::tear_down() {
+  *alive_flag_ = false;
   for (auto& sink : sinks_) {
     sink.lane->stop();
     sink.builder->stop();

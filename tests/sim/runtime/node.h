@@ -1,5 +1,4 @@
-// One node in the world: the broker and its sink as they run in the program, on the world's lanes, disk and
-// bucket.
+// A simulated node: the production broker and sink on simulated threads, disk and bucket.
 #pragma once
 
 #include <memory>
@@ -13,9 +12,9 @@
 #include "crypto/payload_cipher.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/faulty_broker.h"
-#include "sim/runtime/lmdb_home.h"
+#include "sim/runtime/lmdb_directory.h"
+#include "sim/runtime/scheduler.h"
 #include "sim/runtime/trace.h"
-#include "sim/runtime/world.h"
 #include "sink/control_plane.h"
 #include "sink/sink.h"
 #include "support/ram_disk.h"
@@ -25,83 +24,82 @@ namespace queen::sim {
 struct NodePlan {
   broker::Settings broker;  // directory, executors and checkpoint_home are filled in
   std::optional<sink::SinkSettings> sink;
-  int sinks = 1;  // that share its queues, as those of several nodes do; each an instance of its own
-  bool tenant_sinks = false;  // and each runs those that the control plane's rows ask for
+  int sinks = 1;              // instances that share the queues, as if on several nodes
+  bool tenant_sinks = false;  // also run the sinks defined by the control plane
   const crypto::PayloadCipher* cipher = nullptr;
-  std::uint64_t weights = 0;  // of its lanes
-  bool lmdb = false;          // its store is the LMDB file of the program; else one on the simulated disk
+  std::uint64_t weights = 0;  // seeds the lane speeds
+  bool lmdb = false;          // checkpoint to a real LMDB file, not the simulated disk
 };
 
-// How a disk looks after the power came back. `none`: the process alone died, and what it had not synced is
-// still to lose.
-enum class PowerLoss : std::uint8_t { clean, torn, careless, none };
+// The effect of a crash on unsynced data. With `none` only the process dies, and the data stays unsynced.
+enum class PowerLoss : std::uint8_t { clean, torn, arbitrary, none };
 inline constexpr std::uint32_t kPowerLosses = 4;
 
 class SimNode {
  public:
-  // What is shared by all lives of a node; all outlive it.
-  struct Place {
-    World& world;
+  // Dependencies that survive restarts. They must outlive the node.
+  struct Environment {
+    Scheduler& scheduler;
     Executor& network;
     disk::RamDisk& disk;
     SimBucket& bucket;
     SimClock& clock;
-    Story& story;
+    Trace& trace;
   };
-  explicit SimNode(Place place) : place_(place), log_(place.story), checkpoints_(place.disk) {}
+  explicit SimNode(Environment env) : env_(env), log_(env.trace), checkpoints_(env.disk) {}
   ~SimNode();
 
   // Errors: as Broker::open().
   Status boot(const NodePlan& plan);
-  // As at SIGTERM.
+  // Shuts down gracefully, as on SIGTERM.
   void stop();
-  // The machine loses its power, and gets it back.
+  // Crashes the node. It can then be booted again.
   void kill(PowerLoss loss);
 
   bool up() const { return broker_ != nullptr; }
-  // The power is off: what is done now, nobody will know.
-  bool dark() const { return place_.disk.power_is_off(); }
+  // Returns true if the disk has lost power. Nothing that the node does from then on is observable.
+  bool powered_off() const { return env_.disk.power_is_off(); }
   broker::Broker& broker() { return *broker_; }
-  // False once this life is over. Whoever holds it may outlive the node.
+  // Returns a flag that turns false when the current process ends. It may outlive the node.
   const std::shared_ptr<const bool>& alive() const { return alive_; }
-  // Where calls of clients arrive in this life.
+  // Returns the executor that handles client requests.
   Executor& calls() { return *calls_; }
   Process& process() { return *process_; }
-  BrokerWays& sink_ways() { return sink_ways_; }
-  // Of the newest entry that was applied.
+  BrokerPortControls& sink_port() { return sink_port_; }
+  // Returns the log time of the last applied entry.
   std::int64_t safe_time_us();
   std::size_t sinks() const { return sinks_.size(); }
   std::string sink_status(std::size_t number) const { return sinks_[number].manager->status_json(); }
   std::string sink_metrics(std::size_t number) const { return sinks_[number].manager->metrics_text(); }
   bool sink_healthy(std::size_t number) const { return sinks_[number].manager->healthy(); }
-  // Nothing of that sink runs for `us`, while the broker does.
+  // Suspends one sink for `us` while the broker keeps running.
   void freeze_sink(std::size_t number, std::int64_t us);
-  std::uint64_t lives() const { return lives_; }
-  SimClock& clock() { return place_.clock; }
-  const Place& place() const { return place_; }
-  // Where the LMDB file is. Null: there is none.
-  const StoreHome* home() const { return home_.get(); }
-  // Begins with a copy of the LMDB file at `other`; before the first boot.
-  void take_store(const StoreHome& other);
+  std::uint64_t boots() const { return boots_; }
+  SimClock& clock() { return env_.clock; }
+  const Environment& env() const { return env_; }
+  // Returns null if the node does not use LMDB.
+  const LmdbDirectory* home() const { return home_.get(); }
+  // Copies the LMDB file of `other`. Must precede the first boot.
+  void copy_store_from(const LmdbDirectory& other);
 
  private:
-  store::CheckpointHome& checkpoint_home(bool lmdb);
+  store::CheckpointFactory& checkpoint_home(bool lmdb);
   void start_sink(const NodePlan& plan, int number);
-  void take_down();
+  void tear_down();
 
-  Place place_;
-  StoryLog log_;
-  BrokerWays sink_ways_;
+  Environment env_;
+  TraceLog log_;
+  BrokerPortControls sink_port_;
   crash::DiskCheckpoints checkpoints_;
-  std::unique_ptr<StoreHome> home_;
-  std::uint64_t lives_ = 0;
+  std::unique_ptr<LmdbDirectory> home_;
+  std::uint64_t boots_ = 0;
   std::shared_ptr<const bool> alive_ = std::make_shared<bool>(false);
-  std::shared_ptr<bool> living_;
+  std::shared_ptr<bool> alive_flag_;
   std::unique_ptr<SeededRandom> random_;
   std::unique_ptr<Process> process_;
   struct Sink {
     std::unique_ptr<SimExecutor> lane, builder;
-    std::unique_ptr<sink::BrokerPort> proxy;  // of the tenant whose rows say which sinks there are
+    std::unique_ptr<sink::BrokerPort> proxy;  // for the control plane's tenant
     std::unique_ptr<sink::ControlPlanePort> rows;
     std::unique_ptr<sink::SinkManager> manager;
   };

@@ -11,38 +11,38 @@ namespace {
 using Variables = std::map<std::string, std::string, std::less<>>;
 
 constexpr const char* kSecret = "hush-hush";
-constexpr std::int64_t kMsUsOf = 1000;
+constexpr std::int64_t kUsPerMs = 1000;
 
-struct Mistake {
+struct InvalidSetting {
   const char* name;
   const char* value;
 };
-constexpr std::array kMistakes = {
-    Mistake{"QUEEN_S3_ENDPOINT", "bucket:9000"},
-    Mistake{"QUEEN_S3_ENDPOINT", "http://bucket/path"},
-    Mistake{"QUEEN_S3_ENDPOINT", "http://bucket:99999"},
-    Mistake{"QUEEN_S3_BUCKET", "a/b"},
-    Mistake{"QUEEN_S3_BUCKET", " "},
-    Mistake{"QUEEN_S3_PREFIX", "/"},
-    Mistake{"QUEEN_S3_PREFIX", "a/../b"},
-    Mistake{"QUEEN_S3_QUEUES", "q0,*"},
-    Mistake{"QUEEN_S3_QUEUES", ","},
-    Mistake{"QUEEN_S3_FORMAT", "csv"},
-    Mistake{"QUEEN_S3_SSE", "rot13"},
-    Mistake{"QUEEN_S3_PATH_STYLE", "perhaps"},
-    Mistake{"QUEEN_S3_TARGET_MB", "0"},
-    Mistake{"QUEEN_S3_MAX_WINDOW_MS", "soon"},
-    Mistake{"QUEEN_S3_SINK", "two words"},
-    Mistake{"QUEEN_S3_CRASH_AT", "lunch"},
-    Mistake{"QUEEN_S3_PARTITIONS", "p0"},
-    Mistake{"QUEEN_S3_LEASE_TTL_MS", "1"},
+constexpr std::array kInvalidSettings = {
+    InvalidSetting{"QUEEN_S3_ENDPOINT", "bucket:9000"},
+    InvalidSetting{"QUEEN_S3_ENDPOINT", "http://bucket/path"},
+    InvalidSetting{"QUEEN_S3_ENDPOINT", "http://bucket:99999"},
+    InvalidSetting{"QUEEN_S3_BUCKET", "a/b"},
+    InvalidSetting{"QUEEN_S3_BUCKET", " "},
+    InvalidSetting{"QUEEN_S3_PREFIX", "/"},
+    InvalidSetting{"QUEEN_S3_PREFIX", "a/../b"},
+    InvalidSetting{"QUEEN_S3_QUEUES", "q0,*"},
+    InvalidSetting{"QUEEN_S3_QUEUES", ","},
+    InvalidSetting{"QUEEN_S3_FORMAT", "csv"},
+    InvalidSetting{"QUEEN_S3_SSE", "rot13"},
+    InvalidSetting{"QUEEN_S3_PATH_STYLE", "perhaps"},
+    InvalidSetting{"QUEEN_S3_TARGET_MB", "0"},
+    InvalidSetting{"QUEEN_S3_MAX_WINDOW_MS", "soon"},
+    InvalidSetting{"QUEEN_S3_SINK", "two words"},
+    InvalidSetting{"QUEEN_S3_CRASH_AT", "lunch"},
+    InvalidSetting{"QUEEN_S3_PARTITIONS", "p0"},
+    InvalidSetting{"QUEEN_S3_LEASE_TTL_MS", "1"},
 };
 
-std::string_view word_of(sink::Align align) {
+std::string_view setting_text(sink::Align align) {
   return align == sink::Align::hour ? "Hour" : align == sink::Align::day ? "daily" : "off";
 }
 
-std::string_view word_of(s3::Sse sse) {
+std::string_view setting_text(s3::Sse sse) {
   return sse == s3::Sse::aes256 ? "AES256" : sse == s3::Sse::aws_kms ? "aws:kms" : "";
 }
 
@@ -50,12 +50,12 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   Variables out;
   const auto& node = wanted.node;
   out["QUEEN_S3_FETCH_CONCURRENCY"] = std::to_string(node.fetch_concurrency);
-  out["QUEEN_S3_DISCOVERY_INTERVAL_MS"] = std::to_string(node.discovery_interval_us / kMsUsOf);
-  out["QUEEN_S3_SAFE_GUARD_MS"] = std::to_string(node.safe_guard_us / kMsUsOf);
-  out["QUEEN_S3_LEASE_TTL_MS"] = fmt::format(" {} ", node.lease_ttl_us / kMsUsOf);
-  out["QUEEN_S3_REDO_WAIT_MS"] = std::to_string(node.redo_wait_us / kMsUsOf);
+  out["QUEEN_S3_DISCOVERY_INTERVAL_MS"] = std::to_string(node.discovery_interval_us / kUsPerMs);
+  out["QUEEN_S3_SAFE_GUARD_MS"] = std::to_string(node.safe_guard_us / kUsPerMs);
+  out["QUEEN_S3_LEASE_TTL_MS"] = fmt::format(" {} ", node.lease_ttl_us / kUsPerMs);
+  out["QUEEN_S3_REDO_WAIT_MS"] = std::to_string(node.redo_wait_us / kUsPerMs);
   out["QUEEN_S3_CHECKPOINT_EVERY"] = std::to_string(node.checkpoint_every);
-  out["QUEEN_S3_SHUTDOWN_GRACE_MS"] = std::to_string(node.shutdown_grace_us / kMsUsOf);
+  out["QUEEN_S3_SHUTDOWN_GRACE_MS"] = std::to_string(node.shutdown_grace_us / kUsPerMs);
   out["HOSTNAME"] = "sim";
   const auto& unit = *wanted.environment;
   out["QUEEN_S3_QUEUES"] = unit.all_queues ? "*" : fmt::format("{}", fmt::join(unit.queues, " , "));
@@ -66,15 +66,15 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   out["QUEEN_S3_SECRET_KEY"] = unit.secret_key;
   out["QUEEN_S3_PREFIX"] = "/" + unit.prefix + "/";
   out["QUEEN_S3_PATH_STYLE"] = unit.path_style ? "yes" : "";
-  out["QUEEN_S3_SSE"] = word_of(unit.sse);
+  out["QUEEN_S3_SSE"] = setting_text(unit.sse);
   out["QUEEN_S3_SSE_KMS_KEY_ID"] = unit.sse_kms_key_id;
   out["QUEEN_S3_FORMAT"] = lake::name_of(unit.kind.format);
   const bool parquet = unit.kind.format == lake::Format::parquet;
   out[parquet ? "QUEEN_S3_PARQUET_CODEC" : "QUEEN_S3_COMPRESSION"] = lake::name_of(unit.kind.codec);
   out["QUEEN_S3_LAYOUT"] = unit.layout == sink::Layout::merged ? "merged" : "per-partition";
-  out["QUEEN_S3_ALIGN"] = word_of(unit.align);
+  out["QUEEN_S3_ALIGN"] = setting_text(unit.align);
   out["QUEEN_S3_START"] = unit.start == sink::StartFrom::earliest ? "earliest" : "now";
-  out["QUEEN_S3_MAX_WINDOW_MS"] = std::to_string(unit.max_window_us / kMsUsOf);
+  out["QUEEN_S3_MAX_WINDOW_MS"] = std::to_string(unit.max_window_us / kUsPerMs);
   out["QUEEN_S3_SINK"] = unit.sink;
   return out;
 }
@@ -106,33 +106,34 @@ bool same(const sink::NodeSettings& one, const sink::NodeSettings& other) {
          one.redo_wait_us == other.redo_wait_us && one.instance == other.instance;
 }
 
-void expect_refused(Story& story, Variables variables, const Mistake& mistake) {
+void expect_rejected(Trace& trace, Variables variables, const InvalidSetting& mistake) {
   variables[mistake.name] = mistake.value;
   const auto settings = read(variables);
-  const bool told = !settings && settings.error().what.find(mistake.name) != std::string::npos &&
-                    settings.error().what.find(kSecret) == std::string::npos;
-  if (!told)
-    story.violate("mistakes in settings are refused", "{}={}: {}", mistake.name, mistake.value,
-                  settings ? "taken" : settings.error().what);
+  const bool reported = !settings && settings.error().what.find(mistake.name) != std::string::npos &&
+                        settings.error().what.find(kSecret) == std::string::npos;
+  if (!reported)
+    trace.violate("invalid settings are rejected", "{}={}: {}", mistake.name, mistake.value,
+                  settings ? "accepted" : settings.error().what);
 }
 
 }  // namespace
 
-sink::SinkSettings through_variables(Story& story, const sink::SinkSettings& wanted, std::uint64_t mistake) {
-  sink::SinkSettings asked = wanted;
-  asked.environment->secret_key = kSecret;
-  const Variables variables = variables_of(asked);
+sink::SinkSettings round_trip_settings(Trace& trace, const sink::SinkSettings& wanted,
+                                       std::uint64_t mistake) {
+  sink::SinkSettings requested = wanted;
+  requested.environment->secret_key = kSecret;
+  const Variables variables = variables_of(requested);
   auto settings = read(variables);
-  if (!settings || !settings->environment || !same(*settings->environment, *asked.environment) ||
-      !same(settings->node, asked.node)) {
-    story.violate("settings are as written", "{}",
+  if (!settings || !settings->environment || !same(*settings->environment, *requested.environment) ||
+      !same(settings->node, requested.node)) {
+    trace.violate("settings round-trip", "{}",
                   settings ? sink::start_line(*settings->environment, settings->node, "t", "0")
                            : settings.error().what);
     return wanted;
   }
   if (sink::start_line(*settings->environment, settings->node, "t", "0").find(kSecret) != std::string::npos)
-    story.violate("settings are as written", "the start line holds the secret key");
-  if (mistake != 0) expect_refused(story, variables, kMistakes[mistake % kMistakes.size()]);
+    trace.violate("settings round-trip", "the start line holds the secret key");
+  if (mistake != 0) expect_rejected(trace, variables, kInvalidSettings[mistake % kInvalidSettings.size()]);
   settings->environment->target_bytes = wanted.environment->target_bytes;
   settings->node.memory_bytes = wanted.node.memory_bytes;
   return *settings;

@@ -1,4 +1,4 @@
-// The settings of a sink as an operator writes them: every plan goes through the variables and their reader.
+// Round-trips the sink's settings through environment variables and their parser.
 #pragma once
 
 #include "sim/runtime/trace.h"
@@ -6,9 +6,8 @@
 
 namespace queen::sim {
 
-// What the node makes of the variables that say `wanted`; sizes finer than the variables can say are those of
-// `wanted`. A setting that comes back as another is a violation, and so is a mistake that is not refused:
-// `mistake` picks one of some, 0 none.
-sink::SinkSettings through_variables(Story& story, const sink::SinkSettings& wanted, std::uint64_t mistake);
+// Returns `wanted` formatted and parsed again; a difference is a violation. Byte sizes bypass the parser,
+// whose units are too coarse. A nonzero `mistake` selects an invalid setting that must be rejected.
+sink::SinkSettings round_trip_settings(Trace& trace, const sink::SinkSettings& wanted, std::uint64_t mistake);
 
 }  // namespace queen::sim

@@ -12,7 +12,7 @@ using store::EphemeralRow;
 using store::QuotaKind;
 using store::QuotaRow;
 
-constexpr const char* kOtherTenant = "00000000-0000-0000-0000-0000000000aa";  // whom no quota hinders
+constexpr const char* kOtherTenant = "00000000-0000-0000-0000-0000000000aa";  // has no traffic
 constexpr const char* kTraceQueue = "traced";
 constexpr std::size_t kTracesMax = 1000;
 
@@ -20,54 +20,55 @@ struct TraceSent {
   store::TraceRow row;
   std::string transaction_id;
   std::optional<Pid> pid;
-  std::optional<std::int64_t> before_us;  // log time before the call that was answered
+  std::optional<std::int64_t> before_us;  // log time before the call; set once acknowledged
 };
 
-class Desk final : public Workload {
+class AdminWorkload final : public Workload {
  public:
-  Desk(Scene& scene, DeskPlan plan) : scene_(scene), plan_(plan), tasks_(scene.clients.lane) {}
+  AdminWorkload(Harness& harness, AdminPlan plan)
+      : harness_(harness), plan_(plan), tasks_(harness.clients.lane) {}
 
-  std::string_view name() const override { return "desk"; }
+  std::string_view name() const override { return "admin"; }
   void start() override;
   bool ended() const override { return tasks_.ended(); }
   void check() override;
 
  private:
-  Task<void> use(Client& client);
+  Task<void> run_client(Client& client);
   Task<void> set_flag(Client& client);
   Task<void> set_quota(Client& client);
   Task<void> declare(Client& client);
-  Task<void> trace(Client& client);
+  Task<void> add_trace(Client& client);
   Task<std::optional<Pid>> traced_partition(Client& client);
   void check_traces();
   void check_trace(const broker::TraceEvent& seen, std::map<std::string, TraceSent>& missing);
   void unexplained(std::string_view what, const std::string& name) {
-    scene_.story.violate("the desk's rows are as answered", "{} {}", what, name);
+    harness_.trace.violate("admin rows match acknowledged writes", "{} {}", what, name);
   }
 
-  Scene& scene_;
-  DeskPlan plan_;
+  Harness& harness_;
+  AdminPlan plan_;
   Tasks tasks_;
   std::vector<std::unique_ptr<Client>> clients_;
   OneWriterModel<std::optional<Bytes>> flags_;
   OneWriterModel<std::optional<QuotaRow>> quotas_;
-  OneWriterModel<std::optional<EphemeralRow>> declared_;  // without its time
+  OneWriterModel<std::optional<EphemeralRow>> declared_;  // without the creation time
   std::map<std::string, TraceSent> traces_;               // by id
   std::optional<Pid> pid_;
-  std::uint64_t numbers_ = 0;
+  std::uint64_t sequence_ = 0;
 };
 
-void Desk::start() {
+void AdminWorkload::start() {
   for (std::int64_t i = 0; i < plan_.clients; ++i) {
-    clients_.push_back(scene_.new_client());
-    tasks_.start(use(*clients_.back()));
+    clients_.push_back(harness_.new_client());
+    tasks_.start(run_client(*clients_.back()));
   }
 }
 
-Task<void> Desk::use(Client& client) {
+Task<void> AdminWorkload::run_client(Client& client) {
   Rng& rng = client.rng();
-  for (std::int64_t i = 0; i < plan_.calls && !scene_.quiet && !scene_.story.failed(); ++i) {
-    ++scene_.calls;
+  for (std::int64_t i = 0; i < plan_.calls && !harness_.quiet && !harness_.trace.failed(); ++i) {
+    ++harness_.calls;
     switch (rng.below(6)) {
       case 0:
         co_await set_flag(client);
@@ -79,89 +80,90 @@ Task<void> Desk::use(Client& client) {
         co_await declare(client);
         break;
       default:
-        co_await trace(client);
+        co_await add_trace(client);
         break;
     }
     co_await client.sleep(rng.between(0, plan_.pause_us_max));
   }
 }
 
-// Notes in `book` what came of a call that sets `name` to `row`.
-template <class Book, class Row, class Outcome>
-void note(Book& book, const std::string& name, const Row& row, const std::optional<Said<Outcome>>& said) {
-  if (said && !said->code.empty()) return;
-  if (said)
-    book.answered(name, row);
+// Records the result of a call that sets `name` to `row`.
+template <class Model, class Row, class Outcome>
+void record_response(Model& model, const std::string& name, const Row& row,
+                     const std::optional<CallResult<Outcome>>& result) {
+  if (result && !result->code.empty()) return;
+  if (result)
+    model.completed(name, row);
   else
-    book.unknown(name, row);
+    model.unknown(name, row);
 }
 
-Task<void> Desk::set_flag(Client& client) {
+Task<void> AdminWorkload::set_flag(Client& client) {
   machine::FlagCommand body;
-  body.name = fmt::format("sim_{}_{}", client.end(), client.rng().below(2));
-  if (client.rng().chance(70)) body.value = std::to_string(++numbers_);
+  body.name = fmt::format("sim_{}_{}", client.endpoint(), client.rng().below(2));
+  if (client.rng().chance(70)) body.value = std::to_string(++sequence_);
   const machine::FlagCommand sent = body;
-  const auto said = co_await submit<machine::Nothing>(client, std::move(body), kCallTimeoutUs);
-  note(flags_, sent.name, sent.value, said);
+  const auto result = co_await submit<machine::Nothing>(client, std::move(body), kCallTimeoutUs);
+  record_response(flags_, sent.name, sent.value, result);
 }
 
-Task<void> Desk::set_quota(Client& client) {
+Task<void> AdminWorkload::set_quota(Client& client) {
   Rng& rng = client.rng();
   machine::QuotaCommand body;
   body.kind = rng.pick({QuotaKind::kv, QuotaKind::ephemeral, QuotaKind::streams});
-  // The last digit is the client's, so that each row has one writer.
-  body.tenant = std::string(kOtherTenant).substr(0, 34) + fmt::format("{:02x}", client.end() % 256);
+  // The last byte identifies the client, so that each row has one writer.
+  body.tenant = std::string(kOtherTenant).substr(0, 34) + fmt::format("{:02x}", client.endpoint() % 256);
   if (rng.chance(70)) {
     QuotaRow row;
     row.enabled = rng.chance(50);
     row.max_rows = static_cast<std::int64_t>(rng.below(1000));
-    row.max_queries = static_cast<std::int64_t>(++numbers_);
+    row.max_queries = static_cast<std::int64_t>(++sequence_);
     body.row = row;
   }
   const machine::QuotaCommand sent = body;
-  const auto said = co_await submit<machine::Nothing>(client, std::move(body), kCallTimeoutUs);
-  note(quotas_, fmt::format("{} {}", static_cast<int>(sent.kind), sent.tenant), sent.row, said);
+  const auto result = co_await submit<machine::Nothing>(client, std::move(body), kCallTimeoutUs);
+  record_response(quotas_, fmt::format("{} {}", static_cast<int>(sent.kind), sent.tenant), sent.row, result);
 }
 
-Task<void> Desk::declare(Client& client) {
+Task<void> AdminWorkload::declare(Client& client) {
   Rng& rng = client.rng();
-  const std::string queue = fmt::format("memory{}_{}", client.end(), rng.below(2));
+  const std::string queue = fmt::format("memory{}_{}", client.endpoint(), rng.below(2));
   if (rng.chance(30)) {
     machine::EphemeralDeleteCommand body;
     body.queue = queue;
-    const auto said =
+    const auto result =
         co_await submit<machine::EphemeralDeleteOutcome>(client, std::move(body), kCallTimeoutUs);
-    note(declared_, queue, std::optional<EphemeralRow>(), said);
+    record_response(declared_, queue, std::optional<EphemeralRow>(), result);
     co_return;
   }
   machine::EphemeralConfigureCommand body;
   body.queue = queue;
-  body.row.max_length = static_cast<std::int64_t>(++numbers_);
+  body.row.max_length = static_cast<std::int64_t>(++sequence_);
   body.row.ttl_seconds = static_cast<std::int64_t>(rng.below(100));
   const std::optional<EphemeralRow> sent = body.row;
-  const auto said =
+  const auto result =
       co_await submit<machine::EphemeralConfigureOutcome>(client, std::move(body), kCallTimeoutUs);
-  note(declared_, queue, sent, said);
+  record_response(declared_, queue, sent, result);
 }
 
-// Of a queue of its own. Nothing: no answer.
-Task<std::optional<Pid>> Desk::traced_partition(Client& client) {
+// Creates a partition in a dedicated queue. Returns nullopt on failure.
+Task<std::optional<Pid>> AdminWorkload::traced_partition(Client& client) {
   if (pid_) co_return pid_;
-  scene_.ledger.set_rules(kTraceQueue, {});
+  harness_.messages.set_rules(kTraceQueue, {});
   const PartitionName where{kTraceQueue, "p"};
   Batches batches;
-  batches.emplace_back(where, std::vector{fmt::format("{}/p/{}", kTraceQueue, ++numbers_)});
-  const bool pushed = co_await push_known(scene_, client, std::move(batches));
-  if (!pushed || !scene_.node.up() || scene_.node.dark()) co_return std::nullopt;
-  const std::array<broker::ChangedEntry, 1> ask = {{{kTraceQueue, std::nullopt, "", 10}}};
-  auto& broker = scene_.node.broker();
-  const auto changed = broker.queries().changed(std::string(kDefaultTenant), ask);
+  batches.emplace_back(where, std::vector{fmt::format("{}/p/{}", kTraceQueue, ++sequence_)});
+  const bool pushed = co_await tracked_push(harness_, client, std::move(batches));
+  if (!pushed || !harness_.node.up() || harness_.node.powered_off()) co_return std::nullopt;
+  const std::array<broker::ChangedEntry, 1> request = {{{kTraceQueue, std::nullopt, "", 10}}};
+  auto& broker = harness_.node.broker();
+  const auto changed = broker.queries().changed(std::string(kDefaultTenant), request);
   for (const auto& partition : changed.entries.at(0).partitions)
     pid_ = broker.admin().traces().partition(std::string(kDefaultTenant), partition.id.str());
   co_return pid_;
 }
 
-Task<void> Desk::trace(Client& client) {
+Task<void> AdminWorkload::add_trace(Client& client) {
   Rng& rng = client.rng();
   TraceSent sent;
   if (rng.chance(60)) sent.pid = co_await traced_partition(client);
@@ -169,7 +171,7 @@ Task<void> Desk::trace(Client& client) {
   sent.row.id = client.uuid();
   sent.row.trace_id = client.uuid();
   sent.row.event_type = rng.pick<const char*>({"begin", "end", "error"});
-  sent.row.data = fmt::format(R"({{"n":{}}})", ++numbers_);
+  sent.row.data = fmt::format(R"({{"n":{}}})", ++sequence_);
   if (rng.chance(50)) sent.row.names.emplace_back("morning");
   if (rng.chance(50)) sent.row.names.emplace_back("evening");
   const std::string id = sent.row.id.str();
@@ -178,15 +180,16 @@ Task<void> Desk::trace(Client& client) {
   body.pid = sent.pid;
   body.transaction_id = sent.transaction_id;
   body.row = sent.row;
-  const auto said = co_await submit<machine::TraceOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (said && !said->code.empty()) traces_.erase(id);
-  if (!said || !said->code.empty()) co_return;
-  if (!said->outcome.stored) co_return scene_.story.violate("traces are as answered", "{} not stored", id);
-  traces_[id].before_us = said->before_us;
+  const auto result = co_await submit<machine::TraceOutcome>(client, std::move(body), kCallTimeoutUs);
+  if (result && !result->code.empty()) traces_.erase(id);
+  if (!result || !result->code.empty()) co_return;
+  if (!result->outcome.stored)
+    co_return harness_.trace.violate("traces match acknowledged writes", "{} not stored", id);
+  traces_[id].before_us = result->before_us;
 }
 
-void Desk::check() {
-  const auto& state = scene_.node.broker().queries().state();
+void AdminWorkload::check() {
+  const auto& state = harness_.node.broker().queries().state();
   for (const auto& name : flags_.names())
     if (!flags_.explains(name, state.flag(name))) unexplained("flag", name);
   for (const auto& name : quotas_.names()) {
@@ -203,9 +206,9 @@ void Desk::check() {
   check_traces();
 }
 
-// What was answered is there under each of its names until it is old enough, and nothing else is.
-void Desk::check_traces() {
-  const auto& traces = scene_.node.broker().admin().traces();
+// Acknowledged traces must be listed under each of their names until they expire. Unsent ones must not be.
+void AdminWorkload::check_traces() {
+  const auto& traces = harness_.node.broker().admin().traces();
   const std::string tenant(kDefaultTenant);
   for (const char* name : {"morning", "evening"}) {
     std::map<std::string, TraceSent> missing;
@@ -214,10 +217,10 @@ void Desk::check_traces() {
         missing[id] = sent;
     for (const auto& event : traces.by_name(tenant, name, {kTracesMax, 0}).events)
       check_trace(event, missing);
-    const std::int64_t old = scene_.node.safe_time_us() - plan_.trace_retention_us;
+    const std::int64_t old = harness_.node.safe_time_us() - plan_.trace_retention_us;
     for (const auto& [id, sent] : missing)
       if (sent.before_us && *sent.before_us > old)
-        return scene_.story.violate("traces are as answered", "{} named {} is gone", id, name);
+        return harness_.trace.violate("traces match acknowledged writes", "{} named {} is gone", id, name);
   }
   if (!pid_) return;
   for (int i = 0; i < 3; ++i) {
@@ -226,23 +229,23 @@ void Desk::check_traces() {
     for (const auto& event : page.events) check_trace(event, known);
   }
   if (traces.names(tenant, {kTracesMax, 0}).total > 2)
-    scene_.story.violate("traces are as answered", "names that nobody gave");
+    harness_.trace.violate("traces match acknowledged writes", "unexpected trace names");
 }
 
-void Desk::check_trace(const broker::TraceEvent& seen, std::map<std::string, TraceSent>& missing) {
+void AdminWorkload::check_trace(const broker::TraceEvent& seen, std::map<std::string, TraceSent>& missing) {
   const auto sent = missing.find(seen.row.id.str());
   store::TraceRow row = seen.row;
   row.created_at = 0;
   if (sent == missing.end() || sent->second.row != row || sent->second.pid != seen.pid ||
       sent->second.transaction_id != seen.transaction_id)
-    return scene_.story.violate("traces are as answered", "{} is not as sent", seen.row.id.str());
+    return harness_.trace.violate("traces match acknowledged writes", "{} is not as sent", seen.row.id.str());
   missing.erase(sent);
 }
 
 }  // namespace
 
-DeskPlan draw_desk(Rng& rng, bool small, bool /*encrypted*/) {
-  DeskPlan out;
+AdminPlan draw_admin(Rng& rng, bool small, bool /*encrypted*/) {
+  AdminPlan out;
   out.clients = rng.pick({1, 2});
   out.calls = small ? rng.pick({3, 6, 12}) : rng.pick({10, 40});
   out.pause_us_max = rng.pick({kMsUs, 50 * kMsUs, 300 * kMsUs});
@@ -250,8 +253,8 @@ DeskPlan draw_desk(Rng& rng, bool small, bool /*encrypted*/) {
   return out;
 }
 
-std::unique_ptr<Workload> make_desk(Scene& scene, DeskPlan plan) {
-  return std::make_unique<Desk>(scene, plan);
+std::unique_ptr<Workload> make_admin(Harness& harness, AdminPlan plan) {
+  return std::make_unique<AdminWorkload>(harness, plan);
 }
 
 }  // namespace queen::sim

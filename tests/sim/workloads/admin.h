@@ -1,17 +1,17 @@
-// What operators and tools do at a node's desk: switches, quotas, declarations of in-memory queues, traces.
+// Admin workload: flags, quotas, ephemeral queue declarations and message traces.
 #pragma once
 
 #include "sim/workloads/workload.h"
 
 namespace queen::sim {
 
-struct DeskPlan {
+struct AdminPlan {
   std::int64_t clients = 1, calls = 6;
   std::int64_t pause_us_max = 50 * kMsUs;
-  std::int64_t trace_retention_us = 7LL * 86'400 * kSecondUs;  // of the node
+  std::int64_t trace_retention_us = 7LL * 86'400 * kSecondUs;  // node setting
 };
-DeskPlan draw_desk(Rng& rng, bool small, bool encrypted);
+AdminPlan draw_admin(Rng& rng, bool small, bool encrypted);
 
-std::unique_ptr<Workload> make_desk(Scene& scene, DeskPlan plan);
+std::unique_ptr<Workload> make_admin(Harness& harness, AdminPlan plan);
 
 }  // namespace queen::sim

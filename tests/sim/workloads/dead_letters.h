@@ -1,12 +1,11 @@
-// Dead letters: messages that are failed on purpose, filed, sent back and deleted; and groups that are set
-// back and forth.
+// Dead-letter workload: fails messages, replays and deletes their dead letters, and seeks consumer groups.
 #pragma once
 
 #include "sim/workloads/workload.h"
 
 namespace queen::sim {
 
-struct LettersPlan {
+struct DeadLettersPlan {
   std::string queue = "sick";
   std::int64_t partitions = 2, groups = 1, consumers = 2;
   bool encrypted = false;
@@ -17,7 +16,7 @@ struct LettersPlan {
   std::int64_t pause_us_max = 200 * kMsUs;
 };
 
-LettersPlan draw_letters(Rng& rng, bool small, bool encrypted);
-std::unique_ptr<Workload> make_letters(Scene& scene, LettersPlan plan);
+DeadLettersPlan draw_dead_letters(Rng& rng, bool small, bool encrypted);
+std::unique_ptr<Workload> make_dead_letters(Harness& harness, DeadLettersPlan plan);
 
 }  // namespace queen::sim

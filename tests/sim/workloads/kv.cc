@@ -16,40 +16,40 @@ constexpr std::string_view kNamespace = "keys";
 constexpr std::uint32_t kRowsMax = 1000;
 constexpr int kLastReadsMax = 200;
 
-class Keys final : public Workload {
+class KvWorkload final : public Workload {
  public:
-  Keys(Scene& scene, KeysPlan plan)
-      : scene_(scene),
+  KvWorkload(Harness& harness, KvPlan plan)
+      : harness_(harness),
         plan_(plan),
-        tasks_(scene.clients.lane),
-        time_(scene.node, scene.world),
-        book_(scene.story, time_) {}
+        tasks_(harness.clients.lane),
+        time_(harness.node, harness.scheduler),
+        model_(harness.trace, time_) {}
 
-  std::string_view name() const override { return "keys"; }
+  std::string_view name() const override { return "kv"; }
   void start() override;
   bool ended() const override { return tasks_.ended(); }
   void drain() override;
   void check() override;
 
  private:
-  Task<void> use(Client& client);
+  Task<void> run_client(Client& client);
   Task<void> read_last(Client& client);
-  // False: it was not answered.
+  // Returns false on a timeout or error.
   Task<bool> call(Client& client, std::vector<KvOp> ops);
   std::vector<KvOp> draw_call(Client& client);
   KvOp draw_op(Client& client, const std::string& key);
   KvOp read_all() const;
-  void note(const std::vector<KvOp>& ops, const machine::KvOutcome& outcome);
-  void tell(Client& client, const std::vector<KvOp>& ops, const machine::KvOutcome& outcome);
+  void record_response(const std::vector<KvOp>& ops, const machine::KvOutcome& outcome);
+  void trace_call(Client& client, const std::vector<KvOp>& ops, const machine::KvOutcome& outcome);
   void draw_expiry(Rng& rng, KvOp& op);
 
-  Scene& scene_;
-  KeysPlan plan_;
+  Harness& harness_;
+  KvPlan plan_;
   Tasks tasks_;
   LogTime time_;
-  KvModel book_;
+  KvModel model_;
   std::vector<std::unique_ptr<Client>> clients_;
-  std::map<std::string, std::uint64_t> versions_;  // as somebody saw them last
+  std::map<std::string, std::uint64_t> versions_;  // last version observed per key
   std::uint64_t values_ = 0;
 };
 
@@ -57,18 +57,18 @@ std::string name_of(std::int64_t i) {
   return fmt::format("k/{}", i);
 }
 
-void Keys::start() {
+void KvWorkload::start() {
   for (std::int64_t i = 0; i < plan_.clients; ++i) {
-    clients_.push_back(scene_.new_client());
-    tasks_.start(use(*clients_.back()));
+    clients_.push_back(harness_.new_client());
+    tasks_.start(run_client(*clients_.back()));
   }
 }
 
-void Keys::draw_expiry(Rng& rng, KvOp& op) {
+void KvWorkload::draw_expiry(Rng& rng, KvOp& op) {
   if (rng.chance(40)) op.ttl_seconds = rng.pick({1, 1, 2, 4, 1000});
 }
 
-KvOp Keys::draw_op(Client& client, const std::string& key) {
+KvOp KvWorkload::draw_op(Client& client, const std::string& key) {
   Rng& rng = client.rng();
   KvOp op;
   op.ns = kNamespace;
@@ -87,7 +87,7 @@ KvOp Keys::draw_op(Client& client, const std::string& key) {
   return op;
 }
 
-KvOp Keys::read_all() const {
+KvOp KvWorkload::read_all() const {
   KvOp op;
   op.kind = Kind::get_many;
   op.ns = kNamespace;
@@ -95,7 +95,7 @@ KvOp Keys::read_all() const {
   return op;
 }
 
-std::vector<KvOp> Keys::draw_call(Client& client) {
+std::vector<KvOp> KvWorkload::draw_call(Client& client) {
   Rng& rng = client.rng();
   std::map<std::string, KvOp> ops;
   for (std::int64_t count = rng.pick({0, 1, 1, 1, 2, 3}); count > 0; --count) {
@@ -109,46 +109,45 @@ std::vector<KvOp> Keys::draw_call(Client& client) {
   return call;
 }
 
-Task<void> Keys::use(Client& client) {
-  for (std::int64_t i = 0; i < plan_.calls && !scene_.quiet && !scene_.story.failed(); ++i) {
+Task<void> KvWorkload::run_client(Client& client) {
+  for (std::int64_t i = 0; i < plan_.calls && !harness_.quiet && !harness_.trace.failed(); ++i) {
     std::vector<KvOp> ops = draw_call(client);
     co_await call(client, std::move(ops));
     co_await client.sleep(client.rng().between(0, plan_.pause_us_max));
   }
 }
 
-Task<bool> Keys::call(Client& client, std::vector<KvOp> ops) {
+Task<bool> KvWorkload::call(Client& client, std::vector<KvOp> ops) {
   machine::KvCommand body;
   body.ops = ops;
   time_.note(0);
-  const std::int64_t called = scene_.world.now_us(), stamp = time_.stamp_us();
-  ++scene_.calls;
-  const auto said = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
-  time_.note(said ? said->after_us : 0);
-  if (!said) {
-    client.story().note("client", "{} keys: no answer", client.end());
-    book_.unknown(ops, called, stamp);
+  const std::int64_t called = harness_.scheduler.now_us(), timestamp = time_.timestamp_us();
+  ++harness_.calls;
+  const auto result = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
+  time_.note(result ? result->after_us : 0);
+  if (!result) {
+    client.trace().note("client", "{} keys: no response", client.endpoint());
+    model_.unknown(ops, called, timestamp);
     co_return false;
   }
-  ++scene_.answers;
-  if (!said->code.empty()) co_return false;
-  tell(client, ops, said->outcome);
-  book_.answered(ops, said->outcome, called, scene_.world.now_us());
-  note(ops, said->outcome);
+  ++harness_.responses;
+  if (!result->code.empty()) co_return false;
+  trace_call(client, ops, result->outcome);
+  model_.completed(ops, result->outcome, called, harness_.scheduler.now_us());
+  record_response(ops, result->outcome);
   co_return true;
 }
 
-// For the story.
-void Keys::tell(Client& client, const std::vector<KvOp>& ops, const machine::KvOutcome& outcome) {
-  if (!client.story().keeps()) return;
+void KvWorkload::trace_call(Client& client, const std::vector<KvOp>& ops, const machine::KvOutcome& outcome) {
+  if (!client.trace().keeps()) return;
   static constexpr std::string_view kNames[] = {"get",         "getMany", "getPrefix", "put",
                                                 "putIfAbsent", "delete",  "incr",      "check"};
   if (outcome.failed_index)
-    client.story().note("client", "{} keys: {} lost, {}", client.end(), ops.at(*outcome.failed_index).key,
-                        outcome.failed_reason);
+    client.trace().note("client", "{} keys: {} lost, {}", client.endpoint(),
+                        ops.at(*outcome.failed_index).key, outcome.failed_reason);
   for (std::size_t i = 0; i < outcome.ops.size(); ++i) {
     const auto& row = outcome.ops[i].row;
-    client.story().note("client", "{} {} {}: {} {}, version {}, updated {}, expires {}", client.end(),
+    client.trace().note("client", "{} {} {}: {} {}, version {}, updated {}, expires {}", client.endpoint(),
                         kNames[static_cast<std::size_t>(ops[i].kind)], ops[i].key,
                         outcome.ops[i].applied ? "applied" : outcome.ops[i].reason, row ? row->value : "-",
                         row ? row->version : 0, row ? row->updated_at : 0,
@@ -156,47 +155,47 @@ void Keys::tell(Client& client, const std::vector<KvOp>& ops, const machine::KvO
   }
 }
 
-// What later conditions are about.
-void Keys::note(const std::vector<KvOp>& ops, const machine::KvOutcome& outcome) {
+// Remembers the observed versions for later conditional operations.
+void KvWorkload::record_response(const std::vector<KvOp>& ops, const machine::KvOutcome& outcome) {
   for (std::size_t i = 0; i < outcome.ops.size(); ++i) {
     if (outcome.ops[i].row) versions_[ops[i].key] = outcome.ops[i].row->version;
     for (const auto& row : outcome.ops[i].rows) versions_[row.key] = row.version;
   }
 }
 
-void Keys::drain() {
-  clients_.push_back(scene_.new_client());
+void KvWorkload::drain() {
+  clients_.push_back(harness_.new_client());
   tasks_.start(read_last(*clients_.back()));
 }
 
-// Behind every call that was given up while it was under way.
-Task<void> Keys::read_last(Client& client) {
+// Reads all keys once no timed-out request can still be in flight.
+Task<void> KvWorkload::read_last(Client& client) {
   co_await client.sleep(kLateUs + kSecondUs);
   for (int tries = 0; tries < kLastReadsMax; ++tries) {
     std::vector<KvOp> ops{read_all()};
-    const bool answered = co_await call(client, std::move(ops));
-    if (answered) co_return;
+    const bool completed = co_await call(client, std::move(ops));
+    if (completed) co_return;
     co_await client.sleep(100 * kMsUs);
   }
-  scene_.story.violate("progress", "keys cannot be read");
+  harness_.trace.violate("progress", "keys cannot be read");
 }
 
-void Keys::check() {
+void KvWorkload::check() {
   broker::KvListQuery query;
   query.ns = kNamespace;
   query.limit = kRowsMax;
   query.include_expired = true;
-  const broker::KvReads reads(scene_.node.broker().queries().state());
+  const broker::KvReads reads(harness_.node.broker().queries().state());
   std::map<std::string, machine::KvFound> rows;
   for (const auto& one : reads.list(std::string(kDefaultTenant), query, 0).rows)
     rows[one.key] = {one.key, one.row.value, one.row.version, one.row.expires_at, one.row.updated};
-  book_.check(rows, scene_.node.safe_time_us());
+  model_.check(rows, harness_.node.safe_time_us());
 }
 
 }  // namespace
 
-KeysPlan draw_keys(Rng& rng, bool small, bool /*encrypted*/) {
-  KeysPlan out;
+KvPlan draw_kv(Rng& rng, bool small, bool /*encrypted*/) {
+  KvPlan out;
   out.clients = rng.pick({2, 3, 4});
   out.keys = rng.pick({1, 2, 4});
   out.calls = small ? rng.pick({3, 6, 10}) : rng.pick({10, 30, 60});
@@ -204,8 +203,8 @@ KeysPlan draw_keys(Rng& rng, bool small, bool /*encrypted*/) {
   return out;
 }
 
-std::unique_ptr<Workload> make_keys(Scene& scene, KeysPlan plan) {
-  return std::make_unique<Keys>(scene, plan);
+std::unique_ptr<Workload> make_kv(Harness& harness, KvPlan plan) {
+  return std::make_unique<KvWorkload>(harness, plan);
 }
 
 }  // namespace queen::sim

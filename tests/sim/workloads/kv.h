@@ -1,18 +1,18 @@
-// Keys and values: clients on a few keys, whose answers some order of their calls must explain.
+// KV workload. Clients contend for a few keys, and the history of each key must be linearizable.
 #pragma once
 
 #include "sim/workloads/workload.h"
 
 namespace queen::sim {
 
-struct KeysPlan {
+struct KvPlan {
   std::int64_t clients = 3;
   std::int64_t keys = 2;
-  std::int64_t calls = 10;  // of each client
+  std::int64_t calls = 10;  // per client
   std::int64_t pause_us_max = 200 * kMsUs;
 };
 
-KeysPlan draw_keys(Rng& rng, bool small, bool encrypted);
-std::unique_ptr<Workload> make_keys(Scene& scene, KeysPlan plan);
+KvPlan draw_kv(Rng& rng, bool small, bool encrypted);
+std::unique_ptr<Workload> make_kv(Harness& harness, KvPlan plan);
 
 }  // namespace queen::sim

@@ -18,8 +18,8 @@ namespace {
 constexpr std::int64_t kLakeCallTimeoutUs = 5 * kSecondUs;
 constexpr std::int64_t kLakePollUs = 700 * kMsUs;
 
-// What the status said of a queue at some moment.
-struct StatusSeen {
+// One sample of a queue's sink status.
+struct StatusSample {
   std::int64_t complete_through = 0;
   std::int64_t committed_to = 0;  // end of the last window that this node knew of
 };
@@ -32,13 +32,14 @@ std::optional<std::int64_t> time_field(std::string_view json, std::string_view n
   return parse_iso_micros(json.substr(from, json.find('"', from) - from));
 }
 
-class Lake final : public Workload {
+class LakeWorkload final : public Workload {
  public:
-  Lake(Scene& scene, LakePlan plan) : scene_(scene), plan_(std::move(plan)), tasks_(scene.clients.lane) {}
-  // The node outlives it.
-  ~Lake() override {
-    scene_.story.on_line = nullptr;
-    scene_.node.sink_ways() = {};
+  LakeWorkload(Harness& harness, LakePlan plan)
+      : harness_(harness), plan_(std::move(plan)), tasks_(harness.clients.lane) {}
+  // Removes the callbacks, because the node outlives this workload.
+  ~LakeWorkload() override {
+    harness_.trace.on_line = nullptr;
+    harness_.node.sink_port() = {};
   }
 
   std::string_view name() const override { return "lake"; }
@@ -53,108 +54,112 @@ class Lake final : public Workload {
   Task<void> wait_for_bucket(Client& client);
   Task<std::optional<sink::Committed>> pointer(Client& client, const std::string& queue);
   bool reached(const std::string& queue, const std::optional<sink::Committed>& pointer) const;
-  void look_at_status();
-  void look_at(const std::string& status);
+  void sample_status();
+  void record_status(const std::string& status);
   void read_pointers();
   void on_put(const std::string& key, const Bytes& body);
   std::optional<store::KvRow> first_row(const std::string& prefix);
-  void add_coverage(const std::string& queue, LakeQuestion& question);
-  void check_deleted_pushes(const LakeQuestion& question);
+  void add_coverage(const std::string& queue, LakeCheckInput& input);
+  void check_deleted_pushes(const LakeCheckInput& input);
   void read_logs();
-  void add_uploads(const std::string& queue, LakeQuestion& question);
-  bool is_reborn(const std::string& queue) const { return plan_.reborn && plan_.reborn->queue == queue; }
+  void add_uploads(const std::string& queue, LakeCheckInput& input);
+  bool is_recreated(const std::string& queue) const {
+    return plan_.recreate && plan_.recreate->queue == queue;
+  }
   void check_queue(const std::string& queue);
   void check_lag(const std::string& queue);
-  PartitionLife life_of(const PartitionName& where, const PartitionRead& log) const;
+  PartitionIncarnation incarnation_of(const PartitionName& where, const PartitionRead& log) const;
   sink::LakePath path(const std::string& queue) const {
     return {unit().prefix, std::string(kDefaultTenant), queue};
   }
 
-  Scene& scene_;
+  Harness& harness_;
   LakePlan plan_;
   Tasks tasks_;
   std::unique_ptr<Client> watcher_;
   std::map<std::string, sink::Committed> pointers_;
-  std::map<std::string, std::vector<StatusSeen>> seen_;
+  std::map<std::string, std::vector<StatusSample>> seen_;
   std::map<PartitionName, std::int64_t> created_at_;
   std::map<PartitionName, PartitionRead> logs_;
-  PastLives past_;            // of the queue that is made again
-  std::vector<Uuid> living_;  // its partitions
+  DeletedPartitions deleted_;  // deleted partitions of the recreated queue
+  std::vector<Uuid> living_;   // its current partitions
 };
 
-void Lake::start() {
-  scene_.bucket.on_put = [this](const std::string& key, const Bytes& body) { on_put(key, body); };
-  scene_.story.on_line = [this](std::string_view event, std::span<const LogField>) {
-    if (event == "redo_waits") scene_.sink_figures.redo_waited = 1;
+void LakeWorkload::start() {
+  harness_.bucket.on_put = [this](const std::string& key, const Bytes& body) { on_put(key, body); };
+  harness_.trace.on_line = [this](std::string_view event, std::span<const LogField>) {
+    if (event == "redo_waits") harness_.sink_scenarios.redo_waited = 1;
   };
-  scene_.node.sink_ways().on_row = [this](const auto& queue, const auto& row) {
-    if (is_reborn(queue)) past_.named(row);
+  harness_.node.sink_port().on_row = [this](const auto& queue, const auto& row) {
+    if (is_recreated(queue)) deleted_.discovered(row);
   };
-  scene_.node.sink_ways().on_read = [this](const auto& queue, const auto& partition, const auto& entry) {
-    scene_.story.note("sink", "read {}/{}: {} records of [{}, {}) {}", queue, partition, entry.records.size(),
-                      entry.log_start, entry.high_watermark, entry.deferred ? "deferred" : entry.error);
-    if (is_reborn(queue)) return past_.read(partition, entry);
+  harness_.node.sink_port().on_read = [this](const auto& queue, const auto& partition, const auto& entry) {
+    harness_.trace.note("sink", "read {}/{}: {} records of [{}, {}) {}", queue, partition,
+                        entry.records.size(), entry.log_start, entry.high_watermark,
+                        entry.deferred ? "deferred" : entry.error);
+    if (is_recreated(queue)) return deleted_.read(partition, entry);
     if (std::ranges::count(unit().queues, queue) == 0) return;
     for (const sink::RecordView record : entry.records)
-      scene_.ledger.seen({queue, partition}, {record.offset, record.ts, std::string(record.transaction_id),
-                                              payload_of(record.transaction_id)});
+      harness_.messages.seen(
+          {queue, partition},
+          {record.offset, record.ts, std::string(record.transaction_id), payload_of(record.transaction_id)});
   };
-  watcher_ = scene_.new_client();
+  watcher_ = harness_.new_client();
   tasks_.start(watch(*watcher_));
 }
 
-std::optional<store::KvRow> Lake::first_row(const std::string& prefix) {
+std::optional<store::KvRow> LakeWorkload::first_row(const std::string& prefix) {
   const broker::KvListQuery query{
       .ns = std::string(sink::kKvNamespace), .prefix = prefix, .after = "", .limit = 1};
   const auto page =
-      broker::KvReads(scene_.node.broker().queries().state()).list(std::string(kDefaultTenant), query, 0);
+      broker::KvReads(harness_.node.broker().queries().state()).list(std::string(kDefaultTenant), query, 0);
   if (page.rows.empty()) return std::nullopt;
   return page.rows.front().row;
 }
 
-// After a check of the ledger, which knows all queues but the one that is made again.
-void Lake::read_logs() {
-  logs_ = scene_.ledger.logs();
+// Requires MessageModel::check(), which reads every queue except the recreated one.
+void LakeWorkload::read_logs() {
+  logs_ = harness_.messages.logs();
   living_.clear();
   for (const auto& queue : unit().queues) {
     const broker::ChangedEntry all{queue, std::nullopt, "", 1000};
-    const auto answer = scene_.node.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
-    for (const auto& partition : answer.entries.at(0).partitions) {
+    const auto response = harness_.node.broker().queries().changed(std::string(kDefaultTenant), {&all, 1});
+    for (const auto& partition : response.entries.at(0).partitions) {
       const PartitionName where{queue, partition.name};
       created_at_[where] = partition.created_at;
-      if (!is_reborn(queue)) continue;
-      logs_[where] = scene_.ledger.read(scene_.node, where).value_or(PartitionRead{});
+      if (!is_recreated(queue)) continue;
+      logs_[where] = harness_.messages.read(harness_.node, where).value_or(PartitionRead{});
       living_.push_back(partition.id);
     }
   }
 }
 
-// A window that is written ends below what this node had applied, less the guard.
-void Lake::on_put(const std::string& key, const Bytes& body) {
-  if (key.find("/windows/") == std::string::npos || !scene_.node.up()) return;
+// An uploaded window must end no later than the applied log time minus the safety guard.
+void LakeWorkload::on_put(const std::string& key, const Bytes& body) {
+  if (key.find("/windows/") == std::string::npos || !harness_.node.up()) return;
   const auto manifest = sink::parse_manifest(body);
-  if (!manifest) return scene_.story.violate("manifests can be read", "{}: {}", key, manifest.error().what);
-  scene_.story.note("bucket", "{}: [{}, {}), {} records", key, manifest->bounds.t_start,
-                    manifest->bounds.t_end, manifest->records);
-  const std::int64_t safe = scene_.node.safe_time_us() - plan_.sink->node.safe_guard_us;
+  if (!manifest) return harness_.trace.violate("manifests can be read", "{}: {}", key, manifest.error().what);
+  harness_.trace.note("bucket", "{}: [{}, {}), {} records", key, manifest->bounds.t_start,
+                      manifest->bounds.t_end, manifest->records);
+  const std::int64_t safe = harness_.node.safe_time_us() - plan_.sink->node.safe_guard_us;
   if (manifest->bounds.t_end > safe)
-    scene_.story.violate("no window above safe time", "{}: ends at {}, {} was safe", key,
-                         manifest->bounds.t_end, safe);
+    harness_.trace.violate("no window above safe time", "{}: ends at {}, {} was safe", key,
+                           manifest->bounds.t_end, safe);
 }
 
-Task<void> Lake::watch(Client& client) {
-  while (!scene_.quiet && !scene_.story.failed()) {
-    look_at_status();
+Task<void> LakeWorkload::watch(Client& client) {
+  while (!harness_.quiet && !harness_.trace.failed()) {
+    sample_status();
     co_await client.sleep(kLakePollUs);
   }
 }
 
-void Lake::look_at_status() {
-  for (std::size_t i = 0; scene_.node.up() && i < scene_.node.sinks(); ++i)
-    look_at(scene_.node.sink_status(i));
+void LakeWorkload::sample_status() {
+  for (std::size_t i = 0; harness_.node.up() && i < harness_.node.sinks(); ++i)
+    record_status(harness_.node.sink_status(i));
 }
 
-void Lake::look_at(const std::string& status) {
+void LakeWorkload::record_status(const std::string& status) {
   for (const auto& queue : unit().queues) {
     const std::size_t at = status.find(fmt::format("{{\"name\":\"{}\"", queue));
     if (at == std::string::npos) continue;
@@ -164,169 +169,174 @@ void Lake::look_at(const std::string& status) {
   }
 }
 
-Task<std::optional<sink::Committed>> Lake::pointer(Client& client, const std::string& queue) {
+Task<std::optional<sink::Committed>> LakeWorkload::pointer(Client& client, const std::string& queue) {
   machine::KvCommand body;
   machine::KvOp get;
   get.ns = "queen-s3";
   get.key = sink::committed_key(unit().sink, queue);
   body.ops.push_back(std::move(get));
-  const auto said = co_await submit<machine::KvOutcome>(client, std::move(body), kLakeCallTimeoutUs);
-  if (!said || !said->code.empty() || said->outcome.ops.empty() || !said->outcome.ops[0].row)
+  const auto result = co_await submit<machine::KvOutcome>(client, std::move(body), kLakeCallTimeoutUs);
+  if (!result || !result->code.empty() || result->outcome.ops.empty() || !result->outcome.ops[0].row)
     co_return std::nullopt;
-  const auto committed = sink::parse_committed(said->outcome.ops[0].row->value);
+  const auto committed = sink::parse_committed(result->outcome.ops[0].row->value);
   if (!committed) {
-    scene_.story.violate("the commit pointer can be read", "{}: {}", queue, committed.error().what);
+    harness_.trace.violate("the commit pointer can be read", "{}: {}", queue, committed.error().what);
     co_return std::nullopt;
   }
   co_return *committed;
 }
 
-bool Lake::reached(const std::string& queue, const std::optional<sink::Committed>& pointer) const {
+bool LakeWorkload::reached(const std::string& queue, const std::optional<sink::Committed>& pointer) const {
   std::int64_t last = INT64_MIN;
   for (const auto& [where, log] : logs_)
     if (where.queue == queue && !log.records.empty()) last = std::max(last, log.records.back().ts_us);
   if (last == INT64_MIN) return true;
   if (unit().start == sink::StartFrom::latest && !pointer)
-    return true;  // what there is may be too old for it
+    return true;  // the records may predate the sink's start
   if (pointer && pointer->t_end > last) return true;
-  // Retention was faster, and nothing is left to commit.
+  // Retention may have removed the records first, leaving nothing to commit.
   const auto seen = seen_.find(queue);
   return !plan_.retained_queues.contains(queue) && seen != seen_.end() &&
          seen->second.back().complete_through > last;
 }
 
-void Lake::drain() {
-  scene_.ledger.check(scene_.node);
+void LakeWorkload::drain() {
+  harness_.messages.check(harness_.node);
   read_logs();
   tasks_.start(wait_for_bucket(*watcher_));
 }
 
-Task<void> Lake::wait_for_bucket(Client& client) {
+Task<void> LakeWorkload::wait_for_bucket(Client& client) {
   for (const auto& queue : unit().queues) {
-    while (!scene_.story.failed()) {
+    while (!harness_.trace.failed()) {
       const auto committed = co_await pointer(client, queue);
       if (committed) pointers_[queue] = *committed;
-      if (reached(queue, committed) && scene_.node.up() &&
+      if (reached(queue, committed) && harness_.node.up() &&
           !first_row(machine::tombstone_prefix(unit().sink, queue)))
         break;
-      look_at_status();
+      sample_status();
       co_await client.sleep(kLakePollUs);
     }
   }
 }
 
-PartitionLife Lake::life_of(const PartitionName& where, const PartitionRead& log) const {
-  PartitionLife life{where.partition, {}};
+PartitionIncarnation LakeWorkload::incarnation_of(const PartitionName& where,
+                                                  const PartitionRead& log) const {
+  PartitionIncarnation incarnation{where.partition, {}};
   if (const auto created = created_at_.find(where); created != created_at_.end())
-    life.created_at = created->second;
-  // A push whose answer was lost may have left the log unread.
-  while (life.records.size() < log.log_start)
-    life.records.push_back({life.records.size(), INT64_MAX, "", "", Fate::lost_maybe, false});
-  for (const auto& gone : scene_.ledger.gone(where, log.log_start)) {
+    incarnation.created_at = created->second;
+  // Retention may have removed an unacknowledged push that nobody read.
+  while (incarnation.records.size() < log.log_start)
+    incarnation.records.push_back(
+        {incarnation.records.size(), INT64_MAX, "", "", RecordState::lost_maybe, false});
+  for (const auto& gone : harness_.messages.gone(where, log.log_start)) {
     // The hold does not keep what `latest` has skipped.
-    const bool may_be_old = !gone.stamp_known && unit().start == sink::StartFrom::latest;
+    const bool may_be_old = !gone.timestamp_known && unit().start == sink::StartFrom::latest;
     const bool held = plan_.held_queues.contains(where.queue) && !may_be_old;
-    life.records.at(gone.offset) = {
-        gone.offset,     gone.ts_us, gone.transaction_id, gone.payload, held ? Fate::kept : Fate::lost_maybe,
-        gone.stamp_known};
+    incarnation.records.at(gone.offset) = {gone.offset,
+                                           gone.ts_us,
+                                           gone.transaction_id,
+                                           gone.payload,
+                                           held ? RecordState::kept : RecordState::lost_maybe,
+                                           gone.timestamp_known};
   }
   for (const auto& record : log.records)
-    life.records.push_back({record.offset, record.ts_us, record.transaction_id, record.payload, Fate::kept});
-  return life;
+    incarnation.records.push_back(
+        {record.offset, record.ts_us, record.transaction_id, record.payload, RecordState::kept});
+  return incarnation;
 }
 
-void Lake::add_uploads(const std::string& queue, LakeQuestion& question) {
+void LakeWorkload::add_uploads(const std::string& queue, LakeCheckInput& input) {
   const std::string name = fmt::format("/tenant={}/queue={}/", kDefaultTenant, queue);
-  for (const auto& put : scene_.bucket.puts())
-    if (put.key.find(name) != std::string::npos)
-      question.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
+  for (const auto& put : harness_.bucket.puts())
+    if (put.key.find(name) != std::string::npos) input.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
 }
 
-// From when, and from which offsets, the sink has undertaken to mirror the queue.
-void Lake::add_coverage(const std::string& queue, LakeQuestion& question) {
+// Sets the time and offsets from which the sink must mirror the queue.
+void LakeWorkload::add_coverage(const std::string& queue, LakeCheckInput& input) {
   const auto registration = first_row(sink::mirror_key(unit().sink, queue));
   std::int64_t since = registration ? registration->updated + 1 : INT64_MAX;
   if (unit().start == sink::StartFrom::latest) {
     const auto start = first_row(sink::start_key(unit().sink, queue));
-    question.ships_from = since = start ? sink::parse_start(start->value).value() : INT64_MAX;
+    input.ships_from = since = start ? sink::parse_start(start->value).value() : INT64_MAX;
   }
   const auto row = first_row(sink::baseline_key(unit().sink, queue));
   const sink::Baseline baseline = row ? sink::parse_baseline(row->value).value() : sink::Baseline();
-  for (PartitionLife& life : question.log) {
-    if (life.created_at >= since) continue;
-    life.mirrored_from.reset();
-    if (baseline.contains(life.partition)) life.mirrored_from = baseline.at(life.partition);
+  for (PartitionIncarnation& incarnation : input.log) {
+    if (incarnation.created_at >= since) continue;
+    incarnation.mirrored_from.reset();
+    if (baseline.contains(incarnation.partition))
+      incarnation.mirrored_from = baseline.at(incarnation.partition);
   }
 }
 
-// The deleted partitions in `question` are those that the broker reported. The producers know what it must
-// report.
-void Lake::check_deleted_pushes(const LakeQuestion& question) {
-  const auto registration = first_row(sink::mirror_key(unit().sink, question.path.queue));
-  for (const Scene::Push& push : scene_.pushes_to_deleted_queue) {
-    const auto has_it = [&](const PartitionLife& life) {
-      return life.partition == push.partition && life.created_at <= push.after_us &&
-             push.offset < life.records.size() && life.records[push.offset].ts > push.before_us;
+// Checks the deleted partitions that the broker reported against the pushes that it acknowledged.
+void LakeWorkload::check_deleted_pushes(const LakeCheckInput& input) {
+  const auto registration = first_row(sink::mirror_key(unit().sink, input.path.queue));
+  for (const Harness::Push& push : harness_.pushes_to_deleted_queue) {
+    const auto has_it = [&](const PartitionIncarnation& incarnation) {
+      return incarnation.partition == push.partition && incarnation.created_at <= push.after_us &&
+             push.offset < incarnation.records.size() && incarnation.records[push.offset].ts > push.before_us;
     };
-    if (registration && push.before_us >= registration->updated && std::ranges::none_of(question.log, has_it))
-      scene_.story.violate("the sink learns of every deleted record", "{} offset {}, pushed after {}",
-                           push.partition, push.offset, push.before_us);
+    if (registration && push.before_us >= registration->updated && std::ranges::none_of(input.log, has_it))
+      harness_.trace.violate("the sink learns of every deleted record", "{} offset {}, pushed after {}",
+                             push.partition, push.offset, push.before_us);
   }
 }
 
-void Lake::check_queue(const std::string& queue) {
-  LakeQuestion question;
-  for (const auto& [key, body] : scene_.bucket.objects()) question.objects[key] = *body;
-  question.path = path(queue);
-  question.sink = unit().sink;
-  question.align = unit().align;
-  question.hour_and_day = scene_.alignment_changed;
-  if (is_reborn(queue)) question.log = past_.without(living_);
-  if (!question.log.empty()) scene_.sink_figures.queue_deleted = 1;
-  question.later_prefixes = scene_.later_prefixes;
+void LakeWorkload::check_queue(const std::string& queue) {
+  LakeCheckInput input;
+  for (const auto& [key, body] : harness_.bucket.objects()) input.objects[key] = *body;
+  input.path = path(queue);
+  input.sink = unit().sink;
+  input.align = unit().align;
+  input.hour_and_day = harness_.alignment_changed;
+  if (is_recreated(queue)) input.log = deleted_.without(living_);
+  if (!input.log.empty()) harness_.sink_scenarios.queue_deleted = 1;
+  input.later_prefixes = harness_.later_prefixes;
   for (const auto& [where, log] : logs_)
-    if (where.queue == queue) question.log.push_back(life_of(where, log));
+    if (where.queue == queue) input.log.push_back(incarnation_of(where, log));
   const auto pointer = pointers_.find(queue);
-  if (pointer != pointers_.end()) question.pointer = pointer->second;
+  if (pointer != pointers_.end()) input.pointer = pointer->second;
   // The drain waits only for the records that are kept, and with `latest` only once there is a window.
   if (unit().start == sink::StartFrom::latest || !plan_.retained_queues.contains(queue))
-    question.in_flight = LakeQuestion::InFlight::allowed;
-  if (is_reborn(queue)) check_deleted_pushes(question);
-  add_coverage(queue, question);
-  add_uploads(queue, question);
-  const LakeResponse answer = check_lake(question);
-  if (answer.lost > 0) scene_.sink_figures.records_lost = 1;
-  if (answer.before_baseline > 0) scene_.sink_figures.before_baseline = 1;
-  if (!answer.right()) scene_.story.violate("the lake is right", "{}: {}", queue, answer.complaints.front());
+    input.in_flight = LakeCheckInput::InFlight::allowed;
+  if (is_recreated(queue)) check_deleted_pushes(input);
+  add_coverage(queue, input);
+  add_uploads(queue, input);
+  const LakeCheckResult response = check_lake(input);
+  if (response.lost > 0) harness_.sink_scenarios.records_lost = 1;
+  if (response.before_baseline > 0) harness_.sink_scenarios.before_baseline = 1;
+  if (!response.ok())
+    harness_.trace.violate("the lake matches the log", "{}: {}", queue, response.violations.front());
 }
 
-// What the status called complete was complete: nothing stamped below was outside the windows committed by
-// then.
-void Lake::check_lag(const std::string& queue) {
+// Every record older than a reported `completeThrough` must have been committed at the time of the report.
+void LakeWorkload::check_lag(const std::string& queue) {
   for (const auto& [where, log] : logs_) {
     if (where.queue != queue) continue;
     for (const auto& record : log.records)
       for (const auto& seen : seen_[queue])
         if (record.ts_us < seen.complete_through && record.ts_us >= seen.committed_to &&
             unit().start == sink::StartFrom::earliest)
-          return scene_.story.violate(
-              "lag is never understated", "{}/{} offset {} stamped {}: {} was complete, {} committed", queue,
-              where.partition, record.offset, record.ts_us, seen.complete_through, seen.committed_to);
+          return harness_.trace.violate(
+              "lag is never understated", "{}/{} offset {} timestamp {}: {} was complete, {} committed",
+              queue, where.partition, record.offset, record.ts_us, seen.complete_through, seen.committed_to);
   }
 }
 
-// As the node has them now: the sink went on meanwhile.
-void Lake::read_pointers() {
+// Rereads the commit pointers, which may have advanced since the drain.
+void LakeWorkload::read_pointers() {
   for (const auto& queue : unit().queues)
     if (const auto row = first_row(sink::committed_key(unit().sink, queue)))
       pointers_[queue] = sink::parse_committed(row->value).value();
 }
 
-void Lake::check() {
+void LakeWorkload::check() {
   read_logs();
   read_pointers();
   for (const auto& queue : unit().queues) {
-    if (scene_.story.failed()) return;
+    if (harness_.trace.failed()) return;
     check_queue(queue);
     check_lag(queue);
   }
@@ -334,8 +344,8 @@ void Lake::check() {
 
 }  // namespace
 
-std::unique_ptr<Workload> make_lake(Scene& scene, LakePlan plan) {
-  return std::make_unique<Lake>(scene, std::move(plan));
+std::unique_ptr<Workload> make_lake(Harness& harness, LakePlan plan) {
+  return std::make_unique<LakeWorkload>(harness, std::move(plan));
 }
 
 }  // namespace queen::sim

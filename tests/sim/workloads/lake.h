@@ -1,4 +1,4 @@
-// The sink's side of a history: queues that are copied to the bucket, and what the bucket must then hold.
+// Checks that the sink mirrors its queues to the bucket correctly.
 #pragma once
 
 #include "sim/workloads/recreate.h"
@@ -8,12 +8,12 @@
 namespace queen::sim {
 
 struct LakePlan {
-  std::optional<sink::SinkSettings> sink;  // nothing: no sink runs
-  std::set<std::string> retained_queues;   // of those in the bucket: whose messages never leave the log
-  std::set<std::string> held_queues;       // of those in the bucket: retention waits for the sink
-  std::optional<RecreatePlan> reborn;      // its queue is in the bucket
+  std::optional<sink::SinkSettings> sink;  // unset: no sink runs
+  std::set<std::string> retained_queues;   // mirrored queues without retention
+  std::set<std::string> held_queues;       // mirrored queues with a retention hold
+  std::optional<RecreatePlan> recreate;    // set if the recreated queue is mirrored
 };
 
-std::unique_ptr<Workload> make_lake(Scene& scene, LakePlan plan);
+std::unique_ptr<Workload> make_lake(Harness& harness, LakePlan plan);
 
 }  // namespace queen::sim

@@ -10,7 +10,7 @@
 namespace queen::sim {
 namespace {
 
-using Wants = broker::LockStep::Wants;
+using Phase = broker::LockStep::Phase;
 
 constexpr const char* kGuarded = "guarded";
 
@@ -24,14 +24,14 @@ struct Handle {
   LockModel::HoldId hold = 0;
 };
 
-class Locks final : public Workload {
+class LocksWorkload final : public Workload {
  public:
-  Locks(Scene& scene, LocksPlan plan)
-      : scene_(scene),
+  LocksWorkload(Harness& harness, LocksPlan plan)
+      : harness_(harness),
         plan_(std::move(plan)),
-        tasks_(scene.clients.lane),
-        time_(scene.node, scene.world),
-        book_(scene.story) {}
+        tasks_(harness.clients.lane),
+        time_(harness.node, harness.scheduler),
+        model_(harness.trace) {}
 
   std::string_view name() const override { return "locks"; }
   void start() override;
@@ -39,82 +39,82 @@ class Locks final : public Workload {
   void check() override;
 
  private:
-  Task<void> use(Client& client);
+  Task<void> run_client(Client& client);
   Task<void> hold(Client& client, Handle handle);
-  // Nothing: it is not known what came of it.
+  // Returns nullopt if the outcome is unknown.
   Task<std::optional<LockResponse>> run(Client& client, broker::LockOp op);
-  // `dead_from_us`: by that log time its token was surely no longer the permit's.
+  // `dead_from_us` is a log time by which the token was certainly stale.
   Task<void> work(Client& client, Handle handle, std::int64_t dead_from_us = INT64_MAX);
-  // False: the handle is lost, or nobody knows.
+  // Returns false if the lock was lost or the outcome is unknown.
   Task<bool> renew(Client& client, Handle& handle);
-  // The log time by which it was surely released; INT64_MAX when nobody knows.
+  // Returns the log time by which the lock was released, or INT64_MAX if unknown.
   Task<std::int64_t> release(Client& client, Handle handle);
 
-  Scene& scene_;
+  Harness& harness_;
   LocksPlan plan_;
   Tasks tasks_;
   LogTime time_;
-  LockModel book_;
+  LockModel model_;
   std::vector<std::unique_ptr<Client>> clients_;
   std::uint64_t ids_ = 0;
 };
 
-void Locks::start() {
-  scene_.ledger.set_rules(kGuarded, {});
+void LocksWorkload::start() {
+  harness_.messages.set_rules(kGuarded, {});
   for (std::int64_t i = 0; i < plan_.clients; ++i) {
-    clients_.push_back(scene_.new_client());
-    tasks_.start(use(*clients_.back()));
+    clients_.push_back(harness_.new_client());
+    tasks_.start(run_client(*clients_.back()));
   }
 }
 
-// As the route does it for a call of one operation.
-Task<std::optional<LockResponse>> Locks::run(Client& client, broker::LockOp op) {
-  LockResponse answer;
-  answer.times.called_us = scene_.world.now_us();
+// Drives the lock protocol for one operation, as the HTTP route does.
+Task<std::optional<LockResponse>> LocksWorkload::run(Client& client, broker::LockOp op) {
+  LockResponse response;
+  response.times.called_us = harness_.scheduler.now_us();
   broker::LockStep step(std::move(op));
-  while (step.wants() != Wants::nothing) {
+  while (step.phase() != Phase::done) {
     machine::KvCommand body;
-    body.ops.push_back(step.ask(client.rng().random()));
-    ++scene_.calls;
-    const auto said = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
-    if (!said || !said->code.empty()) co_return std::nullopt;
-    ++scene_.answers;
-    time_.note(said->after_us);
-    answer.times.before_us = said->before_us;
-    answer.times.after_us = said->after_us;
-    step.told(said->outcome.ops.at(0));
+    body.ops.push_back(step.next_op(client.rng().random()));
+    ++harness_.calls;
+    const auto result = co_await submit<machine::KvOutcome>(client, std::move(body), kCallTimeoutUs);
+    if (!result || !result->code.empty()) co_return std::nullopt;
+    ++harness_.responses;
+    time_.note(result->after_us);
+    response.times.before_us = result->before_us;
+    response.times.after_us = result->after_us;
+    step.on_outcome(result->outcome.ops.at(0));
   }
-  answer.times.returned_us = scene_.world.now_us();
-  static_cast<broker::LockResult&>(answer) = step.result();
-  client.story().note("client", "{} lock in ({}, {}]: success {} slot {} token {} {}", client.end(),
-                      answer.times.before_us, answer.times.after_us, answer.success, answer.slot,
-                      answer.token, answer.reason);
-  co_return answer;
+  response.times.returned_us = harness_.scheduler.now_us();
+  static_cast<broker::LockResult&>(response) = step.result();
+  client.trace().note("client", "{} lock in ({}, {}]: success {} slot {} token {} {}", client.endpoint(),
+                      response.times.before_us, response.times.after_us, response.success, response.slot,
+                      response.token, response.reason);
+  co_return response;
 }
 
-Task<void> Locks::use(Client& client) {
+Task<void> LocksWorkload::run_client(Client& client) {
   Rng& rng = client.rng();
-  for (std::int64_t i = 0; i < plan_.rounds && !scene_.quiet && !scene_.story.failed(); ++i) {
+  for (std::int64_t i = 0; i < plan_.rounds && !harness_.quiet && !harness_.trace.failed(); ++i) {
     const std::size_t lock = rng.below(plan_.limits.size());
     broker::LockOp op;
     op.kind = broker::LockKind::acquire;
     op.name = fmt::format("lock{}", lock);
     op.limit = plan_.limits[lock];
-    op.owner = fmt::format("client{}-{}", client.end(), i);  // a handle of its own each time
+    op.owner = fmt::format("client{}-{}", client.endpoint(), i);  // unique per acquisition
     op.ttl_seconds = rng.between(1, plan_.ttl_seconds_max);
     const std::string owner = *op.owner, name = op.name;
     const std::int64_t ttl_us = op.ttl_seconds * kSecondUs;
-    const auto answer = co_await run(client, op);
-    if (answer && answer->success && !answer->already) {
-      Handle handle{{name, answer->slot}, owner, answer->token, 0};
-      handle.hold = book_.granted(handle.permit, owner, answer->token, ttl_us, answer->times);
+    const auto response = co_await run(client, op);
+    if (response && response->success && !response->already) {
+      Handle handle{{name, response->slot}, owner, response->token, 0};
+      handle.hold = model_.granted(handle.permit, owner, response->token, ttl_us, response->times);
       co_await hold(client, std::move(handle));
     }
     co_await client.sleep(rng.between(0, plan_.pause_us_max));
   }
 }
 
-Task<void> Locks::hold(Client& client, Handle handle) {
+Task<void> LocksWorkload::hold(Client& client, Handle handle) {
   Rng& rng = client.rng();
   for (std::int64_t steps = rng.between(0, 3); steps > 0; --steps) {
     co_await client.sleep(rng.between(0, plan_.pause_us_max));
@@ -125,46 +125,45 @@ Task<void> Locks::hold(Client& client, Handle handle) {
     const Handle old = handle;
     const bool still = co_await renew(client, handle);
     if (!still) break;
-    if (rng.chance(20)) co_await work(client, old, book_.token_given(handle.permit, handle.token));
+    if (rng.chance(20)) co_await work(client, old, model_.token_issued_by(handle.permit, handle.token));
   }
   std::int64_t dead_from_us = INT64_MAX;
   if (rng.chance(75)) dead_from_us = co_await release(client, handle);
   if (!rng.chance(30)) co_return;
-  co_await client.sleep(
-      rng.between(0, plan_.ttl_seconds_max * kSecondUs));  // who does not know that its time is over
+  co_await client.sleep(rng.between(0, plan_.ttl_seconds_max * kSecondUs));  // a stale holder
   co_await work(client, handle, dead_from_us);
 }
 
-// A message that must not stand behind one of a later holder.
-Task<void> Locks::work(Client& client, Handle handle, std::int64_t dead_from_us) {
+// Pushes a fenced message, which must not be stored after one from a later holder.
+Task<void> LocksWorkload::work(Client& client, Handle handle, std::int64_t dead_from_us) {
   Batches batches;
   const PartitionName where{kGuarded, "p"};
   batches.emplace_back(where, std::vector{LockModel::guarded_id(handle.permit, handle.token, ++ids_)});
-  scene_.ledger.sending(where, batches[0].second[0]);
+  harness_.messages.sending(where, batches[0].second[0]);
   machine::TransactionCommand body;
-  body.push = push_command(scene_, client, batches);
+  body.push = push_command(harness_, client, batches);
   machine::KvOp& guard = body.kv.ops.emplace_back();
   guard.kind = machine::KvKind::check;
   guard.ns = "queen-locks";
   guard.key = fmt::format("{}#{}", handle.permit.lock, handle.permit.slot);
   guard.expect = handle.token;
   guard.required = true;
-  ++scene_.calls;
-  const auto said =
+  ++harness_.calls;
+  const auto result =
       co_await submit<machine::TransactionOutcome>(client, std::move(body), kCallTimeoutUs, true);
-  if (!said || !said->code.empty()) co_return;
-  ++scene_.answers;
-  client.story().note("client", "{} {}: {}", client.end(), batches[0].second[0],
-                      said->outcome.reason.empty() ? "done" : said->outcome.reason);
-  if (!said->outcome.reason.empty()) co_return;
-  if (said->before_us >= dead_from_us)
-    scene_.story.violate("a guard fences", "{} done after {}, its token was dead by {}", batches[0].second[0],
-                         said->before_us, dead_from_us);
-  scene_.ledger.stored(where, batches[0].second[0], said->outcome.push.batches.at(0).items.at(0).offset,
-                       said->before_us, said->after_us);
+  if (!result || !result->code.empty()) co_return;
+  ++harness_.responses;
+  client.trace().note("client", "{} {}: {}", client.endpoint(), batches[0].second[0],
+                      result->outcome.reason.empty() ? "done" : result->outcome.reason);
+  if (!result->outcome.reason.empty()) co_return;
+  if (result->before_us >= dead_from_us)
+    harness_.trace.violate("stale tokens are fenced", "{} done after {}, its token was dead by {}",
+                           batches[0].second[0], result->before_us, dead_from_us);
+  harness_.messages.stored(where, batches[0].second[0], result->outcome.push.batches.at(0).items.at(0).offset,
+                           result->before_us, result->after_us);
 }
 
-Task<bool> Locks::renew(Client& client, Handle& handle) {
+Task<bool> LocksWorkload::renew(Client& client, Handle& handle) {
   broker::LockOp op;
   op.kind = broker::LockKind::renew;
   op.name = handle.permit.lock;
@@ -173,37 +172,37 @@ Task<bool> Locks::renew(Client& client, Handle& handle) {
   op.owner = handle.owner;
   op.ttl_seconds = client.rng().between(1, plan_.ttl_seconds_max);
   const std::int64_t ttl_us = op.ttl_seconds * kSecondUs;
-  const std::int64_t stamp_us = time_.stamp_us();
-  const auto answer = co_await run(client, std::move(op));
-  if (!answer) {
-    book_.maybe_renewed(handle.permit, handle.hold, ttl_us, stamp_us);
+  const std::int64_t timestamp_us = time_.timestamp_us();
+  const auto response = co_await run(client, std::move(op));
+  if (!response) {
+    model_.maybe_renewed(handle.permit, handle.hold, ttl_us, timestamp_us);
     co_return false;
   }
-  if (!answer->success) {
-    LockModel::Times times = answer->times;
-    times.after_us = time_.at_most_us();  // what was read is of no stamp
-    book_.lost(handle.permit, handle.hold, times);
+  if (!response->success) {
+    LockModel::Times times = response->times;
+    times.after_us = time_.at_most_us();  // a read has no log timestamp
+    model_.lost(handle.permit, handle.hold, times);
     co_return false;
   }
-  handle.token = answer->token;
-  book_.renewed(handle.permit, handle.hold, answer->token, ttl_us, answer->times);
+  handle.token = response->token;
+  model_.renewed(handle.permit, handle.hold, response->token, ttl_us, response->times);
   co_return true;
 }
 
-Task<std::int64_t> Locks::release(Client& client, Handle handle) {
+Task<std::int64_t> LocksWorkload::release(Client& client, Handle handle) {
   broker::LockOp op;
   op.kind = broker::LockKind::release;
   op.name = handle.permit.lock;
   op.slot = handle.permit.slot;
   op.token = handle.token;
-  book_.releasing(handle.permit, handle.hold, time_.stamp_us());
-  const auto answer = co_await run(client, std::move(op));
-  co_return answer && answer->success ? answer->times.after_us : INT64_MAX;
+  model_.releasing(handle.permit, handle.hold, time_.timestamp_us());
+  const auto response = co_await run(client, std::move(op));
+  co_return response && response->success ? response->times.after_us : INT64_MAX;
 }
 
-void Locks::check() {
-  book_.check();
-  book_.check_fences(scene_.ledger.logs(), kGuarded);
+void LocksWorkload::check() {
+  model_.check();
+  model_.check_fences(harness_.messages.logs(), kGuarded);
 }
 
 }  // namespace
@@ -219,8 +218,8 @@ LocksPlan draw_locks(Rng& rng, bool small, bool /*encrypted*/) {
   return out;
 }
 
-std::unique_ptr<Workload> make_locks(Scene& scene, LocksPlan plan) {
-  return std::make_unique<Locks>(scene, std::move(plan));
+std::unique_ptr<Workload> make_locks(Harness& harness, LocksPlan plan) {
+  return std::make_unique<LocksWorkload>(harness, std::move(plan));
 }
 
 }  // namespace queen::sim

@@ -19,10 +19,10 @@ struct Group {
   bool commit_on_delivery = false;
 };
 
-class Messages final : public Workload {
+class MessagesWorkload final : public Workload {
  public:
-  Messages(Scene& scene, MessagesPlan plan)
-      : scene_(scene), plan_(std::move(plan)), tasks_(scene.clients.lane) {}
+  MessagesWorkload(Harness& harness, MessagesPlan plan)
+      : harness_(harness), plan_(std::move(plan)), tasks_(harness.clients.lane) {}
 
   std::string_view name() const override { return "messages"; }
   void start() override;
@@ -36,14 +36,14 @@ class Messages final : public Workload {
   Task<void> push(Client& client, Batches batches);
   Task<void> consume(Client& client, Group group);
   Task<void> drain_group(Client& client, Group group);
-  Task<std::optional<std::vector<ClaimSeen>>> pop(Client& client, const Group& group, bool all);
-  Task<void> use(Client& client, const Group& group, ClaimSeen claim, bool all);
-  Task<void> ack(Client& client, ClaimSeen claim, std::int64_t completed,
+  Task<std::optional<std::vector<ObservedClaim>>> pop(Client& client, const Group& group, bool all);
+  Task<void> handle_claim(Client& client, const Group& group, ObservedClaim claim, bool all);
+  Task<void> ack(Client& client, ObservedClaim claim, std::int64_t completed,
                  std::optional<machine::AckStatus> signal);
   machine::PopCommand pop_command(Client& client, const Group& group, bool all);
   const MessageQueuePlan& queue(const std::string& name) const;
 
-  Scene& scene_;
+  Harness& harness_;
   MessagesPlan plan_;
   Tasks tasks_;
   std::vector<std::unique_ptr<Client>> clients_;
@@ -51,17 +51,17 @@ class Messages final : public Workload {
   std::uint64_t ids_ = 0;
 };
 
-const MessageQueuePlan& Messages::queue(const std::string& name) const {
+const MessageQueuePlan& MessagesWorkload::queue(const std::string& name) const {
   return *std::find_if(plan_.queues.begin(), plan_.queues.end(),
                        [&](const auto& one) { return one.name == name; });
 }
 
-void Messages::start() {
-  clients_.push_back(scene_.new_client());
+void MessagesWorkload::start() {
+  clients_.push_back(harness_.new_client());
   tasks_.start(run());
 }
 
-Task<void> Messages::run() {
+Task<void> MessagesWorkload::run() {
   Client& admin = *clients_.front();
   for (const auto& queue : plan_.queues) {
     machine::ConfigureCommand body;
@@ -80,7 +80,7 @@ Task<void> Messages::run() {
     if (queue.hold) body.texts["retentionSinkHold"] = "default";
     co_await configure(admin, body);
     const std::int64_t seconds = std::max(queue.retention_seconds, queue.completed_retention_seconds);
-    scene_.ledger.set_rules(queue.name, {seconds * kSecondUs, true, queue.encrypted, kept(queue)});
+    harness_.messages.set_rules(queue.name, {seconds * kSecondUs, true, queue.encrypted, kept(queue)});
     for (std::int64_t i = 0; i < queue.consumers; ++i) {
       const bool queue_mode = i == 0 && admin.rng().chance(50);
       const bool commit = i > 0 && admin.rng().chance(15);
@@ -90,19 +90,19 @@ Task<void> Messages::run() {
     }
   }
   for (std::int64_t i = 0; i < plan_.producers; ++i) {
-    clients_.push_back(scene_.new_client());
+    clients_.push_back(harness_.new_client());
     tasks_.start(produce(*clients_.back()));
   }
   for (const Group& group : groups_) {
-    clients_.push_back(scene_.new_client());
+    clients_.push_back(harness_.new_client());
     tasks_.start(consume(*clients_.back(), group));
   }
 }
 
-Task<void> Messages::produce(Client& client) {
+Task<void> MessagesWorkload::produce(Client& client) {
   Rng& rng = client.rng();
   std::vector<std::string> used;
-  for (std::int64_t i = 0; i < plan_.pushes && !scene_.quiet; ++i) {
+  for (std::int64_t i = 0; i < plan_.pushes && !harness_.quiet; ++i) {
     std::map<PartitionName, std::vector<std::string>> batches;
     for (std::int64_t count = rng.pick({1, 1, 2, 3}); count > 0; --count) {
       const auto& queue = plan_.queues[rng.below(plan_.queues.size())];
@@ -110,8 +110,9 @@ Task<void> Messages::produce(Client& client) {
                                 fmt::format("p{}", rng.below(static_cast<std::uint64_t>(queue.partitions)))};
       auto& ids = batches[where];
       for (std::int64_t items = rng.pick({1, 1, 2, 5, 20}); items > 0; --items) {
-        // A repeat names the partition that it went to, in its text.
-        const std::string id = fmt::format("{}/{}/{}-{}", where.queue, where.partition, client.end(), ++ids_);
+        // The id contains its partition, so a duplicate can be sent to the same one.
+        const std::string id =
+            fmt::format("{}/{}/{}-{}", where.queue, where.partition, client.endpoint(), ++ids_);
         const bool repeat = !plan_.short_dedup && !used.empty() && rng.chance(10);
         const std::string& old = repeat ? used[rng.below(used.size())] : id;
         const bool here = old.starts_with(where.queue + "/" + where.partition + "/");
@@ -120,23 +121,24 @@ Task<void> Messages::produce(Client& client) {
       }
     }
     Batches list(batches.begin(), batches.end());
-    scene_.ledger.pushing_whole(list);
-    if (rng.chance(plan_.twins_pct)) tasks_.start(push(client, list));
+    harness_.messages.expect_atomic(list);
+    if (rng.chance(plan_.concurrent_duplicate_pct)) tasks_.start(push(client, list));
     co_await push(client, std::move(list));
     co_await client.sleep(rng.between(0, plan_.pause_us_max));
   }
 }
 
-// What retention may take away from the sink is known to be there first.
-Task<void> Messages::push(Client& client, Batches batches) {
+// If retention can remove messages before the sink reads them, retries until the model knows their offsets.
+Task<void> MessagesWorkload::push(Client& client, Batches batches) {
   const bool must_know = std::any_of(batches.begin(), batches.end(), [&](const auto& batch) {
-    return queue(batch.first.queue).in_bucket && scene_.ledger.rules(batch.first.queue).retention_us > 0;
+    return queue(batch.first.queue).in_bucket && harness_.messages.rules(batch.first.queue).retention_us > 0;
   });
-  const Persist usual = plan_.short_dedup ? Persist::one_try : Persist::some_tries;
-  co_await push_known(scene_, client, std::move(batches), must_know ? Persist::until_answered : usual);
+  const PushRetry usual = plan_.short_dedup ? PushRetry::one_try : PushRetry::some_tries;
+  co_await tracked_push(harness_, client, std::move(batches),
+                        must_know ? PushRetry::until_acknowledged : usual);
 }
 
-machine::PopCommand Messages::pop_command(Client& client, const Group& group, bool all) {
+machine::PopCommand MessagesWorkload::pop_command(Client& client, const Group& group, bool all) {
   Rng& rng = client.rng();
   machine::PopCommand body = sim::pop_command(client, group.queue, group.name);
   const auto& plan = queue(group.queue);
@@ -149,65 +151,66 @@ machine::PopCommand Messages::pop_command(Client& client, const Group& group, bo
   return body;
 }
 
-Task<std::optional<std::vector<ClaimSeen>>> Messages::pop(Client& client, const Group& group, bool all) {
+Task<std::optional<std::vector<ObservedClaim>>> MessagesWorkload::pop(Client& client, const Group& group,
+                                                                      bool all) {
   machine::PopCommand body = pop_command(client, group, all);
   const bool wait = !all && client.rng().chance(40);
-  return pop_known(scene_, client, std::move(body), wait);
+  return tracked_pop(harness_, client, std::move(body), wait);
 }
 
-Task<void> Messages::consume(Client& client, Group group) {
-  while (!scene_.quiet && !scene_.story.failed()) {
+Task<void> MessagesWorkload::consume(Client& client, Group group) {
+  while (!harness_.quiet && !harness_.trace.failed()) {
     auto claims = co_await pop(client, group, false);
     if (claims)
-      for (auto& claim : *claims) co_await use(client, group, claim, false);
+      for (auto& claim : *claims) co_await handle_claim(client, group, claim, false);
     if (!claims || claims->empty()) co_await client.sleep(client.rng().between(10 * kMsUs, 600 * kMsUs));
   }
 }
 
-// What a consumer does with what it got: mostly all of it, sometimes only a part, sometimes too late or
-// nothing.
-Task<void> Messages::use(Client& client, const Group& /*group*/, ClaimSeen claim, bool all) {
+// Usually acks the whole claim. Sometimes renews it, or acks partially, late or never.
+Task<void> MessagesWorkload::handle_claim(Client& client, const Group& /*group*/, ObservedClaim claim,
+                                          bool all) {
   Rng& rng = client.rng();
   const std::int64_t count = claim.last - claim.first + 1;
-  const std::uint64_t mood = all ? 0 : rng.below(20);
+  const std::uint64_t choice = all ? 0 : rng.below(20);
   if (!all && rng.chance(queue(claim.where.queue).failing_pct))
     co_return co_await ack(client, claim, 0, machine::AckStatus::failed);
-  if (mood >= 18) co_return;  // vanishes
-  if (mood == 17) co_await client.sleep(rng.between(kSecondUs, (kLeaseSecondsMax + 1) * kSecondUs));
-  if (mood == 16) {
-    scene_.cursors.renewing(claim.lease_id);
+  if (choice >= 18) co_return;  // abandon the lease
+  if (choice == 17) co_await client.sleep(rng.between(kSecondUs, (kLeaseSecondsMax + 1) * kSecondUs));
+  if (choice == 16) {
+    harness_.cursors.renewing(claim.lease_id);
     machine::RenewCommand renew;
     renew.lease_id = claim.lease_id;
     renew.seconds = kLeaseSecondsMax;
-    const auto said = co_await submit<machine::RenewOutcome>(client, std::move(renew), kCallTimeoutUs);
-    if (said && said->code.empty())
-      scene_.cursors.renewed(claim.lease_id, said->outcome.renewed, kLeaseSecondsMax * kSecondUs,
-                             said->before_us, said->after_us);
+    const auto result = co_await submit<machine::RenewOutcome>(client, std::move(renew), kCallTimeoutUs);
+    if (result && result->code.empty())
+      harness_.cursors.renewed(claim.lease_id, result->outcome.renewed, kLeaseSecondsMax * kSecondUs,
+                               result->before_us, result->after_us);
     if (rng.chance(50)) co_return;
   }
   if (!all) co_await client.sleep(rng.between(0, 300 * kMsUs));
-  if (mood >= 14 && mood < 16) {
+  if (choice >= 14 && choice < 16) {
     const std::int64_t completed = rng.between(0, count - 1);
     const auto signal = rng.pick({machine::AckStatus::failed, machine::AckStatus::failed,
                                   machine::AckStatus::retry, machine::AckStatus::dlq});
     co_return co_await ack(client, claim, completed, signal);
   }
-  if (mood == 13 || mood == 11) co_await ack(client, claim, rng.between(1, count), std::nullopt);
-  if (mood == 11) {  // of less than before, and then nothing
+  if (choice == 13 || choice == 11) co_await ack(client, claim, rng.between(1, count), std::nullopt);
+  if (choice == 11) {  // ack a shorter prefix, then abandon the lease
     co_await ack(client, claim, 1, std::nullopt);
     co_return;
   }
   co_await ack(client, claim, count, std::nullopt);
-  if (mood == 12) co_await ack(client, claim, count, std::nullopt);  // once more
+  if (choice == 12) co_await ack(client, claim, count, std::nullopt);  // duplicate ack
 }
 
-// The first `completed` messages as done, and the one behind them as `signal` says.
-Task<void> Messages::ack(Client& client, ClaimSeen claim, std::int64_t completed,
-                         std::optional<machine::AckStatus> signal) {
+// Acks the first `completed` messages as completed, and the next one with status `signal`.
+Task<void> MessagesWorkload::ack(Client& client, ObservedClaim claim, std::int64_t completed,
+                                 std::optional<machine::AckStatus> signal) {
   machine::AckCommand body;
   body.group = claim.group;
   const auto item = [&](std::int64_t offset, machine::AckStatus status) {
-    body.items.push_back(ack_item(scene_, client, claim, offset, status));
+    body.items.push_back(ack_item(harness_, client, claim, offset, status));
   };
   const bool each = client.rng().chance(30);
   for (std::int64_t i = each ? 0 : std::max<std::int64_t>(0, completed - 1); i < completed; ++i)
@@ -215,61 +218,61 @@ Task<void> Messages::ack(Client& client, ClaimSeen claim, std::int64_t completed
   if (signal) item(claim.first + completed, *signal);
   const std::int64_t to = claim.first + completed - 1;
   const bool ends = signal || to == claim.last;
-  scene_.cursors.acking(claim, signal ? to + 1 : to, ends);
-  ++scene_.calls;
-  const auto said = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs, true);
-  if (!said || !said->code.empty()) co_return;
-  ++scene_.answers;
-  const auto& items = said->outcome.items;
-  const bool taken = std::all_of(items.begin(), items.end(), [](const auto& one) { return one.success; });
-  client.story().note("client", "{} acked {}/{} to {}{} group {}: {}", client.end(), claim.where.queue,
+  harness_.cursors.acking(claim, signal ? to + 1 : to, ends);
+  ++harness_.calls;
+  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs, true);
+  if (!result || !result->code.empty()) co_return;
+  ++harness_.responses;
+  const auto& items = result->outcome.items;
+  const bool accepted = std::all_of(items.begin(), items.end(), [](const auto& one) { return one.success; });
+  client.trace().note("client", "{} acked {}/{} to {}{} group {}: {}", client.endpoint(), claim.where.queue,
                       claim.where.partition, to, signal ? " and a signal" : "", claim.group,
-                      taken           ? "taken"
+                      accepted        ? "accepted"
                       : items.empty() ? "?"
                                       : items.front().error);
-  if (!taken || items.empty()) co_return;
-  const bool filed = signal && items.back().dlq;
-  if (signal == machine::AckStatus::failed && !filed && queue(claim.where.queue).dead_letters)
-    scene_.cursors.failed(claim, to + 1, queue(claim.where.queue).retry_limit);
-  if (filed || completed > 0)
-    scene_.cursors.acked(claim, filed ? to + 1 : to, said->before_us, said->after_us);
+  if (!accepted || items.empty()) co_return;
+  const bool dead_lettered = signal && items.back().dlq;
+  if (signal == machine::AckStatus::failed && !dead_lettered && queue(claim.where.queue).dead_letters)
+    harness_.cursors.failed(claim, to + 1, queue(claim.where.queue).retry_limit);
+  if (dead_lettered || completed > 0)
+    harness_.cursors.acked(claim, dead_lettered ? to + 1 : to, result->before_us, result->after_us);
 }
 
-void Messages::drain() {
+void MessagesWorkload::drain() {
   std::set<std::pair<std::string, std::string>> once;
   for (const Group& group : groups_) {
     if (group.commit_on_delivery || !once.emplace(group.queue, group.name).second) continue;
-    clients_.push_back(scene_.new_client());
+    clients_.push_back(harness_.new_client());
     tasks_.start(drain_group(*clients_.back(), group));
   }
 }
 
-Task<void> Messages::drain_group(Client& client, Group group) {
-  Drain drain(scene_.world);
-  while (!drain.ended() && !scene_.story.failed()) {
-    drain.asking();
+Task<void> MessagesWorkload::drain_group(Client& client, Group group) {
+  Drain drain(harness_.scheduler);
+  while (!drain.ended() && !harness_.trace.failed()) {
+    drain.on_request();
     auto claims = co_await pop(client, group, true);
-    if (claims) drain.told(claims->empty());
+    if (claims) drain.on_response(claims->empty());
     if (claims && !claims->empty()) {
-      for (auto& claim : *claims) co_await use(client, group, claim, true);
+      for (auto& claim : *claims) co_await handle_claim(client, group, claim, true);
     } else {
       co_await client.sleep(kSecondUs);
     }
   }
 }
 
-void Messages::check() {
+void MessagesWorkload::check() {
   std::map<std::string, std::set<std::string>> groups;
   for (const Group& group : groups_)
     if (!group.commit_on_delivery) groups[group.queue].insert(group.name);
   for (const auto& [queue, names] : groups)
-    scene_.cursors.check_all_delivered(scene_.ledger.logs(), queue, names);
+    harness_.cursors.check_all_delivered(harness_.messages.logs(), queue, names);
 }
 
 }  // namespace
 
-std::unique_ptr<Workload> make_messages(Scene& scene, MessagesPlan plan) {
-  return std::make_unique<Messages>(scene, std::move(plan));
+std::unique_ptr<Workload> make_messages(Harness& harness, MessagesPlan plan) {
+  return std::make_unique<MessagesWorkload>(harness, std::move(plan));
 }
 
 }  // namespace queen::sim

@@ -1,4 +1,4 @@
-// Producers and consumers: pushes with repeats, pops, acks of every kind, leases that run out, retention.
+// Producer and consumer workload: duplicate pushes, pops, all ack statuses, lease expiry and retention.
 #pragma once
 
 #include "sim/workloads/workload.h"
@@ -20,13 +20,13 @@ struct MessageQueuePlan {
 struct MessagesPlan {
   std::vector<MessageQueuePlan> queues;
   std::int64_t producers = 2;
-  std::int64_t pushes = 20;                 // of each producer
-  std::int64_t pause_us_max = 200 * kMsUs;  // between two of its pushes
-  std::uint64_t twins_pct = 0;              // of pushes that are sent twice at the same time
-  // Ids are remembered for a second, so that the files of what retention took can go. No push is repeated.
+  std::int64_t pushes = 20;                    // per producer
+  std::int64_t pause_us_max = 200 * kMsUs;     // between pushes
+  std::uint64_t concurrent_duplicate_pct = 0;  // of pushes that are sent twice at the same time
+  // Uses a one-second deduplication window so that expired files can be reclaimed. Disables duplicate pushes.
   bool short_dedup = false;
 };
 
-std::unique_ptr<Workload> make_messages(Scene& scene, MessagesPlan plan);
+std::unique_ptr<Workload> make_messages(Harness& harness, MessagesPlan plan);
 
 }  // namespace queen::sim

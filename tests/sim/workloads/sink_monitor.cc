@@ -7,13 +7,13 @@ namespace {
 
 constexpr std::int64_t kScrapeEveryUs = 1'500 * kMsUs;
 
-class SinkWatch final : public Workload {
+class SinkMonitor final : public Workload {
  public:
-  explicit SinkWatch(Scene& scene) : scene_(scene), tasks_(scene.clients.lane) {}
+  explicit SinkMonitor(Harness& harness) : harness_(harness), tasks_(harness.clients.lane) {}
 
-  std::string_view name() const override { return "sink watch"; }
+  std::string_view name() const override { return "sink monitor"; }
   void start() override {
-    client_ = scene_.new_client();
+    client_ = harness_.new_client();
     tasks_.start(watch());
   }
   bool ended() const override { return tasks_.ended(); }
@@ -23,26 +23,26 @@ class SinkWatch final : public Workload {
   using Samples = std::map<std::string, double>;  // by name and labels
 
   Task<void> watch() {
-    while (!scene_.quiet && !scene_.story.failed()) {
+    while (!harness_.quiet && !harness_.trace.failed()) {
       co_await client_->sleep(kScrapeEveryUs);
       scrape();
     }
   }
 
   void scrape() {
-    if (!scene_.node.up() || scene_.node.dark()) return;
-    if (life_ != scene_.node.lives()) last_.clear();
-    life_ = scene_.node.lives();
-    for (std::size_t i = 0; i < scene_.node.sinks(); ++i) {
-      if (scene_.node.sink_healthy(i) &&
-          scene_.node.sink_status(i).find(R"("reachable":false)") != std::string::npos)
-        scene_.story.violate("health is not overstated", "sink {}: a bucket does not answer", i);
-      compare(i, samples_of(scene_.node.sink_metrics(i)));
+    if (!harness_.node.up() || harness_.node.powered_off()) return;
+    if (boot_ != harness_.node.boots()) last_.clear();
+    boot_ = harness_.node.boots();
+    for (std::size_t i = 0; i < harness_.node.sinks(); ++i) {
+      if (harness_.node.sink_healthy(i) &&
+          harness_.node.sink_status(i).find(R"("reachable":false)") != std::string::npos)
+        harness_.trace.violate("health is not overstated", "sink {}: a bucket is unreachable", i);
+      compare(i, samples_of(harness_.node.sink_metrics(i)));
     }
-    scraped_us_ = scene_.node.clock().mono_us();
+    scraped_us_ = harness_.node.clock().mono_us();
   }
 
-  // Lines of the text format; what is no sample and no comment is a violation.
+  // Parses the Prometheus text format. A malformed or duplicate sample is a violation.
   Samples samples_of(const std::string& text) {
     Samples out;
     std::string_view rest = text;
@@ -56,49 +56,48 @@ class SinkWatch final : public Workload {
         const auto read = std::from_chars(line.data() + space + 1, line.data() + line.size(), value);
         if (read.ec == std::errc{} && out.emplace(line.substr(0, space), value).second) continue;
       }
-      scene_.story.violate("metrics are samples, each once", "{}", line);
+      harness_.trace.violate("metrics are well-formed and unique", "{}", line);
     }
     return out;
   }
 
-  // A tenant's series go with its sink (s3-sink.md 21.3), and one that started since the last look may count
-  // anew.
+  // A tenant's series are removed with its sink, so a sink started since the last scrape may reset them.
   bool is_of_a_new_sink(std::size_t sink, std::string_view series) {
     constexpr std::string_view kLabel = "{tenant=\"", kUptime = "\"uptimeMs\":";
     const std::size_t label = series.find(kLabel);
     if (label == std::string_view::npos) return false;
     series.remove_prefix(label + kLabel.size());
-    const std::string status = scene_.node.sink_status(sink);
+    const std::string status = harness_.node.sink_status(sink);
     const std::size_t uptime = status.find(kUptime, status.find(series.substr(0, series.find('"'))));
     if (uptime == std::string::npos) return false;
     return std::stoll(status.substr(uptime + kUptime.size())) * kMsUs <=
-           scene_.node.clock().mono_us() - scraped_us_;
+           harness_.node.clock().mono_us() - scraped_us_;
   }
 
-  // What counts never goes back while the node lives.
+  // Counters must not decrease between restarts.
   void compare(std::size_t sink, Samples samples) {
     for (const auto& [name, value] : last_[sink]) {
       const auto now = samples.find(name);
       if (name.find("_total") == std::string::npos || now == samples.end() || now->second >= value) continue;
       if (is_of_a_new_sink(sink, name)) continue;
-      scene_.story.violate("counters never go back", "sink {}: {} was {}, is {}", sink, name, value,
-                           now->second);
+      harness_.trace.violate("counters are monotonic", "sink {}: {} was {}, is {}", sink, name, value,
+                             now->second);
     }
     last_[sink] = std::move(samples);
   }
 
-  Scene& scene_;
+  Harness& harness_;
   Tasks tasks_;
   std::unique_ptr<Client> client_;
-  std::uint64_t life_ = 0;
+  std::uint64_t boot_ = 0;
   std::int64_t scraped_us_ = 0;
   std::map<std::size_t, Samples> last_;  // by sink
 };
 
 }  // namespace
 
-std::unique_ptr<Workload> make_sink_watch(Scene& scene) {
-  return std::make_unique<SinkWatch>(scene);
+std::unique_ptr<Workload> make_sink_monitor(Harness& harness) {
+  return std::make_unique<SinkMonitor>(harness);
 }
 
 }  // namespace queen::sim

@@ -15,20 +15,20 @@ using Rows = std::optional<std::vector<broker::StreamsState>>;
 
 constexpr const char* kName = "sums";
 constexpr const char* kHash = "h1";
-constexpr const char* kSum = "sum";    // how many messages of the partition went in
-constexpr const char* kLast = "last";  // there while the last cycle took an odd number of them
+constexpr const char* kSum = "sum";    // messages processed in the partition
+constexpr const char* kLast = "last";  // present if the last cycle processed an odd number
 
-// What a cycle is to do with a claim.
-enum class Mood : std::uint8_t {
-  all,     // takes it whole, and the lease ends
-  part,    // takes its first messages and keeps the lease
-  refuse,  // takes nothing, and the lease ends
+// How a cycle handles its claim.
+enum class CycleMode : std::uint8_t {
+  all,     // processes everything and releases the lease
+  part,    // processes a prefix and keeps the lease
+  reject,  // processes nothing and releases the lease
 };
 
-class Streams final : public Workload {
+class StreamsWorkload final : public Workload {
  public:
-  Streams(Scene& scene, StreamsPlan plan)
-      : scene_(scene), plan_(std::move(plan)), tasks_(scene.clients.lane) {}
+  StreamsWorkload(Harness& harness, StreamsPlan plan)
+      : harness_(harness), plan_(std::move(plan)), tasks_(harness.clients.lane) {}
 
   std::string_view name() const override { return "streams"; }
   void start() override;
@@ -40,134 +40,139 @@ class Streams final : public Workload {
   Task<void> run();
   Task<void> produce(Client& client);
   Task<void> work(Client& client, bool drains);
-  // Until it is answered.
-  Task<void> enrol(Client& client);
-  Task<void> enrol_differently(Client& client);
-  Task<bool> cycle(Client& client, ClaimSeen claim, Mood mood);
+  // Retries until the registration succeeds.
+  Task<void> register_query(Client& client);
+  Task<void> register_conflicting_query(Client& client);
+  Task<bool> cycle(Client& client, ObservedClaim claim, CycleMode mode);
   Task<std::optional<std::int64_t>> sum(Client& client, Pid pid);
-  StreamsCycleCommand draw_cycle(Client& client, const ClaimSeen& claim, Mood mood, std::int64_t sum);
-  void note(const ClaimSeen& claim, std::int64_t to, const Said<StreamsCycleOutcome>& said);
+  StreamsCycleCommand draw_cycle(Client& client, const ObservedClaim& claim, CycleMode mode,
+                                 std::int64_t sum);
+  void record_response(const ObservedClaim& claim, std::int64_t to,
+                       const CallResult<StreamsCycleOutcome>& result);
   void check_partition(const std::string& partition);
   PartitionName in(const std::string& partition) const { return {plan_.source, partition}; }
   PartitionName out(const std::string& partition) const { return {plan_.sink, partition}; }
-  std::string made_of(const std::string& partition, std::int64_t offset) const {
+  std::string output_id(const std::string& partition, std::int64_t offset) const {
     return fmt::format("{}/{}/{}", plan_.sink, partition, offset);
   }
 
-  Scene& scene_;
+  Harness& harness_;
   StreamsPlan plan_;
   Tasks tasks_;
   std::vector<std::unique_ptr<Client>> clients_;
   std::optional<Uuid> query_;
   std::map<std::string, std::uint64_t> pids_;
-  std::uint64_t numbers_ = 0;
+  std::uint64_t sequence_ = 0;
 };
 
-void Streams::start() {
-  clients_.push_back(scene_.new_client());
+void StreamsWorkload::start() {
+  clients_.push_back(harness_.new_client());
   tasks_.start(run());
 }
 
-Task<void> Streams::run() {
+Task<void> StreamsWorkload::run() {
   Client& admin = *clients_.front();
   for (const auto& queue : {plan_.source, plan_.sink}) {
     machine::ConfigureCommand body;
     body.queue = queue;
     body.queue_uuid = admin.uuid();
     co_await configure(admin, body);
-    scene_.ledger.set_rules(queue, {0, true});
+    harness_.messages.set_rules(queue, {0, true});
   }
-  const auto add = [&]() -> Client& { return *clients_.emplace_back(scene_.new_client()); };
+  const auto add = [&]() -> Client& { return *clients_.emplace_back(harness_.new_client()); };
   tasks_.start(produce(add()));
   for (std::int64_t i = 0; i < plan_.workers; ++i) tasks_.start(work(add(), false));
 }
 
-Task<void> Streams::produce(Client& client) {
+Task<void> StreamsWorkload::produce(Client& client) {
   Rng& rng = client.rng();
-  for (std::int64_t i = 0; i < plan_.pushes && !scene_.quiet; ++i) {
+  for (std::int64_t i = 0; i < plan_.pushes && !harness_.quiet; ++i) {
     const PartitionName where =
         in(fmt::format("p{}", rng.below(static_cast<std::uint64_t>(plan_.partitions))));
     std::vector<std::string> ids;
     for (std::int64_t count = rng.pick({1, 2, 5}); count > 0; --count)
-      ids.push_back(fmt::format("{}/{}/{}", where.queue, where.partition, ++numbers_));
+      ids.push_back(fmt::format("{}/{}/{}", where.queue, where.partition, ++sequence_));
     Batches batches;
     batches.emplace_back(where, std::move(ids));
-    co_await push_known(scene_, client, std::move(batches));
+    co_await tracked_push(harness_, client, std::move(batches));
     co_await client.sleep(rng.between(0, plan_.pause_us_max));
   }
 }
 
-// The name leads to one query, whoever asks and however often.
-Task<void> Streams::enrol(Client& client) {
-  for (bool answered = false; !answered && !scene_.story.failed();) {
+// Every registration of the name must return the same query id.
+Task<void> StreamsWorkload::register_query(Client& client) {
+  for (bool completed = false; !completed && !harness_.trace.failed();) {
     machine::StreamsRegisterCommand body;
     body.name = kName;
     body.source = plan_.source;
     body.sink = plan_.sink;
     body.config_hash = kHash;
     body.query_id = client.uuid();
-    ++scene_.calls;
-    const auto said =
+    ++harness_.calls;
+    const auto result =
         co_await submit<machine::StreamsRegisterOutcome>(client, std::move(body), kCallTimeoutUs);
-    answered = said && said->code.empty();
-    if (!answered) {
+    completed = result && result->code.empty();
+    if (!completed) {
       co_await client.sleep(client.rng().between(kMsUs, 500 * kMsUs));
       continue;
     }
-    ++scene_.answers;
-    const auto& outcome = said->outcome;
+    ++harness_.responses;
+    const auto& outcome = result->outcome;
     if (outcome.mismatch || outcome.denied || outcome.reset || (query_ && *query_ != outcome.query_id))
-      scene_.story.violate("a name leads to one query", "{} and {}", outcome.query_id.str(),
-                           query_ ? query_->str() : "none");
+      harness_.trace.violate("query names are unique", "{} and {}", outcome.query_id.str(),
+                             query_ ? query_->str() : "none");
     query_ = outcome.query_id;
   }
 }
 
-// Another configuration under the name is refused, and changes nothing.
-Task<void> Streams::enrol_differently(Client& client) {
+// Registering the name with a different configuration must report a mismatch.
+Task<void> StreamsWorkload::register_conflicting_query(Client& client) {
   machine::StreamsRegisterCommand body;
   body.name = kName;
   body.source = plan_.source;
   body.config_hash = "h2";
   body.query_id = client.uuid();
-  ++scene_.calls;
-  const auto said = co_await submit<machine::StreamsRegisterOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (!said || !said->code.empty()) co_return;
-  ++scene_.answers;
-  if (!said->outcome.mismatch)
-    scene_.story.violate("a name leads to one query", "another configuration was taken");
+  ++harness_.calls;
+  const auto result =
+      co_await submit<machine::StreamsRegisterOutcome>(client, std::move(body), kCallTimeoutUs);
+  if (!result || !result->code.empty()) co_return;
+  ++harness_.responses;
+  if (!result->outcome.mismatch)
+    harness_.trace.violate("query names are unique", "another configuration was accepted");
 }
 
-Task<void> Streams::work(Client& client, bool drains) {
+Task<void> StreamsWorkload::work(Client& client, bool drains) {
   Rng& rng = client.rng();
-  co_await enrol(client);
-  Drain drain(scene_.world);
-  const auto goes_on = [&] {
-    if (scene_.story.failed()) return false;
-    return drains ? !drain.ended() : !scene_.quiet;
+  co_await register_query(client);
+  Drain drain(harness_.scheduler);
+  const auto should_continue = [&] {
+    if (harness_.trace.failed()) return false;
+    return drains ? !drain.ended() : !harness_.quiet;
   };
-  while (goes_on()) {
-    drain.asking();
+  while (should_continue()) {
+    drain.on_request();
     machine::PopCommand body = pop_command(client, plan_.source, plan_.group);
     body.batch = static_cast<std::uint32_t>(drains ? 1000 : rng.pick({1, 3, 10}));
     body.partitions_max = drains ? 10 : 1;
-    const auto claims = co_await pop_known(scene_, client, std::move(body), !drains && rng.chance(40));
+    const auto claims = co_await tracked_pop(harness_, client, std::move(body), !drains && rng.chance(40));
     const bool any = claims && !claims->empty();
-    if (claims) drain.told(!any);
+    if (claims) drain.on_response(!any);
     for (std::size_t i = 0; any && i < claims->size(); ++i) {
-      const ClaimSeen& claim = (*claims)[i];
-      if (!drains && rng.chance(8)) continue;  // vanishes
-      const Mood mood = drains || rng.chance(70) ? Mood::all : rng.chance(60) ? Mood::part : Mood::refuse;
-      const bool kept = co_await cycle(client, claim, mood);
-      if (kept && mood == Mood::part) co_await cycle(client, claim, Mood::all);
+      const ObservedClaim& claim = (*claims)[i];
+      if (!drains && rng.chance(8)) continue;  // abandon the lease
+      const CycleMode mode = drains || rng.chance(70) ? CycleMode::all
+                             : rng.chance(60)         ? CycleMode::part
+                                                      : CycleMode::reject;
+      const bool kept = co_await cycle(client, claim, mode);
+      if (kept && mode == CycleMode::part) co_await cycle(client, claim, CycleMode::all);
     }
-    if (!drains && rng.chance(5)) co_await enrol_differently(client);
+    if (!drains && rng.chance(5)) co_await register_conflicting_query(client);
     co_await client.sleep(rng.between(0, any ? plan_.pause_us_max : 500 * kMsUs));
   }
 }
 
-// As this node has it. Nothing: no answer.
-Task<std::optional<std::int64_t>> Streams::sum(Client& client, Pid pid) {
+// Reads the partition's count. Returns nullopt on a timeout.
+Task<std::optional<std::int64_t>> StreamsWorkload::sum(Client& client, Pid pid) {
   Client::Start<Rows> start = [query = *query_, pid](broker::Broker& broker,
                                                      UniqueFunction<void(Rows)> done) {
     const broker::StreamsReads reads(broker.queries().state());
@@ -176,7 +181,7 @@ Task<std::optional<std::int64_t>> Streams::sum(Client& client, Pid pid) {
   const auto reply = co_await client.call<Rows>(std::move(start), kCallTimeoutUs);
   if (!reply) co_return std::nullopt;
   if (!reply->value) {
-    scene_.story.violate("a query stays", "{} of partition {}", query_->str(), pid.value);
+    harness_.trace.violate("queries persist", "{} of partition {}", query_->str(), pid.value);
     co_return std::nullopt;
   }
   if (reply->value->empty()) co_return 0;
@@ -186,25 +191,26 @@ Task<std::optional<std::int64_t>> Streams::sum(Client& client, Pid pid) {
   co_return out;
 }
 
-StreamsCycleCommand Streams::draw_cycle(Client& client, const ClaimSeen& claim, Mood mood, std::int64_t sum) {
+StreamsCycleCommand StreamsWorkload::draw_cycle(Client& client, const ObservedClaim& claim, CycleMode mode,
+                                                std::int64_t sum) {
   StreamsCycleCommand body;
   body.query_id = *query_;
   body.pid = Pid{claim.pid};
   body.group = plan_.group;
   StreamsCycleCommand::Ack ack;
   ack.lease_id = claim.lease_id;
-  ack.completed = mood != Mood::refuse;
-  body.release_lease = mood != Mood::part;
-  if (mood != Mood::refuse) {
-    // What was taken of this lease before is in the sum.
-    const std::int64_t end = mood == Mood::all ? claim.last + 1 : sum + (claim.last + 1 - sum + 1) / 2;
+  ack.completed = mode != CycleMode::reject;
+  body.release_lease = mode != CycleMode::part;
+  if (mode != CycleMode::reject) {
+    // `sum` includes messages processed earlier under this lease.
+    const std::int64_t end = mode == CycleMode::all ? claim.last + 1 : sum + (claim.last + 1 - sum + 1) / 2;
     ack.count = end - sum;
-    std::vector<std::string> made;
+    std::vector<std::string> outputs;
     for (std::int64_t offset = sum; offset < end; ++offset)
-      made.push_back(made_of(claim.where.partition, offset));
-    for (const auto& id : made) scene_.ledger.sending(out(claim.where.partition), id);
-    if (!made.empty())
-      body.push.batches.push_back(batch_of(client, out(claim.where.partition), made, nullptr));
+      outputs.push_back(output_id(claim.where.partition, offset));
+    for (const auto& id : outputs) harness_.messages.sending(out(claim.where.partition), id);
+    if (!outputs.empty())
+      body.push.batches.push_back(batch_of(client, out(claim.where.partition), outputs, nullptr));
     body.state.push_back({kSum, std::to_string(end)});
     body.state.push_back({kLast, ack.count % 2 == 1 ? std::optional<std::string>("1") : std::nullopt});
   }
@@ -212,74 +218,76 @@ StreamsCycleCommand Streams::draw_cycle(Client& client, const ClaimSeen& claim, 
   return body;
 }
 
-// True: it took place.
-Task<bool> Streams::cycle(Client& client, ClaimSeen claim, Mood mood) {
+// Returns true if the cycle is known to have committed.
+Task<bool> StreamsWorkload::cycle(Client& client, ObservedClaim claim, CycleMode mode) {
   const Pid pid{claim.pid};
   pids_[claim.where.partition] = claim.pid;
   const auto before = co_await sum(client, pid);
-  // Somebody else went on meanwhile: the lease is over.
+  // A count outside the claim means that another cycle has advanced the partition.
   if (!before || *before < claim.first || *before > claim.last) co_return false;
   co_await client.sleep(client.rng().between(0, plan_.pause_us_max));
-  StreamsCycleCommand body = draw_cycle(client, claim, mood, *before);
-  const std::int64_t to = mood == Mood::refuse ? *before - 1 : *before + body.ack->count - 1;
-  const bool ends = mood != Mood::part || to == claim.last;
-  scene_.cursors.acking(claim, to, ends);
-  ++scene_.calls;
-  const auto said = co_await submit<StreamsCycleOutcome>(client, std::move(body), kCallTimeoutUs);
-  if (!said) co_return false;
-  ++scene_.answers;
-  const bool taken = said->code.empty() && said->outcome.found && said->outcome.reason.empty();
-  client.story().note("client", "{} cycle of {}/{} to {}: {}", client.end(), claim.where.queue,
-                      claim.where.partition, to, taken ? "taken" : said->code + said->outcome.reason);
-  if (said->code.empty() && !said->outcome.found)
-    scene_.story.violate("a query stays", "{}/{}", claim.where.queue, claim.where.partition);
-  if (taken && mood != Mood::refuse) note(claim, to, *said);
-  if (!taken) scene_.cursors.not_acked(claim, to, ends);
-  co_return taken;
+  StreamsCycleCommand body = draw_cycle(client, claim, mode, *before);
+  const std::int64_t to = mode == CycleMode::reject ? *before - 1 : *before + body.ack->count - 1;
+  const bool ends = mode != CycleMode::part || to == claim.last;
+  harness_.cursors.acking(claim, to, ends);
+  ++harness_.calls;
+  const auto result = co_await submit<StreamsCycleOutcome>(client, std::move(body), kCallTimeoutUs);
+  if (!result) co_return false;
+  ++harness_.responses;
+  const bool accepted = result->code.empty() && result->outcome.found && result->outcome.reason.empty();
+  client.trace().note("client", "{} cycle of {}/{} to {}: {}", client.endpoint(), claim.where.queue,
+                      claim.where.partition, to,
+                      accepted ? "accepted" : result->code + result->outcome.reason);
+  if (result->code.empty() && !result->outcome.found)
+    harness_.trace.violate("queries persist", "{}/{}", claim.where.queue, claim.where.partition);
+  if (accepted && mode != CycleMode::reject) record_response(claim, to, *result);
+  if (!accepted) harness_.cursors.not_acked(claim, to, ends);
+  co_return accepted;
 }
 
-void Streams::note(const ClaimSeen& claim, std::int64_t to, const Said<StreamsCycleOutcome>& said) {
-  scene_.cursors.acked(claim, to, said.before_us, said.after_us);
-  for (const auto& batch : said.outcome.push.batches) {
+void StreamsWorkload::record_response(const ObservedClaim& claim, std::int64_t to,
+                                      const CallResult<StreamsCycleOutcome>& result) {
+  harness_.cursors.acked(claim, to, result.before_us, result.after_us);
+  for (const auto& batch : result.outcome.push.batches) {
     const std::int64_t first = to + 1 - static_cast<std::int64_t>(batch.items.size());
     for (std::size_t i = 0; i < batch.items.size(); ++i)
-      scene_.ledger.stored(out(claim.where.partition),
-                           made_of(claim.where.partition, first + static_cast<std::int64_t>(i)),
-                           batch.items[i].offset, said.before_us, said.after_us);
+      harness_.messages.stored(out(claim.where.partition),
+                               output_id(claim.where.partition, first + static_cast<std::int64_t>(i)),
+                               batch.items[i].offset, result.before_us, result.after_us);
   }
 }
 
-void Streams::drain() {
-  clients_.push_back(scene_.new_client());
+void StreamsWorkload::drain() {
+  clients_.push_back(harness_.new_client());
   tasks_.start(work(*clients_.back(), true));
 }
 
-void Streams::check() {
+void StreamsWorkload::check() {
   for (const auto& [partition, pid] : pids_) {
-    if (scene_.story.failed()) return;
+    if (harness_.trace.failed()) return;
     check_partition(partition);
   }
-  scene_.cursors.check_all_delivered(scene_.ledger.logs(), plan_.source, {plan_.group});
+  harness_.cursors.check_all_delivered(harness_.messages.logs(), plan_.source, {plan_.group});
 }
 
-// Each message went in once: the sum says how many, and what was made of them is there, in their order.
-void Streams::check_partition(const std::string& partition) {
-  const broker::StreamsReads reads(scene_.node.broker().queries().state());
+// The count and the output must show that each message was processed once, in order.
+void StreamsWorkload::check_partition(const std::string& partition) {
+  const broker::StreamsReads reads(harness_.node.broker().queries().state());
   const auto rows = reads.state(std::string(kDefaultTenant), *query_, Pid{pids_[partition]}, {});
-  if (!rows) return scene_.story.violate("a query stays", "partition {}", partition);
-  const auto& logs = scene_.ledger.logs();
+  if (!rows) return harness_.trace.violate("queries persist", "partition {}", partition);
+  const auto& logs = harness_.messages.logs();
   const std::size_t read = logs.at(in(partition)).records.size();
-  const auto made = logs.find(out(partition));
-  const std::size_t count = made == logs.end() ? 0 : made->second.records.size();
+  const auto outputs = logs.find(out(partition));
+  const std::size_t count = outputs == logs.end() ? 0 : outputs->second.records.size();
   const auto sum = std::find_if(rows->begin(), rows->end(), [](const auto& row) { return row.key == kSum; });
-  const std::string said = sum == rows->end() ? "0" : sum->row.value;
-  if (count != read || said != std::to_string(read))
-    return scene_.story.violate("cycles take place as a whole", "{}: {} messages, {} made of them, sum {}",
-                                partition, read, count, said);
+  const std::string result = sum == rows->end() ? "0" : sum->row.value;
+  if (count != read || result != std::to_string(read))
+    return harness_.trace.violate("cycles are atomic", "{}: {} messages, {} outputs, sum {}", partition, read,
+                                  count, result);
   for (std::size_t i = 0; i < count; ++i)
-    if (const auto& id = made->second.records[i].transaction_id;
-        id != made_of(partition, static_cast<std::int64_t>(i)))
-      return scene_.story.violate("cycles take place in order", "{}: {} at offset {}", partition, id, i);
+    if (const auto& id = outputs->second.records[i].transaction_id;
+        id != output_id(partition, static_cast<std::int64_t>(i)))
+      return harness_.trace.violate("cycles are ordered", "{}: {} at offset {}", partition, id, i);
 }
 
 }  // namespace
@@ -293,8 +301,8 @@ StreamsPlan draw_streams(Rng& rng, bool small, bool /*encrypted*/) {
   return out;
 }
 
-std::unique_ptr<Workload> make_streams(Scene& scene, StreamsPlan plan) {
-  return std::make_unique<Streams>(scene, std::move(plan));
+std::unique_ptr<Workload> make_streams(Harness& harness, StreamsPlan plan) {
+  return std::make_unique<StreamsWorkload>(harness, std::move(plan));
 }
 
 }  // namespace queen::sim

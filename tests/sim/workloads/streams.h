@@ -1,5 +1,5 @@
-// A streams query: workers that read a queue, keep a sum for each partition and push what they make of each
-// message to another queue, all of it in cycles that take place together or not at all.
+// Streams workload. Each atomic cycle acks input, updates a per-partition count and pushes one output per
+// input message.
 #pragma once
 
 #include "sim/workloads/workload.h"
@@ -14,6 +14,6 @@ struct StreamsPlan {
 };
 StreamsPlan draw_streams(Rng& rng, bool small, bool encrypted);
 
-std::unique_ptr<Workload> make_streams(Scene& scene, StreamsPlan plan);
+std::unique_ptr<Workload> make_streams(Harness& harness, StreamsPlan plan);
 
 }  // namespace queen::sim

@@ -11,8 +11,8 @@
 namespace queen::sim {
 namespace {
 
-using PushAnswered = broker::RequestResult<broker::PushResponse>;
-using CommandAnswered = broker::RequestResult<machine::Outcome>;
+using PushCallResult = broker::RequestResult<broker::PushResponse>;
+using CommandCallResult = broker::RequestResult<machine::Outcome>;
 
 constexpr const char* kTenant = "aaaaaaaa-0000-4000-8000-000000000001";
 constexpr const char* kOther = "bbbbbbbb-0000-4000-8000-000000000002";
@@ -20,10 +20,10 @@ constexpr const char* kSink = "default";
 constexpr const char* kPrefix = "lakes";
 constexpr std::int64_t kTenantPollUs = 700 * kMsUs;
 
-class Tenants final : public Workload {
+class TenantsWorkload final : public Workload {
  public:
-  Tenants(Scene& scene, TenantsPlan plan)
-      : scene_(scene), plan_(std::move(plan)), tasks_(scene.clients.lane) {}
+  TenantsWorkload(Harness& harness, TenantsPlan plan)
+      : harness_(harness), plan_(std::move(plan)), tasks_(harness.clients.lane) {}
 
   std::string_view name() const override { return "tenants"; }
   void start() override;
@@ -34,65 +34,65 @@ class Tenants final : public Workload {
  private:
   Task<void> produce(Client& client);
   Task<void> push(Client& client, PartitionName where, std::vector<std::string> ids);
-  Task<void> rule(Client& client);
+  Task<void> update_sink_rows(Client& client);
   Task<void> wait_for_bucket(Client& client);
-  // Until it is answered.
+  // Retries until the write succeeds.
   Task<void> put_row(Client& client, std::string key, std::string value);
   std::string row(Client& client, bool enabled);
   std::optional<sink::Committed> pointer();
   bool read_logs();
   void check_lake_of_tenant();
   sink::LakePath path() const { return {kPrefix, kTenant, plan_.queue}; }
-  std::int64_t last_stamp() const;
+  std::int64_t last_timestamp() const;
 
-  Scene& scene_;
+  Harness& harness_;
   TenantsPlan plan_;
   Tasks tasks_;
   std::vector<std::unique_ptr<Client>> clients_;
-  std::map<PartitionName, std::map<std::string, std::optional<std::uint64_t>>> sent_;  // offsets as answered
+  std::map<PartitionName, std::map<std::string, std::optional<std::uint64_t>>> sent_;  // acked offsets
   std::map<PartitionName, PartitionRead> logs_;
-  std::uint64_t numbers_ = 0, versions_ = 0;
+  std::uint64_t sequence_ = 0, versions_ = 0;
 };
 
-void Tenants::start() {
-  const auto add = [&]() -> Client& { return *clients_.emplace_back(scene_.new_client()); };
+void TenantsWorkload::start() {
+  const auto add = [&]() -> Client& { return *clients_.emplace_back(harness_.new_client()); };
   tasks_.start(produce(add()));
-  tasks_.start(rule(add()));
+  tasks_.start(update_sink_rows(add()));
 }
 
-Task<void> Tenants::produce(Client& client) {
+Task<void> TenantsWorkload::produce(Client& client) {
   Rng& rng = client.rng();
-  for (std::int64_t i = 0; i < plan_.pushes && !scene_.quiet && !scene_.story.failed(); ++i) {
+  for (std::int64_t i = 0; i < plan_.pushes && !harness_.quiet && !harness_.trace.failed(); ++i) {
     const PartitionName where{plan_.queue,
                               fmt::format("p{}", rng.below(static_cast<std::uint64_t>(plan_.partitions)))};
     std::vector<std::string> ids;
     for (std::int64_t count = rng.pick({1, 2, 5}); count > 0; --count)
-      ids.push_back(fmt::format("{}/{}/{}", where.queue, where.partition, ++numbers_));
+      ids.push_back(fmt::format("{}/{}/{}", where.queue, where.partition, ++sequence_));
     co_await push(client, where, std::move(ids));
     co_await client.sleep(rng.between(0, plan_.pause_us_max));
   }
 }
 
-Task<void> Tenants::push(Client& client, PartitionName where, std::vector<std::string> ids) {
+Task<void> TenantsWorkload::push(Client& client, PartitionName where, std::vector<std::string> ids) {
   for (const auto& id : ids) sent_[where].try_emplace(id);
   machine::PushCommand body;
   body.batches.push_back(batch_of(client, where, ids, nullptr));
   const machine::Command command{kTenant, client.uuid(), std::move(body)};
-  Client::Start<PushAnswered> start = [command](broker::Broker& broker,
-                                                UniqueFunction<void(PushAnswered)> done) {
+  Client::Start<PushCallResult> start = [command](broker::Broker& broker,
+                                                  UniqueFunction<void(PushCallResult)> done) {
     broker.writes().push(command, std::move(done));
   };
-  ++scene_.calls;
-  const auto reply = co_await client.call<PushAnswered>(std::move(start), kCallTimeoutUs);
+  ++harness_.calls;
+  const auto reply = co_await client.call<PushCallResult>(std::move(start), kCallTimeoutUs);
   if (!reply || !reply->value) co_return;
-  ++scene_.answers;
+  ++harness_.responses;
   const auto& items = reply->value->batches.at(0);
   for (std::size_t i = 0; i < ids.size(); ++i)
     if (items.at(i).status == broker::PushItemResponse::Status::queued)
       sent_[where][ids[i]] = items[i].offset;
 }
 
-std::string Tenants::row(Client& client, bool enabled) {
+std::string TenantsWorkload::row(Client& client, bool enabled) {
   Rng& rng = client.rng();
   const std::string_view queues = plan_.all_queues ? R"("*")" : R"(["rides"])";
   const std::string config = fmt::format(
@@ -102,10 +102,11 @@ std::string Tenants::row(Client& client, bool enabled) {
       rng.pick<const char*>({"zstd", "gzip", "none"}), rng.pick<const char*>({"merged", "per-partition"}));
   return fmt::format(
       R"({{"cluster_id":"one","broker_tenant":"{}","enabled":{},"config":{},"secret_key_sealed":{},"updated_at_us":{}}})",
-      kTenant, enabled, config, json_string(sealed_text(client, "hush-hush", scene_.cipher)), ++versions_);
+      kTenant, enabled, config, json_string(maybe_encrypt(client, "hush-hush", harness_.cipher)),
+      ++versions_);
 }
 
-Task<void> Tenants::put_row(Client& client, std::string key, std::string value) {
+Task<void> TenantsWorkload::put_row(Client& client, std::string key, std::string value) {
   for (;;) {
     machine::KvOp put;
     put.kind = machine::KvKind::put;
@@ -115,20 +116,20 @@ Task<void> Tenants::put_row(Client& client, std::string key, std::string value) 
     machine::KvCommand body;
     body.ops.push_back(std::move(put));
     const machine::Command command{std::string(sink::kProxyTenant), client.uuid(), std::move(body)};
-    Client::Start<CommandAnswered> start = [command](broker::Broker& broker,
-                                                     UniqueFunction<void(CommandAnswered)> done) {
+    Client::Start<CommandCallResult> start = [command](broker::Broker& broker,
+                                                       UniqueFunction<void(CommandCallResult)> done) {
       broker.writes().submit(command, std::move(done));
     };
-    ++scene_.calls;
-    const auto reply = co_await client.call<CommandAnswered>(std::move(start), kCallTimeoutUs);
+    ++harness_.calls;
+    const auto reply = co_await client.call<CommandCallResult>(std::move(start), kCallTimeoutUs);
     if (reply && reply->value && reply->value->code.empty()) co_return;
-    if (scene_.story.failed()) co_return;
+    if (harness_.trace.failed()) co_return;
     co_await client.sleep(client.rng().between(kMsUs, 500 * kMsUs));
   }
 }
 
-// As the control plane: a sink comes, is changed, and is off for a while.
-Task<void> Tenants::rule(Client& client) {
+// Acts as the control plane: creates, changes and sometimes disables the sink.
+Task<void> TenantsWorkload::update_sink_rows(Client& client) {
   Rng& rng = client.rng();
   if (plan_.bad_rows) {
     co_await put_row(client, "#bad", R"({"cluster_id":"bad"})");
@@ -136,9 +137,9 @@ Task<void> Tenants::rule(Client& client) {
         client, "#worse",
         fmt::format(
             R"({{"cluster_id":"worse","broker_tenant":"{}","enabled":true,"config":{{"format":"csv"}},"secret_key_sealed":{},"updated_at_us":1}})",
-            kOther, json_string(sealed_text(client, "hush-hush", scene_.cipher))));
+            kOther, json_string(maybe_encrypt(client, "hush-hush", harness_.cipher))));
   }
-  for (std::int64_t i = 0; i < plan_.changes && !scene_.quiet; ++i) {
+  for (std::int64_t i = 0; i < plan_.changes && !harness_.quiet; ++i) {
     const bool enabled = i == 0 || rng.chance(60);
     std::string value = row(client, enabled);
     co_await put_row(client, "#one", std::move(value));
@@ -146,13 +147,13 @@ Task<void> Tenants::rule(Client& client) {
   }
 }
 
-void Tenants::drain() {
-  clients_.push_back(scene_.new_client());
+void TenantsWorkload::drain() {
+  clients_.push_back(harness_.new_client());
   tasks_.start(wait_for_bucket(*clients_.back()));
 }
 
-std::optional<sink::Committed> Tenants::pointer() {
-  const broker::KvReads rows(scene_.node.broker().queries().state());
+std::optional<sink::Committed> TenantsWorkload::pointer() {
+  const broker::KvReads rows(harness_.node.broker().queries().state());
   broker::KvListQuery query;
   query.ns = sink::kKvNamespace;
   query.prefix = sink::committed_key(kSink, plan_.queue);
@@ -160,80 +161,80 @@ std::optional<sink::Committed> Tenants::pointer() {
     if (one.key != query.prefix) continue;
     const auto committed = sink::parse_committed(one.row.value);
     if (committed) return *committed;
-    scene_.story.violate("the commit pointer can be read", "{}: {}", plan_.queue, committed.error().what);
+    harness_.trace.violate("the commit pointer can be read", "{}: {}", plan_.queue, committed.error().what);
   }
   return std::nullopt;
 }
 
-bool Tenants::read_logs() {
+bool TenantsWorkload::read_logs() {
   for (const auto& [where, ids] : sent_) {
-    auto log = scene_.ledger.read(scene_.node, where, kTenant);
+    auto log = harness_.messages.read(harness_.node, where, kTenant);
     if (!log) return false;
     logs_[where] = std::move(*log);
   }
   return true;
 }
 
-std::int64_t Tenants::last_stamp() const {
+std::int64_t TenantsWorkload::last_timestamp() const {
   std::int64_t last = INT64_MIN;
   for (const auto& [where, log] : logs_)
     if (!log.records.empty()) last = std::max(last, log.records.back().ts_us);
   return last;
 }
 
-// Whatever the row went through, the sink is on in the end.
-Task<void> Tenants::wait_for_bucket(Client& client) {
+// Enables the sink and waits until it has committed every record.
+Task<void> TenantsWorkload::wait_for_bucket(Client& client) {
   std::string value = row(client, true);
   co_await put_row(client, "#one", std::move(value));
-  while (!scene_.story.failed()) {
-    if (scene_.node.up() && read_logs()) {
+  while (!harness_.trace.failed()) {
+    if (harness_.node.up() && read_logs()) {
       const auto committed = pointer();
-      const std::int64_t last = last_stamp();
+      const std::int64_t last = last_timestamp();
       if (last == INT64_MIN || (committed && committed->t_end > last)) co_return;
     }
     co_await client.sleep(kTenantPollUs);
   }
 }
 
-void Tenants::check() {
+void TenantsWorkload::check() {
   if (!read_logs()) return;
   for (const auto& [where, ids] : sent_) {
     const auto& records = logs_[where].records;
     for (const auto& [id, offset] : ids)
       if (offset && (*offset >= records.size() || records[*offset].transaction_id != id))
-        return scene_.story.violate("nothing answered is lost", "{}/{} {} at offset {}", where.queue,
-                                    where.partition, id, *offset);
+        return harness_.trace.violate("acknowledged writes are durable", "{}/{} {} at offset {}", where.queue,
+                                      where.partition, id, *offset);
     for (const auto& record : records)
       if (!ids.contains(record.transaction_id) || record.payload != payload_of(record.transaction_id))
-        return scene_.story.violate("nothing that nobody sent", "{}/{} {}", where.queue, where.partition,
-                                    record.transaction_id);
+        return harness_.trace.violate("no phantom data", "{}/{} {}", where.queue, where.partition,
+                                      record.transaction_id);
   }
   check_lake_of_tenant();
-  for (const auto& [key, body] : scene_.bucket.objects())
+  for (const auto& [key, body] : harness_.bucket.objects())
     if (key.find(kOther) != std::string::npos)
-      return scene_.story.violate("a sink that cannot be made writes nothing", "{}", key);
+      return harness_.trace.violate("an invalid sink writes nothing", "{}", key);
 }
 
-void Tenants::check_lake_of_tenant() {
-  LakeQuestion question;
-  question.path = path();
-  question.sink = kSink;
-  question.pointer = pointer();
-  for (const auto& [key, body] : scene_.bucket.objects()) question.objects[key] = *body;
-  const std::string example = sink::data_key(path(), question.align, {}, "x");
+void TenantsWorkload::check_lake_of_tenant() {
+  LakeCheckInput input;
+  input.path = path();
+  input.sink = kSink;
+  input.pointer = pointer();
+  for (const auto& [key, body] : harness_.bucket.objects()) input.objects[key] = *body;
+  const std::string example = sink::data_key(path(), input.align, {}, "x");
   const std::string root = example.substr(0, example.rfind("/dt=") + 1);
-  for (const auto& put : scene_.bucket.puts())
-    if (put.key.starts_with(root)) question.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
+  for (const auto& put : harness_.bucket.puts())
+    if (put.key.starts_with(root)) input.puts.emplace_back(put.key, s3::sha256_hex(*put.body));
   for (const auto& [where, log] : logs_) {
-    PartitionLife life{where.partition, {}};
+    PartitionIncarnation incarnation{where.partition, {}};
     for (const auto& record : log.records)
-      life.records.push_back(
-          {record.offset, record.ts_us, record.transaction_id, record.payload, Fate::kept, true});
-    question.log.push_back(std::move(life));
+      incarnation.records.push_back(
+          {record.offset, record.ts_us, record.transaction_id, record.payload, RecordState::kept, true});
+    input.log.push_back(std::move(incarnation));
   }
-  const LakeResponse answer = check_lake(question);
-  if (!answer.right())
-    scene_.story.violate("the lake is right", "tenant {}: {}", kTenant, answer.complaints.front());
+  const LakeCheckResult response = check_lake(input);
+  if (!response.ok())
+    harness_.trace.violate("the lake matches the log", "tenant {}: {}", kTenant, response.violations.front());
 }
 
 }  // namespace
@@ -249,8 +250,8 @@ TenantsPlan draw_tenants(Rng& rng, bool small) {
   return out;
 }
 
-std::unique_ptr<Workload> make_tenants(Scene& scene, TenantsPlan plan) {
-  return std::make_unique<Tenants>(scene, std::move(plan));
+std::unique_ptr<Workload> make_tenants(Harness& harness, TenantsPlan plan) {
+  return std::make_unique<TenantsWorkload>(harness, std::move(plan));
 }
 
 }  // namespace queen::sim

@@ -1,5 +1,5 @@
-// The sinks of tenants: rows of the control plane that come, change, are switched off and on, and the lake of
-// a tenant that must be right all the same.
+// Tenant sink workload. Creates, changes, disables and enables a control-plane row, then checks the tenant's
+// lake.
 #pragma once
 
 #include "sim/workloads/workload.h"
@@ -9,14 +9,14 @@ namespace queen::sim {
 struct TenantsPlan {
   std::string queue = "rides";
   std::int64_t partitions = 2, pushes = 6;
-  std::int64_t changes = 2;  // of the row
+  std::int64_t changes = 2;  // updates of the sink row
   std::int64_t pause_us_max = 500 * kMsUs;
-  bool all_queues = false;  // the sink copies whatever there is
-  bool bad_rows = false;    // others that no sink can be made of
+  bool all_queues = false;  // the sink mirrors every queue
+  bool bad_rows = false;    // also write invalid sink rows
 };
 TenantsPlan draw_tenants(Rng& rng, bool small);
 
-// The node has a cipher and reads the rows.
-std::unique_ptr<Workload> make_tenants(Scene& scene, TenantsPlan plan);
+// Requires a node with a cipher and NodePlan::tenant_sinks.
+std::unique_ptr<Workload> make_tenants(Harness& harness, TenantsPlan plan);
 
 }  // namespace queen::sim

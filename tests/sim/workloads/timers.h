@@ -9,18 +9,18 @@ struct TimerQueuePlan {
   std::string name;
   std::int64_t partitions = 2;
   bool encrypted = false;
-  bool configured = true;  // else the first message makes it
+  bool configured = true;  // false: created by the first message
 };
 struct TimersPlan {
   std::vector<TimerQueuePlan> queues;
   std::int64_t clients = 2;
-  std::int64_t calls = 10;  // of each client
-  std::int64_t keys = 4;    // of each queue
+  std::int64_t calls = 10;  // per client
+  std::int64_t keys = 4;    // per queue
   std::int64_t pause_us_max = 200 * kMsUs;
   std::int64_t delay_us_max = 2 * kSecondUs;
 };
 
 TimersPlan draw_timers(Rng& rng, bool small, bool encrypted);
-std::unique_ptr<Workload> make_timers(Scene& scene, TimersPlan plan);
+std::unique_ptr<Workload> make_timers(Harness& harness, TimersPlan plan);
 
 }  // namespace queen::sim

@@ -1,5 +1,5 @@
-// Transactions: workers that take messages from one queue and put one for each into others, together with
-// keys and timers; all of a transaction takes place or nothing does, and each message is worked on once.
+// Transaction workload. Workers atomically ack source messages, push results and write keys and timers.
+// Checks atomicity and exactly-once processing.
 #pragma once
 
 #include "sim/workloads/workload.h"
@@ -21,6 +21,6 @@ struct TransactionsPlan {
 };
 
 TransactionsPlan draw_transactions(Rng& rng, bool small, bool encrypted);
-std::unique_ptr<Workload> make_transactions(Scene& scene, TransactionsPlan plan);
+std::unique_ptr<Workload> make_transactions(Harness& harness, TransactionsPlan plan);
 
 }  // namespace queen::sim

@@ -11,7 +11,7 @@ constexpr std::size_t kCompressFrom = 512;
 
 }  // namespace
 
-// `retry` is also what a node says that stops, of what it had not planned.
+// A stopping node returns `retry` for commands that it has not planned.
 bool changed_nothing(std::string_view code) {
   return code == "storage_full" || code == "overloaded" || code == "bad_request" || code == "retry" ||
          code == "name_too_long" || code == "encryption_required";
@@ -23,21 +23,21 @@ machine::Command command_of(Client& client, decltype(machine::Command::body) bod
 
 Task<void> configure(Client& client, machine::ConfigureCommand command) {
   for (;;) {
-    auto said = co_await submit<machine::ConfigureOutcome>(client, command, kConfigureTimeoutUs);
-    if (said && said->code.empty()) co_return;
-    if (said && said->code == "bad_request")
-      client.story().violate("queues can be configured", "{}", command.queue);
+    auto result = co_await submit<machine::ConfigureOutcome>(client, command, kConfigureTimeoutUs);
+    if (result && result->code.empty()) co_return;
+    if (result && result->code == "bad_request")
+      client.trace().violate("queues can be configured", "{}", command.queue);
     co_await client.sleep(client.rng().between(kMsUs, 500 * kMsUs));
   }
 }
 
-Bytes sealed_text(Client& client, Bytes text, const crypto::PayloadCipher* cipher) {
+Bytes maybe_encrypt(Client& client, Bytes text, const crypto::PayloadCipher* cipher) {
   if (cipher == nullptr) return text;
-  crypto::SealedIv iv{};
+  crypto::EnvelopeIv iv{};
   for (auto& byte : iv) byte = static_cast<std::uint8_t>(client.rng().next());
-  auto sealed = cipher->seal_with(iv, text);
-  INVARIANT(sealed.has_value(), "sealing fails");
-  return std::move(*sealed);
+  auto encrypted = cipher->encrypt_with_iv(iv, text);
+  INVARIANT(encrypted.has_value(), "encryption failed");
+  return std::move(*encrypted);
 }
 
 machine::PushBatch batch_of(Client& client, const PartitionName& where, const std::vector<std::string>& ids,
@@ -45,9 +45,9 @@ machine::PushBatch batch_of(Client& client, const PartitionName& where, const st
   machine::PushBatch batch;
   batch.queue = where.queue;
   batch.partition = where.partition;
-  batch.sealed = cipher != nullptr;
+  batch.encrypted = cipher != nullptr;
   for (const auto& id : ids) {
-    const Bytes text = sealed_text(client, payload_of(id), cipher);
+    const Bytes text = maybe_encrypt(client, payload_of(id), cipher);
     qlog::MessageFrame frame;
     frame.encrypted = cipher != nullptr;
     frame.message_id = client.uuid();
@@ -59,7 +59,7 @@ machine::PushBatch batch_of(Client& client, const PartitionName& where, const st
   }
   auto stored = std::make_shared<machine::StoredPayload>();
   stored->raw_bytes = static_cast<std::uint32_t>(batch.frames.size());
-  static thread_local qlog::PayloadCompressor compressor;  // dear to make
+  static thread_local qlog::PayloadCompressor compressor;  // expensive to construct
   auto small = batch.frames.size() >= kCompressFrom ? compressor.compress(batch.frames, 1) : std::nullopt;
   stored->compressed = small.has_value();
   stored->bytes = small ? std::move(*small) : batch.frames;

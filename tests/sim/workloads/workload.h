@@ -1,4 +1,4 @@
-// A kind of use of the node: its clients, and what the contract says of what they were answered.
+// A workload runs clients against the node and checks their responses against a model.
 #pragma once
 
 #include <memory>
@@ -12,24 +12,24 @@
 
 namespace queen::sim {
 
-// What the workloads of one history share.
-struct Scene {
-  World& world;
-  ClientWorld& clients;
+// State shared by the workloads of one history.
+struct Harness {
+  Scheduler& scheduler;
+  ClientContext& clients;
   SimNode& node;
   SimBucket& bucket;
-  Story& story;
-  Ledger& ledger;
-  Cursors& cursors;
+  Trace& trace;
+  MessageModel& messages;
+  CursorModel& cursors;
   std::uint64_t seed = 0;
   const crypto::PayloadCipher* cipher = nullptr;
-  bool quiet = false;  // no client begins anything new
-  std::uint32_t ends_given = kNodeEnd;
-  std::uint64_t calls = 0, answers = 0;
+  bool quiet = false;  // clients start no new operations
+  std::uint32_t last_endpoint = kNodeEndpoint;
+  std::uint64_t calls = 0, responses = 0;
   bool alignment_changed = false;  // the sink was restarted with `day` instead of `hour`, or the reverse
   std::vector<std::string> later_prefixes = {};  // that the sink was restarted with
-  SinkFigures sink_figures = {};
-  // Acknowledged pushes to the queue that is deleted, each stamped in (before_us, after_us].
+  SinkScenarioCounts sink_scenarios = {};
+  // Acknowledged pushes to the deleted queue. Each has a timestamp in (before_us, after_us].
   struct Push {
     std::string partition;
     std::uint64_t offset = 0;
@@ -37,20 +37,19 @@ struct Scene {
   };
   std::vector<Push> pushes_to_deleted_queue = {};
 
-  std::unique_ptr<Client> new_client() { return std::make_unique<Client>(clients, ++ends_given, seed); }
+  std::unique_ptr<Client> new_client() { return std::make_unique<Client>(clients, ++last_endpoint, seed); }
 };
 
 class Workload {
  public:
   virtual ~Workload() = default;
   virtual std::string_view name() const = 0;
-  // Starts its clients. They end by themselves, soon after the scene is quiet.
+  // Starts the clients. They finish soon after Harness::quiet is set.
   virtual void start() = 0;
   virtual bool ended() const = 0;
-  // The faults are over and all clients have ended: everything is brought to its end. Started once; ended()
-  // tells.
+  // Completes outstanding work. Called once, after faults and clients have stopped; poll ended().
   virtual void drain() {}
-  // Everything has ended and the node is up: what it holds is judged. Called once more after another restart.
+  // Checks the state of the running node after the drain. Called again after a final restart.
   virtual void check() = 0;
 };
 
@@ -69,53 +68,52 @@ class Tasks {
   int running_ = 0;
 };
 
-// A command to the broker's submit(), push() and ack() as a call of a client. Nothing: no answer, or one that
-// says that the outcome is not known. A refusal that changed nothing has its code.
+// A definite response, with the log times around the call. submit() returns nullopt instead if the outcome is
+// unknown.
 template <class Outcome>
-struct Said {
-  std::string code;  // empty: carried out
+struct CallResult {
+  std::string code;  // error code; empty on success
   Outcome outcome;
   std::int64_t before_us = 0, after_us = 0;
 };
-// Whether a refusal says for sure that nothing was done.
+// Returns true if the error code guarantees that the command had no effect.
 bool changed_nothing(std::string_view code);
 
 machine::Command command_of(Client& client, decltype(machine::Command::body) body);
 
 template <class Outcome>
-Task<std::optional<Said<Outcome>>> submit(Client& client, decltype(machine::Command::body) body,
-                                          std::int64_t timeout_us, bool as_ack = false) {
-  using Answered = broker::RequestResult<machine::Outcome>;
+Task<std::optional<CallResult<Outcome>>> submit(Client& client, decltype(machine::Command::body) body,
+                                                std::int64_t timeout_us, bool as_ack = false) {
+  using BrokerResult = broker::RequestResult<machine::Outcome>;
   const machine::Command command = command_of(client, std::move(body));
-  Client::Start<Answered> start = [command, as_ack](broker::Broker& broker,
-                                                    UniqueFunction<void(Answered)> done) {
+  Client::Start<BrokerResult> start = [command, as_ack](broker::Broker& broker,
+                                                        UniqueFunction<void(BrokerResult)> done) {
     if (as_ack) return broker.writes().ack(command, std::move(done));
     broker.writes().submit(command, std::move(done));
   };
-  auto reply = co_await client.call<Answered>(std::move(start), timeout_us);
+  auto reply = co_await client.call<BrokerResult>(std::move(start), timeout_us);
   if (!reply) co_return std::nullopt;
-  Said<Outcome> said{{}, {}, reply->before_us, reply->after_us};
+  CallResult<Outcome> result{{}, {}, reply->before_us, reply->after_us};
   if (!reply->value) {
-    said.code = reply->value.error().code;
-    if (!changed_nothing(said.code)) co_return std::nullopt;
-    co_return said;
+    result.code = reply->value.error().code;
+    if (!changed_nothing(result.code)) co_return std::nullopt;
+    co_return result;
   }
-  said.code = reply->value->code;
-  if (said.code.empty()) {
+  result.code = reply->value->code;
+  if (result.code.empty()) {
     auto* outcome = std::get_if<Outcome>(&reply->value->body);
-    if (outcome != nullptr) said.outcome = std::move(*outcome);
+    if (outcome != nullptr) result.outcome = std::move(*outcome);
   }
-  co_return said;
+  co_return result;
 }
 
-// Configures until it is answered.
+// Retries the command until it succeeds.
 Task<void> configure(Client& client, machine::ConfigureCommand command);
 
-// `text` as a front end stores it in an encrypted queue; as it is when there is no `cipher`.
-Bytes sealed_text(Client& client, Bytes text, const crypto::PayloadCipher* cipher);
+// Encrypts `text` as the API layer does. Returns it unchanged if `cipher` is null.
+Bytes maybe_encrypt(Client& client, Bytes text, const crypto::PayloadCipher* cipher);
 
-// The batch of one partition with these transaction ids, as a front end prepares it; sealed when `cipher` is
-// given.
+// Builds a batch with one message per transaction id, encrypted unless `cipher` is null.
 machine::PushBatch batch_of(Client& client, const PartitionName& where, const std::vector<std::string>& ids,
                             const crypto::PayloadCipher* cipher);
 

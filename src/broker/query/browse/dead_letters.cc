@@ -18,45 +18,47 @@ store::DeadLetterHead head_of(BytesView value) {
 }
 Uuid id_of(BytesView key) {
   const auto parsed = store::parse_dlq_key(key);
-  INVARIANT(parsed.has_value(), "a dead letter has a broken key");
+  INVARIANT(parsed.has_value(), "a dead letter has a malformed key");
   return parsed->dlq_id;
 }
 
-// The newest so many of what it is shown, without holding more.
+// Keeps the newest `max_count` keys that are added.
 class Newest {
  public:
-  explicit Newest(std::size_t most) : most_(most) {}
+  explicit Newest(std::size_t max_count) : max_count_(max_count) {}
 
-  void show(std::int64_t failed_at, BytesView key) {
-    if (most_ == 0 || (places_.size() == most_ && !newer({failed_at, Bytes(key)}, places_.front()))) return;
-    if (places_.size() == most_) {
-      std::pop_heap(places_.begin(), places_.end(), newer);
-      places_.pop_back();
+  void add(std::int64_t failed_at, BytesView key) {
+    if (max_count_ == 0 ||
+        (locations_.size() == max_count_ && !newer({failed_at, Bytes(key)}, locations_.front())))
+      return;
+    if (locations_.size() == max_count_) {
+      std::pop_heap(locations_.begin(), locations_.end(), newer);
+      locations_.pop_back();
     }
-    places_.push_back({failed_at, Bytes(key)});
-    std::push_heap(places_.begin(), places_.end(), newer);
+    locations_.push_back({failed_at, Bytes(key)});
+    std::push_heap(locations_.begin(), locations_.end(), newer);
   }
-  // Keys from the `from`th newest on.
+  // Returns the keys, newest first, skipping the first `from`.
   std::vector<Bytes> take(std::size_t from) {
-    std::sort_heap(places_.begin(), places_.end(), newer);
+    std::sort_heap(locations_.begin(), locations_.end(), newer);
     std::vector<Bytes> keys;
-    for (std::size_t i = from; i < places_.size(); ++i) keys.push_back(std::move(places_[i].key));
+    for (std::size_t i = from; i < locations_.size(); ++i) keys.push_back(std::move(locations_[i].key));
     return keys;
   }
 
  private:
-  struct Place {
+  struct Location {
     std::int64_t failed_at = 0;
     Bytes key;
   };
-  // Of those that were filed by one entry the id decides, which ends the key.
-  static bool newer(const Place& a, const Place& b) {
+  // Dead letters of one entry have the same time, so the id breaks ties.
+  static bool newer(const Location& a, const Location& b) {
     if (a.failed_at != b.failed_at) return a.failed_at > b.failed_at;
     return id_of(a.key) > id_of(b.key);
   }
 
-  const std::size_t most_;
-  std::vector<Place> places_;  // a heap whose front is the oldest
+  const std::size_t max_count_;
+  std::vector<Location> locations_;  // a heap whose front is the oldest
 };
 
 struct Deletion {
@@ -66,7 +68,7 @@ struct Deletion {
   std::string tenant;
   machine::DeadLetterDeleteCommand all;
   Callback<machine::Outcome> done;
-  std::size_t next = 0;  // of all.ids
+  std::size_t next = 0;  // index into all.ids
   std::uint64_t removed = 0;
 };
 
@@ -77,33 +79,34 @@ void delete_next(const std::shared_ptr<Deletion>& job) {
   step.ids.assign(at(job->next), at(end));
   job->next = end;
   machine::Command command{job->tenant, make_uuid_v7(job->clock.wall_us(), job->random), std::move(step)};
-  job->submit(std::move(command), [job](RequestResult<machine::Outcome> answer) {
-    auto* outcome = answer ? std::get_if<machine::DeadLetterDeleteOutcome>(&answer->body) : nullptr;
-    if (outcome == nullptr) return job->done(std::move(answer));
+  job->submit(std::move(command), [job](RequestResult<machine::Outcome> response) {
+    auto* outcome = response ? std::get_if<machine::DeadLetterDeleteOutcome>(&response->body) : nullptr;
+    if (outcome == nullptr) return job->done(std::move(response));
     job->removed += outcome->removed;
     outcome->removed = job->removed;
-    if (job->next == job->all.ids.size()) return job->done(std::move(answer));
+    if (job->next == job->all.ids.size()) return job->done(std::move(response));
     delete_next(job);
   });
 }
 
 }  // namespace
 
-// A letter that was filed while the node had not the message's key holds the envelope.
+// A dead letter that was created while the node lacked the key still holds the envelope.
 std::optional<DeadLetter> DeadLetters::read(BytesView key) const {
   const auto name = store::parse_dlq_key(key);
-  INVARIANT(name.has_value(), "a dead letter has a broken key");
-  DeadLetter letter{name->dlq_id, name->queue, std::nullopt, {}};
+  INVARIANT(name.has_value(), "a dead letter has a malformed key");
+  DeadLetter dead_letter{name->dlq_id, name->queue, std::nullopt, {}};
   {
     const auto store_lock = store_.read_lock();
     const auto bytes = store_.get(Keyspace::dlq, key);
     if (!bytes) return std::nullopt;
-    letter.row = decode_row<store::DeadLetterRow>(*bytes);
-    if (const auto at = store_.get(Keyspace::partitions, store::partition_key(letter.row.pid)))
-      letter.partition = decode_row<store::PartitionRow>(*at).partition;
+    dead_letter.row = decode_row<store::DeadLetterRow>(*bytes);
+    if (const auto at = store_.get(Keyspace::partitions, store::partition_key(dead_letter.row.pid)))
+      dead_letter.partition = decode_row<store::PartitionRow>(*at).partition;
   }
-  if (auto text = opener_.open_text(letter.row.payload)) letter.row.payload = *std::move(text);
-  return letter;
+  if (auto text = decryptor_.decrypt_text(dead_letter.row.payload))
+    dead_letter.row.payload = *std::move(text);
+  return dead_letter;
 }
 
 DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
@@ -122,21 +125,22 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
       if (!row || decode_row<store::PartitionRow>(*row).partition != *filter.partition) return true;
     }
     ++out.total;
-    newest.show(head.failed_at, key);
+    newest.add(head.failed_at, key);
     return true;
   });
   std::size_t bytes = 0;
   for (const Bytes& key : newest.take(range.offset)) {
     if (bytes > kPageBytesMax) break;
-    auto letter = read(key);
-    if (!letter) continue;  // went meanwhile
-    bytes += letter->row.payload.size() + letter->row.error.size() + letter->row.transaction_id.size();
-    out.letters.push_back(std::move(*letter));
+    auto dead_letter = read(key);
+    if (!dead_letter) continue;  // deleted meanwhile
+    bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +
+             dead_letter->row.transaction_id.size();
+    out.dead_letters.push_back(std::move(*dead_letter));
   }
   return out;
 }
 
-// An id does not say its queue: it is looked for in every queue that has dead letters.
+// An id does not identify its queue, so this tries every queue that has dead letters.
 std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uuid& id) const {
   const Bytes prefix = store::dlq_prefix(tenant);
   Bytes from = prefix;
@@ -148,7 +152,7 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
       more = false;
       store_.scan(Keyspace::dlq, prefix, from, [&](BytesView first, BytesView) {
         const auto name = store::parse_dlq_key(first);
-        INVARIANT(name.has_value(), "a dead letter has a broken key");
+        INVARIANT(name.has_value(), "a dead letter has a malformed key");
         key = store::dlq_key(tenant, name->queue, id);
         from = after_name(store::dlq_prefix(tenant, name->queue));
         more = true;

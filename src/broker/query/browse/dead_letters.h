@@ -1,4 +1,4 @@
-// Dead letters as this node has them (api-messaging.md 12), and removing many of them.
+// Lists, finds and deletes dead letters.
 #pragma once
 
 #include <cstdint>
@@ -18,36 +18,34 @@ namespace queen::broker {
 struct DeadLetter {
   Uuid id;
   std::string queue;
-  std::optional<std::string> partition;  // its name; nothing when it does not exist
+  std::optional<std::string> partition;  // its name; empty if it does not exist
   store::DeadLetterRow row;
 };
 struct DeadLetterFilter {
-  std::optional<std::string> queue, group;  // nothing = any
+  std::optional<std::string> queue, group;  // empty = any
   std::optional<std::string> partition{};
   std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
 };
 struct DeadLetterPage {
-  std::vector<DeadLetter> letters;  // newest first
-  std::uint64_t total = 0;          // all that match
+  std::vector<DeadLetter> dead_letters;  // newest first
+  std::uint64_t total = 0;               // all that match
 };
 
-// Thread-safe. Walks in steps over what it looks at (store_steps.h), so a call may take a while: not on a
-// thread that serves connections.
+// Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
 class DeadLetters {
  public:
-  // `cipher` outlives this; null: payloads stay as they are stored.
+  // `cipher` must outlive this. If it is null, nothing is decrypted.
   explicit DeadLetters(const store::Store& store, const crypto::PayloadCipher* cipher = nullptr)
-      : store_(store), opener_(cipher) {}
+      : store_(store), decryptor_(cipher) {}
 
   DeadLetterPage page(const std::string& tenant, const DeadLetterFilter& filter,
                       const PageRange& range) const;
   std::optional<DeadLetter> by_id(const std::string& tenant, const Uuid& id) const;
-  // Those of one queue, oldest id first.
+  // Returns the ids of a queue's dead letters, oldest first.
   std::vector<Uuid> of_queue(const std::string& tenant, const std::string& queue,
                              const std::optional<std::string>& group) const;
-  // Those of one message: of every group that gave up on it (D-4), and of each message of the partition with
-  // that transactionId. Oldest id first. `partition`: its number or UUID. Nothing when there is no such
-  // partition.
+  // The result of of_message(): the dead letters of all groups that have this partition and transactionId,
+  // oldest first. `partition` is a number or a UUID; the result is nullopt if it does not exist.
   struct OfMessage {
     std::string queue;
     std::vector<Uuid> ids;
@@ -59,12 +57,11 @@ class DeadLetters {
   std::optional<DeadLetter> read(BytesView key) const;
 
   const store::Store& store_;
-  PayloadDecryptor opener_;
+  PayloadDecryptor decryptor_;
 };
 
-// Runs a DeadLetterDeleteCommand of any number of ids to its end, in steps that are an entry each: the answer
-// counts what all of them removed, or is the first refusal. What the steps before a refusal removed stays
-// removed.
+// Runs a DeadLetterDeleteCommand of any size in steps of one entry each, and reports the total removed or the
+// first error. Completed steps are not undone.
 void delete_dead_letters(Submit submit, machine::Command command, Clock& clock, Random& random,
                          Callback<machine::Outcome> done);
 

@@ -1,5 +1,4 @@
-// Browsing: which messages a page shows is found from the append rows and the logs' index; bodies are read
-// for the page alone.
+// Selects the messages of a page from the append rows and the log index, without reading payloads.
 #include <algorithm>
 
 #include "broker/query/browse/message_reads.h"
@@ -18,39 +17,41 @@ bool label_is(const std::optional<std::string>& label, const std::optional<std::
 
 }  // namespace
 
-bool MessageReads::Place::newer_than(const Place& other) const {
-  if (stamp != other.stamp) return stamp > other.stamp;
+bool MessageReads::Location::newer_than(const Location& other) const {
+  if (timestamp != other.timestamp) return timestamp > other.timestamp;
   if (offset != other.offset) return offset > other.offset;
   return pid > other.pid;
 }
 
 class MessageReads::Newest {
  public:
-  explicit Newest(std::size_t most) : most_(most) {}
-  // False when it is older than all of as many places as are needed.
-  bool add(const Place& place) {
-    if (heap_.size() == most_) {
-      if (!place.newer_than(heap_.front())) return false;
+  explicit Newest(std::size_t max_count) : max_count_(max_count) {}
+  // Returns false if the heap is full and the message is older than everything in it.
+  bool add(const Location& location) {
+    if (heap_.size() == max_count_) {
+      if (!location.newer_than(heap_.front())) return false;
       std::pop_heap(heap_.begin(), heap_.end(), newer);
       heap_.pop_back();
     }
-    heap_.push_back(place);
+    heap_.push_back(location);
     std::push_heap(heap_.begin(), heap_.end(), newer);
     return true;
   }
-  // Whether a message stamped so late may still be needed.
-  bool wants(std::int64_t stamp) const { return heap_.size() < most_ || stamp >= heap_.front().stamp; }
+  // Returns whether a message with this timestamp could still enter the heap.
+  bool wants(std::int64_t timestamp) const {
+    return heap_.size() < max_count_ || timestamp >= heap_.front().timestamp;
+  }
   // Newest first, without the first `skip`.
-  std::vector<Place> page(std::size_t skip) {
+  std::vector<Location> page(std::size_t skip) {
     std::sort_heap(heap_.begin(), heap_.end(), newer);
     heap_.erase(heap_.begin(), heap_.begin() + static_cast<std::ptrdiff_t>(std::min(skip, heap_.size())));
     return std::move(heap_);
   }
 
  private:
-  static bool newer(const Place& a, const Place& b) { return a.newer_than(b); }
-  const std::size_t most_;
-  std::vector<Place> heap_;
+  static bool newer(const Location& a, const Location& b) { return a.newer_than(b); }
+  const std::size_t max_count_;
+  std::vector<Location> heap_;
 };
 
 void MessageReads::Readers::add(std::string group) {
@@ -65,7 +66,7 @@ MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const Me
   const auto take = [&](const std::string& name, BytesView value) {
     auto row = decode_row<store::QueueRow>(value);
     if (!label_is(row.namespace_name, query.namespace_name) || !label_is(row.task, query.task)) return;
-    out[name] = std::make_shared<const QueueFacts>(QueueFacts{name, std::move(row)});
+    out[name] = std::make_shared<const QueueInfo>(QueueInfo{name, std::move(row)});
   };
   if (query.queue) {
     const auto store_lock = store_.read_lock();
@@ -107,7 +108,7 @@ Status MessageReads::collect_dead(const Partition& partition, const MessageQuery
   return {};
 }
 
-Status MessageReads::collect_range(const Partition& partition, const MessageQuery& query, Wanted wanted,
+Status MessageReads::collect_range(const Partition& partition, const MessageQuery& query, OffsetRange wanted,
                                    const MessageStatuses* statuses, Newest& newest) {
   std::int64_t offset = wanted.last;
   while (offset >= wanted.first) {
@@ -120,9 +121,10 @@ Status MessageReads::collect_range(const Partition& partition, const MessageQuer
       const std::int64_t last = std::min(span.end, wanted.last);
       for (std::int64_t at = last; at >= std::max(span.base, wanted.first); --at) {
         if (statuses != nullptr && statuses->is_dead(at)) continue;
-        const Place place{span.created_at, at, partition.pid, static_cast<std::uint32_t>(at - span.base),
-                          query.status.value_or(MessageStatus::pending)};
-        if (!newest.add(place)) return {};
+        const Location location{span.created_at, at, partition.pid,
+                                static_cast<std::uint32_t>(at - span.base),
+                                query.status.value_or(MessageStatus::pending)};
+        if (!newest.add(location)) return {};
       }
     }
     offset = spans->back().base - 1;
@@ -132,10 +134,10 @@ Status MessageReads::collect_range(const Partition& partition, const MessageQuer
 
 Status MessageReads::collect(const Partition& partition, const MessageQuery& query, Newest& newest) {
   const store::PartitionRow& row = partition.row;
-  Wanted wanted{row.log_start, row.last_offset};
+  OffsetRange wanted{row.log_start, row.last_offset};
   if (row.last_created_at >= query.to_us) {
-    const auto end = appends_.first_stamped(partition.pid, partition.queue_id, row.log_start,
-                                            row.last_offset + 1, query.to_us);
+    const auto end = appends_.first_at_or_after(partition.pid, partition.queue_id, row.log_start,
+                                                row.last_offset + 1, query.to_us);
     if (!end) return end.error();
     wanted.last = *end - 1;
   }
@@ -185,10 +187,10 @@ Status MessageReads::collect_queue(const std::string& tenant, const MessageQuery
     }
     return collect_found();
   }
-  PartitionWalk walk(store_, tenant, queue);
+  PartitionScan scan(store_, tenant, queue);
   bool more = true;
   while (more) {
-    more = walk.step(take);
+    more = scan.step(take);
     if (Status status = collect_found(); !status) return status;
   }
   return {};

@@ -1,4 +1,4 @@
-// Browsing messages, and one message in detail (api-messaging.md 11.1, 11.2).
+// Message browsing and single-message lookup.
 #pragma once
 
 #include <cstdint>
@@ -16,7 +16,7 @@
 
 namespace queen::broker {
 
-// The message part of Resources, with its contract.
+// Implements the message methods of Resources.
 class MessageReads {
  public:
   MessageReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
@@ -28,27 +28,27 @@ class MessageReads {
                                                       std::int64_t deadline_mono_us);
 
  private:
-  // Where a message stands. The newest come first in the order of a page.
-  struct Place {
-    std::int64_t stamp = 0, offset = 0;
+  // A message's location and sort key. Pages are ordered newest first.
+  struct Location {
+    std::int64_t timestamp = 0, offset = 0;
     Pid pid;
-    std::uint32_t in_append = 0;  // its number in its push
+    std::uint32_t in_append = 0;  // index within its append
     MessageStatus status = MessageStatus::pending;
-    bool newer_than(const Place& other) const;
+    bool newer_than(const Location& other) const;
   };
-  // The places that a page needs, in a heap whose front is the oldest of them.
+  // A bounded heap of the newest locations.
   class Newest;
   struct Partition {
     Pid pid;
     std::uint64_t queue_id = 0;
     store::PartitionRow row;
   };
-  struct Wanted {
+  struct OffsetRange {
     std::int64_t first = 0, last = 0;  // offsets, both inclusive
   };
-  using Queues = std::map<std::string, std::shared_ptr<const QueueFacts>>;
+  using Queues = std::map<std::string, std::shared_ptr<const QueueInfo>>;
 
-  // Who reads the queues that were asked for.
+  // The consumer groups of the queried queues.
   struct Readers {
     std::set<std::string> named;
     bool queue_mode = false;
@@ -61,19 +61,19 @@ class MessageReads {
   Status collect_queue(const std::string& tenant, const MessageQuery& query, const std::string& queue,
                        Newest& newest);
   Status collect(const Partition& partition, const MessageQuery& query, Newest& newest);
-  Status collect_range(const Partition& partition, const MessageQuery& query, Wanted wanted,
+  Status collect_range(const Partition& partition, const MessageQuery& query, OffsetRange wanted,
                        const MessageStatuses* statuses, Newest& newest);
   Status collect_dead(const Partition& partition, const MessageQuery& query, const MessageStatuses& statuses,
                       Newest& newest);
   void fill_page(const std::string& tenant, const Queues& queues, const MessageQuery& query,
-                 const std::vector<Place>& places, Readers& readers, std::vector<MessageView>& page);
+                 const std::vector<Location>& locations, Readers& readers, std::vector<MessageView>& page);
   std::optional<Partition> partition_of(const std::string& tenant, Pid pid) const;
-  MessageView view_of(const Partition& partition, std::shared_ptr<const QueueFacts> queue, const Place& place,
-                      const MessageStatuses& statuses) const;
+  MessageView view_of(const Partition& partition, std::shared_ptr<const QueueInfo> queue,
+                      const Location& location, const MessageStatuses& statuses) const;
   void read_into(const Partition& partition, const std::vector<MessageView*>& ascending,
                  std::uint64_t& payload_left);
 
-  std::optional<Partition> partition_named(const std::string& tenant, std::string_view text) const;
+  std::optional<Partition> resolve_partition(const std::string& tenant, std::string_view text) const;
   RequestResult<std::optional<std::int64_t>> offset_of(const Partition& partition, const Hash128& hash,
                                                        std::int64_t deadline_mono_us);
   std::optional<std::int64_t> offset_in_rows(const Partition& partition, const Hash128& hash) const;

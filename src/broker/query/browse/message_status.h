@@ -1,4 +1,4 @@
-// What became of the messages of one partition: M-1 of api-messaging.md 11.1.
+// Derives the status of a partition's messages from its cursors and dead letters.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +11,17 @@ namespace queen::broker {
 
 class MessageStatuses {
  public:
-  // Takes the read gate. Looks at the dead letters of offsets `from`..`to` only, in steps; keeps 8 bytes for
-  // each.
+  // Takes the store's read lock. Keeps 8 bytes for each dead letter in the offsets `from`..`to`.
   MessageStatuses(const store::Store& store, Clock& clock, Pid pid, std::int64_t from, std::int64_t to);
 
   MessageStatus of(std::int64_t offset) const;
-  // In queue mode alone; nothing where it has no cursor.
+  // Returns the status according to the queue-mode cursor, or nullopt if there is none.
   std::optional<MessageStatus> in_queue_mode(std::int64_t offset) const;
-  // Offsets at or below are completed unless they are dead letters; above it none is.
+  // Messages up to this offset are completed, except for dead letters.
   std::int64_t completed_to() const { return completed_to_; }
-  // Any cursor holds a live lease: then what is not completed is processing. When the last one ends.
+  // Returns when the last live lease ends. While there is one, all incomplete messages count as processing.
   std::optional<std::int64_t> leased_until() const { return leased_until_; }
-  // Ascending, distinct, in the range that was looked at.
+  // Returns the dead-lettered offsets in the range, sorted and distinct.
   const std::vector<std::int64_t>& dead() const { return dead_; }
   bool is_dead(std::int64_t offset) const;
   const std::vector<CursorState>& cursors() const { return cursors_; }

@@ -21,8 +21,8 @@ Bytes named_key(BytesView value) {
   return std::move(*key);
 }
 
-// The rows of a page of what starts with `prefix`, newest first where keys ascend with time. They are counted
-// before they are read: then only the page is held.
+// One page of the rows under a prefix, in descending key order. The rows are counted first, so that only the
+// page is held in memory.
 struct PageRows {
   std::vector<store::View::Row> rows;
   std::uint64_t total = 0;
@@ -41,7 +41,7 @@ PageRows last_rows(const store::Store& store, Keyspace keyspace, const Bytes& pr
   each_row(store, keyspace, prefix, [&](BytesView key, BytesView value) {
     if (at++ < begin) return true;
     if (at > end) return false;
-    // A trace is read later, by its key; a name's row says which it is.
+    // Traces are read later by key. The value of a trace_names row is that key.
     out.rows.push_back({Bytes(key), keyspace == Keyspace::trace_names ? Bytes(value) : Bytes()});
     return true;
   });
@@ -57,7 +57,7 @@ std::optional<Pid> Traces::partition(const std::string& tenant, std::string_view
 
 std::optional<TraceEvent> Traces::read(BytesView key) const {
   const auto name = store::parse_trace_key(key);
-  INVARIANT(name.has_value(), "a trace has a broken key");
+  INVARIANT(name.has_value(), "a trace has a malformed key");
   const auto store_lock = store_.read_lock();
   const auto bytes = store_.get(Keyspace::traces, key);
   if (!bytes) return std::nullopt;
@@ -79,7 +79,7 @@ TracePage Traces::page(const std::vector<Bytes>& keys, std::uint64_t total) cons
   for (const Bytes& key : keys) {
     if (bytes > kPageBytesMax) break;
     auto event = read(key);
-    if (!event) continue;  // went meanwhile
+    if (!event) continue;  // deleted meanwhile
     bytes += event->row.data.size();
     out.events.push_back(std::move(*event));
   }
@@ -113,7 +113,7 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   each_row(store_, Keyspace::trace_names, store::trace_names_prefix(tenant, name),
            [&](BytesView key, BytesView value) {
              const auto at = store::parse_trace_name_key(key);
-             INVARIANT(at.has_value(), "a trace_names row has a broken key");
+             INVARIANT(at.has_value(), "a trace_names row has a malformed key");
              const Bytes trace = named_key(value);
              messages.insert(xxh3_128(BytesView(trace).substr(0, trace.size() - kSequenceBytes)));
              ++out.traces;
@@ -124,7 +124,7 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   return out;
 }
 
-// From name to name, passing over the rows between them.
+// Seeks from one name to the next, skipping the rows in between.
 TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) const {
   TraceNamesPage out;
   std::vector<std::string> wanted;
@@ -137,7 +137,7 @@ TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) 
       more = false;
       store_.scan(Keyspace::trace_names, prefix, from, [&](BytesView key, BytesView) {
         auto at = store::parse_trace_name_key(key);
-        INVARIANT(at.has_value(), "a trace_names row has a broken key");
+        INVARIANT(at.has_value(), "a trace_names row has a malformed key");
         from = after_name(store::trace_names_prefix(tenant, at->name));
         if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(std::move(at->name));
         ++out.total;

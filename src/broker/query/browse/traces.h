@@ -1,4 +1,4 @@
-// Traces as this node has them (api-messaging.md 13).
+// Lists message traces.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ namespace queen::broker {
 
 struct TraceEvent {
   std::optional<Pid> pid;
-  std::optional<std::string> queue, partition;  // nothing when the partition is not there (any more)
+  std::optional<std::string> queue, partition;  // empty if the partition does not exist
   std::string transaction_id;
   store::TraceRow row;
 };
@@ -33,12 +33,12 @@ struct TraceNamesPage {
   std::uint64_t total = 0;
 };
 
-// Thread-safe. Walks in steps over what it looks at (store_steps.h): not on a thread that serves connections.
+// Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
 class Traces {
  public:
   explicit Traces(const store::Store& store) : store_(store) {}
 
-  // The partition whose number or UUID `text` is.
+  // Returns the partition whose number or UUID is `text`.
   std::optional<Pid> partition(const std::string& tenant, std::string_view text) const;
   TracePage of_message(const std::string& tenant, Pid pid, const std::string& transaction_id,
                        const PageRange& range) const;

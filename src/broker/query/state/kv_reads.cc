@@ -14,7 +14,7 @@ using store::Keyspace;
 
 constexpr std::size_t kPageValueBytesMax = 4ULL << 20;
 
-std::int64_t greatest_stamp(const store::Store& store) {
+std::int64_t last_applied_time(const store::Store& store) {
   const auto store_lock = store.read_lock();
   return machine::safe_time_us(store);
 }
@@ -25,7 +25,7 @@ std::vector<KvNamespace> KvReads::namespaces(const std::string& tenant) const {
   std::vector<KvNamespace> out;
   each_row(store_, Keyspace::kv, store::kv_prefix(tenant), [&](BytesView key, BytesView) {
     auto name = store::parse_kv_key(key);
-    INVARIANT(name.has_value(), "a kv row has a broken key");
+    INVARIANT(name.has_value(), "a kv row has a malformed key");
     if (out.empty() || out.back().name != name->ns) out.push_back({std::move(name->ns), 0});
     ++out.back().keys;
     return true;
@@ -36,11 +36,11 @@ std::vector<KvNamespace> KvReads::namespaces(const std::string& tenant) const {
 KvListPage KvReads::list(const std::string& tenant, const KvListQuery& query, std::int64_t wall_us) const {
   KvListPage out;
   const Bytes ns = store::kv_prefix(tenant, query.ns);
-  const std::int64_t now = std::max(wall_us, greatest_stamp(store_));
-  RowWalk walk(store_, Keyspace::kv, ns + query.prefix, kRowsPerStep);
+  const std::int64_t now = std::max(wall_us, last_applied_time(store_));
+  RowScan scan(store_, Keyspace::kv, ns + query.prefix, kRowsPerStep);
   // The first key above `after` is `after` with a zero byte.
-  if (!query.after.empty() && query.after >= query.prefix) walk.start_at(ns + query.after + '\0');
-  while (walk.step([&](BytesView key, BytesView value) {
+  if (!query.after.empty() && query.after >= query.prefix) scan.start_at(ns + query.after + '\0');
+  while (scan.step([&](BytesView key, BytesView value) {
     auto row = decode_row<store::KvRow>(value);
     const bool expired = !row.live_at(now);
     if (expired && !query.include_expired) return true;

@@ -1,4 +1,4 @@
-// What the console shows of the key/value store, as this node has it (api-state.md 1.8).
+// Lists KV namespaces and keys for the console.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +13,14 @@ namespace queen::broker {
 
 struct KvNamespace {
   std::string name;
-  std::uint64_t keys = 0;  // stored, expired ones that are not swept yet among them
+  std::uint64_t keys = 0;  // includes expired keys that are not swept yet
 };
 struct KvListQuery {
   std::string ns, prefix;
   std::string after;          // keys above it only; empty = from the start
   std::uint32_t limit = 100;  // at least 1
   bool include_expired = false;
-  bool values = true;  // false: rows come without them, and they do not count as bytes
+  bool values = true;  // if false, values are omitted and not counted in `bytes`
 };
 struct KvListed {
   std::string key;
@@ -33,16 +33,16 @@ struct KvListPage {
   std::uint64_t bytes = 0;     // of the page's keys and values
 };
 
-// Thread-safe. Walks in steps over what it looks at (store_steps.h): not on a thread that serves connections.
-// A page is of one moment unless more expired rows than a step holds are passed over.
+// Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread. A page is a
+// snapshot only if it is read within one step of the scan.
 class KvReads {
  public:
   explicit KvReads(const StateReads& state) : store_(state.rows()) {}
 
-  // In byte order of their names.
+  // Returns the namespaces in byte order.
   std::vector<KvNamespace> namespaces(const std::string& tenant) const;
-  // `wall_us`: rows are live by it, or by the greatest stamp applied when that is later. A page also ends
-  // with the row that brings it to 4 MiB.
+  // Expiry is evaluated at `wall_us` or the last applied timestamp, whichever is later. A page also ends with
+  // the row that takes it to 4 MiB.
   KvListPage list(const std::string& tenant, const KvListQuery& query, std::int64_t wall_us) const;
 
  private:

@@ -1,5 +1,5 @@
-// Reads of this node's state plane (api-state.md): what KvReads, TimerReads and StreamsReads walk, and the
-// small rows that decide what a tenant may do.
+// Reads switches, quotas and ephemeral queue settings, and provides the store to KvReads, TimerReads and
+// StreamsReads.
 #pragma once
 
 #include <optional>
@@ -14,31 +14,31 @@
 
 namespace queen::broker {
 
-// Operator's switches: flags that are absent while the surface is on (operations.md 8).
+// Operator switches. A feature is on while its flag is absent.
 inline constexpr std::string_view kKvSwitch = "kv_enabled";
 inline constexpr std::string_view kTimersScheduleSwitch = "timers_schedule_enabled";
 inline constexpr std::string_view kTimersFireSwitch = "timers_fire_enabled";
 inline constexpr std::string_view kEphemeralSwitch = "ephemeral_enabled";
 inline constexpr std::string_view kSwitchedOff = "0";  // the flag's value when it is off
 
-// Thread-safe; lives as long as the broker. Every call reads whole entries only.
+// Thread-safe; lives as long as the broker. It never sees a partly applied entry.
 class StateReads {
  public:
   explicit StateReads(const store::Store& store) : store_(store) {}
 
-  // Whether the queue's payloads are stored sealed; not for a queue that does not exist.
+  // Returns true if the queue exists and has encryption enabled.
   bool encrypts(std::string_view tenant, std::string_view queue) const;
   std::optional<Bytes> flag(std::string_view name) const;
   // Whether a switch is on.
   bool on(std::string_view name) const { return flag(name) != kSwitchedOff; }
   std::optional<store::QuotaRow> quota(store::QuotaKind kind, std::string_view tenant) const;
-  // Every tenant that has a row of the kind.
+  // Returns the quotas of this kind, with their tenants.
   std::vector<std::pair<std::string, store::QuotaRow>> quotas(store::QuotaKind kind) const;
   // Declared in-memory queues.
   std::optional<store::EphemeralRow> ephemeral(std::string_view tenant, std::string_view queue) const;
   std::vector<std::pair<std::string, store::EphemeralRow>> ephemerals(std::string_view tenant) const;
 
-  // For the readers of this room alone.
+  // For use inside the broker module only.
   const store::Store& rows() const { return store_; }
 
  private:

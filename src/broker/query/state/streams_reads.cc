@@ -12,19 +12,19 @@ using store::Keyspace;
 
 }  // namespace
 
-// With a read gate held.
-bool StreamsReads::there(const std::string& tenant, const Uuid& query, Pid pid) const {
+// Requires the store's read lock.
+bool StreamsReads::tenant_owns(const std::string& tenant, const Uuid& query, Pid pid) const {
   if (!store_.get(Keyspace::streams_queries, store::streams_query_key(tenant, query))) return false;
   const auto partition = store_.get(Keyspace::partitions, store::partition_key(pid));
   return partition && decode_row<store::PartitionRow>(*partition).tenant == tenant;
 }
 
-std::optional<Pid> StreamsReads::place(const std::string& tenant, const Uuid& query,
-                                       std::string_view text) const {
+std::optional<Pid> StreamsReads::resolve_partition(const std::string& tenant, const Uuid& query,
+                                                   std::string_view text) const {
   const auto pid = find_partition(store_, tenant, text);
   if (!pid) return std::nullopt;
   const auto store_lock = store_.read_lock();
-  return there(tenant, query, *pid) ? pid : std::nullopt;
+  return tenant_owns(tenant, query, *pid) ? pid : std::nullopt;
 }
 
 std::optional<std::vector<StreamsState>> StreamsReads::state(const std::string& tenant, const Uuid& query,
@@ -37,14 +37,14 @@ std::optional<std::vector<StreamsState>> StreamsReads::state(const std::string& 
 
   std::vector<StreamsState> out;
   const auto store_lock = store_.read_lock();
-  if (!there(tenant, query, pid)) return std::nullopt;
+  if (!tenant_owns(tenant, query, pid)) return std::nullopt;
   if (!filter.keys.empty()) {
     for (std::string& key : keys)
       if (const auto row = store_.get(Keyspace::streams_state, store::streams_state_key(query, pid, key)))
         out.push_back({std::move(key), decode_row<store::StreamsStateRow>(*row)});
     return out;
   }
-  // A name in a key is its bytes, escaped, and then its end: two bytes.
+  // Remove the name's two-byte terminator to get a key prefix.
   Bytes start = store::streams_state_key(query, pid, filter.key_prefix);
   start.resize(start.size() - 2);
   store_.scan(Keyspace::streams_state, start, {}, [&](BytesView key, BytesView value) {
@@ -84,9 +84,9 @@ std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& 
     }
     return true;
   };
-  RowWalk walk(store_, Keyspace::streams_state, store::streams_state_prefix(query), kRowsPerStep);
-  if (filter.after) walk.start_at(store::streams_state_prefix(query, *filter.after));
-  while (walk.step(visit)) {
+  RowScan scan(store_, Keyspace::streams_state, store::streams_state_prefix(query), kRowsPerStep);
+  if (filter.after) scan.start_at(store::streams_state_prefix(query, *filter.after));
+  while (scan.step(visit)) {
   }
   return page;
 }

@@ -1,4 +1,4 @@
-// Reads of streams (api-state.md 5.2): a query's state of one partition.
+// Reads the state of stream queries.
 #pragma once
 
 #include <optional>
@@ -35,23 +35,24 @@ struct StreamsPartitionPage {
   bool more = false;
 };
 
-// Thread-safe. Not on a thread that serves connections: a query may have many rows in a partition, and they
-// are read as of one instant, since a cycle that is half seen is none.
+// Thread-safe. Do not call it on a connection thread: state() reads any number of rows under one lock, so
+// that it never sees part of a cycle.
 class StreamsReads {
  public:
   explicit StreamsReads(const StateReads& state) : store_(state.rows()) {}
 
-  // The partition of the tenant that `text`, its number or UUID, names, when the query is the tenant's too.
-  std::optional<Pid> place(const std::string& tenant, const Uuid& query, std::string_view text) const;
-  // In key order. Nothing when the query or the partition is not there, or is not the tenant's.
+  // Resolves a partition number or UUID. Returns nullopt unless the tenant owns both it and the query.
+  std::optional<Pid> resolve_partition(const std::string& tenant, const Uuid& query,
+                                       std::string_view text) const;
+  // Returns the rows in key order, or nullopt unless the tenant owns both the query and the partition.
   std::optional<std::vector<StreamsState>> state(const std::string& tenant, const Uuid& query, Pid pid,
                                                  const StreamsStateFilter& filter) const;
-  // The partitions in which the query has state. Not a snapshot. Nothing when the tenant has no such query.
+  // Lists the partitions in which the query has state; not a snapshot. Returns nullopt for an unknown query.
   std::optional<StreamsPartitionPage> partitions(const std::string& tenant, const Uuid& query,
                                                  const StreamsPartitionFilter& filter) const;
 
  private:
-  bool there(const std::string& tenant, const Uuid& query, Pid pid) const;
+  bool tenant_owns(const std::string& tenant, const Uuid& query, Pid pid) const;
 
   const store::Store& store_;
 };

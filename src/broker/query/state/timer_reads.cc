@@ -8,7 +8,7 @@ namespace {
 using store::Keyspace;
 
 constexpr std::size_t kTimerPageBytesMax = 8ULL << 20;  // of names, ids and errors
-// Rows hold payloads of up to a megabyte: few of them at a time.
+// Steps are small because a row may hold a payload of 1 MB.
 constexpr std::size_t kTimersPerStep = 64;
 
 std::string key_of(BytesView key) {
@@ -31,9 +31,9 @@ TimerPage TimerReads::page(std::string_view tenant, std::string_view queue, std:
                            std::size_t limit) const {
   TimerPage out;
   std::size_t bytes = 0;
-  RowWalk walk(store_, Keyspace::timers, store::timers_prefix(tenant, queue), kTimersPerStep);
+  RowScan scan(store_, Keyspace::timers, store::timers_prefix(tenant, queue), kTimersPerStep);
   const Bytes passed = store::timer_key(tenant, queue, after);
-  if (!after.empty()) walk.start_at(passed);
+  if (!after.empty()) scan.start_at(passed);
   const auto take = [&](BytesView key, BytesView value) {
     if (!after.empty() && key == passed) return true;
     out.truncated = out.timers.size() >= limit || bytes > kTimerPageBytesMax;
@@ -44,7 +44,7 @@ TimerPage TimerReads::page(std::string_view tenant, std::string_view queue, std:
              timer.row.last_error.value_or(std::string()).size();
     return true;
   };
-  while (walk.step(take)) {
+  while (scan.step(take)) {
   }
   return out;
 }

@@ -1,4 +1,4 @@
-// Pending timers as this node has them (api-state.md 3.3).
+// Reads pending timers.
 #pragma once
 
 #include <cstdint>
@@ -17,19 +17,19 @@ struct TimerView {
 };
 struct TimerPage {
   std::vector<TimerView> timers;  // in byte order of their keys, without payloads
-  bool truncated = false;         // there are more behind the last one
+  bool truncated = false;         // more timers follow
 };
 
-// Thread-safe. peek() and page() are bounded; count() walks what it counts (store_steps.h).
+// Thread-safe. peek() and page() are bounded; count() scans all matching rows.
 class TimerReads {
  public:
   explicit TimerReads(const StateReads& state) : store_(state.rows()) {}
 
   std::optional<TimerView> peek(std::string_view tenant, std::string_view queue, std::string_view key) const;
-  // At most `limit` timers behind `after` (empty: from the first on), fewer when they are large.
+  // Returns up to `limit` timers with keys above `after` (empty = from the start); fewer if they are large.
   TimerPage page(std::string_view tenant, std::string_view queue, std::string_view after,
                  std::size_t limit) const;
-  // Of the queue's timers whose key starts with `prefix`, which has no NUL.
+  // Counts the queue's timers whose key starts with `prefix`, which must not contain NUL.
   std::uint64_t count(std::string_view tenant, std::string_view queue, std::string_view prefix) const;
 
  private:

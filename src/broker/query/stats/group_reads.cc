@@ -40,9 +40,9 @@ std::optional<store::GroupRow> GroupReads::registration(const std::string& tenan
   return decode_row<store::GroupRow>(*bytes);
 }
 
-// With a read gate held.
-void GroupReads::see(const PartitionSeen& partition, const std::string& group, BytesView bytes,
-                     Seen& seen) const {
+// Requires the store's read lock.
+void GroupReads::add_cursor(const PartitionRef& partition, const std::string& group, BytesView bytes,
+                            CursorBatch& batch) const {
   const auto row = decode_row<store::CursorRow>(bytes);
   GroupCursor cursor;
   cursor.queue = partition.row.queue;
@@ -50,62 +50,62 @@ void GroupReads::see(const PartitionSeen& partition, const std::string& group, B
   cursor.partition = partition.row.partition;
   cursor.partition_id = partition.row.uuid;
   cursor.total_consumed = row.total_consumed;
-  if (row.worker && row.lease_expires.value_or(0) > seen.now) cursor.lease_id = row.worker;
+  if (row.worker && row.lease_expires.value_or(0) > batch.now) cursor.lease_id = row.worker;
   const std::int64_t first = std::max(row.committed + 1, partition.row.log_start);
   if (first <= partition.row.last_offset) {
     cursor.lag = static_cast<std::uint64_t>(partition.row.last_offset - first + 1);
-    // Where the log does not know better: the oldest message of all is at least as old.
+    // Fall back on the partition's oldest message if the exact time cannot be found.
     cursor.oldest_us = partition.row.oldest_live_at.value_or(partition.row.created_at);
     if (const auto append = append_row_at(store_, partition.pid, first))
       cursor.oldest_us = append->created_at;
     else
-      seen.cold.push_back({seen.cursors.size(), partition.pid, first});
+      batch.cold.push_back({batch.cursors.size(), partition.pid, first});
   }
-  seen.cursors.push_back(std::move(cursor));
+  batch.cursors.push_back(std::move(cursor));
 }
 
-// With a read gate held.
-void GroupReads::see_cursors(const PartitionSeen& partition, const std::optional<std::string>& group,
-                             Seen& seen) const {
+// Requires the store's read lock.
+void GroupReads::add_cursors(const PartitionRef& partition, const std::optional<std::string>& group,
+                             CursorBatch& batch) const {
   if (group) {
     const auto cursor = store_.get(Keyspace::cursors, store::cursor_key(partition.pid, *group));
-    if (cursor) see(partition, *group, *cursor, seen);
+    if (cursor) add_cursor(partition, *group, *cursor, batch);
     return;
   }
   store_.scan(Keyspace::cursors, store::cursors_prefix(partition.pid), {},
               [&](BytesView key, BytesView value) {
                 const auto name = store::parse_cursor_key(key);
                 INVARIANT(name.has_value(), "a cursor's key does not parse");
-                see(partition, name->group, value, seen);
+                add_cursor(partition, name->group, value, batch);
                 return true;
               });
 }
 
-// Ages; those of messages whose rows left RAM from the logs' index. No gate is held.
-void GroupReads::look_up(std::uint64_t queue_id, Seen& seen) {
-  for (const Cold& cold : seen.cold) {
-    const auto stamp = appends_.stamp(cold.pid, queue_id, cold.offset);
-    if (stamp && *stamp) seen.cursors[cold.index].oldest_us = **stamp;
+// Computes the time lags, using the log index for evicted rows. The store lock must not be held.
+void GroupReads::compute_lags(std::uint64_t queue_id, CursorBatch& batch) {
+  for (const Cold& cold : batch.cold) {
+    const auto timestamp = appends_.timestamp(cold.pid, queue_id, cold.offset);
+    if (timestamp && *timestamp) batch.cursors[cold.index].oldest_us = **timestamp;
   }
-  for (GroupCursor& cursor : seen.cursors)
-    if (cursor.lag > 0) cursor.lag_us = std::max<std::int64_t>(0, seen.now - cursor.oldest_us);
+  for (GroupCursor& cursor : batch.cursors)
+    if (cursor.lag > 0) cursor.lag_us = std::max<std::int64_t>(0, batch.now - cursor.oldest_us);
 }
 
-// Visits the cursors on a queue, of one group or of all, by partition number; with no gate held.
+// Visits a queue's cursors, of one group or all, by partition number. `visit` runs without the store lock.
 void GroupReads::each_cursor(const std::string& tenant, const std::string& queue,
                              const std::optional<std::string>& group, const Visit& visit) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
-  PartitionWalk walk(store_, tenant, queue);
+  PartitionScan scan(store_, tenant, queue);
   bool more = true;
   while (more) {
-    Seen seen;
-    more = walk.step([&](Pid pid, const store::PartitionRow& row) {
-      if (seen.now == 0) seen.now = lease_now_us(store_, clock_);
-      see_cursors({pid, row}, group, seen);
+    CursorBatch batch;
+    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
+      if (batch.now == 0) batch.now = lease_now_us(store_, clock_);
+      add_cursors({pid, row}, group, batch);
       return true;
     });
-    look_up(queue_id, seen);
-    for (GroupCursor& cursor : seen.cursors) visit(std::move(cursor));
+    compute_lags(queue_id, batch);
+    for (GroupCursor& cursor : batch.cursors) visit(std::move(cursor));
   }
 }
 
@@ -150,7 +150,7 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
   return out;
 }
 
-// With a read gate held. A cursor that stands before the first message is no position.
+// Requires the store's read lock. Returns nullopt for a cursor that was never advanced or set.
 std::optional<PositionResponse> GroupReads::position_at(Pid pid, const std::string& group) const {
   const auto bytes = store_.get(Keyspace::cursors, store::cursor_key(pid, group));
   if (!bytes) return std::nullopt;
@@ -160,38 +160,41 @@ std::optional<PositionResponse> GroupReads::position_at(Pid pid, const std::stri
       {}, {}, static_cast<std::uint64_t>(cursor.committed + 1), std::move(cursor.metadata)};
 }
 
-std::vector<PositionResponse> GroupReads::asked_positions(const std::string& tenant, const std::string& group,
-                                                          const std::vector<PositionAsk>& asked) const {
+std::vector<PositionResponse> GroupReads::requested_positions(
+    const std::string& tenant, const std::string& group,
+    const std::vector<PositionRequest>& requested) const {
   std::vector<PositionResponse> out;
-  out.reserve(asked.size());
-  while (out.size() < asked.size()) {
-    const std::size_t end = std::min(asked.size(), out.size() + kRowsPerStep);
+  out.reserve(requested.size());
+  while (out.size() < requested.size()) {
+    const std::size_t end = std::min(requested.size(), out.size() + kRowsPerStep);
     const auto store_lock = store_.read_lock();
     for (std::size_t i = out.size(); i < end; ++i) {
-      const auto pid = store_.get(Keyspace::partitions_by_key,
-                                  store::partition_by_key(tenant, asked[i].queue, asked[i].partition));
+      const auto pid =
+          store_.get(Keyspace::partitions_by_key,
+                     store::partition_by_key(tenant, requested[i].queue, requested[i].partition));
       auto found = pid ? position_at(store::decode_pid_row(*pid).value_or(Pid{}), group) : std::nullopt;
-      PositionResponse answer = std::move(found).value_or(PositionResponse{});
-      answer.queue = asked[i].queue;
-      answer.partition = asked[i].partition;
-      out.push_back(std::move(answer));
+      PositionResponse response = std::move(found).value_or(PositionResponse{});
+      response.queue = requested[i].queue;
+      response.partition = requested[i].partition;
+      out.push_back(std::move(response));
     }
   }
   return out;
 }
 
-std::vector<PositionResponse> GroupReads::positions(const std::string& tenant, const std::string& group,
-                                                    const std::optional<std::vector<PositionAsk>>& asked) {
-  if (asked) return asked_positions(tenant, group, *asked);
+std::vector<PositionResponse> GroupReads::positions(
+    const std::string& tenant, const std::string& group,
+    const std::optional<std::vector<PositionRequest>>& requested) {
+  if (requested) return requested_positions(tenant, group, *requested);
   std::vector<PositionResponse> out;
   for (const std::string& queue : queue_names(tenant)) {
     if (!registration(tenant, queue, group)) continue;
     each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow& row) {
-      auto answer = position_at(pid, group);
-      if (!answer) return true;
-      answer->queue = queue;
-      answer->partition = row.partition;
-      out.push_back(std::move(*answer));
+      auto response = position_at(pid, group);
+      if (!response) return true;
+      response->queue = queue;
+      response->partition = row.partition;
+      out.push_back(std::move(*response));
       return true;
     });
   }
@@ -201,13 +204,13 @@ std::vector<PositionResponse> GroupReads::positions(const std::string& tenant, c
 std::vector<std::string> GroupReads::queues_of(const std::string& tenant, const std::string& group) {
   std::vector<std::string> out;
   for (const std::string& queue : queue_names(tenant)) {
-    bool there = registration(tenant, queue, group).has_value();
-    if (!there)
+    bool present = registration(tenant, queue, group).has_value();
+    if (!present)
       each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow&) {
-        there = store_.get(Keyspace::cursors, store::cursor_key(pid, group)).has_value();
-        return !there;
+        present = store_.get(Keyspace::cursors, store::cursor_key(pid, group)).has_value();
+        return !present;
       });
-    if (there) out.push_back(queue);
+    if (present) out.push_back(queue);
   }
   return out;
 }

@@ -1,4 +1,4 @@
-// Consumer groups as their routes show them.
+// Implements Groups on this node's store and logs.
 #pragma once
 
 #include <functional>
@@ -20,24 +20,25 @@ class GroupReads final : public Groups {
   std::vector<GroupOnQueue> all(const std::string& tenant) override;
   std::vector<GroupOnQueue> one(const std::string& tenant, const std::string& group) override;
   std::vector<GroupCursor> lagging(const std::string& tenant, std::int64_t longer_than_us) override;
-  std::vector<PositionResponse> positions(const std::string& tenant, const std::string& group,
-                                          const std::optional<std::vector<PositionAsk>>& asked) override;
+  std::vector<PositionResponse> positions(
+      const std::string& tenant, const std::string& group,
+      const std::optional<std::vector<PositionRequest>>& requested) override;
   // The queues where the group has a registration or a cursor.
   std::vector<std::string> queues_of(const std::string& tenant, const std::string& group);
 
  private:
-  // A cursor whose oldest message has no row any more.
+  // A cursor whose oldest unconsumed message has had its append row evicted.
   struct Cold {
-    std::size_t index = 0;  // among the cursors seen
+    std::size_t index = 0;  // into CursorBatch::cursors
     Pid pid;
     std::int64_t offset = 0;
   };
-  struct Seen {
+  struct CursorBatch {
     std::vector<GroupCursor> cursors;
     std::vector<Cold> cold;
     std::int64_t now = 0;
   };
-  struct PartitionSeen {
+  struct PartitionRef {
     Pid pid;
     const store::PartitionRow& row;
   };
@@ -48,12 +49,14 @@ class GroupReads final : public Groups {
                                               const std::string& group) const;
   void each_cursor(const std::string& tenant, const std::string& queue,
                    const std::optional<std::string>& group, const Visit& visit);
-  void see_cursors(const PartitionSeen& partition, const std::optional<std::string>& group, Seen& seen) const;
-  void see(const PartitionSeen& partition, const std::string& group, BytesView cursor, Seen& seen) const;
-  void look_up(std::uint64_t queue_id, Seen& seen);
+  void add_cursors(const PartitionRef& partition, const std::optional<std::string>& group,
+                   CursorBatch& batch) const;
+  void add_cursor(const PartitionRef& partition, const std::string& group, BytesView cursor,
+                  CursorBatch& batch) const;
+  void compute_lags(std::uint64_t queue_id, CursorBatch& batch);
   std::optional<PositionResponse> position_at(Pid pid, const std::string& group) const;
-  std::vector<PositionResponse> asked_positions(const std::string& tenant, const std::string& group,
-                                                const std::vector<PositionAsk>& asked) const;
+  std::vector<PositionResponse> requested_positions(const std::string& tenant, const std::string& group,
+                                                    const std::vector<PositionRequest>& requested) const;
 
   const store::Store& store_;
   Clock& clock_;

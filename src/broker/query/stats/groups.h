@@ -1,5 +1,4 @@
-// What consumer groups have read and what they still have before them (api-messaging.md 9.1): reads of this
-// node's applied state.
+// The interface for consumer group positions and lag. It reads this node's applied state.
 #pragma once
 
 #include <cstdint>
@@ -18,44 +17,44 @@ struct GroupCursor {
   Uuid partition_id;
   std::optional<std::string> lease_id;  // of the live lease
   std::uint64_t total_consumed = 0;     // messages
-  std::uint64_t lag = 0;                // retained messages behind the cursor
-  std::int64_t oldest_us = 0;           // stamp of the first of them, when there is one
+  std::uint64_t lag = 0;                // retained messages after the cursor
+  std::int64_t oldest_us = 0;           // timestamp of the first of them, if any
   std::int64_t lag_us = 0;              // its age
 };
 // A group on one queue.
 struct GroupOnQueue {
   std::string queue, group;
   std::optional<store::GroupRow> registration;
-  std::vector<GroupCursor> cursors;  // by partition number; empty in sums
+  std::vector<GroupCursor> cursors;  // by partition number; left empty by all()
   // Sums over the cursors.
   std::uint64_t partitions = 0, partitions_behind = 0, lag = 0;
   std::int64_t lag_us_max = 0;
-  bool consumed = false;  // anything ever
+  bool consumed = false;  // has consumed at least one message
 };
-struct PositionAsk {
+struct PositionRequest {
   std::string queue, partition;
 };
 struct PositionResponse {
   std::string queue, partition;
-  std::optional<std::uint64_t> offset;  // the next to read; nothing where the group has read nothing
+  std::optional<std::uint64_t> offset;  // the next to read; empty if the group has no position
   std::string metadata;
 };
-// Thread-safe. Calls block on the disk and may walk every partition of a tenant: they belong on
-// AdminService::post(). The store is held for at most a few hundred partitions at a time, and never across
-// I/O, so a list is no snapshot of one moment.
+// Thread-safe. Methods block on the disk and may scan every partition of a tenant, so call them through
+// AdminService::post(). The store lock is released between batches, so results are not snapshots.
 class Groups {
  public:
   virtual ~Groups() = default;
-  // The tenant's groups that have a cursor somewhere, by group, then queue; without the cursors.
+  // Returns totals for every group that has a cursor, ordered by group and queue.
   virtual std::vector<GroupOnQueue> all(const std::string& tenant) = 0;
-  // One group where it has a cursor, by queue.
+  // Returns one group's cursors and totals, ordered by queue.
   virtual std::vector<GroupOnQueue> one(const std::string& tenant, const std::string& group) = 0;
-  // Cursors whose oldest message is older than that, the oldest first.
+  // Returns the cursors whose time lag exceeds `longer_than_us`, largest first.
   virtual std::vector<GroupCursor> lagging(const std::string& tenant, std::int64_t longer_than_us) = 0;
-  // Where a group reads on: what is asked for in that order, or without `asked` wherever it stands on queues
-  // where it is registered.
-  virtual std::vector<PositionResponse> positions(const std::string& tenant, const std::string& group,
-                                                  const std::optional<std::vector<PositionAsk>>& asked) = 0;
+  // Returns the group's positions in the `requested` partitions, in that order. By default, returns all its
+  // positions on the queues where it is registered.
+  virtual std::vector<PositionResponse> positions(
+      const std::string& tenant, const std::string& group,
+      const std::optional<std::vector<PositionRequest>>& requested) = 0;
 };
 
 }  // namespace queen::broker

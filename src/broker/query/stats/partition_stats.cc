@@ -26,7 +26,7 @@ bool CursorState::queue_mode() const {
   return group == machine::kQueueMode;
 }
 
-Figures& Figures::operator+=(const Figures& other) {
+MessageStats& MessageStats::operator+=(const MessageStats& other) {
   total += other.total;
   unconsumed += other.unconsumed;
   processing += other.processing;
@@ -72,8 +72,8 @@ std::int64_t consumed_to(const std::vector<CursorState>& cursors) {
   return named.value_or(queue_mode.value_or(-1));
 }
 
-Figures message_figures(const store::PartitionRow& row, const std::vector<CursorState>& cursors) {
-  Figures out;
+MessageStats message_stats(const store::PartitionRow& row, const std::vector<CursorState>& cursors) {
+  MessageStats out;
   out.total = row.last_offset + 1 - row.log_start;
   // A position may be beyond the end.
   out.unconsumed =

@@ -1,4 +1,4 @@
-// What the cursors of a partition say about its messages. All calls under a read gate.
+// Derives a partition's statistics from its cursors. Functions that take the store require its read lock.
 #pragma once
 
 #include <cstdint>
@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "broker/query/stats/resources.h"
+#include "qlog/queue_logs.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
 
@@ -24,17 +25,15 @@ struct CursorState {
   bool queue_mode() const;
 };
 
-// Every cursor of the partition, by group. A lease is live that ends after `now_us`.
+// Returns the partition's cursors, ordered by group. A lease is live if it ends after `now_us`.
 std::vector<CursorState> cursors_of(const store::Store& store, Pid pid, std::int64_t now_us);
-// Of one group.
 std::optional<CursorState> cursor_of(const store::Store& store, Pid pid, std::string_view group,
                                      std::int64_t now_us);
 
-// The last offset that counts as consumed: by the slowest named group; with none, by queue mode; with neither
-// nothing is.
+// Returns the last offset consumed by the slowest named group, else by queue mode, else -1.
 std::int64_t consumed_to(const std::vector<CursorState>& cursors);
 
-// Counts the log files that hold messages of some partitions; those of one queue share a few logs.
+// Counts the log files of a set of partitions. A shared log is counted once.
 class QueueSegments {
  public:
   explicit QueueSegments(const qlog::QueueLogs& logs) : layout_(logs.layout()), files_(logs.files()) {}
@@ -48,13 +47,13 @@ class QueueSegments {
   std::uint64_t count_ = 0;
 };
 
-// Without dead letters and bytes, which a caller may know for the whole queue.
-Figures message_figures(const store::PartitionRow& row, const std::vector<CursorState>& cursors);
+// Does not set dead_letter or retained_bytes, which callers may read for the whole queue instead.
+MessageStats message_stats(const store::PartitionRow& row, const std::vector<CursorState>& cursors);
 std::int64_t dead_letters_of(const store::Store& store, Pid pid);
 std::int64_t counter_of(const store::Store& store, BytesView key);
 std::int64_t retained_bytes_of(const store::Store& store, Pid pid);
 
-// Leases end with time, and on a quiet node no entry moves the stamps on.
+// Returns the time for lease expiry checks. It includes the wall clock, as an idle node applies no entries.
 std::int64_t lease_now_us(const store::Store& store, Clock& clock);
 
 }  // namespace queen::broker

@@ -1,4 +1,4 @@
-// The figures of GET /api/v1/resources/queues (api-messaging.md 10.3).
+// The statistics of GET /api/v1/resources/queues.
 #include <algorithm>
 
 #include "broker/query/reads.h"
@@ -14,14 +14,14 @@ using store::Keyspace;
 void Reads::count(const std::string& tenant, QueueSummary& summary) {
   const LogId queue_id = qlog::Layout::queue_id(tenant, summary.name);
   QueueSegments segments(logs_);
-  Figures sum;
-  PartitionWalk walk(store_, tenant, summary.name);
+  MessageStats sum;
+  PartitionScan scan(store_, tenant, summary.name);
   bool more = true;
   while (more) {
     std::optional<std::int64_t> now;
-    more = walk.step([&](Pid pid, const store::PartitionRow& row) {
+    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
       if (!now) now = lease_now_us(store_, clock_);
-      sum += message_figures(row, cursors_of(store_, pid, *now));
+      sum += message_stats(row, cursors_of(store_, pid, *now));
       ++summary.partitions;
       segments.add(queue_id, pid);
       return true;
@@ -71,9 +71,9 @@ QueuesResponse Reads::queues(const std::string& tenant, QueueDetail detail) {
     return a.row.created_at > b.row.created_at;
   });
   for (auto& queue : out.queues) {
-    if (detail == QueueDetail::counts || detail == QueueDetail::figures) {
+    if (detail == QueueDetail::counts || detail == QueueDetail::stats) {
       count(tenant, queue);
-    } else if (detail == QueueDetail::lanes) {
+    } else if (detail == QueueDetail::partitions) {
       each_row(store_, Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue.name),
                [&](BytesView, BytesView) {
                  ++queue.partitions;

@@ -1,4 +1,4 @@
-// How much of a queue a consumer group has before it.
+// Computes a consumer group's backlog on a queue.
 #include <algorithm>
 
 #include "broker/query/stats/partition_stats.h"
@@ -12,7 +12,7 @@ namespace {
 
 using store::Keyspace;
 
-// What is before a cursor: its lease is a part of it.
+// Returns the backlog after a cursor, including leased messages.
 DepthView::Partition depth_at(const store::PartitionRow& row, std::int64_t committed,
                               const CursorState* cursor) {
   DepthView::Partition out{row.partition, 0, 0};
@@ -23,7 +23,7 @@ DepthView::Partition depth_at(const store::PartitionRow& row, std::int64_t commi
   return out;
 }
 
-// The named group that is furthest behind; else queue mode; else nothing was read.
+// Returns the backlog of the slowest named group, else that of queue mode, else the whole partition.
 DepthView::Partition slowest_depth(const store::PartitionRow& row, const std::vector<CursorState>& cursors,
                                    const std::vector<std::string>& registered) {
   const auto has_cursor = [&](const std::string& group) {
@@ -78,19 +78,19 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
   const bool wants_all = !registration || registration->mode == store::GroupMode::all;
   DepthView out;
   out.conflation = registration && registration->conflation;
-  // Where the group starts by a stamp: found in the logs' index, without the gate.
+  // A partition whose start offset must be looked up by time in the log index, outside the store lock.
   struct Unread {
     Pid pid;
     std::size_t at = 0;
     std::int64_t log_start = 0, end = 0;
   };
   std::vector<Unread> unread;
-  PartitionWalk walk(store_, tenant, queue);
+  PartitionScan scan(store_, tenant, queue);
   bool more = true;
   while (more) {
-    more = walk.step([&](Pid pid, const store::PartitionRow& row) {
+    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
       const auto cursor = cursor_of(store_, pid, group, lease_now_us(store_, clock_));
-      // A group that is registered has a pending row wherever something waits for it.
+      // A registered group has a pending row for each partition that has messages for it.
       const bool waits = cursor || !registration ||
                          store_.get(Keyspace::pending, store::pending_key(tenant, queue, group, pid));
       const std::int64_t committed = cursor ? cursor->committed : waits ? -1 : row.last_offset;
@@ -100,8 +100,8 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
       return true;
     });
     for (const Unread& one : unread) {
-      const auto first = appends_.first_stamped(one.pid, queue_id, one.log_start, one.end,
-                                                machine::first_wanted_us(*registration));
+      const auto first = appends_.first_at_or_after(one.pid, queue_id, one.log_start, one.end,
+                                                    machine::subscription_start_us(*registration));
       if (!first) return tl::unexpected(RequestError{"internal", first.error().what});
       out.partitions[one.at].pending = one.end - *first;
     }

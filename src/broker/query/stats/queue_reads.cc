@@ -12,7 +12,7 @@ using store::Counter;
 using store::CounterScope;
 using store::Keyspace;
 
-struct QueueReads::Named {
+struct QueueReads::NamedQueue {
   std::string name;
   store::QueueRow row;
 };
@@ -24,8 +24,8 @@ std::optional<store::QueueRow> QueueReads::row_of(const std::string& tenant, con
   return decode_row<store::QueueRow>(*bytes);
 }
 
-std::vector<QueueReads::Named> QueueReads::queues_of(const std::string& tenant) const {
-  std::vector<Named> out;
+std::vector<QueueReads::NamedQueue> QueueReads::queues_of(const std::string& tenant) const {
+  std::vector<NamedQueue> out;
   each_row(store_, Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView value) {
     auto name = store::parse_queue_key(key);
     INVARIANT(name.has_value(), "a queue's key does not parse");
@@ -35,15 +35,15 @@ std::vector<QueueReads::Named> QueueReads::queues_of(const std::string& tenant) 
   return out;
 }
 
-// With a read gate held.
+// Requires the store's read lock.
 PartitionView QueueReads::view_of(Pid pid, const store::PartitionRow& row, std::int64_t now) const {
   PartitionView out{row.partition, row.uuid, row.created_at, {}, 0, row.last_write_at, {}, {}};
   const auto cursors = cursors_of(store_, pid, now);
-  out.figures = message_figures(row, cursors);
-  out.figures.dead_letter = dead_letters_of(store_, pid);
-  out.figures.retained_bytes = retained_bytes_of(store_, pid);
+  out.stats = message_stats(row, cursors);
+  out.stats.dead_letter = dead_letters_of(store_, pid);
+  out.stats.retained_bytes = retained_bytes_of(store_, pid);
   for (const CursorState& cursor : cursors) out.consumed += static_cast<std::int64_t>(cursor.consumed);
-  if (out.figures.total > 0) {
+  if (out.stats.total > 0) {
     out.oldest_at = row.oldest_live_at;
     out.newest_at = row.last_created_at;
   }
@@ -60,7 +60,7 @@ std::optional<QueueView> QueueReads::queue(const std::string& tenant, const std:
   const LogId queue_id = qlog::Layout::queue_id(tenant, queue);
   each_partition(store_, tenant, queue, [&](Pid pid, const store::PartitionRow& partition) {
     PartitionView view = view_of(pid, partition, lease_now_us(store_, clock_));
-    out.totals += view.figures;
+    out.totals += view.stats;
     segments.add(queue_id, pid);
     if (out.partitions.size() < partitions_max)
       out.partitions.push_back(std::move(view));
@@ -89,14 +89,14 @@ std::optional<SizesView> QueueReads::sizes(const std::string& tenant, const std:
 namespace {
 
 struct Busy {
-  BusyPartition shown;
+  BusyPartition view;
   Pid pid;
   std::uint64_t queue_id = 0;
   std::int64_t first_unconsumed = 0;
 };
-// In a heap made with it the one that is least worth showing comes first.
+// As a heap comparator, this puts the least busy partition at the front.
 bool busier(const Busy& a, const Busy& b) {
-  if (a.shown.pending != b.shown.pending) return a.shown.pending > b.shown.pending;
+  if (a.view.pending != b.view.pending) return a.view.pending > b.view.pending;
   return a.pid < b.pid;
 }
 
@@ -116,7 +116,7 @@ void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
 RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& tenant,
                                                            const std::optional<std::string>& queue,
                                                            std::size_t limit, std::size_t partitions_max) {
-  std::vector<Named> queues;
+  std::vector<NamedQueue> queues;
   if (queue) {
     auto row = row_of(tenant, *queue);
     if (!row) return std::optional<BusyView>();
@@ -126,20 +126,20 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   }
   BusyView out;
   std::vector<Busy> heap;
-  std::size_t looked_at = 0;
-  for (const Named& one : queues) {
+  std::size_t scanned = 0;
+  for (const NamedQueue& one : queues) {
     const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, one.name).value;
     each_partition(store_, tenant, one.name, [&](Pid pid, const store::PartitionRow& row) {
-      out.truncated = looked_at == partitions_max;
+      out.truncated = scanned == partitions_max;
       if (out.truncated) return false;
-      ++looked_at;
+      ++scanned;
       out.now_us = lease_now_us(store_, clock_);
-      const Figures figures = message_figures(row, cursors_of(store_, pid, out.now_us));
+      const MessageStats stats = message_stats(row, cursors_of(store_, pid, out.now_us));
       keep(heap,
-           {{one.name, row.partition, row.uuid, figures.unconsumed, figures.processing, {}},
+           {{one.name, row.partition, row.uuid, stats.unconsumed, stats.processing, {}},
             pid,
             queue_id,
-            row.last_offset + 1 - figures.unconsumed},
+            row.last_offset + 1 - stats.unconsumed},
            limit);
       return true;
     });
@@ -147,12 +147,12 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   }
   std::sort_heap(heap.begin(), heap.end(), busier);
   for (Busy& busy : heap) {
-    if (busy.shown.pending > 0) {
-      const auto stamp = appends_.stamp(busy.pid, busy.queue_id, busy.first_unconsumed);
-      if (!stamp) return tl::unexpected(RequestError{"internal", stamp.error().what});
-      busy.shown.oldest_unconsumed_at = *stamp;
+    if (busy.view.pending > 0) {
+      const auto timestamp = appends_.timestamp(busy.pid, busy.queue_id, busy.first_unconsumed);
+      if (!timestamp) return tl::unexpected(RequestError{"internal", timestamp.error().what});
+      busy.view.oldest_unconsumed_at = *timestamp;
     }
-    out.partitions.push_back(std::move(busy.shown));
+    out.partitions.push_back(std::move(busy.view));
   }
   return std::optional(std::move(out));
 }
@@ -164,25 +164,25 @@ struct QueueReads::Lagging {
 
 Status QueueReads::add_queue(const std::string& tenant, const std::string& queue, OverviewView& out) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
-  const auto add_age = [&out](std::int64_t stamp) {
-    const std::int64_t age = std::max<std::int64_t>(0, out.now_us - stamp);
+  const auto add_age = [&out](std::int64_t timestamp) {
+    const std::int64_t age = std::max<std::int64_t>(0, out.now_us - timestamp);
     out.time_us.sum += age;
-    out.time_us.most = std::max(out.time_us.most, age);
+    out.time_us.max = std::max(out.time_us.max, age);
   };
-  std::vector<Lagging> cold;  // their rows have left RAM: the log knows, without the gate
-  PartitionWalk walk(store_, tenant, queue);
+  std::vector<Lagging> cold;  // evicted rows, looked up in the log outside the store lock
+  PartitionScan scan(store_, tenant, queue);
   bool more = true;
   while (more) {
-    more = walk.step([&](Pid pid, const store::PartitionRow& row) {
+    more = scan.step([&](Pid pid, const store::PartitionRow& row) {
       out.now_us = lease_now_us(store_, clock_);
-      const Figures figures = message_figures(row, cursors_of(store_, pid, out.now_us));
-      out.totals += figures;
+      const MessageStats stats = message_stats(row, cursors_of(store_, pid, out.now_us));
+      out.totals += stats;
       ++out.partitions;
-      if (figures.unconsumed == 0) return true;
+      if (stats.unconsumed == 0) return true;
       ++out.lagging;
-      out.offsets.sum += figures.unconsumed;
-      out.offsets.most = std::max(out.offsets.most, figures.unconsumed);
-      const std::int64_t first = row.last_offset + 1 - figures.unconsumed;
+      out.offsets.sum += stats.unconsumed;
+      out.offsets.max = std::max(out.offsets.max, stats.unconsumed);
+      const std::int64_t first = row.last_offset + 1 - stats.unconsumed;
       if (first == row.log_start && row.oldest_live_at)
         add_age(*row.oldest_live_at);
       else if (const auto append = append_row_at(store_, pid, first))
@@ -192,9 +192,9 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
       return true;
     });
     for (const Lagging& one : cold) {
-      const auto stamp = appends_.stamp(one.pid, queue_id, one.offset);
-      if (!stamp) return stamp.error();
-      if (*stamp) add_age(**stamp);
+      const auto timestamp = appends_.timestamp(one.pid, queue_id, one.offset);
+      if (!timestamp) return timestamp.error();
+      if (*timestamp) add_age(**timestamp);
     }
     cold.clear();
   }
@@ -207,7 +207,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
 RequestResult<OverviewView> QueueReads::overview(const std::string& tenant) {
   OverviewView out;
   std::set<std::string> namespaces, tasks;
-  for (const Named& queue : queues_of(tenant)) {
+  for (const NamedQueue& queue : queues_of(tenant)) {
     ++out.queues;
     if (const auto& label = queue.row.namespace_name; label && !label->empty()) namespaces.insert(*label);
     if (const auto& label = queue.row.task; label && !label->empty()) tasks.insert(*label);

@@ -1,4 +1,4 @@
-// Queues and their partitions as the management routes show them (api-messaging.md 10.3).
+// Queue and partition statistics for the management routes.
 #pragma once
 
 #include <optional>
@@ -11,7 +11,7 @@
 
 namespace queen::broker {
 
-// The queue part of Resources, with its contract.
+// Implements the queue methods of Resources.
 class QueueReads {
  public:
   QueueReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock)
@@ -29,10 +29,10 @@ class QueueReads {
   RequestResult<OverviewView> overview(const std::string& tenant);
 
  private:
-  struct Named;  // a queue with its row
+  struct NamedQueue;
   struct Lagging;
   std::optional<store::QueueRow> row_of(const std::string& tenant, const std::string& queue) const;
-  std::vector<Named> queues_of(const std::string& tenant) const;
+  std::vector<NamedQueue> queues_of(const std::string& tenant) const;
   PartitionView view_of(Pid pid, const store::PartitionRow& row, std::int64_t now) const;
   RequestResult<std::optional<DepthView>> depth_of_group(const std::string& tenant, const std::string& queue,
                                                          const std::string& group);

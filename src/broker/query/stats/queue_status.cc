@@ -20,7 +20,7 @@ bool QueueFilter::matches(std::string_view name, const store::QueueRow& row) con
 void StatusReads::add_partitions(const std::string& tenant, QueueActivity& queue) {
   each_partition(store_, tenant, queue.name, [&](Pid pid, const store::PartitionRow& row) {
     const auto cursors = cursors_of(store_, pid, lease_now_us(store_, clock_));
-    queue.figures += message_figures(row, cursors);
+    queue.stats += message_stats(row, cursors);
     ++queue.partitions;
     bool leased = false;
     for (const CursorState& cursor : cursors) {
@@ -50,7 +50,7 @@ void StatusReads::add_dead_letters(const std::string& tenant, const std::string&
   out.errors.assign(errors.begin(), errors.end());
 }
 
-StatusView StatusReads::standing(const std::string& tenant, const QueueFilter& filter) {
+StatusView StatusReads::queue_status(const std::string& tenant, const QueueFilter& filter) {
   StatusView out;
   each_row(store_, Keyspace::queues, store::queues_prefix(tenant), [&](BytesView key, BytesView value) {
     auto name = store::parse_queue_key(key);
@@ -67,10 +67,10 @@ StatusView StatusReads::standing(const std::string& tenant, const QueueFilter& f
     const auto id = store::counter_id(tenant, queue.name);
     {
       const auto store_lock = store_.read_lock();
-      queue.figures.dead_letter =
+      queue.stats.dead_letter =
           counter_of(store_, store::counter_key(store::CounterScope::queue, id, store::Counter::dlq_count));
     }
-    if (queue.figures.dead_letter > 0 && out.dead_letters_seen < StatusView::kDeadLettersMax)
+    if (queue.stats.dead_letter > 0 && out.dead_letters_seen < StatusView::kDeadLettersMax)
       add_dead_letters(tenant, queue.name, out);
   }
   std::ranges::stable_sort(out.errors, std::greater<>(), &std::pair<std::string, std::uint64_t>::second);

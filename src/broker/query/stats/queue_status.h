@@ -1,4 +1,4 @@
-// How the queues of a tenant stand, for the operator's status (operations.md 6.4).
+// Summarises a tenant's queues for the status route.
 #pragma once
 
 #include <string>
@@ -9,11 +9,11 @@
 
 namespace queen::broker {
 
-// The part of Resources that sums up queues, with its contract.
+// Implements Resources::queue_status().
 class StatusReads {
  public:
   StatusReads(const store::Store& store, Clock& clock) : store_(store), clock_(clock) {}
-  StatusView standing(const std::string& tenant, const QueueFilter& filter);
+  StatusView queue_status(const std::string& tenant, const QueueFilter& filter);
 
  private:
   void add_partitions(const std::string& tenant, QueueActivity& queue);

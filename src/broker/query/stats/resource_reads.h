@@ -1,4 +1,4 @@
-// Resources over this node's store and logs.
+// Implements Resources on this node's store and logs.
 #pragma once
 
 #include "broker/query/browse/message_reads.h"
@@ -11,7 +11,7 @@ namespace queen::broker {
 class ResourceReads final : public Resources {
  public:
   ResourceReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
-      : queues_(store, logs, clock), messages_(store, logs, clock, reads), standing_(store, clock) {}
+      : queues_(store, logs, clock), messages_(store, logs, clock, reads), status_(store, clock) {}
 
   std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
                                  std::size_t partitions_max) override {
@@ -33,8 +33,8 @@ class ResourceReads final : public Resources {
   RequestResult<OverviewView> overview(const std::string& tenant) override {
     return queues_.overview(tenant);
   }
-  StatusView standing(const std::string& tenant, const QueueFilter& filter) override {
-    return standing_.standing(tenant, filter);
+  StatusView queue_status(const std::string& tenant, const QueueFilter& filter) override {
+    return status_.queue_status(tenant, filter);
   }
   RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) override {
     return messages_.messages(tenant, query);
@@ -48,7 +48,7 @@ class ResourceReads final : public Resources {
  private:
   QueueReads queues_;
   MessageReads messages_;
-  StatusReads standing_;
+  StatusReads status_;
 };
 
 }  // namespace queen::broker

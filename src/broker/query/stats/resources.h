@@ -1,5 +1,4 @@
-// What the management routes show of queues, partitions and messages (api-messaging.md 10.3, 11.1, 11.2):
-// reads of this node's applied state.
+// The interface through which the management routes read queues, partitions and messages.
 #pragma once
 
 #include <algorithm>
@@ -14,11 +13,10 @@
 
 namespace queen::broker {
 
-// Messages of one partition, or the sum over several.
-struct Figures {
+// Message counts of one partition, or the sum over several.
+struct MessageStats {
   std::int64_t total = 0;  // retained
-  // Of them, what is ahead of the cursor of the slowest named group, else of queue mode's; without cursors
-  // all.
+  // Retained messages after the cursor of the slowest named group, else of queue mode; all if there is none.
   std::int64_t unconsumed = 0;
   std::int64_t processing = 0;  // inside live leases, at most `unconsumed`; each group's lease counts
   std::int64_t dead_letter = 0;
@@ -26,17 +24,17 @@ struct Figures {
 
   std::int64_t waiting() const { return unconsumed - processing; }
   std::int64_t completed() const { return std::max<std::int64_t>(0, total - unconsumed - dead_letter); }
-  Figures& operator+=(const Figures& other);
+  MessageStats& operator+=(const MessageStats& other);
 };
 
 struct PartitionView {
   std::string name;
   Uuid id;
   std::int64_t created_at = 0;
-  Figures figures;
+  MessageStats stats;
   std::int64_t consumed = 0;  // by all cursors together
   std::int64_t last_write_at = 0;
-  // Stamps of the first and last retained message.
+  // Timestamps of the first and last retained message.
   std::optional<std::int64_t> oldest_at, newest_at;
 };
 struct QueueView {
@@ -44,10 +42,10 @@ struct QueueView {
   std::vector<PartitionView> partitions;  // by name; the first `partitions_max` in creation order
   bool truncated = false;
   std::uint64_t segments = 0;
-  Figures totals;  // of the whole queue
+  MessageStats totals;  // of the whole queue
 };
 
-// Work of a group, or of the group that is furthest behind in each partition.
+// The backlog of a group, or of the slowest group in each partition.
 struct DepthView {
   struct Partition {
     std::string name;
@@ -55,7 +53,7 @@ struct DepthView {
     std::int64_t ready() const { return pending - processing; }
   };
   std::vector<Partition> partitions;  // in creation order
-  bool conflation = false;            // the named group's; without a name false
+  bool conflation = false;            // false if no group was specified
 };
 
 struct SizesView {
@@ -67,20 +65,20 @@ struct BusyPartition {
   std::string queue, name;
   Uuid id;
   std::int64_t pending = 0, processing = 0;
-  std::optional<std::int64_t> oldest_unconsumed_at;  // nothing: caught up
+  std::optional<std::int64_t> oldest_unconsumed_at;  // empty if there is no backlog
 };
 struct BusyView {
   std::vector<BusyPartition> partitions;  // most pending first
-  bool truncated = false;                 // not every partition was looked at
+  bool truncated = false;                 // not every partition was scanned
   std::int64_t now_us = 0;
 };
 
 struct OverviewView {
   std::uint64_t queues = 0, partitions = 0, namespaces = 0, tasks = 0;
-  Figures totals;
+  MessageStats totals;
   // Over the partitions with unconsumed messages; all 0 when there is none.
   struct Lag {
-    std::int64_t sum = 0, most = 0;
+    std::int64_t sum = 0, max = 0;
   };
   std::uint64_t lagging = 0;
   Lag time_us;  // age of the first unconsumed message
@@ -88,7 +86,7 @@ struct OverviewView {
   std::int64_t now_us = 0;
 };
 
-// Queues by name and labels; nothing = any. A queue without a label has the empty one.
+// Selects queues by name and labels. An unset field matches all; a missing label matches the empty string.
 struct QueueFilter {
   std::optional<std::string> queue, namespace_name, task;
   bool matches(std::string_view name, const store::QueueRow& row) const;
@@ -97,15 +95,15 @@ struct QueueActivity {
   std::string name;
   store::QueueRow row;
   std::uint64_t partitions = 0;
-  Figures figures;
+  MessageStats stats;
   std::int64_t consumed = 0;  // by all cursors together
   std::uint64_t leases = 0, leased_partitions = 0;
   std::int64_t leased_messages = 0;
 };
 struct StatusView {
   std::vector<QueueActivity> queues;  // by name
-  // Error texts of dead letters with how often, most often first: of the first kDeadLettersMax letters, and
-  // of the first kErrorsMax texts.
+  // `errors` counts dead letters by error text, most frequent first. It covers the first kDeadLettersMax dead
+  // letters and the first kErrorsMax distinct texts.
   static constexpr std::uint64_t kDeadLettersMax = 100'000;
   static constexpr std::size_t kErrorsMax = 1'000;
   std::vector<std::pair<std::string, std::uint64_t>> errors;
@@ -117,36 +115,35 @@ enum class MessageStatus : std::uint8_t { pending, processing, completed, dead_l
 struct MessageQuery {
   std::optional<std::string> queue, partition, namespace_name, task;
   std::optional<MessageStatus> status;
-  std::int64_t from_us = 0, to_us = 0;  // stamps, `to_us` exclusive
+  std::int64_t from_us = 0, to_us = 0;  // `to_us` is exclusive
   std::uint64_t limit = 200, offset = 0;
 };
 
-// A queue as its messages show it.
-struct QueueFacts {
+struct QueueInfo {
   std::string name;
   store::QueueRow row;
 };
 struct MessageView {
-  std::shared_ptr<const QueueFacts> queue;  // one for all messages of a queue
+  std::shared_ptr<const QueueInfo> queue;  // shared by the messages of a queue
   std::string partition;
   Uuid partition_id;
   std::uint64_t offset = 0;
-  std::uint64_t append_base = 0;  // first offset of the push it came with
+  std::uint64_t append_base = 0;  // first offset of its append
   std::int64_t created_at = 0;
-  // Nothing when the log cannot give the message (damage).
+  // Empty if the message cannot be read from the log.
   std::optional<Uuid> id;
   std::string transaction_id;
   std::optional<Uuid> trace_id;
   std::optional<std::string> producer_sub;
-  bool encrypted = false;  // stored so (EN-11)
+  bool encrypted = false;  // stored encrypted
   bool null_payload = false;
   bool payload_available = false;
   std::string payload;  // JSON text as the producer wrote it
 
-  // M-1.
+  // See MessageStatuses.
   MessageStatus status = MessageStatus::pending;
-  std::optional<MessageStatus> queue_status;  // in queue mode alone; nothing where it does not read
-  std::uint32_t consumed_by = 0, groups = 0;  // named groups that have passed it, and that read the partition
+  std::optional<MessageStatus> queue_status;     // by the queue-mode cursor, if there is one
+  std::uint32_t consumed_by = 0, groups = 0;     // named groups past this message, and in total
   std::optional<std::int64_t> lease_expires_at;  // while processing
 };
 struct ModeView {
@@ -154,8 +151,8 @@ struct ModeView {
   std::uint64_t groups = 0;
 };
 struct MessagesView {
-  std::vector<MessageView> messages;  // newest first by (stamp, offset)
-  ModeView mode;                      // of the queues that were asked for
+  std::vector<MessageView> messages;  // newest first by (timestamp, offset)
+  ModeView mode;                      // of the queried queues
 };
 
 struct MessageDetail {
@@ -172,39 +169,37 @@ struct MessageDetail {
   ModeView mode;
 };
 
-// Thread-safe. Calls block on the disk and may walk every partition of a tenant: they belong on
-// AdminService::post(). The store is held for at most a few hundred partitions at a time, and never across
-// I/O, so the figures of one answer are of moments close to each other, not of one. An answer without value:
-// there is no such queue or message. Errors: internal (the logs' index cannot be read).
+// Thread-safe. Methods block on the disk and may scan every partition of a tenant, so call them through
+// AdminService::post(). The store lock is released between batches, so results are not snapshots. Nullopt
+// means that the queue or message does not exist. Errors: internal (the log index is unreadable).
 class Resources {
  public:
   virtual ~Resources() = default;
   virtual std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
                                          std::size_t partitions_max) = 0;
-  // Messages that `group` has not finished. Where a registered group has no cursor yet, from where it will
-  // start. Without `group`: in each partition those of the named group that is furthest behind, one without
-  // cursor being at the start; else of queue mode; else all.
+  // Counts the messages that `group` has not completed; without a cursor, from where it will start. If no
+  // group is given, each partition uses its slowest named group (one without a cursor is at the start), else
+  // queue mode, else all messages.
   virtual RequestResult<std::optional<DepthView>> depth(const std::string& tenant, const std::string& queue,
                                                         const std::optional<std::string>& group) = 0;
   virtual std::optional<SizesView> sizes(const std::string& tenant, const std::string& queue,
                                          std::size_t partitions_max) = 0;
-  // The `limit` partitions with most unconsumed messages, of the first `partitions_max`.
+  // Returns the `limit` partitions with the largest backlog among the first `partitions_max`.
   virtual RequestResult<std::optional<BusyView>> busiest(const std::string& tenant,
                                                          const std::optional<std::string>& queue,
                                                          std::size_t limit, std::size_t partitions_max) = 0;
   virtual RequestResult<OverviewView> overview(const std::string& tenant) = 0;
-  // Of the queues that `filter` takes.
-  virtual StatusView standing(const std::string& tenant, const QueueFilter& filter) = 0;
+  // Summarises the queues that match `filter`.
+  virtual StatusView queue_status(const std::string& tenant, const QueueFilter& filter) = 0;
 
-  // Keeps at most offset + limit places (32 bytes each) and kBrowsePayloadBytesMax of payloads; a
-  // payload that does not fit is not `payload_available`.
+  // Returns a page of messages. Uses 32 bytes for each of offset + limit messages, plus at most
+  // kBrowsePayloadBytesMax of payloads; a payload that does not fit is not `payload_available`.
   virtual RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) = 0;
   static constexpr std::uint64_t kBrowseOffsetMax = 1'000'000;
   static constexpr std::uint64_t kBrowsePayloadBytesMax = 32ULL << 20;
 
-  // The first message with `transaction_id` that has its row in RAM, else the first one the log retains.
-  // `partition`: its number or its UUID. Errors: timeout (the log was not read to its end by
-  // `deadline_mono_us`), internal.
+  // Returns the first message with `transaction_id`, searching the rows in RAM and then the log. `partition`
+  // is a number or a UUID. Errors: timeout (`deadline_mono_us` passed during the search), internal.
   virtual RequestResult<std::optional<MessageDetail>> message(const std::string& tenant,
                                                               std::string_view partition,
                                                               std::string_view transaction_id,

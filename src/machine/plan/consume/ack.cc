@@ -1,4 +1,4 @@
-// Ack: who may settle which messages, and what each item is answered (api-messaging.md 5).
+// Plans an ack: validates leases, emits cursor updates and dead letters, and sets each item's outcome.
 #include "machine/plan/consume/ack.h"
 
 #include <algorithm>
@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/planted_bugs.h"
+#include "machine/model/lease_expiry.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -15,16 +16,16 @@ constexpr std::string_view kBadLease = "invalid or expired lease";
 constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
 constexpr std::string_view kNoError = "Retries exhausted";
-// A lease that lived longer says nothing about how fast the group works (api-state.md 9, AP-2).
+// Leases held longer than this are excluded from the autopilot's throughput estimate.
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
-// How far ahead of its cursor an ack without a lease looks among messages that have no row.
+// Limits the cold messages searched ahead of the cursor for an ack without a lease.
 constexpr std::int64_t kColdAheadMessages = 65'536;
 
-struct Acking {
+struct AckContext {
   Cycle& cycle;
   const Command& command;
   const AckCommand& ack;
-  Repeats repeats;
+  AckRetries retries;
   AckOutcome& out;
   std::string_view default_error = common_error(ack);
 
@@ -37,7 +38,7 @@ bool is_number(std::string_view text) {
   return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
 }
 
-// The partition's number; nothing when it does not fit, which no partition's does.
+// Returns nullopt on overflow.
 std::optional<Pid> parse_pid(std::string_view text) {
   Pid pid;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
@@ -45,8 +46,7 @@ std::optional<Pid> parse_pid(std::string_view text) {
   return pid;
 }
 
-// dlq beats failed beats retry beats completed.
-int strength(AckStatus status) {
+int precedence(AckStatus status) {
   switch (status) {
     case AckStatus::dlq:
       return 3;
@@ -60,13 +60,13 @@ int strength(AckStatus status) {
   return 0;
 }
 
-// The offsets among which resolve_ahead() or answer_repeat() will look, as far as they have no rows.
-std::optional<ColdAsk> cold_ahead(const Acking& acking, const AckTarget& target) {
+// Returns a read for the cold offsets that resolve_ahead() or accept_retried_ack() will search, if any.
+std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
-  const bool live = lease_live(cursor, acking.cycle.now);
+  const bool live = lease_live(cursor, context.cycle.now);
   if (!target.lease_id.empty() && !(live && *cursor.worker == target.lease_id)) {
     const auto& released = cursor.released;
-    if (acking.repeats == Repeats::refused || !released || released->worker != target.lease_id)
+    if (context.retries == AckRetries::rejected || !released || released->worker != target.lease_id)
       return std::nullopt;
     return cold_part(target, released->first, released->last);
   }
@@ -76,136 +76,141 @@ std::optional<ColdAsk> cold_ahead(const Acking& acking, const AckTarget& target)
   return cold_part(target, from, *cursor.batch_end);
 }
 
-// Offsets of the target's items in front of the cursor.
-std::vector<std::optional<std::int64_t>> resolve_ahead(const Acking& acking, const AckTarget& target,
+// Resolves the target's items to offsets above the committed offset.
+std::vector<std::optional<std::int64_t>> resolve_ahead(const AckContext& context, const AckTarget& target,
                                                        bool leased) {
   const store::CursorRow& cursor = target.cursor;
   const std::int64_t from = cursor.committed + 1;
-  if (!leased) return resolve_between(acking.cycle, target, from, target.partition.last_offset);
+  if (!leased) return resolve_between(context.cycle, target, from, target.partition.last_offset);
   const bool back = planted(PlantedBug::machine_ack_moves_back) && cursor.batch_start;
   if (!cursor.lease_conflated)
-    return resolve_between(acking.cycle, target, back ? *cursor.batch_start : from, *cursor.batch_end);
-  // A conflated lease handed out its last message alone.
+    return resolve_between(context.cycle, target, back ? *cursor.batch_start : from, *cursor.batch_end);
+  // A conflated lease delivered only its last message.
   std::vector<std::optional<std::int64_t>> offsets(target.items.size());
   for (std::size_t i = 0; i < offsets.size(); ++i)
-    if (std::find(cursor.delivered.begin(), cursor.delivered.end(), acking.ack.items[target.items[i]].hash) !=
-        cursor.delivered.end())
+    if (std::find(cursor.delivered.begin(), cursor.delivered.end(),
+                  context.ack.items[target.items[i]].hash) != cursor.delivered.end())
       offsets[i] = cursor.batch_end;
   return offsets;
 }
 
-std::vector<Named> named_messages(const Acking& acking, const AckTarget& target,
-                                  const std::vector<std::optional<std::int64_t>>& offsets) {
-  std::map<std::int64_t, Named> by_offset;
+std::vector<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget& target,
+                                         const std::vector<std::optional<std::int64_t>>& offsets) {
+  std::map<std::int64_t, ResolvedAck> by_offset;
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     if (!offsets[i]) continue;
-    const AckItem& item = acking.ack.items[target.items[i]];
-    const auto [at, fresh] = by_offset.try_emplace(*offsets[i], Named{*offsets[i], item.status, &item});
-    if (!fresh && strength(item.status) > strength(at->second.status))
+    const AckItem& item = context.ack.items[target.items[i]];
+    const auto [at, fresh] = by_offset.try_emplace(*offsets[i], ResolvedAck{*offsets[i], item.status, &item});
+    if (!fresh && precedence(item.status) > precedence(at->second.status))
       at->second = {*offsets[i], item.status, &item};
   }
-  std::vector<Named> named;
-  named.reserve(by_offset.size());
-  for (const auto& [offset, message] : by_offset) named.push_back(message);
-  return named;
+  std::vector<ResolvedAck> resolved;
+  resolved.reserve(by_offset.size());
+  for (const auto& [offset, message] : by_offset) resolved.push_back(message);
+  return resolved;
 }
 
-void file(const Acking& acking, const AckTarget& target, const Named& message) {
+void add_dead_letter(const AckContext& context, const AckTarget& target, const ResolvedAck& message) {
   DlqInsert effect;
   effect.dlq_id = message.item->dlq_id;
   effect.tenant = target.partition.tenant;
   effect.queue = target.partition.queue;
   effect.row.pid = target.pid;
-  effect.row.group = acking.ack.group;
+  effect.row.group = context.ack.group;
   effect.row.offset = message.offset;
   effect.row.message_id = message.item->message_id;
   effect.row.transaction_id = message.item->transaction_id;
   effect.row.payload = message.item->payload.value_or(Bytes());
   const auto& own = message.item->error;
-  effect.row.error = own && !own->empty() ? std::string_view(*own) : acking.default_error;
+  effect.row.error = own && !own->empty() ? std::string_view(*own) : context.default_error;
   effect.row.retry_count = target.cursor.batch_retry_count;
-  effect.row.failed_at = acking.cycle.now;
-  acking.cycle.emit(std::move(effect));
+  effect.row.failed_at = context.cycle.now;
+  context.cycle.emit(std::move(effect));
 }
 
-// How fast the group works, for autopilot pops.
-void sample_drain(const Acking& acking, const AckTarget& target, const Settlement& settlement) {
-  const std::int64_t held = acking.cycle.now - target.cursor.lease_acquired.value_or(acking.cycle.now);
+// Records the group's throughput for autopilot pops.
+void sample_drain(const AckContext& context, const AckTarget& target, const Settlement& settlement) {
+  const std::int64_t held = context.cycle.now - target.cursor.lease_acquired.value_or(context.cycle.now);
   const std::int64_t moved = settlement.cursor.committed - target.cursor.committed;
   if (!settlement.released || moved <= 0 || held <= 0 || held > kSampleLeaseUs) return;
-  acking.cycle.hints.drained(target.tenant, target.partition.queue, acking.ack.group,
-                             static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
+  context.cycle.hints.record_throughput(target.tenant, target.partition.queue, context.ack.group,
+                                        static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
 }
 
-void write(const Acking& acking, const AckTarget& target, const Settlement& settlement) {
-  for (const Named* message : settlement.filed) file(acking, target, *message);
+void write(const AckContext& context, const AckTarget& target, const Settlement& settlement) {
+  for (const ResolvedAck* message : settlement.dead_lettered) add_dead_letter(context, target, *message);
   if (settlement.changed)
-    acking.cycle.emit(CursorSet{target.pid, acking.ack.group, settlement.cursor, settlement.failed,
-                                queue_id(target.tenant, target.partition.queue)});
+    context.cycle.emit(CursorSet{target.pid, context.ack.group, settlement.cursor, settlement.failed,
+                                 queue_id(target.tenant, target.partition.queue)});
 }
 
-// The answers of the items: those ahead were understood, those behind are repeats or too late.
-void answer(const Acking& acking, const AckTarget& target,
-            const std::vector<std::optional<std::int64_t>>& offsets, const Settlement& settlement) {
-  const auto filed = [&](std::int64_t offset) {
-    const auto at =
-        std::lower_bound(settlement.filed.begin(), settlement.filed.end(), offset,
-                         [](const Named* message, std::int64_t wanted) { return message->offset < wanted; });
-    return at != settlement.filed.end() && (*at)->offset == offset;
+// Sets the item outcomes. Resolved items succeed, duplicates succeed as no-ops, and the rest fail.
+void set_item_outcomes(const AckContext& context, const AckTarget& target,
+                       const std::vector<std::optional<std::int64_t>>& offsets,
+                       const Settlement& settlement) {
+  const auto dead_lettered = [&](std::int64_t offset) {
+    const auto at = std::lower_bound(
+        settlement.dead_lettered.begin(), settlement.dead_lettered.end(), offset,
+        [](const ResolvedAck* message, std::int64_t wanted) { return message->offset < wanted; });
+    return at != settlement.dead_lettered.end() && (*at)->offset == offset;
   };
-  std::vector<std::size_t> behind;
+  std::vector<std::size_t> unresolved;
   for (std::size_t i = 0; i < offsets.size(); ++i)
-    if (!offsets[i] && acking.ack.items[target.items[i]].status == AckStatus::completed) behind.push_back(i);
-  const std::vector<bool> finished =
-      behind.empty() ? std::vector<bool>(offsets.size()) : finished_before(acking.cycle, target, behind);
+    if (!offsets[i] && context.ack.items[target.items[i]].status == AckStatus::completed)
+      unresolved.push_back(i);
+  const std::vector<bool> finished = unresolved.empty() ? std::vector<bool>(offsets.size())
+                                                        : finished_before(context.cycle, target, unresolved);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
-    const AckItem& item = acking.ack.items[target.items[i]];
-    AckItemOutcome& out = acking.out.items[target.items[i]];
+    const AckItem& item = context.ack.items[target.items[i]];
+    AckItemOutcome& out = context.out.items[target.items[i]];
     out.lease_released = settlement.released;
     out.success = offsets[i].has_value();
     if (out.success)
-      out.dlq = item.status != AckStatus::completed && filed(*offsets[i]);
+      out.dlq = item.status != AckStatus::completed && dead_lettered(*offsets[i]);
     else if (finished[i])
       out.success = out.noop = true;
     if (!out.success) out.error = kUnresolvable;
   }
-  const auto range = behind.empty() ? std::nullopt : cold_look_back(target);
+  const auto range = unresolved.empty() ? std::nullopt : cold_look_back(target);
   if (!range) return;
   AckOutcome::LookBack look_back{*range, {}};
-  for (const std::size_t i : behind)
+  for (const std::size_t i : unresolved)
     if (!finished[i]) look_back.items.push_back(target.items[i]);
-  if (!look_back.items.empty()) acking.out.look_back.push_back(std::move(look_back));
+  if (!look_back.items.empty()) context.out.look_back.push_back(std::move(look_back));
 }
 
-// the lease is gone because this very ack settled its batch; its items are answered as they were.
-bool answer_repeat(const Acking& acking, const AckTarget& target) {
+// Handles a retry of the ack that completed the batch and released the lease: its items succeed again.
+// Returns false if the ack is not such a retry, or retries are not accepted.
+bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto& released = target.cursor.released;
-  if (acking.repeats == Repeats::refused || !released || released->worker != target.lease_id) return false;
-  const auto offsets = resolve_between(acking.cycle, target, released->first, released->last);
+  if (context.retries == AckRetries::rejected || !released || released->worker != target.lease_id)
+    return false;
+  const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
-    AckItemOutcome& out = acking.out.items[target.items[i]];
+    AckItemOutcome& out = context.out.items[target.items[i]];
     out.success = out.lease_released = offsets[i].has_value();
     if (!out.success) out.error = kUnresolvable;
   }
   return true;
 }
 
-void ack_target(const Acking& acking, AckTarget& target) {
-  const bool live = lease_live(target.cursor, acking.cycle.now);
+void ack_target(const AckContext& context, AckTarget& target) {
+  const bool live = lease_live(target.cursor, context.cycle.now);
   const bool fenced = !target.lease_id.empty();
   const bool any = planted(PlantedBug::machine_ack_under_any_lease);
   if (fenced && !(live && (any || *target.cursor.worker == target.lease_id))) {
-    if (!answer_repeat(acking, target)) acking.fail(target.items, kBadLease);
+    if (!accept_retried_ack(context, target)) context.fail(target.items, kBadLease);
     return;
   }
-  const auto offsets = resolve_ahead(acking, target, live);
-  const std::vector<Named> named = named_messages(acking, target, offsets);
+  const auto offsets = resolve_ahead(context, target, live);
+  const std::vector<ResolvedAck> resolved = merge_by_offset(context, target, offsets);
   Settlement settlement{target.cursor, {}, false, false, 0};
-  if (!named.empty())
-    settlement = live ? settle_leased(target, named, acking.cycle.now) : settle_unleased(target, named);
-  answer(acking, target, offsets, settlement);
-  if (live) sample_drain(acking, target, settlement);
-  write(acking, target, settlement);
+  if (!resolved.empty())
+    settlement =
+        live ? settle_leased(target, resolved, context.cycle.now) : settle_unleased(target, resolved);
+  set_item_outcomes(context, target, offsets, settlement);
+  if (live) sample_drain(context, target, settlement);
+  write(context, target, settlement);
 }
 
 struct TargetKey {
@@ -214,37 +219,37 @@ struct TargetKey {
   bool operator==(const TargetKey&) const = default;
 };
 
-// The target with its rows; nothing, and its items answered, when there is nothing to act on.
-std::optional<AckTarget> load_target(const Acking& acking, const TargetKey& key,
+// Loads the target's rows. If one is missing, fails the items and returns nullopt.
+std::optional<AckTarget> load_target(const AckContext& context, const TargetKey& key,
                                      const std::vector<std::size_t>& items) {
-  const std::string missing = "no partition " + acking.ack.items[items.front()].partition_id;
-  auto partition = must(partition_row(acking.cycle.view, key.pid));
+  const std::string missing = "no partition " + context.ack.items[items.front()].partition_id;
+  auto partition = must(partition_row(context.cycle.view, key.pid));
   std::optional<store::QueueRow> queue;
-  if (partition && partition->tenant == acking.command.tenant)
-    queue = must(queue_row(acking.cycle.view, partition->tenant, partition->queue));
-  auto cursor = queue ? must(cursor_row(acking.cycle.view, key.pid, acking.ack.group)) : std::nullopt;
+  if (partition && partition->tenant == context.command.tenant)
+    queue = must(queue_row(context.cycle.view, partition->tenant, partition->queue));
+  auto cursor = queue ? must(cursor_row(context.cycle.view, key.pid, context.ack.group)) : std::nullopt;
   if (!queue)
-    acking.fail(items, missing);
+    context.fail(items, missing);
   else if (!cursor)
-    acking.fail(items, key.lease_id.empty() ? kUnresolvable : kBadLease);
+    context.fail(items, key.lease_id.empty() ? kUnresolvable : kBadLease);
   if (!cursor) return std::nullopt;
-  return AckTarget{acking.ack, acking.command.tenant, key.pid,           key.lease_id,
-                   items,      std::move(*partition), std::move(*queue), std::move(*cursor)};
+  return AckTarget{context.ack, context.command.tenant, key.pid,           key.lease_id,
+                   items,       std::move(*partition),  std::move(*queue), std::move(*cursor)};
 }
 
-// The call's targets in order of first appearance; items that name none are answered.
-std::vector<std::pair<TargetKey, std::vector<std::size_t>>> group_items(const Acking& acking) {
+// Groups the items by partition and lease, in order of first appearance. Fails items with an invalid id.
+std::vector<std::pair<TargetKey, std::vector<std::size_t>>> group_items(const AckContext& context) {
   std::vector<std::pair<TargetKey, std::vector<std::size_t>>> targets;
   std::map<std::pair<std::uint64_t, std::string_view>, std::size_t> known;
-  for (std::size_t i = 0; i < acking.ack.items.size(); ++i) {
-    const AckItem& item = acking.ack.items[i];
+  for (std::size_t i = 0; i < context.ack.items.size(); ++i) {
+    const AckItem& item = context.ack.items[i];
     if (!is_number(item.partition_id)) {
-      acking.out.items[i].error = "partitionId is not a partition id";
+      context.out.items[i].error = "partitionId is not a partition id";
       continue;
     }
     const auto pid = parse_pid(item.partition_id);
     if (!pid) {
-      acking.out.items[i].error = "no partition " + item.partition_id;
+      context.out.items[i].error = "no partition " + item.partition_id;
       continue;
     }
     const auto [at, fresh] = known.try_emplace({pid->value, item.lease_id}, targets.size());
@@ -262,26 +267,26 @@ std::string_view common_error(const AckCommand& ack) {
   return kNoError;
 }
 
-AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack, Repeats repeats) {
+AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack, AckRetries retries) {
   AckOutcome out;
   out.items.resize(ack.items.size());
-  const Acking acking{cycle, command, ack, repeats, out};
+  const AckContext context{cycle, command, ack, retries, out};
   std::vector<AckTarget> targets;
-  for (const auto& [key, items] : group_items(acking)) {
-    auto target = load_target(acking, key, items);
+  for (const auto& [key, items] : group_items(context)) {
+    auto target = load_target(context, key, items);
     if (!target) continue;
-    const auto range = cold_ahead(acking, *target);
-    if (range && !ack.cold.covers(range->pid, range->from, range->to)) out.cold_asks.push_back(*range);
+    const auto range = cold_ahead(context, *target);
+    if (range && !ack.cold.covers(range->pid, range->from, range->to)) out.cold_reads.push_back(*range);
     targets.push_back(std::move(*target));
   }
-  // A call is decided as a whole, or not at all.
-  if (!out.cold_asks.empty()) return out;
+  // Change nothing until the cold data of every target is available.
+  if (!out.cold_reads.empty()) return out;
   std::set<std::uint64_t> moved;
   for (AckTarget& target : targets) {
-    // Two leases of one partition in one call: the first may have moved the cursor.
+    // Reload the cursor if an earlier target in the same partition may have moved it.
     if (!moved.insert(target.pid.value).second)
       target.cursor = must(cursor_row(cycle.view, target.pid, ack.group)).value();
-    ack_target(acking, target);
+    ack_target(context, target);
   }
   return out;
 }

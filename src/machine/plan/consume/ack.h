@@ -1,4 +1,5 @@
-// What the halves of an ack share: where the named messages stand, and what settling them does.
+// The two phases of an ack: resolving items to offsets (ack_resolve.cc) and updating the cursor
+// (ack_settle.cc).
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,7 @@
 
 namespace queen::machine::detail {
 
-// The items of one call that name the same partition and lease.
+// The items of one command that share a partition and lease.
 struct AckTarget {
   const AckCommand& command;
   std::string_view tenant;
@@ -23,38 +24,38 @@ struct AckTarget {
   store::CursorRow cursor;
 };
 
-// The part of [from, to] that has no rows and may still be in the log, as a question to it; nothing when
-// there is none.
-std::optional<ColdAsk> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to);
-// Where the target's repeats may be that finished_before() does not see (DD-9).
-std::optional<ColdAsk> cold_look_back(const AckTarget& target);
+// Returns a read for the cold part of [from, to], or nullopt if no part is cold.
+std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to);
+// Returns a read for the recently committed messages that finished_before() cannot see because they are cold.
+std::optional<ColdRead> cold_look_back(const AckTarget& target);
 
-// For each of the target's items the offset of its message in [from, to], or nothing. The k-th item of a
-// repeated id stands for its k-th message there, or for the last one when there are fewer.
+// Returns each item's offset within [from, to], or nullopt if not found. The k-th item with the same id
+// resolves to the k-th message with that id, or to the last one if there are fewer.
 std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, const AckTarget& target,
                                                          std::int64_t from, std::int64_t to);
-// For each of the target's items at `positions` whether the group finished a message with its id recently
-// enough to know, as far as rows tell; false for the others.
+// Returns, for each item, whether the group recently committed a message with its id. Checks only the items
+// at `positions`, and only against append rows in the store.
 std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
                                   const std::vector<std::size_t>& positions);
 
-// One message that the call names, with what it says of it: the strongest of the items that name it.
-struct Named {
+// An acked message. If several items resolve to it, the status with the highest precedence wins.
+struct ResolvedAck {
   std::int64_t offset = 0;
   AckStatus status = AckStatus::completed;
   const AckItem* item = nullptr;
 };
 
-// What becomes of the cursor, computed before anything is written.
+// The result of applying acks to a cursor, computed before any effect is emitted.
 struct Settlement {
   store::CursorRow cursor;
-  std::vector<const Named*> filed;  // dead letters, ascending by offset
+  std::vector<const ResolvedAck*> dead_lettered;  // sorted by offset
   bool released = false;
   bool changed = false;
-  std::uint32_t failed = 0;  // messages named `failed`
+  std::uint32_t failed = 0;  // number of messages acked as `failed`
 };
-// `named` ascends by offset, each offset once, all behind the cursor's committed offset.
-Settlement settle_leased(const AckTarget& target, const std::vector<Named>& named, std::int64_t now_us);
-Settlement settle_unleased(const AckTarget& target, const std::vector<Named>& named);
+// `resolved` must be sorted by offset, without duplicates, and above the committed offset.
+Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>& resolved,
+                         std::int64_t now_us);
+Settlement settle_unleased(const AckTarget& target, const std::vector<ResolvedAck>& resolved);
 
 }  // namespace queen::machine::detail

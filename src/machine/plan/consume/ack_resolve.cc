@@ -1,4 +1,4 @@
-// Finding the offset of a message by the hash of its transaction id, in the append rows around a cursor.
+// Resolves transaction id hashes to offsets by searching the appends around a cursor.
 #include <algorithm>
 #include <array>
 #include <unordered_map>
@@ -10,18 +10,19 @@
 namespace queen::machine::detail {
 namespace {
 
-constexpr std::int64_t kRecognisedSecondsMin = 900;
-constexpr std::int64_t kRecognisedMessages = 65'536;
-// How far one ack looks: ahead of a cursor without a lease, and back from it. A batch is far shorter.
-constexpr std::int64_t kLookMessagesMax = 1 << 20;
-// Looking back goes in growing steps: a repeat is nearly always the last ack's.
-constexpr std::array<std::int64_t, 4> kLookBack = {1'024, 16'384, kRecognisedMessages, kLookMessagesMax};
+constexpr std::int64_t kDuplicateAckSecondsMin = 900;
+constexpr std::int64_t kDuplicateAckMessages = 65'536;
+// Limits the search on either side of the cursor. Far larger than any batch.
+constexpr std::int64_t kSearchMessagesMax = 1 << 20;
+// The backward search widens in steps, because a duplicate nearly always repeats the latest ack.
+constexpr std::array<std::int64_t, 4> kSearchDepths = {1'024, 16'384, kDuplicateAckMessages,
+                                                       kSearchMessagesMax};
 
-// Visits the hashes of the messages in [from, to] in offset order until `visit` gives false.
+// Visits the message hashes in [from, to] in offset order, until `visit` returns false.
 template <class Visit>
-void each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to,
-               const Visit& visit) {
-  each_append(cycle.view, target.command.cold, target.pid, from, to, [&](const SeenAppend& append) {
+void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to,
+                   const Visit& visit) {
+  for_each_append(cycle.view, target.command.cold, target.pid, from, to, [&](const AppendInfo& append) {
     const auto known = static_cast<std::int64_t>(append.hashes.size() / 16);
     const std::int64_t last = std::min({to, append.end, append.base + known - 1});
     for (std::int64_t offset = std::max(from, append.base); offset <= last; ++offset)
@@ -32,14 +33,14 @@ void each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, s
 
 }  // namespace
 
-std::optional<ColdAsk> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to) {
-  ColdAsk ask;
-  ask.pid = target.pid;
-  ask.queue_id = queue_id(target.tenant, target.partition.queue);
-  ask.from = std::max(from, target.partition.txns_start);
-  ask.to = std::min(to, target.partition.rows_start - 1);
-  if (ask.from > ask.to) return std::nullopt;
-  return ask;
+std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to) {
+  ColdRead cold_read;
+  cold_read.pid = target.pid;
+  cold_read.queue_id = queue_id(target.tenant, target.partition.queue);
+  cold_read.from = std::max(from, target.partition.txns_start);
+  cold_read.to = std::min(to, target.partition.rows_start - 1);
+  if (cold_read.from > cold_read.to) return std::nullopt;
+  return cold_read;
 }
 
 std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, const AckTarget& target,
@@ -54,8 +55,8 @@ std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, con
   for (std::size_t i = 0; i < target.items.size(); ++i)
     wanted[target.command.items[target.items[i]].hash].positions.push_back(i);
   std::size_t left = out.size();
-  to = std::min(to, from + kLookMessagesMax);
-  each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& hash, std::int64_t) {
+  to = std::min(to, from + kSearchMessagesMax);
+  for_each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& hash, std::int64_t) {
     const auto found = wanted.find(hash);
     if (found == wanted.end() || found->second.next == found->second.positions.size()) return true;
     out[found->second.positions[found->second.next++]] = offset;
@@ -67,16 +68,16 @@ std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, con
   return out;
 }
 
-std::optional<ColdAsk> cold_look_back(const AckTarget& target) {
+std::optional<ColdRead> cold_look_back(const AckTarget& target) {
   const std::int64_t committed = target.cursor.committed;
-  return cold_part(target, committed - kRecognisedMessages + 1, committed);
+  return cold_part(target, committed - kDuplicateAckMessages + 1, committed);
 }
 
 std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
                                   const std::vector<std::size_t>& positions) {
   const store::QueueRow& queue = target.queue;
   const std::int64_t seconds = std::max<std::int64_t>(
-      {queue.dedup_window_seconds, queue.completed_retention_seconds, kRecognisedSecondsMin});
+      {queue.dedup_window_seconds, queue.completed_retention_seconds, kDuplicateAckSecondsMin});
   const std::int64_t since = cycle.now - seconds * kSecondUs;
   const std::int64_t committed = target.cursor.committed;
   std::int64_t to = committed;
@@ -84,17 +85,18 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
   std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t position : positions)
     wanted.emplace(target.command.items[target.items[position]].hash, position);
-  // One walk for all that the call names: it runs on the planner.
-  for (const std::int64_t depth : kLookBack) {
+  // Search for all items in one pass, because this blocks the planner thread.
+  for (const std::int64_t depth : kSearchDepths) {
     if (wanted.empty()) break;
     const std::int64_t from = std::max<std::int64_t>(committed - depth + 1, target.partition.rows_start);
-    each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& seen, std::int64_t stamp) {
-      if (stamp < since && committed - offset >= kRecognisedMessages) return true;
-      const auto [first, last] = wanted.equal_range(seen);
-      for (auto at = first; at != last; ++at) finished[at->second] = true;
-      wanted.erase(first, last);
-      return !wanted.empty();
-    });
+    for_each_hash(cycle, target, from, to,
+                  [&](std::int64_t offset, const Hash128& seen, std::int64_t timestamp) {
+                    if (timestamp < since && committed - offset >= kDuplicateAckMessages) return true;
+                    const auto [first, last] = wanted.equal_range(seen);
+                    for (auto at = first; at != last; ++at) finished[at->second] = true;
+                    wanted.erase(first, last);
+                    return !wanted.empty();
+                  });
     to = from - 1;
     if (to < target.partition.rows_start) break;
   }
@@ -105,11 +107,11 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
 
 namespace queen::machine {
 
-void answer_looked_back(const AckCommand& ack, const ColdAsk& range, const ColdFacts& facts,
-                        std::vector<std::size_t>& items, AckOutcome& outcome) {
+void resolve_duplicate_acks(const AckCommand& ack, const ColdRead& range, const ColdData& cold_data,
+                            std::vector<std::size_t>& items, AckOutcome& outcome) {
   std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t item : items) wanted.emplace(ack.items[item].hash, item);
-  for (auto at = facts.at(range.pid, range.from); at != facts.appends.end(); ++at) {
+  for (auto at = cold_data.at(range.pid, range.from); at != cold_data.appends.end(); ++at) {
     const auto& [key, append] = *at;
     if (wanted.empty() || key.pid != range.pid || key.base > range.to) break;
     for (std::size_t i = 0; i + 16 <= append.hashes.size(); i += 16) {

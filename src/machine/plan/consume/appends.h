@@ -1,20 +1,19 @@
-// A walk over the appends of a partition: those whose rows left RAM as the command's facts have them, the
-// rest as rows.
+// Iterates over a partition's appends: cold ones from the command's ColdData, then those in the store.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
 
-#include "machine/model/cold.h"
+#include "machine/model/cold_read.h"
 #include "machine/model/row_lookup.h"
 
 namespace queen::machine::detail {
 
-struct SeenAppend {
+struct AppendInfo {
   std::int64_t base = 0, end = 0;  // offsets, both inclusive
   std::int64_t created_at = 0;
   std::uint64_t raw_bytes = 0;
-  BytesView hashes;  // 16 per message; empty when the log's record cannot be read
+  BytesView hashes;  // 16 bytes per message; may be empty for a cold append
 
   Hash128 hash(std::int64_t offset) const {
     Hash128 out;
@@ -23,16 +22,16 @@ struct SeenAppend {
   }
 };
 
-// Visits the appends that hold offsets of [from, to], ascending, until `visit` gives false.
+// Visits the appends that overlap [from, to] in offset order, until `visit` returns false.
 template <class Visit>
-void each_append(const View& view, const ColdFacts& facts, Pid pid, std::int64_t from, std::int64_t to,
-                 const Visit& visit) {
+void for_each_append(const View& view, const ColdData& cold_data, Pid pid, std::int64_t from, std::int64_t to,
+                     const Visit& visit) {
   if (from > to) return;
   std::int64_t next = from;
-  for (auto at = facts.at(pid, from); at != facts.appends.end() && at->first.pid == pid; ++at) {
+  for (auto at = cold_data.at(pid, from); at != cold_data.appends.end() && at->first.pid == pid; ++at) {
     const ColdAppend& append = at->second;
     if (at->first.base > to) return;
-    if (!visit(SeenAppend{at->first.base, append.end, append.created_at, append.raw_bytes, append.hashes}))
+    if (!visit(AppendInfo{at->first.base, append.end, append.created_at, append.raw_bytes, append.hashes}))
       return;
     next = append.end + 1;
   }
@@ -43,7 +42,7 @@ void each_append(const View& view, const ColdFacts& facts, Pid pid, std::int64_t
     const std::int64_t base = store::parse_txns_key(key)->base_offset;
     if (base > to) return false;
     const auto row = must(store::AppendRowView::decode(value));
-    return visit(SeenAppend{base, row.end, row.created_at, row.retained_bytes.value_or(0), row.hashes});
+    return visit(AppendInfo{base, row.end, row.created_at, row.retained_bytes.value_or(0), row.hashes});
   });
 }
 

@@ -1,5 +1,4 @@
-// First contact of a group: registration, policy, and where it starts in a partition
-// (api-messaging.md 4.5, 4.7).
+// Registers consumer groups and determines their conflation policy and starting offsets.
 #include <algorithm>
 
 #include "machine/plan/consume/pop.h"
@@ -8,10 +7,10 @@
 namespace queen::machine::detail {
 namespace {
 
-// What the pop asks for, as a registration made now would hold it; queue mode never conflates (C-2).
+// Returns the group row that this pop would register. Queue mode never conflates.
 store::GroupRow registration(const Cycle& cycle, const PopTarget& target) {
   const PopCommand& pop = target.pop;
-  // A discovery registers in many queues with one minted id.
+  // A discovery pop carries one id but may register on many queues.
   const Uuid uuid = pop.labels ? derived_uuid(pop.group_uuid, target.name, 0) : pop.group_uuid;
   store::GroupRow row = new_group(cycle, pop.group, uuid, pop.subscription);
   row.conflation = pop.group != kQueueMode && pop.conflation.value_or(false);
@@ -23,8 +22,8 @@ void register_group(Cycle& cycle, const PopTarget& target) {
       GroupUpsert{std::string(target.tenant), std::string(target.name), target.pop.group, *target.group});
 }
 
-// A conflating pinned pop registers its group and gives it a cursor in every partition there is (F-5). All at
-// once: it registers nothing while it has to ask for one of them.
+// A conflating pinned pop registers its group and creates a cursor in every existing partition. It emits
+// nothing if any partition needs a cold read.
 void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   target.group = registration(cycle, target);
   target.group->seeded = true;
@@ -39,14 +38,14 @@ void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
     if (must(cursor_row(cycle.view, pid, target.pop.group))) continue;
     const auto partition = must(partition_row(cycle.view, pid));
     INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, target.name);
-    ColdAsk ask;
-    const auto cursor = first_cursor(cycle, target, pid, *partition, ask);
+    ColdRead cold_read;
+    const auto cursor = first_cursor(cycle, target, pid, *partition, cold_read);
     if (cursor)
       cursors.push_back({pid, target.pop.group, *cursor, 0, target.queue_id});
     else
-      out.cold_asks.push_back(ask);
+      out.cold_reads.push_back(cold_read);
   }
-  if (!out.cold_asks.empty()) return target.group.reset();
+  if (!out.cold_reads.empty()) return target.group.reset();
   register_group(cycle, target);
   for (CursorSet& cursor : cursors) cycle.emit(std::move(cursor));
 }
@@ -60,12 +59,12 @@ bool pinned_registers(const Cycle& cycle, const PopTarget& target) {
 
 void decide_policy(PopTarget& target, PopOutcome& out) {
   const bool named = target.pop.group != kQueueMode;
-  const bool asked = target.pop.conflation.value_or(false);
-  // Without a queue nothing can be registered yet: the answer shows what a registration would hold.
-  const bool effective = target.group ? target.group->conflation : asked && !target.queue;
+  const bool requested = target.pop.conflation.value_or(false);
+  // If the queue does not exist, report the setting that registration would store.
+  const bool effective = target.group ? target.group->conflation : requested && !target.queue;
   target.conflation = named && effective;
   out.conflation = out.conflation || target.conflation;
-  const bool conflict = target.pop.conflation.has_value() && asked != target.conflation;
+  const bool conflict = target.pop.conflation.has_value() && requested != target.conflation;
   out.conflation_conflict = out.conflation_conflict || conflict;
 }
 
@@ -83,7 +82,7 @@ store::GroupRow new_group(const Cycle& cycle, std::string_view group, const Uuid
   return row;
 }
 
-void contact(Cycle& cycle, PopTarget& target, PopOutcome& out) {
+void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   const PopCommand& pop = target.pop;
   target.queue = must(queue_row(cycle.view, target.tenant, target.name));
   target.group = must(group_row(cycle.view, target.tenant, target.name, pop.group));
@@ -104,7 +103,7 @@ void contact(Cycle& cycle, PopTarget& target, PopOutcome& out) {
 }
 
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,
-                                             const store::PartitionRow& partition, ColdAsk& ask) {
+                                             const store::PartitionRow& partition, ColdRead& cold_read) {
   store::CursorRow row;
   row.created_at = cycle.now;
   const store::GroupRow group = target.group ? *target.group : registration(cycle, target);
@@ -112,24 +111,28 @@ std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget
   if (target.pop.group == kQueueMode || group.mode == store::GroupMode::all) return row;
   row.committed = partition.last_offset;
   if (!target.group && group.mode == store::GroupMode::from_now) return row;
-  const auto first = first_stamped(cycle.view, target.pop.cold, {pid, target.queue_id, partition},
-                                   first_wanted_us(group), ask);
+  const auto first = first_retained_since(cycle.view, target.pop.cold, {pid, target.queue_id, partition},
+                                          subscription_start_us(group), cold_read);
   if (!first) return std::nullopt;
   row.committed = *first - 1;
   return row;
 }
 
-std::optional<std::int64_t> first_stamped(const View& view, const ColdFacts& known, const PartitionAt& at,
-                                          std::int64_t since, ColdAsk& ask) {
+std::optional<std::int64_t> first_retained_since(const View& view, const ColdData& known,
+                                                 const PartitionAt& at, std::int64_t since,
+                                                 ColdRead& cold_read) {
   const store::PartitionRow& partition = at.row;
-  const StampSearch found = search_stamp(view, at.pid, partition, partition.log_start, since);
+  const TimestampSearch found = search_timestamp(view, at.pid, partition, partition.log_start, since);
   if (!found.cold) return found.offset;
-  ask = {ColdAsk::Kind::start, at.pid, at.queue_id, partition.log_start, partition.rows_start - 1, since, 0};
-  for (const ColdStart& fact : known.starts) {
-    if (fact.ask.kind != ask.kind || fact.ask.pid != at.pid || fact.ask.since_us != since) continue;
-    // Nothing so late below where the rows began then: they may begin later by now.
-    if (fact.offset > fact.ask.to && fact.ask.to < ask.to) continue;
-    return std::max(fact.offset, partition.log_start);
+  cold_read = {
+      ColdRead::Kind::start, at.pid, at.queue_id, partition.log_start, partition.rows_start - 1, since, 0};
+  for (const ColdStart& start : known.starts) {
+    if (start.cold_read.kind != cold_read.kind || start.cold_read.pid != at.pid ||
+        start.cold_read.since_us != since)
+      continue;
+    // The earlier read found no match, and more rows have been evicted since.
+    if (start.offset > start.cold_read.to && start.cold_read.to < cold_read.to) continue;
+    return std::max(start.offset, partition.log_start);
   }
   return std::nullopt;
 }

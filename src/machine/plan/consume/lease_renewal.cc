@@ -1,7 +1,8 @@
-// Lease renewal (api-messaging.md 6).
+// Plans lease renewal.
 #include <algorithm>
 
 #include "base/planted_bugs.h"
+#include "machine/model/lease_expiry.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -18,7 +19,7 @@ RenewOutcome plan_renew(Cycle& cycle, const Command& command, const RenewCommand
   RenewOutcome out;
   for (const store::LeaseByWorkerKey& lease : leases) {
     const auto partition = must(partition_row(cycle.view, lease.pid));
-    // Another tenant's, or of a queue that was deleted: it does not exist.
+    // Skip deleted partitions and those of other tenants.
     if (!partition || partition->tenant != command.tenant) continue;
     auto cursor = must(cursor_row(cycle.view, lease.pid, lease.group));
     if (!cursor || cursor->worker != renew.lease_id || !lease_live(*cursor, cycle.now)) continue;

@@ -1,5 +1,5 @@
-// Pop: which queues and partitions, in which order, and how much of them (api-messaging.md 4). What becomes
-// of one partition is in pop_claim.cc, registration of groups in plan_group.cc.
+// Plans a pop: selects queues and partitions and sizes the batch. pop_claim.cc claims each partition, and
+// group.cc registers consumer groups.
 #include "machine/plan/consume/pop.h"
 
 #include <algorithm>
@@ -9,11 +9,11 @@ namespace queen::machine::detail {
 namespace {
 
 constexpr std::uint32_t kPartitionsMax = 64;
-// Autopilot (api-state.md 9): a batch is what the group drains in this time, between the two bounds.
+// Autopilot picks the batch size that the group can process in this time, within the bounds below.
 constexpr double kDrainSeconds = 0.2;
 constexpr double kBatchMin = 100;
 constexpr double kBatchMax = 1000;
-// Ready partitions looked for at a time; more are while the pop is not full.
+// The number of ready partitions fetched per scan.
 constexpr std::size_t kLookAhead = 16;
 constexpr std::uint64_t kPidEnd = ~0ULL;
 
@@ -22,9 +22,9 @@ struct Range {
   std::uint64_t end = 0;  // exclusive
 };
 
-// Reads pending rows from `range.from` on, up to the next run that is remembered: those that are ready now go
-// to `pids`, the stretches between them are remembered.
-void read_stretch(Collecting& pop, ReadyRuns& runs, Range& range, std::size_t most, std::vector<Pid>& pids) {
+// Scans pending rows from `range.from` up to the next cached run and advances `range.from`. Appends ready
+// partitions to `pids` and caches the ranges between them.
+void scan_pending(PopContext& pop, ReadyRuns& runs, Range& range, std::size_t limit, std::vector<Pid>& pids) {
   const PopTarget& target = pop.target;
   const std::uint64_t end = runs.next_run(range.from, range.end);
   std::uint64_t reached = end;
@@ -33,51 +33,53 @@ void read_stretch(Collecting& pop, ReadyRuns& runs, Range& range, std::size_t mo
     std::uint64_t from = 0;
     std::int64_t earliest = ReadyRuns::kNever;
     std::size_t rows = 0;
-  } quiet{range.from};
-  const auto remember = [&](std::uint64_t to) { runs.learn(quiet.from, to, quiet.earliest, quiet.rows); };
+  } not_ready{range.from};
+  const auto cache_run = [&](std::uint64_t to) {
+    runs.record(not_ready.from, to, not_ready.earliest, not_ready.rows);
+  };
   const Bytes start = store::pending_key(target.tenant, target.name, target.pop.group, Pid{range.from});
   const Bytes prefix = store::pending_prefix(target.tenant, target.name, target.pop.group);
   pop.cycle.view.scan(Keyspace::pending, prefix, start, [&](BytesView key, BytesView value) {
     const auto pid = store::pending_pid(key);
-    INVARIANT(pid.has_value(), "a pending row of queue {} has a broken key", target.name);
+    INVARIANT(pid.has_value(), "a pending row of queue {} has a malformed key", target.name);
     if (pid->value >= end) return false;
-    if (read == ReadyRuns::kRowsMax || pids.size() == most) {
+    if (read == ReadyRuns::kRowsMax || pids.size() == limit) {
       reached = pid->value;
       return false;
     }
     ++read;
     const std::int64_t ready_at = must(store::decode_i64_row(value));
     if (ready_at <= pop.cycle.now) {
-      remember(pid->value);
-      quiet = {pid->value + 1, ReadyRuns::kNever, 0};
+      cache_run(pid->value);
+      not_ready = {pid->value + 1, ReadyRuns::kNever, 0};
       pids.push_back(*pid);
       return true;
     }
-    pop.look_again(ready_at);
-    quiet.earliest = std::min(quiet.earliest, ready_at);
-    ++quiet.rows;
+    pop.schedule_recheck(ready_at);
+    not_ready.earliest = std::min(not_ready.earliest, ready_at);
+    ++not_ready.rows;
     return true;
   });
-  remember(reached);
+  cache_run(reached);
   range.from = reached;
 }
 
-// Pending partitions of the range: those ready now go to `pids`, at most `most`; gives false when there are
-// no more. What is known not to be ready is stepped over, so that the cost does not grow with it.
-bool next_ready(Collecting& pop, ReadyRuns& runs, Range& range, std::size_t most, std::vector<Pid>& pids) {
+// Fills `pids` with up to `limit` ready partitions, skipping cached runs. Returns false once `range` is
+// exhausted.
+bool next_ready(PopContext& pop, ReadyRuns& runs, Range& range, std::size_t limit, std::vector<Pid>& pids) {
   pids.clear();
   std::int64_t earliest = ReadyRuns::kNever;
-  while (pids.size() < most) {
-    range.from = runs.step_over(range.from, range.end, pop.cycle.now, earliest);
+  while (pids.size() < limit) {
+    range.from = runs.skip_not_ready(range.from, range.end, pop.cycle.now, earliest);
     if (range.from >= range.end) break;
-    read_stretch(pop, runs, range, most, pids);
+    scan_pending(pop, runs, range, limit, pids);
   }
-  if (earliest != ReadyRuns::kNever) pop.look_again(earliest);
+  if (earliest != ReadyRuns::kNever) pop.schedule_recheck(earliest);
   return range.from < range.end;
 }
 
-// Goes once around the group's pending partitions, from where the pop before stopped (S-2).
-void collect(Collecting& pop, GroupHint& hint) {
+// Visits the group's pending partitions round-robin, starting where the previous pop stopped.
+void collect(PopContext& pop, GroupHint& hint) {
   const std::uint64_t start = hint.next_pid;
   std::vector<Pid> pids;
   for (Range range : {Range{start, kPidEnd}, Range{0, start}}) {
@@ -85,25 +87,24 @@ void collect(Collecting& pop, GroupHint& hint) {
     while (more && !pop.full()) {
       more = next_ready(pop, hint.runs, range, kLookAhead, pids);
       for (std::size_t i = 0; i < pids.size() && !pop.full(); ++i) {
-        // A row may say that it is ready while a newer message or a setting holds it back.
+        // A pending row can be ready while a newer message or a queue setting still delays the partition.
         if (const auto until = try_claim(pop, pids[i]))
-          hint.runs.learn(pids[i].value, pids[i].value + 1, *until, 1);
-        hint.next_pid = pids[i].value + (pop.budget.cut_short ? 0 : 1);
+          hint.runs.record(pids[i].value, pids[i].value + 1, *until, 1);
+        hint.next_pid = pids[i].value + (pop.budget.stopped_early ? 0 : 1);
       }
     }
   }
-  if (!pop.out.cold_asks.empty()) hint.next_pid = start;
+  if (!pop.out.cold_reads.empty()) hint.next_pid = start;
 }
 
-// The partitions that an earlier try had to ask about: first and in that order, so that others do not keep
-// them from being served.
-void collect_asked(Collecting& pop, GroupHint& hint) {
+// Claims the partitions for which cold data was loaded. They go first so that others cannot starve them.
+void collect_cold(PopContext& pop, GroupHint& hint) {
   std::vector<Pid> pids;
   const auto add = [&](Pid pid) {
     if (std::find(pids.begin(), pids.end(), pid) == pids.end()) pids.push_back(pid);
   };
-  for (const ColdStart& known : pop.target.pop.cold.starts) add(known.ask.pid);
-  for (const ColdFacts::Range& range : pop.target.pop.cold.covered) add(range.pid);
+  for (const ColdStart& known : pop.target.pop.cold.starts) add(known.cold_read.pid);
+  for (const ColdData::Range& range : pop.target.pop.cold.covered) add(range.pid);
   for (const Pid pid : pids) {
     if (pop.full()) return;
     const Bytes key = store::queue_partition_key(pop.target.tenant, pop.target.name, pid);
@@ -113,8 +114,8 @@ void collect_asked(Collecting& pop, GroupHint& hint) {
   }
 }
 
-// Pops of the same group in this cycle: those that share what is ready. Counted once per cycle.
-std::size_t pops_alongside(Cycle& cycle, const PopTarget& target) {
+// Returns the number of pops by the same group in this cycle, which share the ready partitions.
+std::size_t concurrent_pops(Cycle& cycle, const PopTarget& target) {
   if (cycle.pops_by_group.empty()) {
     for (const Command* command : cycle.commands)
       if (const auto* pop = std::get_if<PopCommand>(&command->body))
@@ -134,12 +135,12 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
     out.batch = static_cast<std::uint32_t>(
         std::lround(std::clamp(hint.drained_per_second.value_or(0) * kDrainSeconds, kBatchMin, kBatchMax)));
   if (!command.autopilot_partitions) return;
-  const std::size_t pops = pops_alongside(cycle, target);
+  const std::size_t pops = concurrent_pops(cycle, target);
   std::vector<Pid> ready;
   Range all{0, kPidEnd};
-  PopOutcome aside;  // counting must not touch what the pop answers
+  PopOutcome scratch;  // counting must not change the pop's outcome
   PopBudget none;
-  Collecting counting{cycle, target, aside, none};
+  PopContext counting{cycle, target, scratch, none};
   next_ready(counting, hint.runs, all, pops * kPartitionsMax, ready);
   const std::size_t share = (ready.size() + pops - 1) / pops;
   out.partitions_max = std::clamp<std::uint32_t>(static_cast<std::uint32_t>(share), 1, kPartitionsMax);
@@ -149,7 +150,7 @@ bool matches(const std::optional<std::string>& wanted, const std::optional<std::
   return !wanted || wanted == label;
 }
 
-// The tenant's queues that have every given label, by name, from the one named on and then around.
+// Returns the names of the tenant's queues that match `labels`, sorted and rotated to start at `from`.
 std::vector<std::string> labelled_queues(const Cycle& cycle, std::string_view tenant, const PopLabels& labels,
                                          const std::string& from) {
   std::vector<std::string> names;
@@ -157,7 +158,7 @@ std::vector<std::string> labelled_queues(const Cycle& cycle, std::string_view te
     const auto row = must(store::QueueRow::decode(value));
     if (!matches(labels.namespace_name, row.namespace_name) || !matches(labels.task, row.task)) return true;
     auto parsed = store::parse_queue_key(key);
-    INVARIANT(parsed.has_value(), "a queue of tenant {} has a broken key", tenant);
+    INVARIANT(parsed.has_value(), "a queue of tenant {} has a malformed key", tenant);
     names.push_back(std::move(parsed->queue));
     return true;
   });
@@ -165,32 +166,32 @@ std::vector<std::string> labelled_queues(const Cycle& cycle, std::string_view te
   return names;
 }
 
-// S-8. Every matching queue is met, also when earlier ones filled the pop: a group that starts at its
-// registration must not miss what is pushed until it gets there.
+// Plans a discovery pop. The group is registered on every matching queue even after the pop is full;
+// otherwise a group that subscribes to new messages would miss those pushed before a pop reaches the queue.
 PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop) {
   PopOutcome out;
   out.batch = std::max<std::uint32_t>(pop.batch, 1);
   out.partitions_max = std::clamp<std::uint32_t>(pop.partitions_max, 1, kPartitionsMax);
   const std::string from = cycle.hints.of(command.tenant, "", pop.group).next_queue;
   PopBudget budget{out.batch};
-  std::optional<std::string> last;  // that gave something
+  std::optional<std::string> last;  // the last queue that yielded a claim
   std::size_t claims = 0;
   const auto names = labelled_queues(cycle, command.tenant, *pop.labels, from);
   for (const std::string& name : names) {
     PopTarget target{command.tenant, pop, name, queue_id(command.tenant, name), {}, {}, {}};
-    contact(cycle, target, out);
-    Collecting collecting{cycle, target, out, budget};
-    if (collecting.full()) continue;
+    prepare_target(cycle, target, out);
+    PopContext context{cycle, target, out, budget};
+    if (context.full()) continue;
     GroupHint& hint = cycle.hints.of(command.tenant, name, pop.group);
-    collect_asked(collecting, hint);
-    collect(collecting, hint);
+    collect_cold(context, hint);
+    collect(context, hint);
     if (out.claims.size() > claims) last = name;
     claims = out.claims.size();
   }
-  // Names without a match: the answer shows what a registration would hold (C-4).
+  // If no queue matches, report the conflation setting that registration would store.
   const bool named = pop.group != kQueueMode;
   if (names.empty()) out.conflation = named && pop.conflation.value_or(false);
-  // The next one begins behind the queue that this one ended in.
+  // The next discovery pop starts after this queue.
   if (last) cycle.hints.of(command.tenant, "", pop.group).next_queue = *last + '\0';
   return out;
 }
@@ -201,19 +202,19 @@ PopOutcome plan_pop(Cycle& cycle, const Command& command, const PopCommand& pop)
   if (pop.labels) return discover(cycle, command, pop);
   PopTarget target{command.tenant, pop, pop.queue, queue_id(command.tenant, pop.queue), {}, {}, {}};
   PopOutcome out;
-  contact(cycle, target, out);
-  if (!out.cold_asks.empty()) return out;
+  prepare_target(cycle, target, out);
+  if (!out.cold_reads.empty()) return out;
   GroupHint none;
   GroupHint& hint = target.queue ? cycle.hints.of(command.tenant, pop.queue, pop.group) : none;
   choose_dimensions(cycle, target, hint, out);
   if (!target.queue) return out;
   PopBudget budget{out.batch};
-  Collecting collecting{cycle, target, out, budget};
+  PopContext context{cycle, target, out, budget};
   if (!pop.partition) {
-    collect_asked(collecting, hint);
-    collect(collecting, hint);
+    collect_cold(context, hint);
+    collect(context, hint);
   } else if (target.pinned) {
-    try_claim(collecting, *target.pinned);
+    try_claim(context, *target.pinned);
   }
   return out;
 }

@@ -1,4 +1,4 @@
-// What the parts of a pop share: who pops where, what it has collected, and first contact of a group.
+// State and helpers shared by the files that plan a pop.
 #pragma once
 
 #include <optional>
@@ -12,82 +12,81 @@ namespace queen::machine::detail {
 struct PopTarget {
   std::string_view tenant;
   const PopCommand& pop;
-  std::string_view name;  // of the queue
+  std::string_view name;  // queue name
   std::uint64_t queue_id = 0;
   std::optional<store::QueueRow> queue;
-  std::optional<store::GroupRow> group;  // its registration
+  std::optional<store::GroupRow> group;  // nullopt if not registered
   std::optional<Pid> pinned;             // the partition of a pinned pop, when it exists
-  bool conflation = false;               // the policy that counts here (C-2)
+  bool conflation = false;               // effective policy
 };
 
-// Reads the queue, the group and the pinned partition; makes and registers what this pop makes and registers
-// (F-1, F-2, F-5); decides the conflation policy (C-2, C-3). When it has to ask, it registered nothing.
-void contact(Cycle& cycle, PopTarget& target, PopOutcome& out);
+// Loads the queue, group and pinned partition into `target`, creates the queue and group where the pop
+// implies it, and sets the conflation policy. Registers nothing if it requests a cold read.
+void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
-// The cursor of a group in a partition that it meets for the first time (F-3, F-4, F-5), not written yet.
-// Nothing when only the log knows where it starts: `ask` says what to look up.
+// Returns the group's initial cursor in a partition, without writing it. Returns nullopt and sets `cold_read`
+// if the start must be looked up in the log.
 std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget& target, Pid pid,
-                                             const store::PartitionRow& partition, ColdAsk& ask);
+                                             const store::PartitionRow& partition, ColdRead& cold_read);
 
 struct PartitionAt {
   Pid pid;
   std::uint64_t queue_id = 0;
   const store::PartitionRow& row;
 };
-// The first retained offset of a partition that is stamped at or after `since`; last_offset + 1 when none is.
-// Nothing when only the log knows and `known` does not say: `ask` says what to look up.
-std::optional<std::int64_t> first_stamped(const View& view, const ColdFacts& known, const PartitionAt& at,
-                                          std::int64_t since, ColdAsk& ask);
-// The row of a group that is registered now. The queue's own mode always starts at the oldest message (F-4).
+// Returns the first retained offset whose timestamp is >= `since`, or last_offset + 1 if there is none.
+// Returns nullopt and sets `cold_read` if that needs cold data that `known` lacks.
+std::optional<std::int64_t> first_retained_since(const View& view, const ColdData& known,
+                                                 const PartitionAt& at, std::int64_t since,
+                                                 ColdRead& cold_read);
+// Returns the row for a newly registered group. Queue mode always starts at the oldest message.
 store::GroupRow new_group(const Cycle& cycle, std::string_view group, const Uuid& uuid,
                           const Subscription& subscription);
 
-// The cursor of a group that a client put elsewhere: no lease, no attempts, and the metadata of where it was
-// is gone. The last released lease stays known: the repeat of an ack from before still gets its answer
-//
+// Returns `cursor` repositioned, with its lease, retry state and metadata cleared. The last released lease is
+// kept, so that a retry of an earlier ack still succeeds.
 store::CursorRow moved_to(std::optional<store::CursorRow> cursor, std::int64_t committed,
                           std::int64_t now_us);
 
-// Frame bytes that one pop hands out, however large its batch: an answer is built in memory. The first
-// message always goes.
+// Limits the frame bytes of one pop, because the response is built in memory. The first message is exempt.
 constexpr std::uint64_t kPopBytesMax = 32ULL << 20;
 
-// What a pop may still take, over all the queues that it walks.
+// The remaining limits of a pop, across all of its queues.
 struct PopBudget {
   std::uint64_t messages = 0;
   std::uint64_t bytes = kPopBytesMax;
-  std::size_t passed = 0;  // partitions that would have been claimed, had the pop not had to ask
-  bool cut_short = false;  // what it claimed goes out without waiting for the log
+  std::size_t skipped = 0;     // ready partitions left unclaimed because a cold read is pending
+  bool stopped_early = false;  // return the claims so far instead of waiting for a cold read
 };
 
-// A pop while it collects from one queue.
-struct Collecting {
+// The state of a pop while it claims partitions of one queue.
+struct PopContext {
   Cycle& cycle;
   const PopTarget& target;
   PopOutcome& out;
   PopBudget& budget;
 
   bool full() const {
-    return budget.cut_short || budget.messages == 0 || budget.bytes == 0 ||
-           out.claims.size() + out.cold_asks.size() + budget.passed >= out.partitions_max;
+    return budget.stopped_early || budget.messages == 0 || budget.bytes == 0 ||
+           out.claims.size() + out.cold_reads.size() + budget.skipped >= out.partitions_max;
   }
-  // Only the log knows: with claims in hand the pop ends here, else it claims nothing and asks.
-  void ask(const ColdAsk& about) {
+  // Requests a cold read, or ends the pop early if it already has claims.
+  void request_read(const ColdRead& cold_read) {
     if (out.claims.empty())
-      out.cold_asks.push_back(about);
+      out.cold_reads.push_back(cold_read);
     else
-      budget.cut_short = true;
+      budget.stopped_early = true;
   }
-  void look_again(std::int64_t at) {
+  void schedule_recheck(std::int64_t at) {
     if (!out.recheck_at || *out.recheck_at > at) out.recheck_at = at;
   }
 };
 
-// Claims what the partition has for the group. The result is the time before which nothing of it can be
-// claimed, where a lease, a delay or a window holds it back.
-std::optional<std::int64_t> try_claim(Collecting& pop, Pid pid);
+// Leases the partition's available messages. If a lease, delay or window blocks the partition, returns the
+// time at which the block ends.
+std::optional<std::int64_t> try_claim(PopContext& pop, Pid pid);
 
-// Ends the lease of a cursor; nothing else moves.
+// Clears the lease fields. The committed offset and retry state are unchanged.
 void clear_lease(store::CursorRow& row);
 
 }  // namespace queen::machine::detail

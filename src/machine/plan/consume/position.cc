@@ -1,11 +1,11 @@
-// Positions: where a group reads on in a partition, set by a client (api-messaging.md 7.1).
+// Plans cursor positions that a client sets explicitly in a transaction.
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
 namespace {
 
-// What a position weighs beside its texts.
+// The estimated size of a position, excluding its strings.
 constexpr std::uint64_t kPositionBytes = 256;
 
 void register_group(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {

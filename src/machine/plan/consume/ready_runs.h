@@ -1,6 +1,5 @@
-// What the leader remembers of a group's pending partitions: stretches of them in which none is ready before
-// a known time, so that a pop steps over what is leased or held instead of reading it. Derived, never
-// persistent: what is not remembered is read.
+// Caches ranges ("runs") of a group's pending partitions in which none is ready before a known time, so that
+// a pop can skip leased and delayed partitions without reading their rows. The cache is not persisted.
 #pragma once
 
 #include <cstddef>
@@ -13,19 +12,19 @@ namespace queen::machine::detail {
 class ReadyRuns {
  public:
   static constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
-  // Pending rows of one run; when one of them is due they are all read again.
+  // Limits the pending rows per run, because all of them are reread when one becomes ready.
   static constexpr std::size_t kRowsMax = 512;
 
-  // A pending row of `pid` was written: it may be ready from `ready_at` on.
-  void note(std::uint64_t pid, std::int64_t ready_at) {
+  // Records that `pid` may become ready at `ready_at`. Must be called for every write of a pending row.
+  void on_pending_write(std::uint64_t pid, std::int64_t ready_at) {
     const auto run = holding(pid);
     if (run != runs_.end() && ready_at < run->second.earliest) run->second.earliest = ready_at;
   }
 
-  // The first pid from `from` on, at most `end`, that is not known to be quiet at `now`. `earliest` falls to
-  // the time at which the first of those stepped over may be ready.
-  std::uint64_t step_over(std::uint64_t from, std::uint64_t end, std::int64_t now,
-                          std::int64_t& earliest) const {
+  // Returns the first pid in [from, end) that may be ready at `now`, or `end`. Lowers `earliest` to the first
+  // time at which a skipped partition may be ready.
+  std::uint64_t skip_not_ready(std::uint64_t from, std::uint64_t end, std::int64_t now,
+                               std::int64_t& earliest) const {
     auto run = holding(from);
     while (from < end && run != runs_.end() && run->first <= from && run->second.earliest > now) {
       if (run->second.earliest < earliest) earliest = run->second.earliest;
@@ -34,20 +33,20 @@ class ReadyRuns {
     }
     return from < end ? from : end;
   }
-  // Where the next run begins behind `pid`; `end` when there is none before it.
+  // Returns the start of the first run after `pid`, capped at `end`.
   std::uint64_t next_run(std::uint64_t pid, std::uint64_t end) const {
     const auto next = runs_.upper_bound(pid);
     return next == runs_.end() || next->first > end ? end : next->first;
   }
 
-  // [from, end) was read: `rows` pending rows, of which none is ready before `earliest`.
-  void learn(std::uint64_t from, std::uint64_t end, std::int64_t earliest, std::size_t rows) {
+  // Records that [from, end) has `rows` pending rows, none of which is ready before `earliest`.
+  void record(std::uint64_t from, std::uint64_t end, std::int64_t earliest, std::size_t rows) {
     if (from >= end) return;
     auto at = holding(from);
     if (at == runs_.end()) at = runs_.lower_bound(from);
     while (at != runs_.end() && at->first < end) at = runs_.erase(at);
     Run run{end, earliest, rows};
-    // Short neighbours become one, so that there are few of them.
+    // Merge with short adjacent runs.
     if (at != runs_.end() && at->first == end && at->second.rows + rows <= kRowsMax) {
       run = {at->second.end, earliest < at->second.earliest ? earliest : at->second.earliest,
              rows + at->second.rows};
@@ -72,13 +71,13 @@ class ReadyRuns {
   struct Run {
     std::uint64_t end = 0;  // exclusive
     std::int64_t earliest = kNever;
-    std::size_t rows = 0;  // when it was read
+    std::size_t rows = 0;  // at the time of the scan
   };
   using Runs = std::map<std::uint64_t, Run>;  // by their first pid; they do not overlap
 
   Runs::iterator holding(std::uint64_t pid) { return holding_in(runs_, pid); }
   Runs::const_iterator holding(std::uint64_t pid) const { return holding_in(runs_, pid); }
-  // The run that holds `pid`, or the end.
+  // Returns the run that contains `pid`, or end().
   template <class Map>
   static auto holding_in(Map& runs, std::uint64_t pid) -> decltype(runs.end()) {
     auto next = runs.upper_bound(pid);

@@ -1,5 +1,5 @@
-// Moving a group on one queue to a point in time, and what its registrations say of partitions that it did
-// not read yet (api-messaging.md 9.2, 9.3).
+// Plans seeks, which move a group's cursors, and subscription changes, which set where a group starts in
+// partitions that it has not read yet.
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
 
@@ -15,7 +15,7 @@ std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekC
   auto pids = partitions_of(cycle.view, command.tenant, seek.queue, seek.from_pid, out.pid_end,
                             SeekCommand::kStep + 1);
   if (pids.size() <= SeekCommand::kStep) return pids;
-  out.again = pids[SeekCommand::kStep].value;
+  out.resume_from = pids[SeekCommand::kStep].value;
   pids.resize(SeekCommand::kStep);
   return pids;
 }
@@ -36,10 +36,11 @@ SeekOutcome plan_seek(Cycle& cycle, const Command& command, const SeekCommand& s
     INVARIANT(partition.has_value(), "partition {} of queue {} has no row", pid.value, seek.queue);
     std::int64_t committed = partition->last_offset;
     if (seek.since_us) {
-      ColdAsk ask;
-      const auto first = first_stamped(cycle.view, seek.cold, {pid, queue, *partition}, *seek.since_us, ask);
+      ColdRead cold_read;
+      const auto first =
+          first_retained_since(cycle.view, seek.cold, {pid, queue, *partition}, *seek.since_us, cold_read);
       if (!first) {
-        out.cold_asks.push_back(ask);
+        out.cold_reads.push_back(cold_read);
         continue;
       }
       committed = *first - 1;
@@ -48,14 +49,14 @@ SeekOutcome plan_seek(Cycle& cycle, const Command& command, const SeekCommand& s
     store::CursorRow row = moved_to(cursor, committed, cycle.now);
     if (cursor != row) moves.push_back({pid, seek.group, std::move(row), 0, queue});
   }
-  if (!out.cold_asks.empty()) return out;
+  if (!out.cold_reads.empty()) return out;
   for (CursorSet& move : moves) cycle.emit(std::move(move));
   return out;
 }
 
 SubscribeOutcome plan_subscribe(Cycle& cycle, const Command& command, const SubscribeCommand& subscribe) {
   SubscribeOutcome out;
-  // Queue mode starts at the oldest message whatever anybody asks for (F-4).
+  // Queue mode always starts at the oldest message.
   if (subscribe.group == kQueueMode) return out;
   std::vector<std::string> queues;
   cycle.view.scan(Keyspace::queues, store::queues_prefix(command.tenant),
@@ -66,7 +67,7 @@ SubscribeOutcome plan_subscribe(Cycle& cycle, const Command& command, const Subs
                       queues.push_back(std::move(name->queue));
                       return true;
                     }
-                    out.again = std::move(name->queue);
+                    out.resume_from = std::move(name->queue);
                     return false;
                   });
   for (std::size_t i = 0; i < queues.size(); ++i) {
@@ -77,9 +78,9 @@ SubscribeOutcome plan_subscribe(Cycle& cycle, const Command& command, const Subs
     row.mode = store::GroupMode::timestamp;
     row.subscription_ts = subscribe.from_us;
     if (row == *registered) continue;
-    row.reg_index = row.reg_effect = 0;  // apply keeps those of the first registration
-    // Apply looks at every partition of the queue for it: one queue is enough for an entry.
-    if (i + 1 < queues.size()) out.again = queues[i + 1];
+    row.reg_index = row.reg_effect = 0;  // apply preserves the original values
+    // Applying this effect scans every partition of the queue, so change only one queue per command.
+    if (i + 1 < queues.size()) out.resume_from = queues[i + 1];
     cycle.emit(GroupUpsert{command.tenant, std::move(queues[i]), subscribe.group, std::move(row)});
     break;
   }

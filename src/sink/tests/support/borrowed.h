@@ -1,4 +1,4 @@
-// What a manager owns, leading to doubles that it does not own.
+// Forwarding wrappers that let a SinkManager use fakes owned by the test.
 #pragma once
 
 #include "s3/object_store.h"

@@ -19,7 +19,7 @@ struct KvRow {
   std::optional<std::int64_t> expires_at;  // wall clock, µs
 };
 
-// Answers arrive on the executor, `latency_us` after the call; what they say is judged when they arrive.
+// Each call executes and completes on the executor after the configured latency.
 class FakeBroker final : public BrokerPort {
  public:
   explicit FakeBroker(Executor& executor) : executor_(executor) {}
@@ -27,15 +27,15 @@ class FakeBroker final : public BrokerPort {
   std::map<std::string, FakeLog> queues;
   std::map<std::string, KvRow> rows;  // expired ones stay until written
   int fail_reads = 0, fail_kv = 0, fail_lists = 0;
-  int refuse_kv = 0;        // with a status that no repeat gets past
-  int lose_kv_answers = 0;  // applied, and never heard of
+  int reject_kv = 0;          // calls to fail with a non-retriable status
+  int drop_kv_responses = 0;  // calls to apply, but report as failed
   std::int64_t latency_us = 0, kv_latency_us = 0;
   std::optional<std::int64_t> pinned_safe;
-  std::uint64_t fetch_bytes_most = 0;  // payload bytes that one call asked for
+  std::uint64_t peak_fetch_bytes = 0;  // the largest total byte limit of a fetch
   std::uint64_t payload_bytes_read = 0;
   std::uint64_t fetch_calls = 0, changed_calls = 0, kv_calls = 0, kv_writes = 0;
 
-  // Stamps follow the clock, and go on by one within a tick of it.
+  // Timestamps follow the clock and are strictly increasing.
   std::int64_t push(const std::string& queue, const std::string& partition, const std::string& payload) {
     FakeLog& log = at(queue);
     last_ = log.now = std::max(last_, log.now);
@@ -53,16 +53,16 @@ class FakeBroker final : public BrokerPort {
     if (found == rows.end() || expired(found->second)) return std::nullopt;
     return found->second;
   }
-  void put_behind(const std::string& key, const std::string& value) {
+  void force_put(const std::string& key, const std::string& value) {
     rows[key] = KvRow{.value = value, .version = ++version_, .expires_at = std::nullopt};
   }
 
   void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
     ++fetch_calls;
-    std::uint64_t asked = 0;
-    for (const FetchRequest& request : requests) asked += request.bytes_max;
-    fetch_bytes_most = std::max(fetch_bytes_most, asked);
-    auto answer = [this, queue, requests = std::move(requests), done = std::move(done)]() mutable {
+    std::uint64_t requested = 0;
+    for (const FetchRequest& request : requests) requested += request.bytes_max;
+    peak_fetch_bytes = std::max(peak_fetch_bytes, requested);
+    auto respond = [this, queue, requests = std::move(requests), done = std::move(done)]() mutable {
       if (take(fail_reads)) return done(down());
       FetchResponse out;
       for (const FetchRequest& request : requests) {
@@ -77,12 +77,12 @@ class FakeBroker final : public BrokerPort {
       }
       done(std::move(out));
     };
-    executor_.post_after(latency_us, std::move(answer));
+    executor_.post_after(latency_us, std::move(respond));
   }
 
   void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {
     ++changed_calls;
-    auto answer = [this, queue, request, done = std::move(done)]() mutable {
+    auto respond = [this, queue, request, done = std::move(done)]() mutable {
       if (take(fail_reads)) return done(down());
       ChangedPage page;
       page.error = kErrorUnknown;
@@ -91,37 +91,38 @@ class FakeBroker final : public BrokerPort {
       if (pinned_safe) page.safe_time = *pinned_safe;
       done(std::move(page));
     };
-    executor_.post_after(latency_us, std::move(answer));
+    executor_.post_after(latency_us, std::move(respond));
   }
 
   void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
     ++kv_calls;
-    auto answer = [this, ops = std::move(ops), done = std::move(done)]() mutable {
+    auto respond = [this, ops = std::move(ops), done = std::move(done)]() mutable {
       if (take(fail_kv)) return done(down());
-      if (take(refuse_kv))
-        return done(tl::unexpected(make_call_error(CallClass::status, 400, "bad_request: told to")));
-      const bool lost = take(lose_kv_answers);
+      if (take(reject_kv))
+        return done(tl::unexpected(make_call_error(CallClass::status, 400, "bad_request: injected failure")));
+      const bool lost = take(drop_kv_responses);
       machine::KvOutcome outcome = apply(ops);
-      if (lost) return done(tl::unexpected(make_call_error(CallClass::transport, 0, "the answer is lost")));
+      if (lost)
+        return done(tl::unexpected(make_call_error(CallClass::transport, 0, "the response was lost")));
       done(std::move(outcome));
     };
-    executor_.post_after(kv_latency_us, std::move(answer));
+    executor_.post_after(kv_latency_us, std::move(respond));
   }
 
   void list_queues(CallDone<std::vector<std::string>> done) override {
-    auto answer = [this, done = std::move(done)]() mutable {
+    auto respond = [this, done = std::move(done)]() mutable {
       if (take(fail_lists)) return done(down());
       std::vector<std::string> names;
       for (const auto& [name, log] : queues) names.push_back(name);
       done(std::move(names));
     };
-    executor_.post_after(latency_us, std::move(answer));
+    executor_.post_after(latency_us, std::move(respond));
   }
 
  private:
   static bool take(int& left) { return left > 0 && left-- > 0; }
   static tl::unexpected<CallError> down() {
-    return tl::unexpected(make_call_error(CallClass::status, 503, "retry: the broker is told to fail"));
+    return tl::unexpected(make_call_error(CallClass::status, 503, "retry: injected failure"));
   }
   bool expired(const KvRow& row) const {
     return row.expires_at && *row.expires_at <= executor_.clock().wall_us();

@@ -1,6 +1,5 @@
-// One queue's log as the window engine sees it through fetch and changed, in virtual time, and a driver that
-// plays the queue task against it: it performs actions, keeps what a KV and a bucket would keep, and can be
-// killed and restored.
+// FakeLog is one queue's log in virtual time. Driver runs a WindowEngine against it: it performs actions,
+// models the KV store and the bucket, and can simulate restarts.
 #pragma once
 
 #include <algorithm>
@@ -36,15 +35,15 @@ struct LogPartition {
 
 class FakeLog {
  public:
-  std::int64_t now = kEpoch + 10 * kSecond;  // of the last entry
+  std::int64_t now = kEpoch + 10 * kSecond;  // timestamp of the last entry
   std::optional<std::int64_t> pinned_safe;
   std::map<std::string, LogPartition> partitions;
-  std::vector<std::string> order;  // of creation
+  std::vector<std::string> order;  // partition names in creation order
   bool exists = true;
   std::map<std::string, std::string> entry_errors;  // per partition
-  std::uint64_t records_per_answer = 10'000;
+  std::uint64_t records_per_response = 10'000;
 
-  // An entry without records: safeTime follows.
+  // Advances the safe time without adding records.
   void tick(std::int64_t us) { now += us; }
   LogPartition& make(const std::string& name) {
     if (!partitions.contains(name)) {
@@ -71,7 +70,7 @@ class FakeLog {
       partition.records.pop_front();
     partition.log_start = std::max(partition.log_start, start);
   }
-  void remake(const std::string& name) {
+  void recreate(const std::string& name) {
     partitions.erase(name);
     order.erase(std::find(order.begin(), order.end(), name));
     make(name);
@@ -121,7 +120,7 @@ class FakeLog {
       const std::string_view text = *record.text;
       const std::string_view payload = text.substr(record.id_size);
       bytes += std::max<std::size_t>(payload.size(), 1);
-      const bool full = bytes > request.bytes_max || records.size() >= records_per_answer;
+      const bool full = bytes > request.bytes_max || records.size() >= records_per_response;
       if (full && !records.empty()) break;
       records.push_back({record.offset, record.ts, text.substr(0, record.id_size), payload});
     }
@@ -133,7 +132,7 @@ class FakeLog {
   int ids_ = 0;
 };
 
-// A committed window as a bucket would show it.
+// The contents of an uploaded window.
 struct Shipped {
   WindowBounds bounds;
   std::vector<std::pair<std::string, std::uint64_t>> records;  // in object order
@@ -161,12 +160,12 @@ class Driver {
   EngineSettings& settings() { return settings_; }
   const EngineSettings& engine_settings() const { return settings_; }
 
-  // A new owner: everything but the KV and the bucket is gone.
+  // Simulates a new owner. Only the KV and bucket state survive.
   void restart() {
     pending.clear();
     engine_ = std::make_unique<WindowEngine>(settings_, RestorePoint{committed, intent, checkpoint});
   }
-  // Hands out the engine's actions into `pending`.
+  // Moves the engine's next actions into `pending`.
   std::size_t take() {
     auto actions = engine_->take_actions();
     for (Action& action : actions) {
@@ -181,7 +180,7 @@ class Driver {
     pending.erase(pending.begin() + static_cast<std::ptrdiff_t>(index));
     std::visit([&](auto& a) { run(a); }, action);
   }
-  // take and perform until only an idle wait is left (it stays pending), or `steps` are done.
+  // Performs up to `steps` actions, until only an idle wait is pending.
   void settle(int steps = 10'000) {
     while (steps-- > 0) {
       take();
@@ -212,7 +211,7 @@ class Driver {
     return out;
   }
 
-  // What the KV and the bucket hold.
+  // Durable state.
   std::optional<Committed> committed;
   std::optional<Intent> intent;
   std::optional<Checkpoint> checkpoint;
@@ -220,7 +219,7 @@ class Driver {
   std::map<std::uint64_t, Shipped> uploaded;
 
   std::vector<Action> pending;
-  // What was seen going by.
+  // Observations for assertions.
   std::vector<std::string> trace;
   std::vector<ChangedRequest> passes;  // first pages
   std::vector<FetchAction> fetches;
@@ -250,14 +249,14 @@ class Driver {
   }
   void run(DiscoverAction& a) { engine_->on_discovered(log_.changed(a.request)); }
   void run(FetchAction& a) {
-    FetchResponse answer;
-    for (const FetchRequest& request : a.requests) answer.entries.push_back(log_.fetch(request));
-    engine_->on_fetched(a.call, std::move(answer));
+    FetchResponse response;
+    for (const FetchRequest& request : a.requests) response.entries.push_back(log_.fetch(request));
+    engine_->on_fetched(a.call, std::move(response));
   }
   void run(SeekAction& a) {
     Seek seek(a.partition, a.bounds, a.t);
-    while (!seek.finished()) seek.on_answer(log_.fetch(seek.request()));
-    engine_->on_sought(a.seek, seek.result());
+    while (!seek.finished()) seek.on_response(log_.fetch(seek.request()));
+    engine_->on_seek_done(a.seek, seek.result());
   }
   void run(IntentAction& a) {
     intent = make_intent(a.bounds, {}, "test");
@@ -276,7 +275,7 @@ class Driver {
     checkpoint = a.checkpoint;
     engine_->on_checkpoint_done();
   }
-  void run(IdleAction&) { engine_->on_idle_over(); }
+  void run(IdleAction&) { engine_->on_idle_done(); }
 
   FakeLog& log_;
   EngineSettings settings_;

@@ -1,4 +1,4 @@
-// A log that keeps its lines.
+// A LogSink that records its lines for assertions.
 #pragma once
 
 #include <map>

@@ -1,0 +1,36 @@
+#include "app/heap_trimmer.h"
+
+#include <malloc.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <fstream>
+
+namespace queen::app {
+
+bool HeapTrimmer::tick() {
+  const std::uint64_t resident = resident_();
+  const bool growing = resident > last_ + last_ / 100;
+  last_ = resident;
+  baseline_ =
+      std::min(baseline_ == 0 ? resident : baseline_, resident);  // the heap may shrink without a trim
+  if (resident < baseline_ + kMinGrowthBytes) return false;
+  if (growing && resident < baseline_ + baseline_ / 4 + 4 * kMinGrowthBytes) return false;
+  trim_();
+  baseline_ = last_ = resident_();
+  return true;
+}
+
+std::uint64_t resident_anonymous_bytes() {
+  // proc(5): size, resident, shared, in pages.
+  std::ifstream file("/proc/self/statm");
+  std::uint64_t size = 0, resident = 0, shared = 0;
+  if (!(file >> size >> resident >> shared)) return 0;
+  return (resident - std::min(resident, shared)) * static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
+}
+
+void trim_heap() {
+  ::malloc_trim(0);
+}
+
+}  // namespace queen::app

@@ -1,0 +1,39 @@
+// Lets a test block until an asynchronous broker call completes.
+#pragma once
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+
+#include "base/unique_function.h"
+
+namespace queen::broker {
+
+// Receives one result. Must outlive the callback.
+template <class T>
+class ResultWaiter {
+ public:
+  UniqueFunction<void(T)> callback() {
+    return [this](T value) {
+      std::lock_guard lock(mutex_);
+      value_.emplace(std::move(value));
+      ready_.notify_all();
+    };
+  }
+  // Blocks for up to 30 s.
+  T get() {
+    std::unique_lock lock(mutex_);
+    EXPECT_TRUE(ready_.wait_for(lock, std::chrono::seconds(30), [this] { return value_.has_value(); }));
+    return std::move(*value_);
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable ready_;
+  std::optional<T> value_;
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,97 @@
+// A view that buffers counter updates for one entry, so that each counter is written once. Other writes pass
+// through. Scans of `counters` do not see the buffer and must not use this view.
+// A row whose key the store cannot hold is not written; take_invalid_key() reports it.
+#pragma once
+
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "base/table_hash.h"
+#include "store/schema/rows.h"
+#include "store/view.h"
+
+namespace queen::machine::detail {
+
+// Observes every write to the `pending` keyspace.
+class PendingWatch {
+ public:
+  virtual ~PendingWatch() = default;
+  virtual void pending(BytesView key, std::int64_t ready_at) = 0;
+};
+
+class CoalescingView final : public store::View {
+ public:
+  // `watch` may be null. Otherwise it must outlive the view.
+  explicit CoalescingView(store::View& under, PendingWatch* watch = nullptr) : under_(under), watch_(watch) {}
+
+  std::optional<Bytes> get(store::Keyspace keyspace, BytesView key) const override {
+    if (keyspace != store::Keyspace::counters) return under_.get(keyspace, key);
+    const auto found = counters_.find(Bytes(key));
+    return found == counters_.end() || !found->second ? under_.get(keyspace, key) : found->second;
+  }
+  void put(store::Keyspace keyspace, BytesView key, BytesView value) override {
+    if (key.empty() || key.size() > store::kKeyBytesMax) {
+      invalid_key_ = InvalidKey{keyspace, key.size()};
+      return;
+    }
+    if (keyspace == store::Keyspace::counters) {
+      hold(key, Bytes(value));
+      return;
+    }
+    under_.put(keyspace, key, value);
+    if (watch_ == nullptr || keyspace != store::Keyspace::pending) return;
+    if (const auto ready_at = store::decode_i64_row(value)) watch_->pending(key, *ready_at);
+  }
+  bool erase(store::Keyspace keyspace, BytesView key) override {
+    const bool held = keyspace == store::Keyspace::counters && hold(key, std::nullopt);
+    return under_.erase(keyspace, key) || held;
+  }
+  void scan(store::Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override {
+    under_.scan(keyspace, prefix, from, visit);
+  }
+  std::optional<Row> last_at_or_below(store::Keyspace keyspace, BytesView prefix,
+                                      BytesView to) const override {
+    return under_.last_at_or_below(keyspace, prefix, to);
+  }
+
+  // Writes the buffered counters to the underlying view, in unspecified order.
+  void flush() {
+    for (const auto& [key, value] : counters_)
+      if (value) under_.put(store::Keyspace::counters, key, *value);
+    counters_.clear();
+    undo_.clear();
+  }
+
+  struct InvalidKey {
+    store::Keyspace keyspace{};
+    std::size_t bytes = 0;
+  };
+  // Returns the last key that put() skipped since the previous call, if any.
+  std::optional<InvalidKey> take_invalid_key() { return std::exchange(invalid_key_, std::nullopt); }
+
+  // Like store::Overlay's savepoint() and rollback(), for the buffered counters.
+  void savepoint() { undo_.clear(); }
+  void rollback() {
+    for (; !undo_.empty(); undo_.pop_back()) *undo_.back().first = std::move(undo_.back().second);
+  }
+
+ private:
+  using Held = std::optional<Bytes>;  // nullopt: the underlying view has the current value
+
+  // Returns whether a value was already buffered.
+  bool hold(BytesView key, Held value) {
+    Held& held = counters_[Bytes(key)];
+    undo_.emplace_back(&held, std::exchange(held, std::move(value)));
+    return undo_.back().second.has_value();
+  }
+
+  store::View& under_;
+  PendingWatch* watch_;
+  std::unordered_map<Bytes, Held, TableHash> counters_;
+  std::vector<std::pair<Held*, Held>> undo_;  // elements of an unordered_map do not move
+  std::optional<InvalidKey> invalid_key_;
+};
+
+}  // namespace queen::machine::detail

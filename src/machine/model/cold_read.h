@@ -1,0 +1,77 @@
+// Cold reads. An append is cold if its row was evicted from memory while it is still in the log; a
+// partition's cold range is [txns_start, rows_start). The planner does no I/O, so it returns a ColdRead when
+// it needs a cold append. The caller reads the log and resubmits the command with the results in ColdData.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/ids.h"
+
+namespace queen::machine {
+
+struct ColdRead {
+  enum class Kind : std::uint8_t {
+    start,    // find the first message at or after since_us, to position a group
+    due,      // the same search, to find the first message that is still delayed
+    appends,  // load the appends' metadata
+  };
+  Kind kind = Kind::appends;
+  Pid pid;
+  std::uint64_t queue_id = 0;
+  std::int64_t from = 0, to = 0;  // inclusive offset range; to < rows_start
+  std::int64_t since_us = 0;      // start and due
+  // For `appends`: stop after this many frame bytes and omit hashes. 0 loads the whole range with hashes.
+  std::uint64_t bytes_max = 0;
+};
+
+// The result of a `start` or `due` read.
+struct ColdStart {
+  ColdRead cold_read;
+  std::int64_t offset = 0;     // one past the searched range if every message is older
+  std::int64_t timestamp = 0;  // created_at of the message at `offset`, if any
+};
+
+struct ColdAppend {
+  std::int64_t end = 0;  // last offset, inclusive
+  std::int64_t created_at = 0;
+  std::uint64_t raw_bytes = 0;  // uncompressed size of the frames
+  Bytes hashes;                 // 16 bytes per message; empty if omitted or the record is corrupt
+};
+
+// The results of one command's cold reads. Appends are immutable, so the results stay valid.
+struct ColdData {
+  struct Key {
+    Pid pid;
+    std::int64_t base = 0;
+    auto operator<=>(const Key&) const = default;
+  };
+  struct Range {
+    Pid pid;
+    std::int64_t from = 0, to = 0;  // inclusive
+  };
+  std::vector<ColdStart> starts;
+  std::map<Key, ColdAppend> appends;
+  std::vector<Range> covered;  // ranges for which `appends` is complete
+
+  bool empty() const { return starts.empty() && covered.empty(); }
+  bool covers(Pid pid, std::int64_t from, std::int64_t to) const {
+    return from > to || std::any_of(covered.begin(), covered.end(), [&](const Range& range) {
+             return range.pid == pid && range.from <= from && to <= range.to;
+           });
+  }
+  // Returns the partition's first append that ends at or after `offset`. If there is none, returns end() or
+  // an append of a later partition.
+  std::map<Key, ColdAppend>::const_iterator at(Pid pid, std::int64_t offset) const {
+    auto next = appends.upper_bound({pid, offset});
+    if (next == appends.begin()) return next;
+    const auto before = std::prev(next);
+    const bool holds = before->first.pid == pid && before->second.end >= offset;
+    return holds ? before : next;
+  }
+};
+
+}  // namespace queen::machine

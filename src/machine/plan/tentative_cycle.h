@@ -1,0 +1,47 @@
+// A nested planning cycle for all-or-nothing commands. Its effects are invisible to the parent until
+// commit(). Destroying it without commit() leaves no effects, rows, allocated ids or deduplication entries.
+#pragma once
+
+#include <utility>
+
+#include "machine/plan/cycle.h"
+#include "store/overlay.h"
+
+namespace queen::machine::detail {
+
+class TentativeCycle {
+ public:
+  // `parent` must outlive this object and must not change before commit().
+  explicit TentativeCycle(Cycle& parent)
+      : parent_(parent),
+        rows_(parent.view),
+        view_(rows_),
+        log_(parent.log),
+        cycle_{view_,       parent.now, parent.index, parent.commands,     log_, parent.dedup, hints_,
+               parent.push, entry_,     {},           CycleMode::tentative} {
+    cycle_.partition_created_min = parent.partition_created_min;
+  }
+  TentativeCycle(const TentativeCycle&) = delete;
+  TentativeCycle& operator=(const TentativeCycle&) = delete;
+
+  Cycle& cycle() { return cycle_; }
+
+  // Emits the effects into the parent. Call at most once. The effects are executed again because some rows
+  // record an effect's position in the entry.
+  void commit() {
+    for (Effect& effect : entry_.effects) parent_.emit(std::move(effect));
+    parent_.log = log_;
+    parent_.hints.merge_rates(hints_);
+  }
+
+ private:
+  Cycle& parent_;
+  store::Overlay rows_;
+  CoalescingView view_;
+  LogState log_;
+  GroupHints hints_;
+  Entry entry_;
+  Cycle cycle_;
+};
+
+}  // namespace queen::machine::detail

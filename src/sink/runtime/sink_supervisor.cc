@@ -1,0 +1,185 @@
+#include "sink/runtime/sink_supervisor.h"
+
+#include <algorithm>
+#include <exception>
+#include <utility>
+
+#include "base/text.h"
+
+namespace queen::sink {
+namespace {
+
+constexpr std::size_t kErrorBytesMax = 512;
+constexpr std::int64_t kBackoffMinUs = kSecondUs, kBackoffMaxUs = 30 * kSecondUs;
+constexpr std::int64_t kHealthyRunUs = 3600 * kSecondUs;
+
+std::string truncate_error(std::string text) {
+  if (text.size() > kErrorBytesMax) text.resize(kErrorBytesMax);
+  return to_valid_utf8(text);
+}
+
+std::string attempt_error(const UnitSettings& settings, const s3::Attempt& attempt) {
+  if (attempt.error == nullptr) return {};
+  if (attempt.key.empty()) return format_probe_error(settings, *attempt.error);
+  return format_error(fmt::format("{} {}", attempt.op, attempt.key), *attempt.error);
+}
+
+Logger scope_of(const Logger& log, const std::string& tenant) {
+  return tenant == kDefaultTenant ? log : log.with_field({"tenant", tenant});
+}
+
+}  // namespace
+
+// The objects that are recreated for each run.
+struct SinkSupervisor::Instance {
+  Instance(const SupervisorParts& parts, const UnitOwner& owner, const UnitSettings& settings,
+           StatusBoard& board, const Logger& log)
+      : broker(parts.broker(owner.tenant)),
+        store(parts.store(observed_client(parts, owner, settings, board))),
+        calls(*broker, parts.executor),
+        requests(*store, parts.executor),
+        sink{.unit = settings,
+             .node = parts.node,
+             .tenant = owner.tenant,
+             .version = parts.version,
+             .executor = parts.executor,
+             .builders = parts.builders,
+             .random = parts.random,
+             .log = log,
+             .calls = calls,
+             .store = requests,
+             .shared = parts.shared,
+             .board = board,
+             .crash = parts.crash,
+             .claims = {},
+             .rebalancer = Rebalancer(parts.node.lease_ttl_us),
+             .limit = {}},
+        unit(sink) {}
+
+  static s3::ClientSettings observed_client(const SupervisorParts& parts, const UnitOwner& owner,
+                                            const UnitSettings& settings, StatusBoard& board) {
+    s3::ClientSettings out = client_settings(settings, parts.node);
+    out.on_attempt = [&parts, &settings, &board, tenant = owner.tenant](const s3::Attempt& attempt) {
+      parts.shared.metrics.count_request(tenant, attempt.op, attempt.status);
+      board.record_attempt(attempt, attempt_error(settings, attempt), parts.executor.clock().wall_us());
+    };
+    return out;
+  }
+
+  std::unique_ptr<BrokerPort> broker;
+  std::unique_ptr<s3::ObjectStore> store;
+  BrokerCalls calls;
+  StoreCalls requests;
+  SinkContext sink;
+  SinkUnit unit;
+};
+
+SinkSupervisor::SinkSupervisor(const SupervisorParts& parts, UnitOwner owner, Result<UnitSettings> settings)
+    : parts_(parts),
+      owner_(std::move(owner)),
+      log_(scope_of(parts.log, owner_.tenant)),
+      interrupt_(parts.executor),
+      board_(settings ? settings->max_window_us : 0) {
+  if (settings) {
+    settings_ = std::move(*settings);
+  } else {
+    error_ = truncate_error(settings.error().what);
+    state_.phase = "error";
+  }
+}
+
+SinkSupervisor::~SinkSupervisor() = default;
+
+void SinkSupervisor::update_state(const std::function<void(RunState&)>& change) {
+  const std::lock_guard lock(mutex_);
+  change(state_);
+}
+
+SinkSupervisor::RunState SinkSupervisor::run_state() const {
+  const std::lock_guard lock(mutex_);
+  return state_;
+}
+
+void SinkSupervisor::stop() {
+  interrupt_.stop();
+  if (instance_) instance_->unit.stop();
+}
+
+// Runs the sink once. Returns the reason if it exits unexpectedly.
+Task<std::string> SinkSupervisor::run_once() {
+  std::string why;
+  try {
+    instance_ = std::make_unique<Instance>(parts_, owner_, *settings_, board_, log_);
+    co_await instance_->unit.run();
+    why = instance_->unit.failure();
+  } catch (const std::exception& thrown) {
+    why = thrown.what();
+  }
+  if (why.empty() && !interrupt_.stopping()) why = "the sink exited unexpectedly";
+  co_return why;
+}
+
+Task<void> SinkSupervisor::run() {
+  if (!settings_) {
+    log_.error("sink_not_started", {{"cluster", owner_.cluster}, {"error", error_}});
+    while (!interrupt_.stopping()) co_await interrupt_.pause(kHealthyRunUs);
+    co_return;
+  }
+  parts_.shared.metrics.begin_tenant(owner_.tenant);
+  log_.info(start_line(*settings_, parts_.node, owner_.tenant, parts_.version));
+  std::int64_t backoff = kBackoffMinUs;
+  while (!interrupt_.stopping()) {
+    const std::int64_t since = parts_.executor.clock().mono_us();
+    update_state([&](RunState& state) {
+      state.phase = "running";
+      state.running_since_us = since;
+      state.backoff_us = 0;
+    });
+    const std::string why = truncate_error(co_await run_once());
+    instance_.reset();
+    if (interrupt_.stopping()) break;
+    if (parts_.executor.clock().mono_us() - since >= kHealthyRunUs) backoff = kBackoffMinUs;
+    update_state([&](RunState& state) {
+      state.phase = "backoff";
+      state.last_exit = why;
+      state.backoff_us = backoff;
+      ++state.restarts;
+    });
+    log_.error("sink_restarted", {{"reason", why}, {"backoff_ms", backoff / 1000}});
+    co_await interrupt_.pause(backoff);
+    backoff = std::min(2 * backoff, kBackoffMaxUs);
+  }
+  update_state([](RunState& state) {
+    state.phase = "stopped";
+    state.backoff_us = 0;
+  });
+}
+
+std::string SinkSupervisor::status_json() const {
+  const RunState now = run_state();
+  const std::int64_t mono = parts_.executor.clock().mono_us();
+  const UnitState unit{.tenant = owner_.tenant,
+                       .source = owner_.source,
+                       .cluster = owner_.cluster,
+                       .phase = now.phase,
+                       .error = error_,
+                       .restarts = now.restarts,
+                       .last_exit = now.last_exit,
+                       .uptime_us = now.phase == "running" ? mono - now.running_since_us : 0,
+                       .backoff_us = now.backoff_us};
+  const NodeState node{
+      .node = parts_.node, .version = parts_.version, .buffered_bytes = parts_.shared.memory.total()};
+  return unit_json(unit, settings_ ? &*settings_ : nullptr, node, board_.snapshot(mono));
+}
+
+bool SinkSupervisor::healthy() const {
+  const StatusBoard::Snapshot now = board_.snapshot(parts_.executor.clock().mono_us());
+  return settings_ && now.health.ok && now.bucket.reachable.value_or(true);
+}
+
+std::map<std::string, QueueRow> SinkSupervisor::running_queues() const {
+  if (run_state().phase != "running") return {};
+  return board_.snapshot(parts_.executor.clock().mono_us()).queues;
+}
+
+}  // namespace queen::sink

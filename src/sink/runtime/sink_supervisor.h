@@ -1,0 +1,81 @@
+// Supervises one tenant's sink on this node, and restarts it with backoff after an unexpected exit.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "sink/runtime/sink_unit.h"
+
+namespace queen::sink {
+
+// Dependencies shared by all sinks of a node. They must outlive the sinks.
+struct SupervisorParts {
+  const NodeSettings& node;
+  std::string version;
+  Executor& executor;
+  std::vector<Executor*> builders;
+  Random& random;
+  Logger log;
+  SinkNode& shared;
+  std::function<void(CrashPoint)> crash;
+  std::function<std::unique_ptr<BrokerPort>(const std::string& tenant)> broker;
+  std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
+};
+
+struct UnitOwner {
+  std::string tenant;
+  std::string source = "env";  // or `cp`
+  std::string cluster;         // empty unless the source is `cp`
+};
+
+// Call run() and stop() on the executor; the other methods are thread-safe. Must outlive run().
+class SinkSupervisor {
+ public:
+  // If `settings` is an error, the sink reports it and stays in phase `error`.
+  SinkSupervisor(const SupervisorParts& parts, UnitOwner owner, Result<UnitSettings> settings);
+  ~SinkSupervisor();
+  SinkSupervisor(const SinkSupervisor&) = delete;
+  SinkSupervisor& operator=(const SinkSupervisor&) = delete;
+
+  // Returns after stop(), once all leases are released.
+  Task<void> run();
+  void stop();
+
+  const std::string& tenant() const { return owner_.tenant; }
+  std::string status_json() const;
+  bool healthy() const;
+  // Returns the status of each queue, or an empty map if the sink is not running.
+  std::map<std::string, QueueRow> running_queues() const;
+
+ private:
+  struct Instance;
+  // The part of UnitState that changes.
+  struct RunState {
+    std::string phase = "starting";
+    std::string last_exit;
+    std::uint64_t restarts = 0;
+    std::int64_t running_since_us = 0;
+    std::int64_t backoff_us = 0;
+  };
+  Task<std::string> run_once();
+  void update_state(const std::function<void(RunState&)>& change);
+  RunState run_state() const;
+
+  const SupervisorParts& parts_;
+  UnitOwner owner_;
+  Logger log_;
+  std::optional<UnitSettings> settings_;
+  std::string error_;
+  Interrupt interrupt_;
+  StatusBoard board_;
+  std::unique_ptr<Instance> instance_;
+  mutable std::mutex mutex_;  // guards state_
+  RunState state_;
+};
+
+}  // namespace queen::sink

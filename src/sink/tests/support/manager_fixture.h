@@ -1,0 +1,216 @@
+// Runs SinkManagers against a shared fake broker and bucket in virtual time. Records bucket requests and log
+// lines, and simulates a crash by disconnecting a node.
+#pragma once
+
+#include <simdjson.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "sink/sink.h"
+#include "sink/tests/support/task_fixture.h"
+
+namespace queen::sink::test {
+
+// A recorded bucket request.
+struct StoreRequest {
+  enum class Kind : std::uint8_t { put, get, head, list } kind = Kind::put;
+  std::string key;  // the prefix, for a listing
+  int max_keys = 0;
+};
+
+// Faults in a node's connection to the broker and the bucket.
+struct Link {
+  bool dead = false;
+  bool final = false;            // makes a dead node's errors non-retriable, so that its tasks exit
+  bool lists_get_stuck = false;  // a listing of checkpoints does not advance
+  int fail_first_reads = 0;
+};
+
+// Records requests and forwards them to the shared bucket.
+class LinkedStore final : public s3::ObjectStore {
+ public:
+  LinkedStore(TestEnv& env, const Link& link, std::vector<StoreRequest>& requests)
+      : env_(env), link_(link), requests_(requests) {}
+  void put(std::string key, std::shared_ptr<const Bytes> body, s3::PutOptions options,
+           Done<s3::PutDone> done) override {
+    requests_.push_back({StoreRequest::Kind::put, key});
+    if (!inject_failure(done))
+      env_.store.put(std::move(key), std::move(body), std::move(options), std::move(done));
+  }
+  void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override {
+    requests_.push_back({StoreRequest::Kind::get, key});
+    if (!inject_failure(done)) env_.store.get(std::move(key), bytes_max, std::move(done));
+  }
+  void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
+    requests_.push_back({StoreRequest::Kind::head, key});
+    if (!inject_failure(done)) env_.store.head(std::move(key), std::move(done));
+  }
+  void list(std::string prefix, std::string start_after, int max_keys, Done<s3::Listing> done) override {
+    requests_.push_back({StoreRequest::Kind::list, prefix, max_keys});
+    if (link_.lists_get_stuck && prefix.ends_with("/checkpoint/")) {
+      s3::Listing stuck;
+      stuck.stuck = true;
+      return env_.executor.post([done = std::move(done), stuck = std::move(stuck)]() mutable {
+        done(s3::Outcome<s3::Listing>{std::move(stuck), std::nullopt});
+      });
+    }
+    if (!inject_failure(done))
+      env_.store.list(std::move(prefix), std::move(start_after), max_keys, std::move(done));
+  }
+  void cancel() override { env_.store.cancel(); }
+  void resume() override { env_.store.resume(); }
+  void cancel_keys(const std::vector<std::string>& prefixes) override { env_.store.cancel_keys(prefixes); }
+
+ private:
+  template <class T>
+  bool inject_failure(Done<T>& done) {
+    if (!link_.dead) return false;
+    s3::S3Error error;
+    error.retriable = !link_.final;
+    env_.executor.post_after(link_.final ? 0 : kSecond, [done = std::move(done), error]() mutable {
+      done(s3::Outcome<T>{std::nullopt, error});
+    });
+    return true;
+  }
+  TestEnv& env_;
+  const Link& link_;
+  std::vector<StoreRequest>& requests_;
+};
+
+class LinkedPort final : public BrokerPort {
+ public:
+  LinkedPort(TestEnv& env, Link& link) : env_(env), link_(link) {}
+  void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
+    if (!inject_failure(done)) env_.broker.fetch(std::move(queue), std::move(requests), std::move(done));
+  }
+  void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {
+    if (!inject_failure(done)) env_.broker.changed(std::move(queue), std::move(request), std::move(done));
+  }
+  void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
+    if (!inject_failure(done)) env_.broker.kv(std::move(ops), std::move(done));
+  }
+  void list_queues(CallDone<std::vector<std::string>> done) override {
+    if (!inject_failure(done)) env_.broker.list_queues(std::move(done));
+  }
+
+ private:
+  template <class T>
+  bool inject_failure(CallDone<T>& done) {
+    if (!link_.dead && link_.fail_first_reads == 0) return false;
+    if (link_.fail_first_reads > 0) --link_.fail_first_reads;
+    const CallClass cls = link_.final ? CallClass::config : CallClass::transport;
+    env_.executor.post_after(link_.dead && !link_.final ? kSecond : 1000,
+                             [done = std::move(done), cls]() mutable {
+                               done(tl::unexpected(make_call_error(cls, 0, "the node is disconnected")));
+                             });
+    return true;
+  }
+  TestEnv& env_;
+  Link& link_;
+};
+
+// Records each line as `event key=value …`.
+class TextLog final : public LogSink {
+ public:
+  bool enabled(LogLevel level, std::string_view /*target*/) const override { return level >= LogLevel::info; }
+  void write(LogLevel /*level*/, std::string_view /*target*/, std::string_view event,
+             std::span<const LogField> fields) override {
+    std::string line(event);
+    for (const LogField& field : fields) line += " " + field.key + "=" + field.text;
+    lines.push_back(std::move(line));
+  }
+  std::size_t count(std::string_view event) const {
+    return static_cast<std::size_t>(std::count_if(
+        lines.begin(), lines.end(), [&](const std::string& line) { return line.starts_with(event); }));
+  }
+  std::vector<std::string> lines;
+};
+
+// A node with a SinkManager. TestEnv keeps the manager alive, because its timers may fire after the node is
+// destroyed.
+class ManagerNode {
+  struct Parts {
+    Parts(TestEnv& env, Link first) : link(first), random(++env.nodes_made) {}
+    std::vector<StoreRequest> requests;
+    TextLog log;
+    Link link;
+    SeededRandom random;
+    std::unique_ptr<SinkManager> manager;
+    bool drained = false;
+  };
+
+ public:
+  ManagerNode(TestEnv& env, UnitSettings unit, const std::string& instance, NodeSettings node = quick_node(),
+              Link link = Link())
+      : env_(env), parts_(std::make_shared<Parts>(env, link)) {
+    env.kept.push_back(parts_);
+    unit.secret_key = "hush-hush";
+    SinkSettings settings{.environment = unit, .node = std::move(node), .ignored = {}};
+    settings.node.instance = instance;
+    SinkParts parts;
+    parts.broker = [&env, kept = parts_.get()](const std::string& /*tenant*/) {
+      return std::make_unique<LinkedPort>(env, kept->link);
+    };
+    parts.store = [&env, kept = parts_.get()](const s3::ClientSettings& /*client*/) {
+      return std::make_unique<LinkedStore>(env, kept->link, kept->requests);
+    };
+    parts_->manager =
+        make_sink(settings, std::move(parts), env.executor, parts_->random, Logger(log, "x"), "0.1.0");
+    parts_->manager->start();
+  }
+  ~ManagerNode() {
+    env_.broker.fail_kv = 0;
+    parts_->link.final = parts_->link.dead;
+    EXPECT_TRUE(drain(20 * kSecond)) << "its tasks do not end";  // within the grace period
+  }
+  // Simulates SIGTERM. Returns whether the drain finished in time.
+  bool drain(std::int64_t us = 60 * kSecond) {
+    if (!drain_requested_) parts_->manager->drain([parts = parts_.get()] { parts->drained = true; });
+    drain_requested_ = true;
+    return env_.run_until([this] { return parts_->drained; }, us);
+  }
+  // Simulates SIGKILL, as observed by other nodes.
+  void die() { parts_->link.dead = true; }
+  SinkManager& manager() { return *parts_->manager; }
+  std::string status() const { return parts_->manager->status_json(); }
+  int held() const { return number("held"); }
+  int number(const char* of_placement) const {
+    simdjson::dom::parser parser;
+    simdjson::dom::element json;
+    std::int64_t found = -1;
+    if (parser.parse(status()).get(json) || json["sinks"].at(0)["placement"][of_placement].get(found))
+      return -1;
+    return static_cast<int>(found);
+  }
+
+ private:
+  TestEnv& env_;
+  std::shared_ptr<Parts> parts_;
+  bool drain_requested_ = false;
+
+ public:
+  std::vector<StoreRequest>& requests = parts_->requests;
+  TextLog& log = parts_->log;
+};
+
+// Maps each leased queue to the instance that holds it.
+inline std::map<std::string, std::string> owners(const TestEnv& env, const std::vector<std::string>& queues) {
+  std::map<std::string, std::string> out;
+  for (const std::string& queue : queues) {
+    const auto row = env.broker.live(lease_key("default", queue));
+    if (row) out[queue] = parse_lease_row(row->value)->instance;
+  }
+  return out;
+}
+// How many queues `instance` holds.
+inline int held_by(const TestEnv& env, const std::vector<std::string>& queues, const std::string& instance) {
+  int held = 0;
+  for (const auto& [queue, owner] : owners(env, queues)) held += owner == instance;
+  return held;
+}
+
+}  // namespace queen::sink::test

@@ -1,0 +1,37 @@
+// Row checksums, corruption errors and scrub positions.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/bytes.h"
+#include "base/result.h"
+#include "store/schema/keyspace.h"
+
+namespace queen::store {
+
+// Returns xxh3_64(value, seed = xxh3_64(key, seed = xxh3_64(keyspace name, seed = 0x517565656E4B5331))). The
+// chained seeds detect a value stored under the wrong key or keyspace.
+std::uint64_t row_checksum(Keyspace keyspace, BytesView key, BytesView value);
+
+// Formats the first 96 bytes of a key, as hex and as printable text, for error messages.
+std::string describe_key(BytesView key);
+// Returns an Errc::corrupt error that names the keyspace, key and cause.
+Error row_corruption(Keyspace keyspace, BytesView key, std::string_view what);
+
+// Resume position of a scan over all tables. An empty `after` means the start of `keyspace`.
+struct ScanPosition {
+  Keyspace keyspace{};
+  Bytes after;
+};
+// Returns the start of the table that follows `keyspace`, or nullopt after the last one.
+std::optional<ScanPosition> next_table(Keyspace keyspace);
+// Result of one verification step.
+struct VerifyProgress {
+  std::size_t rows = 0;
+  std::optional<ScanPosition> next;  // nullopt when the scan is complete
+};
+
+}  // namespace queen::store

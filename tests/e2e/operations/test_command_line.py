@@ -1,0 +1,111 @@
+"""The options of `queen`, `scripts/run` and `cmake --install`."""
+
+import contextlib
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+
+import pytest
+
+from harness import BINARY, ROOT
+from ports import free_port
+from waiting import wait_until
+
+
+def queen(*options):
+    return subprocess.run([BINARY, *options], capture_output=True, text=True, timeout=60)
+
+
+def listens(port, host="127.0.0.1"):
+    with socket.socket() as probe:
+        return probe.connect_ex((host, port)) == 0
+
+
+@contextlib.contextmanager
+def running(*command, **environment):
+    with subprocess.Popen([*map(str, command)], env={**os.environ, **environment}, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+
+
+def suggested_commands(process):
+    commands = []
+    for line in process.stdout:
+        if "Ctrl-C" in line:
+            return commands
+        if line.startswith(("  curl", "  (")):
+            commands.append(line)
+    raise AssertionError("scripts/run ended before the broker was ready")
+
+
+def shell(command):
+    return subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=60).stdout
+
+
+def test_help_lists_a_dozen_settings_and_help_all_lists_every_one():
+    def listed(option):
+        return set(re.findall(r"^    (\w+)=", queen(option).stdout, re.M))
+
+    documented = set(re.findall(r"^\| `(\w+)`", (ROOT / "docs/reference/configuration.md").read_text(), re.M))
+    assert len(listed("--help")) == 12
+    assert listed("--help") < listed("--help-all") == documented
+
+
+def test_options_override_the_environment(work):
+    port = free_port()
+    with running(BINARY, "--data-dir", work / "option", "--port", port, "--bind", "127.0.0.2",
+                 QUEEN_RAFT_DIR=str(work / "variable"), PORT="0", QUEEN_BIND_ADDR="127.0.0.1"):
+        wait_until(lambda: listens(port, "127.0.0.2") and (work / "option/qlog").exists())
+        assert not listens(port)
+        assert not (work / "variable").exists()
+
+
+@pytest.mark.parametrize("option,value", [("--port", "65536"), ("--port", "-1"), ("--port", "0x50"), ("--data-dir", " "), ("--bind", "")])
+def test_a_bad_option_is_named(option, value):
+    result = queen(option, value)
+    assert result.returncode != 0 and option in result.stderr
+
+
+def test_run_suggests_commands_that_work_and_keeps_data_between_runs(work):
+    command = [ROOT / "scripts/run", "--no-build", "--port", free_port(), "--data-dir", work]
+    with running(*command) as process:
+        push, pop, queues = suggested_commands(process)
+        assert json.loads(shell(push))[0]["status"] == "queued"
+        second = subprocess.run([*map(str, command)], capture_output=True, text=True, timeout=60)
+        assert second.returncode == 1 and "--port" in second.stderr
+        process.send_signal(signal.SIGINT)
+        assert process.wait(60) == 0
+    with running(*command) as process:
+        suggested_commands(process)
+        assert json.loads(shell(pop))["messages"][0]["data"] == {"total": 42}
+        assert json.loads(shell(queues))["queues"][0]["name"] == "orders"
+
+
+def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
+    port, s3_port = free_port(), free_port()
+    with running(ROOT / "scripts/run", "--no-build", "--lake", "--port", port, "--s3-port", s3_port, "--data-dir", work) as process:
+        push, _, read_lake = suggested_commands(process)
+        shell(push)
+        wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
+    assert process.returncode == 0 and not listens(port) and not listens(s3_port)
+
+
+def test_run_locks_its_directory_and_the_broker_does_not_outlive_it(work):
+    command, port = [ROOT / "scripts/run", "--no-build", "--data-dir", work, "--port"], free_port()
+    with running(*command, port) as process:
+        suggested_commands(process)
+        second = subprocess.run([*command, str(free_port()), "--lake"], capture_output=True, text=True, timeout=60)
+        assert "--data-dir" in second.stderr and not (work / "lake.env").exists()
+        process.kill()
+        wait_until(lambda: not listens(port))
+
+
+def test_installed_programs_run(work):
+    subprocess.run(["cmake", "--install", ROOT / "build/release", "--prefix", work], check=True, timeout=60)
+    for name in ("queen", "queenctl"):
+        assert subprocess.check_output([work / "bin" / name, "--version"], env={}, text=True).startswith(f"{name} ")

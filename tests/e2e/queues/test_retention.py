@@ -1,0 +1,93 @@
+"""Retention over HTTP: which messages are removed, when, and which metadata remains."""
+
+import time
+
+from waiting import wait_until
+
+QUICK = {"RETENTION_INTERVAL": "50"}
+
+
+def configure(broker, queue="q", **options):
+    response = broker.post("/api/v1/configure", {"queue": queue, "options": options})
+    assert response.status_code in (200, 201), response.text
+
+
+def row(broker, queue="q"):
+    return next(each for each in broker.get("/api/v1/resources/queues").json()["queues"] if each["name"] == queue)
+
+
+def push(broker, *ids, queue="q"):
+    return broker.push([{"queue": queue, "partition": "p", "transactionId": one, "payload": {"id": one}} for one in ids])
+
+
+def bounds(broker, offset=0, queue="q"):
+    return broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": offset}]}).json()["entries"][0]
+
+
+def test_retention_removes_the_payload_and_dedup_keeps_the_id(make_broker):
+    broker = make_broker(**QUICK).start()
+    configure(broker, retentionEnabled=True, retentionSeconds=1)
+    push(broker, "a", "b")
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 2)
+    entry = bounds(broker)
+    assert entry["error"] == "OFFSET_OUT_OF_RANGE" and entry["records"] == []
+    assert broker.pop("q", subscriptionMode="all", consumerGroup="g") is None
+    again = push(broker, "a")[0]
+    assert again["status"] == "duplicate" and again["offset"] == 0
+    broker.terminate()
+    broker.start()
+    assert push(broker, "b")[0]["status"] == "duplicate"
+    assert push(broker, "c")[0]["offset"] == 2
+
+
+def test_completed_retention_waits_for_every_group(make_broker):
+    broker = make_broker(**QUICK).start()
+    configure(broker, retentionEnabled=True, completedRetentionSeconds=1)
+    push(broker, "a", "b", "c")
+    time.sleep(2)
+    assert bounds(broker)["logStartOffset"] == 0  # no group: nothing is completed
+    first = broker.pop("q", subscriptionMode="all", consumerGroup="one")
+    broker.pop("q", subscriptionMode="all", consumerGroup="two", batch=1)
+    broker.ack_all(first, group="one")
+    time.sleep(1)
+    assert bounds(broker)["logStartOffset"] == 0  # group two has finished nothing
+    lone = make_broker("other", **QUICK).start()
+    configure(lone, retentionEnabled=True, completedRetentionSeconds=1)
+    push(lone, "a", "b", "c")
+    lone.ack_all(lone.pop("q", subscriptionMode="all", consumerGroup="one"), group="one")
+    wait_until(lambda: bounds(lone)["logStartOffset"] == 3)
+
+
+def test_max_wait_time_removes_messages_without_retention_enabled(make_broker):
+    broker = make_broker(**QUICK).start()
+    configure(broker, maxWaitTimeSeconds=1)
+    push(broker, "a")
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 1)
+
+
+def test_retention_reduces_the_queue_stats(make_broker):
+    broker = make_broker(**QUICK).start()
+    push(broker, *[str(i) for i in range(50)])
+    before = row(broker)
+    assert before["retainedBytes"] > 0
+    configure(broker, retentionEnabled=True, retentionSeconds=1)
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 50)
+    after = row(broker)
+    assert after["retainedBytes"] == 0
+    assert after["messages"]["total"] == 0 and after["messages"]["pending"] == 0
+
+
+# Rows are evicted after the one-second window, but their messages are still served.
+def test_messages_with_evicted_rows_are_delivered_and_acked(make_broker):
+    broker = make_broker(**QUICK, QUEEN_RAFT_TXN_WINDOW_MIN_S="1").start()
+    configure(broker, dedupWindowSeconds=1)
+    for i in range(20):
+        push(broker, str(i))
+    time.sleep(2.5)
+    assert push(broker, "0")[0]["status"] == "queued"  # the window is over
+    got = broker.pop("q", subscriptionMode="all", consumerGroup="g", batch=30)
+    assert [each["transactionId"] for each in got["messages"]] == [str(i) for i in range(20)] + ["0"]
+    assert all(item["success"] for item in broker.ack_all(got, group="g"))
+    assert broker.pop("q", consumerGroup="g") is None
+    again = broker.post("/api/v1/ack", {"transactionId": "7", "partitionId": got["partitionId"], "consumerGroup": "g"}).json()
+    assert again[0]["success"] and again[0]["noop"]

@@ -1,0 +1,341 @@
+"""Inputs with which the sink once stopped the node, lost or duplicated records, or hid a failure."""
+
+import hashlib
+import json
+import shutil
+import signal
+
+import pytest
+
+from harness import data_keys
+from lake import LakeLocation, PushRecorder, assert_lake_valid, encoded
+from s3_proxy import ErrorResponse, Proxy
+from s3_servers import on_moto
+from sink_settings import FAST
+from test_lake_verify import ctl
+from test_sink_scenarios import configure, log_start, metric
+from waiting import wait_until
+
+LOCATION = LakeLocation("q", align="none")
+LONG_WINDOW = {"QUEEN_S3_MAX_WINDOW_MS": "3600000"}
+
+
+@pytest.fixture
+def make_sink(make_broker, bucket):
+    return lambda queues="q", **settings: make_broker(**{**bucket.settings(queues), **FAST, **settings})
+
+
+@pytest.fixture
+def proxy(bucket):
+    made = Proxy(bucket.server_info["endpoint"]).start()
+    yield made
+    made.stop()
+
+
+def wait_row(broker, queue: str = "q", **fields) -> dict:
+    return broker.wait_sink(queue, lambda row: fields.items() <= row.items(), 20)
+
+
+def sink_status(broker) -> dict:
+    return broker.get("/status").json()["s3"]["sinks"][0]
+
+
+def push_without_sink(broker, count: int, partitions: int = 1) -> PushRecorder:
+    pushed = PushRecorder("q")
+    pushed.push_generated(broker.start(QUEEN_S3_EMBEDDED="false"), count, partitions)
+    assert broker.terminate() == 0
+    return pushed
+
+
+def crash_mid_upload(broker) -> None:
+    assert broker.spawn(QUEEN_S3_CRASH_AT="mid_upload").wait_exit() == -signal.SIGABRT
+
+
+def lost_ranges(bucket) -> list[tuple[str, int, int]]:
+    manifests = [json.loads(bucket.get(key)) for key in bucket.keys() if "/windows/" in key]
+    return sorted((lost["partition"], lost["from"], lost["to"]) for manifest in manifests for lost in manifest["lost"])
+
+
+def delete_queue(broker, queue: str = "q") -> None:
+    assert broker.session.delete(broker.url(f"/api/v1/resources/queues/{queue}")).ok
+
+
+def sink_rows(broker, prefix: str) -> list:
+    operation = {"op": "getPrefix", "ns": "queen-s3", "prefix": prefix, "limit": 1000}
+    return broker.post("/api/v1/kv", {"operations": [operation]}).json()["results"][0]["rows"]
+
+
+def restart_without_sink(broker):
+    assert broker.terminate() == 0
+    return broker.start(QUEEN_S3_EMBEDDED="false")
+
+
+def expire_all(broker, partition: str, end: int) -> None:
+    configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
+    wait_until(lambda: log_start(broker, "q", partition) == end)
+
+
+def assert_verifies(bucket, queue: str, *arguments: str, **settings: str) -> None:
+    result = ctl(bucket, "verify", queue, *arguments, **settings)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("queue,sink", [("名" * 50, "default"), ("q" * 410, "s" * 64), ("q" * 249, "default")], ids=["cjk", "longest", "unshortened"])
+def test_a_queue_with_a_long_name_is_mirrored(make_sink, bucket, queue, sink):
+    broker = make_sink("*", QUEEN_S3_SINK=sink).start()
+    for k in (1, 2):
+        PushRecorder(queue).push(broker, [("p", None, "1")])
+        wait_row(broker, queue, k=k)
+        broker.kill9()
+        broker.start()
+    assert {json.loads(bucket.get(key))["queue"] for key in bucket.keys() if "/windows/" in key} == {queue}
+    assert_verifies(bucket, queue, "--url", broker.url(""), QUEEN_S3_SINK=sink)
+
+
+def test_a_long_instance_name_is_accepted(make_sink):
+    broker = make_sink(QUEEN_S3_INSTANCE="名" * 60).start()
+    PushRecorder("q").push_generated(broker, 1)
+    wait_row(broker, records=1, lastError=None)
+
+
+def test_a_partition_with_a_long_name_is_mirrored(make_sink, bucket):
+    broker = make_sink(QUEEN_S3_LAYOUT="per-partition").start()
+    PushRecorder("q").push(broker, [("я" * 30, None, "1")])
+    wait_row(broker, records=1)
+    assert json.loads(bucket.get(LOCATION.manifest_key(1)))["objects"][0]["partition"] == "я" * 30
+    assert_verifies(bucket, "q")
+
+
+@on_moto
+def test_queenctl_reads_a_lake_with_unshortened_names(make_sink, bucket):
+    """Earlier versions wrote long segments in full, which stores other than MinIO accept."""
+    queue, partition = "q" * 300, "я" * 30
+    broker = make_sink("*", QUEEN_S3_LAYOUT="per-partition").start()
+    PushRecorder(queue).push(broker, [(partition, None, "1")])
+    wait_row(broker, queue, records=1)
+
+    def unshortened(text: str) -> str:
+        for kept, name in ((queue[:48], queue), ("", partition)):
+            text = text.replace(f"{kept}~{hashlib.sha256(name.encode()).hexdigest()}", encoded(name))
+        assert "~" not in text
+        return text
+
+    objects = bucket.objects()
+    bucket.clear()
+    for key, body in objects.items():
+        bucket.client.put_object(Bucket=bucket.name, Key=unshortened(key), Body=unshortened(body.decode()).encode() if "/windows/" in key else body)
+    assert_verifies(bucket, queue)
+
+
+def test_a_restored_backup_writes_nothing_to_a_bucket_that_is_ahead(make_sink, bucket, work):
+    broker, pushed = make_sink().start(), PushRecorder("q")
+    pushed.push_generated(broker, 1, 1)
+    wait_row(broker, k=1)
+    assert broker.terminate() == 0
+    shutil.copytree(broker.directory, work / "backup", ignore=shutil.ignore_patterns("reserve.bin"))
+    PushRecorder("q").push_generated(broker.start(), 2, 1)
+    wait_row(broker, k=2)
+    assert broker.terminate() == 0
+    before = bucket.objects()
+    shutil.rmtree(broker.directory)
+    shutil.move(work / "backup", broker.directory)
+
+    pushed.push_generated(broker.start(), 1, 1)
+    message = wait_row(broker, state="failed")["lastError"]["message"]
+    assert "the bucket is ahead" in message and "QUEEN_S3_PREFIX" in message
+    assert bucket.objects() == before
+
+    assert broker.terminate() == 0
+    wait_row(broker.start(QUEEN_S3_PREFIX="again", QUEEN_S3_SINK="again"), records=2)
+    assert_lake_valid(bucket.objects(), LakeLocation("q", prefix="again", align="none", sink="again"), pushed.records)
+
+
+def test_deleting_a_queue_commits_its_open_window(make_sink, bucket):
+    broker, pushed = make_sink(**LONG_WINDOW).start(), PushRecorder("q")
+    pushed.push_generated(broker, 1)
+    wait_row(broker, k=1)
+    pushed.push_generated(broker, 2)
+    broker.wait_sink("q", lambda row: row["bufferedBytes"] > 0)
+    delete_queue(broker)
+    row = wait_row(broker, state="missing")
+    assert (row["records"], row["recordsLost"]) == (3, 0)
+    assert_lake_valid(bucket.objects(), LOCATION, pushed.records)
+
+
+@pytest.mark.parametrize("name,value", [("QUEEN_S3_ALIGN", "day"), ("QUEEN_S3_PREFIX", "other")])
+def test_a_redo_uses_the_keys_of_the_first_attempt(make_sink, bucket, name, value):
+    broker = make_sink(QUEEN_S3_ALIGN="hour")
+    pushed = push_without_sink(broker, 3)
+    crash_mid_upload(broker)
+    wait_row(broker.start(**{name: value}), k=1)
+    assert len(data_keys(bucket.keys())) == 1
+    assert_lake_valid(bucket.objects(), LakeLocation("q"), pushed.records)
+
+
+@pytest.mark.parametrize("layout,format,lost", [("merged", "jsonl", []), ("per-partition", "parquet", [("p 1", 0, 1)])])
+def test_a_redo_after_retention_keeps_the_objects_of_the_first_attempt(make_sink, bucket, layout, format, lost):
+    broker = make_sink(QUEEN_S3_LAYOUT=layout, QUEEN_S3_FORMAT=format, RETENTION_INTERVAL="50")
+    pushed = push_without_sink(broker, 4, 2)
+    crash_mid_upload(broker)
+    before = bucket.objects()
+    configure(broker.start(QUEEN_S3_EMBEDDED="false"), "q", retentionEnabled=True, retentionSeconds=1)
+    wait_until(lambda: log_start(broker, "q", "p 0") == log_start(broker, "q", "p 1") == 2)
+    assert broker.terminate() == 0
+    assert wait_row(broker.start(), k=1)["recordsLost"] == 2 * len(lost)
+    after = bucket.objects()
+    assert {key: after[key] for key in data_keys(after)} == before
+    assert lost_ranges(bucket) == lost
+    assert_lake_valid(after, LOCATION, pushed.records)
+    assert_verifies(bucket, "q")
+
+
+def test_a_failed_queue_keeps_a_growing_lag_and_is_unhealthy(make_sink, proxy):
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start()
+    PushRecorder("q").push_generated(broker, 1)
+    wait_row(broker, k=1)
+    healthy_before = metric(broker, "queen_s3_healthy", queue="q")
+    proxy.inject(ErrorResponse("PUT", "/dt=", 100, 403, "AccessDenied"))
+    PushRecorder("q").push_generated(broker, 1)
+    lag = wait_row(broker, state="failed")["lagSeconds"]
+    assert sink_status(broker)["ok"] is False
+    wait_until(lambda: metric(broker, "queen_s3_lag_seconds", queue="q") > lag + 1)
+    assert broker.sink_row("q")["lagSeconds"] > lag + 1
+    assert (healthy_before, metric(broker, "queen_s3_healthy", queue="q")) == (1, 0)
+
+
+def test_throttling_shows_in_the_status_while_the_client_retries(make_sink, proxy):
+    throttled = ErrorResponse("PUT", "/dt=", 4, 503, "SlowDown", retry_after=1)
+    proxy.inject(throttled)
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start()
+    PushRecorder("q").push_generated(broker, 1)
+    wait_until(lambda: throttled.left <= 2)
+    status = sink_status(broker)
+    assert "SlowDown" in str(status["queues"][0]["lastError"]) and "SlowDown" in status["bucket"]["error"]
+    wait_row(broker, k=1)
+    assert sink_status(broker)["bucket"]["error"] is None
+
+
+def test_a_bucket_that_goes_away_is_reported_unreachable(make_sink, proxy):
+    broker = make_sink(QUEEN_S3_ENDPOINT=proxy.endpoint).start()
+    PushRecorder("q").push_generated(broker, 1)
+    wait_row(broker, k=1)
+    proxy.stop()
+    PushRecorder("q").push_generated(broker, 1)
+    wait_until(lambda: sink_status(broker)["bucket"]["reachable"] is False, seconds=20)
+    proxy.start()
+    wait_row(broker, k=2)
+    assert sink_status(broker)["bucket"]["reachable"] is True
+
+
+def test_latest_counts_and_logs_the_records_that_it_skips(make_sink):
+    broker = make_sink("*", QUEEN_S3_START="latest").start()
+    PushRecorder("q").push_generated(broker, 20)
+    wait_row(broker, recordsSkipped=20)
+    wait_until(lambda: "records_skipped" in broker.log())
+
+
+def test_latest_keeps_its_starting_point_across_a_crash(make_sink, bucket):
+    broker, pushed = make_sink(QUEEN_S3_START="latest"), PushRecorder("q")
+    push_without_sink(broker, 3)
+    broker.start(**LONG_WINDOW).wait_sink("q", lambda row: row["completeThrough"] is not None)
+    pushed.push_generated(broker, 2, 1)
+    broker.kill9()
+    assert wait_row(broker.start(), records=2)["recordsSkipped"] == 3
+    assert_lake_valid(bucket.objects(), LOCATION, pushed.records, {"p 0": 3})
+
+
+def test_new_ships_all_of_a_queue_created_after_the_first_start(make_sink):
+    broker = make_sink("*", QUEEN_S3_START="new")
+    push_without_sink(broker, 3)
+    PushRecorder("while running").push_generated(broker.start(), 20)
+    wait_row(broker, "while running", records=20, recordsSkipped=0)
+    wait_row(broker, records=0, recordsSkipped=3)
+    assert broker.terminate() == 0
+    PushRecorder("while stopped").push_generated(broker.start(QUEEN_S3_EMBEDDED="false"), 5)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), "while stopped", records=5)
+
+
+def test_a_queue_created_and_deleted_while_the_sink_is_stopped_is_lost(make_sink, bucket):
+    broker = make_sink("*").start()
+    wait_until(lambda: sink_status(broker)["bucket"]["reachable"])
+    PushRecorder("q").push_generated(restart_without_sink(broker), 2500, 2500)
+    delete_queue(broker)
+    broker.kill9()
+    wait_row(broker.start(), state="missing", recordsLost=2500)
+    assert lost_ranges(bucket) == sorted((f"p {at}", 0, 0) for at in range(2500))
+    assert sink_rows(broker, "deleted:") == []
+    assert_verifies(bucket, "q")
+
+
+@pytest.mark.parametrize("prefix", ["queen", "other"])
+def test_each_incarnation_of_a_deleted_queue_loses_what_was_not_shipped(make_sink, bucket, prefix):
+    broker = make_sink().start()
+    PushRecorder("q").push_generated(broker, 2, 1)
+    wait_row(broker, records=2)
+    restart_without_sink(broker)
+    for count in (3, 1):
+        PushRecorder("q").push_generated(broker, count, 1)
+        delete_queue(broker)
+    PushRecorder("q").push_generated(broker, 4, 1)
+    PushRecorder("not mirrored").push_generated(broker, 1)
+    delete_queue(broker, "not mirrored")
+    assert broker.terminate() == 0
+    wait_row(broker.start(QUEEN_S3_PREFIX=prefix), records=4, recordsLost=4)
+    assert lost_ranges(bucket) == [("p 0", 0, 0), ("p 0", 2, 4)]
+    wait_until(lambda: sink_rows(broker, "deleted:") == [])
+
+
+def test_records_pushed_between_the_last_poll_and_a_delete_are_lost(make_sink, bucket):
+    broker = make_sink(QUEEN_S3_DISCOVERY_INTERVAL_MS="2000")
+    pushed = push_without_sink(broker, 1)
+    wait_row(broker.start(), k=1)
+    pushed.push_generated(broker, 2, 1)
+    delete_queue(broker)
+    row = wait_row(broker, state="missing")
+    assert row["records"] + row["recordsLost"] == 3
+    assert_lake_valid(bucket.objects(), LOCATION, pushed.records)
+
+
+def test_retention_of_partitions_in_no_checkpoint_is_a_loss(make_sink, bucket):
+    """`p 0` is older than the sink, which skips its first three records; `p 1` is created while the sink is stopped."""
+    broker = make_sink(QUEEN_S3_START="latest", RETENTION_INTERVAL="50")
+    pushed = push_without_sink(broker, 3)
+    broker.start().wait_sink("q", lambda row: row["completeThrough"] is not None)
+    pushed.push_generated(restart_without_sink(broker), 4, 2)
+    expire_all(broker, "p 0", 5)
+    expire_all(broker, "p 1", 2)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), k=1, recordsLost=4)
+    assert lost_ranges(bucket) == [("p 0", 3, 4), ("p 1", 0, 1)]
+
+
+def test_a_redo_after_retention_waits_for_a_late_put(make_sink, bucket):
+    broker = make_sink(RETENTION_INTERVAL="50", QUEEN_S3_REDO_WAIT_MS="5000")
+    pushed = push_without_sink(broker, 2)
+    crash_mid_upload(broker)
+    [(key, body)] = bucket.objects().items()
+    bucket.clear()
+    expire_all(broker.start(QUEEN_S3_EMBEDDED="false"), "p 0", 2)
+    assert broker.terminate() == 0
+    broker.start()
+    wait_until(lambda: "redo_waits" in broker.log() or "window committed" in broker.log())
+    bucket.client.put_object(Bucket=bucket.name, Key=key, Body=body)
+    assert wait_row(broker, k=1)["recordsLost"] == 0
+    assert_lake_valid(bucket.objects(), LOCATION, pushed.records)
+
+
+@pytest.mark.parametrize("align", ["hour", "day"])
+def test_an_object_without_a_manifest_shows_that_the_bucket_is_ahead(make_sink, bucket, work, align):
+    broker = make_sink(QUEEN_S3_ALIGN=align).start()
+    PushRecorder("q").push_generated(broker, 1)
+    wait_row(broker, k=1)
+    assert broker.terminate() == 0
+    push_without_sink(broker, 2)
+    shutil.copytree(broker.directory, work / "backup", ignore=shutil.ignore_patterns("reserve.bin"))
+    crash_mid_upload(broker)
+    before = bucket.objects()
+    shutil.rmtree(broker.directory)
+    shutil.move(work / "backup", broker.directory)
+    assert "the bucket is ahead" in wait_row(broker.start(QUEEN_S3_ALIGN="hour"), state="failed")["lastError"]["message"]
+    assert bucket.objects() == before

@@ -1,0 +1,293 @@
+"""On a full volume, responses stay correct and no acknowledged message is lost. Needs root."""
+
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+import time
+
+import pytest
+import requests
+from harness import Broker
+from mounts import mounted, require_root
+from waiting import wait_until
+
+SIZE_MB = 24
+
+
+@pytest.fixture
+def volume():
+    """A small RAM-backed volume."""
+    with mounted("-t", "tmpfs", "-o", f"size={SIZE_MB}m", "tmpfs") as path:
+        yield path
+
+
+RESERVE = 64 << 20
+LARGE_MB = 220
+
+
+@pytest.fixture(params=["ext4", "tmpfs"])
+def large_volume(request, work):
+    """Large enough for the reserve; ext4 has blocks, inodes and a journal that can run out as well."""
+    require_root()
+    source = ["-t", "tmpfs", "-o", f"size={LARGE_MB}m", "tmpfs"]
+    if request.param == "ext4":
+        if shutil.which("mkfs.ext4") is None:
+            pytest.skip("needs root and mkfs.ext4")
+        image = work / "image"
+        image.touch()
+        os.truncate(image, LARGE_MB << 20)
+        subprocess.run(["mkfs.ext4", "-q", "-m", "0", image], check=True)
+        source = ["-o", "loop", image]
+    with mounted(*source) as path:
+        yield path
+
+
+@pytest.fixture
+def on_volume(volume, work):
+    made: list[Broker] = []
+
+    def make(**settings: str) -> Broker:
+        broker = Broker(volume / "data", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", **settings)
+        broker.log_path = work / "broker.log"
+        made.append(broker)
+        return broker
+
+    yield make
+    for broker in made:
+        broker.close()
+
+
+class Pusher:
+    """Pushes distinct payloads of one size and records which were accepted and which were rejected."""
+
+    def __init__(self, broker: Broker):
+        self.broker = broker
+        self.rng = random.Random(11)
+        self.stored: list[str] = []
+        self.rejected: list[str] = []
+
+    def push(self, size: int = 50_000):
+        transaction = f"t{len(self.stored) + len(self.rejected)}"
+        response = self.broker.post("/api/v1/push", {"items": [{"queue": "q", "partition": "p", "transactionId": transaction,
+                                                              "payload": self.rng.randbytes(size // 2).hex()}]})
+        if response.status_code == 201:
+            assert response.json()[0]["offset"] == len(self.stored)
+            self.stored.append(transaction)
+        else:
+            self.rejected.append(transaction)
+        return response
+
+    def fill(self) -> requests.Response:
+        for _ in range(SIZE_MB * 1_000_000 // 50_000 * 2):
+            response = self.push()
+            if response.status_code != 201:
+                return response
+        raise AssertionError("the volume takes all")
+
+    def check(self) -> None:
+        assert [record["transactionId"] for record in self.broker.fetch_all("q", "p")] == self.stored
+
+
+def consume(broker: Broker, count: int) -> list[str]:
+    popped = broker.pop("q", batch=count, consumerGroup="g", subscriptionMode="all")
+    assert all(result["success"] for result in broker.ack_all(popped, "g"))
+    return [message["transactionId"] for message in popped["messages"]]
+
+
+def test_above_the_high_mark_pushes_are_507_and_consumers_continue(on_volume):
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80").start()
+    pusher = Pusher(broker)
+    first = pusher.fill()
+    assert first.status_code == 507 and first.json()["code"] == "storage_full", first.text
+    assert [pusher.push(10).status_code for _ in range(5)] == [507] * 5
+    kv = broker.post("/api/v1/kv", {"operations": [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}]})
+    assert kv.status_code == 507
+    assert broker.get("/health").status_code == 200 and broker.get("/health").json()["warnings"][0]["code"] == "disk"
+    assert consume(broker, 20) == pusher.stored[:20]
+    broker.kill9()
+    broker.start()
+    pusher.check()
+    assert consume(broker, 20) == pusher.stored[20:40]
+    assert pusher.push(10).status_code == 507
+
+
+def test_a_full_volume_blocks_pushes_before_the_next_watermark_check(on_volume):
+    """Pushes can fill the volume between two usage checks, even though later small pushes would still fit."""
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80", QUEEN_RAFT_DISK_CHECK_MS="60000").start()
+    pusher = Pusher(broker)
+    assert pusher.fill().status_code == 507
+    assert [pusher.push(10).status_code for _ in range(5)] == [507] * 5
+
+
+def test_pushes_are_accepted_again_when_space_is_freed(on_volume, volume):
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80")
+    ballast = volume / "ballast"
+    ballast.write_bytes(bytes(12_000_000))
+    broker.start()
+    pusher = Pusher(broker)
+    assert pusher.fill().status_code == 507
+    ballast.unlink()
+    wait_until(lambda: pusher.push(10).status_code == 201, seconds=5)
+    pusher.check()
+
+
+def fill_to_the_last_byte(broker: Broker) -> Pusher:
+    """With the watermark at 100%, the file system itself rejects the write."""
+    pusher = Pusher(broker.start())
+    first = pusher.fill()
+    assert first.status_code == 507 and first.json()["code"] == "storage_full", first.text
+    while pusher.push(200).status_code == 201:
+        pass
+    return pusher
+
+
+def test_a_full_disk_loses_no_acknowledged_message(on_volume, volume):
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="100")
+    ballast = volume / "ballast"
+    ballast.write_bytes(bytes(1_000_000))
+    pusher = fill_to_the_last_byte(broker)
+    pusher.check()
+    broker.kill9()
+    broker.start()
+    pusher.check()
+    broker.kill9()
+    ballast.unlink()
+    broker.start()
+    pusher.check()
+    assert pusher.push(10).status_code == 201
+
+
+def test_a_node_on_a_full_disk_continues_and_recovers_without_a_restart(on_volume, volume):
+    """Runs long enough for a checkpoint to become due."""
+    ballast = volume / "ballast"
+    ballast.write_bytes(bytes(12_000_000))
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="100")
+    pusher = fill_to_the_last_byte(broker)
+    until = time.monotonic() + 2.5
+    while time.monotonic() < until:
+        assert pusher.push(10_000).status_code == 507
+        assert broker.get("/health").status_code == 200, broker.log()[-1500:]
+        time.sleep(0.05)
+    ballast.unlink()
+    wait_until(lambda: pusher.push(10).status_code == 201, seconds=5)
+    pusher.check()
+
+
+def test_freeing_space_is_enough_to_recover_from_a_full_disk(on_volume, volume):
+    ballast = volume / "ballast"
+    ballast.write_bytes(bytes(12_000_000))
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="100").start()
+    pusher = Pusher(broker)
+    assert pusher.fill().status_code == 507
+    ballast.unlink()
+    # If the volume filled completely, writes stay blocked until the next watermark check.
+    wait_until(lambda: pusher.push().status_code == 201, seconds=5)
+    assert consume(broker, 20) == pusher.stored[:20]
+    pusher.check()
+
+
+def free_of(path: pathlib.Path) -> int:
+    use = os.statvfs(path)
+    return use.f_bavail * use.f_frsize
+
+
+def fill_up(ballast: pathlib.Path) -> None:
+    """Fills the volume from outside the broker."""
+    with open(ballast, "ab", buffering=0) as out:
+        for size in (1 << 20, 4096, 1):
+            try:
+                while True:
+                    out.write(bytes(size))
+            except OSError:
+                continue
+
+
+def drain_a_little(broker: Broker, pusher: Pusher, done: list[str], times: int) -> None:
+    """Checks that pops, acks and deletes succeed on a full node."""
+    for _ in range(times):
+        done += consume(broker, 1)
+        response = broker.post("/api/v1/kv", {"operations": [{"op": "delete", "ns": "n", "key": f"k{len(done)}"}]})
+        assert response.status_code == 200, response.text
+    assert done == pusher.stored[:len(done)]
+
+
+def test_a_full_volume_drains_using_the_reserve_and_recovers(large_volume, work):
+    """The broker is killed in each phase."""
+    ballast, reserve = large_volume / "ballast", large_volume / "data/reserve.bin"
+    def whole() -> bool:
+        return reserve.exists() and reserve.stat().st_size == RESERVE and reserve.stat().st_blocks * 512 >= RESERVE
+
+    broker = Broker(large_volume / "data", QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", QUEEN_RAFT_SEGMENT_BYTES="262144",
+                    QUEEN_RAFT_DURABLE_EVERY_MS="100", QUEEN_RAFT_DISK_HIGH_PCT="100", QUEEN_RAFT_DISK_LOW_PCT="90",
+                    QUEEN_RAFT_DISK_CHECK_MS="10")
+    broker.log_path = work / "broker.log"
+    try:
+        broker.start()
+        pusher, done = Pusher(broker), []
+        for _ in range(60):
+            assert pusher.push(20_000).status_code == 201
+        puts = [{"op": "put", "ns": "n", "key": f"k{n}", "value": n, "forever": True} for n in range(100)]
+        assert broker.post("/api/v1/kv", {"operations": puts}).status_code == 200
+        wait_until(whole)
+
+        # The volume fills at run time. Calls that add no data keep working, across segment rolls and checkpoints.
+        fill_up(ballast)
+        assert free_of(large_volume) == 0
+        assert pusher.push(200_000).status_code == 507
+        drain_a_little(broker, pusher, done, 10)
+        wait_until(lambda: not reserve.exists())
+        assert [pusher.push(10).status_code for _ in range(5)] == [507] * 5
+        assert broker.post("/api/v1/kv", {"operations": puts[:1]}).status_code == 507
+        health = broker.get("/health")
+        assert health.status_code == 200 and "disk" in [warning["code"] for warning in health.json()["warnings"]]
+        pusher.check()
+
+        # Restart on a full volume, with the reserve already released.
+        broker.kill9()
+        broker.start()
+        assert pusher.push(10).status_code == 507
+        drain_a_little(broker, pusher, done, 10)
+
+        # Completely full with no reserve: the broker starts, serves reads and rejects writes.
+        fill_up(ballast)
+        broker.kill9()
+        broker.start()
+        pusher.check()
+        assert pusher.push(10).status_code == 507
+
+        # Space is freed. The broker recreates the reserve without a restart.
+        ballast.unlink()
+        wait_until(lambda: pusher.push(10).status_code == 201)
+        wait_until(whole)
+        drain_a_little(broker, pusher, done, 10)
+        pusher.check()
+
+        # The volume is full at startup, and the reserve still exists.
+        broker.kill9()
+        fill_up(ballast)
+        broker.start()
+        # The reserve does not count as free space.
+        wait_until(lambda: pusher.push(20_000).status_code == 507)
+        assert free_of(large_volume) > RESERVE - (1 << 20)
+        drain_a_little(broker, pusher, done, 5)
+        assert broker.terminate() == 0
+        broker.start()
+        pusher.check()
+        drain_a_little(broker, pusher, done, 5)
+    finally:
+        broker.close()
+
+
+def test_a_volume_filled_by_a_retention_hold_reports_the_cause(on_volume):
+    """The sink that the queue waits for does not run."""
+    broker = on_volume(QUEEN_RAFT_DISK_HIGH_PCT="60", QUEEN_RAFT_DISK_LOW_PCT="50", RETENTION_INTERVAL="50").start()
+    options = {"retentionEnabled": True, "retentionSeconds": 1, "retentionSinkHold": "default"}
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": options}).ok
+    pusher = Pusher(broker)
+    pusher.fill()
+    response = wait_until(pusher.push, lambda response: "retention hold" in response.text, interval=0.2)
+    assert response.status_code == 507 and "queue q (sink default" in response.text
+    assert "retention_hold" in [warning["code"] for warning in broker.get("/health").json()["warnings"]]
+    pusher.check()

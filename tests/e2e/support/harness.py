@@ -1,0 +1,224 @@
+"""Runs real broker processes and S3 servers for the tests."""
+
+import contextlib
+import json
+import os
+import pathlib
+import re
+import signal
+import socket
+import subprocess
+
+import requests
+import zstandard
+
+import s3_server
+from ports import free_port
+from waiting import wait_until
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/release/queen")).absolute()
+QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl")).absolute()
+LAKE_SAMPLE = BINARY.parent / "lake_sample"
+TENANT = "00000000-0000-0000-0000-000000000001"
+
+
+def new_session() -> requests.Session:
+    session = requests.Session()
+    session.trust_env = False  # otherwise every call searches the environment for proxies and credentials
+    return session
+
+
+class Broker:
+    """One broker on one data directory; settings are environment variables."""
+
+    def __init__(self, directory: pathlib.Path, **settings: str):
+        self.directory = pathlib.Path(directory)
+        self.settings = settings
+        self.port = free_port()
+        self.log_path = self.directory.parent / f"{self.directory.name}.log"
+        self.process: subprocess.Popen | None = None
+        self.session = new_session()
+
+    def environment(self, extra: dict[str, str]) -> dict[str, str]:
+        plain = {k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}
+        # The disk watermark measures the whole volume, whose usage the test does not control.
+        own = {"PORT": str(self.port), "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(self.directory),
+               "QUEEN_RAFT_DISK_HIGH_PCT": "100"}
+        return {**plain, **own, **self.settings, **extra}
+
+    def spawn(self, **extra: str) -> "Broker":
+        with open(self.log_path, "ab") as log:
+            self.process = subprocess.Popen([str(BINARY)], env=self.environment(extra), stdout=log, stderr=subprocess.STDOUT)
+        return self
+
+    def start(self, timeout: float = 60, **extra: str) -> "Broker":
+        self.spawn(**extra)
+        wait_until(self.is_ready, seconds=timeout, interval=0.01, explain=self.log_tail)
+        return self
+
+    def is_ready(self) -> bool:
+        assert self.process.poll() is None, f"the broker exited during startup with {self.process.returncode}:\n{self.log_tail()}"
+        try:
+            return self.session.get(self.url("/health"), timeout=2).status_code == 200
+        except (requests.ConnectionError, requests.Timeout):
+            return False
+
+    def url(self, path: str) -> str:
+        return f"http://127.0.0.1:{self.port}{path}"
+
+    def log(self) -> str:
+        return self.log_path.read_text(errors="replace")
+
+    def log_tail(self) -> str:
+        return self.log()[-3000:]
+
+    def kill9(self) -> None:
+        self.process.kill()
+        self.process.wait()
+        self.session = new_session()
+
+    def terminate(self, timeout: float = 60) -> int:
+        self.process.send_signal(signal.SIGTERM)
+        code = self.process.wait(timeout)
+        self.session = new_session()
+        return code
+
+    def wait_exit(self, timeout: float = 60) -> int:
+        code = self.process.wait(timeout)
+        self.session = new_session()
+        return code
+
+    def close(self) -> None:
+        if self.process is not None and self.process.poll() is None:
+            self.kill9()
+
+    # ---- calls ----
+
+    def post(self, path: str, body, **kwargs) -> requests.Response:
+        data = body if isinstance(body, (str, bytes)) else json.dumps(body)
+        if isinstance(data, str):
+            data = data.encode()
+        return self.session.post(self.url(path), data=data, headers={"Content-Type": "application/json"}, timeout=60, **kwargs)
+
+    def get(self, path: str, **params) -> requests.Response:
+        return self.session.get(self.url(path), params=params, timeout=90)
+
+    def push(self, items: list[dict]) -> list[dict]:
+        response = self.post("/api/v1/push", {"items": items})
+        assert response.status_code == 201, response.text
+        return response.json()
+
+    def pop(self, queue: str, partition: str | None = None, **params) -> dict | None:
+        path = f"/api/v1/pop/queue/{queue}" + (f"/partition/{partition}" if partition else "")
+        response = self.get(path, **params)
+        if response.status_code == 204:
+            assert response.content == b""
+            return None
+        assert response.status_code == 200, response.text
+        return response.json()
+
+    def ack_all(self, popped: dict, group: str | None = None, status: str = "completed") -> list[dict]:
+        body = {"acknowledgments": [{"transactionId": m["transactionId"], "partitionId": m["partitionId"],
+                                     "leaseId": m["leaseId"], "status": status} for m in popped["messages"]]}
+        if group:
+            body["consumerGroup"] = group
+        response = self.post("/api/v1/ack/batch", body)
+        assert response.status_code == 200, response.text
+        return response.json()
+
+    def fetch_all(self, queue: str, partition: str) -> list[dict]:
+        records: list[dict] = []
+        while True:
+            response = self.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": partition, "offset": len(records),
+                                                              "maxBytes": 8388608}]})
+            assert response.status_code == 200, response.text
+            entry = response.json()["entries"][0]
+            assert "error" not in entry, entry
+            if not entry["records"]:
+                assert entry["highWatermark"] == len(records)
+                return records
+            records += entry["records"]
+
+    def sink_row(self, queue: str) -> dict | None:
+        status = self.get("/status").json()
+        for sink in status.get("s3", {}).get("sinks", []):
+            for row in sink.get("queues", []):
+                if row["name"] == queue:
+                    return row
+        return None
+
+    def wait_sink(self, queue: str, condition, timeout: float = 60) -> dict:
+        return wait_until(lambda: self.sink_row(queue), lambda row: row is not None and condition(row),
+                          seconds=timeout, interval=0.05, explain=self.log_tail)
+
+    def parked_pops(self) -> dict[str, int]:
+        """The number of waiting long polls by queue. In-memory queues and fetches are not counted."""
+        series = re.findall(r'^queen_parked_long_polls\{queue="(.*)"\} (\d+)$', self.get("/metrics/prometheus").text, re.M)
+        return {queue: int(count) for queue, count in series}
+
+    def wait_parked(self, queue: str, count: int = 1) -> None:
+        """The deadline is shorter than the timeouts of the polls, which would also bring the count to 0."""
+        wait_until(self.parked_pops, lambda parked: parked.get(queue, 0) == count, seconds=10)
+
+    def unread_bytes(self, client_port: int) -> int | None:
+        """What a client has sent and the broker has not read; None when the broker has closed the connection."""
+        established_or_close_wait = "(?:01|08)"
+        row = re.search(rf":{self.port:04X} \w+:{client_port:04X} {established_or_close_wait} \w+:(\w+)",
+                        pathlib.Path("/proc/net/tcp").read_text())
+        return int(row[1], 16) if row else None
+
+    def wait_read(self, client: socket.socket) -> None:
+        wait_until(lambda: self.unread_bytes(client.getsockname()[1]), lambda unread: unread == 0, interval=0.1)
+
+
+class Bucket:
+    """A real S3 server that checks signatures, and a reader of the bucket."""
+
+    def __init__(self, name: str = "lake", kind: str = "minio", **options):
+        self.name = name
+        self.server = contextlib.ExitStack()
+        self.server_info = self.server.enter_context(s3_server.KINDS[kind](name, free_port(), **options))
+        self.client = s3_server.client("s3", self.server_info["endpoint"], self.server_info["accessKey"], self.server_info["secretKey"])
+
+    def close(self) -> None:
+        self.server.close()
+
+    def clear(self) -> None:
+        """Removes all objects and unfinished uploads."""
+        for key in self.keys():
+            self.client.delete_object(Bucket=self.name, Key=key)
+        for upload in self.client.list_multipart_uploads(Bucket=self.name).get("Uploads", []):
+            self.client.abort_multipart_upload(Bucket=self.name, Key=upload["Key"], UploadId=upload["UploadId"])
+
+    def settings(self, queues: str, prefix: str = "queen", **more: str) -> dict[str, str]:
+        return {"QUEEN_S3_EMBEDDED": "true", "QUEEN_S3_QUEUES": queues, "QUEEN_S3_ENDPOINT": self.server_info["endpoint"],
+                "QUEEN_S3_REGION": "us-east-1", "QUEEN_S3_PATH_STYLE": "true", "QUEEN_S3_BUCKET": self.name,
+                "QUEEN_S3_ACCESS_KEY": self.server_info["accessKey"], "QUEEN_S3_SECRET_KEY": self.server_info["secretKey"],
+                "QUEEN_S3_PREFIX": prefix, "QUEEN_S3_START": "earliest", **more}
+
+    def keys(self, prefix: str = "") -> list[str]:
+        found: list[str] = []
+        for page in self.client.get_paginator("list_objects_v2").paginate(Bucket=self.name, Prefix=prefix):
+            found += [item["Key"] for item in page.get("Contents", [])]
+        return sorted(found)
+
+    def get(self, key: str) -> bytes:
+        return self.client.get_object(Bucket=self.name, Key=key)["Body"].read()
+
+    def objects(self, prefix: str = "") -> dict[str, bytes]:
+        return {key: self.get(key) for key in self.keys(prefix)}
+
+
+def data_keys(keys) -> list[str]:
+    return [key for key in keys if "/_queen/" not in key]
+
+
+def window_keys(keys) -> list[str]:
+    return [key for key in keys if "/windows/" in key]
+
+
+def lines_of(data: bytes) -> list[str]:
+    text = zstandard.ZstdDecompressor().decompressobj().decompress(data).decode()
+    assert text == "" or text.endswith("\n")
+    return text.split("\n")[:-1]
