@@ -2,7 +2,7 @@
 # Adds the static library queen_<name>. Its headers are included as "<name>/...".
 function(queen_add_module name)
   add_library(queen_${name} STATIC ${ARGN})
-  target_include_directories(queen_${name} PUBLIC ${PROJECT_SOURCE_DIR}/src)
+  target_include_directories(queen_${name} PUBLIC ${QUEEN_MODULES_DIR})
   if(QUEEN_FUZZ)
     target_compile_options(queen_${name} PRIVATE -fsanitize=fuzzer-no-link)
   endif()

@@ -7,7 +7,6 @@ queen_add_module(base
   invariant.cc
   log.cc
   metrics_page.cc
-  planted_bugs.cc
   table_hash.cc
   text.cc
   async/background.cc
@@ -23,6 +22,5 @@ if(BUILD_TESTING)
     tests/core_scrub_test.cc
     tests/crash_points_test.cc
     tests/metrics_page_test.cc
-    tests/planted_bugs_test.cc
     tests/text_test.cc)
 endif()

@@ -9,7 +9,6 @@
 
 #include "base/hash.h"
 #include "base/invariant.h"
-#include "base/planted_bugs.h"
 #include "store/schema/keys.h"
 #include "store/table/table.h"
 
@@ -18,10 +17,6 @@ namespace {
 
 // Rows copied per lock acquisition while collecting a delta. Blocks apply for about 100 microseconds.
 constexpr std::size_t kRowsPerSlice = 256;
-
-constexpr auto kMeta = static_cast<std::size_t>(Keyspace::meta);
-constexpr auto kKv = static_cast<std::size_t>(Keyspace::kv);
-constexpr auto kTimersDue = static_cast<std::size_t>(Keyspace::timers_due);
 
 // A writer-preferring lock. libstdc++'s std::shared_mutex prefers readers, which would starve apply.
 class RwLock {
@@ -170,15 +165,9 @@ void Store::State::take(std::size_t table, std::span<const BytesView> keys, std:
     DeltaRow& row = rows.emplace_back();
     row.key = Bytes(key);
     const auto then = tables[table].take_changed(key);
-    if (!then && planted(PlantedBug::store_forgets_deletes) && table == kKv) rows.pop_back();
     if (!then) continue;
     row.value = Bytes(then->value);
     row.checksum = then->checksum;
-    if (!planted(PlantedBug::store_cut_takes_newer_rows) || table == kMeta) continue;
-    if (const auto now = tables[table].find(key)) {
-      row.value = Bytes(now->value);
-      row.checksum = now->checksum;
-    }
   }
 }
 
@@ -188,7 +177,6 @@ Delta Store::collect_delta() {
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const detail::KeyList changed = std::exchange(state_->changed[i], {});
     const std::vector<BytesView> keys = changed.sorted();
-    const bool missed = planted(PlantedBug::store_misses_a_table) && i == kTimersDue;
     out.rows[i].reserve(keys.size());
     for (std::size_t from = 0; from < keys.size(); from += kRowsPerSlice) {
       const std::size_t count = std::min(kRowsPerSlice, keys.size() - from);
@@ -196,7 +184,6 @@ Delta Store::collect_delta() {
       state_->take(i, std::span(keys).subspan(from, count), out.rows[i]);
       state_->mutex.unlock();
     }
-    if (missed) out.rows[i].clear();
   }
   state_->delta_pending = false;
   return out;

@@ -5,13 +5,16 @@
 #include <algorithm>
 #include <charconv>
 #include <cstdio>
+#include <filesystem>
 #include <map>
+#include <set>
 #include <sstream>
 #include <string>
 
-#include "base/planted_bugs.h"
+#include "mutations/mutation.h"
 #include "sim/runner.h"
 #include "sim/shrink.h"
+#include "support/source_dir.h"
 
 namespace queen::sim {
 namespace {
@@ -20,27 +23,23 @@ constexpr std::uint64_t kSeedsByDefault = 10'000, kSeedMax = 999'999'999'999;
 constexpr int kShrinkTries = 400;
 constexpr std::size_t kTraceLines = 40;
 
-#ifdef QUEEN_PLANTED_BUGS
-constexpr bool kPlanted = true;
-void choose_bug(std::optional<PlantedBug> bug) {
-  plant(bug);
-}
+#ifdef QUEEN_MUTATIONS
+constexpr bool kHasMutations = true;
 #else
-constexpr bool kPlanted = false;
-void choose_bug(std::optional<PlantedBug> /*bug*/) {}
+constexpr bool kHasMutations = false;
 #endif
 
-constexpr std::uint64_t kBugSeedsMax = 1000;    // within which each bug must be found
-constexpr std::uint64_t kBugSeedsMedian = 200;  // and half of them
+constexpr std::uint64_t kMutationSeedMax = 1000;    // each mutation must be detected by this seed
+constexpr std::uint64_t kMutationSeedMedian = 200;  // and half of them by this one
 
 struct Arguments {
   std::string seeds;
   double minutes = 0;
   std::int64_t replay = -1;
   std::string reductions;
-  std::string bug;
+  std::string mutation;
   Only only = Only::all;
-  bool trace = false, no_shrink = false, bugs = false;
+  bool trace = false, no_shrink = false, mutations = false;
   int jobs = 2;
   std::uint64_t twice_every = 101;  // prime, so that histories of every size are rerun
 };
@@ -101,7 +100,7 @@ void explain(const Failure& failure, const Arguments& arguments) {
   print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
   std::printf("again: scripts/test sim --replay %lu%s%s%s%s\n", failure.seed,
               reductions.empty() ? "" : " --reductions ", join(reductions).c_str(),
-              arguments.bug.empty() ? "" : " --bug ", arguments.bug.c_str());
+              arguments.mutation.empty() ? "" : " --mutation ", arguments.mutation.c_str());
 }
 
 void print(const RunReport& report) {
@@ -167,26 +166,28 @@ int run(const Arguments& arguments) {
   return 1;
 }
 
-// After how many seeds each planted bug is found.
-int find_bugs(const Arguments& arguments) {
-  if (!kPlanted) {
-    std::fprintf(stderr,
-                 "sim: this build holds no planted bugs: scripts/test sim --bugs builds one that does\n");
-    return 2;
-  }
+std::set<std::string> mutation_names() {
+  std::set<std::string> names;
+  for (const auto& file : std::filesystem::directory_iterator(source_dir() + "/tests/mutations"))
+    if (file.path().extension() == ".patch") names.insert(file.path().stem());
+  return names;
+}
+
+// Prints the first seed that detects each mutation.
+int detect_mutations(const Arguments& arguments) {
   std::vector<std::uint64_t> seeds;
   bool all = true;
-  for (const PlantedBug bug : kAllPlantedBugs) {
-    if (!arguments.bug.empty() && arguments.bug != name_of(bug)) continue;
+  for (const std::string& mutation : mutation_names()) {
+    if (!arguments.mutation.empty() && arguments.mutation != mutation) continue;
     RunOptions options;
-    options.last = kBugSeedsMax;
+    options.last = kMutationSeedMax;
     options.jobs = arguments.jobs;
     options.failures_max = 1;
-    const RunReport report = run_seeds(options, [bug] { choose_bug(bug); });
+    const RunReport report = run_seeds(options, [mutation] { active_mutation = mutation; });
     const bool found = !report.failures.empty();
     all = all && found;
-    seeds.push_back(found ? report.failures.front().seed : kBugSeedsMax + 1);
-    std::printf("%-34s %s\n", std::string(name_of(bug)).c_str(),
+    seeds.push_back(found ? report.failures.front().seed : kMutationSeedMax + 1);
+    std::printf("%-38s %s\n", mutation.c_str(),
                 found ? fmt::format("seed {:4}  {}", seeds.back(), report.failures.front().rule).c_str()
                       : "NOT FOUND");
     std::fflush(stdout);
@@ -194,9 +195,9 @@ int find_bugs(const Arguments& arguments) {
   if (seeds.empty()) return 2;
   std::sort(seeds.begin(), seeds.end());
   const std::uint64_t median = seeds[seeds.size() / 2];
-  std::printf("%zu bugs, %s within %lu seeds, the median at seed %lu (at most %lu)\n", seeds.size(),
-              all ? "each" : "NOT each", kBugSeedsMax, median, kBugSeedsMedian);
-  return all && median <= kBugSeedsMedian ? 0 : 1;
+  std::printf("%zu mutations, %s within %lu seeds, the median at seed %lu (at most %lu)\n", seeds.size(),
+              all ? "each" : "NOT each", kMutationSeedMax, median, kMutationSeedMedian);
+  return all && median <= kMutationSeedMedian ? 0 : 1;
 }
 
 }  // namespace
@@ -220,17 +221,18 @@ int main(int argc, char** argv) {
   const std::map<std::string, Only> kinds{{"all", Only::all}, {"small", Only::small}, {"sink", Only::sink}};
   app.add_option("--only", arguments.only, "Run only histories of this kind: small (a node alone), sink, all")
       ->transform(CLI::CheckedTransformer(kinds));
-  app.add_flag("--bugs", arguments.bugs, "How many seeds find each planted bug, in a build that has them");
-  app.add_option("--bug", arguments.bug, "With --bugs: this one alone; else: run with it");
+  app.add_flag("--mutations", arguments.mutations, "Print the first seed that detects each mutation");
+  app.add_option("--mutation", arguments.mutation, "Run with this mutation enabled");
   CLI11_PARSE(app, argc, argv);
-  if (arguments.bugs) return find_bugs(arguments);
-  if (!arguments.bug.empty()) {
-    const auto bug = queen::planted_bug_named(arguments.bug);
-    if (!bug || !kPlanted) {
-      std::fprintf(stderr, "sim: no planted bug named %s in this build\n", arguments.bug.c_str());
-      return 2;
-    }
-    choose_bug(bug);
+  if (!kHasMutations && (arguments.mutations || !arguments.mutation.empty())) {
+    std::fprintf(stderr, "sim: this build has no mutations; use scripts/test sim --mutations\n");
+    return 2;
   }
+  if (!arguments.mutation.empty() && !mutation_names().contains(arguments.mutation)) {
+    std::fprintf(stderr, "sim: there is no tests/mutations/%s.patch\n", arguments.mutation.c_str());
+    return 2;
+  }
+  if (arguments.mutations) return detect_mutations(arguments);
+  queen::active_mutation = arguments.mutation;
   return arguments.replay >= 0 ? replay(arguments) : run(arguments);
 }

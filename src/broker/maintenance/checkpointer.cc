@@ -1,6 +1,5 @@
 #include "broker/maintenance/checkpointer.h"
 
-#include "base/planted_bugs.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -101,7 +100,7 @@ void Checkpointer::done(const Running& running, const Status& status, std::int64
                               {"ms", (apply_.clock().mono_us() - started_us) / 1000}});
     return;
   }
-  if (!planted(PlantedBug::broker_drops_a_failed_cut)) {
+  {
     const auto store_lock = store_.write_lock();
     store_.requeue_delta(running.delta);
   }

@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "base/hash.h"
-#include "base/planted_bugs.h"
 #include "machine/apply/digesting_view.h"
 #include "machine/model/coalescing_view.h"
 #include "machine/model/effect_codec.h"
@@ -23,7 +22,7 @@ Error apply_error(EntryIndex index, std::string_view what) {
 
 Status check_against(const LogState& state, EntryIndex index, const Entry& entry) {
   if (Status status = validate_entry(entry); !status) return apply_error(index, status.error().what);
-  if (entry.now_us < state.last_now_us && !planted(PlantedBug::broker_log_time_goes_back))
+  if (entry.now_us < state.last_now_us)
     return apply_error(index, fmt::format("its timestamp {} is before the previous entry's {}", entry.now_us,
                                           state.last_now_us));
   if (entry.pid_base != state.next_pid)

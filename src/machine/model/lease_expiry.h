@@ -17,7 +17,6 @@
 
 #include <cstdint>
 
-#include "base/planted_bugs.h"
 #include "store/schema/rows.h"
 
 namespace queen::machine::detail {
@@ -25,7 +24,6 @@ namespace queen::machine::detail {
 // Returns whether the cursor has an unexpired lease. `now_us` must be the entry's timestamp, not the wall
 // clock, so that planning, apply and replay agree.
 inline bool lease_live(const store::CursorRow& cursor, std::int64_t now_us) {
-  if (planted(PlantedBug::machine_lease_ends_at_partial_ack) && cursor.batch_start) return false;
   return cursor.worker && cursor.lease_expires && *cursor.lease_expires > now_us;
 }
 

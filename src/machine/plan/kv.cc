@@ -4,7 +4,6 @@
 #include <map>
 #include <numeric>
 
-#include "base/planted_bugs.h"
 #include "machine/model/decimal.h"
 #include "machine/plan/cycle.h"
 
@@ -44,8 +43,7 @@ class KvEvaluator {
 
   KvOpOutcome evaluate(const KvOp& op) {
     Key& key = key_of(op);
-    const bool counts = planted(PlantedBug::machine_kv_expired_row_counts) && is_write(op.kind);
-    const bool live = key.row && (counts || key.row->live_at(cycle_.now));
+    const bool live = key.row && key.row->live_at(cycle_.now);
     KvOpOutcome out;
     if (live) out.row = found(op.key, *key.row);
     if (op.kind == KvKind::get) {
@@ -153,7 +151,7 @@ class KvEvaluator {
     if (!expect) return op.kind == KvKind::del && version == 0 ? "absent" : "";
     if (*expect == 0) return version == 0 ? "" : "exists";
     if (version == 0) return "absent";
-    return version == *expect || planted(PlantedBug::machine_kv_version_not_checked) ? "" : "version";
+    return version == *expect ? "" : "version";
   }
 
   // An existing row keeps its expiry. A missing or expired row starts from 0 with the operation's TTL.

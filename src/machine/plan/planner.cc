@@ -4,7 +4,6 @@
 #include <unordered_set>
 #include <utility>
 
-#include "base/planted_bugs.h"
 #include "machine/model/effect_codec.h"
 #include "machine/plan/cycle.h"
 #include "store/overlay.h"
@@ -350,7 +349,6 @@ struct Planner::State {
 
   // Returns the next entry's timestamp, which increases even if the wall clock goes back.
   std::int64_t next_now(const LogState& log, std::int64_t wall_us) const {
-    if (planted(PlantedBug::broker_log_time_goes_back)) return std::max(wall_us, last_now_us + 1);
     return std::max({wall_us, log.last_now_us + 1, log.max_created_at_us + 1, last_now_us + 1});
   }
 

@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <limits>
 
-#include "base/planted_bugs.h"
 #include "machine/model/effects.h"
 #include "machine/plan/cycle.h"
 
@@ -39,7 +38,6 @@ TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op)
   using Status = TimerOpOutcome::Status;
   TimerOpOutcome out{old ? Status::rescheduled : Status::scheduled, op.transaction_id, op.message_id,
                      row.deliver_at};
-  if (planted(PlantedBug::machine_timer_fires_early)) row.deliver_at -= row.deliver_at % kSecondUs;
   cycle.emit(TimerUpsert{command.tenant, op.queue, op.key, std::move(row)});
   return out;
 }
@@ -48,8 +46,7 @@ TimerOpOutcome cancel(Cycle& cycle, const Command& command, const TimerOp& op) {
   using Status = TimerOpOutcome::Status;
   const auto old = timer_row(cycle, command, op.queue, op.key);
   if (!old) return {Status::absent, op.transaction_id, {}, 0};
-  const bool kept = planted(PlantedBug::machine_cancelled_timer_fires) && old->due() <= cycle.now + kSecondUs;
-  if (!kept) cycle.emit(TimerDelete{command.tenant, op.queue, op.key});
+  cycle.emit(TimerDelete{command.tenant, op.queue, op.key});
   return {Status::cancelled, old->transaction_id, {}, 0};
 }
 
@@ -143,7 +140,6 @@ class TimerFirePlanner {
       return;
     }
     ++(item.status == PushItemOutcome::Status::queued ? out_.fired : out_.duplicates);
-    if (planted(PlantedBug::machine_timer_fires_again) && due.item > 0) return;
     remove(due);
   }
 

@@ -1,6 +1,5 @@
 // Plans an atomic transaction of acks, pushes, positions, KV operations and timers. Each part runs its usual
 // planning code in a TentativeCycle, which is discarded on the first failure.
-#include "base/planted_bugs.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/tentative_cycle.h"
 
@@ -105,7 +104,6 @@ TransactionOutcome plan_transaction(Cycle& cycle, const Command& command, const 
     StepResult rollback = (transaction.*step)();
     if (out.undecided) return out;
     if (!rollback) continue;
-    if (planted(PlantedBug::machine_transaction_half_done) && step == &Transaction::kv) tentative.commit();
     out.reason = std::move(rollback->reason);
     out.error = std::move(rollback->error);
     return out;

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/invariant.h"
-#include "base/planted_bugs.h"
 #include "qlog/format/paths.h"
 
 namespace queen::qlog::detail {
@@ -60,8 +59,7 @@ void Reclaimer::hide_obsolete() {
   const std::uint64_t durable = host_.checkpoints_durable();
   std::unordered_map<LogId, std::vector<std::uint32_t>> due;
   for (const auto& obsolete : obsolete_)
-    if (!obsolete.hidden &&
-        (obsolete.checkpoints_begun < durable || planted(PlantedBug::qlog_unlinks_too_early)))
+    if (!obsolete.hidden && obsolete.checkpoints_begun < durable)
       due[obsolete.log].push_back(obsolete.file.id);
   for (const auto& [id, files] : due) {
     if (const auto log = logs_.find(id)) {

@@ -6,7 +6,6 @@
 #include <span>
 #include <tuple>
 
-#include "base/planted_bugs.h"
 #include "qlog/format/paths.h"
 #include "qlog/recovery/boot_errors.h"
 
@@ -84,8 +83,7 @@ struct Readers {
 Result<bool> complete(const Collected& all, Parts parts, const Readers& readers) {
   if (auto done = check_parts(parts, readers.policy); !done) return std::move(done).error();
   const EntryPart* whole = whole_of(parts);
-  if (parts.size() < parts.front().copies)
-    return planted(PlantedBug::qlog_counts_partial_entry) && whole != nullptr;
+  if (parts.size() < parts.front().copies) return false;
   if (whole == nullptr) return true;  // already reported by check_parts()
   const auto entry = readers.read_entry(replay_of(*whole));
   if (!entry) return entry.error();

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "base/planted_bugs.h"
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
 #include "qlog/queue_logs_impl.h"
@@ -44,7 +43,6 @@ class Recovery {
         [this](const ReplayEntry& at) { return read_entry_record(*shared_, at); }, progress_, policy_);
     if (!merged) return std::move(merged).error();
 
-    if (planted(PlantedBug::qlog_reuses_last_index) && !merged->replay.empty()) merged->replay.pop_back();
     if (auto done = prepare_root(*directory); !done) return std::move(done).error();
     report(*images, *merged);
     if (auto done = repair_logs(std::move(*images), merged->truncate_from); !done)
@@ -117,8 +115,6 @@ class Recovery {
   void report(const std::vector<LogImage>& images, const Merged& merged) {
     RecoveryReport& report = recovered_.report;
     report.last_index = merged.truncate_from - 1;
-    if (planted(PlantedBug::qlog_reuses_last_index))
-      report.last_index = durable_.durable_index + merged.replay.size();
     report.entries_to_replay = merged.replay.size();
     report.entries_truncated = merged.entries_truncated;
     report.replayed_tails = merged.tails;
@@ -150,15 +146,8 @@ class Recovery {
     std::vector<LogId> ids;
     ids.reserve(images.size());
     for (const auto& image : images) ids.push_back(image.id);
-    std::vector<std::uint64_t> truncation_points(images.size(), truncate_from);
-    if (planted(PlantedBug::qlog_forgets_a_cut)) {
-      const auto one =
-          std::ranges::find_if(images, [&](const auto& image) { return image.highest_seq >= truncate_from; });
-      if (one != images.end())
-        truncation_points[static_cast<std::size_t>(one - images.begin())] = one->highest_seq + 1;
-    }
     in_parallel(images.size(), [&](std::size_t i) {
-      results[i] = repair_log(disk(), root(), std::move(images[i]), truncation_points[i]);
+      results[i] = repair_log(disk(), root(), std::move(images[i]), truncate_from);
     });
     for (std::size_t i = 0; i < results.size(); ++i) {
       if (!results[i]) return std::move(results[i]).error();

@@ -4,7 +4,6 @@
 #include <algorithm>
 
 #include "base/invariant.h"
-#include "base/planted_bugs.h"
 #include "qlog/queue_logs_impl.h"
 
 namespace queen::qlog::detail {
@@ -144,10 +143,9 @@ Status QueueLogsImpl::roll_full_logs(const EntryToWrite& first) {
     // Recovery must never truncate a sealed file, so first sync all earlier groups in all logs. The writer
     // does not wait for the syncer, which may run on this same thread.
     if (!synced) {
-      const bool this_one = planted(PlantedBug::qlog_rolls_unsynced);
-      if (auto done = sync_logs(this_one ? std::vector{batch.log} : all_logs()); !done) return done;
+      if (auto done = sync_logs(all_logs()); !done) return done;
     }
-    synced = !planted(PlantedBug::qlog_rolls_unsynced);
+    synced = true;
     if (auto done = batch.log->roll(first.index.value, first.now_us); !done) return done;
     mark_changed(batch.log->id());
   }
@@ -316,7 +314,6 @@ Status QueueLogsImpl::sync(const WrittenGroup& group) {
   std::vector<std::shared_ptr<Log>> logs;
   for (const LogId id : group.logs)
     if (auto log = find(id)) logs.push_back(std::move(log));
-  if (planted(PlantedBug::qlog_skips_a_sync) && logs.size() > 1) logs.pop_back();
   if (auto done = sync_logs(std::move(logs)); !done) return done;
   synced_index_.store(group.last_index, std::memory_order_release);
   reach_point(shared_->options.crash_points, CrashPoint::log_flushed);

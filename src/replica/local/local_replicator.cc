@@ -8,7 +8,6 @@
 #include <mutex>
 
 #include "base/invariant.h"
-#include "base/planted_bugs.h"
 
 namespace queen::replica {
 namespace {
@@ -192,13 +191,9 @@ class LocalReplicator final : public Replicator {
       if (stopped_) return;
       group = std::move(to_sync_.front());
       to_sync_.pop_front();
-      if (planted(PlantedBug::replica_syncs_newest_group) && !to_sync_.empty())
-        std::swap(group.written, to_sync_.back().written);
       wake_writer();
     }
-    if (!planted(PlantedBug::replica_commits_before_sync)) return make_durable(std::move(group));
-    commit(std::exchange(group.proposals, {}));
-    syncer_.post([this, late = std::move(group)]() mutable { make_durable(std::move(late)); });
+    make_durable(std::move(group));
   }
 
   void make_durable(Group group) {

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "base/invariant.h"
-#include "base/planted_bugs.h"
 
 namespace queen::sink {
 namespace {
@@ -86,7 +85,6 @@ Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char
   while (true) {
     if (lease_.lost()) co_return tl::unexpected(lost_lease());
     std::vector<machine::KvOp> ops{kv_put_required(key, value, std::nullopt, expect)};
-    if (planted(PlantedBug::sink_drops_fence)) ops.front() = kv_put(key, value, std::nullopt);
     const std::uint64_t rolled_back = lease_.batches_rolled_back();
     auto written = co_await lease_.write_fenced(std::move(ops));
     if (lease_.batches_rolled_back() > rolled_back)
@@ -224,12 +222,6 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
                       .records = manifest.records,
                       .bytes = manifest.bytes,
                       .lost = manifest.lost};
-  if (planted(PlantedBug::sink_commits_before_manifest)) {
-    finished_ = done;
-    const CommitAction early{.k = manifest.bounds.k, .t_end = manifest.bounds.t_end};
-    auto failed = co_await commit(early);
-    if (failed) co_return failed;
-  }
   auto stop = co_await put_until_done(key, std::move(body), "application/json");
   if (stop) co_return stop;
   finished_ = done;

@@ -4,8 +4,6 @@
 
 #include <algorithm>
 
-#include "base/planted_bugs.h"
-
 namespace queen::sink {
 namespace {
 
@@ -73,7 +71,6 @@ std::string Lease::row() const {
 }
 
 machine::KvOp Lease::refresh_op() const {
-  if (planted(PlantedBug::sink_drops_fence)) return kv_put(names_.key, row(), ttl_seconds_of(lease_ttl_us_));
   return kv_put_required(names_.key, row(), ttl_seconds_of(lease_ttl_us_), version_);
 }
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "base/invariant.h"
-#include "base/planted_bugs.h"
 #include "sink/window/window_close.h"
 
 namespace queen::sink {
@@ -47,8 +46,7 @@ void WindowEngine::State::restore(RestorePoint point) {
     committed_end = point.committed->t_end;
     t_prev = point.committed->t_end;
   }
-  const bool forgotten = planted(PlantedBug::sink_forgets_redo);
-  if (point.intent && point.intent->bounds.k == k + 1 && !forgotten) redo = std::move(point.intent);
+  if (point.intent && point.intent->bounds.k == k + 1) redo = std::move(point.intent);
   if (!point.committed && settings.start == StartFrom::earliest) t_prev = kNever;
   if (!point.committed && settings.start == StartFrom::latest)
     t_prev = redo && !point.start ? redo->bounds.t_start : point.start;
@@ -56,7 +54,6 @@ void WindowEngine::State::restore(RestorePoint point) {
 }
 
 std::int64_t WindowEngine::State::filter() const {
-  if (planted(PlantedBug::sink_ignores_filter)) return kNever;
   if (phase != EngineState::filling) return closing.t_end;
   const std::int64_t end = t_prev.value_or(kNever);
   return redo ? std::max(end, redo->bounds.t_start) : end;
@@ -127,8 +124,6 @@ void WindowEngine::State::try_close_redo() {
   const std::int64_t end = redo->bounds.t_end;
   if (saturating_sub(pass.last.safe_time, settings.guard_us) < end) return;
   if (table.queue_frontier(pass.last).value_or(kForever) < end) return;
-  if (planted(PlantedBug::sink_redo_takes_new_bounds))
-    redo->bounds.t_end = std::max(end, saturating_sub(pass.last.safe_time, settings.guard_us));
   plan = begin_closing(redo->bounds);
   phase = EngineState::upload;
 }
@@ -300,10 +295,8 @@ void WindowEngine::State::update_complete_through() {
   if (t_prev && *t_prev != kNever) complete_through = std::max(complete_through.value_or(*t_prev), *t_prev);
   const bool nothing_pending = phase == EngineState::filling && !redo && table.weight() == 0;
   if (!nothing_pending || pass.completed == 0 || !t_prev) return;
-  const bool unread = planted(PlantedBug::sink_understates_lag);
   const std::int64_t frontier = table.queue_frontier(pass.last).value_or(kForever);
-  const std::int64_t known =
-      std::min(saturating_sub(pass.last.safe_time, settings.guard_us), unread ? kForever : frontier);
+  const std::int64_t known = std::min(saturating_sub(pass.last.safe_time, settings.guard_us), frontier);
   if (known == kNever) return;
   complete_through = std::max(complete_through.value_or(known), known);
 }

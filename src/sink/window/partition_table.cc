@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/planted_bugs.h"
-
 namespace queen::sink::detail {
 namespace {
 
@@ -15,7 +13,7 @@ std::uint64_t after(std::int64_t last_offset) {
 }
 
 bool other_incarnation(const std::optional<Uuid>& known, const std::optional<Uuid>& named) {
-  return known && named && *known != *named && !planted(PlantedBug::sink_misses_new_incarnation);
+  return known && named && *known != *named;
 }
 
 // Returns true if the partition was deleted, and possibly recreated, since discovery reported it.
@@ -207,7 +205,6 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Time
 }
 
 void PartitionTable::record_loss(const Partition& partition, std::uint64_t from, std::uint64_t to) {
-  if (planted(PlantedBug::sink_hides_lost_range)) return;
   LostRange range{partition.name, from, to, partition.created_at, partition.last_write_at};
   if (partition.replaying) {
     unverified_lost_.push_back({std::move(range), from, partition.from_checkpoint});
@@ -252,8 +249,7 @@ std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& p
   std::int64_t smallest = kForever;
   for (auto at = open_.begin(); at != open_.end();) {
     const std::int64_t own = frontier(**at, pass);
-    const bool ignored = planted(PlantedBug::sink_ignores_slow_partition) && (*at)->in_flight;
-    if (!ignored) smallest = std::min(smallest, own);
+    smallest = std::min(smallest, own);
     const bool settled = (*at)->caught_up() && !(*at)->in_flight && own >= pass.safe_time;
     at = settled ? open_.erase(at) : std::next(at);
   }
@@ -330,8 +326,7 @@ WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
   for (auto at = buffered_.begin(); at != buffered_.end();) {
     Partition& partition = **at;
     auto& buffer = partition.buffer;
-    const std::int64_t above = bounds.t_end + (planted(PlantedBug::sink_takes_window_end) ? 1 : 0);
-    RecordList rest = buffer.split_off(buffer.lower_bound(above));
+    RecordList rest = buffer.split_off(buffer.lower_bound(bounds.t_end));
     plan.weight += buffer.weight(partition.name);
     plan.records += buffer.size();
     if (!buffer.empty()) plan.partitions.push_back({partition.name, std::move(buffer)});
@@ -407,8 +402,7 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) const 
     // Its position may be past a loss that take_window() has kept for a later window.
     if (partition.created_at >= t_end && partition.log_start > 0) continue;
     const auto own = partition.buffer.lower_bound(partition.incarnation_start);
-    const bool waiting =
-        own != partition.buffer.end() && !planted(PlantedBug::sink_checkpoint_skips_buffered);
+    const bool waiting = own != partition.buffer.end();
     const std::uint64_t offset = waiting ? (*own).offset : partition.next;
     checkpoint.positions.push_back({name, offset, partition.id});
   }

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "base/planted_bugs.h"
-
 namespace queen::sink::detail {
 namespace {
 
@@ -52,9 +50,7 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
   out.t_prev = input.t_prev;
   const auto smallest = table.min_timestamp();
   const std::int64_t frontier = input.frontier.value_or(kForever);
-  const bool above = planted(PlantedBug::sink_closes_above_safe_time) && frontier >= input.safe_time;
-  const std::int64_t known = above ? saturating_add(input.safe_time, settings.guard_us)
-                                   : std::min(saturating_sub(input.safe_time, settings.guard_us), frontier);
+  const std::int64_t known = std::min(saturating_sub(input.safe_time, settings.guard_us), frontier);
   while (true) {
     const auto boundary = boundary_of(settings.align, out.t_prev, smallest);
     const std::int64_t cap = std::min(known, boundary.value_or(kForever));

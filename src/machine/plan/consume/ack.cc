@@ -6,7 +6,6 @@
 #include <map>
 #include <set>
 
-#include "base/planted_bugs.h"
 #include "machine/model/lease_expiry.h"
 
 namespace queen::machine::detail {
@@ -82,9 +81,7 @@ std::vector<std::optional<std::int64_t>> resolve_ahead(const AckContext& context
   const store::CursorRow& cursor = target.cursor;
   const std::int64_t from = cursor.committed + 1;
   if (!leased) return resolve_between(context.cycle, target, from, target.partition.last_offset);
-  const bool back = planted(PlantedBug::machine_ack_moves_back) && cursor.batch_start;
-  if (!cursor.lease_conflated)
-    return resolve_between(context.cycle, target, back ? *cursor.batch_start : from, *cursor.batch_end);
+  if (!cursor.lease_conflated) return resolve_between(context.cycle, target, from, *cursor.batch_end);
   // A conflated lease delivered only its last message.
   std::vector<std::optional<std::int64_t>> offsets(target.items.size());
   for (std::size_t i = 0; i < offsets.size(); ++i)
@@ -197,8 +194,7 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
 void ack_target(const AckContext& context, AckTarget& target) {
   const bool live = lease_live(target.cursor, context.cycle.now);
   const bool fenced = !target.lease_id.empty();
-  const bool any = planted(PlantedBug::machine_ack_under_any_lease);
-  if (fenced && !(live && (any || *target.cursor.worker == target.lease_id))) {
+  if (fenced && !(live && *target.cursor.worker == target.lease_id)) {
     if (!accept_retried_ack(context, target)) context.fail(target.items, kBadLease);
     return;
   }

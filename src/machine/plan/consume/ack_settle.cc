@@ -1,7 +1,6 @@
 // Computes the cursor and dead letters that result from an ack. These functions write nothing.
 #include <algorithm>
 
-#include "base/planted_bugs.h"
 #include "machine/plan/consume/ack.h"
 #include "machine/plan/consume/pop.h"
 
@@ -18,7 +17,7 @@ bool keeps_dead_letters(const store::QueueRow& queue) {
 
 // Advances the cursor and moves the attempt marker to the first uncommitted message.
 void advance(store::CursorRow& row, std::int64_t to) {
-  if (to <= row.committed && !planted(PlantedBug::machine_ack_moves_back)) return;
+  if (to <= row.committed) return;
   row.total_consumed += static_cast<std::uint64_t>(to - row.committed);
   row.committed = to;
   if (row.attempt_offset) row.attempt_offset = to + 1;
@@ -63,8 +62,7 @@ struct BatchSettler {
       settled = message.offset - 1;
       if (message.status == AckStatus::retry) return settled;
       if (message.status == AckStatus::failed && !retries_exhausted) return settled;
-      if (is_nack(message) && !planted(PlantedBug::machine_drops_a_dead_letter))
-        add_dead_letter(out, message);
+      if (is_nack(message)) add_dead_letter(out, message);
       settled = message.offset;
     }
     return settled;
@@ -94,8 +92,7 @@ Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>
   const bool redeliver =
       head->status == AckStatus::retry || (head->status == AckStatus::failed && !settler.retries_exhausted);
   if (redeliver) {
-    const bool counted = !planted(PlantedBug::machine_retry_not_counted);
-    if (head->status == AckStatus::failed && counted) ++out.cursor.batch_retry_count;
+    if (head->status == AckStatus::failed) ++out.cursor.batch_retry_count;
     if (head->status == AckStatus::failed && target.queue.retry_delay > 0)
       out.cursor.retry_at = now_us + target.queue.retry_delay * kMsUs;
     release(out, first);

@@ -2,7 +2,6 @@
 // expired lease is replaced (see machine/model/lease_expiry.h).
 #include <algorithm>
 
-#include "base/planted_bugs.h"
 #include "machine/model/lease_expiry.h"
 #include "machine/plan/consume/appends.h"
 #include "machine/plan/consume/pop.h"
@@ -234,8 +233,7 @@ std::optional<std::int64_t> try_claim(PopContext& pop, Pid pid) {
   const std::int64_t quiet_at =
       candidate.partition.last_created_at + std::int64_t{std::max(queue.window_buffer, 0)} * kSecondUs;
   const bool in_window = queue.window_buffer > 0 && quiet_at > pop.cycle.now;
-  const bool taken = planted(PlantedBug::machine_lease_not_exclusive) && pop.target.pinned;
-  if (candidate.cursor && lease_live(*candidate.cursor, pop.cycle.now) && !taken)
+  if (candidate.cursor && lease_live(*candidate.cursor, pop.cycle.now))
     return blocked_until(pop, *candidate.cursor->lease_expires);
   if (candidate.cursor && candidate.cursor->retry_at > pop.cycle.now)
     return blocked_until(pop, *candidate.cursor->retry_at);
