@@ -6,7 +6,7 @@ queen_add_module(app
   settings.cc
   signals.cc)
 target_link_libraries(queen_app PUBLIC queen_api queen_crypto queen_config queen_ops queen_sink)
-target_compile_definitions(queen_app PUBLIC queen_api QUEEN_VERSION="${PROJECT_VERSION}")
+target_compile_definitions(queen_app PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 
 add_executable(queen main.cc)
 target_link_libraries(queen PRIVATE queen_app CLI11::CLI11)

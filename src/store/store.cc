@@ -210,7 +210,7 @@ Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_
   const auto store_lock = read_lock();
   VerifyProgress out;
   std::optional<Error> damage;
-  Bytes last;
+  Bytes last = from.after;
   state_->table(from.keyspace)
       .scan_rows({}, from.after, [&](BytesView key, const detail::Table::RowRef& row) {
         if (key == from.after) return true;
@@ -222,7 +222,8 @@ Result<VerifyProgress> Store::verify(const ScanPosition& from, std::size_t rows_
           damage = row_corruption(from.keyspace, key, "checksum does not match in memory");
         else if (key <= last)
           damage = row_corruption(from.keyspace, key, "keys are out of order in memory");
-        if (++out.rows == rows_max) last = Bytes(key);
+        ++out.rows;
+        last = key;
         return !damage;
       });
   if (damage) return std::move(*damage);

@@ -23,9 +23,8 @@ def copy_if_different(source, target):
 def main(output=None):
     with tempfile.TemporaryDirectory() as copy:
         shutil.copytree(HERE.parent.parent / "src", f"{copy}/src")
-        # Inside another repository, `git apply` would resolve the paths against that one.
-        subprocess.check_call(["git", "init", "--quiet", copy])
-        stale = [patch.name for patch in sorted(HERE.glob("*.patch")) if subprocess.call(["git", "apply", patch], cwd=copy)]
+        command = ["patch", "--strip=1", "--fuzz=0", "--forward", "--batch", "--silent", "--no-backup-if-mismatch", "--input"]
+        stale = [patch.name for patch in sorted(HERE.glob("*.patch")) if subprocess.call([*command, patch], cwd=copy)]
         if stale:
             sys.exit(f"update these patches in tests/mutations to match src/: {', '.join(stale)}")
         if output:

@@ -291,7 +291,7 @@ TEST(Positions, RejectsInvalidRequests) {
     EXPECT_EQ(parsed.error().code, code) << body;
   }
   std::string many = R"({"consumerGroup":"g","entries":[{"queue":"q"})";
-  for (std::size_t i = 1; i < kPositionsMax; ++i) many += R"(,{"queue":"q"})";
+  for (std::size_t i = 1; i < kPositionsMax; ++i) many += R"(,{"queue":")" + std::to_string(i) + R"("})";
   EXPECT_EQ(parse_positions(many + "]}")->entries->size(), kPositionsMax);
   EXPECT_EQ(parse_positions(many + R"(,{"queue":"q"}]})").error().code, "bad_request");
 }

@@ -170,7 +170,11 @@ class TimerOpReader {
   // The decompressed payloads of one request share a limit, which bounds decompression bombs.
   MaybeTimerError decompress() {
     auto plain = qlog::decompress_client_data(op_.payload, limits_.raw_bytes_max - raw_bytes_);
-    if (!plain && plain.error().code == Errc::full) return too_large();
+    if (!plain && plain.error().code == Errc::full) {
+      TimerError error = too_large();
+      error.detail += fmt::format(", and those of one request {} bytes together", limits_.raw_bytes_max);
+      return error;
+    }
     if (!plain) return bad_timer_op("payload is not zstd");
     raw_bytes_ += plain->size();
     op_.payload = *std::move(plain);

@@ -16,22 +16,41 @@ constexpr std::size_t kRunsMax = 1000;
 
 void LakePositions::begin_window(const sink::Manifest& manifest) {
   k_ = manifest.bounds.k;
-  for (const sink::LostRange& lost : manifest.lost) {
-    const auto found = partitions_.find(lost.partition);
-    // A partition may start at any offset, so losses before its first record are irrelevant.
-    if (found != partitions_.end()) found->second.lost.push_back(lost);
-  }
+  for (const sink::LostRange& lost : manifest.lost) lost_[lost.partition].push_back(lost);
 }
 
 void LakePositions::add_record(const lake::ReadRecord& record) {
   PartitionOffsets& seen = partitions_[record.partition];
-  if (!seen.runs.empty() && record.offset < seen.end() && record.ts > seen.ts_max) {
+  const std::vector<sink::LostRange> lost = take_lost(record);
+  // If its first records were lost, only the manifest shows that a partition is new.
+  const bool created_since = !lost.empty() && lost.front().ts_min > seen.ts_max;
+  if (!seen.runs.empty() && (created_since || (record.offset < seen.end() && record.ts > seen.ts_max))) {
     report_gaps(record.partition, seen);
     seen = PartitionOffsets{};
     seen.recreated = true;
     if (recreated_) recreated_(record.partition);
   }
+  // A partition may start at any offset, so losses before its first record are irrelevant, as are its
+  // predecessor's.
+  for (const sink::LostRange& range : lost)
+    if (!seen.runs.empty() || (range.from > record.offset && created_since)) seen.lost.push_back(range);
   add(record, seen);
+}
+
+// Returns the declared losses of the newest incarnation created by the time of `record`, and drops older
+// ones.
+std::vector<sink::LostRange> LakePositions::take_lost(const lake::ReadRecord& record) {
+  const auto found = lost_.find(record.partition);
+  if (found == lost_.end()) return {};
+  std::vector<sink::LostRange> taken;
+  for (const sink::LostRange& range : found->second) {
+    if (range.ts_min > record.ts) continue;
+    if (!taken.empty() && taken.front().ts_min < range.ts_min) taken.clear();
+    if (taken.empty() || taken.front().ts_min == range.ts_min) taken.push_back(range);
+  }
+  std::erase_if(found->second, [&](const sink::LostRange& range) { return range.ts_min <= record.ts; });
+  if (found->second.empty()) lost_.erase(found);
+  return taken;
 }
 
 void LakePositions::add(const lake::ReadRecord& record, PartitionOffsets& seen) {
@@ -62,7 +81,7 @@ void LakePositions::add(const lake::ReadRecord& record, PartitionOffsets& seen) 
   if (seen.runs.size() == 1) return;
   // A manifest may have declared the new gap as lost.
   if (highest && !joins_below) gap(record.partition, seen, at->second, offset - 1, record);
-  if (seen.runs.size() > 1) gapped_.push_back(record.partition);
+  if (seen.runs.size() > 1) gapped_.insert(record.partition);
   if (seen.runs.size() > kRunsMax) report_gaps(record.partition, seen);
 }
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,7 @@ class LakePositions {
   const std::map<std::string, PartitionOffsets>& partitions() const { return partitions_; }
 
  private:
+  std::vector<sink::LostRange> take_lost(const lake::ReadRecord& record);
   void report_gaps(const std::string& partition, PartitionOffsets& seen);
   void gap(const std::string& partition, PartitionOffsets& seen, std::uint64_t from, std::uint64_t to,
            const lake::ReadRecord& above);
@@ -54,7 +56,8 @@ class LakePositions {
   LostRangeCallback lost_range_;
   RecreatedCallback recreated_;
   std::map<std::string, PartitionOffsets> partitions_;
-  std::vector<std::string> gapped_;  // partitions of this window with more than one run
+  std::map<std::string, std::vector<sink::LostRange>> lost_;  // declared, and no record has followed
+  std::set<std::string> gapped_;  // partitions of this window with more than one run
   std::uint64_t k_ = 0;
 };
 

@@ -304,6 +304,19 @@ TEST(LakeVerify, HandlesRecreatedPartition) {
   EXPECT_EQ(reasons_with_log(lake, log), Reasons{"missing"});
 }
 
+TEST(LakeVerify, AttributesLossesToTheRightIncarnation) {
+  constexpr std::int64_t kRecreated = kHour + 3'600'000'001;
+  auto windows = sample_windows();
+  windows[2].records.insert(windows[2].records.begin(),
+                            {{"a", 5, "n5", kRecreated + 1, "2"}, {"a", 7, "n7", kRecreated + 2, "2"}});
+  windows[2].lost = {{"a", 3, 9, kHour}, {"a", 0, 4, kRecreated}};
+  SampleLake with_gap(windows);
+  EXPECT_EQ(reasons(with_gap), Reasons{"missing"});
+  windows[2].lost.push_back({"a", 6, 6, kRecreated});
+  SampleLake complete(windows);
+  EXPECT_EQ(reasons(complete), Reasons());
+}
+
 TEST(LakeVerify, HandlesPartitionRecreatedAfterLastWindow) {
   SampleLake lake;
   SampleLog log(lake);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "machine/model/effect_codec.h"
 #include "machine/model/effects.h"
 
 namespace queen::machine {
@@ -152,7 +153,8 @@ Status validate_entry(const Entry& entry) {
     if (Status status = check(entry); !status) return status;
   for (std::size_t i = 0; i < entry.effects.size(); ++i)
     if (!is_well_formed(entry.effects[i]))
-      return invalid_entry(fmt::format("effect {} of kind {} is malformed", i, entry.effects[i].index()));
+      return invalid_entry(
+          fmt::format("effect {} of kind {} is malformed", i, detail::kind_of(entry.effects[i])));
   return {};
 }
 

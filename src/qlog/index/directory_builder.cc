@@ -208,7 +208,7 @@ DirectoryBuilder::Plan DirectoryBuilder::plan(const SealedFiles& sealed,
 void DirectoryBuilder::drop_stale(Log& log) {
   const auto sealed = log.sealed_files();
   SealedDirectories stale;
-  for (const auto& directory : *log.directories()) {
+  for (const auto directories = log.directories(); const auto& directory : *directories) {
     const auto existing = std::ranges::count_if(directory->files(),
                                                 [&](std::uint32_t id) { return contains_file(*sealed, id); });
     if (2 * static_cast<std::size_t>(existing) < directory->files().size()) stale.push_back(directory);

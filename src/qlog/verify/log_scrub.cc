@@ -24,7 +24,8 @@ void LogScrubber::begin_round() {
   for (const LogId id : logs_.log_ids()) {
     const auto log = logs_.find(id);
     if (!log) continue;
-    for (const auto& file : *log->sealed_files()) round_.push_back({id, file});
+    const auto files = log->sealed_files();  // a concurrent roll replaces the list
+    for (const auto& file : *files) round_.push_back({id, file});
   }
   std::ranges::stable_sort(round_, {}, [](const Target& target) { return target.file.first_seq; });
 }

@@ -257,8 +257,9 @@ void Log::preallocate() {
   for (std::uint64_t due = zeros_due(); due > 0;) {
     const std::uint64_t size = std::min<std::uint64_t>(due, kZeros.size());
     if (!writing_->pwrite(disk_bytes_, {kZeros.data(), size})) {
-      // Preallocation is only an optimisation. Try to remove any partly written zeros and carry on.
-      ignore(writing_->truncate(disk_bytes_), "trailing zeros are harmless");
+      // Preallocation is optional. Zeros that cannot be removed now are counted, so that trim() removes them
+      // before the file is sealed.
+      if (!writing_->truncate(disk_bytes_)) disk_bytes_ += size;
       return;
     }
     disk_bytes_ += size;

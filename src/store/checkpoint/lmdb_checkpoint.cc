@@ -214,7 +214,7 @@ Status LmdbCheckpoint::load(Store& store) {
 
 // Each step uses a new transaction, because a long-lived reader would prevent page reuse.
 Result<VerifyProgress> LmdbCheckpoint::verify(const ScanPosition& from, std::size_t rows_max) {
-  const auto txn = begin(MDB_RDONLY);
+  auto txn = begin(MDB_RDONLY);
   if (!txn) return txn.error();
   VerifyProgress out;
   out.next = next_table(from.keyspace);
@@ -227,6 +227,7 @@ Result<VerifyProgress> LmdbCheckpoint::verify(const ScanPosition& from, std::siz
   }
   verified_ += out.rows;
   if (out.next) return out;
+  txn->reset();  // a transaction must not outlive its environment
   release_memory(std::exchange(verified_, 0));
   return out;
 }

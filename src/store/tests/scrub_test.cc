@@ -61,6 +61,15 @@ TEST_F(ScrubTest, CoversTheFileAndThenRamInStepsOfAnySize) {
   }
 }
 
+TEST_F(ScrubTest, FinishesAFileSoLargeThatItIsClosedAfterThePass) {
+  for (int i = 0; i < 10'000; ++i)
+    store_.put(Keyspace::kv, kv_key("tenant", "ns", std::to_string(i)), Bytes(4000, 'v'));
+  ASSERT_TRUE(file_->write(store_.take_delta()));
+  Scrub scrub(store_, *file_);
+  EXPECT_TRUE(pass(scrub, 1000));
+  EXPECT_TRUE(pass(scrub, 1000));
+}
+
 TEST_F(ScrubTest, ReportsCorruptValueInFile) {
   const Bytes key = queue_key("tenant", "queue-17");
   file_.reset();
