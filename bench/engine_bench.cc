@@ -206,7 +206,7 @@ std::uint64_t write_planned(disk::Disk& disk, const std::string& directory, std:
   machine::Planner planner(store);
   qlog::CompressorPool compressors;
   const broker::LogExists exists = [&](LogId log) { return logs->exists(log); };
-  const broker::Placing placing{logs->layout(), store, exists};
+  const broker::PlacementContext placing{logs->layout(), store, exists};
   Proposer proposer(*logs);
   std::mt19937_64 random(7);
   constexpr std::size_t kPushesPerEntry = 16;

@@ -1,8 +1,9 @@
-"""Checks docs/internals/guarantees.md and docs/internals/contract.md: every rule has a test, and each named test ran and passed.
+"""Checks the traceability tables in docs/internals: rule ids are unique, every rule has a test, and each named test ran and passed.
 
 The arguments are directories of JUnit reports, as scripts/test leaves them in build/test-results. A test that was
 skipped, disabled or not run counts as missing, unless it was skipped because it needs root or a setting of the machine."""
 
+import collections
 import dataclasses
 import pathlib
 import re
@@ -43,17 +44,17 @@ PAGES = [
     Page("contract.md", {
         "R-": 3, "P-": 14, "W-": 5, "S-": 8, "F-": 6, "C-": 4, "L-": 11, "A-": 16, "X-": 4, "T-": 7, "O-": 8, "G-": 6, "Q-": 4,
         "M-": 2, "D-": 4, "N-": 4, "push ": 16, "pop ": 9, "consume ": 10, "transaction ": 5, "ack-window ": 4, "semantics ": 13,
-        "watermark ": 3, "retention ": 2, "16.": 18, "KV-": 20, "kv ": 13, "LK-": 13, "locks ": 7, "TM-": 14, "TX-": 10, "timers ": 9, "ST-": 18, "streams ": 15, "EN-": 11, "CP-": 3,
-        "EP-": 16, "ephemeral ": 9, "CF-": 7, "WB-": 2, "DP-": 4, "AP-": 5, "DD-": 13, "state retention ": 2,
-        "figures ": 16,
-    }, ("HD-26", "HD-35", "HD-36", "HD-37", "HD-38", *HARDENED_SINK, *SINK)),
+        "watermark ": 3, "retention ": 2, "16.": 18, "KV-": 20, "kv ": 13, "LK-": 13, "locks ": 7, "TM-": 14, "TX-": 10, "timers ": 9, "STR-": 18, "streams ": 15, "ENC-": 11, "CMP-": 3,
+        "EP-": 16, "ephemeral ": 9, "CF-": 7, "WB-": 2, "DP-": 4, "AUTO-": 5, "DEDUP-": 13, "state retention ": 2,
+        "metrics ": 16,
+    }, ("HD-26", "HD-35", "HD-36", "HD-37", "HEALTH-1", *HARDENED_SINK, *SINK)),
 ]
 
 
 def read_page(page):
     """Returns (rows, rule ids, errors). `rows` maps each rule or call to (tests, reason), one of which is empty."""
     rows, rules, errors, heading = {}, set(), [], None
-    for line in (ROOT / "docs" / page.name).read_text().splitlines():
+    for line in (ROOT / "docs/internals" / page.name).read_text().splitlines():
         if not line.startswith("|"):
             heading = None
             continue
@@ -121,7 +122,18 @@ def check(page, results):
     return not errors
 
 
+def check_unique_ids():
+    """Checks that no id is on more than one page. read_page() reports duplicates within a page."""
+    counts = collections.Counter(rule for page in PAGES for rule in read_page(page)[1])
+    duplicates = sorted(rule for rule, count in counts.items() if count > 1)
+    for rule in duplicates:
+        print(f"{rule} is defined on more than one page")
+    return not duplicates
+
+
 def main():
+    if not check_unique_ids():
+        return 1
     results = read_results([pathlib.Path(argument) for argument in sys.argv[1:]])
     if not results:
         print("no results: run scripts/test unit histories crash e2e first")

@@ -33,7 +33,10 @@ def violations(source: pathlib.Path) -> list[str]:
             other = match.group(1)
             if other == module:
                 continue
-            if other not in LAYER:
+            if other == "support":
+                if "tests" not in path.relative_to(source).parts:
+                    found.append(f"{path}:{number}: only tests may include tests/support")
+            elif other not in LAYER:
                 found.append(f"{path}:{number}: {other} is not a known module; add it to LAYER")
             elif LAYER[other] > LAYER[module]:
                 found.append(f"{path}:{number}: {module} (layer {LAYER[module]}) includes {other} (layer {LAYER[other]}): only lower layers may be included")

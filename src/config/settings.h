@@ -1,5 +1,5 @@
-// Setting definitions. One table drives parsing, `queen --help`, the startup log and docs/reference/configuration.md.
-// An invalid value always causes a warning or an error.
+// Setting definitions. One table drives parsing, `queen --help`, the startup log and
+// docs/reference/configuration.md. An invalid value always causes a warning or an error.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,5 @@
-// The sink's settings as rows: the parser, `queen --help` and docs/reference/configuration.md come from this table.
+// The sink's settings as rows: the parser, `queen --help` and docs/reference/configuration.md come from this
+// table.
 #pragma once
 
 #include <cstdint>

@@ -97,7 +97,7 @@ def follow(shell: Shell, guide: str) -> int:
 
 
 def test_quickstart_examples(shell):
-    assert follow(shell, "quickstart.md") >= 10
+    assert follow(shell, "../getting-started.md") >= 10
 
 
 def test_streams_guide_examples(shell, make_broker):
