@@ -80,8 +80,11 @@ class RetentionScan : public ::testing::Test {
   }
   void push_numbered(int count) {
     std::vector<std::string> names;
-    for (int i = 0; i < count; ++i) names.push_back("p" + std::to_string(i));
-    push(names);
+    for (int i = 0; i < count; ++i) {
+      names.push_back("p" + std::to_string(i));
+      if (names.size() == 10'000 || i + 1 == count)
+        push(std::exchange(names, {}));  // the limit of one command
+    }
   }
   store::PartitionRow partition(std::uint64_t pid) {
     return *store::PartitionRow::decode(

@@ -43,6 +43,19 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
     append_ranges(manifest.lost, subtract(subtract(details->offsets, present), manifest.lost));
 }
 
+// The log only ever loses records of a closed window. So an object that lacks some of `plan` was written from
+// a later state of the data directory.
+const StoredObject* find_shorter_object(const WindowPlan& plan,
+                                        const std::map<std::string, StoredObject>& stored) {
+  OffsetRanges present;
+  for (const auto& [partition, object] : stored) append_ranges(present, object.offsets);
+  for (const OffsetRange& missing : subtract(offsets_of(plan), present)) {
+    const auto object = stored.find(stored.contains("") ? "" : missing.partition);
+    if (object != stored.end()) return &object->second;
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 void CommitSequence::restored(const Restored& restored) {
@@ -112,6 +125,16 @@ Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
+  // The first row goes last, because it marks the baseline as complete. The time keeps attempts apart.
+  const std::int64_t attempt = context_.sink.executor.clock().wall_us();
+  while (baseline.size() > kBaselinePageEntries) {
+    Baseline page;
+    while (page.size() < kBaselinePageEntries && baseline.size() > kBaselinePageEntries)
+      page.insert(baseline.extract(baseline.begin()));
+    const std::string key = fmt::format("{}{}:{}", baseline_pages_prefix(context_), attempt, baseline.size());
+    auto written = co_await fenced_put("kv baseline", key, encode_baseline(page), 0);
+    if (!written) co_return std::move(written.error());
+  }
   auto version = co_await fenced_put("kv baseline", baseline_key(context_.sink.unit.sink, context_.queue),
                                      encode_baseline(baseline), 0);
   if (!version) co_return std::move(version.error());
@@ -286,13 +309,19 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   if (intent.details) {
     spec.align = *parse_align(intent.details->align);
     redo_records_ = intent.details->records;
-    if (repeats_objects(action)) co_return std::nullopt;
   }
   auto stop = co_await keep_stored_objects(intent.bounds, spec.align, upload);
   // An intent of an earlier version does not say whether its keys have `hour=`.
   const Align other = spec.align == Align::day ? Align::hour : Align::day;
   if (!stop && !intent.details && upload.kept.empty())
     stop = co_await keep_stored_objects(intent.bounds, other, upload);
+  if (const StoredObject* object = intent.details ? find_shorter_object(*action.plan, upload.kept) : nullptr)
+    co_return bucket_ahead(spec.path, object->entry.key);
+  // A complete redo does not need the stored objects, and replaces any that are unreadable.
+  if (repeats_objects(action) && (!stop || stop->state == QueueState::failed)) {
+    upload.kept.clear();
+    co_return std::nullopt;
+  }
   if (!stop)
     context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
   co_return stop;

@@ -6,6 +6,8 @@
 #include <charconv>
 #include <utility>
 
+#include "base/hash.h"
+#include "base/text.h"
 #include "sink/commit/stored_window.h"
 #include "sink/commit/tombstones.h"
 
@@ -153,14 +155,6 @@ Task<std::optional<RunStop>> resolve_paths(QueueContext& context, Lease& lease, 
   co_return std::nullopt;
 }
 
-RunStop bucket_ahead(const LakePath& path, const std::string& key) {
-  return {QueueState::failed,
-          fmt::format("the bucket is ahead of the data directory: the bucket holds windows of this queue "
-                      "under the prefix {} that the data directory has no record of ({}). Nothing is "
-                      "written. Set another QUEEN_S3_PREFIX, or restore the data directory that wrote them",
-                      path.prefix, key)};
-}
-
 // The window number in the key of a data object; 0 for any other key.
 std::uint64_t window_number(std::string_view key) {
   key.remove_prefix(key.rfind('/') + 1);
@@ -292,7 +286,69 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   co_return std::nullopt;
 }
 
+// Adds the rows that did not fit in the first baseline document.
+Task<std::optional<RunStop>> load_baseline_pages(QueueContext& context, Lease& lease, Baseline& baseline) {
+  machine::KvOp op;
+  op.kind = machine::KvKind::get_prefix;
+  op.ns = kKvNamespace;
+  op.prefix = baseline_pages_prefix(context);
+  op.limit = 32;
+  while (true) {
+    if (auto stop = interrupted(context, lease)) co_return stop;
+    std::vector<machine::KvOp> ops{op};
+    const auto response = co_await context.sink.calls.kv(std::move(ops));
+    if (!response) co_return RunStop{QueueState::failed, format_error("kv baseline", response.error())};
+    if (response->ops.empty() || response->ops[0].rows.empty()) co_return std::nullopt;
+    for (const machine::KvFound& row : response->ops[0].rows) {
+      const auto page = parse_baseline(row.value);
+      if (!page) context.log.warn("baseline_unreadable", {{"error", page.error().what}});
+      baseline.merge(page.value_or(Baseline()));
+      op.after = row.key;
+    }
+  }
+}
+
+// A manifest that declares offsets lost which this log still holds, or has yet to assign, was written from a
+// later state of the data directory.
+Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& lease,
+                                                 const Manifest& manifest) {
+  std::map<std::pair<std::string, std::int64_t>, std::uint64_t> ends;  // by partition and creation time
+  for (const LostRange& range : manifest.lost) {
+    std::uint64_t& end = ends[{range.partition, range.ts_min}];
+    if (range.ts_min != 0) end = std::max(end, range.to + 1);
+  }
+  ChangedRequest request;
+  while (true) {
+    const auto page = co_await context.sink.calls.changed(context.queue, request);
+    if (!page) {
+      context.record_error("discovery_failed", format_error("discovery", page.error()));
+      if (auto stop = interrupted(context, lease)) co_return stop;
+      co_await context.interrupt.pause(kSecondUs);
+      continue;
+    }
+    for (const ChangedRow& row : page->partitions) {
+      const auto end = ends.find({row.name, row.created_at});
+      if (end != ends.end() && row.log_start < end->second)
+        co_return bucket_ahead(context.redo_path, manifest_key(context.redo_path, manifest.bounds.k));
+    }
+    if (!page->next) co_return std::nullopt;
+    request.after = *page->next;
+  }
+}
+
 }  // namespace
+
+std::string baseline_pages_prefix(const QueueContext& context) {
+  return fmt::format("baseline:{}:{}:", context.sink.unit.sink, hex_lower(xxh3_128(context.queue).view()));
+}
+
+RunStop bucket_ahead(const LakePath& path, const std::string& key) {
+  return {QueueState::failed,
+          fmt::format("the bucket is ahead of the data directory: the bucket holds windows of this queue "
+                      "under the prefix {} that the data directory has no record of ({}). Nothing is "
+                      "written. Set another QUEEN_S3_PREFIX, or restore the data directory that wrote them",
+                      path.prefix, key)};
+}
 
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease) {
   Restored out;
@@ -302,6 +358,8 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   load_coverage(context, *rows, out);
   auto stop = co_await resolve_start(context, lease, *rows, out);
   if (!stop) stop = co_await resolve_paths(context, lease, out.point);
+  if (!stop && out.baseline && out.baseline->size() >= kBaselinePageEntries)
+    stop = co_await load_baseline_pages(context, lease, *out.baseline);
   if (stop) co_return tl::unexpected(std::move(*stop));
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
   // A pending intent explains one more manifest, under its own prefix.
@@ -335,6 +393,10 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
         co_return tl::unexpected(bucket_ahead(context.redo_path, key));
       if (!manifest || !matches(*manifest, intent, context.sink.unit.sink, context.path))
         co_return std::optional<Manifest>();
+      if (!manifest->lost.empty()) {
+        auto ahead = co_await check_lost_are_gone(context, lease, *manifest);
+        if (ahead) co_return tl::unexpected(std::move(*ahead));
+      }
       co_return std::optional<Manifest>(std::move(*manifest));
     }
     auto stop = co_await wait_to_retry(context, lease, backoff, "get " + key, *object.error);

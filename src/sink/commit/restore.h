@@ -21,6 +21,13 @@ struct Restored {
   std::optional<Baseline> baseline;
 };
 
+// A baseline is stored in KV rows of this many partitions. All rows but the first are under this prefix.
+inline constexpr std::size_t kBaselinePageEntries = 256;
+std::string baseline_pages_prefix(const QueueContext& context);
+
+// The failure of a queue whose bucket holds `key`, which the data directory cannot have written.
+RunStop bucket_ahead(const LakePath& path, const std::string& key);
+
 // Loads the state, retrying transient errors. Returns `drained` if interrupted, `fenced` if the lease is
 // lost.
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease);

@@ -149,14 +149,9 @@ Result<std::int64_t> parse_start(std::string_view json) {
 }
 
 std::string encode_baseline(const Baseline& baseline) {
-  constexpr std::size_t kBaselineBytesMax = 60 << 10;
   std::string out = "{";
-  for (const auto& [partition, offset] : baseline) {
-    const std::string item =
-        fmt::format("{}{}: {}", out.size() == 1 ? "" : ", ", json_string(partition), offset);
-    if (out.size() + item.size() >= kBaselineBytesMax) break;
-    out += item;
-  }
+  for (const auto& [partition, offset] : baseline)
+    out += fmt::format("{}{}: {}", out.size() == 1 ? "" : ", ", json_string(partition), offset);
   return out + "}";
 }
 

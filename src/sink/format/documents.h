@@ -75,7 +75,7 @@ std::string encode_start(std::int64_t t_start);
 Result<std::int64_t> parse_start(std::string_view json);
 
 // For partitions that are older than the mirroring of their queue: the first offset that belongs in the lake.
-// encode_baseline() keeps as many as fit in 60 KiB. Errors: corrupt.
+// Errors: corrupt.
 using Baseline = std::map<std::string, std::uint64_t>;
 std::string encode_baseline(const Baseline& baseline);
 Result<Baseline> parse_baseline(std::string_view json);

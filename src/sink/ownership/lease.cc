@@ -97,6 +97,8 @@ Task<CallOutcome<LeasePollResult>> Lease::poll() {
   LeasePollResult out;
   if (found->ops.empty() || !found->ops[0].row) co_return out;
   const auto row = parse_lease_row(found->ops[0].row->value);
+  // A row that is not a lease and never expires would block the queue for good.
+  if (!row && !found->ops[0].row->expires_at) co_return out;
   out.holder = row ? row->instance : "unknown";
   out.row =
       row && row->instance == names_.instance ? LeasePollResult::Row::mine : LeasePollResult::Row::other;
@@ -123,9 +125,11 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
     co_return tl::unexpected(
         make_call_error(CallClass::body, 0, "the failed lease claim returned no holder"));
   const auto winner = parse_lease_row(result.row->value);
-  if (!winner) co_return ClaimResult{.taken = false, .holder = "unknown"};
-  if (winner->instance != names_.instance) co_return ClaimResult{.taken = false, .holder = winner->instance};
-  // An earlier incarnation of this instance holds the row. Bumping the version fences its next write.
+  if (!winner && result.row->expires_at) co_return ClaimResult{.taken = false, .holder = "unknown"};
+  if (winner && winner->instance != names_.instance)
+    co_return ClaimResult{.taken = false, .holder = winner->instance};
+  // An earlier incarnation of this instance holds the row, or nobody. Bumping the version fences its next
+  // write.
   const std::uint64_t version = result.row->version;
   co_return co_await take_over(version);
 }

@@ -72,7 +72,11 @@ Task<RunStop> QueueRun::run() {
   std::optional<RunStop> stop = co_await start();
   while (!stop) {
     if (lease_.lost()) co_return RunStop{QueueState::fenced, "the lease was lost"};
-    if (engine_->missing()) co_return RunStop{QueueState::missing, "the queue does not exist"};
+    if (engine_->missing()) {
+      // No later run can count these records again.
+      if (tombstones_.keys.empty()) context_.skipped_before = context_.row.records_skipped;
+      co_return RunStop{QueueState::missing, "the queue does not exist"};
+    }
     // The records of a deleted queue cannot be read again, so they are committed before a stop.
     if (context_.interrupt.any() && !engine_->draining() && !engine_->deleted()) begin_drain();
     if (engine_->draining() && engine_->committed_in_drain()) {
@@ -154,8 +158,9 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
     if (stop) co_return stop;
     loss_check_.set_mirrored_since(*chosen);
   }
-  if (engine_->records_skipped() <= context_.row.records_skipped) co_return std::nullopt;
-  context_.row.records_skipped = engine_->records_skipped();
+  const std::uint64_t skipped = context_.skipped_before + engine_->records_skipped();
+  if (skipped <= context_.row.records_skipped) co_return std::nullopt;
+  context_.row.records_skipped = skipped;
   context_.log.warn("records_skipped", {{"records", context_.row.records_skipped},
                                         {"reason", "older than the starting point; see QUEEN_S3_START"}});
   co_return std::nullopt;

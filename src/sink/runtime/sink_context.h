@@ -101,6 +101,7 @@ struct QueueContext {
   ClaimOrder::Ticket sink_ticket;       // held from the start of a claim until release
   bool absent = false;                  // the queue does not exist and counts towards no share
   std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
+  std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
   std::uint64_t lost_counted = 0;       // records counted as lost that no committed manifest names yet
 
   std::int64_t now_us() const { return sink.executor.clock().mono_us(); }

@@ -93,7 +93,6 @@ Task<void> SinkUnit::register_sink() {
     batch.push_back(kv_put(key, encode_start(sink_.executor.clock().wall_us()), std::nullopt));
     batch.back().kind = machine::KvKind::put_if_absent;
   }
-  if (!unit.all_queues) batch.push_back(kv_delete(mirror_all_key(unit.sink), std::nullopt));
   co_await write_until_done(std::move(batch));
 }
 

@@ -148,6 +148,8 @@ TEST(Lease, PollReportsTheHolderWithoutWriting) {
   EXPECT_EQ(other->row, LeasePollResult::Row::other);
   EXPECT_EQ(other->holder, "a");
   env.broker.force_put(kKey, "not a row");
+  EXPECT_EQ(env.wait(b.lease.poll())->row, LeasePollResult::Row::free) << "it would never expire";
+  env.broker.rows[kKey].expires_at = INT64_MAX;
   EXPECT_EQ(env.wait(b.lease.poll())->holder, "unknown");
   EXPECT_EQ(env.broker.kv_writes, writes);
 }

@@ -361,7 +361,7 @@ def test_cat_exits_with_status_1_before_printing_a_corrupt_object(shipped, damag
     assert "/w-0000000002-" in result.stderr and "sha256" in result.stderr
 
 
-@pytest.mark.parametrize("arguments,part", [(["--from", "yesterday"], "--from yesterday is no time"),
+@pytest.mark.parametrize("arguments,part", [(["--from", "yesterday"], "--from yesterday is not a timestamp"),
                                             (["--from", "2026-01-02T00:00:00Z", "--to", "2026-01-01T00:00:00Z"], "--from is not before --to")])
 def test_an_invalid_time_is_reported(shipped, arguments, part):
     result = ctl(shipped[2], "cat", QUEUE, *arguments)

@@ -339,3 +339,72 @@ def test_an_object_without_a_manifest_shows_that_the_bucket_is_ahead(make_sink, 
     shutil.move(work / "backup", broker.directory)
     assert "the bucket is ahead" in wait_row(broker.start(QUEEN_S3_ALIGN="hour"), state="failed")["lastError"]["message"]
     assert bucket.objects() == before
+
+
+@pytest.mark.parametrize("layout,crash_at", [("per-partition", "mid_upload"), ("merged", "mid_upload"), ("merged", "after_upload")])
+def test_a_backup_from_before_a_shortened_redo_writes_nothing(make_sink, bucket, work, layout, crash_at):
+    broker = make_sink(QUEEN_S3_LAYOUT=layout, RETENTION_INTERVAL="50")
+    push_without_sink(broker, 1)
+    push_without_sink(broker, 1)
+    assert broker.spawn(QUEEN_S3_CRASH_AT="after_intent").wait_exit() == -signal.SIGABRT
+    shutil.copytree(broker.directory, work / "backup", ignore=shutil.ignore_patterns("reserve.bin"))
+    broker.start(QUEEN_S3_EMBEDDED="false").pop("q", batch=1, autoAck="true")
+    configure(broker, "q", retentionEnabled=True, completedRetentionSeconds=1)
+    wait_until(lambda: log_start(broker, "q", "p 0") == 1)
+    assert broker.terminate() == 0
+    assert broker.spawn(QUEEN_S3_CRASH_AT=crash_at).wait_exit() == -signal.SIGABRT
+    before = bucket.objects()
+    shutil.rmtree(broker.directory)
+    shutil.move(work / "backup", broker.directory)
+    assert "the bucket is ahead" in wait_row(broker.start(), state="failed")["lastError"]["message"]
+    assert bucket.objects() == before
+
+
+def test_a_large_baseline_tells_skipped_from_lost_records(make_sink):
+    broker = make_sink(QUEEN_S3_START="latest")
+    items = [{"queue": "q", "partition": f"{n:0200}", "payload": 1} for n in range(600)]
+    broker.start(QUEEN_S3_EMBEDDED="false").push(items)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), recordsSkipped=600)
+    wait_until(lambda: sink_rows(broker, "s3:default:q:baseline"))
+    restart_without_sink(broker).push(items)
+    delete_queue(broker)
+    assert broker.terminate() == 0
+    assert wait_row(broker.start(), k=1)["recordsLost"] == 600
+
+
+def put_sink_rows(broker, keys) -> None:
+    assert broker.post("/api/v1/kv", {"operations": [{"op": "put", "ns": "queen-s3", "key": key, "value": 1, "forever": True} for key in keys]}).ok
+
+
+def test_a_permanent_row_in_place_of_the_lease_is_replaced(make_sink):
+    broker = make_sink()
+    put_sink_rows(broker.start(QUEEN_S3_EMBEDDED="false"), ["s3:default:q:lease"])
+    PushRecorder("q").push_generated(broker, 1)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), records=1)
+
+
+def test_a_deletion_is_recorded_after_retired_sinks_and_a_narrower_queue_list(make_sink):
+    broker = make_sink("*")
+    put_sink_rows(broker.start(QUEEN_S3_EMBEDDED="false"), [f"mirror:*:a{n}" for n in range(8)])
+    PushRecorder("q").push_generated(broker, 1, 1)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), records=1)
+    assert broker.terminate() == 0
+    wait_row(broker.start(QUEEN_S3_QUEUES="other"), "other", state="missing")
+    PushRecorder("q").push_generated(broker, 2, 1)
+    delete_queue(broker)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), recordsLost=2)
+
+
+def test_skipped_records_add_up_when_a_queue_is_recreated(make_sink):
+    broker = make_sink(QUEEN_S3_START="latest").start()
+    wait_row(broker, state="missing")
+    PushRecorder("q").push_generated(restart_without_sink(broker), 5, 1)
+    delete_queue(broker)
+    assert broker.terminate() == 0
+    wait_row(broker.start(), state="missing", recordsSkipped=5)
+    PushRecorder("q").push_generated(broker, 3, 1)
+    wait_row(broker, recordsSkipped=8)

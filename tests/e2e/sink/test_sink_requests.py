@@ -43,7 +43,8 @@ def assert_allowed_requests(requests) -> None:
             probe = "max-keys=1&" in query and query.endswith("prefix=queen/")
             search = re.search(r"prefix=queen/_queen/tenant=[^/]+/queue=[^/]+/checkpoint/(&|$)", query)
             ahead = re.search(r"prefix=queen/tenant=[^/]+/queue=[^/]+/&start-after=.*/w-\d{10}$", query)
-            assert probe or search or ahead, request.path
+            redo = re.search(r"prefix=queen/tenant=[^&]+/w-\d{10}-\d+-\d+$", query)
+            assert probe or search or ahead or redo, request.path
         elif request.method == "DELETE":
             assert re.fullmatch(r"uploadId=[^&]+", query) and DATA in path, request.path
         else:
