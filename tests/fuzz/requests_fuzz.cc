@@ -150,10 +150,8 @@ void send_request(FuzzedNode& node, RequestGenerator& generator, const api::Rout
   const auto response = node.call(route, std::move(request));
   if (!response) return;
   if (trace) fmt::print(stderr, "< {} {}\n", response->status, response->body);
-  // The analytics routes document 500 as their response to a query that does not parse.
-  const bool documented =
-      std::ranges::count(api::find_doc(route)->responses, 500, &api::ResponseDoc::status) > 0;
-  INVARIANT(response->status != 500 || documented, "{}: {}", route.pattern, response->body);
+  INVARIANT(response->status != 500, "{}: {}", route.pattern, response->body);
+  if (response->content_type == "application/x-queen-pop") return;  // binary frames
   INVARIANT(is_utf8(response->body), "{}: the response is not UTF-8", route.pattern);
   if (simdjson::dom::element body; parser.parse(response->body).get(body) == simdjson::SUCCESS)
     generator.learn(body);

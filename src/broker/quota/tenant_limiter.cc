@@ -6,7 +6,7 @@
 #include <unordered_map>
 
 #include "broker/quota/quota_usage.h"
-#include "broker/quota/rate_limiter.h"
+#include "broker/quota/token_bucket.h"
 
 namespace queen::broker {
 namespace {

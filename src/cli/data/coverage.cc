@@ -83,11 +83,11 @@ void Coverage::compare_row(const qlog::RecordLocation& place, const qlog::Record
   const auto bytes = input_.store.get(Keyspace::txns, store::txns_key(Pid{record.pid}, base));
   if (!bytes && (last < partition.rows_start || !input_.store_complete)) return;
   const auto name = fmt::format("the append row of partition {} at offset {}", record.pid, base);
-  if (!bytes) return add_finding("9", place, name + " is missing from the store");
+  if (!bytes) return add_finding("consistency", place, name + " is missing from the store");
   const auto row = store::AppendRowView::decode(*bytes);
   if (!row) return;
   if (row->end == last && row->created_at == record.created_at && row->hashes == record.hashes()) return;
-  add_finding("9", place, name + " differs from this record in end offset, timestamp or hashes");
+  add_finding("consistency", place, name + " differs from this record in end offset, timestamp or hashes");
 }
 
 void Coverage::finish() {

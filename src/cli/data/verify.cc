@@ -65,7 +65,7 @@ class DataVerification {
     if (report_.store.complete) {
       machine::check_state(store_, directory_ + "/store/data.mdb", findings_);
     } else if (report_.store.exists) {
-      note("9", directory_ + "/store/data.mdb",
+      note("consistency", directory_ + "/store/data.mdb",
            "rows are damaged or missing, so the tables were not compared with each other");
     }
     return std::move(report_);
@@ -136,7 +136,7 @@ class DataVerification {
       none.store_missing = true;
       return none;
     }
-    note("9.2", directory_ + "/store/data.mdb",
+    note("consistency", directory_ + "/store/data.mdb",
          "the checkpoint's log metadata is unreadable; the logs are checked without it");
     qlog::DurableState unknown;
     unknown.durable_index = kUnknownDurable;

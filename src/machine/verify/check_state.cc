@@ -62,7 +62,7 @@ class StateCheck {
 
   void report(BytesView key, std::string_view what) {
     Finding finding;
-    finding.rule = "9";
+    finding.rule = "consistency";
     finding.path = path_;
     finding.keyspace = std::string(name_of(keyspace_));
     finding.key = Bytes(key);

@@ -31,8 +31,6 @@ class Seek {
   void on_response(const FetchedEntry& entry);
   void give_up(std::string why);
   int probes() const { return probes_; }
-  // 2 × bits(n) + 8 for n retained records.
-  int probes_max() const { return probes_max_; }
 
  private:
   enum class State : std::uint8_t { probing, found, failed };

@@ -180,9 +180,6 @@ std::uint64_t WindowEngine::uncommitted_lost() const {
 std::uint64_t WindowEngine::buffered_weight() const {
   return state_->table.weight();
 }
-std::uint64_t WindowEngine::complete_passes() const {
-  return state_->pass.completed;
-}
 
 std::optional<std::int64_t> WindowEngine::complete_through() const {
   state_->update_complete_through();

@@ -180,7 +180,6 @@ class WindowEngine {
   EngineStatus status() const;
   std::uint64_t buffered_weight() const;  // O(1)
   std::optional<std::int64_t> complete_through() const;
-  std::uint64_t complete_passes() const;  // in this run
 
  private:
   struct State;

@@ -36,7 +36,7 @@ def settings_through(bucket, proxy, queue: str) -> dict[str, str]:
 
 
 def assert_allowed_requests(requests) -> None:
-    """Allows LIST only for the probe, checkpoint search and bucket-ahead check, and DELETE only to abort a multipart upload."""
+    """Allows LIST only for the probe, checkpoint search, bucket-ahead check and a redo, and DELETE only to abort a multipart upload."""
     for request in requests:
         path, _, query = request.path.partition("?")
         if request.method == "GET" and "list-type=2" in query:
@@ -53,13 +53,13 @@ def assert_allowed_requests(requests) -> None:
 
 @pytest.mark.long
 def test_lists_only_at_a_start_and_deletes_nothing(make_broker, bucket, proxy):
-    settings = {**settings_through(bucket, proxy, "judged"), "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
+    settings = {**settings_through(bucket, proxy, "checked"), "QUEEN_S3_MULTIPART_THRESHOLD_MB": "5", "QUEEN_S3_COMPRESSION": "none"}
     broker = make_broker(**settings).start()
-    place, pushed = LakeLocation("judged", align="none"), PushRecorder("judged")
+    place, pushed = LakeLocation("checked", align="none"), PushRecorder("checked")
     for _ in range(3):
-        before = broker.sink_row("judged")
+        before = broker.sink_row("checked")
         pushed.push_generated(broker, 6)
-        broker.wait_sink("judged", lambda row: row["k"] > (before["k"] if before else 0))
+        broker.wait_sink("checked", lambda row: row["k"] > (before["k"] if before else 0))
     retried = RetryingPusher(pushed)
     for point in ("after_intent", "mid_upload", "after_upload", "before_commit", "after_commit"):
         assert broker.terminate() == 0 if point == "after_intent" else broker.kill9() is None
@@ -73,7 +73,7 @@ def test_lists_only_at_a_start_and_deletes_nothing(make_broker, bucket, proxy):
     throttled = ErrorResponse("PUT", DATA, 2, 503, "SlowDown", retry_after=1)
     proxy.inject(rejected)
     pushed.push_generated(broker, 6, 1, 1024 * 1024)  # one push has one timestamp, so it falls in one window
-    broker.wait_sink("judged", lambda row: row["state"] == "failed")
+    broker.wait_sink("checked", lambda row: row["state"] == "failed")
     assert rejected.hits == 1
     broker.kill9()
     proxy.inject(throttled)

@@ -16,7 +16,7 @@ from qlog_file import (HEADER, UNUSED, Logs, append_record, end_of, flip, header
 from waiting import wait_until
 
 # One group, so that the data directories are made once.
-pytestmark = [pytest.mark.on_disk, pytest.mark.xdist_group("boot_refusals")]
+pytestmark = [pytest.mark.on_disk, pytest.mark.xdist_group("startup_errors")]
 
 Damage = Callable[[pathlib.Path], list[str]]
 QUEUES = ["orders", "rides", "meters"]

@@ -132,6 +132,7 @@ class FakeBroker final : public BrokerPort {
     out.key = key;
     out.value = row.value;
     out.version = row.version;
+    out.expires_at = row.expires_at;
     return out;
   }
 
