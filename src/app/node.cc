@@ -37,6 +37,7 @@ class Event {
 };
 
 constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the maximum request deadline
+constexpr std::int64_t kSinkRegistrationWaitUs = 5'000'000;
 
 }  // namespace
 
@@ -109,9 +110,13 @@ void Node::start_sink() {
     client.node_limiter = cap;
     return s3::make_s3_client(std::move(client), clock_, random_, log);
   };
+  const auto registered = std::make_shared<Event>();  // the sink may call back after the wait has ended
+  parts.on_registered = [registered] { registered->set(); };
   sink_ = sink::make_sink(*settings_.sink, std::move(parts), *sink_executor_, random_, log,
                           std::string(kVersion));
   sink_->start();
+  // The sink's rows must precede every client write in the log, or a crash could keep a queue and lose them.
+  if (settings_.sink->environment) registered->wait_for_us(kSinkRegistrationWaitUs);
 }
 
 // Runs on a dedicated thread because a trim takes time proportional to the heap size.

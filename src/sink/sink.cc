@@ -44,10 +44,13 @@ class Manager final : public SinkManager {
         shared_(executor, settings_.node),
         parts_(supervisor_parts(settings_, parts, shared_, executor, random, log_, std::move(version))),
         units_(executor) {
-    if (settings_.environment)
-      environment_ = std::make_unique<SinkSupervisor>(
-          parts_, UnitOwner{.tenant = std::string(kDefaultTenant), .source = "env", .cluster = ""},
-          *settings_.environment);
+    if (settings_.environment) {
+      UnitOwner owner{.tenant = std::string(kDefaultTenant),
+                      .source = "env",
+                      .cluster = "",
+                      .registration = {executor.clock().wall_us(), std::move(parts.on_registered)}};
+      environment_ = std::make_unique<SinkSupervisor>(parts_, std::move(owner), *settings_.environment);
+    }
     if (parts.control_plane != nullptr)
       tenants_ = std::make_unique<TenantSinks>(parts_, *parts.control_plane, parts.cipher);
   }

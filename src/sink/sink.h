@@ -35,6 +35,10 @@ struct SinkParts {
   // Tenant sink definitions and the cipher for their secrets. Without a control plane, no tenant sink runs.
   ControlPlanePort* control_plane = nullptr;
   const crypto::PayloadCipher* cipher = nullptr;
+  // Called on the executor when the environment's sink has stored its first start and the queues that it
+  // mirrors, or has failed to. It may be called again. A node that serves requests only after this call has
+  // no queue that the sink overlooks, even after a crash.
+  std::function<void()> on_registered;
 };
 
 // Thread-safe. All work runs on the executor, which must outlive the manager, as must the random source.
@@ -56,6 +60,7 @@ class SinkManager {
   virtual bool healthy() const = 0;
 };
 
+// With QUEEN_S3_START=new, the time of this call is the sink's first start unless one is stored already.
 std::unique_ptr<SinkManager> make_sink(SinkSettings settings, SinkParts parts, Executor& executor,
                                        Random& random, Logger log, std::string version);
 

@@ -110,7 +110,7 @@ Task<std::string> SinkSupervisor::run_once() {
   std::string why;
   try {
     instance_ = std::make_unique<Instance>(parts_, owner_, *settings_, board_, log_);
-    co_await instance_->unit.run();
+    co_await instance_->unit.run(owner_.registration);
     why = instance_->unit.failure();
   } catch (const std::exception& thrown) {
     why = thrown.what();

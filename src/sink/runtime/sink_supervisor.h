@@ -31,6 +31,7 @@ struct UnitOwner {
   std::string tenant;
   std::string source = "env";  // or `cp`
   std::string cluster;         // empty unless the source is `cp`
+  Registration registration;
 };
 
 // Call run() and stop() on the executor; the other methods are thread-safe. Must outlive run().

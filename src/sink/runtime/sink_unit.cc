@@ -35,8 +35,8 @@ SinkUnit::SinkUnit(SinkContext& sink)
   presence_.on_counted([this](std::size_t nodes) { sink_.nodes = nodes; });
 }
 
-Task<void> SinkUnit::run() {
-  co_await register_sink();
+Task<void> SinkUnit::run(Registration registration) {
+  co_await register_sink(registration);
   const bool reachable = co_await probe_bucket();
   if (!reachable) co_return;
   TaskGroup background(sink_.executor);
@@ -77,7 +77,7 @@ void SinkUnit::add_queue(const std::string& queue) {
 }
 
 // Runs before the probe, so that it covers queues created or deleted while the bucket is unreachable.
-Task<void> SinkUnit::register_sink() {
+Task<void> SinkUnit::register_sink(const Registration& registration) {
   constexpr std::size_t kRowsPerBatch = 64;
   const UnitSettings& unit = sink_.unit;
   std::vector<std::string> keys;
@@ -87,20 +87,22 @@ Task<void> SinkUnit::register_sink() {
   for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
   for (const std::string& key : keys) {
     if (batch.size() == kRowsPerBatch) {
-      co_await write_until_done(batch);
+      co_await write_until_done(batch, registration);
       batch.clear();
     }
-    batch.push_back(kv_put(key, encode_start(sink_.executor.clock().wall_us()), std::nullopt));
+    batch.push_back(kv_put(key, encode_start(registration.enabled_at_us), std::nullopt));
     batch.back().kind = machine::KvKind::put_if_absent;
   }
-  co_await write_until_done(std::move(batch));
+  co_await write_until_done(std::move(batch), registration);
+  if (registration.on_attempted) registration.on_attempted();
 }
 
-Task<void> SinkUnit::write_until_done(std::vector<machine::KvOp> batch) {
+Task<void> SinkUnit::write_until_done(std::vector<machine::KvOp> batch, const Registration& registration) {
   constexpr std::int64_t kRetryUs = 250'000;  // short, because no queue starts before this
   while (!interrupt_.stopping()) {
     const auto written = co_await sink_.calls.kv(batch);
     if (written) co_return;
+    if (registration.on_attempted) registration.on_attempted();
     if (const auto suppressed =
             sink_.limit.allow("register", sink_.executor.clock().mono_us(), kLogIntervalUs))
       sink_.log.warn("kv_failed",

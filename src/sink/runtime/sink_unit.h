@@ -16,13 +16,19 @@ namespace queen::sink {
 // The status text for a failed probe of the bucket.
 std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& error);
 
+// How a sink stores its first start and the queues that it mirrors.
+struct Registration {
+  std::int64_t enabled_at_us = 0;      // wall clock; stored as the first start if there is none
+  std::function<void()> on_attempted;  // optional; called after each failure and when all rows are stored
+};
+
 // Used on a single executor. Must outlive run().
 class SinkUnit {
  public:
   // `sink` and everything it refers to must outlive this object.
   explicit SinkUnit(SinkContext& sink);
   // Returns after stop() or an exception in a subtask, once all leases and the presence row are released.
-  Task<void> run();
+  Task<void> run(Registration registration);
   // Returns the reason for an unexpected exit, or an empty string.
   const std::string& failure() const { return failure_; }
   void stop();
@@ -30,8 +36,8 @@ class SinkUnit {
 
  private:
   Task<void> stop_on_exception(Task<void> part);
-  Task<void> register_sink();
-  Task<void> write_until_done(std::vector<machine::KvOp> batch);
+  Task<void> register_sink(const Registration& registration);
+  Task<void> write_until_done(std::vector<machine::KvOp> batch, const Registration& registration);
   Task<bool> probe_bucket();
   Task<void> watch_queues();
   Task<void> rebalance_loop();

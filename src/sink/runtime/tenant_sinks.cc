@@ -157,7 +157,10 @@ Task<void> TenantSinks::supervise(std::string tenant) {
 }
 
 std::unique_ptr<SinkSupervisor> TenantSinks::make_unit(const DesiredSink& desired) const {
-  UnitOwner owner{.tenant = desired.sink.tenant, .source = "cp", .cluster = desired.cluster};
+  UnitOwner owner{.tenant = desired.sink.tenant,
+                  .source = "cp",
+                  .cluster = desired.cluster,
+                  .registration = {.enabled_at_us = desired.sink.updated_at_us, .on_attempted = nullptr}};
   return std::make_unique<SinkSupervisor>(parts_, std::move(owner), settings_of(desired.sink));
 }
 

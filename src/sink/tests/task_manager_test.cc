@@ -81,6 +81,18 @@ TEST(SinkManager, StarPicksUpAQueueMadeLater) {
   EXPECT_TRUE(env.run_until([&] { return env.committed_k() == 1; }, 60 * kSecond));
 }
 
+TEST(SinkManager, FirstStartPrecedesEverythingThatHappensBeforeTheSinkRuns) {
+  TestEnv env;
+  UnitSettings unit = quick_unit();
+  unit.start = StartFrom::new_queues;
+  const std::int64_t made_at = env.clock.wall_us();
+  ManagerNode node(env, unit, "node-1@a");
+  env.clock.advance(kSecond);  // the sink's thread has not been scheduled yet
+  env.broker.fail_kv = 2;
+  ASSERT_TRUE(env.run_until([&] { return env.broker.live(first_start_key("default")).has_value(); }));
+  EXPECT_EQ(*parse_start(env.broker.live(first_start_key("default"))->value), made_at);
+}
+
 TEST(SinkManager, DrainTimeoutLeavesTheIntent) {
   TestEnv env;
   env.broker.push(kQueue, "p", "1");
