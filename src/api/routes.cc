@@ -104,6 +104,7 @@ constexpr std::array kRoutes = {
     Route{Method::get, "/api/v1/timers/:queue", Access::read_only, handle_timer_list},
     Route{Method::get, "/api/v1/timers/:queue/*timerKey", Access::read_only, handle_timer_peek},
     Route{Method::del, "/api/v1/timers/:queue/*timerKey", Access::read_write, handle_timer_cancel},
+    Route{Method::post, "/api/v1/system/kv", Access::admin, handle_system_kv},
     Route{Method::get, "/api/v1/system/kv-timers", Access::admin, handle_kv_timers},
     Route{Method::post, "/api/v1/system/kv-timers", Access::admin, handle_kv_timers_switch},
     Route{Method::get, "/api/v1/system/ephemeral", Access::admin, handle_get_ephemeral_switch},

@@ -30,7 +30,7 @@ void handle_path(const SharedContext& context, Inbound inbound, KvKind kind) {
     return inbound.reply->send(kv_error_response(*error));
   const auto text = read_kv_path({kind, request.params.at(0), request.params.at(1)}, request.body);
   if (!text) return inbound.reply->send(kv_error_response(text.error()));
-  auto accepted = accept_kv(context, inbound.tenant, *text);
+  auto accepted = accept_kv(context, inbound.tenant, *text, KvWriter::client);
   if (!accepted) return inbound.reply->send(kv_error_response(accepted.error()));
   auto echo = echo_of(accepted->command);
   submit_kv(context, std::move(inbound), *std::move(accepted),
@@ -39,12 +39,25 @@ void handle_path(const SharedContext& context, Inbound inbound, KvKind kind) {
             });
 }
 
+void handle_batch(const SharedContext& context, Inbound inbound, KvWriter writer) {
+  const auto text = read_kv_batch(inbound.request.body);
+  if (!text) return inbound.reply->send(kv_error_response(text.error()));
+  auto accepted = accept_kv(context, inbound.tenant, *text, writer);
+  if (!accepted) return inbound.reply->send(kv_error_response(accepted.error()));
+  if (accepted->command.ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
+  auto echo = echo_of(accepted->command);
+  submit_kv(context, std::move(inbound), *std::move(accepted),
+            [echo = std::move(echo)](const machine::KvOutcome& outcome) {
+              return json_response(200, render_kv(echo, outcome));
+            });
+}
+
 }  // namespace
 
 tl::expected<AcceptedKv, KvError> accept_kv(const SharedContext& context, const std::string& tenant,
-                                            const RawKvRequest& text) {
+                                            const RawKvRequest& text, KvWriter writer) {
   const ApiSettings& settings = context->settings;
-  const KvLimits limits{settings.kv_ops_max, settings.kv_keys_max, settings.kv_value_bytes_max, true};
+  const KvLimits limits{settings.kv_ops_max, settings.kv_keys_max, settings.kv_value_bytes_max, true, writer};
   if (auto error = check_kv_limits(text, limits)) return tl::unexpected(*std::move(error));
   const KvCost cost = kv_cost(text);
   auto charge = context->limiter.kv(tenant, cost.writes, cost.adds);
@@ -58,16 +71,11 @@ tl::expected<AcceptedKv, KvError> accept_kv(const SharedContext& context, const 
 }
 
 void handle_kv(const SharedContext& context, Inbound inbound) {
-  const auto text = read_kv_batch(inbound.request.body);
-  if (!text) return inbound.reply->send(kv_error_response(text.error()));
-  auto accepted = accept_kv(context, inbound.tenant, *text);
-  if (!accepted) return inbound.reply->send(kv_error_response(accepted.error()));
-  if (accepted->command.ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
-  auto echo = echo_of(accepted->command);
-  submit_kv(context, std::move(inbound), *std::move(accepted),
-            [echo = std::move(echo)](const machine::KvOutcome& outcome) {
-              return json_response(200, render_kv(echo, outcome));
-            });
+  handle_batch(context, std::move(inbound), KvWriter::client);
+}
+
+void handle_system_kv(const SharedContext& context, Inbound inbound) {
+  handle_batch(context, std::move(inbound), KvWriter::operator_route);
 }
 
 void handle_kv_get(const SharedContext& context, Inbound inbound) {

@@ -27,11 +27,15 @@ http::Response kv_error_response(const KvError& error);
 // Renders a broker error in the KV format if its code has a mapping, and in the standard format otherwise.
 http::Response kv_request_error_response(const broker::RequestError& error);
 
+// Only an operator may write to the namespace that holds the S3 sink's state.
+enum class KvWriter : bool { client, operator_route };
+
 // Per-request limits. Transactions have their own limits and do not allow getPrefix.
 struct KvLimits {
   std::uint32_t ops_max = 256, keys_max = 1024;
   std::int64_t value_bytes_max = 65'536;
   bool prefixes = true;  // getPrefix is allowed
+  KvWriter writer = KvWriter::client;
 };
 
 // The operation specified by the method and path of a single-key route.
@@ -83,9 +87,10 @@ struct AcceptedKv {
 // Checks the request limits, then the tenant's rate and quota, then each operation. Clients can observe this
 // order.
 tl::expected<AcceptedKv, KvError> accept_kv(const SharedContext& context, const std::string& tenant,
-                                            const RawKvRequest& text);
+                                            const RawKvRequest& text, KvWriter writer);
 
 void handle_kv(const SharedContext& context, Inbound inbound);
+void handle_system_kv(const SharedContext& context, Inbound inbound);
 void handle_kv_get(const SharedContext& context, Inbound inbound);
 void handle_kv_put(const SharedContext& context, Inbound inbound);
 void handle_kv_delete(const SharedContext& context, Inbound inbound);

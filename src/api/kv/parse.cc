@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "json/reader.h"
 #include "machine/model/decimal.h"
+#include "machine/model/sink_keys.h"
 #include "store/schema/keys.h"
 
 namespace queen::api {
@@ -99,7 +100,8 @@ MaybeKvError check_batch_limits(const std::vector<JsonValue>& elements, const Kv
 // Parses one operation. The order of the steps determines which error is reported.
 class KvOpReader {
  public:
-  KvOpReader(const JsonFields& fields, std::string_view tenant) : fields_(fields), tenant_(tenant) {}
+  KvOpReader(const JsonFields& fields, std::string_view tenant, KvWriter writer)
+      : fields_(fields), tenant_(tenant), writer_(writer) {}
 
   tl::expected<KvOp, KvError> run() {
     const auto kind = kind_of(fields_);
@@ -139,6 +141,10 @@ class KvOpReader {
   MaybeKvError check_namespace() {
     if (!is_kv_namespace(ns_))
       return kv_bad_request("kv_bad_namespace", "ns must match ^[a-z0-9][a-z0-9._-]{0,63}$");
+    const bool modifies = is_write(op_.kind) && op_.kind != KvKind::check;
+    if (modifies && ns_ == machine::kSinkNamespace && writer_ == KvWriter::client)
+      return KvError{403, "kv_forbidden", "kv_reserved_namespace",
+                     "ns queen-s3 holds the state of the S3 sink; only POST /api/v1/system/kv may change it"};
     op_.ns = std::move(ns_);
     return std::nullopt;
   }
@@ -267,6 +273,7 @@ class KvOpReader {
 
   const JsonFields& fields_;
   std::string_view tenant_;
+  KvWriter writer_;
   std::string ns_, key_;  // moved to op_ once validated
   KvOp op_;
 };
@@ -289,7 +296,7 @@ tl::expected<machine::KvCommand, KvError> read_ops(const std::vector<JsonValue>&
     if (!limits.prefixes && kind_of(*fields) == KvKind::get_prefix)
       return tl::unexpected(kv_bad_request("kv_get_prefix_not_allowed_in_transaction",
                                            "getPrefix is not allowed in a transaction"));
-    auto op = KvOpReader(*fields, tenant).run();
+    auto op = KvOpReader(*fields, tenant, limits.writer).run();
     if (!op) return tl::unexpected(std::move(op).error());
     if (is_write(op->kind) && !written.emplace(op->ns, op->key).second)
       return tl::unexpected(
@@ -355,7 +362,7 @@ MaybeKvError check_kv_limits(const RawKvRequest& text, const KvLimits& limits) {
 tl::expected<machine::KvCommand, KvError> parse_kv(const RawKvRequest& text, std::string_view tenant,
                                                    const KvLimits& limits) {
   if (!text.path) return read_ops(text.operations, tenant, limits);
-  auto op = KvOpReader(*JsonFields::of(text.operations.at(0)), tenant).run(*text.path);
+  auto op = KvOpReader(*JsonFields::of(text.operations.at(0)), tenant, limits.writer).run(*text.path);
   if (!op) return tl::unexpected(std::move(op).error());
   machine::KvCommand out;
   out.ops.push_back(*std::move(op));

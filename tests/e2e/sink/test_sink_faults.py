@@ -217,7 +217,7 @@ def test_a_commit_pointer_that_cannot_be_read_stops_the_queue(make_broker, bucke
     broker.start(QUEEN_S3_EMBEDDED="false")
     key = "s3:default:torn:committed"
     put = {"op": "put", "ns": "queen-s3", "key": key, "value": {"k": "one"}, "forever": True}
-    assert broker.post("/api/v1/kv", {"operations": [put]}).json()["results"][0]["applied"] is True
+    assert broker.post("/api/v1/system/kv", {"operations": [put]}).json()["results"][0]["applied"] is True
     assert broker.terminate() == 0
     before = bucket.objects()
     broker.start()

@@ -382,7 +382,40 @@ def test_a_large_baseline_tells_skipped_from_lost_records(make_sink):
 
 
 def put_sink_rows(broker, keys) -> None:
-    assert broker.post("/api/v1/kv", {"operations": [{"op": "put", "ns": "queen-s3", "key": key, "value": 1, "forever": True} for key in keys]}).ok
+    assert broker.post("/api/v1/system/kv", {"operations": [{"op": "put", "ns": "queen-s3", "key": key, "value": 1, "forever": True} for key in keys]}).ok
+
+
+def delete_sink_row(broker, key: str) -> None:
+    deleted = broker.post("/api/v1/system/kv", {"operations": [{"op": "delete", "ns": "queen-s3", "key": key}]})
+    assert deleted.json()["results"][0]["applied"] is True
+
+
+def test_a_client_can_neither_hide_nor_forge_a_loss(make_sink, bucket):
+    broker = make_sink("*").start()
+    PushRecorder("q").push_generated(restart_without_sink(broker), 2, 1)
+    delete_queue(broker)
+    [tombstone] = sink_rows(broker, "deleted:")
+    before = sink_rows(broker, "mirror:"), [tombstone]
+    forged = {"value": tombstone["value"], "forever": True}
+    for key in ("mirror:*:default", tombstone["key"], tombstone["key"] + "0", "s3:default:q:baseline", "s3:default:q:committed"):
+        path = broker.url(f"/api/v1/kv/queen-s3/{key}")
+        responses = [broker.session.delete(path), broker.session.put(path, json=forged)]
+        for op in ({"op": "delete"}, {"op": "put", **forged}, {"op": "putIfAbsent", **forged}, {"op": "incr", "delta": 1, "forever": True}):
+            operations = [{"ns": "queen-s3", "key": key, **op}]
+            responses += [broker.post("/api/v1/kv", {"operations": operations}), broker.post("/api/v1/transaction", {"kv": operations})]
+        assert {(response.status_code, response.json()["reason"]) for response in responses} == {(403, "kv_reserved_namespace")}
+    assert (sink_rows(broker, "mirror:"), sink_rows(broker, "deleted:")) == before
+    assert broker.terminate() == 0
+    wait_row(broker.start(), state="missing", recordsLost=2)
+    assert lost_ranges(bucket) == [("p 0", 0, 1)]
+
+
+def test_an_operator_retires_a_sink_by_deleting_its_mirror_row(make_sink):
+    broker = restart_without_sink(make_sink("*").start())
+    delete_sink_row(broker, "mirror:*:default")
+    PushRecorder("q").push_generated(broker, 1)
+    delete_queue(broker)
+    assert sink_rows(broker, "deleted:") == []
 
 
 def test_a_permanent_row_in_place_of_the_lease_is_replaced(make_sink):

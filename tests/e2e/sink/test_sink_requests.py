@@ -145,7 +145,7 @@ def test_a_lost_fence_reaches_the_sink_and_nothing_is_written(make_broker, bucke
     before = bucket.objects()
     other = {"instance": "node-9@elsewhere", "incarnation": "00000000000000aa", "sinceMs": 1}
     put = {"op": "put", "ns": "queen-s3", "key": "s3:default:fence:lease", "value": other, "ttlSeconds": 60}
-    assert broker.post("/api/v1/kv", {"operations": [put]}).json()["results"][0]["applied"] is True
+    assert broker.post("/api/v1/system/kv", {"operations": [put]}).json()["results"][0]["applied"] is True
     pushed.push_generated(broker, 3)
     row = broker.wait_sink("fence", lambda row: row["state"] == "fenced")
     assert "precondition" in row["lastError"]["message"] or "lease" in row["lastError"]["message"]
