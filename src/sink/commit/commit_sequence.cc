@@ -93,11 +93,12 @@ std::optional<RunStop> CommitSequence::check_redo_supported(const Intent& intent
 // Writes one row under the lease, retrying transient errors. Returns the row's new version.
 Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char* what, std::string key,
                                                                       std::string value,
-                                                                      std::uint64_t expect) {
+                                                                      std::optional<std::uint64_t> expect) {
   Backoff backoff;
   while (true) {
     if (lease_.lost()) co_return tl::unexpected(lost_lease());
-    std::vector<machine::KvOp> ops{kv_put_required(key, value, std::nullopt, expect)};
+    std::vector<machine::KvOp> ops{expect ? kv_put_required(key, value, std::nullopt, *expect)
+                                          : kv_put(key, value, std::nullopt)};
     const std::uint64_t rolled_back = lease_.batches_rolled_back();
     auto written = co_await lease_.write_fenced(std::move(ops));
     if (lease_.batches_rolled_back() > rolled_back)
@@ -121,6 +122,20 @@ Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
   auto version = co_await fenced_put("kv start", start_key(context_.sink.unit.sink, context_.queue),
                                      encode_start(t_start), 0);
   if (!version) co_return std::move(version.error());
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ranges) {
+  const OffsetRange& first = ranges.front();
+  const UnknownLoss loss{context_.queue, ranges.size(), first.partition, first.from, first.to};
+  const std::string key = unknown_loss_key(context_.sink.unit.sink, context_.queue);
+  context_.log.error(
+      "loss_unknown",
+      {{"ranges", loss.ranges}, {"partition", loss.partition}, {"from", loss.from}, {"to", loss.to}});
+  auto version = co_await fenced_put("kv unknown loss", key, encode(loss), std::nullopt);
+  if (!version) co_return std::move(version.error());
+  context_.sink.board.add_unknown_loss(key, loss);
+  ++context_.sink.unknown_losses_written;
   co_return std::nullopt;
 }
 

@@ -27,6 +27,8 @@ class CommitSequence {
 
   Task<std::optional<RunStop>> write_start(std::int64_t t_start);
   Task<std::optional<RunStop>> write_baseline(Baseline baseline);
+  // Logs and stores ranges that may be lost, replacing the queue's earlier report. `ranges` is not empty.
+  Task<std::optional<RunStop>> write_unknown_loss(OffsetRanges ranges);
   Task<std::optional<RunStop>> write_intent(IntentAction action);
   // Builds and uploads the window. Sets `adopted` if it found and used an earlier finished upload instead.
   Task<std::optional<RunStop>> upload(UploadAction action, bool& adopted);
@@ -64,7 +66,7 @@ class CommitSequence {
   Task<std::optional<RunStop>> prepare_redo(const UploadAction& action, Upload& upload);
   Task<std::optional<RunStop>> keep_stored_objects(WindowBounds bounds, Align align, Upload& upload);
   Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
-                                                        std::uint64_t expect);
+                                                        std::optional<std::uint64_t> expect);
   Task<void> delay_at_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);

@@ -100,31 +100,23 @@ Task<std::optional<RunStop>> LossCheck::search_with_retries(std::uint64_t k, std
   }
 }
 
-void LossCheck::warn_unknown(const OffsetRange& range) {
-  if (const auto suppressed = context_.sink.limit.allow("loss_unknown", context_.now_us(), kLogIntervalUs))
-    context_.log.warn("loss_unknown", {{"partition", range.partition},
-                                       {"from", range.from},
-                                       {"to", range.to},
-                                       {"suppressed", *suppressed}});
-}
-
-void LossCheck::settle(const Candidate& candidate, OffsetRanges& lost) {
+void LossCheck::settle(const Candidate& candidate, Losses& out) {
   OffsetRange range = candidate.range;
   if (!candidate.found && !candidate.after_checkpoint && range.ts_min < mirrored_since_) {
     if (const auto first = baseline_.find(range.partition); first != baseline_.end()) {
       range.from = std::max(range.from, first->second);
     } else if (candidate.mirrored_from > range.from) {
-      if (newest_k_ > 0) warn_unknown({range.partition, range.from, candidate.mirrored_from - 1});
+      if (newest_k_ > 0) out.unknown.push_back({range.partition, range.from, candidate.mirrored_from - 1});
       range.from = candidate.mirrored_from;
     }
   }
-  if (range.from <= range.to) lost.push_back(std::move(range));
+  if (range.from <= range.to) out.lost.push_back(std::move(range));
 }
 
-Task<tl::expected<OffsetRanges, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed) {
+Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<RemovedRange> removed) {
   Candidates open;
   for (const RemovedRange& one : removed) open.emplace(one.range.partition, Candidate{one});
-  OffsetRanges lost;
+  Losses out;
   std::string key = newest_key_;
   std::int64_t end = newest_end_;  // window k ends at or before it
   for (std::uint64_t k = newest_k_;; --k) {
@@ -132,7 +124,7 @@ Task<tl::expected<OffsetRanges, RunStop>> LossCheck::find_lost(std::vector<Remov
       const Candidate& one = entry.second;
       const bool searched =
           one.found || k <= (one.after_checkpoint ? checkpoint_k_ : 0) || one.range.ts_min >= end;
-      if (searched) settle(one, lost);
+      if (searched) settle(one, out);
       return searched;
     });
     if (open.empty() || k <= floor_k_) break;
@@ -146,12 +138,12 @@ Task<tl::expected<OffsetRanges, RunStop>> LossCheck::find_lost(std::vector<Remov
   }
   for (const auto& [partition, candidate] : open) {
     if (candidate.after_checkpoint || candidate.found) {
-      settle(candidate, lost);
+      settle(candidate, out);
     } else {
-      warn_unknown(candidate.range);
+      out.unknown.push_back(candidate.range);
     }
   }
-  co_return lost;
+  co_return out;
 }
 
 }  // namespace queen::sink

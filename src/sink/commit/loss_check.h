@@ -24,8 +24,12 @@ class LossCheck {
   std::int64_t mirrored_since() const { return mirrored_since_; }
   void set_mirrored_since(std::int64_t us) { mirrored_since_ = us; }
 
-  // Returns the lost parts of `removed`. Fails only if the lease is lost or the task is interrupted.
-  Task<tl::expected<OffsetRanges, RunStop>> find_lost(std::vector<RemovedRange> removed);
+  struct Losses {
+    OffsetRanges lost;
+    OffsetRanges unknown;  // may be in a window that was not searched, or older than the mirroring
+  };
+  // Classifies `removed`. Fails only if the lease is lost or the task is interrupted.
+  Task<tl::expected<Losses, RunStop>> find_lost(std::vector<RemovedRange> removed);
 
  private:
   struct Candidate : RemovedRange {
@@ -36,8 +40,7 @@ class LossCheck {
   static void apply(const OffsetRanges& committed, Candidates& open);
   Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);
   Task<std::optional<RunStop>> search_with_retries(std::uint64_t k, std::string key, Candidates& open);
-  void settle(const Candidate& candidate, OffsetRanges& lost);
-  void warn_unknown(const OffsetRange& range);
+  void settle(const Candidate& candidate, Losses& out);
 
   QueueContext& context_;
   Lease& lease_;

@@ -148,6 +148,22 @@ Result<std::int64_t> parse_start(std::string_view json) {
   return t_start;
 }
 
+std::string encode(const UnknownLoss& loss) {
+  return fmt::format(R"({{"queue": {}, "ranges": {}, "partition": {}, "from": {}, "to": {}}})",
+                     json_string(loss.queue), loss.ranges, json_string(loss.partition), loss.from, loss.to);
+}
+
+Result<UnknownLoss> parse_unknown_loss(std::string_view json) {
+  simdjson::dom::parser parser;
+  auto document = detail::parse_json(parser, json, "the unknown loss");
+  if (!document) return std::move(document).error();
+  detail::JsonFields fields("the unknown loss", *document);
+  UnknownLoss loss{fields.text("queue"), fields.count("ranges"), fields.text("partition"),
+                   fields.count("from"), fields.count("to")};
+  if (auto status = fields.status(); !status) return std::move(status).error();
+  return loss;
+}
+
 std::string encode_baseline(const Baseline& baseline) {
   std::string out = "{";
   for (const auto& [partition, offset] : baseline)

@@ -74,6 +74,18 @@ Result<Committed> parse_committed(std::string_view json);
 std::string encode_start(std::int64_t t_start);
 Result<std::int64_t> parse_start(std::string_view json);
 
+// Records that left the log and of which the sink cannot tell whether they are in the bucket.
+struct UnknownLoss {
+  std::string queue;
+  std::uint64_t ranges = 0;        // how many offset ranges were found together
+  std::string partition;           // of the first range
+  std::uint64_t from = 0, to = 0;  // inclusive
+  bool operator==(const UnknownLoss&) const = default;
+};
+std::string encode(const UnknownLoss& loss);
+// Errors: corrupt.
+Result<UnknownLoss> parse_unknown_loss(std::string_view json);
+
 // For partitions that are older than the mirroring of their queue: the first offset that belongs in the lake.
 // Errors: corrupt.
 using Baseline = std::map<std::string, std::uint64_t>;

@@ -173,6 +173,12 @@ std::string baseline_key(std::string_view sink, std::string_view queue) {
 std::string first_start_key(std::string_view sink) {
   return fmt::format("s3:{}:first-start", sink);
 }
+std::string unknown_loss_prefix(std::string_view sink) {
+  return fmt::format("loss-unknown:{}:", sink);
+}
+std::string unknown_loss_key(std::string_view sink, std::string_view queue) {
+  return machine::sink_key(unknown_loss_prefix(sink), queue, "");
+}
 // `node=` and not `node:`: `=` is always escaped in a queue name, so no queue's documents can begin like
 // this.
 std::string presence_prefix(std::string_view sink) {

@@ -76,6 +76,8 @@ std::string committed_key(std::string_view sink, std::string_view queue);
 std::string start_key(std::string_view sink, std::string_view queue);
 std::string baseline_key(std::string_view sink, std::string_view queue);
 std::string first_start_key(std::string_view sink);
+std::string unknown_loss_prefix(std::string_view sink);
+std::string unknown_loss_key(std::string_view sink, std::string_view queue);
 std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`
 std::string presence_key(std::string_view sink, std::string_view instance);
 

@@ -46,7 +46,7 @@ void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_u
     return row.lag_us ? std::optional(static_cast<double>(*row.lag_us) / 1e6) : std::nullopt;
   });
   out.family("queen_s3_healthy", Type::Gauge,
-             "0 if a queue has failed or lags beyond the limit, otherwise 1.");
+             "0 if a queue has failed, lags beyond the limit or has an unknown loss, otherwise 1.");
   gauge_of_queues(out, running, [](const QueueRow& row) {
     return row.healthy ? std::optional<std::uint64_t>(*row.healthy ? 1 : 0) : std::nullopt;
   });

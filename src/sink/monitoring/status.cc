@@ -33,12 +33,25 @@ std::string bucket_json(const UnitSettings& settings, const BucketState& bucket)
   return out.text("prefix", settings.prefix).str();
 }
 
-std::string health_json(const HealthStatus& health) {
+std::string unknown_losses_json(const UnknownLosses& losses) {
+  std::string list = "[";
+  for (const auto& [key, loss] : losses) {
+    JsonObject out;
+    out.text("key", key).text("queue", loss.queue).add("ranges", loss.ranges);
+    out.text("partition", loss.partition).add("from", loss.from).add("to", loss.to);
+    list += (list.size() > 1 ? "," : "") + out.str();
+  }
+  return list + "]";
+}
+
+std::string health_json(const HealthStatus& health, const UnknownLosses& losses) {
   JsonObject out;
   out.add("ok", health.ok);
   if (health.ok) return out.add("queues", health.queues).str();
   out.text("queue", health.queue).add("staleMs", health.stale_us / 1000);
-  return out.add("limitMs", health.limit_us / 1000).str();
+  out.add("limitMs", health.limit_us / 1000);
+  if (!losses.empty()) out.raw("lossUnknown", unknown_losses_json(losses));
+  return out.str();
 }
 
 std::string placement_json(const PlacementState& placement) {
@@ -107,6 +120,16 @@ void StatusBoard::set_placement(PlacementState placement) {
   placement_ = std::move(placement);
 }
 
+void StatusBoard::add_unknown_loss(const std::string& key, const UnknownLoss& loss) {
+  const std::lock_guard lock(mutex_);
+  unknown_losses_[key] = loss;
+}
+
+void StatusBoard::set_unknown_losses(UnknownLosses losses) {
+  const std::lock_guard lock(mutex_);
+  unknown_losses_ = std::move(losses);
+}
+
 void StatusBoard::health_begin(const std::string& queue, std::int64_t now_us) {
   const std::lock_guard lock(mutex_);
   health_.begin(queue, now_us);
@@ -124,8 +147,11 @@ void StatusBoard::health_forget(const std::string& queue) {
 
 StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   const std::lock_guard lock(mutex_);
-  Snapshot out{
-      .queues = queues_, .bucket = bucket_, .placement = placement_, .health = health_.status(now_us)};
+  Snapshot out{.queues = queues_,
+               .bucket = bucket_,
+               .placement = placement_,
+               .health = health_.status(now_us),
+               .unknown_losses = unknown_losses_};
   for (auto& [name, row] : out.queues) {
     const auto attempt = attempt_errors_.find(row.key_segment);
     if (attempt != attempt_errors_.end() &&
@@ -142,6 +168,14 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
     }
     // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
     if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
+  }
+  for (const auto& [key, loss] : unknown_losses_) {
+    if (out.health.ok) out.health.queue = loss.queue;
+    out.health.ok = false;
+    // A deleted queue has no row after a restart, but its health gauge must stay.
+    QueueRow deleted;
+    deleted.state = QueueState::missing;
+    out.queues.try_emplace(loss.queue, std::move(deleted)).first->second.healthy = false;
   }
   return out;
 }
@@ -163,7 +197,8 @@ std::string unit_json(const UnitState& unit, const UnitSettings* settings, const
     out.text("compression", lake::name_of(settings->kind.codec));
     out.text("layout", name_of(settings->layout)).text("align", name_of(settings->align));
   }
-  out.raw("health", health_json(now.health)).raw("placement", placement_json(now.placement));
+  out.raw("health", health_json(now.health, now.unknown_losses))
+      .raw("placement", placement_json(now.placement));
   JsonObject memory;
   memory.add("bufferedBytes", node.buffered_bytes).add("limitBytes", node.node.memory_bytes);
   out.raw("memory", memory.str());

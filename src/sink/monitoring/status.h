@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "sink/config/settings.h"
+#include "sink/format/documents.h"
 #include "sink/monitoring/health.h"
 
 namespace queen::sink {
@@ -65,6 +66,9 @@ struct PlacementState {
   std::optional<std::string> handing_off;
 };
 
+// The reports that no operator has deleted yet, by KV key.
+using UnknownLosses = std::map<std::string, UnknownLoss>;
+
 // Thread-safe.
 class StatusBoard {
  public:
@@ -75,6 +79,9 @@ class StatusBoard {
   // Publishes the result of an attempt while the client may still be retrying. `error` is empty on success.
   void record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us);
   void set_placement(PlacementState placement);
+  // The sink is unhealthy while it has an unknown loss.
+  void add_unknown_loss(const std::string& key, const UnknownLoss& loss);
+  void set_unknown_losses(UnknownLosses losses);
 
   void health_begin(const std::string& queue, std::int64_t now_us);
   void health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
@@ -86,6 +93,7 @@ class StatusBoard {
     BucketState bucket;
     PlacementState placement;
     HealthStatus health;
+    UnknownLosses unknown_losses;
   };
   Snapshot snapshot(std::int64_t now_us) const;
 
@@ -96,6 +104,7 @@ class StatusBoard {
   BucketState bucket_;
   PlacementState placement_;
   Health health_;
+  UnknownLosses unknown_losses_;
 };
 
 // The supervisor's view of one sink.

@@ -177,9 +177,14 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
 Task<std::optional<RunStop>> QueueRun::verify_lost() {
   std::vector<RemovedRange> removed = engine_->take_unverified_lost();
   if (removed.empty()) co_return std::nullopt;
-  auto lost = co_await loss_check_.find_lost(std::move(removed));
-  if (!lost) co_return std::move(lost.error());
-  engine_->add_lost(std::move(*lost));
+  auto losses = co_await loss_check_.find_lost(std::move(removed));
+  if (!losses) co_return std::move(losses.error());
+  // Stored before any later checkpoint, after which no run would find these ranges again.
+  if (!losses->unknown.empty()) {
+    auto stop = co_await sequence_.write_unknown_loss(std::move(losses->unknown));
+    if (stop) co_return stop;
+  }
+  engine_->add_lost(std::move(losses->lost));
   co_return std::nullopt;
 }
 

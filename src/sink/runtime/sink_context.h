@@ -62,6 +62,7 @@ struct SinkContext {
   std::size_t queues = 0;  // excludes queues known not to exist
   LogRateLimiter limit;
   std::size_t next_builder = 0;
+  std::uint64_t unknown_losses_written = 0;
   AsyncSemaphore windows{executor, kSinkWindowSlots};  // acquired before the node's slot
   // Used when the node has no free slot, so that a sink never waits for another tenant's bucket.
   AsyncSemaphore reserved_window{executor, 1};

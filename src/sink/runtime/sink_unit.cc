@@ -13,6 +13,7 @@ namespace {
 constexpr std::int64_t kProbeLogUs = 30 * kSecondUs;
 constexpr std::int64_t kListEveryAtLeastUs = kSecondUs;
 constexpr int kListEveryIntervals = 10;
+constexpr std::uint32_t kUnknownLossesShownMax = 100;
 
 }  // namespace
 
@@ -42,6 +43,7 @@ Task<void> SinkUnit::run(Registration registration) {
   TaskGroup background(sink_.executor);
   for (const std::string& queue : sink_.unit.queues) add_queue(queue);
   background.start(stop_on_exception(presence_.run(interrupt_)));
+  background.start(stop_on_exception(watch_unknown_losses()));
   background.start(stop_on_exception(rebalance_loop()));
   background.start(stop_on_exception(publish_placement()));
   if (sink_.unit.all_queues) background.start(stop_on_exception(watch_queues()));
@@ -155,6 +157,28 @@ Task<void> SinkUnit::watch_queues() {
                      {{"error", format_error("list queues", names.error())}, {"suppressed", *suppressed}});
     }
     co_await interrupt_.pause(every);
+  }
+}
+
+// Finds the reports of earlier runs and other nodes, and notices when an operator has deleted one.
+Task<void> SinkUnit::watch_unknown_losses() {
+  machine::KvOp list;
+  list.kind = machine::KvKind::get_prefix;
+  list.ns = kKvNamespace;
+  list.prefix = unknown_loss_prefix(sink_.unit.sink);
+  list.limit = kUnknownLossesShownMax;
+  while (!interrupt_.stopping()) {
+    const std::uint64_t written = sink_.unknown_losses_written;
+    std::vector<machine::KvOp> ops{list};
+    const auto response = co_await sink_.calls.kv(std::move(ops));
+    // A listing that began before a report was written may lack it.
+    if (response && !response->ops.empty() && written == sink_.unknown_losses_written) {
+      UnknownLosses losses;
+      for (const machine::KvFound& row : response->ops[0].rows)
+        losses[row.key] = parse_unknown_loss(row.value).value_or(UnknownLoss());
+      sink_.board.set_unknown_losses(std::move(losses));
+    }
+    co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
   }
 }
 

@@ -40,6 +40,7 @@ class SinkUnit {
   Task<void> write_until_done(std::vector<machine::KvOp> batch, const Registration& registration);
   Task<bool> probe_bucket();
   Task<void> watch_queues();
+  Task<void> watch_unknown_losses();
   Task<void> rebalance_loop();
   void rebalance();
   Task<void> publish_placement();

@@ -69,6 +69,13 @@ Checkpoint sample_checkpoint() {
       {{"car-1", 77, std::nullopt}, {"bike-7", 912, Uuid::parse("5f0b9f0e-3f1c-4f5e-9d0a-8a2f6f1d2c33")}}};
 }
 
+TEST(UnknownLossDocument, MatchesItsGoldenFile) {
+  const UnknownLoss loss{"rides", 2, "bike-7", 0, 131};
+  EXPECT_EQ(encode(loss), golden("unknown-loss-v1.json"));
+  EXPECT_EQ(*parse_unknown_loss(golden("unknown-loss-v1.json")), loss);
+  EXPECT_FALSE(parse_unknown_loss("{}"));
+}
+
 TEST(Documents, EncodeExactlyAsGolden) {
   EXPECT_EQ(encode(sample_lease()), golden("lease-v1.json"));
   EXPECT_EQ(encode(sample_intent()), golden("intent-v1.json"));

@@ -418,6 +418,34 @@ def test_an_operator_retires_a_sink_by_deleting_its_mirror_row(make_sink):
     assert sink_rows(broker, "deleted:") == []
 
 
+def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operator_clears_it(make_sink, bucket):
+    """The bucket has expired window 1, so the sink cannot tell which of the removed records it held."""
+    broker = make_sink(RETENTION_INTERVAL="50", QUEEN_S3_CHECKPOINT_EVERY="2")
+    pushed = push_without_sink(broker, 1)
+    wait_row(broker.start(), k=1)
+    pushed.push_generated(restart_without_sink(broker), 2, 1)
+    expire_all(broker, "p 0", 3)
+    configure(broker, "q", retentionEnabled=False)
+    pushed.push_generated(broker, 1, 1)
+    assert broker.terminate() == 0
+    bucket.client.delete_object(Bucket=bucket.name, Key=data_keys(bucket.keys())[0])
+    report = {"key": "loss-unknown:default:q", "queue": "q", "ranges": 1, "partition": "p 0", "from": 0, "to": 2}
+
+    def assert_reported():
+        status = sink_status(broker)
+        assert (status["ok"], status["health"]["ok"], status["health"].get("lossUnknown")) == (False, False, [report])
+        assert metric(broker, "queen_s3_healthy", queue="q") == 0
+
+    wait_row(broker.start(), k=2, records=1, recordsLost=0)
+    assert_reported()
+    wait_until(lambda: any("/checkpoint/" in key for key in bucket.keys()))
+    assert broker.terminate() == 0
+    wait_row(broker.start(), k=2, state="filling")
+    assert_reported()
+    delete_sink_row(broker, report["key"])
+    wait_until(lambda: sink_status(broker)["ok"])
+
+
 def test_a_permanent_row_in_place_of_the_lease_is_replaced(make_sink):
     broker = make_sink()
     put_sink_rows(broker.start(QUEEN_S3_EMBEDDED="false"), ["s3:default:q:lease"])
