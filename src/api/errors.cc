@@ -1,5 +1,6 @@
 #include "api/errors.h"
 
+#include <algorithm>
 #include <array>
 
 #include "base/text.h"
@@ -27,12 +28,11 @@ constexpr std::array kErrors = {
     ErrorRow{"raft_phase1_unsupported", 503, 1},
     ErrorRow{"storage_full", 507, 0},
 };
+static_assert(std::ranges::all_of(kErrors, [](const ErrorRow& row) {
+  return std::ranges::count(kErrors, row.code, &ErrorRow::code) == 1;
+}));
 
 }  // namespace
-
-std::span<const ErrorRow> error_table() {
-  return kErrors;
-}
 
 ErrorRow error_row(std::string_view code) {
   for (const ErrorRow& row : kErrors)

@@ -16,7 +16,6 @@ struct ErrorRow {
 };
 
 // A code that is not in the table is a permanent error with status 400.
-std::span<const ErrorRow> error_table();
 ErrorRow error_row(std::string_view code);
 
 // Returns `{"error":text,"code":code}` with the code's status and headers.

@@ -2,6 +2,7 @@
 
 #include <sys/random.h>
 
+#include <charconv>
 #include <cstdlib>
 #include <cstring>
 
@@ -83,6 +84,13 @@ Uuid make_uuid_v7(std::int64_t wall_us, Random& random) {
   out.bytes[6] = static_cast<std::uint8_t>((out.bytes[6] & 0x0F) | 0x70);
   out.bytes[8] = static_cast<std::uint8_t>((out.bytes[8] & 0x3F) | 0x80);
   return out;
+}
+
+std::optional<Pid> parse_pid(std::string_view text) {
+  Pid pid;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return pid;
 }
 
 }  // namespace queen

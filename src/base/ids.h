@@ -21,6 +21,9 @@ using EntryIndex = Id<struct EntryIndexTag>;  // position in the replicated log,
 using LogId = Id<struct LogIdTag>;            // queue log id; 0 = the system log
 using Pid = Id<struct PidTag>;                // partition id; never reused
 
+// Parses a decimal partition number. Returns nullopt for any other text, or on overflow.
+std::optional<Pid> parse_pid(std::string_view text);
+
 inline constexpr LogId kSystemLog{0};
 
 struct Uuid {

@@ -24,11 +24,6 @@ std::optional<Kind> kind_of_key(std::string_view key) {
 
 }  // namespace
 
-std::optional<Format> format_of_key(std::string_view key) {
-  const auto kind = kind_of_key(key);
-  return kind ? std::optional(kind->format) : std::nullopt;
-}
-
 Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object) {
   const auto kind = kind_of_key(key);
   if (!kind)

@@ -32,11 +32,9 @@ class RecordReader {
   virtual Result<std::optional<ReadRecord>> next() = 0;
 };
 
-// Returns the format for a key that ends in `.jsonl.zst`, `.jsonl.gz`, `.jsonl` or `.parquet`.
-std::optional<Format> format_of_key(std::string_view key);
-
-// The extension of `key` selects the format. `object` must outlive the reader. Errors: invalid (unknown
-// extension), corrupt (bad footer), unavailable (out of memory).
+// The extension of `key` (`.jsonl.zst`, `.jsonl.gz`, `.jsonl` or `.parquet`) selects the format. `object`
+// must outlive the reader. Errors: invalid (unknown extension), corrupt (bad footer), unavailable (out of
+// memory).
 Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object);
 
 }  // namespace queen::lake

@@ -9,6 +9,7 @@
 #include "api/common/queue_json.h"
 #include "api/queues/resources.h"
 #include "base/time_units.h"
+#include "broker/metrics/metrics.h"
 #include "json/writer.h"
 
 namespace queen::api {
@@ -115,10 +116,6 @@ void write_row(JsonWriter& out, const broker::MessageView& view) {
       .close('}');
 }
 
-std::int64_t floor_minute(std::int64_t us) {
-  return us - ((us % kMinuteUs) + kMinuteUs) % kMinuteUs;
-}
-
 }  // namespace
 
 broker::RequestResult<broker::MessageQuery> parse_browse(Query& query, std::int64_t now_us) {
@@ -133,7 +130,7 @@ broker::RequestResult<broker::MessageQuery> parse_browse(Query& query, std::int6
     if (!out.status) query.fail("status", "pending, processing, completed or dead_letter");
   }
   out.from_us = query.instant("from").value_or(now_us - kHourUs);
-  out.to_us = floor_minute(query.instant("to").value_or(now_us)) + kMinuteUs;
+  out.to_us = broker::minute_of(query.instant("to").value_or(now_us)) + kMinuteUs;
   out.limit = static_cast<std::uint64_t>(
       std::clamp<std::int64_t>(query.integer("limit").value_or(kBrowseLimitDefault), 1, kBrowseLimitMax));
   out.offset = static_cast<std::uint64_t>(std::max<std::int64_t>(query.integer("offset").value_or(0), 0));

@@ -1,7 +1,6 @@
 // Parses streams requests.
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <utility>
 
 #include "api/common/names.h"
@@ -61,7 +60,7 @@ class BodyReader {
     return std::nullopt;
   }
   Pid partition_number(const JsonValue& value, std::string_view name) {
-    const auto pid = parse_partition_number(string_of(value).value_or(""));
+    const auto pid = parse_pid(string_of(value).value_or(""));
     if (!pid) reject(fmt::format("{}: a partition id must be a string of decimal digits", name));
     return pid.value_or(Pid{});
   }
@@ -228,13 +227,6 @@ broker::RequestResult<StreamsCycleBody> parse_streams_cycle(std::string_view bod
   StreamsCycleBody out;
   if (auto error = CycleParser(tenant, out).run(*fields)) return tl::unexpected(*std::move(error));
   return out;
-}
-
-std::optional<Pid> parse_partition_number(std::string_view text) {
-  Pid pid;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
-  if (text.empty() || error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return pid;
 }
 
 broker::RequestResult<machine::StreamsClaimCommand> parse_streams_claim(std::string_view body) {

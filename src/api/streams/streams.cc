@@ -275,7 +275,7 @@ void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   job->parsed = *std::move(parsed);
   report_ignored(*context, inbound.request, inbound.reply, job->parsed.push.ignored);
-  if (const auto pid = parse_partition_number(job->parsed.partition))
+  if (const auto pid = parse_pid(job->parsed.partition))
     return submit_cycle(context, std::move(inbound.reply), job, *pid);
   // Resolving a partition UUID scans all partitions, so it runs on an admin thread.
   context->broker.admin().post([context, reply = std::move(inbound.reply), job]() mutable {

@@ -34,9 +34,6 @@ struct StreamsCycleBody {
 // The result holds views into `body`. Errors: bad_body, bad_request, name_too_long.
 broker::RequestResult<StreamsCycleBody> parse_streams_cycle(std::string_view body, std::string_view tenant);
 
-// Returns nullopt unless `text` is a decimal number.
-std::optional<Pid> parse_partition_number(std::string_view text);
-
 // The caller assigns the lease id. Errors: bad_body, bad_request, name_too_long.
 broker::RequestResult<machine::StreamsClaimCommand> parse_streams_claim(std::string_view body);
 

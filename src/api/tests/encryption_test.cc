@@ -106,12 +106,9 @@ TEST(PayloadEncryption, OnePayloadForItsQueue) {
   EncryptionHarness harness;
   harness.flag(true);
   const broker::PayloadEncryptor encryptor = harness.context->encryptor_for(kDefaultTenant);
-  const broker::PreparedPayload vault = encryptor.prepare_for("vault", "[1]");
-  EXPECT_TRUE(vault.encrypted);
-  EXPECT_EQ(harness.cipher->decrypt(vault.bytes), "[1]");
-  const broker::PreparedPayload open = encryptor.prepare_for("open", "[1]");
-  EXPECT_FALSE(open.encrypted);
-  EXPECT_EQ(open.bytes, "[1]");
+  EXPECT_TRUE(encryptor.should_encrypt("vault"));
+  EXPECT_EQ(harness.cipher->decrypt(encryptor.encrypt("[1]").value()), "[1]");
+  EXPECT_FALSE(encryptor.should_encrypt("open"));
 }
 
 }  // namespace

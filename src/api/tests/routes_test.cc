@@ -62,13 +62,6 @@ TEST(Errors, HaveTheStatusAndHeaderOfTheirRow) {
   }
 }
 
-TEST(Errors, ListEveryCodeOnce) {
-  std::vector<std::string_view> codes;
-  for (const ErrorRow& row : error_table()) codes.push_back(row.code);
-  std::sort(codes.begin(), codes.end());
-  EXPECT_EQ(std::adjacent_find(codes.begin(), codes.end()), codes.end());
-}
-
 TEST(NoSuchRoute, NamesThePathAsSent) {
   const auto response = no_such_route("/api/v1/\"x\xFF");
   EXPECT_EQ(response.status, 404);

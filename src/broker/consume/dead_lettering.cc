@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <vector>
 
@@ -30,13 +29,6 @@ Error dead_letters_too_large(const Budget& budget) {
   return Error{Errc::full, fmt::format("dead-letter payloads (at least {} bytes) exceed "
                                        "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); acknowledge fewer at a time",
                                        budget.payload_bytes, budget.payload_bytes_max)};
-}
-
-std::optional<Pid> parse_pid(const std::string& text) {
-  Pid pid;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
-  if (text.empty() || error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return pid;
 }
 
 bool may_dead_letter(const machine::AckItem& item, bool has_retries_left) {

@@ -16,10 +16,4 @@ std::optional<Bytes> PayloadEncryptor::encrypt(std::string_view payload) const {
   return std::nullopt;
 }
 
-PreparedPayload PayloadEncryptor::prepare_for(std::string_view queue, Bytes payload) const {
-  if (should_encrypt(queue))
-    if (auto envelope = encrypt(payload)) return {*std::move(envelope), true};
-  return {std::move(payload), false};
-}
-
 }  // namespace queen::broker

@@ -10,12 +10,6 @@
 
 namespace queen::broker {
 
-// A payload in the form in which it is stored.
-struct PreparedPayload {
-  Bytes bytes;
-  bool encrypted = false;  // `bytes` is an envelope
-};
-
 // Serves one request. It reads the queue's row, so the caller must not hold the store lock.
 class PayloadEncryptor {
  public:
@@ -30,8 +24,6 @@ class PayloadEncryptor {
   // Returns the envelope of a JSON text. If the cipher fails, logs it and returns nullopt; the caller leaves
   // the payload unencrypted and the planner rejects it, so plaintext is never stored silently.
   std::optional<Bytes> encrypt(std::string_view payload) const;
-  // Encrypts the payload if should_encrypt(queue).
-  PreparedPayload prepare_for(std::string_view queue, Bytes payload) const;
 
  private:
   const crypto::PayloadCipher* cipher_;

@@ -7,6 +7,7 @@
 
 #include "base/invariant.h"
 #include "broker/pipeline/placement.h"
+#include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
@@ -18,13 +19,6 @@ using store::Keyspace;
 
 constexpr std::uint32_t kFetchRecordsMax = 10'000;
 constexpr std::size_t kRowsPerLock = 1024;  // limits how long apply can be blocked
-
-template <class Row>
-Row decode(const Bytes& bytes) {
-  auto row = Row::decode(bytes);
-  INVARIANT(row.has_value(), "a row in RAM does not decode: {}", row.error().what);
-  return std::move(*row);
-}
 
 }  // namespace
 
@@ -72,7 +66,7 @@ Result<std::optional<Uuid>> Reads::id_of(Pid pid, std::uint64_t queue_id, std::u
   // A read error below log_start is harmless: the message has expired and may be being reclaimed.
   const auto store_lock = store_.read_lock();
   const auto row = store_.get(Keyspace::partitions, store::partition_key(pid));
-  if (row && decode<store::PartitionRow>(*row).log_start <= static_cast<std::int64_t>(offset))
+  if (row && decode_row<store::PartitionRow>(*row).log_start <= static_cast<std::int64_t>(offset))
     return batch.error();
   return std::optional<Uuid>();
 }
@@ -149,11 +143,11 @@ Reads::Span Reads::ack_span(const std::string& tenant, const store::PartitionRow
   constexpr std::int64_t kSearchMessages = 65'536;
   const auto bytes = store_.get(Keyspace::cursors, store::cursor_key(resolved.pid, group));
   if (!bytes) return {0, kSearchMessages};
-  const auto cursor = decode<store::CursorRow>(*bytes);
+  const auto cursor = decode_row<store::CursorRow>(*bytes);
   const auto queue = store_.get(Keyspace::queues, store::queue_key(tenant, partition.queue));
   // Add one, because an ack in flight may still use a retry.
   resolved.has_retries_left =
-      queue && std::int64_t{cursor.batch_retry_count} + 1 < decode<store::QueueRow>(*queue).retry_limit;
+      queue && std::int64_t{cursor.batch_retry_count} + 1 < decode_row<store::QueueRow>(*queue).retry_limit;
   Span span{cursor.committed + 1, 0};
   span.to = cursor.batch_end.value_or(span.from + kSearchMessages);
   if (cursor.lease_conflated && cursor.batch_end) span.from = *cursor.batch_end;
@@ -171,7 +165,7 @@ Result<std::optional<Reads::ResolvedAcks>> Reads::resolve_acks(const std::string
       const auto store_lock = store_.read_lock();
       const auto bytes = store_.get(Keyspace::partitions, store::partition_key(pid));
       if (!bytes) return std::optional<ResolvedAcks>();
-      const auto partition = decode<store::PartitionRow>(*bytes);
+      const auto partition = decode_row<store::PartitionRow>(*bytes);
       if (partition.tenant != tenant) return std::optional<ResolvedAcks>();
       out.queue_id = qlog::Layout::queue_id(tenant, partition.queue).value;
       const Span span = ack_span(tenant, partition, group, out);
@@ -204,7 +198,7 @@ std::optional<Reads::PartitionBounds> Reads::bounds_of(const std::string& tenant
   INVARIANT(pid.has_value(), "a pid row does not decode");
   const auto bytes = store_.get(Keyspace::partitions, store::partition_key(*pid));
   if (!bytes) return std::nullopt;
-  const auto row = decode<store::PartitionRow>(*bytes);
+  const auto row = decode_row<store::PartitionRow>(*bytes);
   return PartitionBounds{*pid, qlog::Layout::queue_id(tenant, queue).value,
                          static_cast<std::uint64_t>(row.log_start),
                          static_cast<std::uint64_t>(row.last_offset + 1), row.uuid};
@@ -327,7 +321,7 @@ ChangedEntryResponse Reads::changed_one(const std::string& tenant, const Changed
       after = pid->value;
       const auto bytes = store_.get(Keyspace::partitions, store::partition_key(*pid));
       if (!bytes) return true;
-      const auto row = decode<store::PartitionRow>(*bytes);
+      const auto row = decode_row<store::PartitionRow>(*bytes);
       if (entry.since_us && row.last_write_at < *entry.since_us) return true;
       out.partitions.push_back({row.partition, row.uuid, row.last_offset,
                                 static_cast<std::uint64_t>(row.log_start), row.last_write_at,

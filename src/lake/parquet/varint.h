@@ -4,13 +4,9 @@
 #include <cstdint>
 
 #include "base/bytes.h"
+#include "base/varint.h"
 
 namespace queen::lake {
-
-inline void append_varint(Bytes& to, std::uint64_t value) {
-  for (; value >= 0x80; value >>= 7) to.push_back(static_cast<char>(value | 0x80));
-  to.push_back(static_cast<char>(value));
-}
 
 // Maps 0, -1, 1, -2, ... to 0, 1, 2, 3, ...
 inline std::uint64_t zigzag(std::uint64_t two_complement) {

@@ -56,9 +56,12 @@ TEST(RecordReader, ReadsParquetOfTheFirstWriterGeneration) {
 }
 
 TEST(RecordReader, DetectsFormatFromExtension) {
-  for (const Kind& kind : kKinds) EXPECT_EQ(format_of_key(key_of(kind)), kind.format);
-  EXPECT_FALSE(format_of_key("queen/_queen/windows/0000000001.json"));
-  EXPECT_FALSE(format_of_key("parquet"));
+  for (const Kind& kind : kKinds) {
+    const auto opened = open_object(key_of(kind), "");
+    EXPECT_EQ(opened.has_value(), kind.format == Format::jsonl);  // an empty Parquet file has no footer
+  }
+  EXPECT_EQ(open_object("queen/_queen/windows/0000000001.json", "").error().code, Errc::invalid);
+  EXPECT_EQ(open_object("parquet", "").error().code, Errc::invalid);
   EXPECT_EQ(open_object("w.json", "").error().code, Errc::invalid);
 }
 

@@ -52,11 +52,6 @@ std::optional<Bytes> PayloadCompressor::compress(BytesView raw, int level) {
   return stored;
 }
 
-std::optional<Bytes> compress_payload(BytesView raw, int level) {
-  if (level == 0 || raw.size() < kCompressFromBytes) return std::nullopt;
-  return PayloadCompressor().compress(raw, level);
-}
-
 Result<std::uint64_t> raw_payload_bytes(const Record& record) {
   if (!record.compressed) return std::uint64_t{record.payload().size()};
   return content_size(record.payload());

@@ -87,17 +87,15 @@ void append_frame(Bytes& to, const MessageFrame& frame);
 // Errors: corrupt unless `payload` consists of exactly `count` valid frames.
 Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count);
 
-// Compresses `raw` into one zstd frame that records its content size. Returns nullopt if `raw` is smaller
-// than kCompressFromBytes, `level` is 0, or less than 10% would be saved.
-std::optional<Bytes> compress_payload(BytesView raw, int level);
-
-// Like compress_payload(), but reuses its zstd context between calls. Not thread-safe.
+// Reuses its zstd context between calls. Not thread-safe.
 class PayloadCompressor {
  public:
   PayloadCompressor();
   ~PayloadCompressor();
   PayloadCompressor(const PayloadCompressor&) = delete;
   PayloadCompressor& operator=(const PayloadCompressor&) = delete;
+  // Compresses `raw` into one zstd frame that records its content size. Returns nullopt if `raw` is smaller
+  // than kCompressFromBytes, `level` is 0, or less than 10% would be saved.
   std::optional<Bytes> compress(BytesView raw, int level);
 
  private:
@@ -107,7 +105,7 @@ class PayloadCompressor {
 // Returns the uncompressed size of the payload section without decompressing it. Errors: corrupt.
 Result<std::uint64_t> raw_payload_bytes(const Record& record);
 
-// Reverses compress_payload(). Errors: corrupt (invalid frame; content size missing or too large).
+// Reverses PayloadCompressor. Errors: corrupt (invalid frame; content size missing or too large).
 Result<Bytes> decompress_payload(BytesView stored);
 // Decompresses client-supplied data: one or more zstd frames, with or without a content size. Errors:
 // corrupt, full (the output would exceed `bytes_max`).

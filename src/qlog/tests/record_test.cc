@@ -234,10 +234,10 @@ std::string incompressible(std::size_t bytes) {
 }
 
 TEST(Compression, StartsAt512BytesAndOnlyWhenATenthIsSaved) {
-  EXPECT_FALSE(compress_payload(Bytes(511, 'a'), 1));
-  EXPECT_TRUE(compress_payload(Bytes(512, 'a'), 1));
-  EXPECT_FALSE(compress_payload(Bytes(512, 'a'), 0));
-  EXPECT_FALSE(compress_payload(incompressible(4096), 1));
+  EXPECT_FALSE(PayloadCompressor().compress(Bytes(511, 'a'), 1));
+  EXPECT_TRUE(PayloadCompressor().compress(Bytes(512, 'a'), 1));
+  EXPECT_FALSE(PayloadCompressor().compress(Bytes(512, 'a'), 0));
+  EXPECT_FALSE(PayloadCompressor().compress(incompressible(4096), 1));
 }
 
 TEST(Compression, RequiresTenPercentSaving) {
@@ -253,7 +253,7 @@ TEST(Compression, RequiresTenPercentSaving) {
 }
 
 TEST(Compression, DamagedFramesAreErrors) {
-  const Bytes stored = *compress_payload(Bytes(1000, 'a') + incompressible(100), 1);
+  const Bytes stored = *PayloadCompressor().compress(Bytes(1000, 'a') + incompressible(100), 1);
   EXPECT_FALSE(decompress_payload(stored + "x"));
   EXPECT_FALSE(decompress_payload(""));
   EXPECT_FALSE(decompress_payload("not zstd at all"));

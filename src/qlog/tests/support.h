@@ -109,7 +109,7 @@ class TestGroup {
       frame.payload = messages.texts[i];
       append_frame(frames, frame);
     }
-    auto packed = compress_payload(frames, 1);
+    auto packed = PayloadCompressor().compress(frames, 1);
     return {.log = messages.log,
             .pid = messages.pid,
             .base_offset = messages.base,

@@ -128,7 +128,7 @@ TEST(CheckContent, AcceptsValidRecords) {
   Bytes plain = Bytes(xxh3_128("a").view()) + frame_of("a", "1");
   EXPECT_TRUE(check_content(message_of(plain, 1, false)));
   const Bytes frame = frame_of("a", std::string(2000, 'x'));
-  Bytes packed = Bytes(xxh3_128("a").view()) + compress_payload(frame, 1).value();
+  Bytes packed = Bytes(xxh3_128("a").view()) + PayloadCompressor().compress(frame, 1).value();
   EXPECT_TRUE(check_content(message_of(packed, 1, true)));
 }
 

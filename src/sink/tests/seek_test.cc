@@ -46,8 +46,9 @@ TEST(Seek, IsExactOverAMillionRecordsInAtMost42Probes) {
   for (const std::int64_t t :
        {-5L, 0L, 1L, 10L, 1'666'660L, 3'333'320L, 3'333'330L, 3'333'331L, 9'999'999L}) {
     Seek seek("p", bounds_of(log), t);
-    EXPECT_EQ(run(seek, log), log.expected_offset(t)) << t;
-    EXPECT_LE(seek.probes(), 42) << t;
+    for (int probe = 0; probe < 42 && !seek.finished(); ++probe) seek.on_response(log.fetch(seek.request()));
+    ASSERT_TRUE(seek.finished()) << t;
+    EXPECT_EQ(seek.result(), log.expected_offset(t)) << t;
   }
 }
 
@@ -69,7 +70,6 @@ TEST(Seek, NeedsNoProbeForMinusInfinityOrAnEmptyPartition) {
   Seek empty("p", {5, 4}, 77);
   EXPECT_TRUE(empty.finished());
   EXPECT_EQ(empty.result(), 5U);
-  EXPECT_EQ(all.probes() + empty.probes(), 0);
 }
 
 TEST(Seek, FollowsRetentionThatMovesTheStartMeanwhile) {

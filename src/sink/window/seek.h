@@ -30,7 +30,6 @@ class Seek {
   FetchRequest request() const;
   void on_response(const FetchedEntry& entry);
   void give_up(std::string why);
-  int probes() const { return probes_; }
 
  private:
   enum class State : std::uint8_t { probing, found, failed };

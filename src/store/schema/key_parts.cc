@@ -47,12 +47,6 @@ std::uint64_t KeyReader::count() {
   return value;
 }
 
-std::size_t key_name_bytes(std::string_view name) {
-  std::size_t bytes = name.size() + 2;
-  for (const char c : name) bytes += c == '\0' ? 1 : 0;
-  return bytes;
-}
-
 std::string KeyReader::name() {
   std::string out;
   while (reader_.ok()) {
@@ -89,9 +83,6 @@ void KeyReader::skip_name() {
 
 Bytes meta_membership(std::uint64_t node_id) {
   return numbered(kMetaMembershipPrefix, node_id);
-}
-Bytes meta_apply_skipped(EntryIndex index) {
-  return numbered(kMetaApplySkippedPrefix, index.value);
 }
 Bytes meta_qlog_tail(LogId log) {
   return numbered(kMetaQlogTailPrefix, log.value);

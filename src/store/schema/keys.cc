@@ -262,9 +262,6 @@ std::optional<KvKey> parse_kv_key(BytesView bytes) {
 Bytes kv_expiry_key(std::int64_t expires_at, std::uint64_t version) {
   return key().i64(expires_at).u64(version).bytes();
 }
-Bytes kv_expiry_bound(std::int64_t expires_at) {
-  return key().i64(expires_at).bytes();
-}
 std::optional<KvExpiryKey> parse_kv_expiry_key(BytesView bytes) {
   KeyReader reader(bytes);
   KvExpiryKey out;
@@ -325,9 +322,6 @@ std::optional<RequestExpiryKey> parse_request_expiry_key(BytesView bytes) {
 
 Bytes counter_key(CounterScope scope, BytesView id, Counter counter) {
   return key().u8(static_cast<std::uint8_t>(scope)).raw(id).u16(static_cast<std::uint16_t>(counter)).bytes();
-}
-Bytes counters_prefix(CounterScope scope, BytesView id) {
-  return key().u8(static_cast<std::uint8_t>(scope)).raw(id).bytes();
 }
 Bytes counter_id(Pid pid) {
   return partition_key(pid);

@@ -25,8 +25,6 @@ void append_key_name(Bytes& key, std::string_view name);
 void append_key_i64(Bytes& key, std::int64_t value);
 // Appends an order-preserving varint: a length byte, then the significant bytes in big-endian order.
 void append_key_count(Bytes& key, std::uint64_t value);
-// Returns the encoded size of `name`.
-std::size_t key_name_bytes(std::string_view name);
 
 // Reads key components in order. As with ByteReader, check done() once at the end.
 class KeyReader {
@@ -59,7 +57,6 @@ inline constexpr std::string_view kMetaClusterVersion = "cluster_version";
 inline constexpr std::string_view kMetaMembership = "membership";
 inline constexpr std::string_view kMetaMembershipPrefix = "membership:";
 inline constexpr std::string_view kMetaDigestChain = "digest_chain";
-inline constexpr std::string_view kMetaApplySkippedPrefix = "apply_skipped/";
 inline constexpr std::string_view kMetaDurableIndex = "durable_index";
 inline constexpr std::string_view kMetaQlogDurableIndex = "qlog_durable_index";
 inline constexpr std::string_view kMetaQlogTailPrefix = "qlog_tail/";
@@ -69,7 +66,6 @@ inline constexpr std::string_view kMetaRowsPrefix = "rows/";          // in the 
 inline constexpr std::string_view kMetaStoreFormat = "store_format";  // in the LMDB file only
 
 Bytes meta_membership(std::uint64_t node_id);
-Bytes meta_apply_skipped(EntryIndex index);
 Bytes meta_qlog_tail(LogId log);
 Bytes meta_qlog_files(LogId log);
 Bytes meta_rows(Keyspace keyspace);
@@ -185,8 +181,6 @@ struct KvKey {
 std::optional<KvKey> parse_kv_key(BytesView key);
 
 Bytes kv_expiry_key(std::int64_t expires_at, std::uint64_t version);
-// Returns an exclusive upper bound for the keys that expire before `expires_at`.
-Bytes kv_expiry_bound(std::int64_t expires_at);
 struct KvExpiryKey {
   std::int64_t expires_at = 0;
   std::uint64_t version = 0;
@@ -233,8 +227,6 @@ enum class Counter : std::uint16_t {
 };
 // `id` comes from one of the counter_id builders of the same scope.
 Bytes counter_key(CounterScope scope, BytesView id, Counter counter);
-// Covers all counters of one partition, queue, tenant or group.
-Bytes counters_prefix(CounterScope scope, BytesView id);
 Bytes counter_id(Pid pid);                                                                  // partition
 Bytes counter_id(std::string_view tenant, std::string_view queue);                          // queue
 Bytes counter_id(std::string_view tenant);                                                  // tenant

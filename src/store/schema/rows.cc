@@ -344,9 +344,6 @@ Result<std::uint64_t> decode_meta_u64(BytesView bytes) {
 Bytes encode_meta_i64(std::int64_t value) {
   return encode_meta_u64(static_cast<std::uint64_t>(value));
 }
-Result<std::int64_t> decode_meta_i64(BytesView bytes) {
-  return decode_bare<std::int64_t>(bytes, "a meta number");
-}
 Bytes encode_meta_u32_list(const std::vector<std::uint32_t>& values) {
   Bytes out;
   append_le(out, static_cast<std::uint32_t>(values.size()));

@@ -344,7 +344,6 @@ Result<Bytes> decode_bytes_row(BytesView bytes);
 Bytes encode_meta_u64(std::uint64_t value);
 Result<std::uint64_t> decode_meta_u64(BytesView bytes);
 Bytes encode_meta_i64(std::int64_t value);
-Result<std::int64_t> decode_meta_i64(BytesView bytes);
 Bytes encode_meta_u32_list(const std::vector<std::uint32_t>& values);  // qlog_files
 Result<std::vector<std::uint32_t>> decode_meta_u32_list(BytesView bytes);
 

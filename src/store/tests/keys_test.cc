@@ -69,7 +69,6 @@ TEST(Keys, MetaNamesAreRawAscii) {
   EXPECT_EQ(meta_qlog_files(LogId{~0ULL}), "qlog_files/18446744073709551615");
   EXPECT_EQ(meta_rows(Keyspace::queue_partitions), "rows/queue_partitions");
   EXPECT_EQ(meta_membership(3), "membership:3");
-  EXPECT_EQ(meta_apply_skipped(EntryIndex{9}), "apply_skipped/9");
   EXPECT_EQ(meta_log_id(kMetaQlogTailPrefix, "qlog_tail/17"), LogId{17});
 }
 
@@ -154,8 +153,6 @@ RC_GTEST_PROP(Keys, KvKeysSortAsTheirTuplesAndKeepTheRawTail, ()) {
 
 RC_GTEST_PROP(Keys, TimesSortAcrossZero, (std::int64_t a, std::int64_t b, std::uint64_t version)) {
   RC_ASSERT((kv_expiry_key(a, version) < kv_expiry_key(b, version)) == (a < b));
-  // Everything that expires before b, and nothing else, is below the bound of b.
-  RC_ASSERT((kv_expiry_key(a, version) < kv_expiry_bound(b)) == (a < b));
 }
 
 RC_GTEST_PROP(Keys, PrefixHoldsExactlyTheKeysOfItsNames, ()) {
@@ -231,7 +228,7 @@ RC_GTEST_PROP(Keys, CounterKeysParseInEveryScope, (std::uint64_t number)) {
     const auto back = parse_counter_key(key);
     RC_ASSERT(back && back->scope == static_cast<CounterScope>(scope) && back->id == ids[scope]);
     RC_ASSERT(back->counter == Counter::last_pop_us);
-    RC_ASSERT(key.starts_with(counters_prefix(static_cast<CounterScope>(scope), ids[scope])));
+    RC_ASSERT(key.starts_with(static_cast<char>(scope) + ids[scope]));
   }
 }
 
@@ -255,13 +252,6 @@ TEST(Keys, ParsersRejectInvalidEscapes) {
   EXPECT_FALSE(parse_flag_key(BytesView("a\0\1b\0\0", 6)));
   EXPECT_FALSE(parse_queue_key(BytesView("a\0\1b\0\0c\0\0", 9)));
   EXPECT_FALSE(parse_counter_key(BytesView("\4aaaaaaaa\0\0", 11)));
-}
-
-RC_GTEST_PROP(Keys, NameBytesMatchesEncodedSize, ()) {
-  const auto name = *names();
-  Bytes key;
-  append_key_name(key, name);
-  RC_ASSERT(key.size() == key_name_bytes(name));
 }
 
 }  // namespace

@@ -388,7 +388,7 @@ RC_GTEST_PROP(Rows, SmallRowsRoundTrip,
   RC_ASSERT(decode_pid_row(encode_pid_row(Pid{static_cast<std::uint64_t>(number)})).value().value ==
             static_cast<std::uint64_t>(number));
   RC_ASSERT(decode_bytes_row(encode_bytes_row(text)).value() == text);
-  RC_ASSERT(decode_meta_i64(encode_meta_i64(number)).value() == number);
+  RC_ASSERT(decode_meta_u64(encode_meta_i64(number)).value() == static_cast<std::uint64_t>(number));
   RC_ASSERT(decode_meta_u64(encode_meta_u64(static_cast<std::uint64_t>(number))).value() ==
             static_cast<std::uint64_t>(number));
   RC_ASSERT(decode_meta_u32_list(encode_meta_u32_list(list)).value() == list);

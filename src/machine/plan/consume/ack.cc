@@ -2,7 +2,6 @@
 #include "machine/plan/consume/ack.h"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <set>
 
@@ -35,14 +34,6 @@ struct AckContext {
 
 bool is_number(std::string_view text) {
   return !text.empty() && std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
-}
-
-// Returns nullopt on overflow.
-std::optional<Pid> parse_pid(std::string_view text) {
-  Pid pid;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), pid.value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return pid;
 }
 
 int precedence(AckStatus status) {
