@@ -257,11 +257,11 @@ def test_new_ships_all_of_a_queue_created_after_the_first_start(make_sink):
 
 
 def test_the_sink_is_registered_before_the_first_request_is_served(make_sink):
-    """The slow fsync keeps the rows unapplied for a second; the listing reads applied rows without waiting."""
+    """A new log file is synced before its first entry is written, so the slow fsync delays the sink's rows by a second."""
     broker = make_sink("*", QUEEN_S3_START="new").start(QUEEN_TEST_FSYNC_DELAY_MS="1000")
-    rows = broker.post("/api/v1/resources/kv/list", {"namespace": "queen-s3"}).json()["rows"]
-    assert {"mirror:*:default", "s3:default:first-start"} <= {row["key"] for row in rows}
     broker.kill9()
+    broker.start(QUEEN_S3_EMBEDDED="false")
+    assert sink_rows(broker, "s3:default:first-start") and sink_rows(broker, "mirror:*:default")
 
 
 def test_a_queue_created_and_deleted_while_the_sink_is_stopped_is_lost(make_sink, bucket):
