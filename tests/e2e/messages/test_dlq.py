@@ -235,6 +235,7 @@ def test_retry_by_address_replays_one_dead_letter_after_the_other(broker):
     assert len(broker.fetch_all("a", "p")) == 3
 
 
+@pytest.mark.on_disk  # the volume must be at least 1% full
 def test_a_full_disk_rejects_replays_and_allows_deletions(make_broker):
     broker = make_broker().start()
     pid = push_dead_letters(broker, "a", ["1", "2"])[0]["partitionId"]

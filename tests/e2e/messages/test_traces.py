@@ -190,6 +190,7 @@ def test_traces_survive_a_crash_and_outlive_their_queue(make_broker):
     assert listed(broker, f"{pid}/read-7")["total"] == 0  # the partition is unknown now
 
 
+@pytest.mark.on_disk  # the volume must be at least 1% full
 def test_a_full_disk_rejects_traces(make_broker):
     broker = make_broker(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1").start()
     response = broker.post("/api/v1/traces", {"transactionId": "t"})

@@ -168,6 +168,7 @@ def test_an_encrypted_queue_without_a_key_rolls_back(broker):
     assert_nothing_pushed(broker)
 
 
+@pytest.mark.on_disk  # the volume must be at least 1% full
 def test_a_full_disk_rejects_only_transactions_that_add_data(make_broker):
     """Transactions can drain a node that is above its disk watermark."""
     broker = make_broker().start()

@@ -401,6 +401,7 @@ def test_default_timeout_wins(make_broker):
     assert broker.pop("q", wait="true") is None and time.monotonic() - started < 0.6
 
 
+@pytest.mark.on_disk  # the volume must be at least 1% full
 def test_the_disk_watermark_rejects_writes_that_add_data(make_broker):
     """Pops, acks, deletes and reads work."""
     broker = make_broker(QUEEN_RAFT_DISK_HIGH_PCT="100").start()

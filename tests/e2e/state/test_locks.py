@@ -254,6 +254,7 @@ def test_the_lifetime_counts_from_the_write(broker):
     assert one(broker, "get")["held"] is False and one(broker, "acquire")["acquired"] is True
 
 
+@pytest.mark.on_disk  # the volume must be at least 1% full
 def test_the_disk_watermark_rejects_acquires_and_allows_releases(make_broker):
     broker = make_broker(QUEEN_RAFT_DISK_HIGH_PCT="100").start()
     got = one(broker, "acquire", "held")

@@ -328,6 +328,7 @@ def test_enabling_encryption_leaves_pending_timers_unchanged(broker):
     assert peek(broker, "k")["found"] is False
 
 
+@pytest.mark.on_disk  # the volume must be at least 1% full
 def test_a_full_disk_rejects_schedules_and_allows_cancels(make_broker):
     """Scheduling returns 507, with a hint for mixed batches. Due timers wait and are not lost."""
     broker = make_broker().start()
