@@ -15,6 +15,7 @@ set(CMAKE_INSTALL_RPATH_USE_LINK_PATH ON CACHE BOOL "Installed programs find lib
 include(GNUInstallDirs)
 include(cmake/compiler_options.cmake)
 include(cmake/dependencies.cmake)
+include(cmake/rust.cmake)
 include(cmake/targets.cmake)
 
 set(QUEEN_MODULES_DIR ${PROJECT_SOURCE_DIR}/src)

@@ -1,9 +1,13 @@
 # Every library that Queen links. scripts/setup installs the versions in environment/lock.json.
+if(POLICY CMP0167)
+  cmake_policy(SET CMP0167 NEW)  # msgpack-cxx looks for Boost too; make it use Boost's own configuration
+endif()
 find_package(Boost 1.90 CONFIG REQUIRED)
 find_package(CLI11 CONFIG REQUIRED)
 find_package(CURL REQUIRED)
 find_package(fmt CONFIG REQUIRED)
 find_package(LMDB REQUIRED)
+find_package(msgpack-cxx CONFIG REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
 find_package(prometheus-cpp CONFIG REQUIRED)
 find_package(simdjson CONFIG REQUIRED)

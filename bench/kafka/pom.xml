@@ -1,0 +1,20 @@
+<!-- The Kafka that `scripts/bench cluster` compares with. scripts/setup copies its jars to .toolchain/kafka. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>queen</groupId>
+  <artifactId>bench-kafka</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka_2.13</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-tools</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+  </dependencies>
+</project>

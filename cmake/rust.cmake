@@ -1,0 +1,32 @@
+# Builds a Rust crate with Cargo. Nothing is downloaded: run `cargo fetch --locked` first, as scripts/setup does.
+find_program(QUEEN_CARGO cargo REQUIRED)
+set(QUEEN_CARGO_HOME "" CACHE PATH "Where Cargo has downloaded the crates; empty for Cargo's default")
+set(QUEEN_CARGO_TARGET_DIR ${PROJECT_BINARY_DIR}/cargo CACHE PATH "Where Cargo builds; build trees may share it")
+
+# queen_add_rust_library(<name> <directory>)
+# Adds the target <name> for the staticlib crate of that name in <directory>.
+function(queen_add_rust_library name directory)
+  # Cargo finds rustc on PATH, and rustc finds the C compiler that links the build scripts there.
+  cmake_path(GET QUEEN_CARGO PARENT_PATH tools)
+  set(environment --modify PATH=path_list_prepend:${tools})
+  if(QUEEN_CARGO_HOME)
+    list(APPEND environment CARGO_HOME=${QUEEN_CARGO_HOME})
+  endif()
+
+  set(archive ${CMAKE_CURRENT_BINARY_DIR}/lib${name}.a)
+  file(GLOB sources CONFIGURE_DEPENDS ${directory}/src/*.rs)
+  add_custom_command(
+    OUTPUT ${archive}
+    COMMAND ${CMAKE_COMMAND} -E env ${environment}
+            ${QUEEN_CARGO} build --release --locked --offline --quiet --target-dir ${QUEEN_CARGO_TARGET_DIR}
+    COMMAND ${CMAKE_COMMAND} -E copy ${QUEEN_CARGO_TARGET_DIR}/release/lib${name}.a ${archive}
+    DEPENDS ${directory}/Cargo.toml ${directory}/Cargo.lock ${sources}
+    WORKING_DIRECTORY ${directory}
+    COMMENT "Building Rust library ${name}"
+    VERBATIM)
+  add_custom_target(${name}_archive DEPENDS ${archive})
+
+  add_library(${name} INTERFACE)
+  add_dependencies(${name} ${name}_archive)
+  target_link_libraries(${name} INTERFACE ${archive} Threads::Threads ${CMAKE_DL_LIBS})
+endfunction()
