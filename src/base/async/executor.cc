@@ -2,11 +2,36 @@
 
 #include <pthread.h>
 
-#include <chrono>
+#include <algorithm>
+#include <ctime>
 
 namespace queen {
+namespace {
+
+// Built against glibc before 2.30, std::condition_variable measures every timeout on the wall clock. A step
+// back would then stop all timers, Raft's heartbeats among them, for as long as the step.
+void use_monotonic_clock(std::condition_variable& condition) {
+  pthread_condattr_t attributes;
+  pthread_condattr_init(&attributes);
+  pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+  pthread_cond_destroy(condition.native_handle());
+  pthread_cond_init(condition.native_handle(), &attributes);
+  pthread_condattr_destroy(&attributes);
+}
+
+void wait_monotonic(std::condition_variable& condition, std::unique_lock<std::mutex>& lock, std::int64_t us) {
+  timespec until{};
+  clock_gettime(CLOCK_MONOTONIC, &until);
+  const std::int64_t from_second_us = until.tv_nsec / 1000 + std::max<std::int64_t>(us, 0);
+  until.tv_sec += from_second_us / 1'000'000;
+  until.tv_nsec = from_second_us % 1'000'000 * 1000;
+  pthread_cond_timedwait(condition.native_handle(), lock.mutex()->native_handle(), &until);
+}
+
+}  // namespace
 
 ThreadExecutor::ThreadExecutor(std::string name, Clock& clock) : clock_(clock) {
+  use_monotonic_clock(wake_);
   thread_ = std::thread([this, name = std::move(name)] { run(name); });
 }
 
@@ -61,7 +86,7 @@ void ThreadExecutor::run(const std::string& name) {
       if (timers_.empty()) {
         wake_.wait(lock);
       } else {
-        wake_.wait_for(lock, std::chrono::microseconds(timers_.begin()->first - clock_.mono_us() + 1));
+        wait_monotonic(wake_, lock, timers_.begin()->first - clock_.mono_us() + 1);
       }
       continue;
     }
