@@ -14,12 +14,13 @@ namespace queen {
 namespace {
 
 constexpr std::array<std::string_view, kCrashPoints> kNames = {
-    "batcher.drained",   "planner.planned",         "propose.sent",         "qlog.record_written",
-    "log.appended",      "qlog.record_fsynced",     "log.flushed",          "commit.before_apply",
-    "apply.mid_entry",   "apply.store_committed",   "durable.files_synced", "durable.store_committed",
-    "seg.rolled",        "seg.qidx_written",        "gc.before_unlink",     "gc.after_unlink",
-    "compaction.copied", "compaction.loc_committed"};
-static_assert(static_cast<std::size_t>(CrashPoint::compaction_loc_committed) + 1 == kCrashPoints);
+    "batcher.drained",      "planner.planned",          "propose.sent",         "qlog.record_written",
+    "log.appended",         "qlog.record_fsynced",      "log.flushed",          "commit.before_apply",
+    "apply.mid_entry",      "apply.store_committed",    "durable.files_synced", "durable.store_committed",
+    "seg.rolled",           "seg.qidx_written",         "gc.before_unlink",     "gc.after_unlink",
+    "compaction.copied",    "compaction.loc_committed", "snapshot.staged",      "snapshot.activated",
+    "snapshot.old_removed", "snapshot.swapped"};
+static_assert(static_cast<std::size_t>(CrashPoint::snapshot_swapped) + 1 == kCrashPoints);
 
 std::optional<std::size_t> position_of(std::string_view name) {
   for (std::size_t i = 0; i < kNames.size(); ++i)

@@ -31,8 +31,12 @@ enum class CrashPoint : std::uint8_t {
   gc_after_unlink,           // reclaim, after it
   compaction_copied,         // rewrite copied, not swapped
   compaction_loc_committed,  // rewrite swapped, the old view still open
+  snapshot_staged,           // snapshot received and verified, not activated
+  snapshot_activated,        // snapshot.pending written, the process still running
+  snapshot_old_removed,      // install: the old store and logs are gone, the new ones not in place
+  snapshot_swapped,          // install: the new ones are in place, snapshot.pending not removed
 };
-inline constexpr std::size_t kCrashPoints = 18;
+inline constexpr std::size_t kCrashPoints = 22;
 
 std::string_view name_of(CrashPoint point);
 

@@ -2,6 +2,7 @@
 
 #include <prometheus/text_serializer.h>
 
+#include <algorithm>
 #include <charconv>
 
 #include "base/ids.h"
@@ -29,6 +30,17 @@ void MetricsPage::histogram(Labels labels, std::span<const std::uint64_t> bounds
   for (std::size_t i = 0; i < counts.size(); ++i) {
     series.sample_count += counts[i];
     if (i < bounds.size()) series.bucket.push_back({series.sample_count, static_cast<double>(bounds[i])});
+  }
+}
+
+void MetricsPage::merge(MetricsPage other, const Labels& labels) {
+  for (prometheus::MetricFamily& added : other.families_) {
+    auto own = std::ranges::find(families_, added.name, &prometheus::MetricFamily::name);
+    if (own == families_.end()) own = families_.insert(own, {added.name, added.help, added.type, {}});
+    for (prometheus::ClientMetric& metric : added.metric) {
+      metric.label.insert(metric.label.begin(), labels.begin(), labels.end());
+      own->metric.push_back(std::move(metric));
+    }
   }
 }
 

@@ -23,6 +23,8 @@ class MetricsPage {
   // `counts[i]` observations are in (bounds[i - 1], bounds[i]]; one more count holds those above all bounds.
   void histogram(Labels labels, std::span<const std::uint64_t> bounds, std::span<const std::uint64_t> counts,
                  std::uint64_t sum);
+  // Adds the samples of `other` to the families of the same name, with `labels` in front of their own.
+  void merge(MetricsPage other, const Labels& labels = {});
   void drop_empty_families();
   std::string text() const;
 

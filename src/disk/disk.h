@@ -87,6 +87,10 @@ class Disk {
   // Creates the directory and its parents with mode 0750. Succeeds if it already exists.
   virtual Status make_dirs(const std::string& directory) = 0;
   virtual Status rename(const std::string& from, const std::string& to) = 0;
+  // Creates `to` as a hard link to the file `from`. The default implementation, which is also used on file
+  // systems without hard links, makes and syncs a copy. Errors: not_found, conflict (`to` exists), full,
+  // unavailable.
+  virtual Status link(const std::string& from, const std::string& to);
   virtual Status remove_file(const std::string& path) = 0;
   virtual Status remove_dir(const std::string& directory) = 0;  // must be empty
   virtual Status sync_dir(const std::string& directory) = 0;

@@ -247,6 +247,11 @@ class PosixDisk final : public Disk {
     if (::rename(from.c_str(), to.c_str()) != 0) return errno_error("rename", from);
     return {};
   }
+  Status link(const std::string& from, const std::string& to) override {
+    if (::link(from.c_str(), to.c_str()) == 0) return {};
+    if (errno == EXDEV || errno == EPERM || errno == EOPNOTSUPP) return Disk::link(from, to);
+    return errno_error("link", from);
+  }
   Status remove_file(const std::string& path) override {
     if (::unlink(path.c_str()) != 0) return errno_error("unlink", path);
     return {};

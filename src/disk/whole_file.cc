@@ -43,6 +43,23 @@ Result<std::unique_ptr<Mapping>> Disk::map(const std::string& path) {
   return std::unique_ptr<Mapping>(std::make_unique<CopiedFile>(std::move(*bytes), path));
 }
 
+Status Disk::link(const std::string& from, const std::string& to) {
+  const auto source = open(from, Open::read);
+  if (!source) return source.error();
+  const auto size = (*source)->size();
+  if (!size) return size.error();
+  const auto target = open(to, Open::create_new);
+  if (!target) return target.error();
+  Bytes buffer(std::min<std::uint64_t>(*size, 1ULL << 20), '\0');
+  for (std::uint64_t at = 0; at < *size; at += buffer.size()) {
+    const auto got = (*source)->pread(at, buffer);
+    if (!got) return got.error();
+    if (auto done = (*target)->pwrite(at, BytesView(buffer).substr(0, *got)); !done) return done;
+    if (*got < buffer.size()) break;
+  }
+  return (*target)->sync();
+}
+
 Status File::allocate(std::uint64_t bytes) {
   const Bytes zeros(std::min<std::uint64_t>(bytes, 1ULL << 20), '\0');
   for (std::uint64_t at = 0; at < bytes; at += zeros.size()) {

@@ -20,14 +20,19 @@ queen_add_module(qlog
   index/index_file.cc
   index/sealed_index.cc
   read/damage.cc
+  read/entry_read.cc
+  read/log_cursor.cc
   read/log_read.cc
+  read/log_seek.cc
   read/lookup.cc
   read/read.cc
   read/record_read.cc
   recovery/inspect.cc
+  recovery/link_logs.cc
   recovery/merge.cc
   recovery/recovery.cc
   recovery/truncate.cc
+  recovery/truncation_marker.cc
   verify/directory_check.cc
   verify/log_scrub.cc
   verify/part_table.cc
@@ -35,6 +40,7 @@ queen_add_module(qlog
   verify/walk.cc
   write/drop_behind.cc
   write/group_commit.cc
+  write/log_truncate.cc
   write/log_writer.cc)
 target_link_libraries(queen_qlog
   PUBLIC queen_disk
@@ -47,6 +53,7 @@ if(BUILD_TESTING)
     tests/crash_test.cc
     tests/directory_test.cc
     tests/directory_verify_test.cc
+    tests/entry_read_test.cc
     tests/idle_test.cc
     tests/index_test.cc
     tests/layout_test.cc
@@ -59,6 +66,8 @@ if(BUILD_TESTING)
     tests/recovery_test.cc
     tests/rewrite_test.cc
     tests/scrub_test.cc
+    tests/truncate_crash_test.cc
+    tests/truncate_test.cc
     tests/verify_test.cc
     tests/write_read_test.cc)
 endif()

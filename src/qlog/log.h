@@ -11,6 +11,7 @@
 #include "qlog/index/active_index.h"
 #include "qlog/index/directory_file.h"
 #include "qlog/index/index_cache.h"
+#include "qlog/index/seq_points.h"
 #include "qlog/log_lock.h"
 #include "qlog/queue_logs.h"
 #include "qlog/read/damage.h"
@@ -37,6 +38,7 @@ struct SharedState {
   LruCache<disk::File> files;
   Logger log;
   IndexCache indexes;
+  LruCache<const SeqPoints> points;  // of sealed files; cost: bytes
   DamageReports damage;
   std::atomic<std::uint64_t> scrubbed_bytes{0}, scrub_rounds{0};
 
@@ -52,7 +54,8 @@ struct SharedState {
   // Makes open_file(key) return `file` while a rewritten file awaits its rename. Only one file can be pinned;
   // nullptr unpins it.
   void pin(const FileKey& key, std::shared_ptr<disk::File> file);
-  // Evicts a file, its index and its damage report. Readers that have the file open can keep using it.
+  void keep_points(const FileKey& key, SeqPoints of_file);
+  // Evicts a file, its indexes and its damage report. Readers that have the file open can keep using it.
   void drop(const FileKey& key);
   // Returns a unique generation for a rewritten file or a new log, both of which can reuse a file id. Files
   // found by recovery have generation 0.
@@ -75,7 +78,7 @@ struct SealedFile {
   std::uint64_t bytes = 0;
   std::uint64_t first_seq = 0;
   std::uint64_t highest_seq = 0;  // upper bound on the seqs in the file
-  std::uint32_t generation = 0;   // changes with every rewrite
+  std::uint32_t generation = 0;   // changes with every rewrite or truncation
 };
 using SealedFiles = std::vector<SealedFile>;  // ascending ids
 
@@ -92,6 +95,7 @@ struct LogState {
     std::int64_t opened_us = 0;     // time of the entry it was opened for; 0 if recovered empty
     std::int64_t oldest_us = 0;     // timestamp of its oldest message; 0 = none
     ActiveIndex index;
+    SeqPoints points;
 
     bool empty() const { return length <= kFileHeaderBytes; }
   } active;
@@ -155,6 +159,10 @@ class Log {
   Status roll_back();
   // Truncates the preallocated zeros. All writes must be synced.
   Status trim();
+  // Durably removes the records from seq `first` on, oldest file first. Keeps every file, even if it becomes
+  // empty. All writes must be synced. Errors: full or out of descriptors (call it again), corrupt,
+  // unavailable.
+  Status truncate(std::uint64_t first);
 
   // --- Syncer ---
   bool has_unsynced() const { return unsynced_.load(std::memory_order_acquire); }
@@ -166,11 +174,17 @@ class Log {
   Result<RecordRun> find(const IndexQuery& query, std::size_t records_max);
   // Like find(), but continues after `last`, the previous result for the same partition.
   Result<RecordRun> find_next(const RecordRun& last, const IndexQuery& query, std::size_t records_max);
+  // Returns the first file that may hold a seq of `seq` or above after byte `position` of file `file_id`. It
+  // can be the active file, with its current length.
+  std::optional<SealedFile> file_from(std::uint64_t seq, std::uint32_t file_id, std::uint64_t position) const;
+  // Returns the position of the first record in `file` with a seq of `seq` or above, or the file's length.
+  // Scans the whole file once if its SeqPoints are not in memory. Errors: corrupt, busy, unavailable.
+  Result<std::uint64_t> seek(const SealedFile& file, std::uint64_t seq);
   std::uint64_t bytes_on_disk() const;
   // Returns false if `file` has been removed or replaced.
   bool has(const FileKey& file) const;
-  // Increases whenever a file is replaced or removed. A failed read must be retried if this changed during
-  // the read, and indicates damage only if it did not.
+  // Increases whenever a file is replaced, truncated or removed. A failed read must be retried if this
+  // changed during the read, and indicates damage only if it did not.
   std::uint64_t swaps() const { return swaps_.load(std::memory_order_acquire); }
 
   // --- Checkpoints ---
@@ -210,6 +224,12 @@ class Log {
   void drop_behind();
   void preallocate();
   std::uint64_t zeros_due() const;
+  SealedFile active_extent() const;  // requires mutex_ or log_lock()
+  Result<std::uint64_t> position_before(const SealedFile& file, disk::File& opened, std::uint64_t seq);
+  Status remove_outdated_files(std::uint32_t from_file_id);
+  Status truncate_file(const SealedFile& file, std::uint64_t first);
+  void shorten_sealed(const SealedFile& shorter);
+  void shorten_active(const SealedFile& shorter);
 
   // Returns the key of a file that has not been rewritten.
   FileKey first_key(std::uint32_t file_id) const { return {id_, file_id, first_generation_}; }

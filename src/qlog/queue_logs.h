@@ -114,6 +114,17 @@ struct EntryToWrite {
   std::vector<LogId> touched;            // ascending, distinct, not empty; holds every messages[].log
 };
 
+// A whole entry with its message records, as it is sent to another node.
+struct StoredEntry {
+  EntryIndex index;
+  std::uint64_t term = 0;
+  std::int64_t now_us = 0;
+  Bytes entry;                                      // payload-free bytes
+  std::vector<MessageToWrite> messages;             // in effect order
+  std::vector<LogId> touched;                       // ascending
+  std::vector<std::shared_ptr<const Bytes>> owned;  // buffers that `messages` point into
+};
+
 // A group that is written but not yet durable. Pass it to sync().
 struct WrittenGroup {
   std::vector<LogId> logs;
@@ -204,6 +215,18 @@ class QueueLogs {
 
   // Makes the group durable with one fdatasync per touched log, in parallel. Any error is permanent.
   virtual Status sync(const WrittenGroup& group) = 0;
+
+  // Removes the entries from `first` on, which must be above the last checkpoint. Call it on the thread of
+  // write_group(), after every written group was synced. Durable on return; after a crash the logs have
+  // the entries below `first` and some prefix of the others. Errors: full and busy (call it again before
+  // the next write), unavailable (the logs accept no more writes).
+  virtual Status truncate(EntryIndex first) = 0;
+
+  // Reads consecutive entries from `first` up to `last`, as they were written, and stops once their size
+  // reaches `bytes_max`. They must be synced and above the recovery floor. Thread-safe. Errors: corrupt (an
+  // entry is missing or damaged), not_found (the logs end before `first`), busy (descriptors), unavailable.
+  virtual Result<std::vector<StoredEntry>> read_entries(EntryIndex first, EntryIndex last,
+                                                        std::uint64_t bytes_max) = 0;
 
   // Reads the messages of `pid` from `from_offset`, verifying every record's checksum. Returns an empty batch
   // if there are none within the limits. Errors: corrupt (the first record is damaged; later damage only ends

@@ -11,13 +11,14 @@
 #include "qlog/compaction/compaction.h"
 #include "qlog/log.h"
 #include "qlog/queue_logs.h"
+#include "qlog/read/entry_bookmarks.h"
 #include "qlog/recovery/merge.h"
 
 namespace queen::qlog::detail {
 
-// Lock order: LogLocks, sync_mutex_, logs_mutex_, Log::mutex_, changed_mutex_. Only LogLocks and sync_mutex_
-// are held across I/O. The writer holds the LogLock of every log in its group; other threads try-lock one at
-// a time.
+// Lock order: truncation_mutex_, LogLocks, sync_mutex_, logs_mutex_, Log::mutex_, changed_mutex_. Only the
+// first three are held across I/O. The writer holds the LogLock of every log in its group; other threads
+// try-lock one at a time.
 class QueueLogsImpl final : public QueueLogs {
  public:
   struct Recovered {
@@ -27,6 +28,8 @@ class QueueLogsImpl final : public QueueLogs {
     std::set<LogId> changed_files;  // logs whose files differ from the checkpoint's list
     std::vector<ReplayEntry> replay;
     RecoveryReport report;
+    std::uint64_t durable_index = 0;
+    AppendsOf appends_of;
   };
 
   // `recovered.logs` use `shared`.
@@ -37,6 +40,9 @@ class QueueLogsImpl final : public QueueLogs {
   const Layout& layout() const override { return recovered_.layout; }
   Result<WrittenGroup> write_group(std::span<const EntryToWrite> group) override;
   Status sync(const WrittenGroup& group) override;
+  Status truncate(EntryIndex first) override;
+  Result<std::vector<StoredEntry>> read_entries(EntryIndex first, EntryIndex last,
+                                                std::uint64_t bytes_max) override;
   Result<ReadBatch> read(LogId log, Pid pid, std::uint64_t from_offset, const ReadLimits& limits) override;
   Result<std::vector<AppendInfo>> locate(LogId log, Pid pid, std::uint64_t from_offset,
                                          std::size_t appends_max) override;
@@ -67,6 +73,8 @@ class QueueLogsImpl final : public QueueLogs {
   bool poisoned() const { return poisoned_; }
   Error poison(Error cause);
   void remove(const Log& log);  // removes it from the map; requires its LogLock
+  // No file is truncated while the result is held.
+  std::shared_lock<std::shared_mutex> block_truncation() { return std::shared_lock(truncation_mutex_); }
 
  private:
   // The part of a group that goes to one log. The buffers are reused by the next group.
@@ -93,13 +101,15 @@ class QueueLogsImpl final : public QueueLogs {
   Status sync_early(std::span<LogBatch> batches);
   Error undo(Error cause);
   void release_large_buffers();
+  Status truncate_logs(EntryIndex first);
   Status check_not_poisoned() const;
   Status sync_logs(std::vector<std::shared_ptr<Log>> logs);
   std::vector<std::shared_ptr<Log>> all_logs() const;
 
   std::unique_ptr<SharedState> shared_;
   ParallelRunner& runner_;
-  Recovered recovered_;  // its logs are guarded by logs_mutex_; the rest does not change
+  // Its logs are guarded by logs_mutex_, and `replay` by truncation_mutex_. The rest does not change.
+  Recovered recovered_;
   mutable std::shared_mutex logs_mutex_;
 
   std::atomic<std::uint64_t> last_index_;    // last entry written; updated only by the writer
@@ -112,6 +122,10 @@ class QueueLogsImpl final : public QueueLogs {
   std::vector<LogBatch> batches_;
   std::size_t batches_used_ = 0;
   std::unordered_map<LogId, std::size_t> batch_by_log_;
+  std::optional<EntryIndex> unfinished_truncation_;
+
+  std::shared_mutex truncation_mutex_;
+  EntryBookmarks bookmarks_;
 
   std::mutex sync_mutex_;  // serialises syncs: the kernel reports a write error to only one caller
   std::atomic<bool> poisoned_{false};

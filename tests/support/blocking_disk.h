@@ -87,6 +87,7 @@ class BlockingDisk final : public Disk {
   Result<std::vector<DirEntry>> list(const std::string& path) override { return base_.list(path); }
   Status make_dirs(const std::string& path) override { return base_.make_dirs(path); }
   Status rename(const std::string& from, const std::string& to) override { return base_.rename(from, to); }
+  Status link(const std::string& from, const std::string& to) override { return base_.link(from, to); }
   Status remove_file(const std::string& path) override { return base_.remove_file(path); }
   Status remove_dir(const std::string& path) override { return base_.remove_dir(path); }
   Status sync_dir(const std::string& path) override {

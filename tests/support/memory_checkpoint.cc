@@ -13,6 +13,13 @@ class MemoryCheckpoint final : public CheckpointFile {
         store.load(static_cast<Keyspace>(i), key, *row.value, row.checksum);
     return {};
   }
+  Status scan(const RowVisitor& visit) override {
+    for (std::size_t i = 0; i < kKeyspaceCount; ++i)
+      for (const auto& [key, row] : tables_[i])
+        if (auto visited = visit(static_cast<Keyspace>(i), key, *row.value, row.checksum); !visited)
+          return visited;
+    return {};
+  }
   Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) override {
     const auto& table = tables_[static_cast<std::size_t>(from.keyspace)];
     VerifyProgress out;

@@ -312,6 +312,19 @@ Status RamDisk::rename(const std::string& from, const std::string& to) {
   return {};
 }
 
+Status RamDisk::link(const std::string& from, const std::string& to) {
+  state_->run_change_hook();
+  const std::lock_guard guard(state_->mutex);
+  if (auto ok = state_->enter(RamOp::link, State::Kind::change, from); !ok) return ok;
+  const auto* source = state_->find(from);
+  const auto parts = split(to);
+  const auto target = state_->parent(parts);
+  if (source == nullptr || !source->file || !target) return no_such(from);
+  if (state_->find(to) != nullptr) return Error{Errc::conflict, to + ": file exists", EEXIST};
+  target->change({{parts.back(), {source->file, nullptr}}});
+  return {};
+}
+
 Status RamDisk::remove_file(const std::string& path) {
   state_->run_change_hook();
   const std::lock_guard guard(state_->mutex);

@@ -27,6 +27,7 @@ enum class RamOp : std::uint8_t {
   remove_file,
   remove_dir,
   sync_dir,
+  link,
 };
 
 // Thread-safe. Starts with an empty root directory; `a/b` and `/a/b` are the same path.
@@ -40,6 +41,7 @@ class RamDisk final : public Disk {
   Result<std::vector<DirEntry>> list(const std::string& directory) override;
   Status make_dirs(const std::string& directory) override;
   Status rename(const std::string& from, const std::string& to) override;
+  Status link(const std::string& from, const std::string& to) override;
   Status remove_file(const std::string& path) override;
   Status remove_dir(const std::string& directory) override;
   Status sync_dir(const std::string& directory) override;

@@ -56,6 +56,24 @@ TEST_P(AnyDisk, ReadsBackWhatWasWritten) {
   EXPECT_EQ(all_of(*file), Bytes("hello\0\0\0world", 13));
 }
 
+TEST_P(AnyDisk, LinkSharesTheContentsAndOutlivesTheOriginal) {
+  auto file = make("a", "hello");
+  ASSERT_TRUE(disk_->link(root_ + "/a", root_ + "/b"));
+  EXPECT_EQ(disk_->link(root_ + "/a", root_ + "/b").error().code, Errc::conflict);
+  ASSERT_TRUE(file->pwrite(5, "!"));
+  ASSERT_TRUE(disk_->remove_file(root_ + "/a"));
+  EXPECT_EQ(*read_file(*disk_, root_ + "/b", 100), "hello!");
+  EXPECT_EQ(disk_->link(root_ + "/a", root_ + "/c").error().code, Errc::not_found);
+}
+
+TEST_P(AnyDisk, DefaultLinkMakesACopy) {
+  const Bytes contents = Bytes(1 << 20, 'x') + "tail";
+  auto file = make("a", contents);
+  ASSERT_TRUE(disk_->Disk::link(root_ + "/a", root_ + "/b"));
+  ASSERT_TRUE(file->truncate(0));
+  EXPECT_TRUE(*read_file(*disk_, root_ + "/b", 2 << 20) == contents);
+}
+
 TEST_P(AnyDisk, ReadsFewerBytesOnlyAtTheEnd) {
   auto file = make("a", "0123456789");
   Bytes into(6, '\0');

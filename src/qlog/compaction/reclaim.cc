@@ -135,11 +135,12 @@ void Reclaimer::examine_unlisted() {
   for (std::size_t left = unlisted_.size(); left > 0 && report_.examined < kFilesMax; --left) {
     const auto [id, file_id] = unlisted_.front();
     unlisted_.pop_front();
+    const std::uint64_t floor = host_.recovery_floor().value;  // read first, as in walk_log()
     const auto log = logs_.find(id);
     const auto files = log ? log->sealed_files() : nullptr;
     const SealedFile* file = files ? file_of(*files, file_id) : nullptr;
     if (file == nullptr) continue;
-    if (file->highest_seq > host_.recovery_floor().value) {
+    if (file->highest_seq > floor) {
       unlisted_.emplace_back(id, file_id);
       continue;
     }
@@ -166,11 +167,14 @@ void Reclaimer::walk() {
 }
 
 bool Reclaimer::walk_log(Log& log) {
+  // The floor is read before the list, because a file above the floor may be truncated after it was listed.
+  const std::uint64_t floor = host_.recovery_floor().value;
   const auto files = log.sealed_files();
   const auto obsolete = log.obsolete_files();
   for (const auto& file : *files) {
     if (file.id <= walk_.last_file_id || lists_file(obsolete, file.id)) continue;
-    if (!is_candidate(log.key_of(file), file)) continue;
+    if (file.highest_seq > floor) continue;  // its entries may still be replayed, read or truncated
+    if (!is_candidate(log.key_of(file))) continue;
     if (report_.examined >= kFilesMax || budget_.spent()) return false;
     walk_.last_file_id = file.id;
     if (!examine(log, file)) return false;
@@ -178,8 +182,7 @@ bool Reclaimer::walk_log(Log& log) {
   return true;
 }
 
-bool Reclaimer::is_candidate(const FileKey& key, const SealedFile& file) {
-  if (file.highest_seq > host_.recovery_floor().value) return false;  // recovery still needs it
+bool Reclaimer::is_candidate(const FileKey& key) {
   if (copy_ && copy_->rewrite.log == key.log && copy_->rewrite.old.id == key.file_id) return false;
   const auto known = file_states_.find(key);
   return known == file_states_.end() || known->second.recheck_at_us <= now();

@@ -55,7 +55,7 @@ class Reclaimer {
   void examine_unlisted();
   void walk();
   bool walk_log(Log& log);
-  bool is_candidate(const FileKey& key, const SealedFile& file);
+  bool is_candidate(const FileKey& key);
   // Returns false if the budget ran out.
   bool examine(Log& log, const SealedFile& file);
   bool finish_scan();

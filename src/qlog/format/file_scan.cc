@@ -7,7 +7,7 @@
 namespace queen::qlog::detail {
 namespace {
 
-constexpr std::uint64_t kChunkBytes = 1ULL << 20;
+constexpr std::size_t kSeqAt = 12;  // position in a record
 // An index has 48 bytes for each record of at least 49 bytes.
 constexpr std::uint64_t kIndexBytesSpare = 4096;
 
@@ -16,7 +16,7 @@ bool may_be_record(const char* fixed, std::uint64_t remaining, std::uint64_t seq
   const auto length = load_le<std::uint32_t>(fixed);
   if (length < kRecordLengthMin || length > kRecordBytesMax || length > remaining - sizeof length)
     return false;
-  const auto seq = load_le<std::uint64_t>(fixed + 12);
+  const auto seq = load_le<std::uint64_t>(fixed + kSeqAt);
   return seq >= 1 && seq <= seq_max;
 }
 
@@ -35,7 +35,7 @@ Result<BytesView> FileScanner::bytes_at(std::uint64_t position, std::uint64_t si
   const std::uint64_t left = position < size_ ? size_ - position : 0;
   size = std::min(size, left);
   if (position < buffer_at_ || position + size > buffer_at_ + buffer_.size()) {
-    buffer_.resize(std::min(std::max(size, kChunkBytes), left));
+    buffer_.resize(std::min(std::max(size, chunk_bytes_), left));
     const auto got = file_.pread(position, buffer_);
     if (!got) return got.error();
     buffer_.resize(*got);
@@ -59,6 +59,11 @@ Result<ScanResult> FileScanner::next() {
   ScanResult found = scan_record(*bytes);
   if (found.outcome == Scan::record) position_ += found.bytes;
   return found;
+}
+
+RecordPeek peek_record(BytesView fixed) {
+  return {.bytes = sizeof(std::uint32_t) + std::uint64_t{load_le<std::uint32_t>(fixed.data())},
+          .seq = load_le<std::uint64_t>(fixed.data() + kSeqAt)};
 }
 
 Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint64_t size,

@@ -11,12 +11,15 @@
 
 namespace queen::qlog::detail {
 
+inline constexpr std::uint64_t kChunkBytes = 1ULL << 20;
+
 // Buffers one chunk, or one record if that is larger. Never allocates more than the file size.
 class FileScanner {
  public:
   // `file` must outlive the scanner; `size` is its size on disk.
-  FileScanner(disk::File& file, std::uint64_t size, std::uint64_t position = kFileHeaderBytes)
-      : file_(file), size_(size), position_(position) {}
+  FileScanner(disk::File& file, std::uint64_t size, std::uint64_t position = kFileHeaderBytes,
+              std::uint64_t chunk_bytes = kChunkBytes)
+      : file_(file), size_(size), chunk_bytes_(chunk_bytes), position_(position) {}
 
   // Scans the record at position() and advances past it if it is valid. The result borrows from the scanner
   // until the next call. Errors: unavailable.
@@ -28,11 +31,18 @@ class FileScanner {
   Result<BytesView> bytes_at(std::uint64_t position, std::uint64_t size);
 
   disk::File& file_;
-  const std::uint64_t size_;
+  const std::uint64_t size_, chunk_bytes_;
   std::uint64_t position_;
   Bytes buffer_;
   std::uint64_t buffer_at_ = 0;
 };
+
+// The unverified size and seq of a record.
+struct RecordPeek {
+  std::uint64_t bytes = 0, seq = 0;
+};
+// `fixed` holds the first kRecordFixedBytes of the record.
+RecordPeek peek_record(BytesView fixed);
 
 // Returns the position of the first non-zero byte at or after `from`.
 Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint64_t size, std::uint64_t from);

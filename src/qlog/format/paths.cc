@@ -36,6 +36,9 @@ std::string compact_path(const std::string& root, LogId log, std::uint32_t file_
 std::string removal_marker_path(const std::string& root) {
   return root + "/REMOVED";
 }
+std::string truncation_marker_path(const std::string& root) {
+  return root + "/TRUNCATE";
+}
 std::string dead_directory(const std::string& root, LogId log) {
   return log_directory(root, log) + ".dead";
 }

@@ -148,6 +148,12 @@ IndexResult ActiveIndex::find(const IndexQuery& query, std::size_t records_max) 
   return result;
 }
 
+ActiveIndex ActiveIndex::before(std::uint64_t end) const {
+  ActiveIndex kept;
+  for (std::size_t i = 0; i < size_ && at(i).position < end; ++i) kept.add(record_of(at(i)));
+  return kept;
+}
+
 Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const {
   std::vector<const Node*> order(size_);
   for (std::size_t i = 0; i < size_; ++i) order[i] = &at(i);

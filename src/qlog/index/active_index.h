@@ -21,6 +21,8 @@ class ActiveIndex {
   void add(const IndexRecord& record);
   IndexResult find(const IndexQuery& query, std::size_t records_max) const;
   std::size_t size() const { return size_; }
+  // Returns an index of the records that start before byte `end`.
+  ActiveIndex before(std::uint64_t end) const;
   // Returns the contents of the index file to write when the file is sealed.
   Bytes encode(std::uint64_t file_id, std::uint64_t file_bytes) const;
   // Returns the heap usage, including unused capacity.

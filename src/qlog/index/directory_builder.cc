@@ -159,12 +159,13 @@ void DirectoryBuilder::pass() {
 // Returns true if a build was attempted.
 bool DirectoryBuilder::maybe_build(Log& log) {
   drop_stale(log);
-  const auto sealed = log.sealed_files();
-  const Plan next = plan(*sealed, *log.directories());
-  if (next.files.size() < kBuildFilesMin) return false;
   const std::uint64_t swaps = log.swaps();
+  const auto sealed = log.sealed_files();
+  Plan next = plan(*sealed, *log.directories());
+  if (next.files.size() < kBuildFilesMin) return false;
+  next.swaps = swaps;
   auto done = build(log, next);
-  // A build that failed because a file was concurrently replaced or removed is retried later.
+  // A build that failed because a file was concurrently changed or removed is retried later.
   if (done || !should_continue_() || log.swaps() != swaps) return true;
   failed_.insert(log.id());
   logs_.shared().log.warn("directory_build_failed", {{"log", log.id().value}, {"error", done.error().what}});
@@ -213,7 +214,9 @@ void DirectoryBuilder::drop_stale(Log& log) {
                                                 [&](std::uint32_t id) { return contains_file(*sealed, id); });
     if (2 * static_cast<std::size_t>(existing) < directory->files().size()) stale.push_back(directory);
   }
-  if (!stale.empty()) replace(log, stale, nullptr);
+  if (stale.empty()) return;
+  const auto no_truncation = logs_.block_truncation();
+  replace(log, stale, nullptr);
 }
 
 Status DirectoryBuilder::build(Log& log, const Plan& plan) {
@@ -232,12 +235,22 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
     header.files.push_back(file.id);
     rows.add(std::make_unique<IndexRowIterator>(std::move(*index), file.id));
   }
+  const std::string temporary =
+      directory_path(shared.options.directory, log.id(), header.files.front(), header.files.back()) + ".tmp";
+  auto done = write(temporary, header, rows);
+  if (done) done = publish(log, plan, header);
+  if (!done) ignore(shared.disk.remove_file(temporary), "a leftover is removed at the next open");
+  return done;
+}
+
+// Rows from before a truncation must never get the final name, because their offsets are reused.
+Status DirectoryBuilder::publish(Log& log, const Plan& plan, const DirectoryHeader& header) {
+  SharedState& shared = logs_.shared();
+  const auto no_truncation = logs_.block_truncation();
+  if (log.swaps() != plan.swaps) return Error{Errc::conflict, "the log was truncated during the build"};
   const std::uint32_t first = header.files.front(), last = header.files.back();
   const std::string path = directory_path(shared.options.directory, log.id(), first, last);
-  if (auto done = write(path, header, rows); !done) {
-    ignore(shared.disk.remove_file(path + ".tmp"), "a leftover is removed at the next open");
-    return done;
-  }
+  if (auto done = shared.disk.rename(path + ".tmp", path); !done) return done;
   auto mapping = shared.disk.map(path);
   if (!mapping) return std::move(mapping).error();
   auto built = SealedDirectory::from_mapping(std::move(*mapping), log.id(), first, last);
@@ -247,9 +260,8 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
 }
 
 // The file is not synced: like an index, it is rebuilt if a crash loses it.
-Status DirectoryBuilder::write(const std::string& path, DirectoryHeader& header, MergedRows& rows) {
+Status DirectoryBuilder::write(const std::string& temporary, DirectoryHeader& header, MergedRows& rows) {
   SharedState& shared = logs_.shared();
-  const std::string temporary = path + ".tmp";
   const auto file = shared.open(temporary, disk::Open::create);
   if (!file) return file.error();
   if (auto done = (*file)->truncate(0); !done) return done;
@@ -258,8 +270,7 @@ Status DirectoryBuilder::write(const std::string& path, DirectoryHeader& header,
   const auto count = write_rows(**file, kDirectoryHeaderBytes + files.size(), rows, should_continue_);
   if (!count) return count.error();
   header.rows = *count;
-  if (auto done = write_header(shared.disk, temporary, **file, header); !done) return done;
-  return shared.disk.rename(temporary, path);
+  return write_header(shared.disk, temporary, **file, header);
 }
 
 void DirectoryBuilder::replace(Log& log, const SealedDirectories& old,

@@ -24,6 +24,7 @@ class DirectoryBuilder {
   struct Plan {
     SealedFiles files;         // not yet covered by a directory
     SealedDirectories merged;  // older directories that it replaces
+    std::uint64_t swaps = 0;   // Log::swaps() before the files were chosen
   };
 
   bool maybe_build(Log& log);
@@ -31,7 +32,9 @@ class DirectoryBuilder {
   static Plan plan(const SealedFiles& sealed, const SealedDirectories& directories);
   class MergedRows;
   Status build(Log& log, const Plan& plan);
-  Status write(const std::string& path, DirectoryHeader& header, MergedRows& rows);
+  Status publish(Log& log, const Plan& plan, const DirectoryHeader& header);
+  Status write(const std::string& temporary, DirectoryHeader& header, MergedRows& rows);
+  // Requires QueueLogsImpl::block_truncation().
   void replace(Log& log, const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built);
 
   QueueLogsImpl& logs_;

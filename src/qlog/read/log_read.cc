@@ -104,7 +104,7 @@ Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& fil
 
 bool Log::has(const FileKey& file) const {
   const std::lock_guard guard(mutex_);
-  if (file.file_id == active_.id) return true;
+  if (file == first_key(active_.id)) return true;
   return std::ranges::any_of(*sealed_, [&](const SealedFile& sealed) { return key_of(sealed) == file; });
 }
 

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "qlog/queue_logs_impl.h"
 #include "qlog/read/record_read.h"
@@ -85,7 +86,9 @@ class PartitionReader {
 
   Result<ReadBatch> run() {
     while (!batch_.full() && next_ < limits_.end_offset) {
-      swaps_ = log_.swaps();
+      // The index that run_ continues in may belong to a file that has been replaced or truncated.
+      const std::uint64_t swaps = log_.swaps();
+      if (std::exchange(swaps_, swaps) != swaps) run_ = {};
       auto run = log_.find_next(run_, {.pid = pid_.value, .offset = next_},
                                 std::min<std::size_t>(limits_.messages_max, kRunRecordsMax));
       if (!run && log_.swaps() != swaps_) continue;
@@ -173,6 +176,7 @@ Result<RecoveredEntry> read_entry_record(SharedState& shared, const ReplayEntry&
 }
 
 Status QueueLogsImpl::replay(const std::function<Status(const RecoveredEntry&)>& apply) {
+  const auto no_truncation = block_truncation();
   for (const auto& at : recovered_.replay) {
     const auto entry = read_entry_record(*shared_, at);
     if (!entry) return entry.error();

@@ -37,6 +37,12 @@ Result<ReadRecord> read_record(SharedState& shared, const FileKey& key, const In
   return ReadRecord{.record = found.record, .buffer = std::move(*bytes)};
 }
 
+Error report_damaged_record(SharedState& shared, const FileKey& key, std::uint64_t position) {
+  Error error = damaged(key, position, "the record is damaged");
+  shared.damage.record(key, position, error.what);
+  return error;
+}
+
 Error report_if_corrupt(SharedState& shared, const FileKey& key, const IndexRecord& at, Error error) {
   if (error.code == Errc::corrupt) shared.damage.record(key, at.position, error.what);
   return error;

@@ -22,6 +22,8 @@ struct ReadRecord {
 // Reads the message record at `at`. Errors: corrupt (invalid, or different from the index), unavailable.
 Result<ReadRecord> read_record(SharedState& shared, const FileKey& key, const IndexRecord& at);
 
+// Counts and logs an unreadable record, and returns the corrupt error for it.
+Error report_damaged_record(SharedState& shared, const FileKey& key, std::uint64_t position);
 // Counts and logs `error` if its code is corrupt. Returns it unchanged.
 Error report_if_corrupt(SharedState& shared, const FileKey& key, const IndexRecord& at, Error error);
 

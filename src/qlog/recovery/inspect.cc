@@ -6,6 +6,7 @@
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
 #include "qlog/recovery/boot_errors.h"
+#include "qlog/recovery/truncation_marker.h"
 
 namespace queen::qlog::detail {
 namespace {
@@ -161,6 +162,7 @@ class Inspection {
     }
     context_.policy.record(image_.id, file, position, found);
     if (record.seq != file.highest_seq) starts_.push_back({record.seq, position});
+    if (record.seq >= context_.drop_from && !file.cut_at) file.cut_at = position;
     last_seq_ = file.highest_seq = record.seq;
     last_position_ = position;
     last_is_part_ = record.kind != RecordKind::message;
@@ -215,6 +217,9 @@ class Inspection {
         continue;
       }
       damaged = true;
+      const auto cut = accept_interrupted_cut(file, next, **opened, position);
+      if (!cut) return cut.error();
+      if (*cut) break;
       const auto good = skip_damage(file, **opened, position, next.first_seq - 1);
       if (!good) return good.error();
       if (!*good) break;
@@ -225,6 +230,25 @@ class Inspection {
     context_.policy.sealed_file(image_.id, file, damaged);
     if (file.highest_seq < next.first_seq || next.header_damaged) return {};
     return report_seq_order(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
+  }
+
+  // A crash while a sealed file is being cut can leave unreadable bytes from the cut on. They are accepted
+  // only if nothing that the truncation keeps can be among them: this checks the checkpointed entries, and
+  // highest_seq makes merge() require the later ones.
+  Result<bool> accept_interrupted_cut(FoundFile& file, const FoundFile& next, disk::File& opened,
+                                      std::uint64_t position) const {
+    if (next.first_seq <= context_.drop_from) return false;
+    const auto tail = context_.durable.tails.find(image_.id);
+    if (tail != context_.durable.tails.end() && tail->second >= file.first_seq) {
+      const bool has_tail = last_seq_ > tail->second || (last_seq_ == tail->second && last_is_part_);
+      if (!has_tail) return false;
+    }
+    const auto kept = find_valid_record(opened, file.bytes, position + 1, context_.drop_from - 1);
+    if (!kept) return kept.error();
+    if (*kept) return false;
+    file.cut_at = file.cut_at.value_or(position);
+    file.highest_seq = std::max(file.highest_seq, context_.drop_from);
+    return true;
   }
 
   // Reports damage in a sealed file. If the policy continues, returns the next valid record.
@@ -264,6 +288,7 @@ class Inspection {
         continue;
       }
       if (auto done = process_record(file, *found, position); !done) return done;
+      image_.active_points.add(scanner.position(), found->record.seq);
       if (position == kFileHeaderBytes) image_.active_since_us = found->record.created_at;
       if (found->record.kind == RecordKind::message)
         image_.active_records.push_back(index_record_of(found->record, position, found->bytes));
@@ -340,6 +365,18 @@ EntryPart part_of(const ScanResult& found, LogId log, std::uint32_t file_id, std
     part.entry_bytes = stub->length;
   }
   return part;
+}
+
+Result<std::uint64_t> read_truncation(disk::Disk& disk, const std::string& root,
+                                      const DurableState& durable) {
+  const auto pending = pending_truncation(disk, root);
+  if (!pending) return pending.error();
+  if (!*pending) return kNoTruncation;
+  if ((*pending)->value > durable.durable_index) return (*pending)->value;
+  return boot_error(
+      "{} asks to remove the entries from {} on, but the last checkpoint includes entry {}; "
+      "refusing to truncate acknowledged data",
+      truncation_marker_path(root), (*pending)->value, durable.durable_index);
 }
 
 Result<LogImage> inspect_log(const InspectContext& context, LogId log) {

@@ -2,12 +2,15 @@
 #pragma once
 
 #include <atomic>
+#include <limits>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "base/clock.h"
 #include "qlog/index/index_file.h"
+#include "qlog/index/seq_points.h"
 #include "qlog/queue_logs.h"
 #include "qlog/recovery/damage_policy.h"
 
@@ -35,10 +38,11 @@ struct MessageKey {
 struct FoundFile {
   std::uint32_t id = 0;
   std::uint64_t first_seq = 0;
-  std::uint64_t bytes = 0;        // size on disk
-  std::uint64_t highest_seq = 0;  // 0 if the file was not scanned
-  bool index_missing = false;     // a sealed file whose index must be rebuilt
-  bool header_damaged = false;    // first_seq is a guess; only set during verification
+  std::uint64_t bytes = 0;                             // size on disk
+  std::uint64_t highest_seq = 0;                       // 0 if the file was not scanned
+  bool index_missing = false;                          // a sealed file whose index must be rebuilt
+  bool header_damaged = false;                         // first_seq is a guess; only set during verification
+  std::optional<std::uint64_t> cut_at = std::nullopt;  // where the pending truncation cuts it
 };
 
 struct SeqStart {
@@ -54,9 +58,10 @@ struct LogImage {
   std::uint64_t active_end = 0;             // end of the active file's valid records
   std::int64_t active_since_us = 0;         // time of the active file's first record; 0 = none
   std::vector<IndexRecord> active_records;  // in file order
-  std::vector<SeqStart> active_starts;      // where each seq above the durable index starts
-  std::vector<EntryPart> parts;             // above the durable index, ascending
-  std::vector<MessageKey> messages;         // above the durable index
+  SeqPoints active_points;
+  std::vector<SeqStart> active_starts;  // where each seq above the durable index starts
+  std::vector<EntryPart> parts;         // above the durable index, ascending
+  std::vector<MessageKey> messages;     // above the durable index
   std::uint64_t highest_seq = 0;
 };
 
@@ -87,12 +92,19 @@ class Progress {
   Logger log_;
 };
 
+inline constexpr std::uint64_t kNoTruncation = std::numeric_limits<std::uint64_t>::max();
+
+// Returns the first index of the pending truncation, or kNoTruncation. Errors: corrupt (the marker is
+// damaged, or would remove checkpointed entries), unavailable.
+Result<std::uint64_t> read_truncation(disk::Disk& disk, const std::string& root, const DurableState& durable);
+
 struct InspectContext {
   disk::Disk& disk;
   const Options& options;
   const DurableState& durable;
   Progress& progress;
   DamagePolicy& policy;
+  std::uint64_t drop_from = kNoTruncation;  // from read_truncation()
 };
 
 // Converts a valid entry record or stub to an EntryPart.

@@ -106,7 +106,8 @@ std::uint64_t distinct_seqs_from(const std::vector<EntryPart>& parts, std::uint6
   return count;
 }
 
-// Truncation must affect only active files, because a file is sealed only after its entries are durable.
+// An incomplete entry must affect only active files, because a file is sealed only after its entries are
+// durable.
 Status check_sealed(const LogImage& image, std::uint64_t truncate_from, DamagePolicy& policy) {
   for (std::size_t i = 0; i + 1 < image.files.size(); ++i) {
     const FoundFile& file = image.files[i];
@@ -228,13 +229,15 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
                  longest.value, highest, durable.qlog_durable_index));
 }
 
-Result<Merged> merge(const std::vector<LogImage>& images, const DurableState& durable,
-                     const AppendsOf& appends_of, const ReadEntry& read_entry, Progress& progress,
-                     DamagePolicy& policy) {
+Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>& images,
+                     const AppendsOf& appends_of, const ReadEntry& read_entry) {
+  const DurableState& durable = context.durable;
+  DamagePolicy& policy = context.policy;
   const Collected all(images);
   Merged merged;
   merged.truncate_from = durable.durable_index + 1;
-  for (std::size_t at = 0; at < all.parts.size(); ++merged.truncate_from) {
+  for (std::size_t at = 0; at < all.parts.size() && merged.truncate_from < context.drop_from;
+       ++merged.truncate_from) {
     const Parts parts = all.at(at);
     if (parts.front().seq != merged.truncate_from) break;
     const auto whole = complete(all, parts, {appends_of, read_entry, policy});
@@ -242,11 +245,12 @@ Result<Merged> merge(const std::vector<LogImage>& images, const DurableState& du
     if (!*whole) break;
     if (const EntryPart* found = whole_of(parts)) merged.replay.push_back(replay_of(*found));
     for (const auto& part : parts) merged.tails[part.log] = part.seq;
-    progress.entries(merged.replay.size());
+    context.progress.entries(merged.replay.size());
     at += parts.size();
   }
   merged.entries_truncated = distinct_seqs_from(all.parts, merged.truncate_from);
   if (auto done = check_first_files(images, durable, merged, policy); !done) return std::move(done).error();
+  if (merged.truncate_from == context.drop_from) return merged;  // a requested truncation may cut any file
   for (const auto& image : images)
     if (auto done = check_sealed(image, merged.truncate_from, policy); !done) return std::move(done).error();
   return merged;

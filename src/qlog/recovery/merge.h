@@ -38,8 +38,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
 Status check_parts(std::span<const EntryPart> parts, DamagePolicy& policy);
 
 // Errors: corrupt (inconsistent parts, an undecodable entry, or missing acknowledged data), unavailable.
-Result<Merged> merge(const std::vector<LogImage>& images, const DurableState& durable,
-                     const AppendsOf& appends_of, const ReadEntry& read_entry, Progress& progress,
-                     DamagePolicy& policy);
+Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>& images,
+                     const AppendsOf& appends_of, const ReadEntry& read_entry);
 
 }  // namespace queen::qlog::detail

@@ -8,6 +8,7 @@
 #include "qlog/format/paths.h"
 #include "qlog/queue_logs_impl.h"
 #include "qlog/recovery/truncate.h"
+#include "qlog/recovery/truncation_marker.h"
 
 namespace queen::qlog {
 namespace detail {
@@ -34,20 +35,26 @@ class Recovery {
     if (!directory) return std::move(directory).error();
     if (auto done = resolve_layout(*directory); !done) return std::move(done).error();
     if (auto done = check_removals(disk(), root(), durable_); !done) return std::move(done).error();
-    auto images = inspect_all(directory->logs);
+    const auto drop_from = read_truncation(disk(), root(), durable_);
+    if (!drop_from) return drop_from.error();
+    const InspectContext context{disk(), shared_->options, durable_, progress_, policy_, *drop_from};
+    auto images = inspect_all(context, directory->logs);
     if (!images) return std::move(images).error();
     if (auto done = check_durable_tails(*images, durable_, root(), policy_); !done)
       return std::move(done).error();
-    auto merged = merge(
-        *images, durable_, appends_of_,
-        [this](const ReplayEntry& at) { return read_entry_record(*shared_, at); }, progress_, policy_);
+    auto merged = merge(context, *images, appends_of_,
+                        [this](const ReplayEntry& at) { return read_entry_record(*shared_, at); });
     if (!merged) return std::move(merged).error();
 
     if (auto done = prepare_root(*directory); !done) return std::move(done).error();
     report(*images, *merged);
     if (auto done = repair_logs(std::move(*images), merged->truncate_from); !done)
       return std::move(done).error();
+    if (*drop_from != kNoTruncation)
+      if (auto done = clear_truncation(disk(), root()); !done) return std::move(done).error();
     recovered_.replay = std::move(merged->replay);
+    recovered_.durable_index = durable_.durable_index;
+    recovered_.appends_of = appends_of_;
     return std::unique_ptr<QueueLogs>(
         std::make_unique<QueueLogsImpl>(std::move(shared_), runner_, std::move(recovered_)));
   }
@@ -99,8 +106,7 @@ class Recovery {
     runner_.run_all(std::move(tasks));
   }
 
-  Result<std::vector<LogImage>> inspect_all(const std::vector<LogId>& logs) {
-    const InspectContext context{disk(), shared_->options, durable_, progress_, policy_};
+  Result<std::vector<LogImage>> inspect_all(const InspectContext& context, const std::vector<LogId>& logs) {
     std::vector<Result<LogImage>> results(logs.size());
     in_parallel(logs.size(), [&](std::size_t i) { results[i] = inspect_log(context, logs[i]); });
     std::vector<LogImage> images;

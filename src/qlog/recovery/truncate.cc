@@ -8,31 +8,34 @@
 namespace queen::qlog::detail {
 namespace {
 
-Status remove_if_exists(disk::Disk& disk, const std::string& path) {
-  auto done = disk.remove_file(path);
-  if (!done && done.error().code == Errc::not_found) return {};
-  return done;
-}
-
 std::uint64_t end_below(const LogImage& image, std::uint64_t truncate_from) {
   const auto start = std::ranges::lower_bound(image.active_starts, truncate_from, {}, &SeqStart::seq);
   return start == image.active_starts.end() ? image.active_end : start->position;
 }
 
-Status truncate_active(disk::Disk& disk, const std::string& path, const FoundFile& active, std::uint64_t end,
-                       std::uint64_t truncate_from) {
+Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& found, std::uint64_t end,
+                    std::uint64_t truncate_from) {
   const auto file = disk.open(path, disk::Open::read_write);
   if (!file) return file.error();
-  if (active.bytes != end) {
-    if (auto done = (*file)->truncate(end); !done) return done;
+  return cut_file(**file, found, end, truncate_from);
+}
+
+// Goes from the oldest file to the newest, so a file is durably cut once the next header has been lowered.
+Status cut_sealed_files(disk::Disk& disk, const std::string& root, LogImage& image,
+                        std::uint64_t truncate_from) {
+  for (std::size_t i = 0; i + 1 < image.files.size(); ++i) {
+    FoundFile& file = image.files[i];
+    if (image.files[i + 1].first_seq <= truncate_from) continue;
+    if (file.cut_at)
+      if (auto done = remove_directory_files(disk, root, image.id, file.id); !done) return done;
+    const std::uint64_t end = file.cut_at.value_or(file.bytes);
+    if (auto done = open_and_cut(disk, record_file(root, image.id, file.id), file, end, truncate_from); !done)
+      return done;
+    file.index_missing = file.index_missing || end != file.bytes;
+    file.bytes = end;
+    file.first_seq = std::min(file.first_seq, truncate_from);
   }
-  // Truncated indexes are reused, so the header's first seq must not exceed the next index.
-  if (active.first_seq > truncate_from) {
-    const Bytes header = encode_file_header({.file_id = active.id, .first_seq = truncate_from});
-    if (auto done = (*file)->pwrite(0, header); !done) return done;
-  }
-  // Sync even if nothing changed: the recovered records may exist only in the page cache.
-  return (*file)->sync();
+  return {};
 }
 
 // A full volume is not an error here, because a missing index is rebuilt on first use.
@@ -75,6 +78,8 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   for (const auto& name : image.leftovers)
     if (auto done = remove_if_exists(disk, directory + "/" + name); !done) return std::move(done).error();
 
+  if (auto done = cut_sealed_files(disk, root, image, truncate_from); !done) return std::move(done).error();
+
   LogState state;
   if (!image.files.empty()) {
     const FoundFile& active = image.files.back();
@@ -82,10 +87,12 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
     state.active.length = end_below(image, truncate_from);
     state.active.first_seq = std::min(active.first_seq, truncate_from);
     state.active.highest_seq = std::min(image.highest_seq, truncate_from - 1);
-    auto done = truncate_active(disk, record_file(root, image.id, active.id), active, state.active.length,
-                                truncate_from);
+    auto done = open_and_cut(disk, record_file(root, image.id, active.id), active, state.active.length,
+                             truncate_from);
     if (!done) return std::move(done).error();
     if (!state.active.empty()) state.active.opened_us = image.active_since_us;
+    state.active.points = std::move(image.active_points);
+    state.active.points.truncate(state.active.length);
     image.files.pop_back();
   }
   std::uint64_t next_first_seq = state.active.first_seq;
@@ -110,6 +117,38 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   }
   if (auto done = disk.sync_dir(directory); !done) return std::move(done).error();
   return state;
+}
+
+Status cut_file(disk::File& file, const FoundFile& found, std::uint64_t end, std::uint64_t truncate_from) {
+  if (found.bytes != end) {
+    if (auto done = file.truncate(end); !done) return done;
+  }
+  // Truncated indexes are reused, so the header's first seq must not exceed the next index.
+  if (found.first_seq > truncate_from) {
+    const Bytes header = encode_file_header({.file_id = found.id, .first_seq = truncate_from});
+    if (auto done = file.pwrite(0, header); !done) return done;
+  }
+  // Sync even if nothing changed: what recovery found may exist only in the page cache.
+  return file.sync();
+}
+
+Status remove_directory_files(disk::Disk& disk, const std::string& root, LogId log,
+                              std::uint32_t from_file_id) {
+  const std::string directory = log_directory(root, log);
+  const auto names = disk.list(directory);
+  if (!names) return names.error();
+  for (const auto& entry : *names) {
+    const auto range = parse_directory_name(entry.name);
+    if (!range || range->second < from_file_id) continue;
+    if (auto done = remove_if_exists(disk, directory + "/" + entry.name); !done) return done;
+  }
+  return disk.sync_dir(directory);
+}
+
+Status remove_if_exists(disk::Disk& disk, const std::string& path) {
+  auto done = disk.remove_file(path);
+  if (!done && done.error().code == Errc::not_found) return {};
+  return done;
 }
 
 Status sweep_dead(disk::Disk& disk, const std::string& directory) {

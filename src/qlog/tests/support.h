@@ -41,6 +41,7 @@ struct TestEntry {
   std::vector<TestMessages> messages;
   std::vector<LogId> touched;  // in addition to the logs of the messages
   std::string note;
+  std::uint64_t term = 0;
 };
 
 // Encodes a test entry: a u32 append count, (pid, base) for each append, then the note.
@@ -84,7 +85,7 @@ class TestGroup {
  private:
   void add(const TestEntry& entry) {
     EntryToWrite out{.index = {entry.index},
-                     .term = 0,
+                     .term = entry.term,
                      .now_us = 1'000'000 + static_cast<std::int64_t>(entry.index),
                      .entry = keep(entry_bytes(entry)),
                      .messages = {},

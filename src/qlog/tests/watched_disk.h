@@ -19,6 +19,7 @@ struct Watch {
   std::size_t open = 0, open_highest = 0;
   std::size_t open_max = SIZE_MAX;  // further opens fail with EMFILE
   std::size_t mapped = 0, maps = 0;
+  std::uint64_t bytes_read = 0;
   std::map<std::string, std::size_t> release_pages;  // number of calls, by path
   std::size_t mapped_max = SIZE_MAX;                 // further mappings fail with ENOMEM
   std::vector<std::tuple<std::string, std::uint64_t, std::uint64_t>> fetched, dropped;  // path, offset, bytes
@@ -36,6 +37,7 @@ class WatchedFile final : public disk::File {
   ~WatchedFile() override { --watch_.open; }
   Result<std::size_t> pread(std::uint64_t offset, std::span<char> into) override {
     watch_.on_read(path_);
+    watch_.bytes_read += into.size();
     return file_->pread(offset, into);
   }
   Status pwrite(std::uint64_t offset, BytesView bytes) override { return file_->pwrite(offset, bytes); }

@@ -177,6 +177,7 @@ class Verification {
     if (!logs) return std::move(logs).error();
     if (auto done = check_layout(*logs); !done) return std::move(done).error();
     if (auto done = verify_removals(); !done) return std::move(done).error();
+    if (auto done = verify_truncation(); !done) return std::move(done).error();
     std::vector<LogImage> images;
     for (const LogId log : *logs) {
       auto image = verify_log(log);
@@ -186,9 +187,8 @@ class Verification {
     ignore(check_durable_tails(images, input_.durable, input_.directory, policy_),
            "the policy records the damage");
     SharedState shared(input_.disk, options_, input_.log, disk::Open::read);
-    auto merged = merge(
-        images, input_.durable, input_.appends_of,
-        [&](const ReplayEntry& at) { return read_entry_record(shared, at); }, progress_, policy_);
+    auto merged = merge(context(), images, input_.appends_of,
+                        [&](const ReplayEntry& at) { return read_entry_record(shared, at); });
     if (!merged) return std::move(merged).error();
     report_truncation(*merged);
     if (auto done = policy_.finish_parts(images); !done) return std::move(done).error();
@@ -214,7 +214,7 @@ class Verification {
         note("DIR-8", path, "a removed log: the next boot deletes it");
       else if (!directory && name.ends_with(".tmp"))
         note("DIR-1", path, "temporary file: the next boot removes it");
-      else if (name != "LANES" && name != "SHARDS" && name != "REMOVED")
+      else if (name != "LANES" && name != "SHARDS" && name != "REMOVED" && name != "TRUNCATE")
         note("DIR-8", path, "unknown file: ignored");
     }
     std::ranges::sort(logs);
@@ -240,9 +240,24 @@ class Verification {
     return policy_.damage({"HD-29", removal_marker_path(input_.directory), {}}, whole.error());
   }
 
+  Status verify_truncation() {
+    const std::string path = truncation_marker_path(input_.directory);
+    const auto first = read_truncation(input_.disk, input_.directory, input_.durable);
+    if (!first && first.error().code == Errc::corrupt)
+      return policy_.damage({"QL-28", path, {}}, first.error());
+    if (!first) return first.error();
+    drop_from_ = *first;
+    if (drop_from_ != kNoTruncation)
+      note("QL-28", path,
+           fmt::format("unfinished truncation: the next boot removes the entries from {} on", drop_from_));
+    return {};
+  }
+
+  InspectContext context() { return {input_.disk, options_, input_.durable, progress_, policy_, drop_from_}; }
+
   Result<LogImage> verify_log(LogId log) {
     if (auto done = policy_.begin_log(log); !done) return std::move(done).error();
-    auto image = inspect_log({input_.disk, options_, input_.durable, progress_, policy_}, log);
+    auto image = inspect_log(context(), log);
     if (!image) return std::move(image).error();
     policy_.end_log(*image);
     ++summary_.logs;
@@ -276,7 +291,7 @@ class Verification {
     summary_.last_index = merged.truncate_from - 1;
     summary_.entries_to_replay = merged.replay.size();
     summary_.entries_truncated = merged.entries_truncated;
-    if (merged.entries_truncated == 0) return;
+    if (merged.entries_truncated == 0 || merged.truncate_from == drop_from_) return;
     policy_.report(Severity::note, {"RC-3", input_.directory, {}},
                    fmt::format("entry {} is missing or incomplete: the next boot truncates the logs there, "
                                "discarding {} unacknowledged entries",
@@ -288,6 +303,7 @@ class Verification {
   CollectFindings policy_;
   Progress progress_;
   Options options_;
+  std::uint64_t drop_from_ = kNoTruncation;
 };
 
 }  // namespace

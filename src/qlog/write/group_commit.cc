@@ -257,6 +257,9 @@ void QueueLogsImpl::release_large_buffers() {
 
 Result<WrittenGroup> QueueLogsImpl::write_group(std::span<const EntryToWrite> group) {
   if (auto done = check_not_poisoned(); !done) return std::move(done).error();
+  if (unfinished_truncation_)
+    return Error{Errc::busy,
+                 fmt::format("the truncation from entry {} has not finished", unfinished_truncation_->value)};
   INVARIANT(!group.empty(), "an empty group");
   if (auto done = check_group(group); !done) return std::move(done).error();
   auto written = lock_and_write(group);

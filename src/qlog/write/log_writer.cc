@@ -19,6 +19,9 @@ constexpr std::size_t kZeroChunkBytes = 64ULL << 10;
 
 constexpr std::array<char, kZeroChunkBytes> kZeros{};
 
+// Enough for the SeqPoints of about 16 GiB of sealed files.
+constexpr std::uint64_t kPointsBytesMax = 4ULL << 20;
+
 constexpr std::int64_t kFirstPauseUs = 1'000;
 constexpr std::int64_t kPauseUsMax = 250'000;
 constexpr std::int64_t kPausesUsMax = 10'000'000;
@@ -36,6 +39,7 @@ SharedState::SharedState(disk::Disk& disk_in, Options options_in, Logger log_in,
       files(options.fd_cache),
       log(std::move(log_in)),
       indexes(disk, log, options.maps_limit),
+      points(kPointsBytesMax),
       damage(log, options.clock) {}
 
 void SharedState::pin(const FileKey& key, std::shared_ptr<disk::File> file) {
@@ -49,7 +53,13 @@ std::shared_ptr<disk::File> SharedState::pinned(const FileKey& key) {
   return pin_ && pin_key_ == key ? pin_ : nullptr;
 }
 
+void SharedState::keep_points(const FileKey& key, SeqPoints of_file) {
+  auto kept = std::make_shared<const SeqPoints>(std::move(of_file));
+  points.insert(key, kept, kept->memory_bytes());
+}
+
 void SharedState::drop(const FileKey& key) {
+  points.erase(key);
   files.erase(key);
   indexes.erase(key);
   damage.clear(key);
@@ -136,7 +146,8 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
              .highest_seq = first_seq - 1,
              .opened_us = now_us,
              .oldest_us = 0,
-             .index = {}};
+             .index = {},
+             .points = {}};
   disk_bytes_ = kFileHeaderBytes;
   return {};
 }
@@ -193,11 +204,8 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
   shared_.files.insert(first_key(next), std::move(writing_), 1);
   writing_.reset();
   auto sealed = std::make_shared<SealedFiles>(*sealed_);
-  sealed->push_back({.id = active_.id,
-                     .bytes = active_.length,
-                     .first_seq = active_.first_seq,
-                     .highest_seq = active_.highest_seq,
-                     .generation = first_generation_});
+  sealed->push_back(active_extent());
+  if (active_.length >= SeqPoints::kStrideBytes) shared_.keep_points(first_key(active_.id), active_.points);
   next_id_.reset();
   LogState::Active outgoing{.id = next,
                             .length = kFileHeaderBytes,
@@ -205,7 +213,8 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
                             .highest_seq = std::max(active_.highest_seq, first_seq - 1),
                             .opened_us = now_us,
                             .oldest_us = 0,
-                            .index = {}};
+                            .index = {},
+                            .points = {}};
   const std::lock_guard guard(mutex_);
   std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
   sealed_ = std::move(sealed);
@@ -276,6 +285,7 @@ void Log::publish(const Written& written) {
     active_.index.add(record);
   }
   if (active_.opened_us == 0) active_.opened_us = written.now_us;
+  active_.points.add(active_.length, active_.highest_seq);
   active_.highest_seq = std::max(active_.highest_seq, written.last_seq);
   active_.length += written_bytes_;
   sync_.bytes += written_bytes_;

@@ -1,0 +1,53 @@
+#include "qlog/recovery/link_logs.h"
+
+#include <algorithm>
+
+#include "qlog/format/paths.h"
+
+namespace queen::qlog {
+namespace {
+
+Status link_required(disk::Disk& disk, const std::string& from, const std::string& to) {
+  auto linked = disk.link(from, to);
+  if (!linked && linked.error().code != Errc::full) linked.error().code = Errc::unavailable;
+  return linked;
+}
+
+// Files above the last listed one hold only later entries. Unlisted files below it are included for as long
+// as they exist, because only compaction decides that they have no live records.
+Status link_log_files(disk::Disk& disk, const std::string& from, const std::string& to, LogId log,
+                      const std::vector<std::uint32_t>& listed) {
+  if (auto made = disk.make_dirs(detail::log_directory(to, log)); !made) return made;
+  for (const std::uint32_t id : listed) {
+    auto linked = link_required(disk, detail::record_file(from, log, id), detail::record_file(to, log, id));
+    if (!linked) return linked;
+  }
+  const auto names = disk.list(detail::log_directory(from, log));
+  if (!names) return names.error();
+  for (const auto& entry : *names) {
+    const auto id = detail::parse_file_name(entry.name, ".qlog");
+    if (!id || *id > listed.back() || std::ranges::binary_search(listed, *id)) continue;
+    auto linked = disk.link(detail::record_file(from, log, *id), detail::record_file(to, log, *id));
+    if (!linked && linked.error().code != Errc::not_found) return linked;
+  }
+  return {};
+}
+
+}  // namespace
+
+Status link_logs(disk::Disk& disk, const std::string& from, const std::string& to,
+                 const DurableState& durable) {
+  if (auto made = disk.make_dirs(to); !made) return made;
+  for (const char* name : {"/LANES", "/SHARDS"})
+    if (auto linked = link_required(disk, from + name, to + name); !linked) return linked;
+  // Logs that await their removal are left out, so the marker is needed even if `from` has none yet.
+  if (const auto marker = disk.open(detail::removal_marker_path(to), disk::Open::create); !marker)
+    return marker.error();
+  for (const auto& [log, listed] : durable.files) {
+    if (listed.empty()) continue;
+    if (auto linked = link_log_files(disk, from, to, log, listed); !linked) return linked;
+  }
+  return {};
+}
+
+}  // namespace queen::qlog

@@ -1,0 +1,27 @@
+// The TRUNCATE file in the queue-log directory, which records a truncation that has not finished yet. The
+// format is described in docs/formats/qlog.md.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "base/ids.h"
+#include "base/result.h"
+#include "disk/disk.h"
+
+namespace queen::qlog {
+
+// Makes the next QueueLogs::open() remove every entry from `first` on, in any file. `first` must be above the
+// checkpoint that open() will be given. If a lower index is already pending, it stays. The directory must
+// exist, and its logs must not be open. Durable on return. Errors: invalid (`first` is 0), corrupt (an
+// existing marker is damaged), full, busy, unavailable.
+Status request_truncation(disk::Disk& disk, const std::string& qlog_directory, EntryIndex first);
+
+// Returns the first index of the pending truncation, or nullopt if there is none. Errors: corrupt, busy,
+// unavailable.
+Result<std::optional<EntryIndex>> pending_truncation(disk::Disk& disk, const std::string& qlog_directory);
+
+// Removes the marker, if there is one. Durable on return.
+Status clear_truncation(disk::Disk& disk, const std::string& qlog_directory);
+
+}  // namespace queen::qlog
