@@ -6,8 +6,12 @@ queen_add_module(machine
   apply/state.cc
   apply/timers.cc
   apply/traces.cc
+  model/command_check.cc
+  model/command_codec.cc
+  model/control_entry.cc
   model/decimal.cc
   model/effect_codec.cc
+  model/effect_kinds.cc
   model/effects.cc
   model/retention_policy.cc
   model/row_lookup.cc
@@ -22,6 +26,7 @@ queen_add_module(machine
   plan/planner.cc
   plan/push.cc
   plan/retention.cc
+  plan/size_estimate.cc
   plan/streams.cc
   plan/timers.cc
   plan/tombstones.cc
@@ -42,13 +47,18 @@ queen_add_module(machine
   verify/counter_check.cc)
 target_link_libraries(queen_machine
   PUBLIC queen_store
-  PRIVATE queen_json PkgConfig::mpdecimal)
+  PRIVATE queen_json Boost::headers msgpack-cxx PkgConfig::mpdecimal)
+# Its templates are slow to compile, and should not be compiled again when a neighbour changes.
+set_source_files_properties(model/command_codec.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(machine
     tests/ack_test.cc
     tests/check_state_test.cc
+    tests/cluster_planner_test.cc
     tests/cold_test.cc
+    tests/command_codec_test.cc
+    tests/control_entry_test.cc
     tests/partial_delivery_test.cc
     tests/decimal_test.cc
     tests/delete_test.cc

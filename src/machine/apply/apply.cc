@@ -3,10 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <span>
 
 #include "base/hash.h"
 #include "machine/apply/digesting_view.h"
 #include "machine/model/coalescing_view.h"
+#include "machine/model/control_entry.h"
 #include "machine/model/effect_codec.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/planner.h"
@@ -168,6 +170,69 @@ Status extend_chain(store::Store& store, EntryIndex index, std::uint64_t changes
   return {};
 }
 
+Result<Applied> apply_commands(store::Store& store, EntryIndex index, const Entry& entry,
+                               CrashPoints* crash_points) {
+  auto state = LogState::load(store);
+  if (!state) return state.error();
+  if (Status status = check_against(*state, index, entry); !status) return status.error();
+  DigestingView changes(store);
+  WakeUpCollector wake_ups(changes, entry.now_us);
+  CoalescingView view(changes, &wake_ups);
+  if (Status status = run_effects(view, wake_ups, index, entry, crash_points); !status) return status.error();
+  Applied out{wake_ups.take(), wake_ups.take_later(), wake_ups.timer_due(), false};
+  view.flush();
+  advance(*state, entry);
+  state->save(changes);
+  if (Status status = extend_chain(store, index, changes.sum()); !status) return status.error();
+  return out;
+}
+
+Result<Applied> apply_skip_marker(store::Store& store, EntryIndex index, std::uint64_t term,
+                                  const Entry& marker) {
+  auto state = LogState::load(store);
+  if (!state) return state.error();
+  state->last_now_us = std::max(state->last_now_us, marker.now_us);
+  state->next_pid += marker.pid_base;
+  state->kv_version_next += marker.kv_version_base;
+  DigestingView changes(store);
+  state->save(changes);
+  changes.put(Keyspace::meta, store::meta_apply_skipped(index), store::encode_meta_u64(term));
+  if (Status status = extend_chain(store, index, changes.sum()); !status) return status.error();
+  return Applied{};
+}
+
+// A control entry is not planned, so it need not continue the clock and the id allocators.
+Result<Applied> apply_control(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry) {
+  if (is_skip_marker(entry)) return apply_skip_marker(store, index, term, entry);
+  if (entry.effects.empty()) return Applied{};
+  if (Status status = validate_entry(entry); !status) return apply_error(index, status.error().what);
+  DigestingView changes(store);
+  if (Status status = run_effect(changes, entry.effects.front(), index, 0, entry.now_us); !status)
+    return status.error();
+  if (Status status = extend_chain(store, index, changes.sum()); !status) return status.error();
+  return Applied{};
+}
+
+// Adds the entry to the term starts if it is the first of its term.
+Status record_term(store::Store& store, EntryIndex index, std::uint64_t term) {
+  if (term == 0) return {};
+  const auto applied_term = meta_number(store, store::kMetaAppliedTerm, 0);
+  if (!applied_term) return applied_term.error();
+  if (term == *applied_term) return {};
+  auto starts = applied_terms(store);
+  if (!starts) return starts.error();
+  if (!starts->empty() && term <= starts->back().term)
+    return apply_error(index, fmt::format("its term {} does not follow term {}", term, starts->back().term));
+  starts->push_back({index, term});
+  std::vector<std::uint64_t> numbers;
+  for (const TermStart& start : std::span(*starts).last(std::min(starts->size(), kTermStartsMax))) {
+    numbers.push_back(start.first.value);
+    numbers.push_back(start.term);
+  }
+  store.put(Keyspace::meta, store::kMetaTermStarts, store::encode_meta_u64_list(numbers));
+  return {};
+}
+
 }  // namespace
 
 Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry,
@@ -179,24 +244,10 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
   if (index.value != *applied + 1)
     return apply_error(index, fmt::format("the last applied index is {}", *applied));
 
-  Applied out;
-  if (!entry.commands.empty() || !entry.effects.empty()) {
-    auto state = LogState::load(store);
-    if (!state) return state.error();
-    if (Status status = check_against(*state, index, entry); !status) return status.error();
-    DigestingView changes(store);
-    WakeUpCollector wake_ups(changes, entry.now_us);
-    CoalescingView view(changes, &wake_ups);
-    if (Status status = run_effects(view, wake_ups, index, entry, crash_points); !status)
-      return status.error();
-    out.queues = wake_ups.take();
-    out.later = wake_ups.take_later();
-    out.timer_due = wake_ups.timer_due();
-    view.flush();
-    advance(*state, entry);
-    state->save(changes);
-    if (Status status = extend_chain(store, index, changes.sum()); !status) return status.error();
-  }
+  auto out = entry.commands.empty() ? apply_control(store, index, term, entry)
+                                    : apply_commands(store, index, entry, crash_points);
+  if (!out) return out;
+  if (Status status = record_term(store, index, term); !status) return status.error();
   store.put(Keyspace::meta, store::kMetaAppliedTerm, store::encode_meta_u64(term));
   store.put(Keyspace::meta, store::kMetaAppliedIndex, store::encode_meta_u64(index.value));
   return out;

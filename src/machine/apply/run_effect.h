@@ -67,5 +67,6 @@ Status run(const EffectContext& context, const FlagSet& effect);
 Status run(const EffectContext& context, const QuotaSet& effect);
 Status run(const EffectContext& context, const EphemeralConfigSet& effect);
 Status run(const EffectContext& context, const EphemeralConfigDelete& effect);
+Status run(const EffectContext& context, const MembershipSet& effect);
 
 }  // namespace queen::machine::detail

@@ -1,4 +1,4 @@
-// Applies the effects for streams, feature flags, quotas and ephemeral queues.
+// Applies the effects for streams, feature flags, quotas, ephemeral queues and the membership.
 #include <vector>
 
 #include "machine/apply/run_effect.h"
@@ -58,6 +58,12 @@ Status run(const EffectContext& context, const EphemeralConfigSet& effect) {
 
 Status run(const EffectContext& context, const EphemeralConfigDelete& effect) {
   context.view.erase(Keyspace::eph_config, store::eph_config_key(effect.tenant, effect.queue));
+  return {};
+}
+
+Status run(const EffectContext& context, const MembershipSet& effect) {
+  context.view.put(Keyspace::meta, store::kMetaMembership, effect.membership);
+  context.view.put(Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(effect.data_version));
   return {};
 }
 

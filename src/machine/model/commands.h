@@ -312,6 +312,13 @@ struct TraceExpireOutcome {
 
 struct Nothing {};
 
+// Identifies one attempt to forward a command to the leader.
+struct Origin {
+  std::uint64_t session = 0;  // random; chosen when the forwarding node starts
+  std::uint64_t sequence = 0;
+  std::uint64_t term = 0;  // the only term in which the command may be planned
+};
+
 // `tenant` is a UUID in its 36-character text form.
 struct Command {
   std::string tenant;
@@ -325,6 +332,8 @@ struct Command {
       body;
   // The caller's deadline on the monotonic clock; 0 = none. Limits queueing time. The planner ignores it.
   std::int64_t deadline_mono_us = 0;
+  // Set if another node forwarded the command. If it has effects, its outcome is then recorded in the entry.
+  std::optional<Origin> origin = std::nullopt;
 };
 
 // The result of a command. If it was rejected, `code` is the API error code and `error` is the message.
@@ -337,6 +346,7 @@ struct Outcome {
                StreamsRegisterOutcome, StreamsCycleOutcome, EphemeralConfigureOutcome, EphemeralDeleteOutcome,
                StreamsClaimOutcome>
       body;
+  bool recorded = false;  // the entry contains this outcome; see Command::origin
 };
 
 // Estimates the bytes that a command adds to an entry, for batching and admission control.

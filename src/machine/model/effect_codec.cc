@@ -1,54 +1,11 @@
 #include "machine/model/effect_codec.h"
 
-#include <algorithm>
-#include <array>
 #include <utility>
 
 namespace queen::machine::detail {
 namespace {
 
 constexpr char kScopeQueue = '\0';  // the only garbage scope in use
-
-// The on-disk id and supported versions of an effect. Ids never change. kKinds lists them in the order of the
-// alternatives of `Effect`. Cursor and queue effects take their version from their row.
-struct Kind {
-  std::uint16_t kind = 0;
-  std::uint16_t versions_from = 1, versions_to = 1;
-  std::uint32_t catalogue = 1;
-  std::array<std::uint32_t, 6> later = {};  // by version: the catalogue that added it, if not `catalogue`
-
-  std::uint32_t catalogue_of(std::uint16_t version) const { return std::max(catalogue, later.at(version)); }
-};
-constexpr std::array<Kind, 29> kKinds = {{{0},
-                                          {1, 1, 3, 1, {0, 0, 3, 5}},
-                                          {2, 1, 1, 2},
-                                          {3},
-                                          {4, 1, 1, 2},
-                                          {5},
-                                          {6, 1, 1, 2},
-                                          {kKindAppend},
-                                          {8, 1, 5, 1, {0, 0, 0, 0, 3, 5}},
-                                          {9, 1, 1, 2},
-                                          {10},
-                                          {11, 1, 1, 2},
-                                          {12, 2, 2, 2},
-                                          {13},
-                                          {14},
-                                          {27, 1, 1, 2},
-                                          {28, 1, 1, 2},
-                                          {21, 1, 1, 3},
-                                          {22, 1, 1, 3},
-                                          {15, 1, 1, 4},
-                                          {16, 1, 1, 4},
-                                          {17, 1, 1, 4},
-                                          {18, 1, 1, 4},
-                                          {19, 1, 1, 4},
-                                          {20, 1, 1, 4},
-                                          {23, 1, 1, 4},
-                                          {24, 1, 1, 4},
-                                          {25, 1, 1, 4},
-                                          {26, 1, 1, 4}}};
-static_assert(kKinds.size() == std::variant_size_v<Effect>);
 
 void append_optional(Bytes& out, const std::optional<std::int64_t>& value) {
   out.push_back(value ? '\1' : '\0');
@@ -192,6 +149,10 @@ struct BodyWriter {
     append_sized32(out, effect.row.encode());
   }
   void operator()(const EphemeralConfigDelete& effect) const { names({effect.tenant, effect.queue}); }
+  void operator()(const MembershipSet& effect) const {
+    names({effect.membership});
+    append_le(out, effect.data_version);
+  }
 
  private:
   void state_of(const Uuid& id, Pid pid, std::string_view key) const {
@@ -207,12 +168,6 @@ struct BodyWriter {
     for (const std::string_view value : values) append_sized32(out, value);
   }
 };
-
-std::uint16_t version_of(const Effect& effect) {
-  if (const auto* cursor = std::get_if<CursorSet>(&effect)) return cursor->row.version();
-  if (const auto* queue = std::get_if<QueueUpsert>(&effect)) return queue->row.version();
-  return kKinds[effect.index()].versions_from;
-}
 
 std::string take_name(ByteReader& reader) {
   return std::string(reader.sized32());
@@ -406,7 +361,7 @@ Pid take_pid(ByteReader& reader) {
 }
 
 void append_effect(Bytes& out, const Effect& effect, PayloadLength length) {
-  append_le(out, kKinds[effect.index()].kind);
+  append_le(out, kind_of(effect));
   append_le(out, version_of(effect));
   const std::size_t length_at = out.size();
   append_le(out, std::uint32_t{0});
@@ -467,28 +422,13 @@ Effect take_effect(ByteReader& reader, std::uint16_t kind, std::uint16_t version
       return take_kv_put(reader);
     case 14:
       return KvDelete{take_name(reader), take_name(reader), take_name(reader)};
+    case 29:
+      return MembershipSet{take_name(reader), reader.le<std::uint32_t>()};
     case 0:
       return Noop{};
     default:
       return take_state_effect(reader, kind);
   }
-}
-
-std::optional<std::uint32_t> catalogue_of(std::uint16_t kind, std::uint16_t version) {
-  for (const Kind& known : kKinds)
-    if (known.kind == kind && version >= known.versions_from && version <= known.versions_to)
-      return known.catalogue_of(version);
-  return std::nullopt;
-}
-std::uint16_t kind_of(const Effect& effect) {
-  return kKinds[effect.index()].kind;
-}
-
-std::uint32_t catalogue_of(const Effect& effect) {
-  // A lease on an empty batch has no new encoding, but older builds would report it as damage.
-  const auto* cursor = std::get_if<CursorSet>(&effect);
-  if (cursor != nullptr && cursor->row.batch_end == cursor->row.committed) return 6;
-  return kKinds[effect.index()].catalogue_of(version_of(effect));
 }
 
 }  // namespace queen::machine::detail

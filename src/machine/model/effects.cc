@@ -20,15 +20,20 @@ constexpr std::size_t kBodyBytesMax = 256ULL << 20;
 constexpr std::size_t kFrameBytes = 4 + 8;
 constexpr std::size_t kEncodedCommandBytes = 16 + 4 + 4 + 2 + 2 + 4;
 constexpr std::size_t kEffectHeadBytes = 2 + 2 + 4;
+constexpr std::size_t kCommandCountAt = kFrameBytes + 2 + 4 + 8 + 8 + 8;
+constexpr std::uint16_t kOutcomeNone = 0, kOutcomeRecorded = 1;
+constexpr std::uint16_t kOutcomeRecordedVersion = 1;
 
 Error corrupt_entry(std::string_view what) {
   return {Errc::corrupt, fmt::format("entry: {}", what)};
 }
 
-// Returns the lowest catalogue version that includes every effect of the entry.
+// Returns the lowest catalogue version that includes every effect and outcome of the entry.
 std::uint32_t catalogue_of(const Entry& entry) {
   std::uint32_t catalogue = 1;
   for (const Effect& effect : entry.effects) catalogue = std::max(catalogue, detail::catalogue_of(effect));
+  for (const EntryCommand& command : entry.commands)
+    if (command.recorded) catalogue = std::max(catalogue, kRecordedOutcomeCatalogue);
   return catalogue;
 }
 
@@ -36,7 +41,22 @@ std::size_t expected_bytes(const Entry& entry) {
   std::size_t bytes = 64 + entry.commands.size() * kEncodedCommandBytes + entry.effects.size() * 192;
   for (const Effect& effect : entry.effects)
     if (const auto* append = std::get_if<Append>(&effect)) bytes += append->hashes.size();
+  for (const EntryCommand& command : entry.commands)
+    if (command.recorded) bytes += kRecordedOutcomeHeadBytes + command.recorded->outcome.size();
   return bytes;
+}
+
+void append_outcome(Bytes& out, const std::optional<RecordedOutcome>& recorded) {
+  if (!recorded) {
+    out.append(2 + 2 + 4, '\0');  // tag none, version 0, no bytes
+    return;
+  }
+  append_le(out, kOutcomeRecorded);
+  append_le(out, kOutcomeRecordedVersion);
+  append_le(out, static_cast<std::uint32_t>(kRecordedOutcomeHeadBytes + recorded->outcome.size()));
+  append_le(out, recorded->session);
+  append_le(out, recorded->sequence);
+  out.append(recorded->outcome);
 }
 
 void append_body(Bytes& out, const Entry& entry, PayloadLength length) {
@@ -50,7 +70,7 @@ void append_body(Bytes& out, const Entry& entry, PayloadLength length) {
     out.append(command.request_id.view());
     append_le(out, command.first_effect);
     append_le(out, command.effect_count);
-    out.append(2 + 2 + 4, '\0');  // outcome: tag none, version 0, no bytes
+    append_outcome(out, command.recorded);
   }
   append_le(out, static_cast<std::uint32_t>(entry.effects.size()));
   for (const Effect& effect : entry.effects) append_effect(out, effect, length);
@@ -87,12 +107,52 @@ Result<BytesView> body_of(BytesView bytes) {
   return body;
 }
 
+// Reads the outcome slot of a command. Returns its bytes, which are empty if no outcome was recorded.
+Result<BytesView> take_outcome_bytes(ByteReader& reader, std::uint32_t catalogue) {
+  const auto tag = reader.le<std::uint16_t>();
+  const auto version = reader.le<std::uint16_t>();
+  const BytesView bytes = reader.sized32();
+  if (!reader.ok()) return corrupt_entry("a command is truncated");
+  if (tag == kOutcomeNone) {
+    if (version == 0 && bytes.empty()) return bytes;
+    return corrupt_entry("an empty outcome has a nonzero version or length");
+  }
+  if (tag != kOutcomeRecorded || version != kOutcomeRecordedVersion)
+    return Error{Errc::invalid, fmt::format("entry: outcome tag {} version {} is not supported by this build",
+                                            tag, version)};
+  if (catalogue < kRecordedOutcomeCatalogue)
+    return corrupt_entry("the catalogue version is too low for a recorded outcome");
+  if (bytes.size() < kRecordedOutcomeHeadBytes) return corrupt_entry("a recorded outcome is truncated");
+  return bytes;
+}
+
+enum class Commands : bool { skipped, kept };
+
+Status take_commands(ByteReader& reader, std::uint32_t catalogue, Commands commands, Entry& entry) {
+  const auto count = reader.le<std::uint32_t>();
+  if (count > reader.left() / kEncodedCommandBytes)
+    return corrupt_entry("the command count exceeds the entry size");
+  if (commands == Commands::kept) entry.commands.reserve(count);
+  for (std::uint32_t i = 0; i < count; ++i) {
+    EntryCommand command{take_uuid(reader), reader.le<std::uint32_t>(), reader.le<std::uint32_t>()};
+    const auto outcome = take_outcome_bytes(reader, catalogue);
+    if (!outcome) return outcome.error();
+    if (commands == Commands::skipped) continue;
+    ByteReader fields(*outcome);
+    if (!outcome->empty())
+      command.recorded =
+          RecordedOutcome{fields.le<std::uint64_t>(), fields.le<std::uint64_t>(), Bytes(fields.rest())};
+    entry.commands.push_back(std::move(command));
+  }
+  return {};
+}
+
 struct Head {
   std::uint32_t catalogue = 0;
   std::uint32_t effects = 0;  // number of effects that follow
 };
 // Reads everything before the effects; leaves the reader at the first effect.
-Result<Head> take_head(ByteReader& reader, Entry& entry) {
+Result<Head> take_head(ByteReader& reader, Commands commands, Entry& entry) {
   const auto format = reader.le<std::uint16_t>();
   if (reader.ok() && format != kFormat)
     return Error{Errc::invalid, fmt::format("entry: format {} is not supported by this build", format)};
@@ -104,20 +164,7 @@ Result<Head> take_head(ByteReader& reader, Entry& entry) {
   entry.now_us = reader.le<std::int64_t>();
   entry.pid_base = reader.le<std::uint64_t>();
   entry.kv_version_base = reader.le<std::uint64_t>();
-  const auto commands = reader.le<std::uint32_t>();
-  if (commands > reader.left() / kEncodedCommandBytes)
-    return corrupt_entry("the command count exceeds the entry size");
-  entry.commands.reserve(commands);
-  for (std::uint32_t i = 0; i < commands; ++i) {
-    EntryCommand command{take_uuid(reader), reader.le<std::uint32_t>(), reader.le<std::uint32_t>()};
-    const auto tag = reader.le<std::uint16_t>();
-    const auto version = reader.le<std::uint16_t>();
-    const auto length = reader.le<std::uint32_t>();
-    if (tag != 0)
-      return Error{Errc::invalid, fmt::format("entry: outcome tag {} is not supported by this build", tag)};
-    if (version != 0 || length != 0) return corrupt_entry("an empty outcome has a nonzero version or length");
-    entry.commands.push_back(command);
-  }
+  if (Status status = take_commands(reader, kinds, commands, entry); !status) return status.error();
   const auto effects = reader.le<std::uint32_t>();
   if (!reader.ok() || effects > reader.left() / kEffectHeadBytes)
     return corrupt_entry("the effect count exceeds the entry size");
@@ -125,6 +172,12 @@ Result<Head> take_head(ByteReader& reader, Entry& entry) {
 }
 
 }  // namespace
+
+bool detail::declares_commands(BytesView entry) {
+  ByteReader reader(entry);
+  reader.take(kCommandCountAt);
+  return reader.le<std::uint32_t>() != 0;
+}
 
 Bytes encode_entry(const Entry& entry) {
   Bytes out;
@@ -142,7 +195,7 @@ Result<Entry> decode_entry(BytesView bytes) {
   if (!body) return body.error();
   ByteReader reader(*body);
   Entry entry;
-  const auto head = take_head(reader, entry);
+  const auto head = take_head(reader, Commands::kept, entry);
   if (!head) return head.error();
   // Do not reserve from the untrusted count: an effect is far larger in memory than its smallest encoding.
   for (std::uint32_t i = 0; i < head->effects; ++i) {
@@ -162,7 +215,7 @@ Result<std::vector<AppendRef>> appends_of(BytesView bytes) {
   if (!body) return body.error();
   ByteReader reader(*body);
   Entry before;
-  const auto head = take_head(reader, before);
+  const auto head = take_head(reader, Commands::skipped, before);
   if (!head) return head.error();
   std::vector<AppendRef> out;
   for (std::uint32_t i = 0; i < head->effects; ++i) {

@@ -186,24 +186,38 @@ struct EphemeralConfigSet {
 struct EphemeralConfigDelete {
   std::string tenant, queue;
 };
+// Stores the cluster's membership, which is opaque here, and its data version: the highest catalogue that
+// later entries may use. It is the only effect of an entry without commands (control_entry.h).
+struct MembershipSet {
+  Bytes membership;
+  std::uint32_t data_version = 0;
+};
 
-using Effect = std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate,
-                            PartitionDelete, Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark,
-                            KvPut, KvDelete, GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert,
-                            TimerDelete, TimerBackoff, StreamsQueryUpsert, StreamsStatePut,
-                            StreamsStateDelete, FlagSet, QuotaSet, EphemeralConfigSet, EphemeralConfigDelete>;
+using Effect =
+    std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
+                 Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark, KvPut, KvDelete,
+                 GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert, TimerDelete, TimerBackoff,
+                 StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
+                 EphemeralConfigSet, EphemeralConfigDelete, MembershipSet>;
 
 // The highest catalogue version that this build supports. A catalogue is a set of effect kinds and versions
-// (docs/formats/entry.md). Each entry records the lowest catalogue that includes all of its effects.
-inline constexpr std::uint32_t kKindsVersion = 6;
+// (docs/formats/entry.md). Each entry records the lowest catalogue that includes all of its contents.
+inline constexpr std::uint32_t kKindsVersion = 7;
+
+// The outcome of a forwarded command. The forwarding node reads it when it applies the entry.
+struct RecordedOutcome {
+  std::uint64_t session = 0, sequence = 0;  // see Origin
+  Bytes outcome;                            // from encode_outcome()
+};
 
 struct EntryCommand {
   Uuid request_id;
   std::uint32_t first_effect = 0;
   std::uint32_t effect_count = 0;  // at least 1
+  std::optional<RecordedOutcome> recorded = std::nullopt;
 };
 
-// One replicated log entry. Command outcomes are not recorded.
+// One replicated log entry. An entry without commands is a control entry (control_entry.h).
 struct Entry {
   std::int64_t now_us = 0;
   std::uint64_t pid_base = 0;

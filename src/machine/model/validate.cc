@@ -13,7 +13,15 @@ Error invalid_entry(std::string what) {
   return {Errc::corrupt, "entry: " + std::move(what)};
 }
 
+bool is_membership(const Effect& effect) {
+  return std::holds_alternative<MembershipSet>(effect);
+}
+
 Status check_spans(const Entry& entry) {
+  if (std::ranges::any_of(entry.effects, is_membership)) {
+    if (entry.commands.empty() && entry.effects.size() == 1) return {};
+    return invalid_entry("a membership shares its entry with commands or other effects");
+  }
   std::vector<std::pair<std::uint64_t, std::uint64_t>> spans;
   spans.reserve(entry.commands.size());
   for (const EntryCommand& command : entry.commands) {
@@ -131,6 +139,9 @@ struct WellFormedCheck {
   bool operator()(const EphemeralConfigSet& effect) const { return non_empty(effect.tenant, effect.queue); }
   bool operator()(const EphemeralConfigDelete& effect) const {
     return non_empty(effect.tenant, effect.queue);
+  }
+  bool operator()(const MembershipSet& effect) const {
+    return !effect.membership.empty() && effect.data_version > 0;
   }
 
  private:

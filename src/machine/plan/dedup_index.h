@@ -1,6 +1,7 @@
 // An index of the transaction ids within each partition's deduplication window. It caches the `txns` rows,
 // which are authoritative. Each partition has an open-addressing table of 32-bit fingerprints and 32-bit
 // relative offsets. Matches are verified against the row's full hash, so stale slots are harmless.
+// push.cc looks up every pushed message here, and drops the duplicates.
 #pragma once
 
 #include <cstdint>

@@ -4,6 +4,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "machine/model/command_codec.h"
 #include "machine/model/effect_codec.h"
 #include "machine/plan/cycle.h"
 #include "store/overlay.h"
@@ -17,12 +18,6 @@ using namespace detail;
 constexpr std::size_t kHintsMax = 65'536;
 // The weight of a new sample in the moving average of a group's throughput.
 constexpr double kSampleWeight = 0.25;
-// Size estimates for estimated_bytes().
-constexpr std::uint64_t kCommandBytes = 256;
-constexpr std::uint64_t kItemBytes = 32;
-constexpr std::uint64_t kWatermarkBytes = 64;
-constexpr std::uint64_t kDeletionBytes = 128;      // per deleted dead letter or cursor
-constexpr std::uint64_t kLeasePartitionsMax = 64;  // per lease id
 
 struct UuidHash {
   std::size_t operator()(const Uuid& id) const { return load_le<std::uint64_t>(id.view().data() + 8); }
@@ -100,107 +95,6 @@ struct CommandDispatcher {
   }
 };
 
-struct SizeEstimator {
-  std::uint64_t operator()(const PushCommand& push) const {
-    std::uint64_t bytes = kCommandBytes;
-    for (const PushBatch& batch : push.batches)
-      bytes += batch.frames.size() + batch.hashes.size() + batch.items() * kItemBytes + kCommandBytes;
-    return bytes;
-  }
-  std::uint64_t operator()(const PopCommand& pop) const {
-    return kCommandBytes * (1 + std::uint64_t{pop.partitions_max});
-  }
-  std::uint64_t operator()(const ReleaseCommand& release) const {
-    return kCommandBytes * (1 + release.pids.size() + release.truncated.size() + release.settled.size());
-  }
-  std::uint64_t operator()(const AckCommand& ack) const {
-    std::uint64_t bytes = kCommandBytes;
-    const std::size_t common = common_error(ack).size();
-    for (const AckItem& item : ack.items) {
-      bytes += kItemBytes + (item.payload ? kCommandBytes + item.payload->size() : 0);
-      // Every dead letter has its own copy of these.
-      if (item.status == AckStatus::failed || item.status == AckStatus::dlq)
-        bytes +=
-            item.transaction_id.size() + (item.error && !item.error->empty() ? item.error->size() : common);
-    }
-    return bytes;
-  }
-  std::uint64_t operator()(const ConfigureCommand&) const { return 2 * kCommandBytes; }
-  std::uint64_t operator()(const KvCommand& kv) const {
-    std::uint64_t bytes = kCommandBytes;
-    for (const KvOp& op : kv.ops) bytes += kCommandBytes + op.key.size() + op.value.size();
-    return bytes;
-  }
-  std::uint64_t operator()(const KvSweepCommand& sweep) const {
-    return kCommandBytes * (1 + std::uint64_t{sweep.limit});
-  }
-  std::uint64_t operator()(const RetentionCommand& retention) const {
-    return kCommandBytes + retention.moves.size() * kWatermarkBytes;
-  }
-  // The size of a step depends on the store, so these use the per-step limit.
-  std::uint64_t operator()(const QueueDeleteCommand&) const {
-    return kCommandBytes + kDeleteChunkRowsMax * kDeletionBytes;
-  }
-  std::uint64_t operator()(const GroupDeleteCommand&) const {
-    return kCommandBytes + kDeleteChunkRowsMax * kDeletionBytes;
-  }
-  std::uint64_t operator()(const GarbageCommand&) const {
-    return kCommandBytes + kDeleteChunkRowsMax * sizeof(Pid);
-  }
-  std::uint64_t operator()(const SeekCommand& seek) const {
-    return kCommandBytes * (1 + (seek.partition ? 1 : SeekCommand::kStep));
-  }
-  std::uint64_t operator()(const SubscribeCommand&) const { return 2 * kCommandBytes; }
-  std::uint64_t operator()(const RenewCommand&) const { return kCommandBytes * (1 + kLeasePartitionsMax); }
-  std::uint64_t operator()(const TransactionCommand& transaction) const {
-    std::uint64_t bytes = (*this)(transaction.push) + (*this)(transaction.kv) + (*this)(transaction.timers);
-    for (const AckCommand& ack : transaction.acks) bytes += (*this)(ack);
-    for (const Position& position : transaction.positions) bytes += detail::position_bytes(position);
-    return bytes;
-  }
-  std::uint64_t operator()(const BarrierCommand&) const { return 0; }
-  std::uint64_t operator()(const DeadLetterDeleteCommand& body) const {
-    return kCommandBytes + body.ids.size() * (kDeletionBytes + body.queue.size());
-  }
-  std::uint64_t operator()(const DeadLetterReplayCommand& body) const {
-    return kDeletionBytes + (*this)(body.copy);
-  }
-  std::uint64_t operator()(const TraceCommand& body) const {
-    std::uint64_t bytes = kCommandBytes + body.transaction_id.size() + body.row.data.size();
-    for (const std::string& name : body.row.names) bytes += kItemBytes + name.size();
-    return bytes;
-  }
-  std::uint64_t operator()(const TraceExpireCommand&) const { return kCommandBytes; }
-  std::uint64_t operator()(const TimersCommand& timers) const {
-    std::uint64_t bytes = kCommandBytes;
-    for (const TimerOp& op : timers.ops)
-      bytes += kCommandBytes + op.queue.size() + op.key.size() + op.transaction_id.size() + op.payload.size();
-    return bytes;
-  }
-  std::uint64_t operator()(const TimerFireCommand& fire) const {
-    std::uint64_t bytes = (*this)(fire.push) + fire.timers.size() * kCommandBytes;
-    for (const TimerFireCommand::Timer& timer : fire.timers)
-      bytes += timer.dead_letter_payload ? timer.dead_letter_payload->size() : 0;
-    return bytes;
-  }
-  std::uint64_t operator()(const StreamsRegisterCommand& body) const {
-    return kCommandBytes + body.name.size() + body.source.size() + body.config_hash.size();
-  }
-  std::uint64_t operator()(const StreamsCycleCommand& body) const {
-    std::uint64_t bytes = 2 * kCommandBytes + (*this)(body.push);
-    for (const StreamsStateOp& op : body.state)
-      bytes += kItemBytes + op.key.size() + (op.value ? op.value->size() : 0);
-    return bytes;
-  }
-  std::uint64_t operator()(const StreamsClaimCommand& body) const {
-    return kCommandBytes * (1 + body.pids.size());
-  }
-  std::uint64_t operator()(const FlagCommand&) const { return kCommandBytes; }
-  std::uint64_t operator()(const QuotaCommand&) const { return kCommandBytes; }
-  std::uint64_t operator()(const EphemeralConfigureCommand&) const { return kCommandBytes; }
-  std::uint64_t operator()(const EphemeralDeleteCommand&) const { return kCommandBytes; }
-};
-
 std::size_t encoded_bytes(std::span<const Effect> effects) {
   std::size_t bytes = 0;
   Bytes encoded;
@@ -221,12 +115,53 @@ const PushCommand* client_push_of(const Command& command) {
 // Limits one command, because all other clients wait while it is planned and applied.
 constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 
-Rejection does_not_fit(std::size_t bytes, std::size_t bytes_max) {
-  if (bytes <= bytes_max) return {"retry", "the log entry is full; nothing was changed"};
-  return {"too_large",
-          fmt::format(
-              "the request needs a log entry of {} bytes and the limit is {}; split it into smaller requests",
-              bytes, bytes_max)};
+// What the entry being planned may still contain.
+class EntryLimits {
+ public:
+  EntryLimits(std::size_t bytes_max, std::uint64_t data_version)
+      : bytes_max_(bytes_max), bytes_left_(bytes_max), data_version_(data_version) {}
+
+  // Charges a command's effects and recorded outcome, or returns why the entry cannot take them.
+  std::optional<Rejection> charge(std::span<const Effect> effects, const EntryCommand& command) {
+    if (auto rejection = check_version(effects, command)) return rejection;
+    std::size_t bytes = encoded_bytes(effects);
+    if (command.recorded) bytes += kRecordedOutcomeHeadBytes + command.recorded->outcome.size();
+    if (bytes > bytes_left_) return does_not_fit(bytes);
+    bytes_left_ -= bytes;
+    return std::nullopt;
+  }
+
+ private:
+  // A node that runs an older build would stop at an entry that it cannot decode.
+  std::optional<Rejection> check_version(std::span<const Effect> effects, const EntryCommand& command) const {
+    if (data_version_ >= kKindsVersion) return std::nullopt;
+    std::uint32_t needed = command.recorded ? kRecordedOutcomeCatalogue : 1;
+    for (const Effect& effect : effects) needed = std::max(needed, detail::catalogue_of(effect));
+    if (needed <= data_version_) return std::nullopt;
+    return Rejection{"retry", fmt::format("the request needs data version {} and the cluster has {}; every "
+                                          "node must be upgraded first; nothing was changed",
+                                          needed, data_version_)};
+  }
+
+  Rejection does_not_fit(std::size_t bytes) const {
+    if (bytes <= bytes_max_) return {"retry", "the log entry is full; nothing was changed"};
+    return {
+        "too_large",
+        fmt::format(
+            "the request needs a log entry of {} bytes and the limit is {}; split it into smaller requests",
+            bytes, bytes_max_)};
+  }
+
+  const std::size_t bytes_max_;
+  std::size_t bytes_left_;
+  const std::uint64_t data_version_;
+};
+
+std::optional<RecordedOutcome> record_outcome(const Command& command, const Outcome& outcome) {
+  if (!command.origin) return std::nullopt;
+  RecordedOutcome recorded{command.origin->session, command.origin->sequence, {}};
+  encode_outcome(recorded.outcome, outcome);
+  return recorded;
 }
 
 std::vector<std::string> groups_of(const View& view, std::string_view tenant, std::string_view queue) {
@@ -352,8 +287,8 @@ struct Planner::State {
     return std::max({wall_us, log.last_now_us + 1, log.max_created_at_us + 1, last_now_us + 1});
   }
 
-  // Plans one command atomically and subtracts the size of its effects from `bytes_left`.
-  Outcome plan_command(Cycle& cycle, const Command& command, std::size_t& bytes_left) {
+  // Plans one command atomically and, if it has effects, adds it to the entry.
+  Outcome plan_command(Cycle& cycle, const Command& command, EntryLimits& limits) {
     if (const PushCommand* pushed = client_push_of(command))
       if (auto error = check_width(*pushed, kAtomicWidthMax)) return {"too_large", std::move(*error), {}};
     std::vector<Effect>& effects = cycle.entry.effects;
@@ -362,11 +297,14 @@ struct Planner::State {
     overlay.savepoint();
     cycle.view.savepoint();
     Outcome outcome = std::visit(CommandDispatcher{cycle, command}, command.body);
-    const std::size_t bytes = encoded_bytes(std::span(effects).subspan(first));
+    if (effects.size() == first) return outcome;
+    EntryCommand logged{command.request_id, static_cast<std::uint32_t>(first),
+                        static_cast<std::uint32_t>(effects.size() - first), record_outcome(command, outcome)};
     auto rejection = std::exchange(cycle.rejection, std::nullopt);
-    if (!rejection && bytes > bytes_left) rejection = does_not_fit(bytes, effect_bytes_max);
+    if (!rejection) rejection = limits.charge(std::span(effects).subspan(first), logged);
     if (!rejection) {
-      bytes_left -= bytes;
+      outcome.recorded = logged.recorded.has_value();
+      cycle.entry.commands.push_back(std::move(logged));
       return outcome;
     }
     for (; effects.size() > first; effects.pop_back())
@@ -398,19 +336,16 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   PlannedCycle out;
   out.outcomes.reserve(commands.size());
   std::unordered_set<Uuid, UuidHash> logged;
-  std::size_t bytes_left = state_->effect_bytes_max;
+  EntryLimits limits(state_->effect_bytes_max,
+                     must(meta_number(view, store::kMetaClusterVersion, kKindsVersion)));
   for (const Command* command : commands) {
     // Request ids must be unique within an entry, so a duplicate has to retry in a later one.
     if (logged.contains(command->request_id)) {
       out.outcomes.push_back({"retry", "the same request is being planned", {}});
       continue;
     }
-    const auto first = static_cast<std::uint32_t>(entry.effects.size());
-    out.outcomes.push_back(state_->plan_command(cycle, *command, bytes_left));
-    const auto count = static_cast<std::uint32_t>(entry.effects.size()) - first;
-    if (count == 0) continue;
-    entry.commands.push_back({command->request_id, first, count});
-    logged.insert(command->request_id);
+    out.outcomes.push_back(state_->plan_command(cycle, *command, limits));
+    if (entry.commands.size() > logged.size()) logged.insert(command->request_id);
   }
   if (entry.effects.empty()) return out;
   log.last_now_us = entry.now_us;
@@ -442,14 +377,6 @@ std::optional<std::string> check_width(const PushCommand& push, PushWidth limit)
   for (const PushBatch& batch : push.batches) queues.insert(batch.queue);
   if (queues.size() > limit.queues) return too_many(queues.size(), "queues", limit.queues);
   return std::nullopt;
-}
-
-std::uint64_t estimated_bytes(const AckCommand& ack) {
-  return SizeEstimator{}(ack);
-}
-
-std::uint64_t estimated_bytes(const Command& command) {
-  return std::visit(SizeEstimator{}, command.body);
 }
 
 }  // namespace queen::machine

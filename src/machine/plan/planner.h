@@ -30,7 +30,7 @@ class Planner {
   // Leaves room for framing within the 256 MiB of a log record.
   static constexpr std::size_t kEffectBytesMax = 192U << 20;
 
-  // `effect_bytes_max` bounds the encoded effects of one entry, which exclude message payloads.
+  // `effect_bytes_max` bounds one entry's encoded effects and recorded outcomes, without message payloads.
   explicit Planner(const store::Store& store, std::size_t effect_bytes_max = kEffectBytesMax);
   ~Planner();
 
@@ -40,7 +40,7 @@ class Planner {
   // The caller must withhold the outcomes until the entry is applied or, if there is no entry, until all
   // earlier entries are, because the outcomes may depend on them.
   // A command that apply or the log would reject leaves no effect; its outcome has the code name_too_long,
-  // too_large, retry or internal.
+  // too_large, retry or internal. So does one that needs a data version above the cluster's (retry).
   PlannedCycle plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us);
 
   // Drops the overlay rows of entries up to `index`, which must have been applied.

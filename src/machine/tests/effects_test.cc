@@ -7,6 +7,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "machine/model/control_entry.h"
 #include "machine/tests/samples.h"
 #include "support/source_dir.h"
 
@@ -46,9 +47,37 @@ TEST(EntryCodec, EncodesEveryEffectExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(Entry{})), golden("empty.hex"));
 }
 
+Entry entry_with_recorded_outcome() {
+  Entry entry = sample_entry_of_catalogue_1();
+  entry.commands[0].recorded = RecordedOutcome{0x0102030405060708, 9, "outcome"};
+  return entry;
+}
+
+TEST(EntryCodec, EncodesCatalogue7ExactlyAsGolden) {
+  EXPECT_EQ(hex_lower(encode_entry(entry_with_recorded_outcome())), golden("catalogue_7_outcome.hex"));
+  EXPECT_EQ(hex_lower(encode_membership_entry("members", 7)), golden("catalogue_7_membership.hex"));
+}
+
+TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {
+  const Bytes body = body_of(entry_with_recorded_outcome());
+  EXPECT_EQ(appends_of(framed(body))->size(), 1U);
+  const auto error_with = [&](std::size_t at, std::uint16_t value) {
+    Bytes copy = body;
+    store_le(copy.data() + at, value);
+    EXPECT_FALSE(appends_of(framed(copy)));
+    return decode_entry(framed(copy)).error().code;
+  };
+  const std::size_t outcome_at = 34 + 16 + 8;
+  EXPECT_EQ(error_with(2, 6), Errc::corrupt);                    // catalogue without recorded outcomes
+  EXPECT_EQ(error_with(outcome_at + 2, 2), Errc::invalid);       // version
+  EXPECT_EQ(error_with(outcome_at + 4, 15), Errc::corrupt);      // shorter than session and sequence
+  EXPECT_EQ(error_with(outcome_at + 4, 0xFFFF), Errc::corrupt);  // longer than the entry
+}
+
 TEST(EntryCodec, DecodesTheGoldenToTheSameEntry) {
-  for (const char* name : {"catalogue_1.hex", "catalogue_2.hex", "catalogue_3.hex", "catalogue_4.hex",
-                           "rows_3.hex", "empty.hex"}) {
+  for (const char* name :
+       {"catalogue_1.hex", "catalogue_2.hex", "catalogue_3.hex", "catalogue_4.hex", "catalogue_7_outcome.hex",
+        "catalogue_7_membership.hex", "rows_3.hex", "empty.hex"}) {
     const auto bytes = hex_decode(golden(name));
     ASSERT_TRUE(bytes);
     const auto entry = decode_entry(*bytes);

@@ -294,6 +294,42 @@ RC_GTEST_PROP(Everything, OverlayApplyAndReplayAgree, ()) {
   RC_ASSERT(rows_of(node.store).empty());
 }
 
+// Passes the commands through the codec, as a follower does, and plans them.
+PlannedCycle plan_forwarded(Node& node, Commands& commands) {
+  std::vector<Command> batch;
+  for (int i = *rc::gen::inRange(1, 4); i > 0; --i) {
+    Bytes bytes;
+    encode_command(bytes, commands.next());
+    batch.push_back(decode_command(bytes).value());
+    batch.back().origin = Origin{1, node.next_uuid, 1};
+  }
+  PlannedCycle cycle = node.plan(batch);
+  for (std::size_t i = 0; i < batch.size(); ++i)
+    if (const auto* pop = std::get_if<PopCommand>(&batch[i].body))
+      commands.popped(*pop, std::get<PopOutcome>(cycle.outcomes[i].body));
+  return cycle;
+}
+
+// The leader applies the planner's entry. A follower applies a decoded one, which lacks payloads and queue
+// ids.
+RC_GTEST_PROP(Everything, LeaderAndFollowerReachTheSameStateAndWakeTheSameQueues, ()) {
+  Node follower;
+  configure(follower);
+  store::Store leader;
+  copy_rows(follower.store, leader);
+  Commands commands(follower);
+  for (int steps = *rc::gen::inRange(1, 50); steps > 0; --steps) {
+    follower.now += *rc::gen::inRange<std::int64_t>(1, 20 * kSecond);
+    const PlannedCycle cycle = plan_forwarded(follower, commands);
+    if (!cycle.entry) continue;
+    const Applied planned = apply_entry(leader, EntryIndex{follower.next_index}, 0, *cycle.entry).value();
+    const Applied decoded = follower.apply(*cycle.entry);
+    RC_ASSERT(planned.queues == decoded.queues);
+    RC_ASSERT(planned.later == decoded.later);
+    RC_ASSERT(leader.digest() == follower.store.digest());
+  }
+}
+
 TEST(DigestChain, DiffersAfterDifferentEntries) {
   Node one;
   Node other;

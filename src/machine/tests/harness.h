@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "machine/apply/apply.h"
-#include "machine/model/commands.h"
+#include "machine/model/command_codec.h"
 #include "machine/model/effects.h"
 #include "machine/plan/planner.h"
 #include "store/schema/keys.h"
@@ -43,6 +43,15 @@ inline PushBatch batch_of(const std::string& queue, const std::string& partition
   return batch;
 }
 
+// A follower must be able to forward every command that the tests plan.
+inline void expect_forwardable(Command command) {
+  command.tenant = kTenant;  // some tests use short names
+  Bytes bytes;
+  encode_command(bytes, command);
+  const auto decoded = decode_command(bytes);
+  EXPECT_TRUE(decoded.has_value()) << (decoded ? "" : decoded.error().what);
+}
+
 class Node {
  public:
   store::Store store;
@@ -74,7 +83,10 @@ class Node {
 
   PlannedCycle plan(const std::vector<Command>& commands) {
     std::vector<const Command*> pointers;
-    for (const Command& each : commands) pointers.push_back(&each);
+    for (const Command& each : commands) {
+      expect_forwardable(each);
+      pointers.push_back(&each);
+    }
     return planner.plan(pointers, EntryIndex{next_index}, now);
   }
   Applied apply(const Entry& planned) {

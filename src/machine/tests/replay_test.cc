@@ -206,7 +206,7 @@ TEST(Apply, EmptyEntryOnlyAdvancesIndex) {
   store::Store store;
   ASSERT_TRUE(apply_entry(store, EntryIndex{1}, 7, Entry{}));
   EXPECT_EQ(applied_index(store), EntryIndex{1});
-  EXPECT_EQ(store.rows(store::Keyspace::meta), 2U);
+  EXPECT_EQ(store.rows(store::Keyspace::meta), 3U);  // the index, the term and its start
 }
 
 TEST(Apply, RejectsEffectsThatContradictStore) {

@@ -306,5 +306,16 @@ TEST(Barrier, ChangesNothing) {
   EXPECT_EQ(cycle.outcomes.at(0).code, "");
 }
 
+// The search ahead of the cursor must not overflow, which the sanitizer build would report.
+TEST(Position, AnAckAtTheHighestPositionResolvesNothing) {
+  Node node;
+  const Pid pid = node.push("p", {"a"}).pid;
+  TransactionCommand transaction;
+  transaction.positions.push_back({"q", "p", "g", std::numeric_limits<std::int64_t>::max(), {}, {}});
+  ASSERT_EQ(node.one<TransactionOutcome>(transaction).reason, "");
+  const AckCommand ack{"g", {node.ack_item(pid, "a", AckStatus::completed, "")}, {}};
+  EXPECT_FALSE(node.one<AckOutcome>(ack).items.at(0).success);
+}
+
 }  // namespace
 }  // namespace queen::machine::seek_test

@@ -6,6 +6,7 @@
 #include <map>
 #include <unordered_map>
 
+#include "machine/model/control_entry.h"
 #include "machine/model/effects.h"
 #include "machine/model/row_lookup.h"
 #include "machine/verify/counter_check.h"
@@ -80,7 +81,19 @@ class StateCheck {
     return row ? std::move(*row) : std::nullopt;
   }
 
+  void term_starts(BytesView key) {
+    const auto starts = applied_terms(view_);
+    const auto index = meta_number(view_, store::kMetaAppliedIndex, 0);
+    const auto term = meta_number(view_, store::kMetaAppliedTerm, 0);
+    if (!starts || starts->empty() || !index || !term) return;
+    const TermStart& last = starts->back();
+    expect(last.first.value <= *index && (*term == 0 || last.term == *term), key,
+           fmt::format("the last term is {} from entry {}, but entry {} of term {} was applied last",
+                       last.term, last.first.value, *index, *term));
+  }
+
   void meta(BytesView key, BytesView value) {
+    if (key == store::kMetaTermStarts) return term_starts(key);
     const auto number = store::decode_meta_u64(value);
     if (!number) return;
     if (key == store::kMetaNextPid) next_pid_ = *number;

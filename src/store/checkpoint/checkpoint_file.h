@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -18,6 +19,10 @@ class CheckpointFile {
   // Loads all rows into `store`, verifying checksums, key order and the row counts in meta `rows/<table>`.
   // Never modifies the file. After Errc::corrupt, `store` is partially loaded and must be discarded.
   virtual Status load(Store& store) = 0;
+  // The views are valid only during the call. An error ends the scan.
+  using RowVisitor = std::function<Status(Keyspace, BytesView key, BytesView value, std::uint64_t checksum)>;
+  // Like load(), but passes each row to `visit`, table by table in key order. Errors: those of `visit` too.
+  virtual Status scan(const RowVisitor& visit) = 0;
   // Verifies the checksums of `delta` and writes it in one transaction, which is durable on return. On error
   // the file is unchanged. Errors: corrupt (memory corruption; abort the process), full (map or volume), busy
   // (no descriptors to reopen the file), unavailable.

@@ -51,6 +51,7 @@ class LmdbCheckpoint final : public CheckpointFile {
   }
 
   Status load(Store& store) override;
+  Status scan(const RowVisitor& visit) override;
   Status write(const Delta& delta) override;
   Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) override;
   bool fresh() const override { return fresh_; }
@@ -66,8 +67,8 @@ class LmdbCheckpoint final : public CheckpointFile {
   Result<std::optional<MDB_dbi>> table(MDB_txn* txn, Keyspace keyspace) const;
   Result<std::optional<std::uint64_t>> meta_number(MDB_txn* txn, BytesView key) const;
   Status check_format(MDB_txn* txn) const;
-  Result<std::uint64_t> load_all(Store& store);
-  Result<std::uint64_t> load_table(MDB_txn* txn, Keyspace keyspace, Store& store) const;
+  Result<std::uint64_t> scan_all(const RowVisitor& visit);
+  Result<std::uint64_t> scan_table(MDB_txn* txn, Keyspace keyspace, const RowVisitor& visit) const;
   Result<Bytes> verify_rows(MDB_txn* txn, MDB_dbi dbi, const ScanPosition& from, std::size_t rows_max,
                             std::size_t& rows) const;
   Status check_count(MDB_txn* txn, Keyspace keyspace, std::uint64_t found) const;
@@ -155,7 +156,8 @@ Status LmdbCheckpoint::check_format(MDB_txn* txn) const {
   return {};
 }
 
-Result<std::uint64_t> LmdbCheckpoint::load_table(MDB_txn* txn, Keyspace keyspace, Store& store) const {
+Result<std::uint64_t> LmdbCheckpoint::scan_table(MDB_txn* txn, Keyspace keyspace,
+                                                 const RowVisitor& visit) const {
   const auto dbi = table(txn, keyspace);
   if (!dbi) return dbi.error();
   if (!*dbi) return 0;
@@ -173,7 +175,7 @@ Result<std::uint64_t> LmdbCheckpoint::load_table(MDB_txn* txn, Keyspace keyspace
     const auto row = decode_stored(keyspace, name, to_view(stored));
     if (!row) return row.error();
     if (is_file_metadata(keyspace, name)) continue;
-    store.load(keyspace, name, row->value, row->checksum);
+    if (auto visited = visit(keyspace, name, row->value, row->checksum); !visited) return visited.error();
     ++rows;
   }
   if (code != MDB_NOTFOUND) return error(code, "reading");
@@ -190,14 +192,14 @@ Status LmdbCheckpoint::check_count(MDB_txn* txn, Keyspace keyspace, std::uint64_
                                     recorded->value_or(0), found));
 }
 
-Result<std::uint64_t> LmdbCheckpoint::load_all(Store& store) {
+Result<std::uint64_t> LmdbCheckpoint::scan_all(const RowVisitor& visit) {
   const auto txn = begin(MDB_RDONLY);
   if (!txn) return txn.error();
   if (auto format = check_format(txn->get()); !format) return format.error();
   std::uint64_t out = 0;
   for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
     const auto keyspace = static_cast<Keyspace>(i);
-    const auto rows = load_table(txn->get(), keyspace, store);
+    const auto rows = scan_table(txn->get(), keyspace, visit);
     if (!rows) return rows.error();
     if (auto counted = check_count(txn->get(), keyspace, *rows); !counted) return counted.error();
     out += *rows;
@@ -206,7 +208,14 @@ Result<std::uint64_t> LmdbCheckpoint::load_all(Store& store) {
 }
 
 Status LmdbCheckpoint::load(Store& store) {
-  const auto rows = load_all(store);
+  return scan([&store](Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+    store.load(keyspace, key, value, checksum);
+    return Status();
+  });
+}
+
+Status LmdbCheckpoint::scan(const RowVisitor& visit) {
+  const auto rows = scan_all(visit);
   if (!rows) return rows.error();
   release_memory(*rows);
   return {};

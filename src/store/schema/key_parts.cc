@@ -81,8 +81,8 @@ void KeyReader::skip_name() {
   }
 }
 
-Bytes meta_membership(std::uint64_t node_id) {
-  return numbered(kMetaMembershipPrefix, node_id);
+Bytes meta_apply_skipped(EntryIndex index) {
+  return numbered(kMetaApplySkippedPrefix, index.value);
 }
 Bytes meta_qlog_tail(LogId log) {
   return numbered(kMetaQlogTailPrefix, log.value);

@@ -55,8 +55,9 @@ inline constexpr std::string_view kMetaLastNowUs = "last_now_us";
 inline constexpr std::string_view kMetaMaxCreatedAtUs = "max_created_at_us";
 inline constexpr std::string_view kMetaClusterVersion = "cluster_version";
 inline constexpr std::string_view kMetaMembership = "membership";
-inline constexpr std::string_view kMetaMembershipPrefix = "membership:";
+inline constexpr std::string_view kMetaTermStarts = "term_starts";
 inline constexpr std::string_view kMetaDigestChain = "digest_chain";
+inline constexpr std::string_view kMetaApplySkippedPrefix = "apply_skipped/";
 inline constexpr std::string_view kMetaDurableIndex = "durable_index";
 inline constexpr std::string_view kMetaQlogDurableIndex = "qlog_durable_index";
 inline constexpr std::string_view kMetaQlogTailPrefix = "qlog_tail/";
@@ -65,7 +66,7 @@ inline constexpr std::string_view kMetaQlogLayout = "qlog_layout";
 inline constexpr std::string_view kMetaRowsPrefix = "rows/";          // in the LMDB file only
 inline constexpr std::string_view kMetaStoreFormat = "store_format";  // in the LMDB file only
 
-Bytes meta_membership(std::uint64_t node_id);
+Bytes meta_apply_skipped(EntryIndex index);
 Bytes meta_qlog_tail(LogId log);
 Bytes meta_qlog_files(LogId log);
 Bytes meta_rows(Keyspace keyspace);

@@ -39,11 +39,26 @@ constexpr std::array kMetaNumbers = {kMetaAppliedIndex,  kMetaAppliedTerm,      
                                      kMetaKvVersionNext, kMetaLastNowUs,        kMetaMaxCreatedAtUs,
                                      kMetaDurableIndex,  kMetaQlogDurableIndex, kMetaStoreFormat};
 
+// The list holds pairs of a first index and a term.
+Status check_term_starts(BytesView value) {
+  const auto numbers = decode_meta_u64_list(value);
+  if (!numbers) return numbers.error();
+  if (numbers->size() % 2 != 0) return invalid_row("an index has no term");
+  for (std::size_t i = 0; i < numbers->size(); ++i)
+    if ((*numbers)[i] <= (i < 2 ? 0 : (*numbers)[i - 2]))
+      return invalid_row("the indexes and terms are not positive and in ascending order");
+  return {};
+}
+
 Status check_meta(BytesView key, BytesView value) {
   if (std::ranges::find(kMetaNumbers, key) != kMetaNumbers.end() || key.starts_with(kMetaRowsPrefix))
     return check_value(decode_meta_u64(value));
   if (key.starts_with(kMetaQlogTailPrefix))
     return check_key_value(meta_log_id(kMetaQlogTailPrefix, key), decode_meta_u64(value));
+  if (key.starts_with(kMetaApplySkippedPrefix))
+    return check_key_value(meta_log_id(kMetaApplySkippedPrefix, key), decode_meta_u64(value));
+  if (key == kMetaTermStarts) return check_term_starts(value);
+  if (key == kMetaMembership && value.empty()) return invalid_row("the membership is empty");
   if (key == kMetaQlogLayout) return check_value(decode_meta_u32_list(value));
   if (!key.starts_with(kMetaQlogFilesPrefix)) return {};
   const auto files = decode_meta_u32_list(value);

@@ -359,5 +359,20 @@ Result<std::vector<std::uint32_t>> decode_meta_u32_list(BytesView bytes) {
   for (std::uint32_t& value : out) value = reader.le<std::uint32_t>();
   return out;
 }
+Bytes encode_meta_u64_list(const std::vector<std::uint64_t>& values) {
+  Bytes out;
+  append_le(out, static_cast<std::uint32_t>(values.size()));
+  for (const std::uint64_t value : values) append_le(out, value);
+  return out;
+}
+Result<std::vector<std::uint64_t>> decode_meta_u64_list(BytesView bytes) {
+  ByteReader reader(bytes);
+  const std::size_t count = reader.le<std::uint32_t>();
+  if (!reader.ok() || reader.left() != count * sizeof(std::uint64_t))
+    return detail::undecodable_row("a list of numbers");
+  std::vector<std::uint64_t> out(count);
+  for (std::uint64_t& value : out) value = reader.le<std::uint64_t>();
+  return out;
+}
 
 }  // namespace queen::store

@@ -346,5 +346,7 @@ Result<std::uint64_t> decode_meta_u64(BytesView bytes);
 Bytes encode_meta_i64(std::int64_t value);
 Bytes encode_meta_u32_list(const std::vector<std::uint32_t>& values);  // qlog_files
 Result<std::vector<std::uint32_t>> decode_meta_u32_list(BytesView bytes);
+Bytes encode_meta_u64_list(const std::vector<std::uint64_t>& values);  // term_starts
+Result<std::vector<std::uint64_t>> decode_meta_u64_list(BytesView bytes);
 
 }  // namespace queen::store

@@ -68,7 +68,7 @@ TEST(Keys, MetaNamesAreRawAscii) {
   EXPECT_EQ(meta_qlog_tail(LogId{17}), "qlog_tail/17");
   EXPECT_EQ(meta_qlog_files(LogId{~0ULL}), "qlog_files/18446744073709551615");
   EXPECT_EQ(meta_rows(Keyspace::queue_partitions), "rows/queue_partitions");
-  EXPECT_EQ(meta_membership(3), "membership:3");
+  EXPECT_EQ(meta_apply_skipped(EntryIndex{9}), "apply_skipped/9");
   EXPECT_EQ(meta_log_id(kMetaQlogTailPrefix, "qlog_tail/17"), LogId{17});
 }
 
@@ -84,7 +84,7 @@ TEST(Keys, ClassifiesNodeLocalMetaKeys) {
     EXPECT_TRUE(meta_is_node_local(local)) << local;
   for (const char* shared :
        {"applied_index", "applied_term", "next_pid", "kv_version_next", "last_now_us", "max_created_at_us",
-        "cluster_version", "membership", "membership:1", "digest_chain", "apply_skipped/1"})
+        "cluster_version", "membership", "term_starts", "digest_chain", "apply_skipped/1"})
     EXPECT_FALSE(meta_is_node_local(shared)) << shared;
 }
 

@@ -61,6 +61,7 @@ std::optional<ColdRead> cold_ahead(const AckContext& context, const AckTarget& t
     return cold_part(target, released->first, released->last);
   }
   const std::int64_t from = cursor.committed + 1;
+  if (from >= target.partition.rows_start) return std::nullopt;
   if (!live) return cold_part(target, from, from + kColdAheadMessages - 1);
   if (cursor.lease_conflated) return std::nullopt;
   return cold_part(target, from, *cursor.batch_end);

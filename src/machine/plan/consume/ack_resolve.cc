@@ -55,7 +55,7 @@ std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, con
   for (std::size_t i = 0; i < target.items.size(); ++i)
     wanted[target.command.items[target.items[i]].hash].positions.push_back(i);
   std::size_t left = out.size();
-  to = std::min(to, from + kSearchMessagesMax);
+  if (to - from > kSearchMessagesMax) to = from + kSearchMessagesMax;
   for_each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& hash, std::int64_t) {
     const auto found = wanted.find(hash);
     if (found == wanted.end() || found->second.next == found->second.positions.size()) return true;

@@ -1,0 +1,50 @@
+// The entries that do not come from the planner, and what apply keeps of them. They have no commands and do
+// not depend on the entries before them. The membership is opaque here.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/ids.h"
+#include "base/result.h"
+#include "machine/model/effects.h"
+#include "store/view.h"
+
+namespace queen::machine {
+
+// Returns an encoded entry that changes nothing.
+Bytes encode_blank_entry();
+// Returns an encoded entry that stores `membership` and sets the cluster's data version.
+Bytes encode_membership_entry(BytesView membership, std::uint32_t data_version);
+// Returns the membership of an encoded entry, or nullopt for any other or a malformed entry. Takes constant
+// time for an entry with commands.
+std::optional<Bytes> membership_in(BytesView entry);
+
+// Returns the encoded skip marker that replaces `skipped`. It advances the clock and the id allocators as
+// `skipped` would have, and uses up one more KV version. A node that applied `skipped` and one that applied
+// its marker therefore cannot both apply the next planned entry.
+Bytes encode_skip_marker(const Entry& skipped);
+bool is_skip_marker(const Entry& entry);
+
+struct SkippedEntry {
+  EntryIndex index;
+  std::uint64_t term = 0;
+};
+// Returns the applied skip markers, ascending.
+std::vector<SkippedEntry> applied_skips(const store::View& view);
+
+// Returns the last applied membership, or nullopt if there is none.
+std::optional<Bytes> applied_membership(const store::View& view);
+
+struct TermStart {
+  EntryIndex first;
+  std::uint64_t term = 0;
+};
+inline constexpr std::size_t kTermStartsMax = 1024;
+// Returns the first applied entry of each of the last kTermStartsMax terms, ascending. Empty on a single
+// node, whose term is 0. Errors: corrupt.
+Result<std::vector<TermStart>> applied_terms(const store::View& view);
+
+}  // namespace queen::machine
