@@ -1,4 +1,5 @@
 queen_add_module(config
+  address.cc
   settings.cc
   table.cc)
 target_link_libraries(queen_config PUBLIC queen_base)

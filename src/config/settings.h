@@ -38,6 +38,9 @@ struct Row {
   bool secret = false;       // shown as <unset> or <set:N chars>
 };
 
+// The section of the settings that only a cluster node uses.
+inline constexpr const char* kClusterSection = "Cluster";
+
 // Returns all settings except the S3 sink's, which are in sink/config/settings_table.h.
 std::span<const Row> engine_rows();
 

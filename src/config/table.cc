@@ -55,13 +55,74 @@ constexpr std::array kRows = {
     Row{"JWT_ENABLED", Kind::boolean, "false", 0, 0, "", kServer,
         "Not supported: this build has no authentication. Enabling it prevents startup."},
     Row{"QUEEN_RAFT_REPLICATOR", Kind::text, "local", 0, 0, "", kNode,
-        "Replication mode. This build supports only local (a single node)."},
+        "local: a single node. raft (or openraft): a member of a cluster. Fixed when the data directory is "
+        "created."},
     Row{"QUEEN_RAFT_DIR", Kind::text, "/var/lib/queen/raft", 0, 0, "", kNode,
         "Data directory of this node; locked while in use."},
     Row{"QUEEN_RAFT_NODE_ID", Kind::text, "1", 0, 0, "", kNode,
         "Node id: a positive integer, or ordinal to use the trailing number of HOSTNAME plus 1."},
-    Row{"QUEEN_RAFT_PEERS", Kind::text, "", 0, 0, "", kNode,
-        "Cluster members. Must be unset with the local replicator."},
+    Row{"QUEEN_RAFT_GROUPS", Kind::text, "1", 0, 0, "", kNode,
+        "Number of independent Raft groups, 1 to 64, over which the tenants are spread. Group N uses the "
+        "peer "
+        "port plus N. Must be the same on every node, and cannot be changed later."},
+    Row{"QUEEN_TENANT_GROUPS", Kind::text, "", 0, 0, "", kNode,
+        "Assigns tenants to Raft groups, as tenant=group,... Other tenants are assigned by a hash. Must be "
+        "the "
+        "same on every node. A tenant that has data cannot move."},
+    Row{"QUEEN_CELL_ID", Kind::text, "", 0, 0, "", kNode,
+        "Name reported as clusterId. Defaults to the id that was chosen when the cluster was founded."},
+    Row{"QUEEN_RAFT_PEERS", Kind::text, "", 0, 0, "", kClusterSection,
+        "The voters of a new cluster, as id=raft_host:port/http_host:port,... and the same on every node. "
+        "After the first start it only supplies this node's addresses. If unset, the node is the only voter "
+        "and has no peer port."},
+    Row{"QUEEN_RAFT_LISTEN", Kind::text, "", 0, 0, "", kClusterSection,
+        "host:port that the peer port binds. Defaults to all interfaces and this node's port in "
+        "QUEEN_RAFT_PEERS."},
+    Row{"QUEEN_RAFT_TOKEN", Kind::text, "", 0, 0, "", kClusterSection,
+        "Secret with which nodes authenticate each other. Must be the same on every node.", "", true},
+    Row{"QUEEN_RAFT_TLS_CERT", Kind::text, "", 0, 0, "", kClusterSection,
+        "PEM file with this node's certificate, for mutual TLS on the peer port. Requires the next two."},
+    Row{"QUEEN_RAFT_TLS_KEY", Kind::text, "", 0, 0, "", kClusterSection,
+        "PEM file with the private key of that certificate."},
+    Row{"QUEEN_RAFT_TLS_CA", Kind::text, "", 0, 0, "", kClusterSection,
+        "PEM file with the CA that signed the certificates of all nodes."},
+    Row{"QUEEN_RAFT_JOIN", Kind::boolean, "false", 0, 0, "", kClusterSection,
+        "With an empty data directory, wait to be added to an existing cluster instead of founding one."},
+    Row{"QUEEN_RAFT_FORCE_RECOVER", Kind::text, "", 0, 0, "", kClusterSection,
+        "Set to this node's id to make it the only voter at startup. Can lose acknowledged writes. Set it on "
+        "one node, for one start."},
+    Row{"QUEEN_RAFT_APPLY_SKIP", Kind::text, "", 0, 0, "", kClusterSection,
+        "Entries that no node can apply, as [gN/]index[:digest],... At startup each is discarded, with the "
+        "later "
+        "commands of its term. Set the same value on every node."},
+    Row{"QUEEN_RAFT_ELECTION_MS", Kind::integer, "1000", 20, 600'000, "ms", kClusterSection,
+        "A follower starts an election after a random time between this and twice this without a leader. At "
+        "least twice QUEEN_RAFT_HEARTBEAT_MS."},
+    Row{"QUEEN_RAFT_HEARTBEAT_MS", Kind::integer, "100", 10, 60'000, "ms", kClusterSection,
+        "Interval between the leader's heartbeats."},
+    Row{"QUEEN_RAFT_PURGE_HOLD_S", Kind::integer, "600", 1, 31'536'000, "s", kClusterSection,
+        "How long the log is kept for a member that does not respond. One that is away longer may need a "
+        "snapshot."},
+    Row{"QUEEN_RAFT_LOG_KEEP", Kind::integer, "4096", 1, 1'000'000'000, "entries", kClusterSection,
+        "Log entries that are kept for other members even after QUEEN_RAFT_PURGE_HOLD_S."},
+    Row{"QUEEN_RAFT_LOG_CACHE_MB", Kind::integer, "128", 1, 1 << 20, "MiB", kClusterSection,
+        "Memory for recent log entries. A member that is further behind is served from disk."},
+    Row{"QUEEN_RAFT_PROMOTE_MAX_LAG", Kind::integer, "1000", 1, kMax, "entries", kClusterSection,
+        "How far a learner may be behind and still be promoted without force."},
+    Row{"QUEEN_RAFT_CLUSTER_VERSION_MS", Kind::integer, "1000", 0, 3'600'000, "ms", kClusterSection,
+        "How often the leader raises the data version to the highest that every member can read. This cannot "
+        "be undone. 0 = never."},
+    Row{"QUEEN_RAFT_MAX_CLOCK_SKEW_MS", Kind::integer, "500", 1, 3'600'000, "ms", kClusterSection,
+        "Largest expected difference between the clocks of two nodes."},
+    Row{"QUEEN_RAFT_READY_LAG_MS", Kind::integer, "2000", 0, 86'400'000, "ms", kClusterSection,
+        "/health reports 503 on a node that is behind by more than both this and "
+        "QUEEN_RAFT_READY_LAG_ENTRIES."},
+    Row{"QUEEN_RAFT_READY_LAG_ENTRIES", Kind::integer, "1000", 1, kMax, "entries", kClusterSection,
+        "See QUEEN_RAFT_READY_LAG_MS."},
+    Row{"QUEEN_RAFT_READY_QUORUM_MS", Kind::integer, "5000", 0, 86'400'000, "ms", kClusterSection,
+        "/health reports 503 once no leader has heard from a majority for this long. 0 = not checked."},
+    Row{"QUEEN_EPHEMERAL_MEMBER_TTL_MS", Kind::integer, "4000", 200, 3'600'000, "ms", kClusterSection,
+        "A node that has not responded for this long no longer owns partitions of in-memory queues."},
     Row{"QUEEN_RAFT_PIPELINE", Kind::integer, "8", 1, 1024, "entries", kPlanner,
         "Maximum log entries that are planned but not yet applied."},
     Row{"QUEEN_RAFT_BATCH_MAX_CMDS", Kind::integer, "4096", 1, 1 << 20, "commands", kPlanner,
@@ -239,6 +300,8 @@ constexpr std::array kRows = {
         "Maximum queue metric rows, one per active queue and interval. The oldest are dropped first."},
     Row{"QUEEN_TEST_FAULTS", Kind::text, "", 0, 0, "", kTests,
         "Crash points, as point[:n],... The process kills itself the n-th time it reaches one."},
+    Row{"QUEEN_TEST_FAILING_PARTITION", Kind::text, "", 0, 0, "", kTests,
+        "An entry that creates a partition of this name cannot be applied."},
     Row{"QUEEN_TEST_FSYNC_DELAY_MS", Kind::integer, "0", 0, 60'000, "ms", kTests,
         "Delay added to every log fsync."},
 };

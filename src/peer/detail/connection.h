@@ -1,0 +1,85 @@
+// A socket that carries frames. It reads and writes on the thread of the socket's io_context, and all its
+// methods must be called there.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <limits>
+#include <memory>
+#include <vector>
+
+#include "peer/detail/failure_log.h"
+#include "peer/detail/frame_stream.h"
+#include "peer/detail/io_thread.h"
+
+namespace queen::peer::detail {
+
+// The time allowed to resolve a name, connect and authenticate.
+inline constexpr std::chrono::seconds kHandshakeTimeout{2};
+
+struct ReadLimits {
+  std::size_t buffer_bytes = 64 << 10;
+  std::uint64_t total_bytes = std::numeric_limits<std::uint64_t>::max();
+};
+// The total leaves room for a certificate chain.
+inline constexpr ReadLimits kHandshakeReadLimits{4 << 10, 64 << 10};
+
+// An authenticated connection on its way from the handshake thread to the thread of its channel.
+struct Established {
+  Socket socket;
+  FrameStream stream;
+};
+
+// Sets TCP_NODELAY, and the timeouts after which the kernel gives up on a silent peer.
+void set_socket_options(Socket& socket);
+
+// Shared, because its pending reads and writes keep it alive.
+class Connection : public std::enable_shared_from_this<Connection> {
+ public:
+  // No handler is called after on_failure, close() or release().
+  struct Handlers {
+    // Never called for a refusal frame. A refusal that it returns is sent to the peer.
+    std::function<OrRefusal<void>(Frame)> on_frame;
+    // If this node refused, the socket stays open for up to a second, so that the peer can read the reason.
+    std::function<void(const Failure&)> on_failure;
+    // Optional. Called when everything has been written; returns the messages to write next.
+    std::function<std::vector<Bytes>()> next_messages;
+  };
+
+  Connection(Socket socket, FrameStream stream, ReadLimits limits);
+  void start(Handlers handlers);
+  // Fails the connection after `timeout`.
+  void expire_after(std::chrono::milliseconds timeout);
+
+  // Queues a frame. It is written when on_frame returns, or by flush().
+  void send(Frame frame) { stream_.send(std::move(frame)); }
+  // Starts to write, unless a write is in progress.
+  void flush();
+
+  // Moves the socket to `context`, together with unwritten frames. Call it only from on_frame.
+  Result<Established> release(asio::io_context& context);
+  void close();
+  bool is_closed() const { return state_ == State::closed; }
+
+ private:
+  enum class State : std::uint8_t { open, refusing, closed };
+
+  void read();
+  void on_read(const ErrorCode& error, std::size_t bytes);
+  void deliver_frames();
+  void write();
+  void refuse(Refusal refusal);
+  void fail(const Failure& failure);
+
+  Socket socket_;
+  asio::steady_timer timer_;
+  FrameStream stream_;
+  Handlers handlers_;
+  State state_ = State::open;
+  std::vector<char> read_buffer_;
+  std::uint64_t read_bytes_left_;
+  Bytes write_buffer_;  // not empty while a write is in progress
+  std::size_t written_bytes_ = 0;
+};
+
+}  // namespace queen::peer::detail

@@ -1,0 +1,130 @@
+#include "peer/detail/handshake.h"
+
+#include <openssl/crypto.h>
+#include <openssl/hmac.h>
+#include <openssl/rand.h>
+#include <openssl/sha.h>
+
+#include <algorithm>
+
+#include "base/invariant.h"
+#include "config/address.h"
+
+namespace queen::peer::detail {
+
+namespace {
+
+// Different labels keep a node from returning the other side's proof as its own.
+constexpr BytesView kConnectorLabel = "queen connector";
+constexpr BytesView kAcceptorLabel = "queen acceptor";
+
+Bytes proof_of(BytesView label, const std::string& token, BytesView hello, BytesView challenge) {
+  const Bytes text = Bytes(label).append(hello).append(challenge);
+  Bytes proof(SHA256_DIGEST_LENGTH, '\0');
+  const unsigned char* done = HMAC(EVP_sha256(), token.data(), static_cast<int>(token.size()),
+                                   reinterpret_cast<const unsigned char*>(text.data()), text.size(),
+                                   reinterpret_cast<unsigned char*>(proof.data()), nullptr);
+  INVARIANT(done != nullptr, "OpenSSL cannot compute HMAC-SHA-256");
+  return proof;
+}
+
+bool equal_in_constant_time(BytesView a, BytesView b) {
+  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
+}
+
+}  // namespace
+
+Bytes make_nonce() {
+  Bytes nonce(kNonceBytes, '\0');
+  const int done = RAND_bytes(reinterpret_cast<unsigned char*>(nonce.data()), kNonceBytes);
+  INVARIANT(done == 1, "OpenSSL cannot generate random bytes");
+  return nonce;
+}
+
+ConnectorHandshake::ConnectorHandshake(const Identity& self, const Request& request, BytesView nonce)
+    : self_(self) {
+  append_le(hello_, self.versions.min);
+  append_le(hello_, self.versions.max);
+  append_le(hello_, self.group);
+  append_le(hello_, self.node.value);
+  append_le(hello_, request.to.value);
+  append_le(hello_, static_cast<std::uint8_t>(request.channel));
+  hello_.append(nonce);
+  append_sized16(hello_, config::parse_address(request.announced_address) ? request.announced_address : "");
+  if (self.shared_settings != 0) append_le(hello_, self.shared_settings);
+}
+
+OrRefusal<std::optional<Frame>> ConnectorHandshake::receive(const Frame& frame) {
+  if (!challenge_.empty()) {
+    if (frame.type != FrameType::accept) return refuse_unexpected(frame);
+    if (equal_in_constant_time(frame.payload, proof_of(kAcceptorLabel, self_.token, hello_, challenge_)))
+      return std::nullopt;
+    return refuse(Reason::token, "the accepting node did not prove that it has the same QUEEN_RAFT_TOKEN");
+  }
+  ByteReader reader(frame.payload);
+  const auto version = reader.le<std::uint16_t>();
+  reader.take(kNonceBytes);
+  if (frame.type != FrameType::challenge || !reader.done()) return refuse_unexpected(frame);
+  if (version < self_.versions.min || version > self_.versions.max)
+    return refuse(Reason::version, fmt::format("protocol version {} was not offered", version));
+  challenge_ = frame.payload;
+  return Frame{FrameType::proof, proof_of(kConnectorLabel, self_.token, hello_, challenge_)};
+}
+
+OrRefusal<Frame> AcceptorHandshake::receive(const Frame& frame) {
+  if (frame.type != (hello_.empty() ? FrameType::hello : FrameType::proof)) return refuse_unexpected(frame);
+  return hello_.empty() ? receive_hello(frame) : receive_proof(frame);
+}
+
+OrRefusal<Frame> AcceptorHandshake::receive_hello(const Frame& frame) {
+  ByteReader reader(frame.payload);
+  const Versions offered{reader.le<std::uint16_t>(), reader.le<std::uint16_t>()};
+  group_ = reader.le<std::uint16_t>();
+  const NodeId from{reader.le<std::uint64_t>()};
+  const NodeId to{reader.le<std::uint64_t>()};
+  const auto channel = reader.le<std::uint8_t>();
+  reader.take(kNonceBytes);
+  const BytesView address = reader.sized16();
+  if (reader.left() > 0) shared_settings_ = reader.le<std::uint64_t>();
+  if (!reader.done() || from.value == 0) return refuse_unexpected(frame);
+  from_ = from;
+
+  const std::uint16_t version = std::min(offered.max, self_.versions.max);
+  if (version < std::max(offered.min, self_.versions.min)) {
+    return refuse(
+        Reason::version,
+        fmt::format("node {} speaks protocol versions {} to {}, and node {} speaks {} to {}", from.value,
+                    offered.min, offered.max, self_.node.value, self_.versions.min, self_.versions.max));
+  }
+  if (channel >= kChannels || (!address.empty() && !config::parse_address(address)))
+    return refuse_unexpected(frame);
+  request_ = {to, static_cast<Channel>(channel), std::string(address)};
+  hello_ = frame.payload;
+  append_le(challenge_, version);
+  challenge_.append(nonce_);
+  return Frame{FrameType::challenge, challenge_};
+}
+
+// The connector proves first, so that a stranger obtains no HMAC against which to guess the token.
+OrRefusal<Frame> AcceptorHandshake::receive_proof(const Frame& frame) const {
+  if (!equal_in_constant_time(frame.payload, proof_of(kConnectorLabel, self_.token, hello_, challenge_)))
+    return refuse(Reason::token, "QUEEN_RAFT_TOKEN differs between the two nodes");
+  if (group_ != self_.group) {
+    return refuse(Reason::wrong_group,
+                  fmt::format("expected Raft group {} at this address, found group {}", group_, self_.group));
+  }
+  if (shared_settings_ != self_.shared_settings)
+    return refuse(
+        Reason::wrong_group,
+        "QUEEN_ENCRYPTION_KEY, QUEEN_RAFT_GROUPS or QUEEN_TENANT_GROUPS differs between the two nodes");
+  if (request_.to != self_.node) {
+    return refuse(Reason::wrong_node,
+                  fmt::format("expected node {} at this address, found node {}; check QUEEN_RAFT_PEERS",
+                              request_.to.value, self_.node.value));
+  }
+  if (from_ == self_.node)
+    return refuse(Reason::wrong_node, fmt::format("both nodes have QUEEN_RAFT_NODE_ID {}", from_.value));
+  return Frame{FrameType::accept, proof_of(kAcceptorLabel, self_.token, hello_, challenge_)};
+}
+
+}  // namespace queen::peer::detail

@@ -1,0 +1,117 @@
+#include "peer/detail/listener.h"
+
+#include <algorithm>
+#include <map>
+
+#include "peer/detail/resolver.h"
+
+namespace queen::peer::detail {
+
+namespace {
+
+constexpr std::chrono::milliseconds kAcceptRetry{100};
+// The kernel lowers this to net.core.somaxconn.
+constexpr int kListenBacklog = 4096;
+
+}  // namespace
+
+Listener::Listener(asio::io_context& context, Identity self, std::optional<TlsContext> tls, Logger log,
+                   Clock& clock)
+    : self_(std::move(self)),
+      tls_(std::move(tls)),
+      log_(log),
+      failures_(std::move(log), clock),
+      acceptor_(context.get_executor()),
+      retry_timer_(context) {}
+
+Status Listener::bind(const std::string& address) {
+  const auto parsed = config::parse_address(address);
+  if (!parsed) return Error{Errc::invalid, "QUEEN_RAFT_LISTEN: expected host:port, got " + address};
+  const auto endpoints = resolve_now(*parsed);
+  if (!endpoints) return Error{Errc::unavailable, "QUEEN_RAFT_LISTEN: " + endpoints.error().what};
+  ErrorCode error;
+  acceptor_.open(endpoints->front().protocol(), error);
+  if (!error) acceptor_.set_option(tcp::acceptor::reuse_address(true), error);
+  if (!error) acceptor_.bind(endpoints->front(), error);
+  if (!error) acceptor_.listen(kListenBacklog, error);
+  if (!error) return {};
+  return Error{Errc::unavailable, "QUEEN_RAFT_LISTEN: cannot listen on " + address + ": " + error.message(),
+               error.value()};
+}
+
+void Listener::start(OnAuthenticated on_authenticated) {
+  on_authenticated_ = std::move(on_authenticated);
+  accept_next();
+}
+
+void Listener::accept_next() {
+  acceptor_.async_accept([this](const ErrorCode& error, Socket socket) {
+    if (error) return accept_later(error);
+    paused_ = false;
+    authenticate(std::move(socket));
+    accept_next();
+  });
+}
+
+// The usual cause is a lack of descriptors. New connections wait in the listen backlog in the meantime.
+void Listener::accept_later(const ErrorCode& cause) {
+  if (!std::exchange(paused_, true)) log_.warn("peer_accept_paused", {{"cause", cause.message()}});
+  retry_timer_.expires_after(kAcceptRetry);
+  retry_timer_.async_wait([this](const ErrorCode& cancelled) {
+    if (!cancelled) accept_next();
+  });
+}
+
+void Listener::authenticate(Socket socket) {
+  ErrorCode disconnected;
+  const tcp::endpoint remote = socket.remote_endpoint(disconnected);
+  if (disconnected) return;
+  make_room();
+  set_socket_options(socket);
+  pending_.push_back({remote.address().to_string(), AcceptorHandshake(self_, make_nonce()),
+                      std::make_shared<Connection>(std::move(socket), FrameStream(Side::acceptor, tls_),
+                                                   kHandshakeReadLimits)});
+  // The reference stays valid, because an entry is removed only after its connection is closed.
+  Pending& pending = pending_.back();
+  const auto on_failure = [this, &pending](const Failure& failure) {
+    // Health checks connect and disconnect without a word.
+    if (failure.kind != Failure::Kind::lost) failures_.write(pending.handshake.from(), pending.ip, failure);
+  };
+  pending.connection->expire_after(kHandshakeTimeout);
+  pending.connection->start(
+      {.on_frame = [this, &pending](const Frame& frame) { return on_frame(pending, frame); },
+       .on_failure = on_failure,
+       .next_messages = nullptr});
+}
+
+OrRefusal<void> Listener::on_frame(Pending& pending, const Frame& frame) {
+  auto reply = pending.handshake.receive(frame);
+  if (!reply) return tl::unexpected(std::move(reply).error());
+  const bool authenticated = reply->type == FrameType::accept;
+  pending.connection->send(std::move(*reply));
+  if (authenticated)
+    on_authenticated_({pending.handshake.from(), pending.ip, pending.handshake.request()},
+                      *pending.connection);
+  return {};
+}
+
+void Listener::make_room() {
+  pending_.remove_if([](const Pending& pending) { return pending.connection->is_closed(); });
+  if (pending_.size() < kUnauthenticatedMax) return;
+  std::map<std::string_view, std::size_t> count_by_ip;
+  for (const Pending& pending : pending_) ++count_by_ip[pending.ip];
+  const auto oldest = std::ranges::max_element(
+      pending_, {}, [&](const Pending& pending) { return count_by_ip.at(pending.ip); });
+  oldest->connection->close();
+  pending_.erase(oldest);
+}
+
+void Listener::close() {
+  ErrorCode ignored;
+  acceptor_.close(ignored);
+  retry_timer_.cancel();
+  for (const Pending& pending : pending_) pending.connection->close();
+  pending_.clear();
+}
+
+}  // namespace queen::peer::detail

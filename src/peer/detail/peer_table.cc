@@ -1,0 +1,140 @@
+#include "peer/detail/peer_table.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+namespace queen::peer::detail {
+
+namespace {
+
+// Includes the queue's own memory, so that empty messages are bounded too.
+std::size_t queued_bytes_of(const Bytes& message) {
+  return sizeof(Bytes) + message.size();
+}
+
+}  // namespace
+
+std::optional<NodeId> PeerTable::set_address(NodeId node, std::string address, Source source) {
+  const std::lock_guard lock(mutex_);
+  if (node == self_) {
+    own_address_ = std::move(address);
+    return std::nullopt;
+  }
+  const auto [entry, added] = peers_.try_emplace(node);
+  Peer& peer = entry->second;
+  if (source < peer.source) return std::nullopt;
+  const bool changed = !added && peer.address != address;
+  peer.address = std::move(address);
+  peer.source = source;
+  peer.last_use = ++uses_;
+  if (changed) {
+    reset_backoff(peer);
+    return node;
+  }
+  if (peers_.size() <= kPeersMax) return std::nullopt;
+  const NodeId removed = std::ranges::min_element(peers_, {}, [](const auto& candidate) {
+                           return std::pair(candidate.second.source, candidate.second.last_use);
+                         })->first;
+  peers_.erase(removed);
+  return removed;
+}
+
+std::string PeerTable::own_address() const {
+  const std::lock_guard lock(mutex_);
+  return own_address_;
+}
+
+PeerTable::Pushed PeerTable::push(NodeId to, Channel channel, Bytes message) {
+  if (message.size() > std::numeric_limits<std::uint32_t>::max()) return Pushed::dropped;
+  const std::lock_guard lock(mutex_);
+  const auto entry = peers_.find(to);
+  if (closed_ || entry == peers_.end()) return Pushed::dropped;
+  entry->second.last_use = ++uses_;
+  Outbox& outbox = entry->second.outboxes[static_cast<std::size_t>(channel)];
+  if (outbox.retry_at_us && clock_.mono_us() < *outbox.retry_at_us) return Pushed::dropped;
+  outbox.retry_at_us.reset();
+  if (outbox.bytes >= queue_bytes_max_) return Pushed::dropped;
+  outbox.bytes += queued_bytes_of(message);
+  outbox.messages.push_back(std::move(message));
+  return std::exchange(outbox.active, true) ? Pushed::queued : Pushed::wake;
+}
+
+std::optional<std::string> PeerTable::address_to_dial(NodeId to, Channel channel) {
+  const std::lock_guard lock(mutex_);
+  Outbox* outbox = find(to, channel);
+  if (outbox == nullptr) return std::nullopt;
+  if (!outbox->messages.empty()) return peers_.at(to).address;
+  deactivate(*outbox);
+  return std::nullopt;
+}
+
+std::vector<Bytes> PeerTable::take(NodeId to, Channel channel, std::size_t bytes) {
+  std::vector<Bytes> taken;
+  const std::lock_guard lock(mutex_);
+  Outbox* outbox = find(to, channel);
+  if (outbox == nullptr) return taken;
+  if (outbox->messages.empty()) deactivate(*outbox);
+  const std::uint64_t bytes_before = outbox->bytes;
+  while (!outbox->messages.empty() && bytes_before - outbox->bytes < bytes) {
+    outbox->bytes -= queued_bytes_of(outbox->messages.front());
+    taken.push_back(std::move(outbox->messages.front()));
+    outbox->messages.pop_front();
+  }
+  return taken;
+}
+
+void PeerTable::connected(NodeId to, Channel channel) {
+  const std::lock_guard lock(mutex_);
+  if (Outbox* outbox = find(to, channel)) outbox->connected_at_us = clock_.mono_us();
+}
+
+void PeerTable::failed(NodeId to, Channel channel) {
+  std::deque<Bytes> dropped;  // freed after the lock is released
+  const std::lock_guard lock(mutex_);
+  Outbox* outbox = find(to, channel);
+  if (outbox == nullptr) return;
+  dropped.swap(outbox->messages);
+  outbox->bytes = 0;
+  // A handshake alone does not reset the delay, because the node may refuse the first message every time.
+  const std::int64_t now_us = clock_.mono_us();
+  if (outbox->connected_at_us && now_us - *outbox->connected_at_us >= kBackoffUsMax) outbox->backoff_us = 0;
+  outbox->connected_at_us.reset();
+  outbox->backoff_us = std::clamp(2 * outbox->backoff_us, kBackoffUsMin, kBackoffUsMax);
+  outbox->retry_at_us = now_us + outbox->backoff_us;
+  deactivate(*outbox);
+}
+
+void PeerTable::reset_backoff(NodeId node) {
+  const std::lock_guard lock(mutex_);
+  if (const auto entry = peers_.find(node); entry != peers_.end()) reset_backoff(entry->second);
+}
+
+void PeerTable::close(std::chrono::milliseconds timeout) {
+  std::unique_lock lock(mutex_);
+  closed_ = true;
+  deactivated_.wait_for(lock, timeout, [this] {
+    return std::ranges::none_of(peers_, [](const auto& entry) {
+      return std::ranges::any_of(entry.second.outboxes, &Outbox::active);
+    });
+  });
+}
+
+PeerTable::Outbox* PeerTable::find(NodeId node, Channel channel) {
+  const auto entry = peers_.find(node);
+  return entry == peers_.end() ? nullptr : &entry->second.outboxes[static_cast<std::size_t>(channel)];
+}
+
+void PeerTable::deactivate(Outbox& outbox) {
+  outbox.active = false;
+  if (closed_) deactivated_.notify_all();
+}
+
+void PeerTable::reset_backoff(Peer& peer) {
+  for (Outbox& outbox : peer.outboxes) {
+    outbox.backoff_us = 0;
+    outbox.retry_at_us.reset();
+  }
+}
+
+}  // namespace queen::peer::detail
