@@ -75,10 +75,10 @@ class Proposer {
  public:
   explicit Proposer(qlog::QueueLogs& logs) {
     replica::Events events;
-    events.on_committed = [this](std::vector<replica::Committed> entries) {
+    events.on_committed = [this](std::vector<replica::EntryPtr> entries) {
       std::lock_guard lock(mutex_);
       for (const auto& entry : entries) {
-        in_flight_ -= entry.proposal->bytes;
+        in_flight_ -= entry->bytes;
       }
       committed_ += entries.size();
       wake_.notify_one();
@@ -89,13 +89,13 @@ class Proposer {
                                                syncer_, std::move(events), Logger(null_log(), "bench")});
   }
   ~Proposer() { replicator_->stop(); }
-  void propose(std::shared_ptr<replica::Proposal> proposal) {
+  void propose(std::shared_ptr<replica::LogEntry> proposal) {
     {
       std::unique_lock lock(mutex_);
       wake_.wait(lock, [this] { return in_flight_ < kInFlightMax; });
       in_flight_ += proposal->bytes;
     }
-    value_or_exit(replicator_->propose(std::move(proposal)));
+    value_or_exit(replicator_->propose(std::move(proposal), {}));
   }
   void drain() {
     std::unique_lock lock(mutex_);
@@ -132,8 +132,8 @@ class Source {
     hashes_ = random_bytes(16 * per_append, random);
     entry_ = random_bytes(180, random);
   }
-  std::shared_ptr<replica::Proposal> next() {
-    auto proposal = std::make_shared<replica::Proposal>();
+  std::shared_ptr<replica::LogEntry> next() {
+    auto proposal = std::make_shared<replica::LogEntry>();
     proposal->now_us = static_cast<std::int64_t>(++proposals_);
     proposal->entry = entry_;
     proposal->messages.push_back({log_, Pid{1}, next_, static_cast<std::uint32_t>(per_append_),

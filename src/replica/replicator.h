@@ -1,77 +1,91 @@
-// The interface that assigns log indexes to entries and makes them durable. local/ implements it for one
-// node.
+// The interface that orders entries and makes them durable. local/ implements it for one node, raft/ for a
+// cluster.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <string>
+#include <optional>
 #include <vector>
 
 #include "base/async/executor.h"
-#include "base/ids.h"
 #include "base/log.h"
 #include "base/result.h"
 #include "base/unique_function.h"
-#include "qlog/queue_logs.h"
-#include "replica/role.h"
+#include "replica/cluster.h"
+#include "replica/log_entry.h"
 
 namespace queen::replica {
 
-// A proposed entry and its message records, shared by the log writer and apply.
-struct Proposal {
-  EntryIndex index;  // assigned by propose()
-  std::int64_t now_us = 0;
-  Bytes entry;  // payload-free encoding
-  std::vector<qlog::MessageToWrite> messages;
-  std::vector<LogId> touched;                       // ascending
-  std::vector<std::shared_ptr<const Bytes>> owned;  // payloads compressed after planning
-  std::shared_ptr<const void> decoded;  // the decoded `entry`, for on_committed; owns the data of `messages`
-  std::uint64_t bytes = 0;              // for batching
-};
-
-struct Committed {
-  EntryIndex index;
+// A period in which this node may propose entries. It begins when the node leads and has applied its whole
+// log, and ends when the node loses leadership, transfers it or changes the membership.
+struct Epoch {
+  std::uint64_t number = 0;  // never repeats within a process
   std::uint64_t term = 0;
-  std::shared_ptr<Proposal> proposal;
 };
 
 // Callbacks to the owner. They run on the replicator's threads and must not block for long.
 struct Events {
   // Delivers each entry once, in index order, when it is committed and durable on this node.
-  std::function<void(std::vector<Committed>)> on_committed;
-  // The entries from `first` on were not written and never will be. The cause is `full` (no disk space) or
-  // `busy` (no file descriptors during shutdown). The owner must discard them and call accept_loss().
+  std::function<void(std::vector<EntryPtr>)> on_committed;
+  // One node only. The entries from `first` on were not written and never will be. The cause is `full` (no
+  // disk space) or `busy` (no file descriptors during shutdown). The owner must discard them and call
+  // accept_loss().
   std::function<void(EntryIndex first, Error cause)> on_lost;
   // Called once if a write or fsync fails. The node accepts no more writes.
   std::function<void(Error cause)> on_stopped;
+
+  // The remaining events occur only in a cluster. One node is in epoch 0 from the start.
+  // An epoch begins or, with nullopt, ends. Entries that were proposed in it may still commit: only the term
+  // of the entry that is delivered at their index tells.
+  std::function<void(std::optional<Epoch>)> on_epoch;
+  // Cluster::leader() has changed.
+  std::function<void()> on_leader;
+  // A message from Cluster::send(). An error closes the connection.
+  std::function<Status(NodeId from, BytesView message)> on_message;
+  // A write found the volume full. It is retried until there is space.
+  std::function<void()> on_volume_full;
 };
 
+// Thread-safe, except where noted.
 class Replicator {
  public:
   virtual ~Replicator() = default;
-  // Queues an entry and returns its index, without waiting for the disk. Call it only on the planner thread.
-  // Errors: unavailable (not the leader, or stopped), full (accept_loss() has not been called after a loss).
-  virtual Result<EntryIndex> propose(std::shared_ptr<Proposal> proposal) = 0;
+  // Starts to deliver events.
+  virtual void start() {}
+  // Gives the entry the next index and the epoch's term, and queues it without waiting for the disk. Call it
+  // only on the planner thread. Errors: unavailable (the epoch has ended, or the node has stopped), full
+  // (accept_loss() has not been called after a loss).
+  virtual Result<EntryIndex> propose(std::shared_ptr<LogEntry> entry, Epoch epoch) = 0;
   // Confirms that the entries reported by on_lost were discarded. Their indexes are then reused.
-  virtual void accept_loss() = 0;
-  // Returns the index that the next propose() will assign.
+  virtual void accept_loss() {}
+  // Returns the index that the next propose() of the current epoch will assign.
   virtual EntryIndex next_index() const = 0;
+  // Reports that the owner has applied the entries up to `index`, so that more can be delivered.
+  virtual void applied(EntryIndex /*index*/) {}
+  // Confirms that no other node had become the leader when it was called (ReadIndex; Ongaro, "Consensus:
+  // Bridging Theory and Practice", section 6.4). Errors: unavailable (this node does not lead in `term`).
+  virtual void confirm_leadership(std::uint64_t /*term*/, UniqueFunction<void(Status)> done) { done({}); }
+
   virtual Role role() const = 0;
   virtual std::uint64_t term() const = 0;
   virtual EntryIndex committed() const = 0;
-  // Calls `done` once this node has committed everything that was committed anywhere when it was called.
-  virtual void barrier(UniqueFunction<void(Status)> done) = 0;
-  struct Member {
-    std::uint64_t id = 0;
-    std::string address;
-    bool voter = true;
-  };
-  virtual std::vector<Member> members() const = 0;
+  // Returns the highest index that no other node needs from this one. Never decreases.
+  virtual EntryIndex purged() const { return EntryIndex{UINT64_MAX}; }
+  // Returns the latest wall time (µs) that an entry may be given now, judged by the clocks of a majority.
+  virtual std::int64_t clock_limit_us() const { return INT64_MAX; }
+  // Returns null for one node.
+  virtual Cluster* cluster() { return nullptr; }
+
+  // Call it when this node has finished its requests. Blocks, for 5 s at most, while other nodes that are
+  // stopping at the same time still need a majority to finish theirs.
+  virtual void wait_for_draining_peers() {}
+  // Leaves the cluster after the owner has failed, so that another node can lead.
+  virtual void abandon() {}
   // Prepares for shutdown: a write that lacks file descriptors is retried for two more seconds, then reported
-  // through on_lost with Errc::busy. Thread-safe.
+  // through on_lost with Errc::busy.
   virtual void stop_waiting() = 0;
-  // Rejects new proposals and blocks until the queued ones are written and synced. Idempotent.
+  // Rejects new proposals and blocks until the queued writes are synced. Idempotent.
   virtual void stop() = 0;
 };
 

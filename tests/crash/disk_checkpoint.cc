@@ -110,6 +110,14 @@ class DiskCheckpoint final : public store::CheckpointFile {
     return {};
   }
 
+  Status scan(const RowVisitor& visit) override {
+    for (std::size_t i = 0; i < kKeyspaceCount; ++i)
+      for (const auto& [key, row] : tables_[i])
+        if (auto visited = visit(static_cast<Keyspace>(i), key, *row.value, row.checksum); !visited)
+          return visited;
+    return {};
+  }
+
   Status write(const Delta& delta) override {
     const Delta undo = put_rows(delta);
     if (auto done = replace(encode(tables_)); !done) {

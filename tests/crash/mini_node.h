@@ -32,7 +32,7 @@ struct Planned {
   std::uint64_t index = 0;  // 0: nothing to write
   std::vector<machine::Outcome> outcomes;
   std::shared_ptr<const machine::Entry> entry;
-  std::shared_ptr<replica::Proposal> proposal;
+  std::shared_ptr<replica::LogEntry> proposal;
 };
 
 class MiniNode {

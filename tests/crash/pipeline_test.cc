@@ -57,7 +57,7 @@ class WriterNode {
     settings_.checkpoint_home = &checkpoints_;
     open();
     replica::Events events;
-    events.on_committed = [this](const std::vector<replica::Committed>& entries) { committed(entries); };
+    events.on_committed = [this](const std::vector<replica::EntryPtr>& entries) { committed(entries); };
     events.on_lost = [](EntryIndex, const Error& cause) { ADD_FAILURE() << cause.what; };
     events.on_stopped = [](const Error& cause) { ADD_FAILURE() << cause.what; };
     replicator_ = replica::local_replicator({group_entries_max, 4U << 20})(
@@ -79,7 +79,7 @@ class WriterNode {
         controller_.block();
         blocked_at = controller_.writes();
       }
-      EXPECT_TRUE(replicator_->propose(std::make_shared<replica::Proposal>(*planned.proposal)));
+      EXPECT_TRUE(replicator_->propose(std::make_shared<replica::LogEntry>(*planned.proposal), {}));
       if (pace == Pace::one_at_a_time) {
         EXPECT_TRUE(wait_until(planned.index));
       }
@@ -99,15 +99,15 @@ class WriterNode {
     ASSERT_TRUE(opened) << opened.error().what;
     opened_.emplace(std::move(*opened));
   }
-  void committed(const std::vector<replica::Committed>& entries) {
+  void committed(const std::vector<replica::EntryPtr>& entries) {
     for (const auto& each : entries) {
-      const auto entry = machine::decode_entry(each.proposal->entry);
+      const auto entry = machine::decode_entry(each->entry);
       ASSERT_TRUE(entry);
-      const auto done = machine::apply_entry(*opened_->store, each.index, 0, *entry);
+      const auto done = machine::apply_entry(*opened_->store, each->index, 0, *entry);
       ASSERT_TRUE(done) << done.error().what;
     }
     const std::lock_guard guard(mutex_);
-    applied_ = entries.back().index.value;
+    applied_ = entries.back()->index.value;
     changed_.notify_all();
   }
   bool wait_until(std::uint64_t index) {

@@ -24,10 +24,10 @@ class LocalReplicatorTest : public ::testing::Test {
     ASSERT_TRUE(opened) << opened.error().what;
     logs_ = std::move(*opened);
     Events events;
-    events.on_committed = [this](std::vector<Committed> entries) {
+    events.on_committed = [this](std::vector<EntryPtr> entries) {
       const std::lock_guard held(mutex_);
       groups_.push_back(entries.size());
-      for (const auto& entry : entries) committed_.push_back(entry.index.value);
+      for (const auto& entry : entries) committed_.push_back(entry->index.value);
       changed_.notify_all();
     };
     events.on_lost = [this](EntryIndex first, const Error& cause) {
@@ -58,21 +58,21 @@ class LocalReplicatorTest : public ::testing::Test {
   Result<EntryIndex> propose(int count) {
     Result<EntryIndex> last = Error{};
     for (int i = 0; i < count; ++i) {
-      auto proposal = std::make_shared<Proposal>();
+      auto proposal = std::make_shared<LogEntry>();
       proposal->entry = "entry";
       proposal->touched = {kSystemLog};
       proposal->bytes = 5;
-      last = replicator_->propose(std::move(proposal));
+      last = replicator_->propose(std::move(proposal), {});
     }
     return last;
   }
   // Creating a new log requires file descriptors.
   void propose_to(LogId log) {
-    auto proposal = std::make_shared<Proposal>();
+    auto proposal = std::make_shared<LogEntry>();
     proposal->entry = "entry";
     proposal->touched = {log};
     proposal->bytes = 5;
-    EXPECT_TRUE(replicator_->propose(std::move(proposal)));
+    EXPECT_TRUE(replicator_->propose(std::move(proposal), {}));
   }
   bool wait_for_failed_opens(std::size_t count) {
     for (int i = 0; i < 10'000 && controller_.rejected() < count; ++i)

@@ -1,0 +1,39 @@
+#include "replica/cluster.h"
+
+namespace queen::replica {
+
+std::string_view name_of(Role role) {
+  switch (role) {
+    case Role::leader:
+      return "leader";
+    case Role::follower:
+      return "follower";
+    case Role::learner:
+      return "learner";
+    case Role::candidate:
+      return "candidate";
+    case Role::stopped:
+      break;
+  }
+  return "stopped";
+}
+
+std::string_view name_of(Problem problem) {
+  switch (problem) {
+    case Problem::founding:
+      return "founding";
+    case Problem::joining:
+      return "joining";
+    case Problem::other_directory:
+      return "other_directory";
+    case Problem::removed:
+      return "removed";
+    case Problem::other_cluster:
+      return "other_cluster";
+    case Problem::none:
+      break;
+  }
+  return "none";
+}
+
+}  // namespace queen::replica

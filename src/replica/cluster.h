@@ -1,0 +1,105 @@
+// The cluster as one of its nodes sees it: status, membership changes and messages to other nodes.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/unique_function.h"
+#include "replica/membership.h"
+#include "replica/role.h"
+
+namespace queen::replica {
+
+// What the leader knows about a member.
+struct MemberProgress {
+  NodeId id;
+  EntryIndex matched;                       // the last entry known to be durable there
+  std::optional<std::int64_t> last_ack_us;  // time since its last response; nullopt = none in this term
+  bool live = false;                        // responded within three election timeouts
+  bool other_directory = false;             // its data directory is not the one in the membership
+};
+
+// Why a node cannot take part in its cluster.
+enum class Problem : std::uint8_t {
+  none,
+  founding,         // waits for the other nodes of the peer list, to found the cluster
+  joining,          // has no data; waits to be added and to receive a snapshot
+  other_directory,  // is listed as a member, but has lost data that it acknowledged
+  removed,          // is no longer a member
+  other_cluster,    // the nodes of its peer list were started with other settings
+};
+std::string_view name_of(Problem problem);
+
+struct ClusterStatus {
+  NodeId self, leader;  // `leader` is 0 if none is known
+  Role role = Role::follower;
+  std::uint64_t term = 0;
+  EntryIndex last, committed, purged;
+  EntryIndex leader_last, leader_committed;  // as last reported by the leader
+  Membership membership;
+  // The leader's view of every member. On a follower it is a copy that is `view_age_us` old, or empty.
+  std::vector<MemberProgress> progress;
+  std::int64_t view_age_us = 0;
+  // Time since a leader that this node knew of last heard from a majority; nullopt = not since startup.
+  std::optional<std::int64_t> quorum_age_us;
+  Problem problem = Problem::none;
+  std::string problem_text;  // for the operator: the cause and the remedy
+  bool loading_snapshot = false;
+  std::uint64_t cache_bytes = 0;
+  struct Counters {
+    std::uint64_t proposals = 0, leader_changes = 0, messages_dropped = 0, snapshots_offered = 0;
+  } counters;  // since startup
+};
+
+// Returns how many entries of the leader's log a member lacks.
+inline std::uint64_t entries_behind(const ClusterStatus& status, const MemberProgress& member) {
+  const EntryIndex last = status.role == Role::leader ? status.last : status.leader_last;
+  return last > member.matched ? last.value - member.matched.value : 0;
+}
+
+struct MemberChange {
+  enum class Kind : std::uint8_t { add_learner, promote, set_voters, remove };
+  Kind kind = Kind::add_learner;
+  std::vector<NodeId> ids;                 // exactly one for add_learner and remove
+  std::string raft_address, http_address;  // add_learner
+  bool force = false;                      // promote a learner although it is behind
+};
+struct MemberChangeResult {
+  // Empty on success. Otherwise in_flight, no_quorum, last_voter, learner_behind, learner_unreachable,
+  // already_voter, address_mismatch, not_a_member, version, bad_request, retry (no leader; nothing was done)
+  // or timeout (the change may still complete).
+  std::string code;
+  std::string error;
+};
+
+// Thread-safe; no call blocks. Callbacks run once, on a thread of the replicator, and must not block.
+class Cluster {
+ public:
+  virtual ~Cluster() = default;
+  // May be up to 10 ms old.
+  virtual ClusterStatus status() const = 0;
+
+  struct Leader {
+    NodeId id;  // 0 = none is known
+    std::uint64_t term = 0;
+  };
+  virtual Leader leader() const = 0;
+
+  // Has the leader carry out `change`, one member at a time. On success it is committed, and status() of
+  // this node shows it unless this node was removed. After an error the completed steps remain, and
+  // repeating the call continues it.
+  virtual void change_members(MemberChange change, std::int64_t deadline_mono_us,
+                              UniqueFunction<void(MemberChangeResult)> done) = 0;
+
+  // Prepares for shutdown: this node transfers its leadership, now and whenever it is elected again. `done`
+  // runs once another node leads, at once if none can, and after 3 s at the latest.
+  virtual void resign(UniqueFunction<void()> done) = 0;
+
+  // Sends a message to Events::on_message of another node, with the guarantees and the result of
+  // peer::Transport::send().
+  virtual bool send(NodeId to, BytesView message) = 0;
+};
+
+}  // namespace queen::replica

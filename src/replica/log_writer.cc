@@ -1,0 +1,178 @@
+#include "replica/log_writer.h"
+
+#include <utility>
+
+namespace queen::replica {
+namespace {
+
+// The most groups that may be written and waiting for the syncer.
+constexpr std::size_t kWrittenMax = 2;
+constexpr std::int64_t kBlockedWaitUs = 20'000;
+
+}  // namespace
+
+LogWriter::LogWriter(Parts parts, GroupLimits limits, Events events)
+    : parts_(std::move(parts)), limits_(limits), events_(std::move(events)), written_(parts_.last) {}
+
+void LogWriter::append(EntryPtr entry) {
+  const std::lock_guard lock(mutex_);
+  waiting_.push_back(std::move(entry));
+  wake_writer();
+}
+
+void LogWriter::discard() {
+  const std::lock_guard lock(mutex_);
+  waiting_.clear();
+}
+
+bool LogWriter::failed() const {
+  const std::lock_guard lock(mutex_);
+  return failed_;
+}
+
+void LogWriter::stop() {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(stopped_, true)) return;
+  }
+  parts_.writer.run_until([this] {
+    const std::lock_guard lock(mutex_);
+    return failed_ || (waiting_.empty() && !writing_);
+  });
+  parts_.syncer.run_until([this] {
+    const std::lock_guard lock(mutex_);
+    return failed_ || (to_sync_.empty() && !syncing_);
+  });
+  parts_.log.info("log_totals", {{"groups", totals_.groups},
+                                 {"entries", totals_.entries},
+                                 {"messages", totals_.messages},
+                                 {"syncs", totals_.syncs}});
+}
+
+// Requires mutex_. Takes consecutive entries up to the group limits, and at least one.
+std::vector<EntryPtr> LogWriter::take_group() {
+  std::vector<EntryPtr> group;
+  std::uint64_t bytes = 0;
+  const auto fits = [&](const LogEntry& entry) {
+    return entry.index > group.back()->index && group.size() < limits_.entries_max &&
+           bytes + entry.bytes <= limits_.bytes_max;
+  };
+  while (!waiting_.empty() && (group.empty() || fits(*waiting_.front()))) {
+    bytes += waiting_.front()->bytes;
+    group.push_back(std::move(waiting_.front()));
+    waiting_.pop_front();
+  }
+  return group;
+}
+
+// Requires mutex_. While the sync queue is full, entries accumulate into the next group.
+void LogWriter::wake_writer() {
+  if (writing_ || to_sync_.size() == kWrittenMax || waiting_.empty() || failed_) return;
+  const bool truncates = waiting_.front()->index <= written_;
+  if (truncates && (syncing_ || !to_sync_.empty())) return;
+  writing_ = true;
+  parts_.writer.post([this] { write_group(); });
+}
+
+void LogWriter::wake_syncer() {
+  if (syncing_ || to_sync_.empty() || failed_) return;
+  syncing_ = true;
+  parts_.syncer.post([this] { sync_group(); });
+}
+
+// Runs on the writer thread, with `writing_` set.
+void LogWriter::write_group() {
+  std::vector<EntryPtr> entries;
+  {
+    const std::lock_guard lock(mutex_);
+    if (failed_) return;
+    entries = take_group();
+  }
+  auto written = write(entries);
+  if (!written) {
+    const Error& error = written.error();
+    if (error.code == Errc::full || error.code == Errc::busy) return retry_later(std::move(entries), error);
+    return fail("raft log write failed: " + error.what);
+  }
+  const std::lock_guard lock(mutex_);
+  writing_ = false;
+  written_ = entries.back()->index;
+  to_sync_.push_back({std::move(entries), std::move(*written)});
+  wake_syncer();
+  wake_writer();
+}
+
+// Reads `written_` without the lock, because only this thread changes it.
+Result<qlog::WrittenGroup> LogWriter::write(const std::vector<EntryPtr>& entries) {
+  if (const EntryIndex first = entries.front()->index; first <= written_) {
+    if (auto truncated = parts_.logs.truncate(first); !truncated) return std::move(truncated).error();
+    parts_.log.info("log_truncated", {{"from", first.value}, {"to", written_.value}});
+    const std::lock_guard lock(mutex_);
+    written_ = EntryIndex{first.value - 1};
+  }
+  std::vector<qlog::EntryToWrite> group;
+  group.reserve(entries.size());
+  for (const auto& entry : entries)
+    group.push_back(
+        {entry->index, entry->term, entry->now_us, entry->entry, entry->messages, entry->touched});
+  return parts_.logs.write_group(group);
+}
+
+void LogWriter::retry_later(std::vector<EntryPtr> entries, const Error& cause) {
+  const EntryIndex first = entries.front()->index;
+  {
+    const std::lock_guard lock(mutex_);
+    waiting_.insert(waiting_.begin(), std::make_move_iterator(entries.begin()),
+                    std::make_move_iterator(entries.end()));
+  }
+  events_.on_blocked(first, cause);
+  const std::lock_guard lock(mutex_);
+  writing_ = !waiting_.empty();
+  if (writing_) parts_.writer.post_after(kBlockedWaitUs, [this] { write_group(); });
+}
+
+// Runs on the syncer thread, with `syncing_` set.
+void LogWriter::sync_group() {
+  Group group;
+  {
+    const std::lock_guard lock(mutex_);
+    if (failed_) return;
+    group = std::move(to_sync_.front());
+    to_sync_.pop_front();
+    wake_writer();
+  }
+  make_durable(std::move(group));
+}
+
+void LogWriter::make_durable(Group group) {
+  if (auto synced = parts_.logs.sync(group.written); !synced)
+    return fail("raft log fsync failed: " + synced.error().what);
+  ++totals_.groups;
+  totals_.syncs += group.written.logs.size();
+  report(std::move(group.entries));
+  const std::lock_guard lock(mutex_);
+  syncing_ = false;
+  wake_syncer();
+  wake_writer();
+}
+
+void LogWriter::report(std::vector<EntryPtr> entries) {
+  totals_.entries += entries.size();
+  for (const auto& entry : entries)
+    for (const auto& message : entry->messages) totals_.messages += message.count;
+  events_.on_durable(std::move(entries));
+}
+
+void LogWriter::fail(std::string why) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(failed_, true)) return;
+  }
+  // Wake stop(), which may be waiting on either thread.
+  parts_.writer.post([] {});
+  parts_.syncer.post([] {});
+  parts_.log.error("log_stopped", {{"reason", why}});
+  events_.on_failed(Error{Errc::unavailable, std::move(why)});
+}
+
+}  // namespace queen::replica

@@ -1,0 +1,82 @@
+// Pipelined group commit: the writer thread writes the queued entries as one group and passes it to the
+// syncer thread, so that each group is written while the previous one is synced.
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <mutex>
+#include <vector>
+
+#include "base/async/executor.h"
+#include "base/log.h"
+#include "replica/log_entry.h"
+
+namespace queen::replica {
+
+// Limits of one group commit.
+struct GroupLimits {
+  std::size_t entries_max = 4096;
+  std::uint64_t bytes_max = 4ULL << 20;
+};
+
+// Thread-safe. No callback runs under its lock.
+class LogWriter {
+ public:
+  struct Events {
+    // On the syncer thread: these entries are durable. Every entry is reported, in the order of append().
+    std::function<void(std::vector<EntryPtr>)> on_durable;
+    // On the writer thread: the entries from `first` on could not be written, for lack of disk space (full)
+    // or file descriptors (busy). They are tried again after a pause, unless the callback calls discard().
+    std::function<void(EntryIndex first, const Error& cause)> on_blocked;
+    // A write or fsync has failed. Nothing more is written.
+    std::function<void(Error cause)> on_failed;
+  };
+  // The references outlive it, and the executors are stopped between stop() and its destruction.
+  struct Parts {
+    qlog::QueueLogs& logs;
+    EntryIndex last;  // the last entry in the logs
+    Executor& writer;
+    Executor& syncer;
+    Logger log;
+  };
+  LogWriter(Parts parts, GroupLimits limits, Events events);
+
+  // Queues an entry. If its index is already in use, the log is first truncated there.
+  void append(EntryPtr entry);
+  // Drops the queued entries. Call it only from on_blocked.
+  void discard();
+  bool failed() const;
+  // Blocks until the queued entries are durable or discarded. Idempotent.
+  void stop();
+
+ private:
+  struct Group {
+    std::vector<EntryPtr> entries;
+    qlog::WrittenGroup written;
+  };
+  std::vector<EntryPtr> take_group();
+  void wake_writer();
+  void wake_syncer();
+  void write_group();
+  Result<qlog::WrittenGroup> write(const std::vector<EntryPtr>& entries);
+  void retry_later(std::vector<EntryPtr> entries, const Error& cause);
+  void sync_group();
+  void make_durable(Group group);
+  void report(std::vector<EntryPtr> entries);
+  void fail(std::string why);
+
+  Parts parts_;
+  const GroupLimits limits_;
+  const Events events_;
+  mutable std::mutex mutex_;  // guards everything down to syncing_
+  std::deque<EntryPtr> waiting_;
+  std::deque<Group> to_sync_;  // written
+  EntryIndex written_;
+  bool failed_ = false, stopped_ = false;
+  bool writing_ = false, syncing_ = false;  // a step of that thread is running or scheduled
+  struct Totals {
+    std::uint64_t groups = 0, entries = 0, messages = 0, syncs = 0;
+  } totals_;  // syncer thread
+};
+
+}  // namespace queen::replica

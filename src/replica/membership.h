@@ -1,0 +1,43 @@
+// The members of a cluster, as a membership entry records them. Bytes: docs/formats/raft.md.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/result.h"
+#include "peer/node_id.h"
+
+namespace queen::replica {
+
+inline constexpr std::size_t kMembersMax = 64;
+inline constexpr std::size_t kAddressBytesMax = 255;
+
+struct Member {
+  NodeId id;
+  bool voter = true;                       // false: a learner, which replicates but does not vote
+  std::string raft_address, http_address;  // host:port
+  // The random id of the member's data directory. A node that shows another one has lost its data.
+  std::uint64_t directory_id = 0;
+  bool operator==(const Member&) const = default;
+};
+
+struct Membership {
+  EntryIndex index;                // of the entry that set it; 0 = this node has no membership yet
+  std::uint64_t cluster_id = 0;    // chosen when the cluster is founded or recovered by force
+  std::uint32_t data_version = 0;  // the highest version that entries may use; every member can read it
+  std::vector<Member> members;     // by ascending id
+  bool operator==(const Membership&) const = default;
+
+  // Returns null if `id` is not a member.
+  const Member* find(NodeId id) const;
+  bool is_voter(NodeId id) const;
+  std::size_t voters() const;
+};
+
+Bytes encode_membership(const Membership& membership);
+// Errors: corrupt (malformed, ids not ascending, or no voter).
+Result<Membership> decode_membership(BytesView bytes);
+
+}  // namespace queen::replica

@@ -1,0 +1,215 @@
+#include "replica/raft/apply_skip.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+
+#include "base/hash.h"
+#include "machine/model/control_entry.h"
+#include "replica/raft/log/entries.h"
+#include "replica/raft/peers/peer_message.h"
+
+namespace queen::replica {
+namespace {
+
+constexpr char kSkipJournalVersion = 1;
+constexpr std::uint64_t kSkipJournalBytesMax = 1ULL << 30;
+constexpr std::uint64_t kSkipReadBytes = 4ULL << 20;
+
+// The end of the log as it is after the rewrite: consecutive entries, beginning with a marker.
+using LogSuffix = std::vector<EntryPtr>;
+
+Error skip_refused(EntryIndex index, std::string_view why) {
+  return {Errc::invalid, fmt::format("QUEEN_RAFT_APPLY_SKIP: entry {} {}", index.value, why)};
+}
+
+EntryIndex checkpoint_of(const qlog::RecoveryReport& report) {
+  return EntryIndex{report.last_index - report.entries_to_replay};
+}
+
+// The entries are encoded as an append message, whose decoder checks that they can be written.
+Bytes encode_skip_journal(const LogSuffix& suffix) {
+  RaftMessage append;
+  append.kind = RaftMessage::Kind::append;
+  append.term = suffix.back()->term;
+  append.index = suffix.front()->index.value - 1;
+  append.entries = suffix;
+  Bytes out = kSkipJournalVersion + encode_peer_message({.body = std::move(append)});
+  append_le(out, xxh3_64(out));
+  return out;
+}
+
+// Returns no entries if the journal is damaged.
+LogSuffix decode_skip_journal(BytesView bytes) {
+  if (bytes.size() <= sizeof(std::uint64_t) || bytes.front() != kSkipJournalVersion) return {};
+  ByteReader reader(bytes);
+  const BytesView covered = reader.take(bytes.size() - sizeof(std::uint64_t));
+  if (reader.le<std::uint64_t>() != xxh3_64(covered)) return {};
+  auto message = decode_peer_message(std::make_shared<const Bytes>(covered.substr(1)));
+  auto* append = message ? std::get_if<RaftMessage>(&message->body) : nullptr;
+  return append != nullptr ? std::move(append->entries) : LogSuffix{};
+}
+
+// Returns no entries if there is no journal.
+Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::RecoveryReport& report) {
+  // A killed process may have created or removed the journal without syncing the directory. A power loss must
+  // not undo that after this start has acted on it.
+  if (auto synced = directory.disk.sync_dir(directory.path + "/raft"); !synced)
+    return std::move(synced).error();
+  const std::string path = skip_journal_path(directory.path);
+  const auto bytes = disk::read_file(directory.disk, path, kSkipJournalBytesMax);
+  if (!bytes && bytes.error().code == Errc::not_found) return LogSuffix{};
+  if (!bytes && bytes.error().code != Errc::invalid) return bytes.error();
+  LogSuffix suffix = bytes ? decode_skip_journal(*bytes) : LogSuffix{};
+  if (!suffix.empty() && suffix.front()->index > checkpoint_of(report) &&
+      suffix.front()->index.value <= report.last_index + 1 && suffix.back()->index.value >= report.last_index)
+    return suffix;
+  return Error{Errc::corrupt,
+               fmt::format("{} is damaged or does not match the log: remove this node from the "
+                           "cluster, empty its directory and add it again",
+                           path)};
+}
+
+// Can be repeated after a crash at any step, because the journal is removed last.
+Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, qlog::QueueLogs& logs) {
+  if (auto truncated = logs.truncate(suffix.front()->index); !truncated) return truncated;
+  std::vector<qlog::EntryToWrite> group;
+  for (const EntryPtr& entry : suffix)
+    group.push_back(
+        {entry->index, entry->term, entry->now_us, entry->entry, entry->messages, entry->touched});
+  const auto written = logs.write_group(group);
+  if (!written) return written.error();
+  if (auto synced = logs.sync(*written); !synced) return synced;
+  if (auto removed = directory.disk.remove_file(skip_journal_path(directory.path)); !removed) return removed;
+  return directory.disk.sync_dir(directory.path + "/raft");
+}
+
+// Applying does no I/O, so a failure to decode is the only one that another node need not share.
+Result<machine::Entry> decode_to_skip(const qlog::StoredEntry& entry) {
+  auto decoded = machine::decode_entry(entry.entry);
+  if (decoded) return decoded;
+  return skip_refused(entry.index,
+                      fmt::format("cannot be decoded on this node ({}), but other nodes may have "
+                                  "applied it: upgrade or replace this node",
+                                  decoded.error().what));
+}
+
+// Returns the term of the entry, or 0 if this node has not received it.
+Result<std::uint64_t> check_skip(RaftDirectory& directory, const EntryToSkip& skip, const store::View& store,
+                                 qlog::QueueLogs& logs) {
+  if (skip.index <= checkpoint_of(logs.recovery())) {
+    for (const machine::SkippedEntry& skipped : machine::applied_skips(store))
+      if (skipped.index == skip.index) return skipped.term;
+    return skip_refused(skip.index, "has been applied on this node; replace the nodes on which it fails");
+  }
+  if (skip.index.value > logs.recovery().last_index) {
+    directory.log.warn("apply_skip_not_in_log", {{"index", skip.index.value},
+                                                 {"reason", "this node takes the entry from the leader"}});
+    return std::uint64_t{0};
+  }
+  const auto read = logs.read_entries(skip.index, skip.index, kSkipReadBytes);
+  if (!read) return read.error();
+  const auto entry = decode_to_skip(read->front());
+  if (!entry) return entry.error();
+  if (machine::is_skip_marker(*entry)) return read->front().term;
+  if (entry->commands.empty()) return skip_refused(skip.index, "is a blank or membership entry");
+  if (const std::string digest = machine::entry_digest(*entry); !skip.digest.empty() && digest != skip.digest)
+    return skip_refused(skip.index,
+                        fmt::format("has the digest {} on this node, not {}; if the value is right, "
+                                    "start this node without it once the others are healthy",
+                                    digest, skip.digest));
+  return read->front().term;
+}
+
+// For each term, the first entry to skip.
+using SkipsByTerm = std::map<std::uint64_t, EntryIndex>;
+
+// A leader plans entries before the earlier ones are applied. The rest of the term may therefore depend on
+// the skipped entry, and none of it was acknowledged, because the leader stopped at that entry. Returns null
+// for an entry that is kept.
+Result<EntryPtr> marker_for(RaftDirectory& directory, const qlog::StoredEntry& entry,
+                            const SkipsByTerm& skips) {
+  const auto first = skips.find(entry.term);
+  if (first == skips.end() || entry.index < first->second) return EntryPtr();
+  const auto decoded = decode_to_skip(entry);
+  if (!decoded) return decoded.error();
+  if (decoded->commands.empty()) return EntryPtr();
+  directory.log.warn("apply_skip", {{"index", entry.index.value},
+                                    {"term", entry.term},
+                                    {"digest", machine::entry_digest(*decoded)},
+                                    {"commands", decoded->commands.size()}});
+  return make_skip_marker(entry, *decoded);
+}
+
+Result<EntryPtr> kept_entry(qlog::StoredEntry stored) {
+  auto entry = std::make_shared<LogEntry>();
+  static_cast<qlog::StoredEntry&>(*entry) = std::move(stored);
+  if (auto described = describe(*entry); !described) return std::move(described).error();
+  return EntryPtr(std::move(entry));
+}
+
+Error suffix_too_large(const LogSuffix& suffix) {
+  return skip_refused(
+      suffix.front()->index,
+      fmt::format("is followed by more than {} bytes of entries: replace this node", kSkipJournalBytesMax));
+}
+
+// Returns no entries if there is nothing to replace.
+Result<LogSuffix> skipped_suffix(RaftDirectory& directory, const SkipsByTerm& skips, qlog::QueueLogs& logs) {
+  LogSuffix suffix;
+  std::uint64_t bytes = 0;
+  const EntryIndex last{logs.recovery().last_index};
+  EntryIndex next = std::max(skips.begin()->second, EntryIndex{checkpoint_of(logs.recovery()).value + 1});
+  while (next <= last) {
+    auto read = logs.read_entries(next, last, kSkipReadBytes);
+    if (!read) return std::move(read).error();
+    next.value += read->size();
+    for (qlog::StoredEntry& stored : *read) {
+      auto entry = marker_for(directory, stored, skips);
+      if (entry && !*entry && !suffix.empty()) entry = kept_entry(std::move(stored));
+      if (!entry) return std::move(entry).error();
+      if (*entry) bytes += suffix.emplace_back(std::move(*entry))->bytes;
+    }
+    if (bytes > kSkipJournalBytesMax) return suffix_too_large(suffix);
+  }
+  return suffix;
+}
+
+// Checks the setting and writes the journal. Returns no entries if there is nothing to replace.
+Result<LogSuffix> begin_skip(RaftDirectory& directory, const store::View& store, qlog::QueueLogs& logs) {
+  SkipsByTerm skips;
+  for (const EntryToSkip& skip : directory.settings.apply_skip) {
+    const auto term = check_skip(directory, skip, store, logs);
+    if (!term) return term.error();
+    if (*term == 0) continue;
+    EntryIndex& first = skips.try_emplace(*term, skip.index).first->second;
+    first = std::min(first, skip.index);
+  }
+  if (skips.empty()) return LogSuffix{};
+  auto suffix = skipped_suffix(directory, skips, logs);
+  if (!suffix || suffix->empty()) return suffix;
+  const Bytes journal = encode_skip_journal(*suffix);
+  if (journal.size() > kSkipJournalBytesMax) return suffix_too_large(*suffix);
+  if (auto saved = disk::replace_file(directory.disk, skip_journal_path(directory.path), journal); !saved)
+    return std::move(saved).error();
+  return suffix;
+}
+
+}  // namespace
+
+Result<LogRewritten> skip_entries(RaftDirectory directory, const store::View& store, qlog::QueueLogs& logs) {
+  auto suffix = load_skip_journal(directory, logs.recovery());
+  if (suffix && suffix->empty()) suffix = begin_skip(directory, store, logs);
+  if (!suffix) return std::move(suffix).error();
+  if (suffix->empty()) return LogRewritten::no;
+  if (auto rewritten = rewrite_suffix(directory, *suffix, logs); !rewritten)
+    return std::move(rewritten).error();
+  return LogRewritten::yes;
+}
+
+std::string skip_journal_path(const std::string& directory) {
+  return directory + "/raft/apply_skip.journal";
+}
+
+}  // namespace queen::replica

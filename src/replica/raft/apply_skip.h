@@ -1,0 +1,22 @@
+// Carries out QUEEN_RAFT_APPLY_SKIP at startup: replaces entries that no node can apply by skip markers. See
+// docs/internals/cluster.md. Error texts are written for the operator.
+#pragma once
+
+#include <string>
+
+#include "replica/raft/recovery.h"
+
+namespace queen::replica {
+
+enum class LogRewritten : bool { no, yes };
+
+// Finishes a rewrite that a crash interrupted, or else replaces the entries of RaftSettings::apply_skip and
+// the later entries with commands in their terms. `store` is as of the checkpoint, and `logs` were just
+// opened. After `yes`, which is durable, open the logs again and repeat the call. Errors: invalid (the skip
+// is refused; nothing was changed), corrupt, full, unavailable.
+Result<LogRewritten> skip_entries(RaftDirectory directory, const store::View& store, qlog::QueueLogs& logs);
+
+// The file that exists while a rewrite is unfinished.
+std::string skip_journal_path(const std::string& directory);
+
+}  // namespace queen::replica

@@ -1,0 +1,268 @@
+// The rules that raft-rs leaves to its caller: what must be durable before what, and which input it must
+// never see.
+#include "replica/raft/consensus/consensus.h"
+
+#include <algorithm>
+#include <map>
+#include <span>
+#include <utility>
+
+#include "base/invariant.h"
+#include "replica/raft/consensus/input_checks.h"
+#include "replica/raft/consensus/pending_writes.h"
+#include "replica/raft/consensus/raft_core.h"
+
+namespace queen::replica {
+
+struct Consensus::State {
+  State(Config settings, const RecoveredLog& log, ConsensusHost& its_host)
+      : config(settings), host(its_host), core(settings, log, its_host), saved(log.state) {}
+
+  const Membership& membership() const { return core.log().membership(); }
+  bool is_only_voter() const { return membership().voters() == 1 && membership().is_voter(config.self); }
+  bool log_is_durable() const { return writes.empty() && !core.has_unwritten(); }
+  bool may_campaign() const;
+  bool may_vote(const RaftMessage& request) const;
+  bool accepts(const RaftMessage& message) const;
+
+  bool save(EntryIndex membership_commit);
+  void process(RaftCore::Ready ready);
+  void send(const BridgeMessage& message, bool after_writes);
+  void apply(EntryIndex index);
+  void end_snapshot_offers();
+
+  const Config config;
+  ConsensusHost& host;
+  RaftCore core;
+  PendingWrites writes;
+  HardState saved;
+  std::uint64_t now = 0;           // in ticks since startup, as are the next two
+  std::uint64_t leader_heard = 0;  // startup counts: this node may have heard one just before it
+  std::map<NodeId, std::uint64_t> offer_ends;
+  std::uint64_t last_read_round = 0;
+  bool started = false, ineligible = false, failed = false;
+};
+
+// The library panics if a node becomes leader with entries that are not durable. Vote requests wait for the
+// writes, which prevents that, except for the only voter: it wins without sending any.
+bool Consensus::State::may_campaign() const {
+  return is_only_voter() ? log_is_durable() : !ineligible;
+}
+
+bool Consensus::State::may_vote(const RaftMessage& request) const {
+  // A node without data may be a voter that has lost it. Its vote could elect a leader that lacks committed
+  // entries.
+  if (membership().members.empty()) return false;
+  // The library also protects a live leader from candidates, but forgets that leader in a restart.
+  return request.transfer || now - leader_heard >= config.election_ticks;
+}
+
+bool Consensus::State::accepts(const RaftMessage& message) const {
+  using Kind = RaftMessage::Kind;
+  const BridgeStatus& own = core.status();
+  switch (message.kind) {
+    case Kind::append:
+      return message.term < own.term || !contradicts_committed(message, core.log(), {own.commit});
+    case Kind::append_response:
+      return message.term != own.term || message.index <= own.last;
+    case Kind::heartbeat:
+      return true;
+    case Kind::heartbeat_response:
+      return message.term != own.term || message.read_round <= last_read_round;
+    case Kind::vote:
+    case Kind::pre_vote:
+      return may_vote(message);
+    case Kind::vote_response:
+    case Kind::pre_vote_response:
+      // Requests leave only after the writes, so an earlier grant is not for this campaign.
+      return message.reject || log_is_durable();
+    case Kind::timeout_now:
+      return may_campaign();
+  }
+  return false;
+}
+
+bool Consensus::State::save(EntryIndex membership_commit) {
+  const HardState state{.term = core.status().term,
+                        .vote = {core.status().vote},
+                        .membership_commit = std::max(saved.membership_commit, membership_commit)};
+  if (state != saved && !host.save(state)) failed = true;
+  saved = state;
+  return !failed;
+}
+
+void Consensus::State::process(RaftCore::Ready ready) {
+  if (!ready.entries.empty()) {
+    writes.start(ready.number, PendingWrites::Truncates{ready.truncates});
+    host.write(ready.number, std::move(ready.entries));
+  }
+  for (const BridgeMessage& message : std::span(ready.messages, ready.message_count))
+    send(message, ready.hold_messages);
+  // The library keeps a record of every Ready, even one without entries, until it is reported.
+  if (writes.empty()) core.all_persisted();
+  if (ready.apply_to != 0) apply({ready.apply_to});
+  if (ready.read_round != 0 && core.leads() && !failed) host.on_read_confirmed(ready.read_round);
+}
+
+void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
+  // Since the library queued the message, another leader may have replaced the entries that it refers to.
+  const bool still_leads = core.leads() && message.term == core.status().term;
+  if (message.kind == kBridgeSnapshotKind) {
+    if (!still_leads) return;
+    offer_ends[{message.to}] = now + config.heartbeat_ticks;
+    host.offer_snapshot({message.to});
+    return;
+  }
+  RaftMessage outgoing = from_bridge(message);
+  if (outgoing.kind == RaftMessage::Kind::append) {
+    if (still_leads && message.index >= core.log().purged().value)
+      host.replicate(outgoing, message.entry_count);
+    return;
+  }
+  // A heartbeat response promises nothing about the log, and a slow disk must not look like a dead node.
+  if (after_writes && !writes.empty() && outgoing.kind != RaftMessage::Kind::heartbeat_response) {
+    writes.hold(std::move(outgoing));
+  } else {
+    host.send(outgoing);
+  }
+}
+
+void Consensus::State::apply(EntryIndex index) {
+  for (EntryIndex next = core.log().next_membership(); next != EntryIndex{} && next <= index;
+       next = core.log().next_membership()) {
+    // Otherwise a restart would bring back the previous membership, whose majority may be gone for good.
+    if (!save(next)) return;
+    core.apply(next);
+    // A leader can inherit the entry that removes it. The library would let it go on, and then panic.
+    if (core.status().role != BridgeRole::follower && !membership().is_voter(config.self)) core.step_down();
+    host.on_membership(membership());
+  }
+  core.apply(index);
+}
+
+// The library sends a member nothing until it is told how the snapshot transfer ended. The member restarts to
+// load a snapshot, so there is no such event: the leader probes again after a heartbeat interval.
+void Consensus::State::end_snapshot_offers() {
+  std::erase_if(offer_ends, [&](const auto& offer) {
+    const auto& [member, end] = offer;
+    if (end <= now) core.snapshot_sent(member);
+    return end <= now;
+  });
+}
+
+Consensus::Consensus(Config config, RecoveredLog log, ConsensusHost& host) {
+  const auto checked = check_recovered_log(log);
+  INVARIANT(checked.has_value(), "{}", checked.error().what);
+  state_ = std::make_unique<State>(config, log, host);
+}
+
+Consensus::~Consensus() = default;
+
+void Consensus::tick() {
+  if (state_->failed) return;
+  ++state_->now;
+  state_->end_snapshot_offers();
+  state_->core.tick(RaftCore::MayCampaign{state_->may_campaign()});
+}
+
+Consensus::Received Consensus::receive(RaftMessage message) {
+  State& state = *state_;
+  if (state.failed || !is_well_formed(message, state.config.self) || !state.accepts(message))
+    return Received::ok;
+  const bool heartbeat = message.kind == RaftMessage::Kind::heartbeat;
+  if ((heartbeat || message.kind == RaftMessage::Kind::append) && message.term >= state.core.status().term) {
+    // A heartbeat's commit index is at most what this node has acknowledged. The library would panic.
+    if (heartbeat && message.commit > state.core.status().last) return Received::lost_entries;
+    state.leader_heard = state.now;
+  }
+  state.core.step(message);
+  return Received::ok;
+}
+
+bool Consensus::propose(std::vector<EntryPtr> entries) {
+  RaftCore& core = state_->core;
+  return !state_->failed && is_valid_proposal(entries, core.log(), core.status().term) &&
+         core.propose(entries);
+}
+
+void Consensus::persisted(std::uint64_t number) {
+  State& state = *state_;
+  if (state.failed) return;
+  state.writes.finish(number);
+  // The library recognises a durable entry by its index and term. An entry can be replaced by one write and
+  // restored by the next, and must not count as durable while the write that removes it is still to come.
+  if (!state.writes.truncating()) state.core.persisted(number);
+}
+
+void Consensus::read_round(std::uint64_t round) {
+  State& state = *state_;
+  INVARIANT(round > state.last_read_round, "read round {} follows {}", round, state.last_read_round);
+  state.last_read_round = round;
+  if (!state.failed) state.core.read(round);
+}
+
+void Consensus::transfer_to(NodeId voter) {
+  if (!state_->failed) state_->core.transfer(voter);
+}
+
+void Consensus::step_down() {
+  if (!state_->failed && state_->core.leads()) state_->core.step_down();
+}
+
+void Consensus::set_ineligible(bool ineligible) {
+  state_->ineligible = ineligible;
+  if (ineligible && state_->core.status().role == BridgeRole::candidate) state_->core.step_down();
+}
+
+void Consensus::unreachable(NodeId member) {
+  if (!state_->failed) state_->core.unreachable(member);
+}
+
+void Consensus::purge(EntryIndex index) {
+  state_->core.purge(index);
+}
+
+void Consensus::flush() {
+  State& state = *state_;
+  if (state.failed) return;
+  if (!std::exchange(state.started, true) && state.is_only_voter() && state.may_campaign())
+    state.core.campaign();
+  // Nothing below changes the term or the vote. The membership is the one that startup chose, or already
+  // saved.
+  if (!state.save(membership().index)) return;
+  while (const auto message = state.writes.release()) state.host.send(*message);
+  while (!state.failed) {
+    auto ready = state.core.take_ready();
+    if (!ready) break;
+    state.process(std::move(*ready));
+  }
+}
+
+Consensus::Status Consensus::status() const {
+  const BridgeStatus& own = state_->core.status();
+  const LogIndex& log = state_->core.log();
+  const bool running = !state_->failed;
+  return {.term = own.term,
+          .leader = {running ? own.leader : 0},
+          .leads = running && state_->core.leads(),
+          .transferring = running && own.transferring,
+          .last = log.last(),
+          .commit = {own.commit},
+          .purged = log.purged(),
+          .durable = {own.durable},
+          .durable_commit = log.applied()};
+}
+
+const Membership& Consensus::membership() const {
+  return state_->membership();
+}
+
+std::uint64_t Consensus::term_at(EntryIndex index) const {
+  return state_->core.log().term_at(index);
+}
+
+EntryIndex Consensus::matched(NodeId member) const {
+  return state_->core.matched(member);
+}
+
+}  // namespace queen::replica

@@ -1,0 +1,37 @@
+// The messages of the Raft protocol.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "replica/log_entry.h"
+
+namespace queen::replica {
+
+// The fields are those of raft-rs (eraftpb.Message).
+struct RaftMessage {
+  // The values are those of eraftpb.MessageType, and are sent to other nodes.
+  enum class Kind : std::uint8_t {
+    append = 3,
+    append_response = 4,
+    vote = 5,
+    vote_response = 6,
+    heartbeat = 8,
+    heartbeat_response = 9,
+    timeout_now = 14,
+    pre_vote = 17,
+    pre_vote_response = 18,
+  };
+  Kind kind = Kind::heartbeat;
+  NodeId from, to;
+  std::uint64_t term = 0;
+  std::uint64_t index = 0, log_term = 0;  // in an append, of the entry before `entries`
+  std::uint64_t commit = 0, commit_term = 0;
+  bool reject = false;
+  std::uint64_t reject_hint = 0;
+  bool transfer = false;         // a vote request that a leadership transfer caused
+  std::uint64_t read_round = 0;  // in a heartbeat and its response; 0 = none
+  std::vector<EntryPtr> entries;
+};
+
+}  // namespace queen::replica

@@ -1,0 +1,175 @@
+#include "replica/raft/consensus/raft_core.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/invariant.h"
+#include "replica/raft/consensus/input_checks.h"
+
+namespace queen::replica {
+namespace {
+
+BridgeMember to_bridge(NodeId id, const Membership& membership) {
+  const Member* member = membership.find(id);
+  if (member == nullptr) return {id.value, BridgeMemberRole::none};
+  return {id.value, member->voter ? BridgeMemberRole::voter : BridgeMemberRole::learner};
+}
+
+BridgeMessage to_bridge(const RaftMessage& message) {
+  return {.from = message.from.value,
+          .to = message.to.value,
+          .term = message.term,
+          .index = message.index,
+          .log_term = message.log_term,
+          .commit = message.commit,
+          .commit_term = message.commit_term,
+          .reject_hint = message.reject_hint,
+          .read_round = message.read_round,
+          .entry_count = message.entries.size(),
+          .kind = static_cast<std::uint8_t>(message.kind),
+          .reject = message.reject,
+          .transfer = message.transfer};
+}
+
+}  // namespace
+
+RaftMessage from_bridge(const BridgeMessage& message) {
+  return {.kind = static_cast<RaftMessage::Kind>(message.kind),
+          .from = {message.from},
+          .to = {message.to},
+          .term = message.term,
+          .index = message.index,
+          .log_term = message.log_term,
+          .commit = message.commit,
+          .commit_term = message.commit_term,
+          .reject = message.reject,
+          .reject_hint = message.reject_hint,
+          .transfer = message.transfer,
+          .read_round = message.read_round,
+          .entries = {}};
+}
+
+RaftCore::RaftCore(const Consensus::Config& config, const RecoveredLog& log, ConsensusHost& host)
+    // Nodes with the same seed must not time out in step, or they would split every vote.
+    : host_(host), random_(config.seed ^ (config.self.value << 32)), log_(log), written_(log.last) {
+  std::vector<BridgeMember> members;
+  for (const Member& member : log_.membership().members)
+    members.push_back(to_bridge(member.id, log_.membership()));
+  // Entry 1 and snapshots do not arrive through Raft, so their term can be above the saved one.
+  const std::uint64_t term = std::max(log.state.term, log_.term_at(log.last));
+  const BridgeConfig initial{.id = config.self.value,
+                             .term = term,
+                             .vote = term == log.state.term ? log.state.vote.value : 0,
+                             .commit = log_.applied().value,
+                             .election_ticks = config.election_ticks,
+                             .heartbeat_ticks = config.heartbeat_ticks,
+                             .members = members.data(),
+                             .member_count = members.size()};
+  const BridgeStorage callbacks = storage();
+  node_.reset(queen_raft_new(&initial, &callbacks));
+  INVARIANT(node_ != nullptr, "invalid Raft settings: node {}, {} election ticks, {} heartbeat ticks",
+            config.self.value, config.election_ticks, config.heartbeat_ticks);
+  refresh();
+}
+
+BridgeStorage RaftCore::storage() {
+  static constexpr auto self = [](void* context) { return static_cast<RaftCore*>(context); };
+  return {
+      .context = this,
+      .purged = [](void* core) { return self(core)->log_.purged().value; },
+      .last = [](void* core) { return self(core)->log_.last().value; },
+      .term = [](void* core, std::uint64_t index) { return self(core)->log_.term_at({index}); },
+      .is_membership = [](void* core,
+                          std::uint64_t index) { return self(core)->log_.is_unapplied_membership({index}); },
+      .snapshot = [](void* core, std::uint64_t to) { return self(core)->host_.snapshot_for({to}).value; },
+  };
+}
+
+void RaftCore::refresh() {
+  status_ = queen_raft_status(node_.get());
+  // The only entry that the library appends by itself.
+  if (leads() && status_.last == log_.last().value + 1) {
+    log_.append(status_.term, nullptr);
+    unwritten_.emplace_back();
+  }
+  INVARIANT(status_.last == log_.last().value, "raft-rs has {} entries, the log index {}", status_.last,
+            log_.last().value);
+}
+
+void RaftCore::append(const EntryPtr& entry) {
+  log_.append(entry->term, entry->membership ? &*entry->membership : nullptr);
+  unwritten_.push_back(entry);
+}
+
+void RaftCore::truncate(EntryIndex first) {
+  const std::uint64_t removed = log_.last().value + 1 - first.value;
+  unwritten_.resize(unwritten_.size() - std::min<std::uint64_t>(removed, unwritten_.size()));
+  log_.truncate(first);
+}
+
+void RaftCore::tick(MayCampaign may_campaign) {
+  call(queen_raft_tick, random_.next(), may_campaign == MayCampaign::yes);
+}
+
+void RaftCore::step(const RaftMessage& message) {
+  std::vector<BridgeEntry> entries;
+  entries.reserve(message.entries.size());
+  for (const EntryPtr& entry : message.entries)
+    entries.push_back({entry->index.value, entry->term, entry->membership.has_value()});
+  const BridgeMessage header = to_bridge(message);
+  queen_raft_step(node_.get(), &header, entries.data());
+
+  // The library takes either none of the entries, or all from the first one that the log does not have.
+  const auto first_new = std::ranges::find_if(
+      message.entries, [&](const EntryPtr& entry) { return log_.term_at(entry->index) != entry->term; });
+  if (first_new != message.entries.end() &&
+      queen_raft_term(node_.get(), (*first_new)->index.value) == (*first_new)->term) {
+    truncate((*first_new)->index);
+    std::for_each(first_new, message.entries.end(), [&](const EntryPtr& entry) { append(entry); });
+  }
+  refresh();
+}
+
+bool RaftCore::propose(const std::vector<EntryPtr>& entries) {
+  const bool accepted = entries.front()->membership ? queen_raft_propose_membership(node_.get())
+                                                    : queen_raft_propose(node_.get(), entries.size());
+  if (!accepted) return false;
+  for (const EntryPtr& entry : entries) append(entry);
+  refresh();
+  return true;
+}
+
+std::optional<RaftCore::Ready> RaftCore::take_ready() {
+  Ready ready{};
+  if (!queen_raft_take_ready(node_.get(), &ready)) return std::nullopt;
+  INVARIANT(ready.entry_count == unwritten_.size(), "raft-rs has {} unwritten entries, the log index {}",
+            ready.entry_count, unwritten_.size());
+  last_ready_ = ready.number;
+  ready.entries = std::exchange(unwritten_, {});
+  EntryIndex index{log_.last().value - ready.entry_count};
+  ready.truncates = index < written_;
+  written_ = log_.last();
+  for (EntryPtr& entry : ready.entries) {
+    ++index.value;
+    if (entry == nullptr) entry = host_.make_blank(index, log_.term_at(index));
+  }
+  return ready;
+}
+
+void RaftCore::apply(EntryIndex index) {
+  const EntryIndex next = log_.next_membership();
+  if (next == EntryIndex{} || next > index) {
+    log_.apply(index);
+  } else {
+    const Membership before = log_.membership();
+    log_.apply(index);
+    for (const NodeId id : changed_members(before, log_.membership())) {
+      const BridgeMember member = to_bridge(id, log_.membership());
+      const bool changed = queen_raft_set_member(node_.get(), &member);
+      INVARIANT(changed, "raft-rs refused to change member {} at entry {}", id.value, index.value);
+    }
+  }
+  call(queen_raft_applied, index.value);
+}
+
+}  // namespace queen::replica

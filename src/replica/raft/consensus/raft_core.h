@@ -1,0 +1,83 @@
+// A raft-rs node together with the index of its log. It keeps the two in step.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "base/ids.h"
+#include "replica/raft/bridge/bridge.h"
+#include "replica/raft/consensus/consensus.h"
+#include "replica/raft/consensus/log_index.h"
+
+namespace queen::replica {
+
+// Methods without a comment are those of bridge.h. They check nothing: that is the task of Consensus. Of the
+// host, it calls make_blank() in take_ready(), and snapshot_for() in any non-const method. Not thread-safe.
+class RaftCore {
+ public:
+  enum class MayCampaign : bool { no, yes };
+  struct Ready : BridgeReady {
+    std::vector<EntryPtr> entries;  // to write
+    bool truncates = false;         // they replace entries of an earlier Ready or of the recovered log
+  };
+
+  // `log` must pass check_recovered_log(). `host` must outlive it.
+  RaftCore(const Consensus::Config& config, const RecoveredLog& log, ConsensusHost& host);
+  RaftCore(const RaftCore&) = delete;
+  RaftCore& operator=(const RaftCore&) = delete;
+
+  const BridgeStatus& status() const { return status_; }
+  bool leads() const { return status_.role == BridgeRole::leader; }
+  const LogIndex& log() const { return log_; }
+  // Returns whether the next Ready has entries.
+  bool has_unwritten() const { return !unwritten_.empty(); }
+  EntryIndex matched(NodeId member) const { return {queen_raft_matched(node_.get(), member.value)}; }
+
+  void tick(MayCampaign may_campaign);
+  void step(const RaftMessage& message);
+  bool propose(const std::vector<EntryPtr>& entries);
+  std::optional<Ready> take_ready();
+  // The entries of the Readys up to `number` are durable.
+  void persisted(std::uint64_t number) { call(queen_raft_persisted, number); }
+  // The entries of all Readys are durable.
+  void all_persisted() { persisted(last_ready_); }
+  // Advances log().applied() and puts the membership as of `index` in force.
+  void apply(EntryIndex index);
+  void purge(EntryIndex index) { log_.purge(index); }
+
+  void campaign() { call(queen_raft_campaign); }
+  void step_down() { call(queen_raft_step_down); }
+  void transfer(NodeId to) { call(queen_raft_transfer, to.value); }
+  void read(std::uint64_t round) { call(queen_raft_read, round); }
+  void unreachable(NodeId member) { call(queen_raft_unreachable, member.value); }
+  void snapshot_sent(NodeId member) { call(queen_raft_snapshot_sent, member.value); }
+
+ private:
+  template <class... Arguments>
+  void call(void (*function)(BridgeNode*, Arguments...), Arguments... arguments) {
+    function(node_.get(), arguments...);
+    refresh();
+  }
+  // Follows every call that may change the node.
+  void refresh();
+  BridgeStorage storage();
+  void append(const EntryPtr& entry);
+  void truncate(EntryIndex first);
+
+  ConsensusHost& host_;
+  SeededRandom random_;
+  LogIndex log_;
+  // The last entries of log_, which no Ready has had yet. Null stands for the blank entry of a new leader.
+  std::vector<EntryPtr> unwritten_;
+  EntryIndex written_;  // the last entry that the host has
+  std::uint64_t last_ready_ = 0;
+  std::unique_ptr<BridgeNode, void (*)(BridgeNode*)> node_{nullptr, queen_raft_free};
+  BridgeStatus status_{};
+};
+
+// Returns `message` without its entries. It must not be of kBridgeSnapshotKind.
+RaftMessage from_bridge(const BridgeMessage& message);
+
+}  // namespace queen::replica

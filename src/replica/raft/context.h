@@ -1,0 +1,28 @@
+// What the parts of the Raft replicator share.
+#pragma once
+
+#include <memory>
+
+#include "base/async/executor.h"
+#include "base/log.h"
+#include "replica/raft/consensus/consensus.h"
+#include "replica/raft/peers/peer_links.h"
+#include "replica/raft/settings.h"
+
+namespace queen::replica {
+
+// The replicator owns everything referenced here. The parts run on the Raft thread unless they say otherwise.
+struct RaftContext {
+  const RaftSettings& settings;
+  Executor& thread;
+  Random& random;
+  PeerLinks& links;
+  Logger log;
+  std::unique_ptr<Consensus> consensus = nullptr;  // replaced once, when the cluster is founded
+
+  NodeId self() const { return settings.self; }
+  const Membership& membership() const { return consensus->membership(); }
+  std::int64_t now_us() const { return thread.clock().mono_us(); }
+};
+
+}  // namespace queen::replica

@@ -1,0 +1,121 @@
+#include "replica/raft/leadership.h"
+
+#include <algorithm>
+
+namespace queen::replica {
+namespace {
+
+Error not_leading() {
+  return {Errc::unavailable, "this node is not the leader"};
+}
+
+}  // namespace
+
+Result<Leadership::Enqueued> Leadership::enqueue(std::shared_ptr<LogEntry> entry, Epoch epoch) {
+  const std::lock_guard lock(mutex_);
+  if (!epoch_ || epoch_->number != epoch.number) return not_leading();
+  entry->index = next_;
+  entry->term = epoch.term;
+  ++next_.value;
+  queue_.push_back(std::move(entry));
+  return Enqueued{queue_.back()->index, queue_.size() == 1};
+}
+
+EntryIndex Leadership::next_index() const {
+  const std::lock_guard lock(mutex_);
+  return next_;
+}
+
+void Leadership::submit() {
+  std::vector<EntryPtr> entries;
+  {
+    const std::lock_guard lock(mutex_);
+    entries.swap(queue_);
+  }
+  proposals_ += entries.size();
+  // They are refused only if this node has just lost its role. Then they never commit, as the owner learns.
+  if (!entries.empty()) context_.consensus->propose(std::move(entries));
+  if (!reads_waiting()) return;
+  reads_.in_round.swap(reads_.waiting);
+  context_.consensus->read_round(++reads_.round);
+}
+
+bool Leadership::update(EntryIndex applied) {
+  const auto status = context_.consensus->status();
+  if (term_ != 0 && (!status.leads || status.term != term_)) step_down();
+  const bool elected = status.leads && term_ == 0;
+  if (elected) {
+    term_ = status.term;
+    elected_us_ = context_.now_us();
+    transfer_ = {};
+  }
+  if (epoch_ || !status.leads || status.transferring || applied != status.last) return elected;
+  {
+    const std::lock_guard lock(mutex_);
+    epoch_ = Epoch{++epochs_, term_};
+    next_ = EntryIndex{status.last.value + 1};
+  }
+  on_epoch_(epoch_);
+  return elected;
+}
+
+EntryIndex Leadership::end_epoch() {
+  if (!epoch_) return next_;
+  {
+    const std::lock_guard lock(mutex_);
+    epoch_.reset();
+  }
+  submit();
+  on_epoch_(std::nullopt);
+  return next_;
+}
+
+void Leadership::step_down() {
+  term_ = 0;
+  for (auto* reads : {&reads_.in_round, &reads_.waiting})
+    for (auto& done : std::exchange(*reads, {})) done(not_leading());
+  end_epoch();
+}
+
+void Leadership::stop() {
+  step_down();
+}
+
+void Leadership::confirm(std::uint64_t term, UniqueFunction<void(Status)> done) {
+  if (term_ == 0 || term != term_) return done(not_leading());
+  reads_.waiting.push_back(std::move(done));
+}
+
+void Leadership::on_read_confirmed(std::uint64_t round) {
+  if (round != reads_.round) return;
+  for (auto& done : std::exchange(reads_.in_round, {})) done({});
+}
+
+bool Leadership::transfer(std::string_view reason) {
+  if (term_ == 0) return false;
+  std::vector<MemberProgress> voters = peers_.own_view().progress;
+  std::erase_if(voters, [this](const MemberProgress& member) {
+    return member.id == context_.self() || !member.live || !context_.membership().is_voter(member.id) ||
+           peers_.is_stopping(member.id);
+  });
+  if (voters.empty()) return false;
+  if (context_.now_us() < transfer_.next_try_us) return true;
+  // Prefer a voter that responds now to one that did a moment ago, and do not try the same one twice in a
+  // row.
+  const auto merit = [this](const MemberProgress& member) {
+    const bool responsive = *member.last_ack_us <= 2 * context_.settings.heartbeat_us;
+    return std::tuple(responsive, member.id != transfer_.target, member.matched);
+  };
+  transfer_to(std::ranges::max(voters, {}, merit).id, reason);
+  return true;
+}
+
+void Leadership::transfer_to(NodeId target, std::string_view reason) {
+  const std::int64_t election_us = context_.settings.election_us;
+  transfer_ = {target, context_.now_us() + election_us + election_us / 2};
+  context_.log.info("leadership_transfer", {{"to", transfer_.target.value}, {"reason", reason}});
+  end_epoch();
+  context_.consensus->transfer_to(transfer_.target);
+}
+
+}  // namespace queen::replica

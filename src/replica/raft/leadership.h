@@ -1,0 +1,83 @@
+// What only the leader does: it accepts proposals in epochs, confirms reads and transfers its role.
+#pragma once
+
+#include <functional>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "replica/raft/context.h"
+#include "replica/raft/peers/peer_tracker.h"
+#include "replica/replicator.h"
+
+namespace queen::replica {
+
+// enqueue() and next_index() are thread-safe.
+class Leadership {
+ public:
+  // The references outlive it.
+  Leadership(RaftContext& context, const PeerTracker& peers,
+             std::function<void(std::optional<Epoch>)> on_epoch)
+      : context_(context), peers_(peers), on_epoch_(std::move(on_epoch)) {}
+
+  // See Replicator::propose(). `first` is set if the queue was empty, so that submit() must be scheduled.
+  struct Enqueued {
+    EntryIndex index;
+    bool first = false;
+  };
+  Result<Enqueued> enqueue(std::shared_ptr<LogEntry> entry, Epoch epoch);
+  EntryIndex next_index() const;
+
+  // Passes the queued proposals and reads to Consensus. Call it before every flush.
+  void submit();
+  // Follows the role of this node, and begins an epoch once the owner has applied the whole log. Call it
+  // after every flush. Returns true if this node has just been elected.
+  bool update(EntryIndex applied);
+  // Ends the epoch and returns the index of the next entry. A new epoch begins once that one is applied.
+  EntryIndex end_epoch();
+  bool proposing() const { return epoch_.has_value(); }
+  std::int64_t led_for_us() const { return context_.now_us() - elected_us_; }
+  std::uint64_t proposals() const { return proposals_; }
+
+  // See Replicator::confirm_leadership().
+  void confirm(std::uint64_t term, UniqueFunction<void(Status)> done);
+  void on_read_confirmed(std::uint64_t round);
+  // True if submit() has reads to pass on.
+  bool reads_waiting() const { return reads_.in_round.empty() && !reads_.waiting.empty(); }
+
+  // Starts a transfer to the live voter with the longest log that is not stopping. Does nothing during a
+  // transfer or shortly after a failed one, so that writes go on in between. Returns false if there is no
+  // such voter.
+  bool transfer(std::string_view reason);
+  // Starts a transfer to `target`, which is another voter.
+  void transfer_to(NodeId target, std::string_view reason);
+  // Ends the epoch and fails all reads, permanently.
+  void stop();
+
+ private:
+  void step_down();
+
+  RaftContext& context_;
+  const PeerTracker& peers_;
+  const std::function<void(std::optional<Epoch>)> on_epoch_;
+
+  mutable std::mutex mutex_;  // guards the next three; only the Raft thread changes epoch_
+  std::optional<Epoch> epoch_;
+  EntryIndex next_;
+  std::vector<EntryPtr> queue_;
+
+  std::uint64_t term_ = 0;  // in which this node leads; 0 = it does not
+  std::uint64_t epochs_ = 0, proposals_ = 0;
+  std::int64_t elected_us_ = 0;
+  // Reads that arrive during a round share the next one.
+  struct Reads {
+    std::vector<UniqueFunction<void(Status)>> in_round, waiting;
+    std::uint64_t round = 0;
+  } reads_;
+  struct Transfer {
+    NodeId target;
+    std::int64_t next_try_us = 0;
+  } transfer_;
+};
+
+}  // namespace queen::replica

@@ -1,0 +1,18 @@
+// Builds the entries that do not come from the planner.
+#pragma once
+
+#include "machine/model/effects.h"
+#include "replica/log_entry.h"
+
+namespace queen::replica {
+
+// `now_us` is wall time. It only determines when the log file is sealed.
+EntryPtr make_blank_entry(EntryIndex index, std::uint64_t term, std::int64_t now_us);
+EntryPtr make_membership_entry(const Membership& membership, std::uint64_t term, std::int64_t now_us);
+// Returns the marker that takes the place of `skipped`, whose decoded form is `decoded`.
+EntryPtr make_skip_marker(const qlog::StoredEntry& skipped, const machine::Entry& decoded);
+
+// Sets `bytes` and `membership` from the other fields. Errors: corrupt (a malformed membership).
+Status describe(LogEntry& entry);
+
+}  // namespace queen::replica

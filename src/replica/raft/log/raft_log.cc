@@ -1,0 +1,156 @@
+#include "replica/raft/log/raft_log.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "replica/raft/state_files.h"
+
+namespace queen::replica {
+namespace {
+
+// Committed entries beyond this stay on the disk until apply has caught up.
+constexpr std::uint64_t kUnappliedBytesMax = 32ULL << 20;
+constexpr std::uint64_t kDeliveryBytes = 4ULL << 20;
+// Kept on every node, so that a new leader rarely has to read the disk.
+constexpr std::uint64_t kCacheBytesMin = 4ULL << 20;
+constexpr std::int64_t kPurgeIntervalUs = 2'000'000;
+constexpr std::uint64_t kBlockedWritesPerLine = 500;
+
+}  // namespace
+
+RaftLog::RaftLog(RaftContext& context, const PeerTracker& peers, Parts parts, Events events)
+    : context_(context),
+      peers_(peers),
+      parts_(std::move(parts)),
+      events_(std::move(events)),
+      cache_(parts_.writer.last),
+      source_{cache_, parts_.writer.logs, context.thread, parts_.loader,
+              [this](EntryIndex first, const Status& status) { on_loaded(first, status); }},
+      delivered_(parts_.applied),
+      applied_(parts_.applied.value),
+      purged_(parts_.purged.value),
+      writer_(parts_.writer, {}, writer_events()) {}
+
+LogWriter::Events RaftLog::writer_events() {
+  return {[this](const std::vector<EntryPtr>& entries) {
+            context_.thread.post([this, count = entries.size()] { on_written(count); });
+          },
+          [this](EntryIndex, const Error& cause) { on_blocked(cause); },
+          [this](const Error& cause) { context_.thread.post([this, cause] { events_.on_failed(cause); }); }};
+}
+
+void RaftLog::write(std::uint64_t number, std::vector<EntryPtr> entries) {
+  cache_.append(entries);
+  writes_.push_back({number, entries.size(), context_.now_us()});
+  for (EntryPtr& entry : entries) writer_.append(std::move(entry));
+}
+
+void RaftLog::on_written(std::size_t entries) {
+  std::optional<std::uint64_t> number;
+  for (; entries > 0 && entries >= writes_.front().entries_left; writes_.pop_front()) {
+    entries -= writes_.front().entries_left;
+    number = writes_.front().number;
+  }
+  if (entries > 0) writes_.front().entries_left -= entries;
+  if (number) events_.on_durable(*number);
+}
+
+// On the writer thread. An entry that Raft has accepted cannot be dropped, unless the node is stopping.
+void RaftLog::on_blocked(const Error& cause) {
+  if (stopping_) return writer_.discard();
+  if (blocked_writes_++ % kBlockedWritesPerLine == 0)
+    Logger(parts_.writer.log).warn("log_write_retrying", {{"reason", cause.what}});
+  if (cause.code == Errc::full) events_.on_volume_full();
+}
+
+std::int64_t RaftLog::write_delay_us() const {
+  return writes_.empty() ? 0 : context_.now_us() - writes_.front().started_us;
+}
+
+void RaftLog::replicate(const RaftMessage& append, std::uint64_t count) {
+  if (std::exchange(streams_term_, append.term) != append.term) streams_.clear();
+  streams_.try_emplace(append.to, source_).first->second.request(append, count);
+}
+
+void RaftLog::on_append_response(const RaftMessage& response) {
+  const auto stream = streams_.find(response.from);
+  if (stream == streams_.end() || response.term != streams_term_) return;
+  if (response.reject) return stream->second.reset();
+  stream->second.acknowledged(EntryIndex{response.index});
+}
+
+void RaftLog::on_unreachable(NodeId member) {
+  if (const auto stream = streams_.find(member); stream != streams_.end()) stream->second.reset();
+  context_.consensus->unreachable(member);
+}
+
+void RaftLog::pump() {
+  const auto status = context_.consensus->status();
+  deliver(status.durable_commit);
+  send_appends(status);
+  cache_.evict(std::min({status.durable, delivered_, peers_.cache_floor()}), kCacheBytesMin);
+  cache_.evict(status.durable, context_.settings.cache_bytes_max);
+}
+
+void RaftLog::deliver(EntryIndex commit) {
+  for (const EntryIndex done = applied(); !unapplied_.empty() && unapplied_.front().last <= done;
+       unapplied_.pop_front())
+    unapplied_bytes_ -= unapplied_.front().bytes;
+  while (delivered_ < commit && unapplied_bytes_ < kUnappliedBytesMax) {
+    auto entries = delivery_reader_.read(EntryIndex{delivered_.value + 1}, commit, kDeliveryBytes);
+    if (entries.empty()) return;
+    delivered_ = entries.back()->index;
+    Delivery& delivery = unapplied_.emplace_back(Delivery{.last = delivered_});
+    for (const auto& entry : entries) delivery.bytes += entry->bytes;
+    unapplied_bytes_ += delivery.bytes;
+    events_.on_committed(std::move(entries));
+  }
+}
+
+void RaftLog::send_appends(const Consensus::Status& status) {
+  if (!status.leads || status.term != streams_term_) streams_.clear();
+  std::erase_if(streams_,
+                [this](const auto& stream) { return context_.membership().find(stream.first) == nullptr; });
+  for (auto& [to, stream] : streams_) {
+    const std::uint64_t directory_id = context_.membership().find(to)->directory_id;
+    while (auto append = stream.next(*context_.consensus))
+      if (!context_.links.send(to, std::move(*append), directory_id)) on_unreachable(to);
+  }
+}
+
+void RaftLog::on_loaded(EntryIndex first, const Status& status) {
+  const bool needed_here = first > delivered_;
+  // Compaction may have removed entries that were purged during the load.
+  if (status || status.error().code == Errc::busy ||
+      (!needed_here && first <= context_.consensus->status().purged))
+    return events_.on_loaded();
+  const std::string what =
+      fmt::format("entry {} cannot be read from the logs: {}", first.value, status.error().what);
+  if (needed_here) return events_.on_failed({status.error().code, what});
+  if (!std::exchange(unreadable_, true)) context_.log.error("log_unreadable", {{"reason", what}});
+}
+
+// Compaction may remove entries only once the purge point is durable, or a restart would offer them again.
+void RaftLog::purge(EntryIndex limit) {
+  if (context_.now_us() < next_purge_us_) return;
+  const auto status = context_.consensus->status();
+  const EntryIndex index =
+      std::max(status.purged, std::min({limit, status.durable_commit, peers_.purge_floor()}));
+  if (index <= purged()) return;
+  next_purge_us_ = INT64_MAX;
+  context_.consensus->purge(index);
+  parts_.loader.post([this, index] {
+    // A failure only delays compaction until the next attempt.
+    if (save_purged(parts_.disk, parts_.directory, index))
+      purged_.store(index.value, std::memory_order_release);
+    context_.thread.post([this] { next_purge_us_ = context_.now_us() + kPurgeIntervalUs; });
+  });
+}
+
+void RaftLog::stop() {
+  stopping_ = true;
+  writer_.stop();
+}
+
+}  // namespace queen::replica

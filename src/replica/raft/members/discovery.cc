@@ -1,0 +1,139 @@
+#include "replica/raft/members/discovery.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <set>
+
+#include "base/hash.h"
+
+namespace queen::replica {
+namespace {
+
+std::vector<Peer> founders_of(const RaftSettings& settings) {
+  if (settings.peers.empty()) return {Peer{settings.self, "", ""}};
+  std::vector<Peer> peers = settings.peers;
+  std::ranges::sort(peers, {}, &Peer::id);
+  return peers;
+}
+
+std::uint64_t founding_hash_of(const RaftSettings& settings, const qlog::Layout& layout) {
+  std::string text = fmt::format("{} {}", layout.shards, layout.lanes);
+  for (const Peer& peer : founders_of(settings))
+    text += fmt::format(",{}={}/{}", peer.id.value, peer.raft_address, peer.http_address);
+  return xxh3_64(text) | 1;
+}
+
+}  // namespace
+
+Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlog::Layout& layout)
+    : context_(context) {
+  if (!context.membership().members.empty()) return;
+  if (context.settings.join) {
+    context.log.info("this fresh node joins an existing cluster");
+    return;
+  }
+  founding_hash_ = founding_hash_of(context.settings, layout);
+  founders_[context.self()] = {directory_id, context.settings.data_version_max};
+  context.links.set_founding(founding_hash_);
+  // With no other node to ask, it gives the members of a cluster that it founded before time to reach it.
+  if (context.settings.peers.size() == 1)
+    found_after_us_ = context.now_us() + 2 * context.settings.election_us;
+}
+
+void Discovery::on_other_directory() {
+  other_directory_until_us_ = context_.now_us() + 3 * context_.settings.election_us;
+  if (!taken_) founded();
+}
+
+const Membership& Discovery::newest_membership() const {
+  const Membership& own = context_.membership();
+  return own.index.value > 0 && without_self_.index > own.index ? without_self_ : own;
+}
+
+void Discovery::tick(std::int64_t leader_silence_us) {
+  if (!founding() && leader_silence_us < context_.settings.election_us) return;
+  if (context_.now_us() < next_probe_us_) return;
+  next_probe_us_ =
+      context_.now_us() + (founding() ? context_.settings.heartbeat_us : context_.settings.election_us / 2);
+  std::set<NodeId> others;
+  for (const Member& member : context_.membership().members) others.insert(member.id);
+  if (founding())
+    for (const Peer& peer : context_.settings.peers) others.insert(peer.id);
+  others.erase(context_.self());
+  for (const NodeId id : others) context_.links.send(id, Probe{founding_hash_});
+}
+
+void Discovery::on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max) {
+  const Member* listed = info.membership.find(context_.self());
+  if (listed == nullptr && info.membership.index > newest_membership().index) without_self_ = info.membership;
+  if (!founding() || taken_ || std::ranges::count(context_.settings.peers, from, &Peer::id) == 0) return;
+  if (info.membership.members.empty()) {
+    if (info.directory_id != 0) founders_[from] = {info.directory_id, data_version_max};
+    return;
+  }
+  if (info.membership.index.value == 1 && listed != nullptr &&
+      listed->directory_id == founders_.at(context_.self()).directory_id) {
+    adopted_ = info.membership;
+    return;
+  }
+  context_.log.info("this fresh node joins an existing cluster", {{"found_on_node", from.value}});
+  founded();
+}
+
+std::optional<Membership> Discovery::take_founding_membership() {
+  if (!founding() || taken_ || context_.now_us() < found_after_us_) return std::nullopt;
+  if (!adopted_ && founders_.size() < context_.settings.peers.size()) return std::nullopt;
+  taken_ = true;
+  return adopted_ ? *adopted_ : founding_membership();
+}
+
+// Every founder computes the same bytes. If two have seen different directories, their cluster ids differ.
+Membership Discovery::founding_membership() const {
+  Membership out{EntryIndex{1}, founding_hash_, context_.settings.data_version_max, {}};
+  for (const Peer& peer : founders_of(context_.settings)) {
+    const Founder& founder = founders_.at(peer.id);
+    out.members.push_back({peer.id, true, peer.raft_address, peer.http_address, founder.directory_id});
+    out.data_version = std::min(out.data_version, founder.data_version_max);
+  }
+  out.cluster_id = xxh3_64(encode_membership(out)) | 1;
+  return out;
+}
+
+void Discovery::founded() {
+  founding_hash_ = 0;
+  context_.links.set_founding(0);
+}
+
+std::string Discovery::missing_founders() const {
+  std::vector<std::uint64_t> ids;
+  for (const Peer& peer : context_.settings.peers)
+    if (!founders_.contains(peer.id)) ids.push_back(peer.id.value);
+  return fmt::format("{}", fmt::join(ids, ", "));
+}
+
+std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) const {
+  const Membership& membership = context_.membership();
+  const Member* self = membership.find(context_.self());
+  const bool empty = membership.members.empty();
+  if (self != nullptr ? self->directory_id != directory_id
+                      : empty && context_.now_us() < other_directory_until_us_)
+    return {Problem::other_directory,
+            "this node has lost data that it acknowledged: remove it from the "
+            "cluster, empty its directory and add it again"};
+  if (founding() && context_.now_us() < other_cluster_until_us_)
+    return {Problem::other_cluster,
+            "another node has a different QUEEN_RAFT_PEERS, QUEEN_QLOG_SHARDS or "
+            "QUEEN_QLOG_LANES: use the same on all nodes, and empty the directory of a node whose shards or "
+            "lanes change"};
+  if (founding())
+    return {Problem::founding, "a new cluster needs every node of QUEEN_RAFT_PEERS to be up; waiting for: " +
+                                   missing_founders()};
+  if (empty) return {Problem::joining, "this node has no data yet: add it to the cluster as a learner"};
+  if (newest_membership().find(context_.self()) == nullptr)
+    return {Problem::removed, "removed from the cluster"};
+  return {Problem::none, ""};
+}
+
+}  // namespace queen::replica

@@ -1,0 +1,58 @@
+// What a node does while it has no leader: it asks the other nodes who they are, in order to found a cluster
+// with them or to learn that it is no longer a member.
+//
+// A cluster is founded only when every node of the peer list has responded. Its first entry names their data
+// directories, so a node that later loses its directory can never vote in place of its former self.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+
+#include "replica/raft/context.h"
+
+namespace queen::replica {
+
+class Discovery {
+ public:
+  // `layout` must be equal on all founders, because entries name the logs that they are written to.
+  Discovery(RaftContext& context, std::uint64_t directory_id, const qlog::Layout& layout);
+
+  // Call it every tick. `leader_silence_us` is the time since a leader was heard.
+  void tick(std::int64_t leader_silence_us);
+  void on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max);
+  // A message was addressed to this node's id but to another data directory.
+  void on_other_directory();
+  // A node was refused because it belongs to another cluster.
+  void on_other_cluster() { other_cluster_until_us_ = context_.now_us() + 3 * context_.settings.election_us; }
+  void on_leader_heard() { without_self_ = {}; }
+  // Returns the membership in force, or a newer one that has removed this node.
+  const Membership& newest_membership() const;
+
+  // True until this node has written its first entry or has found that the cluster exists without it.
+  bool founding() const { return founding_hash_ != 0; }
+  // Returns the first membership once it is known, and only once. Call founded() when it is durable.
+  std::optional<Membership> take_founding_membership();
+  void founded();
+
+  std::pair<Problem, std::string> problem(std::uint64_t directory_id) const;
+
+ private:
+  struct Founder {
+    std::uint64_t directory_id = 0;
+    std::uint32_t data_version_max = 0;
+  };
+  Membership founding_membership() const;
+  std::string missing_founders() const;
+
+  RaftContext& context_;
+  std::uint64_t founding_hash_ = 0;
+  std::map<NodeId, Founder> founders_;  // the nodes of the peer list that have responded
+  std::optional<Membership> adopted_;   // the first membership, as another founder wrote it
+  bool taken_ = false;
+  Membership without_self_;  // the newest that another node has reported and that lacks this node
+  std::int64_t found_after_us_ = 0;
+  std::int64_t next_probe_us_ = 0, other_directory_until_us_ = 0, other_cluster_until_us_ = 0;
+};
+
+}  // namespace queen::replica

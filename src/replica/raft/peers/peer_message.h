@@ -1,0 +1,79 @@
+// Everything that the replicators of two nodes say to each other. Bytes: docs/formats/raft.md.
+#pragma once
+
+#include <memory>
+#include <variant>
+
+#include "replica/cluster.h"
+#include "replica/raft/consensus/message.h"
+#include "replica/raft/snapshot/snapshots.h"
+
+namespace queen::replica {
+
+// Asks for a NodeInfo.
+struct Probe {
+  std::uint64_t founding = 0;  // while the sender is founding a cluster, a hash of its settings
+};
+struct NodeInfo {
+  std::uint64_t directory_id = 0;
+  Membership membership;  // the one in force on the sender
+};
+
+// Sent by the leader at intervals, so that any node can report the state of the cluster.
+struct LeaderView {
+  std::uint64_t term = 0;
+  EntryIndex last, commit;
+  EntryIndex purge_floor;  // no member needs the entries up to here
+  std::int64_t quorum_age_us = 0;
+  std::vector<MemberProgress> progress;
+};
+
+struct SnapshotFailed {
+  std::uint64_t id = 0;
+};
+
+struct ChangeRequest {
+  std::uint64_t id = 0;  // random; a request is repeated until it has a response
+  std::int64_t timeout_us = 0;
+  MemberChange change;
+};
+struct ChangeResponse {
+  std::uint64_t id = 0;
+  MemberChangeResult result;
+  EntryIndex membership;  // the one in force on the leader afterwards
+};
+
+// Opaque data for Snapshots::on_message() and Events::on_message. The bytes are borrowed.
+struct SnapshotData {
+  BytesView bytes;
+};
+struct BrokerData {
+  BytesView bytes;
+};
+
+// How far a node has got in shutting down.
+enum class Phase : std::uint8_t {
+  running,
+  draining,  // it still needs the cluster to finish its requests
+  drained,
+};
+
+struct PeerMessage {
+  std::uint64_t cluster_id = 0;    // the sender's; 0 = it has no data yet
+  std::uint64_t to_directory = 0;  // if not 0, only a node with this data directory may process it
+  std::int64_t wall_us = 0;        // the sender's clock
+  std::uint32_t data_version_max = 0;
+  // The index of the alternative is sent, so add new ones at the end.
+  using Body = std::variant<RaftMessage, Probe, NodeInfo, LeaderView, SnapshotOffer, SnapshotFailed,
+                            ChangeRequest, ChangeResponse, SnapshotData, BrokerData>;
+  Body body;
+  Phase phase = Phase::running;
+};
+
+// RaftMessage::from and RaftMessage::to are not encoded, because the transport knows them.
+Bytes encode_peer_message(const PeerMessage& message);
+// The result points into `bytes`; its entries share ownership of them. A decoded entry is safe to write to
+// the logs. Allocation is proportional to the input size. Errors: invalid.
+Result<PeerMessage> decode_peer_message(const std::shared_ptr<const Bytes>& bytes);
+
+}  // namespace queen::replica

@@ -1,0 +1,189 @@
+#include "replica/raft/peers/peer_tracker.h"
+
+#include <algorithm>
+
+namespace queen::replica {
+namespace {
+
+constexpr std::int64_t kLiveElections = 3;
+constexpr std::int64_t kDirectoryWarningUs = 10'000'000;
+
+// Returns the highest value that a majority of `voters` reaches, given the values of some of them.
+std::optional<std::int64_t> reached_by_majority(std::vector<std::int64_t> values, std::size_t voters) {
+  if (values.size() <= voters / 2) return std::nullopt;
+  std::ranges::sort(values, std::greater<>());
+  return values[voters / 2];
+}
+
+}  // namespace
+
+void PeerTracker::heard(NodeId from, const PeerMessage& message) {
+  const auto found = peers_.find(from);
+  Tracked* peer = found == peers_.end() ? nullptr : &found->second;
+  if (const auto* view = std::get_if<LeaderView>(&message.body)) {
+    if (view->term < context_.consensus->status().term) return;
+    remember(*view);
+  }
+  if (const auto* raft = std::get_if<RaftMessage>(&message.body)) heard_raft(peer, *raft);
+  if (peer == nullptr) return;
+  if (const auto* info = std::get_if<NodeInfo>(&message.body)) heard_info(from, *peer, *info);
+  peer->clock_offset_us = message.wall_us - context_.now_us();
+  peer->data_version_max = message.data_version_max;
+  peer->phase = message.phase;
+  peer->heard_us = context_.now_us();
+}
+
+void PeerTracker::remember(const LeaderView& view) {
+  received_ = view;
+  received_us_ = context_.now_us();
+}
+
+bool PeerTracker::any_draining() const {
+  return std::ranges::any_of(peers_, [this](const auto& item) {
+    const Tracked& peer = item.second;
+    return peer.phase == Phase::draining && context_.now_us() - peer.heard_us < context_.settings.election_us;
+  });
+}
+
+void PeerTracker::heard_raft(Tracked* peer, const RaftMessage& message) {
+  using enum RaftMessage::Kind;
+  const std::uint64_t term = context_.consensus->status().term;
+  if ((message.kind == append || message.kind == heartbeat) && message.term >= term)
+    leader_heard_us_ = context_.now_us();
+  const bool acknowledges = message.kind == append_response || message.kind == heartbeat_response;
+  if (peer == nullptr || !acknowledges || message.term != term) return;
+  peer->acknowledged_us = context_.now_us();
+  peer->other_directory = false;
+}
+
+void PeerTracker::heard_info(NodeId from, Tracked& peer, const NodeInfo& info) {
+  peer.other_directory = info.directory_id != peer.directory_id;
+  if (!peer.other_directory || !context_.consensus->status().leads) return;
+  if (context_.now_us() < next_warning_us_) return;
+  next_warning_us_ = context_.now_us() + kDirectoryWarningUs;
+  Logger(context_.log)
+      .error("other_directory", {{"node", from.value},
+                                 {"reason",
+                                  "it has lost its data; remove the member, empty its "
+                                  "directory and add it again"}});
+}
+
+void PeerTracker::on_elected() {
+  for (auto& [id, peer] : peers_) {
+    peer.since_us = context_.now_us();
+    peer.acknowledged_us.reset();
+  }
+}
+
+void PeerTracker::on_membership() {
+  std::map<NodeId, Tracked> peers;
+  for (const Member& member : context_.membership().members) {
+    if (member.id == context_.self()) continue;
+    Tracked& peer = peers[member.id] = peers_[member.id];
+    if (peer.directory_id == member.directory_id) continue;
+    peer = {};
+    peer.directory_id = member.directory_id;
+    peer.since_us = context_.now_us();
+    if (tracking_) peer.added = context_.membership().index;
+  }
+  peers_ = std::move(peers);
+  tracking_ = true;
+}
+
+// A member starts from a snapshot that includes the entry that added it, and its predecessor never had that.
+bool PeerTracker::is_from_predecessor(NodeId from, const PeerMessage& message) const {
+  const auto* raft = std::get_if<RaftMessage>(&message.body);
+  if (raft == nullptr || raft->kind != RaftMessage::Kind::append_response || raft->reject) return false;
+  // A node in a later term responds with index 0, so that the leader steps down.
+  if (raft->term > context_.consensus->status().term) return false;
+  const auto peer = peers_.find(from);
+  return peer != peers_.end() && raft->index < peer->second.added.value;
+}
+
+NodeId PeerTracker::leader() const {
+  const auto status = context_.consensus->status();
+  return status.leads || leader_silence_us() < 2 * context_.settings.election_us ? status.leader : NodeId{};
+}
+
+bool PeerTracker::responded_within(const Tracked& peer, std::int64_t us) const {
+  return peer.acknowledged_us && !peer.other_directory && context_.now_us() - *peer.acknowledged_us < us;
+}
+
+// A majority voted for this node just before `since_us`.
+std::int64_t PeerTracker::quorum_age_us() const {
+  std::vector<std::int64_t> heard = {context_.now_us()};
+  for (const auto& [id, peer] : peers_)
+    if (context_.membership().is_voter(id)) heard.push_back(peer.acknowledged_us.value_or(peer.since_us));
+  const std::int64_t now = heard.front();
+  return now - reached_by_majority(std::move(heard), context_.membership().voters()).value_or(now);
+}
+
+LeaderView PeerTracker::own_view() const {
+  const auto status = context_.consensus->status();
+  LeaderView view{status.term, status.last, status.commit, purge_floor(), quorum_age_us(), {}};
+  for (const Member& member : context_.membership().members) {
+    if (member.id == context_.self()) {
+      view.progress.push_back({member.id, status.durable, 0, true, false});
+      continue;
+    }
+    const Tracked& peer = peers_.at(member.id);
+    std::optional<std::int64_t> last_ack_us;
+    if (peer.acknowledged_us) last_ack_us = context_.now_us() - *peer.acknowledged_us;
+    view.progress.push_back({member.id, context_.consensus->matched(member.id), last_ack_us,
+                             responded_within(peer, kLiveElections * context_.settings.election_us),
+                             peer.other_directory});
+  }
+  return view;
+}
+
+std::optional<PeerTracker::AgedView> PeerTracker::view() const {
+  if (context_.consensus->status().leads) return AgedView{own_view(), 0};
+  if (!received_) return std::nullopt;
+  return AgedView{*received_, context_.now_us() - received_us_};
+}
+
+// Followers use the leader's floor, so that whoever is elected next still has what a lagging member needs.
+EntryIndex PeerTracker::purge_floor() const {
+  const auto status = context_.consensus->status();
+  if (!status.leads) return received_ ? received_->purge_floor : EntryIndex{};
+  const EntryIndex keep_above{status.last.value - std::min(status.last.value, context_.settings.log_keep)};
+  EntryIndex floor = status.commit;
+  for (const auto& [id, peer] : peers_) {
+    const std::int64_t silence_us = context_.now_us() - peer.acknowledged_us.value_or(peer.since_us);
+    const EntryIndex matched = context_.consensus->matched(id);
+    floor = std::min(floor,
+                     silence_us < context_.settings.purge_hold_us ? matched : std::max(matched, keep_above));
+  }
+  return floor;
+}
+
+EntryIndex PeerTracker::cache_floor() const {
+  const auto status = context_.consensus->status();
+  EntryIndex floor = status.last;
+  if (!status.leads) return floor;
+  for (const auto& [id, peer] : peers_) {
+    const EntryIndex matched = context_.consensus->matched(id);
+    if (matched >= status.purged && responded_within(peer, context_.settings.election_us))
+      floor = std::min(floor, matched);
+  }
+  return floor;
+}
+
+std::uint32_t PeerTracker::common_data_version() const {
+  std::uint32_t version = context_.settings.data_version_max;
+  for (const auto& [id, peer] : peers_) {
+    if (!responded_within(peer, kLiveElections * context_.settings.election_us)) return 0;
+    version = std::min(version, peer.data_version_max);
+  }
+  return version;
+}
+
+std::optional<std::int64_t> PeerTracker::majority_clock_offset_us() const {
+  std::vector<std::int64_t> offsets = {context_.thread.clock().wall_us() - context_.now_us()};
+  for (const auto& [id, peer] : peers_)
+    if (peer.clock_offset_us && context_.membership().is_voter(id)) offsets.push_back(*peer.clock_offset_us);
+  if (offsets.size() == 1) return std::nullopt;
+  return reached_by_majority(std::move(offsets), context_.membership().voters());
+}
+
+}  // namespace queen::replica

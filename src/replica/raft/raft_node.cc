@@ -1,0 +1,427 @@
+#include "replica/raft/raft_node.h"
+
+#include <algorithm>
+
+#include "replica/raft/log/entries.h"
+
+namespace queen::replica {
+namespace {
+
+constexpr std::int64_t kResignationUs = 3'000'000;
+// A leader whose own disk takes this long transfers its role to a follower that is ahead of it.
+constexpr std::int64_t kStalledWriteUs = 3'000'000;
+constexpr std::int64_t kDamageCheckUs = 1'000'000;
+
+std::uint32_t ticks_of(std::int64_t us) {
+  return static_cast<std::uint32_t>(std::clamp<std::int64_t>(us / kTickUs, 1, 1'000'000));
+}
+
+bool is_response(RaftMessage::Kind kind) {
+  using enum RaftMessage::Kind;
+  return kind == append_response || kind == heartbeat_response || kind == vote_response ||
+         kind == pre_vote_response;
+}
+
+}  // namespace
+
+RaftNode::RaftNode(const Parts& parts)
+    : parts_(parts),
+      events_(parts.host.events),
+      state_(parts.raft.recovered.state),
+      context_(make_context()),
+      peers_(context_),
+      discovery_(context_, state_.directory_id, parts.host.logs.layout()),
+      leadership_(context_, peers_, events_.on_epoch),
+      log_(context_, peers_,
+           {{parts.host.logs, parts.raft.recovered.log.last, parts.host.writer, parts.host.syncer,
+             parts.host.log},
+            parts.loader,
+            parts.raft.disk,
+            parts.raft.directory,
+            parts.raft.applied,
+            parts.raft.recovered.log.purged},
+           log_events()),
+      offers_(context_, parts.snapshots, [this](const SnapshotOffer& offer) { install(offer); }),
+      change_runner_(context_, peers_, leadership_,
+                     [this](NodeId to, const ChangeResponse& response) {
+                       if (to == context_.self()) return change_requests_.on_response(response);
+                       context_.links.send(to, response);
+                     }),
+      change_requests_(context_, [this](NodeId to, const ChangeRequest& request) {
+        if (to == context_.self()) return change_runner_.on_request(to, request);
+        context_.links.send(to, request);
+      }) {
+  context_.links.set_membership(context_.membership());
+  peers_.on_membership();
+  status_.term = context_.consensus->status().term;  // no event may be delivered yet
+  publish_status();
+}
+
+RaftContext RaftNode::make_context() {
+  return {parts_.raft.settings,
+          parts_.thread,
+          parts_.raft.random,
+          parts_.links,
+          parts_.host.log.with_target("raft"),
+          make_consensus(parts_.raft.recovered.log)};
+}
+
+std::unique_ptr<Consensus> RaftNode::make_consensus(RecoveredLog log) {
+  const RaftSettings& settings = parts_.raft.settings;
+  const std::uint32_t heartbeat_ticks = ticks_of(settings.heartbeat_us);
+  const Consensus::Config config{settings.self, std::max(ticks_of(settings.election_us), 2 * heartbeat_ticks),
+                                 heartbeat_ticks, parts_.raft.random.next() | 1};
+  return std::make_unique<Consensus>(config, std::move(log), static_cast<ConsensusHost&>(*this));
+}
+
+RaftLog::Events RaftNode::log_events() {
+  return {[this](std::uint64_t number) { on_durable(number); }, [this] { schedule_flush(); },
+          events_.on_committed, events_.on_volume_full, [this](const Error& cause) { fail(cause); }};
+}
+
+// Everything that is already queued on the thread shares the flush.
+void RaftNode::schedule_flush() {
+  if (std::exchange(flush_scheduled_, true)) return;
+  context_.thread.post([this] {
+    flush_scheduled_ = false;
+    flush();
+  });
+}
+
+void RaftNode::flush() {
+  if (halted_) return;
+  leadership_.submit();
+  context_.consensus->flush();
+  if (save_error_) return fail(*save_error_);
+  if (leadership_.update(log_.applied())) peers_.on_elected();
+  log_.pump();
+  publish_leader();
+  if (leadership_.reads_waiting()) schedule_flush();
+}
+
+void RaftNode::tick() {
+  if (halted_) return;
+  context_.thread.post_after(kTickUs, [this] { tick(); });
+  // The parts rely on Consensus::status(), which is current only after a flush.
+  context_.consensus->tick();
+  flush();
+  if (halted_) return;
+  tick_parts();
+  flush();
+}
+
+void RaftNode::tick_parts() {
+  const bool leads = context_.consensus->status().leads;
+  discovery_.tick(leads ? 0 : peers_.leader_silence_us());
+  found_cluster();
+  if (leads) send_view();
+  offers_.tick();
+  log_.purge(std::min(parts_.raft.checkpoint(), offers_.purge_limit()));
+  check_fitness();
+  check_preferred_leader();
+  check_resignation();
+  change_runner_.tick();
+  publish_status();
+  change_requests_.tick(peers_.leader(), discovery_.newest_membership().index);
+}
+
+void RaftNode::receive(NodeId from, PeerMessage message) {
+  if (halted_) return;
+  if (message.to_directory != 0 && message.to_directory != state_.directory_id) {
+    const auto* raft = std::get_if<RaftMessage>(&message.body);
+    if (raft == nullptr) return;
+    discovery_.on_other_directory();
+    if (raft->kind != RaftMessage::Kind::heartbeat) return;
+    context_.links.send(from, NodeInfo{state_.directory_id, {}});
+    return;
+  }
+  if (peers_.is_from_predecessor(from, message)) return;
+  peers_.heard(from, message);
+  dispatch(from, message);
+  schedule_flush();
+}
+
+void RaftNode::dispatch(NodeId from, PeerMessage& message) {
+  PeerMessage::Body& body = message.body;
+  if (std::holds_alternative<Probe>(body)) {
+    context_.links.send(from, NodeInfo{state_.directory_id, context_.membership()});
+  } else if (const auto* info = std::get_if<NodeInfo>(&body)) {
+    discovery_.on_info(from, *info, message.data_version_max);
+    change_runner_.on_info(from, *info, message.data_version_max);
+  } else if (discovery_.founding()) {
+    return;  // the others may have elected a leader already, which repeats its messages
+  } else if (auto* raft = std::get_if<RaftMessage>(&body)) {
+    receive_raft(std::move(*raft));
+  } else if (const auto* offer = std::get_if<SnapshotOffer>(&body)) {
+    offers_.on_offer(from, *offer);
+  } else if (const auto* failed = std::get_if<SnapshotFailed>(&body)) {
+    offers_.on_failed(from, *failed);
+  } else if (const auto* request = std::get_if<ChangeRequest>(&body)) {
+    change_runner_.on_request(from, *request);
+  } else if (const auto* response = std::get_if<ChangeResponse>(&body)) {
+    change_requests_.on_response(*response);
+  }
+}
+
+void RaftNode::receive_raft(RaftMessage message) {
+  const Member* self = context_.membership().find(context_.self());
+  if (self != nullptr && self->directory_id != state_.directory_id) return;
+  if (message.kind == RaftMessage::Kind::heartbeat) discovery_.on_leader_heard();
+  if (message.kind == RaftMessage::Kind::timeout_now)
+    preferred_.on_handed_over(message.from, context_.now_us());
+  if (message.kind == RaftMessage::Kind::append_response) log_.on_append_response(message);
+  if (context_.consensus->receive(std::move(message)) == Consensus::Received::lost_entries) on_entries_lost();
+}
+
+// The directory is an old copy. With a new id, no later leader takes it for the member that it was.
+void RaftNode::on_entries_lost() {
+  context_.log.error("other_directory", {{"reason", "this node lacks entries that it acknowledged"}});
+  state_.directory_id = context_.random.next() | 1;
+  if (!save(state_.hard)) fail(*save_error_);
+}
+
+// A node whose peer list names only itself founds a cluster again if it loses its directory while the members
+// that it had gained are down. It must not go on accepting writes beside them.
+void RaftNode::on_other_cluster(bool as_member) {
+  discovery_.on_other_cluster();
+  const Membership& membership = context_.membership();
+  if (!as_member || membership.index.value != 1 || membership.members.size() != 1) return;
+  fail({Errc::conflict,
+        "other_cluster: this node has founded a cluster of its own, but another cluster lists it as "
+        "a member; remove it there, empty its directory and add it again with QUEEN_RAFT_JOIN=true"});
+}
+
+void RaftNode::on_unreachable(NodeId member) {
+  if (!halted_) log_.on_unreachable(member);
+}
+
+bool RaftNode::save(const HardState& state) {
+  state_.hard = state;
+  Status saved = save_state(parts_.raft.disk, parts_.raft.directory, state_);
+  if (!saved && saved.error().code == Errc::full) {
+    events_.on_volume_full();  // releases the reserve
+    saved = save_state(parts_.raft.disk, parts_.raft.directory, state_);
+  }
+  if (!saved)
+    save_error_ = Error{saved.error().code, "raft/state.json cannot be written: " + saved.error().what};
+  return saved.has_value();
+}
+
+EntryPtr RaftNode::make_blank(EntryIndex index, std::uint64_t term) {
+  return make_blank_entry(index, term, context_.thread.clock().wall_us());
+}
+
+// A response goes to whoever asked, since this node's membership may be out of date.
+void RaftNode::send(const RaftMessage& message) {
+  const Member* member = is_response(message.kind) ? nullptr : context_.membership().find(message.to);
+  context_.links.send(message.to, message, member == nullptr ? 0 : member->directory_id);
+}
+
+void RaftNode::on_membership(const Membership& membership) {
+  context_.links.set_membership(membership);
+  peers_.on_membership();
+  context_.log.info("membership", {{"index", membership.index.value},
+                                   {"voters", membership.voters()},
+                                   {"learners", membership.members.size() - membership.voters()},
+                                   {"data_version", membership.data_version}});
+}
+
+void RaftNode::on_durable(std::uint64_t number) {
+  if (halted_) return;
+  if (founding_) return on_founded();
+  context_.consensus->persisted(number);
+  flush();
+}
+
+void RaftNode::found_cluster() {
+  auto membership = discovery_.take_founding_membership();
+  if (!membership || !save({std::max<std::uint64_t>(state_.hard.term, 1), state_.hard.vote, {}})) return;
+  founding_ = std::move(membership);
+  log_.write(0, {make_membership_entry(*founding_, 1, context_.thread.clock().wall_us())});
+}
+
+void RaftNode::on_founded() {
+  const Membership membership = *std::exchange(founding_, std::nullopt);
+  const EntryIndex first = membership.index;
+  if (!save({state_.hard.term, state_.hard.vote, first})) return fail(*save_error_);
+  context_.consensus = make_consensus({state_.hard, first, first, first, {{first, 1}}, membership, {}});
+  discovery_.founded();
+  on_membership(membership);
+  flush();
+}
+
+// Nothing may be acknowledged from here on, because the next start replaces the log.
+void RaftNode::install(const SnapshotOffer& offer) {
+  if (halted_) return;
+  halt();
+  if (offer.term > state_.hard.term && !save({offer.term, {}, state_.hard.membership_commit}))
+    return events_.on_stopped(*save_error_);
+  if (auto activated = parts_.snapshots.activate(); !activated) return events_.on_stopped(activated.error());
+  context_.settings.on_snapshot_staged();
+}
+
+void RaftNode::fail(const Error& cause) {
+  if (halted_) return;
+  halt();
+  events_.on_stopped(cause);
+}
+
+void RaftNode::halt() {
+  if (std::exchange(halted_, true)) return;
+  leadership_.stop();
+  change_requests_.fail_all();
+  check_resignation();
+  publish_status();
+}
+
+void RaftNode::confirm_leadership(std::uint64_t term, UniqueFunction<void(Status)> done) {
+  leadership_.confirm(term, std::move(done));
+  if (leadership_.reads_waiting()) schedule_flush();
+}
+
+void RaftNode::change_members(MemberChange change, std::int64_t deadline_mono_us, ChangeRequests::Done done) {
+  change_requests_.add(std::move(change), deadline_mono_us, std::move(done));
+  if (halted_) change_requests_.fail_all();
+}
+
+void RaftNode::resign(UniqueFunction<void()> done) {
+  if (!resignation_) resignation_ = Resignation{context_.now_us(), {}, false};
+  resignation_->waiting.push_back(std::move(done));
+  context_.links.set_phase(Phase::draining);
+  if (halted_) check_resignation();
+}
+
+// Followers hear only the leader, so the leader says that it is draining for as long as any of them is.
+bool RaftNode::others_draining() {
+  const bool draining = !halted_ && peers_.any_draining();
+  context_.links.set_phase(draining && context_.consensus->status().leads ? Phase::draining : Phase::drained);
+  return draining && peers_.leader().value != 0;
+}
+
+void RaftNode::check_resignation() {
+  if (!resignation_) return;
+  const bool leads = !halted_ && context_.consensus->status().leads;
+  const bool transferring = leads && leadership_.transfer("this node is stopping");
+  resignation_->led = resignation_->led || leads;
+  if (resignation_->waiting.empty()) return;
+  const NodeId leader = peers_.leader();
+  const std::int64_t took_us = context_.now_us() - resignation_->started_us;
+  const bool electing = !halted_ && resignation_->led && leader.value == 0;
+  if ((transferring || electing) && took_us < kResignationUs) return;
+  if (resignation_->led && !leads && leader.value != 0) {
+    context_.log.info("leadership handed off", {{"to", leader.value}, {"ms", took_us / 1000}});
+  } else if (resignation_->led && context_.membership().voters() > 1) {
+    context_.log.info("leadership_not_transferred", {{"reason", "no other voter took over"}});
+  }
+  for (auto& done : std::exchange(resignation_->waiting, {})) done();
+}
+
+// A node that is damaged or stalled leaves leading to the others.
+void RaftNode::check_fitness() {
+  if (context_.now_us() >= next_damage_check_us_) {
+    next_damage_check_us_ = context_.now_us() + kDamageCheckUs;
+    damaged_ = log_.unreadable() || !parts_.host.logs.damaged_files().empty();
+  }
+  const Member* self = context_.membership().find(context_.self());
+  const bool other_directory = self != nullptr && self->directory_id != state_.directory_id;
+  context_.consensus->set_ineligible(damaged_ || other_directory);
+  const auto status = context_.consensus->status();
+  if (!status.leads) return;
+  if (damaged_) {
+    leadership_.transfer("this node has damaged log files");
+  } else if (log_.write_delay_us() > kStalledWriteUs && status.commit > status.durable) {
+    leadership_.transfer("writes to this node's disk are stalled");
+  }
+}
+
+// Within an epoch, no other transfer is running and the membership is not changing.
+void RaftNode::check_preferred_leader() {
+  if (context_.settings.groups == 1 || resignation_ || !leadership_.proposing()) return;
+  const LeaderView view = peers_.own_view();
+  const auto target = preferred_.next_transfer(
+      {context_.self(), view.term, view.last, context_.membership(), view.progress}, context_.now_us());
+  if (target) leadership_.transfer_to(*target, "that node is the preferred leader of this group");
+}
+
+void RaftNode::send_view() {
+  if (context_.now_us() < next_view_us_) return;
+  next_view_us_ = context_.now_us() + context_.settings.heartbeat_us;
+  const LeaderView view = peers_.own_view();
+  peers_.remember(view);
+  for (const Member& member : context_.membership().members)
+    if (member.id != context_.self()) context_.links.send(member.id, view, member.directory_id);
+}
+
+Role RaftNode::role_of(const Consensus::Status& status, Problem problem) const {
+  if (halted_ || problem == Problem::removed) return Role::stopped;
+  if (status.leads)
+    return context_.consensus->term_at(log_.applied()) == status.term ? Role::leader : Role::candidate;
+  if (!context_.membership().is_voter(context_.self())) return Role::learner;
+  return peers_.leader().value == 0 ? Role::candidate : Role::follower;
+}
+
+// A node that has no data or was removed cannot apply the entries of its commands, so it must not forward
+// any.
+void RaftNode::publish_leader() {
+  const auto status = context_.consensus->status();
+  const NodeId leader =
+      halted_ || discovery_.newest_membership().find(context_.self()) == nullptr ? NodeId{} : peers_.leader();
+  {
+    const std::lock_guard lock(mutex_);
+    status_.last = status.last;
+    status_.committed = status.commit;
+    if (status_.leader == leader && status_.term == status.term) return;
+    status_.leader = leader;
+    status_.term = status.term;
+    status_.counters.leader_changes += leader.value != 0 ? 1 : 0;
+  }
+  context_.log.info("leader", {{"node", leader.value}, {"term", status.term}});
+  events_.on_leader();
+}
+
+void RaftNode::publish_status() {
+  publish_leader();
+  const auto status = context_.consensus->status();
+  auto view = peers_.view();
+  auto [problem, problem_text] = discovery_.problem(state_.directory_id);
+  const auto clock_offset_us = peers_.majority_clock_offset_us();
+  const std::lock_guard lock(mutex_);
+  clock_offset_us_ = clock_offset_us;
+  status_.self = context_.self();
+  status_.role = role_of(status, problem);
+  status_.purged = status.purged;
+  if (const Membership& newest = discovery_.newest_membership(); status_.membership.index != newest.index)
+    status_.membership = newest;
+  if (view) {
+    status_.leader_last = view->view.last;
+    status_.leader_committed = view->view.commit;
+    status_.progress = std::move(view->view.progress);
+    status_.view_age_us = view->age_us;
+    status_.quorum_age_us = view->view.quorum_age_us + view->age_us;
+  }
+  status_.problem = problem;
+  status_.problem_text = std::move(problem_text);
+  status_.loading_snapshot = offers_.loading();
+  status_.cache_bytes = log_.cache_bytes();
+  status_.counters.proposals = leadership_.proposals();
+  status_.counters.messages_dropped = context_.links.dropped();
+  status_.counters.snapshots_offered = offers_.offered();
+}
+
+ClusterStatus RaftNode::status() const {
+  const std::lock_guard lock(mutex_);
+  return status_;
+}
+
+Cluster::Leader RaftNode::leader() const {
+  const std::lock_guard lock(mutex_);
+  return {status_.leader, status_.term};
+}
+
+std::int64_t RaftNode::clock_limit_us() const {
+  const std::lock_guard lock(mutex_);
+  return clock_offset_us_ ? context_.now_us() + *clock_offset_us_ + context_.settings.clock_skew_max_us
+                          : INT64_MAX;
+}
+
+}  // namespace queen::replica

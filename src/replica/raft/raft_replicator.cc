@@ -1,0 +1,148 @@
+// Owns the threads of the Raft replicator, and moves calls and messages onto the right one.
+#include "replica/raft/raft_replicator.h"
+
+#include <atomic>
+
+#include "replica/raft/raft_node.h"
+
+namespace queen::replica {
+namespace {
+
+constexpr std::int64_t kDrainingPeersUs = 5'000'000;
+
+class RaftReplicator final : public Replicator, private Cluster {
+ public:
+  RaftReplicator(Host host, RaftParts parts)
+      : host_(std::move(host)),
+        parts_(std::move(parts)),
+        thread_(parts_.executors.thread("queen-raft")),
+        loader_(parts_.executors.thread("queen-raft-read")),
+        snapshot_thread_(parts_.executors.thread("queen-snapshot")),
+        links_(parts_.settings, thread_->clock()),
+        snapshots_(Snapshots::make(
+            {parts_.disk, parts_.directory, parts_.snapshot_storage, *snapshot_thread_, parts_.random,
+             [this](NodeId to, BytesView bytes) { return links_.send(to, SnapshotData{bytes}); },
+             host_.log.with_target("raft"), parts_.crash_points})),
+        node_({host_, parts_, *thread_, *loader_, links_, *snapshots_}) {}
+  ~RaftReplicator() override { stop(); }
+
+  void start() override {
+    thread_->post([this] { node_.tick(); });
+    if (parts_.settings.transport == nullptr) return;
+    parts_.settings.transport->start(
+        {[this](NodeId from, peer::Channel, Bytes bytes) { return on_message(from, std::move(bytes)); },
+         [this](NodeId to, peer::Channel channel) {
+           if (channel == peer::Channel::log) thread_->post([this, to] { node_.on_unreachable(to); });
+         }});
+  }
+
+  Result<EntryIndex> propose(std::shared_ptr<LogEntry> entry, Epoch epoch) override {
+    const auto queued = node_.leadership().enqueue(std::move(entry), epoch);
+    if (!queued) return queued.error();
+    if (queued->first) thread_->post([this] { node_.flush(); });
+    return queued->index;
+  }
+  EntryIndex next_index() const override { return node_.leadership().next_index(); }
+  void applied(EntryIndex index) override { node_.log().set_applied(index); }
+  void confirm_leadership(std::uint64_t term, UniqueFunction<void(Status)> done) override {
+    if (post_call(done, [this, term](auto call) { node_.confirm_leadership(term, std::move(call)); })) return;
+    done(Error{Errc::unavailable, "this node has stopped"});
+  }
+
+  Role role() const override { return status().role; }
+  std::uint64_t term() const override { return leader().term; }
+  EntryIndex committed() const override { return status().committed; }
+  EntryIndex purged() const override { return node_.log().purged(); }
+  std::int64_t clock_limit_us() const override { return node_.clock_limit_us(); }
+  Cluster* cluster() override { return this; }
+
+  void wait_for_draining_peers() override {
+    thread_->post([this] { watch_draining_peers(thread_->clock().mono_us() + kDrainingPeersUs); });
+    thread_->run_until([this] { return peers_drained_.load(); });
+  }
+  void abandon() override {
+    thread_->post([this] { node_.halt(); });
+  }
+  void stop_waiting() override { host_.logs.stop_waiting(); }
+  void stop() override {
+    {
+      const std::lock_guard lock(mutex_);
+      if (std::exchange(stopped_, true)) return;
+    }
+    thread_->post([this] {
+      node_.halt();
+      halted_ = true;
+    });
+    thread_->run_until([this] { return halted_.load(); });
+    if (parts_.settings.transport != nullptr) parts_.settings.transport->stop();
+    node_.log().stop();
+    snapshot_thread_->stop();
+    loader_->stop();
+    thread_->stop();
+  }
+
+ private:
+  ClusterStatus status() const override { return node_.status(); }
+  Leader leader() const override { return node_.leader(); }
+  void change_members(MemberChange change, std::int64_t deadline_mono_us,
+                      UniqueFunction<void(MemberChangeResult)> done) override {
+    const auto add = [this, change = std::move(change), deadline_mono_us](auto call) {
+      node_.change_members(change, deadline_mono_us, std::move(call));
+    };
+    if (!post_call(done, add)) done({"retry", "this node has stopped"});
+  }
+  void resign(UniqueFunction<void()> done) override {
+    if (!post_call(done, [this](auto call) { node_.resign(std::move(call)); })) done();
+  }
+  bool send(NodeId to, BytesView message) override { return links_.send(to, BrokerData{message}); }
+
+  void watch_draining_peers(std::int64_t until_us) {
+    peers_drained_ = !node_.others_draining() || thread_->clock().mono_us() >= until_us;
+    if (!peers_drained_) thread_->post_after(kTickUs, [this, until_us] { watch_draining_peers(until_us); });
+  }
+
+  // Runs `work(done)` on the Raft thread. Once that is stopping, returns false and leaves `done` unchanged.
+  template <class Done, class Work>
+  bool post_call(Done& done, Work work) {
+    const std::lock_guard lock(mutex_);
+    if (stopped_) return false;
+    thread_->post([work = std::move(work), done = std::move(done)]() mutable { work(std::move(done)); });
+    return true;
+  }
+
+  // On a transport thread, so that decoding a large message does not delay the Raft thread.
+  Status on_message(NodeId from, Bytes bytes) {
+    const auto shared = std::make_shared<const Bytes>(std::move(bytes));
+    auto message = decode_peer_message(shared);
+    if (!message) return std::move(message).error();
+    if (auto accepted = links_.accept(from, *message); !accepted) {
+      thread_->post([this, as_member = message->to_directory != 0] { node_.on_other_cluster(as_member); });
+      return accepted;
+    }
+    if (const auto* data = std::get_if<BrokerData>(&message->body))
+      return host_.events.on_message(from, data->bytes);
+    if (const auto* data = std::get_if<SnapshotData>(&message->body))
+      return snapshots_->on_message(from, data->bytes);
+    thread_->post(
+        [this, from, message = std::move(*message)]() mutable { node_.receive(from, std::move(message)); });
+    return {};
+  }
+
+  Host host_;
+  RaftParts parts_;
+  const std::unique_ptr<Executor> thread_, loader_, snapshot_thread_;
+  PeerLinks links_;
+  const std::unique_ptr<Snapshots> snapshots_;
+  mutable RaftNode node_;
+  std::mutex mutex_;  // guards stopped_
+  bool stopped_ = false;
+  std::atomic<bool> halted_{false}, peers_drained_{false};
+};
+
+}  // namespace
+
+std::unique_ptr<Replicator> make_raft_replicator(Host host, RaftParts parts) {
+  return std::make_unique<RaftReplicator>(std::move(host), std::move(parts));
+}
+
+}  // namespace queen::replica

@@ -1,0 +1,202 @@
+#include "replica/raft/recovery.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/hash.h"
+#include "machine/model/control_entry.h"
+#include "replica/raft/log/entries.h"
+
+namespace queen::replica {
+namespace {
+
+constexpr std::string_view kRejoin =
+    "remove this node from the cluster, empty its directory and add it again";
+
+const Membership& latest_membership(const RecoveredLog& log) {
+  return log.memberships.empty() ? log.membership : log.memberships.back();
+}
+
+void note_entry(RecoveredLog& log, const LogEntry& entry) {
+  if (log.terms.empty() || log.terms.back().term != entry.term)
+    log.terms.push_back({entry.index, entry.term});
+  if (entry.membership) log.memberships.push_back(*entry.membership);
+  log.last = entry.index;
+}
+
+Status read_checkpoint(const store::View& store, RecoveredLog& log) {
+  const auto terms = machine::applied_terms(store);
+  if (!terms) return terms.error();
+  for (const auto& [first, term] : *terms) log.terms.push_back({first, term});
+  const auto bytes = machine::applied_membership(store);
+  if (!bytes && log.checkpoint.value == 0) return {};
+  auto membership = decode_membership(bytes.value_or(""));
+  if (!membership || terms->empty())
+    return Error{Errc::corrupt, fmt::format("the store has no valid membership: {}", kRejoin)};
+  log.membership = std::move(*membership);
+  return {};
+}
+
+Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View& store,
+                              qlog::QueueLogs& logs) {
+  RecoveredLog log;
+  log.last = log.checkpoint = EntryIndex{logs.recovery().last_index - logs.recovery().entries_to_replay};
+  if (auto read = read_checkpoint(store, log); !read) return std::move(read).error();
+  auto read = logs.replay([&](const qlog::RecoveredEntry& recovered) -> Status {
+    LogEntry entry;
+    entry.index = recovered.index;
+    entry.term = recovered.term;
+    entry.entry = recovered.entry;
+    if (auto described = describe(entry); !described) return described;
+    note_entry(log, entry);
+    return {};
+  });
+  if (!read) return std::move(read).error();
+  // The first entry is committed by construction.
+  if (log.checkpoint.value == 0 && !log.memberships.empty()) {
+    log.membership = log.memberships.front();
+    log.memberships.erase(log.memberships.begin());
+    log.checkpoint = log.membership.index;
+  }
+  const auto purged = load_purged(directory.disk, directory.path);
+  if (!purged) return purged.error();
+  if (!log.terms.empty()) log.purged = std::max(std::min(*purged, log.checkpoint), log.terms.front().first);
+  return log;
+}
+
+Status check_recovered(const RaftDirectory& directory, const RecoveredLog& log) {
+  const auto damaged = [&](std::string what) {
+    return Error{Errc::corrupt, fmt::format("{}: {}: {}", directory.path, what, kRejoin)};
+  };
+  if (log.last.value > 0 && log.membership.index.value == 0) return damaged("the log has no membership");
+  if (!log.terms.empty() && log.terms.back().term > log.state.term)
+    return damaged(fmt::format("raft/state.json has term {}, but the log has an entry of term {}",
+                               log.state.term, log.terms.back().term));
+  if (log.state.membership_commit > log.last)
+    return damaged(fmt::format("the log ends at entry {}, but entry {} was committed", log.last.value,
+                               log.state.membership_commit.value));
+  if (auto consistent = check_recovered_log(log); !consistent) return damaged(consistent.error().what);
+  const Membership& latest = latest_membership(log);
+  if (latest.data_version > directory.settings.data_version_max)
+    return Error{
+        Errc::corrupt,
+        fmt::format("the cluster has cluster_version {} and this build supports {}: start a newer build",
+                    latest.data_version, directory.settings.data_version_max)};
+  if (latest.members.size() > 1 && directory.settings.peers.empty())
+    return Error{Errc::invalid, fmt::format("{} belongs to a cluster of {} nodes: set QUEEN_RAFT_PEERS",
+                                            directory.path, latest.members.size())};
+  return {};
+}
+
+void warn_of_other_addresses(RaftDirectory& directory, const Membership& membership) {
+  for (const Peer& peer : directory.settings.peers) {
+    const Member* member = membership.find(peer.id);
+    if (member == nullptr || member->raft_address.empty() || member->raft_address == peer.raft_address)
+      continue;
+    directory.log.warn("peer_address_ignored", {{"node", peer.id.value},
+                                                {"QUEEN_RAFT_PEERS", peer.raft_address},
+                                                {"membership", member->raft_address}});
+  }
+}
+
+Error forced_recovery_refused(std::string_view why) {
+  return {Errc::invalid, fmt::format("QUEEN_RAFT_FORCE_RECOVER: {}", why)};
+}
+
+// A new cluster id keeps the former members out.
+Membership sole_voter_membership(const RaftSettings& settings, const NodeState& state,
+                                 const RecoveredLog& log) {
+  const Membership& before = latest_membership(log);
+  Member self{settings.self, true, "", "", state.directory_id};
+  if (const auto peer = std::ranges::find(settings.peers, settings.self, &Peer::id);
+      peer != settings.peers.end()) {
+    self.raft_address = peer->raft_address;
+    self.http_address = peer->http_address;
+  }
+  Membership next{EntryIndex{log.last.value + 1}, before.cluster_id, before.data_version, {self}};
+  next.cluster_id = xxh3_64(encode_membership(next), state.hard.term) | 1;
+  return next;
+}
+
+// The state is saved first. After a crash it names an entry that the log lacks, so the node starts only with
+// the setting still on, and repeats this.
+Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueLogs& logs, Clock& clock) {
+  const NodeId self = directory.settings.self;
+  if (raft.log.last.value == 0) return forced_recovery_refused("this node has no data; use a node that has");
+  const Membership before = latest_membership(raft.log);
+  const bool in_force = before.index <= std::max(raft.log.checkpoint, raft.state.hard.membership_commit);
+  if (in_force && before.voters() == 1 && before.is_voter(self)) {
+    directory.log.warn("QUEEN_RAFT_FORCE_RECOVER: this node is already the only voter; unset it");
+    return {};
+  }
+  const std::string marker = force_recovered_path(directory.path);
+  const auto marked = directory.disk.exists(marker);
+  if (!marked) return marked.error();
+  if (*marked)
+    return forced_recovery_refused(fmt::format(
+        "already recovered, and the cluster has grown since; unset it, or move {} away to recover again",
+        marker));
+
+  raft.state.hard = {raft.state.hard.term + 1, self, EntryIndex{raft.log.last.value + 1}};
+  const auto entry = make_membership_entry(sole_voter_membership(directory.settings, raft.state, raft.log),
+                                           raft.state.hard.term, clock.wall_us());
+  if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved) return saved;
+  const qlog::EntryToWrite record{entry->index, entry->term, entry->now_us, entry->entry, {}, entry->touched};
+  const auto written = logs.write_group({&record, 1});
+  if (!written) return written.error();
+  if (auto synced = logs.sync(*written); !synced) return synced;
+  note_entry(raft.log, *entry);
+  directory.log.error(
+      "QUEEN_RAFT_FORCE_RECOVER: UNSAFE RECOVERY",
+      {{"index", entry->index.value},
+       {"reason", "this node is now the only voter; writes that it had not received are lost"}});
+  return save_force_recovered(directory.disk, directory.path, raft.state, before);
+}
+
+}  // namespace
+
+Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_data, Random& random) {
+  const auto loaded = load_state(directory.disk, directory.path);
+  if (!loaded) return loaded.error();
+  const NodeId self = directory.settings.self;
+  if (*loaded && (*loaded)->node != self)
+    return Error{Errc::corrupt, fmt::format("{} belongs to node {}, but QUEEN_RAFT_NODE_ID is {}",
+                                            directory.path, (*loaded)->node.value, self.value)};
+  if (*loaded) return **loaded;
+  if (has_data == HasData::yes)
+    return Error{
+        Errc::corrupt,
+        fmt::format("{} has data but no raft/state.json: it was written by the local replicator (start it "
+                    "with QUEEN_RAFT_REPLICATOR=local) or the file was lost; a cluster node needs an "
+                    "empty directory",
+                    directory.path)};
+  const NodeState state{self, random.next() | 1, {}};
+  Status created = directory.disk.make_dirs(directory.path + "/raft");
+  if (created) created = directory.disk.sync_dir(directory.path);
+  if (created) created = save_state(directory.disk, directory.path, state);
+  if (!created) return std::move(created).error();
+  return state;
+}
+
+Result<RecoveredRaft> recover_raft(RaftDirectory directory, NodeState state, const store::View& store,
+                                   qlog::QueueLogs& logs, Clock& clock) {
+  auto log = read_log(directory, store, logs);
+  if (!log) return std::move(log).error();
+  RecoveredRaft raft{state, std::move(*log)};
+  if (directory.settings.force_recover) {
+    if (auto forced = force_recover(directory, raft, logs, clock); !forced) return std::move(forced).error();
+  }
+  // Records that this directory has data, so that its loss is noticed.
+  if (raft.state.hard.membership_commit < raft.log.membership.index) {
+    raft.state.hard.membership_commit = raft.log.membership.index;
+    if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved)
+      return std::move(saved).error();
+  }
+  raft.log.state = raft.state.hard;
+  if (auto checked = check_recovered(directory, raft.log); !checked) return std::move(checked).error();
+  warn_of_other_addresses(directory, latest_membership(raft.log));
+  return raft;
+}
+
+}  // namespace queen::replica

@@ -1,0 +1,36 @@
+// Reads what Raft needs from a data directory at startup. Error texts are written for the operator.
+#pragma once
+
+#include <string>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "replica/raft/settings.h"
+#include "replica/raft/state_files.h"
+#include "store/view.h"
+
+namespace queen::replica {
+
+// The references are borrowed for one call.
+struct RaftDirectory {
+  disk::Disk& disk;
+  std::string path;
+  const RaftSettings& settings;
+  Logger log;
+};
+
+// Loads raft/state.json, or durably creates it in a directory without data. Call it before the logs are
+// opened. Errors: corrupt (the directory belongs to the local replicator or to another node), unavailable.
+enum class HasData : bool { no, yes };
+Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_data, Random& random);
+
+struct RecoveredRaft {
+  NodeState state;
+  RecoveredLog log;
+};
+// Combines `state` with the checkpoint in `store` and the entries above it, and carries out
+// RaftSettings::force_recover. Errors: corrupt, invalid (the recovery is refused), unavailable.
+Result<RecoveredRaft> recover_raft(RaftDirectory directory, NodeState state, const store::View& store,
+                                   qlog::QueueLogs& logs, Clock& clock);
+
+}  // namespace queen::replica

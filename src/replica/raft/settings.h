@@ -1,0 +1,54 @@
+// The settings of a cluster node.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "machine/model/effects.h"
+#include "peer/transport.h"
+
+namespace queen::replica {
+
+// An item of QUEEN_RAFT_PEERS.
+struct Peer {
+  NodeId id;
+  std::string raft_address, http_address;  // host:port
+};
+
+// An item of QUEEN_RAFT_APPLY_SKIP.
+struct EntryToSkip {
+  EntryIndex index;
+  std::string digest;  // as machine::entry_digest() returns it; empty = not checked
+};
+
+struct RaftSettings {
+  NodeId self{1};
+  std::size_t group = 0, groups = 1;  // this Raft group, and how many the process runs
+  // The voters of a new cluster, including this node. Later it only supplies this node's addresses. If it is
+  // empty, this node founds a cluster of its own.
+  std::vector<Peer> peers;
+  bool join = false;           // on an empty directory, wait to be added instead of founding a cluster
+  bool force_recover = false;  // become the only voter at startup; may lose acknowledged writes
+  std::vector<EntryToSkip> apply_skip;
+
+  std::int64_t heartbeat_us = 100'000;
+  std::int64_t election_us = 1'000'000;  // the timeout is random between this and twice this
+  std::int64_t clock_skew_max_us = 500'000;
+  std::int64_t version_check_us = 1'000'000;  // how often the leader may raise the data version; 0 = never
+  std::uint32_t data_version_max = machine::kKindsVersion;  // the highest that this node can read
+
+  std::int64_t purge_hold_us = 600'000'000;  // how long the log is kept for a member that does not respond
+  std::uint64_t log_keep = 4096;             // entries kept for it even after that
+  std::uint64_t cache_bytes_max = 128ULL << 20;
+  std::uint64_t promote_lag_max = 1000;  // entries
+
+  // Outlives the broker, which starts and stops it. Null if `peers` is empty.
+  peer::Transport* transport = nullptr;
+  // Called once, on any thread, when a received snapshot is ready. The node has stopped, and must be
+  // restarted to load it.
+  std::function<void()> on_snapshot_staged;
+};
+
+}  // namespace queen::replica

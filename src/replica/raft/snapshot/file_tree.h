@@ -1,0 +1,37 @@
+// Walks a directory tree, either at once or in short tasks on an executor.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "base/async/executor.h"
+#include "disk/disk.h"
+
+namespace queen::replica {
+
+struct TreeEntry {
+  // A directory is visited before and after its contents.
+  enum class Kind : std::uint8_t { file, directory_begin, directory_end };
+  Kind kind = Kind::file;
+  std::string path;      // starts with the root
+  std::string relative;  // to the root
+};
+// An error ends the walk. The visitor may remove the file or the ended directory that it is given.
+using TreeVisitor = std::function<Status(const TreeEntry&)>;
+
+// Visits everything below `root`, depth first and by name. A missing root counts as empty. Errors: those of
+// the disk and of `visit`.
+Status walk_tree(disk::Disk& disk, const std::string& root, const TreeVisitor& visit);
+// The same, in tasks on `executor`, where `done` runs too.
+void walk_tree(disk::Disk& disk, Executor& executor, const std::string& root, TreeVisitor visit,
+               UniqueFunction<void(Status)> done);
+
+// Removes everything below `root`. Not durable.
+Status clear_tree(disk::Disk& disk, const std::string& root);
+// Removes `root` too, if it exists, in tasks on `executor`. Not durable.
+void remove_tree(disk::Disk& disk, Executor& executor, const std::string& root,
+                 UniqueFunction<void(Status)> done);
+
+Result<std::uint64_t> file_bytes(disk::Disk& disk, const std::string& path);
+
+}  // namespace queen::replica

@@ -1,0 +1,80 @@
+// The messages of a snapshot transfer, and the file snapshot.pending. Bytes: docs/formats/raft.md.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/ids.h"
+#include "base/result.h"
+
+namespace queen::replica {
+
+inline constexpr std::size_t kChunkBytesMax = 1 << 20;  // file contents in one chunk
+// Bounds the files that are opened and synced in one task.
+inline constexpr std::size_t kChunkPiecesMax = 64;
+inline constexpr std::size_t kSnapshotPathBytesMax = 255;
+inline constexpr std::size_t kFailureTextBytesMax = 1024;
+
+// Consecutive bytes of one file. An empty file is one empty piece.
+struct FilePiece {
+  std::string path;  // see is_snapshot_path()
+  std::uint64_t offset = 0;
+  Bytes bytes;
+  bool operator==(const FilePiece&) const = default;
+};
+
+struct ChunkRequest {
+  bool operator==(const ChunkRequest&) const = default;
+};
+struct Chunk {
+  bool last = false;
+  std::vector<FilePiece> pieces;  // 1 to kChunkPiecesMax
+  bool operator==(const Chunk&) const = default;
+};
+// The sender cannot serve a request.
+struct ChunkFailure {
+  bool released = false;  // it does not have the snapshot; otherwise it could not read it
+  std::string text;       // cut to kFailureTextBytesMax when encoded
+  bool operator==(const ChunkFailure&) const = default;
+};
+
+struct SnapshotMessage {
+  std::uint64_t snapshot_id = 0;
+  std::uint64_t chunk_number = 0;  // from 0
+  std::variant<ChunkRequest, Chunk, ChunkFailure> body;
+  bool operator==(const SnapshotMessage&) const = default;
+};
+
+// Returns true if `path` is `store` or `qlog` followed by one or two names. A name consists of letters,
+// digits,
+// `.`, `_` and `-`, and does not start with a dot.
+bool is_snapshot_path(std::string_view path);
+
+Bytes encode_snapshot_message(const SnapshotMessage& message);
+// Safe on untrusted input. Errors: invalid (malformed, a wrong checksum, a limit exceeded or a forbidden
+// path).
+Result<SnapshotMessage> decode_snapshot_message(BytesView bytes);
+
+// A received and verified snapshot.
+struct StagedSnapshot {
+  std::uint64_t staging_id = 0;  // names its directory
+  EntryIndex index;
+  std::uint64_t term = 0;
+  std::uint64_t files = 0, bytes = 0;  // in its directory
+  bool operator==(const StagedSnapshot&) const = default;
+};
+
+Bytes encode_staged_snapshot(const StagedSnapshot& staged);
+// Errors: corrupt.
+Result<StagedSnapshot> decode_staged_snapshot(BytesView bytes);
+
+// Paths in the data directory `directory`.
+std::string pending_snapshot_path(const std::string& directory);
+std::string snapshots_directory(const std::string& directory);
+std::string outgoing_directory(const std::string& directory, std::uint64_t snapshot_id);
+std::string staging_directory(const std::string& directory, std::uint64_t staging_id);
+
+}  // namespace queen::replica

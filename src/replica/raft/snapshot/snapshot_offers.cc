@@ -1,0 +1,119 @@
+#include "replica/raft/snapshot/snapshot_offers.h"
+
+#include <algorithm>
+
+namespace queen::replica {
+namespace {
+
+// The pause after a failure, since copying a whole node is expensive.
+constexpr std::int64_t kSnapshotRetryUs = 2'000'000;
+// A snapshot holds on to compacted files, so it is released if its member stays silent this long.
+constexpr std::int64_t kSnapshotIdleUs = 60'000'000;
+
+}  // namespace
+
+EntryIndex SnapshotOffers::index_for(NodeId to) {
+  Target& target = targets_[to];
+  target.wanted_us = context_.now_us();
+  return target.offer ? target.offer->index : EntryIndex{};
+}
+
+void SnapshotOffers::offer(NodeId to) {
+  const auto target = targets_.find(to);
+  const Member* member = context_.membership().find(to);
+  if (target != targets_.end() && target->second.offer && member != nullptr)
+    context_.links.send(to, *target->second.offer, member->directory_id);
+}
+
+void SnapshotOffers::on_failed(NodeId from, const SnapshotFailed& failed) {
+  const auto target = targets_.find(from);
+  if (target == targets_.end() || !target->second.offer || target->second.offer->id != failed.id) return;
+  snapshots_.release(from);
+  target->second.offer.reset();
+  target->second.retry_us = context_.now_us() + kSnapshotRetryUs;
+}
+
+bool SnapshotOffers::obsolete(NodeId to, const Target& target) const {
+  const auto status = context_.consensus->status();
+  const Member* member = context_.membership().find(to);
+  return !status.leads || member == nullptr ||
+         (target.directory_id != 0 && target.directory_id != member->directory_id) ||
+         context_.consensus->matched(to) >= status.purged ||
+         (target.offer && target.offer->index < status.purged) ||
+         context_.now_us() - target.wanted_us > kSnapshotIdleUs;
+}
+
+EntryIndex SnapshotOffers::purge_limit() const {
+  EntryIndex limit{UINT64_MAX};
+  for (const auto& [to, target] : targets_)
+    if (target.offer) limit = std::min(limit, target.offer->index);
+  return limit;
+}
+
+void SnapshotOffers::tick() {
+  for (auto next = targets_.begin(); next != targets_.end();) {
+    const auto current = next++;
+    auto& [to, target] = *current;
+    if (target.preparing) continue;
+    if (obsolete(to, target)) {
+      snapshots_.release(to);
+      targets_.erase(current);
+    } else if (!target.offer && context_.now_us() >= target.retry_us) {
+      target.preparing = true;
+      target.directory_id = context_.membership().find(to)->directory_id;
+      prepare(to);
+    }
+  }
+}
+
+// The snapshot must include the entry that added the member.
+void SnapshotOffers::prepare(NodeId to) {
+  const EntryIndex index_min = std::max(context_.consensus->status().purged, context_.membership().index);
+  snapshots_.prepare(to, index_min, [this, to](Result<SnapshotOffer> offer) {
+    context_.thread.post([this, to, offer = std::move(offer)] { on_prepared(to, offer); });
+  });
+}
+
+void SnapshotOffers::on_prepared(NodeId to, const Result<SnapshotOffer>& offer) {
+  Target& target = targets_.at(to);
+  target.preparing = false;
+  if (!offer) {
+    context_.log.warn("snapshot_not_created", {{"to", to.value}, {"reason", offer.error().what}});
+    target.retry_us = context_.now_us() + kSnapshotRetryUs;
+    return;
+  }
+  if (obsolete(to, target)) return;  // the next tick releases it
+  target.offer = *offer;
+  ++offered_;
+  context_.log.info(
+      "snapshot_offered",
+      {{"to", to.value}, {"index", offer->index.value}, {"term", offer->term}, {"bytes", offer->bytes}});
+}
+
+// A log that has the snapshot's last entry may have acknowledged later ones, and must be kept.
+bool SnapshotOffers::needs(const SnapshotOffer& offer) const {
+  return offer.index > context_.consensus->status().commit &&
+         context_.consensus->term_at(offer.index) != offer.term;
+}
+
+void SnapshotOffers::on_offer(NodeId from, const SnapshotOffer& offer) {
+  if (loading_ || context_.now_us() < next_fetch_us_ || !needs(offer)) return;
+  loading_ = true;
+  context_.log.info("snapshot_download",
+                    {{"from", from.value}, {"index", offer.index.value}, {"bytes", offer.bytes}});
+  snapshots_.fetch(from, offer, [this, from, offer](Status status) {
+    context_.thread.post(
+        [this, from, offer, status = std::move(status)] { on_fetched(from, offer, status); });
+  });
+}
+
+void SnapshotOffers::on_fetched(NodeId from, const SnapshotOffer& offer, const Status& status) {
+  if (status && needs(offer)) return on_staged_(offer);
+  loading_ = false;
+  if (status) return snapshots_.discard();
+  context_.log.warn("snapshot_download_failed", {{"from", from.value}, {"reason", status.error().what}});
+  next_fetch_us_ = context_.now_us() + kSnapshotRetryUs;
+  context_.links.send(from, SnapshotFailed{offer.id});
+}
+
+}  // namespace queen::replica

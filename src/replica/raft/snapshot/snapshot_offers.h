@@ -1,0 +1,58 @@
+// Decides when snapshots are made, offered and loaded. Snapshots moves their bytes.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+
+#include "replica/raft/context.h"
+
+namespace queen::replica {
+
+class SnapshotOffers {
+ public:
+  // `on_staged` runs on the Raft thread when a snapshot has been fetched and this node still needs it. The
+  // references outlive it.
+  SnapshotOffers(RaftContext& context, Snapshots& snapshots,
+                 std::function<void(const SnapshotOffer&)> on_staged)
+      : context_(context), snapshots_(snapshots), on_staged_(std::move(on_staged)) {}
+
+  // On the leader. See ConsensusHost::snapshot_for() and offer_snapshot().
+  EntryIndex index_for(NodeId to);
+  void offer(NodeId to);
+  void on_failed(NodeId from, const SnapshotFailed& failed);
+  // Prepares the snapshots that were asked for, and releases those that are no longer needed.
+  void tick();
+  // Returns the highest index that may be purged. A member is silent while it restarts to load its snapshot,
+  // and then needs the entries after it.
+  EntryIndex purge_limit() const;
+  std::uint64_t offered() const { return offered_; }
+
+  // On a follower.
+  void on_offer(NodeId from, const SnapshotOffer& offer);
+  bool loading() const { return loading_; }
+
+ private:
+  struct Target {
+    std::int64_t wanted_us = 0;  // when raft-rs last asked for it
+    std::int64_t retry_us = 0;
+    bool preparing = false;
+    std::uint64_t directory_id = 0;  // of the member when its snapshot was begun; 0 = not begun
+    std::optional<SnapshotOffer> offer;
+  };
+  bool obsolete(NodeId to, const Target& target) const;
+  void prepare(NodeId to);
+  void on_prepared(NodeId to, const Result<SnapshotOffer>& offer);
+  bool needs(const SnapshotOffer& offer) const;
+  void on_fetched(NodeId from, const SnapshotOffer& offer, const Status& status);
+
+  RaftContext& context_;
+  Snapshots& snapshots_;
+  const std::function<void(const SnapshotOffer&)> on_staged_;
+  std::map<NodeId, Target> targets_;
+  std::uint64_t offered_ = 0;
+  bool loading_ = false;
+  std::int64_t next_fetch_us_ = 0;
+};
+
+}  // namespace queen::replica

@@ -1,0 +1,87 @@
+// Snapshots bring a node up to date when the entries that it needs were purged. A snapshot is a store
+// checkpoint and the log files that belong to it. The receiver stages it under snapshots/ and installs it at
+// its next start. Bytes: docs/formats/raft.md.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "base/async/executor.h"
+#include "base/crash_points.h"
+#include "base/log.h"
+#include "disk/disk.h"
+#include "peer/node_id.h"
+
+namespace queen::replica {
+
+struct SnapshotOffer {
+  std::uint64_t id = 0;  // random
+  EntryIndex index;      // the last entry that it includes
+  std::uint64_t term = 0;
+  std::uint64_t bytes = 0;
+};
+
+// Creates and checks the contents of snapshots. Called on the executor of Snapshots.
+class SnapshotStorage {
+ public:
+  virtual ~SnapshotStorage() = default;
+  struct Position {
+    EntryIndex index;
+    std::uint64_t term = 0;
+  };
+  // Fills the empty `directory` with store/ and qlog/ as of a checkpoint at or above `index_min`, which must
+  // be committed. `done` runs on any thread. Errors: corrupt (this node has damage), full, unavailable.
+  virtual void create(const std::string& directory, EntryIndex index_min,
+                      UniqueFunction<void(Result<Position>)> done) = 0;
+  // Checks that a node could start from the received `directory`, at `position`, and removes the later
+  // entries from it. Blocks, and syncs the files that it changes. Errors: corrupt, full, unavailable.
+  virtual Status verify(const std::string& directory, Position position) = 0;
+};
+
+// Thread-safe; only activate() blocks. Callbacks run on the executor.
+class Snapshots {
+ public:
+  struct Parts {
+    disk::Disk& disk;
+    std::string directory;  // the data directory
+    SnapshotStorage& storage;
+    Executor& executor;  // may block on the disk; stopped before this object is destroyed
+    Random& random;
+    // Sends to on_message() of another node. Messages may be lost.
+    std::function<bool(NodeId, BytesView)> send;
+    Logger log;
+    CrashPoints* crash_points = nullptr;
+  };
+  static std::unique_ptr<Snapshots> make(Parts parts);
+  virtual ~Snapshots() = default;
+
+  // Creates a snapshot that `to` can fetch until release(). Replaces an earlier one for `to`. Errors: as
+  // SnapshotStorage::create(), and not_found (released or replaced meanwhile).
+  virtual void prepare(NodeId to, EntryIndex index_min, UniqueFunction<void(Result<SnapshotOffer>)> done) = 0;
+  virtual void release(NodeId to) = 0;
+
+  // Downloads and verifies a snapshot, one at a time. It is durable on success. After an error nothing of it
+  // remains. Errors: busy (another is running), corrupt, full, not_found (released), unavailable (the sender
+  // stopped responding).
+  virtual void fetch(NodeId from, SnapshotOffer offer, UniqueFunction<void(Status)> done) = 0;
+  // After a successful fetch(): makes the next start install the snapshot. Durable on return. Errors:
+  // not_found (nothing is staged); after any other the next start may still install it, so the node must
+  // stop.
+  virtual Status activate() = 0;
+  // After a successful fetch(): deletes the snapshot.
+  virtual void discard() = 0;
+
+  // Errors: invalid (malformed).
+  virtual Status on_message(NodeId from, BytesView message) = 0;
+};
+
+// Call at startup, with the data directory locked and before the store is opened. Replaces store/ and qlog/
+// with an activated snapshot, sets the purge point to its index, and deletes what is left of other snapshots.
+// After a crash the next call continues. Errors: corrupt, unavailable.
+Status install_snapshot(disk::Disk& disk, const std::string& directory, Logger log,
+                        CrashPoints* crash_points = nullptr);
+
+}  // namespace queen::replica
