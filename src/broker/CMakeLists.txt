@@ -1,8 +1,11 @@
 queen_add_module(broker
   boot.cc
-  node.cc
-  node_admin.cc
-  node_writes.cc
+  cluster/broker_message.cc
+  cluster/cluster_node.cc
+  cluster/command_intake.cc
+  cluster/command_router.cc
+  cluster/peer_calls.cc
+  cluster/snapshot_storage.cc
   consume/ack_flow.cc
   consume/dead_lettering.cc
   consume/group_flow.cc
@@ -28,7 +31,14 @@ queen_add_module(broker
   metrics/metrics.cc
   metrics/node_metrics.cc
   metrics/request_metrics.cc
+  moved_tenants.cc
+  node.cc
+  tenant_groups.cc
+  node_admin.cc
+  node_writes.cc
   pipeline/admission.cc
+  pipeline/applier.cc
+  pipeline/command_queue.cc
   pipeline/core.cc
   pipeline/disk_reserve.cc
   pipeline/disk_watermark.cc
@@ -39,16 +49,16 @@ queen_add_module(broker
   pipeline/push_flow.cc
   pipeline/queue_deletion.cc
   query/append_index.cc
-  query/cold_log.cc
-  query/partition_lookup.cc
-  query/payload_decryptor.cc
-  query/reads.cc
   query/browse/dead_letters.cc
   query/browse/message_browse.cc
   query/browse/message_detail.cc
   query/browse/message_page.cc
   query/browse/message_status.cc
   query/browse/traces.cc
+  query/cold_log.cc
+  query/partition_lookup.cc
+  query/payload_decryptor.cc
+  query/reads.cc
   query/state/kv_reads.cc
   query/state/state_reads.cc
   query/state/streams_reads.cc
@@ -76,6 +86,7 @@ if(BUILD_TESTING)
     tests/core_test.cc
     tests/dead_letters_test.cc
     tests/disk_watermark_test.cc
+    tests/forwarding_test.cc
     tests/growth_test.cc
     tests/history_files_test.cc
     tests/kv_reads_test.cc
@@ -91,6 +102,7 @@ if(BUILD_TESTING)
     tests/request_metrics_test.cc
     tests/retention_scanner_test.cc
     tests/sink_pointer_test.cc
+    tests/snapshot_storage_test.cc
     tests/store_scrub_test.cc
     tests/tenant_limiter_test.cc
     tests/timer_firing_test.cc

@@ -2,10 +2,15 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "broker/maintenance/store_scrub.h"
+#include "broker/moved_tenants.h"
 #include "broker/pipeline/disk_reserve.h"
 #include "broker/pipeline/placement.h"
 #include "machine/apply/apply.h"
+#include "replica/raft/apply_skip.h"
+#include "replica/raft/snapshot/snapshots.h"
 #include "store/schema/keys.h"
 #include "store/schema/row_versions.h"
 #include "store/schema/rows.h"
@@ -28,26 +33,6 @@ std::string parent_of(const std::string& directory) {
   return slash == 0 ? "/" : directory.substr(0, slash);
 }
 
-// Creates the directory durably if it does not exist, and locks it.
-Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk) {
-  const auto failed = [&](const Error& error) {
-    return boot_error(fmt::format("{}: {}", directory, error.what));
-  };
-  const auto existed = disk.exists(directory);
-  if (!existed) return failed(existed.error());
-  if (auto created = disk.make_dirs(directory + "/store"); !created)
-    return boot_error(failed(created.error()).what +
-                      "; choose a writable directory with --data-dir or QUEEN_RAFT_DIR");
-  if (auto synced = disk.sync_dir(directory); !synced) return failed(synced.error());
-  if (!*existed) {
-    if (auto synced = disk.sync_dir(parent_of(directory)); !synced) return failed(synced.error());
-  }
-  auto lock = disk.lock(directory + "/LOCK");
-  if (lock) return std::move(*lock);
-  if (lock.error().code != Errc::busy) return failed(lock.error());
-  return boot_error(fmt::format("{} is locked by another process", directory));
-}
-
 // On a completely full volume even LMDB's mapped lock file cannot be written.
 void release_reserve_if_full(const Settings& settings, disk::Disk& disk, const Logger& log) {
   const auto use = disk.volume(settings.directory);
@@ -66,6 +51,25 @@ void warn_of_file_system(const std::string& directory, disk::Disk& disk, Logger 
 }
 
 }  // namespace
+
+Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk) {
+  const auto failed = [&](const Error& error) {
+    return boot_error(fmt::format("{}: {}", directory, error.what));
+  };
+  const auto existed = disk.exists(directory);
+  if (!existed) return failed(existed.error());
+  if (auto created = disk.make_dirs(directory + "/store"); !created)
+    return boot_error(failed(created.error()).what +
+                      "; choose a writable directory with --data-dir or QUEEN_RAFT_DIR");
+  if (auto synced = disk.sync_dir(directory); !synced) return failed(synced.error());
+  if (!*existed) {
+    if (auto synced = disk.sync_dir(parent_of(directory)); !synced) return failed(synced.error());
+  }
+  auto lock = disk.lock(directory + "/LOCK");
+  if (lock) return std::move(*lock);
+  if (lock.error().code != Errc::busy) return failed(lock.error());
+  return boot_error(fmt::format("{} is locked by another process", directory));
+}
 
 Status check_owner(const std::string& directory, disk::Disk& disk) {
   const auto state = disk.exists(directory + "/raft/state.json");
@@ -239,19 +243,22 @@ Status create_store(const Settings& settings, OpenedStorage& opened, const Logge
   return opened.checkpoint->write(opened.store->take_delta());
 }
 
-}  // namespace
+// Creates the checkpoint file only after the logs have been found complete, so that a failed boot does not.
+Status open_logs(const Settings& settings, OpenedStorage& opened, disk::Disk& disk,
+                 qlog::ParallelRunner& runner, Clock& clock, const Logger& log) {
+  auto options = settings.logs;
+  options.directory = settings.directory + "/qlog";
+  options.clock = &clock;
+  options.crash_points = settings.crash_points;
+  auto logs = qlog::QueueLogs::open(disk, runner, options, opened.durable, appends_of_entry(), log);
+  if (!logs) return std::move(logs).error();
+  opened.logs = std::move(*logs);
+  opened.last = EntryIndex{opened.logs->recovery().last_index};
+  record_layout(opened);
+  return opened.durable.store_missing ? create_store(settings, opened, log) : Status{};
+}
 
-Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
-                                     Clock& clock, const std::function<void(double)>& progress, Logger log) {
-  OpenedStorage opened;
-  auto lock = lock_directory(settings.directory, disk);
-  if (!lock) return std::move(lock).error();
-  release_reserve_if_full(settings, disk, log);
-  warn_of_file_system(settings.directory, disk, log);
-  opened.lock = std::move(*lock);
-  if (auto owned = check_owner(settings.directory, disk); !owned) return std::move(owned).error();
-
-  const std::int64_t started = clock.mono_us();
+Status open_store(const Settings& settings, OpenedStorage& opened, Clock& clock, const Logger& log) {
   const auto existed = has_checkpoint(settings);
   if (!existed) return existed.error();
   using store::Store;
@@ -261,34 +268,81 @@ Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk,
     if (auto loaded = load_store(settings, opened, clock, log); !loaded)
       return with_remedy(std::move(loaded).error(), settings.directory);
   }
-  if (auto upgraded = upgrade_version(*opened.store); !upgraded) return std::move(upgraded).error();
-  // A failed boot must not create the checkpoint file, so it is created only after the logs have been found
-  // complete.
   opened.durable.store_missing = !*existed || opened.checkpoint->fresh();
+  // In a cluster the leader raises the version, once every node has been upgraded.
+  return settings.raft ? check_version(*opened.store) : upgrade_version(*opened.store);
+}
 
-  auto options = settings.logs;
-  options.directory = settings.directory + "/qlog";
-  options.clock = &clock;
-  options.crash_points = settings.crash_points;
-  auto logs = qlog::QueueLogs::open(disk, runner, options, opened.durable, appends_of_entry(), log);
-  if (!logs) return std::move(logs).error();
-  opened.logs = std::move(*logs);
-  record_layout(opened);
-  if (opened.durable.store_missing) {
-    if (auto created = create_store(settings, opened, log); !created) return std::move(created).error();
+Result<replica::NodeState> claim_for_raft(const replica::RaftDirectory& directory,
+                                          const OpenedStorage& opened, Random& random) {
+  const auto logs = directory.disk.list(directory.path + "/qlog");
+  if (!logs && logs.error().code != Errc::not_found) return logs.error();
+  const bool has_logs = logs && std::ranges::any_of(*logs, &disk::DirEntry::directory);
+  const bool has_data = has_logs || opened.durable.durable_index > 0;
+  return replica::claim_directory(directory, has_data ? replica::HasData::yes : replica::HasData::no, random);
+}
+
+// Calls `open` again after every rewrite, because what recovery found is then out of date.
+Status open_and_skip(const replica::RaftDirectory& directory, OpenedStorage& opened,
+                     const std::function<Status()>& open) {
+  for (;;) {
+    if (auto done = open(); !done) return done;
+    const auto rewritten = replica::skip_entries(directory, *opened.store, *opened.logs);
+    if (!rewritten) return rewritten.error();
+    if (*rewritten == replica::LogRewritten::no) return {};
+    if (auto closed = std::exchange(opened.logs, nullptr)->close(); !closed) return closed;
   }
-  if (auto replayed = replay(opened, settings.crash_points, clock, progress, log); !replayed)
-    return std::move(replayed).error();
+}
+
+void log_recovery(const OpenedStorage& opened, std::int64_t took_us, Logger& log) {
   const auto& report = opened.logs->recovery();
-  opened.last = EntryIndex{report.last_index};
-  log.info("recovered", {{"applied", report.last_index},
+  log.info("recovered", {{"applied", machine::applied_index(*opened.store).value},
                          {"durable", opened.durable.durable_index},
-                         {"replayed", report.entries_to_replay},
+                         {"replayed", opened.raft ? 0 : report.entries_to_replay},
                          {"truncated", report.entries_truncated},
                          {"logs", report.logs},
                          {"files", report.files},
                          {"scanned_bytes", report.bytes_scanned},
-                         {"ms", (clock.mono_us() - started) / 1000}});
+                         {"ms", took_us / 1000}});
+}
+
+}  // namespace
+
+Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
+                                     Clock& clock, const std::function<void(double)>& progress, Logger log,
+                                     Random* random) {
+  OpenedStorage opened;
+  auto lock = lock_directory(settings.directory, disk);
+  if (!lock) return std::move(lock).error();
+  release_reserve_if_full(settings, disk, log);
+  warn_of_file_system(settings.directory, disk, log);
+  opened.lock = std::move(*lock);
+  const Status prepared =
+      settings.raft ? replica::install_snapshot(disk, settings.directory, log, settings.crash_points)
+                    : check_owner(settings.directory, disk);
+  if (!prepared) return prepared.error();
+
+  const std::int64_t started = clock.mono_us();
+  if (auto done = open_store(settings, opened, clock, log); !done) return std::move(done).error();
+  if (settings.raft) {
+    const replica::RaftDirectory directory{disk, settings.directory, *settings.raft, log.with_target("raft")};
+    const auto state = claim_for_raft(directory, opened, *random);
+    if (!state) return state.error();
+    const auto open = [&] { return open_logs(settings, opened, disk, runner, clock, log); };
+    if (auto done = open_and_skip(directory, opened, open); !done) return std::move(done).error();
+    auto raft = replica::recover_raft(directory, *state, *opened.store, *opened.logs, clock);
+    if (!raft) return std::move(raft).error();
+    opened.last = raft->log.last;
+    opened.raft = std::move(*raft);
+  } else {
+    if (auto done = open_logs(settings, opened, disk, runner, clock, log); !done)
+      return std::move(done).error();
+    if (auto done = replay(opened, settings.crash_points, clock, progress, log); !done)
+      return std::move(done).error();
+  }
+  if (auto empty = check_moved_tenants(settings, *opened.store, *opened.logs); !empty)
+    return std::move(empty).error();
+  log_recovery(opened, clock.mono_us() - started, log);
   return opened;
 }
 

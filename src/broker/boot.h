@@ -7,6 +7,7 @@
 
 #include "broker/broker.h"
 #include "broker/settings.h"
+#include "replica/raft/recovery.h"
 #include "store/checkpoint/checkpoint_file.h"
 #include "store/store.h"
 
@@ -19,8 +20,12 @@ struct OpenedStorage {
   std::unique_ptr<qlog::QueueLogs> logs;
   qlog::DurableState durable;
   EntryIndex last;  // the last entry in the log
+  // Set on a cluster node. Its store is as of the checkpoint: only Raft can tell which entries are committed.
+  std::optional<replica::RecoveredRaft> raft = std::nullopt;
 };
 
+// Creates the directory durably if it does not exist, and locks it. Errors: corrupt.
+Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk);
 // Checks that `directory` does not belong to the cluster replicator. Errors: corrupt (it does), unavailable.
 Status check_owner(const std::string& directory, disk::Disk& disk);
 // Returns the state of the logs as recorded by the checkpoint loaded into `store`. Errors: corrupt (the meta
@@ -30,7 +35,9 @@ Result<qlog::DurableState> durable_state(const store::Store& store);
 // Checks that the store was not written by a newer build. Errors: corrupt.
 Status check_version(const store::Store& store);
 
+// `random` is needed only on a cluster node.
 Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
-                                     Clock& clock, const std::function<void(double)>& progress, Logger log);
+                                     Clock& clock, const std::function<void(double)>& progress, Logger log,
+                                     Random* random = nullptr);
 
 }  // namespace queen::broker

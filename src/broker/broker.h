@@ -19,6 +19,7 @@ class Disk;
 
 namespace queen::broker {
 
+class ClusterService;
 struct Settings;
 
 // Thread-safe.
@@ -37,6 +38,7 @@ class Broker {
   virtual WriteService& writes() = 0;
   virtual QueryService& queries() = 0;
   virtual AdminService& admin() = 0;
+  virtual ClusterService* cluster() { return nullptr; }  // null unless the node uses Raft
 
   // The first step of a shutdown: ends every long poll. Once draining() is true, callers must not start to
   // wait.

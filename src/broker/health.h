@@ -8,7 +8,7 @@
 
 #include "machine/model/effects.h"
 #include "qlog/verify/scrub.h"
-#include "replica/role.h"
+#include "replica/cluster.h"
 
 namespace queen::broker {
 
@@ -34,6 +34,8 @@ struct Health {
   bool ready = false;
   replica::Role role = replica::Role::leader;
   std::uint64_t term = 0, applied = 0, commit = 0;
+  std::optional<replica::ClusterStatus> cluster;  // set on a cluster node
+  std::int64_t apply_lag_us = 0;  // while this node is behind the leader, the age of its last applied entry
   std::uint64_t cold_claims = 0;  // claims whose first message's append row had been evicted
   ScrubStats store_scrub;
   std::uint64_t retention_rounds = 0;                         // rounds that started with no backlog
@@ -54,6 +56,11 @@ struct Health {
     std::string digest, error_class, error;
   };
   std::optional<ApplyFailure> apply_failure;
+  // An entry that was replaced by a skip marker.
+  struct SkippedEntry {
+    std::uint64_t index = 0, term = 0;
+  };
+  std::vector<SkippedEntry> skipped;       // ascending
   std::vector<qlog::DamagedFile> damaged;  // log files with corrupt records
 };
 

@@ -31,8 +31,10 @@ class Node final : public Broker {
               clock,
               random,
               log},
-        pipeline_(node_, {[this](const machine::Entry& entry) { counts_.entry(entry); },
-                          [this](const machine::Applied& applied) { on_applied(applied); }}),
+        pipeline_(node_,
+                  {[this](const machine::Entry& entry) { counts_.entry(entry); },
+                   [this](const machine::Applied& applied) { on_applied(applied); }},
+                  [this](bool leading) { on_leadership(leading); }),
         metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
                   [this] { return gauges(); }, [this] { return writes_.pops().parked(); },
                   [this] { return pipeline_.watermark().closed(); }},
@@ -43,28 +45,33 @@ class Node final : public Broker {
         leader_(node_, {pipeline_.admitted(), [this] { return !pipeline_.core().stopped_cause().empty(); },
                         [this] { return pipeline_.core().clock_lead_us(); }}),
         maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }),
-        admin_(node_, {pipeline_, queries_.reads(), writes_.pops(), leader_, maintenance_, metrics_}) {
-    pipeline_.start(owned_.storage);
+        admin_(node_, {pipeline_, queries_.reads(), writes_.pops(), leader_, maintenance_, metrics_}) {}
+  ~Node() override { stop(); }
+
+  void start(Executors& executors) {
+    pipeline_.start(owned_.storage, executors);
     maintenance_.start();
-    if (pipeline_.core().replicator().role() == replica::Role::leader) leader_.start();
+    if (cluster() == nullptr) leader_.start();
     metrics_.start();
   }
-  ~Node() override { stop(); }
 
   WriteService& writes() override { return writes_; }
   QueryService& queries() override { return queries_; }
   AdminService& admin() override { return admin_; }
+  ClusterService* cluster() override { return pipeline_.cluster(); }
 
   void drain() override {
     draining_ = true;
     writes_.pops().release_parked();
     queries_.wake_all();
+    if (ClusterNode* cluster = pipeline_.cluster()) cluster->router().drain();
   }
   bool draining() const override { return draining_; }
 
   void stop() override {
     if (stopped_.exchange(true)) return;
     writes_.pops().release_parked();
+    pipeline_.core().replicator().wait_for_draining_peers();
     leader_.stop();
     pipeline_.close_admission();
     node_.threads.timers->stop();
@@ -81,6 +88,11 @@ class Node final : public Broker {
     NodeGauges out = pipeline_.gauges();
     out.waiting_pops = writes_.pops().waiting();
     return out;
+  }
+
+  void on_leadership(bool leading) {
+    if (leading && !stopped_) return leader_.start();
+    leader_.stop();
   }
 
   void on_applied(const machine::Applied& applied) {
@@ -114,10 +126,12 @@ Result<std::unique_ptr<Broker>> Broker::open(Settings settings, disk::Disk& disk
   ThreadExecutors threads(clock);
   Executors& executors = settings.executors != nullptr ? *settings.executors : threads;
   auto pool = executors.pool("queen-fsync", static_cast<std::size_t>(settings.fsync_threads));
-  auto storage = open_directory(settings, disk, *pool, clock, progress, log);
+  auto storage = open_directory(settings, disk, *pool, clock, progress, log, &random);
   if (!storage) return std::move(storage).error();
   NodeResources resources{std::move(settings), std::move(pool), std::move(*storage), NodeThreads(executors)};
-  return std::unique_ptr<Broker>(std::make_unique<Node>(std::move(resources), disk, clock, random, log));
+  auto node = std::make_unique<Node>(std::move(resources), disk, clock, random, log);
+  node->start(executors);
+  return std::unique_ptr<Broker>(std::move(node));
 }
 
 }  // namespace queen::broker

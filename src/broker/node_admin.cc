@@ -34,7 +34,9 @@ Health NodeAdmin::health() {
   out.retention_rounds = sources_.leader.retention_rounds();
   out.damaged = node_.logs.damaged_files();
   out.apply_failure = core.apply_failure();
+  out.skipped = core.skipped_entries();
   out.clock_lead_us = core.clock_lead_us();
+  if (const ClusterNode* cluster = sources_.pipeline.cluster()) cluster->describe(out);
   add_warnings(out);
   return out;
 }

@@ -10,6 +10,7 @@
 #include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
 #include "replica/local/local_replicator.h"
+#include "replica/raft/settings.h"
 
 namespace queen::store {
 class CheckpointFactory;
@@ -75,8 +76,17 @@ struct Settings {
   const crypto::PayloadCipher* cipher = nullptr;      // outlives the broker; null = no encryption key
   std::uint64_t scrub_bytes_per_second = 8ULL << 20;  // log scrub rate; 0 = off
   MetricsSettings metrics;
-  qlog::CompactionSettings compaction;  // its clock is filled in by open()
-  replica::Factory make_replicator = replica::local_replicator();
+  qlog::CompactionSettings compaction;        // its clock is filled in by open()
+  std::optional<replica::RaftSettings> raft;  // set on a cluster node
+  // On a cluster node, how far behind the leader it may be and still be ready. Exceeding one is allowed.
+  std::uint64_t ready_lag_entries = 1000;
+  std::int64_t ready_lag_us = 2'000'000;
+  std::int64_t ready_quorum_us = 5'000'000;  // longest time without a majority; 0 = not checked
+  // Tenants that now belong to another Raft group. open() fails if one has data in this directory.
+  std::vector<std::string> moved_tenants;
+  // Runs before an entry is applied, and can make it fail. For tests; may be empty.
+  std::function<Status(const machine::Entry&)> apply_fault;
+  replica::Factory make_replicator = replica::local_replicator();  // unless `raft` is set
   Executors* executors = nullptr;                       // outlives the broker; null = threads of its own
   CrashPoints* crash_points = nullptr;                  // outlives the broker; null = none
   store::CheckpointFactory* checkpoint_home = nullptr;  // outlives the broker; null = the LMDB file

@@ -39,9 +39,9 @@ std::uint64_t PopFlow::pop(machine::Command command, bool wait, std::int64_t dea
 
 void PopFlow::attempt(const PopPtr& pop) {
   const std::uint64_t wakes = waiters_.wakes(pop->name);
-  core_.submit({pop->command, [this, pop, wakes](RequestResult<machine::Outcome> outcome) {
-                  on_outcome(pop, wakes, std::move(outcome));
-                }});
+  pipeline_.submit({pop->command, [this, pop, wakes](RequestResult<machine::Outcome> outcome) {
+                      on_outcome(pop, wakes, std::move(outcome));
+                    }});
 }
 
 PopResponse PopFlow::empty_response(const PopOutcome& outcome) {
@@ -117,7 +117,7 @@ void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
 
 // Converts log time to monotonic time, plus 1 ms to be sure that it has passed.
 std::int64_t PopFlow::mono_at(std::int64_t timestamp_us) const {
-  const std::int64_t log_time = clock_.wall_us() + core_.clock_lead_us();
+  const std::int64_t log_time = clock_.wall_us() + pipeline_.log_time_offset_us();
   return clock_.mono_us() + std::max<std::int64_t>(timestamp_us - log_time, 0) + 1000;
 }
 
@@ -186,10 +186,10 @@ void PopFlow::complete(const PopPtr& pop, PopResponse response) {
     return finish(pop, std::move(response));
   // Respond only after the cursors are updated, so that the next pop starts behind the delivered messages.
   machine::Command command{pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(trim)};
-  core_.submit({std::move(command), [this, pop, response = std::move(response)](
-                                        const RequestResult<machine::Outcome>& done) mutable {
-                  on_trimmed(pop, std::move(response), done);
-                }});
+  pipeline_.submit({std::move(command), [this, pop, response = std::move(response)](
+                                            const RequestResult<machine::Outcome>& done) mutable {
+                      on_trimmed(pop, std::move(response), done);
+                    }});
 }
 
 // Returns the command that shortens each claim to end before its first unreadable message. With
@@ -257,7 +257,7 @@ void PopFlow::release(const std::string& tenant, const std::string& group, Uuid 
   for (const auto& part : response.parts) body.pids.push_back(part.claim.pid);
   if (body.pids.empty()) return;
   machine::Command command{tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
-  core_.submit({std::move(command), [](const RequestResult<machine::Outcome>&) {}});
+  pipeline_.submit({std::move(command), [](const RequestResult<machine::Outcome>&) {}});
 }
 
 void PopFlow::release_parked() {

@@ -10,7 +10,7 @@
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/lease_expiry_stats.h"
 #include "broker/consume/pop_waiters.h"
-#include "broker/pipeline/core.h"
+#include "broker/pipeline/pipeline.h"
 #include "broker/query/reads.h"
 
 namespace queen::broker {
@@ -20,7 +20,7 @@ class PopFlow {
  public:
   // All outlive the flow.
   struct Parts {
-    Core& core;
+    Pipeline& pipeline;
     AckFlow& acks;
     Reads& reads;
     Pool& readers;
@@ -29,7 +29,7 @@ class PopFlow {
     Random& random;
   };
   PopFlow(const Parts& parts, Logger log)
-      : core_(parts.core),
+      : pipeline_(parts.pipeline),
         acks_(parts.acks),
         reads_(parts.reads),
         readers_(parts.readers),
@@ -70,7 +70,7 @@ class PopFlow {
   void wake_next(const PopCall& finished);
   static PopResponse empty_response(const machine::PopOutcome& outcome);
 
-  Core& core_;
+  Pipeline& pipeline_;
   AckFlow& acks_;
   Reads& reads_;
   Pool& readers_;

@@ -26,13 +26,16 @@ class Compactor final : public qlog::CompactionHost {
   Compactor(qlog::QueueLogs& logs, store::Store& store, Checkpointer& checkpointer, Executor& executor,
             qlog::CompactionSettings settings, CompactionFailure failure, Logger log);
 
+  // `floor` is thread-safe, and returns the highest index that is no longer needed as an entry. By default
+  // that is the index of the last checkpoint. Call it before start().
+  void set_floor(std::function<EntryIndex()> floor) { floor_ = std::move(floor); }
   void start();
   // Ends the current pass at its next step and prevents new ones.
   void stop() { stopping_.store(true, std::memory_order_relaxed); }
 
   // CompactionHost.
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override;
-  EntryIndex recovery_floor() override { return checkpointer_.durable(); }
+  EntryIndex recovery_floor() override { return floor_(); }
   std::uint64_t checkpoints_begun() override { return checkpointer_.checkpoints_begun(); }
   std::uint64_t checkpoints_durable() override { return checkpointer_.checkpoints_durable(); }
   bool should_continue() override;
@@ -45,6 +48,7 @@ class Compactor final : public qlog::CompactionHost {
   qlog::QueueLogs& logs_;
   store::Store& store_;
   Checkpointer& checkpointer_;
+  std::function<EntryIndex()> floor_ = [this] { return checkpointer_.durable(); };
   Executor& executor_;
   const CompactionFailure failure_;
   Logger log_;

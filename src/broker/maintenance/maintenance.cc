@@ -16,7 +16,9 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
       store_scrub_(
           node.store, node.checkpoint, *node.threads.checkpoint,
           {node.settings.scrub_every_us, node.settings.scrub_rows_per_s},
-          [&node](const Error& damage) { abort_on_corruption(node.store, damage); }, node.log) {}
+          [&node](const Error& damage) { abort_on_corruption(node.store, damage); }, node.log) {
+  compaction_.set_floor([&pipeline] { return pipeline.compaction_floor(); });
+}
 
 void Maintenance::start() {
   compaction_.start();

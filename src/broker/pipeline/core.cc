@@ -18,16 +18,20 @@ RequestError deadline_error() {
   return {"timeout", "the deadline passed before the command was planned; nothing was done"};
 }
 
+RequestError not_leader_error() {
+  return {std::string(kNotLeader), "this node is not the leader"};
+}
+
 }  // namespace
 
-Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, ApplyHooks hooks)
+Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, Hooks hooks)
     : store_(node.store),
       logs_(node.logs),
-      checkpointer_(checkpointer),
       watermark_(watermark),
       threads_(node.threads),
       settings_(node.settings),
       hooks_(std::move(hooks)),
+      applier_(node, checkpointer, hooks_.apply),
       log_(node.log),
       clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
       planner_(node.store) {}
@@ -36,11 +40,18 @@ Core::~Core() {
   stop();
 }
 
-void Core::start(EntryIndex next) {
-  applied_ = next.value - 1;
+void Core::start(EntryIndex next, const replica::Factory& make_replicator) {
+  applied_ = machine::applied_index(store_).value;
   clock_.raise(machine::safe_time_us(store_));
+  replicator_ = make_replicator({logs_, next, *threads_.writer, *threads_.syncer, replicator_events(), log_});
+  if (cluster() == nullptr) epoch_ = replica::Epoch{};
+  replicator_->start();
+  threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
+}
+
+replica::Events Core::replicator_events() {
   replica::Events events;
-  events.on_committed = [this](std::vector<replica::Committed> entries) {
+  events.on_committed = [this](std::vector<replica::EntryPtr> entries) {
     threads_.apply->post([this, entries = std::move(entries)] { on_committed(entries); });
   };
   events.on_lost = [this](EntryIndex first, const Error& cause) {
@@ -50,9 +61,24 @@ void Core::start(EntryIndex next) {
     wake_planner();
   };
   events.on_stopped = [this](const Error& cause) { poison(cause); };
-  replicator_ =
-      settings_.make_replicator({logs_, next, *threads_.writer, *threads_.syncer, std::move(events), log_});
-  threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
+  events.on_epoch = [this](std::optional<replica::Epoch> epoch) {
+    threads_.apply->post([this, epoch] { on_epoch(epoch); });
+  };
+  events.on_volume_full = [this] { watermark_.volume_full(); };
+  return events;
+}
+
+// The entries in flight stay, because they may still commit under another leader.
+void Core::on_epoch(std::optional<replica::Epoch> epoch) {
+  std::vector<Pending> queued;
+  {
+    const std::lock_guard planner_lock(planner_mutex_);
+    const std::lock_guard lock(mutex_);
+    epoch_ = epoch;
+    queued = queue_.take_all();
+  }
+  for (Pending& pending : queued) reject(std::move(pending), not_leader_error());
+  hooks_.leadership(epoch.has_value());
 }
 
 void Core::submit(Pending pending) {
@@ -64,19 +90,21 @@ void Core::submit(Pending pending) {
       const bool over_depth = queue_.size() >= settings_.command_queue_depth;
       if (over_depth && pending.command.deadline_mono_us == 0)
         pending.command.deadline_mono_us = threads_.apply->clock().mono_us() + kLongestDeadlineUs;
-      queue_.push_back(std::move(pending));
+      queue_.push(std::move(pending));
       wake_planner();
       if (over_depth) schedule_deadline_sweep();
       return;
     }
   }
-  pending.done(tl::unexpected(std::move(*error)));
+  reject(std::move(pending), std::move(*error));
 }
 
 // Requires the mutex.
 std::optional<RequestError> Core::check_accepting(const machine::Command& command) const {
   if (!cause_.empty()) return RequestError{"retry", "this node is not accepting writes: " + cause_};
   if (stopping_) return RequestError{"retry", "this node is stopping"};
+  // Its origin forwards a command again once a later term has begun without it.
+  if (!epoch_ || (command.origin && command.origin->term != epoch_->term)) return not_leader_error();
   if (watermark_.closed() && grows(command))
     return RequestError{"storage_full", watermark_.error_text(
                                             "disk usage of the data directory is above the high watermark")};
@@ -101,12 +129,7 @@ void Core::sweep_deadlines() {
   {
     std::lock_guard lock(mutex_);
     sweep_scheduled_ = false;
-    const auto in_time = [&](const Pending& pending) {
-      return pending.command.deadline_mono_us == 0 || pending.command.deadline_mono_us >= now;
-    };
-    const auto from = std::stable_partition(queue_.begin(), queue_.end(), in_time);
-    late.assign(std::make_move_iterator(from), std::make_move_iterator(queue_.end()));
-    queue_.erase(from, queue_.end());
+    late = queue_.take_late(now);
     if (queue_.size() > settings_.command_queue_depth) schedule_deadline_sweep();
   }
   for (auto& pending : late) pending.done(tl::unexpected(deadline_error()));
@@ -123,7 +146,7 @@ void Core::stop() {
   // Wait until every accepted command has completed. Apply wakes the planner thread after the last one.
   threads_.planner->run_until([this] {
     std::lock_guard lock(mutex_);
-    return !planning_ && (!cause_.empty() || (queue_.empty() && in_flight_.empty()));
+    return !planning_ && (!cause_.empty() || cluster() != nullptr || (queue_.empty() && in_flight_.empty()));
   });
   replicator_->stop();
 }
@@ -145,6 +168,7 @@ void Core::poison(const Error& cause) {
     cause_ = cause.what;
   }
   threads_.planner->post([] {});  // wakes stop()
+  replicator_->abandon();
   log_.error("node_stopped", {{"reason", cause.what}});
   // Use the apply thread, so that entries that did commit are reported as successful first.
   threads_.apply->post([this] {
@@ -155,18 +179,34 @@ void Core::poison(const Error& cause) {
 
 void Core::fail_all(const RequestError& error) {
   std::deque<InFlight> in_flight;
-  std::deque<Pending> queue;
+  std::vector<Pending> queue;
   {
     std::lock_guard lock(mutex_);
     in_flight.swap(in_flight_);
-    queue.swap(queue_);
+    queue = queue_.take_all();
   }
   for (auto& entry : in_flight) fail(std::move(entry.waiters), error);
   for (auto& pending : queue) pending.done(tl::unexpected(RequestError{"retry", error.error}));
 }
 
-void Core::respond(std::vector<Waiter> waiters) {
-  for (auto& waiter : waiters) waiter.done(std::move(waiter.outcome));
+// A deposed leader may not know it yet. Outcomes that it computed without an entry would be stale.
+void Core::respond(std::vector<Waiter> waiters, std::uint64_t term) {
+  std::vector<Waiter> unconfirmed;
+  for (auto& waiter : waiters) {
+    if (std::exchange(waiter.unconfirmed, false)) {
+      unconfirmed.push_back(std::move(waiter));
+    } else {
+      waiter.done(std::move(waiter.outcome));
+    }
+  }
+  if (unconfirmed.empty()) return;
+  replicator_->confirm_leadership(
+      term, [this, term, held = std::move(unconfirmed)](const Status& status) mutable {
+        threads_.apply->post([this, term, held = std::move(held), leads = status.has_value()]() mutable {
+          if (!leads) return fail(std::move(held), not_leader_error());
+          respond(std::move(held), term);
+        });
+      });
 }
 
 void Core::fail(std::vector<Waiter> waiters, const RequestError& error) {
@@ -175,7 +215,7 @@ void Core::fail(std::vector<Waiter> waiters, const RequestError& error) {
 
 // Requires the mutex.
 void Core::wake_planner() {
-  if (planning_ || !cause_.empty()) return;
+  if (planning_ || !cause_.empty() || !epoch_) return;
   const bool ready = lost_from_ ? applied_.load() + 1 >= lost_from_->value
                                 : !queue_.empty() && in_flight_.size() < settings_.pipeline;
   if (!ready) return;
@@ -186,18 +226,20 @@ void Core::wake_planner() {
 // One step of the planner; `planning_` is set.
 void Core::run_planner() {
   std::vector<Pending> batch;
+  replica::Epoch epoch;
   bool lost = false;
   {
     std::lock_guard lock(mutex_);
     // After a loss, wait until all entries before the lost ones have been applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
-    if (cause_.empty() && !lost_from_) batch = take_batch();
+    if (cause_.empty() && !lost_from_ && epoch_) batch = take_batch();
+    epoch = epoch_.value_or(epoch);
   }
   if (lost) {
     discard_lost_entries();
   } else if (!batch.empty()) {
     reach_point(settings_.crash_points, CrashPoint::batcher_drained);
-    plan(std::move(batch));
+    plan(std::move(batch), epoch);
   }
   std::lock_guard lock(mutex_);
   planning_ = false;
@@ -206,33 +248,39 @@ void Core::run_planner() {
 
 // Requires the mutex.
 std::vector<Pending> Core::take_batch() {
-  std::vector<Pending> batch;
-  std::uint64_t bytes = 0;
-  const std::int64_t now = threads_.apply->clock().mono_us();
-  while (!queue_.empty() && batch.size() < settings_.batch_commands_max) {
-    const std::int64_t deadline = queue_.front().command.deadline_mono_us;
-    if (deadline != 0 && deadline < now) {
-      // The deadline has passed. Post the callback, because it must not run under the lock.
-      threads_.apply->post(
-          [late = std::move(queue_.front().done)]() mutable { late(tl::unexpected(deadline_error())); });
-      queue_.pop_front();
-      continue;
-    }
-    const std::uint64_t more = machine::estimated_bytes(queue_.front().command);
-    if (!batch.empty() && bytes + more > settings_.batch_bytes_max) break;
-    bytes += more;
-    batch.push_back(std::move(queue_.front()));
-    queue_.pop_front();
-  }
-  return batch;
+  auto batch = queue_.take_batch(settings_.batch_commands_max, settings_.batch_bytes_max,
+                                 threads_.apply->clock().mono_us());
+  // The callbacks must not run under the lock.
+  for (Pending& late : batch.late)
+    threads_.apply->post([late = std::move(late)]() mutable { reject(std::move(late), deadline_error()); });
+  return std::move(batch.commands);
 }
 
-void Core::plan(std::vector<Pending> batch) {
+// Requires planner_mutex_. Returns false if the epoch has ended.
+bool Core::enter_epoch(const replica::Epoch& epoch) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (!epoch_ || epoch_->number != epoch.number) return false;
+  }
+  if (std::exchange(planned_epoch_, epoch.number) == epoch.number) return true;
+  planner_.reset();
+  const auto store_lock = store_.read_lock();
+  clock_.resume(machine::safe_time_us(store_));
+  return true;
+}
+
+void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
+  const std::lock_guard planner_lock(planner_mutex_);
+  if (!enter_epoch(epoch)) {
+    for (Pending& pending : batch) reject(std::move(pending), not_leader_error());
+    return;
+  }
   planner_.applied(applied());
   std::vector<const machine::Command*> commands;
   commands.reserve(batch.size());
   for (const auto& pending : batch) commands.push_back(&pending.command);
-  auto cycle = planner_.plan(commands, replicator_->next_index(), clock_.now_us());
+  auto cycle =
+      planner_.plan(commands, replicator_->next_index(), clock_.now_us(replicator_->clock_limit_us()));
   INVARIANT(cycle.outcomes.size() == batch.size(), "{} outcomes for {} commands", cycle.outcomes.size(),
             batch.size());
   std::vector<Waiter> waiters;
@@ -240,6 +288,7 @@ void Core::plan(std::vector<Pending> batch) {
   for (std::size_t i = 0; i < batch.size(); ++i) {
     auto& call = batch[i];
     waiters.push_back({std::move(call.done), std::move(cycle.outcomes[i]), {}, nullptr});
+    waiters.back().unconfirmed = !cycle.entry && cluster() != nullptr;
     const bool may_retry = !call.retried && !grows(call.command);
     if (call.keep) *call.keep = std::move(call.command);
     if (!may_retry) continue;
@@ -251,16 +300,16 @@ void Core::plan(std::vector<Pending> batch) {
   if (cycle.entry) {
     reach_point(settings_.crash_points, CrashPoint::planner_planned);
     clock_.raise(cycle.entry->now_us);
-    propose(std::move(*cycle.entry), std::move(waiters));
+    propose(std::move(*cycle.entry), std::move(waiters), epoch);
   } else {
-    respond_after_in_flight(std::move(waiters));
+    respond_after_in_flight(std::move(waiters), epoch.term);
   }
 }
 
-void Core::propose(machine::Entry entry, std::vector<Waiter> waiters) {
+void Core::propose(machine::Entry entry, std::vector<Waiter> waiters, const replica::Epoch& epoch) {
   auto shared = std::make_shared<const machine::Entry>(std::move(entry));
   auto compressed = compress_unsettled(*shared, compressors_, settings_.zstd_level);
-  std::shared_ptr<replica::Proposal> proposal;
+  std::shared_ptr<replica::LogEntry> proposal;
   {
     const auto store_lock = store_.read_lock();
     const LogExists exists = [this](LogId log) { return logs_.exists(log); };
@@ -270,9 +319,9 @@ void Core::propose(machine::Entry entry, std::vector<Waiter> waiters) {
   {
     // Register first: the entry may commit before propose() returns.
     std::lock_guard lock(mutex_);
-    in_flight_.push_back({index, std::move(waiters)});
+    in_flight_.push_back({index, epoch.term, std::move(waiters)});
   }
-  const auto proposed = replicator_->propose(std::move(proposal));
+  const auto proposed = replicator_->propose(std::move(proposal), epoch);
   if (proposed) {
     INVARIANT(*proposed == index, "proposed as {}, expected {}", proposed->value, index.value);
     reach_point(settings_.crash_points, CrashPoint::propose_sent);
@@ -286,11 +335,17 @@ void Core::propose(machine::Entry entry, std::vector<Waiter> waiters) {
     in_flight_.pop_back();
   }
   if (proposed.error().code == Errc::full) return retry_or_fail(std::move(rejected));
-  fail(std::move(rejected), {"retry", proposed.error().what});
+  if (cluster() == nullptr) return fail(std::move(rejected), {"retry", proposed.error().what});
+  {
+    // The overlay now has an entry that the log lacks, so nothing more may be planned in this epoch.
+    const std::lock_guard lock(mutex_);
+    epoch_.reset();
+  }
+  fail(std::move(rejected), not_leader_error());
 }
 
 // Commands without effects may have read state from entries that are not durable yet, so they wait too.
-void Core::respond_after_in_flight(std::vector<Waiter> waiters) {
+void Core::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term) {
   bool stopped = false;
   {
     std::lock_guard lock(mutex_);
@@ -306,7 +361,7 @@ void Core::respond_after_in_flight(std::vector<Waiter> waiters) {
   if (stopped)
     return fail(std::move(waiters),
                 {"outcome_unknown", "the node stopped after a storage failure; outcome unknown"});
-  respond(std::move(waiters));
+  respond(std::move(waiters), term);
 }
 
 // Handles entries that the log could not write. All earlier entries have been applied by now, so the planner
@@ -360,8 +415,7 @@ void Core::retry_or_fail(std::vector<Waiter> lost) {
   }
   {
     std::lock_guard lock(mutex_);
-    queue_.insert(queue_.begin(), std::make_move_iterator(retried.begin()),
-                  std::make_move_iterator(retried.end()));
+    queue_.requeue(std::move(retried));
   }
   fail(std::move(rejected), write_loss_error());
 }
@@ -371,64 +425,37 @@ void Core::reject_growing_commands() {
   std::vector<Pending> rejected;
   {
     std::lock_guard lock(mutex_);
-    std::deque<Pending> kept;
-    for (auto& pending : queue_) {
-      if (grows(pending.command)) {
-        rejected.push_back(std::move(pending));
-      } else {
-        kept.push_back(std::move(pending));
-      }
-    }
-    queue_.swap(kept);
+    rejected = queue_.take_growing();
   }
   for (auto& pending : rejected)
     pending.done(
         tl::unexpected(RequestError{"storage_full", watermark_.error_text("the log volume is full")}));
 }
 
-void Core::on_committed(const std::vector<replica::Committed>& entries) {
+void Core::on_committed(const std::vector<replica::EntryPtr>& entries) {
+  if (applier_.failure()) return;
   for (const auto& entry : entries) {
-    if (!apply_one(entry)) return;
+    if (!apply_one(*entry)) return;
   }
-  if (checkpointer_.bytes_since() >= settings_.durable_every_bytes && stopped_cause().empty())
-    checkpointer_.begin();
+  replicator_->applied(entries.back()->index);
+  if (stopped_cause().empty()) applier_.checkpoint_if_due();
 }
 
-std::optional<Health::ApplyFailure> Core::apply_failure() const {
-  std::lock_guard lock(mutex_);
-  return apply_failure_;
-}
-
-void Core::record_apply_failure(const replica::Committed& committed, const machine::Entry& entry,
-                                const Error& error) {
-  // An invalid entry fails on every node; a disk or memory error is local.
-  const bool deterministic = error.code == Errc::corrupt || error.code == Errc::invalid;
-  std::lock_guard lock(mutex_);
-  apply_failure_ = Health::ApplyFailure{committed.index.value, committed.term, machine::entry_digest(entry),
-                                        deterministic ? "deterministic" : "node", error.what};
-}
-
-bool Core::apply_one(const replica::Committed& committed) {
-  const auto& entry = *static_cast<const machine::Entry*>(committed.proposal->decoded.get());
-  reach_point(settings_.crash_points, CrashPoint::commit_before_apply);
-  hooks_.before(entry);
-  auto applied = machine::apply_entry(store_, committed.index, committed.term, entry, settings_.crash_points);
-  if (!applied) {
-    record_apply_failure(committed, entry, applied.error());
-    poison(Error{Errc::corrupt,
-                 fmt::format("apply failed at index {} term {} digest {}: {}", committed.index.value,
-                             committed.term, machine::entry_digest(entry), applied.error().what)});
+bool Core::apply_one(const replica::LogEntry& entry) {
+  const auto decoded = applier_.apply(entry);
+  if (!decoded) {
+    poison(decoded.error());
     fail_all({"outcome_unknown", "apply failed on this node"});
     return false;
   }
-  checkpointer_.applied(committed.index, committed.proposal->touched, committed.proposal->bytes);
-  reach_point(settings_.crash_points, CrashPoint::apply_store_committed);
-  hooks_.after(*applied);
   std::vector<Waiter> waiters;
+  std::deque<InFlight> overwritten;
   {
     std::lock_guard lock(mutex_);
-    applied_.store(committed.index.value, std::memory_order_release);
-    if (!in_flight_.empty() && in_flight_.front().index == committed.index) {
+    applied_.store(entry.index.value, std::memory_order_release);
+    // No entry of an earlier term can follow this one.
+    if (!in_flight_.empty() && in_flight_.front().term < entry.term) overwritten.swap(in_flight_);
+    if (!in_flight_.empty() && in_flight_.front().index == entry.index) {
       waiters = std::move(in_flight_.front().waiters);
       in_flight_.pop_front();
     }
@@ -436,14 +463,16 @@ bool Core::apply_one(const replica::Committed& committed) {
     // Wake stop() once nothing is in flight.
     if (stopping_ && in_flight_.empty()) threads_.planner->post([] {});
   }
-  respond(std::move(waiters));
+  respond(std::move(waiters), entry.term);
+  for (InFlight& lost : overwritten) fail(std::move(lost.waiters), not_leader_error());
+  if (hooks_.applied) hooks_.applied(entry, **decoded);
   return true;
 }
 
 void Core::tick_checkpoint() {
   // Never checkpoint after a failure: an entry may be partly applied, or a sync may have failed.
   if (!stopped_cause().empty()) return;
-  checkpointer_.begin();
+  applier_.checkpoint();
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
 

@@ -21,11 +21,18 @@ class LogClock {
     last_ = std::max(last_, timestamp_us);
     publish();
   }
-  std::int64_t now_us() {
+  // Continues from `timestamp_us`, without counting the time in which another node set the timestamps.
+  void resume(std::int64_t timestamp_us) {
+    started_ = false;
+    last_ = timestamp_us;
+    publish();
+  }
+  // A wall clock that reads more than `wall_limit_us` is taken to be wrong.
+  std::int64_t now_us(std::int64_t wall_limit_us = INT64_MAX) {
     const std::int64_t mono = clock_.mono_us();
     const bool real_speed = started_ && follow_ == Follow::monotonic;
     const std::int64_t passed = real_speed ? mono - mono_at_last_ : 0;
-    last_ = std::max({clock_.wall_us(), last_ + 1, last_ + passed});
+    last_ = std::max({std::min(clock_.wall_us(), wall_limit_us), last_ + 1, last_ + passed});
     mono_at_last_ = mono;
     started_ = true;
     publish();

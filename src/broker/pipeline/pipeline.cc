@@ -5,7 +5,7 @@
 
 namespace queen::broker {
 
-Pipeline::Pipeline(const NodeContext& node, Core::ApplyHooks hooks)
+Pipeline::Pipeline(const NodeContext& node, Applier::Hooks hooks, std::function<void(bool)> on_leadership)
     : node_(node),
       watermark_(node.disk, node.settings.directory,
                  {node.settings.disk_high_pct, node.settings.disk_low_pct, node.settings.reserve_bytes},
@@ -15,29 +15,53 @@ Pipeline::Pipeline(const NodeContext& node, Core::ApplyHooks hooks)
       checkpointer_(
           node.store, node.checkpoint, node.logs, *node.threads.apply, *node.threads.checkpoint,
           [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
-      core_(node, checkpointer_, watermark_, std::move(hooks)) {}
+      core_(node, checkpointer_, watermark_, core_hooks(std::move(hooks), std::move(on_leadership))) {
+  if (!node.settings.raft) return;
+  cluster_ = std::make_unique<ClusterNode>(node, core_, checkpointer_, [this](Pending pending) {
+    admit_to(std::move(pending), &Pipeline::submit_here);
+  });
+}
 
-void Pipeline::start(const OpenedStorage& recovered) {
+Core::Hooks Pipeline::core_hooks(Applier::Hooks apply, std::function<void(bool)> on_leadership) {
+  if (!node_.settings.raft) return {std::move(apply), nullptr, nullptr};
+  return {std::move(apply),
+          [this](const replica::LogEntry& entry, const machine::Entry& decoded) {
+            cluster_->router().on_applied(entry, decoded);
+          },
+          [this, on_leadership = std::move(on_leadership)](bool leading) {
+            cluster_->router().on_leadership(leading);
+            on_leadership(leading);
+          }};
+}
+
+void Pipeline::start(const OpenedStorage& recovered, Executors& executors) {
   checkpointer_.on_volume_full([this] { watermark_.volume_full(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
+  const EntryIndex next{recovered.last.value + 1};
+  if (cluster_) return core_.start(next, cluster_->replicator_factory(*recovered.raft, executors));
   for (const auto& [log, tail] : node_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
   // The tails are ordered by log, so the last of them need not be the last entry.
   checkpointer_.applied(recovered.last, {}, 0);
-  core_.start(EntryIndex{recovered.last.value + 1});
+  core_.start(next, node_.settings.make_replicator);
 }
 
-void Pipeline::admit(Pending pending) {
-  if (!grows(pending.command)) return core_.submit(std::move(pending));
+void Pipeline::submit(Pending pending) {
+  if (cluster_) return cluster_->router().submit(std::move(pending));
+  core_.submit(std::move(pending));
+}
+
+void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
+  if (!grows(pending.command)) return (this->*next)(std::move(pending));
   if (watermark_.closed())
     return pending.done(tl::unexpected(
         RequestError{"storage_full",
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
-  admission_.enter(bytes, [this, pending = std::move(pending)](auto permit) mutable {
+  admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
     if (permit) {
       pending.permit = std::move(*permit);
-      return core_.submit(std::move(pending));
+      return (this->*next)(std::move(pending));
     }
     pending.done(tl::unexpected(
         stopping_ ? RequestError{"retry", "this node is stopping"}
@@ -53,7 +77,7 @@ Submit Pipeline::admitted() {
 
 Submit Pipeline::direct() {
   return [this](machine::Command command, Callback<machine::Outcome> done) {
-    core_.submit({std::move(command), std::move(done)});
+    submit({std::move(command), std::move(done)});
   };
 }
 
@@ -64,6 +88,7 @@ void Pipeline::close_admission() {
 
 void Pipeline::stop() {
   const NodeThreads& threads = node_.threads;
+  if (cluster_) cluster_->stop();
   core_.stop();
   threads.planner->stop();
   threads.writer->stop();
@@ -83,6 +108,11 @@ void Pipeline::close() {
     node_.log.error("close_failed", {{"reason", closed.error().what}});
 }
 
+std::int64_t Pipeline::log_time_offset_us() const {
+  const auto leaders = cluster_ ? cluster_->router().leader_clock_offset_us() : std::nullopt;
+  return leaders.value_or(core_.clock_lead_us());
+}
+
 NodeGauges Pipeline::gauges() const {
   NodeGauges out;
   const auto logs = node_.logs.stats();
@@ -91,7 +121,8 @@ NodeGauges Pipeline::gauges() const {
   out.durable = checkpointer_.durable().value;
   out.applied = core_.applied().value;
   out.committed = core_.replicator().committed().value;
-  out.log_index = core_.replicator().next_index().value - 1;
+  out.log_index =
+      cluster_ ? cluster_->replication().status().last.value : core_.replicator().next_index().value - 1;
   out.inflight = core_.in_flight();
   out.log_files = logs.files;
   out.log_bytes = logs.bytes;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "broker/boot.h"
+#include "broker/cluster/cluster_node.h"
 #include "broker/node_context.h"
 #include "broker/pipeline/core.h"
 #include "broker/pipeline/submit.h"
@@ -12,17 +13,20 @@ namespace queen::broker {
 // Thread-safe, except for start(), stop() and close().
 class Pipeline {
  public:
-  Pipeline(const NodeContext& node, Core::ApplyHooks hooks);
+  // `on_leadership` runs on the apply thread of a cluster node, when it begins or ceases to plan commands.
+  Pipeline(const NodeContext& node, Applier::Hooks hooks, std::function<void(bool leading)> on_leadership);
 
   // Accepts commands from now on, continuing the log where recovery ended.
-  void start(const OpenedStorage& recovered);
+  void start(const OpenedStorage& recovered, Executors& executors);
 
   // Submits a command. One that grows the data must pass the watermark (else `storage_full`) and wait for
   // admission (else `overloaded`).
-  void admit(Pending pending);
+  void admit(Pending pending) { admit_to(std::move(pending), &Pipeline::submit); }
+  // Submits a command without admission. In a cluster it goes to the leader.
+  void submit(Pending pending);
   // admit() as a function.
   Submit admitted();
-  // Bypasses admission, for commands that do not grow the data.
+  // submit() as a function, for commands that do not grow the data.
   Submit direct();
 
   // Fails the commands that wait for admission, and all later ones.
@@ -34,11 +38,21 @@ class Pipeline {
 
   // Everything but `waiting_pops`.
   NodeGauges gauges() const;
+  // Returns log time minus this node's wall time.
+  std::int64_t log_time_offset_us() const;
+  // Returns the highest index that neither recovery nor another node needs from the logs.
+  EntryIndex compaction_floor() const {
+    return std::min(checkpointer_.durable(), core_.replicator().purged());
+  }
+  ClusterNode* cluster() { return cluster_.get(); }  // null unless the node uses Raft
   Core& core() { return core_; }
   DiskWatermark& watermark() { return watermark_; }
   Checkpointer& checkpointer() { return checkpointer_; }
 
  private:
+  Core::Hooks core_hooks(Applier::Hooks apply, std::function<void(bool)> on_leadership);
+  void admit_to(Pending pending, void (Pipeline::*next)(Pending));
+  void submit_here(Pending pending) { core_.submit(std::move(pending)); }
   void on_checkpoint_error(const Error& cause);
 
   NodeContext node_;
@@ -46,6 +60,7 @@ class Pipeline {
   Admission admission_;
   Checkpointer checkpointer_;
   Core core_;
+  std::unique_ptr<ClusterNode> cluster_;
   std::atomic<bool> stopping_{false};
 };
 

@@ -74,6 +74,7 @@ struct LogOf {
   LogId operator()(const machine::QuotaSet&) const { return kSystemLog; }
   LogId operator()(const machine::EphemeralConfigSet&) const { return kSystemLog; }
   LogId operator()(const machine::EphemeralConfigDelete&) const { return kSystemLog; }
+  LogId operator()(const machine::MembershipSet&) const { return kSystemLog; }
 };
 
 }  // namespace
@@ -113,9 +114,9 @@ Compressed compress_unsettled(const machine::Entry& entry, qlog::CompressorPool&
   return out;
 }
 
-std::shared_ptr<replica::Proposal> make_proposal(std::shared_ptr<const machine::Entry> entry,
+std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::Entry> entry,
                                                  Compressed compressed, const PlacementContext& context) {
-  auto proposal = std::make_shared<replica::Proposal>();
+  auto proposal = std::make_shared<replica::LogEntry>();
   proposal->now_us = entry->now_us;
   proposal->entry = machine::encode_entry(*entry);
   proposal->bytes = proposal->entry.size();

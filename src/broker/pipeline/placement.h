@@ -38,7 +38,7 @@ using Compressed = std::vector<std::shared_ptr<const Bytes>>;
 Compressed compress_unsettled(const machine::Entry& entry, qlog::CompressorPool& compressors, int zstd_level);
 
 // Builds the replicator's proposal, which owns `entry` and all data that its records point to.
-std::shared_ptr<replica::Proposal> make_proposal(std::shared_ptr<const machine::Entry> entry,
+std::shared_ptr<replica::LogEntry> make_proposal(std::shared_ptr<const machine::Entry> entry,
                                                  Compressed compressed, const PlacementContext& context);
 
 // Returns the function with which recovery lists the message records that an entry must have.

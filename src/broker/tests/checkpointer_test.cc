@@ -22,6 +22,7 @@ using store::Keyspace;
 class RecordingFile final : public store::CheckpointFile {
  public:
   Status load(store::Store& store) override { return held_->load(store); }
+  Status scan(const RowVisitor& visit) override { return held_->scan(visit); }
   Status write(const store::Delta& delta) override {
     ++tries;
     if (fails_with) return Error{*fails_with, "injected write error"};

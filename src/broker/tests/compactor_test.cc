@@ -22,6 +22,7 @@ constexpr std::string_view kQueue = "orders";
 class FlakyCheckpoint final : public store::CheckpointFile {
  public:
   Status load(store::Store& store) override { return file_->load(store); }
+  Status scan(const RowVisitor& visit) override { return file_->scan(visit); }
   Status write(const store::Delta& delta) override {
     ++writes;
     if (full) return Error{Errc::full, "no space left on device"};

@@ -1,0 +1,59 @@
+// The messages between the brokers of two nodes. Bytes: docs/formats/raft.md.
+#pragma once
+
+#include <variant>
+#include <vector>
+
+#include "broker/cluster_service.h"
+#include "machine/model/commands.h"
+
+namespace queen::broker {
+
+// To the leader: plan this command, in origin.term only.
+struct ForwardedCommand {
+  machine::Origin origin;
+  std::uint64_t oldest = 0;  // the origin no longer waits for lower sequences
+  std::int64_t timeout_us = 0;
+  BytesView command;  // from encode_command()
+};
+// To the leader: these commands have had no response for a while.
+struct ForwardQuery {
+  std::uint64_t session = 0, term = 0;
+  std::vector<std::uint64_t> sequences;
+};
+// To the origin: the command had no effect. The outcome holds once the entry `index` is applied.
+struct ForwardOutcome {
+  std::uint64_t session = 0, sequence = 0;
+  EntryIndex index;
+  std::int64_t log_time_us = 0;
+  BytesView outcome;  // from encode_outcome()
+};
+// To the origin: this attempt had no effect and never will.
+struct ForwardError {
+  std::uint64_t session = 0, sequence = 0;
+  RequestError error;
+};
+
+// See ClusterService::call().
+struct CallRequest {
+  std::uint64_t id = 0;
+  PeerService service = PeerService::node_status;
+  BytesView body;
+};
+struct CallResponse {
+  std::uint64_t id = 0;
+  bool served = false;
+  BytesView body;
+};
+
+// The index of the alternative is sent, so add new ones at the end. The views are borrowed.
+using BrokerMessage =
+    std::variant<ForwardedCommand, ForwardQuery, ForwardOutcome, ForwardError, CallRequest, CallResponse>;
+
+// A final BytesView field extends to the end of the message, so the caller may leave it empty and append to
+// the result instead.
+Bytes encode_broker_message(const BrokerMessage& message);
+// The result points into `bytes`. Errors: invalid.
+Result<BrokerMessage> decode_broker_message(BytesView bytes);
+
+}  // namespace queen::broker

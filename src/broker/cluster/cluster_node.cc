@@ -1,0 +1,73 @@
+#include "broker/cluster/cluster_node.h"
+
+#include "broker/cluster/snapshot_storage.h"
+#include "replica/raft/raft_replicator.h"
+
+namespace queen::broker {
+
+ClusterNode::ClusterNode(const NodeContext& node, Core& core, Checkpointer& checkpointer,
+                         std::function<void(Pending)> admit_here)
+    : node_(node),
+      core_(core),
+      checkpointer_(checkpointer),
+      snapshot_storage_(make_snapshot_storage(node_, checkpointer)),
+      router_(node, core),
+      intake_(node, core, std::move(admit_here)),
+      calls_(*node.threads.apply, node.random,
+             [&core](NodeId to, BytesView message) { return core.cluster()->send(to, message); }) {}
+
+replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& recovered,
+                                                 Executors& executors) {
+  return [this, &recovered, &executors](replica::Host host) {
+    host.events.on_leader = [this] { router_.on_leader(); };
+    host.events.on_message = [this](NodeId from, BytesView bytes) { return on_message(from, bytes); };
+    return replica::make_raft_replicator(
+        std::move(host), {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors,
+                          node_.random, *snapshot_storage_, core_.applied(),
+                          [this] { return checkpointer_.durable(); }, node_.settings.crash_points});
+  };
+}
+
+Status ClusterNode::on_message(NodeId from, BytesView bytes) {
+  const auto message = decode_broker_message(bytes);
+  if (!message) return message.error();
+  if (const auto* command = std::get_if<ForwardedCommand>(&*message))
+    return intake_.on_command(from, *command);
+  if (const auto* outcome = std::get_if<ForwardOutcome>(&*message)) return router_.on_outcome(*outcome);
+  if (const auto* query = std::get_if<ForwardQuery>(&*message)) intake_.on_query(from, *query);
+  if (const auto* error = std::get_if<ForwardError>(&*message)) router_.on_error(*error);
+  if (const auto* request = std::get_if<CallRequest>(&*message)) calls_.on_request(from, *request);
+  if (const auto* response = std::get_if<CallResponse>(&*message)) calls_.on_response(*response);
+  return {};
+}
+
+// A short election does not make a node unready: its clients only wait a little longer.
+void ClusterNode::describe(Health& health) const {
+  const replica::ClusterStatus& status = health.cluster.emplace(core_.cluster()->status());
+  const Settings& settings = node_.settings;
+  const std::uint64_t commit = std::max(status.committed, status.leader_committed).value;
+  const std::uint64_t behind = commit - std::min(commit, health.applied);
+  if (behind > 0) {
+    const auto store_lock = node_.store.read_lock();
+    health.apply_lag_us =
+        std::max<std::int64_t>(node_.clock.wall_us() - machine::safe_time_us(node_.store), 0);
+  }
+  const bool lags = behind > settings.ready_lag_entries && health.apply_lag_us > settings.ready_lag_us;
+  const bool has_quorum = settings.ready_quorum_us == 0
+                              ? status.leader.value != 0
+                              : status.quorum_age_us && *status.quorum_age_us <= settings.ready_quorum_us;
+  // A restarted node begins at its checkpoint, and must first regain what it had applied before.
+  if (ready_at_ == 0) ready_at_ = status.leader_committed.value;
+  const bool restarting = ready_at_ == 0 || health.applied < ready_at_;
+  const bool taking_over = status.leader == status.self && status.role != replica::Role::leader;
+  health.ready = health.ready && status.problem == replica::Problem::none &&
+                 status.role != replica::Role::stopped && !status.loading_snapshot && has_quorum && !lags &&
+                 !taking_over && !restarting;
+}
+
+void ClusterNode::stop() {
+  router_.stop();
+  calls_.stop();
+}
+
+}  // namespace queen::broker

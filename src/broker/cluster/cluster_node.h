@@ -1,0 +1,49 @@
+// Connects the broker of a cluster node to its Raft replicator and to the other brokers.
+#pragma once
+
+#include <memory>
+
+#include "broker/cluster/command_intake.h"
+#include "broker/cluster/command_router.h"
+#include "broker/cluster/peer_calls.h"
+#include "replica/raft/recovery.h"
+#include "replica/raft/snapshot/snapshots.h"
+
+namespace queen::broker {
+
+// Thread-safe once the core has been started with replicator_factory().
+class ClusterNode final : public ClusterService {
+ public:
+  // `admit_here` submits to `core` under admission control. The references outlive it.
+  ClusterNode(const NodeContext& node, Core& core, Checkpointer& checkpointer,
+              std::function<void(Pending)> admit_here);
+
+  // The arguments must stay valid until the factory has been called.
+  replica::Factory replicator_factory(const replica::RecoveredRaft& recovered, Executors& executors);
+  CommandRouter& router() { return router_; }
+  // Adds the cluster's status to `health`, and clears `ready` unless this node can serve its clients.
+  void describe(Health& health) const;
+  // Completes or fails everything that waits for another node. Blocks briefly. Call it before the core stops.
+  void stop();
+
+  replica::Cluster& replication() override { return *core_.cluster(); }
+  void call(NodeId to, PeerService service, BytesView request, std::int64_t deadline_mono_us,
+            Callback<Bytes> done) override {
+    calls_.call(to, {0, service, request}, deadline_mono_us, std::move(done));
+  }
+  void serve(PeerService service, Handler handler) override { calls_.serve(service, std::move(handler)); }
+
+ private:
+  Status on_message(NodeId from, BytesView bytes);
+
+  const NodeContext node_;
+  Core& core_;
+  Checkpointer& checkpointer_;
+  const std::unique_ptr<replica::SnapshotStorage> snapshot_storage_;
+  CommandRouter router_;
+  CommandIntake intake_;
+  PeerCalls calls_;
+  mutable std::atomic<std::uint64_t> ready_at_{0};  // the first commit index that a leader reported
+};
+
+}  // namespace queen::broker

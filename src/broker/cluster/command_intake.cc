@@ -1,0 +1,80 @@
+#include "broker/cluster/command_intake.h"
+
+#include "machine/model/command_codec.h"
+
+namespace queen::broker {
+
+// Requires mutex_. Returns null unless this node leads in `term`.
+CommandIntake::Session* CommandIntake::session_of(std::uint64_t session, std::uint64_t term) {
+  const auto leader = core_.cluster()->leader();
+  if (leader.id != node_.settings.raft->self || leader.term != term) return nullptr;
+  if (std::exchange(term_, term) != term) sessions_.clear();
+  return &sessions_[session];
+}
+
+bool CommandIntake::accept(const ForwardedCommand& message) {
+  const std::lock_guard lock(mutex_);
+  Session* session = session_of(message.origin.session, message.origin.term);
+  if (session == nullptr) return false;
+  session->oldest = std::max(session->oldest, message.oldest);
+  session->attempts.erase(session->attempts.begin(), session->attempts.lower_bound(session->oldest));
+  return message.origin.sequence >= session->oldest &&
+         session->attempts.emplace(message.origin.sequence, Attempt::may_commit).second;
+}
+
+Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
+  if (!accept(message)) return {};
+  auto command = machine::decode_command(message.command);
+  if (!command) {
+    // The origin would otherwise repeat it until its deadline.
+    respond(from, message.origin,
+            tl::unexpected(
+                RequestError{"internal", "the leader cannot decode the command: " + command.error().what}));
+    return std::move(command).error();
+  }
+  command->origin = message.origin;
+  command->deadline_mono_us = node_.clock.mono_us() + message.timeout_us;
+  admit_({std::move(*command),
+          [this, from, origin = message.origin](const RequestResult<machine::Outcome>& result) {
+            respond(from, origin, result);
+          }});
+  return {};
+}
+
+void CommandIntake::respond(NodeId to, const machine::Origin& origin,
+                            const RequestResult<machine::Outcome>& result) {
+  if (result ? result->recorded : result.error().code == "outcome_unknown") return;
+  Bytes message;
+  if (result) {
+    const std::int64_t log_time_us = node_.clock.wall_us() + core_.clock_lead_us();
+    message = encode_broker_message(
+        ForwardOutcome{origin.session, origin.sequence, core_.applied(), log_time_us, {}});
+    machine::encode_outcome(message, *result);
+  } else {
+    message = encode_broker_message(ForwardError{origin.session, origin.sequence, result.error()});
+  }
+  core_.cluster()->send(to, message);
+  const std::lock_guard lock(mutex_);
+  Session* session = session_of(origin.session, origin.term);
+  if (session != nullptr && origin.sequence >= session->oldest)
+    session->attempts[origin.sequence] = Attempt::no_effect;
+}
+
+void CommandIntake::on_query(NodeId from, const ForwardQuery& query) {
+  std::vector<std::uint64_t> without_effect;
+  {
+    const std::lock_guard lock(mutex_);
+    Session* session = session_of(query.session, query.term);
+    if (session == nullptr) return;
+    for (const std::uint64_t sequence : query.sequences)
+      if (sequence >= session->oldest &&
+          session->attempts.try_emplace(sequence, Attempt::no_effect).first->second == Attempt::no_effect)
+        without_effect.push_back(sequence);
+  }
+  for (const std::uint64_t sequence : without_effect)
+    core_.cluster()->send(
+        from, encode_broker_message(
+                  ForwardError{query.session, sequence, {"retry", "the command or its response was lost"}}));
+}
+
+}  // namespace queen::broker

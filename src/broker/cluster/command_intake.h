@@ -1,0 +1,46 @@
+// On the leader, receives the commands of other nodes and submits each attempt at most once.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <mutex>
+
+#include "broker/cluster/broker_message.h"
+#include "broker/pipeline/core.h"
+
+namespace queen::broker {
+
+// Thread-safe. It responds only while this node leads in the attempt's term. Otherwise it cannot know whether
+// the attempt was planned, and the origin learns that from the log.
+class CommandIntake {
+ public:
+  // `admit` submits to this node's core. The references outlive it.
+  CommandIntake(const NodeContext& node, Core& core, std::function<void(Pending)> admit)
+      : node_(node), core_(core), admit_(std::move(admit)) {}
+
+  // Errors: invalid (the command is malformed).
+  Status on_command(NodeId from, const ForwardedCommand& message);
+  void on_query(NodeId from, const ForwardQuery& query);
+
+ private:
+  enum class Attempt : std::uint8_t {
+    may_commit,
+    no_effect,  // also one that has not arrived, which is then never accepted
+  };
+  struct Session {
+    std::uint64_t oldest = 0;
+    std::map<std::uint64_t, Attempt> attempts;  // by sequence, from `oldest` on
+  };
+  Session* session_of(std::uint64_t session, std::uint64_t term);
+  bool accept(const ForwardedCommand& message);
+  void respond(NodeId to, const machine::Origin& origin, const RequestResult<machine::Outcome>& result);
+
+  const NodeContext node_;
+  Core& core_;
+  const std::function<void(Pending)> admit_;
+  std::mutex mutex_;  // guards everything below
+  std::uint64_t term_ = 0;
+  std::map<std::uint64_t, Session> sessions_;  // of that term
+};
+
+}  // namespace queen::broker

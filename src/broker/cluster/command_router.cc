@@ -1,0 +1,271 @@
+#include "broker/cluster/command_router.h"
+
+#include <fmt/format.h>
+
+#include "machine/model/command_codec.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::int64_t kRouterTickUs = 20'000;
+constexpr std::int64_t kInternalDeadlineUs = 30'000'000;  // for commands that have none
+constexpr std::int64_t kQueryAfterUs = 500'000;
+constexpr std::int64_t kDrainWithoutLeaderUs = 2'000'000;
+constexpr std::int64_t kRouterStopUs = 1'000'000;
+
+}  // namespace
+
+CommandRouter::CommandRouter(const NodeContext& node, Core& core)
+    : node_(node), core_(core), session_(node.random.next()) {
+  applied_.index = machine::applied_index(node.store);
+}
+
+void CommandRouter::submit(Pending pending) {
+  const std::int64_t deadline_us = pending.command.deadline_mono_us;
+  auto call = std::make_shared<Call>();
+  call->command = std::make_shared<machine::Command>(std::move(pending.command));
+  call->keep = std::move(pending.keep);
+  call->done = std::move(pending.done);
+  call->permit = std::move(pending.permit);
+  call->deadline_us = deadline_us != 0 ? deadline_us : node_.clock.mono_us() + kInternalDeadlineUs;
+  std::unique_lock lock(mutex_);
+  const std::size_t waiting = calls_.size();
+  if (stopped_ || (deadline_us != 0 && waiting >= 2 * node_.settings.command_queue_depth)) {
+    RequestError error{"overloaded",
+                       fmt::format("the command queue is full ({} commands); retry later", waiting)};
+    if (stopped_) error = {"retry", "this node is stopping"};
+    lock.unlock();
+    return call->done(tl::unexpected(std::move(error)));
+  }
+  const Sequence sequence = ++last_sequence_;
+  calls_.emplace_hint(calls_.end(), sequence, std::move(call));
+  schedule_tick();
+  lock.unlock();
+  attempt(sequence);
+}
+
+// Every attempt has a sequence of its own, so that a late response to an earlier one is ignored.
+void CommandRouter::attempt(Sequence previous) {
+  const auto leader = core_.cluster()->leader();
+  const bool here = leader.id == node_.settings.raft->self;
+  if (leader.id.value == 0 || (here && !leading_)) return;
+  std::unique_lock lock(mutex_);
+  const auto found = calls_.find(previous);
+  if (found == calls_.end() || found->second->state != Call::State::waiting) return;
+  const CallPtr call = found->second;
+  const Sequence sequence = ++last_sequence_;
+  auto moved = calls_.extract(found);
+  moved.key() = sequence;
+  calls_.insert(calls_.end(), std::move(moved));
+  call->leader = leader;
+  call->state = here ? Call::State::local : Call::State::sending;
+  if (here) {
+    Admission::Permit permit = std::move(call->permit);
+    lock.unlock();
+    return submit_here(sequence, *call, std::move(permit));
+  }
+  const std::int64_t timeout_us = std::max<std::int64_t>(call->deadline_us - node_.clock.mono_us(), 0);
+  const ForwardedCommand header{{session_, sequence, leader.term}, calls_.begin()->first, timeout_us, {}};
+  lock.unlock();
+  forward(header, *call, leader.id);
+}
+
+// Requires mutex_.
+bool CommandRouter::superseded(const Call& call) const {
+  return call.state == Call::State::forwarded && call.leader.term < applied_.term;
+}
+
+void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit permit) {
+  auto done = [this, sequence](RequestResult<machine::Outcome> result) {
+    if (!result && result.error().code == kNotLeader) return on_failed_attempt(sequence, result.error());
+    finish(sequence, std::move(result));
+  };
+  core_.submit({std::move(*call.command), std::move(done), call.command, false, std::move(permit)});
+}
+
+void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId leader) {
+  Bytes message = encode_broker_message(header);
+  machine::encode_command(message, *call.command);
+  const bool sent = core_.cluster()->send(leader, message);
+  const std::lock_guard lock(mutex_);
+  if (!calls_.contains(header.origin.sequence) || call.state != Call::State::sending) return;
+  call.state = sent ? Call::State::forwarded : Call::State::waiting;
+  call.next_query_us = node_.clock.mono_us() + kQueryAfterUs;
+}
+
+// The next attempt waits for a tick or a new leader, because the same node would fail it again.
+void CommandRouter::on_failed_attempt(Sequence sequence, const RequestError& error) {
+  if (error.code != kNotLeader && error.code != "retry") return finish(sequence, tl::unexpected(error));
+  const std::lock_guard lock(mutex_);
+  const auto found = calls_.find(sequence);
+  if (found != calls_.end() && found->second->state != Call::State::decided)
+    found->second->state = Call::State::waiting;
+}
+
+void CommandRouter::on_error(const ForwardError& message) {
+  if (message.session == session_) on_failed_attempt(message.sequence, message.error);
+}
+
+Status CommandRouter::on_outcome(const ForwardOutcome& message) {
+  auto outcome = machine::decode_outcome(message.outcome);
+  if (!outcome) return std::move(outcome).error();
+  if (message.session != session_) return {};
+  leader_clock_offset_us_.store(message.log_time_us - node_.clock.wall_us(), std::memory_order_relaxed);
+  {
+    const std::lock_guard lock(mutex_);
+    const auto found = calls_.find(message.sequence);
+    if (found == calls_.end()) return {};
+    found->second->state = Call::State::decided;
+    if (message.index > applied_.index) {
+      found->second->outcome = std::move(*outcome);
+      decided_.emplace(message.index, message.sequence);
+      return {};
+    }
+  }
+  finish(message.sequence, std::move(*outcome));
+  return {};
+}
+
+void CommandRouter::on_applied(const replica::LogEntry& entry, const machine::Entry& decoded) {
+  for (const machine::EntryCommand& command : decoded.commands) {
+    if (!command.recorded || command.recorded->session != session_) continue;
+    auto outcome = machine::decode_outcome(command.recorded->outcome);
+    if (outcome) {
+      finish(command.recorded->sequence, std::move(*outcome));
+    } else {
+      finish(command.recorded->sequence,
+             tl::unexpected(RequestError{"outcome_unknown", outcome.error().what}));
+    }
+  }
+  std::vector<std::pair<Sequence, machine::Outcome>> ready;
+  std::unique_lock lock(mutex_);
+  const bool new_term = entry.term != applied_.term;
+  applied_ = {entry.index, entry.term};
+  for (; !decided_.empty() && decided_.begin()->first <= entry.index; decided_.erase(decided_.begin()))
+    if (const auto found = calls_.find(decided_.begin()->second); found != calls_.end())
+      ready.emplace_back(found->first, std::move(*found->second->outcome));
+  lock.unlock();
+  for (auto& [sequence, outcome] : ready) finish(sequence, std::move(outcome));
+  if (new_term) retry_waiting();
+}
+
+void CommandRouter::finish(Sequence sequence, RequestResult<machine::Outcome> result) {
+  std::unique_lock lock(mutex_);
+  const auto removed = calls_.extract(sequence);
+  lock.unlock();
+  if (removed.empty()) return;
+  Call& call = *removed.mapped();
+  if (result && call.keep) *call.keep = std::move(*call.command);
+  call.done(std::move(result));
+}
+
+void CommandRouter::on_leadership(bool leading) {
+  leading_ = leading;
+  retry_waiting();
+}
+
+void CommandRouter::on_leader() {
+  node_.threads.apply->post([this] { retry_waiting(); });
+}
+
+void CommandRouter::retry_waiting() {
+  std::vector<Sequence> waiting;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [sequence, call] : calls_) {
+      if (superseded(*call)) call->state = Call::State::waiting;
+      if (call->state == Call::State::waiting) waiting.push_back(sequence);
+    }
+  }
+  for (const Sequence sequence : waiting) attempt(sequence);
+}
+
+std::optional<std::int64_t> CommandRouter::leader_clock_offset_us() const {
+  if (leading_) return std::nullopt;
+  return leader_clock_offset_us_.load(std::memory_order_relaxed);
+}
+
+// Requires mutex_.
+void CommandRouter::schedule_tick() {
+  if (std::exchange(tick_scheduled_, true)) return;
+  node_.threads.apply->post_after(kRouterTickUs, [this] { tick(); });
+}
+
+void CommandRouter::tick() {
+  fail_calls(reason_to_give_up());
+  retry_waiting();
+  query_leader();
+  const std::lock_guard lock(mutex_);
+  tick_scheduled_ = false;
+  if (!calls_.empty()) schedule_tick();
+}
+
+std::optional<RequestError> CommandRouter::reason_to_give_up() const {
+  if (std::string cause = core_.stopped_cause(); !cause.empty())
+    return RequestError{"retry", "this node is not accepting writes: " + cause};
+  if (core_.cluster()->leader().id.value != 0) return std::nullopt;
+  const auto status = core_.cluster()->status();
+  if (status.problem != replica::Problem::none && status.problem != replica::Problem::founding)
+    return RequestError{"no_leader", status.problem_text};
+  if (status.role == replica::Role::stopped) return RequestError{"no_leader", "this node is restarting"};
+  const std::lock_guard lock(mutex_);
+  if (node_.clock.mono_us() < give_up_us_) return std::nullopt;
+  return RequestError{"no_leader", "this node is stopping and knows no leader"};
+}
+
+// Fails every call if `all` is set, and otherwise those whose deadline has passed.
+void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
+  const std::int64_t now = node_.clock.mono_us();
+  std::vector<std::pair<CallPtr, RequestError>> failed;
+  std::unique_lock lock(mutex_);
+  std::erase_if(calls_, [&](const auto& item) {
+    const CallPtr& call = item.second;
+    if (!all && now < call->deadline_us) return false;
+    RequestError error = all.value_or(RequestError{"no_leader", "no leader accepted the command in time"});
+    if (call->state != Call::State::waiting)
+      error = all ? RequestError{"outcome_unknown", all->error + "; the command may have taken effect"}
+                  : RequestError{"timeout",
+                                 "the cluster did not respond in time; the command may have taken effect"};
+    failed.emplace_back(call, std::move(error));
+    return true;
+  });
+  lock.unlock();
+  for (auto& [call, error] : failed) call->done(tl::unexpected(std::move(error)));
+}
+
+// The command or its response may have been lost with a connection. Only the leader can tell.
+void CommandRouter::query_leader() {
+  const auto leader = core_.cluster()->leader();
+  const std::int64_t now = node_.clock.mono_us();
+  ForwardQuery query{session_, leader.term, {}};
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [sequence, call] : calls_) {
+      if (call->state != Call::State::forwarded || call->leader.term != leader.term ||
+          now < call->next_query_us)
+        continue;
+      call->next_query_us = now + kQueryAfterUs;
+      query.sequences.push_back(sequence);
+    }
+  }
+  if (leader.id.value != 0 && !query.sequences.empty())
+    core_.cluster()->send(leader.id, encode_broker_message(query));
+}
+
+void CommandRouter::drain() {
+  const std::lock_guard lock(mutex_);
+  give_up_us_ = std::min(give_up_us_, node_.clock.mono_us() + kDrainWithoutLeaderUs);
+}
+
+// While calls remain, the ticks wake run_until().
+void CommandRouter::stop() {
+  const std::int64_t until = node_.clock.mono_us() + kRouterStopUs;
+  node_.threads.apply->run_until([this, until] {
+    const std::lock_guard lock(mutex_);
+    stopped_ = stopped_ || calls_.empty() || node_.clock.mono_us() >= until;
+    return stopped_;
+  });
+  fail_calls(RequestError{"retry", "this node is stopping"});
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,49 @@
+// Requests and responses between nodes, for the modules above the broker.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <shared_mutex>
+
+#include "base/async/executor.h"
+#include "broker/cluster/broker_message.h"
+
+namespace queen::broker {
+
+// Thread-safe. See ClusterService::call() and serve().
+class PeerCalls {
+ public:
+  using Send = std::function<bool(NodeId, BytesView)>;
+  // `timers` outlives it, and is stopped before it is destroyed.
+  PeerCalls(Executor& timers, Random& random, Send send)
+      : timers_(timers), send_(std::move(send)), last_id_(random.next()) {}
+
+  void call(NodeId to, CallRequest request, std::int64_t deadline_mono_us, Callback<Bytes> done);
+  void serve(PeerService service, ClusterService::Handler handler);
+  void on_request(NodeId from, const CallRequest& request);
+  void on_response(const CallResponse& response);
+  // Fails the calls in progress and all later ones.
+  void stop();
+
+ private:
+  struct Waiting {
+    std::int64_t deadline_us = 0;
+    Callback<Bytes> done;
+  };
+  void finish(std::uint64_t id, RequestResult<Bytes> result);
+  void expire();
+  void fail_before(std::int64_t deadline_us);
+
+  Executor& timers_;
+  const Send send_;
+  std::shared_mutex handlers_mutex_;  // guards handlers_; held while one runs
+  std::map<PeerService, ClusterService::Handler> handlers_;
+  std::mutex mutex_;  // guards everything below
+  std::map<std::uint64_t, Waiting> calls_;
+  std::uint64_t last_id_;  // starts at random, so that a response from before a restart matches nothing
+  bool expiry_scheduled_ = false, stopped_ = false;
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,203 @@
+// A snapshot is what a crash would leave behind: the last checkpoint and the log files that it lists. It is
+// created in one task on the checkpoint thread. No checkpoint is written meanwhile, and compaction drops a
+// record only after a checkpoint that does not need it, so neither the writer nor compaction has to pause.
+#include "broker/cluster/snapshot_storage.h"
+
+#include <fmt/format.h>
+
+#include <array>
+#include <bitset>
+
+#include "broker/boot.h"
+#include "broker/pipeline/placement.h"
+#include "qlog/recovery/link_logs.h"
+#include "qlog/recovery/truncation_marker.h"
+#include "store/schema/keys.h"
+#include "store/schema/row_versions.h"
+#include "store/schema/rows.h"
+
+namespace queen::broker {
+namespace {
+
+// The rows that a boot checks: all of `meta`, and the first one of each version in the other tables.
+class StoreSample {
+ public:
+  void add(store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+    if (keyspace != store::Keyspace::meta) {
+      if (value.empty()) return;
+      auto seen = versions_[static_cast<std::size_t>(keyspace)][static_cast<unsigned char>(value.front())];
+      if (seen) return;
+      seen = true;
+    }
+    rows_.load(keyspace, key, value, checksum);
+  }
+
+  const store::Store& rows() const { return rows_; }
+
+  replica::SnapshotStorage::Position position() const {
+    return {EntryIndex{number(store::kMetaAppliedIndex)}, number(store::kMetaAppliedTerm)};
+  }
+
+ private:
+  std::uint64_t number(std::string_view key) const {
+    const auto bytes = rows_.get(store::Keyspace::meta, key);
+    return bytes ? store::decode_meta_u64(*bytes).value_or(0) : 0;
+  }
+
+  store::Store rows_;
+  std::array<std::bitset<256>, store::kKeyspaceCount> versions_;
+};
+
+// Copies row by row, which verifies every checksum and leaves out the file's free pages.
+Status copy_checkpoint_rows(store::CheckpointFile& from, store::CheckpointFile& to, StoreSample& sample) {
+  constexpr std::size_t kBatchBytes = 16 << 20;
+  store::Delta batch;
+  std::size_t batch_bytes = 0;
+  auto scanned =
+      from.scan([&](store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+        sample.add(keyspace, key, value, checksum);
+        batch.rows[static_cast<std::size_t>(keyspace)].push_back({Bytes(key), Bytes(value), checksum});
+        batch_bytes += sizeof(store::DeltaRow) + key.size() + value.size();
+        if (batch_bytes < kBatchBytes) return Status();
+        batch_bytes = 0;
+        return to.write(std::exchange(batch, {}));
+      });
+  return scanned ? to.write(batch) : scanned;
+}
+
+class NodeSnapshotStorage final : public replica::SnapshotStorage {
+ public:
+  NodeSnapshotStorage(NodeContext node, Checkpointer& checkpointer)
+      : node_(std::move(node)), checkpointer_(checkpointer) {}
+
+  void create(const std::string& directory, EntryIndex index_min,
+              UniqueFunction<void(Result<Position>)> done) override {
+    schedule({.directory = directory,
+              .index_min = std::max(index_min, EntryIndex{1}),
+              .deadline_mono_us = node_.clock.mono_us() + kCheckpointWaitUs + node_.settings.durable_every_us,
+              .done = std::move(done)},
+             0);
+  }
+
+  Status verify(const std::string& directory, Position position) override {
+    StoreSample sample;
+    if (auto scanned = scan_store(directory + "/store", sample); !scanned) return scanned;
+    if (auto removed = remove_lock_file(directory); !removed) return removed;
+    if (auto known = check_version(sample.rows()); !known) return known;
+    if (auto known = store::check_row_versions(sample.rows(), directory + "/store"); !known) return known;
+    const Position found = sample.position();
+    if (found.index != position.index || found.term != position.term)
+      return Error{Errc::corrupt,
+                   fmt::format("the snapshot's store is at entry {} of term {}, expected {} of {}",
+                               found.index.value, found.term, position.index.value, position.term)};
+    const auto durable = durable_state(sample.rows());
+    if (!durable) return durable.error();
+    return recover_logs(directory + "/qlog", *durable);
+  }
+
+ private:
+  static constexpr std::int64_t kCheckpointWaitUs = 30'000'000, kCheckpointPollUs = 50'000;
+
+  struct Request {
+    std::string directory;
+    EntryIndex index_min;
+    std::int64_t deadline_mono_us = 0;
+    UniqueFunction<void(Result<Position>)> done;
+  };
+
+  void schedule(Request request, std::int64_t delay_us) {
+    node_.threads.checkpoint->post_after(delay_us, [this, waiting = std::move(request)]() mutable {
+      create_when_durable(std::move(waiting));
+    });
+  }
+
+  void create_when_durable(Request request) {
+    const EntryIndex durable = checkpointer_.durable();
+    if (durable >= request.index_min) return request.done(create_now(request.directory));
+    if (node_.clock.mono_us() < request.deadline_mono_us)
+      return schedule(std::move(request), kCheckpointPollUs);
+    request.done(Error{Errc::unavailable,
+                       fmt::format("timed out waiting for a checkpoint at entry {}; the last one is at {}",
+                                   request.index_min.value, durable.value)});
+  }
+
+  Result<Position> create_now(const std::string& directory) {
+    if (const auto damaged = node_.logs.damaged_files(); !damaged.empty())
+      return Error{Errc::corrupt,
+                   fmt::format("this node sends no snapshot, because {} of its log files are damaged",
+                               damaged.size())};
+    StoreSample sample;
+    if (auto copied = copy_store(directory + "/store", sample); !copied) return std::move(copied).error();
+    if (auto removed = remove_lock_file(directory); !removed) return std::move(removed).error();
+    const auto durable = durable_state(sample.rows());
+    if (!durable) return durable.error();
+    auto linked =
+        qlog::link_logs(node_.disk, node_.settings.directory + "/qlog", directory + "/qlog", *durable);
+    if (!linked) return std::move(linked).error();
+    return sample.position();
+  }
+
+  Result<std::unique_ptr<store::CheckpointFile>> open_store(const std::string& directory) {
+    if (auto made = node_.disk.make_dirs(directory); !made) return std::move(made).error();
+    if (auto* factory = node_.settings.checkpoint_home) return factory->open(directory);
+    return store::open_lmdb_checkpoint(directory, node_.settings.map_bytes, node_.log);
+  }
+
+  Status copy_store(const std::string& directory, StoreSample& sample) {
+    const auto copy = open_store(directory);
+    // Errc::corrupt would mean that this node's own data is damaged.
+    if (!copy && copy.error().code == Errc::corrupt) return Error{Errc::unavailable, copy.error().what};
+    if (!copy) return copy.error();
+    return copy_checkpoint_rows(node_.checkpoint, **copy, sample);
+  }
+
+  Status scan_store(const std::string& directory, StoreSample& sample) {
+    const auto file = open_store(directory);
+    if (!file) return file.error();
+    if ((*file)->fresh()) return Error{Errc::corrupt, "the snapshot has no store"};
+    return (*file)->scan(
+        [&](store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+          sample.add(keyspace, key, value, checksum);
+          return Status();
+        });
+  }
+
+  // LMDB leaves this file behind. It is never synced, and holds no data.
+  Status remove_lock_file(const std::string& directory) {
+    auto removed = node_.disk.remove_file(directory + "/store/lock.mdb");
+    return !removed && removed.error().code == Errc::not_found ? Status() : removed;
+  }
+
+  // Runs the recovery of a boot, which removes the entries above the checkpoint. A snapshot has no indexes,
+  // so recovery verifies every record, and the indexes are built before the node restarts.
+  Status recover_logs(const std::string& directory, const qlog::DurableState& durable) {
+    const auto exists = node_.disk.exists(directory);
+    if (!exists) return exists.error();
+    if (!*exists) return Error{Errc::corrupt, "the snapshot has no queue logs"};
+    auto requested = qlog::request_truncation(node_.disk, directory, EntryIndex{durable.durable_index + 1});
+    if (!requested) return requested;
+    qlog::Options options = node_.settings.logs;
+    options.directory = directory;
+    options.clock = &node_.clock;
+    qlog::InlineRunner runner;
+    const auto logs =
+        qlog::QueueLogs::open(node_.disk, runner, options, durable, appends_of_entry(), node_.log);
+    if (!logs) return logs.error();
+    const std::uint64_t last = (*logs)->recovery().last_index;
+    if (last == durable.durable_index) return (*logs)->close();
+    return Error{Errc::corrupt, fmt::format("the snapshot's logs end at entry {}, expected {}", last,
+                                            durable.durable_index)};
+  }
+
+  const NodeContext node_;
+  Checkpointer& checkpointer_;
+};
+
+}  // namespace
+
+std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const NodeContext& node,
+                                                                Checkpointer& checkpointer) {
+  return std::make_unique<NodeSnapshotStorage>(node, checkpointer);
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,75 @@
+#include "broker/pipeline/applier.h"
+
+#include <fmt/format.h>
+
+#include "machine/model/control_entry.h"
+
+namespace queen::broker {
+
+Applier::Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hooks)
+    : node_(node), checkpointer_(checkpointer), hooks_(std::move(hooks)) {
+  const auto store_lock = node.store.read_lock();
+  for (const auto& [index, term] : machine::applied_skips(node.store))
+    skipped_.push_back({index.value, term});
+}
+
+Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogEntry& entry) {
+  auto decoded = std::static_pointer_cast<const machine::Entry>(entry.decoded);
+  if (!decoded) {
+    auto read = machine::decode_entry(entry.entry);
+    if (!read) return record_failure({entry.index.value, entry.term, "", "node", read.error().what});
+    decoded = std::make_shared<const machine::Entry>(std::move(*read));
+  }
+  CrashPoints* const crash_points = node_.settings.crash_points;
+  reach_point(crash_points, CrashPoint::commit_before_apply);
+  hooks_.before(*decoded);
+  const Status injected = node_.settings.apply_fault ? node_.settings.apply_fault(*decoded) : Status{};
+  const auto applied =
+      injected ? machine::apply_entry(node_.store, entry.index, entry.term, *decoded, crash_points)
+               : Result<machine::Applied>(injected.error());
+  if (!applied) {
+    // An invalid entry fails on every node; a disk or memory error is local.
+    const Error& error = applied.error();
+    const bool deterministic = error.code == Errc::corrupt || error.code == Errc::invalid;
+    return record_failure({entry.index.value, entry.term, machine::entry_digest(*decoded),
+                           deterministic ? "deterministic" : "node", error.what});
+  }
+  if (machine::is_skip_marker(*decoded)) {
+    const std::lock_guard lock(mutex_);
+    skipped_.push_back({entry.index.value, entry.term});
+  }
+  checkpointer_.applied(entry.index, entry.touched, entry.bytes);
+  reach_point(crash_points, CrashPoint::apply_store_committed);
+  hooks_.after(*applied);
+  return decoded;
+}
+
+void Applier::checkpoint_if_due() {
+  if (checkpointer_.bytes_since() >= node_.settings.durable_every_bytes) checkpointer_.begin();
+}
+
+std::optional<Health::ApplyFailure> Applier::failure() const {
+  const std::lock_guard lock(mutex_);
+  return failure_;
+}
+
+std::vector<Health::SkippedEntry> Applier::skipped() const {
+  const std::lock_guard lock(mutex_);
+  return skipped_;
+}
+
+Error Applier::record_failure(Health::ApplyFailure failure) {
+  if (const auto& raft = node_.settings.raft; raft && failure.error_class == "deterministic") {
+    const std::string group = raft->group == 0 ? "" : fmt::format("g{}/", raft->group);
+    Logger(node_.log).error(
+        "apply_failed",
+        {{"QUEEN_RAFT_APPLY_SKIP", fmt::format("{}{}:{}", group, failure.index, failure.digest)},
+         {"reason", "set this on every node if every node fails on the same entry"}});
+  }
+  const std::lock_guard lock(mutex_);
+  failure_ = failure;
+  return {Errc::corrupt, fmt::format("apply failed at index {} term {} digest {}: {}", failure.index,
+                                     failure.term, failure.digest, failure.error)};
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,57 @@
+// The commands that wait for the planner.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "broker/pipeline/admission.h"
+#include "broker/response.h"
+#include "machine/model/commands.h"
+
+namespace queen::broker {
+
+// The error of a command that had no effect because this node does not lead. Clients never see it.
+inline constexpr std::string_view kNotLeader = "not_leader";
+
+struct Pending {
+  machine::Command command;
+  Callback<machine::Outcome> done;
+  // If set, the command is moved here after planning or kNotLeader, so that the caller can resubmit it. The
+  // caller may use it once `done` runs.
+  std::shared_ptr<machine::Command> keep = nullptr;
+  bool retried = false;  // already retried once after a full volume
+  Admission::Permit permit{};
+};
+
+// Completes `pending` with an error.
+void reject(Pending pending, RequestError error);
+
+// First in, first out. Not thread-safe.
+class CommandQueue {
+ public:
+  std::size_t size() const { return queue_.size(); }
+  bool empty() const { return queue_.empty(); }
+  void push(Pending pending) { queue_.push_back(std::move(pending)); }
+  // Puts commands back at the front, in their order.
+  void requeue(std::vector<Pending> commands);
+
+  struct Batch {
+    std::vector<Pending> commands;
+    std::vector<Pending> late;  // skipped, because their deadline has passed
+  };
+  // Takes commands up to the limits. The first one may exceed `bytes_max`.
+  Batch take_batch(std::size_t commands_max, std::uint64_t bytes_max, std::int64_t now_mono_us);
+  std::vector<Pending> take_late(std::int64_t now_mono_us);
+  std::vector<Pending> take_growing();
+  std::vector<Pending> take_all();
+
+ private:
+  template <class Predicate>
+  std::vector<Pending> take_if(const Predicate& predicate);
+
+  std::deque<Pending> queue_;
+};
+
+}  // namespace queen::broker

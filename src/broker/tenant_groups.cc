@@ -1,0 +1,160 @@
+#include "broker/tenant_groups.h"
+
+#include <fmt/format.h>
+
+#include <set>
+
+#include "base/hash.h"
+#include "broker/boot.h"
+#include "json/reader.h"
+#include "json/writer.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::uint64_t kGroupsFileBytesMax = 16ULL << 20;
+
+std::string groups_file(const std::string& directory) {
+  return directory + "/groups.json";
+}
+
+std::string encode_groups(const TenantGroups& groups) {
+  std::string text;
+  JsonWriter out(text);
+  out.open('{').name("version").number(1).name("groups").number(groups.count()).name("pins").open('{');
+  for (const auto& [tenant, group] : groups.pins()) out.key(tenant).number(group);
+  out.close('}');
+  const std::string checksum = fmt::format("{:016x}", xxh3_64(text));
+  out.name("checksum").text(checksum).close('}');
+  return text + "\n";
+}
+
+std::optional<std::size_t> number_below(const JsonValue* value, std::size_t limit) {
+  const auto number = value != nullptr ? integral_of(*value) : std::nullopt;
+  if (!number || static_cast<std::size_t>(*number) >= limit) return std::nullopt;
+  return static_cast<std::size_t>(*number);
+}
+
+// Encoding the result again verifies the version and the checksum.
+std::optional<TenantGroups> decode_groups(std::string_view text) {
+  JsonValue document;
+  if (!JsonScanner(text).value(document)) return std::nullopt;
+  const auto fields = JsonFields::of(document);
+  if (!fields || fields->find("pins") == nullptr) return std::nullopt;
+  const auto count = number_below(fields->find("groups"), TenantGroups::kGroupsMax + 1);
+  const auto pins = JsonFields::of(*fields->find("pins"));
+  if (!count || *count == 0 || !pins) return std::nullopt;
+  TenantGroups groups(*count);
+  for (const std::string_view tenant : pins->names())
+    if (const auto group = number_below(pins->find(tenant), *count)) groups.pin(std::string(tenant), *group);
+  return encode_groups(groups) == text ? std::optional(groups) : std::nullopt;
+}
+
+Error groups_damaged(const std::string& path, std::string_view what) {
+  return {Errc::corrupt,
+          fmt::format("{} {}: restore a backup of the directory or, in a cluster, replace this node", path,
+                      what)};
+}
+
+Error other_group_count(const std::string& directory, std::size_t found, std::size_t wanted) {
+  return {Errc::invalid,
+          fmt::format("{} was created with QUEEN_RAFT_GROUPS={} and cannot be used with {}, because "
+                      "tenants would lose sight of their data",
+                      directory, found, wanted)};
+}
+
+// Without groups.json, the other groups can only be the empty directories of an interrupted first start.
+Status check_no_other_groups(disk::Disk& disk, const std::string& directory) {
+  const auto listed = disk.list(directory + "/groups");
+  if (!listed) return listed.error().code == Errc::not_found ? Status{} : listed.error();
+  for (const disk::DirEntry& entry : *listed) {
+    const auto used = disk.exists(fmt::format("{}/groups/{}/store", directory, entry.name));
+    if (entry.directory && !used) return used.error();
+    if (entry.directory && *used)
+      return groups_damaged(groups_file(directory),
+                            fmt::format("is missing, but groups/{} has data", entry.name));
+  }
+  return {};
+}
+
+// The directories come first, so that a missing one can later only mean that it was lost.
+Status create_groups(disk::Disk& disk, const std::string& directory, const TenantGroups& groups) {
+  for (const char* name : {"/qlog", "/raft"}) {
+    const auto used = disk.exists(directory + name);
+    if (!used) return used.error();
+    if (*used) return other_group_count(directory, 1, groups.count());
+  }
+  for (std::size_t group = 1; group < groups.count(); ++group)
+    if (auto made = disk.make_dirs(group_directory(directory, group)); !made) return made;
+  for (const std::string& parent : {directory + "/groups", directory})
+    if (auto synced = disk.sync_dir(parent); !synced) return synced;
+  return save_tenant_groups(disk, directory, groups);
+}
+
+}  // namespace
+
+void TenantGroups::pin(const std::string& tenant, std::size_t group) {
+  pins_.erase(tenant);
+  if (group != group_of(tenant)) pins_.emplace(tenant, group);
+}
+
+std::size_t TenantGroups::group_of(std::string_view tenant) const {
+  const auto pinned = pins_.find(tenant);
+  return pinned != pins_.end() ? pinned->second : xxh3_64(tenant) % count_;
+}
+
+std::uint64_t TenantGroups::fingerprint() const {
+  std::string text = std::to_string(count_);
+  for (const auto& [tenant, group] : pins_) text += fmt::format(",{}={}", tenant, group);
+  return count_ == 1 ? 0 : xxh3_64(text) | 1;
+}
+
+std::string group_directory(const std::string& directory, std::size_t group) {
+  return group == 0 ? directory : fmt::format("{}/groups/g{}", directory, group);
+}
+
+Result<std::optional<TenantGroups>> load_tenant_groups(disk::Disk& disk, const std::string& directory) {
+  const auto text = disk::read_file(disk, groups_file(directory), kGroupsFileBytesMax);
+  if (!text && text.error().code == Errc::not_found) {
+    if (auto alone = check_no_other_groups(disk, directory); !alone) return std::move(alone).error();
+    return std::optional<TenantGroups>();
+  }
+  if (!text && text.error().code != Errc::invalid) return text.error();
+  auto groups = text ? decode_groups(*text) : std::nullopt;
+  if (!groups) return groups_damaged(groups_file(directory), "is damaged or was written by a newer build");
+  for (std::size_t group = 1; group < groups->count(); ++group) {
+    const auto found = disk.exists(group_directory(directory, group));
+    if (!found) return found.error();
+    if (!*found) return groups_damaged(group_directory(directory, group), "is missing");
+  }
+  return groups;
+}
+
+Status save_tenant_groups(disk::Disk& disk, const std::string& directory, const TenantGroups& groups) {
+  return disk::replace_file(disk, groups_file(directory), encode_groups(groups));
+}
+
+Result<TenantGroups> claim_groups(disk::Disk& disk, const std::string& directory,
+                                  const TenantGroups& groups) {
+  const auto lock = lock_directory(directory, disk);
+  if (!lock) return lock.error();
+  const auto recorded = load_tenant_groups(disk, directory);
+  if (!recorded) return recorded.error();
+  if (*recorded && (*recorded)->count() != groups.count())
+    return other_group_count(directory, (*recorded)->count(), groups.count());
+  if (*recorded) return **recorded;
+  if (groups.count() == 1) return groups;
+  if (auto created = create_groups(disk, directory, groups); !created) return std::move(created).error();
+  return groups;
+}
+
+std::vector<std::string> tenants_leaving(std::size_t group, const TenantGroups& before,
+                                         const TenantGroups& after) {
+  std::set<std::string> leaving;
+  for (const TenantGroups* groups : {&before, &after})
+    for (const auto& [tenant, pinned] : groups->pins())
+      if (before.group_of(tenant) == group && after.group_of(tenant) != group) leaving.insert(tenant);
+  return {leaving.begin(), leaving.end()};
+}
+
+}  // namespace queen::broker
