@@ -7,14 +7,19 @@ queen_add_module(api
   admin/quota.cc
   admin/status.cc
   admin/switches.cc
+  cluster/membership.cc
+  cluster/node_status.cc
+  common/barrier.cc
   common/encryption.cc
   common/ignored_input.cc
   common/names.cc
+  common/raft_groups.cc
   common/reply.cc
   dead_letters/dead_letters.cc
   dead_letters/replay.cc
   dead_letters/signatures.cc
   ephemeral/admin.cc
+  ephemeral/cluster.cc
   ephemeral/ephemeral.cc
   ephemeral/parse.cc
   groups/consumer_groups.cc
@@ -40,6 +45,7 @@ queen_add_module(api
   messages/transaction.cc
   messages/transaction_parse.cc
   openapi/analytics_docs.cc
+  openapi/cluster_docs.cc
   openapi/dead_letter_docs.cc
   openapi/document.cc
   openapi/ephemeral_docs.cc
@@ -64,7 +70,7 @@ queen_add_module(api
   traces/parse.cc
   traces/traces.cc)
 target_link_libraries(queen_api
-  PUBLIC queen_crypto queen_broker queen_ephemeral queen_http queen_json)
+  PUBLIC queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_json)
 
 # Embeds the OpenAPI schemas, in pieces because a compiler may reject a literal of more than 65,536 bytes.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi/components.json)
@@ -81,6 +87,7 @@ if(BUILD_TESTING)
   queen_add_unit_tests(api
     tests/ack_configure_test.cc
     tests/analytics_test.cc
+    tests/cluster_test.cc
     tests/deadlines_test.cc
     tests/dlq_traces_test.cc
     tests/encryption_test.cc

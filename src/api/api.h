@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "base/async/executor.h"
 #include "base/clock.h"
@@ -14,6 +15,7 @@
 #include "ephemeral/options.h"
 #include "http/server.h"
 #include "machine/model/commands.h"
+#include "peer/node_id.h"
 
 namespace queen::crypto {
 class PayloadCipher;
@@ -32,6 +34,7 @@ struct ApiSettings {
   std::uint32_t kv_keys_max = 1024;          // per call, 1..4096
   broker::QuotaSettings quota;
   ephemeral::Settings ephemeral;
+  std::int64_t ephemeral_member_ttl_ms = 4000;
   std::int64_t timers_horizon_s = 7'776'000;
   std::uint32_t timers_ops_max = 256;
   std::int64_t timers_payload_bytes_max = 1 << 20;  // decoded
@@ -40,16 +43,32 @@ struct ApiSettings {
   // Payload budget of one fetch. Once it is spent, each remaining entry returns at most one record.
   std::uint64_t fetch_bytes_max = 64ULL << 20;
   std::uint64_t body_bytes_max = 64ULL << 20;  // QUEEN_MAX_BODY_BYTES: also the limit after decompression
-  std::string node_name;                       // reported by the analytics routes
-  std::uint16_t port = 0;                      // reported by the analytics routes
-  std::string version = "0";                   // product version reported in /openapi.json
+  NodeId node_id{1};
+  std::string cell_id;        // QUEEN_CELL_ID; empty = unset
+  std::string node_name;      // reported by the analytics routes
+  std::uint16_t port = 0;     // reported by the analytics routes
+  std::string version = "0";  // product version reported in /openapi.json
+};
+
+// The Raft groups of a node, each of which has a broker of its own.
+struct RaftGroups {
+  std::vector<broker::Broker*> brokers;  // by group; not empty
+  // Returns the group of a tenant. Thread-safe. Not called if there is only one group.
+  std::function<std::size_t(std::string_view tenant)> group_of{};
+};
+
+// The steps that the routes take at shutdown, in order. Neither blocks.
+struct ShutdownSteps {
+  // Moves this node's ephemeral partitions to the other nodes, and then calls its argument.
+  std::function<void(UniqueFunction<void()>)> hand_over;
+  // Completes all waiting ephemeral pops and prevents new ones from waiting.
+  std::function<void()> release_pops;
 };
 
 // Adds the API routes, /openapi.json, and a 404 `no_such_route` fallback. Deadlines run on `timers` and large
 // requests on `parsers`. All references must outlive the last response. Handlers block only for short disk
-// reads. Returns a function to call at shutdown, which completes all waiting ephemeral pops and prevents new
-// ones from waiting.
-std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, Clock& clock, Random& random,
-                                 Executor& timers, Pool& parsers, ApiSettings settings, Logger log);
+// reads.
+ShutdownSteps add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
+                         Executor& timers, Pool& parsers, ApiSettings settings, Logger log);
 
 }  // namespace queen::api

@@ -1,12 +1,16 @@
 // The route table, and the checks that run before every handler.
 #include <array>
+#include <atomic>
 
 #include "api/admin/analytics.h"
 #include "api/admin/switches.h"
 #include "api/api.h"
+#include "api/cluster/cluster.h"
+#include "api/common/barrier.h"
 #include "api/common/context.h"
 #include "api/common/large_requests.h"
 #include "api/common/names.h"
+#include "api/common/raft_groups.h"
 #include "api/dead_letters/dead_letters.h"
 #include "api/ephemeral/ephemeral.h"
 #include "api/groups/consumer_groups.h"
@@ -31,6 +35,7 @@
 #include "api/streams/streams.h"
 #include "api/timers/timers.h"
 #include "api/traces/traces.h"
+#include "ephemeral/cluster/router.h"
 #include "json/writer.h"
 
 namespace queen::api {
@@ -38,6 +43,8 @@ namespace {
 
 using http::Method;
 
+// A handler that reads the store without a command or a barrier of its own is wrapped in caught_up, unless it
+// must work without a leader: status, analytics, partitions/changed and the lists of ephemeral queues.
 constexpr std::array kRoutes = {
     Route{Method::post, "/api/v1/push", Access::write_only, handle_push},
     Route{Method::get, "/api/v1/pop", Access::read_write, handle_pop_discovery},
@@ -49,12 +56,12 @@ constexpr std::array kRoutes = {
     Route{Method::post, "/api/v1/lease/:leaseId/extend", Access::read_write, handle_lease_extend},
     Route{Method::post, "/api/v1/transaction", Access::read_write, handle_transaction},
     Route{Method::post, "/api/v1/fetch", Access::read_only, handle_fetch},
-    Route{Method::post, "/api/v1/fetch/offsets", Access::read_only, handle_fetch_offsets},
+    Route{Method::post, "/api/v1/fetch/offsets", Access::read_only, caught_up<handle_fetch_offsets>},
     Route{Method::post, "/api/v1/partitions/changed", Access::read_only, handle_changed},
     Route{Method::post, "/api/v1/consumer-groups/positions", Access::read_only, handle_positions},
-    Route{Method::get, "/api/v1/consumer-groups", Access::read_only, handle_groups},
-    Route{Method::get, "/api/v1/consumer-groups/lagging", Access::read_only, handle_lagging},
-    Route{Method::get, "/api/v1/consumer-groups/:group", Access::read_only, handle_group},
+    Route{Method::get, "/api/v1/consumer-groups", Access::read_only, caught_up<handle_groups>},
+    Route{Method::get, "/api/v1/consumer-groups/lagging", Access::read_only, caught_up<handle_lagging>},
+    Route{Method::get, "/api/v1/consumer-groups/:group", Access::read_only, caught_up<handle_group>},
     Route{Method::post, "/api/v1/consumer-groups/:group/queues/:queue/seek", Access::read_write,
           handle_seek_queue},
     Route{Method::post, "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/seek",
@@ -65,14 +72,14 @@ constexpr std::array kRoutes = {
     Route{Method::del, "/api/v1/consumer-groups/:group/queues/:queue", Access::admin,
           handle_group_delete_queue},
     Route{Method::post, "/api/v1/configure", Access::read_write, handle_configure},
-    Route{Method::get, "/api/v1/resources/queues", Access::read_only, handle_queues},
-    Route{Method::get, "/api/v1/resources/queues/:queue", Access::read_only, handle_queue},
+    Route{Method::get, "/api/v1/resources/queues", Access::read_only, caught_up<handle_queues>},
+    Route{Method::get, "/api/v1/resources/queues/:queue", Access::read_only, caught_up<handle_queue>},
     Route{Method::get, "/api/v1/resources/queues/:queue/depth", Access::read_only, handle_depth},
-    Route{Method::get, "/api/v1/resources/queues/:queue/sizes", Access::read_only, handle_sizes},
-    Route{Method::get, "/api/v1/resources/partitions", Access::read_only, handle_partitions},
-    Route{Method::get, "/api/v1/resources/namespaces", Access::read_only, handle_namespaces},
-    Route{Method::get, "/api/v1/resources/tasks", Access::read_only, handle_tasks},
-    Route{Method::get, "/api/v1/resources/overview", Access::read_only, handle_overview},
+    Route{Method::get, "/api/v1/resources/queues/:queue/sizes", Access::read_only, caught_up<handle_sizes>},
+    Route{Method::get, "/api/v1/resources/partitions", Access::read_only, caught_up<handle_partitions>},
+    Route{Method::get, "/api/v1/resources/namespaces", Access::read_only, caught_up<handle_namespaces>},
+    Route{Method::get, "/api/v1/resources/tasks", Access::read_only, caught_up<handle_tasks>},
+    Route{Method::get, "/api/v1/resources/overview", Access::read_only, caught_up<handle_overview>},
     Route{Method::get, "/api/v1/status", Access::read_only, handle_status},
     Route{Method::get, "/api/v1/status/queues", Access::read_only, handle_status_queues},
     Route{Method::get, "/api/v1/status/queues/:queue", Access::read_only, handle_status_queue},
@@ -85,8 +92,9 @@ constexpr std::array kRoutes = {
     Route{Method::get, "/api/v1/analytics/queue-lag", Access::read_only, handle_queue_lag},
     Route{Method::get, "/api/v1/analytics/dlq-signatures", Access::read_only, handle_dlq_signatures},
     Route{Method::get, "/api/v1/analytics/queue-parked-replicas", Access::read_only, handle_parked_replicas},
-    Route{Method::get, "/api/v1/messages", Access::read_only, handle_messages},
-    Route{Method::get, "/api/v1/messages/:partitionId/:transactionId", Access::read_only, handle_message},
+    Route{Method::get, "/api/v1/messages", Access::read_only, caught_up<handle_messages>},
+    Route{Method::get, "/api/v1/messages/:partitionId/:transactionId", Access::read_only,
+          caught_up<handle_message>},
     Route{Method::del, "/api/v1/resources/queues/:queue", Access::admin, handle_queue_delete},
     Route{Method::post, "/api/v1/kv", Access::read_write, handle_kv},
     Route{Method::post, "/api/v1/ephemeral/push", Access::write_only, handle_ephemeral_push},
@@ -105,13 +113,25 @@ constexpr std::array kRoutes = {
     Route{Method::get, "/api/v1/timers/:queue/*timerKey", Access::read_only, handle_timer_peek},
     Route{Method::del, "/api/v1/timers/:queue/*timerKey", Access::read_write, handle_timer_cancel},
     Route{Method::post, "/api/v1/system/kv", Access::admin, handle_system_kv},
-    Route{Method::get, "/api/v1/system/kv-timers", Access::admin, handle_kv_timers},
-    Route{Method::post, "/api/v1/system/kv-timers", Access::admin, handle_kv_timers_switch},
-    Route{Method::get, "/api/v1/system/ephemeral", Access::admin, handle_get_ephemeral_switch},
-    Route{Method::post, "/api/v1/system/ephemeral", Access::admin, handle_ephemeral_switch},
+    Route{Method::get, "/api/v1/system/kv-timers", Access::admin, caught_up<handle_kv_timers>},
+    Route{Method::post, "/api/v1/system/kv-timers", Access::admin, in_every_group<handle_kv_timers_switch>},
+    Route{Method::get, "/api/v1/system/ephemeral", Access::admin, caught_up<handle_get_ephemeral_switch>},
+    Route{Method::post, "/api/v1/system/ephemeral", Access::admin, in_every_group<handle_ephemeral_switch>},
     Route{Method::post, "/api/v1/system/quota", Access::admin, handle_quota},
     Route{Method::post, "/api/v1/system/quotas", Access::admin, handle_quota},
     Route{Method::post, "/api/v1/resources/quota", Access::admin, handle_quota},
+    Route{Method::get, "/api/v1/raft/status", Access::read_only, in_named_group<handle_raft_status>},
+    Route{Method::get, "/api/v1/raft/members", Access::read_only, in_named_group<handle_raft_members>},
+    Route{Method::get, "/api/v1/raft/liveness", Access::read_only, in_named_group<handle_raft_liveness>},
+    Route{Method::get, "/api/v1/system/raft/membership", Access::admin, in_named_group<handle_membership>},
+    Route{Method::post, "/api/v1/system/raft/membership/learners", Access::admin,
+          in_every_group<handle_add_learner>},
+    Route{Method::post, "/api/v1/system/raft/membership/promote", Access::admin,
+          in_every_group<handle_promote>},
+    Route{Method::put, "/api/v1/system/raft/membership/voters", Access::admin,
+          in_every_group<handle_set_voters>},
+    Route{Method::del, "/api/v1/system/raft/membership/members/:id", Access::admin,
+          in_every_group<handle_remove_member>},
     Route{Method::get, "/api/v1/kv/:ns/*key", Access::read_only, handle_kv_get},
     Route{Method::put, "/api/v1/kv/:ns/*key", Access::read_write, handle_kv_put},
     Route{Method::del, "/api/v1/kv/:ns/*key", Access::read_write, handle_kv_delete},
@@ -123,18 +143,18 @@ constexpr std::array kRoutes = {
     Route{Method::post, "/streams/v1/state/partitions", Access::read_only, handle_streams_partitions},
     Route{Method::post, "/streams/v1/claim", Access::read_write, handle_streams_claim},
     Route{Method::post, "/streams/v1/cycle", Access::read_write, handle_streams_cycle},
-    Route{Method::get, "/api/v1/dlq", Access::read_only, handle_dlq_list},
-    Route{Method::del, "/api/v1/dlq", Access::admin, handle_dlq_purge},
-    Route{Method::post, "/api/v1/dlq/:id/replay", Access::read_write, handle_dlq_replay},
+    Route{Method::get, "/api/v1/dlq", Access::read_only, caught_up<handle_dlq_list>},
+    Route{Method::del, "/api/v1/dlq", Access::admin, caught_up<handle_dlq_purge>},
+    Route{Method::post, "/api/v1/dlq/:id/replay", Access::read_write, caught_up<handle_dlq_replay>},
     Route{Method::del, "/api/v1/messages/:partitionId/:transactionId", Access::read_write,
-          handle_message_delete},
+          caught_up<handle_message_delete>},
     Route{Method::post, "/api/v1/messages/:partitionId/:transactionId/retry", Access::read_write,
-          handle_message_retry},
+          caught_up<handle_message_retry>},
     Route{Method::post, "/api/v1/traces", Access::read_write, handle_trace_append},
-    Route{Method::get, "/api/v1/traces/names", Access::read_only, handle_trace_names},
-    Route{Method::get, "/api/v1/traces/by-name/:name", Access::read_only, handle_traces_by_name},
+    Route{Method::get, "/api/v1/traces/names", Access::read_only, caught_up<handle_trace_names>},
+    Route{Method::get, "/api/v1/traces/by-name/:name", Access::read_only, caught_up<handle_traces_by_name>},
     Route{Method::get, "/api/v1/traces/:partitionId/:transactionId", Access::read_only,
-          handle_traces_of_message},
+          caught_up<handle_traces_of_message>},
 };
 
 http::Response malformed_tenant() {
@@ -146,12 +166,13 @@ http::Response malformed_tenant() {
 
 // Shared by the route table and by the large requests that are waiting.
 struct Endpoint {
-  SharedContext context;
+  std::vector<SharedContext> contexts;  // by Raft group
   RouteHandler handler;
   KnownInput known;
 
   void handle(http::Request request, http::Responder responder) const {
     if (auto error = known.check_limits(request.body)) return responder.send(request_error_response(*error));
+    const SharedContext& context = contexts.front();
     IgnoredInput ignored = known.unknown_in(request);
     if (!context->settings.tenancy_header && !request.tenant_header.empty())
       ignored.add("header", "x-queen-tenant");
@@ -160,6 +181,41 @@ struct Endpoint {
     serve(context, handler, std::move(request), std::move(reply));
   }
 };
+
+using WeakContexts = std::vector<std::weak_ptr<Context>>;
+
+void hand_over_ephemeral(const WeakContexts& contexts, UniqueFunction<void()> done) {
+  struct Countdown {
+    std::atomic<std::size_t> left;
+    UniqueFunction<void()> done;
+  };
+  const auto countdown = std::make_shared<Countdown>();
+  countdown->left = contexts.size();
+  countdown->done = std::move(done);
+  const auto count_one = [countdown] {
+    if (--countdown->left == 0) countdown->done();
+  };
+  for (const auto& weak : contexts) {
+    const auto context = weak.lock();
+    if (context && context->ephemeral_router) {
+      context->ephemeral_router->leave(count_one);
+    } else {
+      count_one();
+    }
+  }
+}
+
+void release_ephemeral_pops(const std::weak_ptr<Context>& weak) {
+  const auto context = weak.lock();
+  if (!context) return;
+  if (context->ephemeral_router) return context->ephemeral_router->release_pops();
+  context->ephemeral.release_parked();
+}
+
+ShutdownSteps shutdown_steps(const WeakContexts& contexts) {
+  return {[contexts](UniqueFunction<void()> done) { hand_over_ephemeral(contexts, std::move(done)); },
+          [contexts] { std::ranges::for_each(contexts, release_ephemeral_pops); }};
+}
 
 }  // namespace
 
@@ -198,19 +254,29 @@ void serve(const SharedContext& context, RouteHandler handler, http::Request req
   if (choice.verdict == TenantChoice::Verdict::malformed) return reply->send(malformed_tenant());
   if (choice.verdict == TenantChoice::Verdict::reserved)
     return reply->send(error_response("reserved_tenant", "this tenant is reserved: no route acts on it"));
-  handler(context, {std::move(request), std::move(choice.tenant), std::move(reply)});
+  Inbound inbound{std::move(request), std::move(choice.tenant), std::move(reply)};
+  if (context->group.all.empty()) return handler(context, std::move(inbound));
+  const SharedContext of_tenant = context_of_tenant(context, inbound.tenant);
+  handler(of_tenant, std::move(inbound));
 }
 
-std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, Clock& clock, Random& random,
-                                 Executor& timers, Pool& parsers, ApiSettings settings, Logger log) {
-  const SharedContext context(
-      new Context{broker, clock, random, timers, std::move(settings), std::move(log)});
-  start_usage_refresh(context);
+ShutdownSteps add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
+                         Executor& timers, Pool& parsers, ApiSettings settings, Logger log) {
+  std::vector<SharedContext> contexts;
+  for (broker::Broker* broker : groups.brokers)
+    contexts.emplace_back(new Context{*broker, clock, random, timers, settings, log});
+  const WeakContexts weak(contexts.begin(), contexts.end());
+  for (std::size_t group = 0; group < contexts.size(); ++group) {
+    if (contexts.size() > 1) contexts[group]->group = {group, weak, groups.group_of};
+    start_usage_refresh(contexts[group]);
+    serve_node_status(contexts[group]);
+    start_ephemeral_router(*contexts[group]);
+  }
   const auto large = std::make_shared<LargeRequests>(parsers, clock);
   std::vector<KnownInput> inputs = KnownInput::of_all_routes();
   for (std::size_t i = 0; i < kRoutes.size(); ++i) {
     const auto endpoint =
-        std::make_shared<const Endpoint>(Endpoint{context, kRoutes[i].handler, std::move(inputs[i])});
+        std::make_shared<const Endpoint>(Endpoint{contexts, kRoutes[i].handler, std::move(inputs[i])});
     routes.add(kRoutes[i].method, kRoutes[i].pattern,
                [endpoint, large](http::Request request, http::Responder responder) {
                  const std::uint64_t bytes = decoded_size(request.body);
@@ -222,17 +288,14 @@ std::function<void()> add_routes(http::Routes& routes, broker::Broker& broker, C
                  });
                });
   }
-  const auto document =
-      std::make_shared<const std::string>(openapi_document(kRoutes, context->settings.version));
+  const auto document = std::make_shared<const std::string>(openapi_document(kRoutes, settings.version));
   routes.add(Method::get, "/openapi.json", [document](const http::Request&, http::Responder responder) {
     responder.send(json_response(200, *document));
   });
   routes.fallback([](const http::Request& request, http::Responder responder) {
     responder.send(no_such_route(request.path));
   });
-  return [weak = std::weak_ptr(context)] {
-    if (const auto held = weak.lock()) held->ephemeral.release_parked();
-  };
+  return shutdown_steps(weak);
 }
 
 }  // namespace queen::api

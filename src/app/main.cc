@@ -43,9 +43,12 @@ std::string host_name() {
 
 // Descriptors reserved for the store, pipes, S3 connections and log rotation.
 constexpr std::uint64_t kReservedDescriptors = 128;
+// Reserved for the store and the peer connections of each further Raft group.
+constexpr std::uint64_t kGroupDescriptors = 64;
 
 constexpr int kExitStartupError = 1;
 constexpr int kExitUnknownCrashPoint = 2;
+constexpr int kExitRestart = 75;  // EX_TEMPFAIL: the supervisor must start the process again
 
 // Returns vm.max_map_count, or the kernel's default if it cannot be read.
 std::uint64_t map_limit() {
@@ -127,8 +130,11 @@ int run(const Overrides& overrides) {
   boot.info("descriptors", {{"soft", limit.before}, {"raised_to", limit.now}});
   // Shrink the cache under a low limit. Budget twice its size: files awaiting fsync also stay open.
   auto& fd_cache = settings->broker.logs.fd_cache;
-  fd_cache = std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit.now / 8, 8)));
-  const std::uint64_t for_files = 2 * std::uint64_t{settings->broker.logs.fd_cache} + kReservedDescriptors;
+  const std::uint64_t groups = settings->groups.tenants.count();
+  fd_cache =
+      std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit.now / 8 / groups, 8)));
+  const std::uint64_t for_files =
+      groups * 2 * fd_cache + kReservedDescriptors + (groups - 1) * kGroupDescriptors;
   settings->http.connections_max = limit.now > for_files + 16 ? limit.now - for_files : 16;
   settings->descriptors_max = limit.now;
 
@@ -140,11 +146,12 @@ int run(const Overrides& overrides) {
   scrub_secrets_on_fatal_signals();
 
   Node node(std::move(*settings), clock, random, *log_sink);
-  if (auto started = node.start(); !started) return fatal(boot, started.error().what);
+  if (auto started = node.start(stop_trigger()); !started) return fatal(boot, started.error().what);
   wait_for_stop(signals);
   exit_on_next_signal(signals);
+  const bool restart = node.needs_restart();
   node.stop();
-  return 0;
+  return restart ? kExitRestart : 0;
 }
 
 }  // namespace

@@ -37,6 +37,10 @@ class Event {
 };
 
 constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the maximum request deadline
+constexpr std::int64_t kResignUs = 4'000'000;      // Cluster::resign() takes at most 3 s
+constexpr std::int64_t kHandOverUs = 15'000'000;
+// The grace period before a restart. It is short because the broker has stopped, so nothing can complete.
+constexpr std::int64_t kRestartGraceUs = 500'000;
 constexpr std::int64_t kSinkRegistrationWaitUs = 5'000'000;
 
 }  // namespace
@@ -55,9 +59,10 @@ Node::~Node() {
   if (server_) server_->stop();
 }
 
-Status Node::start() {
+Status Node::start(std::function<void()> request_stop) {
   if (auto status = listen(); !status) return status;
-  if (auto status = open_broker(); !status) return status;
+  if (auto status = brokers_.listen(); !status) return status;
+  if (auto status = open_brokers(std::move(request_stop)); !status) return status;
   start_sink();
   serve();
   return {};
@@ -72,13 +77,16 @@ Status Node::listen() {
   return {};
 }
 
-Status Node::open_broker() {
+Status Node::open_brokers(std::function<void()> request_stop) {
+  if (auto& raft = settings_.broker.raft) {
+    raft->on_snapshot_staged = [this, request_stop = std::move(request_stop)] {
+      shutdown_.warn("the process exits to load a received snapshot");
+      snapshot_staged_ = true;
+      request_stop();
+    };
+  }
   settings_.broker.metrics.process = &process_;
-  auto opened = broker::Broker::open(settings_.broker, *disk_, clock_, random_, Logger(log_sink_, "rsm"),
-                                     [this](double share) { progress_ = share; });
-  if (!opened) return std::move(opened).error();
-  broker_ = std::move(*opened);
-  return {};
+  return brokers_.open(*disk_, clock_, random_, [this](double share) { progress_ = share; });
 }
 
 void Node::start_sink() {
@@ -102,7 +110,7 @@ void Node::start_sink() {
     });
   };
   parts.broker = [this, feed](const std::string& tenant) {
-    return sink::make_broker_port(*broker_, tenant, clock_, random_, feed);
+    return sink::make_broker_port(brokers_.of_tenant(tenant), tenant, clock_, random_, feed);
   };
   const auto cap = std::make_shared<s3::RequestLimiter>(s3::kNodeRequestsMax);
   parts.store = [this, log, cap](s3::ClientSettings client) {
@@ -134,15 +142,17 @@ void Node::serve() {
   api::ApiSettings api = settings_.api;
   api.version = kVersion;
   api.port = server_->port();
-  release_ephemeral_ = api::add_routes(*routes, *broker_, clock_, random_, *api_timers_, *parsers_,
-                                       std::move(api), Logger(log_sink_, "api"));
+  const api::RaftGroups groups{
+      brokers_.all(), [this](std::string_view tenant) { return settings_.groups.tenants.group_of(tenant); }};
+  api_shutdown_ = api::add_routes(*routes, groups, clock_, random_, *api_timers_, *parsers_, std::move(api),
+                                  Logger(log_sink_, "api"));
   ops::Extensions extensions;
   extensions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
   extensions.metrics = [this] { return sink_ ? sink_->metrics_text() : std::string(); };
   extensions.warnings = [this](auto& warnings) {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
   };
-  ops::add_routes(*routes, *broker_, std::string(kVersion), std::move(extensions));
+  ops::add_routes(*routes, groups.brokers, std::string(kVersion), std::move(extensions));
   server_->set_routes(std::move(routes));
   boot_.info("ready", {{"address", settings_.http.bind_address},
                        {"port", server_->port()},
@@ -155,30 +165,48 @@ void Node::stop() {
   if (heap_executor_) heap_executor_->stop();
   const auto sink_drained = std::make_shared<Event>();
   if (sink_) sink_->drain([sink_drained] { sink_drained->set(); });
-  drain_http();
+  const bool restart = needs_restart();
+  resign();
+  hand_over_ephemeral(restart ? kRestartGraceUs : kHandOverUs);
+  drain_http(restart ? kRestartGraceUs : kHttpDrainUs);
   if (sink_) {
     // The sink finishes within its grace period. Allow five more seconds for a slow machine.
-    sink_drained->wait_for_us(signal_at + settings_.sink->node.shutdown_grace_us + 5'000'000 -
-                              clock_.mono_us());
+    const std::int64_t grace_us =
+        restart ? kRestartGraceUs : settings_.sink->node.shutdown_grace_us + 5'000'000;
+    sink_drained->wait_for_us(signal_at + grace_us - clock_.mono_us());
     sink_executor_->stop();
     for (auto& builder : builders_) builder->stop();
     sink_readers_->stop();
   }
   server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();
-  broker_->stop();
+  brokers_.stop();
   sink_.reset();
   api_timers_->stop();
   shutdown_.info("stopped", {{"ms", (clock_.mono_us() - signal_at) / 1000}});
 }
 
+// Transfers leadership while requests are still served, so that none fails on another node.
+void Node::resign() {
+  const auto resigned = std::make_shared<Event>();
+  brokers_.resign([resigned] { resigned->set(); });
+  resigned->wait_for_us(kResignUs);
+}
+
+void Node::hand_over_ephemeral(std::int64_t grace_us) {
+  const auto handed_over = std::make_shared<Event>();
+  api_shutdown_.hand_over([handed_over] { handed_over->set(); });
+  if (!handed_over->wait_for_us(grace_us))
+    shutdown_.warn("ephemeral_hand_over_incomplete", {{"ms", grace_us / 1000}});
+}
+
 // Completes long polls immediately, sends outstanding responses and closes the connections.
-void Node::drain_http() {
+void Node::drain_http(std::int64_t grace_us) {
   const auto drained = std::make_shared<Event>();  // the server may call back after the wait has ended
-  server_->drain(kHttpDrainUs, [drained] { drained->set(); });
-  broker_->drain();
-  if (release_ephemeral_) release_ephemeral_();
-  drained->wait_for_us(kHttpDrainUs + 1'000'000);
+  server_->drain(grace_us, [drained] { drained->set(); });
+  brokers_.drain();
+  api_shutdown_.release_pops();
+  drained->wait_for_us(grace_us + 1'000'000);
 }
 
 }  // namespace queen::app

@@ -5,6 +5,7 @@
 #include <functional>
 #include <memory>
 
+#include "app/brokers.h"
 #include "app/descriptors.h"
 #include "app/heap_trimmer.h"
 #include "app/process_use.h"
@@ -21,17 +22,22 @@ class Node {
  public:
   Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log);
   ~Node();
-  // Binds the port, recovers and starts serving. Blocks until ready. Any error is fatal.
-  Status start();
+  // Binds the ports, recovers and starts serving, without waiting for a leader. Any error is fatal.
+  // `request_stop` is called, on any thread, when needs_restart() becomes true.
+  Status start(std::function<void()> request_stop);
+  // Returns true once the node has received a snapshot, which it loads at its next start.
+  bool needs_restart() const { return snapshot_staged_; }
   // Drains requests and stops all modules. Blocks; draining is bounded by the grace periods.
   void stop();
 
  private:
   Status listen();
-  Status open_broker();
+  Status open_brokers(std::function<void()> request_stop);
   void start_sink();
   void serve();
-  void drain_http();
+  void resign();
+  void hand_over_ephemeral(std::int64_t grace_us);
+  void drain_http(std::int64_t grace_us);
   void watch_heap();
 
   NodeSettings settings_;
@@ -40,18 +46,19 @@ class Node {
   LogSink& log_sink_;
   Logger boot_, shutdown_;
   std::atomic<double> progress_{0};
+  std::atomic<bool> snapshot_staged_{false};
   DescriptorMonitor descriptors_;
   SystemProcessProbe process_;
   HeapTrimmer heap_{resident_anonymous_bytes, trim_heap};
   std::unique_ptr<disk::Disk> disk_;
   std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
-  std::unique_ptr<broker::Broker> broker_;
+  Brokers brokers_{settings_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
   std::unique_ptr<ThreadPool> parsers_;  // handle large requests
   std::unique_ptr<http::Server> server_;
-  std::function<void()> release_ephemeral_;  // completes long polls on ephemeral queues
+  api::ShutdownSteps api_shutdown_;
 };
 
 }  // namespace queen::app

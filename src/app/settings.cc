@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
+#include "app/cluster_settings.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "sink/config/settings_table.h"
@@ -21,38 +21,8 @@ Error fatal(std::string text) {
   return Error{Errc::invalid, std::move(text)};
 }
 
-// The value `ordinal` means the trailing number of HOSTNAME plus 1.
-Result<std::uint64_t> node_id(const std::string& raw, const std::string& host_name) {
-  const std::string value = lower_ascii(trim(raw));
-  std::string digits = value;
-  std::uint64_t add = 0;
-  if (value == "ordinal") {
-    digits = host_name.substr(host_name.find_last_not_of("0123456789") + 1);
-    add = 1;
-  }
-  std::uint64_t id = 0;
-  const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), id);
-  if (digits.empty() || error != std::errc{} || end != digits.data() + digits.size() || id + add == 0) {
-    return fatal(fmt::format(
-        "QUEEN_RAFT_NODE_ID={} must be a positive integer, or ordinal if HOSTNAME ends in a number", raw));
-  }
-  return id + add;
-}
-
 // Rejects values and combinations that have no safe fallback.
 Status validate_values(const Values& values) {
-  const std::string replicator = lower_ascii(trim(values.text("QUEEN_RAFT_REPLICATOR")));
-  if (replicator == "raft" || replicator == "openraft") {
-    return fatal(
-        fmt::format("QUEEN_RAFT_REPLICATOR={}: this build supports only the local replicator", replicator));
-  }
-  if (!replicator.empty() && replicator != "local") {
-    return fatal(fmt::format("QUEEN_RAFT_REPLICATOR={} is not a replicator: use local", replicator));
-  }
-  if (values.is_set("QUEEN_RAFT_PEERS")) {
-    return fatal(fmt::format("QUEEN_RAFT_PEERS={} is set, but the local replicator has no peers",
-                             values.text("QUEEN_RAFT_PEERS")));
-  }
   if (values.flag("QUEEN_TENANCY_HEADER") && !values.flag("QUEEN_KV_TRUSTED_PROXY")) {
     return fatal(
         "QUEEN_TENANCY_HEADER is on without QUEEN_KV_TRUSTED_PROXY: any client could impersonate any "
@@ -117,8 +87,20 @@ broker::TimerSettings timer_settings(const Values& values) {
   return out;
 }
 
+decltype(broker::Settings::apply_fault) failing_partition_fault(const Values& values) {
+  if (!values.is_set("QUEEN_TEST_FAILING_PARTITION")) return nullptr;
+  return [name = values.text("QUEEN_TEST_FAILING_PARTITION")](const machine::Entry& entry) -> Status {
+    for (const machine::Effect& effect : entry.effects)
+      if (const auto* create = std::get_if<machine::PartitionCreate>(&effect);
+          create && create->partition == name)
+        return Error{Errc::corrupt, "the entry creates the partition of QUEEN_TEST_FAILING_PARTITION"};
+    return {};
+  };
+}
+
 broker::Settings broker_settings(const Values& values) {
   broker::Settings out;
+  out.apply_fault = failing_partition_fault(values);
   out.directory = trim(values.text("QUEEN_RAFT_DIR"));
   out.logs.segment_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_SEGMENT_BYTES"));
   out.logs.layout_if_new.shards = static_cast<std::uint32_t>(values.integer("QUEEN_QLOG_SHARDS"));
@@ -164,6 +146,9 @@ broker::Settings broker_settings(const Values& values) {
   out.disk_check_us = values.integer("QUEEN_RAFT_DISK_CHECK_MS") * 1000;
   out.reserve_bytes = kReserveBytes;
   out.disk_low_pct = std::min(values.percent("QUEEN_RAFT_DISK_LOW_PCT"), out.disk_high_pct);
+  out.ready_lag_entries = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_READY_LAG_ENTRIES"));
+  out.ready_lag_us = values.integer("QUEEN_RAFT_READY_LAG_MS") * 1000;
+  out.ready_quorum_us = values.integer("QUEEN_RAFT_READY_QUORUM_MS") * 1000;
   return out;
 }
 
@@ -197,6 +182,8 @@ api::ApiSettings api_settings(const Values& values) {
   out.ephemeral.lease_seconds = values.integer("QUEEN_EPHEMERAL_LEASE_S");
   out.ephemeral.retry_limit = values.integer("QUEEN_EPHEMERAL_RETRY_LIMIT");
   out.ephemeral.idle_seconds = values.integer("QUEEN_EPHEMERAL_IMPLICIT_IDLE_S");
+  out.ephemeral_member_ttl_ms = values.integer("QUEEN_EPHEMERAL_MEMBER_TTL_MS");
+  out.cell_id = trim(values.text("QUEEN_CELL_ID"));
   out.quota.tenants_max = static_cast<std::size_t>(values.integer("QUEEN_KV_MAX_TENANTS"));
   out.quota.kv_quota_release_percent = values.integer("QUEEN_KV_QUOTA_RELEASE_PERCENT");
   out.quota.kv_quota_hot_percent = values.integer("QUEEN_KV_QUOTA_HOT_PERCENT");
@@ -303,8 +290,15 @@ Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vect
     known.emplace_back(name);
   for (auto& warning : config::unknown_names(names, known)) out.warnings.push_back(std::move(warning));
 
-  const auto id = node_id(values->text("QUEEN_RAFT_NODE_ID"), lookup("HOSTNAME").value_or(host_name));
-  if (!id) return id.error();
+  auto cluster = read_cluster_settings(*values, out.api.node_name);
+  if (!cluster) return std::move(cluster).error();
+  auto groups = read_group_settings(*values, *cluster);
+  if (!groups) return std::move(groups).error();
+  out.groups = *std::move(groups);
+  out.api.node_id = cluster->self;
+  out.broker.raft = std::move(cluster->raft);
+  out.transport = std::move(cluster->transport);
+  for (auto& warning : cluster->warnings) out.warnings.push_back(std::move(warning));
   const auto enabled = sink_enabled(lookup);
   if (!enabled) return enabled.error();
   if (!*enabled && !trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {
@@ -316,7 +310,7 @@ Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vect
         {"QUEEN_S3_EMBEDDED", "true", "QUEEN_S3_QUEUES is empty, so it selects no queue for export to S3"});
   }
   if (*enabled) {
-    auto sink = sink::read_settings(lookup, {*id, cores, host_name, random_bits});
+    auto sink = sink::read_settings(lookup, {cluster->self.value, cores, host_name, random_bits});
     if (!sink) return std::move(sink).error();
     out.sink = std::move(*sink);
     out.ca_file = lookup("SSL_CERT_FILE").value_or("");

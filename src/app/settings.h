@@ -7,12 +7,14 @@
 #include <vector>
 
 #include "api/api.h"
+#include "app/group_settings.h"
 #include "base/result.h"
 #include "broker/broker.h"
 #include "broker/settings.h"
 #include "config/settings.h"
 #include "crypto/payload_cipher.h"
 #include "http/server.h"
+#include "peer/tcp_transport.h"
 #include "sink/config/settings.h"
 
 namespace queen::app {
@@ -24,6 +26,8 @@ struct NodeSettings {
   http::ServerSettings http;
   api::ApiSettings api;
   broker::Settings broker;
+  GroupSettings groups;                           // each group adapts `broker` and `transport`
+  std::optional<peer::TcpSettings> transport;     // set on a cluster node with a peer list
   std::unique_ptr<crypto::PayloadCipher> cipher;  // null without a key; `api` and `broker` borrow it
   std::optional<sink::SinkSettings> sink;         // set if QUEEN_S3_EMBEDDED is on
   std::string masked_encryption_key = "<unset>";

@@ -24,6 +24,13 @@ int wait_for_stop(const sigset_t& signals) {
   return number;
 }
 
+// The signal is directed at one thread, so it never counts as the second signal of exit_on_next_signal().
+std::function<void()> stop_trigger() {
+  // NOLINTNEXTLINE(bugprone-bad-signal-to-kill-thread): the thread has blocked it and receives it with
+  // sigwait()
+  return [waiter = pthread_self()] { pthread_kill(waiter, SIGTERM); };
+}
+
 void exit_on_next_signal(const sigset_t& signals) {
   std::thread([signals] {
     wait_for_stop(signals);

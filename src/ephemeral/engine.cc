@@ -7,26 +7,11 @@
 
 namespace queen::ephemeral {
 
+using detail::EngineLock;
 using detail::Ring;
 using detail::SettleResult;
 
 namespace {
-
-// Locks the engine. On destruction, unlocks it and then runs the callbacks queued in the meantime.
-class EngineLock {
- public:
-  explicit EngineLock(Engine::State& state) : state_(state), lock_(state.mutex) {}
-  ~EngineLock() {
-    auto callbacks = std::exchange(state_.ready, {});
-    lock_.unlock();
-    for (auto& one : callbacks) one();
-  }
-  std::unique_lock<std::mutex>& lock() { return lock_; }
-
- private:
-  Engine::State& state_;
-  std::unique_lock<std::mutex> lock_;
-};
 
 detail::AckAction action_of(Status status) {
   switch (status) {
@@ -39,11 +24,19 @@ detail::AckAction action_of(Status status) {
   }
 }
 
+void set_declaration(Engine::State& state, detail::Queue& queue, const Declaration& declaration) {
+  queue.declared = true;
+  queue.options = effective(declaration, state.settings);
+  const std::int64_t now = state.now();
+  state.expire_overdue(queue, now);
+  state.serve(queue, nullptr, now);
+  state.reschedule(queue);
+}
+
 }  // namespace
 
 Engine::Engine(Settings settings, Executor& executor, Random& random, Lookup lookup)
     : state_(std::make_shared<State>(settings, executor, random, std::move(lookup))) {}
-Engine::~Engine() = default;
 
 tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std::string_view partition,
                                                       std::vector<std::string> payloads,
@@ -86,7 +79,7 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
     state.append(queue, ring, std::move(payload), now);
     // Evict the queue's oldest messages, from any partition.
     while (queue.bytes > options.max_bytes || queue.length > static_cast<std::uint64_t>(options.max_length)) {
-      Ring& oldest = *queue.heads.begin()->second;
+      Ring& oldest = queue.oldest_ring();
       state.drop(queue, oldest, true);
       state.free_settled(queue, oldest);
       ++queue.drops.bounds;
@@ -115,7 +108,8 @@ Engine::PopId Engine::pop(PopRequest request, const TenantQuota& max, PopDone do
   state.expire_overdue(queue, now);
   queue.used_at = now;
   state.register_group(queue, request);
-  const bool waits = request.wait_until_us && !state.released && *request.wait_until_us > now;
+  const bool waits = request.wait_until_us && !state.released &&
+                     std::max(*request.wait_until_us, request.window_limit_us.value_or(0)) > now;
   const std::uint64_t ticket = ++state.tickets;
   if (!waits) {
     auto messages = state.take(queue, request, now, nullptr);
@@ -200,13 +194,25 @@ tl::expected<void, CapacityError> Engine::declare(const QueueName& name, const D
   ++state.declarations;
   State::Queue* queue = state.find(name);
   if (queue == nullptr) queue = &state.create(name, declaration);
-  queue->declared = true;
-  queue->options = effective(declaration, state.settings);
-  const std::int64_t now = state.now();
-  state.expire_overdue(*queue, now);
-  state.serve(*queue, nullptr, now);
-  state.reschedule(*queue);
+  set_declaration(state, *queue, declaration);
   return {};
+}
+
+void Engine::reload_declaration(const QueueName& name) {
+  EngineLock guard(*state_);
+  State& state = *state_;
+  while (state.find(name) != nullptr) {
+    const std::uint64_t seen = state.declarations;
+    guard.lock().unlock();
+    const auto declared = state.lookup(name);
+    guard.lock().lock();
+    State::Queue* queue = state.find(name);
+    if (seen != state.declarations || queue == nullptr) continue;
+    if (declared.has_value() == queue->declared && effective(declared, state.settings) == queue->options)
+      return;
+    ++state.declarations;
+    return declared ? set_declaration(state, *queue, *declared) : state.erase(*queue);
+  }
 }
 
 std::uint64_t Engine::reset(const QueueName& name) {

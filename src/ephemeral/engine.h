@@ -16,6 +16,8 @@
 #include "base/result.h"
 #include "base/unique_function.h"
 #include "ephemeral/options.h"
+#include "ephemeral/partition_data.h"
+#include "ephemeral/queue_name.h"
 
 namespace queen::ephemeral {
 
@@ -23,9 +25,6 @@ namespace queen::ephemeral {
 inline constexpr std::string_view kSharedGroup = "__QUEUE_MODE__";
 inline constexpr std::string_view kDefaultPartition = "Default";
 
-struct QueueName {
-  std::string tenant, queue;
-};
 // A tenant's limits on this node; 0 = unlimited.
 struct TenantQuota {
   std::int64_t bytes = 0, queues = 0;
@@ -43,13 +42,16 @@ struct PopRequest {
   std::uint32_t batch = 1;
   bool commit = false;                        // settle on delivery, without a lease
   std::optional<std::int64_t> wait_until_us;  // on the executor's clock; nullopt: do not wait
+  // If set, a batching window that is open at `wait_until_us` may continue until this time.
+  std::optional<std::int64_t> window_limit_us;
 };
 struct Message {
   std::string id, partition;
   std::uint32_t attempts = 1;
   std::shared_ptr<const std::string> payload;
 };
-using PopDone = UniqueFunction<void(tl::expected<std::vector<Message>, CapacityError>)>;
+using PopResult = tl::expected<std::vector<Message>, CapacityError>;
+using PopDone = UniqueFunction<void(PopResult)>;
 
 enum class Status : std::uint8_t { done, retry, failed };
 struct Ack {
@@ -88,7 +90,7 @@ struct DepthView {
 };
 
 // Thread-safe. A pop's `done` callback runs without the lock, on whichever thread completes the pop, possibly
-// before pop() returns.
+// before pop() returns. Copies of an engine share its queues.
 class Engine {
  public:
   struct State;
@@ -96,7 +98,6 @@ class Engine {
   using Lookup = std::function<std::optional<Declaration>(const QueueName& name)>;
   // `executor` and `random` must outlive the engine. Timers that fire after its destruction do nothing.
   Engine(Settings settings, Executor& executor, Random& random, Lookup lookup);
-  ~Engine();
 
   // Appends all messages in order, or none, and returns their count. Creates the queue if needed.
   tl::expected<std::size_t, CapacityError> push(const QueueName& name, std::string_view partition,
@@ -112,12 +113,23 @@ class Engine {
   // Creates a declared queue or updates its options. Errors: tenant_full, for a new queue only.
   tl::expected<void, CapacityError> declare(const QueueName& name, const Declaration& declaration,
                                             const TenantQuota& max);
+  // Looks up the declaration of a queue that is in memory and applies it. Removes a declared queue whose
+  // declaration is gone.
+  void reload_declaration(const QueueName& name);
   // Returns whether declare() would succeed.
   bool may_declare(const QueueName& name, const TenantQuota& max) const;
   // Drops all messages and returns their count, which is 0 for an unknown queue.
   std::uint64_t reset(const QueueName& name);
   // Removes the queue from memory; its parked pops complete empty. Returns false for an unknown queue.
   bool remove(const QueueName& name);
+
+  // Removes and returns the partitions that `selected` accepts, until they have freed `bytes` of memory. The
+  // filter runs with the lock held.
+  using PartitionFilter = std::function<bool(const QueueName& name, std::string_view partition)>;
+  std::vector<PartitionData> extract(const PartitionFilter& selected, std::int64_t bytes);
+  // Inserts a partition's messages before any that it has here, and makes its message ids stale. Queue and
+  // tenant limits do not apply. If the node is full, the messages are dropped and counted.
+  void adopt(PartitionData data);
 
   // Lists the tenant's queues by name. Omits declared queues that have not been used since startup.
   std::vector<QueueView> queues(std::string_view tenant);

@@ -10,12 +10,18 @@ namespace {
 using broker::Op;
 using Type = MetricsPage::Type;
 
-void write_process(MetricsPage& out, const broker::Metrics& metrics) {
+void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers) {
+  const broker::Metrics& metrics = brokers.front()->admin().metrics();
+  broker::OpCounts total;
+  std::map<std::string, std::uint64_t> parked;
+  for (broker::Broker* broker : brokers) {
+    total += broker->admin().metrics().totals();
+    for (const auto& pops : broker->admin().metrics().parked()) parked[pops.queue] += pops.count;
+  }
   out.family("queen_uptime_seconds", Type::Gauge, "Seconds since the process began to serve.");
   out.sample({}, static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
   out.family("queen_process_resident_memory_bytes", Type::Gauge, "Resident memory of the process.");
   out.sample({}, metrics.process().rss_bytes);
-  const broker::OpCounts total = metrics.totals();
   const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
     out.family(name, Type::Counter, help);
     out.sample({}, value);
@@ -26,8 +32,6 @@ void write_process(MetricsPage& out, const broker::Metrics& metrics) {
   counter("queen_process_push_messages_total", "Messages stored.", total[Op::push_messages]);
   counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
   counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
-  std::map<std::string, std::uint64_t> parked;
-  for (const auto& pops : metrics.parked()) parked[pops.queue] += pops.count;
   out.family("queen_parked_long_polls", Type::Gauge, "Waiting long polls across all tenants.");
   for (const auto& [queue, count] : parked) out.sample({{"queue", queue}}, count);
   const broker::LagSum loop = metrics.loop_lag();
@@ -44,6 +48,7 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   out.sample({{"kind", "committed"}}, now.committed);
   out.sample({{"kind", "applied"}}, now.applied);
   out.sample({{"kind", "durable"}}, now.durable);
+  if (health.cluster) out.sample({{"kind", "purged"}}, health.cluster->purged.value);
   out.family("queen_raft_inflight", Type::Gauge, "Entries proposed or committed and not applied.");
   out.sample({}, now.inflight);
   out.family("queen_raft_log_storage", Type::Gauge, "Number and total size of the log files.");
@@ -56,6 +61,51 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   out.sample({}, health.cold_claims);
   out.family("queen_clock_lead_milliseconds", Type::Gauge, "How far log time is ahead of the wall clock.");
   out.sample({}, static_cast<double>(health.clock_lead_us) / 1000);
+}
+
+void write_consensus(MetricsPage& out, const replica::ClusterStatus& cluster, std::int64_t apply_lag_us) {
+  const auto single = [&out](std::string_view name, Type type, std::string_view help, double value) {
+    out.family(name, type, help);
+    out.sample({}, value);
+  };
+  single("queen_raft_term", Type::Gauge, "The current term.", cluster.term);
+  single("queen_raft_is_leader", Type::Gauge, "1 on the leader.", cluster.role == replica::Role::leader);
+  single("queen_raft_has_leader", Type::Gauge, "1 while this node knows a leader.",
+         cluster.leader.value != 0);
+  single("queen_raft_apply_lag_seconds", Type::Gauge,
+         "Time since this node had last applied every committed entry.",
+         static_cast<double>(apply_lag_us) / 1e6);
+  if (cluster.quorum_age_us) {
+    single("queen_raft_quorum_age_seconds", Type::Gauge, "Time since a leader last heard from a majority.",
+           static_cast<double>(*cluster.quorum_age_us) / 1e6);
+  }
+  single("queen_raft_log_cache_bytes", Type::Gauge, "Memory used by cached log entries.",
+         cluster.cache_bytes);
+  const auto& counters = cluster.counters;
+  single("queen_raft_proposals_total", Type::Counter, "Entries proposed by this node.", counters.proposals);
+  single("queen_raft_leader_changes_total", Type::Counter, "Leader changes seen by this node.",
+         counters.leader_changes);
+  single("queen_raft_messages_dropped_total", Type::Counter,
+         "Messages to other nodes that could not be sent.", counters.messages_dropped);
+  single("queen_raft_snapshots_offered_total", Type::Counter, "Snapshots offered to other nodes.",
+         counters.snapshots_offered);
+}
+
+// Only the leader reports each member's progress, so that a cluster has one series per member.
+void write_members(MetricsPage& out, const replica::ClusterStatus& cluster) {
+  const std::size_t voters = cluster.membership.voters();
+  out.family("queen_raft_members", Type::Gauge, "Members of the cluster.");
+  out.sample({{"kind", "voter"}}, voters);
+  out.sample({{"kind", "learner"}}, cluster.membership.members.size() - voters);
+  if (cluster.role != replica::Role::leader) return;
+  out.family("queen_raft_member_live", Type::Gauge,
+             "1 if the member responded within three election timeouts.");
+  for (const auto& member : cluster.progress)
+    out.sample({{"node", std::to_string(member.id.value)}}, member.live);
+  out.family("queen_raft_member_lag_entries", Type::Gauge,
+             "Entries of the leader's log that the member lacks.");
+  for (const auto& member : cluster.progress)
+    out.sample({{"node", std::to_string(member.id.value)}}, replica::entries_behind(cluster, member));
 }
 
 void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health& health) {
@@ -92,14 +142,30 @@ void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health
   for (const auto& expired : health.expired_leases) of_group(expired, expired.repeated);
 }
 
+// The series of queues need no label for the Raft group, because a tenant is in only one.
+void write_group(MetricsPage& out, broker::Broker& broker, const MetricsPage::Labels& labels) {
+  const broker::Health health = broker.admin().health();
+  MetricsPage log, queues;
+  write_log(log, broker.admin().metrics().gauges(), health);
+  if (health.cluster) {
+    write_consensus(log, *health.cluster, health.apply_lag_us);
+    write_members(log, *health.cluster);
+  }
+  out.merge(std::move(log), labels);
+  write_queues(queues, broker, health);
+  out.merge(std::move(queues));
+}
+
 }  // namespace
 
-http::Response prometheus_response(broker::Broker& broker, std::string_view more) {
-  const broker::Health health = broker.admin().health();
+http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, std::string_view more) {
   MetricsPage out;
-  write_process(out, broker.admin().metrics());
-  write_log(out, broker.admin().metrics().gauges(), health);
-  write_queues(out, broker, health);
+  write_process(out, brokers);
+  for (std::size_t group = 0; group < brokers.size(); ++group) {
+    MetricsPage::Labels labels;
+    if (brokers.size() > 1) labels.push_back({"group", std::to_string(group)});
+    write_group(out, *brokers[group], labels);
+  }
   out.drop_empty_families();
   http::Response response;
   response.content_type = "text/plain; version=0.0.4";

@@ -3,6 +3,7 @@
 
 #include "api/admin/switches.h"
 #include "api/common/names.h"
+#include "api/common/raft_groups.h"
 #include "api/common/submit.h"
 #include "base/text.h"
 #include "json/reader.h"
@@ -106,9 +107,10 @@ http::Response operator_error(std::string_view what) {
   return response;
 }
 
-void handle_quota(const SharedContext& context, Inbound inbound) {
+void handle_quota(const SharedContext& callers_context, Inbound inbound) {
   auto parsed = parse_quota(inbound.request.body, inbound.tenant);
   if (!parsed) return inbound.reply->send(operator_error(parsed.error()));
+  const SharedContext context = context_of_tenant(callers_context, parsed->tenant);
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            machine::QuotaCommand{parsed->kind, parsed->tenant, parsed->row}};
   submit_command<machine::Nothing>(

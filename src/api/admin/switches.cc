@@ -98,6 +98,7 @@ std::string render_kv_timers(const broker::TenantLimiter::Snapshot& status) {
 }
 
 void handle_kv_timers(const SharedContext& context, Inbound inbound) {
+  context->limiter.invalidate_cache();  // another node may have changed a switch
   inbound.reply->send(json_response(200, render_kv_timers(context->limiter.snapshot())));
 }
 
@@ -108,6 +109,7 @@ void handle_kv_timers_switch(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_get_ephemeral_switch(const SharedContext& context, Inbound inbound) {
+  context->limiter.invalidate_cache();  // another node may have changed the switch
   const bool on = context->limiter.snapshot().ephemeral;
   inbound.reply->send(
       json_response(200, on ? R"({"ephemeralEnabled":true})" : R"({"ephemeralEnabled":false})"));

@@ -16,9 +16,17 @@
 #include "broker/quota/tenant_limiter.h"
 #include "ephemeral/engine.h"
 
+namespace queen::ephemeral {
+class Router;
+}
+
 namespace queen::api {
 
 ephemeral::Engine::Lookup declared_in(broker::Broker& broker);
+
+// At a command's deadline a cluster node reports whether it can have taken effect (`timeout`) or not
+// (`no_leader`). The API's own timeout, which cannot tell, must come later.
+inline constexpr std::int64_t kClusterDeadlineGraceUs = 200'000;
 
 struct Context {
   broker::Broker& broker;
@@ -30,9 +38,16 @@ struct Context {
   broker::TenantLimiter limiter{broker::TenantLimiter::sources_of(broker.queries().state()), clock,
                                 settings.quota};
   ephemeral::Engine ephemeral{settings.ephemeral, timers, random, declared_in(broker)};
-  Deadlines deadlines{timers};
+  std::shared_ptr<ephemeral::Router> ephemeral_router{};  // set on a cluster node
+  Deadlines deadlines{timers, broker.cluster() != nullptr ? kClusterDeadlineGraceUs : 0};
   qlog::CompressorPool compressors{};
   WarningLimiter ignored_warnings{};
+  // Each Raft group has a context of its own (raft_groups.h).
+  struct Group {
+    std::size_t number = 0;
+    std::vector<std::weak_ptr<Context>> all;  // by number; empty if there is only one group
+    decltype(RaftGroups::group_of) group_of;
+  } group{};
 
   // `tenant` must outlive the encryptor, and the encryptor must outlive the EncodeOptions made from it.
   broker::PayloadEncryptor encryptor_for(std::string_view tenant) const {
@@ -70,7 +85,7 @@ struct Route {
 };
 std::span<const Route> api_routes();
 
-// Resolves the tenant and runs the handler. Rejects a malformed tenant with 400 and a reserved one with 403.
+// Resolves the tenant and runs the handler in its group. Errors: 400 (malformed tenant), 403 (reserved one).
 void serve(const SharedContext& context, RouteHandler handler, http::Request request,
            std::unique_ptr<Reply> reply);
 http::Response no_such_route(std::string_view path);

@@ -69,7 +69,8 @@ struct Deadlines::State : std::enable_shared_from_this<State> {
   }
 };
 
-Deadlines::Deadlines(Executor& executor) : state_(std::make_shared<State>(executor)) {}
+Deadlines::Deadlines(Executor& executor, std::int64_t grace_us)
+    : grace_us_(grace_us), state_(std::make_shared<State>(executor)) {}
 Deadlines::~Deadlines() = default;
 
 Deadlines::Ticket Deadlines::add(std::int64_t mono_us, UniqueFunction<void()> on_expiry) {

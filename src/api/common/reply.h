@@ -31,7 +31,8 @@ std::unique_ptr<Reply> reply_to(http::Responder responder);
 class Deadlines {
  public:
   using Ticket = std::uint64_t;  // 0 = none
-  explicit Deadlines(Executor& executor);
+  // `grace_us` is how long Pending waits for the broker after the deadline of a request.
+  explicit Deadlines(Executor& executor, std::int64_t grace_us = 0);
   ~Deadlines();
   // Runs `on_expiry` on the executor when its clock reaches `mono_us`.
   Ticket add(std::int64_t mono_us, UniqueFunction<void()> on_expiry);
@@ -39,9 +40,11 @@ class Deadlines {
   bool cancel(Ticket ticket);
   std::size_t waiting() const;
   std::int64_t now_us() const;
+  std::int64_t grace_us() const { return grace_us_; }
 
  private:
   struct State;
+  const std::int64_t grace_us_;
   std::shared_ptr<State> state_;  // executor timers may outlive this object, so they hold a weak_ptr
 };
 
@@ -51,9 +54,13 @@ class Pending {
   Pending(Deadlines& deadlines, std::unique_ptr<Reply> reply)
       : deadlines_(deadlines), reply_(std::move(reply)) {}
 
-  // Runs `on_expiry` if no response has been sent by `mono_us`. Call at most once, before submitting the
-  // request to the broker.
+  // Runs `on_expiry` if no response has been sent by `mono_us` plus Deadlines::grace_us(). Call at most once,
+  // before submitting the request to the broker.
   void set_deadline(std::int64_t mono_us, UniqueFunction<void()> on_expiry) {
+    set_timer(mono_us + deadlines_.grace_us(), std::move(on_expiry));
+  }
+  // Like set_deadline(), without the grace period. Call only one of the two.
+  void set_timer(std::int64_t mono_us, UniqueFunction<void()> on_expiry) {
     ticket_ = deadlines_.add(mono_us, std::move(on_expiry));
   }
   // Returns true for exactly one caller, which may then call send() or release().

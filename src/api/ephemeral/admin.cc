@@ -2,12 +2,15 @@
 #include "api/common/submit.h"
 #include "api/ephemeral/ephemeral.h"
 #include "api/queues/resources.h"
+#include "ephemeral/cluster/router.h"
 #include "json/writer.h"
 
 namespace queen::api {
 namespace {
 
+using ephemeral::CallResult;
 using ephemeral::Declaration;
+using QueueAction = ephemeral::QueueCall::Action;
 
 std::string_view tier_of(bool declared) {
   return declared ? "declared" : "implicit";
@@ -30,6 +33,17 @@ void load_declared_queue(const SharedContext& context, const ephemeral::QueueNam
   static_cast<void>(context->ephemeral.declare(name, declaration_of(row), {}));
   // Do not recreate a queue that was deleted after its row was read.
   if (!context->broker.queries().state().ephemeral(name.tenant, name.queue)) context->ephemeral.remove(name);
+}
+
+// Makes a change on every node that serves ephemeral queues.
+void change_queue(Context& context, const ephemeral::QueueName& name, QueueAction action,
+                  ephemeral::CallDone done) {
+  if (context.ephemeral_router)
+    return context.ephemeral_router->change_queue({name, action}, std::move(done));
+  CallResult result;
+  if (action == QueueAction::reset) result.count = context.ephemeral.reset(name);
+  if (action == QueueAction::remove) result.count = context.ephemeral.remove(name) ? 1 : 0;
+  done(std::move(result));
 }
 
 }  // namespace
@@ -126,11 +140,16 @@ void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
         context->broker.writes().submit(
             std::move(configure),
             [context, name, done = std::move(done)](broker::RequestResult<machine::Outcome> result) mutable {
+              const auto* stored =
+                  result ? std::get_if<machine::EphemeralConfigureOutcome>(&result->body) : nullptr;
+              if (stored == nullptr) return done(std::move(result));
               // The row is committed, so load it even if the request has timed out.
-              if (result)
-                if (const auto* stored = std::get_if<machine::EphemeralConfigureOutcome>(&result->body))
-                  load_declared_queue(context, name, stored->row);
-              done(std::move(result));
+              load_declared_queue(context, name, stored->row);
+              // A node that misses this call finds the change when the queue is next used.
+              change_queue(*context, name, QueueAction::reload_declaration,
+                           [done = std::move(done), result = std::move(result)](const CallResult&) mutable {
+                             done(std::move(result));
+                           });
             });
       },
       [name](const machine::EphemeralConfigureOutcome& outcome) {
@@ -144,10 +163,14 @@ void handle_ephemeral_reset(const SharedContext& context, Inbound inbound) {
   if (!queue) return inbound.reply->send(ephemeral_bad_request(queue.error()));
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
-  const std::uint64_t dropped = context->ephemeral.reset({inbound.tenant, *queue});
-  std::string text;
-  JsonWriter(text).open('{').name("queue").text(*queue).name("dropped").number(dropped).close('}');
-  inbound.reply->send(json_response(200, std::move(text)));
+  change_queue(
+      *context, {inbound.tenant, *queue}, QueueAction::reset,
+      [reply = std::move(inbound.reply), queue = *queue](const CallResult& result) {
+        if (auto failure = ephemeral_failure(result)) return reply->send(*std::move(failure));
+        std::string text;
+        JsonWriter(text).open('{').name("queue").text(queue).name("dropped").number(result.count).close('}');
+        reply->send(json_response(200, std::move(text)));
+      });
 }
 
 void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
@@ -158,22 +181,28 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
     return inbound.reply->send(ephemeral_denied(*denied));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            machine::EphemeralDeleteCommand{name.queue}};
-  const auto removed = std::make_shared<std::atomic<bool>>(false);
+  const auto removed = std::make_shared<CallResult>();
   submit_command<machine::EphemeralDeleteOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [context, name, removed](machine::Command del, auto done) {
         context->broker.writes().submit(
             std::move(del), [context, name, removed,
                              done = std::move(done)](broker::RequestResult<machine::Outcome> result) mutable {
-              if (result && result->code.empty()) *removed = context->ephemeral.remove(name);
-              done(std::move(result));
+              if (outcome_error(result)) return done(std::move(result));
+              change_queue(
+                  *context, name, QueueAction::remove,
+                  [removed, done = std::move(done), result = std::move(result)](CallResult nodes) mutable {
+                    *removed = std::move(nodes);
+                    done(std::move(result));
+                  });
             });
       },
       [name, removed](const machine::EphemeralDeleteOutcome& outcome) {
+        if (auto failure = ephemeral_failure(*removed)) return *std::move(failure);
         std::string text;
         JsonWriter out(text);
         out.open('{').name("queue").text(name.queue);
-        out.name("deleted").boolean(*removed || outcome.declared);
+        out.name("deleted").boolean(removed->count > 0 || outcome.declared);
         out.name("declared").boolean(outcome.declared).close('}');
         return json_response(200, std::move(text));
       },
@@ -211,8 +240,8 @@ void handle_ephemeral_depth(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_ephemeral_peer(const SharedContext&, Inbound inbound) {
-  inbound.reply->send(
-      ephemeral_error(403, "ephemeral_peer_only", "this route is reserved for authenticated cluster nodes"));
+  inbound.reply->send(ephemeral_error(403, "ephemeral_peer_only",
+                                      "nodes call each other on the peer port, not on this route"));
 }
 
 }  // namespace queen::api

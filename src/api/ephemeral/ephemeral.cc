@@ -3,11 +3,23 @@
 
 #include <atomic>
 
+#include "broker/cluster_service.h"
+#include "ephemeral/cluster/router.h"
 #include "json/writer.h"
 
 namespace queen::api {
 namespace {
 
+// No other node would look for messages on a node that is not part of the cluster.
+std::optional<broker::RequestError> check_member(broker::Broker& broker) {
+  if (broker.cluster() == nullptr || broker.cluster()->replication().leader().id.value != 0)
+    return std::nullopt;
+  replica::ClusterStatus status = broker.cluster()->replication().status();
+  if (status.problem == replica::Problem::none) return std::nullopt;
+  return broker::RequestError{"no_leader", std::move(status.problem_text)};
+}
+
+using ephemeral::CallResult;
 using ephemeral::Message;
 
 // The state of a pop in flight.
@@ -16,17 +28,46 @@ struct Job {
   ephemeral::QueueName name;
   std::string group;
   bool commit = false;
-  std::atomic<ephemeral::Engine::PopId> id = 0;  // 0 until Engine::pop() returns
+  std::atomic<ephemeral::Engine::PopId> id = 0;  // 0 until start_pop() returns
   std::atomic<bool> gone = false;
 };
+
+// The next four functions use the router on a cluster node, and otherwise call the engine on this thread.
+void start_push(Context& context, ephemeral::PushCall call, ephemeral::CallDone done) {
+  if (context.ephemeral_router) return context.ephemeral_router->push(std::move(call), std::move(done));
+  done(result_of(context.ephemeral.push(call.name, call.partition, std::move(call.payloads), call.max)));
+}
+
+std::uint64_t start_pop(Context& context, ephemeral::PopRequest request, const ephemeral::TenantQuota& max,
+                        ephemeral::CallDone done) {
+  if (!context.ephemeral_router) {
+    return context.ephemeral.pop(std::move(request), max,
+                                 [done = std::move(done)](ephemeral::PopResult result) mutable {
+                                   done(result_of(std::move(result)));
+                                 });
+  }
+  const auto declared = request.wait_until_us ? declared_in(context.broker)(request.name) : std::nullopt;
+  const std::int64_t window_us = effective(declared, context.settings.ephemeral).window_ms * 1000;
+  return context.ephemeral_router->pop(std::move(request), window_us, max, std::move(done));
+}
+
+void cancel_pop(Context& context, std::uint64_t id) {
+  if (context.ephemeral_router) return context.ephemeral_router->cancel_pop(id);
+  context.ephemeral.cancel_pop(id);
+}
+
+void start_ack(Context& context, const ephemeral::AckCall& call, ephemeral::CallDone done) {
+  if (context.ephemeral_router) return context.ephemeral_router->ack(call, std::move(done));
+  done(execute_ack(context.ephemeral, call));
+}
 
 // Makes undelivered messages available again without counting a delivery attempt.
 void release_messages(const SharedContext& context, const ephemeral::QueueName& name,
                       const std::string& group, const std::vector<std::string>& ids) {
-  std::vector<ephemeral::Ack> acks;
-  acks.reserve(ids.size());
-  for (const std::string& id : ids) acks.push_back({id, ephemeral::Status::retry});
-  context->ephemeral.ack(name, group, acks);
+  if (ids.empty()) return;
+  ephemeral::AckCall call{name, group, {}};
+  for (const std::string& id : ids) call.acks.push_back({id, ephemeral::Status::retry});
+  start_ack(*context, call, [](const CallResult&) {});
 }
 
 std::vector<std::string> ids_of(const std::vector<Message>& messages) {
@@ -36,16 +77,16 @@ std::vector<std::string> ids_of(const std::vector<Message>& messages) {
   return out;
 }
 
-void finish_pop(const SharedContext& context, const std::shared_ptr<Job>& job,
-                tl::expected<std::vector<Message>, ephemeral::CapacityError> result) {
-  if (!result) return job->reply->send(ephemeral_capacity_error(result.error()));
+void finish_pop(const SharedContext& context, const std::shared_ptr<Job>& job, CallResult result) {
+  if (auto failure = ephemeral_failure(result)) return job->reply->send(*std::move(failure));
+  std::vector<Message>& messages = result.messages;
   const bool gone = job->gone || job->reply->client_gone();
   if (gone && !job->commit)
-    release_messages(context, job->name, job->group, ids_of(std::exchange(*result, {})));
-  http::Response response = json_response(200, render_ephemeral_messages(job->name.queue, *result));
-  if (!job->commit && !result->empty())
+    release_messages(context, job->name, job->group, ids_of(std::exchange(messages, {})));
+  http::Response response = json_response(200, render_ephemeral_messages(job->name.queue, messages));
+  if (!job->commit && !messages.empty())
     response.undelivered = std::make_shared<http::Undelivered>(
-        [context, name = job->name, group = job->group, ids = ids_of(*result)] {
+        [context, name = job->name, group = job->group, ids = ids_of(messages)] {
           release_messages(context, name, group, ids);
         });
   job->reply->send(std::move(response));
@@ -123,14 +164,20 @@ ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const std::st
 void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_ephemeral_push(inbound.request.body);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
+  if (auto error = check_member(context->broker)) return inbound.reply->send(request_error_response(*error));
   const auto count = static_cast<std::int64_t>(parsed->payloads.size());
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, count))
     return inbound.reply->send(ephemeral_denied(*denied));
   const auto max = ephemeral_max(context, inbound.tenant);
-  const auto pushed = context->ephemeral.push({inbound.tenant, std::move(parsed->queue)}, parsed->partition,
-                                              std::move(parsed->payloads), max);
-  if (!pushed) return inbound.reply->send(ephemeral_capacity_error(pushed.error()));
-  inbound.reply->send(json_response(201, fmt::format(R"({{"pushed":{}}})", *pushed)));
+  start_push(*context,
+             {{inbound.tenant, std::move(parsed->queue)},
+              std::move(parsed->partition),
+              std::move(parsed->payloads),
+              max},
+             [reply = std::move(inbound.reply)](const CallResult& result) {
+               if (auto failure = ephemeral_failure(result)) return reply->send(*std::move(failure));
+               reply->send(json_response(201, fmt::format(R"({{"pushed":{}}})", result.count)));
+             });
 }
 
 void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
@@ -154,23 +201,24 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
     const auto left = weak.lock();
     if (!left) return;
     left->gone = true;
-    if (const auto id = left->id.load(); id != 0) context->ephemeral.cancel_pop(id);
+    if (const auto id = left->id.load(); id != 0) cancel_pop(*context, id);
   });
-  job->id = context->ephemeral.pop(
-      std::move(request), max, [context, job](auto result) { finish_pop(context, job, std::move(result)); });
-  if (job->gone && job->id != 0) context->ephemeral.cancel_pop(job->id);
+  job->id = start_pop(*context, std::move(request), max,
+                      [context, job](CallResult result) { finish_pop(context, job, std::move(result)); });
+  if (job->gone && job->id != 0) cancel_pop(*context, job->id);
 }
 
 void handle_ephemeral_ack(const SharedContext& context, Inbound inbound) {
-  const auto parsed = parse_ephemeral_acks(inbound.request.body);
+  auto parsed = parse_ephemeral_acks(inbound.request.body);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
-  std::vector<ephemeral::Ack> acks;
-  acks.reserve(parsed->acks.size());
-  for (const auto& one : parsed->acks) acks.push_back({one.id, one.status});
-  const auto outcomes = context->ephemeral.ack({inbound.tenant, parsed->queue}, parsed->group, acks);
-  inbound.reply->send(json_response(200, render_ephemeral_acks(*parsed, outcomes)));
+  const ephemeral::AckCall call{{inbound.tenant, parsed->queue}, parsed->group, parsed->acks};
+  start_ack(*context, call,
+            [reply = std::move(inbound.reply), acks = *std::move(parsed)](const CallResult& result) {
+              if (auto failure = ephemeral_failure(result)) return reply->send(*std::move(failure));
+              reply->send(json_response(200, render_ephemeral_acks(acks, result.outcomes)));
+            });
 }
 
 }  // namespace queen::api

@@ -8,6 +8,7 @@
 
 #include "api/common/context.h"
 #include "api/common/query.h"
+#include "ephemeral/cluster/calls.h"
 #include "ephemeral/engine.h"
 
 namespace queen::api {
@@ -31,11 +32,7 @@ EphemeralParse<EphemeralPop> parse_ephemeral_pop(Query query, const ApiSettings&
 
 struct EphemeralAcks {
   std::string queue, group;
-  struct One {
-    std::string id;
-    ephemeral::Status status = ephemeral::Status::done;
-  };
-  std::vector<One> acks;
+  std::vector<ephemeral::AckCall::Item> acks;
 };
 EphemeralParse<EphemeralAcks> parse_ephemeral_acks(std::string_view body);
 
@@ -64,6 +61,11 @@ http::Response ephemeral_error(int status, std::string_view code, std::string_vi
 http::Response ephemeral_bad_request(std::string_view text);
 http::Response ephemeral_capacity_error(ephemeral::CapacityError reason);
 http::Response ephemeral_denied(const broker::Denied& denied);
+// Returns the response for a call to the router that failed, or nullopt if it succeeded.
+std::optional<http::Response> ephemeral_failure(const ephemeral::CallResult& result);
+
+// Sets Context::ephemeral_router on a cluster node. Call it before the first request.
+void start_ephemeral_router(Context& context);
 
 // Conversions between a declaration and its row in the replicated state.
 ephemeral::Declaration declaration_of(const store::EphemeralRow& row);
@@ -79,7 +81,7 @@ void handle_ephemeral_reset(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_delete(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_queues(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_depth(const SharedContext& context, Inbound inbound);
-// Rejects node-to-node requests with 403, because clustering is not implemented.
+// Responds with 403: nodes call each other on the peer port, never over HTTP.
 void handle_ephemeral_peer(const SharedContext& context, Inbound inbound);
 
 }  // namespace queen::api

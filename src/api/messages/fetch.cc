@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "api/common/barrier.h"
 #include "api/common/message_json.h"
 #include "api/common/names.h"
 #include "api/messages/read_entries.h"
@@ -64,19 +65,18 @@ void write_entry(std::string& text, JsonWriter& out, const broker::FetchEntry& e
 // deadline callbacks run on threads that must not block, so they post the read to a query thread.
 class FetchJob : public std::enable_shared_from_this<FetchJob> {
  public:
-  FetchJob(SharedContext context, Inbound inbound, FetchRequest request)
+  FetchJob(SharedContext context, std::string tenant, std::unique_ptr<Reply> reply, FetchRequest request)
       : context_(std::move(context)),
-        tenant_(std::move(inbound.tenant)),
+        tenant_(std::move(tenant)),
         request_(std::move(request)),
-        pending_(context_->deadlines, std::move(inbound.reply)) {}
+        pending_(context_->deadlines, std::move(reply)) {}
 
   void start() {
     if (request_.wait_ms == 0 || request_.bytes_min == 0) return read(Last::yes);
     pending_.on_disconnect([self = shared_from_this()] { self->cancel(); });
-    pending_.set_deadline(context_->deadlines.now_us() + request_.wait_ms * 1000,
-                          [self = shared_from_this()] {
-                            self->context_->broker.queries().post([self] { self->read(Last::yes); });
-                          });
+    pending_.set_timer(context_->deadlines.now_us() + request_.wait_ms * 1000, [self = shared_from_this()] {
+      self->context_->broker.queries().post([self] { self->read(Last::yes); });
+    });
     read(Last::no);
   }
 
@@ -143,6 +143,19 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   std::optional<broker::QueryService::WaitId> wait_;
   bool finished_ = false;
 };
+
+// Returns true if an entry would fail for a reason that a lagging follower may have: its queue is unknown or
+// its offset is above the high watermark. Reads memory only.
+bool is_ahead_of_node(broker::Broker& broker, const std::string& tenant,
+                      std::vector<broker::FetchEntry> entries) {
+  for (broker::FetchEntry& entry : entries) entry.bounds_only = true;
+  const auto bounds = broker.queries().fetch(tenant, entries);
+  for (std::size_t i = 0; bounds && i < entries.size(); ++i) {
+    const broker::FetchEntryResponse& result = (*bounds)[i];
+    if (!result.error.empty() && entries[i].offset >= result.log_start) return true;
+  }
+  return false;
+}
 
 }  // namespace
 
@@ -228,7 +241,14 @@ void handle_fetch(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_fetch(inbound.request.body);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   if (parsed->entries.empty()) return inbound.reply->send(json_response(200, R"({"entries":[]})"));
-  std::make_shared<FetchJob>(context, std::move(inbound), *std::move(parsed))->start();
+  const bool ahead = context->broker.cluster() != nullptr &&
+                     is_ahead_of_node(context->broker, inbound.tenant, parsed->entries);
+  auto start = [context, tenant = std::move(inbound.tenant),
+                request = *std::move(parsed)](std::unique_ptr<Reply> reply) mutable {
+    std::make_shared<FetchJob>(context, std::move(tenant), std::move(reply), std::move(request))->start();
+  };
+  if (ahead) return catch_up(context, std::move(inbound.reply), std::move(start));
+  start(std::move(inbound.reply));
 }
 
 }  // namespace queen::api

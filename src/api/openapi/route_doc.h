@@ -45,5 +45,6 @@ std::span<const RouteDoc> ephemeral_docs();
 std::span<const RouteDoc> kv_docs();
 std::span<const RouteDoc> streams_docs();
 std::span<const RouteDoc> analytics_docs();
+std::span<const RouteDoc> cluster_docs();
 
 }  // namespace queen::api

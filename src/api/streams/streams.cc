@@ -3,6 +3,7 @@
 
 #include <array>
 
+#include "api/common/barrier.h"
 #include "api/common/submit.h"
 #include "base/time_units.h"
 #include "json/reader.h"
@@ -278,7 +279,7 @@ void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
   if (const auto pid = parse_pid(job->parsed.partition))
     return submit_cycle(context, std::move(inbound.reply), job, *pid);
   // Resolving a partition UUID scans all partitions, so it runs on an admin thread.
-  context->broker.admin().post([context, reply = std::move(inbound.reply), job]() mutable {
+  catch_up_on_admin_thread(context, std::move(inbound.reply), [context, job](std::unique_ptr<Reply> reply) {
     const broker::StreamsReads reads(context->broker.queries().state());
     const auto pid =
         reads.resolve_partition(job->tenant, job->parsed.command.query_id, job->parsed.partition);

@@ -146,6 +146,7 @@ class FakeBroker final : public broker::Broker,
   WriteService& writes() override { return *this; }
   QueryService& queries() override { return *this; }
   AdminService& admin() override { return *this; }
+  broker::ClusterService* cluster() override { return cluster_service; }
 
   void submit(machine::Command command, OutcomeDone done) override {
     commands.push_back(std::move(command));
@@ -219,6 +220,7 @@ class FakeBroker final : public broker::Broker,
   Options options() const override { return {entry_bytes, 1}; }
   void stop() override {}
 
+  broker::ClusterService* cluster_service = nullptr;
   FakeResources fake_resources;
   FakeGroups group_reads;
   FakeMetrics fake_metrics;

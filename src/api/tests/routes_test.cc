@@ -116,7 +116,7 @@ TEST(RouteTable, ServesEveryRouteAndReturns404Elsewhere) {
   FakeBroker broker;
   auto routes = std::make_shared<http::Routes>();
   ThreadPool parsers("parse", 1);
-  add_routes(*routes, broker, clock, random, timers, parsers, {}, Logger(null_log(), "api"));
+  add_routes(*routes, RaftGroups{{&broker}}, clock, random, timers, parsers, {}, Logger(null_log(), "api"));
   http::ServerSettings settings;
   settings.bind_address = "127.0.0.1";
   settings.port = 0;

@@ -1,6 +1,7 @@
 // Handlers that store and list trace events.
 #include "api/traces/traces.h"
 
+#include "api/common/barrier.h"
 #include "api/common/page.h"
 #include "api/common/submit.h"
 #include "api/queues/resources.h"
@@ -131,12 +132,16 @@ void handle_trace_append(const SharedContext& context, Inbound inbound) {
   parsed->row.id = make_uuid_v7(context->clock.wall_us(), context->random);
   parsed->row.trace_id = parsed->trace_id.value_or(parsed->row.id);
   if (!parsed->partition) return submit_trace(context, std::move(inbound), *std::move(parsed), std::nullopt);
-  context->broker.admin().post(
-      [context, inbound = std::move(inbound), request = *std::move(parsed)]() mutable {
-        const auto pid = context->broker.admin().traces().partition(inbound.tenant, *request.partition);
-        if (!pid) return inbound.reply->send(partition_not_found());
-        submit_trace(context, std::move(inbound), std::move(request), pid);
-      });
+  auto reply = std::move(inbound.reply);
+  catch_up_on_admin_thread(context, std::move(reply),
+                           [context, inbound = std::move(inbound),
+                            request = *std::move(parsed)](std::unique_ptr<Reply> back) mutable {
+                             inbound.reply = std::move(back);
+                             const auto pid = context->broker.admin().traces().partition(inbound.tenant,
+                                                                                         *request.partition);
+                             if (!pid) return inbound.reply->send(partition_not_found());
+                             submit_trace(context, std::move(inbound), std::move(request), pid);
+                           });
 }
 
 void handle_traces_of_message(const SharedContext& context, Inbound inbound) {

@@ -45,7 +45,6 @@ TEST(NodeSettings, ErrorsNameVariableAndValue) {
       {{{"QUEEN_BIND_ADDR", ""}}, "QUEEN_BIND_ADDR="},
       {{{"QUEEN_TENANCY_HEADER", "1"}}, "QUEEN_KV_TRUSTED_PROXY"},
       {{{"QUEEN_RAFT_PEERS", "1=a:1/a:2"}}, "QUEEN_RAFT_PEERS=1=a:1/a:2"},
-      {{{"QUEEN_RAFT_REPLICATOR", "raft"}}, "QUEEN_RAFT_REPLICATOR=raft"},
       {{{"QUEEN_RAFT_REPLICATOR", "paper"}}, "QUEEN_RAFT_REPLICATOR=paper"},
       {{{"QUEEN_RAFT_NODE_ID", "0"}}, "QUEEN_RAFT_NODE_ID=0"},
       {{{"QUEEN_S3_EMBEDDED", "perhaps"}}, "QUEEN_S3_EMBEDDED=perhaps"},
@@ -89,6 +88,15 @@ TEST(NodeSettings, EncryptionKeyIsReadOnceAndNeverQuoted) {
   const std::string why = error_of({{"QUEEN_ENCRYPTION_KEY", key + "5"}});
   EXPECT_NE(why.find("QUEEN_ENCRYPTION_KEY"), std::string::npos);
   EXPECT_EQ(why.find("5555"), std::string::npos) << why;
+}
+
+TEST(NodeSettings, SummaryMasksTheClusterToken) {
+  const auto settings = read({{"QUEEN_RAFT_TOKEN", "do-not-show"}});
+  ASSERT_TRUE(settings);
+  std::string summary;
+  for (const auto& [heading, line] : settings->summary) summary += line;
+  EXPECT_NE(summary.find("QUEEN_RAFT_TOKEN=<set:11 chars>"), std::string::npos);
+  EXPECT_EQ(summary.find("do-not-show"), std::string::npos);
 }
 
 TEST(NodeSettings, ValidatesSinkSettingsOnlyWhenEnabled) {

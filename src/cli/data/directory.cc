@@ -21,7 +21,8 @@ Result<std::unique_ptr<SharedDirectoryLock>> lock_directory_shared(const std::st
   if (!std::filesystem::is_directory(directory, why))
     return Error{Errc::not_found, fmt::format("{} is not a directory", directory)};
   if (!std::filesystem::exists(directory + "/store", why) &&
-      !std::filesystem::exists(directory + "/qlog", why))
+      !std::filesystem::exists(directory + "/qlog", why) &&
+      !std::filesystem::exists(directory + "/snapshot.pending", why))
     return Error{Errc::not_found,
                  fmt::format("{} is not a data directory: it has neither store/ nor qlog/", directory)};
   const std::string path = directory + "/LOCK";

@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
+#include "base/text.h"
 #include "cli/data/directory.h"
 #include "json/writer.h"
 #include "machine/model/effects.h"
@@ -121,6 +124,12 @@ class DumpRecords final : public qlog::RecordWalker {
         .add("kvVersionBase", entry->kv_version_base)
         .add("commands", entry->commands.size())
         .add("effects", entry->effects.size());
+    const auto recorded = std::ranges::count_if(
+        entry->commands, [](const machine::EntryCommand& command) { return command.recorded.has_value(); });
+    if (recorded > 0) out.add("recordedOutcomes", static_cast<std::size_t>(recorded));
+    for (const machine::Effect& effect : entry->effects)
+      if (const auto* set = std::get_if<machine::MembershipSet>(&effect))
+        out.add("membership", hex_lower(set->membership)).add("dataVersion", set->data_version);
     if (const auto valid = machine::validate_entry(*entry); !valid) out.add("damage", valid.error().what);
     lines_.write("entry", out);
   }
@@ -150,7 +159,7 @@ Status dump_store(const std::string& directory, const DumpOptions& options, cons
     JsonObject out;
     out.add("keyspace", store::name_of(row.keyspace))
         .raw("key", key_json(row.keyspace, row.key))
-        .raw("row", row_json(row.keyspace, row.value, options.payloads));
+        .raw("row", row_json(row.keyspace, row.key, row.value, options.payloads));
     lines.write("row", out);
   });
   if (!facts) return facts.error();

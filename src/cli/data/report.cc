@@ -26,6 +26,19 @@ std::string text_of(const Finding& finding) {
   return line;
 }
 
+std::string text_of(const VerifyReport& report) {
+  const qlog::VerifySummary& logs = report.logs;
+  std::string out;
+  for (const auto& finding : report.findings) out += text_of(finding) + "\n";
+  if (report.left_out > 0) out += fmt::format("… and {} more\n", report.left_out);
+  out += fmt::format(
+      "{}: store of {} rows at transaction {}; {} logs, {} files, {} bytes, {} message records, "
+      "{} entries; last entry {}, {} to replay at boot\n",
+      report.directory, total_rows(report.store), report.store.transaction, logs.logs, logs.files, logs.bytes,
+      logs.message_records, logs.entries, logs.last_index, logs.entries_to_replay);
+  return out;
+}
+
 std::string json_of(const Finding& finding) {
   JsonObject out;
   out.add("severity", finding.severity == Severity::damage ? "damage" : "note");
@@ -42,14 +55,8 @@ std::string json_of(const Finding& finding) {
 }  // namespace
 
 std::string VerifyReport::as_text() const {
-  std::string out;
-  for (const auto& finding : findings) out += text_of(finding) + "\n";
-  if (left_out > 0) out += fmt::format("… and {} more\n", left_out);
-  out += fmt::format(
-      "{}: store of {} rows at transaction {}; {} logs, {} files, {} bytes, {} message records, "
-      "{} entries; last entry {}, {} to replay at boot\n",
-      directory, total_rows(store), store.transaction, logs.logs, logs.files, logs.bytes,
-      logs.message_records, logs.entries, logs.last_index, logs.entries_to_replay);
+  std::string out = text_of(*this);
+  for (const VerifyReport& group : groups) out += text_of(group);
   out += damaged ? fmt::format("DAMAGED; a node {}\n", would_boot ? "would still boot" : "refuses to boot")
                  : "healthy\n";
   return out;
@@ -78,6 +85,9 @@ std::string VerifyReport::as_json() const {
       .add("findingsLeftOut", left_out)
       .raw("store", store_facts.str())
       .raw("logs", log_facts.str());
+  std::string others;
+  for (const VerifyReport& group : groups) others += (others.empty() ? "" : ",") + group.as_json();
+  if (!groups.empty()) out.raw("groups", "[" + others + "]");
   return out.str() + "\n";
 }
 

@@ -210,7 +210,18 @@ std::string ids(BytesView value) {
   return JsonObject().raw("ids", "[" + list + "]").str();
 }
 
-std::string meta(BytesView value) {
+std::string term_starts(BytesView value) {
+  const auto numbers = store::decode_meta_u64_list(value);
+  if (!numbers || numbers->size() % 2 != 0) return hex_of(value);
+  std::vector<std::string> terms;
+  for (std::size_t i = 0; i < numbers->size(); i += 2)
+    terms.push_back(JsonObject().add("firstIndex", (*numbers)[i]).add("term", (*numbers)[i + 1]).str());
+  return JsonObject().raw("terms", fmt::format("[{}]", fmt::join(terms, ","))).str();
+}
+
+std::string meta(BytesView key, BytesView value) {
+  if (key == store::kMetaMembership) return hex_of(value);
+  if (key == store::kMetaTermStarts) return term_starts(value);
   if (const auto one = store::decode_meta_u64(value)) return JsonObject().add("value", *one).str();
   const auto list = store::decode_meta_u32_list(value);
   if (!list) return hex_of(value);
@@ -227,10 +238,10 @@ std::string other(BytesView value, Payloads payloads) {
 
 }  // namespace
 
-std::string row_json(Keyspace keyspace, BytesView value, Payloads payloads) {
+std::string row_json(Keyspace keyspace, BytesView key, BytesView value, Payloads payloads) {
   switch (keyspace) {
     case Keyspace::meta:
-      return meta(value);
+      return meta(key, value);
     case Keyspace::queues:
       return decoded<store::QueueRow>(value, payloads);
     case Keyspace::groups:

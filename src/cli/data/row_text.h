@@ -13,6 +13,6 @@ enum class Payloads : bool { hidden, shown };
 
 // These return a JSON object, or {"hex":"…"} if the input cannot be decoded.
 std::string key_json(store::Keyspace keyspace, BytesView key);
-std::string row_json(store::Keyspace keyspace, BytesView value, Payloads payloads);
+std::string row_json(store::Keyspace keyspace, BytesView key, BytesView value, Payloads payloads);
 
 }  // namespace queen::cli

@@ -7,9 +7,12 @@
 
 #include "broker/boot.h"
 #include "broker/pipeline/placement.h"
+#include "broker/tenant_groups.h"
 #include "cli/data/coverage.h"
 #include "cli/data/directory.h"
 #include "machine/verify/check_state.h"
+#include "replica/raft/apply_skip.h"
+#include "replica/raft/snapshot/pending.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -22,8 +25,9 @@ using store::Keyspace;
 // small enough to reject random bytes.
 constexpr std::uint64_t kUnknownDurable = 1ULL << 40;
 
-constexpr std::array<std::string_view, 10> kRootNames = {
-    "LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db", "reserve.bin", "groups", "figures"};
+constexpr auto kRootNames =
+    std::to_array<std::string_view>({"LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db",
+                                     "reserve.bin", "groups", "figures", "groups.json", "snapshot.pending"});
 
 class ReportFindings final : public Findings {
  public:
@@ -44,12 +48,18 @@ class ReportFindings final : public Findings {
 class DataVerification {
  public:
   DataVerification(disk::Disk& disk, const std::string& directory, Clock& clock, Logger log)
-      : disk_(disk), directory_(directory), clock_(clock), log_(std::move(log)), findings_(report_) {
+      : disk_(disk),
+        root_(directory),
+        directory_(directory),
+        clock_(clock),
+        log_(std::move(log)),
+        findings_(report_) {
     report_.directory = directory;
   }
 
   Result<VerifyReport> run() {
     if (auto done = check_root(); !done) return std::move(done).error();
+    if (auto done = check_pending_snapshot(); !done) return std::move(done).error();
     log_.info("verifying_store", {{"path", directory_ + "/store"}});
     if (auto done = check_store(); !done) return std::move(done).error();
     const qlog::DurableState durable = durable_state();
@@ -68,7 +78,17 @@ class DataVerification {
       note("consistency", directory_ + "/store/data.mdb",
            "rows are damaged or missing, so the tables were not compared with each other");
     }
+    if (auto done = check_raft(); !done) return std::move(done).error();
     return std::move(report_);
+  }
+
+  // Call it before run(), for group 0 only. Returns the number of Raft groups.
+  Result<std::size_t> count_groups() {
+    const auto groups = broker::load_tenant_groups(disk_, root_);
+    if (groups) return groups->value_or(broker::TenantGroups()).count();
+    if (auto added = add_if_corrupt("BR-19", root_ + "/groups.json", groups.error()); !added)
+      return added.error();
+    return std::size_t{1};
   }
 
  private:
@@ -98,11 +118,67 @@ class DataVerification {
       note(temporary ? "DIR-1" : "DIR-8", directory_ + "/" + name,
            temporary ? "incomplete temporary file; ignored" : "unrecognized file; ignored");
     }
-    if (const auto owner = broker::check_owner(directory_, disk_); !owner) {
-      if (owner.error().code != Errc::corrupt) return owner;
-      add_fatal("BR-13", directory_ + "/raft/state.json", owner.error().what);
-    }
     return {};
+  }
+
+  // Returns any other error.
+  Status add_if_corrupt(const char* rule, const std::string& path, const Error& error) {
+    if (error.code != Errc::corrupt) return error;
+    add_fatal(rule, path, error.what);
+    return {};
+  }
+
+  // The present store and logs may already be partly replaced.
+  Status check_pending_snapshot() {
+    const std::string path = root_ + "/snapshot.pending";
+    const auto snapshot = replica::find_pending_snapshot(disk_, root_);
+    if (!snapshot) return add_if_corrupt("snapshot", path, snapshot.error());
+    if (!*snapshot) return {};
+    directory_ = **snapshot;
+    note("snapshot", path,
+         fmt::format("the next boot replaces store/ and qlog/ with those in {}, which are checked instead",
+                     directory_));
+    return {};
+  }
+
+  Status check_raft() {
+    const std::string path = root_ + "/raft/state.json";
+    const auto state = replica::load_state(disk_, root_);
+    if (!state) return add_if_corrupt("raft", path, state.error());
+    if (const auto purged = replica::load_purged(disk_, root_); !purged)
+      return add_if_corrupt("raft", root_ + "/raft/purged.json", purged.error());
+    if (*state) return check_raft_log((*state)->hard, path);
+    if (applied_term() > 0)
+      add_fatal("raft", path, "the file is missing, but the data is that of a cluster node");
+    return {};
+  }
+
+  // Only the leader can tell which of the entries above the checkpoint are committed.
+  Status check_raft_log(const replica::HardState& state, const std::string& path) {
+    const std::string journal = replica::skip_journal_path(root_);
+    const auto rewriting = disk_.exists(journal);
+    if (!rewriting) return rewriting.error();
+    if (*rewriting)
+      note("raft", journal, "unfinished QUEEN_RAFT_APPLY_SKIP: the next boot rewrites the end of the log");
+    if (applied_term() > state.term)
+      add_fatal(
+          "raft", path,
+          fmt::format("it has term {}, but an entry of term {} was applied", state.term, applied_term()));
+    if (!*rewriting && !report_.damaged && state.membership_commit.value > report_.logs.last_index)
+      add_fatal("raft", path,
+                fmt::format("the log ends at entry {}, but entry {} was committed", report_.logs.last_index,
+                            state.membership_commit.value));
+    if (report_.logs.entries_to_replay > 0)
+      note("raft", directory_ + "/qlog",
+           fmt::format("{} entries follow the checkpoint: the node applies those that are committed, and the "
+                       "leader may replace the others",
+                       report_.logs.entries_to_replay));
+    return {};
+  }
+
+  std::uint64_t applied_term() const {
+    const auto row = store_.get(Keyspace::meta, store::kMetaAppliedTerm);
+    return row ? store::decode_meta_u64(*row).value_or(0) : 0;
   }
 
   Status check_store() {
@@ -144,7 +220,8 @@ class DataVerification {
   }
 
   disk::Disk& disk_;
-  const std::string directory_;
+  const std::string root_;
+  std::string directory_;  // has the store and the logs that the next boot uses
   Clock& clock_;
   Logger log_;
   VerifyReport report_;
@@ -159,7 +236,18 @@ Result<VerifyReport> verify_directory(disk::Disk& disk, const std::string& direc
                                       Logger log) {
   const auto lock = lock_directory_shared(directory);
   if (!lock) return lock.error();
-  return DataVerification(disk, directory, clock, std::move(log)).run();
+  DataVerification first(disk, directory, clock, log);
+  const auto groups = first.count_groups();
+  if (!groups) return groups.error();
+  auto report = first.run();
+  for (std::size_t group = 1; report && group < *groups; ++group) {
+    auto other = DataVerification(disk, broker::group_directory(directory, group), clock, log).run();
+    if (!other) return other;
+    report->damaged = report->damaged || other->damaged;
+    report->would_boot = report->would_boot && other->would_boot;
+    report->groups.push_back(std::move(*other));
+  }
+  return report;
 }
 
 }  // namespace queen::cli

@@ -24,6 +24,8 @@ struct VerifyReport {
   bool would_boot = true;
   store::StoreFileInfo store;
   qlog::VerifySummary logs;
+  // The Raft groups from 1 on. `damaged` and `would_boot` include them.
+  std::vector<VerifyReport> groups;
 
   std::string as_text() const;
   std::string as_json() const;

@@ -59,6 +59,7 @@ class Ring {
 
   const std::string& name() const { return name_; }
   std::uint64_t epoch() const { return epoch_; }
+  std::uint64_t head() const { return head_; }  // the sequence number of front()
   bool empty() const { return messages_.empty(); }
   std::size_t length() const { return messages_.size(); }
   std::int64_t bytes() const { return bytes_; }  // payloads only

@@ -51,6 +51,7 @@ Engine::State::Queue& Engine::State::create(const QueueName& name,
   Queue& queue = *created;
   queue.name = name;
   queue.declared = declared.has_value();
+  if (declared) ++declarations;
   queue.options = effective(declared, settings);
   queue.used_at = now();
   ++tenants[name.tenant].queues;
@@ -95,6 +96,15 @@ Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   return ring;
 }
 
+void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
+  std::int64_t bytes = kRingBytes + 2 * static_cast<std::int64_t>(ring.name().size());
+  for (const auto& [group, cursor] : ring.cursors())
+    bytes += kCursorBytes + static_cast<std::int64_t>(group.size());
+  account(queue, -bytes);
+  queue.empty_rings.erase({queue.empty_since.extract(&ring).mapped(), &ring});
+  queue.rings.erase(queue.rings.find(ring.name()));
+}
+
 // A group needs a cursor in each partition that it reads, or acks by other groups could free unread messages.
 void Engine::State::register_group(Queue& queue, const PopRequest& request) {
   auto known = queue.groups.find(request.group);
@@ -119,7 +129,7 @@ Cursor& Engine::State::cursor_of(Queue& queue, Ring& ring, std::string_view grou
 void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us) {
   const auto bytes = static_cast<std::int64_t>(payload->size());
   if (ring.empty()) {
-    queue.heads.emplace(order, &ring);
+    queue.heads.emplace(now_us, order, &ring);
     const auto since = queue.empty_since.find(&ring);
     queue.empty_rings.erase({since->second, &ring});
     queue.empty_since.erase(since);
@@ -132,7 +142,7 @@ void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, st
 }
 
 void Engine::State::drop(Queue& queue, Ring& ring, bool skip) {
-  queue.heads.erase({ring.front().order, &ring});
+  queue.heads.erase({ring.front().at_us, ring.front().order, &ring});
   const StoredMessage removed = ring.drop_front(skip);
   const auto bytes = static_cast<std::int64_t>(removed.payload->size());
   account(queue, -cost_of(removed.payload->size()));
@@ -140,7 +150,7 @@ void Engine::State::drop(Queue& queue, Ring& ring, bool skip) {
   --queue.length;
   tenants.at(queue.name.tenant).bytes -= bytes;
   if (!ring.empty()) {
-    queue.heads.emplace(ring.front().order, &ring);
+    queue.heads.emplace(ring.front().at_us, ring.front().order, &ring);
     return;
   }
   queue.empty_since[&ring] = now();
@@ -159,7 +169,7 @@ void Engine::State::count_retry_drop(Queue& queue) {
 void Engine::State::expire_overdue(Queue& queue, std::int64_t now_us) {
   const std::int64_t ttl_us = seconds(queue.options.ttl_seconds);
   while (ttl_us > 0 && !queue.heads.empty()) {
-    Ring& ring = *queue.heads.begin()->second;
+    Ring& ring = queue.oldest_ring();
     if (ring.front().at_us + ttl_us > now_us) break;
     drop(queue, ring, false);
     free_settled(queue, ring);  // later messages may already be settled
@@ -190,13 +200,7 @@ void Engine::State::drop_idle_rings(Queue& queue, std::int64_t now_us) {
   while (settings.idle_seconds > 0 && !queue.empty_rings.empty()) {
     const auto [since, ring] = *queue.empty_rings.begin();
     if (since + seconds(settings.idle_seconds) > now_us) return;
-    std::int64_t bytes = kRingBytes + 2 * static_cast<std::int64_t>(ring->name().size());
-    for (const auto& [group, cursor] : ring->cursors())
-      bytes += kCursorBytes + static_cast<std::int64_t>(group.size());
-    account(queue, -bytes);
-    queue.empty_rings.erase(queue.empty_rings.begin());
-    queue.empty_since.erase(ring);
-    queue.rings.erase(ring->name());
+    erase_empty_ring(queue, *ring);
   }
 }
 
@@ -209,7 +213,7 @@ void Engine::State::reschedule(Queue& queue) {
   if (!queue.wakes.empty()) by(queue.wakes.begin()->first);
   if (!queue.leases.empty()) by(std::get<0>(*queue.leases.begin()));
   if (queue.options.ttl_seconds > 0 && !queue.heads.empty())
-    by(queue.heads.begin()->second->front().at_us + seconds(queue.options.ttl_seconds));
+    by(queue.oldest_ring().front().at_us + seconds(queue.options.ttl_seconds));
   if (idle_us > 0 && !queue.empty_rings.empty()) by(queue.empty_rings.begin()->first + idle_us);
   if (idle_us > 0 && !queue.declared && queue.length == 0 && queue.waiting.empty())
     by(queue.used_at + idle_us);

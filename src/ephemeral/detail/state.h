@@ -37,7 +37,8 @@ struct Queue {
   Declaration options;  // effective
   LeaseSet leases;      // outlives the rings
   std::map<std::string, std::unique_ptr<Ring>, std::less<>> rings;
-  std::set<std::pair<std::uint64_t, Ring*>> heads;       // non-empty rings, by their oldest message
+  // Non-empty rings, by the push time and order of their oldest message.
+  std::set<std::tuple<std::int64_t, std::uint64_t, Ring*>> heads;
   std::set<std::pair<std::int64_t, Ring*>> empty_rings;  // empty rings, by the time they became empty
   std::map<Ring*, std::int64_t> empty_since;
   // Up to kGroupsMax groups that get a cursor in each new partition. The value is true if the group also has
@@ -50,6 +51,8 @@ struct Queue {
   std::set<std::pair<std::int64_t, std::uint64_t>> wakes;    // (time, ticket) of timeouts and windows
   std::int64_t used_at = 0;
   std::optional<std::int64_t> due_at;
+
+  Ring& oldest_ring() const { return *std::get<Ring*>(*heads.begin()); }
 };
 
 }  // namespace detail
@@ -103,6 +106,7 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void erase(Queue& queue);
   void account(Queue& queue, std::int64_t bytes);
   Ring& ring_of(Queue& queue, std::string_view partition);
+  void erase_empty_ring(Queue& queue, Ring& ring);
   // Records the pop's group and creates its cursors in the requested partitions.
   void register_group(Queue& queue, const PopRequest& request);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group);
@@ -135,4 +139,23 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void drop_idle_rings(Queue& queue, std::int64_t now_us);
 };
 
+namespace detail {
+
+// Locks the engine. On destruction, unlocks it and then runs the callbacks queued in the meantime.
+class EngineLock {
+ public:
+  explicit EngineLock(Engine::State& state) : state_(state), lock_(state.mutex) {}
+  ~EngineLock() {
+    auto callbacks = std::exchange(state_.ready, {});
+    lock_.unlock();
+    for (auto& one : callbacks) one();
+  }
+  std::unique_lock<std::mutex>& lock() { return lock_; }
+
+ private:
+  Engine::State& state_;
+  std::unique_lock<std::mutex> lock_;
+};
+
+}  // namespace detail
 }  // namespace queen::ephemeral

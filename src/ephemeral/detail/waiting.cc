@@ -29,6 +29,17 @@ void each_ring(detail::Queue& queue, const PopRequest& request, detail::Ring* on
     if (!visit(*ring)) return;
 }
 
+// Postpones the timeout of a pop whose window is still open, if its request allows that.
+bool extend_wait(detail::Queue& queue, Waiter& waiter, std::int64_t now_us) {
+  PopRequest& request = waiter.request;
+  if (waiter.window_until.value_or(now_us) <= now_us || request.window_limit_us.value_or(now_us) <= now_us)
+    return false;
+  queue.wakes.erase({*request.wait_until_us, waiter.ticket});
+  request.wait_until_us = request.window_limit_us;
+  queue.wakes.emplace(*request.wait_until_us, waiter.ticket);
+  return true;
+}
+
 }  // namespace
 
 std::uint64_t Engine::State::available(Queue& queue, const PopRequest& request, Ring* only) {
@@ -147,6 +158,7 @@ void Engine::State::wake(Queue& queue, std::int64_t now_us) {
     const std::uint64_t ticket = queue.wakes.begin()->second;
     const WaiterRef ref = parked_pops.at(ticket);
     Waiter& waiter = *ref.at;
+    if (extend_wait(queue, waiter, now_us)) continue;
     // Only the first waiter in a list may take the buffered messages; the others time out empty.
     const bool first = ref.at == ref.list->begin();
     const bool timed_out = *waiter.request.wait_until_us <= now_us;

@@ -15,24 +15,58 @@ broker::Health ready() {
 }
 
 TEST(HealthResponse, IsHealthyWhenReady) {
-  const auto response = health_response(ready(), "0.1.0");
+  const auto response = health_response({ready()}, "0.1.0");
   EXPECT_EQ(response.status, 200);
   EXPECT_EQ(
       response.body,
-      R"({"status":"healthy","engine":"raft","version":"0.1.0","raft":{"role":"leader","leader":true,"term":7,"applied":5120,"commit":5121,"lag":0,"storageReady":true,"clusterVersion":6,"kinds":6,"apply":{"failure":null,"skipped":[]}},"clockLeadMs":0,"storage":{"damaged":[]},"warnings":[]})");
+      R"({"status":"healthy","engine":"raft","version":"0.1.0","raft":{"role":"leader","leader":true,"term":7,"applied":5120,"commit":5121,"lag":0,"storageReady":true,"clusterVersion":7,"kinds":7,"apply":{"failure":null,"skipped":[]}},"clockLeadMs":0,"storage":{"damaged":[]},"warnings":[]})");
 }
 
 TEST(HealthResponse, IsSettlingWhenNotReady) {
   auto health = ready();
   health.ready = false;
-  EXPECT_EQ(health_response(health, "v").status, 503);
-  EXPECT_NE(health_response(health, "v").body.find(R"("status":"settling")"), std::string::npos);
+  EXPECT_EQ(health_response({health}, "v").status, 503);
+  EXPECT_NE(health_response({health}, "v").body.find(R"("status":"settling")"), std::string::npos);
+}
+
+broker::Health follower() {
+  broker::Health health = ready();
+  health.role = replica::Role::follower;
+  health.apply_lag_us = 12'000;
+  health.cluster = replica::ClusterStatus{};
+  health.cluster->self = NodeId{2};
+  health.cluster->membership.data_version = 5;
+  return health;
+}
+
+TEST(HealthResponse, ReportsTheLeaderLagAndDataVersionOfACluster) {
+  auto health = follower();
+  health.cluster->leader = NodeId{3};
+  health.cluster->quorum_age_us = 94'000;
+  const std::string fields =
+      R"("raft":{"role":"follower","leader":true,"term":7,"applied":5120,"commit":5121,"lag":12,)"
+      R"("storageReady":true,"nodeId":2,"leaderId":3,"quorumAckMs":94)";
+  EXPECT_NE(health_response({health}, "v").body.find(fields + R"(,"clusterVersion":5,)"), std::string::npos);
+  EXPECT_EQ(status_response("", {health}).body, R"({"status":"ok","engine":"raft",)" + fields + "}}");
+}
+
+TEST(HealthResponse, NamesWhyANodeHasNoLeader) {
+  auto health = follower();
+  health.ready = false;
+  health.cluster->problem = replica::Problem::other_directory;
+  health.cluster->problem_text = "replace it";
+  const auto response = health_response({health}, "v");
+  EXPECT_EQ(response.status, 503);
+  EXPECT_NE(response.body.find(R"("leader":false)"), std::string::npos);
+  EXPECT_NE(response.body.find(
+                R"("storageReady":true,"nodeId":2,"problem":"other_directory","problemText":"replace it")"),
+            std::string::npos);
 }
 
 TEST(HealthResponse, ShowsAStoppedNodeAsStopped) {
   auto health = ready();
   health.stopped_cause = "fsync failed";
-  const auto response = health_response(health, "v");
+  const auto response = health_response({health}, "v");
   EXPECT_EQ(response.status, 503);
   EXPECT_NE(response.body.find(R"("role":"stopped","leader":false)"), std::string::npos);
 }
@@ -41,7 +75,7 @@ TEST(HealthResponse, NamesTheCauseOfAStop) {
   auto health = ready();
   health.stopped_cause = "raft log write failed: No space left on device";
   EXPECT_NE(
-      health_response(health, "v").body.find(R"("cause":"raft log write failed: No space left on device")"),
+      health_response({health}, "v").body.find(R"("cause":"raft log write failed: No space left on device")"),
       std::string::npos);
 }
 
@@ -49,7 +83,7 @@ TEST(HealthResponse, ShowsTheEntryThatStoppedApply) {
   auto health = ready();
   health.apply_failure = {12, 3, "00112233aabbccdd", "deterministic", "effect 1 of kind 7, of command 0: no"};
   EXPECT_NE(
-      health_response(health, "v")
+      health_response({health}, "v")
           .body.find(
               R"("failure":{"index":12,"term":3,"digest":"00112233aabbccdd","class":"deterministic","error":"effect 1 of kind 7, of command 0: no"})"),
       std::string::npos);
@@ -58,13 +92,13 @@ TEST(HealthResponse, ShowsTheEntryThatStoppedApply) {
 TEST(HealthResponse, ReportsClockLead) {
   auto health = ready();
   health.clock_lead_us = 1'500'000;
-  EXPECT_NE(health_response(health, "v").body.find(R"("clockLeadMs":1500)"), std::string::npos);
+  EXPECT_NE(health_response({health}, "v").body.find(R"("clockLeadMs":1500)"), std::string::npos);
 }
 
 TEST(HealthResponse, CarriesWarningsWithStatus200) {
   auto health = ready();
   health.warnings = {{"disk", "84% \"used\""}, {"map", "full"}};
-  const auto response = health_response(health, "v");
+  const auto response = health_response({health}, "v");
   EXPECT_EQ(response.status, 200);
   EXPECT_TRUE(response.body.ends_with(
       R"("warnings":[{"code":"disk","text":"84% \"used\""},{"code":"map","text":"full"}]})"));
@@ -74,7 +108,7 @@ TEST(HealthResponse, CarriesWarningsWithStatus200) {
 TEST(HealthResponse, NamesCorruptLogFilesWithStatus200) {
   auto health = ready();
   health.damaged = {{LogId{18446744073709551615U}, 3, "/d/q1/r00000003.qlog", 4096, "a \"bad\" record"}};
-  const auto response = health_response(health, "v");
+  const auto response = health_response({health}, "v");
   EXPECT_EQ(response.status, 200);
   EXPECT_NE(
       response.body.find(
@@ -84,14 +118,16 @@ TEST(HealthResponse, NamesCorruptLogFilesWithStatus200) {
 }
 
 TEST(StatusResponse, HasTwoFieldsWithoutASink) {
-  EXPECT_EQ(status_response("", {}).body, R"({"status":"ok","engine":"raft"})");
-  EXPECT_EQ(status_response(R"({"mode":"in-process"})", {}).body,
+  EXPECT_EQ(status_response("", GroupHealth(1)).body, R"({"status":"ok","engine":"raft"})");
+  EXPECT_EQ(status_response(R"({"mode":"in-process"})", GroupHealth(1)).body,
             R"({"status":"ok","engine":"raft","s3":{"mode":"in-process"}})");
 }
 
 TEST(StatusResponse, ReportsRetentionHolds) {
+  broker::Health health;
+  health.retention_holds = {{"t", "q", "lake", 30}};
   EXPECT_EQ(
-      status_response("", {{"t", "q", "lake", 30}}).body,
+      status_response("", {health}).body,
       R"({"status":"ok","engine":"raft","retentionHolds":[{"tenant":"t","queue":"q","sink":"lake","bytes":30}]})");
 }
 

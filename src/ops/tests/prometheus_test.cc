@@ -31,16 +31,17 @@ class FixedMetrics final : public broker::Metrics {
 
 // push, pop and ack requests are counters 1, 3 and 6; their messages 2, 4 and 7 + 8.
 TEST(MetricsResponse, ReportsProcessTotals) {
+  const FixedMetrics metrics{};
   broker::Health health;
   health.ready = true;
   health.term = 7;
   health.applied = 5;
   health.commit = 6;
   EXPECT_EQ(
-      metrics_response(FixedMetrics(), health).body,
+      metrics_response({&metrics}, {health}).body,
       R"({"uptime":61,"requests":{"total":10,"rate":0},"messages":{"total":21,"rate":0},"memory":{"rss":4096,"heapTotal":0,"heapUsed":0,"external":0,"arrayBuffers":0},"cpu":{"user":0,"system":0},"engine":"raft","raft":{"role":"leader","leader":true,"term":7,"applied":5,"commit":6,"lag":0,"storageReady":true}})");
   health.stopped_cause = "fsync failed";
-  EXPECT_NE(metrics_response(FixedMetrics(), health).body.find(R"("role":"stopped","leader":false)"),
+  EXPECT_NE(metrics_response({&metrics}, {health}).body.find(R"("role":"stopped","leader":false)"),
             std::string::npos);
 }
 
