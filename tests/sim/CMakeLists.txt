@@ -5,6 +5,18 @@ add_subdirectory(checkers)
 add_library(sim_scheduler STATIC runtime/scheduler.cc)
 target_link_libraries(sim_scheduler PUBLIC test_support queen_base)
 
+add_library(sim_cluster OBJECT
+  cluster/faults.cc
+  cluster/history.cc
+  cluster/machine.cc
+  cluster/observer.cc
+  cluster/operator.cc
+  cluster/peer_network.cc
+  cluster/plan.cc
+  workloads/counters.cc
+  workloads/fetches.cc)
+target_link_libraries(sim_cluster PRIVATE crash_support sim_checkers sim_scheduler queen_cli)
+
 add_executable(sim
   history.cc
   main.cc
@@ -47,15 +59,18 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE crash_support sim_checkers sim_scheduler queen_cli CLI11::CLI11)
+target_link_libraries(sim PRIVATE crash_support sim_checkers sim_cluster sim_scheduler queen_cli CLI11::CLI11)
 if(NOT QUEEN_SANITIZE)
   # A history creates and destroys several nodes; glibc's allocator would take a fifth of its time.
+  target_sources(sim PRIVATE allocator.cc)
+  set_source_files_properties(allocator.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   target_link_libraries(sim PRIVATE mimalloc)
 endif()
 set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS $<$<BOOL:${QUEEN_COVERAGE}>:QUEEN_COVERAGE>)
 
 add_test(NAME sim COMMAND sim)
-set_tests_properties(sim PROPERTIES LABELS sim RUN_SERIAL ON)
+add_test(NAME sim_cluster COMMAND sim --cluster)
+set_tests_properties(sim sim_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
 # Seeds that once failed. They reproduce those histories as long as plan.cc draws the same random numbers.
 foreach(seed 357811 371136 675520)
   add_test(NAME sim_seed_${seed} COMMAND sim --replay ${seed})

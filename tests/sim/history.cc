@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "base/invariant.h"
+#include "sim/cluster/history.h"
 #include "sim/offline_verify.h"
 #include "sim/runtime/backup.h"
 #include "sim/runtime/sink_settings.h"
@@ -16,7 +17,6 @@ namespace {
 constexpr std::uint64_t kStepsMax = 30'000'000;        // more indicates a livelock
 constexpr std::int64_t kDrainUsMax = 300 * kSecondUs;  // time allowed to finish after the faults stop
 constexpr int kBootsMax = 20;
-constexpr const char* kKey = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 
 class History {
  public:
@@ -25,7 +25,7 @@ class History {
         scheduler_(plan.seed ^ plan.salt << 48),
         trace_(scheduler_, keep),
         clock_(scheduler_, plan.drift_ppm) {
-    if (plan_.encrypted) cipher_ = std::move(*crypto::PayloadCipher::from_hex(kKey));
+    if (plan_.encrypted) cipher_ = std::move(*crypto::PayloadCipher::from_hex(kEncryptionKey));
     plan_.node.cipher = cipher_.get();
     harness_.cipher = cipher_.get();
     harness_.seed = plan_.seed;
@@ -98,7 +98,7 @@ void History::begin(const Fault& fault) {
     case Fault::Kind::stop:
       if (node_.up()) node_.stop();
       verify_stopped_node("after a stop");
-      clients_.reset_connections();
+      clients_.reset_connections(node_);
       boot_at_us_ = scheduler_.now_us() + 10 * kMsUs;
       break;
     case Fault::Kind::freeze:
@@ -203,7 +203,7 @@ void History::verify_stopped_node(std::string_view when) {
 void History::kill(PowerLoss loss) {
   node_.kill(loss);
   verify_stopped_node("after a loss of power");
-  clients_.reset_connections();
+  clients_.reset_connections(node_);
 }
 
 // Acts as a supervisor: boots the node when it is down and kills it when it stops accepting writes.
@@ -359,6 +359,7 @@ Verdict History::run(std::size_t trace_lines) {
 }  // namespace
 
 Verdict run_history(const HistoryPlan& plan, Trace::Keep keep, std::size_t trace_lines) {
+  if (plan.cluster) return run_cluster_history(plan, keep, trace_lines);
   History history(plan, keep);
   return history.run(trace_lines);
 }

@@ -19,7 +19,8 @@
 namespace queen::sim {
 namespace {
 
-constexpr std::uint64_t kSeedsByDefault = 10'000, kSeedMax = 999'999'999'999;
+constexpr std::uint64_t kSeedsByDefault = 10'000, kClusterSeedsByDefault = 2'000, kSeedMax = 999'999'999'999;
+constexpr std::uint64_t kCoverageHistoriesMin = 1000;  // a shorter run may miss a rare event
 constexpr int kShrinkTries = 400;
 constexpr std::size_t kTraceLines = 40;
 
@@ -60,8 +61,9 @@ std::string join(const std::vector<std::string>& names) {
 void print_verdict(const HistoryPlan& plan, const Verdict& verdict, std::size_t lines) {
   std::printf("the plan: %zu queues, %ld producers of %ld pushes, %ld ms of work, %zu faults\n",
               plan.messages.queues.size(), plan.messages.producers, plan.messages.pushes,
-              plan.active_us / 1000, plan.faults.size());
+              plan.active_us / 1000, plan.cluster ? plan.cluster->faults.size() : plan.faults.size());
   for (const auto& fault : plan.faults) std::printf("  fault: %s\n", to_string(fault).c_str());
+  if (plan.cluster) std::printf("%s", to_string(*plan.cluster).c_str());
   std::string trace = verdict.trace;
   std::size_t from = trace.size();
   for (std::size_t i = 0; i <= lines && from != std::string::npos && from > 0; ++i)
@@ -75,7 +77,7 @@ void print_verdict(const HistoryPlan& plan, const Verdict& verdict, std::size_t 
 }
 
 int replay(const Arguments& arguments) {
-  HistoryPlan plan = plan_of(static_cast<std::uint64_t>(arguments.replay));
+  HistoryPlan plan = plan_of(static_cast<std::uint64_t>(arguments.replay), arguments.only);
   if (const auto unknown = apply_reductions(plan, split(arguments.reductions)); !unknown.empty()) {
     std::fprintf(stderr, "sim: unknown or inapplicable reduction %s\n", unknown.c_str());
     return 2;
@@ -88,7 +90,7 @@ int replay(const Arguments& arguments) {
 }
 
 void explain(const Failure& failure, const Arguments& arguments) {
-  HistoryPlan plan = plan_of(failure.seed);
+  HistoryPlan plan = plan_of(failure.seed, arguments.only);
   std::vector<std::string> reductions;
   // Require the same violation, because a different one may be a different bug.
   const auto fails = [&failure](const HistoryPlan& smaller) {
@@ -98,8 +100,8 @@ void explain(const Failure& failure, const Arguments& arguments) {
   if (!arguments.no_shrink) reductions = shrink(plan, fails, kShrinkTries);
   apply_reductions(plan, reductions);
   print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
-  std::printf("again: scripts/test sim --replay %lu%s%s%s%s\n", failure.seed,
-              reductions.empty() ? "" : " --reductions ", join(reductions).c_str(),
+  std::printf("again: scripts/test sim%s --replay %lu%s%s%s%s\n", plan.cluster ? " --cluster" : "",
+              failure.seed, reductions.empty() ? "" : " --reductions ", join(reductions).c_str(),
               arguments.mutation.empty() ? "" : " --mutation ", arguments.mutation.c_str());
 }
 
@@ -121,6 +123,18 @@ void print(const RunReport& report) {
       report.steps, report.twice, report.digest);
 }
 
+// Returns false if a long run never reached one of the situations.
+bool print_coverage(const RunReport& report) {
+  bool covered = true;
+  for (std::size_t event = 0; event < kClusterEventNames.size(); ++event) {
+    const std::uint64_t count = report.cluster_counts.of[event];
+    const bool missing = count == 0 && report.histories >= kCoverageHistoriesMin;
+    std::printf("  %9lu %s%s\n", count, kClusterEventNames[event], missing ? ": NOT COVERED" : "");
+    covered = covered && !missing;
+  }
+  return covered;
+}
+
 std::optional<std::uint64_t> seed_of(std::string_view text) {
   std::uint64_t seed = 0;
   const auto [end, error] = std::from_chars(text.begin(), text.end(), seed);
@@ -131,7 +145,8 @@ std::optional<std::uint64_t> seed_of(std::string_view text) {
 // Parses `A..B` or `A`, or applies the default range. Returns false if the text is invalid.
 bool parse_seeds(const Arguments& arguments, RunOptions& options) {
   const std::string_view text = arguments.seeds;
-  options.last = arguments.minutes > 0 ? kSeedMax : kSeedsByDefault;
+  options.last = arguments.only == Only::cluster ? kClusterSeedsByDefault : kSeedsByDefault;
+  if (arguments.minutes > 0) options.last = kSeedMax;
   if (text.empty()) return true;
   const auto dots = text.find("..");
   const auto first = seed_of(text.substr(0, dots));
@@ -156,11 +171,12 @@ int run(const Arguments& arguments) {
   std::printf("sim: seeds %lu..%lu\n", options.first, options.last);
   const RunReport report = run_seeds(options);
   print(report);
+  const bool covered = options.only != Only::cluster || print_coverage(report);
   for (const auto& failure : report.failures)
     std::printf("seed %lu: %s: %s\n", failure.seed, failure.rule.c_str(), failure.what.c_str());
   if (report.failures.empty()) {
     std::printf("sim: %lu passed, 0 failed\n", report.histories);
-    return 0;
+    return covered ? 0 : 1;
   }
   explain(report.failures.front(), arguments);
   return 1;
@@ -180,6 +196,8 @@ int detect_mutations(const Arguments& arguments) {
   for (const std::string& mutation : mutation_names()) {
     if (!arguments.mutation.empty() && arguments.mutation != mutation) continue;
     RunOptions options;
+    if (mutation.starts_with("cluster_")) options.only = Only::cluster;
+    if (arguments.only == Only::cluster && options.only != Only::cluster) continue;
     options.last = kMutationSeedMax;
     options.jobs = arguments.jobs;
     options.failures_max = 1;
@@ -205,10 +223,11 @@ int detect_mutations(const Arguments& arguments) {
 
 int main(int argc, char** argv) {
   using namespace queen::sim;
-  CLI::App app{"Runs seeded histories of a node, its sink and a bucket"};
+  CLI::App app{"Runs seeded histories of a node or a cluster, its sinks and a bucket"};
   Arguments arguments;
-  app.add_option("--seeds", arguments.seeds,
-                 "A..B, both inclusive; else 1..10000, or as many as --minutes allow");
+  app.add_option(
+      "--seeds", arguments.seeds,
+      "A..B, both inclusive; else 1..10000 (1..2000 with --cluster), or as many as --minutes allow");
   app.add_option("--minutes", arguments.minutes, "Stop after this many minutes; 0: when all seeds have run");
   app.add_option("--replay", arguments.replay, "Run one seed and print the end of its trace");
   app.add_option("--reductions", arguments.reductions,
@@ -218,9 +237,14 @@ int main(int argc, char** argv) {
   app.add_option("--jobs", arguments.jobs, "Processes")->capture_default_str()->check(CLI::Range(1, 64));
   app.add_option("--twice", arguments.twice_every, "Rerun every Nth seed to check determinism; 0 disables")
       ->capture_default_str();
-  const std::map<std::string, Only> kinds{{"all", Only::all}, {"small", Only::small}, {"sink", Only::sink}};
-  app.add_option("--only", arguments.only, "Run only histories of this kind: small (a node alone), sink, all")
+  const std::map<std::string, Only> kinds{
+      {"all", Only::all}, {"small", Only::small}, {"sink", Only::sink}, {"cluster", Only::cluster}};
+  app.add_option("--only", arguments.only,
+                 "Run only histories of this kind: small (a node alone), sink, all; or cluster")
       ->transform(CLI::CheckedTransformer(kinds));
+  app.add_flag_callback(
+      "--cluster", [&arguments] { arguments.only = Only::cluster; },
+      "Run histories of three and five nodes; the same as --only cluster");
   app.add_flag("--mutations", arguments.mutations, "Print the first seed that detects each mutation");
   app.add_option("--mutation", arguments.mutation, "Run with this mutation enabled");
   CLI11_PARSE(app, argc, argv);

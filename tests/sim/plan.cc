@@ -12,59 +12,6 @@ using FaultKind = Fault::Kind;
 
 constexpr std::int64_t kIdleTickUs = 2 * kSecondUs;  // timer tick in histories without timers
 
-broker::Settings broker_settings(Rng& rng) {
-  broker::Settings out;
-  out.logs.segment_bytes = rng.pick<std::uint64_t>({2048, 4096, 16384, 65536, 1ULL << 20});
-  out.logs.layout_if_new.shards = rng.pick<std::uint32_t>({0, 0, 1, 3});
-  out.logs.layout_if_new.lanes = rng.pick<std::uint32_t>({1, 1, 2, 4});
-  out.logs.entry_copies = rng.chance(25);
-  out.logs.precreate = rng.chance(50);
-  out.logs.prealloc_bytes = rng.pick<std::uint64_t>({0, 0, 4096});
-  out.logs.prealloc_min_syncs = rng.pick<std::uint32_t>({0, 4});
-  out.logs.fd_cache = rng.pick<std::uint32_t>({0, 2, 256});
-  out.logs.directories = rng.chance(70);
-  out.durable_every_us = rng.pick({50 * kMsUs, 300 * kMsUs, kSecondUs, 3 * kSecondUs});
-  out.durable_every_bytes = rng.pick<std::uint64_t>({4096, 1ULL << 28});
-  out.batch_commands_max = static_cast<std::size_t>(rng.pick({1, 4, 4096}));
-  out.batch_bytes_max = rng.pick<std::uint64_t>({2048, 4ULL << 20});
-  out.pipeline = static_cast<std::size_t>(rng.pick({1, 2, 8}));
-  out.zstd_level = rng.pick({0, 1});
-  out.scrub_every_us = rng.pick<std::int64_t>({0, 3 * kSecondUs});
-  out.disk_check_us = 500 * kMsUs;
-  out.retention.interval_us = rng.pick({kSecondUs, 5 * kSecondUs});
-  out.retention.batch_appends = static_cast<std::size_t>(rng.pick({1, 7, 1000}));
-  out.retention.rows_window = rng.chance(70);
-  out.retention.txn_window_min_us = kSecondUs;
-  out.timers.tick_us = rng.pick({50 * kMsUs, 200 * kMsUs});
-  out.compaction.seal_age_us = rng.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
-  if (rng.chance(40)) out.compaction.min_dead_pct = rng.pick({0.0, 30.0});
-  return out;
-}
-
-MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted) {
-  const bool small = size != Size::large;
-  MessagesPlan out;
-  const std::int64_t queues = small ? rng.pick({1, 1, 2}) : rng.between(1, 4);
-  for (std::int64_t i = 0; i < queues; ++i) {
-    MessageQueuePlan queue;
-    queue.name = fmt::format("q{}", i);
-    queue.partitions = small ? rng.pick({1, 2, 3}) : rng.pick({1, 3, 8, 30});
-    queue.consumers = small ? rng.pick({0, 1, 2}) : rng.between(0, 4);
-    queue.encrypted = encrypted && rng.chance(60);
-    if (rng.chance(20)) queue.retention_seconds = rng.between(2, 6);
-    queue.retry_limit = rng.pick({0, 1, 3});
-    if (rng.chance(20)) queue.failing_pct = 70;
-    if (queue.retention_seconds == 0 && rng.chance(12)) queue.completed_retention_seconds = rng.between(1, 3);
-    queue.dead_letters = rng.chance(75);
-    out.queues.push_back(queue);
-  }
-  out.producers = small ? rng.pick({1, 2, 4}) : rng.between(1, 5);
-  out.pushes = small ? rng.pick({2, 5, 10}) : rng.pick({10, 30, 100});
-  out.pause_us_max = rng.pick({kMsUs, 50 * kMsUs, 400 * kMsUs});
-  out.concurrent_duplicate_pct = rng.pick<std::uint64_t>({0, 0, 30});
-  return out;
-}
-
 sink::SinkSettings sink_settings(Rng& rng, const MessagesPlan& messages) {
   sink::SinkSettings out;
   sink::UnitSettings unit;
@@ -91,21 +38,6 @@ sink::SinkSettings sink_settings(Rng& rng, const MessagesPlan& messages) {
   out.node.shutdown_grace_us = rng.pick({kSecondUs, 10 * kSecondUs});
   out.node.redo_wait_us = kBucketDelayUsMax + out.node.lease_ttl_us;
   out.node.instance = "node-1@sim";
-  return out;
-}
-
-LakePlan lake_plan(Rng& rng, MessagesPlan& messages) {
-  LakePlan out;
-  messages.queues.front().in_bucket = true;
-  for (auto& queue : messages.queues) {
-    queue.in_bucket = queue.in_bucket || rng.chance(50);
-    if (!queue.in_bucket) continue;
-    queue.hold = queue.retention_seconds > 0 && rng.chance(50);
-    if (queue.hold) out.held_queues.insert(queue.name);
-    if (queue.retention_seconds + queue.completed_retention_seconds == 0)
-      out.retained_queues.insert(queue.name);
-  }
-  out.sink = sink_settings(rng, messages);
   return out;
 }
 
@@ -301,6 +233,74 @@ void make_small(Rng& rng, HistoryPlan& plan) {
 }
 
 }  // namespace
+
+broker::Settings broker_settings(Rng& rng) {
+  broker::Settings out;
+  out.logs.segment_bytes = rng.pick<std::uint64_t>({2048, 4096, 16384, 65536, 1ULL << 20});
+  out.logs.layout_if_new.shards = rng.pick<std::uint32_t>({0, 0, 1, 3});
+  out.logs.layout_if_new.lanes = rng.pick<std::uint32_t>({1, 1, 2, 4});
+  out.logs.entry_copies = rng.chance(25);
+  out.logs.precreate = rng.chance(50);
+  out.logs.prealloc_bytes = rng.pick<std::uint64_t>({0, 0, 4096});
+  out.logs.prealloc_min_syncs = rng.pick<std::uint32_t>({0, 4});
+  out.logs.fd_cache = rng.pick<std::uint32_t>({0, 2, 256});
+  out.logs.directories = rng.chance(70);
+  out.durable_every_us = rng.pick({50 * kMsUs, 300 * kMsUs, kSecondUs, 3 * kSecondUs});
+  out.durable_every_bytes = rng.pick<std::uint64_t>({4096, 1ULL << 28});
+  out.batch_commands_max = static_cast<std::size_t>(rng.pick({1, 4, 4096}));
+  out.batch_bytes_max = rng.pick<std::uint64_t>({2048, 4ULL << 20});
+  out.pipeline = static_cast<std::size_t>(rng.pick({1, 2, 8}));
+  out.zstd_level = rng.pick({0, 1});
+  out.scrub_every_us = rng.pick<std::int64_t>({0, 3 * kSecondUs});
+  out.disk_check_us = 500 * kMsUs;
+  out.retention.interval_us = rng.pick({kSecondUs, 5 * kSecondUs});
+  out.retention.batch_appends = static_cast<std::size_t>(rng.pick({1, 7, 1000}));
+  out.retention.rows_window = rng.chance(70);
+  out.retention.txn_window_min_us = kSecondUs;
+  out.timers.tick_us = rng.pick({50 * kMsUs, 200 * kMsUs});
+  out.compaction.seal_age_us = rng.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
+  if (rng.chance(40)) out.compaction.min_dead_pct = rng.pick({0.0, 30.0});
+  return out;
+}
+
+MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted) {
+  const bool small = size != Size::large;
+  MessagesPlan out;
+  const std::int64_t queues = small ? rng.pick({1, 1, 2}) : rng.between(1, 4);
+  for (std::int64_t i = 0; i < queues; ++i) {
+    MessageQueuePlan queue;
+    queue.name = fmt::format("q{}", i);
+    queue.partitions = small ? rng.pick({1, 2, 3}) : rng.pick({1, 3, 8, 30});
+    queue.consumers = small ? rng.pick({0, 1, 2}) : rng.between(0, 4);
+    queue.encrypted = encrypted && rng.chance(60);
+    if (rng.chance(20)) queue.retention_seconds = rng.between(2, 6);
+    queue.retry_limit = rng.pick({0, 1, 3});
+    if (rng.chance(20)) queue.failing_pct = 70;
+    if (queue.retention_seconds == 0 && rng.chance(12)) queue.completed_retention_seconds = rng.between(1, 3);
+    queue.dead_letters = rng.chance(75);
+    out.queues.push_back(queue);
+  }
+  out.producers = small ? rng.pick({1, 2, 4}) : rng.between(1, 5);
+  out.pushes = small ? rng.pick({2, 5, 10}) : rng.pick({10, 30, 100});
+  out.pause_us_max = rng.pick({kMsUs, 50 * kMsUs, 400 * kMsUs});
+  out.concurrent_duplicate_pct = rng.pick<std::uint64_t>({0, 0, 30});
+  return out;
+}
+
+LakePlan lake_plan(Rng& rng, MessagesPlan& messages) {
+  LakePlan out;
+  messages.queues.front().in_bucket = true;
+  for (auto& queue : messages.queues) {
+    queue.in_bucket = queue.in_bucket || rng.chance(50);
+    if (!queue.in_bucket) continue;
+    queue.hold = queue.retention_seconds > 0 && rng.chance(50);
+    if (queue.hold) out.held_queues.insert(queue.name);
+    if (queue.retention_seconds + queue.completed_retention_seconds == 0)
+      out.retained_queues.insert(queue.name);
+  }
+  out.sink = sink_settings(rng, messages);
+  return out;
+}
 
 std::string to_string(const Fault& fault) {
   constexpr std::array kNames = {"power",       "power_twice", "stop",    "freeze",     "clock",

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/cluster/plan.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/damage.h"
 #include "sim/runtime/network.h"
@@ -59,8 +60,9 @@ struct HistoryPlan {
   std::uint32_t page_rows_max = 1000;  // the sink's discovery page size
   std::int64_t stall_us_max = 0;       // of the node's slow lanes
   std::vector<Fault> faults;
-  std::uint64_t sink_mistake = 0;    // selects an invalid sink setting; 0 for none
-  std::optional<DamagePlan> damage;  // applied after all other checks
+  std::uint64_t sink_mistake = 0;      // selects an invalid sink setting; 0 for none
+  std::optional<DamagePlan> damage;    // applied after all other checks
+  std::optional<ClusterPlan> cluster;  // if set, its faults replace `faults`
 };
 
 enum class Size : std::uint8_t {
@@ -69,5 +71,12 @@ enum class Size : std::uint8_t {
   large,   // many workloads and faults
 };
 HistoryPlan make_plan(std::uint64_t seed, Size size);
+HistoryPlan make_cluster_plan(std::uint64_t seed);
+
+// Parts of both kinds of plan.
+broker::Settings broker_settings(Rng& rng);
+MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted);
+// Mirrors some of the queues of `messages`.
+LakePlan lake_plan(Rng& rng, MessagesPlan& messages);
 
 }  // namespace queen::sim

@@ -47,6 +47,7 @@ struct WorkerState {
   std::uint64_t histories = 0, with_sink = 0, boots = 0, messages = 0, calls = 0, responses = 0, steps = 0,
                 twice = 0, digest = 0;
   SinkScenarioCounts sink_scenarios;
+  ClusterCounts cluster_counts;
   std::int64_t virtual_us = 0;
   std::uint64_t seed = 0;  // currently running; 0 if none
   std::uint64_t chunk_next = 0, chunk_end = 0;
@@ -77,7 +78,7 @@ void add_failure(Shared& shared, std::uint64_t seed, const std::string& rule, co
 
 void run_one(Shared& shared, WorkerState& worker, std::uint64_t seed, const RunOptions& options) {
   if (options.only == Only::small && size_of(seed) != Size::small) return;
-  const HistoryPlan plan = plan_of(seed);
+  const HistoryPlan plan = plan_of(seed, options.only);
   if (options.only == Only::sink && !plan.lake.sink) return;
   worker.seed = seed;
   const Verdict verdict = run_history(plan, Trace::Keep::nothing);
@@ -92,6 +93,7 @@ void run_one(Shared& shared, WorkerState& worker, std::uint64_t seed, const RunO
   ++worker.histories;
   worker.with_sink += plan.lake.sink ? 1 : 0;
   worker.sink_scenarios += verdict.sink_scenarios;
+  worker.cluster_counts += verdict.cluster_counts;
   worker.boots += verdict.boots;
   worker.messages += verdict.messages;
   worker.calls += verdict.calls;
@@ -145,6 +147,7 @@ RunReport report_of(const Shared& shared, int jobs) {
     report.histories += worker.histories;
     report.with_sink += worker.with_sink;
     report.sink_scenarios += worker.sink_scenarios;
+    report.cluster_counts += worker.cluster_counts;
     report.boots += worker.boots;
     report.messages += worker.messages;
     report.calls += worker.calls;
@@ -177,8 +180,8 @@ Size size_of(std::uint64_t seed) {
   return seed % 4 == 1 ? Size::small : Size::medium;
 }
 
-HistoryPlan plan_of(std::uint64_t seed) {
-  return make_plan(seed, size_of(seed));
+HistoryPlan plan_of(std::uint64_t seed, Only only) {
+  return only == Only::cluster ? make_cluster_plan(seed) : make_plan(seed, size_of(seed));
 }
 
 RunReport run_seeds(const RunOptions& options, const std::function<void()>& before) {

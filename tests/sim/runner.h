@@ -13,13 +13,14 @@ namespace queen::sim {
 
 // One seed in sixty-four is a large history, one in four a small one.
 Size size_of(std::uint64_t seed);
-HistoryPlan plan_of(std::uint64_t seed);
 
 enum class Only : std::uint8_t {
   all,
   small,
-  sink,  // histories with a sink, large ones too
+  sink,     // histories with a sink, large ones too
+  cluster,  // not among `all`: here a seed means another history, of three or five nodes
 };
+HistoryPlan plan_of(std::uint64_t seed, Only only);
 
 struct RunOptions {
   std::uint64_t first = 1, last = 1;
@@ -37,6 +38,7 @@ struct RunReport {
   std::uint64_t histories = 0, with_sink = 0, boots = 0, messages = 0, calls = 0, responses = 0, steps = 0,
                 twice = 0;
   SinkScenarioCounts sink_scenarios;
+  ClusterCounts cluster_counts;
   std::uint64_t digest = 0;  // order-independent hash of all histories
   std::int64_t virtual_us = 0;
   double seconds = 0, cpu_seconds = 0;

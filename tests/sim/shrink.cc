@@ -45,13 +45,20 @@ constexpr Reduction kReductions[] = {
      [](HistoryPlan& p) { p.state.timers.reset(); }},
     {"no-transactions", [](const HistoryPlan& p) { return p.state.transactions.has_value(); },
      [](HistoryPlan& p) { p.state.transactions.reset(); }},
+    {"no-counters", [](const HistoryPlan& p) { return p.cluster && p.cluster->counters; },
+     [](HistoryPlan& p) { p.cluster->counters.reset(); }},
+    {"no-fetches", [](const HistoryPlan& p) { return p.cluster && p.cluster->fetches; },
+     [](HistoryPlan& p) { p.cluster->fetches = false; }},
+    {"good-peer-network",
+     [](const HistoryPlan& p) { return p.cluster && p.cluster->network != PeerFaults{}; },
+     [](HistoryPlan& p) { p.cluster->network = {}; }},
     {"no-damage", [](const HistoryPlan& p) { return p.damage.has_value(); },
      [](HistoryPlan& p) { p.damage.reset(); }},
     {"no-lmdb", [](const HistoryPlan& p) { return p.node.lmdb && !p.damage; },
      [](HistoryPlan& p) { p.node.lmdb = false; }},
     {"no-tenants", [](const HistoryPlan& p) { return p.tenants.has_value(); },
      [](HistoryPlan& p) { p.tenants.reset(); }},
-    {"half-time", [](const HistoryPlan& p) { return p.active_us > 50 * kMsUs; },
+    {"half-time", [](const HistoryPlan& p) { return p.active_us > 50 * kMsUs && !p.cluster; },
      [](HistoryPlan& p) {
        p.active_us /= 2;
        for (auto& fault : p.faults) fault.at_us /= 2;
@@ -122,11 +129,16 @@ std::optional<std::uint64_t> number_after(std::string_view text, std::string_vie
   return value;
 }
 
+template <class T>
+bool erase_fault(std::vector<T>& faults, std::uint64_t number) {
+  if (number >= faults.size()) return false;
+  faults.erase(faults.begin() + static_cast<std::ptrdiff_t>(number));
+  return true;
+}
+
 bool apply_reduction(HistoryPlan& plan, const std::string& name) {
   if (const auto fault = number_after(name, "fault=")) {
-    if (*fault >= plan.faults.size()) return false;
-    plan.faults.erase(plan.faults.begin() + static_cast<std::ptrdiff_t>(*fault));
-    return true;
+    return plan.cluster ? erase_fault(plan.cluster->faults, *fault) : erase_fault(plan.faults, *fault);
   }
   if (const auto salt = number_after(name, "salt=")) {
     plan.salt = *salt;
@@ -149,7 +161,8 @@ std::string apply_reductions(HistoryPlan& plan, const std::vector<std::string>& 
 
 std::vector<std::string> applicable_reductions(const HistoryPlan& plan) {
   std::vector<std::string> names;
-  for (std::size_t i = 0; i < plan.faults.size(); ++i) names.push_back("fault=" + std::to_string(i));
+  const std::size_t faults = plan.cluster ? plan.cluster->faults.size() : plan.faults.size();
+  for (std::size_t i = 0; i < faults; ++i) names.push_back("fault=" + std::to_string(i));
   for (const Reduction& reduction : kReductions)
     if (reduction.applicable(plan)) names.emplace_back(reduction.name);
   return names;

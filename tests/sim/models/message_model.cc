@@ -19,7 +19,16 @@ std::string payload_of(std::string_view transaction_id) {
 }
 
 void MessageModel::sending(const PartitionName& where, const std::string& transaction_id) {
-  messages_ += partitions_[where].sent.try_emplace(transaction_id).second ? 1 : 0;
+  const auto [sent, fresh] = partitions_[where].sent.try_emplace(transaction_id);
+  messages_ += fresh ? 1 : 0;
+  ++sent->second.pushes;
+}
+
+std::vector<std::pair<PartitionName, std::uint64_t>> MessageModel::known_ends() const {
+  std::vector<std::pair<PartitionName, std::uint64_t>> ends;
+  for (const auto& [where, partition] : partitions_)
+    if (!partition.at.empty()) ends.emplace_back(where, partition.at.rbegin()->first + 1);
+  return ends;
 }
 
 // Only new ids count, because a duplicate belongs to another push.
@@ -82,6 +91,9 @@ void MessageModel::seen(const PartitionName& where, const LogRecord& record) {
   if (!partition.sent.contains(record.transaction_id))
     return trace_.violate("no phantom data", "{}/{} offset {}: {}", where.queue, where.partition,
                           record.offset, record.transaction_id);
+  if (partition.sent.at(record.transaction_id).pushes == 0)
+    return trace_.violate("rejected operations have no effect", "{}/{} offset {}: {}", where.queue,
+                          where.partition, record.offset, record.transaction_id);
   if (record.payload != payload_of(record.transaction_id))
     return trace_.violate("payloads are as sent", "{}/{} offset {} {}: {}", where.queue, where.partition,
                           record.offset, record.transaction_id, record.payload.substr(0, 200));

@@ -54,6 +54,10 @@ class MessageModel {
   const QueueRules& rules(const std::string& queue) { return rules_[queue]; }
   // Records a push in flight. From now on the message may appear in the log, at any offset.
   void sending(const PartitionName& where, const std::string& transaction_id);
+  // Records that the push of an earlier sending() certainly had no effect.
+  void rejected(const PartitionName& where, const std::string& transaction_id) {
+    --partitions_[where].sent[transaction_id].pushes;
+  }
   // Records that each batch must be appended atomically, whatever the response.
   void expect_atomic(const std::vector<std::pair<PartitionName, std::vector<std::string>>>& batches);
   // Records an acknowledgement and the log times around the call. `before_us` is unset for a duplicate.
@@ -65,6 +69,9 @@ class MessageModel {
   const std::string& transaction_at(const PartitionName& where, std::uint64_t offset) {
     return partitions_[where].at.at(offset);
   }
+
+  // Returns, for each partition, the offset after the last message that a client has learnt of.
+  std::vector<std::pair<PartitionName, std::uint64_t>> known_ends() const;
 
   // Reads every partition in full and checks it against the model.
   void check(SimNode& node);
@@ -83,6 +90,7 @@ class MessageModel {
     std::optional<std::uint64_t> offset;  // set once acknowledged
     std::optional<std::int64_t> before_us;
     std::int64_t after_us = INT64_MAX;
+    int pushes = 0;  // that may have stored it
   };
   struct Partition {
     std::map<std::string, Sent> sent;

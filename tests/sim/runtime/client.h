@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/async/task.h"
 #include "sim/runtime/network.h"
@@ -16,28 +17,45 @@ namespace queen::sim {
 
 inline constexpr std::uint32_t kNodeEndpoint = 0;
 
-// A response, with the node's log time when the request arrived and when the response was sent.
+// A response, with the log time of the cluster when the request arrived, and that of the responding node when
+// the response was sent.
 template <class T>
 struct Reply {
   T value;
   std::int64_t before_us = 0, after_us = 0;
 };
 
+// What the clients of a cluster need in addition.
+struct ClusterAccess {
+  std::vector<SimNode*> nodes;
+  std::int64_t log_time_us = 0;  // of the newest entry that any node has applied
+  std::int64_t timeout_us = 0;   // replaces the timeout of every call
+  std::int64_t haste = 1;        // divides the time that clients sleep
+};
+
 // State shared by all clients.
 struct ClientContext {
   Scheduler& scheduler;
   Network& network;
-  SimNode& node;
+  SimNode& node;  // the first one, in a cluster
   Executor& lane;
   Trace& trace;
-  // Callbacks that abort the pending calls, by call number.
-  std::map<std::uint64_t, std::function<void()>> waiting = {};
+  ClusterAccess* cluster = nullptr;
+  struct PendingCall {
+    const SimNode* node = nullptr;
+    std::function<void()> abort;
+  };
+  std::map<std::uint64_t, PendingCall> waiting = {};  // by call number
   std::uint64_t calls = 0;
 
-  // Resets most pending calls after the node has died. The others time out.
-  void reset_connections() {
-    for (const auto& [number, end] : waiting)
-      if (scheduler.rng().chance(80)) lane.post_after(scheduler.rng().between(0, 20 * kMsUs), end);
+  std::vector<SimNode*> nodes() const { return cluster != nullptr ? cluster->nodes : std::vector{&node}; }
+  // Returns the log time of the newest entry that any node has applied. A single node must be running.
+  std::int64_t log_time_us() const { return cluster != nullptr ? cluster->log_time_us : node.safe_time_us(); }
+  // Resets most pending calls after their node has died. The others time out.
+  void reset_connections(const SimNode& dead) {
+    for (const auto& [number, call] : waiting)
+      if (call.node == &dead && scheduler.rng().chance(80))
+        lane.post_after(scheduler.rng().between(0, 20 * kMsUs), call.abort);
   }
 };
 
@@ -47,15 +65,17 @@ class Client {
   Client(ClientContext& shared, std::uint32_t endpoint, std::uint64_t seed)
       : shared_(shared), endpoint_(endpoint), rng_(seed, "client" + std::to_string(endpoint)) {}
   template <class T>
-  using Start = std::function<void(broker::Broker&, UniqueFunction<void(T)>)>;
+  using Start = std::function<void(SimNode&, UniqueFunction<void(T)>)>;
 
   // Returns nullopt on a timeout or connection reset. The call may take effect regardless, even later.
   template <class T>
   Task<std::optional<Reply<T>>> call(Start<T> start, std::int64_t timeout_us) {
     auto waiting = std::make_shared<Waiting<T>>();
-    send<T>(std::move(start), waiting);
+    SimNode& node = choose_node();
+    if (shared_.cluster != nullptr) timeout_us = shared_.cluster->timeout_us;
+    send<T>(node, std::move(start), waiting);
     const std::uint64_t number = ++shared_.calls;
-    shared_.waiting[number] = [waiting] { waiting->end(); };
+    shared_.waiting[number] = ClientContext::PendingCall{&node, [waiting] { waiting->end(); }};
     shared_.lane.post_after(timeout_us, [waiting] { waiting->end(); });
     // Use a named awaiter: GCC 12 destroys aggregate temporaries of a co_await twice.
     Awaiter<T> awaiter(waiting);
@@ -63,10 +83,11 @@ class Client {
     shared_.waiting.erase(number);
     co_return reply;
   }
-  SleepAwaiter sleep(std::int64_t us) { return sleep_for(shared_.lane, us); }
+  SleepAwaiter sleep(std::int64_t us) {
+    return sleep_for(shared_.lane, shared_.cluster != nullptr ? us / shared_.cluster->haste : us);
+  }
   Rng& rng() { return rng_; }
   Trace& trace() { return shared_.trace; }
-  SimNode& node() { return shared_.node; }
   Uuid uuid() { return make_uuid_v7(kEpochUs + shared_.scheduler.now_us(), rng_.random()); }
   std::uint32_t endpoint() const { return endpoint_; }
 
@@ -98,25 +119,35 @@ class Client {
     std::shared_ptr<Waiting<T>> waiting;
   };
 
+  // In a cluster, each call goes to a random node that accepts connections.
+  SimNode& choose_node() {
+    if (shared_.cluster == nullptr) return shared_.node;
+    std::vector<SimNode*> nodes = shared_.cluster->nodes;
+    std::erase_if(nodes, [](const SimNode* node) { return !*node->alive(); });
+    return nodes.empty() ? shared_.node : *nodes[rng_.below(nodes.size())];
+  }
+
   template <class T>
-  void send(Start<T> start, std::shared_ptr<Waiting<T>> waiting) {
-    shared_.network.send_once(endpoint_, kNodeEndpoint, [this, start = std::move(start), waiting] {
-      if (!shared_.node.up() || !*shared_.node.alive()) return;
-      shared_.node.calls().post([this, start, waiting, alive = shared_.node.alive()] {
-        const std::int64_t before = shared_.node.safe_time_us();
-        start(shared_.node.broker(), [this, waiting, alive, before](T value) mutable {
-          if (*alive) respond<T>(std::move(value), before, waiting, alive);
+  void send(SimNode& node, Start<T> start, std::shared_ptr<Waiting<T>> waiting) {
+    shared_.network.send_once(endpoint_, kNodeEndpoint, [this, &node, start = std::move(start), waiting] {
+      if (!node.up() || !*node.alive()) return;
+      node.calls().post([this, &node, start, waiting, alive = node.alive()] {
+        const std::int64_t before = shared_.log_time_us();
+        ++node.open_calls();
+        start(node, [this, &node, waiting, alive, before, ran = false](T value) mutable {
+          if (std::exchange(ran, true)) shared_.trace.violate("callbacks run once", "one ran twice");
+          --node.open_calls();
+          if (*alive) respond<T>(node, std::move(value), before, waiting);
         });
       });
     });
   }
   // The response is dropped if the node dies before it reaches the network.
   template <class T>
-  void respond(T value, std::int64_t before, std::shared_ptr<Waiting<T>> waiting,
-               std::shared_ptr<const bool> alive) {
-    shared_.node.calls().post([this, value = std::move(value), before, waiting, alive]() mutable {
-      if (!*alive || shared_.node.powered_off()) return;
-      Reply<T> reply{std::move(value), before, shared_.node.safe_time_us()};
+  void respond(SimNode& node, T value, std::int64_t before, std::shared_ptr<Waiting<T>> waiting) {
+    node.calls().post([this, &node, value = std::move(value), before, waiting]() mutable {
+      if (!*node.alive() || node.powered_off()) return;
+      Reply<T> reply{std::move(value), before, node.safe_time_us()};
       auto held = std::make_shared<Reply<T>>(std::move(reply));
       shared_.network.send_once(kNodeEndpoint, endpoint_, [this, held, waiting] {
         shared_.lane.post([held, waiting] { waiting->end(std::move(*held)); });

@@ -25,6 +25,7 @@ class PowerAwareFile final : public store::CheckpointFile {
       : disk_(disk), directory_(std::move(directory)), file_(std::move(file)) {}
 
   Status load(store::Store& store) override { return file_->load(store); }
+  Status scan(const RowVisitor& visit) override { return file_->scan(visit); }
   // The disk operations around the commit let the power fail just before or after it.
   Status write(const store::Delta& delta) override {
     if (auto on = disk_.make_dirs(directory_); !on) return on;

@@ -1,6 +1,7 @@
 #include "sim/runtime/node.h"
 
 #include "base/invariant.h"
+#include "broker/cluster_service.h"
 #include "sink/broker_adapter.h"
 
 namespace queen::sim {
@@ -13,7 +14,7 @@ constexpr std::uint64_t kStopStepsMax = 20'000'000;
 SimNode::~SimNode() {
   if (!up()) return;
   env_.disk.power_off_after(0);
-  tear_down();
+  end_process();
 }
 
 store::CheckpointFactory& SimNode::checkpoint_home(bool lmdb) {
@@ -31,6 +32,8 @@ void SimNode::copy_store_from(const LmdbDirectory& other) {
 Status SimNode::boot(const NodePlan& plan) {
   INVARIANT(!up(), "the node is already running");
   ++boots_;
+  request_us_ = plan.request_us;
+  open_calls_ = 0;
   env_.trace.note("sim", "boot {}", boots_);
   alive_flag_ = std::make_shared<bool>(true);
   alive_ = alive_flag_;
@@ -62,7 +65,9 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
   instance.builder =
       std::make_unique<SimExecutor>(env_.scheduler, env_.clock, fmt::format("queen-s3-b-{}", number));
   sink::SinkSettings settings = *plan.sink;
-  settings.node.instance = fmt::format("node-{}@sim", number + 1);
+  const auto& raft = plan.broker.raft;
+  settings.node.instance =
+      fmt::format("node-{}@sim", raft ? raft->self.value : static_cast<std::uint64_t>(number) + 1);
   sink::SinkParts parts;
   parts.builders.push_back(instance.builder.get());
   const auto feed = [this](UniqueFunction<void()> fetch) { broker_->queries().post(std::move(fetch)); };
@@ -99,15 +104,29 @@ std::int64_t SimNode::safe_time_us() {
   return broker_->queries().changed(std::string(kDefaultTenant), {}).safe_time_us;
 }
 
-// Follows the order of app::Node::stop().
 void SimNode::stop() {
+  begin_stop();
+  INVARIANT(env_.scheduler.run_until([this] { return drained(); }, kStopStepsMax), "the sink does not drain");
+  finish_stop();
+}
+
+// Follows the order of app::Node::stop().
+void SimNode::begin_stop() {
   INVARIANT(up(), "the node is not running");
   env_.trace.note("sim", "graceful stop");
-  std::size_t draining = sinks_.size();
-  for (auto& sink : sinks_) sink.manager->drain([&draining] { --draining; });
-  broker_->drain();
-  INVARIANT(env_.scheduler.run_until([&] { return draining == 0; }, kStopStepsMax),
-            "the sink does not drain");
+  draining_ = sinks_.size();
+  for (auto& sink : sinks_) sink.manager->drain([this] { --draining_; });
+  if (broker_->cluster() == nullptr) return broker_->drain();
+  ++draining_;
+  broker_->cluster()->replication().resign([this] {
+    calls_->post([this] {
+      broker_->drain();
+      --draining_;
+    });
+  });
+}
+
+void SimNode::finish_stop() {
   tear_down();
   env_.trace.note("sim", "stopped");
 }
@@ -115,11 +134,17 @@ void SimNode::stop() {
 void SimNode::kill(PowerLoss loss) {
   env_.disk.power_off_after(0);
   env_.trace.note("sim", "{}", loss == PowerLoss::none ? "kill -9" : "power loss");
-  if (up()) tear_down();
+  if (up()) end_process();
   if (loss == PowerLoss::none) env_.disk.end_process();
   if (loss == PowerLoss::clean) env_.disk.crash();
   if (loss == PowerLoss::torn) env_.disk.crash_torn(env_.scheduler.rng().random());
   if (loss == PowerLoss::arbitrary) env_.disk.crash_any(env_.scheduler.rng().random());
+}
+
+// A broker can only be stopped, which takes time. The other nodes of a cluster must see it die at once.
+void SimNode::end_process() {
+  if (broker_->cluster() == nullptr) return tear_down();
+  env_.scheduler.run_alone(*process_, [this] { tear_down(); });
 }
 
 void SimNode::tear_down() {

@@ -27,8 +27,9 @@ struct NodePlan {
   int sinks = 1;              // instances that share the queues, as if on several nodes
   bool tenant_sinks = false;  // also run the sinks defined by the control plane
   const crypto::PayloadCipher* cipher = nullptr;
-  std::uint64_t weights = 0;  // seeds the lane speeds
-  bool lmdb = false;          // checkpoint to a real LMDB file, not the simulated disk
+  std::uint64_t weights = 0;    // seeds the lane speeds
+  bool lmdb = false;            // checkpoint to a real LMDB file, not the simulated disk
+  std::int64_t request_us = 0;  // the deadline of client requests; 0 = none
 };
 
 // The effect of a crash on unsynced data. With `none` only the process dies, and the data stays unsynced.
@@ -45,14 +46,23 @@ class SimNode {
     SimBucket& bucket;
     SimClock& clock;
     Trace& trace;
+    LogSink* log = nullptr;  // null = the trace
   };
-  explicit SimNode(Environment env) : env_(env), log_(env.trace), checkpoints_(env.disk) {}
+  explicit SimNode(Environment env)
+      : env_(env),
+        trace_log_(env.trace),
+        log_(env.log != nullptr ? *env.log : trace_log_),
+        checkpoints_(env.disk) {}
   ~SimNode();
 
   // Errors: as Broker::open().
   Status boot(const NodePlan& plan);
   // Shuts down gracefully, as on SIGTERM.
   void stop();
+  // The steps of stop(), for a caller that must not block meanwhile. A cluster node first resigns.
+  void begin_stop();
+  bool drained() const { return draining_ == 0; }
+  void finish_stop();
   // Crashes the node. It can then be booted again.
   void kill(PowerLoss loss);
 
@@ -64,6 +74,10 @@ class SimNode {
   const std::shared_ptr<const bool>& alive() const { return alive_; }
   // Returns the executor that handles client requests.
   Executor& calls() { return *calls_; }
+  // Returns the deadline of a request that arrives now, or 0 if requests have none.
+  std::int64_t request_deadline_us() { return request_us_ == 0 ? 0 : env_.clock.mono_us() + request_us_; }
+  // The client calls whose callback has not run yet.
+  std::int64_t& open_calls() { return open_calls_; }
   Process& process() { return *process_; }
   BrokerPortControls& sink_port() { return sink_port_; }
   // Returns the log time of the last applied entry.
@@ -85,14 +99,18 @@ class SimNode {
  private:
   store::CheckpointFactory& checkpoint_home(bool lmdb);
   void start_sink(const NodePlan& plan, int number);
+  void end_process();
   void tear_down();
 
   Environment env_;
-  TraceLog log_;
+  TraceLog trace_log_;
+  LogSink& log_;
   BrokerPortControls sink_port_;
   crash::DiskCheckpoints checkpoints_;
   std::unique_ptr<LmdbDirectory> home_;
   std::uint64_t boots_ = 0;
+  std::int64_t request_us_ = 0, open_calls_ = 0;
+  std::size_t draining_ = 0;  // steps of begin_stop() that have not finished
   std::shared_ptr<const bool> alive_ = std::make_shared<bool>(false);
   std::shared_ptr<bool> alive_flag_;
   std::unique_ptr<SeededRandom> random_;

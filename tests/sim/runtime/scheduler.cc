@@ -39,8 +39,34 @@ std::shared_ptr<Lane> Scheduler::make_lane(std::string name) {
   auto lane = std::make_shared<Lane>();
   lane->name = std::move(name);
   lane->number = lanes_made_++;
+  lane->slot = lanes_.size();
   lanes_.push_back(lane);
+  idle_until_.push_back(kNever);
   return lane;
+}
+
+void Scheduler::post(Lane& lane, Executor::Work work) {
+  if (lane.stopped) return;
+  lane.ready.push_back(std::move(work));
+  idle_until_[lane.slot] = 0;
+}
+
+void Scheduler::post_at(Lane& lane, std::int64_t at_us, Executor::Work work) {
+  if (lane.stopped) return;
+  lane.timers.emplace(at_us, std::move(work));
+  idle_until_[lane.slot] = std::min(idle_until_[lane.slot], at_us);
+}
+
+void Scheduler::drop_unused_lanes() {
+  std::size_t kept = 0;
+  for (std::size_t slot = 0; slot < lanes_.size(); ++slot) {
+    if (lanes_[slot].use_count() == 1 && lanes_[slot]->depth == 0) continue;
+    lanes_[slot]->slot = kept;
+    idle_until_[kept] = idle_until_[slot];
+    std::swap(lanes_[kept++], lanes_[slot]);
+  }
+  lanes_.resize(kept);
+  idle_until_.resize(kept);
 }
 
 void Scheduler::mix(std::uint64_t value) {
@@ -52,40 +78,47 @@ void Scheduler::mix(std::string_view bytes) {
   mix(xxh3_64(bytes));
 }
 
+// A lane models one thread, so it cannot run while one of its tasks is blocked in run_until().
+bool Scheduler::may_run(const Lane& lane) const {
+  return !lane.stopped && lane.depth == 0 && (alone_ == nullptr || lane.process == alone_);
+}
+
 std::int64_t Scheduler::next_due() const {
   std::int64_t due = kNever;
-  for (const auto& lane : lanes_) {
-    if (lane->stopped || lane->depth > 0) continue;
-    if (!lane->ready.empty()) due = std::min(due, lane->frozen_until);
-    if (!lane->timers.empty()) due = std::min(due, std::max(lane->frozen_until, lane->timers.begin()->first));
+  for (std::size_t slot = 0; slot < lanes_.size(); ++slot) {
+    if (idle_until_[slot] >= due || !may_run(*lanes_[slot])) continue;
+    const Lane& lane = *lanes_[slot];
+    if (!lane.ready.empty()) due = std::min(due, lane.frozen_until);
+    if (!lane.timers.empty()) due = std::min(due, std::max(lane.frozen_until, lane.timers.begin()->first));
   }
   return due;
 }
 
-void Scheduler::take_due() {
-  for (const auto& lane : lanes_) {
-    while (!lane->timers.empty() && lane->timers.begin()->first <= now_us_) {
-      lane->ready.push_back(std::move(lane->timers.begin()->second));
-      lane->timers.erase(lane->timers.begin());
-    }
+void Scheduler::take_due(Lane& lane) {
+  while (!lane.timers.empty() && lane.timers.begin()->first <= now_us_) {
+    lane.ready.push_back(std::move(lane.timers.begin()->second));
+    lane.timers.erase(lane.timers.begin());
   }
+  idle_until_[lane.slot] = !lane.ready.empty()   ? 0
+                           : lane.timers.empty() ? kNever
+                                                 : lane.timers.begin()->first;
 }
 
-// A lane models one thread, so it is not ready while one of its tasks is blocked in run_until().
 Lane* Scheduler::pick_ready() {
+  runnable_.clear();
   std::uint64_t weights = 0;
-  for (const auto& lane : lanes_) {
-    const bool runnable =
-        !lane->stopped && lane->depth == 0 && !lane->ready.empty() && lane->frozen_until <= now_us_;
-    if (runnable) weights += lane->weight;
+  for (std::size_t slot = 0; slot < lanes_.size(); ++slot) {
+    if (idle_until_[slot] > now_us_) continue;
+    Lane& lane = *lanes_[slot];
+    if (alone_ == nullptr || lane.process == alone_) take_due(lane);
+    if (!may_run(lane) || lane.ready.empty() || lane.frozen_until > now_us_) continue;
+    runnable_.push_back(&lane);
+    weights += lane.weight;
   }
   if (weights == 0) return nullptr;
   std::uint64_t at = rng_.below(weights);
-  for (const auto& lane : lanes_) {
-    const bool runnable =
-        !lane->stopped && lane->depth == 0 && !lane->ready.empty() && lane->frozen_until <= now_us_;
-    if (!runnable) continue;
-    if (at < lane->weight) return lane.get();
+  for (Lane* lane : runnable_) {
+    if (at < lane->weight) return lane;
     at -= lane->weight;
   }
   return nullptr;
@@ -100,21 +133,19 @@ void Scheduler::run_one(Lane& lane) {
   if (!lane.any_order) ++lane.depth;
   work();
   if (!lane.any_order) --lane.depth;
+  if (lane.after_task) lane.after_task();
 }
 
 bool Scheduler::step() {
   ++steps_;
-  if (steps_ % 64 == 0)  // drop lanes whose executor is gone
-    std::erase_if(lanes_, [](const auto& lane) { return lane.use_count() == 1 && lane->depth == 0; });
-  take_due();
+  if (steps_ % 64 == 0) drop_unused_lanes();
   if (Lane* lane = pick_ready()) {
     if (lane->slow && stall_us_max_ > 0 && rng_.chance(50)) {
       lane->frozen_until = now_us_ + rng_.between(1, stall_us_max_);
       return true;
     }
     // Hold a reference, because the task may destroy the lane's owner.
-    const auto held =
-        *std::find_if(lanes_.begin(), lanes_.end(), [&](const auto& one) { return one.get() == lane; });
+    const auto held = lanes_[lane->slot];
     run_one(*held);
     now_us_ += rng_.between(0, step_us_max_);
     return true;
@@ -131,6 +162,14 @@ bool Scheduler::run_until(const std::function<bool()>& done, std::uint64_t steps
     if (!step()) return done();
   }
   return false;
+}
+
+void Scheduler::run_alone(const Process& process, const std::function<void()>& work) {
+  const std::int64_t before = now_us_;
+  alone_ = &process;
+  work();
+  alone_ = nullptr;
+  now_us_ = before;
 }
 
 void SimExecutor::stop() {
@@ -160,7 +199,7 @@ void SimPool::run_all(std::vector<UniqueFunction<void()>> tasks) {
 
 void SimPool::post(UniqueFunction<void()> work) {
   if (lane_->stopped) return work();
-  lane_->ready.push_back(std::move(work));
+  scheduler_.post(*lane_, std::move(work));
 }
 
 void SimPool::stop() {
@@ -201,7 +240,17 @@ std::unique_ptr<Pool> Process::pool(std::string name, std::size_t /*threads_max*
 
 void Process::keep(const std::shared_ptr<Lane>& lane) {
   weigh_lane(*lane, weights_);
+  lane->process = this;
   lanes_.push_back(lane);
+}
+
+Lane& Process::lane(std::string_view name) const {
+  const auto found = std::ranges::find_if(lanes_, [name](const auto& weak) {
+    const auto held = weak.lock();
+    return held && held->name == name;
+  });
+  INVARIANT(found != lanes_.end(), "no thread is named {}", name);
+  return *found->lock();
 }
 
 void Process::freeze(std::int64_t us) {

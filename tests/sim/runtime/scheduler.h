@@ -41,6 +41,7 @@ class Rng {
   SeededRandom random_;
 };
 
+class Process;
 class Scheduler;
 
 // The clock of one process: virtual time with drift, and a wall clock that can jump.
@@ -70,6 +71,8 @@ class SimClock final : public Clock {
 struct Lane {
   std::string name;
   std::uint32_t number = 0;  // creation order
+  std::size_t slot = 0;      // position in the scheduler's tables
+  const Process* process = nullptr;
   bool any_order = false;    // true for pools, which run tasks out of order
   std::uint32_t weight = 1;  // relative probability of being scheduled
   bool slow = false;         // randomly stalls before tasks, like slow I/O
@@ -78,6 +81,7 @@ struct Lane {
   std::int64_t frozen_until = 0;  // virtual time
   std::deque<Executor::Work> ready;
   std::multimap<std::int64_t, Executor::Work> timers;  // by virtual time
+  std::function<void()> after_task;                    // may be empty
 };
 
 class Scheduler {
@@ -92,12 +96,19 @@ class Scheduler {
   Rng& rng() { return rng_; }
   // Sets the longest stall of a slow lane; 0 disables stalls.
   void set_stall_us_max(std::int64_t us) { stall_us_max_ = us; }
+  // Sets the longest time that a task takes. No two tasks overlap, whichever node they run on.
+  void set_step_us_max(std::int64_t us) { step_us_max_ = us; }
 
   std::shared_ptr<Lane> make_lane(std::string name);
+  // Both drop `work` if the lane is stopped. `at_us` is virtual time.
+  void post(Lane& lane, Executor::Work work);
+  void post_at(Lane& lane, std::int64_t at_us, Executor::Work work);
   // Runs one ready task or advances time to the next. Returns false if nothing is left to run.
   bool step();
   // Steps until `done`. Returns false if the tasks or `steps_max` run out first.
   bool run_until(const std::function<bool()>& done, std::uint64_t steps_max);
+  // Calls `work`, during which only the lanes of `process` run, and then sets the time back.
+  void run_alone(const Process& process, const std::function<void()>& work);
   std::uint64_t steps() const { return steps_; }
 
   // Returns a hash of the execution so far, used to check determinism.
@@ -108,7 +119,9 @@ class Scheduler {
  private:
   Lane* pick_ready();
   std::int64_t next_due() const;
-  void take_due();
+  void take_due(Lane& lane);
+  bool may_run(const Lane& lane) const;
+  void drop_unused_lanes();
   void run_one(Lane& lane);
 
   Rng rng_;
@@ -119,6 +132,10 @@ class Scheduler {
   std::uint64_t digest_ = 0;
   std::uint32_t lanes_made_ = 0;
   std::vector<std::shared_ptr<Lane>> lanes_;
+  // For each lane, a time before which it has no task. Scanning these is much faster than scanning the lanes.
+  std::vector<std::int64_t> idle_until_;
+  std::vector<Lane*> runnable_;  // reused by pick_ready()
+  const Process* alone_ = nullptr;
 };
 
 // An executor backed by one lane. Executors may share a clock.
@@ -127,11 +144,9 @@ class SimExecutor final : public Executor {
   SimExecutor(Scheduler& scheduler, SimClock& clock, std::string name)
       : scheduler_(scheduler), clock_(clock), lane_(scheduler.make_lane(std::move(name))) {}
   ~SimExecutor() override { stop(); }
-  void post(Work work) override {
-    if (!lane_->stopped) lane_->ready.push_back(std::move(work));
-  }
+  void post(Work work) override { scheduler_.post(*lane_, std::move(work)); }
   void post_at(std::int64_t mono_us, Work work) override {
-    if (!lane_->stopped) lane_->timers.emplace(clock_.virtual_time_of(mono_us), std::move(work));
+    scheduler_.post_at(*lane_, clock_.virtual_time_of(mono_us), std::move(work));
   }
   Clock& clock() override { return clock_; }
   void stop() override;
@@ -168,6 +183,8 @@ class Process final : public Executors {
   std::unique_ptr<Pool> pool(std::string name, std::size_t threads_max) override;
   // Suspends every lane for `us`, like a paused virtual machine.
   void freeze(std::int64_t us);
+  // Returns the lane of a thread that is running.
+  Lane& lane(std::string_view name) const;
 
  private:
   void keep(const std::shared_ptr<Lane>& lane);

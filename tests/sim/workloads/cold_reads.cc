@@ -215,9 +215,8 @@ Claim ColdReadsWorkload::record_response(const Reader& reader, const machine::Po
 Task<bool> ColdReadsWorkload::pop(Client& client, Reader& reader, std::uint32_t batch) {
   const machine::PopCommand body = draw_pop(client, reader, batch);
   const machine::Command command = command_of(client, body);
-  Client::Start<PopCallResult> start = [command](broker::Broker& broker,
-                                                 UniqueFunction<void(PopCallResult)> done) {
-    broker.writes().pop(command, false, 0, std::move(done));
+  Client::Start<PopCallResult> start = [command](SimNode& node, UniqueFunction<void(PopCallResult)> done) {
+    node.broker().writes().pop(command, false, 0, std::move(done));
   };
   const auto reply = co_await client.call<PopCallResult>(std::move(start), kCallTimeoutUs);
   if (!reply) co_return false;
@@ -334,9 +333,9 @@ Task<bool> ColdReadsWorkload::delete_group(Client& client, Reader& reader) {
   deletion.group = reader.group;
   if (client.rng().chance(50)) deletion.queue = plan_.queue;
   deletion.keep_registration = client.rng().chance(50);
-  Client::Start<GroupCallResult> start = [deletion](broker::Broker& broker,
+  Client::Start<GroupCallResult> start = [deletion](SimNode& node,
                                                     UniqueFunction<void(GroupCallResult)> done) {
-    broker.writes().delete_group(std::string(kDefaultTenant), deletion, std::move(done));
+    node.broker().writes().delete_group(std::string(kDefaultTenant), deletion, std::move(done));
   };
   const auto reply = co_await client.call<GroupCallResult>(std::move(start), kCallTimeoutUs);
   if (!reply || !reply->value) co_return false;  // may be partially applied

@@ -65,7 +65,7 @@ void KvWorkload::start() {
 }
 
 void KvWorkload::draw_expiry(Rng& rng, KvOp& op) {
-  if (rng.chance(40)) op.ttl_seconds = rng.pick({1, 1, 2, 4, 1000});
+  if (plan_.expiry && rng.chance(40)) op.ttl_seconds = rng.pick({1, 1, 2, 4, 1000});
 }
 
 KvOp KvWorkload::draw_op(Client& client, const std::string& key) {

@@ -10,6 +10,7 @@ struct KvPlan {
   std::int64_t keys = 2;
   std::int64_t calls = 10;  // per client
   std::int64_t pause_us_max = 200 * kMsUs;
+  bool expiry = true;  // the model can bound log time only if all nodes have the same clock
 };
 
 KvPlan draw_kv(Rng& rng, bool small, bool encrypted);

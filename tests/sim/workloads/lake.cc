@@ -39,7 +39,7 @@ class LakeWorkload final : public Workload {
   // Removes the callbacks, because the node outlives this workload.
   ~LakeWorkload() override {
     harness_.trace.on_line = nullptr;
-    harness_.node.sink_port() = {};
+    for (SimNode* node : harness_.clients.nodes()) node->sink_port() = {};
   }
 
   std::string_view name() const override { return "lake"; }
@@ -50,6 +50,7 @@ class LakeWorkload final : public Workload {
 
  private:
   const sink::UnitSettings& unit() const { return *plan_.sink->environment; }
+  void observe_reads(BrokerPortControls& port);
   Task<void> watch(Client& client);
   Task<void> wait_for_bucket(Client& client);
   Task<std::optional<sink::Committed>> pointer(Client& client, const std::string& queue);
@@ -90,10 +91,16 @@ void LakeWorkload::start() {
   harness_.trace.on_line = [this](std::string_view event, std::span<const LogField>) {
     if (event == "redo_waits") harness_.sink_scenarios.redo_waited = 1;
   };
-  harness_.node.sink_port().on_row = [this](const auto& queue, const auto& row) {
+  for (SimNode* node : harness_.clients.nodes()) observe_reads(node->sink_port());
+  watcher_ = harness_.new_client();
+  tasks_.start(watch(*watcher_));
+}
+
+void LakeWorkload::observe_reads(BrokerPortControls& port) {
+  port.on_row = [this](const auto& queue, const auto& row) {
     if (is_recreated(queue)) deleted_.discovered(row);
   };
-  harness_.node.sink_port().on_read = [this](const auto& queue, const auto& partition, const auto& entry) {
+  port.on_read = [this](const auto& queue, const auto& partition, const auto& entry) {
     harness_.trace.note("sink", "read {}/{}: {} records of [{}, {}) {}", queue, partition,
                         entry.records.size(), entry.log_start, entry.high_watermark,
                         entry.deferred ? "deferred" : entry.error);
@@ -104,8 +111,6 @@ void LakeWorkload::start() {
           {queue, partition},
           {record.offset, record.ts, std::string(record.transaction_id), payload_of(record.transaction_id)});
   };
-  watcher_ = harness_.new_client();
-  tasks_.start(watch(*watcher_));
 }
 
 std::optional<store::KvRow> LakeWorkload::first_row(const std::string& prefix) {
@@ -136,12 +141,13 @@ void LakeWorkload::read_logs() {
 
 // An uploaded window must end no later than the applied log time minus the safety guard.
 void LakeWorkload::on_put(const std::string& key, const Bytes& body) {
-  if (key.find("/windows/") == std::string::npos || !harness_.node.up()) return;
+  const bool time_known = harness_.clients.cluster != nullptr || harness_.node.up();
+  if (key.find("/windows/") == std::string::npos || !time_known) return;
   const auto manifest = sink::parse_manifest(body);
   if (!manifest) return harness_.trace.violate("manifests can be read", "{}: {}", key, manifest.error().what);
   harness_.trace.note("bucket", "{}: [{}, {}), {} records", key, manifest->bounds.t_start,
                       manifest->bounds.t_end, manifest->records);
-  const std::int64_t safe = harness_.node.safe_time_us() - plan_.sink->node.safe_guard_us;
+  const std::int64_t safe = harness_.clients.log_time_us() - plan_.sink->node.safe_guard_us;
   if (manifest->bounds.t_end > safe)
     harness_.trace.violate("no window above safe time", "{}: ends at {}, {} was safe", key,
                            manifest->bounds.t_end, safe);
@@ -155,8 +161,8 @@ Task<void> LakeWorkload::watch(Client& client) {
 }
 
 void LakeWorkload::sample_status() {
-  for (std::size_t i = 0; harness_.node.up() && i < harness_.node.sinks(); ++i)
-    record_status(harness_.node.sink_status(i));
+  for (const SimNode* node : harness_.clients.nodes())
+    for (std::size_t i = 0; node->up() && i < node->sinks(); ++i) record_status(node->sink_status(i));
 }
 
 void LakeWorkload::record_status(const std::string& status) {

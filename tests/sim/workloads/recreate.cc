@@ -91,9 +91,9 @@ Task<void> RecreateWorkload::push(Client& client, std::string partition, std::ve
     machine::PushCommand body;
     body.batches.push_back(batch_of(client, where, ids, nullptr));
     const machine::Command command = command_of(client, std::move(body));
-    Client::Start<PushCallResult> start = [command](broker::Broker& broker,
+    Client::Start<PushCallResult> start = [command](SimNode& node,
                                                     UniqueFunction<void(PushCallResult)> done) {
-      broker.writes().push(command, std::move(done));
+      node.broker().writes().push(command, std::move(done));
     };
     ++harness_.calls;
     const auto reply = co_await client.call<PushCallResult>(std::move(start), kCallTimeoutUs);
@@ -153,9 +153,10 @@ Task<std::optional<std::vector<Claimed>>> RecreateWorkload::pop(Client& client, 
   body.batch = batch;
   const machine::Command command = command_of(client, body);
   const bool wait = !harness_.quiet && client.rng().chance(40);
-  Client::Start<PopCallResult> start = [command, wait, this](broker::Broker& broker,
+  Client::Start<PopCallResult> start = [command, wait, this](SimNode& node,
                                                              UniqueFunction<void(PopCallResult)> done) {
-    broker.writes().pop(command, wait, harness_.node.calls().clock().mono_us() + kSecondUs, std::move(done));
+    node.broker().writes().pop(command, wait, harness_.node.calls().clock().mono_us() + kSecondUs,
+                               std::move(done));
   };
   ++harness_.calls;
   const auto reply = co_await client.call<PopCallResult>(std::move(start), kCallTimeoutUs);

@@ -173,9 +173,8 @@ Task<void> StreamsWorkload::work(Client& client, bool drains) {
 
 // Reads the partition's count. Returns nullopt on a timeout.
 Task<std::optional<std::int64_t>> StreamsWorkload::sum(Client& client, Pid pid) {
-  Client::Start<Rows> start = [query = *query_, pid](broker::Broker& broker,
-                                                     UniqueFunction<void(Rows)> done) {
-    const broker::StreamsReads reads(broker.queries().state());
+  Client::Start<Rows> start = [query = *query_, pid](SimNode& node, UniqueFunction<void(Rows)> done) {
+    const broker::StreamsReads reads(node.broker().queries().state());
     done(reads.state(std::string(kDefaultTenant), query, pid, {.keys = {kSum}, .key_prefix = {}}));
   };
   const auto reply = co_await client.call<Rows>(std::move(start), kCallTimeoutUs);

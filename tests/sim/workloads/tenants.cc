@@ -78,9 +78,8 @@ Task<void> TenantsWorkload::push(Client& client, PartitionName where, std::vecto
   machine::PushCommand body;
   body.batches.push_back(batch_of(client, where, ids, nullptr));
   const machine::Command command{kTenant, client.uuid(), std::move(body)};
-  Client::Start<PushCallResult> start = [command](broker::Broker& broker,
-                                                  UniqueFunction<void(PushCallResult)> done) {
-    broker.writes().push(command, std::move(done));
+  Client::Start<PushCallResult> start = [command](SimNode& node, UniqueFunction<void(PushCallResult)> done) {
+    node.broker().writes().push(command, std::move(done));
   };
   ++harness_.calls;
   const auto reply = co_await client.call<PushCallResult>(std::move(start), kCallTimeoutUs);
@@ -116,9 +115,9 @@ Task<void> TenantsWorkload::put_row(Client& client, std::string key, std::string
     machine::KvCommand body;
     body.ops.push_back(std::move(put));
     const machine::Command command{std::string(sink::kProxyTenant), client.uuid(), std::move(body)};
-    Client::Start<CommandCallResult> start = [command](broker::Broker& broker,
+    Client::Start<CommandCallResult> start = [command](SimNode& node,
                                                        UniqueFunction<void(CommandCallResult)> done) {
-      broker.writes().submit(command, std::move(done));
+      node.broker().writes().submit(command, std::move(done));
     };
     ++harness_.calls;
     const auto reply = co_await client.call<CommandCallResult>(std::move(start), kCallTimeoutUs);

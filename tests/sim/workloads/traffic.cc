@@ -64,19 +64,24 @@ Task<bool> tracked_push(Harness& harness, Client& client, Batches batches, PushR
   const int most = retry == PushRetry::one_try ? 1 : kTriesMax;
   for (const auto& [where, ids] : batches)
     for (const auto& id : ids) harness.messages.sending(where, id);
+  bool maybe_stored = false;
   for (int tries = 0; tries < most || must_know; ++tries) {
     const machine::Command command = command_of(client, push_command(harness, client, batches));
-    Client::Start<PushCallResult> start = [command](broker::Broker& broker,
+    Client::Start<PushCallResult> start = [command](SimNode& node,
                                                     UniqueFunction<void(PushCallResult)> done) {
-      broker.writes().push(command, std::move(done));
+      node.broker().writes().push(with_deadline(command, node), std::move(done));
     };
     ++harness.calls;
     const auto reply = co_await client.call<PushCallResult>(std::move(start), kCallTimeoutUs);
     if (reply) ++harness.responses;
     if (reply && reply->value) co_return record_push(harness, batches, *reply);
-    if (harness.quiet && !must_know && client.rng().chance(50)) co_return false;
+    maybe_stored = maybe_stored || !reply || !changed_nothing(reply->value.error().code);
+    if (harness.quiet && !must_know && client.rng().chance(50)) break;
     co_await client.sleep(client.rng().between(0, kSecondUs));
   }
+  if (maybe_stored) co_return false;
+  for (const auto& [where, ids] : batches)
+    for (const auto& id : ids) harness.messages.rejected(where, id);
   co_return false;
 }
 
@@ -96,9 +101,11 @@ machine::PopCommand pop_command(Client& client, const std::string& queue, const 
 Task<std::optional<std::vector<ObservedClaim>>> tracked_pop(Harness& harness, Client& client,
                                                             machine::PopCommand body, bool wait) {
   const machine::Command command = command_of(client, body);
-  Client::Start<PopCallResult> start = [command, wait, &harness](broker::Broker& broker,
-                                                                 UniqueFunction<void(PopCallResult)> done) {
-    broker.writes().pop(command, wait, harness.node.calls().clock().mono_us() + kWaitUs, std::move(done));
+  Client::Start<PopCallResult> start = [command, wait](SimNode& node,
+                                                       UniqueFunction<void(PopCallResult)> done) {
+    const std::int64_t deadline_us = node.request_deadline_us();
+    node.broker().writes().pop(
+        command, wait, deadline_us != 0 ? deadline_us : node.clock().mono_us() + kWaitUs, std::move(done));
   };
   ++harness.calls;
   const auto reply = co_await client.call<PopCallResult>(std::move(start), kCallTimeoutUs);

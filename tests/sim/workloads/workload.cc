@@ -14,11 +14,16 @@ constexpr std::size_t kCompressFrom = 512;
 // A stopping node returns `retry` for commands that it has not planned.
 bool changed_nothing(std::string_view code) {
   return code == "storage_full" || code == "overloaded" || code == "bad_request" || code == "retry" ||
-         code == "name_too_long" || code == "encryption_required";
+         code == "name_too_long" || code == "encryption_required" || code == "no_leader";
 }
 
 machine::Command command_of(Client& client, decltype(machine::Command::body) body) {
   return {std::string(kDefaultTenant), client.uuid(), std::move(body)};
+}
+
+machine::Command with_deadline(machine::Command command, SimNode& node) {
+  command.deadline_mono_us = node.request_deadline_us();
+  return command;
 }
 
 Task<void> configure(Client& client, machine::ConfigureCommand command) {

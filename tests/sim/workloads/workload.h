@@ -16,7 +16,7 @@ namespace queen::sim {
 struct Harness {
   Scheduler& scheduler;
   ClientContext& clients;
-  SimNode& node;
+  SimNode& node;  // the first one, in a cluster
   SimBucket& bucket;
   Trace& trace;
   MessageModel& messages;
@@ -80,16 +80,18 @@ struct CallResult {
 bool changed_nothing(std::string_view code);
 
 machine::Command command_of(Client& client, decltype(machine::Command::body) body);
+// Gives `command` the deadline of a request that arrives at `node` now.
+machine::Command with_deadline(machine::Command command, SimNode& node);
 
 template <class Outcome>
 Task<std::optional<CallResult<Outcome>>> submit(Client& client, decltype(machine::Command::body) body,
                                                 std::int64_t timeout_us, bool as_ack = false) {
   using BrokerResult = broker::RequestResult<machine::Outcome>;
   const machine::Command command = command_of(client, std::move(body));
-  Client::Start<BrokerResult> start = [command, as_ack](broker::Broker& broker,
+  Client::Start<BrokerResult> start = [command, as_ack](SimNode& node,
                                                         UniqueFunction<void(BrokerResult)> done) {
-    if (as_ack) return broker.writes().ack(command, std::move(done));
-    broker.writes().submit(command, std::move(done));
+    if (as_ack) return node.broker().writes().ack(with_deadline(command, node), std::move(done));
+    node.broker().writes().submit(with_deadline(command, node), std::move(done));
   };
   auto reply = co_await client.call<BrokerResult>(std::move(start), timeout_us);
   if (!reply) co_return std::nullopt;

@@ -1,0 +1,46 @@
+// Counts how often cluster histories reached the situations that they are meant to test.
+#pragma once
+
+#include <array>
+#include <cstdint>
+
+namespace queen::sim {
+
+enum class ClusterEvent : std::uint8_t {
+  five_nodes,
+  leader_change,
+  transfer,
+  truncation,
+  compaction,
+  snapshot,
+  snapshot_crash,
+  forwarded,
+  forwarded_again,
+  membership_change,
+  lost_directory,
+  upgrade,
+};
+// In the order of ClusterEvent.
+inline constexpr std::array kClusterEventNames = {"histories of five nodes",
+                                                  "elections after the first",
+                                                  "leadership transfers",
+                                                  "log truncations",
+                                                  "compactions",
+                                                  "snapshots installed",
+                                                  "crashes while receiving or installing a snapshot",
+                                                  "commands forwarded",
+                                                  "commands forwarded again",
+                                                  "membership changes",
+                                                  "wiped or rolled-back voters detected",
+                                                  "rolling upgrades"};
+
+struct ClusterCounts {
+  std::array<std::uint64_t, kClusterEventNames.size()> of{};
+
+  void add(ClusterEvent event) { ++of[static_cast<std::size_t>(event)]; }
+  void operator+=(const ClusterCounts& other) {
+    for (std::size_t i = 0; i < of.size(); ++i) of[i] += other.of[i];
+  }
+};
+
+}  // namespace queen::sim

@@ -1,0 +1,122 @@
+#include "sim/cluster/faults.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+namespace queen::sim {
+namespace {
+
+// How long a crash waits for its disk changes. An ambush may have to wait for a restart.
+constexpr std::int64_t kCrashWithinUs = 100 * kMsUs, kAmbushWithinUs = 1500 * kMsUs;
+
+}  // namespace
+
+FaultInjector::FaultInjector(Machine::World& world, Machines& machines, Operator& the_operator)
+    : world_(world),
+      machines_(machines),
+      operator_(the_operator),
+      rng_(world.scheduler.rng().next(), "faults") {
+  world.on_log = [this](Machine& machine, std::string_view event) { on_log(machine, event); };
+}
+
+std::vector<Machine*> FaultInjector::choose(ClusterFault::Target target) {
+  using enum ClusterFault::Target;
+  std::vector<Machine*> chosen;
+  for (const auto& machine : machines_) {
+    chosen.push_back(machine.get());
+    std::swap(chosen.back(), chosen[rng_.below(chosen.size())]);
+  }
+  if (const auto leads = std::ranges::find(chosen, world_.observer.leader(), &Machine::id);
+      leads != chosen.end()) {
+    if (target == leader) std::iter_swap(leads, chosen.begin());
+    if (target == follower) std::iter_swap(leads, chosen.rbegin());
+  }
+  const std::size_t half = chosen.size() / 2;
+  if (target != all) chosen.resize(target == majority ? half + 1 : target == minority ? half : 1);
+  return chosen;
+}
+
+void FaultInjector::begin(const ClusterFault& fault) {
+  using enum ClusterFault::Kind;
+  const std::vector<Machine*> targets = choose(fault.target);
+  std::vector<std::uint64_t> ids;
+  for (const Machine* machine : targets) ids.push_back(machine->id().value);
+  if (world_.trace.keeps())
+    world_.trace.note("fault", "{}: nodes {}", to_string(fault), fmt::join(ids, ", "));
+  if (fault.kind == ambush) return ambushes_.push_back(fault);
+  if (fault.kind == pause_all) return world_.scheduler.pass(fault.us);
+  if (fault.kind >= rolling_restart) return operator_.submit(fault, targets);
+  if (fault.kind >= isolate) return partition(fault, targets);
+  for (Machine* machine : targets) strike(fault, *machine);
+}
+
+void FaultInjector::strike(const ClusterFault& fault, Machine& machine) {
+  using Kind = ClusterFault::Kind;
+  // Nodes that come back at different times elect a leader among the first ones.
+  const std::int64_t down_us =
+      fault.target >= ClusterFault::Target::majority ? rng_.between(0, fault.us) : fault.us;
+  if (fault.kind == Kind::crash) machine.crash({fault.count, kCrashWithinUs, fault.loss, down_us});
+  if (fault.kind == Kind::stop) machine.stop(down_us);
+  if (fault.kind == Kind::pause) machine.pause(fault.us);
+  if (fault.kind == Kind::stall) machine.stall(fault.name, fault.us);
+  if (fault.kind == Kind::clock) machine.clock().jump_wall(fault.us);
+  if (fault.kind == Kind::disk_full) machine.fill_disk(fault.count, fault.us);
+  if (fault.kind == Kind::disk_error)
+    machine.fail_disk(rng_.pick({disk::RamOp::pwrite, disk::RamOp::sync, disk::RamOp::sync_dir}),
+                      fault.count);
+}
+
+bool FaultInjector::separates(const ClusterFault& fault, const std::vector<Machine*>& targets, Machine& from,
+                              Machine& to) {
+  using enum ClusterFault::Kind;
+  const bool from_target = std::ranges::count(targets, &from) > 0,
+             to_target = std::ranges::count(targets, &to) > 0;
+  const std::size_t nodes = machines_.size();
+  const auto half_of = [&](const Machine& machine) {
+    return (machine.id().value + nodes - targets.front()->id().value) % nodes <= nodes / 2;
+  };
+  switch (fault.kind) {
+    case isolate:
+      return from_target != to_target;
+    case deaf:
+      return to_target;
+    case mute:
+      return from_target;
+    case bridge:
+      return &from != targets.front() && &to != targets.front() && half_of(from) != half_of(to);
+    case random_links:
+      return rng_.chance(40);
+    default:
+      return true;
+  }
+}
+
+void FaultInjector::partition(const ClusterFault& fault, const std::vector<Machine*>& targets) {
+  const bool one_channel = fault.kind == ClusterFault::Kind::slow_channel;
+  for (const auto& from : machines_) {
+    for (const auto& to : machines_) {
+      if (from == to || !separates(fault, targets, *from, *to)) continue;
+      if (!fault.delays && !one_channel) world_.peers.cut(from->id(), to->id(), fault.us);
+      for (std::size_t channel = 0; channel < peer::kChannels; ++channel)
+        if (one_channel ? channel == fault.count : fault.delays)
+          world_.peers.hold(from->id(), to->id(), static_cast<peer::Channel>(channel), fault.us);
+    }
+  }
+}
+
+void FaultInjector::on_log(Machine& machine, std::string_view event) {
+  const auto ambush = std::ranges::find(ambushes_, event, &ClusterFault::name);
+  if (ambush == ambushes_.end()) return;
+  machine.crash({ambush->count, kAmbushWithinUs, ambush->loss, ambush->us});
+  ambushes_.erase(ambush);
+}
+
+// A snapshot is often sent only after the other faults have ended, so its ambush stays.
+void FaultInjector::heal() {
+  std::erase_if(ambushes_, [](const ClusterFault& ambush) { return !ambush.name.starts_with("snapshot"); });
+  world_.peers.heal();
+  for (const auto& machine : machines_) machine->heal();
+}
+
+}  // namespace queen::sim

@@ -1,0 +1,33 @@
+// Injects the faults of a cluster plan. Their targets are chosen when they begin.
+#pragma once
+
+#include <vector>
+
+#include "sim/cluster/operator.h"
+
+namespace queen::sim {
+
+class FaultInjector {
+ public:
+  // The arguments must outlive it.
+  FaultInjector(Machine::World& world, Machines& machines, Operator& the_operator);
+
+  void begin(const ClusterFault& fault);
+  // Ends all faults, except for jumps of the clocks and the operator's work.
+  void heal();
+
+ private:
+  std::vector<Machine*> choose(ClusterFault::Target target);
+  void strike(const ClusterFault& fault, Machine& machine);
+  void partition(const ClusterFault& fault, const std::vector<Machine*>& targets);
+  bool separates(const ClusterFault& fault, const std::vector<Machine*>& targets, Machine& from, Machine& to);
+  void on_log(Machine& machine, std::string_view event);
+
+  Machine::World& world_;
+  Machines& machines_;
+  Operator& operator_;
+  Rng rng_;
+  std::vector<ClusterFault> ambushes_;  // that wait for their event
+};
+
+}  // namespace queen::sim

@@ -1,0 +1,161 @@
+#include "sim/cluster/machine.h"
+
+#include <cerrno>
+
+namespace queen::sim {
+namespace {
+
+constexpr std::int64_t kRestartUsMax = 50 * kMsUs;
+
+}  // namespace
+
+Machine::Machine(World& world, NodeId id, NodePlan plan, std::int64_t drift_ppm)
+    : world_(world),
+      id_(id),
+      plan_(std::move(plan)),
+      clock_(world.scheduler, drift_ppm),
+      node_({world.scheduler, world.network_lane, disk_, world.bucket, clock_, world.trace, this}) {
+  if (plan_.weights != 0) plan_.weights += id.value;
+  settings().self = id;
+  settings().on_snapshot_staged = [this] { process_.exits = installs_snapshot_ = true; };
+}
+
+void Machine::supervise() {
+  if (full_until_us_ && now_us() >= *full_until_us_) {
+    disk_.set_free_bytes(std::nullopt);
+    full_until_us_.reset();
+  }
+  if (crash_ && (now_us() >= crash_by_us_ || disk_.power_is_off()))
+    return kill(crash_->loss, crash_->down_us);
+  if (!node_.up()) {
+    if (!held_ && now_us() >= boot_at_us_) boot();
+    return;
+  }
+  if (process_.exits || (stop_down_us_ && node_.drained())) finish_stop();
+}
+
+void Machine::boot() {
+  transport_ =
+      std::make_unique<SimTransport>(world_.peers, id_, [this] { return crash_ && disk_.power_is_off(); });
+  settings().transport = transport_.get();
+  world_.trace.note("sim", "node {} starts", id_.value);
+  const Status booted = node_.boot(plan_);
+  if (!booted) {
+    world_.trace.note("sim", "boot failed: {}", booted.error().what);
+    if (!disk_faulty_ && !disk_.power_is_off())
+      world_.trace.violate("an undamaged node boots", "node {}: {}", id_.value, booted.error().what);
+    return on_exit(world_.scheduler.rng().between(kMsUs, kRestartUsMax));
+  }
+  installs_snapshot_ = false;
+  world_.observer.watch(id_, node_);
+}
+
+void Machine::kill(PowerLoss loss, std::int64_t down_us) {
+  world_.trace.note("sim", "node {} dies", id_.value);
+  if (process_.receives_snapshot || installs_snapshot_) world_.counts.add(ClusterEvent::snapshot_crash);
+  node_.kill(loss);
+  crash_.reset();
+  on_exit(down_us);
+}
+
+void Machine::finish_stop() {
+  world_.trace.note("sim", "node {} exits", id_.value);
+  node_.finish_stop();
+  on_exit(stop_down_us_.value_or(world_.scheduler.rng().between(kMsUs, kRestartUsMax)));
+}
+
+void Machine::on_exit(std::int64_t down_us) {
+  if (node_.open_calls() != 0)
+    world_.trace.violate("callbacks run once", "node {} has stopped without running {}", id_.value,
+                         node_.open_calls());
+  transport_.reset();
+  process_ = {};
+  stop_down_us_.reset();
+  disk_faulty_ = full_until_us_ || disk_.failures_left() > 0;
+  boot_at_us_ = now_us() + down_us;
+  world_.network_lane.post_at(boot_at_us_, [] {});  // time passes only while a task is pending
+  world_.on_exit(node_);
+}
+
+void Machine::crash(const Crash& crash) {
+  if (crash_) return;
+  crash_ = crash;
+  crash_by_us_ = now_us() + crash.within_us;
+  disk_.power_off_after(crash.changes);
+}
+
+void Machine::stop(std::int64_t down_us) {
+  if (!*node_.alive() || stop_down_us_) return;
+  world_.trace.note("sim", "node {} is asked to stop", id_.value);
+  stop_down_us_ = down_us;
+  node_.begin_stop();
+}
+
+void Machine::pause(std::int64_t us) {
+  if (!node_.up()) return;
+  node_.process().freeze(us);
+  node_.freeze_sink(0, us);
+  transport_->freeze(us);
+}
+
+void Machine::stall(std::string_view thread, std::int64_t us) {
+  if (node_.up()) node_.process().lane(thread).frozen_until = now_us() + us;
+}
+
+void Machine::fill_disk(std::uint64_t free_bytes, std::int64_t us) {
+  disk_.set_free_bytes(free_bytes);
+  full_until_us_ = now_us() + us;
+  disk_faulty_ = true;
+}
+
+void Machine::fail_disk(disk::RamOp op, std::uint64_t nth) {
+  disk_.fail(op, nth, Errc::unavailable, EIO);
+  disk_faulty_ = true;
+}
+
+void Machine::heal() {
+  disk_.clear_failures();
+  if (full_until_us_) full_until_us_ = now_us();
+  if (crash_) crash_->down_us = crash_by_us_ = 0;
+  if (stop_down_us_) stop_down_us_ = 0;
+  boot_at_us_ = 0;
+  pause(0);
+}
+
+void Machine::replace_disk(const disk::RamDisk& contents) {
+  disk_ = *contents.copy();
+  disk_.end_process();
+  installs_snapshot_ = false;
+}
+
+std::optional<broker::Health> Machine::health() {
+  if (!*node_.alive() || crash_ || stop_down_us_ || process_.exits) return std::nullopt;
+  return node_.broker().admin().health();
+}
+
+void Machine::write(LogLevel level, std::string_view target, std::string_view event,
+                    std::span<const LogField> fields) {
+  if (disk_.power_is_off()) return;
+  TraceLog(world_.trace)
+      .write(level, world_.trace.keeps() ? fmt::format("{} {}", id_.value, target) : "", event, fields);
+  note_event(event, fields);
+  world_.on_log(*this, event);
+}
+
+void Machine::note_event(std::string_view event, std::span<const LogField> fields) {
+  const auto reason = [&] { return fields.empty() ? "" : fields.back().text; };
+  if (event == "log_truncated") world_.counts.add(ClusterEvent::truncation);
+  if (event == "reclaimed") world_.counts.add(ClusterEvent::compaction);
+  if (event == "leadership_transfer") world_.counts.add(ClusterEvent::transfer);
+  if (event == "snapshot_installed") world_.counts.add(ClusterEvent::snapshot);
+  if (event == "snapshot_download") process_.receives_snapshot = true;
+  if (event == "snapshot_download_failed") process_.receives_snapshot = false;
+  if (event == "log_unreadable" || event == "record_damaged" || event == "scrub_found_damage")
+    world_.trace.violate("logs can be read", "node {}: {}: {}", id_.value, event, reason());
+  if (event != "node_stopped") return;
+  process_.exits = true;
+  if (!disk_faulty_)
+    world_.trace.violate("only a disk fault stops a node", "node {}: {}", id_.value, reason());
+}
+
+}  // namespace queen::sim

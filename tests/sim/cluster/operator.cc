@@ -1,0 +1,200 @@
+// GCC 12 destroys the temporaries of a co_await expression twice, so the arguments here have names.
+#include "sim/cluster/operator.h"
+
+#include <algorithm>
+
+#include "broker/cluster_service.h"
+
+namespace queen::sim {
+namespace {
+
+using replica::MemberChange;
+using replica::MemberChangeResult;
+
+constexpr std::int64_t kOperatorPollUs = 20 * kMsUs;
+
+bool has_applied(Machine& machine, std::uint64_t index) {
+  const auto health = machine.health();
+  return health && health->applied >= index;
+}
+
+bool has_lost_its_directory(Machine& machine) {
+  const auto health = machine.health();
+  return health && health->cluster->problem == replica::Problem::other_directory;
+}
+
+MemberChange change_of(MemberChange::Kind kind, std::vector<NodeId> ids) {
+  MemberChange change;
+  change.kind = kind;
+  change.ids = std::move(ids);
+  return change;
+}
+
+// These describe the state of the cluster, which changes. Any other error would persist.
+bool may_repeat(std::string_view code) {
+  return code == "retry" || code == "timeout" || code == "in_flight" || code == "no_quorum" ||
+         code == "learner_behind" || code == "learner_unreachable";
+}
+
+}  // namespace
+
+std::uint32_t initial_data_version(const ClusterPlan& plan) {
+  const bool upgrades = std::ranges::count(plan.faults, ClusterFault::Kind::upgrade, &ClusterFault::kind) > 0;
+  return machine::kKindsVersion - (upgrades ? 1 : 0);
+}
+
+void Operator::submit(const ClusterFault& order, std::vector<Machine*> targets) {
+  orders_.push_back({order, std::move(targets)});
+  if (idle()) tasks_.start(run());
+}
+
+Task<void> Operator::wait_for(std::string what, std::function<bool()> done) {
+  step_ = std::move(what);
+  harness_.trace.note("operator", "waits for {}", step_);
+  while (!done() && !harness_.trace.failed()) co_await sleep_for(harness_.clients.lane, kOperatorPollUs);
+}
+
+Task<void> Operator::run() {
+  using Kind = ClusterFault::Kind;
+  auto founded = wait_for("the founding", [this] {
+    return std::ranges::all_of(machines_, [](const auto& machine) { return has_applied(*machine, 1); });
+  });
+  co_await std::move(founded);
+  for (; !orders_.empty(); orders_.pop_front()) {
+    const Order& order = orders_.front();
+    const Kind kind = order.fault.kind;
+    if (kind == Kind::rolling_restart) co_await restart_all(machines_.front()->settings().data_version_max);
+    if (kind == Kind::upgrade) co_await restart_all(machine::kKindsVersion);
+    if (kind == Kind::replace) co_await replace(order.targets);
+    if (kind == Kind::wipe) co_await wipe(*order.targets.front());
+    if (kind == Kind::roll_back) co_await roll_back(*order.targets.front(), order.fault.us);
+  }
+}
+
+Task<void> Operator::take_down(Machine& machine) {
+  machine.hold();
+  machine.stop(0);
+  auto down = wait_for("a node to stop", [&machine] { return machine.down(); });
+  co_await std::move(down);
+}
+
+// A node that is still old refuses to boot if the version is raised too early.
+Task<void> Operator::restart_all(std::uint32_t data_version) {
+  const bool upgrades = machines_.front()->settings().data_version_max < data_version;
+  for (const auto& machine : machines_) {
+    co_await take_down(*machine);
+    machine->settings().data_version_max = data_version;
+    machine->release();
+    auto ready = wait_for("a restarted node",
+                          [&machine] { return machine->health().value_or(broker::Health{}).ready; });
+    co_await std::move(ready);
+  }
+  auto raised = wait_for("the data version", [this, data_version] {
+    const auto health = machines_.front()->health();
+    return health && health->cluster->membership.data_version == data_version;
+  });
+  co_await std::move(raised);
+  if (upgrades) world_.counts.add(ClusterEvent::upgrade);
+}
+
+Task<void> Operator::replace(std::vector<Machine*> targets) {
+  MemberChange promotion = change_of(MemberChange::Kind::promote, {});
+  MemberChange removal = change_of(MemberChange::Kind::set_voters, {});
+  for (const auto& machine : machines_)
+    (std::ranges::count(targets, machine.get()) > 0 ? promotion : removal).ids.push_back(machine->id());
+  if (targets.size() == 1) removal = change_of(MemberChange::Kind::remove, promotion.ids);
+  co_await change_members(removal);
+  for (Machine* machine : targets) {
+    co_await take_down(*machine);
+    machine->replace_disk(disk::RamDisk());
+    machine->settings().join = true;
+    machine->release();
+    MemberChange addition = change_of(MemberChange::Kind::add_learner, {machine->id()});
+    const replica::Peer& peer = machine->settings().peers.at(machine->id().value - 1);
+    addition.raft_address = peer.raft_address;
+    addition.http_address = peer.http_address;
+    co_await change_members(addition);
+  }
+  co_await change_members(promotion);
+}
+
+// The voter may have acknowledged entries that it no longer has, so it must not be repaired silently.
+Task<void> Operator::wipe(Machine& machine) {
+  machine.crash({});
+  co_await take_down(machine);
+  machine.replace_disk(disk::RamDisk());
+  machine.release();
+  auto noticed = wait_for("a wiped node to be noticed",
+                          [&machine] { return has_lost_its_directory(machine) || has_applied(machine, 1); });
+  co_await std::move(noticed);
+  co_await sleep_for(harness_.clients.lane, client_->rng().between(0, 300 * kMsUs));
+  if (has_applied(machine, 1))
+    harness_.trace.violate("a wiped voter is not replicated to", "node {}", machine.id().value);
+  world_.counts.add(ClusterEvent::lost_directory);
+  std::vector<Machine*> targets(1, &machine);
+  co_await replace(std::move(targets));
+}
+
+// Only the leader that a voter acknowledged an entry to can notice its loss. Raft is therefore safe only if
+// all other nodes have those entries by the time the voter comes back.
+Task<void> Operator::roll_back(Machine& machine, std::int64_t age_us) {
+  const auto copy = machine.disk().copy();
+  co_await sleep_for(harness_.clients.lane, age_us);
+  machine.crash({});
+  co_await take_down(machine);
+  co_await commit_everywhere(&machine);
+  machine.replace_disk(*copy);
+  machine.release();
+  const std::uint64_t index = world_.observer.applied();
+  auto back = wait_for("a rolled-back node", [&machine, index] {
+    return has_lost_its_directory(machine) || has_applied(machine, index);
+  });
+  co_await std::move(back);
+  if (!has_lost_its_directory(machine)) co_return;
+  world_.counts.add(ClusterEvent::lost_directory);
+  std::vector<Machine*> targets(1, &machine);
+  co_await replace(std::move(targets));
+}
+
+// Commits a new entry, and waits until the nodes have applied it.
+Task<void> Operator::commit_everywhere(const Machine* except) {
+  machine::KvCommand write;
+  machine::KvOp& op = write.ops.emplace_back();
+  op.kind = machine::KvKind::put;
+  op.ns = "operator";
+  op.key = op.value = "1";
+  step_ = "a write";
+  while (!harness_.trace.failed()) {
+    const auto result = co_await sim::submit<machine::KvOutcome>(*client_, write, kSecondUs);
+    if (result && result->code.empty()) break;
+    co_await sleep_for(harness_.clients.lane, kOperatorPollUs);
+  }
+  auto applied = wait_for("the other nodes", [this, except, index = world_.observer.applied()] {
+    return std::ranges::all_of(machines_, [&](const auto& machine) {
+      return machine.get() == except || has_applied(*machine, index);
+    });
+  });
+  co_await std::move(applied);
+}
+
+Task<void> Operator::change_members(MemberChange change) {
+  step_ =
+      fmt::format("membership change {} of node {}", static_cast<int>(change.kind), change.ids.front().value);
+  const Client::Start<MemberChangeResult> start = [change](SimNode& node,
+                                                           UniqueFunction<void(MemberChangeResult)> done) {
+    node.broker().cluster()->replication().change_members(change, node.request_deadline_us(),
+                                                          std::move(done));
+  };
+  while (!harness_.trace.failed()) {
+    const auto reply = co_await client_->call<MemberChangeResult>(start, kSecondUs);
+    const std::string code = reply ? reply->value.code : "timeout";
+    harness_.trace.note("operator", "{}: {}", step_, code.empty() ? "done" : code);
+    if (code.empty()) break;
+    if (!may_repeat(code))
+      harness_.trace.violate("members can be replaced", "{}: {}", step_, reply->value.error);
+    co_await sleep_for(harness_.clients.lane, kOperatorPollUs);
+  }
+  world_.counts.add(ClusterEvent::membership_change);
+}
+
+}  // namespace queen::sim
