@@ -5,6 +5,7 @@ import shutil
 
 import pytest
 
+from follower import new_broker
 from harness import Broker, Bucket
 
 # All servers of the tests are local, whatever proxy the environment names.
@@ -44,7 +45,7 @@ def make_broker(work):
     made: list[Broker] = []
 
     def make(name: str = "data", **settings: str) -> Broker:
-        broker = Broker(work / name, **settings)
+        broker = new_broker(work / name, **settings)
         made.append(broker)
         return broker
 

@@ -6,14 +6,14 @@ import uuid
 
 import pytest
 
-from harness import Broker
+from follower import new_broker
 
 
 @pytest.fixture(scope="module")
 def broker(request):
     """One broker shared by the tests of a module, configured by the module's `SETTINGS`."""
     directory = pathlib.Path(tempfile.mkdtemp(prefix="queen-acceptance-"))
-    broker = Broker(directory / "data", **getattr(request.module, "SETTINGS", {})).start()
+    broker = new_broker(directory / "data", **getattr(request.module, "SETTINGS", {})).start()
     yield broker
     broker.close()
     shutil.rmtree(directory, ignore_errors=True)

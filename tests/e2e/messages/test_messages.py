@@ -169,6 +169,7 @@ def test_kv_expiry(broker):
     assert broker.post("/api/v1/kv", get).json()["results"][0]["found"] is False
 
 
+@pytest.mark.single_node("a cluster node has another role and more fields")
 def test_health_and_status_shapes(broker):
     health = broker.get("/health").json()
     assert health["status"] == "healthy" and health["engine"] == "raft" and health["raft"]["role"] == "leader"

@@ -11,7 +11,7 @@ import subprocess
 import pytest
 
 from harness import BINARY, ROOT
-from ports import free_port
+from ports import free_port, free_port_block
 from waiting import wait_until
 
 
@@ -93,6 +93,22 @@ def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
         shell(push)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
     assert process.returncode == 0 and not listens(port) and not listens(s3_port)
+
+
+def test_run_with_three_nodes_and_a_lake_restarts_a_killed_node_and_stops_all(work):
+    first, s3_port = free_port_block(), free_port()
+    command = [ROOT / "scripts/run", "--no-build", "--nodes", 3, "--port", first, "--data-dir", work]
+    with running(*command, "--peer-port", first + 5, "--lake", "--s3-port", s3_port, QUEEN_S3_LEASE_TTL_MS="3000") as process:
+        pid = next(int(found[1]) for line in process.stdout if (found := re.search(r"Node 3 .*pid (\d+)", line)))
+        push, pop, read_lake = suggested_commands(process)
+        assert json.loads(shell(push))[0]["status"] == "queued"
+        os.kill(pid, signal.SIGKILL)
+        assert any("started node 3 again" in line for line in process.stdout)
+        wait_until(lambda: '"total":42' in shell(pop), interval=0.5)
+        wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
+    assert process.returncode == 0 and not any(map(listens, [*range(first, first + 10), s3_port]))
+    moved = subprocess.run([*map(str, command), "--peer-port", str(first + 6)], capture_output=True, text=True, timeout=60)
+    assert moved.returncode == 1 and f"--peer-port {first + 5}" in moved.stderr
 
 
 def test_run_locks_its_directory_and_the_broker_does_not_outlive_it(work):

@@ -349,6 +349,7 @@ def test_counts_are_zero_after_expiry_and_nack(broker):
 # ---- operations and settings ----
 
 
+@pytest.mark.single_node("a cluster node has another role and more fields")
 def test_health_shape(broker):
     body = broker.get("/health").json()
     assert list(body["raft"]) == ["role", "leader", "term", "applied", "commit", "lag", "storageReady", "clusterVersion", "kinds", "apply"]
@@ -376,6 +377,7 @@ def test_the_port_responds_during_log_replay(make_broker):
 
 @pytest.mark.parametrize("name,value", [("JWT_ENABLED", "maybe"), ("JWT_ENABLED", "true"), ("QUEEN_BIND_ADDR", "0.0.0.0:7000"), ("QUEEN_BIND_ADDR", ""),
                                         ("QUEEN_TENANCY_HEADER", "1"), ("QUEEN_LOG_JSON", "x"), ("QUEEN_RAFT_PEERS", "1=a:1")])
+@pytest.mark.single_node("replaces the settings of the cluster")
 def test_settings_that_stop_the_boot(make_broker, name, value):
     """The broker must not start with an unprotected port when protection was requested."""
     broker = make_broker().spawn(**{name: value})

@@ -6,7 +6,7 @@ import tempfile
 import time
 
 import pytest
-from harness import Broker
+from follower import new_broker
 from waiting import wait_until
 
 TENANT = "01b7c0de-0001-7aaa-8bbb-00000000000a"
@@ -19,7 +19,7 @@ def make():
     made = []
 
     def start(**settings):
-        made.append(Broker(directory / "data", **settings).start())
+        made.append(new_broker(directory / "data", **settings).start())
         return made[-1]
 
     yield start

@@ -421,11 +421,11 @@ def test_an_unknown_file_is_a_note_with_its_path(copy):
     assert {str(path) for path in strangers} <= {finding["path"] for finding in notes(report)}
 
 
-def test_a_directory_of_the_cluster_replicator_is_named(copy):
+def test_a_damaged_raft_state_is_damage(copy):
     directory = copy("clean")
     (directory / "raft").mkdir()
     (directory / "raft/state.json").write_text("{}")
-    assert [finding["rule"] for finding in damages(verify(directory))] == ["BR-13"]
+    assert [finding["rule"] for finding in damages(verify(directory))] == ["raft"]
 
 
 # ---- the store ----

@@ -14,22 +14,35 @@ KEPT_RESERVATIONS = 64
 reservations: collections.deque[socket.socket] = collections.deque()
 
 
-def free_port() -> int:
-    """An unused port that no other test process gets until this one has asked for KEPT_RESERVATIONS more.
+def reserve(port: int) -> bool:
+    """The reservation is an abstract Unix socket named after the port: it holds against all users and ends with the process."""
+    reservation = socket.socket(socket.AF_UNIX)
+    try:
+        reservation.bind(f"\0queen-test-port-{port}")
+        with socket.socket() as probe:
+            probe.bind(("127.0.0.1", port))
+    except OSError:
+        reservation.close()
+        return False
+    reservations.append(reservation)
+    if len(reservations) > KEPT_RESERVATIONS:
+        reservations.popleft().close()
+    return True
 
-    The reservation is an abstract Unix socket named after the port: it holds against all users and ends with the process."""
+
+def free_port() -> int:
+    """An unused port that no other test process gets until this one has asked for KEPT_RESERVATIONS more."""
     for _ in range(1000):
         port = random.SystemRandom().choice(CANDIDATES)
-        reservation = socket.socket(socket.AF_UNIX)
-        try:
-            reservation.bind(f"\0queen-test-port-{port}")
-            with socket.socket() as probe:
-                probe.bind(("127.0.0.1", port))
-        except OSError:
-            reservation.close()
-            continue
-        reservations.append(reservation)
-        if len(reservations) > KEPT_RESERVATIONS:
-            reservations.popleft().close()
-        return port
+        if reserve(port):
+            return port
     raise AssertionError("no free port")
+
+
+def free_port_block() -> int:
+    """The first of ten consecutive ports like those of free_port(). It is a multiple of ten."""
+    for _ in range(1000):
+        first = random.SystemRandom().choice(CANDIDATES) // 10 * 10
+        if all(port in CANDIDATES and reserve(port) for port in range(first, first + 10)):
+            return first
+    raise AssertionError("no ten consecutive free ports")

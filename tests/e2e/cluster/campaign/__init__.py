@@ -1,0 +1,1 @@
+"""Runs workloads against a real cluster while faults are injected, and checks the recorded histories."""

@@ -1,0 +1,1 @@
+"""Each module has a workload, which records a history, and the checker of that history."""

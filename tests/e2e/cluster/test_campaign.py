@@ -1,0 +1,33 @@
+"""Workloads under faults, with the sink on. docs/internals/cluster-testing.md describes the scenarios."""
+
+import os
+import random
+
+import pytest
+
+from campaign.runner import Run
+from campaign.scenarios import SCENARIOS, SMOKE, Scenario
+
+SECONDS = float(os.environ.get("QUEEN_CAMPAIGN_SECONDS", "60"))
+
+
+@pytest.fixture
+def run_scenario(make_cluster, bucket, tmp_path):
+    def run(scenario: Scenario, seconds: float) -> None:
+        seed = int(os.environ.get("QUEEN_TEST_SEED", "0")) or random.SystemRandom().randrange(1, 1 << 31)
+        print(f"QUEEN_TEST_SEED={seed}")
+        Run(scenario, make_cluster(scenario.nodes, proxied=True), bucket, seed).run(seconds, tmp_path / "histories.pickle")
+
+    return run
+
+
+@pytest.mark.long
+def test_all_workloads_survive_a_kill_a_partition_and_a_power_loss(run_scenario):
+    run_scenario(SMOKE, 0)
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600 + 3 * SECONDS)
+@pytest.mark.parametrize("name", SCENARIOS)
+def test_scenario(run_scenario, name):
+    run_scenario(SCENARIOS[name], SECONDS)

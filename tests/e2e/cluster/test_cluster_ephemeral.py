@@ -1,0 +1,170 @@
+"""Ephemeral queues across the nodes of a cluster."""
+
+import concurrent.futures
+import itertools
+import socket
+import threading
+
+import requests
+
+from waiting import wait_until
+
+E = "/api/v1/ephemeral"
+PARTITIONS = [f"p{n}" for n in range(24)]
+
+
+def call(node, method: str, path: str, body=None, **params) -> requests.Response:
+    """Thread-safe, unlike the node's own session."""
+    with requests.Session() as session:
+        session.trust_env = False
+        return session.request(method, node.url(E + path), json=body, params=params, timeout=60)
+
+
+def push(node, partition: str, *payloads, status: int = 201) -> None:
+    response = call(node, "POST", "/push", {"queue": "q", "partition": partition, "messages": [{"payload": one} for one in payloads]})
+    assert response.status_code == status, response.text
+
+
+def pop(node, partition: str | None, **params) -> list[dict]:
+    response = call(node, "GET", "/pop", queue="q", partition=partition, **{"batch": 1000, **params})
+    assert response.status_code == 200, response.text
+    return response.json()["messages"]
+
+
+def ack(node, messages: list[dict]) -> list[str]:
+    response = call(node, "POST", "/ack", {"queue": "q", "acks": [{"id": one["id"]} for one in messages]})
+    assert response.status_code == 200, response.text
+    return [one["outcome"] for one in response.json()["results"]]
+
+
+def payloads(messages: list[dict]) -> list:
+    return [one["payload"] for one in messages]
+
+
+def held_by(node) -> list[str]:
+    return [one["partition"] for one in call(node, "GET", "/queues/q/depth").json().get("partitions", [])]
+
+
+def groups_on(node) -> list[str]:
+    return [one["group"] for one in call(node, "GET", "/queues/q/depth").json().get("groups", [])]
+
+
+def fill(cluster, *messages) -> dict:
+    """Pushes to every partition, and returns the partitions of each node once all nodes own some."""
+    for partition, node in zip(PARTITIONS, itertools.cycle(cluster)):
+        push(node, partition, *messages)
+    return wait_until(lambda: {node: held_by(node) for node in cluster},
+                      lambda held: all(held.values()) and sorted(sum(held.values(), [])) == sorted(PARTITIONS))
+
+
+def test_any_node_serves_any_partition(cluster):
+    fill(cluster, 1, 2)
+    messages = []
+    for partition in PARTITIONS[:12]:
+        messages += pop(cluster[2], partition)
+    while more := pop(cluster[1], None):
+        messages += more
+    assert sorted((one["partition"], one["payload"]) for one in messages) == sorted(itertools.product(PARTITIONS, (1, 2)))
+    assert set(ack(cluster[3], messages)) == {"acked"}
+
+
+def test_long_polls_on_two_nodes_are_woken_through_the_third(cluster):
+    partition = fill(cluster, 0)[cluster[3]][0]
+    ack(cluster[3], pop(cluster[3], partition))
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        waiting = [pool.submit(pop, cluster[n], partition, group=f"g{n}", wait="true", timeout=30_000) for n in (1, 2)]
+        wait_until(lambda: {"g1", "g2"} <= set(groups_on(cluster[3])))
+        push(cluster[3], partition, "hello")
+        assert [payloads(one.result()) for one in waiting] == [["hello"], ["hello"]]
+
+
+def test_waiting_consumers_get_each_message_once_and_the_rest_end_at_sigterm(cluster):
+    partition = fill(cluster, 0)[cluster[3]][0]
+    ack(cluster[3], pop(cluster[3], partition))
+    with concurrent.futures.ThreadPoolExecutor(100) as pool:
+        waiting = [pool.submit(pop, cluster[1], None, group="g", batch=1, wait="true", timeout=300_000, commitOnDelivery="true")
+                   for _ in range(100)]
+        earlier = len(PARTITIONS) - 1
+        wait_until(lambda: sum(one.done() for one in waiting) == earlier)
+        for number in range(1, 61):
+            push(cluster[2], partition, number)
+        wait_until(lambda: sum(one.done() for one in waiting) == earlier + 60)
+        assert cluster[1].terminate(timeout=20) == 0
+        assert sorted(sum((payloads(one.result()) for one in waiting), [])) == [0] * earlier + list(range(1, 61))
+
+
+def test_a_message_survives_a_consumer_that_disconnects(cluster):
+    partition = fill(cluster, 0)[cluster[3]][0]
+    ack(cluster[3], pop(cluster[3], partition))
+    with socket.create_connection(("127.0.0.1", cluster[1].port)) as client:
+        client.sendall(f"GET {E}/pop?queue=q&partition={partition}&group=g&wait=true HTTP/1.1\r\nHost: t\r\n\r\n".encode())
+        wait_until(lambda: "g" in groups_on(cluster[3]))
+    push(cluster[2], partition, "hello")
+    assert payloads(pop(cluster[2], partition, group="g", wait="true", timeout=10_000)) == ["hello"]
+
+
+def test_configure_reset_and_delete_reach_every_node(cluster):
+    held = fill(cluster, 0)
+    assert call(cluster[1], "POST", "/configure", {"queue": "q", "options": {"maxLength": 1}}).status_code == 201
+    for node in cluster:
+        push(cluster[2], held[node][0], 1, status=429)
+    assert call(cluster[2], "POST", "/reset", {"queue": "q"}).json()["dropped"] == len(PARTITIONS)
+    assert call(cluster[3], "DELETE", "/queue/q").json() == {"queue": "q", "deleted": True, "declared": True}
+    assert [call(node, "GET", "/queues").json()["count"] for node in cluster] == [0, 0, 0]
+
+
+def test_sigterm_of_the_owner_hands_over_messages_and_positions(cluster):
+    partition = fill(cluster, "a", "b", "c")[cluster[3]][0]
+    acked, leased = pop(cluster[1], partition, batch=2)
+    ack(cluster[1], [acked])
+    assert cluster[3].terminate() == 0
+    assert ack(cluster[1], [leased]) == ["stale"]
+    assert [(one["payload"], one["attempts"]) for one in pop(cluster[2], partition)] == [("b", 2), ("c", 1)]
+
+
+def test_restarts_under_load_lose_and_reorder_nothing(cluster):
+    fill(cluster, 0)
+    stop = threading.Event()
+
+    def produce() -> int:
+        for number in itertools.count(1):
+            for partition in PARTITIONS:
+                push(cluster[1], partition, number)
+            if stop.wait(0.05):
+                return number
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        producer = pool.submit(produce)
+        try:
+            for node in (cluster[2], cluster[3]):
+                assert node.terminate() == 0
+                node.start()
+                wait_until(lambda: held_by(node))
+        finally:
+            stop.set()
+        last = producer.result()
+    for partition in PARTITIONS:
+        assert payloads(pop(cluster[2], partition, batch=10_000)) == list(range(last + 1)), partition
+
+
+def test_a_crash_loses_only_that_nodes_messages_and_no_leader_is_needed(cluster):
+    held = fill(cluster, "before")
+    cluster[2].kill9()
+    cluster[3].kill9()
+    lost = held[cluster[3]][0]
+    assert wait_until(lambda: call(cluster[1], "GET", "/pop", queue="q", partition=lost), lambda response: response.ok).json()["messages"] == []
+    push(cluster[1], lost, "after")
+    assert payloads(pop(cluster[1], lost)) == ["after"]
+    assert payloads(pop(cluster[1], held[cluster[1]][0])) == ["before"]
+
+
+def test_the_sides_of_a_network_partition_are_merged(make_cluster):
+    cluster = make_cluster(proxied=True, QUEEN_EPHEMERAL_MEMBER_TTL_MS="1500").start()
+    partition = fill(cluster, "before")[cluster[3]][0]
+    cluster.isolate(cluster[3])
+    wait_until(lambda: call(cluster[1], "GET", "/pop", queue="q", partition=partition, group="probe").ok)
+    push(cluster[1], partition, "during")
+    cluster.heal(drop=True)
+    wait_until(lambda: partition not in held_by(cluster[1]) + held_by(cluster[2]))
+    seen = []
+    wait_until(lambda: seen.extend(payloads(pop(cluster[3], partition))) or sorted(set(seen)) == ["before", "during"])

@@ -1,0 +1,115 @@
+"""Adding, removing and replacing nodes, and forced recovery."""
+
+import concurrent.futures
+
+import pytest
+
+from ledger import SHORT_DEADLINES, Ledger, try_push, wait_log, wait_problem
+from replicas import check_replicas_equal
+from waiting import wait_until
+
+
+def refusal(response) -> tuple[int, str]:
+    return response.status_code, response.json().get("code")
+
+
+@pytest.mark.long
+def test_a_node_is_replaced_under_load(cluster):
+    leader, writing, replaced = cluster.roles()
+    ledger = Ledger()
+    with ledger.pushing(writing):
+        assert replaced.id not in cluster.remove(replaced)["voters"]
+        replaced.wipe()
+        replaced.spawn(QUEEN_RAFT_JOIN="true")
+        wait_problem(replaced, "joining")
+        cluster.add_learner(replaced)
+        assert (cluster.leader().membership()["learners"], replaced.raft()["role"]) == ([replaced.id], "learner")
+        assert cluster.promote(replaced)["voters"] == [1, 2, 3]
+    assert replaced.exits == [75]
+    leader.kill9()
+    ledger.push(replaced, 3)  # the new node is part of the majority
+    ledger.check(cluster.start())
+    check_replicas_equal(cluster)
+
+
+@pytest.mark.parametrize("role", [0, 1], ids=["asked-on-the-leader", "asked-on-a-follower"])
+def test_removing_the_leader_moves_leadership_first(cluster, role):
+    nodes = cluster.roles()
+    leader, *others = nodes
+    response = nodes[role].change_members("DELETE", f"/members/{leader.id}")
+    assert response.status_code == 200, response.text
+    new = cluster.leader(others)
+    assert new.membership()["voters"] == [node.id for node in others]
+    wait_problem(leader, "removed")
+    leader.kill9()
+    ledger = Ledger()
+    ledger.push(others[0], 3)
+    ledger.check(cluster)
+
+
+def test_a_second_change_is_refused_while_one_is_in_flight(make_cluster):
+    """The first cannot commit while the links are cut. The long election timeout keeps the leader in place meanwhile."""
+    cluster = make_cluster(proxied=True, QUEEN_RAFT_ELECTION_MS="5000").start()
+    leader, *followers = cluster.roles()
+    cluster.wait_applied()
+    cluster.cut([leader], followers)
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        calls = [pool.submit(leader.change_members, "DELETE", f"/members/{node.id}") for node in followers]
+        first = next(concurrent.futures.as_completed(calls)).result()
+        cluster.heal()
+    assert refusal(first) == (409, "in_flight")
+    assert sorted(call.result().status_code for call in calls) == [200, 409]
+    assert len(cluster.leader().membership()["voters"]) == 2
+
+
+def test_a_change_that_would_leave_no_live_majority_writes_nothing(cluster):
+    leader, _, down = cluster.roles()
+    down.kill9()
+    wait_until(lambda: not cluster.leader().membership()["members"][down.id - 1]["live"], interval=0.2)
+    leader = cluster.leader()
+    last = leader.get("/api/v1/raft/status").json()["lastLogIndex"]
+    assert refusal(leader.change_members("PUT", "/voters", {"voters": [leader.id, down.id]})) == (409, "no_quorum")
+    assert leader.membership()["voters"] == [1, 2, 3]
+    assert leader.get("/api/v1/raft/status").json()["lastLogIndex"] == last
+
+
+def test_invalid_changes_are_refused(make_cluster):
+    cluster = make_cluster(1).start()
+    node, absent = cluster[1], cluster.new_node()
+    addresses = {"raft": absent.raft_address, "http": absent.http_address}
+    assert refusal(node.change_members("DELETE", "/members/1")) == (409, "last_voter")
+    assert refusal(node.change_members("POST", "/promote", {"ids": [7]})) == (409, "not_a_member")
+    assert refusal(node.change_members("POST", "/learners", {"id": 2, **addresses}))[1] == "learner_unreachable"
+    assert refusal(node.change_members("POST", "/learners", {"id": 0, **addresses})) == (400, "bad_request")
+    assert (node.membership()["voters"], node.membership()["learners"]) == ([1], [])
+
+
+@pytest.mark.long
+def test_after_forced_recovery_the_old_members_are_refused(make_cluster):
+    cluster = make_cluster(**SHORT_DEADLINES).start()
+    survivor, returning, lost = cluster.roles()
+    ledger = Ledger()
+    ledger.push(survivor, 5)
+    for node in cluster:
+        node.kill9()
+    assert survivor.spawn(QUEEN_RAFT_FORCE_RECOVER=str(lost.id)).wait_exit() == 1
+    survivor.start(QUEEN_RAFT_FORCE_RECOVER=str(survivor.id))
+    assert survivor.membership()["voters"] == [survivor.id]
+    ledger.push(survivor, 5)
+    term = survivor.raft()["term"]
+
+    returning.spawn()
+    wait_log(survivor, "other_cluster")
+    wait_log(returning, "other_cluster")
+    wait_until(returning.raft)
+    assert try_push(returning).status_code == 503
+    assert (survivor.raft()["role"], survivor.raft()["term"]) == ("leader", term)
+
+    returning.wipe()
+    cluster.promote(cluster.add_learner(returning))
+    ledger.check(cluster)
+    survivor.kill9()
+    assert survivor.spawn(QUEEN_RAFT_FORCE_RECOVER=str(survivor.id)).wait_exit() == 1, "the setting was left in place"
+    survivor.start()
+    ledger.push(returning)
+    ledger.check(cluster)

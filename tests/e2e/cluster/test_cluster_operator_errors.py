@@ -1,0 +1,61 @@
+"""Mistakes of an operator that must not split the cluster or expose data that a node cannot read."""
+
+import pytest
+
+from cluster import peer_list
+from ledger import wait_log, wait_problem
+from waiting import wait_until
+
+ITEMS = {"items": [{"queue": "q", "payload": 1}]}
+
+
+@pytest.fixture
+def grown(make_cluster):
+    """Node 1, whose peer list names only itself, and two voters that were added to it."""
+    cluster = make_cluster(1).start()
+    cluster.promote(*[cluster.add_learner(cluster.new_node()) for _ in range(2)])
+    assert cluster[1].settings["QUEEN_RAFT_PEERS"] == peer_list([cluster[1]])
+    cluster.wait_applied()
+    return cluster
+
+
+def test_an_emptied_founder_does_not_serve_a_second_cluster(grown):
+    founder = grown[1]
+    founder.wipe()
+    founder.spawn(QUEEN_RAFT_ELECTION_MS="10000")  # it listens for two election timeouts before it founds
+    wait_problem(founder, "other_directory")
+    assert founder.post("/api/v1/push", ITEMS).status_code == 503
+
+
+def test_a_founder_that_was_emptied_while_the_others_were_down_stops_when_they_return(grown):
+    founder, *others = grown
+    for node in others:
+        node.kill9()
+    founder.wipe()
+    founder.start()
+    for node in others:
+        node.spawn()
+    wait_until(lambda: founder.raft().get("role") == "stopped", explain=founder.log_tail)
+    assert "other_cluster" in founder.get("/health").json()["cause"]
+    assert founder.post("/api/v1/push", ITEMS).status_code == 503
+
+
+@pytest.mark.parametrize("key", ["22" * 32, ""], ids=["other", "none"])
+def test_a_node_with_another_encryption_key_does_not_take_part(make_cluster, key):
+    cluster = make_cluster(QUEEN_ENCRYPTION_KEY="11" * 32).start()
+    node = cluster.followers()[0]
+    node.kill9()
+    node.spawn(QUEEN_ENCRYPTION_KEY=key)
+    wait_log(node, "QUEEN_ENCRYPTION_KEY, QUEEN_RAFT_GROUPS or QUEEN_TENANT_GROUPS differs")
+    assert not node.is_ready()
+    node.restart()
+
+
+def test_a_change_completes_through_a_node_that_it_removes(cluster):
+    _, origin, remaining = cluster.roles()
+    response = origin.change_members("PUT", "/voters", {"voters": [remaining.id]})
+    assert (response.status_code, response.json()["membership"]["voters"]) == (200, [remaining.id])
+    assert remaining.membership()["voters"] == [remaining.id]
+    wait_problem(origin, "removed")
+    pushed = origin.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": 1}]})
+    assert (pushed.status_code, pushed.json()["code"]) == (503, "no_leader")

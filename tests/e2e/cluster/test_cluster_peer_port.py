@@ -1,0 +1,89 @@
+"""Who may use the peer port: the token, mutual TLS, and bytes that are not the protocol."""
+
+import contextlib
+import random
+import socket
+import subprocess
+
+import pytest
+
+from ledger import Ledger, wait_log
+
+
+def assert_is_shut_out(cluster, outsider, reason: str, **settings: str) -> None:
+    """Restarts a node with other settings. Both sides must log why they do not talk, and the others must go on."""
+    outsider.kill9()
+    ledger = Ledger(f"without-{len(outsider.log())}")
+    ledger.push(cluster.leader(), 3)
+    offsets = {node: len(node.log()) for node in cluster}
+    outsider.spawn(**settings)
+    for node in (outsider, cluster.leader(cluster.others(outsider))):
+        wait_log(node, reason, offsets[node])
+    for node in cluster.others(outsider):
+        ledger.push(node, 3)
+    ledger.check(cluster, cluster.others(outsider))
+    assert not outsider.is_ready() and not outsider.raft().get("leader")
+    outsider.restart()
+    ledger.check(cluster)
+
+
+@pytest.mark.parametrize("token", ["wrong-secret", ""], ids=["wrong", "missing"])
+def test_a_node_with_another_token_is_refused(make_cluster, token):
+    cluster = make_cluster(QUEEN_RAFT_TOKEN="right-secret").start()
+    assert_is_shut_out(cluster, cluster.followers()[0], "QUEEN_RAFT_TOKEN", QUEEN_RAFT_TOKEN=token)
+    assert not any("-secret" in node.log() for node in cluster)
+
+
+def certificates(directory, name: str) -> dict[str, str]:
+    """Makes a CA and a node certificate that it signed, and returns their settings."""
+    def request(subject: str, *options) -> None:
+        subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj",
+                        f"/CN={subject}", "-keyout", f"{subject}.key", "-out", f"{subject}.pem", *options],
+                       cwd=directory, check=True, capture_output=True)
+
+    request(f"{name}-ca")
+    request(name, "-CA", f"{name}-ca.pem", "-CAkey", f"{name}-ca.key", "-addext", "basicConstraints=CA:FALSE")
+    return {"QUEEN_RAFT_TLS_CERT": f"{directory}/{name}.pem", "QUEEN_RAFT_TLS_KEY": f"{directory}/{name}.key",
+            "QUEEN_RAFT_TLS_CA": f"{directory}/{name}-ca.pem"}
+
+
+@pytest.mark.parametrize("outsider", ["other-ca", "no-tls"])
+def test_mutual_tls_admits_only_certificates_of_the_ca(make_cluster, work, outsider):
+    trusted = certificates(work, "trusted")
+    cluster = make_cluster(**trusted).start()
+    # The stranger trusts the cluster's CA, so only the check of its own certificate keeps it out.
+    stranger = {**certificates(work, "stranger"), "QUEEN_RAFT_TLS_CA": trusted["QUEEN_RAFT_TLS_CA"]}
+    assert_is_shut_out(cluster, cluster.followers()[0], "reason=tls", **(stranger if outsider == "other-ca" else dict.fromkeys(trusted, "")))
+
+
+def test_a_snapshot_travels_over_tls(make_cluster, work):
+    cluster = make_cluster(1, **certificates(work, "trusted")).start()
+    ledger = Ledger()
+    ledger.push(cluster[1], 5)
+    assert cluster.add_node().snapshots_loaded == 1
+    ledger.check(cluster)
+
+
+def garbage(rng: random.Random) -> list[bytes]:
+    magics = (b"", b"QPRP", b"QPRS")
+    return [b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", *(magic + bytes([byte]) * 4096 for magic in magics for byte in (0, 1, 255)),
+            *(magic + rng.randbytes(size) for magic in magics for size in (2000, 100_000) for _ in range(5))]
+
+
+def test_garbage_on_the_peer_port_closes_only_that_connection(cluster):
+    ledger = Ledger()
+    with contextlib.ExitStack() as silent:
+        for node in cluster:
+            address = ("127.0.0.1", node.raft_port)
+            for prefix in (b"", b"QP", b"QPRP\1"):
+                silent.enter_context(socket.create_connection(address)).sendall(prefix)
+            for data in garbage(random.Random(node.id)):
+                with socket.create_connection(address, timeout=30) as connection, contextlib.suppress(ConnectionError):
+                    connection.sendall(data)
+                    while connection.recv(4096):  # a timeout fails the test
+                        pass
+            ledger.push(node, 3)
+        # Connections between nodes can still be made.
+        cluster.followers()[0].restart()
+    ledger.check(cluster)
+    assert all(node.log().count("peer_refused") < 20 for node in cluster), "the warnings are rate-limited"

@@ -1,0 +1,128 @@
+"""The S3 sink across nodes: each queue has one owner, ownership moves, and the lake has every record once."""
+
+import collections
+import contextlib
+import re
+
+import pytest
+
+from campaign.runner import wait_for_lake
+from harness import data_keys
+from lake_check import check_lake
+from ledger import Ledger, elect, wait_log
+from s3_proxy import DelayRequest, Proxy
+from sink_settings import FAST
+from waiting import wait_until
+
+QUEUES = [f"q{n}" for n in range(6)]
+
+
+class Sinks:
+    """A cluster whose nodes all run the sink, and a ledger for each of its queues."""
+
+    def __init__(self, make_cluster, bucket, queues: list[str], **settings: str):
+        self.bucket = bucket
+        self.cluster = make_cluster(**bucket.settings(",".join(queues), **{**FAST, **settings}))
+        self.ledgers = [Ledger(queue) for queue in queues]
+        self.cluster.start()
+        self.push()
+
+    def push(self) -> None:
+        for ledger in self.ledgers:
+            ledger.push(self.cluster.running()[0], 3)
+
+    @contextlib.contextmanager
+    def pushing(self, node):
+        with contextlib.ExitStack() as stack:
+            for ledger in self.ledgers:
+                stack.enter_context(ledger.pushing(node, pause=0.2))
+            yield
+
+    def leases(self) -> dict[str, dict]:
+        """The live lease rows by queue."""
+        scan = [{"op": "getPrefix", "ns": "queen-s3", "prefix": "s3:default:", "limit": 1000}]
+        response = wait_until(lambda: self.cluster.running()[0].post("/api/v1/kv", scan), lambda response: response.status_code == 200)
+        return {row["key"].split(":")[2]: row["value"] for row in response.json()["results"][0]["rows"] if row["key"].endswith(":lease")}
+
+    def owners(self) -> dict[str, int]:
+        return {queue: int(re.search(r"node-(\d+)", row["instance"])[1]) for queue, row in self.leases().items()}
+
+    def wait_shares(self, shares: dict[int, int]) -> dict[str, int]:
+        return wait_until(self.owners, lambda owners: collections.Counter(owners.values()) == shares, interval=0.3, explain=self.cluster.log_tails)
+
+    def wait_owner(self, queue: str, other_than=None):
+        owner = wait_until(lambda: self.owners().get(queue), lambda owner: owner not in (None, other_than and other_than.id), interval=0.1)
+        return self.cluster[owner]
+
+    def check(self) -> None:
+        wait_for_lake(self.bucket, sum(len(ledger.names) for ledger in self.ledgers), self.cluster.log_tails)
+        check_lake(self.bucket, {(ledger.queue, "p"): ledger.names for ledger in self.ledgers})
+
+
+@pytest.mark.long
+def test_queues_are_shared_fairly_and_move_when_a_node_dies_and_returns(make_cluster, bucket):
+    sinks = Sinks(make_cluster, bucket, QUEUES)
+    cluster = sinks.cluster
+    leader, writing, _ = cluster.roles()
+    with sinks.pushing(writing):
+        owners = sinks.wait_shares({1: 2, 2: 2, 3: 2})
+        for queue, owner in owners.items():
+            cluster[owner].wait_sink(queue, lambda row: row["windowsCommitted"] > 0)  # followers commit windows too
+        leader.kill9()
+        sinks.wait_shares({node.id: 3 for node in cluster.others(leader)})
+        leader.start()
+        sinks.wait_shares({1: 2, 2: 2, 3: 2})
+    sinks.check()
+
+
+@pytest.mark.long
+def test_sigterm_releases_the_lease_on_the_leader_and_on_a_follower(make_cluster, bucket):
+    """The lease would last an hour, so only a release removes it."""
+    sinks = Sinks(make_cluster, bucket, ["q"], QUEEN_S3_LEASE_TTL_MS="3600000")
+    cluster, owner = sinks.cluster, sinks.wait_owner("q")
+    elect(cluster, owner)
+    for role in ("leader", "follower"):
+        sinks.push()
+        assert (sinks.wait_owner("q"), owner.raft()["role"]) == (owner, role)
+        assert owner.terminate() == 0
+        assert sinks.owners() == {}
+        owner.start()
+    sinks.check()
+
+
+@pytest.mark.long
+def test_another_node_takes_a_queue_over_after_sigterm(make_cluster, bucket):
+    sinks = Sinks(make_cluster, bucket, ["q"])
+    owner = sinks.wait_owner("q")
+    with sinks.pushing(sinks.cluster.others(owner)[0]):
+        owner.wait_sink("q", lambda row: row["windowsCommitted"] > 0)
+        assert owner.terminate() == 0
+        sinks.wait_owner("q", other_than=owner).wait_sink("q", lambda row: row["windowsCommitted"] > 0)
+    sinks.check()
+
+
+@pytest.mark.long
+def test_an_owner_that_is_paused_during_an_upload_is_fenced(make_cluster, bucket):
+    """The next owner completes the window and goes on. The old one then tries to commit the same window."""
+    proxy = Proxy(bucket.server_info["endpoint"]).start()
+    try:
+        sinks = Sinks(make_cluster, bucket, ["q"], QUEEN_S3_ENDPOINT=proxy.endpoint)
+        sinks.check()
+        delay = DelayRequest("PUT", "/w-", 1, 3)
+        proxy.inject(delay)
+        sinks.push()
+        wait_until(lambda: delay.hits)
+        old = sinks.wait_owner("q")
+        old.pause()
+        sinks.wait_owner("q", other_than=old)
+        sinks.push()
+        sinks.check()
+        before = bucket.objects()
+        old.resume()
+        old.wait_sink("q", lambda row: row["state"] in ("fenced", "held"))
+        wait_log(old, "queue_fenced")
+        assert all(bucket.get(key) == before[key] for key in data_keys(before))
+        sinks.push()
+        sinks.check()
+    finally:
+        proxy.stop()

@@ -1,0 +1,307 @@
+"""Runs a cluster of real broker processes on loopback."""
+
+import itertools
+import json
+import pathlib
+import shutil
+import signal
+import threading
+from collections.abc import Iterable
+
+import requests
+
+from harness import Broker
+from links import Links
+from ports import free_port, free_port_block
+from waiting import wait_until
+
+SNAPSHOT_EXIT = 75
+MEMBERSHIP = "/api/v1/system/raft/membership"
+
+
+class Node(Broker):
+    """A broker that is a member of a cluster. `raft_port` is the listed port; behind a proxy `listen_port` differs from it."""
+
+    def __init__(self, node_id: int, directory: pathlib.Path, proxied: bool, **settings: str):
+        self.id = node_id
+        self.raft_port = free_port_block() if "QUEEN_RAFT_GROUPS" in settings else free_port()
+        self.listen_port = free_port() if proxied else self.raft_port
+        super().__init__(directory, **{"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_NODE_ID": str(node_id),
+                                       "QUEEN_RAFT_LISTEN": f"127.0.0.1:{self.listen_port}", **settings})
+        self.raft_address, self.http_address = f"127.0.0.1:{self.raft_port}", f"127.0.0.1:{self.port}"
+        self.lock = threading.RLock()  # orders the supervisor's restarts with the test's calls
+        self.supervised = False
+        self.paused = False
+        self.extra: dict[str, str] = {}
+        self.exits: list[int] = []  # the statuses of exits that the test did not ask for or wait for
+
+    def __repr__(self) -> str:
+        return f"node {self.id}"
+
+    @property
+    def running(self) -> bool:
+        """Also true between an exit with status 75 and the restart."""
+        return self.supervised
+
+    @property
+    def snapshots_loaded(self) -> int:
+        return self.exits.count(SNAPSHOT_EXIT)
+
+    def spawn(self, **extra: str) -> "Node":
+        with self.lock:
+            assert not self.supervised, f"{self} is running"
+            super().spawn(**extra)
+            self.extra, self.supervised, self.paused = extra, True, False
+        return self
+
+    def supervise(self) -> None:
+        """Restarts the process if it has exited to load a snapshot, as a service manager would."""
+        with self.lock:
+            if not self.supervised or self.process.poll() is None:
+                return
+            self.exits.append(self.process.returncode)
+            if self.process.returncode == SNAPSHOT_EXIT:
+                super().spawn(**self.extra)
+            else:
+                self.supervised = False
+
+    def release(self) -> None:
+        with self.lock:
+            self.supervise()
+            self.supervised = False
+
+    def kill9(self) -> None:
+        self.release()
+        super().kill9()
+
+    def terminate(self, timeout: float = 60) -> int:
+        self.release()
+        return super().terminate(timeout)
+
+    def wait_exit(self, timeout: float = 60) -> int:
+        """Waits for an exit that the test expects, with a status other than 75."""
+        wait_until(lambda: not self.supervised, seconds=timeout, explain=self.log_tail)
+        status = super().wait_exit(timeout)
+        if self.exits[-1:] == [status]:
+            self.exits.pop()
+        return status
+
+    def close(self) -> None:
+        self.release()
+        super().close()
+
+    def restart(self, **extra: str) -> "Node":
+        """Kills the process if it runs, starts it, and waits until it is healthy."""
+        self.close()
+        return self.start(**extra)
+
+    def pause(self) -> None:
+        with self.lock:
+            self.process.send_signal(signal.SIGSTOP)
+            self.paused = True
+
+    def resume(self) -> None:
+        with self.lock:
+            self.process.send_signal(signal.SIGCONT)
+            self.paused = False
+
+    def wipe(self) -> None:
+        """Kills the process if it runs, and removes the data directory."""
+        self.close()
+        shutil.rmtree(self.directory)
+
+    def try_get(self, path: str) -> dict | None:
+        """The body of a response with any status, or None if the node does not respond. Thread-safe."""
+        try:
+            with requests.Session() as session:
+                session.trust_env = False
+                return session.get(self.url(path), timeout=3).json()
+        except requests.RequestException:
+            return None
+
+    def raft(self) -> dict:
+        """The `raft` object of /health; empty if the node does not respond."""
+        return (self.try_get("/health") or {}).get("raft", {})
+
+    def is_ready(self) -> bool:
+        assert self.running, f"{self} exited with {self.process.returncode}:\n{self.log_tail()}"
+        return (self.try_get("/health") or {}).get("status") == "healthy"
+
+    def wait_ready(self, timeout: float = 60) -> "Node":
+        wait_until(self.is_ready, seconds=timeout, interval=0.05, explain=self.log_tail)
+        return self
+
+    def start(self, timeout: float = 60, **extra: str) -> "Node":
+        return self.spawn(**extra).wait_ready(timeout)
+
+    def membership(self) -> dict:
+        response = self.get(MEMBERSHIP)
+        assert response.status_code == 200, response.text
+        return response.json()["membership"]
+
+    def change_members(self, method: str, path: str, body: dict | None = None, **params) -> requests.Response:
+        """`path` is relative to the membership route, such as `/learners`."""
+        return self.session.request(method, self.url(MEMBERSHIP + path), params=params, timeout=150,
+                                    data=None if body is None else json.dumps(body), headers={"Content-Type": "application/json"})
+
+
+class Cluster:
+    """Nodes 1 to `size`, each in its own subdirectory. With `proxied`, the links between them can be cut."""
+
+    def __init__(self, directory: pathlib.Path, size: int = 3, proxied: bool = False, **settings: str):
+        self.directory = pathlib.Path(directory)
+        self.directory.mkdir(parents=True, exist_ok=True)
+        self.settings = settings
+        self.nodes: list[Node] = []
+        self.links = Links(lambda: {node.id: node.process.pid for node in self.nodes if node.process}) if proxied else None
+        for _ in range(size):
+            self.new_node()
+        for node in self.nodes:
+            node.settings["QUEEN_RAFT_PEERS"] = peer_list(self.nodes)
+        self.closed = threading.Event()
+        self.supervisor = threading.Thread(target=self.supervise, daemon=True)
+        self.supervisor.start()
+
+    def __getitem__(self, node_id: int) -> Node:
+        return next(node for node in self.nodes if node.id == node_id)
+
+    def __iter__(self):
+        return iter(self.nodes)
+
+    def supervise(self) -> None:
+        while not self.closed.wait(0.05):
+            for node in self.nodes:
+                node.supervise()
+
+    def start(self) -> "Cluster":
+        """Starts the nodes that do not run, and waits until all are healthy."""
+        for node in self.nodes:
+            if not node.running:
+                node.spawn()
+        for node in self.nodes:
+            node.wait_ready()
+        self.leader()
+        return self
+
+    def close(self) -> None:
+        self.closed.set()
+        self.supervisor.join()
+        for node in self.nodes:
+            node.close()
+        if self.links:
+            self.links.close()
+
+    def log_tails(self) -> str:
+        return "\n".join(f"--- {node} ---\n{node.log_tail()}" for node in self.nodes if node.log_path.exists())
+
+    def crashes(self) -> list[tuple[Node, int]]:
+        """The exits that the test did not ask for or wait for, other than those to load a snapshot."""
+        return [(node, status) for node in self.nodes for status in node.exits if status != SNAPSHOT_EXIT]
+
+    # ---- roles ----
+
+    def running(self) -> list[Node]:
+        """The nodes that run and are not paused."""
+        return [node for node in self.nodes if node.running and not node.paused]
+
+    def others(self, *nodes: Node) -> list[Node]:
+        return [node for node in self.nodes if node not in nodes]
+
+    def current_leader(self, among: Iterable[Node] | None = None) -> Node | None:
+        """The node that leads in the highest term that any of the nodes reports."""
+        states = {node: node.raft() for node in (self.running() if among is None else among)}
+        term = max((state.get("term", 0) for state in states.values()), default=0)
+        return next((node for node, state in states.items() if (state.get("role"), state.get("term")) == ("leader", term)), None)
+
+    def leader(self, among: Iterable[Node] | None = None) -> Node:
+        """Waits for a leader. During a partition, name the nodes of the majority in `among`."""
+        return wait_until(lambda: self.current_leader(among), interval=0.05, explain=self.log_tails)
+
+    def followers(self) -> list[Node]:
+        leader = self.leader()
+        return [node for node in self.running() if node is not leader]
+
+    def roles(self) -> list[Node]:
+        """The leader, then the other running nodes."""
+        leader = self.leader()
+        return [leader, *(node for node in self.running() if node is not leader)]
+
+    def wait_applied(self, nodes: Iterable[Node] | None = None) -> int:
+        """Waits until the nodes have applied all that the leader has committed now, and returns that index."""
+        index = wait_until(lambda: self.leader().raft().get("commit"))
+        for node in self.running() if nodes is None else nodes:
+            wait_until(node.raft, lambda state: state.get("applied", 0) >= index, interval=0.05, explain=self.log_tails)
+        return index
+
+    # ---- links ----
+
+    def cut(self, senders: Iterable[Node], receivers: Iterable[Node]) -> None:
+        """Stops the messages in one direction."""
+        assert self.links, "create the cluster with proxied=True"
+        self.links.cut(itertools.product([node.id for node in senders], [node.id for node in receivers]))
+
+    def partition(self, one: list[Node], other: list[Node]) -> None:
+        self.cut(one, other)
+        self.cut(other, one)
+
+    def isolate(self, *nodes: Node) -> None:
+        self.partition(list(nodes), self.others(*nodes))
+
+    def heal(self, drop: bool = False) -> None:
+        """Restores all links. The messages that were held back arrive late, or with `drop` never."""
+        self.links.heal(drop)
+
+    # ---- membership ----
+
+    def new_node(self, **settings: str) -> Node:
+        """A node with the next id, which is neither started nor a member."""
+        node_id = len(self.nodes) + 1
+        node = Node(node_id, self.directory / f"node{node_id}", self.links is not None, **{**self.settings, **settings})
+        self.nodes = [*self.nodes, node]
+        node.settings["QUEEN_RAFT_PEERS"] = peer_list(self.nodes)
+        if self.links:
+            self.links.add_proxy(node_id, node.raft_port, node.listen_port)
+        return node
+
+    def change_members(self, method: str, path: str, body: dict | None = None, among: Iterable[Node] | None = None) -> dict:
+        """Repeats an idempotent change until it succeeds, and returns the membership."""
+        def attempt() -> tuple[int, dict | str]:
+            try:
+                response = self.leader(among).change_members(method, path, body, timeoutMs=10_000)
+            except requests.ConnectionError as error:
+                return 0, str(error)
+            assert response.status_code in (200, 409, 503, 504), response.text
+            return response.status_code, response.json()
+
+        return wait_until(attempt, lambda result: result[0] == 200, interval=0.2, explain=self.log_tails)[1]["membership"]
+
+    def add_learner(self, node: Node) -> Node:
+        """Starts a node on an empty directory if it does not run, adds it, and waits until it has loaded its snapshot."""
+        if not node.running:
+            node.spawn(QUEEN_RAFT_JOIN="true")
+        self.change_members("POST", "/learners", {"id": node.id, "raft": node.raft_address, "http": node.http_address})
+        self.wait_applied([node])
+        return node.wait_ready()
+
+    def promote(self, *nodes: Node) -> dict:
+        return self.change_members("POST", "/promote", {"ids": [node.id for node in nodes]})
+
+    def remove(self, node: Node) -> dict:
+        return self.change_members("DELETE", f"/members/{node.id}")
+
+    def add_node(self, **settings: str) -> Node:
+        """Adds a voter with the next id."""
+        node = self.add_learner(self.new_node(**settings))
+        self.promote(node)
+        return node
+
+    def replace(self, node: Node) -> None:
+        """Removes a voter, wipes it, and adds it again."""
+        self.remove(node)
+        node.wipe()
+        self.promote(self.add_learner(node))
+
+
+def peer_list(nodes: Iterable[Node]) -> str:
+    """A value for QUEEN_RAFT_PEERS."""
+    return ",".join(f"{node.id}={node.raft_address}/{node.http_address}" for node in nodes)

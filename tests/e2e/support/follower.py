@@ -1,0 +1,53 @@
+"""Lets the API tests run through a follower of a three-node cluster, if QUEEN_TEST_THROUGH_FOLLOWER is set."""
+
+import os
+import pathlib
+
+from cluster import Node, peer_list
+from harness import Broker
+from ports import free_port
+from waiting import wait_until
+
+THROUGH_FOLLOWER = bool(os.environ.get("QUEEN_TEST_THROUGH_FOLLOWER"))
+VOTER_TIMEOUTS = {"QUEEN_RAFT_ELECTION_MS": "500", "QUEEN_RAFT_HEARTBEAT_MS": "50"}
+
+
+class Follower(Broker):
+    """Node 3 of a cluster, which never leads because of its long election timeout. The other nodes start and stop with it."""
+
+    def __init__(self, directory: pathlib.Path, **settings: str):
+        super().__init__(directory, **settings)
+        self.others = [Node(number, self.directory.with_name(f"{self.directory.name}-node{number}"), proxied=False) for number in (1, 2)]
+        address = f"127.0.0.1:{free_port()}"
+        self.peers = f"{peer_list(self.others)},3={address}/127.0.0.1:{self.port}"
+        self.identity = {"QUEEN_RAFT_REPLICATOR": "raft", "QUEEN_RAFT_NODE_ID": "3", "QUEEN_RAFT_LISTEN": address,
+                         "QUEEN_RAFT_PEERS": self.peers, "QUEEN_RAFT_ELECTION_MS": "60000"}
+
+    def spawn(self, **extra: str) -> "Follower":
+        for node in self.others:
+            node.close()
+            node.spawn(**{**VOTER_TIMEOUTS, **self.settings, **extra, "QUEEN_RAFT_PEERS": self.peers})
+        return super().spawn(**self.identity, **extra)
+
+    def start(self, timeout: float = 60, **extra: str) -> "Follower":
+        super().start(timeout, **extra)
+        wait_until(lambda: self.get("/health").json()["raft"]["role"] == "follower", explain=self.log_tail)
+        return self
+
+    def kill9(self) -> None:
+        super().kill9()
+        self.close()
+
+    def terminate(self, timeout: float = 60) -> int:
+        status = super().terminate(timeout)
+        self.close()
+        return status
+
+    def close(self) -> None:
+        super().close()
+        for node in self.others:
+            node.close()
+
+
+def new_broker(directory: pathlib.Path, **settings: str) -> Broker:
+    return (Follower if THROUGH_FOLLOWER else Broker)(directory, **settings)

@@ -1,0 +1,114 @@
+"""TCP proxies between the nodes of a cluster, whose links a test can cut without root.
+
+All nodes have the same peer list, so one proxy stands at each listed address. It finds the sender of a connection by the
+process that owns the socket, which also works under TLS."""
+
+import contextlib
+import os
+import pathlib
+import re
+import socket
+import threading
+from collections.abc import Callable, Iterable
+
+Link = tuple[int, int]  # (sender, receiver)
+
+
+def socket_inode(client_port: int, server_port: int) -> str | None:
+    established = "01"
+    row = re.search(rf":{client_port:04X} \w+:{server_port:04X} {established}(?: +\S+){{5}} +(\d+)",
+                    pathlib.Path("/proc/net/tcp").read_text())
+    return row[1] if row else None
+
+
+def owns_socket(pid: int, inode: str) -> bool:
+    with contextlib.suppress(OSError):
+        for entry in os.scandir(f"/proc/{pid}/fd"):
+            with contextlib.suppress(OSError):
+                if os.readlink(entry.path) == f"socket:[{inode}]":
+                    return True
+    return False
+
+
+def shut_down(*sockets: socket.socket) -> None:
+    for each in sockets:
+        with contextlib.suppress(OSError):
+            each.shutdown(socket.SHUT_RDWR)
+
+
+class Links:
+    """A cut link holds back its bytes and reports no error, as a network that drops packets does. Thread-safe."""
+
+    def __init__(self, pids: Callable[[], dict[int, int]]):
+        """`pids()` returns the process id of each running node."""
+        self.pids = pids
+        self.changed = threading.Condition()
+        self.cuts: set[Link] = set()
+        self.listeners: list[socket.socket] = []
+        self.connections: dict[tuple[socket.socket, socket.socket], Link] = {}
+
+    def add_proxy(self, node: int, port: int, target_port: int) -> None:
+        listener = socket.create_server(("127.0.0.1", port), backlog=128)
+        self.listeners.append(listener)
+        threading.Thread(target=self.accept, args=(listener, node, target_port), daemon=True).start()
+
+    def cut(self, links: Iterable[Link]) -> None:
+        with self.changed:
+            self.cuts.update(links)
+
+    def heal(self, drop: bool = False) -> None:
+        """The bytes that were held back arrive late; with `drop`, their connections are closed instead."""
+        with self.changed:
+            for pair, link in self.connections.items():
+                if drop and link in self.cuts:
+                    shut_down(*pair)
+            self.cuts.clear()
+            self.changed.notify_all()
+
+    def close(self) -> None:
+        shut_down(*self.listeners)
+        with self.changed:
+            for pair in self.connections:
+                shut_down(*pair)
+        self.heal()
+
+    def accept(self, listener: socket.socket, node: int, target_port: int) -> None:
+        with listener, contextlib.suppress(OSError):
+            while True:
+                client, _ = listener.accept()
+                threading.Thread(target=self.serve, args=(client, node, target_port), daemon=True).start()
+
+    def sender_of(self, client: socket.socket) -> int | None:
+        for _ in range(3):  # a read of /proc/net/tcp can miss a row while other sockets open and close
+            inode = socket_inode(client.getpeername()[1], client.getsockname()[1])
+            if inode:
+                return next((node for node, pid in self.pids().items() if owns_socket(pid, inode)), None)
+        return None
+
+    def serve(self, client: socket.socket, node: int, target_port: int) -> None:
+        with client, contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", target_port)) as server:
+            sender = self.sender_of(client)
+            if sender is None:
+                return
+            link = (sender, node)
+            with self.changed:
+                self.connections[client, server] = link
+            back = threading.Thread(target=self.relay, args=(server, client, link), daemon=True)
+            back.start()
+            self.relay(client, server, link)
+            back.join()
+            with self.changed:
+                del self.connections[client, server]
+
+    def relay(self, source: socket.socket, target: socket.socket, link: Link) -> None:
+        """A node sends messages only on connections that it opened, so both directions of one belong to the same link."""
+        with contextlib.suppress(OSError):
+            target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while True:
+                data = source.recv(1 << 18)
+                with self.changed:
+                    self.changed.wait_for(lambda: link not in self.cuts)
+                if not data:
+                    break
+                target.sendall(data)
+        shut_down(source, target)
