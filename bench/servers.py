@@ -35,8 +35,8 @@ def listens(port: int) -> bool:
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-def wait_until(ready, port: int) -> None:
-    deadline = time.monotonic() + 30
+def wait_until(ready, port: int, seconds: float = 30) -> None:
+    deadline = time.monotonic() + seconds
     while not ready(port):
         if time.monotonic() > deadline:
             raise SystemExit("a server did not start")
@@ -61,9 +61,10 @@ class Server:
         fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
-    def rss_mib(self) -> float:
+    def rss_mib(self, field: str = "VmRSS") -> float:
+        """Resident memory now, or with "VmHWM" at its peak."""
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
-        return int(re.search(r"VmRSS:\s+(\d+)", status)[1]) / 1024
+        return int(re.search(rf"{field}:\s+(\d+)", status)[1]) / 1024
 
 
 @contextlib.contextmanager
@@ -78,12 +79,15 @@ def running(command: list, port: int, directory: pathlib.Path, log, ready, **opt
         shutil.rmtree(directory, ignore_errors=True)
 
 
+def queen_environment(port: int, directory: pathlib.Path, **settings: str) -> dict[str, str]:
+    return {**{k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}, "PORT": str(port),
+            "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(directory), "QUEEN_RAFT_DISK_HIGH_PCT": "100", **settings}
+
+
 def queen(work: pathlib.Path, log=subprocess.DEVNULL, **settings: str):
     """Queen with default settings and an empty directory, listening on loopback."""
     port, directory = free_port(), work / "queen"
-    environment = {**{k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}, "PORT": str(port),
-                   "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": str(directory), "QUEEN_RAFT_DISK_HIGH_PCT": "100", **settings}
-    return running([BUILD / "queen"], port, directory, log, healthy, env=environment)
+    return running([BUILD / "queen"], port, directory, log, healthy, env=queen_environment(port, directory, **settings))
 
 
 def redis(work: pathlib.Path):
