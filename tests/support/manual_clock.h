@@ -9,7 +9,12 @@ class ManualClock final : public Clock {
  public:
   explicit ManualClock(std::int64_t wall_us = 1'700'000'000'000'000) : wall_(wall_us) {}
   std::int64_t wall_us() override { return wall_; }
-  std::int64_t mono_us() override { return mono_; }
+  std::int64_t mono_us() override {
+    advance(step_us_);
+    return mono_;
+  }
+  // Advances by `us` at every reading of the monotonic time, so that no two are equal.
+  void set_step(std::int64_t us) { step_us_ = us; }
   void advance(std::int64_t us) {
     wall_ += us;
     mono_ += us;
@@ -19,6 +24,7 @@ class ManualClock final : public Clock {
  private:
   std::int64_t wall_;
   std::int64_t mono_ = 0;
+  std::int64_t step_us_ = 0;
 };
 
 }  // namespace queen

@@ -89,8 +89,7 @@ Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   Ring& ring = *created;
   queue.rings.emplace(partition, std::move(created));
   account(queue, kRingBytes + 2 * static_cast<std::int64_t>(partition.size()));
-  queue.empty_since[&ring] = now();
-  queue.empty_rings.emplace(now(), &ring);
+  queue.mark_empty(ring, now());
   // Create cursors now, so that no known group misses the first message.
   for (const auto& [group, everywhere] : queue.groups) cursor_of(queue, ring, group);
   return ring;
@@ -101,7 +100,7 @@ void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
   for (const auto& [group, cursor] : ring.cursors())
     bytes += kCursorBytes + static_cast<std::int64_t>(group.size());
   account(queue, -bytes);
-  queue.empty_rings.erase({queue.empty_since.extract(&ring).mapped(), &ring});
+  queue.unmark_empty(ring);
   queue.rings.erase(queue.rings.find(ring.name()));
 }
 
@@ -130,9 +129,7 @@ void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, st
   const auto bytes = static_cast<std::int64_t>(payload->size());
   if (ring.empty()) {
     queue.heads.emplace(now_us, order, &ring);
-    const auto since = queue.empty_since.find(&ring);
-    queue.empty_rings.erase({since->second, &ring});
-    queue.empty_since.erase(since);
+    queue.unmark_empty(ring);
   }
   account(queue, cost_of(payload->size()));
   ring.append({std::move(payload), now_us, order++});
@@ -153,8 +150,7 @@ void Engine::State::drop(Queue& queue, Ring& ring, bool skip) {
     queue.heads.emplace(ring.front().at_us, ring.front().order, &ring);
     return;
   }
-  queue.empty_since[&ring] = now();
-  queue.empty_rings.emplace(now(), &ring);
+  queue.mark_empty(ring, now());
 }
 
 void Engine::State::free_settled(Queue& queue, Ring& ring) {

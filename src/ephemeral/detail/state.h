@@ -53,6 +53,15 @@ struct Queue {
   std::optional<std::int64_t> due_at;
 
   Ring& oldest_ring() const { return *std::get<Ring*>(*heads.begin()); }
+  // These keep empty_rings and empty_since in agreement.
+  void mark_empty(Ring& ring, std::int64_t now_us) {
+    empty_since[&ring] = now_us;
+    empty_rings.emplace(now_us, &ring);
+  }
+  void unmark_empty(Ring& ring) {
+    empty_rings.erase({empty_since.at(&ring), &ring});
+    empty_since.erase(&ring);
+  }
 };
 
 }  // namespace detail

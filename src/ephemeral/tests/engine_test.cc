@@ -291,6 +291,19 @@ TEST(Ephemeral, FreesIdleEmptyPartitions) {
   EXPECT_EQ(harness.pop("q", "g", 9)->text(), "2");
 }
 
+TEST(Ephemeral, FreesOnlyEmptyPartitionsWhenTheClockAdvancesDuringACall) {
+  Harness harness;
+  harness.clock.set_step(1);
+  harness.push("q", {"kept"}, "full");
+  harness.push("q", {"consumed"}, "emptied");
+  PopRequest request = Harness::pop_request("q", "", 1);
+  request.partition = "emptied";
+  harness.ack("q", harness.send(request)->messages);
+  harness.executor.run_for(301 * kSecond);
+  EXPECT_EQ(harness.view("q").partitions, 1U);
+  EXPECT_EQ(harness.pop("q")->text(), "kept");
+}
+
 TEST(Ephemeral, WindowAppliesOnlyToWaitingPops) {
   Harness harness;
   Declaration window;
