@@ -44,6 +44,7 @@ if(BUILD_TESTING)
   queen_add_unit_tests(replica
     tests/apply_skip_test.cc
     tests/change_plan_test.cc
+    tests/change_runner_test.cc
     tests/consensus_cluster.cc
     tests/consensus_cluster_test.cc
     tests/consensus_random_test.cc

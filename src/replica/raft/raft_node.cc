@@ -132,7 +132,7 @@ void RaftNode::receive(NodeId from, PeerMessage message) {
     if (raft == nullptr) return;
     discovery_.on_other_directory();
     if (raft->kind != RaftMessage::Kind::heartbeat) return;
-    context_.links.send(from, NodeInfo{state_.directory_id, {}});
+    context_.links.send(from, NodeInfo{state_.directory_id, {}, message.to_directory});
     return;
   }
   if (peers_.is_from_predecessor(from, message)) return;
@@ -143,8 +143,8 @@ void RaftNode::receive(NodeId from, PeerMessage message) {
 
 void RaftNode::dispatch(NodeId from, PeerMessage& message) {
   PeerMessage::Body& body = message.body;
-  if (std::holds_alternative<Probe>(body)) {
-    context_.links.send(from, NodeInfo{state_.directory_id, context_.membership()});
+  if (const auto* probe = std::get_if<Probe>(&body)) {
+    context_.links.send(from, NodeInfo{state_.directory_id, context_.membership(), probe->nonce});
   } else if (const auto* info = std::get_if<NodeInfo>(&body)) {
     discovery_.on_info(from, *info, message.data_version_max);
     change_runner_.on_info(from, *info, message.data_version_max);

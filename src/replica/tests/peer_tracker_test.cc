@@ -1,22 +1,14 @@
 #include "replica/raft/peers/peer_tracker.h"
 
-#include <gtest/gtest.h>
-
-#include "support/manual_executor.h"
+#include "replica/tests/raft_context_fixture.h"
 
 namespace queen::replica {
 namespace {
 
-class PeerTrackerTest : public testing::Test, private ConsensusHost {
+class PeerTrackerTest : public RaftContextFixture {
  protected:
-  // Puts in force a membership of node 1 and, unless its `directory_id` is 0, the learner 2.
   void set_membership(std::uint64_t index, std::uint64_t directory_id) {
-    Membership membership{EntryIndex{index}, 1, 1, {{NodeId{1}, true, "", "", 1}}};
-    if (directory_id != 0) membership.members.push_back({NodeId{2}, false, "", "", directory_id});
-    const EntryIndex last = membership.index;
-    const RecoveredLog log{{1, {}, last}, last, last, last, {{last, 1}}, membership, {}};
-    context_.consensus =
-        std::make_unique<Consensus>(Consensus::Config{NodeId{1}}, log, static_cast<ConsensusHost&>(*this));
+    restart_with(index, directory_id);
     peers_.on_membership();
   }
 
@@ -27,26 +19,16 @@ class PeerTrackerTest : public testing::Test, private ConsensusHost {
     response.term = term;
     PeerMessage message;
     message.body = response;
-    return !peers_.is_from_predecessor(NodeId{2}, message);
+    return !peers_.is_from_predecessor(kLearner, message);
   }
 
- private:
-  bool save(const HardState&) override { return true; }
-  EntryPtr make_blank(EntryIndex, std::uint64_t) override { return nullptr; }
-  void write(std::uint64_t, std::vector<EntryPtr>) override {}
-  void send(const RaftMessage&) override {}
-  void replicate(const RaftMessage&, std::uint64_t) override {}
-  EntryIndex snapshot_for(NodeId) override { return {}; }
-  void offer_snapshot(NodeId) override {}
-  void on_membership(const Membership&) override {}
-  void on_read_confirmed(std::uint64_t) override {}
+  bool has_other_directory_after(const NodeInfo& info) {
+    PeerMessage message;
+    message.body = info;
+    peers_.heard(kLearner, message);
+    return peers_.own_view().progress.back().other_directory;
+  }
 
-  RaftSettings settings_;
-  ManualClock clock_;
-  ManualExecutor thread_{clock_};
-  SeededRandom random_{1};
-  PeerLinks links_{settings_, clock_};
-  RaftContext context_{settings_, thread_, random_, links_, Logger(null_log(), "raft")};
   PeerTracker peers_{context_};
 };
 
@@ -71,6 +53,13 @@ TEST_F(PeerTrackerTest, AcceptsAMemberThatIsBehindALaterMembership) {
   EXPECT_TRUE(accepts_acknowledgment(5));
   set_membership(20, 7);
   EXPECT_TRUE(accepts_acknowledgment(5));
+}
+
+TEST_F(PeerTrackerTest, OnlyARefusalOfTheCurrentDirectoryMarksItAsLost) {
+  set_membership(48, 9);
+  commit();
+  EXPECT_FALSE(has_other_directory_after({.directory_id = 8, .membership = {}, .responds_to = 7}));
+  EXPECT_TRUE(has_other_directory_after({.directory_id = 8, .membership = {}, .responds_to = 9}));
 }
 
 }  // namespace

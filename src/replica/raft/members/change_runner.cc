@@ -29,7 +29,7 @@ void ChangeRunner::on_request(NodeId from, const ChangeRequest& request) {
 
 void ChangeRunner::on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max) {
   if (running_ && running_->next_probe_us != 0 && running_->request.change.ids.front() == from &&
-      info.directory_id != 0)
+      info.responds_to == running_->request.id && info.directory_id != 0)
     running_->candidate = {info.directory_id, data_version_max};
 }
 
@@ -70,7 +70,7 @@ void ChangeRunner::probe_candidate() {
   if (context_.now_us() < running_->next_probe_us) return;
   running_->next_probe_us = context_.now_us() + context_.settings.heartbeat_us;
   context_.links.set_address(change.ids.front(), change.raft_address);
-  context_.links.send(change.ids.front(), Probe{});
+  context_.links.send(change.ids.front(), Probe{0, running_->request.id});
 }
 
 void ChangeRunner::propose(Membership next) {

@@ -21,9 +21,9 @@ void visit_fields(Codec& codec, T& value) {
     codec(value.log, value.pid, value.base_offset, value.count, value.created_at, value.compressed,
           value.hashes, value.payload);
   } else if constexpr (std::is_same_v<Type, Probe>) {
-    codec(value.founding);
+    codec(value.founding, value.nonce);
   } else if constexpr (std::is_same_v<Type, NodeInfo>) {
-    codec(value.directory_id, value.membership);
+    codec(value.directory_id, value.membership, value.responds_to);
   } else if constexpr (std::is_same_v<Type, LeaderView>) {
     codec(value.term, value.last, value.commit, value.purge_floor, value.quorum_age_us, value.progress);
   } else if constexpr (std::is_same_v<Type, MemberProgress>) {

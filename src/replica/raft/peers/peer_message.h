@@ -13,10 +13,14 @@ namespace queen::replica {
 // Asks for a NodeInfo.
 struct Probe {
   std::uint64_t founding = 0;  // while the sender is founding a cluster, a hash of its settings
+  std::uint64_t nonce = 0;     // returned in NodeInfo::responds_to
 };
 struct NodeInfo {
   std::uint64_t directory_id = 0;
   Membership membership;  // the one in force on the sender
+  // Probe::nonce, or the directory id that a refused heartbeat was addressed to. A NodeInfo may arrive after
+  // its sender has been replaced by a node with the same id.
+  std::uint64_t responds_to = 0;
 };
 
 // Sent by the leader at intervals, so that any node can report the state of the cluster.

@@ -56,9 +56,11 @@ void PeerTracker::heard_raft(Tracked* peer, const RaftMessage& message) {
   peer->other_directory = false;
 }
 
+// Only a node that lacks the directory responds to its id.
 void PeerTracker::heard_info(NodeId from, Tracked& peer, const NodeInfo& info) {
-  peer.other_directory = info.directory_id != peer.directory_id;
-  if (!peer.other_directory || !context_.consensus->status().leads) return;
+  if (info.responds_to != peer.directory_id) return;
+  peer.other_directory = true;
+  if (!context_.consensus->status().leads) return;
   if (context_.now_us() < next_warning_us_) return;
   next_warning_us_ = context_.now_us() + kDirectoryWarningUs;
   Logger(context_.log)
