@@ -56,5 +56,6 @@ if(BUILD_TESTING)
     tests/state_files_test.cc
     tests/snapshot_format_test.cc
     tests/snapshot_install_test.cc
+    tests/snapshot_offers_test.cc
     tests/snapshot_transfer_test.cc)
 endif()

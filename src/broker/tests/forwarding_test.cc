@@ -50,8 +50,8 @@ class ForwardingTest : public ::testing::Test {
     raft.heartbeat_us = 20'000;
     raft.election_us = 500'000;
     raft.transport = &network_.transport(id);
-    brokers_.push_back(
-        Broker::open(settings, *disk_, clock_, random_, Logger(null_log(), "rsm"), nullptr).value());
+    brokers_[id.value - 1] =
+        Broker::open(settings, *disk_, clock_, random_, Logger(null_log(), "rsm"), nullptr).value();
   }
   Broker& broker(NodeId id) { return *brokers_[id.value - 1]; }
   NodeId leader_of(NodeId id) { return broker(id).cluster()->replication().leader().id; }
@@ -103,7 +103,7 @@ class ForwardingTest : public ::testing::Test {
   std::atomic<bool> captured_{false};
   NodeId leader_, follower_, other_;
   MemoryNetwork network_{clock_};
-  std::vector<std::unique_ptr<Broker>> brokers_;
+  std::vector<std::unique_ptr<Broker>> brokers_{3};
 };
 
 TEST_F(ForwardingTest, ACommandThatArrivesTwiceYieldsOneEntryAlsoAcrossALeaderChange) {
@@ -165,6 +165,24 @@ TEST_F(ForwardingTest, ALeaderThatIsCutOffServesNoRead) {
   submit(leader_, machine::KvKind::get, response, 300'000);
   const std::string code = value_of(response);
   EXPECT_TRUE(code == "timeout" || code == "no_leader") << code;
+}
+
+// Heartbeats reach the node, but the entry that it missed does not.
+TEST_F(ForwardingTest, ARestartedNodeIsReadyOnlyAfterItHasCaughtUp) {
+  brokers_[follower_.value - 1].reset();
+  ASSERT_EQ(increment(leader_), "2");
+  ASSERT_EQ(read(other_), "2");
+  network_.set_filter(
+      [this](const Packet& packet) { return packet.to != follower_ || packet.channel != Channel::log; });
+  open(follower_);
+  Health health;
+  ASSERT_TRUE(eventually([&] {
+    health = broker(follower_).admin().health();
+    return health.cluster->leader_committed.value > health.applied;
+  }));
+  EXPECT_FALSE(health.ready);
+  network_.set_filter(nullptr);
+  EXPECT_TRUE(eventually([this] { return broker(follower_).admin().health().ready; }));
 }
 
 }  // namespace

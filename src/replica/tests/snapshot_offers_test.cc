@@ -1,0 +1,72 @@
+#include "replica/raft/snapshot/snapshot_offers.h"
+
+#include "replica/tests/raft_context_fixture.h"
+
+namespace queen::replica::snapshot_offers_test {
+namespace {
+
+struct ScriptedSnapshots final : Snapshots {
+  void prepare(NodeId, EntryIndex, UniqueFunction<void(Result<SnapshotOffer>)> done) override {
+    prepared = std::move(done);
+  }
+  void release(NodeId) override { ++releases; }
+  void fetch(NodeId, SnapshotOffer, UniqueFunction<void(Status)>) override {}
+  Status activate() override { return {}; }
+  void discard() override {}
+  Status on_message(NodeId, BytesView) override { return {}; }
+
+  UniqueFunction<void(Result<SnapshotOffer>)> prepared;
+  int releases = 0;
+};
+
+// The leader has begun a snapshot for the learner.
+class SnapshotOffersTest : public RaftContextFixture {
+ protected:
+  SnapshotOffersTest() {
+    lead_with_learner(7);
+    offers_.index_for(kLearner);
+    offers_.tick();
+  }
+  // The purge point stays below the snapshot, so that only the directory can make it obsolete.
+  void lead_with_learner(std::uint64_t directory_id) {
+    restart_with(10, directory_id);
+    commit();
+  }
+  void complete_snapshot() {
+    snapshots_.prepared(SnapshotOffer{1, kIndex, 2, 4096});
+    thread_.run_ready();
+  }
+
+  static constexpr EntryIndex kIndex{11};
+  ScriptedSnapshots snapshots_;
+  SnapshotOffers offers_{context_, snapshots_, [](const SnapshotOffer&) {}};
+};
+
+// Otherwise a member that restarts slowly would need another snapshot after each one.
+TEST_F(SnapshotOffersTest, KeepsTheEntriesAfterAnOfferedSnapshotUntilItIsReleased) {
+  complete_snapshot();
+  offers_.tick();
+  EXPECT_EQ(offers_.index_for(kLearner), kIndex);
+  EXPECT_EQ(offers_.purge_limit(), kIndex);
+  lead_with_learner(0);
+  offers_.tick();
+  EXPECT_EQ(offers_.purge_limit().value, UINT64_MAX);
+}
+
+// The snapshot may lack the entry that added the new directory.
+TEST_F(SnapshotOffersTest, DoesNotOfferASnapshotThatWasBegunForAnotherDirectory) {
+  lead_with_learner(9);
+  complete_snapshot();
+  EXPECT_EQ(offers_.index_for(kLearner).value, 0U);
+}
+
+TEST_F(SnapshotOffersTest, WithdrawsAnOfferWhenTheDirectoryIsReplaced) {
+  complete_snapshot();
+  lead_with_learner(9);
+  offers_.tick();
+  EXPECT_EQ(snapshots_.releases, 1);
+  EXPECT_EQ(offers_.index_for(kLearner).value, 0U);
+}
+
+}  // namespace
+}  // namespace queen::replica::snapshot_offers_test
