@@ -97,6 +97,7 @@ if(BUILD_TESTING)
     tests/node_metrics_test.cc
     tests/payload_decryptor_test.cc
     tests/placement_test.cc
+    tests/pop_flow_test.cc
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
     tests/request_metrics_test.cc

@@ -39,9 +39,9 @@ std::uint64_t PopFlow::pop(machine::Command command, bool wait, std::int64_t dea
 
 void PopFlow::attempt(const PopPtr& pop) {
   const std::uint64_t wakes = waiters_.wakes(pop->name);
-  pipeline_.submit({pop->command, [this, pop, wakes](RequestResult<machine::Outcome> outcome) {
-                      on_outcome(pop, wakes, std::move(outcome));
-                    }});
+  submit_(pop->command, [this, pop, wakes](RequestResult<machine::Outcome> outcome) {
+    on_outcome(pop, wakes, std::move(outcome));
+  });
 }
 
 PopResponse PopFlow::empty_response(const PopOutcome& outcome) {
@@ -55,27 +55,28 @@ PopResponse PopFlow::empty_response(const PopOutcome& outcome) {
 
 void PopFlow::on_outcome(const PopPtr& pop, std::uint64_t wakes_before,
                          RequestResult<machine::Outcome> outcome) {
-  if (!outcome) return finish(pop, tl::unexpected(outcome.error()));
-  if (!outcome->code.empty()) return finish(pop, tl::unexpected(RequestError{outcome->code, outcome->error}));
+  if (!outcome) return give_up(pop, tl::unexpected(outcome.error()));
+  if (!outcome->code.empty())
+    return give_up(pop, tl::unexpected(RequestError{outcome->code, outcome->error}));
   auto& body = std::get<PopOutcome>(outcome->body);
   if (!body.cold_reads.empty()) return load_evicted_rows(pop, std::move(body));
   if (body.claims.empty()) return park_or_end(pop, wakes_before, body);
   count_claims(*pop, body);
   // More may be ready than this pop took.
-  for (const auto& next : waiters_.wake_next(pop->name, pop->group)) attempt(next);
+  wake_next(pop->name, pop->group);
   readers_.post([this, pop, body = std::move(body)]() mutable { deliver(pop, std::move(body)); });
 }
 
 // Loads the evicted append rows that the planner requested, then retries the pop.
 void PopFlow::load_evicted_rows(const PopPtr& pop, PopOutcome outcome) {
   if (clock_.mono_us() >= pop->stop_claiming_at || waiters_.cancelled(pop))
-    return finish(pop, empty_response(outcome));
+    return give_up(pop, empty_response(outcome));
   if (++pop->cold_rounds > kColdRoundsMax)
-    return finish(pop, tl::unexpected(RequestError{"retry", "partitions changed during the read; retry"}));
+    return give_up(pop, tl::unexpected(RequestError{"retry", "partitions changed during the read; retry"}));
   readers_.post([this, pop, lookups = std::move(outcome.cold_reads)] {
     auto& body = std::get<PopCommand>(pop->command.body);
     if (const Status status = reads_.cold().read(lookups, body.cold); !status)
-      return finish(pop, tl::unexpected(RequestError{"internal", status.error().what}));
+      return give_up(pop, tl::unexpected(RequestError{"internal", status.error().what}));
     attempt(pop);
   });
 }
@@ -103,7 +104,7 @@ void PopFlow::park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const P
                     if (!parked || !waiters_.unpark(parked, generation)) return;
                     if (clock_.mono_us() < parked->stop_claiming_at) return attempt(parked);
                     finish(parked, empty);
-                    wake_next(*parked);
+                    wake_next(parked->name, parked->group);
                   });
 }
 
@@ -117,7 +118,7 @@ void PopFlow::count_claims(const PopCall& pop, const PopOutcome& outcome) {
 
 // Converts log time to monotonic time, plus 1 ms to be sure that it has passed.
 std::int64_t PopFlow::mono_at(std::int64_t timestamp_us) const {
-  const std::int64_t log_time = clock_.wall_us() + pipeline_.log_time_offset_us();
+  const std::int64_t log_time = clock_.wall_us() + log_time_offset_us_();
   return clock_.mono_us() + std::max<std::int64_t>(timestamp_us - log_time, 0) + 1000;
 }
 
@@ -186,10 +187,10 @@ void PopFlow::complete(const PopPtr& pop, PopResponse response) {
     return finish(pop, std::move(response));
   // Respond only after the cursors are updated, so that the next pop starts behind the delivered messages.
   machine::Command command{pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(trim)};
-  pipeline_.submit({std::move(command), [this, pop, response = std::move(response)](
-                                            const RequestResult<machine::Outcome>& done) mutable {
-                      on_trimmed(pop, std::move(response), done);
-                    }});
+  submit_(std::move(command),
+          [this, pop, response = std::move(response)](const RequestResult<machine::Outcome>& done) mutable {
+            on_trimmed(pop, std::move(response), done);
+          });
 }
 
 // Returns the command that shortens each claim to end before its first unreadable message. With
@@ -237,16 +238,25 @@ void PopFlow::finish(const PopPtr& pop, RequestResult<PopResponse> response) {
   done(std::move(response));
 }
 
-// A pop that ends empty may have held its group's only recheck timer, so another pop must take over.
-void PopFlow::wake_next(const PopCall& finished) {
-  for (const auto& next : waiters_.wake_next(finished.name, finished.group)) attempt(next);
+// Ends a pop that could not claim. If it was woken, the messages may still be there, so the next pop of its
+// group is woken. The pause keeps a brief fault from failing them all. `generation` changes only while
+// parked.
+void PopFlow::give_up(const PopPtr& pop, RequestResult<PopResponse> response) {
+  if (pop->generation > 0 && !pop->pinned)
+    timers_.post_after(kWakeStepUs, [this, name = pop->name, group = pop->group] { wake_next(name, group); });
+  finish(pop, std::move(response));
+}
+
+// Also for a pop that ends empty: it may have held its group's only recheck timer.
+void PopFlow::wake_next(const QueueName& name, const std::string& group) {
+  for (const auto& next : waiters_.wake_next(name, group)) attempt(next);
 }
 
 void PopFlow::cancel(std::uint64_t id) {
   const PopPtr pop = waiters_.cancel(id);
   if (!pop) return;
   finish(pop, PopResponse{});
-  wake_next(*pop);
+  wake_next(pop->name, pop->group);
 }
 
 void PopFlow::release(const std::string& tenant, const std::string& group, Uuid lease_id,
@@ -257,7 +267,7 @@ void PopFlow::release(const std::string& tenant, const std::string& group, Uuid 
   for (const auto& part : response.parts) body.pids.push_back(part.claim.pid);
   if (body.pids.empty()) return;
   machine::Command command{tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(body)};
-  pipeline_.submit({std::move(command), [](const RequestResult<machine::Outcome>&) {}});
+  submit_(std::move(command), [](const RequestResult<machine::Outcome>&) {});
 }
 
 void PopFlow::release_parked() {

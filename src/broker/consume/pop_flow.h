@@ -2,6 +2,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -10,7 +11,7 @@
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/lease_expiry_stats.h"
 #include "broker/consume/pop_waiters.h"
-#include "broker/pipeline/pipeline.h"
+#include "broker/pipeline/submit.h"
 #include "broker/query/reads.h"
 
 namespace queen::broker {
@@ -18,9 +19,10 @@ namespace queen::broker {
 // Thread-safe.
 class PopFlow {
  public:
-  // All outlive the flow.
+  // The references outlive the flow.
   struct Parts {
-    Pipeline& pipeline;
+    Submit submit;                                     // without admission control
+    std::function<std::int64_t()> log_time_offset_us;  // log time minus wall time
     AckFlow& acks;
     Reads& reads;
     Pool& readers;
@@ -29,7 +31,8 @@ class PopFlow {
     Random& random;
   };
   PopFlow(const Parts& parts, Logger log)
-      : pipeline_(parts.pipeline),
+      : submit_(parts.submit),
+        log_time_offset_us_(parts.log_time_offset_us),
         acks_(parts.acks),
         reads_(parts.reads),
         readers_(parts.readers),
@@ -67,10 +70,12 @@ class PopFlow {
   void count_claims(const PopCall& pop, const machine::PopOutcome& outcome);
   std::int64_t mono_at(std::int64_t timestamp_us) const;
   void finish(const PopPtr& pop, RequestResult<PopResponse> response);
-  void wake_next(const PopCall& finished);
+  void give_up(const PopPtr& pop, RequestResult<PopResponse> response);
+  void wake_next(const QueueName& name, const std::string& group);
   static PopResponse empty_response(const machine::PopOutcome& outcome);
 
-  Pipeline& pipeline_;
+  const Submit submit_;
+  const std::function<std::int64_t()> log_time_offset_us_;
   AckFlow& acks_;
   Reads& reads_;
   Pool& readers_;

@@ -1,6 +1,7 @@
 """Long polls: high concurrency, idle cost, shutdown and crashes."""
 
 import asyncio
+import collections
 import http.client
 import json
 import os
@@ -68,6 +69,7 @@ def test_five_thousand_waiting_pops_each_get_their_message(make_broker, many_soc
                 return get(f"/api/v1/pop/queue/own/partition/p{n}?wait=true&timeout=60000&batch=1")
             return get(f"/api/v1/pop/queue/shared?wait=true&timeout=60000&batch=1&consumerGroup=g{n % 20}")
 
+        started = time.monotonic()
         waiting = await asyncio.gather(*(send_request(broker.port, request(n), semaphore) for n in range(CLIENT_COUNT)))
         await async_wait_until(broker.parked_pops, lambda parked: sum(parked.values()) == CLIENT_COUNT, interval=0.2)
         before = cpu_seconds(broker.process.pid)
@@ -83,8 +85,8 @@ def test_five_thousand_waiting_pops_each_get_their_message(make_broker, many_soc
             status, _ = await read_response(reader)
             assert status == 201
         responses = await asyncio.wait_for(asyncio.gather(*(read_response(r) for r, _ in waiting)), 50)
-        wrong = [n for n, (status, _) in enumerate(responses) if status != 200]
-        assert not wrong, f"{len(wrong)} of {CLIENT_COUNT} got nothing, first {wrong[:5]}"
+        wrong = collections.Counter(("shared" if n % 2 else "own", status) for n, (status, _) in enumerate(responses) if status != 200)
+        assert not wrong, f"{wrong} after {time.monotonic() - started:.0f} s; the pops time out after 60 s"
         for n in range(0, CLIENT_COUNT, 2):
             assert json.loads(responses[n][1])["messages"][0]["data"] == n
         seen = [(json.loads(body)["consumerGroup"], json.loads(body)["messages"][0]["partition"]) for _, body in responses[1::2]]

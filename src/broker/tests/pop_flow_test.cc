@@ -1,0 +1,52 @@
+// Tests that no wake-up is lost when outcomes arrive late or are errors, as they can on a follower.
+#include "broker/consume/pop_flow.h"
+
+#include "broker/tests/node_context_fixture.h"
+
+namespace queen::broker::pop_flow_test {
+namespace {
+
+class PopFlowTest : public testing::NodeContextFixture {
+ protected:
+  void start_long_poll() {
+    machine::PopCommand body;
+    body.queue = name_.queue;
+    body.group = "workers";
+    flow_.pop(internal_command(std::move(body), clock_, random_), true, clock_.mono_us() + 60'000'000,
+              [](const RequestResult<PopResponse>&) {});
+  }
+  // Completes the commands that have been submitted so far.
+  void respond(const RequestResult<machine::Outcome>& result) {
+    for (Submitted& call : std::exchange(submitted_, {})) call.done(result);
+  }
+
+  const machine::Outcome empty_{{}, {}, machine::PopOutcome{}};
+  const QueueName name_{std::string(kDefaultTenant), "orders"};
+  Reads reads_{store_, *logs_, clock_};
+  AckFlow acks_{nullptr, reads_, *threads_.readers, 0};
+  PopFlow flow_{{submit_, [] { return 0; }, acks_, reads_, *threads_.readers, timers(), clock_, random_},
+                node_.log};
+};
+
+// A follower can apply a push before it receives the outcome of a pop that the leader planned earlier.
+TEST_F(PopFlowTest, AWakeUpThatOvertakesAnEmptyOutcomeRetriesThePop) {
+  start_long_poll();
+  flow_.wake(name_);
+  respond(empty_);
+  EXPECT_EQ(submitted_.size(), 1U);
+  respond(empty_);
+  EXPECT_EQ(submitted_.size(), 0U);
+}
+
+TEST_F(PopFlowTest, WokenPopsThatFailPassTheWakeUpOn) {
+  for (int i = 0; i < 9; ++i) start_long_poll();
+  respond(empty_);
+  flow_.wake(name_);
+  ASSERT_EQ(submitted_.size(), 8U);
+  respond(tl::unexpected(RequestError{"timeout", "the cluster did not respond in time"}));
+  timers().run_for(1'000'000);
+  EXPECT_EQ(submitted_.size(), 1U);
+}
+
+}  // namespace
+}  // namespace queen::broker::pop_flow_test
