@@ -126,9 +126,11 @@ void NodeMetrics::sample_gauges() {
   used_mono_us_ = mono;
 }
 
-bool NodeMetrics::exists(const QueueOpsRow& row) const {
+std::optional<std::int64_t> NodeMetrics::created_at(const QueueOpsRow& row) const {
   const auto store_lock = parts_.store.read_lock();
-  return parts_.store.get(store::Keyspace::queues, store::queue_key(row.tenant, row.queue)).has_value();
+  const auto bytes = parts_.store.get(store::Keyspace::queues, store::queue_key(row.tenant, row.queue));
+  if (!bytes) return std::nullopt;
+  return decode_row<store::QueueRow>(*bytes).created_at;
 }
 
 std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows) const {
@@ -144,7 +146,11 @@ std::vector<QueueOpsRow> NodeMetrics::with_parked(std::vector<QueueOpsRow> rows)
     else
       rows.push_back({0, std::move(parked.tenant), std::move(parked.queue), {}, parked.count});
   }
-  for (QueueOpsRow& row : rows) row.from_us = period_from_us_;
+  // A period can run into the next minute. Readers take a row from a minute before its queue was created for
+  // that of a deleted queue.
+  const std::int64_t now = parts_.clock.wall_us();
+  for (QueueOpsRow& row : rows)
+    row.from_us = std::max(period_from_us_, minute_of(std::min(created_at(row).value_or(0), now)));
   return rows;
 }
 
@@ -155,7 +161,7 @@ void NodeMetrics::flush() {
   NodeRow node{period_from_us_, now, {}, {}, {}};
   auto queues = with_parked(queues_.take());
   // Drop the rows of queues that do not exist.
-  std::erase_if(queues, [&](const QueueOpsRow& row) { return !exists(row); });
+  std::erase_if(queues, [&](const QueueOpsRow& row) { return !created_at(row); });
   {
     const std::lock_guard last(last_mutex_);
     node.ops = node_.take();

@@ -66,7 +66,7 @@ class NodeMetrics final : public Metrics {
   // Requires flush_mutex_, shared or exclusive.
   NodeRow running_row() const;
   std::vector<QueueOpsRow> with_parked(std::vector<QueueOpsRow> rows) const;
-  bool exists(const QueueOpsRow& row) const;
+  std::optional<std::int64_t> created_at(const QueueOpsRow& row) const;  // nullopt = no such queue
 
   const Parts parts_;
   const MetricsSettings settings_;

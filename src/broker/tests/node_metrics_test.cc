@@ -28,8 +28,10 @@ class NodeMetricsTest : public ::testing::Test {
     reopen();
   }
   void make_queue(const std::string& name) {
+    store::QueueRow row;
+    row.created_at = clock_.wall_us();
     const auto store_lock = store_.write_lock();
-    store_.put(store::Keyspace::queues, store::queue_key(kTenant, name), store::QueueRow{}.encode());
+    store_.put(store::Keyspace::queues, store::queue_key(kTenant, name), row.encode());
   }
   void reopen() {
     metrics_.emplace(NodeMetrics::Parts{store_, disk_, clock_, files_, timers_, [this] { return gauges_; },
@@ -78,6 +80,17 @@ TEST_F(NodeMetricsTest, PeriodsAlignWithWallClockMinutes) {
   EXPECT_EQ(pushed_ever(), 7U);
   EXPECT_EQ(metrics_->totals()[Op::push_messages], 7U);
   EXPECT_EQ(metrics_->written_until_us(), first + 2 * kMinute);
+}
+
+TEST_F(NodeMetricsTest, AQueueThatIsCreatedBeforeALateFlushIsCountedInTheMinuteOfItsCreation) {
+  const std::int64_t second_minute = clock_.wall_us() + kMinute;
+  clock_.advance(kMinute + 1000);
+  make_queue("new");
+  metrics_->of(kTenant, "new").add(Op::push_messages, 3);
+  EXPECT_EQ(pushed(second_minute, second_minute), 3U);
+  files_.run_ready();
+  ASSERT_TRUE(metrics_->written_until_us());
+  EXPECT_EQ(pushed(second_minute, second_minute), 3U);
 }
 
 TEST_F(NodeMetricsTest, RowsOutliveARestartAndTotalsDoNot) {
