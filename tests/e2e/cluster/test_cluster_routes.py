@@ -52,8 +52,9 @@ def test_every_node_describes_the_same_cluster(cluster):
 def test_a_member_that_does_not_respond_is_unreachable(cluster):
     leader, follower, paused = cluster.roles()
     paused.pause()
-    members = follower.get("/api/v1/raft/members").json()["members"]
-    assert [(one["nodeId"], one["hostname"]) for one in members if not one["reachable"]] == [(paused.id, None)]
+    # On a loaded machine, the leader too can miss the route's deadline.
+    wait_until(lambda: follower.get("/api/v1/raft/members").json()["members"],
+               lambda members: [(one["nodeId"], one["hostname"]) for one in members if not one["reachable"]] == [(paused.id, None)])
     wait_until(lambda: f'queen_raft_member_live{{node="{paused.id}"}} 0' in leader.get("/metrics/prometheus").text)
     paused.resume()
 

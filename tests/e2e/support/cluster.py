@@ -1,7 +1,9 @@
 """Runs a cluster of real broker processes on loopback."""
 
+import contextlib
 import itertools
 import json
+import os
 import pathlib
 import shutil
 import signal
@@ -96,9 +98,12 @@ class Node(Broker):
         return self.start(**extra)
 
     def pause(self) -> None:
+        """Returns when every thread has stopped. They go on running until one of them has taken the signal."""
         with self.lock:
             self.process.send_signal(signal.SIGSTOP)
             self.paused = True
+            with contextlib.suppress(ChildProcessError):  # it has exited
+                os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def resume(self) -> None:
         with self.lock:
