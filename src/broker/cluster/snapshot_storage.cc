@@ -9,6 +9,7 @@
 #include <bitset>
 
 #include "broker/boot.h"
+#include "broker/maintenance/store_scrub.h"
 #include "broker/pipeline/placement.h"
 #include "qlog/recovery/link_logs.h"
 #include "qlog/recovery/truncation_marker.h"
@@ -148,7 +149,9 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
     // Errc::corrupt would mean that this node's own data is damaged.
     if (!copy && copy.error().code == Errc::corrupt) return Error{Errc::unavailable, copy.error().what};
     if (!copy) return copy.error();
-    return copy_checkpoint_rows(node_.checkpoint, **copy, sample);
+    Status copied = copy_checkpoint_rows(node_.checkpoint, **copy, sample);
+    if (!copied && copied.error().code == Errc::corrupt) abort_on_corruption(node_.store, copied.error());
+    return copied;
   }
 
   Status scan_store(const std::string& directory, StoreSample& sample) {

@@ -4,6 +4,7 @@
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include <filesystem>
 
@@ -328,6 +329,19 @@ TEST_F(SnapshotStorageTest, SendsNothingAfterFindingDamage) {
   const auto created = create(EntryIndex{1});
   ASSERT_FALSE(created);
   EXPECT_EQ(created.error().code, Errc::corrupt);
+}
+
+TEST_F(SnapshotStorageTest, ADamagedRowOfItsOwnEndsTheProcess) {
+  const auto keyspace = store::Keyspace::meta;
+  const Bytes value = "a value to damage";
+  store::Delta delta;
+  delta.rows[static_cast<std::size_t>(keyspace)].push_back(
+      {"probe", value, store::row_checksum(keyspace, "probe", value)});
+  ASSERT_TRUE(checkpoint_.write(delta));
+  damage(settings_.directory + "/store/data.mdb", value);
+  storage_->create(outgoing_, EntryIndex{1}, [](const Result<Position>&) {});
+  // The log goes to stdout, and GoogleTest reads stderr.
+  EXPECT_DEATH((dup2(STDERR_FILENO, STDOUT_FILENO), executors_.checkpoint.run_ready()), "checksum");
 }
 
 TEST_F(SnapshotStorageTest, RejectsAnotherPosition) {
