@@ -30,6 +30,8 @@ std::string_view name_of(Problem problem) {
       return "removed";
     case Problem::other_cluster:
       return "other_cluster";
+    case Problem::unreachable:
+      return "unreachable";
     case Problem::none:
       break;
   }

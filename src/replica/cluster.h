@@ -28,7 +28,8 @@ enum class Problem : std::uint8_t {
   joining,          // has no data; waits to be added and to receive a snapshot
   other_directory,  // is listed as a member, but has lost data that it acknowledged
   removed,          // is no longer a member
-  other_cluster,    // the nodes of its peer list were started with other settings
+  other_cluster,    // the nodes of its peer list were started with other settings, or recovered by force
+  unreachable,      // has received nothing from the other members since it started
 };
 std::string_view name_of(Problem problem);
 

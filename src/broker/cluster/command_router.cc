@@ -205,7 +205,9 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
     return RequestError{"retry", "this node is not accepting writes: " + cause};
   if (core_.cluster()->leader().id.value != 0) return std::nullopt;
   const auto status = core_.cluster()->status();
-  if (status.problem != replica::Problem::none && status.problem != replica::Problem::founding)
+  using enum replica::Problem;
+  // These two end when the other nodes start.
+  if (status.problem != none && status.problem != founding && status.problem != unreachable)
     return RequestError{"no_leader", status.problem_text};
   if (status.role == replica::Role::stopped) return RequestError{"no_leader", "this node is restarting"};
   const std::lock_guard lock(mutex_);

@@ -137,6 +137,7 @@ void RaftNode::receive(NodeId from, PeerMessage message) {
   }
   if (peers_.is_from_predecessor(from, message)) return;
   peers_.heard(from, message);
+  discovery_.on_heard(from);
   dispatch(from, message);
   schedule_flush();
 }
@@ -182,8 +183,8 @@ void RaftNode::on_entries_lost() {
 
 // A node whose peer list names only itself founds a cluster again if it loses its directory while the members
 // that it had gained are down. It must not go on accepting writes beside them.
-void RaftNode::on_other_cluster(bool as_member) {
-  discovery_.on_other_cluster();
+void RaftNode::on_other_cluster(NodeId from, bool as_member) {
+  discovery_.on_other_cluster(from);
   const Membership& membership = context_.membership();
   if (!as_member || membership.index.value != 1 || membership.members.size() != 1) return;
   fail({Errc::conflict,

@@ -35,7 +35,7 @@ class RaftNode final : private ConsensusHost {
   void receive(NodeId from, PeerMessage message);
   void on_unreachable(NodeId member);
   // A message of another cluster was refused. `as_member`: that cluster lists this node as its member.
-  void on_other_cluster(bool as_member);
+  void on_other_cluster(NodeId from, bool as_member);
   // Processes what has happened so far.
   void flush();
 

@@ -116,7 +116,11 @@ class RaftReplicator final : public Replicator, private Cluster {
     auto message = decode_peer_message(shared);
     if (!message) return std::move(message).error();
     if (auto accepted = links_.accept(from, *message); !accepted) {
-      thread_->post([this, as_member = message->to_directory != 0] { node_.on_other_cluster(as_member); });
+      thread_->post(
+          [this, from, as_member = message->to_directory != 0] { node_.on_other_cluster(from, as_member); });
+      // The sender refuses this response in turn, and so learns why it has no leader.
+      if (message->cluster_id != 0 && std::holds_alternative<Probe>(message->body))
+        links_.send(from, NodeInfo{});
       return accepted;
     }
     if (const auto* data = std::get_if<BrokerData>(&message->body))

@@ -101,7 +101,8 @@ def test_after_forced_recovery_the_old_members_are_refused(make_cluster):
     returning.spawn()
     wait_log(survivor, "other_cluster")
     wait_log(returning, "other_cluster")
-    wait_until(returning.raft)
+    wait_problem(returning, "other_cluster")
+    assert "problem" not in survivor.raft()
     assert try_push(returning).status_code == 503
     assert (survivor.raft()["role"], survivor.raft()["term"]) == ("leader", term)
 

@@ -1,9 +1,12 @@
 """Mistakes of an operator that must not split the cluster or expose data that a node cannot read."""
 
+import contextlib
+
 import pytest
 
-from cluster import peer_list
+from cluster import Node, peer_list
 from ledger import wait_log, wait_problem
+from ports import free_port
 from waiting import wait_until
 
 ITEMS = {"items": [{"queue": "q", "payload": 1}]}
@@ -49,6 +52,23 @@ def test_a_node_with_another_encryption_key_does_not_take_part(make_cluster, key
     wait_log(node, "QUEEN_ENCRYPTION_KEY, QUEEN_RAFT_GROUPS or QUEEN_TENANT_GROUPS differs")
     assert not node.is_ready()
     node.restart()
+
+
+def test_a_node_on_another_peer_port_names_the_address_of_the_membership(cluster):
+    node = cluster.followers()[0]
+    node.kill9()
+    node.spawn(QUEEN_RAFT_LISTEN=f"127.0.0.1:{free_port()}", QUEEN_RAFT_ELECTION_MS="200", QUEEN_RAFT_HEARTBEAT_MS="20")
+    wait_problem(node, "unreachable")
+    assert node.raft_address in node.raft()["problemText"]
+    assert "problem" not in node.restart().raft()
+
+
+def test_a_second_process_with_the_id_of_a_member_names_the_id(cluster):
+    member = cluster.followers()[0]
+    twin = Node(member.id, cluster.directory / "twin", False, QUEEN_RAFT_PEERS=member.settings["QUEEN_RAFT_PEERS"])
+    with contextlib.closing(twin.spawn()):
+        wait_problem(twin, "founding")
+        assert f"no other has QUEEN_RAFT_NODE_ID {member.id}" in twin.raft()["problemText"]
 
 
 def test_a_change_completes_through_a_node_that_it_removes(cluster):

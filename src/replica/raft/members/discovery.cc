@@ -11,6 +11,8 @@
 namespace queen::replica {
 namespace {
 
+constexpr std::int64_t kLeaderlessElections = 5;
+
 std::vector<Peer> founders_of(const RaftSettings& settings) {
   if (settings.peers.empty()) return {Peer{settings.self, "", ""}};
   std::vector<Peer> peers = settings.peers;
@@ -47,12 +49,23 @@ void Discovery::on_other_directory() {
   if (!taken_) founded();
 }
 
+void Discovery::on_other_cluster(NodeId from) {
+  other_cluster_until_us_ = context_.now_us() + 3 * context_.settings.election_us;
+  if (context_.membership().find(from) != nullptr) contact_.in_other_cluster = from;
+}
+
+void Discovery::on_heard(NodeId from) {
+  contact_.any = true;
+  if (contact_.in_other_cluster == from) contact_.in_other_cluster = {};
+}
+
 const Membership& Discovery::newest_membership() const {
   const Membership& own = context_.membership();
   return own.index.value > 0 && without_self_.index > own.index ? without_self_ : own;
 }
 
 void Discovery::tick(std::int64_t leader_silence_us) {
+  contact_.leaderless = leader_silence_us > kLeaderlessElections * context_.settings.election_us;
   if (!founding() && leader_silence_us < context_.settings.election_us) return;
   if (context_.now_us() < next_probe_us_) return;
   next_probe_us_ =
@@ -113,6 +126,33 @@ std::string Discovery::missing_founders() const {
   return fmt::format("{}", fmt::join(ids, ", "));
 }
 
+// Responses go to the listed address, so a node that is elsewhere cannot tell that the others are running.
+std::string Discovery::address_advice() const {
+  const auto& peers = context_.settings.peers;
+  std::string address;
+  if (const auto listed = std::ranges::find(peers, context_.self(), &Peer::id); listed != peers.end())
+    address = listed->raft_address;
+  if (const Member* self = context_.membership().find(context_.self())) address = self->raft_address;
+  return fmt::format(
+      "if they are running, check that {} leads to this process and that no other has QUEEN_RAFT_NODE_ID {}",
+      address, context_.self().value);
+}
+
+std::pair<Problem, std::string> Discovery::contact_problem() const {
+  if (!contact_.leaderless) return {Problem::none, ""};
+  if (context_.membership().find(contact_.in_other_cluster) != nullptr)
+    return {
+        Problem::other_cluster,
+        fmt::format("node {} belongs to another cluster, as after a forced recovery: empty the directory of "
+                    "each node that was left out, and add it again",
+                    contact_.in_other_cluster.value)};
+  if (contact_.any) return {Problem::none, ""};
+  return {Problem::unreachable,
+          fmt::format("no other member has reached this node since it started: start them; {}; to change its "
+                      "address, remove this node, empty its directory and add it again",
+                      address_advice())};
+}
+
 std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) const {
   const Membership& membership = context_.membership();
   const Member* self = membership.find(context_.self());
@@ -129,11 +169,11 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
             "lanes change"};
   if (founding())
     return {Problem::founding, "a new cluster needs every node of QUEEN_RAFT_PEERS to be up; waiting for: " +
-                                   missing_founders()};
+                                   missing_founders() + (contact_.any ? "" : "; " + address_advice())};
   if (empty) return {Problem::joining, "this node has no data yet: add it to the cluster as a learner"};
   if (newest_membership().find(context_.self()) == nullptr)
     return {Problem::removed, "removed from the cluster"};
-  return {Problem::none, ""};
+  return contact_problem();
 }
 
 }  // namespace queen::replica

@@ -23,8 +23,10 @@ class Discovery {
   void on_info(NodeId from, const NodeInfo& info, std::uint32_t data_version_max);
   // A message was addressed to this node's id but to another data directory.
   void on_other_directory();
-  // A node was refused because it belongs to another cluster.
-  void on_other_cluster() { other_cluster_until_us_ = context_.now_us() + 3 * context_.settings.election_us; }
+  // A message was refused because its sender belongs to another cluster.
+  void on_other_cluster(NodeId from);
+  // Any other message was received.
+  void on_heard(NodeId from);
   void on_leader_heard() { without_self_ = {}; }
   // Returns the membership in force, or a newer one that has removed this node.
   const Membership& newest_membership() const;
@@ -44,6 +46,8 @@ class Discovery {
   };
   Membership founding_membership() const;
   std::string missing_founders() const;
+  std::string address_advice() const;
+  std::pair<Problem, std::string> contact_problem() const;
 
   RaftContext& context_;
   std::uint64_t founding_hash_ = 0;
@@ -53,6 +57,11 @@ class Discovery {
   Membership without_self_;  // the newest that another node has reported and that lacks this node
   std::int64_t found_after_us_ = 0;
   std::int64_t next_probe_us_ = 0, other_directory_until_us_ = 0, other_cluster_until_us_ = 0;
+  struct {
+    bool any = false;         // a message has been received since startup
+    bool leaderless = false;  // for longer than elections take
+    NodeId in_other_cluster;  // a member whose last message was refused; 0 = none
+  } contact_;
 };
 
 }  // namespace queen::replica
