@@ -25,11 +25,10 @@ constexpr const char* kJoin = "QUEEN_RAFT_JOIN";
 constexpr const char* kForceRecover = "QUEEN_RAFT_FORCE_RECOVER";
 constexpr std::array kTlsFiles = {"QUEEN_RAFT_TLS_CERT", "QUEEN_RAFT_TLS_KEY", "QUEEN_RAFT_TLS_CA"};
 
-// The limit keeps ids within the integers that JSON requests accept.
 std::optional<std::uint64_t> parse_id_number(std::string_view digits) {
   std::uint64_t number = 0;
   const auto [end, error] = std::from_chars(digits.data(), digits.data() + digits.size(), number);
-  if (error != std::errc{} || end != digits.data() + digits.size() || number >= INT64_MAX)
+  if (error != std::errc{} || end != digits.data() + digits.size() || number > replica::kNodeIdMax)
     return std::nullopt;
   return number;
 }
@@ -38,12 +37,14 @@ Result<NodeId> read_node_id(const Values& values, const std::string& host_name) 
   const std::string value = lower_ascii(trim(values.text("QUEEN_RAFT_NODE_ID")));
   if (value == "ordinal") {
     const auto ordinal = parse_id_number(host_name.substr(host_name.find_last_not_of("0123456789") + 1));
-    if (ordinal) return NodeId{*ordinal + 1};
+    if (ordinal && *ordinal < replica::kNodeIdMax) return NodeId{*ordinal + 1};
   } else if (const auto id = parse_id_number(value); id && *id > 0) {
     return NodeId{*id};
   }
-  return invalid_setting(values, "QUEEN_RAFT_NODE_ID",
-                         "must be a positive integer, or ordinal if HOSTNAME ends in a number");
+  return invalid_setting(
+      values, "QUEEN_RAFT_NODE_ID",
+      fmt::format("must be an integer from 1 to {}, or ordinal if HOSTNAME ends in a number",
+                  replica::kNodeIdMax));
 }
 
 std::optional<replica::Peer> parse_peer(const std::string& item) {
@@ -66,7 +67,8 @@ Result<std::vector<replica::Peer>> read_peers(const Values& values, NodeId self)
     auto parsed = parse_peer(item);
     if (!parsed)
       return invalid(
-          fmt::format("has the item '{}': use id=raft_host:port/http_host:port, with an id from 1", item));
+          fmt::format("has the item '{}': use id=raft_host:port/http_host:port, with an id from 1 to {}",
+                      item, replica::kNodeIdMax));
     if (std::ranges::count(peers, parsed->id, &replica::Peer::id) > 0)
       return invalid(fmt::format("lists node {} twice", parsed->id.value));
     if (std::ranges::count(peers, parsed->raft_address, &replica::Peer::raft_address) > 0)

@@ -11,6 +11,7 @@
 
 namespace queen::replica {
 
+inline constexpr std::uint64_t kNodeIdMax = INT64_MAX;  // the largest integer that JSON requests accept
 inline constexpr std::size_t kMembersMax = 64;
 inline constexpr std::size_t kAddressBytesMax = 255;
 

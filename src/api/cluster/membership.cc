@@ -91,7 +91,7 @@ std::optional<std::string> address_of(const JsonValue* value) {
 
 ParsedChange parse_learner(const JsonFields& fields) {
   const auto id = node_id_of(fields.find_set(fields.find_set("id") != nullptr ? "id" : "nodeId"));
-  if (!id) return tl::unexpected(std::string("id must be a positive integer"));
+  if (!id) return tl::unexpected(fmt::format("id must be an integer from 1 to {}", replica::kNodeIdMax));
   auto raft = address_of(fields.find("raft")), http = address_of(fields.find("http"));
   if (!raft || !http) return tl::unexpected(fmt::format("{} must be host:port", raft ? "http" : "raft"));
   return MemberChange{MemberChange::Kind::add_learner, {*id}, *std::move(raft), *std::move(http), false};
@@ -103,8 +103,8 @@ ParsedChange parse_voter_change(MemberChange::Kind kind, const JsonFields& field
   if (kind == MemberChange::Kind::promote && fields.find_set(list) == nullptr)
     if (const auto id = node_id_of(fields.find("id"))) out.ids = {*id};
   if (out.ids.empty())
-    return tl::unexpected(
-        fmt::format("{} must be a list of 1 to {} positive integers", list, replica::kMembersMax));
+    return tl::unexpected(fmt::format("{} must be a list of 1 to {} integers from 1 to {}", list,
+                                      replica::kMembersMax, replica::kNodeIdMax));
   const JsonValue* force = fields.find_set("force");
   if (force != nullptr && force->kind != JsonKind::boolean)
     return tl::unexpected(std::string("force must be true or false"));
@@ -115,8 +115,9 @@ ParsedChange parse_voter_change(MemberChange::Kind kind, const JsonFields& field
 ParsedChange parse_removal(std::string_view text) {
   NodeId id;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id.value);
-  if (error != std::errc{} || end != text.data() + text.size() || id.value == 0)
-    return tl::unexpected(std::string("the node id must be a positive integer"));
+  if (error != std::errc{} || end != text.data() + text.size() || id.value == 0 ||
+      id.value > replica::kNodeIdMax)
+    return tl::unexpected(fmt::format("the node id must be an integer from 1 to {}", replica::kNodeIdMax));
   return MemberChange{MemberChange::Kind::remove, {id}, "", "", false};
 }
 

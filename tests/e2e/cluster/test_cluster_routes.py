@@ -65,6 +65,8 @@ def test_membership_errors_through_a_follower(cluster):
                                              ("POST", "/promote", {"ids": [9]}, 409, "not_a_member")]:
         response = follower.change_members(method, path, body)
         assert (response.status_code, response.json()["ok"], response.json()["code"]) == (status, False, code), response.text
+    for call in [("POST", "/learners", {"id": 2**63}), ("POST", "/promote", {"ids": [2**63]}), ("DELETE", f"/members/{2**63}")]:
+        assert f"from 1 to {2**63 - 1}" in follower.change_members(*call).json()["error"]
     assert follower.change_members("PUT", "/voters", {"voters": [3, 2, 1]}).json()["membership"]["voters"] == [1, 2, 3]
 
 
