@@ -22,6 +22,7 @@ queen_add_fuzzer(lake_object_fuzz queen_lake)
 queen_add_fuzzer(peer_frames_fuzz queen_peer OpenSSL::SSL)
 queen_add_fuzzer(snapshot_message_fuzz queen_replica)
 queen_add_fuzzer(peer_message_fuzz queen_broker)
+queen_add_fuzzer(ephemeral_call_fuzz queen_ephemeral)
 
 # Not instrumented for coverage: only new behaviour of the broker should make an input interesting.
 add_library(request_generator STATIC request_generator.cc)
