@@ -29,10 +29,12 @@ class LogClock {
   }
   // A wall clock that reads more than `wall_limit_us` is taken to be wrong.
   std::int64_t now_us(std::int64_t wall_limit_us = INT64_MAX) {
+    // In the other order, a pause between the two readings would put log time ahead for good.
+    const std::int64_t wall = clock_.wall_us();
     const std::int64_t mono = clock_.mono_us();
     const bool real_speed = started_ && follow_ == Follow::monotonic;
     const std::int64_t passed = real_speed ? mono - mono_at_last_ : 0;
-    last_ = std::max({std::min(clock_.wall_us(), wall_limit_us), last_ + 1, last_ + passed});
+    last_ = std::max({std::min(wall, wall_limit_us), last_ + 1, last_ + passed});
     mono_at_last_ = mono;
     started_ = true;
     publish();

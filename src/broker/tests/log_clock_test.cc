@@ -20,6 +20,19 @@ TEST(LogClock, AdvancesWhenWallClockStepsBack) {
   EXPECT_EQ(log.now_us(), before + 5001);
 }
 
+TEST(LogClock, DoesNotRunAheadWhenTimePassesBetweenItsReadings) {
+  struct PausingClock final : Clock {
+    std::int64_t wall_us() override { return now_us += pause_us; }
+    std::int64_t mono_us() override { return wall_us(); }
+    std::int64_t now_us = kHourUs, pause_us = 5000;
+  } clock;
+  LogClock log(clock, Follow::monotonic);
+  log.now_us();
+  clock.pause_us = 0;
+  clock.now_us += kSecondUs;
+  EXPECT_EQ(log.now_us(), clock.wall_us());
+}
+
 TEST(LogClock, ReportsLeadOverWallClock) {
   ManualClock clock;
   LogClock log(clock, Follow::monotonic);
