@@ -6,7 +6,9 @@ queen_add_module(api
   admin/queue_analytics.cc
   admin/quota.cc
   admin/status.cc
+  admin/encryption_keys.cc
   admin/switches.cc
+  admin/tenant_purge.cc
   cluster/membership.cc
   cluster/node_status.cc
   common/barrier.cc

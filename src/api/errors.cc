@@ -24,6 +24,7 @@ constexpr std::array kErrors = {
     ErrorRow{"no_leader", 503, 1},
     ErrorRow{"timeout", 503, 1},
     ErrorRow{"outcome_unknown", 503, 1},
+    ErrorRow{"encryption_key_missing", 503, 1},
     ErrorRow{"standby", 503, 1},
     ErrorRow{"raft_phase1_unsupported", 503, 1},
     ErrorRow{"storage_full", 507, 0},

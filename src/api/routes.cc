@@ -3,7 +3,9 @@
 #include <atomic>
 
 #include "api/admin/analytics.h"
+#include "api/admin/encryption_keys.h"
 #include "api/admin/switches.h"
+#include "api/admin/tenant_purge.h"
 #include "api/api.h"
 #include "api/cluster/cluster.h"
 #include "api/common/barrier.h"
@@ -117,9 +119,14 @@ constexpr std::array kRoutes = {
     Route{Method::post, "/api/v1/system/kv-timers", Access::admin, in_every_group<handle_kv_timers_switch>},
     Route{Method::get, "/api/v1/system/ephemeral", Access::admin, caught_up<handle_get_ephemeral_switch>},
     Route{Method::post, "/api/v1/system/ephemeral", Access::admin, in_every_group<handle_ephemeral_switch>},
+    Route{Method::get, "/api/v1/system/encryption-keys", Access::admin,
+          in_named_group<caught_up<handle_encryption_keys>>},
+    Route{Method::post, "/api/v1/system/encryption-keys", Access::admin,
+          in_every_group<handle_encryption_key_state>},
     Route{Method::post, "/api/v1/system/quota", Access::admin, handle_quota},
     Route{Method::post, "/api/v1/system/quotas", Access::admin, handle_quota},
     Route{Method::post, "/api/v1/resources/quota", Access::admin, handle_quota},
+    Route{Method::del, "/api/v1/resources/tenant", Access::admin, handle_tenant_purge},
     Route{Method::get, "/api/v1/raft/status", Access::read_only, in_named_group<handle_raft_status>},
     Route{Method::get, "/api/v1/raft/members", Access::read_only, in_named_group<handle_raft_members>},
     Route{Method::get, "/api/v1/raft/liveness", Access::read_only, in_named_group<handle_raft_liveness>},

@@ -2,9 +2,7 @@
 
 #include <atomic>
 
-#include "base/hash.h"
 #include "broker/cluster_service.h"
-#include "crypto/payload_cipher.h"
 
 namespace queen::app {
 namespace {
@@ -27,14 +25,6 @@ class GroupLogSink final : public LogSink {
   LogSink& under_;
   const std::size_t group_;
 };
-
-// Identifies the encryption key without revealing it: a hash of the authentication tag of an empty message.
-Result<std::uint64_t> key_check_value(const crypto::PayloadCipher* cipher) {
-  if (cipher == nullptr) return 0;
-  const auto envelope = cipher->encrypt_with_iv({}, "");
-  if (!envelope) return envelope.error();
-  return xxh3_64(*envelope);
-}
 
 }  // namespace
 
@@ -61,13 +51,8 @@ Logger Brokers::logger(const Group& group, std::string target) const {
 
 Status Brokers::listen() {
   if (!settings_.transport) return {};
-  peer::TcpSettings node = *settings_.transport;
-  // A node with another key would deliver, and write to the lake, what it cannot decrypt.
-  const auto key = key_check_value(settings_.cipher.get());
-  if (!key) return key.error();
-  node.shared_settings = *key;
   for (std::size_t number = 0; number < groups_.size(); ++number) {
-    auto transport = peer::listen_tcp(transport_of_group(node, settings_.groups, number),
+    auto transport = peer::listen_tcp(transport_of_group(*settings_.transport, settings_.groups, number),
                                       logger(*groups_[number], "peer"));
     if (!transport) return std::move(transport).error();
     groups_[number]->transport = std::move(*transport);

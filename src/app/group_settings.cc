@@ -124,7 +124,7 @@ broker::Settings broker_of_group(broker::Settings node, const GroupSettings& gro
 
 peer::TcpSettings transport_of_group(peer::TcpSettings node, const GroupSettings& groups, std::size_t group) {
   node.group = static_cast<std::uint16_t>(group);
-  node.shared_settings ^= groups.tenants.fingerprint();
+  node.shared_settings = groups.tenants.fingerprint();
   node.listen = config::add_to_port(node.listen, group).value_or("");
   return node;
 }

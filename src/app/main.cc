@@ -94,10 +94,18 @@ std::vector<config::Row> common_rows() {
   return rows;
 }
 
+// The environment is part of a core dump, and of /proc/PID/environ.
+void erase_keys_from_environment() {
+  for (const char* name : {"QUEEN_ENCRYPTION_KEY", "QUEEN_ENCRYPTION_OLD_KEYS"}) {
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread has started
+    if (char* value = std::getenv(name)) std::fill_n(value, std::string_view(value).size(), '\0');
+  }
+}
+
 int run(const Overrides& overrides) {
   const auto lookup = [&overrides](std::string_view name) -> std::optional<std::string> {
     if (const auto given = overrides.find(name); given != overrides.end()) return given->second;
-    // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread changes the environment
     const char* value = std::getenv(std::string(name).c_str());
     return value == nullptr ? std::nullopt : std::optional<std::string>(value);
   };
@@ -107,6 +115,7 @@ int run(const Overrides& overrides) {
   auto settings = read_settings(lookup, environment_names(), std::thread::hardware_concurrency(), host_name(),
                                 random.next());
   if (!settings) return fatal(Logger(*make_stdout_log("info", false), "boot"), settings.error().what);
+  erase_keys_from_environment();
 
   const auto log_sink = make_stdout_log(settings->log_level, settings->log_json);
   Logger boot(*log_sink, "boot");
@@ -118,7 +127,11 @@ int run(const Overrides& overrides) {
     boot.info("settings", {{"section", heading}, {"values", line}});
   boot.info("config: security", {{"encryption_key", settings->masked_encryption_key},
                                  {"tenancy_header", settings->api.tenancy_header}});
-  if (settings->cipher) boot.with_target("encryption").info("encryption service initialized (AES-256-GCM)");
+  if (settings->cipher) {
+    boot.with_target("encryption")
+        .info("encryption service initialized", {{"key_id", settings->cipher->current_key_id()},
+                                                 {"old_keys", settings->cipher->key_ids().size() - 1}});
+  }
   CrashPoints crash_points(kill_this_process);
   if (!settings->test_faults.empty()) {
     if (auto armed = crash_points.arm(settings->test_faults); !armed)

@@ -15,6 +15,7 @@ namespace {
 using config::Values;
 
 constexpr const char* kEncryptionKey = "QUEEN_ENCRYPTION_KEY";
+constexpr const char* kOldEncryptionKeys = "QUEEN_ENCRYPTION_OLD_KEYS";
 constexpr std::uint64_t kReserveBytes = 64ULL << 20;  // disk space reserved for when the volume fills up
 
 Error fatal(std::string text) {
@@ -224,6 +225,27 @@ Status read_encryption_key(const config::Lookup& lookup, NodeSettings& out) {
   return {};
 }
 
+Status add_old_keys(std::string_view list, crypto::PayloadCipher* cipher) {
+  constexpr std::string_view kSeparators = ", \t\r\n";
+  std::size_t begin = 0;
+  for (int number = 1; (begin = list.find_first_not_of(kSeparators, begin)) != list.npos; ++number) {
+    if (cipher == nullptr) return fatal(fmt::format("{} requires {}", kOldEncryptionKeys, kEncryptionKey));
+    const std::string_view key = list.substr(begin, list.find_first_of(kSeparators, begin) - begin);
+    if (const Status added = cipher->add_key(key); !added)
+      return fatal(fmt::format("{} is invalid: key {}: {}", kOldEncryptionKeys, number, added.error().what));
+    begin += key.size();
+  }
+  return {};
+}
+
+Status read_old_encryption_keys(const config::Lookup& lookup, NodeSettings& out) {
+  auto list = lookup(kOldEncryptionKeys);
+  if (!list) return {};
+  Status added = add_old_keys(*list, out.cipher.get());
+  crypto::wipe(*list);
+  return added;
+}
+
 Result<bool> sink_enabled(const config::Lookup& lookup) {
   const std::string raw = trim(lookup("QUEEN_S3_EMBEDDED").value_or(""));
   if (raw.empty()) return false;
@@ -274,6 +296,7 @@ Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vect
   out.api = api_settings(*values);
   out.broker = broker_settings(*values);
   if (auto key = read_encryption_key(lookup, out); !key) return std::move(key).error();
+  if (auto keys = read_old_encryption_keys(lookup, out); !keys) return std::move(keys).error();
   out.test_faults = trim(values->text("QUEEN_TEST_FAULTS"));
   out.sync_delay_us = values->integer("QUEEN_TEST_FSYNC_DELAY_MS") * 1000;
   out.warnings = values->warnings();

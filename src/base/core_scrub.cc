@@ -1,10 +1,12 @@
 #include "base/core_scrub.h"
 
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <csignal>
@@ -27,12 +29,13 @@ constexpr int kPassesMax = 4;
 constexpr unsigned char kMask = 0xA7;
 
 // The table is global because a signal handler reads it. Entries are XOR-masked so that the table itself
-// holds no plaintext copy.
+// holds no plaintext copy, and core dumps omit it because the mask is easily undone.
 struct Secret {
   std::size_t size = 0;
   unsigned char masked[kSecretBytesMax] = {};
 };
-Secret g_secrets[kSecretsMax];
+struct alignas(kPageBytes) SecretTable : std::array<Secret, kSecretsMax> {};  // aligned for madvise()
+SecretTable g_secrets;
 std::size_t g_next = 0;
 std::mutex g_mutex;  // serializes writers of g_secrets and g_next; the signal handler reads without it
 char g_window[64 << 10];
@@ -240,6 +243,7 @@ std::size_t scrub_secrets() {
 }
 
 void scrub_secrets_on_fatal_signals() {
+  ::madvise(&g_secrets, sizeof g_secrets, MADV_DONTDUMP);
   struct sigaction action = {};
   action.sa_handler = on_fatal_signal;
   sigemptyset(&action.sa_mask);

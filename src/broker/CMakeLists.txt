@@ -1,5 +1,6 @@
 queen_add_module(broker
   boot.cc
+  encryption_keys.cc
   cluster/broker_message.cc
   cluster/cluster_node.cc
   cluster/command_intake.cc
@@ -48,6 +49,7 @@ queen_add_module(broker
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
   pipeline/queue_deletion.cc
+  pipeline/tenant_purge.cc
   query/append_index.cc
   query/browse/dead_letters.cc
   query/browse/message_browse.cc
@@ -57,6 +59,7 @@ queen_add_module(broker
   query/browse/traces.cc
   query/cold_log.cc
   query/partition_lookup.cc
+  query/dead_letter_payload.cc
   query/payload_decryptor.cc
   query/reads.cc
   query/state/kv_reads.cc

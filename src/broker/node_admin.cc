@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "broker/encryption_keys.h"
+
 namespace queen::broker {
 namespace {
 
@@ -52,6 +54,8 @@ void NodeAdmin::add_warnings(Health& out) const {
     out.warnings.emplace_back(
         "map", fmt::format("{} index files of the logs are mapped, and vm.max_map_count is {}", logs.maps,
                            logs.maps_limit));
+  if (auto missing = EncryptionKeys(node_.settings.cipher, StateReads(node_.store)).missing())
+    out.warnings.emplace_back("encryption_key", std::move(missing->error));
   if (auto hold = sources_.leader.retention_warning())
     out.warnings.emplace_back("retention_hold", std::move(*hold));
   if (out.clock_lead_us > kClockLeadWarnUs)

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "broker/pipeline/queue_deletion.h"
+#include "broker/pipeline/tenant_purge.h"
 #include "broker/query/browse/dead_letters.h"
 
 namespace queen::broker {
@@ -25,6 +26,9 @@ void NodeWrites::submit(machine::Command command, Callback<machine::Outcome> don
   if (std::holds_alternative<machine::DeadLetterDeleteCommand>(command.body))
     return delete_dead_letters(pipeline_.direct(), std::move(command), node_.clock, node_.random,
                                std::move(done));
+  if (std::holds_alternative<machine::TenantPurgeCommand>(command.body))
+    return purge_tenant({pipeline_.direct(), node_.store, node_.clock, node_.random}, std::move(command),
+                        std::move(done));
   if (!std::holds_alternative<machine::PushCommand>(command.body) &&
       machine::estimated_bytes(command) > node_.settings.entry_bytes_max) {
     return done(tl::unexpected(RequestError{

@@ -36,13 +36,13 @@ struct Message {
   std::optional<Uuid> trace_id;
   std::optional<std::string_view> producer_sub;
   bool null_payload = false;
-  bool encrypted = false;         // stored encrypted and not decrypted here
-  std::string_view payload;       // JSON text as the producer wrote it; the envelope while `encrypted`
-  bool stored_encrypted = false;  // stays true after decryption
+  bool encrypted = false;    // stored encrypted; stays true after decryption
+  std::string_view payload;  // JSON text as the producer wrote it; the envelope before decryption
 };
 struct Messages {
   std::vector<Message> messages;
   std::vector<std::shared_ptr<const Bytes>> buffers;
+  std::optional<RequestError> key_error{};  // the read ended before a message whose key this node lacks
 };
 
 }  // namespace queen::broker

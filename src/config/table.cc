@@ -287,9 +287,13 @@ constexpr std::array kRows = {
     Row{"QUEEN_EPHEMERAL_BURST", Kind::integer, "10000", 1, 1'000'000'000, "messages", kEphemeral,
         "Burst size for QUEEN_EPHEMERAL_RATE."},
     Row{"QUEEN_ENCRYPTION_KEY", Kind::custom, "", 0, 0, "", kSecurity,
-        "AES-256-GCM key for queues with encryptionEnabled. Must be the same on every node. If unset, those "
+        "Key that encrypts the payloads of queues with encryptionEnabled. Every node needs it. If unset, "
+        "those "
         "queues reject messages. A malformed key prevents startup.",
         "64 hex digits", true},
+    Row{"QUEEN_ENCRYPTION_OLD_KEYS", Kind::custom, "", 0, 0, "", kSecurity,
+        "Keys that only decrypt, for key rotation. Requires QUEEN_ENCRYPTION_KEY.",
+        "up to 8 keys separated by commas", true},
     Row{"METRICS_FLUSH_MS", Kind::integer, "60000", 0, 3'600'000, "ms", kMetrics,
         "Interval at which metrics are aggregated and stored. Values below 1000 use the default."},
     Row{"QUEEN_DASH_NODE_RETENTION_H", Kind::integer, "168", 1, 87'600, "h", kMetrics,

@@ -1,29 +1,39 @@
-// Storage format of an encrypted payload:
-// `{"encrypted":"<base64>","iv":"<base64 of 16 bytes>","authTag":"<base64 of 16 bytes>"}`.
+// The stored forms of ciphertext, which are JSON texts: docs/formats/encryption.md. Any client can send bytes
+// of these forms, so they never decide whether a payload is encrypted; the flag stored beside it does.
 #pragma once
 
-#include <array>
 #include <cstddef>
-#include <cstdint>
 #include <optional>
+#include <string>
+#include <string_view>
 
 #include "base/bytes.h"
 
 namespace queen::crypto {
 
-using EnvelopeIv = std::array<std::uint8_t, 16>;
-using EnvelopeTag = std::array<std::uint8_t, 16>;
+inline constexpr std::size_t kKeyIdDigits = 8;
+// Stands for the key of legacy envelopes, which have no key id.
+inline constexpr std::string_view kLegacyKeyId = "legacy";
 
+// `{"keyId":"<8 hex digits>","data":"<base64>"}`
 struct Envelope {
-  Bytes ciphertext;
-  EnvelopeIv iv{};
-  EnvelopeTag tag{};
+  std::string key_id;
+  Bytes data;  // nonce, ciphertext and tag
 };
-
-// Returns compact JSON with the members in the order above.
 Bytes write_envelope(const Envelope& envelope);
-// Accepts any JSON object in which the three members are valid, regardless of order or extra members. Returns
-// nullopt otherwise, usually without parsing.
+// Accepts only the exact layout that write_envelope() produces.
 std::optional<Envelope> read_envelope(BytesView text);
+
+// `{"encrypted":"<base64>","iv":"<base64>","authTag":"<base64>"}`, as written before data version 8.
+struct LegacyEnvelope {
+  Bytes ciphertext;
+  Bytes iv, tag;  // 16 bytes each
+};
+std::optional<LegacyEnvelope> read_legacy_envelope(BytesView text);
+
+// Returns true for 8 lowercase hex digits.
+bool is_key_id(std::string_view text);
+// Returns the id of the key that decrypts `text`, or kLegacyKeyId; nullopt if `text` is not an envelope.
+std::optional<std::string> key_id_of(BytesView text);
 
 }  // namespace queen::crypto

@@ -1,118 +1,155 @@
 #include "crypto/payload_cipher.h"
 
 #include <fmt/format.h>
-#include <openssl/crypto.h>
 #include <openssl/evp.h>
-#include <openssl/rand.h>
+#include <sodium.h>
 
 #include <algorithm>
 #include <climits>
 
+#include "base/core_scrub.h"
 #include "base/text.h"
+#include "crypto/envelope.h"
 
 namespace queen::crypto {
 namespace {
 
-constexpr std::size_t kKeyBytes = 32;
-constexpr int kNonceBytes = 12;  // a prefix of the stored 16-byte IV
+constexpr std::size_t kKeyBytes = crypto_aead_xchacha20poly1305_ietf_KEYBYTES;
+constexpr std::size_t kNonceBytes = crypto_aead_xchacha20poly1305_ietf_NPUBBYTES;
+constexpr std::size_t kTagBytes = crypto_aead_xchacha20poly1305_ietf_ABYTES;
+static_assert(kNonceBytes == std::tuple_size_v<Nonce>);
 
-struct FreeContext {
-  void operator()(EVP_CIPHER_CTX* context) const { EVP_CIPHER_CTX_free(context); }
-};
-struct FreeCipher {
-  void operator()(EVP_CIPHER* cipher) const { EVP_CIPHER_free(cipher); }
-};
-using Context = std::unique_ptr<EVP_CIPHER_CTX, FreeContext>;
+using KeyBytes = std::array<unsigned char, kKeyBytes>;
 
 const unsigned char* bytes_of(BytesView view) {
   return reinterpret_cast<const unsigned char*>(view.data());
 }
-unsigned char* bytes_of(Bytes& bytes) {
+unsigned char* writable_bytes_of(Bytes& bytes) {
   return reinterpret_cast<unsigned char*>(bytes.data());
+}
+BytesView view_of(const KeyBytes& key) {
+  return {reinterpret_cast<const char*>(key.data()), key.size()};
+}
+
+// Keyed BLAKE2b-256 (RFC 7693) of `label`.
+void derive(const KeyBytes& key, std::string_view label, KeyBytes& out) {
+  crypto_generichash(out.data(), out.size(), bytes_of(label), label.size(), key.data(), key.size());
+}
+
+Bytes associated_data(const Binding& binding) {
+  return Bytes(1, static_cast<char>(binding.purpose)).append(binding.tenant);
+}
+
+std::optional<Bytes> decrypt_data(const KeyBytes& key, BytesView associated, BytesView data) {
+  if (data.size() < kNonceBytes + kTagBytes) return std::nullopt;
+  const BytesView ciphertext = data.substr(kNonceBytes);
+  Bytes out(ciphertext.size() - kTagBytes, '\0');
+  if (crypto_aead_xchacha20poly1305_ietf_decrypt(
+          writable_bytes_of(out), nullptr, nullptr, bytes_of(ciphertext), ciphertext.size(),
+          bytes_of(associated), associated.size(), bytes_of(data), key.data()) != 0)
+    return std::nullopt;
+  return out;
+}
+
+// AES-256-GCM. OpenSSL's default nonce is the first 12 bytes of the IV, as the format requires.
+std::optional<Bytes> decrypt_legacy(const KeyBytes& key, LegacyEnvelope& envelope) {
+  if (envelope.ciphertext.size() > INT_MAX) return std::nullopt;
+  Bytes out(envelope.ciphertext.size(), '\0');
+  const std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> context(EVP_CIPHER_CTX_new(),
+                                                                                EVP_CIPHER_CTX_free);
+  int size = 0, rest = 0;
+  const bool authentic =
+      context &&
+      EVP_DecryptInit_ex2(context.get(), EVP_aes_256_gcm(), key.data(), bytes_of(envelope.iv), nullptr) ==
+          1 &&
+      EVP_DecryptUpdate(context.get(), writable_bytes_of(out), &size, bytes_of(envelope.ciphertext),
+                        static_cast<int>(envelope.ciphertext.size())) == 1 &&
+      EVP_CIPHER_CTX_ctrl(context.get(), EVP_CTRL_AEAD_SET_TAG, static_cast<int>(envelope.tag.size()),
+                          envelope.tag.data()) == 1 &&
+      EVP_DecryptFinal_ex(context.get(), writable_bytes_of(out) + size, &rest) == 1;
+  if (!authentic) return std::nullopt;
+  return out;
 }
 
 }  // namespace
 
-struct PayloadCipher::Impl {
-  std::unique_ptr<EVP_CIPHER, FreeCipher> cipher{EVP_CIPHER_fetch(nullptr, "AES-256-GCM", nullptr)};
-  std::array<std::uint8_t, kKeyBytes> key{};
-  Impl() = default;
-  Impl(const Impl&) = delete;
-  Impl& operator=(const Impl&) = delete;
-  ~Impl() { OPENSSL_cleanse(key.data(), key.size()); }
+struct PayloadCipher::Key {
+  KeyBytes configured;  // decrypts legacy envelopes
+  KeyBytes derived;     // so that no key is used with two algorithms
 };
 
-PayloadCipher::PayloadCipher(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-PayloadCipher::~PayloadCipher() = default;
+PayloadCipher::~PayloadCipher() {
+  sodium_free(keys_);
+}
 
 Result<std::unique_ptr<PayloadCipher>> PayloadCipher::from_hex(std::string_view hex) {
-  auto key = hex_decode(hex);
-  if (hex.size() != 2 * kKeyBytes || !key) {
-    if (key) wipe(*key);
+  // add_key() decodes into the next slot before it can tell whether the key is new, so there is a spare one.
+  void* keys = sodium_init() < 0 ? nullptr : sodium_allocarray(kOldKeysMax + 2, sizeof(Key));
+  if (keys == nullptr) return Error{Errc::unavailable, "libsodium cannot allocate memory for the keys"};
+  std::unique_ptr<PayloadCipher> cipher(new PayloadCipher(static_cast<Key*>(keys)));
+  if (Status added = cipher->add_key(hex); !added) return std::move(added).error();
+  return cipher;
+}
+
+Status PayloadCipher::add_key(std::string_view hex) {
+  Key& key = keys_[ids_.size()];
+  if (hex.size() != 2 * kKeyBytes || sodium_hex2bin(key.configured.data(), kKeyBytes, hex.data(), hex.size(),
+                                                    nullptr, nullptr, nullptr) != 0)
     return Error{Errc::invalid,
                  fmt::format("got {} characters, expected {} hex digits", hex.size(), 2 * kKeyBytes)};
+  derive(key.configured, "queen envelope key", key.derived);
+  // For the copies that the environment, stacks and registers hold.
+  for (const BytesView secret : {hex, view_of(key.configured), view_of(key.derived)}) register_secret(secret);
+  KeyBytes digest;
+  derive(key.configured, "queen key id", digest);
+  std::string id = hex_lower(view_of(digest).substr(0, kKeyIdDigits / 2));
+  if (const Key* known = find(id)) {
+    if (sodium_memcmp(known, &key, sizeof key) == 0) return {};
+    return Error{Errc::invalid, fmt::format("two keys have the id {}; generate another key", id)};
   }
-  auto impl = std::make_unique<Impl>();
-  std::copy(key->begin(), key->end(), impl->key.begin());
-  wipe(*key);
-  if (!impl->cipher) return Error{Errc::unavailable, "AES-256-GCM is not available in OpenSSL"};
-  return std::unique_ptr<PayloadCipher>(new PayloadCipher(std::move(impl)));
+  if (ids_.size() > kOldKeysMax)
+    return Error{Errc::invalid, fmt::format("at most {} old keys are allowed", kOldKeysMax)};
+  ids_.push_back(std::move(id));
+  return {};
 }
 
-Result<Bytes> PayloadCipher::encrypt(BytesView payload) const {
-  EnvelopeIv iv;
-  if (RAND_bytes(iv.data(), static_cast<int>(iv.size())) != 1)
-    return Error{Errc::unavailable, "OpenSSL failed to generate a random IV"};
-  return encrypt_with_iv(iv, payload);
+const PayloadCipher::Key* PayloadCipher::find(std::string_view key_id) const {
+  const auto at = std::ranges::find(ids_, key_id);
+  return at == ids_.end() ? nullptr : &keys_[at - ids_.begin()];
 }
 
-Result<Bytes> PayloadCipher::encrypt_with_iv(const EnvelopeIv& iv, BytesView payload) const {
-  const Error failed{Errc::unavailable, "OpenSSL failed to encrypt the payload"};
-  if (payload.size() > INT_MAX) return failed;
-  Envelope out;
-  out.iv = iv;
-  out.ciphertext.resize(payload.size());
-  const Context context(EVP_CIPHER_CTX_new());
-  int size = 0, rest = 0;
-  static_assert(kNonceBytes == 12, "must match OpenSSL's default AES-GCM nonce length");
-  const bool done =
-      context &&
-      EVP_EncryptInit_ex2(context.get(), impl_->cipher.get(), impl_->key.data(), iv.data(), nullptr) == 1 &&
-      EVP_EncryptUpdate(context.get(), bytes_of(out.ciphertext), &size, bytes_of(payload),
-                        static_cast<int>(payload.size())) == 1 &&
-      EVP_EncryptFinal_ex(context.get(), bytes_of(out.ciphertext) + size, &rest) == 1 &&
-      EVP_CIPHER_CTX_ctrl(context.get(), EVP_CTRL_AEAD_GET_TAG, static_cast<int>(out.tag.size()),
-                          out.tag.data()) == 1;
-  if (!done || static_cast<std::size_t>(size) + static_cast<std::size_t>(rest) != payload.size())
-    return failed;
+Bytes PayloadCipher::encrypt(const Binding& binding, BytesView plaintext) const {
+  Nonce nonce;
+  randombytes_buf(nonce.data(), nonce.size());
+  return encrypt_with_nonce(binding, plaintext, nonce);
+}
+
+Bytes PayloadCipher::encrypt_with_nonce(const Binding& binding, BytesView plaintext,
+                                        const Nonce& nonce) const {
+  Envelope out{current_key_id(), Bytes(kNonceBytes + plaintext.size() + kTagBytes, '\0')};
+  unsigned char* const ciphertext = std::ranges::copy(nonce, writable_bytes_of(out.data)).out;
+  const Bytes associated = associated_data(binding);
+  crypto_aead_xchacha20poly1305_ietf_encrypt(ciphertext, nullptr, bytes_of(plaintext), plaintext.size(),
+                                             bytes_of(associated), associated.size(), nullptr, nonce.data(),
+                                             keys_[0].derived.data());
   return write_envelope(out);
 }
 
-std::optional<Bytes> PayloadCipher::decrypt(BytesView stored) const {
-  auto encrypted = read_envelope(stored);
-  if (!encrypted || encrypted->ciphertext.size() > INT_MAX) return std::nullopt;
-  Bytes out;
-  out.resize(encrypted->ciphertext.size());
-  const Context context(EVP_CIPHER_CTX_new());
-  int size = 0, rest = 0;
-  const bool done =
-      context &&
-      EVP_DecryptInit_ex2(context.get(), impl_->cipher.get(), impl_->key.data(), encrypted->iv.data(),
-                          nullptr) == 1 &&
-      EVP_DecryptUpdate(context.get(), bytes_of(out), &size, bytes_of(BytesView(encrypted->ciphertext)),
-                        static_cast<int>(encrypted->ciphertext.size())) == 1 &&
-      EVP_CIPHER_CTX_ctrl(context.get(), EVP_CTRL_AEAD_SET_TAG, static_cast<int>(encrypted->tag.size()),
-                          encrypted->tag.data()) == 1 &&
-      EVP_DecryptFinal_ex(context.get(), bytes_of(out) + size, &rest) == 1;
-  if (!done) {
-    wipe(out);  // the plaintext is unauthenticated
-    return std::nullopt;
+std::optional<Bytes> PayloadCipher::decrypt(const Binding& binding, BytesView stored) const {
+  if (const auto envelope = read_envelope(stored)) {
+    const Key* key = find(envelope->key_id);
+    if (key == nullptr) return std::nullopt;
+    return decrypt_data(key->derived, associated_data(binding), envelope->data);
   }
-  return out;
+  auto legacy = read_legacy_envelope(stored);
+  if (!legacy || binding.purpose != Purpose::payload) return std::nullopt;
+  for (std::size_t i = 0; i < ids_.size(); ++i)
+    if (auto plaintext = decrypt_legacy(keys_[i].configured, *legacy)) return plaintext;
+  return std::nullopt;
 }
 
 void wipe(std::string& text) {
-  OPENSSL_cleanse(text.data(), text.size());
+  sodium_memzero(text.data(), text.size());
   text.clear();
 }
 

@@ -16,6 +16,7 @@ queen_add_module(machine
   model/retention_policy.cc
   model/row_lookup.cc
   model/streams_rows.cc
+  model/tenant_rows.cc
   model/validate.cc
   plan/admin.cc
   plan/configure.cc
@@ -28,6 +29,7 @@ queen_add_module(machine
   plan/retention.cc
   plan/size_estimate.cc
   plan/streams.cc
+  plan/tenant_purge.cc
   plan/timers.cc
   plan/tombstones.cc
   plan/traces.cc
@@ -77,6 +79,7 @@ if(BUILD_TESTING)
     tests/retention_test.cc
     tests/seek_test.cc
     tests/streams_test.cc
+    tests/tenant_purge_test.cc
     tests/timer_test.cc
     tests/tombstone_test.cc
     tests/trace_test.cc

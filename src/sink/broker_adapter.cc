@@ -5,6 +5,7 @@
 #include <span>
 #include <utility>
 
+#include "broker/encryption_keys.h"
 #include "broker/query/state/kv_reads.h"
 #include "machine/model/sink_keys.h"
 #include "sink/commit/tombstones.h"
@@ -32,8 +33,7 @@ constexpr std::size_t kBodyCharactersMax = 2000;
 RecordView record_of(const broker::Message& message) {
   if (message.null_payload)
     return {message.offset, message.ts_us, message.transaction_id, {}, lake::Payload::null};
-  return {message.offset, message.ts_us, message.transaction_id, message.payload,
-          message.encrypted ? lake::Payload::raw_bytes : lake::Payload::json};
+  return {message.offset, message.ts_us, message.transaction_id, message.payload, lake::Payload::json};
 }
 
 // Executes calls on the broker's threads. Pending calls share ownership, because they may outlive the port.
@@ -193,6 +193,7 @@ class BrokerAdapter final : public BrokerPort {
 }  // namespace
 
 CallError call_error_of(const broker::RequestError& error) {
+  if (error.code == broker::kKeyMissing) return make_call_error(CallClass::config, 0, error.error);
   const auto* known = std::find_if(kStatuses.begin(), kStatuses.end(),
                                    [&](const CodeStatus& one) { return one.code == error.code; });
   const int status = known == kStatuses.end() ? 400 : known->status;

@@ -51,8 +51,9 @@ struct Context {
 
   // `tenant` must outlive the encryptor, and the encryptor must outlive the EncodeOptions made from it.
   broker::PayloadEncryptor encryptor_for(std::string_view tenant) const {
-    return {settings.cipher, broker.queries().state(), tenant, log};
+    return {settings.cipher, broker.queries().state(), tenant};
   }
+  broker::EncryptionKeys encryption_keys() const { return {settings.cipher, broker.queries().state()}; }
   broker::EncodeOptions encode_options(const broker::PayloadEncryptor& encryptor) {
     const auto options = broker.writes().options();
     return {clock.wall_us(), random, compressors, options.zstd_level, options.entry_bytes_max, &encryptor};

@@ -20,4 +20,20 @@ bool requires_encryption(const broker::RequestResult<broker::PushResponse>& resu
   return !result && result.error().code == kRequired;
 }
 
+void activate_key(const SharedContext& context, broker::Callback<void> done) {
+  context->broker.queries().post([context, done = std::move(done)]() mutable {
+    const broker::Submit submit = [&context](machine::Command command,
+                                             broker::Callback<machine::Outcome> then) {
+      command.deadline_mono_us = context->deadline_us(context->settings.default_timeout_ms);
+      context->broker.writes().submit(std::move(command), std::move(then));
+    };
+    context->encryption_keys().activate(
+        submit, make_uuid_v7(context->clock.wall_us(), context->random),
+        [context, done = std::move(done)](broker::RequestResult<void> result) mutable {
+          context->broker.queries().post(
+              [done = std::move(done), result = std::move(result)]() mutable { done(std::move(result)); });
+        });
+  });
+}
+
 }  // namespace queen::api

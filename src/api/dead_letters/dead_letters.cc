@@ -99,6 +99,8 @@ void handle_dlq_list(const SharedContext& context, Inbound inbound) {
                           [context, tenant = std::move(inbound.tenant), filter = std::move(filter), range] {
                             const auto page =
                                 context->broker.admin().dead_letters().page(tenant, filter, range);
+                            for (const broker::DeadLetter& one : page.dead_letters)
+                              if (one.key_error) return request_error_response(*one.key_error);
                             return json_response(200, render_dlq_page(page, range));
                           });
 }

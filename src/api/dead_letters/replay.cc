@@ -81,7 +81,8 @@ machine::Command prepare(Context& context, ReplayJob& job) {
   item.transaction_id = transaction_id;
   PushBody body;
   body.items.push_back(item);
-  const broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
+  broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
+  if (job.dead_letter.stored_encrypted) encryptor.encrypt_for_all_queues();
   const broker::EncodeOptions options = context.encode_options(encryptor);
   broker::EncodedPush push = broker::encode_push(body.items, options);
   job.echo.message_id = push.places.at(0).id;
@@ -90,19 +91,10 @@ machine::Command prepare(Context& context, ReplayJob& job) {
       machine::DeadLetterReplayCommand{job.dead_letter.queue, job.dead_letter.id, std::move(push.command)}};
 }
 
-// May block on the store, so it must not run on an HTTP thread.
-void replay(const SharedContext& context, Inbound inbound, std::optional<broker::DeadLetter> dead_letter,
-            ReplayTarget target) {
-  if (!dead_letter) return inbound.reply->send(gone());
-  if (was_timer(*dead_letter))
-    return inbound.reply->send(
-        replay_conflict("timer_dead_letter", "a dead-lettered timer cannot be replayed; schedule it again"));
-  auto job = std::make_shared<ReplayJob>(
-      ReplayJob{std::move(inbound.tenant), *dead_letter, replay_echo_of(*dead_letter, std::move(target))});
-  if (!names_fit(job->tenant, job->echo.queue, job->echo.partition))
-    return inbound.reply->send(request_error_response(name_too_long()));
+void submit_replay(const SharedContext& context, std::unique_ptr<Reply> reply,
+                   const std::shared_ptr<ReplayJob>& job) {
   submit_command<machine::DeadLetterReplayOutcome>(
-      context, std::move(inbound.reply), context->settings.default_timeout_ms, prepare(*context, *job),
+      context, std::move(reply), context->settings.default_timeout_ms, prepare(*context, *job),
       [context, job](machine::Command move, auto done) {
         const std::int64_t deadline = move.deadline_mono_us;
         submit_encrypting<machine::Outcome>(
@@ -119,6 +111,30 @@ void replay(const SharedContext& context, Inbound inbound, std::optional<broker:
       },
       [job](const machine::DeadLetterReplayOutcome& outcome) { return render_replay(job->echo, outcome); },
       replay_error_response);
+}
+
+// May block on the store, so it must not run on an HTTP thread.
+void replay(const SharedContext& context, Inbound inbound, std::optional<broker::DeadLetter> dead_letter,
+            ReplayTarget target) {
+  if (!dead_letter) return inbound.reply->send(gone());
+  if (was_timer(*dead_letter))
+    return inbound.reply->send(
+        replay_conflict("timer_dead_letter", "a dead-lettered timer cannot be replayed; schedule it again"));
+  auto job = std::make_shared<ReplayJob>(
+      ReplayJob{std::move(inbound.tenant), *dead_letter, replay_echo_of(*dead_letter, std::move(target))});
+  if (!names_fit(job->tenant, job->echo.queue, job->echo.partition))
+    return inbound.reply->send(request_error_response(name_too_long()));
+  if (dead_letter->key_error) return inbound.reply->send(request_error_response(*dead_letter->key_error));
+  if (!dead_letter->stored_encrypted) return submit_replay(context, std::move(inbound.reply), job);
+  // The copy stays encrypted even if its queue is not, so the planner cannot enforce that.
+  if (context->settings.cipher == nullptr)
+    return inbound.reply->send(
+        replay_conflict("encryption_required", "the dead letter is encrypted, and this node has no key"));
+  activate_key(context, [context, job, reply = std::move(inbound.reply)](
+                            const broker::RequestResult<void>& activated) mutable {
+    if (!activated) return reply->send(request_error_response(activated.error()));
+    submit_replay(context, std::move(reply), job);
+  });
 }
 
 std::optional<std::string> name_of(const JsonFields& fields, std::string_view name,

@@ -35,18 +35,15 @@ void load_declared_queue(const SharedContext& context, const ephemeral::QueueNam
   if (!context->broker.queries().state().ephemeral(name.tenant, name.queue)) context->ephemeral.remove(name);
 }
 
-// Makes a change on every node that serves ephemeral queues.
-void change_queue(Context& context, const ephemeral::QueueName& name, QueueAction action,
-                  ephemeral::CallDone done) {
-  if (context.ephemeral_router)
-    return context.ephemeral_router->change_queue({name, action}, std::move(done));
-  CallResult result;
-  if (action == QueueAction::reset) result.count = context.ephemeral.reset(name);
-  if (action == QueueAction::remove) result.count = context.ephemeral.remove(name) ? 1 : 0;
-  done(std::move(result));
-}
-
 }  // namespace
+
+void change_ephemeral_queue(Context& context, ephemeral::QueueCall call, ephemeral::CallDone done) {
+  if (context.ephemeral_router)
+    return context.ephemeral_router->change_queue(std::move(call), std::move(done));
+  // A single node has no other copy of a declaration to bring up to date.
+  if (call.action == QueueAction::reload_declaration) return done({});
+  done(execute_queue_call(context.ephemeral, call));
+}
 
 Declaration declaration_of(const store::EphemeralRow& row) {
   const auto policy = row.policy == store::EphemeralPolicy::reject ? ephemeral::Policy::reject
@@ -146,10 +143,9 @@ void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
               // The row is committed, so load it even if the request has timed out.
               load_declared_queue(context, name, stored->row);
               // A node that misses this call finds the change when the queue is next used.
-              change_queue(*context, name, QueueAction::reload_declaration,
-                           [done = std::move(done), result = std::move(result)](const CallResult&) mutable {
-                             done(std::move(result));
-                           });
+              change_ephemeral_queue(*context, {name, QueueAction::reload_declaration},
+                                     [done = std::move(done), result = std::move(result)](
+                                         const CallResult&) mutable { done(std::move(result)); });
             });
       },
       [name](const machine::EphemeralConfigureOutcome& outcome) {
@@ -163,8 +159,8 @@ void handle_ephemeral_reset(const SharedContext& context, Inbound inbound) {
   if (!queue) return inbound.reply->send(ephemeral_bad_request(queue.error()));
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
-  change_queue(
-      *context, {inbound.tenant, *queue}, QueueAction::reset,
+  change_ephemeral_queue(
+      *context, {{inbound.tenant, *queue}, QueueAction::reset},
       [reply = std::move(inbound.reply), queue = *queue](const CallResult& result) {
         if (auto failure = ephemeral_failure(result)) return reply->send(*std::move(failure));
         std::string text;
@@ -189,8 +185,8 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
             std::move(del), [context, name, removed,
                              done = std::move(done)](broker::RequestResult<machine::Outcome> result) mutable {
               if (outcome_error(result)) return done(std::move(result));
-              change_queue(
-                  *context, name, QueueAction::remove,
+              change_ephemeral_queue(
+                  *context, {name, QueueAction::remove},
                   [removed, done = std::move(done), result = std::move(result)](CallResult nodes) mutable {
                     *removed = std::move(nodes);
                     done(std::move(result));

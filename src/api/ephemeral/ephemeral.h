@@ -66,6 +66,8 @@ std::optional<http::Response> ephemeral_failure(const ephemeral::CallResult& res
 
 // Sets Context::ephemeral_router on a cluster node. Call it before the first request.
 void start_ephemeral_router(Context& context);
+// Makes a change on every node that serves ephemeral queues.
+void change_ephemeral_queue(Context& context, ephemeral::QueueCall call, ephemeral::CallDone done);
 
 // Conversions between a declaration and its row in the replicated state.
 ephemeral::Declaration declaration_of(const store::EphemeralRow& row);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "api/common/names.h"
+#include "base/text.h"
 #include "json/reader.h"
 #include "qlog/format/record.h"
 

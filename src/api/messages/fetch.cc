@@ -54,7 +54,7 @@ void write_entry(std::string& text, JsonWriter& out, const broker::FetchEntry& e
   for (const broker::Message& message : result.messages.messages) {
     out.open('{').name("offset").number(message.offset).name("transactionId").text(message.transaction_id);
     out.name("payload").raw("");
-    append_copied_payload(text, message);
+    append_payload(text, message);
     out.name("ts").instant(message.ts_us).close('}');
   }
   out.close(']').name("highWatermark").number(result.high_watermark);

@@ -1,4 +1,4 @@
-// OpenAPI descriptions of the switch and quota routes.
+// OpenAPI descriptions of the switch, quota and purge routes.
 #include <array>
 
 #include "api/openapi/route_doc.h"
@@ -14,8 +14,22 @@ constexpr std::array kKvTimersResponses = {
                 R"({"$ref":"#/components/schemas/KvTimersResponse"})"}};
 constexpr std::array kEphemeralResponses = {
     ResponseDoc{200, "The switch.", R"({"$ref":"#/components/schemas/EphemeralSwitchResponse"})"}};
+constexpr std::array kEncryptionKeysQuery = {
+    QueryDoc{"group", R"({"type":"integer","minimum":0})", "The Raft group, by default 0."}};
+constexpr std::array kEncryptionKeysResponses = {ResponseDoc{
+    200, "The recorded keys and those of this node.", R"({"$ref":"#/components/schemas/EncryptionKeys"})"}};
+constexpr std::string_view kEncryptionKeyState = R"({"$ref":"#/components/schemas/EncryptionKeyState"})";
+constexpr std::array kEncryptionKeyResponses = {
+    ResponseDoc{200, "The state as stored.", kEncryptionKeyState}};
 constexpr std::array kQuotaResponses = {ResponseDoc{200, "The grant and the limits as stored.",
                                                     R"({"$ref":"#/components/schemas/QuotaResponse"})"}};
+constexpr std::array kPurgeQuery = {
+    QueryDoc{"tenant", R"({"type":"string","format":"uuid"})",
+             "Defaults to the tenant in the body, then to the tenant of the request."},
+    QueryDoc{"dryRun", R"({"type":"boolean","default":false})", "Only report whether the tenant has data."}};
+constexpr std::array kPurgeResponses = {
+    ResponseDoc{200, "The result of one pass. Repeat until `found` is false.",
+                R"({"$ref":"#/components/schemas/TenantPurgeResponse"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::get,
@@ -58,6 +72,26 @@ constexpr std::array kDocs = {
              true,
              kEphemeralResponses,
              {}},
+    RouteDoc{Method::get,
+             "/api/v1/system/encryption-keys",
+             "getEncryptionKeys",
+             "system",
+             "List the encryption keys in use",
+             kEncryptionKeysQuery,
+             "",
+             false,
+             kEncryptionKeysResponses,
+             {}},
+    RouteDoc{Method::post,
+             "/api/v1/system/encryption-keys",
+             "setEncryptionKeyState",
+             "system",
+             "Record an encryption key as retired or lost",
+             {},
+             kEncryptionKeyState,
+             true,
+             kEncryptionKeyResponses,
+             {}},
     RouteDoc{Method::post,
              "/api/v1/system/quota",
              "setQuota",
@@ -87,6 +121,16 @@ constexpr std::array kDocs = {
              kQuotaBody,
              true,
              kQuotaResponses,
+             {}},
+    RouteDoc{Method::del,
+             "/api/v1/resources/tenant",
+             "purgeTenant",
+             "system",
+             "Remove all data of a tenant",
+             kPurgeQuery,
+             R"({"type":"object","properties":{"tenant":{"type":"string","format":"uuid"}}})",
+             false,
+             kPurgeResponses,
              {}},
 };
 

@@ -18,8 +18,19 @@ constexpr const char* kPush =
     R"({"items":[{"queue":"vault","payload":{"a":1}},{"queue":"vault","payload":null},
                                            {"queue":"open","payload":{"b":2}}]})";
 
+constexpr crypto::Binding kPayload{crypto::Purpose::payload, kDefaultTenant};
+
 struct EncryptionHarness : ApiHarness {
-  EncryptionHarness() { context->settings.cipher = cipher.get(); }
+  EncryptionHarness() {
+    context->settings.cipher = cipher.get();
+    set_key(cipher->current_key_id(), broker::KeyState::in_use);
+  }
+  void set_key(std::string_view key_id, broker::KeyState state) {
+    const machine::FlagCommand set = broker::EncryptionKeys::set_state(key_id, state);
+    const auto store_lock = broker.store.write_lock();
+    ASSERT_TRUE(
+        machine::run_effect(broker.store, machine::FlagSet{set.name, set.value}, EntryIndex{1}, 0, 1));
+  }
   void flag(bool on) {
     store::QueueRow row;
     row.encryption_enabled = on;
@@ -36,7 +47,8 @@ std::string frames_of(const machine::PushBatch& batch, const crypto::PayloadCiph
   std::string out;
   const auto frames = qlog::decode_frames(batch.frames, static_cast<std::uint32_t>(batch.items()));
   for (const auto& frame : *frames) {
-    const Bytes text = frame.encrypted ? cipher.decrypt(frame.payload).value_or("?") : Bytes(frame.payload);
+    const Bytes text =
+        frame.encrypted ? cipher.decrypt(kPayload, frame.payload).value_or("?") : Bytes(frame.payload);
     out += (frame.encrypted ? "encrypted " : "plain ") + (frame.null_payload ? Bytes("-") : text) + "; ";
   }
   return out;
@@ -102,12 +114,41 @@ TEST(PayloadEncryption, TransactionIsEncryptedAndResubmitted) {
   EXPECT_NE(response_of(sent).find(R"("success":false,"reason":"encryption_required")"), std::string::npos);
 }
 
+TEST(PayloadEncryption, NewKeyIsRecordedBeforeItsFirstUse) {
+  EncryptionHarness harness;
+  harness.flag(true);
+  harness.set_key(harness.cipher->current_key_id(), broker::KeyState::retired);
+  harness.post(handle_push, kPush);
+  EXPECT_FALSE(pushed(harness.broker.commands.at(0)).batches.at(0).encrypted);
+  harness.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", ""}));
+  ASSERT_EQ(harness.broker.commands.size(), 2U);
+  EXPECT_EQ(std::get<machine::FlagCommand>(harness.broker.commands[1].body).name,
+            "encryption_key/" + harness.cipher->current_key_id());
+  harness.set_key(harness.cipher->current_key_id(), broker::KeyState::in_use);
+  harness.broker.outcomes.at(0)(machine::Outcome{});
+  EXPECT_TRUE(pushed(harness.broker.commands.at(2)).batches.at(0).encrypted);
+}
+
+TEST(PayloadEncryption, NewKeyWaitsUntilEveryMemberCanReadIt) {
+  EncryptionHarness harness;
+  harness.flag(true);
+  harness.set_key(harness.cipher->current_key_id(), broker::KeyState::retired);
+  {
+    const auto store_lock = harness.broker.store.write_lock();
+    harness.broker.store.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(7));
+  }
+  const auto sent = harness.post(handle_push, kPush);
+  harness.broker.pushes.at(0)(tl::unexpected(broker::RequestError{"encryption_required", ""}));
+  EXPECT_NE(response_of(sent).find("encryption needs data version 8"), std::string::npos);
+  EXPECT_EQ(harness.broker.commands.size(), 1U);
+}
+
 TEST(PayloadEncryption, OnePayloadForItsQueue) {
   EncryptionHarness harness;
   harness.flag(true);
   const broker::PayloadEncryptor encryptor = harness.context->encryptor_for(kDefaultTenant);
   EXPECT_TRUE(encryptor.should_encrypt("vault"));
-  EXPECT_EQ(harness.cipher->decrypt(encryptor.encrypt("[1]").value()), "[1]");
+  EXPECT_EQ(harness.cipher->decrypt(kPayload, encryptor.encrypt("[1]")), "[1]");
   EXPECT_FALSE(encryptor.should_encrypt("open"));
 }
 

@@ -227,14 +227,10 @@ TEST(PopResponse, ShowsNoLeaseWhenCommittedAtDelivery) {
   EXPECT_NE(body.find(R"("leaseId":"","consumerGroup")"), std::string::npos);
 }
 
-TEST(PopResponse, RendersNullAndUndecryptablePayloads) {
+TEST(PopResponse, RendersNullPayloads) {
   auto response = one_message();
   response.parts[0].messages.messages[0].null_payload = true;
   EXPECT_NE(render_pop(echo(), response).body.find(R"("data":null,)"), std::string::npos);
-  response.parts[0].messages.messages[0].null_payload = false;
-  response.parts[0].messages.messages[0].encrypted = true;
-  response.parts[0].messages.messages[0].payload = R"({"encrypted":"x"})";
-  EXPECT_NE(render_pop(echo(), response).body.find(R"("data":{"encrypted":"x"},)"), std::string::npos);
 }
 
 TEST(PopResponse, Is204WhenEmptyUnlessConflating) {

@@ -78,16 +78,6 @@ TEST(FetchRoute, ReturnsPayloadsVerbatim) {
       R"(200 {"entries":[{"queue":"meters","partition":"unit-7","records":[{"offset":40,"transactionId":"read-7-0411","payload":{"kwh": 12.50},"ts":"2031-04-05T06:07:07.900001Z"}],"highWatermark":42,"logStartOffset":0}]})");
 }
 
-// A reader that copies messages must not mistake an encryption envelope for the payload.
-TEST(FetchRoute, ReturnsUndecryptablePayloadsAsStrings) {
-  ApiHarness harness;
-  harness.broker.fetch_response = one_record();
-  harness.broker.fetch_response.messages.messages[0].encrypted = true;
-  EXPECT_NE(response_of(harness.post(handle_fetch, R"({"entries":[{"queue":"meters","offset":40}]})"))
-                .find(R"("payload":"{\"kwh\": 12.50}","ts")"),
-            std::string::npos);
-}
-
 TEST(FetchRoute, ReportsErrorsPerEntryAndAcceptsEmptyRequests) {
   ApiHarness harness;
   harness.broker.fetch_response.error = "OFFSET_OUT_OF_RANGE";

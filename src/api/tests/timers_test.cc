@@ -122,7 +122,8 @@ TEST(TimerValidation, EncryptedIsRejectedWhereTheBrokerEncrypts) {
   EXPECT_EQ(validate(op(secret + R"("queue":"secret","encrypted":false)")),
             "400 timers_bad_request timers_encrypted_conflict");
   EXPECT_EQ(validate(op(secret + R"("queue":"secret","encrypted":null)")), "accepted");
-  EXPECT_TRUE(first(op(secret + R"("queue":"open","encrypted":true)")).encrypted);
+  EXPECT_FALSE(first(op(secret + R"("queue":"open","encrypted":true)")).encrypted)
+      << "only the broker sets it";
 }
 
 TEST(TimerParse, ReadsEveryField) {

@@ -139,7 +139,10 @@ class TimerOpReader {
 
   MaybeTimerError read_encrypted() {
     if (!schedules()) return std::nullopt;
-    if (auto error = flag("encrypted", op_.encrypted)) return error;
+    // The field says that the client encrypted the payload. It must not set the broker's flag, which would
+    // make the broker decrypt any ciphertext that a client has copied.
+    bool by_client = false;
+    if (auto error = flag("encrypted", by_client)) return error;
     if (fields_.find_set("encrypted") != nullptr && limits_.encrypts && limits_.encrypts(op_.queue)) {
       TimerError error = bad_timer_op("timers_encrypted_conflict",
                                       "the broker encrypts this queue's payloads; omit the encrypted field");
@@ -249,11 +252,9 @@ void prepare_timers(machine::TimersCommand& command, std::int64_t wall_us, Rando
   for (TimerOp& op : command.ops) {
     if (op.kind != TimerOp::Kind::schedule) continue;
     op.message_id = make_uuid_v7(wall_us, random);
-    if (op.encrypted || !encryptor.should_encrypt(op.queue)) continue;
+    if (!encryptor.should_encrypt(op.queue)) continue;
     // Encrypt the JSON that consumers will receive, so wrap a raw payload first.
-    auto envelope = encryptor.encrypt(op.raw ? broker::raw_message(op.payload) : std::string(op.payload));
-    if (!envelope) continue;
-    op.payload = *std::move(envelope);
+    op.payload = encryptor.encrypt(op.raw ? broker::raw_message(op.payload) : std::string(op.payload));
     op.raw = false;
     op.encrypted = true;
   }

@@ -6,6 +6,8 @@
 #include <map>
 #include <vector>
 
+#include "broker/query/dead_letter_payload.h"
+
 namespace queen::broker {
 namespace {
 
@@ -53,7 +55,8 @@ Status fill_partition(Reads& reads, const Reads::ResolvedAcks& resolved, machine
       for (; next != wanted.end() && next->first == message.offset; ++next) {
         machine::AckItem& item = ack.items[next->second];
         item.message_id = message.id;
-        item.payload = message.null_payload ? Bytes("null") : Bytes(message.payload);
+        item.payload =
+            DeadLetterPayload{message.null_payload ? "null" : message.payload, message.encrypted}.encode();
         budget.payload_bytes += item.payload->size() + kDeadLetterOverheadBytes;
         if (budget.payload_bytes > budget.payload_bytes_max) return dead_letters_too_large(budget);
       }

@@ -138,6 +138,7 @@ void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
   PopResponse response = empty_response(outcome);
   for (auto& claim : outcome.claims) {
     auto messages = reads_.range(claim.pid, claim.queue_id, claim.deliver_from, claim.last);
+    reads_.decryptor().decrypt(pop->command.tenant, messages);
     response.parts.push_back({std::move(claim), std::move(messages)});
   }
   machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), response);
@@ -222,14 +223,17 @@ void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
     for (const Pid lost : trim->lost)
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
-  std::string damaged;
-  for (const auto& part : response.parts)
-    if (part.messages.messages.empty())
-      damaged = fmt::format("partition {} offset {}", part.claim.partition, part.claim.first);
+  std::optional<RequestError> unreadable;
+  for (const auto& [claim, read] : response.parts) {
+    if (!read.messages.empty()) continue;
+    unreadable = read.key_error.value_or(RequestError{
+        "internal",
+        fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",
+                    claim.partition, claim.first)});
+  }
   std::erase_if(response.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
-  if (!response.parts.empty() || damaged.empty()) return finish(pop, std::move(response));
-  finish(pop, tl::unexpected(RequestError{
-                  "internal", "the claimed messages cannot be read from the log, first " + damaged}));
+  if (!response.parts.empty() || !unreadable) return finish(pop, std::move(response));
+  finish(pop, tl::unexpected(*std::move(unreadable)));
 }
 
 void PopFlow::finish(const PopPtr& pop, RequestResult<PopResponse> response) {

@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "broker/query/dead_letter_payload.h"
 #include "broker/query/store_scan.h"
 #include "qlog/format/record.h"
 
@@ -20,12 +21,12 @@ constexpr std::uint64_t kTimerWeight = 32 + sizeof(Hash128) + machine::PushBatch
 // Groups timers into one command per tenant and one batch per partition.
 class Step {
  public:
-  Step(const TimerSettings& settings, std::uint64_t entry_bytes_max, const PayloadDecryptor& decryptor)
-      : settings_(settings), entry_bytes_max_(entry_bytes_max), decryptor_(decryptor) {}
+  Step(const TimerSettings& settings, std::uint64_t entry_bytes_max)
+      : settings_(settings), entry_bytes_max_(entry_bytes_max) {}
 
   // Returns false if the timer does not fit in this step.
   bool add(store::TimerKey name, const store::TimerRow& row) {
-    std::string message = timer_message(row);
+    const std::string message = timer_message(row);
     const std::uint64_t weight = kTimerWeight + message.size() + row.transaction_id.size() +
                                  row.producer_sub.value_or(std::string()).size();
     const std::uint64_t bytes_max = std::min(settings_.fire_bytes_max, entry_bytes_max_);
@@ -43,18 +44,13 @@ class Step {
     timer.batch = batch;
     timer.item = item;
     if (row.attempts + 1 >= settings_.attempts_max)
-      timer.dead_letter_payload = dead_letter_payload(row, std::move(message));
+      timer.dead_letter_payload = DeadLetterPayload{message, row.encrypted}.encode();
     return true;
   }
   bool full() const { return count_ >= settings_.fire_batch; }
   DueTimers take() { return std::move(out_); }
 
  private:
-  Bytes dead_letter_payload(const store::TimerRow& row, std::string message) const {
-    auto decrypted = row.encrypted ? decryptor_.decrypt_text(message) : std::nullopt;
-    return decrypted ? *std::move(decrypted) : Bytes(std::move(message));
-  }
-
   machine::TimerFireCommand& command_of(const std::string& tenant) {
     const auto [at, fresh] = tenants_.try_emplace(tenant, out_.tenants.size());
     if (!fresh) return out_.tenants[at->second].fire;
@@ -94,7 +90,6 @@ class Step {
 
   const TimerSettings& settings_;
   const std::uint64_t entry_bytes_max_;
-  const PayloadDecryptor& decryptor_;
   DueTimers out_;
   std::map<std::string, std::size_t> tenants_;
   std::map<std::tuple<std::string, std::string, std::string>, std::size_t> batches_;
@@ -113,8 +108,8 @@ std::string raw_message(BytesView payload) {
 }
 
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max, const PayloadDecryptor& decryptor) {
-  Step step(settings, entry_bytes_max, decryptor);
+                     std::uint64_t entry_bytes_max) {
+  Step step(settings, entry_bytes_max);
   const auto store_lock = store.read_lock();
   store.scan(Keyspace::timers_due, {}, {}, [&](BytesView key, BytesView) {
     auto due = store::parse_timer_due_key(key);

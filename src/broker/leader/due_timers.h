@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "broker/broker.h"
-#include "broker/query/payload_decryptor.h"
 #include "broker/settings.h"
 #include "store/store.h"
 
@@ -21,11 +20,9 @@ struct DueTimers {
 };
 
 // Returns the earliest timers due at `now_us` (log time), within the limits of `settings` and
-// `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock once. `decryptor`
-// is needed because dead letters are stored decrypted.
+// `entry_bytes_max`; the first is included whatever its size. Takes the store's read lock once.
 DueTimers due_timers(const store::Store& store, std::int64_t now_us, const TimerSettings& settings,
-                     std::uint64_t entry_bytes_max,
-                     const PayloadDecryptor& decryptor = PayloadDecryptor(nullptr));
+                     std::uint64_t entry_bytes_max);
 
 // Returns a timer's payload as JSON. A raw payload is wrapped as `{"_raw_b64":"…"}`.
 std::string timer_message(const store::TimerRow& row);

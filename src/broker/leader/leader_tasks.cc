@@ -2,6 +2,7 @@
 
 #include <atomic>
 
+#include "broker/encryption_keys.h"
 #include "broker/leader/retention_scanner.h"
 #include "broker/leader/sweeps.h"
 #include "broker/leader/timer_firing.h"
@@ -64,10 +65,18 @@ struct LeaderTasks::Term : TaskScope {
         retention(node.store, node.logs, retention_thread, node.settings.retention,
                   retention_submit(submit, node), host.failed, node.log),
         sweeps(submit, node.store, node.settings, timer_thread, node.random),
-        timers(submit,
-               {state, timer_thread, node.clock, node.random, host.clock_lead_us, node.settings.cipher,
-                node.log},
+        timers(submit, {state, timer_thread, node.clock, node.random, host.clock_lead_us, node.log},
                node.settings.timers, node.settings.entry_bytes_max) {}
+
+  // Records the key before its first use, so that a node that joins later with a wrong key cannot be the
+  // first. If this fails, the first request that needs the key tries again and reports the error.
+  void record_key(const NodeContext& node) {
+    timer_thread.post([this, &node] {
+      EncryptionKeys(node.settings.cipher, state)
+          .activate(submit, make_uuid_v7(node.clock.wall_us(), node.random),
+                    [](const RequestResult<void>&) {});
+    });
+  }
 
   ScopedExecutor timer_thread, retention_thread;
   const Submit submit;
@@ -84,6 +93,7 @@ void LeaderTasks::start() {
   term_->retention.start();
   term_->sweeps.start();
   term_->timers.start();
+  if (node_.settings.cipher != nullptr) term_->record_key(node_);
 }
 
 void LeaderTasks::stop() {

@@ -9,8 +9,7 @@ TimerFiring::TimerFiring(Submit submit, Dependencies deps, TimerSettings setting
     : submit_(std::move(submit)),
       deps_(std::move(deps)),
       settings_(settings),
-      entry_bytes_max_(entry_bytes_max),
-      decryptor_(deps_.cipher) {}
+      entry_bytes_max_(entry_bytes_max) {}
 
 void TimerFiring::start() {
   if (enabled()) deps_.timers.post([this] { tick(); });
@@ -35,7 +34,7 @@ void TimerFiring::poll() {
 }
 
 void TimerFiring::submit_step() {
-  DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_, decryptor_);
+  DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_);
   in_flight_ = due.tenants.size();
   progressed_ = false;
   for (auto& [tenant, fire] : due.tenants) {

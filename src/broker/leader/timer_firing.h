@@ -10,7 +10,6 @@
 #include "base/async/executor.h"
 #include "base/clock.h"
 #include "broker/pipeline/submit.h"
-#include "broker/query/payload_decryptor.h"
 #include "broker/query/state/state_reads.h"
 #include "broker/settings.h"
 
@@ -27,7 +26,6 @@ class TimerFiring {
     Clock& clock;
     Random& random;
     std::function<std::int64_t()> lead_us;  // log time minus wall time
-    const crypto::PayloadCipher* cipher;    // null = no key
     Logger log;
   };
   TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max);
@@ -53,7 +51,6 @@ class TimerFiring {
   Dependencies deps_;
   const TimerSettings settings_;
   const std::uint64_t entry_bytes_max_;
-  const PayloadDecryptor decryptor_;
   std::atomic<bool> woken_{false};
   // Accessed only on the `timers` executor.
   std::size_t in_flight_ = 0;  // commands of the current step

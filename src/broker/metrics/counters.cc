@@ -81,4 +81,11 @@ std::vector<QueueOpsRow> QueueCounterTable::read() const {
   return out;
 }
 
+void QueueCounterTable::erase_tenant(std::string_view tenant) {
+  for (Shard& shard : shards_) {
+    const std::unique_lock lock(shard.mutex);
+    std::erase_if(shard.counters, [&](const auto& one) { return one.first.tenant == tenant; });
+  }
+}
+
 }  // namespace queen::broker

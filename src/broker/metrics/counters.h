@@ -42,6 +42,7 @@ class QueueCounterTable {
   // Returns and resets all non-zero counts. Removes idle queues from the table.
   std::vector<QueueOpsRow> take();
   std::vector<QueueOpsRow> read() const;
+  void erase_tenant(std::string_view tenant);
 
  private:
   struct Name {

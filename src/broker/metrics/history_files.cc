@@ -139,6 +139,25 @@ void HistoryFiles::prune(std::int64_t now_us) {
   }
 }
 
+void HistoryFiles::erase_tenant(std::string_view tenant) {
+  for (std::size_t i = parts_.size(); i-- > 0;) {
+    Part& part = parts_[i];
+    if (part.kind != Kind::queue) continue;
+    const auto bytes = disk::read_file(disk_, part.path, kFileBytesMax);
+    if (!bytes || bytes->find(tenant) == Bytes::npos) continue;
+    Bytes kept = history_file_header();
+    part.rows = 0;
+    read_history(*bytes, {nullptr, [&](const QueueOpsRow& row) {
+                            if (row.tenant == tenant) return;
+                            append_history_row(kept, row);
+                            ++part.rows;
+                          }});
+    part.bytes = kept.size();
+    if (writer(Kind::queue).part == i) writer(Kind::queue).file.reset();
+    if (!disk::replace_file(disk_, part.path, kept)) remove(i);
+  }
+}
+
 void HistoryFiles::read(Kind kind, std::int64_t from_us, std::int64_t to_us,
                         const HistoryVisitor& visitor) const {
   for (const Part& part : parts_) {

@@ -32,6 +32,8 @@ class HistoryFiles {
   bool append(Kind kind, std::int64_t from_us, BytesView records, std::uint64_t rows);
   // Removes expired files, then the oldest queue files until the row limit is met.
   void prune(std::int64_t now_us);
+  // Rewrites the files that have rows of the tenant without them. A file that cannot be rewritten is removed.
+  void erase_tenant(std::string_view tenant);
   // Visits every row of the files that overlap the time range.
   void read(Kind kind, std::int64_t from_us, std::int64_t to_us, const HistoryVisitor& visitor) const;
   // End of the newest node row that open() found; 0 = none.

@@ -66,6 +66,16 @@ CounterHandle NodeMetrics::of(std::string_view tenant, std::string_view queue) {
   return {&node_, queues_.of(tenant, queue)};
 }
 
+void NodeMetrics::erase_tenant(std::string tenant) {
+  parts_.files.post([this, tenant = std::move(tenant)] {
+    const std::unique_lock lock(flush_mutex_);
+    queues_.erase_tenant(tenant);
+    files_.erase_tenant(tenant);
+    const std::lock_guard last(last_mutex_);
+    std::erase_if(last_rows_, [&](const QueueOpsRow& row) { return row.tenant == tenant; });
+  });
+}
+
 ProcessUsage NodeMetrics::process() const {
   return settings_.process != nullptr ? settings_.process->use() : ProcessUsage{};
 }

@@ -42,6 +42,8 @@ class NodeMetrics final : public Metrics {
 
   CounterHandle of(std::string_view tenant, std::string_view queue);
   OpCounters& node() { return node_; }
+  // Drops the counters and the history of the tenant's queues, in the background.
+  void erase_tenant(std::string tenant);
 
   OpCounts totals() const override;
   std::int64_t uptime_us() const override { return parts_.clock.mono_us() - started_mono_us_; }

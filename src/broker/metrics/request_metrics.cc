@@ -233,6 +233,8 @@ void RequestMetrics::entry(const machine::Entry& entry) {
       if (!bytes) continue;
       const auto row = decode_row<store::PartitionRow>(*bytes);
       metrics_.of(row.tenant, row.queue).add(Op::partitions_deleted, 1);
+    } else if (const auto* purge = std::get_if<machine::TenantPurge>(&effect)) {
+      metrics_.erase_tenant(purge->tenant);
     }
   }
 }

@@ -18,7 +18,8 @@ class RequestMetrics {
   Callback<PopResponse> pop(const machine::Command& command, Callback<PopResponse> done);
   // `command` must hold an AckCommand or a TransactionCommand.
   OutcomeDone ack(const machine::Command& command, OutcomeDone done);
-  // Counts the partitions that an entry creates and deletes. Call it before the entry is applied.
+  // Counts the partitions that an entry creates and deletes, and drops the metrics of a tenant that it
+  // purges. Call it before the entry is applied.
   void entry(const machine::Entry& entry);
 
  private:

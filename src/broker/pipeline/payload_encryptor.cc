@@ -1,19 +1,15 @@
 #include "broker/pipeline/payload_encryptor.h"
 
-#include <utility>
+#include "crypto/payload_cipher.h"
 
 namespace queen::broker {
 
 bool PayloadEncryptor::should_encrypt(std::string_view queue) const {
-  return cipher_ != nullptr && state_.encrypts(tenant_, queue);
+  return keys_.cipher() != nullptr && (all_queues_ || (state_.encrypts(tenant_, queue) && keys_.active()));
 }
 
-std::optional<Bytes> PayloadEncryptor::encrypt(std::string_view payload) const {
-  auto envelope = cipher_->encrypt(payload);
-  if (envelope) return *std::move(envelope);
-  if (!std::exchange(failed_, true))
-    log_.with_target("encryption").error("encrypt_failed", {{"reason", envelope.error().what}});
-  return std::nullopt;
+Bytes PayloadEncryptor::encrypt(std::string_view payload) const {
+  return keys_.cipher()->encrypt({crypto::Purpose::payload, tenant_}, payload);
 }
 
 }  // namespace queen::broker

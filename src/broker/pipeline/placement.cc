@@ -75,6 +75,7 @@ struct LogOf {
   LogId operator()(const machine::EphemeralConfigSet&) const { return kSystemLog; }
   LogId operator()(const machine::EphemeralConfigDelete&) const { return kSystemLog; }
   LogId operator()(const machine::MembershipSet&) const { return kSystemLog; }
+  LogId operator()(const machine::TenantPurge&) const { return kSystemLog; }
 };
 
 }  // namespace

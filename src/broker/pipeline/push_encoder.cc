@@ -73,14 +73,9 @@ struct ItemScratch {
   Bytes envelope;
 };
 
-// A null payload is encrypted as the text `null`, to hide that it is null. If encryption fails, the batch is
-// marked as unencrypted and the planner rejects it.
-void encrypt_payload(machine::PushBatch& batch, const PayloadEncryptor& encryptor, qlog::MessageFrame& frame,
-                     Bytes& held) {
-  auto envelope = encryptor.encrypt(frame.null_payload ? std::string_view("null") : frame.payload);
-  batch.encrypted = envelope.has_value();
-  if (!envelope) return;
-  held = *std::move(envelope);
+// A null payload is encrypted as the text `null`, to hide that it is null.
+void encrypt_payload(const PayloadEncryptor& encryptor, qlog::MessageFrame& frame, Bytes& held) {
+  held = encryptor.encrypt(frame.null_payload ? std::string_view("null") : frame.payload);
   frame.payload = held;
   frame.null_payload = false;
   frame.encrypted = true;
@@ -99,7 +94,7 @@ void append_item(machine::PushBatch& batch, const PushItem& item, const Uuid& id
     id.append_to(scratch.id_text);
     frame.transaction_id = scratch.id_text;
   }
-  if (batch.encrypted) encrypt_payload(batch, *scratch.encryptor, frame, scratch.envelope);
+  if (batch.encrypted) encrypt_payload(*scratch.encryptor, frame, scratch.envelope);
   qlog::append_frame(batch.frames, frame);
   batch.hashes.append(xxh3_128(frame.transaction_id).view());
   batch.frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));

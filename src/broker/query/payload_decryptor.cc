@@ -1,54 +1,46 @@
 #include "broker/query/payload_decryptor.h"
 
-#include <simdjson.h>
-
+#include "base/text.h"
+#include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"
 
 namespace queen::broker {
-namespace {
 
-// Responses embed payloads verbatim, and an envelope pushed by a client may contain anything that was
-// encrypted with the same key, so its plaintext must be validated.
-bool is_json(BytesView text) {
-  simdjson::dom::parser parser;
-  return parser.parse(text.data(), text.size()).error() == simdjson::SUCCESS;
+RequestResult<Bytes> PayloadDecryptor::decrypt(std::string_view tenant, BytesView stored) const {
+  if (const crypto::PayloadCipher* cipher = keys_.cipher()) {
+    if (auto text = cipher->decrypt({crypto::Purpose::payload, tenant}, stored)) return *std::move(text);
+  }
+  const auto key_id = crypto::key_id_of(stored);
+  // Before data version 8 a client could set the flag of a timer whose payload was any JSON text.
+  if (!key_id) return Bytes(stored);
+  if (keys_.state_of(*key_id) == KeyState::lost) return json_string(stored);
+  return tl::unexpected(key_missing_error(*key_id));
 }
 
-struct Decrypted {
-  std::size_t message = 0, begin = 0, size = 0;
-};
-
-}  // namespace
-
-std::optional<Bytes> PayloadDecryptor::decrypt_text(BytesView stored) const {
-  if (cipher_ == nullptr) return std::nullopt;
-  auto text = cipher_->decrypt(stored);
-  if (!text || !is_json(*text)) return std::nullopt;
-  return text;
-}
-
-void PayloadDecryptor::decrypt(Messages& messages, std::size_t first) const {
-  if (cipher_ == nullptr) return;
+void PayloadDecryptor::decrypt(std::string_view tenant, Messages& messages) const {
   Bytes texts;  // one buffer for all, because readers search `buffers` for the owner of a view
-  std::vector<Decrypted> decrypted;
-  for (std::size_t i = first; i < messages.messages.size(); ++i) {
-    const Message& message = messages.messages[i];
-    if (message.null_payload) continue;
-    const auto text = message.encrypted ? cipher_->decrypt(message.payload) : decrypt_text(message.payload);
-    if (!text) continue;
-    decrypted.push_back({i, texts.size(), text->size()});
+  std::vector<std::size_t> sizes;
+  for (auto at = messages.messages.begin(); at != messages.messages.end(); ++at) {
+    if (!at->encrypted || at->null_payload) continue;
+    auto text = decrypt(tenant, at->payload);
+    if (!text) {
+      messages.key_error = std::move(text).error();
+      messages.messages.erase(at, messages.messages.end());
+      break;
+    }
+    sizes.push_back(text->size());
     texts += *text;
   }
-  if (decrypted.empty()) return;
-  const auto buffer = std::make_shared<const Bytes>(std::move(texts));
-  for (const Decrypted& one : decrypted) {
-    Message& message = messages.messages[one.message];
-    message.encrypted = false;
-    message.payload = BytesView(*buffer).substr(one.begin, one.size);
-    message.null_payload = message.payload == "null";
-    if (message.null_payload) message.payload = {};
+  if (sizes.empty()) return;
+  BytesView rest = *messages.buffers.emplace_back(std::make_shared<const Bytes>(std::move(texts)));
+  auto size = sizes.begin();
+  for (Message& message : messages.messages) {
+    if (!message.encrypted || message.null_payload) continue;
+    const BytesView text = rest.substr(0, *size++);
+    rest.remove_prefix(text.size());
+    message.null_payload = text == "null";
+    message.payload = message.null_payload ? BytesView() : text;
   }
-  messages.buffers.push_back(buffer);
 }
 
 }  // namespace queen::broker

@@ -1,30 +1,31 @@
-// Decrypts stored payloads if this node has their key. Every read of messages and dead letters uses it.
+// Decrypts the payloads that are stored with the encrypted flag. Every read of messages and dead letters for
+// a client uses it.
 #pragma once
 
-#include <cstddef>
 #include <optional>
+#include <string_view>
 
-#include "broker/broker.h"
-
-namespace queen::crypto {
-class PayloadCipher;
-}
+#include "broker/encryption_keys.h"
+#include "broker/response.h"
 
 namespace queen::broker {
 
-// Thread-safe.
+// Thread-safe. The caller must not hold the store lock.
 class PayloadDecryptor {
  public:
-  // `cipher` must outlive this. If it is null, nothing is decrypted.
-  explicit PayloadDecryptor(const crypto::PayloadCipher* cipher) : cipher_(cipher) {}
+  // The arguments outlive it. `cipher` is null on a node without a key.
+  PayloadDecryptor(const crypto::PayloadCipher* cipher, const store::Store& store)
+      : keys_(cipher, StateReads(store)) {}
 
-  // Decrypts the messages from index `first` on, and clears `encrypted` on each success.
-  void decrypt(Messages& messages, std::size_t first) const;
-  // Decrypts a payload that has no encryption flag. Returns nullopt unless it is an envelope of JSON text.
-  std::optional<Bytes> decrypt_text(BytesView stored) const;
+  // Returns the JSON text of a flagged payload or, if its key is recorded as lost, `stored` as a JSON string.
+  // Errors: kKeyMissing.
+  RequestResult<Bytes> decrypt(std::string_view tenant, BytesView stored) const;
+  // Decrypts the flagged messages; call it once. If a key is missing, removes the messages from that one on
+  // and sets `key_error`.
+  void decrypt(std::string_view tenant, Messages& messages) const;
 
  private:
-  const crypto::PayloadCipher* cipher_;
+  EncryptionKeys keys_;
 };
 
 }  // namespace queen::broker

@@ -20,17 +20,14 @@ using store::Keyspace;
 constexpr std::uint32_t kFetchRecordsMax = 10'000;
 constexpr std::size_t kRowsPerLock = 1024;  // limits how long apply can be blocked
 
-}  // namespace
-
-// Appends `batch` to `to`, decompressing and decrypting payloads as needed.
-void Reads::append_messages(Messages& to, qlog::ReadBatch batch) const {
-  const std::size_t first = to.messages.size();
+// Appends `batch` to `to`, decompressing payloads as needed.
+void append_messages(Messages& to, qlog::ReadBatch batch) {
   to.messages.reserve(to.messages.size() + batch.messages.size());
   for (const auto& read : batch.messages) {
     Message message{
         read.offset,         read.created_at,         read.frame.message_id,   read.frame.transaction_id,
         read.frame.trace_id, read.frame.producer_sub, read.frame.null_payload, read.frame.encrypted,
-        read.frame.payload,  read.frame.encrypted};
+        read.frame.payload};
     if (read.frame.payload_zstd) {
       auto raw = qlog::decompress_payload(read.frame.payload);
       if (raw) {
@@ -41,8 +38,9 @@ void Reads::append_messages(Messages& to, qlog::ReadBatch batch) const {
     to.messages.push_back(message);
   }
   to.buffers.insert(to.buffers.end(), batch.buffers.begin(), batch.buffers.end());
-  decryptor_.decrypt(to, first);
 }
+
+}  // namespace
 
 Messages Reads::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last) {
   Messages out;
@@ -242,6 +240,8 @@ RequestResult<std::vector<FetchEntryResponse>> Reads::fetch(const std::string& t
   for (std::size_t i = 0; i < entries.size(); ++i) {
     if (!out[i].error.empty()) continue;
     if (auto read = fetch_one(entries[i], bounds[i], out[i]); !read) return tl::unexpected(read.error());
+    decryptor_.decrypt(tenant, out[i].messages);
+    if (out[i].messages.key_error) return tl::unexpected(*out[i].messages.key_error);
   }
   return out;
 }

@@ -17,14 +17,16 @@ namespace queen::broker {
 // Thread-safe. Methods that return messages block on the disk, without holding the store lock.
 class Reads {
  public:
-  // `cipher` must outlive this. If it is null, nothing is decrypted.
+  // `cipher` must outlive this. It is null on a node without a key.
   Reads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock,
         const crypto::PayloadCipher* cipher = nullptr)
-      : store_(store), logs_(logs), clock_(clock), cold_(logs), decryptor_(cipher) {}
+      : store_(store), logs_(logs), clock_(clock), cold_(logs), decryptor_(cipher, store) {}
 
   const ColdLog& cold() const { return cold_; }
+  const PayloadDecryptor& decryptor() const { return decryptor_; }
 
-  // Returns the messages `first`..`last` of a partition, stopping before a corrupt or missing record.
+  // Returns the messages `first`..`last` of a partition without decrypting them, stopping before a corrupt or
+  // missing record.
   Messages range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last);
   // Returns the id of the message at `offset`, or nullopt if it was removed, or is past retention and
   // unreadable. Errors: corrupt, unavailable.
@@ -45,6 +47,7 @@ class Reads {
                                                    const std::string& group,
                                                    const std::vector<Hash128>& hashes);
 
+  // Decrypts the messages. Errors: internal, kKeyMissing.
   RequestResult<std::vector<FetchEntryResponse>> fetch(const std::string& tenant,
                                                        std::span<const FetchEntry> entries);
   RequestResult<std::vector<OffsetEntryResponse>> offsets(const std::string& tenant,
@@ -53,7 +56,6 @@ class Reads {
   QueuesResponse queues(const std::string& tenant, QueueDetail detail);
 
  private:
-  void append_messages(Messages& to, qlog::ReadBatch batch) const;
   struct PartitionBounds {
     Pid pid;
     std::uint64_t queue_id = 0;

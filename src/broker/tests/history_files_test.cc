@@ -144,6 +144,19 @@ TEST_F(HistoryFilesTest, ContinuesAfterRestart) {
   EXPECT_EQ(sums(second, kStart + kHour), Sums(6, 6));
 }
 
+TEST_F(HistoryFilesTest, ErasesOneTenantAndContinues) {
+  auto kept = files();
+  QueueOpsRow other = queue_row(kStart, "q", 100);
+  other.tenant.back() = 'f';
+  Bytes record;
+  append_history_row(record, other);
+  add(kept, kStart, 1);
+  kept.append(HistoryFiles::Kind::queue, kStart, record, 1);
+  kept.erase_tenant(other.tenant);
+  add(kept, kStart, 2);
+  EXPECT_EQ(sums(kept), Sums(3, 3));
+}
+
 TEST_F(HistoryFilesTest, PrunesByAge) {
   auto kept = files();
   for (std::int64_t hour = 0; hour < 60; ++hour) add(kept, kStart + hour * kHour, 1);

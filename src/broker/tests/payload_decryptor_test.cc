@@ -2,62 +2,68 @@
 
 #include <gtest/gtest.h>
 
+#include "broker/query/dead_letter_payload.h"
 #include "crypto/payload_cipher.h"
 
 namespace queen::broker::payload_decryptor_test {
 namespace {
+
+constexpr crypto::Binding kPayload{crypto::Purpose::payload, "t"};
 
 struct PayloadDecryptorTest : ::testing::Test {
   std::unique_ptr<crypto::PayloadCipher> cipher =
       std::move(*crypto::PayloadCipher::from_hex(std::string(64, '5')));
   std::unique_ptr<crypto::PayloadCipher> other =
       std::move(*crypto::PayloadCipher::from_hex(std::string(64, '6')));
+  store::Store store;
+  PayloadDecryptor decryptor{cipher.get(), store};
   Messages messages;
   void add(const Bytes& stored, bool encrypted) {
     messages.buffers.push_back(std::make_shared<const Bytes>(stored));
     Message message;
     message.payload = *messages.buffers.back();
-    message.encrypted = message.stored_encrypted = encrypted;
+    message.encrypted = encrypted;
     messages.messages.push_back(message);
   }
-  std::string describe(std::size_t i) const {
-    const Message& message = messages.messages.at(i);
-    return std::string(message.encrypted ? "encrypted " : "") +
-           (message.null_payload ? "-" : Bytes(message.payload));
+  std::vector<std::string> payloads() const {
+    std::vector<std::string> out;
+    for (const Message& message : messages.messages)
+      out.emplace_back(message.null_payload ? "-" : message.payload);
+    return out;
   }
 };
 
-TEST_F(PayloadDecryptorTest, DecryptsEnvelopesIntoOneBuffer) {
-  const Bytes foreign = *other->encrypt("1");
-  add(*cipher->encrypt("{\"a\":1}"), true);
-  add("{\"plain\":true}", false);
-  add(*cipher->encrypt("null"), true);
-  add(foreign, true);
-  add(*cipher->encrypt("[2]"), false);
-  const Bytes no_json = *cipher->encrypt("a secret of another kind");
-  add(no_json, false);
-  PayloadDecryptor(cipher.get()).decrypt(messages, 0);
-  EXPECT_EQ(describe(0), "{\"a\":1}");
-  EXPECT_EQ(describe(1), "{\"plain\":true}");
-  EXPECT_EQ(describe(2), "-");
-  EXPECT_EQ(describe(3), "encrypted " + foreign);
-  EXPECT_EQ(describe(4), "[2]");
-  EXPECT_EQ(describe(5), no_json);
-  EXPECT_EQ(messages.buffers.size(), 7U);
-  EXPECT_TRUE(messages.messages[0].stored_encrypted && messages.messages[3].stored_encrypted &&
-              !messages.messages[4].stored_encrypted);
+TEST_F(PayloadDecryptorTest, DecryptsOnlyFlaggedPayloadsIntoOneBuffer) {
+  const Bytes copied = cipher->encrypt(kPayload, "[2]");
+  add(cipher->encrypt(kPayload, "{}"), true);
+  add(copied, false);
+  add(cipher->encrypt(kPayload, "null"), true);
+  decryptor.decrypt("t", messages);
+  EXPECT_EQ(payloads(), (std::vector<std::string>{"{}", copied, "-"}));
+  EXPECT_EQ(messages.buffers.size(), 4U);
+  EXPECT_FALSE(messages.key_error);
 }
 
-TEST_F(PayloadDecryptorTest, SkipsEarlierMessagesAndRequiresKey) {
-  const Bytes envelope = *cipher->encrypt("1");
-  add(envelope, true);
-  add(envelope, true);
-  PayloadDecryptor(nullptr).decrypt(messages, 0);
-  EXPECT_EQ(describe(1), "encrypted " + envelope);
-  EXPECT_FALSE(PayloadDecryptor(nullptr).decrypt_text(envelope));
-  PayloadDecryptor(cipher.get()).decrypt(messages, 1);
-  EXPECT_EQ(describe(0), "encrypted " + envelope);
-  EXPECT_EQ(describe(1), "1");
+TEST_F(PayloadDecryptorTest, StopsBeforeAMessageWhoseKeyIsMissing) {
+  add(cipher->encrypt(kPayload, "1"), true);
+  add(other->encrypt(kPayload, "2"), true);
+  add("3", false);
+  decryptor.decrypt("t", messages);
+  EXPECT_EQ(payloads(), std::vector<std::string>{"1"});
+  ASSERT_TRUE(messages.key_error);
+  EXPECT_EQ(messages.key_error->code, kKeyMissing);
+  EXPECT_NE(messages.key_error->error.find(other->current_key_id()), std::string::npos);
+}
+
+TEST(DeadLetterPayload, IsEncryptedOnlyIfItsMessageWas) {
+  const Bytes legacy =
+      R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})";
+  for (const Bytes& stored : {legacy, Bytes(R"({"keyId":"00000000","data":""})")}) {
+    for (const bool encrypted : {false, true})
+      EXPECT_EQ(DeadLetterPayload::decode(DeadLetterPayload{stored, encrypted}.encode()).encrypted,
+                encrypted);
+  }
+  EXPECT_TRUE(DeadLetterPayload::decode(legacy).encrypted) << "written by a build without the flag";
 }
 
 }  // namespace

@@ -172,7 +172,7 @@ class TimerFiringTest : public ::testing::Test {
           commands_.push_back(std::move(command));
           dones_.push_back(std::move(done));
         },
-        TimerFiring::Dependencies{state_, timers_, clock_, random_, [this] { return lead_; }, nullptr,
+        TimerFiring::Dependencies{state_, timers_, clock_, random_, [this] { return lead_; },
                                   Logger(null_log(), "rsm")},
         settings_, 96ULL << 20);
     fire_->start();

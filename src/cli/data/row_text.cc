@@ -2,6 +2,7 @@
 
 #include <fmt/ranges.h>
 
+#include "broker/query/dead_letter_payload.h"
 #include "json/writer.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
@@ -129,7 +130,9 @@ std::string json_of(const store::DeadLetterRow& row, Payloads payloads) {
       .add("error", row.error)
       .add("retryCount", row.retry_count)
       .add("failedAt", row.failed_at);
-  add_payload(out, "payload", "payloadBytes", row.payload, payloads);
+  const auto [stored, encrypted] = broker::DeadLetterPayload::decode(row.payload);
+  out.add("encrypted", encrypted);
+  add_payload(out, "payload", "payloadBytes", Bytes(stored), payloads);
   return out.str();
 }
 

@@ -3,86 +3,84 @@
 #include <gtest/gtest.h>
 #include <rapidcheck/gtest.h>
 
+#include <numeric>
 #include <set>
 
-#include "base/text.h"
+#include "base/ids.h"
+#include "crypto/envelope.h"
 
 namespace queen::crypto::payload_cipher_test {
 namespace {
 
-// 00 01 .. 1f, and the iv a0 a1 .. af.
 constexpr const char* kKey = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
-EnvelopeIv counted_iv() {
-  EnvelopeIv iv;
-  for (std::size_t i = 0; i < iv.size(); ++i) iv[i] = static_cast<std::uint8_t>(0xA0 + i);
-  return iv;
-}
+constexpr Binding kPayload{Purpose::payload, kDefaultTenant}, kSecret{Purpose::sink_secret, kDefaultTenant};
+// Both come from Python's `cryptography`, with kKey and the nonce a0 a1 and so on.
+constexpr std::string_view kEnvelope =
+    R"({"keyId":"ddc59116","data":"oKGio6SlpqeoqaqrrK2ur7CxsrO0tba3tCtMrw8KU56Zh+9WeQLHLw/CxvNsTwf5sYY8RQ=="})";
+constexpr std::string_view kLegacyEnvelope =
+    R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})";
+
 std::unique_ptr<PayloadCipher> cipher_of(std::string_view hex) {
   auto cipher = PayloadCipher::from_hex(hex);
   EXPECT_TRUE(cipher.has_value());
   return std::move(*cipher);
 }
 
-// The vectors come from Python's `cryptography`: AESGCM(key).encrypt(iv[:12], payload, None).
-TEST(PayloadCipher, MatchesKnownTestVectors) {
+TEST(PayloadCipher, MatchesTheKnownVector) {
   const auto cipher = cipher_of(kKey);
-  const std::vector<std::pair<std::string, std::string>> vectors = {
-      {"{\"order\":42,\"note\":\"caf\xC3\xA9\"}",
-       R"({"encrypted":"nToTXyGucJ1YUbX/JRSvqhWOYzLx1iSvNSxb","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"TKY9dDrjtcMbIW3yiX4URQ=="})"},
-      {"null",
-       R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"DUMCtcxgyOr5p44YCGUFkQ=="})"},
-      {"", R"({"encrypted":"","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"XGmWJa9Lk6D4IgoqYRnF0A=="})"},
-  };
-  for (const auto& [payload, envelope] : vectors) {
-    const auto encrypted = cipher->encrypt_with_iv(counted_iv(), payload);
-    ASSERT_TRUE(encrypted.has_value());
-    EXPECT_EQ(*encrypted, envelope);
-    EXPECT_EQ(cipher->decrypt(envelope), payload);
-  }
+  Nonce nonce;
+  std::iota(nonce.begin(), nonce.end(), static_cast<unsigned char>(0xA0));
+  EXPECT_EQ(cipher->encrypt_with_nonce(kPayload, R"({"order":42})", nonce), kEnvelope);
+  EXPECT_EQ(cipher->decrypt(kPayload, kEnvelope), R"({"order":42})");
 }
 
 RC_GTEST_PROP(PayloadCipher, EncryptionRoundTrips, (const std::string& payload)) {
   const auto cipher = cipher_of(kKey);
-  const auto encrypted = cipher->encrypt(payload);
-  RC_ASSERT(encrypted.has_value());
-  RC_ASSERT(cipher->decrypt(*encrypted) == payload);
+  RC_ASSERT(cipher->decrypt(kPayload, cipher->encrypt(kPayload, payload)) == payload);
 }
 
-TEST(PayloadCipher, NeverReusesIv) {
+TEST(PayloadCipher, NeverReusesANonce) {
   const auto cipher = cipher_of(kKey);
   std::set<Bytes> seen;
-  for (int i = 0; i < 200; ++i) {
-    const auto envelope = read_envelope(*cipher->encrypt("1"));
-    ASSERT_TRUE(envelope.has_value());
-    seen.insert(Bytes(reinterpret_cast<const char*>(envelope->iv.data()), 12));
-  }
+  for (int i = 0; i < 200; ++i) seen.insert(cipher->encrypt(kPayload, "1"));
   EXPECT_EQ(seen.size(), 200U);
 }
 
-TEST(PayloadCipher, RejectsTamperingAndWrongKey) {
+TEST(PayloadCipher, RejectsAnotherTenantOrPurpose) {
   const auto cipher = cipher_of(kKey);
-  const std::string encrypted = *cipher->encrypt_with_iv(counted_iv(), "{\"a\":1}");
-  std::string other_key = kKey;
-  other_key.back() = 'e';
-  EXPECT_FALSE(cipher_of(other_key)->decrypt(encrypted));
-  for (const std::size_t at :
-       {encrypted.find("\":\"") + 4, encrypted.find("\"iv\":\"") + 7, encrypted.find("authTag\":\"") + 11}) {
-    std::string changed = encrypted;
-    changed[at] = changed[at] == 'A' ? 'B' : 'A';
-    EXPECT_FALSE(cipher->decrypt(changed)) << changed;
-  }
-  EXPECT_FALSE(cipher->decrypt("{\"a\":1}"));
+  EXPECT_FALSE(cipher->decrypt({Purpose::payload, "another"}, kEnvelope));
+  EXPECT_FALSE(cipher->decrypt(kSecret, kEnvelope));
+  EXPECT_FALSE(cipher->decrypt(kPayload, cipher->encrypt(kSecret, "1")));
+  EXPECT_FALSE(cipher->decrypt(kSecret, kLegacyEnvelope));
 }
 
-// The last four bytes of the IV are stored but unused.
-TEST(PayloadCipher, NonceIsTheFirstTwelveBytes) {
+TEST(PayloadCipher, RejectsEveryChangedOrTruncatedByte) {
   const auto cipher = cipher_of(kKey);
-  EnvelopeIv iv = counted_iv();
-  auto envelope = *read_envelope(*cipher->encrypt_with_iv(iv, "[1]"));
-  envelope.iv[15] ^= 0xFF;
-  EXPECT_EQ(cipher->decrypt(write_envelope(envelope)), "[1]");
-  envelope.iv[11] ^= 0xFF;
-  EXPECT_FALSE(cipher->decrypt(write_envelope(envelope)));
+  const Envelope whole = read_envelope(kEnvelope).value();
+  for (std::size_t at = 0; at < whole.data.size(); ++at) {
+    Envelope changed = whole;
+    changed.data[at] ^= 1;
+    EXPECT_FALSE(cipher->decrypt(kPayload, write_envelope(changed))) << at;
+    EXPECT_FALSE(cipher->decrypt(kPayload, write_envelope({whole.key_id, whole.data.substr(0, at)}))) << at;
+  }
+}
+
+TEST(PayloadCipher, OldKeysOnlyDecrypt) {
+  const auto cipher = cipher_of(std::string(64, '7'));
+  EXPECT_FALSE(cipher->decrypt(kPayload, kEnvelope));
+  EXPECT_FALSE(cipher->decrypt(kPayload, kLegacyEnvelope));
+  ASSERT_TRUE(cipher->add_key(kKey));
+  EXPECT_EQ(cipher->decrypt(kPayload, kEnvelope), R"({"order":42})");
+  EXPECT_EQ(cipher->decrypt(kPayload, kLegacyEnvelope), "null");
+  EXPECT_FALSE(cipher_of(kKey)->decrypt(kPayload, cipher->encrypt(kPayload, "1")));
+}
+
+TEST(PayloadCipher, LimitsOldKeysAndIgnoresRepeatedOnes) {
+  const auto cipher = cipher_of(kKey);
+  for (char digit = '1'; digit <= '8'; ++digit) ASSERT_TRUE(cipher->add_key(std::string(64, digit)));
+  EXPECT_FALSE(cipher->add_key(std::string(64, '9')));
+  EXPECT_TRUE(cipher->add_key(kKey));
+  EXPECT_EQ(cipher->key_ids().size(), 9U);
 }
 
 TEST(PayloadCipher, RejectsMalformedKeys) {
@@ -105,45 +103,13 @@ TEST(PayloadCipher, WipesText) {
   EXPECT_EQ(std::string(at, 16), std::string(16, '\0'));  // the buffer is still allocated
 }
 
-TEST(Envelope, AcceptsAnyObjectWithRequiredMembers) {
-  const std::string iv = R"("oKGio6SlpqeoqaqrrK2urw==")", tag = R"("TKY9dDrjtcMbIW3yiX4URQ==")";
-  const auto text = [&](std::string_view body) {
-    std::string out(body);
-    out.replace(out.find("IV"), 2, iv);
-    out.replace(out.find("TAG"), 3, tag);
-    return out;
-  };
-  for (const char* body : {
-           R"({"encrypted":"iG0QQQ==","iv":IV,"authTag":TAG})",
-           R"( { "authTag" : TAG , "iv":IV, "encrypted":"iG0QQQ==" } )",
-           R"({"v":1,"encrypted":"iG0QQQ==","iv":IV,"authTag":TAG,"more":[{"iv":2}]})",
-           R"({"encrypt\u0065d":"iG0QQQ==","iv":IV,"\u0061uthTag":TAG})",
-           R"({"encrypted":"","encrypted":"iG0QQQ==","iv":IV,"authTag":TAG})",
-       }) {
-    const auto envelope = read_envelope(text(body));
-    ASSERT_TRUE(envelope.has_value()) << body;
-    EXPECT_EQ(hex_lower(envelope->ciphertext), "886d1041");
+TEST(Envelope, NamesItsKeyAndRejectsEveryTruncation) {
+  EXPECT_EQ(key_id_of(kEnvelope), cipher_of(kKey)->current_key_id());
+  EXPECT_EQ(key_id_of(kLegacyEnvelope), kLegacyKeyId);
+  for (const std::string_view whole : {kEnvelope, kLegacyEnvelope}) {
+    for (std::size_t n = 0; n < whole.size(); ++n) EXPECT_FALSE(key_id_of(whole.substr(0, n))) << n;
+    EXPECT_FALSE(key_id_of(std::string(whole) + " "));
   }
-  for (const char* body : {
-           R"(["encrypted","iG0QQQ==","iv",IV,"authTag",TAG])",
-           R"({"encrypted":1,"iv":IV,"authTag":TAG})",
-           R"({"encrypted":"iG0QQQ==","encrypted":null,"iv":IV,"authTag":TAG})",
-           R"({"encrypted":"iG0QQQ=","iv":IV,"authTag":TAG})",
-           R"({"Encrypted":"iG0QQQ==","iv":IV,"authTag":TAG})",
-           R"({"encrypted":"iG0QQQ==","iv":IV,"tag":TAG})",
-           R"({"encrypted":"iG0QQQ==","iv":IV,"authTag":TAG)",
-           R"({"of":{"encrypted":"iG0QQQ==","iv":IV,"authTag":TAG}})",
-       })
-    EXPECT_FALSE(read_envelope(text(body))) << body;
-  EXPECT_FALSE(
-      read_envelope(R"({"encrypted":"iG0QQQ==","iv":"iG0QQQ==","authTag":"TKY9dDrjtcMbIW3yiX4URQ=="})"));
-  EXPECT_FALSE(
-      read_envelope(R"({"encrypted":"iG0QQQ==","iv":"oKGio6SlpqeoqaqrrK2urw==","authTag":"iG0QQQ=="})"));
-}
-
-TEST(Envelope, RejectsEveryTruncation) {
-  const std::string whole = *cipher_of(kKey)->encrypt("{\"a\":[1,2,3]}");
-  for (std::size_t n = 0; n < whole.size(); ++n) EXPECT_FALSE(read_envelope(whole.substr(0, n))) << n;
 }
 
 }  // namespace

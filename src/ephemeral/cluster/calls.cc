@@ -15,7 +15,7 @@ namespace queen::ephemeral::detail {
 
 // The decoder rejects higher values.
 constexpr std::tuple kLastEnumerators{AckOutcome::unknown, CapacityError::node_full, Delivery::no_owner,
-                                      QueueCall::Action::reload_declaration, Status::failed};
+                                      QueueCall::Action::count_tenant, Status::failed};
 
 using SharedPayload = std::shared_ptr<const std::string>;
 
@@ -151,6 +151,29 @@ CallResult execute_ack(Engine& engine, const AckCall& call) {
   acks.reserve(call.acks.size());
   for (const AckCall::Item& item : call.acks) acks.push_back({item.id, item.status});
   return {Delivery::done, std::nullopt, 0, {}, engine.ack(call.name, call.group, acks)};
+}
+
+CallResult execute_queue_call(Engine& engine, const QueueCall& call) {
+  CallResult result;
+  switch (call.action) {
+    case QueueCall::Action::reset:
+      result.count = engine.reset(call.name);
+      break;
+    case QueueCall::Action::remove:
+      result.count = engine.remove(call.name) ? 1 : 0;
+      break;
+    case QueueCall::Action::reload_declaration:
+      engine.reload_declaration(call.name);
+      break;
+    case QueueCall::Action::remove_tenant:
+      for (const QueueView& view : engine.queues(call.name.tenant))
+        result.count += engine.remove({call.name.tenant, view.queue}) ? 1 : 0;
+      break;
+    case QueueCall::Action::count_tenant:
+      result.count = engine.queues(call.name.tenant).size();
+      break;
+  }
+  return result;
 }
 
 Bytes encode_call(const Presence& sender, const Call& call) {

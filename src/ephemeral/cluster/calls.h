@@ -47,7 +47,8 @@ struct AckCall {
 };
 // A change to a queue as a whole, which every node must make.
 struct QueueCall {
-  enum class Action : std::uint8_t { reset, remove, reload_declaration };
+  // The last two cover all queues of `name.tenant`.
+  enum class Action : std::uint8_t { reset, remove, reload_declaration, remove_tenant, count_tenant };
   QueueName name;
   Action action = Action::reset;
 };
@@ -76,6 +77,7 @@ using CallDone = UniqueFunction<void(CallResult)>;
 CallResult result_of(const tl::expected<std::size_t, CapacityError>& pushed);
 CallResult result_of(PopResult popped);
 CallResult execute_ack(Engine& engine, const AckCall& call);
+CallResult execute_queue_call(Engine& engine, const QueueCall& call);
 
 template <class Body>
 struct Envelope {

@@ -172,15 +172,11 @@ void Host::end_pop(PopKey key, Delivery delivery) {
 }
 
 void Host::change_queue(const QueueCall& call, CallDone done) {
-  if (call.action == QueueCall::Action::reset)
-    return done({Delivery::done, std::nullopt, engine_.reset(call.name)});
+  if (call.action == QueueCall::Action::reset) return done(execute_queue_call(engine_, call));
   // The caller has committed a change of the declaration, which this node may not have applied yet.
   peers_->barrier(on_executor([this, call, done = std::move(done)](bool applied) mutable {
     if (!applied) return done({Delivery::undelivered});
-    if (call.action == QueueCall::Action::remove)
-      return done({Delivery::done, std::nullopt, engine_.remove(call.name) ? 1U : 0U});
-    engine_.reload_declaration(call.name);
-    done({});
+    done(execute_queue_call(engine_, call));
   }));
 }
 

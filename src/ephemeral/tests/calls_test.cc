@@ -77,7 +77,7 @@ TEST(EphemeralCalls, RejectValuesOutOfRange) {
   PopCall pop;
   pop.request.wait_until_us = INT64_MAX;
   EXPECT_FALSE(decode_call(encode_call(kSender, pop)));
-  EXPECT_FALSE(decode_call(encode_call(kSender, QueueCall{{"t", "q"}, static_cast<QueueCall::Action>(3)})));
+  EXPECT_FALSE(decode_call(encode_call(kSender, QueueCall{{"t", "q"}, static_cast<QueueCall::Action>(5)})));
 }
 
 }  // namespace

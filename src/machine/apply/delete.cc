@@ -1,10 +1,11 @@
-// Applies the effects that delete queues, groups, partitions, cursors and dead letters.
+// Applies the effects that delete tenants, queues, groups, partitions, cursors and dead letters.
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "machine/apply/run_effect.h"
 #include "machine/model/streams_rows.h"
+#include "machine/model/tenant_rows.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -294,6 +295,16 @@ Status run(const EffectContext& context, const DeleteChunk& effect) {
     if (chunk.spent()) return {};
     if (Status status = chunk.take(pid); !status) return status;
   }
+  return {};
+}
+
+// A query's state belongs to partitions, so it has gone with them.
+Status run(const EffectContext& context, const TenantPurge& effect) {
+  const auto traces = tenant_keys(context.view, Keyspace::traces, effect.tenant, effect.limit);
+  for (const Bytes& key : traces)
+    if (Status status = erase_trace(context.view, key); !status) return status;
+  erase_front(context.view, Keyspace::streams_queries, store::streams_queries_prefix(effect.tenant),
+              effect.limit - traces.size());
   return {};
 }
 

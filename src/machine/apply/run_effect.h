@@ -46,6 +46,8 @@ Status subtract_retained(const EffectContext& context, const store::PartitionRow
 // Erases a dead letter and its `dlq_by_pos` entry, and updates the queue's counter.
 Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
                          const Uuid& dlq_id);
+// Erases a trace event and its entries in `trace_names` and `trace_expiry`.
+Status erase_trace(View& view, BytesView key);
 
 Status run(const EffectContext& context, const QueueDelete& effect);
 Status run(const EffectContext& context, const GroupDelete& effect);
@@ -68,5 +70,6 @@ Status run(const EffectContext& context, const QuotaSet& effect);
 Status run(const EffectContext& context, const EphemeralConfigSet& effect);
 Status run(const EffectContext& context, const EphemeralConfigDelete& effect);
 Status run(const EffectContext& context, const MembershipSet& effect);
+Status run(const EffectContext& context, const TenantPurge& effect);
 
 }  // namespace queen::machine::detail

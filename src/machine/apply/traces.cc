@@ -16,21 +16,16 @@ Result<std::uint64_t> next_sequence(const View& view, const TraceAppend& effect)
   return key->sequence + 1;
 }
 
-struct Expired {
-  Bytes expiry_key;
-  store::TraceExpiryKey at;
-  Bytes trace_key;
-};
-
-Result<std::vector<Expired>> expired_before(const View& view, const TraceExpire& effect) {
-  std::vector<Expired> out;
+// Returns the keys of the expired events.
+Result<std::vector<Bytes>> expired_before(const View& view, const TraceExpire& effect) {
+  std::vector<Bytes> out;
   bool corrupt = false;
   view.scan(Keyspace::trace_expiry, {}, {}, [&](BytesView key, BytesView value) {
     const auto at = store::parse_trace_expiry_key(key);
     auto trace = store::decode_bytes_row(value);
     corrupt = !at || !trace;
     if (corrupt || at->created_at >= effect.cutoff) return false;
-    out.push_back({Bytes(key), *at, std::move(*trace)});
+    out.push_back(std::move(*trace));
     return out.size() < effect.limit;
   });
   if (corrupt) return fatal("a trace_expiry row is damaged");
@@ -38,6 +33,19 @@ Result<std::vector<Expired>> expired_before(const View& view, const TraceExpire&
 }
 
 }  // namespace
+
+Status erase_trace(View& view, BytesView key) {
+  const auto name = store::parse_trace_key(key);
+  const auto found = read_row<store::TraceRow>(view, Keyspace::traces, key);
+  if (!name || !found || !*found) return fatal("a trace is missing or damaged");
+  const store::TraceRow& row = **found;
+  for (const std::string& trace_name : row.names)
+    view.erase(Keyspace::trace_names,
+               store::trace_name_key(name->tenant, trace_name, row.created_at, row.id));
+  view.erase(Keyspace::trace_expiry, store::trace_expiry_key(row.created_at, row.id));
+  view.erase(Keyspace::traces, key);
+  return {};
+}
 
 Status run(const EffectContext& context, const TraceAppend& effect) {
   const auto sequence = next_sequence(context.view, effect);
@@ -57,16 +65,8 @@ Status run(const EffectContext& context, const TraceAppend& effect) {
 Status run(const EffectContext& context, const TraceExpire& effect) {
   const auto expired = expired_before(context.view, effect);
   if (!expired) return expired.error();
-  for (const Expired& one : *expired) {
-    const auto name = store::parse_trace_key(one.trace_key);
-    const auto row = read_row<store::TraceRow>(context.view, Keyspace::traces, one.trace_key);
-    if (!name || !row || !*row) return fatal("trace_expiry refers to a missing trace");
-    for (const std::string& trace_name : (*row)->names)
-      context.view.erase(Keyspace::trace_names,
-                         store::trace_name_key(name->tenant, trace_name, one.at.created_at, one.at.id));
-    context.view.erase(Keyspace::traces, one.trace_key);
-    context.view.erase(Keyspace::trace_expiry, one.expiry_key);
-  }
+  for (const Bytes& key : *expired)
+    if (Status status = erase_trace(context.view, key); !status) return status;
   return {};
 }
 

@@ -114,6 +114,7 @@ class CommandCheck {
   void operator()(const QuotaCommand&) {}
   void operator()(const EphemeralConfigureCommand&) {}
   void operator()(const EphemeralDeleteCommand&) {}
+  void operator()(const TenantPurgeCommand&) {}
 
  private:
   void cold_data(const ColdData& cold) {

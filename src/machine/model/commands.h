@@ -310,6 +310,16 @@ struct TraceExpireOutcome {
   bool more = false;
 };
 
+// One step of removing every row of the command's tenant; the broker repeats it until `done`.
+struct TenantPurgeCommand {
+  bool dry_run = false;  // only report whether the tenant has rows
+};
+struct TenantPurgeOutcome {
+  bool found = false;            // the tenant had rows before this step
+  bool done = false;             // it has none after it
+  std::uint64_t partitions = 0;  // deleted by this step
+};
+
 struct Nothing {};
 
 // Identifies one attempt to forward a command to the leader.
@@ -328,7 +338,7 @@ struct Command {
                TransactionCommand, BarrierCommand, DeadLetterDeleteCommand, DeadLetterReplayCommand,
                TraceCommand, TraceExpireCommand, SeekCommand, SubscribeCommand, RenewCommand, TimersCommand,
                TimerFireCommand, StreamsRegisterCommand, StreamsCycleCommand, FlagCommand, QuotaCommand,
-               EphemeralConfigureCommand, EphemeralDeleteCommand, StreamsClaimCommand>
+               EphemeralConfigureCommand, EphemeralDeleteCommand, StreamsClaimCommand, TenantPurgeCommand>
       body;
   // The caller's deadline on the monotonic clock; 0 = none. Limits queueing time. The planner ignores it.
   std::int64_t deadline_mono_us = 0;
@@ -344,7 +354,7 @@ struct Outcome {
                DeadLetterDeleteOutcome, DeadLetterReplayOutcome, TraceOutcome, TraceExpireOutcome,
                ReleaseOutcome, SeekOutcome, SubscribeOutcome, RenewOutcome, TimersOutcome, TimerFireOutcome,
                StreamsRegisterOutcome, StreamsCycleOutcome, EphemeralConfigureOutcome, EphemeralDeleteOutcome,
-               StreamsClaimOutcome>
+               StreamsClaimOutcome, TenantPurgeOutcome>
       body;
   bool recorded = false;  // the entry contains this outcome; see Command::origin
 };

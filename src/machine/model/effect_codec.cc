@@ -153,6 +153,10 @@ struct BodyWriter {
     names({effect.membership});
     append_le(out, effect.data_version);
   }
+  void operator()(const TenantPurge& effect) const {
+    names({effect.tenant});
+    append_le(out, effect.limit);
+  }
 
  private:
   void state_of(const Uuid& id, Pid pid, std::string_view key) const {
@@ -424,6 +428,8 @@ Effect take_effect(ByteReader& reader, std::uint16_t kind, std::uint16_t version
       return KvDelete{take_name(reader), take_name(reader), take_name(reader)};
     case 29:
       return MembershipSet{take_name(reader), reader.le<std::uint32_t>()};
+    case 32:
+      return TenantPurge{take_name(reader), reader.le<std::uint32_t>()};
     case 0:
       return Noop{};
     default:

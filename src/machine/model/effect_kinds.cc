@@ -17,7 +17,7 @@ struct Kind {
 
   std::uint32_t catalogue_of(std::uint16_t version) const { return std::max(catalogue, later.at(version)); }
 };
-constexpr std::array<Kind, 30> kKinds = {{{0},
+constexpr std::array<Kind, 31> kKinds = {{{0},
                                           {1, 1, 3, 1, {0, 0, 3, 5}},
                                           {2, 1, 1, 2},
                                           {3},
@@ -46,7 +46,8 @@ constexpr std::array<Kind, 30> kKinds = {{{0},
                                           {24, 1, 1, 4},
                                           {25, 1, 1, 4},
                                           {26, 1, 1, 4},
-                                          {29, 1, 1, 7}}};
+                                          {29, 1, 1, 7},
+                                          {32, 1, 1, 8}}};
 static_assert(kKinds.size() == std::variant_size_v<Effect>);
 
 }  // namespace

@@ -192,17 +192,23 @@ struct MembershipSet {
   Bytes membership;
   std::uint32_t data_version = 0;
 };
+// The last stage of a tenant's purge, after its partitions. Removes up to `limit` of the rows that no other
+// effect can remove: trace events, then streams queries. A node also drops the tenant's metrics history.
+struct TenantPurge {
+  std::string tenant;
+  std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
+};
 
 using Effect =
     std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
                  Append, CursorSet, CursorDelete, DlqInsert, DlqDelete, Watermark, KvPut, KvDelete,
                  GarbageAdd, DeleteChunk, TraceAppend, TraceExpire, TimerUpsert, TimerDelete, TimerBackoff,
                  StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
-                 EphemeralConfigSet, EphemeralConfigDelete, MembershipSet>;
+                 EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge>;
 
 // The highest catalogue version that this build supports. A catalogue is a set of effect kinds and versions
 // (docs/formats/entry.md). Each entry records the lowest catalogue that includes all of its contents.
-inline constexpr std::uint32_t kKindsVersion = 7;
+inline constexpr std::uint32_t kKindsVersion = 8;
 
 // The outcome of a forwarded command. The forwarding node reads it when it applies the entry.
 struct RecordedOutcome {

@@ -143,6 +143,9 @@ struct WellFormedCheck {
   bool operator()(const MembershipSet& effect) const {
     return !effect.membership.empty() && effect.data_version > 0;
   }
+  bool operator()(const TenantPurge& effect) const {
+    return !effect.tenant.empty() && effect.limit > 0 && effect.limit <= kDeleteChunkRowsMax;
+  }
 
  private:
   static bool partitions(const std::vector<Pid>& pids) {

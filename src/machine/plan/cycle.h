@@ -128,6 +128,7 @@ QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
 GroupDeleteOutcome plan_group_delete(Cycle& cycle, const Command& command, const GroupDeleteCommand& body);
 GarbageOutcome plan_garbage(Cycle& cycle);
+TenantPurgeOutcome plan_tenant_purge(Cycle& cycle, const Command& command, const TenantPurgeCommand& body);
 SeekOutcome plan_seek(Cycle& cycle, const Command& command, const SeekCommand& seek);
 SubscribeOutcome plan_subscribe(Cycle& cycle, const Command& command, const SubscribeCommand& subscribe);
 // Fails with `encryption_required`, emitting nothing, if a plaintext payload targets an encrypted queue.

@@ -93,6 +93,9 @@ struct CommandDispatcher {
   Outcome operator()(const EphemeralDeleteCommand& body) const {
     return {{}, {}, plan_ephemeral_delete(cycle, command, body)};
   }
+  Outcome operator()(const TenantPurgeCommand& body) const {
+    return {{}, {}, plan_tenant_purge(cycle, command, body)};
+  }
 };
 
 std::size_t encoded_bytes(std::span<const Effect> effects) {

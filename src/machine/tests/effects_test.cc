@@ -58,6 +58,11 @@ TEST(EntryCodec, EncodesCatalogue7ExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_membership_entry("members", 7)), golden("catalogue_7_membership.hex"));
 }
 
+TEST(EntryCodec, EncodesATenantPurgeExactlyAsGolden) {
+  const Entry entry{1'700'000'000'000'001, 1, 1, {{numbered_uuid(1), 0, 1}}, {TenantPurge{kTenant, 1000}}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("catalogue_8_purge.hex"));
+}
+
 TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {
   const Bytes body = body_of(entry_with_recorded_outcome());
   EXPECT_EQ(appends_of(framed(body))->size(), 1U);
@@ -77,7 +82,7 @@ TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {
 TEST(EntryCodec, DecodesTheGoldenToTheSameEntry) {
   for (const char* name :
        {"catalogue_1.hex", "catalogue_2.hex", "catalogue_3.hex", "catalogue_4.hex", "catalogue_7_outcome.hex",
-        "catalogue_7_membership.hex", "rows_3.hex", "empty.hex"}) {
+        "catalogue_7_membership.hex", "catalogue_8_purge.hex", "rows_3.hex", "empty.hex"}) {
     const auto bytes = hex_decode(golden(name));
     ASSERT_TRUE(bytes);
     const auto entry = decode_entry(*bytes);

@@ -55,7 +55,7 @@ class Commands {
   explicit Commands(Node& node) : node_(node) {}
 
   Command next() {
-    switch (*rc::gen::inRange(0, 20)) {
+    switch (*rc::gen::inRange(0, 21)) {
       case 0:
       case 1:
       case 2:
@@ -97,6 +97,8 @@ class Commands {
         return node_.command(SubscribeCommand{group(), node_.now - *rc::gen::inRange(-5, 20) * kSecond, {}});
       case 18:
         return node_.command(RenewCommand{node_.last_lease, *rc::gen::inRange<std::int64_t>(1, 60)});
+      case 19:
+        return node_.command(TenantPurgeCommand{});
       default:
         return node_.command(GarbageCommand{});
     }

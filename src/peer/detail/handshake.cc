@@ -114,9 +114,8 @@ OrRefusal<Frame> AcceptorHandshake::receive_proof(const Frame& frame) const {
                   fmt::format("expected Raft group {} at this address, found group {}", group_, self_.group));
   }
   if (shared_settings_ != self_.shared_settings)
-    return refuse(
-        Reason::wrong_group,
-        "QUEEN_ENCRYPTION_KEY, QUEEN_RAFT_GROUPS or QUEEN_TENANT_GROUPS differs between the two nodes");
+    return refuse(Reason::wrong_group,
+                  "QUEEN_RAFT_GROUPS or QUEEN_TENANT_GROUPS differs between the two nodes");
   if (request_.to != self_.node) {
     return refuse(Reason::wrong_node,
                   fmt::format("expected node {} at this address, found node {}; check QUEEN_RAFT_PEERS",

@@ -84,6 +84,7 @@ Task<RunStop> QueueRun::run() {
       co_return RunStop{QueueState::drained, ""};
     }
     stop = co_await step();
+    if (!stop) stop = cannot_read_;
     if (!stop) {
       // Before publish(): the status must not show a starting point that is not stored.
       stop = co_await record_start();
@@ -352,13 +353,21 @@ Task<void> QueueRun::discover(ChangedRequest request) {
   co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, retry_after_us));
 }
 
+// A node that lacks an encryption key ends the run, which releases the queue to the nodes that have it.
+Task<CallOutcome<FetchResponse>> QueueRun::call_fetch(std::vector<FetchRequest> requests) {
+  auto response = co_await context_.sink.calls.fetch(context_.queue, std::move(requests));
+  if (!response && response.error().cls == CallClass::config)
+    cannot_read_ = RunStop{QueueState::failed, format_error("fetch", response.error())};
+  co_return response;
+}
+
 // Runs one seek probe with retries. Returns nullopt on failure or interruption.
 Task<std::optional<FetchedEntry>> QueueRun::probe(FetchRequest request) {
   for (int attempt = 1; attempt <= kProbeTries; ++attempt) {
     const AsyncSemaphore::Permit permit = co_await context_.sink.shared.reads.acquire();
     if (context_.interrupt.any() || lease_.lost()) co_return std::nullopt;
     std::vector<FetchRequest> requests{request};
-    auto response = co_await context_.sink.calls.fetch(context_.queue, std::move(requests));
+    auto response = co_await call_fetch(std::move(requests));
     if (response && !response->entries.empty()) co_return std::move(response->entries[0]);
     if (!response && !response.error().retriable) co_return std::nullopt;
     if (attempt < kProbeTries) co_await context_.interrupt.pause(kProbeWaitUs << (attempt - 1));
@@ -413,7 +422,7 @@ Task<void> QueueRun::fetch(FetchAction action) {
     engine_->on_fetch_failed(action.call);
     co_return;
   }
-  auto response = co_await context_.sink.calls.fetch(context_.queue, std::move(action.requests));
+  auto response = co_await call_fetch(std::move(action.requests));
   const SinkContext& sink = context_.sink;
   sink.shared.metrics.count_fetch(sink.tenant, context_.queue, response.has_value());
   Backoff backoff;

@@ -38,6 +38,7 @@ class QueueRun {
   Task<std::optional<FetchedEntry>> probe(FetchRequest request);
   Task<void> read(std::vector<FetchAction> calls);
   Task<AsyncSemaphore::Permit> acquire_read_permit();
+  Task<CallOutcome<FetchResponse>> call_fetch(std::vector<FetchRequest> requests);
   Task<void> fetch(FetchAction action);
   Task<std::optional<RunStop>> record_start();
   Task<std::optional<RunStop>> verify_lost();
@@ -64,6 +65,7 @@ class QueueRun {
   bool baseline_due_ = false;
   bool acted_ = false;                         // the last step had something to do
   std::optional<std::int64_t> fetch_wait_us_;  // backoff after a failed fetch in this step
+  std::optional<RunStop> cannot_read_;         // set if this node's settings keep it from reading the queue
 };
 
 }  // namespace queen::sink

@@ -169,7 +169,7 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
     return Error{
         Errc::invalid,
         "QUEEN_ENCRYPTION_KEY is not set on this node; it is needed to decrypt the sink's secret key"};
-  auto secret = cipher_->decrypt(sink.encrypted_secret_key);
+  auto secret = cipher_->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_secret_key);
   if (!secret)
     return Error{Errc::invalid,
                  "the secret key of the sink was not encrypted with the QUEEN_ENCRYPTION_KEY of this node"};

@@ -46,22 +46,22 @@ TEST(BrokerAdapter, RecordsHoldNoBufferOfTheBroker) {
   EXPECT_EQ(records.front().payload_kind, lake::Payload::json);
 }
 
-TEST(BrokerAdapter, CopiesNullAndEncryptedPayloads) {
+TEST(BrokerAdapter, CopiesNullAndDecryptedPayloads) {
   broker::Messages messages;
   broker::Message null;
   null.transaction_id = "outside of any buffer";
   null.null_payload = true;
-  broker::Message ciphertext;
-  ciphertext.transaction_id = "id";
-  ciphertext.payload = "{\"encrypted\":1}";
-  ciphertext.encrypted = true;
-  messages.messages = {null, ciphertext};
+  broker::Message decrypted;
+  decrypted.transaction_id = "id";
+  decrypted.payload = "{\"encrypted\":1}";
+  decrypted.encrypted = true;
+  messages.messages = {null, decrypted};
   const auto records = records_of(messages);
   EXPECT_EQ(records.front().payload_kind, lake::Payload::null);
   EXPECT_EQ(records.front().transaction_id, "outside of any buffer");
   EXPECT_NE(records.front().transaction_id.data(), null.transaction_id.data())
       << "copied, so that it outlives the response";
-  EXPECT_EQ(records.back().payload_kind, lake::Payload::raw_bytes);
+  EXPECT_EQ(records.back().payload_kind, lake::Payload::json);
   EXPECT_EQ(records.back().payload, "{\"encrypted\":1}");
 }
 

@@ -1,11 +1,11 @@
-"""Mistakes of an operator that must not split the cluster or expose data that a node cannot read."""
+"""Mistakes of an operator that must not split the cluster."""
 
 import contextlib
 
 import pytest
 
 from cluster import Node, peer_list
-from ledger import wait_log, wait_problem
+from ledger import wait_problem
 from ports import free_port
 from waiting import wait_until
 
@@ -41,17 +41,6 @@ def test_a_founder_that_was_emptied_while_the_others_were_down_stops_when_they_r
     wait_until(lambda: founder.raft().get("role") == "stopped", explain=founder.log_tail)
     assert "other_cluster" in founder.get("/health").json()["cause"]
     assert founder.post("/api/v1/push", ITEMS).status_code == 503
-
-
-@pytest.mark.parametrize("key", ["22" * 32, ""], ids=["other", "none"])
-def test_a_node_with_another_encryption_key_does_not_take_part(make_cluster, key):
-    cluster = make_cluster(QUEEN_ENCRYPTION_KEY="11" * 32).start()
-    node = cluster.followers()[0]
-    node.kill9()
-    node.spawn(QUEEN_ENCRYPTION_KEY=key)
-    wait_log(node, "QUEEN_ENCRYPTION_KEY, QUEEN_RAFT_GROUPS or QUEEN_TENANT_GROUPS differs")
-    assert not node.is_ready()
-    node.restart()
 
 
 def test_a_node_on_another_peer_port_names_the_address_of_the_membership(cluster):

@@ -119,6 +119,10 @@ def test_kv_guide_examples(shell, make_broker):
     assert follow(shell, "kv.md") >= 10
 
 
+def test_encryption_guide_examples(shell):
+    assert follow(shell, "encryption.md") == 6
+
+
 def test_ephemeral_guide_examples(shell, make_broker):
     shell.port = make_broker().start().port
     assert follow(shell, "ephemeral.md") >= 3

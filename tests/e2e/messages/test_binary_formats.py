@@ -82,7 +82,8 @@ def test_every_truncation_and_trailing_bytes_are_rejected(broker, path, encode):
 
 
 def test_frames_are_checked_and_keep_their_message_id(broker):
-    for body, text in [(framed_body(frame(flags=4)), "flags"), (framed_body(frame(), count=2), "missing"),
+    for body, text in [(framed_body(frame(flags=1)), "flags"), (framed_body(frame(flags=4)), "flags"),
+                       (framed_body(frame(), count=2), "missing"),
                        (framed_body(frame() * 2), "trailing"), (framed_body(frame(transaction_id=b"\xff")), "transactionId"),
                        (framed_body(frame(), queue=b"\xff"), "queue")]:
         assert_rejected(broker.post(PUSH, body), 400, text)

@@ -448,7 +448,7 @@ def test_an_encrypted_queue_stores_timers_encrypted_and_delivers_plaintext(make_
     for key in ("a", "raw", "b"):
         found = peek(broker, key)
         assert found["encrypted"] is True
-        assert list(json.loads(base64.b64decode(found["payload"]))) == ["encrypted", "iv", "authTag"]
+        assert list(json.loads(base64.b64decode(found["payload"]))) == ["keyId", "data"]
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("c", encrypted=False)]), "timers_encrypted_conflict")
     wait_ids(broker, 3)
     popped = broker.pop("due", batch=3, subscriptionMode="all")

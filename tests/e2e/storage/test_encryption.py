@@ -1,14 +1,10 @@
-"""Payload encryption at rest: the stored form, the read paths, and behaviour without the key."""
+"""Payload encryption at rest: no path stores plaintext, and no client can have copied ciphertext decrypted."""
 
 import base64
 import json
-import re
 import time
 
-import pytest
-from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from harness import data_keys, lines_of
-from sink_settings import FAST
+from envelopes import decrypt, files_with, stored_envelopes
 from waiting import wait_until
 
 KEY = "00112233445566778899aabbccddeeff" * 2
@@ -37,33 +33,33 @@ def fetched(broker, queue, partition="p"):
     return [record["payload"] for record in broker.fetch_all(queue, partition)]
 
 
-def decrypt(envelope, key=KEY):
-    """Decrypts with an independent implementation."""
-    assert list(envelope) == ["encrypted", "iv", "authTag"]
-    iv, tag = (base64.b64decode(envelope[name], validate=True) for name in ("iv", "authTag"))
-    assert (len(iv), len(tag)) == (16, 16)
-    return AESGCM(bytes.fromhex(key)).decrypt(iv[:12], base64.b64decode(envelope["encrypted"], validate=True) + tag, None)
+def dead_letters(broker, **params):
+    return broker.get("/api/v1/dlq", **params).json()["messages"]
+
+
+def timer(queue, text, delay_ms=0, **more):
+    return {"op": "schedule", "queue": queue, "partition": "p", "timerKey": "k", "txn": "timer", "delayMs": delay_ms,
+            "payload": base64.b64encode(text.encode()).decode(), **more}
 
 
 def assert_nowhere(broker, *needles):
-    """No file of the data directory and no log line holds any of these."""
-    for path in [*broker.directory.rglob("*"), broker.log_path]:
-        if path.is_file():
-            held = path.read_bytes()
-            for needle in needles:
-                assert needle.encode() not in held, f"{needle} is in {path}"
+    """No file of the data directory and no log line holds any of these, compressed or not."""
+    for needle in needles:
+        assert files_with(broker, needle) == [], needle
 
 
-def restarted(broker, key):
+def test_the_search_for_plaintext_finds_compressed_payloads(make_broker):
+    broker = keyed(make_broker).start()
+    push(broker, "open", *range(200))
     assert broker.terminate() == 0
-    broker.settings["QUEEN_ENCRYPTION_KEY"] = key
-    return broker.start()
+    needle = f"{MARK}-199"
+    assert files_with(broker, needle)
+    assert not any(needle.encode() in path.read_bytes() for path in broker.directory.rglob("*.qlog"))
 
 
 def test_payloads_are_stored_encrypted_and_read_decrypted(make_broker):
     """Covers every route that returns messages, and decrypts the stored bytes independently."""
-    # Compression is off so that plaintext would be found by a search.
-    broker = keyed(make_broker, QUEEN_RAFT_QLOG_ZSTD_LEVEL="0").start()
+    broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
     text = '{"b" : 1.50,"a":"plain-as-day ü","z":[null]}'
     response = broker.post("/api/v1/push", '{"items":[{"queue":"vault","partition":"p","transactionId":"t0","payload":' + text +
@@ -80,29 +76,11 @@ def test_payloads_are_stored_encrypted_and_read_decrypted(make_broker):
 
     broker.terminate()
     assert_nowhere(broker, MARK, KEY, KEY.upper())
-    stored = b"".join(path.read_bytes() for path in broker.directory.rglob("*.qlog"))
-    envelopes = re.findall(rb'\{"encrypted":"[^"]*","iv":"[^"]*","authTag":"[^"]*"\}', stored)
-    assert [decrypt(json.loads(e)) for e in envelopes] == [text.encode(), b"null"]
-
-
-def test_reads_with_a_wrong_missing_and_restored_key(make_broker):
-    """Without the right key, pop returns the envelope and fetch returns it as a string. Restoring the key restores the payloads."""
-    broker = keyed(make_broker).start()
-    set_encryption(broker, "vault")
-    push(broker, "vault", 1, 2)
-    for key in (OTHER, ""):
-        restarted(broker, key)
-        popped = broker.pop("vault", "p", batch=10, consumerGroup=f"g{len(key)}", subscriptionMode="all")
-        assert [json.loads(decrypt(m["data"])) for m in popped["messages"]] == [payload(1), payload(2)]
-        assert [json.loads(decrypt(json.loads(p))) for p in fetched(broker, "vault")] == [payload(1), payload(2)]
-        browsed = broker.get("/api/v1/messages", queue="vault").json()["messages"]
-        assert all(m["isEncrypted"] and list(m["data"]) == ["encrypted", "iv", "authTag"] for m in browsed)
-    restarted(broker, KEY)
-    assert fetched(broker, "vault") == [payload(1), payload(2)]
+    assert [decrypt(envelope, KEY) for envelope in stored_envelopes(broker)] == [text.encode(), b"null"]
 
 
 def test_disabling_encryption_keeps_old_messages_readable(make_broker):
-    """Reads recognize an envelope by its shape, regardless of the queue option."""
+    """Reads go by the flag of each message, regardless of the queue option."""
     broker = keyed(make_broker).start()
     set_encryption(broker, "vault")
     push(broker, "vault", 1)
@@ -113,24 +91,31 @@ def test_disabling_encryption_keeps_old_messages_readable(make_broker):
     assert [m["isEncrypted"] for m in rows] == [False, True]
 
 
-def test_an_envelope_pushed_by_a_client_is_decrypted(make_broker):
-    """This applies to unencrypted queues too. An envelope that does not decrypt to JSON is returned unchanged."""
+def test_copied_ciphertext_is_never_decrypted(make_broker):
+    """The attacker has read a log file, and sends the envelope through every route that stores a payload."""
     broker = keyed(make_broker).start()
-
-    def encrypt(plain, key=KEY):
-        iv = bytes(range(16))
-        whole = AESGCM(bytes.fromhex(key)).encrypt(iv[:12], plain, None)
-        members = {"authTag": whole[-16:], "iv": iv, "encrypted": whole[:-16]}
-        return {name: base64.b64encode(value).decode() for name, value in members.items()}
-
-    sent = [encrypt(b'{"x":1}'), {"v": 2, **encrypt(b"[1, 2]")}, encrypt(b"not json"), encrypt(b"1", OTHER), {**encrypt(b"1"), "iv": "AA=="}]
-    broker.push([{"queue": "open", "partition": "p", "payload": p} for p in sent])
-    assert fetched(broker, "open") == [{"x": 1}, [1, 2], *sent[2:]]
-    assert [m["data"] for m in broker.pop("open", "p", batch=9)["messages"]] == [{"x": 1}, [1, 2], *sent[2:]]
-    # An encrypted queue returns what was sent: it encrypts once and decrypts once.
     set_encryption(broker, "vault")
-    broker.push([{"queue": "vault", "partition": "p", "payload": sent[0]}])
-    assert fetched(broker, "vault") == [sent[0]]
+    push(broker, "vault", 1)
+    assert broker.terminate() == 0
+    [text] = map(bytes.decode, stored_envelopes(broker))
+    broker.start()
+    set_encryption(broker, "encrypted")
+    for queue in ("open", "encrypted"):
+        item = f'{{"queue":"{queue}","partition":"p","encrypted":true,"isEncrypted":true,"payload":{text}}}'
+        assert broker.post("/api/v1/push", f'{{"items":[{item}]}}').ok
+        assert broker.post("/api/v1/transaction", f'{{"operations":[{{"type":"push","items":[{item}]}}]}}').json()["success"]
+        flag = {"encrypted": True} if queue == "open" else {}
+        assert broker.post("/api/v1/timers", [timer(queue, text, **flag)]).ok
+        assert broker.post("/api/v1/transaction", {"timers": [timer(queue, text, timerKey="l", txn="other", **flag)]}).json()["success"]
+        wait_until(lambda: len(fetched(broker, queue)) == 4)
+        popped = broker.pop(queue, "p", batch=9)
+        broker.ack_all(popped, status="dlq")
+        dead = dead_letters(broker, queue=queue)
+        assert [one["data"] for one in popped["messages"] + dead] == [json.loads(text)] * 8
+        assert broker.post(f"/api/v1/dlq/{dead[0]['id']}/replay", "").ok
+        assert broker.post(f"/api/v1/messages/{dead[1]['partitionId']}/{dead[1]['transactionId']}/retry", "").ok
+        assert fetched(broker, queue) == [json.loads(text)] * 6
+        assert MARK not in broker.get("/api/v1/messages", queue=queue).text
 
 
 def test_without_a_key_nothing_is_stored_in_an_encrypted_queue(make_broker):
@@ -147,55 +132,43 @@ def test_without_a_key_nothing_is_stored_in_an_encrypted_queue(make_broker):
     assert "encryption_key=<unset>" in broker.log() and "encryption service initialized" not in broker.log()
 
 
-@pytest.mark.parametrize("key", ["00", KEY[:-1], KEY + "0", "z" + KEY[1:]])
-def test_a_malformed_key_stops_the_boot_and_is_not_quoted(make_broker, key):
-    broker = keyed(make_broker, key=key).spawn()
-    assert broker.wait_exit() == 1
-    assert re.search(r"FATAL: .*QUEEN_ENCRYPTION_KEY", broker.log())
-    assert len(key) < 8 or key[8:40] not in broker.log()
-    assert not broker.directory.exists()
+def test_dead_letters_and_their_copies_stay_encrypted(make_broker):
+    """Covers explicit dead letters, exhausted retries and maxDeliveries, and replays into a queue without encryption."""
+    broker = keyed(make_broker).start()
+    set_encryption(broker, "vault", retryLimit=0, maxDeliveries=1)
+    items = [{"queue": "vault", "partition": f"p{n}", "transactionId": f"t{n}", "payload": payload(n)} for n in range(4)]
+    assert broker.post("/api/v1/transaction", {"operations": [{"type": "push", "items": items}]}).json()["success"] is True
+    assert broker.ack_all(broker.pop("vault", "p0"), status="dlq")[0]["dlq"] is True
+    assert broker.ack_all(broker.pop("vault", "p1"), status="failed")[0]["dlq"] is True
+    [message] = broker.pop("vault", "p2")["messages"]
+    ack = {"type": "ack", "status": "dlq", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
+    assert broker.post("/api/v1/transaction", {"operations": [ack]}).json()["success"] is True
+    broker.pop("vault", "p3", leaseSeconds=1)
+    wait_until(lambda: broker.pop("vault", "p3") is None and len(dead_letters(broker)) == 4)
+    dead = dead_letters(broker)[::-1]
+    assert [one["data"] for one in dead] == [payload(n) for n in range(4)]
 
-
-def test_a_good_key_is_announced_and_masked(make_broker):
-    """A blank key is treated as unset."""
-    broker = keyed(make_broker, key=f" {KEY.upper()} ").start()
-    assert "encryption service initialized (AES-256-GCM)" in broker.log()
-    assert re.search(r"config: security.*encryption_key=<set:64 chars>", broker.log())
-    assert KEY[:16] not in broker.log().lower()
-    assert "encryption_key=<unset>" in keyed(make_broker, "blank", key="  ").start().log()
-
-
-def test_transactions_and_replayed_dead_letters_are_encrypted(make_broker):
-    """The dead letter itself is stored as plaintext."""
-    broker = keyed(make_broker, QUEEN_RAFT_QLOG_ZSTD_LEVEL="0").start()
-    set_encryption(broker, "vault", retryLimit=0)
-    set_encryption(broker, "copies")
-    operations = [{"type": "push", "items": [{"queue": "vault", "partition": "p", "transactionId": "t1", "payload": payload(1)}]}]
-    assert broker.post("/api/v1/transaction", {"operations": operations}).json()["success"] is True
+    target = {"queue": "open", "partition": "p"}
+    assert broker.post(f"/api/v1/dlq/{dead[0]['id']}/replay", target).json()["result"] == "moved"
+    assert broker.post(f"/api/v1/messages/{dead[1]['partitionId']}/t1/retry", target).json()["result"] == "moved"
+    assert fetched(broker, "open") == [payload(0), payload(1)]
     assert broker.terminate() == 0
     assert_nowhere(broker, MARK)
-    broker.start()
-    popped = broker.pop("vault", "p")
-    assert popped["messages"][0]["data"] == payload(1)
-    assert broker.ack_all(popped, status="dlq")[0]["dlq"] is True
-    dead_letter = broker.get("/api/v1/dlq").json()["messages"][0]
-    assert dead_letter["data"] == payload(1)
-    # The dead letter now holds the plaintext, but the replayed copy must not.
-    copied = broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", {"queue": "copies", "partition": "p"})
-    assert copied.json()["result"] == "moved", copied.text
-    assert fetched(broker, "copies") == [payload(1)]
-    assert broker.get("/api/v1/messages", queue="copies").json()["messages"][0]["isEncrypted"] is True
 
 
-def test_a_dead_letter_created_without_the_key_is_decrypted_with_it(make_broker):
-    broker = keyed(make_broker).start()
-    set_encryption(broker, "vault", retryLimit=0)
-    push(broker, "vault", 1)
-    restarted(broker, "")
-    assert broker.ack_all(broker.pop("vault", "p"), status="dlq")[0]["dlq"] is True
-    assert list(broker.get("/api/v1/dlq").json()["messages"][0]["data"]) == ["encrypted", "iv", "authTag"]
-    restarted(broker, KEY)
-    assert broker.get("/api/v1/dlq").json()["messages"][0]["data"] == payload(1)
+def test_a_dead_lettered_timer_stays_encrypted(make_broker):
+    """The timer fails because the entry size limit is lowered while firing is paused."""
+    broker = keyed(make_broker, QUEEN_SWEEPER_MAX_ATTEMPTS="1").start()
+    set_encryption(broker, "vault")
+    large = [MARK] * 500
+    assert broker.post("/api/v1/system/kv-timers", {"timersFire": False}).ok
+    assert broker.post("/api/v1/timers", [timer("vault", json.dumps(large))]).ok
+    assert broker.terminate() == 0
+    broker.start(QUEEN_RAFT_ENTRY_MAX_BYTES="4096")
+    assert broker.post("/api/v1/system/kv-timers", {"timersFire": True}).ok
+    assert wait_until(lambda: dead_letters(broker))[0]["data"] == large
+    assert broker.terminate() == 0
+    assert_nowhere(broker, MARK)
 
 
 def test_kill9_keeps_acknowledged_messages_and_leaves_no_plaintext(make_broker):
@@ -247,24 +220,3 @@ def test_enabling_encryption_during_concurrent_pushes(make_broker):
         rows = broker.get("/api/v1/messages", queue="turns", partition=f"w{n}", limit=1000).json()["messages"]
         assert all(m["isEncrypted"] for m in rows if m["offset"] > marks[n])
         assert all(record["payload"] == payload(n) for record in broker.fetch_all("turns", f"w{n}"))
-
-
-def test_the_sink_writes_plaintext_or_the_undecryptable_envelope_as_a_string(make_broker, bucket):
-    sink = bucket.settings("vault", **FAST)
-    broker = keyed(make_broker, **sink).start()
-    set_encryption(broker, "vault")
-    push(broker, "vault", 1)
-    broker.wait_sink("vault", lambda row: row["records"] == 1)
-    for name in sink:
-        del broker.settings[name]
-    restarted(broker, OTHER)
-    push(broker, "vault", 2)
-    broker.settings.update(sink)
-    restarted(broker, KEY)
-    push(broker, "vault", 3)
-    broker.wait_sink("vault", lambda row: row["records"] >= 2)
-    lines = [json.loads(line) for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key))]
-    by_id = {line["transactionId"]: line["payload"] for line in lines}
-    assert (len(lines), by_id["t1"], by_id["t3"]) == (3, payload(1), payload(3))
-    assert isinstance(by_id["t2"], str) and json.loads(decrypt(json.loads(by_id["t2"]), OTHER)) == payload(2)
-    assert KEY not in broker.log() and MARK not in broker.log()

@@ -20,6 +20,10 @@ constexpr const char* kSink = "default";
 constexpr const char* kPrefix = "lakes";
 constexpr std::int64_t kTenantPollUs = 700 * kMsUs;
 
+std::string encrypted_secret(Client& client, const crypto::PayloadCipher* cipher, std::string_view tenant) {
+  return json_string(maybe_encrypt(client, "hush-hush", cipher, {crypto::Purpose::sink_secret, tenant}));
+}
+
 class TenantsWorkload final : public Workload {
  public:
   TenantsWorkload(Harness& harness, TenantsPlan plan)
@@ -101,8 +105,7 @@ std::string TenantsWorkload::row(Client& client, bool enabled) {
       rng.pick<const char*>({"zstd", "gzip", "none"}), rng.pick<const char*>({"merged", "per-partition"}));
   return fmt::format(
       R"({{"cluster_id":"one","broker_tenant":"{}","enabled":{},"config":{},"secret_key_sealed":{},"updated_at_us":{}}})",
-      kTenant, enabled, config, json_string(maybe_encrypt(client, "hush-hush", harness_.cipher)),
-      ++versions_);
+      kTenant, enabled, config, encrypted_secret(client, harness_.cipher, kTenant), ++versions_);
 }
 
 Task<void> TenantsWorkload::put_row(Client& client, std::string key, std::string value) {
@@ -136,7 +139,7 @@ Task<void> TenantsWorkload::update_sink_rows(Client& client) {
         client, "#worse",
         fmt::format(
             R"({{"cluster_id":"worse","broker_tenant":"{}","enabled":true,"config":{{"format":"csv"}},"secret_key_sealed":{},"updated_at_us":1}})",
-            kOther, json_string(maybe_encrypt(client, "hush-hush", harness_.cipher))));
+            kOther, encrypted_secret(client, harness_.cipher, kOther)));
   }
   for (std::int64_t i = 0; i < plan_.changes && !harness_.quiet; ++i) {
     const bool enabled = i == 0 || rng.chance(60);

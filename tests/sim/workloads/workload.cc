@@ -36,13 +36,12 @@ Task<void> configure(Client& client, machine::ConfigureCommand command) {
   }
 }
 
-Bytes maybe_encrypt(Client& client, Bytes text, const crypto::PayloadCipher* cipher) {
+Bytes maybe_encrypt(Client& client, Bytes text, const crypto::PayloadCipher* cipher,
+                    const crypto::Binding& binding) {
   if (cipher == nullptr) return text;
-  crypto::EnvelopeIv iv{};
-  for (auto& byte : iv) byte = static_cast<std::uint8_t>(client.rng().next());
-  auto encrypted = cipher->encrypt_with_iv(iv, text);
-  INVARIANT(encrypted.has_value(), "encryption failed");
-  return std::move(*encrypted);
+  crypto::Nonce nonce{};
+  for (auto& byte : nonce) byte = static_cast<std::uint8_t>(client.rng().next());
+  return cipher->encrypt_with_nonce(binding, text, nonce);
 }
 
 machine::PushBatch batch_of(Client& client, const PartitionName& where, const std::vector<std::string>& ids,

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "crypto/payload_cipher.h"
 #include "sim/models/cursor_model.h"
 #include "sim/models/message_model.h"
 #include "sim/runtime/client.h"
@@ -113,7 +114,8 @@ Task<std::optional<CallResult<Outcome>>> submit(Client& client, decltype(machine
 Task<void> configure(Client& client, machine::ConfigureCommand command);
 
 // Encrypts `text` as the API layer does. Returns it unchanged if `cipher` is null.
-Bytes maybe_encrypt(Client& client, Bytes text, const crypto::PayloadCipher* cipher);
+Bytes maybe_encrypt(Client& client, Bytes text, const crypto::PayloadCipher* cipher,
+                    const crypto::Binding& binding = {crypto::Purpose::payload, kDefaultTenant});
 
 // Builds a batch with one message per transaction id, encrypted unless `cipher` is null.
 machine::PushBatch batch_of(Client& client, const PartitionName& where, const std::vector<std::string>& ids,

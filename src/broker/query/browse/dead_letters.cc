@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "base/invariant.h"
+#include "broker/query/dead_letter_payload.h"
 #include "broker/query/partition_lookup.h"
 #include "broker/query/store_scan.h"
 #include "store/schema/keys.h"
@@ -104,8 +105,12 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key) const {
     if (const auto at = store_.get(Keyspace::partitions, store::partition_key(dead_letter.row.pid)))
       dead_letter.partition = decode_row<store::PartitionRow>(*at).partition;
   }
-  if (auto text = decryptor_.decrypt_text(dead_letter.row.payload))
-    dead_letter.row.payload = *std::move(text);
+  const auto [stored, encrypted] = DeadLetterPayload::decode(dead_letter.row.payload);
+  if (!encrypted) return dead_letter;
+  auto text = decryptor_.decrypt(name->tenant, stored);
+  dead_letter.stored_encrypted = true;
+  if (!text) dead_letter.key_error = text.error();
+  dead_letter.row.payload = std::move(text).value_or(Bytes());
   return dead_letter;
 }
 

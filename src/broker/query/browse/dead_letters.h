@@ -19,7 +19,9 @@ struct DeadLetter {
   Uuid id;
   std::string queue;
   std::optional<std::string> partition;  // its name; empty if it does not exist
-  store::DeadLetterRow row;
+  store::DeadLetterRow row;              // `payload` is JSON text, as a consumer would receive it
+  bool stored_encrypted = false;
+  std::optional<RequestError> key_error{};  // this node lacks the key, and `payload` is empty
 };
 struct DeadLetterFilter {
   std::optional<std::string> queue, group;  // empty = any
@@ -34,9 +36,9 @@ struct DeadLetterPage {
 // Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
 class DeadLetters {
  public:
-  // `cipher` must outlive this. If it is null, nothing is decrypted.
+  // `cipher` must outlive this. It is null on a node without a key.
   explicit DeadLetters(const store::Store& store, const crypto::PayloadCipher* cipher = nullptr)
-      : store_(store), decryptor_(cipher) {}
+      : store_(store), decryptor_(cipher, store) {}
 
   DeadLetterPage page(const std::string& tenant, const DeadLetterFilter& filter,
                       const PageRange& range) const;

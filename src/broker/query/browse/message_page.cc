@@ -37,7 +37,7 @@ MessageView MessageReads::view_of(const Partition& partition, std::shared_ptr<co
   return out;
 }
 
-// A message that cannot be read is left without an id.
+// A message that cannot be read is left without an id, and one whose key is missing without a payload.
 void MessageReads::read_into(const Partition& partition, const std::vector<MessageView*>& ascending,
                              std::uint64_t& payload_left) {
   std::size_t next = 0;
@@ -56,12 +56,14 @@ void MessageReads::read_into(const Partition& partition, const std::vector<Messa
       view.transaction_id = message.transaction_id;
       view.trace_id = message.trace_id;
       if (message.producer_sub) view.producer_sub = std::string(*message.producer_sub);
-      view.encrypted = message.stored_encrypted;
+      view.encrypted = message.encrypted;
       view.null_payload = message.null_payload;
-      view.payload_available = message.payload.size() <= payload_left;
+      auto payload = message.encrypted ? reads_.decryptor().decrypt(partition.row.tenant, message.payload)
+                                       : Bytes(message.payload);
+      view.payload_available = payload && payload->size() <= payload_left;
       if (!view.payload_available) continue;
-      payload_left -= message.payload.size();
-      view.payload = message.payload;
+      payload_left -= payload->size();
+      view.payload = *std::move(payload);
     }
   }
 }

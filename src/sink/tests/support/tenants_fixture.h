@@ -82,10 +82,10 @@ struct Cluster {
     const std::string config = fmt::format(
         R"({{"endpoint":"http://minio:9000","region":"r","bucket":"{}","accessKey":"AK","queues":"rides","start":"earliest","maxWindowMs":10000{}}})",
         bucket_name, more);
-    const auto ciphertext = cipher_of(key_hex)->encrypt("hush-hush");
+    const auto ciphertext = cipher_of(key_hex)->encrypt({crypto::Purpose::sink_secret, tenant}, "hush-hush");
     const std::string value = fmt::format(
         R"({{"cluster_id":"{}","broker_tenant":"{}","enabled":{},"config":{},"secret_key_sealed":{},"updated_at_us":{}}})",
-        cluster, tenant, enabled, config, json_string(*ciphertext), updated_at);
+        cluster, tenant, enabled, config, json_string(ciphertext), updated_at);
     control_plane.rows["#" + cluster] = {
         .key = "#" + cluster,
         .value = value,

@@ -1,0 +1,65 @@
+// The replicated record of the encryption keys that a Raft group uses, with one flag per key id. A node
+// encrypts only if its key is recorded and it holds every key in use, so a node with a wrong key cannot store
+// what the others cannot read. See docs/guides/encryption.md.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "broker/pipeline/submit.h"
+#include "broker/query/state/state_reads.h"
+
+namespace queen::crypto {
+class PayloadCipher;
+}
+
+namespace queen::broker {
+
+// The code of a request that needs a key that this node lacks. Another node may be able to serve it.
+inline constexpr std::string_view kKeyMissing = "encryption_key_missing";
+// Returns that error, with the key id and the remedy.
+RequestError key_missing_error(std::string_view key_id);
+
+enum class KeyState : std::uint8_t {
+  in_use,
+  retired,  // not recorded: nodes need not hold it, and a payload that still needs it is not delivered
+  lost,     // a payload that needs it is delivered as a JSON string of its stored bytes
+};
+
+// Thread-safe. It reads the store, so the caller must not hold the store lock.
+class EncryptionKeys {
+ public:
+  // The cipher and the store outlive it. `cipher` is null on a node without a key.
+  EncryptionKeys(const crypto::PayloadCipher* cipher, const StateReads& state)
+      : cipher_(cipher), state_(state) {}
+
+  const crypto::PayloadCipher* cipher() const { return cipher_; }
+
+  struct Key {
+    std::string id;
+    KeyState state;
+  };
+  // Returns the keys that are in use or lost, ordered by id.
+  std::vector<Key> recorded() const;
+  KeyState state_of(std::string_view key_id) const;
+  // Returns the error for the first key in use that this node lacks.
+  std::optional<RequestError> missing() const;
+
+  // Returns true if this node may encrypt.
+  bool active() const;
+  // Records this node's key as in use, unless it is already. Requires a cipher. `done` may run on any thread.
+  // Errors: kKeyMissing; retry (a member is too old to read envelopes); those of `submit`.
+  void activate(const Submit& submit, Uuid request_id, Callback<void> done) const;
+
+  // Returns the command that sets the state of a key.
+  static machine::FlagCommand set_state(std::string_view key_id, KeyState state);
+
+ private:
+  const crypto::PayloadCipher* cipher_;
+  StateReads state_;
+};
+
+}  // namespace queen::broker

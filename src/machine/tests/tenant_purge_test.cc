@@ -1,0 +1,170 @@
+// Tests that a purge removes every row of one tenant, and no other row, in bounded steps.
+#include <gmock/gmock.h>
+
+#include <map>
+#include <set>
+
+#include "machine/model/sink_keys.h"
+#include "machine/model/tenant_rows.h"
+#include "machine/tests/harness.h"
+#include "machine/verify/check_state.h"
+
+namespace queen::machine::tenant_purge_test {
+namespace {
+
+using namespace testing;
+using store::Keyspace;
+using ::testing::IsEmpty;
+
+const std::string kPurged = "00000000-0000-0000-0000-0000000000b0";
+// They sort on both sides of kPurged.
+const std::vector<std::string> kNeighbours = {kTenant, "00000000-0000-0000-0000-0000000000b1"};
+
+// The keyspaces in which no command of a tenant writes a row. For any other, populate() must write one.
+const std::set<Keyspace> kNotOfTenants = {
+    Keyspace::meta,           Keyspace::flags,           Keyspace::dedup,   Keyspace::request_ids,
+    Keyspace::request_expiry, Keyspace::partition_files, Keyspace::seg_loc, Keyspace::files};
+
+using Rows = std::map<Bytes, Bytes>;
+std::map<Keyspace, Rows> rows_by_keyspace(const store::View& view) {
+  std::map<Keyspace, Rows> out;
+  for (std::size_t i = 0; i < store::kKeyspaceCount; ++i) {
+    const auto keyspace = static_cast<Keyspace>(i);
+    if (keyspace == Keyspace::meta) continue;
+    Rows& rows = out[keyspace];
+    view.scan(keyspace, {}, {}, [&](BytesView key, BytesView value) {
+      rows.emplace(key, value);
+      return true;
+    });
+  }
+  return out;
+}
+
+class TenantPurgeTest : public ::testing::Test {
+ protected:
+  Uuid uuid() { return numbered_uuid(node_.next_uuid++); }
+
+  Pid push(const std::string& tenant, const std::string& queue, std::size_t partitions = 1) {
+    PushCommand push;
+    for (std::size_t i = 0; i < partitions; ++i)
+      push.batches.push_back(batch_of(queue, "p" + std::to_string(i), {"a", "b", "c"}));
+    return node_.one<PushOutcome>(std::move(push), tenant).batches.at(0).pid;
+  }
+
+  // Leaves a dead letter and a lease.
+  void consume(const std::string& tenant, Pid pid) {
+    node_.one<PopOutcome>(node_.pop_command(1), tenant);
+    AckCommand ack;
+    ack.items.push_back(node_.ack_item(pid, "a", AckStatus::dlq, node_.last_lease));
+    node_.one<AckOutcome>(std::move(ack), tenant);
+    node_.one<PopOutcome>(node_.pop_command(1), tenant);
+  }
+
+  void put(const std::string& tenant, std::string_view ns, std::string key, std::optional<std::int64_t> ttl) {
+    KvOp op;
+    op.kind = KvKind::put;
+    op.ns = ns;
+    op.key = std::move(key);
+    op.value = "1";
+    op.ttl_seconds = ttl;
+    node_.one<KvOutcome>(KvCommand{{op}}, tenant);
+  }
+
+  void trace(const std::string& tenant, std::optional<Pid> pid) {
+    TraceCommand trace{pid, "a", {}};
+    trace.row.id = uuid();
+    trace.row.event_type = "event";
+    trace.row.data = "{}";
+    trace.row.names = {"n", "m"};
+    node_.one<TraceOutcome>(std::move(trace), tenant);
+  }
+
+  void stream(const std::string& tenant, Pid pid) {
+    StreamsCycleCommand cycle;
+    cycle.query_id = uuid();
+    cycle.pid = pid;
+    cycle.state = {{"k", "1"}};
+    node_.one<StreamsRegisterOutcome>(StreamsRegisterCommand{"s", "q", {}, "h", false, cycle.query_id, {}},
+                                      tenant);
+    node_.one<StreamsCycleOutcome>(std::move(cycle), tenant);
+  }
+
+  void populate(const std::string& tenant) {
+    const Pid pid = push(tenant, "q");
+    consume(tenant, pid);
+    put(tenant, "n", "expires", 3600);
+    put(tenant, kSinkNamespace, std::string(kMirrorAllPrefix) + "default", std::nullopt);
+    TimerOp timer;
+    timer.queue = "later";
+    timer.key = timer.transaction_id = timer.partition = "t";
+    timer.delay_us = 3600 * kSecond;
+    node_.one<TimersOutcome>(TimersCommand{{timer}}, tenant);
+    trace(tenant, pid);
+    trace(tenant, std::nullopt);
+    stream(tenant, pid);
+    node_.one<EphemeralConfigureOutcome>(EphemeralConfigureCommand{"inbox", {}}, tenant);
+    for (const store::QuotaKind kind : kQuotaKinds)
+      node_.one<Nothing>(QuotaCommand{kind, tenant, store::QuotaRow{}});
+  }
+
+  // Checks the store after every step, since a node may stop at any of them.
+  TenantPurgeOutcome purge() {
+    TenantPurgeOutcome total;
+    for (int steps = 0; !total.done && steps < 100; ++steps) {
+      const auto step = node_.one<TenantPurgeOutcome>(TenantPurgeCommand{}, kPurged);
+      total = {total.found || step.found, step.done, total.partitions + step.partitions};
+      EXPECT_LE(node_.entries.back().effects.size(), kDeleteChunkRowsMax);
+      FindingList findings;
+      check_state(node_.store, "store", findings);
+      for (const auto& finding : findings.all) ADD_FAILURE() << finding.what;
+    }
+    EXPECT_TRUE(total.done);
+    return total;
+  }
+
+  Node node_;
+};
+
+TEST_F(TenantPurgeTest, RestoresEveryKeyspaceToItsStateBeforeTheTenantExisted) {
+  for (const std::string& neighbour : kNeighbours) populate(neighbour);
+  const auto before = rows_by_keyspace(node_.store);
+  populate(kPurged);
+  push(kPurged, "deleted");
+  node_.one<QueueDeleteOutcome>(QueueDeleteCommand{"deleted", 0}, kPurged);
+  for (const auto& [keyspace, rows] : rows_by_keyspace(node_.store))
+    EXPECT_EQ(rows == before.at(keyspace), kNotOfTenants.contains(keyspace)) << store::name_of(keyspace);
+
+  const TenantPurgeOutcome outcome = purge();
+
+  EXPECT_TRUE(outcome.found);
+  EXPECT_EQ(outcome.partitions, 1U);
+  for (const auto& [keyspace, rows] : rows_by_keyspace(node_.store))
+    EXPECT_EQ(rows, before.at(keyspace)) << store::name_of(keyspace);
+  EXPECT_FALSE(purge().found);
+}
+
+TEST_F(TenantPurgeTest, TakesSeveralStepsForMoreRowsThanFitInOne) {
+  constexpr std::size_t kRows = kDeleteChunkRowsMax + 1;
+  push(kPurged, "q", kRows);
+  for (std::size_t i = 0; i < kRows; ++i) {
+    put(kPurged, "n", std::to_string(i), std::nullopt);
+    trace(kPurged, std::nullopt);
+  }
+  EXPECT_EQ(purge().partitions, kRows);
+  for (const auto& [keyspace, rows] : rows_by_keyspace(node_.store))
+    EXPECT_THAT(rows, IsEmpty()) << store::name_of(keyspace);
+}
+
+TEST_F(TenantPurgeTest, DryRunReportsAndWritesNothing) {
+  const auto dry_run = [this] { return node_.one<TenantPurgeOutcome>(TenantPurgeCommand{true}, kPurged); };
+  populate(kTenant);
+  EXPECT_FALSE(dry_run().found);
+  trace(kPurged, std::nullopt);
+  const std::size_t entries = node_.entries.size();
+  EXPECT_TRUE(dry_run().found);
+  EXPECT_FALSE(dry_run().done);
+  EXPECT_EQ(node_.entries.size(), entries);
+}
+
+}  // namespace
+}  // namespace queen::machine::tenant_purge_test

@@ -1,0 +1,155 @@
+"""Encryption keys on one node: settings, missing and lost keys, rotation, old data directories and core dumps."""
+
+import json
+import re
+import signal
+import tarfile
+
+import pytest
+from envelopes import decrypt, derive, files_with, key_id
+from harness import ROOT, data_keys, lines_of
+from sink_settings import FAST
+from test_encryption import KEY, MARK, OTHER, assert_nowhere, dead_letters, fetched, keyed, payload, push, set_encryption
+from test_sink_requests import cores  # noqa: F401 (a fixture)
+from waiting import wait_until
+
+KEYS = "/api/v1/system/encryption-keys"
+FETCH = {"entries": [{"queue": "vault", "partition": "p", "offset": 0}]}
+PUSH = {"items": [{"queue": "vault", "partition": "p", "payload": payload(0)}]}
+
+
+def restart(broker, key, old_keys="", **more):
+    assert broker.terminate() == 0
+    return broker.start(QUEEN_ENCRYPTION_KEY=key, QUEEN_ENCRYPTION_OLD_KEYS=old_keys, **more)
+
+
+def set_state(broker, identifier, state):
+    response = broker.post(KEYS, {"keyId": identifier, "state": state})
+    assert response.status_code == 200, response.text
+
+
+def assert_key_missing(response, identifier):
+    assert (response.status_code, response.json().get("code")) == (503, "encryption_key_missing"), response.text
+    assert identifier in response.json()["error"] and "QUEEN_ENCRYPTION_OLD_KEYS" in response.json()["error"]
+
+
+@pytest.mark.parametrize("settings,named", [
+    ({"QUEEN_ENCRYPTION_KEY": KEY[:-1]}, "QUEEN_ENCRYPTION_KEY is invalid"),
+    ({"QUEEN_ENCRYPTION_KEY": "z" + KEY[1:]}, "QUEEN_ENCRYPTION_KEY is invalid"),
+    ({"QUEEN_ENCRYPTION_KEY": OTHER, "QUEEN_ENCRYPTION_OLD_KEYS": f"{KEY}, {KEY}0"}, "QUEEN_ENCRYPTION_OLD_KEYS is invalid: key 2"),
+    ({"QUEEN_ENCRYPTION_OLD_KEYS": KEY}, "QUEEN_ENCRYPTION_OLD_KEYS requires QUEEN_ENCRYPTION_KEY"),
+])
+def test_a_malformed_key_stops_the_boot_and_is_not_quoted(make_broker, settings, named):
+    broker = make_broker(**settings).spawn()
+    assert broker.wait_exit() == 1
+    assert re.search(f"FATAL: .*{named}", broker.log())
+    assert KEY[8:40] not in broker.log()
+    assert not broker.directory.exists()
+
+
+def test_a_good_key_is_announced_and_masked(make_broker):
+    """A blank key is treated as unset."""
+    broker = keyed(make_broker, key=f" {KEY.upper()} ").start()
+    assert re.search(f"encryption service initialized.*key_id={key_id(KEY)}", broker.log())
+    assert re.search(r"config: security.*encryption_key=<set:64 chars>", broker.log())
+    assert KEY[:16] not in broker.log().lower()
+    assert "encryption_key=<unset>" in keyed(make_broker, "blank", key="  ").start().log()
+
+
+def test_a_wrong_or_missing_key_delivers_nothing_and_consumes_nothing(make_broker):
+    broker = keyed(make_broker).start()
+    set_encryption(broker, "vault", maxDeliveries=1)
+    push(broker, "vault", 1, 2, 3)
+    broker.ack_all(broker.pop("vault", "p", batch=1), status="dlq")
+    [dead_letter] = dead_letters(broker)
+    for key in (OTHER, ""):
+        restart(broker, key)
+        for response in (broker.get("/api/v1/pop/queue/vault"), broker.get("/api/v1/pop/queue/vault", autoAck="true"),
+                         broker.post("/api/v1/fetch", FETCH), broker.get("/api/v1/dlq"),
+                         broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")):
+            assert_key_missing(response, key_id(KEY))
+        browsed = broker.get("/api/v1/messages", queue="vault").json()["messages"]
+        assert [(m["isEncrypted"], m["payloadAvailable"], m["data"]) for m in browsed] == [(True, False, None)] * 3
+        assert "encryption_key" in broker.get("/health").text and key_id(KEY) in broker.get("/health").text
+    assert_key_missing(restart(broker, OTHER).post("/api/v1/push", PUSH), key_id(KEY))
+    restart(broker, KEY)
+    assert "encryption_key" not in broker.get("/health").text
+    assert [m["data"] for m in broker.pop("vault", "p", batch=9)["messages"]] == [payload(2), payload(3)]
+
+
+def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(make_broker):
+    """A pop delivers the readable messages before the blocked one."""
+    broker = keyed(make_broker).start()
+    push(broker, "vault", 1)
+    set_encryption(broker, "vault")
+    push(broker, "vault", 2)
+    set_state(restart(broker, OTHER), key_id(KEY), "retired")
+    push(broker, "vault", 3)
+    popped = broker.pop("vault", "p", batch=9)
+    assert [m["data"] for m in popped["messages"]] == [payload(1)]
+    broker.ack_all(popped)
+    assert_key_missing(broker.get("/api/v1/pop/queue/vault"), key_id(KEY))
+
+    set_state(broker, key_id(KEY), "lost")
+    lost, readable = (m["data"] for m in broker.pop("vault", "p", batch=9)["messages"])
+    assert (json.loads(decrypt(lost, KEY)), readable) == (payload(2), payload(3))
+    assert fetched(broker, "vault") == [payload(1), lost, payload(3)]
+    assert fetched(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], "the key was found again"
+    for body in ({"keyId": key_id(OTHER), "state": "lost"}, {"keyId": KEY, "state": "lost"}, {"keyId": "legacy", "state": "inUse"}, []):
+        assert broker.post(KEYS, body).status_code == 400
+
+
+def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_broker, bucket):
+    broker = keyed(make_broker).start()
+    set_encryption(broker, "vault")
+    push(broker, "vault", 1)
+    sink = bucket.settings("vault", **FAST)
+    row = restart(broker, OTHER, **sink).wait_sink("vault", lambda row: row["state"] == "failed")
+    assert key_id(KEY) in json.dumps(row) and data_keys(bucket.keys()) == []
+
+    set_state(broker, key_id(KEY), "lost")
+    push(broker, "vault", 2)
+    restart(broker, OTHER, **sink).wait_sink("vault", lambda row: row["records"] == 2)
+    lost, readable = (json.loads(line)["payload"] for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key)))
+    assert (json.loads(decrypt(lost, KEY)), readable) == (payload(1), payload(2))
+    assert MARK not in broker.log()
+
+
+def test_a_directory_of_data_version_7_stays_readable_and_cannot_be_copied_from(make_broker, work):
+    """The directory has messages 1 to 3 under KEY, a dead letter of 1 in plaintext, one of 2 that a node without the key made,
+    a pending timer with message 4, and one whose `encrypted` field the client set."""
+    with tarfile.open(ROOT / "tests/golden/encryption/data-version-7.tar.gz") as archive:
+        archive.extractall(work, filter="data")
+    stored = b"".join(path.read_bytes() for path in (work / "data").rglob("*.qlog"))
+    copied = re.search(rb'\{"encrypted":"[^"]*","iv":"[^"]*","authTag":"[^"]*"\}', stored)[0].decode()
+    broker = keyed(make_broker, key=OTHER).start()
+    assert_key_missing(broker.get("/api/v1/pop/queue/vault"), "legacy")
+
+    restart(broker, OTHER, KEY)
+    wait_until(lambda: fetched(broker, "vault"), lambda got: got == [payload(n) for n in (1, 2, 3, 4)])
+    assert wait_until(lambda: broker.pop("open", "p"))["messages"][0]["data"] == {"by": "client"}
+    broker.ack_all(broker.pop("vault", "p", batch=1), status="dlq")
+    assert [one["data"] for one in dead_letters(broker)] == [payload(3), payload(2), payload(1)]
+
+    broker.post("/api/v1/push", '{"items":[{"queue":"thief","partition":"p","payload":' + copied + "}]}")
+    popped = broker.pop("thief", "p")
+    broker.ack_all(popped, status="dlq")
+    assert popped["messages"][0]["data"] == dead_letters(broker, queue="thief")[0]["data"] == json.loads(copied)
+    assert broker.terminate() == 0
+    assert files_with(broker, f"{MARK}-1"), "the old dead letter is not rewritten"
+    assert_nowhere(broker, f"{MARK}-2", f"{MARK}-3", f"{MARK}-4")
+
+
+def test_no_key_is_in_a_core_dump(make_broker, cores):  # noqa: F811
+    current, old = (derive(KEY, label).hex() for label in (b"current", b"old"))
+    broker = keyed(make_broker, key=current, QUEEN_ENCRYPTION_OLD_KEYS=old).start()
+    set_encryption(broker, "vault")
+    push(broker, "vault", 1)
+    assert fetched(broker, "vault") == [payload(1)]
+    broker.process.send_signal(signal.SIGABRT)
+    assert broker.wait_exit() == -signal.SIGABRT
+    core = cores()
+    assert key_id(current).encode() in core
+    for key in (current, old):
+        masked = bytes(byte ^ 0xA7 for byte in bytes.fromhex(key))  # as in the table of base/core_scrub.cc
+        assert not any(form in core for form in (key.encode(), bytes.fromhex(key), derive(key, b"queen envelope key"), masked))
