@@ -80,7 +80,8 @@ struct EntriesNode : CompactionNode {
     TestCheckpoint taken = begin_checkpoint();
     for (std::uint64_t i = on_disk.state.durable_index; i < applied; ++i) {
       const TestGroup group({model[i]});
-      for (const LogId id : group.entries().front().touched) taken.state.tails[id] = i + 1;
+      const auto entries = group.entries();
+      for (const LogId id : entries.front().touched) taken.state.tails[id] = i + 1;
     }
     taken.state.durable_index = taken.state.qlog_durable_index = applied;
     commit(std::move(taken));
