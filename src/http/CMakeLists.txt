@@ -1,15 +1,21 @@
 queen_add_module(http
+  headers.cc
   responder.cc
   routes.cc
   server.cc
   detail/body_budget.cc
   detail/connection.cc
+  detail/connection_dispatch.cc
+  detail/connection_write.cc
+  detail/error_responses.cc
   detail/request_parser.cc
   detail/response_head.cc
+  detail/stream.cc
+  detail/tls_certificate.cc
   detail/worker.cc)
 target_link_libraries(queen_http
   PUBLIC queen_base
-  PRIVATE beast)
+  PRIVATE beast OpenSSL::SSL)
 
 # Asio and Beast are compiled once, here, instead of in every file that includes them.
 add_library(beast STATIC detail/beast_impl.cc)
@@ -20,10 +26,12 @@ target_compile_definitions(beast PUBLIC
 if(BUILD_TESTING)
   queen_add_unit_tests(http
     tests/body_budget_test.cc
+    tests/guard_test.cc
     tests/lifecycle_test.cc
     tests/limits_test.cc
     tests/request_parser_test.cc
     tests/routes_test.cc
-    tests/server_test.cc)
-  target_link_libraries(http_tests PRIVATE beast)
+    tests/server_test.cc
+    tests/tls_test.cc)
+  target_link_libraries(http_tests PRIVATE beast OpenSSL::SSL)
 endif()

@@ -1,19 +1,9 @@
+#include "http/detail/error_responses.h"
 #include "http/detail/request_parser.h"
 #include "http/detail/responder_impl.h"
 #include "http/detail/worker.h"
 
 namespace queen::http {
-
-namespace {
-
-Response dropped_response() {
-  Response response;
-  response.status = 500;
-  response.body = R"({"error":"the request was dropped without a response","code":"internal"})";
-  return response;
-}
-
-}  // namespace
 
 Responder::Responder(std::shared_ptr<Impl> impl) : impl_(std::move(impl)) {}
 Responder::Responder(Responder&&) noexcept = default;
@@ -21,19 +11,31 @@ Responder::Responder(Responder&&) noexcept = default;
 // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder& Responder::operator=(Responder&& other) noexcept {
   if (this == &other) return *this;
-  if (impl_) send(dropped_response());
+  if (impl_) send(detail::dropped_response());
   impl_ = std::move(other.impl_);
   return *this;
 }
 
 // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
 Responder::~Responder() {
-  if (impl_) send(dropped_response());
+  if (impl_) send(detail::dropped_response());
+}
+
+Responder Responder::to_callback(UniqueFunction<void(Response)> done) {
+  auto impl = std::make_shared<Impl>();
+  impl->done = std::move(done);
+  return Responder(std::move(impl));
+}
+
+void Responder::add_filter(ResponseFilter filter) {
+  if (impl_ && filter) impl_->filters.push_back(std::move(filter));
 }
 
 void Responder::send(Response response) {
   const std::shared_ptr<Impl> impl = std::move(impl_);
   if (!impl) return;
+  for (; !impl->filters.empty(); impl->filters.pop_back()) impl->filters.back()(response);
+  if (impl->done) return impl->done(std::move(response));
   if (impl->worker->on_own_thread() && impl->dispatching) {
     impl->inline_response = std::move(response);
     return;
@@ -53,7 +55,7 @@ void Responder::on_disconnect(UniqueFunction<void()> callback) {
 }
 
 bool Responder::reserve_body(std::uint64_t bytes) {
-  if (bytes <= detail::kInitialBodyBytesMax) return true;
+  if (bytes <= detail::kInitialBodyBytesMax || !impl_->worker) return true;
   const std::lock_guard lock(impl_->mutex);
   if (!impl_->body_charge)
     impl_->body_charge = std::make_unique<detail::BodyCharge>(impl_->worker->shared().body_budget);

@@ -27,33 +27,47 @@ std::string_view next_segment(std::string_view& rest) {
 struct Routes::Node {
   std::map<std::string, std::unique_ptr<Node>, std::less<>> literals;
   std::unique_ptr<Node> param;
-  using Leaves = std::array<Handler, kMethods>;
+  struct Leaf {
+    Handler handler;
+    std::string pattern;
+  };
+  using Leaves = std::array<Leaf, kMethods>;
   Leaves leaves;
   std::unique_ptr<Leaves> catch_all;  // matches any path below this node
 
-  static const Handler* at(const Leaves& leaves, Method method) {
-    const Handler& leaf = leaves[static_cast<std::size_t>(method)];
-    return leaf ? &leaf : nullptr;
+  static const Leaf* at(const Leaves& leaves, Method method) {
+    const Leaf& leaf = leaves[static_cast<std::size_t>(method)];
+    return leaf.handler ? &leaf : nullptr;
   }
 
-  const Handler* find(Method method, std::string_view rest, std::vector<std::string>& params) const {
+  const Leaf* find(Method method, std::string_view rest, std::vector<std::string>& params) const {
     if (rest.empty()) return at(leaves, method);
-    if (const Handler* leaf = find_below(method, rest, params)) return leaf;
-    const Handler* leaf = catch_all ? at(*catch_all, method) : nullptr;
+    if (const Leaf* leaf = find_below(method, rest, params)) return leaf;
+    const Leaf* leaf = catch_all ? at(*catch_all, method) : nullptr;
     if (leaf != nullptr) params.push_back(percent_decode(rest.substr(1), PlusIs::plus));
     return leaf;
   }
 
-  const Handler* find_below(Method method, std::string_view rest, std::vector<std::string>& params) const {
+  const Leaf* find_below(Method method, std::string_view rest, std::vector<std::string>& params) const {
     const std::string_view segment = next_segment(rest);
     if (const auto literal = literals.find(segment); literal != literals.end()) {
-      if (const Handler* leaf = literal->second->find(method, rest, params)) return leaf;
+      if (const Leaf* leaf = literal->second->find(method, rest, params)) return leaf;
     }
     if (!param) return nullptr;
     params.push_back(percent_decode(segment, PlusIs::plus));
-    if (const Handler* leaf = param->find(method, rest, params)) return leaf;
+    if (const Leaf* leaf = param->find(method, rest, params)) return leaf;
     params.pop_back();
     return nullptr;
+  }
+
+  void list(std::vector<std::pair<Method, std::string_view>>& out) const {
+    for (std::size_t i = 0; i < kMethods; ++i) {
+      if (leaves[i].handler) out.emplace_back(static_cast<Method>(i), leaves[i].pattern);
+      if (catch_all && (*catch_all)[i].handler)
+        out.emplace_back(static_cast<Method>(i), (*catch_all)[i].pattern);
+    }
+    for (const auto& literal : literals) literal.second->list(out);
+    if (param) param->list(out);
   }
 };
 
@@ -80,21 +94,28 @@ void Routes::add(Method method, std::string_view pattern, Handler handler) {
     node = next.get();
   }
   if (leaves == nullptr) leaves = &node->leaves;
-  Handler& slot = (*leaves)[static_cast<std::size_t>(method)];
-  INVARIANT(!slot, "route pattern '{}' is added twice for one method", pattern);
-  slot = std::move(handler);
+  Node::Leaf& slot = (*leaves)[static_cast<std::size_t>(method)];
+  INVARIANT(!slot.handler, "route pattern '{}' is added twice for one method", pattern);
+  slot = {std::move(handler), std::string(pattern)};
 }
 
 void Routes::fallback(Handler handler) {
   fallback_ = std::move(handler);
 }
 
-const Handler* Routes::find(Method method, std::string_view path, std::vector<std::string>& params) const {
-  params.clear();
-  if (path.starts_with('/')) {
-    if (const Handler* leaf = root_->find(method, path, params)) return leaf;
-  }
+const Handler* Routes::match(Request& request) const {
+  request.params.clear();
+  const Node::Leaf* leaf =
+      request.path.starts_with('/') ? root_->find(request.method, request.path, request.params) : nullptr;
+  request.route = leaf != nullptr ? std::string_view(leaf->pattern) : std::string_view();
+  if (leaf != nullptr) return &leaf->handler;
   return fallback_ ? &fallback_ : nullptr;
+}
+
+std::vector<std::pair<Method, std::string_view>> Routes::patterns() const {
+  std::vector<std::pair<Method, std::string_view>> all;
+  root_->list(all);
+  return all;
 }
 
 std::optional<std::string> Request::query_value(std::string_view name) const {

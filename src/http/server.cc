@@ -45,6 +45,7 @@ class BeastServer final : public Server {
   // NOLINTNEXTLINE(bugprone-exception-escape): Asio throws here only on resource exhaustion
   ~BeastServer() override { BeastServer::stop(); }
 
+  Status load_certificate();
   ErrorCode bind();
   void start();
 
@@ -80,6 +81,14 @@ BeastServer::BeastServer(ServerSettings settings, Clock& clock, Logger log)
   for (int i = 0; i < threads; ++i) workers_.push_back(std::make_shared<Worker>(shared_));
   acceptor_ = std::make_unique<Acceptor>(workers_.front()->context());
   accept_timer_ = std::make_unique<boost::asio::steady_timer>(workers_.front()->context());
+}
+
+Status BeastServer::load_certificate() {
+  if (!shared_->settings.tls) return {};
+  auto certificate = detail::TlsCertificate::load(*shared_->settings.tls, shared_->log);
+  if (!certificate) return std::move(certificate).error();
+  shared_->certificate = std::move(*certificate);
+  return {};
 }
 
 ErrorCode BeastServer::bind() {
@@ -174,6 +183,7 @@ void BeastServer::stop() {
   // Both refer to the first worker's context.
   acceptor_.reset();
   accept_timer_.reset();
+  shared_->certificate.reset();
   shared_->maybe_drained(Shared::Force::yes);
 }
 
@@ -184,6 +194,7 @@ Result<std::unique_ptr<Server>> Server::listen(ServerSettings settings, Clock& c
   const ServerSettings wanted = settings;
   try {
     auto server = std::make_unique<BeastServer>(std::move(settings), clock, std::move(log));
+    if (Status loaded = server->load_certificate(); !loaded) return std::move(loaded).error();
     if (const ErrorCode error = server->bind()) return bind_error(wanted, error);
     if (routes) server->set_routes(std::move(routes));
     server->start();

@@ -19,6 +19,28 @@ namespace queen::http {
 
 enum class Method : std::uint8_t { get, head, post, put, del, other };  // `other` must be last
 
+// The header fields of a request. The server joins repeated Cookie and X-Forwarded-For fields into one, and
+// responds with 400 to a repeated Authorization or Host field.
+class Headers {
+ public:
+  void add(std::string_view name, std::string_view value);
+  // Returns the value of the first field with this name, which must be in lower case.
+  std::optional<std::string_view> find(std::string_view name) const;
+  // Like find(), but returns an empty value for a missing field.
+  std::string_view get(std::string_view name) const { return find(name).value_or(std::string_view()); }
+
+ private:
+  std::string fields_;  // one allocation for all names and values
+};
+
+// The authenticated sender of a request. A guard may attach a derived type for its own handlers.
+struct Principal {
+  virtual ~Principal() = default;
+  std::string subject;     // recorded as the producer of pushed messages; may be empty
+  std::string tenant;      // if not empty, the request acts on this tenant whatever its headers say
+  bool push_only = false;  // may add messages but not remove them, so a batch of timers must not cancel
+};
+
 struct Request {
   Method method = Method::get;
   std::string path;                 // as sent, without the query, not decoded
@@ -28,6 +50,11 @@ struct Request {
   std::string tenant_header;        // x-queen-tenant, empty when absent
   // Names of headers that request unsupported features.
   std::vector<std::string> ignored_headers;
+  Headers headers;
+  std::string_view route;                      // the pattern that matched; empty for the fallback
+  std::string peer_address;                    // the client's IP address
+  bool over_tls = false;                       // the connection is encrypted
+  std::shared_ptr<const Principal> principal;  // set by the guard; null without authentication
   std::optional<std::string> query_value(std::string_view name) const;  // returns the first match, decoded
 };
 
@@ -48,7 +75,11 @@ struct Response {
   std::string body;                                          // must be empty for 204
   std::vector<std::pair<std::string, std::string>> headers;  // extra headers, such as Retry-After
   std::shared_ptr<Undelivered> undelivered;  // optional; releases leases if the response is not sent
+  std::size_t items = 0;  // how many items the request stored or the body carries; for filters, never sent
 };
+
+// Sees a response, and may change it, before it is sent. Runs once, on the thread that sends the response.
+using ResponseFilter = UniqueFunction<void(Response&)>;
 
 // Sends the response to one request. Call send() exactly once, from any thread. If the responder is destroyed
 // without it, the client gets 500 `internal`.
@@ -56,10 +87,14 @@ class Responder {
  public:
   struct Impl;
   explicit Responder(std::shared_ptr<Impl> impl);
+  // Returns a responder for a request made within the process. send() calls `done`; the client never leaves.
+  static Responder to_callback(UniqueFunction<void(Response)> done);
   Responder(Responder&&) noexcept;
   Responder& operator=(Responder&&) noexcept;
   ~Responder();
   void send(Response response);
+  // Filters run in the reverse order of their addition, even if the client has gone. Call before send().
+  void add_filter(ResponseFilter filter);
   // Runs `callback` on a server thread if the client disconnects before send(). Call at most once. This marks
   // a long poll, which must not keep the request body: it no longer counts against the budget.
   void on_disconnect(UniqueFunction<void()> callback);
@@ -75,6 +110,25 @@ class Responder {
 // Runs on a server thread; must not block.
 using Handler = std::function<void(Request, Responder)>;
 
+// A guard's decision on a request. The default admits it.
+struct Verdict {
+  // The response to send instead of running the handler. The body is discarded, never buffered.
+  std::optional<Response> rejection{};
+  // Defers the decision. The server calls this with a callback, which must be called once, on any thread,
+  // within a bounded time. The server reads nothing until then, and asks the guard again.
+  UniqueFunction<void(UniqueFunction<void()> retry)> wait{};
+  // Lowers the limit on the body of this request. A larger body gets 413.
+  std::optional<std::uint64_t> body_bytes_max{};
+  // Applies to any response to this request, including `rejection`. It is destroyed without running if the
+  // verdict is `wait`, or if the client disconnects before the end of the body.
+  ResponseFilter filter{};
+};
+
+// Decides on a request whose head has arrived, before its body is read and before `100 Continue` is sent. It
+// may set `head.principal`. It must not wait again if `retried` is true. Runs on a server thread; must not
+// block.
+using Guard = std::function<Verdict(Request& head, bool retried)>;
+
 // A pattern consists of literal segments, `:name` (one segment) and a final `*name` (the rest of the path,
 // including slashes). Parameters are percent-decoded; literals are compared undecoded. At the first segment
 // where patterns differ, a literal wins over `:name`, and `:name` over `*name`. Empty segments count (`/a//b`
@@ -87,23 +141,35 @@ class Routes {
   void add(Method method, std::string_view pattern, Handler handler);
   // Sets the handler for requests that match no pattern.
   void fallback(Handler handler);
-  // Returns the best match, or else the fallback, or else null, and stores the decoded parameters in
-  // `params`. The table owns the handler. Thread-safe.
-  const Handler* find(Method method, std::string_view path, std::vector<std::string>& params) const;
+  // Sets the guard that sees every request, including those that match no pattern.
+  void set_guard(Guard guard) { guard_ = std::move(guard); }
+  const Guard& guard() const { return guard_; }
+  // Returns the best match, or else the fallback, or else null, and sets `request.params` and
+  // `request.route`. The table owns the handler and the pattern. Thread-safe.
+  const Handler* match(Request& request) const;
+  // Returns the method and pattern of every route.
+  std::vector<std::pair<Method, std::string_view>> patterns() const;
 
  private:
   struct Node;
   std::unique_ptr<Node> root_;
   Handler fallback_;
+  Guard guard_;
+};
+
+// PEM files. They are read again when they change, and new connections then use the new certificate.
+struct TlsFiles {
+  std::string certificate_chain, private_key;
 };
 
 struct ServerSettings {
+  std::optional<TlsFiles> tls;           // if set, the port serves HTTPS only
   std::string bind_address = "0.0.0.0";  // IPv4, IPv6 or host name; no port
   std::uint16_t port = 6632;             // 0: the system picks (see Server::port)
   int threads = 2;
   std::uint64_t body_bytes_max = 64ULL << 20;   // larger bodies get a plain-text 413
   std::uint32_t header_bytes_max = 64U << 10;   // larger headers get 431
-  std::int64_t header_timeout_us = 30'000'000;  // from the first byte of a request to the end of its head
+  std::int64_t header_timeout_us = 30'000'000;  // for the head of a request, and for the TLS handshake
   // A body that falls `body_progress_timeout_us` behind this rate gets 408.
   std::int64_t body_bytes_per_s_min = 4 << 10;
   std::int64_t body_progress_timeout_us = 30'000'000;
@@ -119,10 +185,10 @@ class Server {
  public:
   virtual ~Server() = default;
   // Binds and starts serving `routes`. If they are null, all requests get 503 until set_routes(). Fails with
-  // Errc::unavailable, naming the address, port and cause.
+  // Errc::unavailable, naming the address, port and cause, or with Errc::invalid, naming a TLS file.
   static Result<std::unique_ptr<Server>> listen(ServerSettings settings, Clock& clock, Logger log,
                                                 std::shared_ptr<const Routes> routes = nullptr);
-  // Replaces the route table. In-flight requests keep the old one.
+  // Replaces the route table. A request whose head has arrived keeps the old one, and its guard.
   virtual void set_routes(std::shared_ptr<const Routes> routes) = 0;
   virtual std::uint16_t port() const = 0;
   virtual std::size_t connections() const = 0;

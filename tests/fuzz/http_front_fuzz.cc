@@ -73,6 +73,9 @@ void compare(const Outcome& one, const Outcome& other) {
     INVARIANT(one.requests[i].query == other.requests[i].query, "queries differ");
     INVARIANT(one.requests[i].body == other.requests[i].body, "bodies differ");
     INVARIANT(one.requests[i].tenant_header == other.requests[i].tenant_header, "tenants differ");
+    for (const char* name : {"authorization", "cookie", "host"})
+      INVARIANT(one.requests[i].headers.find(name) == other.requests[i].headers.find(name), "{} differs",
+                name);
   }
 }
 
@@ -86,11 +89,10 @@ Routes make_routes() {
   return routes;
 }
 
-void route(const Routes& routes, const Request& request) {
-  std::vector<std::string> params;
-  const Handler* handler = routes.find(request.method, request.path, params);
-  INVARIANT(handler != nullptr || params.empty(), "params without a match");
-  for (const std::string& param : params) {
+void route(const Routes& routes, Request request) {
+  const Handler* handler = routes.match(request);
+  INVARIANT(handler != nullptr || request.params.empty(), "params without a match");
+  for (const std::string& param : request.params) {
     INVARIANT(percent_decode(percent_encode_name(param), PlusIs::plus) == param, "segment changed");
   }
   const std::optional<std::string> value = request.query_value("a");

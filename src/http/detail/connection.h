@@ -2,14 +2,15 @@
 // worker's thread.
 #pragma once
 
-#include <array>
 #include <cstdint>
+#include <limits>
 #include <list>
 #include <memory>
 #include <string>
 
 #include "http/detail/read_buffer.h"
 #include "http/detail/request_parser.h"
+#include "http/detail/stream.h"
 #include "http/detail/worker.h"
 
 namespace queen::http::detail {
@@ -39,6 +40,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   enum class State : std::uint8_t {
     idle,       // waiting for a request
     receiving,  // head or body
+    deferred,   // the guard has not decided yet; nothing is read
     throttled,  // the body waits for memory; nothing is read
     parked,     // waiting for the handler's response
     writing,    // the peer's window is full
@@ -46,31 +48,47 @@ class Connection : public std::enable_shared_from_this<Connection> {
     closed,
   };
   enum class Reading : std::uint8_t { none, into_buffer, into_body, waiting };
+  enum class Retried : bool { no, yes };
+
+  static constexpr std::size_t kReadBytes = 8U << 10;
+  static constexpr std::size_t kLoggedPathBytesMax = 256;
+  static constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::max();
 
   void wait_readable();
   void start_read();
-  void on_read(const boost::system::error_code& error, std::size_t bytes);
-  void on_read_error(const boost::system::error_code& error);
+  void on_read(const ErrorCode& error, std::size_t bytes);
+  void on_read_error(const ErrorCode& error);
   void process();
   bool step();
-  bool dispatch();
+  bool receive_head();
   void restart_body_deadlines();
   void note_body_progress(std::size_t bytes);
   bool reserve_body();
   void retry_body_later(std::int64_t give_up_us);
-  void reject_body(Response response);
   bool body_too_slow(std::int64_t now_us) const;
+  void detach_responder();
+
+  // In connection_dispatch.cc.
+  void match_route();
+  bool ask_guard(Retried retried);
+  void wait_for_guard(Verdict verdict);
+  void retry_guard();
+  void reject_head(Response response);
+  void reject_body(Response response);
+  Request take_request();
+  bool write_own(Response response);
+  bool dispatch();
+
+  // In connection_write.cc.
   bool send_continue();
-  void reject_malformed(const ParseFailure& failure);
   bool write(Response response);
   void continue_write();
   bool finish_response();
   void linger();
-  void detach_responder();
-  std::string peer() const;
+  void discard_input();
 
   Worker& worker_;
-  Socket socket_;
+  Stream stream_;
   Handle handle_;
   State state_ = State::idle;
   Reading reading_ = Reading::none;
@@ -79,9 +97,16 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::unique_ptr<BodyCharge> body_charge_;  // null while the incoming body is small
   std::int64_t contended_deadline_us_ = 0;   // body deadline while the budget is contended
   std::int64_t deadline_us_ = 0;
-  std::int64_t active_us_ = 0;  // time of the last read
+  std::int64_t active_us_ = 0;         // time of the last read
+  std::uint64_t discarded_bytes_ = 0;  // while lingering
   ReadBuffer buffer_;
   RequestParser parser_;
+  // Set from the end of a request's head until its dispatch or rejection.
+  struct MatchedRoute {
+    std::shared_ptr<const Routes> table;
+    const Handler* handler = nullptr;
+    ResponseFilter filter;  // from the guard
+  } route_;
   std::string path_;  // truncated request path, for logging
   std::shared_ptr<Responder::Impl> responder_;
   // A partially written response. Allocated only when the socket buffer is full.
@@ -91,7 +116,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     std::size_t sent = 0;  // bytes of head and body written
     std::shared_ptr<Undelivered> undelivered;
     std::size_t left() const { return head.size() + body.size() - sent; }
-    std::array<asio::const_buffer, 2> buffers() const;
+    WriteBuffers buffers() const;
   };
   std::unique_ptr<PendingWrite> pending_write_;
 };

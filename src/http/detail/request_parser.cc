@@ -36,11 +36,16 @@ std::string_view origin_form(std::string_view target) {
   return start == std::string_view::npos ? std::string_view("/") : target.substr(start);
 }
 
+void append_list_item(std::string& list, std::string_view separator, std::string_view item) {
+  if (!list.empty()) list.append(separator);
+  list.append(item);
+}
+
 }  // namespace
 
 HeadParser::HeadParser(Request& request, ParserLimits limits) : request_(request) {
   header_limit(limits.header_bytes_max);
-  body_limit(limits.body_bytes_max);
+  body_limit(boost::none);  // RequestParser applies the limit after the head
   eager(false);
 }
 
@@ -60,17 +65,35 @@ void HeadParser::on_response_impl(int, text, int, error_code& error) {
 }
 
 void HeadParser::on_field_impl(field name, text name_text, text value, error_code& error) {
+  store_field(name, name_text, value);
+  interpret_field(name, name_text, value);
+  if (refusal_) error = beast::http::error::bad_value;
+}
+
+// Headers::find() returns only the first field of a name. Where a later field could matter for security, the
+// values are joined or the request is refused.
+void HeadParser::store_field(field name, text name_text, text value) {
+  if (name == field::cookie) return append_list_item(cookies_, "; ", value);
+  if (beast::iequals(name_text, "x-forwarded-for")) return append_list_item(forwarded_for_, ", ", value);
+  if (name == field::host && request_.headers.find("host")) refusal_ = {400, "more than one Host header\n"};
+  if (name == field::authorization && request_.headers.find("authorization"))
+    refusal_ = {400, "more than one Authorization header\n"};
+  request_.headers.add(name_text, value);
+}
+
+void HeadParser::interpret_field(field name, text name_text, text value) {
   switch (name) {
     case field::transfer_encoding:
-      if (version_ == 10) error = beast::http::error::bad_transfer_encoding;
-      if (beast::iequals(value, "chunked")) return;
-      error_status_ = version_ == 10 ? 400 : 501;
-      error = beast::http::error::bad_transfer_encoding;
+      if (version_ == 10) {
+        refusal_ = {400, "malformed request: HTTP/1.0 has no Transfer-Encoding\n"};
+      } else if (!beast::iequals(value, "chunked")) {
+        refusal_ = {501, "transfer encoding not supported\n"};
+      }
       return;
     case field::content_encoding:
       if (value.empty() || beast::iequals(value, "identity")) return;
-      error_status_ = 415;
-      error = beast::http::error::bad_value;
+      refusal_ = {415,
+                  "Content-Encoding is not supported; send the body uncompressed, or as a binary push\n"};
       return;
     case field::authorization:
     case field::if_match:
@@ -92,7 +115,11 @@ void HeadParser::on_field_impl(field name, text name_text, text value, error_cod
   }
 }
 
-void HeadParser::on_header_impl(error_code&) {}
+void HeadParser::on_header_impl(error_code&) {
+  if (!cookies_.empty()) request_.headers.add("cookie", std::exchange(cookies_, {}));
+  if (!forwarded_for_.empty()) request_.headers.add("x-forwarded-for", std::exchange(forwarded_for_, {}));
+}
+
 void HeadParser::on_body_init_impl(const boost::optional<std::uint64_t>&, error_code&) {}
 void HeadParser::on_chunk_header_impl(std::uint64_t, text, error_code&) {}
 void HeadParser::on_finish_impl(error_code&) {}
@@ -108,12 +135,13 @@ std::size_t HeadParser::on_chunk_body_impl(std::uint64_t, text body, error_code&
   return body.size();
 }
 
-RequestParser::RequestParser(ParserLimits limits) : limits_(limits) {}
+RequestParser::RequestParser(ParserLimits limits) : limits_(limits), body_bytes_max_(limits.body_bytes_max) {}
 
 void RequestParser::reset() {
   state_ = ParseState::head;
   request_ = Request{};
   head_.reset();
+  body_bytes_max_ = limits_.body_bytes_max;
   head_bytes_ = 0;
   body_bytes_ = 0;
   body_size_.reset();
@@ -160,10 +188,28 @@ void RequestParser::after_head() {
   state_ = ParseState::body;
   if (head_->chunked()) {
     head_->eager(true);
+    head_->body_limit(body_bytes_max_);
     return;
   }
   body_size_ = static_cast<std::size_t>(head_->content_length().value_or(0));
   if (*body_size_ == 0) finish();
+}
+
+void RequestParser::lower_body_limit(std::uint64_t bytes_max) {
+  body_bytes_max_ = std::min(body_bytes_max_, bytes_max);
+  head_->body_limit(body_bytes_max_);
+}
+
+std::size_t RequestParser::skip_body(std::string_view bytes) {
+  if (!body_size_) {
+    // Only parsing the chunks finds their end.
+    const std::size_t taken = feed_body(bytes);
+    discard_body();
+    return taken;
+  }
+  if (*body_size_ > bytes.size()) return 0;
+  state_ = ParseState::done;
+  return *body_size_;
 }
 
 std::size_t RequestParser::feed_body(std::string_view bytes) {
@@ -175,6 +221,7 @@ std::size_t RequestParser::feed_body(std::string_view bytes) {
     }
     return taken;
   }
+  if (*body_size_ > body_bytes_max_) return fail(beast::http::error::body_limit), 0;
   std::size_t taken = 0;
   while (state_ == ParseState::body && taken < bytes.size()) {
     const std::span<char> space = body_buffer();
@@ -235,11 +282,9 @@ void RequestParser::fail(const beast::error_code& error) {
   if (error == beast::http::error::header_limit) {
     fail(431, "request head larger than " + std::to_string(limits_.header_bytes_max) + " bytes\n");
   } else if (error == beast::http::error::body_limit) {
-    fail(413, "request body larger than " + std::to_string(limits_.body_bytes_max) + " bytes\n");
-  } else if (head_ && head_->error_status() == 501) {
-    fail(501, "transfer encoding not supported\n");
-  } else if (head_ && head_->error_status() == 415) {
-    fail(415, "Content-Encoding is not supported; send the body uncompressed, or as a binary push\n");
+    fail(413, "request body larger than " + std::to_string(body_bytes_max_) + " bytes\n");
+  } else if (head_ && head_->refusal()) {
+    fail(head_->refusal()->status, head_->refusal()->text);
   } else {
     fail(400, "malformed request: " + error.message() + "\n");
   }

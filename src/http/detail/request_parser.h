@@ -33,15 +33,15 @@ struct ParseFailure {
   std::string text;
 };
 
-// Keeps only the header fields that the server uses.
+// Stores the request line and the header fields in a Request.
 class HeadParser final : public beast::http::basic_parser<true> {
  public:
   HeadParser(Request& request, ParserLimits limits);
   bool expects_continue() const { return expects_continue_; }
   bool is_head_method() const { return is_head_method_; }
   bool is_http_10() const { return version_ == 10; }
-  // 501 or 415 when the body's transfer or content coding is not supported, else 0.
-  int error_status() const { return error_status_; }
+  // Set if a well-formed field was refused.
+  const std::optional<ParseFailure>& refusal() const { return refusal_; }
 
  private:
   using verb = beast::http::verb;
@@ -59,10 +59,13 @@ class HeadParser final : public beast::http::basic_parser<true> {
   void on_chunk_header_impl(std::uint64_t size, text extensions, error_code& error) override;
   std::size_t on_chunk_body_impl(std::uint64_t left, text body, error_code& error) override;
   void on_finish_impl(error_code& error) override;
+  void store_field(field name, text name_text, text value);
+  void interpret_field(field name, text name_text, text value);
 
   Request& request_;
   int version_ = 11;
-  int error_status_ = 0;
+  std::optional<ParseFailure> refusal_;
+  std::string cookies_, forwarded_for_;  // the values so far, joined
   bool expects_continue_ = false;
   bool is_head_method_ = false;
 };
@@ -79,7 +82,17 @@ class RequestParser {
   // Returns the number of bytes consumed. Pass the remainder again when more data arrives. Consumes nothing
   // once state() is done or failed.
   std::size_t feed(std::string_view bytes);
+  // Like feed(), but stops at the end of the head. Requires state() == head.
+  std::size_t feed_head(std::string_view bytes);
   ParseState state() const { return state_; }
+
+  // The request so far.
+  Request& head() { return request_; }
+  // Applies to the current request only. Call between feed_head() and feed().
+  void lower_body_limit(std::uint64_t bytes_max);
+  // Use instead of feed() after feed_head() to drop the body. The state is then done if `bytes` contains all
+  // of it. Returns the number of bytes consumed.
+  std::size_t skip_body(std::string_view bytes);
 
   // To avoid a copy, read directly into body_buffer() and pass the byte count to commit_body(). The span is
   // empty if the body is chunked or absent.
@@ -91,9 +104,8 @@ class RequestParser {
   // Returns true, once per request, if the client is waiting for `100 Continue`.
   bool take_expects_continue();
   bool keep_alive() const { return head_->keep_alive(); }
-  bool is_head_method() const { return head_->is_head_method(); }
-  bool is_http_10() const { return head_->is_http_10(); }
-  const std::string& path() const { return request_.path; }
+  bool is_head_method() const { return head_ && head_->is_head_method(); }
+  bool is_http_10() const { return head_ && head_->is_http_10(); }
   // Returns the body length if the headers determine it.
   std::optional<std::size_t> body_size() const { return body_size_; }
   // The memory that the body will occupy once more of it is read: at most twice what has arrived, or
@@ -105,7 +117,6 @@ class RequestParser {
   Request take();
 
  private:
-  std::size_t feed_head(std::string_view bytes);
   std::size_t feed_body(std::string_view bytes);
   std::size_t put(std::string_view bytes);
   void after_head();
@@ -114,6 +125,7 @@ class RequestParser {
   void fail(const beast::error_code& error);
 
   ParserLimits limits_;
+  std::uint64_t body_bytes_max_;  // for the current request
   ParseState state_ = ParseState::head;
   Request request_;
   std::optional<HeadParser> head_;

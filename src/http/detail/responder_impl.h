@@ -6,6 +6,7 @@
 #include <mutex>
 #include <optional>
 #include <thread>
+#include <vector>
 
 #include "http/detail/body_budget.h"
 #include "http/server.h"
@@ -22,6 +23,10 @@ struct Responder::Impl {
   std::shared_ptr<detail::Worker> worker;
   // Keeps the handler alive while the request is in flight.
   std::shared_ptr<const Routes> routes;
+  // Set instead of `worker` for a request made within the process.
+  UniqueFunction<void(Response)> done;
+  // Only the holder of the Responder uses these.
+  std::vector<ResponseFilter> filters;
 
   // Only the worker's thread uses the next three. `connection` is null after the response or a close.
   detail::Connection* connection = nullptr;

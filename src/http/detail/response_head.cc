@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <boost/beast/core/string.hpp>
 #include <boost/beast/http/status.hpp>
 
 namespace queen::http::detail {
@@ -22,6 +23,11 @@ void append_header(std::string& out, std::string_view name, std::string_view val
       out.begin() + static_cast<std::ptrdiff_t>(start), out.end(),
       [](char c) { return c == '\r' || c == '\n' || c == '\0'; }, ' ');
   out.append("\r\n");
+}
+
+bool sets_header(const Response& response, std::string_view name) {
+  return std::any_of(response.headers.begin(), response.headers.end(),
+                     [name](const auto& header) { return boost::beast::iequals(header.first, name); });
 }
 
 }  // namespace
@@ -43,6 +49,8 @@ void append_response_head(std::string& out, const Response& response, const Head
     out.append("Content-Length: ").append(length.data(), length.size()).append("\r\n");
   }
   for (const auto& [name, value] : response.headers) append_header(out, name, value);
+  if (!sets_header(response, "Cache-Control")) out.append("Cache-Control: no-store\r\n");
+  if (!sets_header(response, "X-Content-Type-Options")) out.append("X-Content-Type-Options: nosniff\r\n");
   if (!options.keep_alive) {
     out.append("Connection: close\r\n");
   } else if (options.is_http_10) {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <boost/asio/post.hpp>
+#include <csignal>
 
 #include "http/detail/connection.h"
 #include "http/detail/response_head.h"
@@ -20,6 +21,14 @@ std::chrono::microseconds sweep_period(const ServerSettings& settings) {
   const std::int64_t shortest = std::min({settings.header_timeout_us, settings.body_progress_timeout_us,
                                           settings.write_timeout_us, settings.idle_timeout_us});
   return std::chrono::microseconds(std::clamp<std::int64_t>(shortest / 4, 10'000, 1'000'000));
+}
+
+// OpenSSL writes to sockets without MSG_NOSIGNAL.
+void block_sigpipe() {
+  sigset_t signals;
+  sigemptyset(&signals);
+  sigaddset(&signals, SIGPIPE);
+  ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
 }
 
 }  // namespace
@@ -49,6 +58,7 @@ void Worker::start(int number) {
   thread_ = std::jthread([this, number] {
     const std::string name = "http-" + std::to_string(number);
     ::pthread_setname_np(::pthread_self(), name.c_str());
+    block_sigpipe();
     thread_id_.store(std::this_thread::get_id());
     context_.run();
   });

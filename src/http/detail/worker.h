@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "http/detail/responder_impl.h"
+#include "http/detail/tls_certificate.h"
 #include "http/server.h"
 
 namespace queen::http::detail {
@@ -34,6 +35,8 @@ struct Shared {
   Clock& clock;
   Logger log;
   const std::shared_ptr<BodyBudget> body_budget = std::make_shared<BodyBudget>(settings.body_budget_bytes);
+  // Null on a plain port. Set before the workers start and reset after they have stopped.
+  std::unique_ptr<TlsCertificate> certificate;
 
   // Bumped after each change of `routes`, so that a request costs one load and no lock.
   std::atomic<std::uint64_t> routes_generation = 0;

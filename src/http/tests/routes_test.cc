@@ -2,6 +2,8 @@
 #include <rapidcheck.h>
 #include <rapidcheck/gtest.h>
 
+#include <algorithm>
+
 #include "base/text.h"
 #include "http/server.h"
 
@@ -13,13 +15,23 @@ Handler named(std::string name, std::string& last) {
   return [name = std::move(name), &last](Request, Responder) { last = name; };
 }
 
+Request request_for(Method method, std::string_view path) {
+  Request request;
+  request.method = method;
+  request.path = path;
+  return request;
+}
+
 class RoutesTest : public ::testing::Test {
  protected:
   std::string found(Method method, std::string_view path) {
     last_ = "";
-    const Handler* handler = routes_.find(method, path, params_);
+    Request request = request_for(method, path);
+    const Handler* handler = routes_.match(request);
+    params_ = request.params;
     if (handler == nullptr) return "none";
     (*handler)(Request{}, Responder(nullptr));
+    EXPECT_EQ(request.route, last_ == "fallback" ? "" : last_);
     return last_;
   }
   void add(Method method, std::string_view pattern) {
@@ -30,6 +42,14 @@ class RoutesTest : public ::testing::Test {
   std::string last_;
   std::vector<std::string> params_;
 };
+
+TEST_F(RoutesTest, ListsEveryPattern) {
+  const std::vector<std::pair<Method, std::string_view>> added{
+      {Method::get, "/"}, {Method::get, "/q/:name"}, {Method::put, "/q/:id"}, {Method::del, "/q/:name/*key"}};
+  for (const auto& [method, pattern] : added) add(method, pattern);
+  const auto listed = routes_.patterns();
+  EXPECT_TRUE(std::is_permutation(listed.begin(), listed.end(), added.begin(), added.end()));
+}
 
 TEST_F(RoutesTest, MostLiteralPatternWins) {
   add(Method::get, "/q/:name");
@@ -135,22 +155,22 @@ RC_GTEST_PROP(Query, EncodedValuesRoundTrip, (const std::string& first, const st
 RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedSegmentsRoundTrip, (const std::string& name)) {
   Routes routes;
   std::string last;
-  std::vector<std::string> params;
   routes.add(Method::get, "/q/:name/end", named("hit", last));
-  RC_ASSERT(routes.find(Method::get, "/q/" + percent_encode_name(name) + "/end", params) != nullptr);
-  RC_ASSERT(params == std::vector<std::string>{name});
+  Request request = request_for(Method::get, "/q/" + percent_encode_name(name) + "/end");
+  RC_ASSERT(routes.match(request) != nullptr);
+  RC_ASSERT(request.params == std::vector<std::string>{name});
 }
 
 RC_GTEST_FIXTURE_PROP(RoutesTest, EncodedCatchAllsRoundTrip,
                       (const std::string& name, const std::string& left, const std::string& right)) {
   Routes routes;
   std::string last;
-  std::vector<std::string> params;
   routes.add(Method::get, "/q/:name/*key", named("hit", last));
   const std::string path =
       "/q/" + percent_encode_name(name) + "/" + percent_encode_name(left) + "/" + percent_encode_name(right);
-  RC_ASSERT(routes.find(Method::get, path, params) != nullptr);
-  RC_ASSERT((params == std::vector<std::string>{name, left + "/" + right}));
+  Request request = request_for(Method::get, path);
+  RC_ASSERT(routes.match(request) != nullptr);
+  RC_ASSERT((request.params == std::vector<std::string>{name, left + "/" + right}));
 }
 
 }  // namespace

@@ -95,7 +95,7 @@ TEST_F(HttpServer, NoContentOmitsBodyAndContentHeaders) {
   ASSERT_TRUE(client.send(get("/empty") + post("/echo", "next")));
   const RequestResult response = client.receive();
   EXPECT_EQ(response.status, 204);
-  EXPECT_THAT(response.head, Not(HasSubstr("Content-")));
+  EXPECT_THAT(response.head, Not(HasSubstr("\r\nContent-")));
   EXPECT_THAT(response.head, Not(HasSubstr("Transfer-")));
   EXPECT_EQ(client.receive().body, "next");
 }

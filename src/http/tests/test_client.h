@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
+#include <openssl/ssl.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -13,12 +14,19 @@
 #include <mutex>
 #include <string>
 #include <string_view>
+#include <thread>
 #include <utility>
 #include <vector>
 
 #include "http/server.h"
 
 namespace queen::http::test {
+
+// Returns false if the condition is not true within ten seconds.
+inline bool eventually(const std::function<bool()>& condition) {
+  for (int i = 0; i < 10'000 && !condition(); ++i) std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  return condition();
+}
 
 // A one-shot event. wait() returns false after ten seconds.
 class Latch {
@@ -83,11 +91,20 @@ class Client {
     connected_ = ::connect(fd_, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
   }
   Client(Client&& other) noexcept
-      : fd_(std::exchange(other.fd_, -1)), connected_(other.connected_), rest_(std::move(other.rest_)) {}
+      : fd_(std::exchange(other.fd_, -1)),
+        connected_(other.connected_),
+        rest_(std::move(other.rest_)),
+        tls_(std::move(other.tls_)) {}
   Client& operator=(Client&&) = delete;
   ~Client() { close(); }
 
   bool connected() const { return connected_; }
+  // Performs the handshake without verifying the certificate. The caller must ignore SIGPIPE.
+  bool start_tls() {
+    const std::shared_ptr<SSL_CTX> context(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
+    tls_.reset(SSL_new(context.get()), SSL_free);
+    return SSL_set_fd(tls_.get(), fd_) == 1 && SSL_connect(tls_.get()) == 1;
+  }
   void close() {
     if (fd_ >= 0) ::close(std::exchange(fd_, -1));
   }
@@ -101,7 +118,8 @@ class Client {
   // False when the peer has closed.
   bool send(std::string_view bytes) {
     while (!bytes.empty()) {
-      const ssize_t sent = ::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
+      const ssize_t sent = tls_ ? SSL_write(tls_.get(), bytes.data(), static_cast<int>(bytes.size()))
+                                : ::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL);
       if (sent <= 0) return false;
       bytes.remove_prefix(static_cast<std::size_t>(sent));
     }
@@ -128,14 +146,17 @@ class Client {
   // True when the peer closes without sending anything further.
   bool closed_by_peer() {
     char byte = 0;
-    const ssize_t got = ::recv(fd_, &byte, 1, 0);
+    const ssize_t got = read_some(&byte, 1);
     return rest_.empty() && (got == 0 || (got < 0 && errno == ECONNRESET));
   }
 
  private:
+  ssize_t read_some(char* bytes, std::size_t size) {
+    return tls_ ? SSL_read(tls_.get(), bytes, static_cast<int>(size)) : ::recv(fd_, bytes, size, 0);
+  }
   bool more() {
     char bytes[16384];
-    const ssize_t got = ::recv(fd_, bytes, sizeof bytes, 0);
+    const ssize_t got = read_some(bytes, sizeof bytes);
     if (got <= 0) return false;
     rest_.append(bytes, static_cast<std::size_t>(got));
     return true;
@@ -149,6 +170,7 @@ class Client {
   int fd_;
   bool connected_ = false;
   std::string rest_;
+  std::shared_ptr<SSL> tls_;
 };
 
 inline std::string post(std::string_view path, std::string_view body) {
@@ -182,7 +204,7 @@ class ServerTest : public ::testing::Test {
   }
   Client client() { return Client(server_->port()); }
 
-  std::shared_ptr<const Routes> routes() {
+  std::shared_ptr<Routes> routes() {
     auto table = std::make_shared<Routes>();
     table->add(Method::post, "/echo", [](Request request, Responder responder) {
       responder.send(text(200, std::move(request.body)));

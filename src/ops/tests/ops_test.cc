@@ -143,9 +143,12 @@ TEST(StartingResponse, ReportsProgressAndRetryAfter) {
 
 TEST(StartingRoutes, MatchEveryPathAndMethod) {
   const auto routes = starting_routes([] { return 0.5; });
-  std::vector<std::string> params;
-  for (const std::string_view path : {"/health", "/api/v1/push", "/"})
-    EXPECT_NE(routes->find(http::Method::post, path, params), nullptr) << path;
+  http::Request request;
+  request.method = http::Method::post;
+  for (const std::string_view path : {"/health", "/api/v1/push", "/"}) {
+    request.path = path;
+    EXPECT_NE(routes->match(request), nullptr) << path;
+  }
 }
 
 }  // namespace

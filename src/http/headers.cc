@@ -1,0 +1,43 @@
+// Each field is stored as its FieldSizes, its name in lower case, and its value.
+#include <algorithm>
+#include <cstring>
+
+#include "http/server.h"
+
+namespace queen::http {
+
+namespace {
+
+struct FieldSizes {
+  std::uint32_t name = 0, value = 0;
+};
+
+// Enough for the fields of most API clients.
+constexpr std::size_t kInitialFieldBytes = 500;
+
+}  // namespace
+
+void Headers::add(std::string_view name, std::string_view value) {
+  if (fields_.empty()) fields_.reserve(kInitialFieldBytes);
+  const FieldSizes sizes{static_cast<std::uint32_t>(name.size()), static_cast<std::uint32_t>(value.size())};
+  const std::size_t start = fields_.size();
+  fields_.resize(start + sizeof sizes + name.size() + value.size());
+  char* out = fields_.data() + start;
+  std::memcpy(out, &sizes, sizeof sizes);
+  out = std::transform(name.begin(), name.end(), out + sizeof sizes,
+                       [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+  value.copy(out, value.size());
+}
+
+std::optional<std::string_view> Headers::find(std::string_view name) const {
+  for (std::string_view rest = fields_; !rest.empty();) {
+    FieldSizes sizes;
+    std::memcpy(&sizes, rest.data(), sizeof sizes);
+    rest.remove_prefix(sizeof sizes);
+    if (rest.substr(0, sizes.name) == name) return rest.substr(sizes.name, sizes.value);
+    rest.remove_prefix(std::size_t{sizes.name} + sizes.value);
+  }
+  return std::nullopt;
+}
+
+}  // namespace queen::http
