@@ -1,6 +1,7 @@
 queen_add_module(s3
   client.cc
   digests.cc
+  link_local.cc
   request_limiter.cc
   sigv4.cc
   detail/call.cc
@@ -24,5 +25,6 @@ if(BUILD_TESTING)
     tests/memory_store_test.cc
     tests/recording_server.cc
     tests/sigv4_test.cc
+    tests/untrusted_endpoint_test.cc
     tests/xml_test.cc)
 endif()

@@ -25,7 +25,8 @@ class Client final : public ObjectStore {
         context_{settings_, RequestBuilder(settings_), clock, random, std::move(log), nullptr, {}},
         engine_(std::make_unique<HttpEngine>(
             HttpSettings{settings_.user_agent, settings_.ca_file, settings_.requests_in_flight_max,
-                         settings_.node_limiter, settings_.progress_timeout_us},
+                         settings_.node_limiter, settings_.progress_timeout_us, settings_.untrusted_endpoint,
+                         settings_.download_bytes_max},
             clock)) {
     context_.engine = engine_.get();
     register_secret(settings_.secret_key);

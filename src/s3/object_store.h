@@ -112,6 +112,11 @@ struct ClientSettings {
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
   int requests_in_flight_max = 16;               // per client
   std::shared_ptr<RequestLimiter> node_limiter;  // shared by the node's clients; may be null
+  // For an endpoint that a tenant chose. The client then ignores the proxy variables, does not connect to the
+  // addresses of link_local.h, and quotes only the S3 error code of a response body in its errors.
+  bool untrusted_endpoint = false;
+  // Limits the bodies of all successful responses in flight. One that exceeds it fails with Failure::body.
+  std::uint64_t download_bytes_max = UINT64_MAX;
   std::string user_agent = "queen-s3";
   // Optional PEM file (`SSL_CERT_FILE`) trusted in addition to the system store. Certificates are always
   // verified.

@@ -8,7 +8,8 @@
 
 namespace queen::s3 {
 
-// Higher than the per-client limit, so that one unresponsive bucket cannot occupy every slot.
+// Each client may also have one request in flight without a slot, so unresponsive buckets that occupy every
+// slot slow the other clients down but do not stop them.
 inline constexpr int kNodeRequestsMax = 32;
 
 // A non-blocking counting semaphore. Thread-safe.

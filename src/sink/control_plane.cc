@@ -1,11 +1,13 @@
 #include "sink/control_plane.h"
 
+#include <fmt/format.h>
+
+#include "base/text.h"
 #include "sink/format/json_fields.h"
 
 namespace queen::sink {
 namespace {
 
-constexpr std::string_view kKeyPrefix = "#";  // precedes the cluster id
 constexpr std::uint32_t kPage = 1000;
 
 class KvControlPlane final : public ControlPlanePort {
@@ -17,7 +19,7 @@ class KvControlPlane final : public ControlPlanePort {
     machine::KvOp op;
     op.kind = machine::KvKind::get_prefix;
     op.ns = kSinkRowNamespace;
-    op.prefix = kKeyPrefix;
+    op.prefix = kSinkRowPrefix;
     op.after = std::move(after);
     op.limit = kPage;
     std::vector<machine::KvOp> ops{std::move(op)};
@@ -28,7 +30,7 @@ class KvControlPlane final : public ControlPlanePort {
     machine::KvOpOutcome& found = response->ops[0];
     SinkRowPage out;
     for (machine::KvFound& row : found.rows) {
-      const std::string cluster_id = row.key.substr(kKeyPrefix.size());
+      const std::string cluster_id = row.key.substr(kSinkRowPrefix.size());
       out.rows.push_back(
           {.key = row.key, .value = std::move(row.value), .cluster_status = cluster_status_(cluster_id)});
     }
@@ -63,6 +65,13 @@ Result<StoredSink> parse_sink_row(std::string_view json) {
   if (out.tenant.empty() || out.cluster_id.empty()) fields.fail("names no cluster or no tenant");
   if (auto status = fields.status(); !status) return std::move(status).error();
   return out;
+}
+
+std::string encode_sink_row(const StoredSink& sink) {
+  return fmt::format(
+      R"({{"cluster_id":{},"broker_tenant":{},"enabled":{},"config":{},"secret_key_sealed":{},"updated_at_us":{}}})",
+      json_string(sink.cluster_id), json_string(sink.tenant), sink.enabled, sink.config,
+      json_string(sink.encrypted_secret_key), sink.updated_at_us);
 }
 
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,

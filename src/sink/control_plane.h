@@ -11,14 +11,15 @@
 
 #include "base/async/task.h"
 #include "base/result.h"
+#include "broker/proxy_tenant.h"
 #include "sink/broker_port.h"
 #include "sink/runtime/calls.h"
 
 namespace queen::sink {
 
-// The KV namespace and tenant in which the proxy stores the rows.
+// The KV namespace of the proxy's tenant in which the rows are stored.
 inline constexpr std::string_view kSinkRowNamespace = "px.s3sinks";
-inline constexpr std::string_view kProxyTenant = "00000000-0000-0000-0000-00000000fffe";
+inline constexpr std::string_view kSinkRowPrefix = "#";  // a key is this and the cluster id
 
 // The status of a cluster or its owner, ordered from least to most restricted.
 enum class AccountStatus : std::uint8_t { active, push_blocked, suspended, deleting, unknown };
@@ -39,6 +40,7 @@ struct StoredSink {
 };
 // Errors: corrupt. The message names the field but never its value.
 Result<StoredSink> parse_sink_row(std::string_view json);
+std::string encode_sink_row(const StoredSink& sink);
 
 struct SinkRow {
   std::string key;
@@ -59,7 +61,7 @@ class ControlPlanePort {
 };
 
 using ClusterStatusLookup = std::function<ClusterStatus(const std::string& cluster_id)>;
-// Reads pages of 1000 rows through `proxy`, the port for kProxyTenant, which must outlive the result.
+// Reads pages of 1000 rows through `proxy`, the port for broker::kProxyTenant, which must outlive the result.
 // `cluster_status` is called on the executor and must not block.
 std::unique_ptr<ControlPlanePort> make_kv_control_plane(BrokerPort& proxy, Executor& executor,
                                                         ClusterStatusLookup cluster_status);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <charconv>
 #include <utility>
 
@@ -14,6 +15,7 @@ namespace queen::s3 {
 namespace {
 
 constexpr std::size_t kQuotedCharsMax = 300;
+constexpr std::size_t kCodeCharsMax = 64;
 
 constexpr std::array<std::string_view, 9> kRetriableCodes = {
     "RequestTimeout",       "InternalError", "SlowDown",       "ServiceUnavailable",
@@ -29,8 +31,14 @@ std::string quoted(std::string_view text) {
   return to_valid_utf8(std::string_view(line).substr(0, kQuotedCharsMax));
 }
 
-std::string text_of(const HttpResponse& response, std::string_view element) {
-  return quoted(element_text(response.body, element).value_or(""));
+// An untrusted endpoint may be an internal service, whose responses must not be disclosed. Only a word in the
+// place of an S3 error code is taken from it.
+std::string text_of(const RequestInfo& info, const HttpResponse& response, std::string_view element) {
+  std::string text = quoted(element_text(response.body, element).value_or(""));
+  if (!info.settings.untrusted_endpoint) return text;
+  const auto in_code = [](unsigned char c) { return std::isalnum(c) != 0 || c == '.'; };
+  const bool code = element == "Code" && text.size() <= kCodeCharsMax && std::ranges::all_of(text, in_code);
+  return code ? text : std::string();
 }
 
 std::string_view permission_of(Operation operation) {
@@ -48,7 +56,7 @@ std::string_view permission_of(Operation operation) {
 }
 
 std::string skew_advice(const RequestInfo& info, const HttpResponse& response) {
-  std::string server_time = text_of(response, "ServerTime");
+  std::string server_time = text_of(info, response, "ServerTime");
   if (server_time.empty()) server_time = quoted(response.header("date"));
   return fmt::format("node time is {}, store time is {}: correct the node's clock", iso_micros(info.wall_us),
                      server_time.empty() ? "unknown" : server_time);
@@ -56,8 +64,8 @@ std::string skew_advice(const RequestInfo& info, const HttpResponse& response) {
 
 std::string region_advice(const RequestInfo& info, const HttpResponse& response) {
   std::string region = quoted(response.header("x-amz-bucket-region"));
-  if (region.empty()) region = text_of(response, "Region");
-  const std::string endpoint = text_of(response, "Endpoint");
+  if (region.empty()) region = text_of(info, response, "Region");
+  const std::string endpoint = text_of(info, response, "Endpoint");
   std::string advice = fmt::format("QUEEN_S3_REGION={} or QUEEN_S3_ENDPOINT={} does not match the bucket",
                                    info.settings.region, info.settings.endpoint);
   if (!region.empty()) advice += fmt::format("; the store reports region {}", region);
@@ -127,10 +135,13 @@ std::string transport_advice(const RequestInfo& info, TransportFailure failure) 
       return "check the host of QUEEN_S3_ENDPOINT and the node's DNS configuration" +
              (info.settings.path_style ? std::string() : "; " + style_advice(info));
     case TransportFailure::connect:
+      if (info.settings.untrusted_endpoint) return "check the endpoint and the network; no proxy is used";
       return "check QUEEN_S3_ENDPOINT, HTTPS_PROXY and the network";
     case TransportFailure::tls:
       return "the store's certificate is not trusted: add its CA to the system store or to "
              "SSL_CERT_FILE";
+    case TransportFailure::blocked:
+      return "the endpoint resolves to a link-local or cloud metadata address, which is not allowed";
     case TransportFailure::stalled:
       return "no data transferred before the timeout";
     default:
@@ -151,9 +162,9 @@ S3Error transport_error(const RequestInfo& info, const HttpResponse& response) {
   return error;
 }
 
-std::string request_id_of(const HttpResponse& response) {
+std::string request_id_of(const RequestInfo& info, const HttpResponse& response) {
   std::string id = quoted(response.header("x-amz-request-id"));
-  if (id.empty()) id = text_of(response, "RequestId");
+  if (id.empty()) id = text_of(info, response, "RequestId");
   return id.empty() ? "none" : id;
 }
 
@@ -163,7 +174,7 @@ S3Error invalid_response(const RequestInfo& info, const HttpResponse& response, 
   error.failure = failure;
   error.status = response.status;
   error.message = fmt::format("{}: status {}, {}, request id {}", describe_request(info), response.status,
-                              why, request_id_of(response));
+                              why, request_id_of(info, response));
   return error;
 }
 
@@ -188,17 +199,17 @@ S3Error error_of(const RequestInfo& info, const HttpResponse& response) {
   S3Error error;
   error.failure = Failure::status;
   error.status = response.status;
-  error.s3_code = text_of(response, "Code");
+  error.s3_code = text_of(info, response, "Code");
   // A 2xx gets here only with an error document: the store failed mid-request, so a retry may succeed.
   error.retriable = response.status < 300 || is_retriable(response.status, error.s3_code);
   error.throttled = response.status == 429 || response.status == 503 || error.s3_code == "SlowDown";
   error.retry_after_us = parse_retry_after_us(response.header("retry-after"));
-  const std::string reason = text_of(response, "Message");
-  error.message =
-      with_advice(fmt::format("{}: status {}{}{}{}, request id {}", describe_request(info), response.status,
-                              error.s3_code.empty() ? "" : " ", error.s3_code,
-                              reason.empty() ? "" : fmt::format(" ({})", reason), request_id_of(response)),
-                  advice_for(info, response, error.s3_code));
+  const std::string reason = text_of(info, response, "Message");
+  error.message = with_advice(
+      fmt::format("{}: status {}{}{}{}, request id {}", describe_request(info), response.status,
+                  error.s3_code.empty() ? "" : " ", error.s3_code,
+                  reason.empty() ? "" : fmt::format(" ({})", reason), request_id_of(info, response)),
+      advice_for(info, response, error.s3_code));
   return error;
 }
 

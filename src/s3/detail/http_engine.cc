@@ -150,7 +150,7 @@ class HttpEngine::Impl {
       const std::uint64_t id = first->first;
       Waiting next = std::move(first->second);
       waiting_.erase(first);
-      auto transfer = std::make_unique<Transfer>(next.make(), std::move(next.done));
+      auto transfer = std::make_unique<Transfer>(next.make(), std::move(next.done), download_bytes_left_);
       transfer->last_progress_mono_us = clock_.mono_us();
       CURL* const easy = transfer->prepare(settings_, id);
       const CURLMcode code = curl_multi_add_handle(multi_, easy);
@@ -159,12 +159,15 @@ class HttpEngine::Impl {
     }
   }
 
-  bool try_acquire_slot() { return !settings_.node_limiter || settings_.node_limiter->try_acquire(); }
+  // One transfer runs without a slot, so the buckets of other clients cannot stop this one.
+  bool try_acquire_slot() {
+    return !settings_.node_limiter || running_.empty() || settings_.node_limiter->try_acquire();
+  }
 
   void remove(Running::iterator at) {
     curl_multi_remove_handle(multi_, at->second->handle());
     running_.erase(at);
-    if (settings_.node_limiter) settings_.node_limiter->release();
+    if (settings_.node_limiter && !running_.empty()) settings_.node_limiter->release();
   }
 
   void reap_finished() {
@@ -226,6 +229,7 @@ class HttpEngine::Impl {
   std::deque<Work> posted_;
   // The remaining state is used only on the engine's thread.
   std::uint64_t last_id_ = 0;
+  std::uint64_t download_bytes_left_ = settings_.download_bytes_max;
   std::map<std::uint64_t, Waiting> waiting_;
   Running running_;
   std::map<std::pair<std::int64_t, std::uint64_t>, Work> timers_;  // by (due µs, id)

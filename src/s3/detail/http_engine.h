@@ -15,7 +15,7 @@
 
 namespace queen::s3 {
 
-enum class TransportFailure : std::uint8_t { none, resolve, connect, tls, stalled, other };
+enum class TransportFailure : std::uint8_t { none, resolve, connect, tls, stalled, blocked, other };
 
 struct HttpRequest {
   std::string method;
@@ -43,6 +43,8 @@ struct HttpSettings {
   int in_flight_max = 16;
   std::shared_ptr<RequestLimiter> node_limiter;  // null = none
   std::int64_t progress_timeout_us = 30'000'000;
+  bool untrusted_endpoint = false;  // this and the next as in ClientSettings
+  std::uint64_t download_bytes_max = UINT64_MAX;
 };
 
 // post() is thread-safe. Call the other methods on the engine's thread, which also runs all callbacks.

@@ -1,5 +1,7 @@
 #include "s3/detail/transfer.h"
 
+#include <sys/socket.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <cstring>
@@ -7,6 +9,7 @@
 
 #include "base/invariant.h"
 #include "base/text.h"
+#include "s3/link_local.h"
 
 namespace queen::s3 {
 namespace {
@@ -48,6 +51,7 @@ void set(CURL* easy, CURLoption option, Value value) {
 }  // namespace
 
 Transfer::~Transfer() {
+  download_bytes_left_ += downloaded_;
   if (easy_ != nullptr) curl_easy_cleanup(easy_);
   curl_slist_free_all(header_lines_);
 }
@@ -71,6 +75,7 @@ CURL* Transfer::prepare(const HttpSettings& settings, std::uint64_t id) {
   if (!settings.user_agent.empty()) set(easy_, CURLOPT_USERAGENT, settings.user_agent.c_str());
   // libcurl trusts this file in addition to the system certificate directory.
   if (!settings.ca_file.empty()) set(easy_, CURLOPT_CAINFO, settings.ca_file.c_str());
+  if (settings.untrusted_endpoint) restrict_destinations();
   set_headers();
   set_body();
   set(easy_, CURLOPT_HEADERFUNCTION, &Transfer::on_header);
@@ -78,6 +83,22 @@ CURL* Transfer::prepare(const HttpSettings& settings, std::uint64_t id) {
   set(easy_, CURLOPT_WRITEFUNCTION, &Transfer::on_body);
   set(easy_, CURLOPT_WRITEDATA, this);
   return easy_;
+}
+
+// The address is checked for every connection, because the owner of a name can change what it resolves to.
+void Transfer::restrict_destinations() {
+  set(easy_, CURLOPT_PROXY, "");  // a proxy has the node's credentials, and would resolve the name itself
+  set(easy_, CURLOPT_OPENSOCKETFUNCTION, &Transfer::on_open_socket);
+  set(easy_, CURLOPT_OPENSOCKETDATA, this);
+  // Otherwise destroying the client would wait for a name server that the tenant controls.
+  set(easy_, CURLOPT_QUICK_EXIT, 1L);
+}
+
+curl_socket_t Transfer::on_open_socket(void* self, curlsocktype /*purpose*/, curl_sockaddr* address) {
+  if (!is_link_local_or_metadata(address->addr))
+    return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+  static_cast<Transfer*>(self)->blocked_ = true;
+  return CURL_SOCKET_BAD;
 }
 
 // Suppresses the headers that libcurl adds by default, such as `Expect` and `Accept`.
@@ -128,7 +149,8 @@ HttpResponse Transfer::take_response(CURLcode code) {
   if (code == CURLE_OK || status >= 300 || response_.too_large) {
     response_.status = static_cast<int>(status);
   } else {
-    response_.failure = transport_failure_of(code);
+    response_.failure =
+        blocked_ && code == CURLE_COULDNT_CONNECT ? TransportFailure::blocked : transport_failure_of(code);
     response_.failure_text = error_text_[0] != '\0' ? error_text_ : curl_easy_strerror(code);
   }
   return std::move(response_);
@@ -151,6 +173,12 @@ std::size_t Transfer::on_body(char* bytes, std::size_t size, std::size_t count, 
   long status = 0;
   curl_easy_getinfo(transfer.easy_, CURLINFO_RESPONSE_CODE, &status);
   const bool error = status >= 300;
+  if (!error) {
+    response.too_large = more.size() > transfer.download_bytes_left_;
+    if (response.too_large) return CURL_WRITEFUNC_ERROR;
+    transfer.download_bytes_left_ -= more.size();
+    transfer.downloaded_ += more.size();
+  }
   transfer.received_ += more.size();
   const std::uint64_t kept_max = error ? kErrorBodyBytesKept : transfer.request_.response_bytes_max;
   response.body.append(more.substr(0, std::min<std::uint64_t>(more.size(), kept_max - response.body.size())));

@@ -11,8 +11,10 @@ namespace queen::s3 {
 
 class Transfer {
  public:
-  Transfer(HttpRequest request, HttpEngine::Done done)
-      : request_(std::move(request)), done_(std::move(done)) {}
+  // The body of a successful response is subtracted from `download_bytes_left` until the transfer is
+  // destroyed.
+  Transfer(HttpRequest request, HttpEngine::Done done, std::uint64_t& download_bytes_left)
+      : request_(std::move(request)), done_(std::move(done)), download_bytes_left_(download_bytes_left) {}
   Transfer(const Transfer&) = delete;
   Transfer& operator=(const Transfer&) = delete;
   ~Transfer();  // remove the handle from its multi handle first
@@ -32,6 +34,8 @@ class Transfer {
  private:
   void set_headers();
   void set_body();
+  void restrict_destinations();
+  static curl_socket_t on_open_socket(void* self, curlsocktype purpose, curl_sockaddr* address);
   static std::size_t on_header(char* line, std::size_t size, std::size_t count, void* self);
   static std::size_t on_body(char* bytes, std::size_t size, std::size_t count, void* self);
   static std::size_t on_send(char* to, std::size_t size, std::size_t count, void* self);
@@ -39,6 +43,9 @@ class Transfer {
 
   HttpRequest request_;
   HttpEngine::Done done_;
+  std::uint64_t& download_bytes_left_;
+  std::uint64_t downloaded_ = 0;
+  bool blocked_ = false;  // an address was refused
   HttpResponse response_;
   CURL* easy_ = nullptr;
   curl_slist* header_lines_ = nullptr;

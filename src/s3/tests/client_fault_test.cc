@@ -284,23 +284,26 @@ TEST(ClientFaults, CancelKeysAffectsOnlyMatchingRequests) {
   EXPECT_EQ(server.seen().size(), 3U) << "nothing was sent for a cancelled one";
 }
 
-// A slot released by one client wakes another client that is waiting.
+// Each client has one request without a slot. A slot released by one client wakes another that is waiting.
 TEST(ClientFaults, ClientsShareTheNodeLimit) {
   RecordingServer server([](const RecordedRequest& seen) {
     return ServerReply{200, {}, "", seen.target.ends_with("hang") ? Then::hang : Then::keep};
   });
   ClientSettings settings = test_settings(server);
-  settings.node_limiter = std::make_shared<RequestLimiter>(2);
+  settings.node_limiter = std::make_shared<RequestLimiter>(1);
   TestClient first(settings), second(settings);
   auto one = TestClient::future_of<std::optional<std::uint64_t>>(
       [&](auto done) { first.store->head("1-hang", std::move(done)); });
   auto two = TestClient::future_of<std::optional<std::uint64_t>>(
       [&](auto done) { first.store->head("2-hang", std::move(done)); });
   while (server.hanging() < 2) std::this_thread::yield();
+  auto three = TestClient::future_of<std::optional<std::uint64_t>>(
+      [&](auto done) { second.store->head("3-hang", std::move(done)); });
+  while (server.hanging() < 3) std::this_thread::yield();
   auto waits = TestClient::future_of<std::optional<std::uint64_t>>(
-      [&](auto done) { second.store->head("3", std::move(done)); });
+      [&](auto done) { second.store->head("4", std::move(done)); });
   EXPECT_EQ(waits.wait_for(std::chrono::milliseconds(100)), std::future_status::timeout);
-  EXPECT_EQ(server.seen().size(), 2U);
+  EXPECT_EQ(server.seen().size(), 3U);
   first.store->cancel();
   EXPECT_TRUE(waits.get().ok());
   EXPECT_EQ(one.get().error->failure, Failure::cancelled);
@@ -314,12 +317,12 @@ TEST(ClientFaults, DestroyedClientReleasesItsSlots) {
   ClientSettings settings = test_settings(server);
   settings.node_limiter = std::make_shared<RequestLimiter>(1);
   auto gone = std::make_unique<TestClient>(settings);
-  auto one = TestClient::future_of<std::optional<std::uint64_t>>(
-      [&](auto done) { gone->store->head("hang", std::move(done)); });
-  while (server.hanging() < 1) std::this_thread::yield();
-  TestClient next(settings);
+  for (int i = 0; i < 2; ++i) gone->store->head("hang", [](const auto&) {});
+  while (server.hanging() < 2) std::this_thread::yield();
+  EXPECT_FALSE(settings.node_limiter->try_acquire());
   gone.reset();
-  EXPECT_TRUE(next.head("k").ok());
+  EXPECT_TRUE(settings.node_limiter->try_acquire());
+  EXPECT_FALSE(settings.node_limiter->try_acquire());
 }
 
 TEST(ClientFaults, CancelEndsAWaitBetweenAttempts) {

@@ -278,7 +278,9 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
     warn_checkpoint(context, key + " is listed but does not exist");
     co_return std::nullopt;
   }
-  auto decoded = decode_checkpoint(**object.value);
+  auto decoded = decode_checkpoint(
+      **object.value,
+      std::min(kCheckpointBytesMax, download_bytes_max(context.sink.unit, context.sink.node)));
   if (decoded && decoded->k <= k_max) co_return std::move(*decoded);
   warn_checkpoint(
       context,

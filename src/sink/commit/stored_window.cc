@@ -73,6 +73,7 @@ Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, 
 Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
                                                                 std::string prefix) {
   std::vector<std::string> keys;
+  std::uint64_t key_bytes = 0;
   std::string after;
   Backoff backoff;
   while (!lease.lost()) {
@@ -83,6 +84,9 @@ Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& co
       continue;
     }
     const s3::Listing& listing = *page.value;
+    for (const std::string& key : listing.keys) key_bytes += key.size();
+    if (key_bytes > download_bytes_max(context.sink.unit, context.sink.node))
+      co_return cannot_read(prefix, "the listing exceeds a quarter of QUEEN_S3_MEMORY_MB");
     keys.insert(keys.end(), listing.keys.begin(), listing.keys.end());
     if (!listing.truncated && !listing.stuck) co_return keys;
     if (listing.stuck || listing.keys.empty() || keys.back() <= after)

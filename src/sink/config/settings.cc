@@ -135,6 +135,10 @@ Result<SinkSettings> read_settings(const Lookup& lookup, const SettingsContext& 
   return out;
 }
 
+std::uint64_t download_bytes_max(const UnitSettings& unit, const NodeSettings& node) {
+  return unit.untrusted_endpoint ? node.memory_bytes / 4 : UINT64_MAX;
+}
+
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node) {
   s3::ClientSettings out;
   out.endpoint = unit.endpoint;
@@ -146,6 +150,8 @@ s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings&
   out.sse = unit.sse;
   out.sse_kms_key_id = unit.sse_kms_key_id;
   out.multipart_threshold_bytes = node.multipart_threshold_bytes;
+  out.untrusted_endpoint = unit.untrusted_endpoint;
+  out.download_bytes_max = download_bytes_max(unit, node);
   return out;
 }
 

@@ -49,6 +49,7 @@ struct UnitSettings {
   std::uint64_t target_bytes = 128ULL << 20;
   std::int64_t max_window_us = 300'000'000;
   std::string sink = "default";
+  bool untrusted_endpoint = false;  // a tenant chose it, not the operator
 };
 
 // Settings shared by all sinks of a node.
@@ -93,6 +94,10 @@ Result<SinkSettings> read_settings(const Lookup& lookup, const SettingsContext& 
 // KMS key id.
 std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::string_view tenant,
                        std::string_view version);
+
+// Returns the limit on what is read from the bucket at a time. Downloads are not charged to the memory
+// budget, so an untrusted endpoint could otherwise exhaust the node's memory.
+std::uint64_t download_bytes_max(const UnitSettings& unit, const NodeSettings& node);
 
 // Returns the S3 client settings for `unit`.
 s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings& node);

@@ -2,12 +2,15 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
+#include <cctype>
 #include <map>
 #include <optional>
 #include <utility>
 #include <vector>
 
+#include "s3/link_local.h"
 #include "sink/config/setting_reader.h"
 #include "sink/config/unit_reader.h"
 #include "sink/format/json_fields.h"
@@ -94,12 +97,8 @@ class Document final : public detail::SettingSource {
   std::optional<std::string> add_field(std::string_view field, const element& value) {
     if (field == "secretKey")
       return "secretKey is not a field of the document: pass it as a separate field of the request";
+    if (Status status = check_not_secret(field); !status) return status.error().what;
     const SettingRow* row = row_of_field(field);
-    if (row == nullptr && looks_secret(field))
-      return fmt::format(
-          "{} is named like a secret, which the document must not contain: it is not a field of a tenant's "
-          "sink",
-          quoted(std::string(field)));
     if (row == nullptr)
       return fmt::format("{} is not a field of a tenant's sink: use {}", quoted(std::string(field)),
                          field_names());
@@ -162,7 +161,42 @@ Error invalid_document(std::string message) {
   return Error{Errc::invalid, std::move(message)};
 }
 
+bool is_alphanumeric_or(std::string_view text, std::string_view others) {
+  return std::ranges::all_of(text, [&](char c) {
+    return std::isalnum(static_cast<unsigned char>(c)) != 0 || others.find(c) != std::string_view::npos;
+  });
+}
+
+// These fields become part of the host and the headers of each request, so a tenant could use them to send it
+// elsewhere or to add lines to it.
+Status check_destination(const UnitSettings& unit) {
+  std::string_view host = detail::host_of(unit.endpoint);
+  const bool ipv6 = host.starts_with('[') && host.ends_with(']');
+  if (ipv6) host = host.substr(1, host.size() - 2);
+  if (!is_alphanumeric_or(host, ipv6 ? ":." : "._-"))
+    return invalid_document("endpoint has an invalid host: use a DNS name in ASCII or an IP address");
+  if (host.ends_with('.')) host.remove_suffix(1);
+  if (s3::is_link_local_or_metadata(std::string(host)))
+    return invalid_document("endpoint is a link-local or cloud metadata address, which is not allowed");
+  if (!is_alphanumeric_or(unit.bucket, "._-") || unit.bucket.starts_with('.'))
+    return invalid_document("bucket must consist of A-Z a-z 0-9 . _ - and not start with a dot");
+  const auto visible = [](char c) { return c > ' ' && c <= '~'; };
+  for (const auto& [field, value] : {std::pair{"region", &unit.region},
+                                     {"accessKey", &unit.access_key},
+                                     {"sseKmsKeyId", &unit.sse_kms_key_id}})
+    if (!std::ranges::all_of(*value, visible))
+      return invalid_document(fmt::format("{} must be printable ASCII without spaces", field));
+  return {};
+}
+
 }  // namespace
+
+Status check_not_secret(std::string_view field) {
+  if (!looks_secret(field)) return {};
+  return invalid_document(fmt::format(
+      "{} is named like a secret, which the document must not contain: it is not a field of a tenant's sink",
+      quoted(std::string(field))));
+}
 
 Result<UnitSettings> read_tenant_document(TenantDocument document) {
   if (trim(document.tenant).empty()) return invalid_document("the tenant is empty");
@@ -179,13 +213,13 @@ Result<UnitSettings> read_tenant_document(TenantDocument document) {
   SettingReader reader(source);
   UnitSettings unit = detail::read_unit(reader);
   if (reader.error()) return invalid_document(*reader.error());
+  if (Status status = check_destination(unit); !status) return std::move(status).error();
+  unit.untrusted_endpoint = true;
   return unit;
 }
 
-Status check_tenant_document(std::string_view tenant, std::string_view config) {
-  auto read = read_tenant_document({.tenant = tenant, .config = config, .secret_key = "unknown yet"});
-  if (!read) return std::move(read).error();
-  return {};
+Result<UnitSettings> check_tenant_document(std::string_view tenant, std::string_view config) {
+  return read_tenant_document({.tenant = tenant, .config = config, .secret_key = "unknown yet"});
 }
 
 }  // namespace queen::sink

@@ -20,7 +20,9 @@ struct TenantDocument {
 // the variable if the setting is node-wide. It never contains the secret key or the access key.
 Result<UnitSettings> read_tenant_document(TenantDocument document);
 
-// Validates a document without its secret key. Returns the same errors as read_tenant_document().
-Status check_tenant_document(std::string_view tenant, std::string_view config);
+// Like read_tenant_document(), for a document without its secret key. The result has a placeholder for it.
+Result<UnitSettings> check_tenant_document(std::string_view tenant, std::string_view config);
+// The part of these checks that refuses a misspelled secret field. Errors: invalid.
+Status check_not_secret(std::string_view field);
 
 }  // namespace queen::sink

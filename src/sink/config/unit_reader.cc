@@ -64,6 +64,10 @@ std::string read_endpoint(SettingReader& reader) {
   const std::string setting = reader.name("QUEEN_S3_ENDPOINT");
   std::string raw = reader.required("QUEEN_S3_ENDPOINT");
   if (raw.empty()) return raw;
+  if (raw.find('@') != std::string::npos) {  // not quoted, because it may contain a password
+    reader.fail(fmt::format("{} contains @: write the host without a user name or password", setting));
+    return raw;
+  }
   std::string value = raw;
   if (value.ends_with('/')) value.pop_back();
   const std::string lower = lower_ascii(value);
@@ -81,7 +85,7 @@ std::string read_endpoint(SettingReader& reader) {
     return raw;
   }
   const auto [host, port] = split_port(authority);
-  if (host.empty() || host.find_first_of(" \t@") != std::string_view::npos)
+  if (host.empty() || host.find_first_of(" \t") != std::string_view::npos)
     reader.fail(fmt::format("{}={} has no host", setting, raw));
   if (port && !is_port(*port))
     reader.fail(fmt::format("{}={} has an invalid port: use 1..=65535", setting, raw));
@@ -192,6 +196,10 @@ void read_times(SettingReader& reader, UnitSettings& unit) {
 }
 
 }  // namespace
+
+std::string_view host_of(std::string_view endpoint) {
+  return split_port(endpoint.substr(endpoint.find("://") + 3)).first;
+}
 
 UnitSettings read_unit(SettingReader& reader) {
   UnitSettings unit;

@@ -9,7 +9,7 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::int64_t kReconcileIntervalUs = 5 * kSecondUs;
+constexpr std::int64_t kReconcileIntervalUs = 2 * kSecondUs;  // a change must take effect within 5 s
 constexpr std::int64_t kWarnEveryUs = 60 * kSecondUs;
 
 // A sink runs as long as both its cluster and the cluster's owner have read access.
@@ -96,7 +96,7 @@ void TenantSinks::add_row(const SinkRow& row, DesiredSinks& desired) {
                 {{"key", row.key}, {"error", sink.error().what}, {"suppressed", *suppressed}});
     return;
   }
-  const bool reserved = sink->tenant == kDefaultTenant || sink->tenant == kProxyTenant;
+  const bool reserved = sink->tenant == kDefaultTenant || sink->tenant == broker::kProxyTenant;
   if (reserved || !sink->enabled || !may_run(row.cluster_status)) return;
   const std::string tenant = sink->tenant;
   // A tenant has at most one sink. If several clusters define one, the lowest cluster id wins.

@@ -21,7 +21,7 @@ class TenantSinks {
   // `cipher` decrypts secret keys and is null if the node has no key. The arguments must outlive the object.
   TenantSinks(const SupervisorParts& parts, ControlPlanePort& rows, const crypto::PayloadCipher* cipher);
 
-  // Reconciles every 5 s. Returns after stop(), once every sink has drained.
+  // Reconciles every 2 s. Returns after stop(), once every sink has drained.
   Task<void> run();
   void stop();
 

@@ -298,7 +298,7 @@ TEST(SinkRows, ParseOrNameTheInvalidField) {
 
 TEST(SinkRows, AreReadFromTheKvOfTheProxyInPages) {
   Cluster cluster;
-  FakeBroker& proxy = cluster.broker(std::string(kProxyTenant));
+  FakeBroker& proxy = cluster.broker(std::string(broker::kProxyTenant));
   proxy.force_put("#c1", "one");
   proxy.force_put("other", "none of ours");
   const auto rows = make_kv_control_plane(proxy, cluster.executor, [](const std::string& cluster_id) {

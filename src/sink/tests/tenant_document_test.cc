@@ -58,6 +58,25 @@ UnitSettings from_environment(const std::map<std::string, std::string, std::less
   return *read->environment;
 }
 
+TEST(TenantDocument, RefusesFieldsThatRedirectOrExtendARequest) {
+  for (const char* host :
+       {"169.254.169.254", "169.254.169.254.:80", "0xa9fea9fe", "[::ffff:169.254.169.254]"})
+    EXPECT_THAT(error_for(text_of(with("endpoint", fmt::format(R"("http://{}")", host)))),
+                HasSubstr("link-local"));
+  for (const auto& [field, json] : {std::pair{"endpoint", R"("http://169.254.169.%32%35%34")"},
+                                    {"endpoint", R"("http://[fe80::1%25eth0]")"},
+                                    {"endpoint", R"("http://user:hush@minio")"},
+                                    {"bucket", R"("169.254.169.254#")"},
+                                    {"bucket", R"("..")"},
+                                    {"region", R"("a\r\nx-hush: 1")"},
+                                    {"accessKey", R"("a\r\nx-hush: 1")"}})
+    EXPECT_THAT(error_for(text_of(with(field, json))), AllOf(HasSubstr(field), Not(HasSubstr("hush"))));
+  const auto unit = read(text_of(with("endpoint", R"("http://[::1]:9000")")));
+  ASSERT_TRUE(unit);
+  EXPECT_TRUE(client_settings(*unit, {}).untrusted_endpoint);
+  EXPECT_EQ(client_settings(*unit, {}).download_bytes_max, 128 * kMiB);
+}
+
 TEST(TenantDocument, EveryFieldMatchesItsVariable) {
   const std::map<std::string, std::string> texts = {
       {"queues", "a, b"},          {"endpoint", "HTTPS://s3.example:8443/"},

@@ -1,0 +1,69 @@
+// Tests what the client does differently for an endpoint that a tenant chose.
+#include <gmock/gmock.h>
+
+#include "s3/link_local.h"
+#include "s3/tests/client_test_support.h"
+
+namespace queen::s3::untrusted_endpoint_test {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::HasSubstr;
+using ::testing::Not;
+
+ClientSettings untrusted(const RecordingServer& server) {
+  ClientSettings settings = test_settings(server);
+  settings.untrusted_endpoint = true;
+  return settings;
+}
+
+TEST(LinkLocal, RecognisesEverySpelling) {
+  for (const char* host :
+       {"169.254.169.254", "169.254.0.0", "2852039166", "0xA9FEA9FE", "0251.0376.0251.0376", "169.16689662",
+        "100.100.100.200", "168.63.129.16", "192.0.0.192", "fe80::1", "febf::1", "fd00:ec2::254",
+        "fd20:ce::254", "::ffff:169.254.169.254", "::ffff:a9fe:a9fe", "::169.254.169.254",
+        "64:ff9b::a9fe:a9fe", "64:ff9b:1::a9fe:a9fe", "2002:a9fe:a9fe::1"})
+    EXPECT_TRUE(is_link_local_or_metadata(host)) << host;
+  for (const char* host :
+       {"169.253.255.255", "169.255.0.0", "127.0.0.1", "10.0.0.1", "100.100.100.201", "::1", "fec0::1",
+        "fd00::254", "::ffff:10.0.0.1", "2001:db8::a9fe:a9fe", "s3.example"})
+    EXPECT_FALSE(is_link_local_or_metadata(host)) << host;
+}
+
+// The client does not look at the endpoint's text, so these take the path of a name that resolves to them.
+TEST(UntrustedEndpoint, IsNotConnectedToAtALinkLocalAddress) {
+  RecordingServer server(etag_reply);
+  for (const char* endpoint :
+       {"http://169.254.0.1:9", "http://[::ffff:169.254.0.1]:9", "http://[fe80::1]:9"}) {
+    ClientSettings settings = untrusted(server);
+    settings.endpoint = endpoint;
+    EXPECT_THAT(TestClient(settings).head("k").error->message, HasSubstr("link-local")) << endpoint;
+  }
+  EXPECT_TRUE(TestClient(untrusted(server)).put("k", "v").ok());
+}
+
+TEST(UntrustedEndpoint, ErrorsQuoteOnlyAnErrorCode) {
+  RecordingServer server([](const RecordedRequest& seen) {
+    const std::string code = seen.target.ends_with("s3") ? "AccessDenied" : "internal text";
+    return ServerReply{403, {}, error_xml(code)};
+  });
+  TestClient client(untrusted(server));
+  EXPECT_THAT(client.get("s3").error->message,
+              AllOf(HasSubstr("403 AccessDenied"), Not(HasSubstr("it said")), Not(HasSubstr("REQ7"))));
+  EXPECT_THAT(client.get("other").error->message, Not(HasSubstr("internal")));
+}
+
+TEST(UntrustedEndpoint, DownloadsAreLimitedWhileInFlight) {
+  RecordingServer server([](const RecordedRequest& seen) {
+    return ServerReply{200, {}, std::string(seen.target.ends_with("large") ? 1001 : 1000, 'x')};
+  });
+  ClientSettings settings = untrusted(server);
+  settings.download_bytes_max = 1000;
+  TestClient client(settings);
+  EXPECT_TRUE(client.get("fits").ok());
+  EXPECT_EQ(client.get("large").error->failure, Failure::body);
+  EXPECT_TRUE(client.get("fits").ok());
+}
+
+}  // namespace
+}  // namespace queen::s3::untrusted_endpoint_test
