@@ -1,0 +1,25 @@
+queen_add_module(auth
+  audit.cc
+  bearer.cc
+  broker_guard.cc
+  browser_policy.cc
+  claims.cc
+  identity_routes.cc
+  jwks.cc
+  jwks_download.cc
+  keys.cc
+  token_cache.cc
+  token_verifier.cc)
+target_link_libraries(queen_auth
+  PUBLIC queen_base queen_http
+  PRIVATE Boost::json Boost::url CURL::libcurl OpenSSL::Crypto jwt-cpp::jwt-cpp)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(auth
+    tests/audit_test.cc
+    tests/broker_guard_test.cc
+    tests/browser_policy_test.cc
+    tests/jwks_test.cc
+    tests/token_verifier_test.cc)
+  target_link_libraries(auth_tests PRIVATE OpenSSL::Crypto)
+endif()

@@ -1,0 +1,98 @@
+#include "auth/audit.h"
+
+#include <algorithm>
+#include <mutex>
+
+#include "base/text.h"
+#include "base/time_units.h"
+
+namespace queen::auth {
+
+namespace {
+
+constexpr std::size_t kAuditedTextBytesMax = 1024;
+
+std::string_view audited_method(http::Method method) {
+  switch (method) {
+    case http::Method::get:
+      return "GET";
+    case http::Method::head:
+      return "HEAD";
+    case http::Method::post:
+      return "POST";
+    case http::Method::put:
+      return "PUT";
+    case http::Method::del:
+      return "DELETE";
+    case http::Method::other:
+      break;
+  }
+  return "OTHER";
+}
+
+std::string audited_text(std::string_view text) {
+  return to_valid_utf8(text.substr(0, kAuditedTextBytesMax));
+}
+
+// The header has its own field because it is only the client's claim, and the broker may ignore it.
+Logger with_tenant_of(const http::Request& request, const Logger& log) {
+  if (request.principal && !request.principal->tenant.empty())
+    return log.with_field({"tenant", request.principal->tenant});
+  if (request.tenant_header.empty()) return log;
+  return log.with_field({"tenant_header", audited_text(request.tenant_header)});
+}
+
+}  // namespace
+
+class AuditLog::Limit {
+ public:
+  explicit Limit(Clock& clock) : clock_(clock), refilled_at_us_(clock.mono_us()) {}
+
+  // Returns the number of lines suppressed since the last one, or nullopt to suppress this one too.
+  std::optional<std::uint64_t> admit() {
+    const std::lock_guard lock(mutex_);
+    const std::int64_t now_us = clock_.mono_us();
+    const std::int64_t refilled_at_us = std::max(refilled_at_us_, now_us) + kSecondUs;
+    if (refilled_at_us - now_us > kAnonymousBurst * kSecondUs) {
+      ++suppressed_;
+      return std::nullopt;
+    }
+    refilled_at_us_ = refilled_at_us;
+    return std::exchange(suppressed_, 0);
+  }
+
+ private:
+  Clock& clock_;
+  std::mutex mutex_;             // guards the next two
+  std::int64_t refilled_at_us_;  // when the whole burst is available again
+  std::uint64_t suppressed_ = 0;
+};
+
+AuditLog::AuditLog(const Logger& log, Clock& clock)
+    : log_(log.with_target("audit")), limit_(std::make_shared<Limit>(clock)) {}
+
+AuditLog AuditLog::with_field(LogField field) const {
+  AuditLog copy = *this;
+  copy.log_ = log_.with_field(std::move(field));
+  return copy;
+}
+
+http::ResponseFilter AuditLog::call(const http::Request& request, std::string_view actor) const {
+  const std::string target = request.query.empty() ? request.path : request.path + "?" + request.query;
+  return [log = with_tenant_of(request, log_), limit = limit_, who = audited_text(actor),
+          address = request.peer_address, method = request.method,
+          path = audited_text(target)](http::Response& response) mutable {
+    if (response.status == 401 && who == "anonymous") {
+      const auto suppressed = limit->admit();
+      if (!suppressed) return;
+      if (*suppressed > 0) log = log.with_field({"suppressed", *suppressed});
+    }
+    log.info("call", {{"actor", who},
+                      {"address", address},
+                      {"method", audited_method(method)},
+                      {"path", path},
+                      {"status", response.status}});
+  };
+}
+
+}  // namespace queen::auth

@@ -1,0 +1,34 @@
+#include "auth/bearer.h"
+
+#include <openssl/crypto.h>
+#include <openssl/sha.h>
+
+#include <algorithm>
+
+#include "base/invariant.h"
+#include "base/text.h"
+
+namespace queen::auth {
+
+std::string_view bearer_credential(const http::Headers& headers) {
+  std::string_view value = headers.get("authorization");
+  const std::string_view scheme = value.substr(0, value.find(' '));
+  if (scheme.size() != 6 || lower_ascii(scheme) != "bearer") return value;
+  value.remove_prefix(std::min(value.find_first_not_of(' ', scheme.size()), value.size()));
+  return value;
+}
+
+Digest digest_of(std::string_view secret) {
+  Digest digest{};
+  const auto* bytes = reinterpret_cast<const unsigned char*>(secret.data());
+  const bool computed = SHA256(bytes, secret.size(), digest.data()) != nullptr;
+  INVARIANT(computed, "OpenSSL cannot compute SHA-256");
+  return digest;
+}
+
+bool secrets_equal(std::string_view a, std::string_view b) {
+  const Digest digest_a = digest_of(a), digest_b = digest_of(b);
+  return CRYPTO_memcmp(digest_a.data(), digest_b.data(), digest_a.size()) == 0;
+}
+
+}  // namespace queen::auth

@@ -1,0 +1,82 @@
+#include "auth/broker_guard.h"
+
+#include <algorithm>
+#include <map>
+
+#include "auth/bearer.h"
+#include "base/text.h"
+
+namespace queen::auth {
+namespace {
+
+// The challenges are those of RFC 6750, section 3.
+http::Verdict reject_with_challenge(int status, std::string_view text, std::string challenge) {
+  http::Response response;
+  response.status = status;
+  response.body = R"({"error":)" + json_string(text) + '}';
+  response.headers.emplace_back("WWW-Authenticate", std::move(challenge));
+  return {.rejection = std::move(response)};
+}
+
+class BrokerGuard {
+ public:
+  BrokerGuard(BrokerGuardParts parts, AuditLog audit_log)
+      : parts_(std::move(parts)), audit_log_(std::move(audit_log)) {
+    for (const RouteAccess& route : parts_.routes)
+      routes_.emplace(std::pair{route.method, route.pattern}, route);
+  }
+
+  http::Verdict operator()(http::Request& head, bool retried) const {
+    const RouteAccess route = route_of(head);
+    const bool open = parts_.verifier == nullptr || route.access == Access::open || is_skipped(head.path);
+    http::Verdict verdict = open ? http::Verdict() : authorize(head, route, retried);
+    const bool reads = head.method == http::Method::get || head.method == http::Method::head;
+    if (route.access == Access::admin && !verdict.wait && (verdict.rejection || !reads))
+      verdict.filter =
+          audit_log_.call(head, head.principal ? "token:" + head.principal->subject : "anonymous");
+    return verdict;
+  }
+
+ private:
+  RouteAccess route_of(const http::Request& head) const {
+    if (head.route.empty()) return {head.method, head.route, Access::read_write, Reach::tenant};  // gets 404
+    const auto found = routes_.find({head.method, head.route});
+    return found != routes_.end() ? found->second : RouteAccess{head.method, head.route, Access::admin};
+  }
+
+  // The router neither decodes literal segments nor resolves dot segments, so a path below a skipped prefix
+  // cannot reach a route outside it.
+  bool is_skipped(std::string_view path) const {
+    return std::ranges::any_of(parts_.skip_paths, [path](const std::string& item) {
+      return item.size() > 1 && item.ends_with('/') ? path.starts_with(item) : path == item;
+    });
+  }
+
+  http::Verdict authorize(http::Request& head, const RouteAccess& route, bool retried) const {
+    const std::string_view token = bearer_credential(head.headers);
+    if (token.empty()) return reject_with_challenge(401, "Authentication required", "Bearer");
+    const auto verified = parts_.verifier->verify(token);
+    if (!verified && verified.error().code == Errc::not_found && !retried)
+      return {
+          .wait = [jwks = parts_.jwks](UniqueFunction<void()> retry) { jwks->refresh(std::move(retry)); }};
+    if (!verified)
+      return reject_with_challenge(401, verified.error().what, R"(Bearer error="invalid_token")");
+    head.principal = *verified;
+    const Identity& identity = **verified;
+    if (!identity.roles.allow(route.access) || (route.reach == Reach::node && !identity.tenant.empty()))
+      return reject_with_challenge(403, "Insufficient permissions", R"(Bearer error="insufficient_scope")");
+    return {};
+  }
+
+  BrokerGuardParts parts_;
+  AuditLog audit_log_;
+  std::map<std::pair<http::Method, std::string_view>, RouteAccess> routes_;
+};
+
+}  // namespace
+
+http::Guard make_broker_guard(BrokerGuardParts parts, AuditLog audit_log) {
+  return BrokerGuard(std::move(parts), std::move(audit_log));
+}
+
+}  // namespace queen::auth

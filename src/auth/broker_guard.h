@@ -1,0 +1,29 @@
+// The guard of the broker's own listener: tokens, roles and audit lines.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "auth/audit.h"
+#include "auth/route_access.h"
+#include "auth/token_verifier.h"
+#include "http/server.h"
+
+namespace queen::auth {
+
+struct BrokerGuardParts {
+  // A route that is not listed needs an admin token that is not bound to a tenant.
+  std::vector<RouteAccess> routes;
+  // Paths that need no token. An item that ends in `/`, other than `/` itself, includes the paths below it.
+  std::vector<std::string> skip_paths;
+  // Both must outlive the guard. Without a verifier, every request is admitted.
+  TokenVerifier* verifier = nullptr;
+  Jwks* jwks = nullptr;  // the verifier's
+};
+
+// The guard responds 401 to a missing or invalid token and 403 to one with too little access. It writes an
+// audit line for each call of an admin route that is rejected or is not a read, with or without a verifier.
+http::Guard make_broker_guard(BrokerGuardParts parts, AuditLog audit_log);
+
+}  // namespace queen::auth

@@ -1,0 +1,84 @@
+#include "auth/jwks.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace queen::auth {
+
+Jwks::Jwks(std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log)
+    : executor_(std::move(executor)),
+      fetch_(std::move(fetch)),
+      refresh_us_(refresh_us),
+      log_(std::move(log)) {
+  executor_->post([this] { refresh_periodically(); });
+}
+
+std::shared_ptr<const KeySet> Jwks::current() const {
+  const std::lock_guard lock(mutex_);
+  return keys_;
+}
+
+void Jwks::refresh(UniqueFunction<void()> done) {
+  std::unique_lock lock(mutex_);
+  if (stopped_ || executor_->clock().mono_us() < next_on_demand_us_ || waiters_.size() >= kWaitersMax) {
+    lock.unlock();
+    return done();
+  }
+  waiters_.push_back(std::move(done));
+  if (waiters_.size() > 1) return;
+  executor_->post([this] {
+    fetch_now();
+    release_waiters();
+  });
+}
+
+void Jwks::stop() {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(stopped_, true)) return;
+  }
+  executor_->stop();
+  release_waiters();
+}
+
+void Jwks::refresh_periodically() {
+  const std::int64_t delay_us = fetch_now() ? refresh_us_ : std::min(refresh_us_, kRetryUs);
+  executor_->post_after(delay_us, [this] { refresh_periodically(); });
+}
+
+bool Jwks::fetch_now() {
+  const Result<std::string> document = fetch_();
+  const Status installed = document ? install(*document) : Status(document.error());
+  if (!installed) log_.warn("jwks_fetch_failed", {{"reason", installed.error().what}});
+  return installed.has_value();
+}
+
+// An unchanged document keeps its version, so that a fetch does not invalidate the verified tokens.
+Status Jwks::install(const std::string& document) {
+  if (document == document_) return {};
+  auto keys = parse_key_set(document);
+  if (!keys) return std::move(keys).error();
+  document_ = document;
+  const std::size_t count = keys->size();
+  auto next = std::make_shared<const KeySet>(KeySet{current()->version + 1, *std::move(keys)});
+  {
+    const std::lock_guard lock(mutex_);
+    keys_ = std::move(next);
+  }
+  if (count > 0) {
+    log_.info("jwks_loaded", {{"keys", count}});
+  } else {
+    log_.warn("jwks_empty", {{"reason", "the set has no RSA or Ed25519 signature key"}});
+  }
+  return {};
+}
+
+void Jwks::release_waiters() {
+  std::unique_lock lock(mutex_);
+  next_on_demand_us_ = executor_->clock().mono_us() + kOnDemandIntervalUs;
+  auto waiters = std::exchange(waiters_, {});
+  lock.unlock();
+  for (auto& done : waiters) done();
+}
+
+}  // namespace queen::auth

@@ -1,0 +1,65 @@
+// Keeps a copy of the JWK Set that an identity provider publishes.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "auth/keys.h"
+#include "base/async/executor.h"
+#include "base/log.h"
+
+namespace queen::auth {
+
+struct KeySet {
+  std::uint64_t version = 0;  // increases whenever the published document changes
+  std::vector<Key> keys;
+};
+
+// A successful fetch replaces the whole set, and a failed one keeps it. Thread-safe.
+class Jwks {
+ public:
+  static constexpr std::int64_t kOnDemandIntervalUs = 5'000'000;
+  static constexpr std::int64_t kRetryUs = 30'000'000;  // after a failed periodic fetch
+  static constexpr std::size_t kWaitersMax = 1024;
+
+  // Returns the document. It may block, for a bounded time.
+  using Fetch = std::function<Result<std::string>()>;
+
+  // Fetches on `executor`, at once and then every `refresh_us`. The executor must serve nothing else.
+  Jwks(std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log);
+  ~Jwks() { stop(); }
+
+  // Never null. Empty until the first successful fetch.
+  std::shared_ptr<const KeySet> current() const;
+
+  // Fetches the set, or joins such a fetch, and then calls `done`. Calls it at once, on this thread, if the
+  // last such fetch ended less than kOnDemandIntervalUs ago or if kWaitersMax callers are waiting.
+  void refresh(UniqueFunction<void()> done);
+
+  // Waits for the fetch in progress and calls the waiting callbacks. Later ones are called at once.
+  void stop();
+
+ private:
+  void refresh_periodically();
+  bool fetch_now();
+  Status install(const std::string& document);
+  void release_waiters();
+
+  const std::unique_ptr<Executor> executor_;
+  const Fetch fetch_;
+  const std::int64_t refresh_us_;
+  Logger log_;
+  std::optional<std::string> document_;  // the source of `keys_`; used only on the executor
+  mutable std::mutex mutex_;             // guards everything below
+  std::shared_ptr<const KeySet> keys_ = std::make_shared<const KeySet>();
+  std::vector<UniqueFunction<void()>> waiters_;  // not empty while a fetch on demand is queued or running
+  std::int64_t next_on_demand_us_ = INT64_MIN;
+  bool stopped_ = false;
+};
+
+}  // namespace queen::auth
