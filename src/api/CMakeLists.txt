@@ -1,5 +1,6 @@
 queen_add_module(api
   errors.cc
+  route_levels.cc
   routes.cc
   admin/analytics.cc
   admin/node_analytics.cc
@@ -17,6 +18,7 @@ queen_add_module(api
   common/names.cc
   common/raft_groups.cc
   common/reply.cc
+  common/request_policy.cc
   dead_letters/dead_letters.cc
   dead_letters/replay.cc
   dead_letters/signatures.cc
@@ -72,7 +74,7 @@ queen_add_module(api
   traces/parse.cc
   traces/traces.cc)
 target_link_libraries(queen_api
-  PUBLIC queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_json)
+  PUBLIC queen_auth queen_crypto queen_broker queen_config queen_ephemeral queen_http queen_json)
 
 # Embeds the OpenAPI schemas, in pieces because a compiler may reject a literal of more than 65,536 bytes.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi/components.json)

@@ -43,6 +43,7 @@
 namespace queen::api {
 namespace {
 
+using auth::Access;
 using http::Method;
 
 // A handler that reads the store without a command or a barrier of its own is wrapped in caught_up, unless it
@@ -230,6 +231,15 @@ std::span<const Route> api_routes() {
   return kRoutes;
 }
 
+std::string producer_of(const http::Request& request) {
+  constexpr std::size_t kBytesMax = 255;
+  if (!request.principal) return {};
+  std::string producer = to_valid_utf8(request.principal->subject);
+  if (producer.size() > kBytesMax) producer.resize(kBytesMax);
+  while (!is_utf8(producer)) producer.pop_back();  // the limit may have split a character
+  return producer;
+}
+
 http::Response json_response(int status, std::string body) {
   http::Response response;
   response.status = status;
@@ -257,7 +267,9 @@ http::Response no_such_route(std::string_view path) {
 
 void serve(const SharedContext& context, RouteHandler handler, http::Request request,
            std::unique_ptr<Reply> reply) {
-  TenantChoice choice = choose_tenant(context->settings.tenancy_header, request.tenant_header);
+  const bool bound = request.principal && !request.principal->tenant.empty();
+  TenantChoice choice = bound ? choose_tenant(true, request.principal->tenant)
+                              : choose_tenant(context->settings.tenancy_header, request.tenant_header);
   if (choice.verdict == TenantChoice::Verdict::malformed) return reply->send(malformed_tenant());
   if (choice.verdict == TenantChoice::Verdict::reserved)
     return reply->send(error_response("reserved_tenant", "this tenant is reserved: no route acts on it"));

@@ -72,6 +72,7 @@ queen_add_module(broker
   query/stats/queue_depth.cc
   query/stats/queue_reads.cc
   query/stats/queue_status.cc
+  quota/tenant_footprint.cc
   quota/tenant_limiter.cc
   quota/tenant_usage.cc)
 target_link_libraries(queen_broker

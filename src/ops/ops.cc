@@ -242,6 +242,17 @@ void add_routes(http::Routes& routes, const std::vector<broker::Broker*>& broker
       });
 }
 
+std::vector<auth::RouteAccess> route_levels() {
+  std::vector<auth::RouteAccess> out;
+  for (const http::Method method : {http::Method::get, http::Method::head}) {
+    out.push_back({method, "/health", auth::Access::open});
+    // The metrics name every tenant's queues. They are public only as long as JWT_SKIP_PATHS lists them.
+    for (const std::string_view path : {"/status", "/metrics", "/metrics/prometheus"})
+      out.push_back({method, path, auth::Access::read_only});
+  }
+  return out;
+}
+
 std::shared_ptr<http::Routes> starting_routes(std::function<double()> progress) {
   auto routes = std::make_shared<http::Routes>();
   routes->fallback([progress = std::move(progress)](const http::Request&, http::Responder responder) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "auth/route_access.h"
 #include "broker/broker.h"
 #include "http/server.h"
 
@@ -28,6 +29,8 @@ struct Extensions {
 // of each Raft group; they must outlive the routes.
 void add_routes(http::Routes& routes, const std::vector<broker::Broker*>& brokers, std::string version,
                 Extensions extensions = {});
+// Returns the access levels of those routes.
+std::vector<auth::RouteAccess> route_levels();
 
 // Returns the routes used during recovery. Every request gets 503 `{"status":"starting","progress":0.42}`
 // with `Retry-After: 1`. `progress` returns 0..1 and must be thread-safe.

@@ -12,6 +12,7 @@
 #include "api/common/ignored_input.h"
 #include "api/common/reply.h"
 #include "api/errors.h"
+#include "auth/access.h"
 #include "broker/pipeline/push_encoder.h"
 #include "broker/quota/tenant_limiter.h"
 #include "ephemeral/engine.h"
@@ -54,9 +55,10 @@ struct Context {
     return {settings.cipher, broker.queries().state(), tenant};
   }
   broker::EncryptionKeys encryption_keys() const { return {settings.cipher, broker.queries().state()}; }
-  broker::EncodeOptions encode_options(const broker::PayloadEncryptor& encryptor) {
+  broker::EncodeOptions encode_options(const broker::PayloadEncryptor& encryptor, std::string producer) {
     const auto options = broker.writes().options();
-    return {clock.wall_us(), random, compressors, options.zstd_level, options.entry_bytes_max, &encryptor};
+    return {clock.wall_us(),         random,     compressors,        options.zstd_level,
+            options.entry_bytes_max, &encryptor, std::move(producer)};
   }
 
   // Clamps a timeout to between 1 ms and 60 s.
@@ -73,15 +75,16 @@ struct Inbound {
   std::string tenant;
   std::unique_ptr<Reply> reply;
 };
-using RouteHandler = void (*)(const SharedContext& context, Inbound inbound);
 
-// The access level that a route declares. Levels are not ordered: `write_only` does not include `read_only`.
-enum class Access : std::uint8_t { read_only, write_only, read_write, admin };
+// Returns the authenticated sender of `request` as at most 255 bytes of UTF-8. Empty without authentication.
+std::string producer_of(const http::Request& request);
+
+using RouteHandler = void (*)(const SharedContext& context, Inbound inbound);
 
 struct Route {
   http::Method method;
   std::string_view pattern;
-  Access access;
+  auth::Access access;
   RouteHandler handler;
 };
 std::span<const Route> api_routes();

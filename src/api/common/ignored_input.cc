@@ -161,7 +161,10 @@ void KnownInput::check_body(const JsonValue& value, const std::string& path, Ign
 
 IgnoredInput KnownInput::unknown_in(const http::Request& request) const {
   IgnoredInput out;
-  for (const std::string& name : request.ignored_headers) out.add("header", lower_ascii(name));
+  for (const std::string& sent : request.ignored_headers) {
+    const std::string name = lower_ascii(sent);
+    if (name != "authorization" || !request.principal) out.add("header", name);
+  }
   check_query(request.query, out);
   if (!reports_body_ || request.body.empty()) return out;
   if (const auto body = body_value(json_part(request.body))) check_body(*body, "body", out);

@@ -3,11 +3,10 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "broker/proxy_tenant.h"
 
 namespace queen::api {
 namespace {
-
-constexpr std::string_view kProxyTenant = "00000000-0000-0000-0000-00000000fffe";
 
 std::size_t key_bytes(std::string_view name) {
   return name.size() + static_cast<std::size_t>(std::count(name.begin(), name.end(), '\0'));
@@ -62,7 +61,7 @@ TenantChoice choose_tenant(bool header_enabled, std::string_view header) {
   const auto id = Uuid::parse(header);
   if (!id) return {{}, Verdict::malformed};
   std::string tenant = id->str();
-  if (tenant == kProxyTenant) return {std::move(tenant), Verdict::reserved};
+  if (tenant == broker::kProxyTenant) return {std::move(tenant), Verdict::reserved};
   return {std::move(tenant), Verdict::served};
 }
 

@@ -1,6 +1,7 @@
 // Dead-letter replay. The handler encodes a copy of the message, and one command appends the copy and removes
 // the dead letter atomically.
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "api/dead_letters/dead_letters.h"
 #include "api/messages/push.h"
@@ -52,6 +53,7 @@ struct ReplayJob {
   std::string tenant;
   broker::DeadLetter dead_letter;
   ReplayEcho echo;
+  std::string producer{};  // of the copy: whoever replays it
 };
 
 // Dead-lettered timers cannot be replayed: the copy would be rejected for the same reason as the timer, and
@@ -83,7 +85,7 @@ machine::Command prepare(Context& context, ReplayJob& job) {
   body.items.push_back(item);
   broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
   if (job.dead_letter.stored_encrypted) encryptor.encrypt_for_all_queues();
-  const broker::EncodeOptions options = context.encode_options(encryptor);
+  const broker::EncodeOptions options = context.encode_options(encryptor, job.producer);
   broker::EncodedPush push = broker::encode_push(body.items, options);
   job.echo.message_id = push.places.at(0).id;
   return {
@@ -122,9 +124,13 @@ void replay(const SharedContext& context, Inbound inbound, std::optional<broker:
         replay_conflict("timer_dead_letter", "a dead-lettered timer cannot be replayed; schedule it again"));
   auto job = std::make_shared<ReplayJob>(
       ReplayJob{std::move(inbound.tenant), *dead_letter, replay_echo_of(*dead_letter, std::move(target))});
+  job->producer = producer_of(inbound.request);
   if (!names_fit(job->tenant, job->echo.queue, job->echo.partition))
     return inbound.reply->send(request_error_response(name_too_long()));
   if (dead_letter->key_error) return inbound.reply->send(request_error_response(*dead_letter->key_error));
+  RequestSummary summary;
+  summary.add_message({job->echo.queue, job->echo.partition}, job->dead_letter.row.payload.size());
+  if (!passes_policy(inbound, summary)) return;
   if (!dead_letter->stored_encrypted) return submit_replay(context, std::move(inbound.reply), job);
   // The copy stays encrypted even if its queue is not, so the planner cannot enforce that.
   if (context->settings.cipher == nullptr)
@@ -178,7 +184,7 @@ http::Response render_replay(const ReplayEcho& echo, const machine::DeadLetterRe
   out.name("transaction_id").text(copy_id(echo.dlq_id)).name("queueName").text(echo.queue);
   out.name("status").text(moved ? "queued" : "duplicate").name("offset").number(outcome.offset).close('}');
   out.name("dlqRowRemoved").boolean(moved).close('}');
-  return json_response(200, std::move(text));
+  return with_items(json_response(200, std::move(text)), moved ? 1 : 0);
 }
 
 void handle_dlq_replay(const SharedContext& context, Inbound inbound) {

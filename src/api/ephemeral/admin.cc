@@ -1,4 +1,5 @@
 // Ephemeral queues: configure, reset, delete, list and depth.
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "api/ephemeral/ephemeral.h"
 #include "api/queues/resources.h"
@@ -206,12 +207,17 @@ void handle_ephemeral_delete(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_ephemeral_queues(const SharedContext& context, Inbound inbound) {
-  respond_on_admin_thread(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
-    for (const auto& [queue, row] : context->broker.queries().state().ephemerals(tenant))
-      load_declared_queue(context, {tenant, queue}, row);
-    return json_response(
-        200, render_ephemeral_queues(context->ephemeral.queues(tenant), context->ephemeral.bytes()));
-  });
+  const bool own_only = policy_of(inbound.request) != nullptr;
+  respond_on_admin_thread(
+      context, std::move(inbound.reply), [context, own_only, tenant = std::move(inbound.tenant)] {
+        for (const auto& [queue, row] : context->broker.queries().state().ephemerals(tenant))
+          load_declared_queue(context, {tenant, queue}, row);
+        const auto queues = context->ephemeral.queues(tenant);
+        std::int64_t own_bytes = 0;
+        for (const ephemeral::QueueView& queue : queues) own_bytes += queue.bytes;
+        return json_response(
+            200, render_ephemeral_queues(queues, own_only ? own_bytes : context->ephemeral.bytes()));
+      });
 }
 
 void handle_ephemeral_depth(const SharedContext& context, Inbound inbound) {

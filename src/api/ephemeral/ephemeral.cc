@@ -3,6 +3,7 @@
 
 #include <atomic>
 
+#include "api/common/request_policy.h"
 #include "broker/cluster_service.h"
 #include "ephemeral/cluster/router.h"
 #include "json/writer.h"
@@ -84,6 +85,7 @@ void finish_pop(const SharedContext& context, const std::shared_ptr<Job>& job, C
   if (gone && !job->commit)
     release_messages(context, job->name, job->group, ids_of(std::exchange(messages, {})));
   http::Response response = json_response(200, render_ephemeral_messages(job->name.queue, messages));
+  response.items = messages.size();
   if (!job->commit && !messages.empty())
     response.undelivered = std::make_shared<http::Undelivered>(
         [context, name = job->name, group = job->group, ids = ids_of(messages)] {
@@ -164,6 +166,11 @@ ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const std::st
 void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_ephemeral_push(inbound.request.body);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
+  if (policy_of(inbound.request) != nullptr) {
+    RequestSummary summary;
+    for (const std::string& payload : parsed->payloads) summary.add_message(payload.size());
+    if (!passes_policy(inbound, summary)) return;
+  }
   if (auto error = check_member(context->broker)) return inbound.reply->send(request_error_response(*error));
   const auto count = static_cast<std::int64_t>(parsed->payloads.size());
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, count))
@@ -176,7 +183,8 @@ void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
               max},
              [reply = std::move(inbound.reply)](const CallResult& result) {
                if (auto failure = ephemeral_failure(result)) return reply->send(*std::move(failure));
-               reply->send(json_response(201, fmt::format(R"({{"pushed":{}}})", result.count)));
+               reply->send(with_items(json_response(201, fmt::format(R"({{"pushed":{}}})", result.count)),
+                                      static_cast<std::size_t>(result.count)));
              });
 }
 
@@ -185,6 +193,7 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
       Query([&request = inbound.request](std::string_view name) { return request.query_value(name); }),
       context->settings);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
+  if (!passes_policy(inbound, {.waits = parsed->wait})) return;
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   const auto max = ephemeral_max(context, inbound.tenant);

@@ -1,6 +1,7 @@
 // Handlers for KV batches and single keys.
 #include "api/kv/kv.h"
 
+#include "api/common/request_policy.h"
 #include "api/kv/call.h"
 #include "api/kv/fields.h"
 
@@ -12,6 +13,7 @@ using machine::KvKind;
 // Submits an accepted request and renders its outcome.
 template <class Render>
 void submit_kv(const SharedContext& context, Inbound inbound, AcceptedKv accepted, Render render) {
+  if (!content_passes_policy(inbound, accepted.command)) return accepted.charge->refund();
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));
   const KvCaller caller{std::move(inbound.tenant), context->deadline_us(context->settings.default_timeout_ms),
                         std::move(accepted.charge)};

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "base/text.h"
 #include "json/reader.h"
 #include "qlog/format/record.h"
@@ -188,9 +189,11 @@ std::uint64_t decoded_size(std::string_view body) {
   return bytes;
 }
 
-BinaryLimits binary_limits(const ApiSettings& settings, Reply& reply) {
-  return {std::min<std::uint64_t>(settings.body_bytes_max, kPushBodyBytesMax),
-          [&reply](std::uint64_t bytes) { return reply.reserve_body(bytes); }};
+BinaryLimits binary_limits(const ApiSettings& settings, const Inbound& inbound) {
+  auto bytes_max = std::min<std::uint64_t>(settings.body_bytes_max, kPushBodyBytesMax);
+  if (const auto* policy = policy_of(inbound.request))
+    bytes_max = std::min(bytes_max, policy->decompressed_bytes_max);
+  return {bytes_max, [&reply = *inbound.reply](std::uint64_t bytes) { return reply.reserve_body(bytes); }};
 }
 
 broker::RequestResult<PushBody> parse_binary_body(std::string_view body, const BinaryLimits& limits) {

@@ -26,8 +26,8 @@ struct BinaryLimits {
   // Called before allocating, with the total bytes needed so far. Returns false to reject the request.
   std::function<bool(std::uint64_t)> reserve;
 };
-// Borrows `reply`.
-BinaryLimits binary_limits(const ApiSettings& settings, Reply& reply);
+// Borrows the request's reply.
+BinaryLimits binary_limits(const ApiSettings& settings, const Inbound& inbound);
 
 // Decodes the messages of either format and validates them like a JSON push. `body` must outlive the result.
 // Errors: bad_body, bad_request, body_too_large, overloaded.

@@ -6,6 +6,7 @@
 #include "api/common/barrier.h"
 #include "api/common/message_json.h"
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/messages/read_entries.h"
 #include "json/reader.h"
 #include "json/writer.h"
@@ -92,8 +93,10 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     if (results && waits && !fetch_satisfied(request_, *results)) return;
     if (!pending_.claim()) return;
     end_wait();
-    pending_.send(results ? json_response(200, render_fetch(request_, *results))
-                          : request_error_response(results.error()));
+    if (!results) return pending_.send(request_error_response(results.error()));
+    std::size_t records = 0;
+    for (const auto& result : *results) records += result.messages.messages.size();
+    pending_.send(with_items(json_response(200, render_fetch(request_, *results)), records));
   }
 
   void begin_wait() {
@@ -241,6 +244,7 @@ void handle_fetch(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_fetch(inbound.request.body);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   if (parsed->entries.empty()) return inbound.reply->send(json_response(200, R"({"entries":[]})"));
+  if (!passes_policy(inbound, {.waits = parsed->wait_ms > 0 && parsed->bytes_min > 0})) return;
   const bool ahead = context->broker.cluster() != nullptr &&
                      is_ahead_of_node(context->broker, inbound.tenant, parsed->entries);
   auto start = [context, tenant = std::move(inbound.tenant),

@@ -5,6 +5,7 @@
 
 #include "api/common/message_json.h"
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "json/reader.h"
@@ -226,7 +227,7 @@ void finish_pop(const SharedContext& context, const std::shared_ptr<PopJob>& job
   if (result && (!owned || job->pending.client_gone())) release_lease(context, *job, *result);
   if (!owned) return;
   if (!result) return job->pending.send(request_error_response(result.error()));
-  http::Response response = render_pop(job->echo, *result);
+  http::Response response = with_items(render_pop(job->echo, *result), message_count(*result));
   if (!result->parts.empty())
     response.undelivered = std::make_shared<http::Undelivered>(release_callback(context, *job, *result));
   job->pending.send(std::move(response));
@@ -263,6 +264,11 @@ void handle_pop(const SharedContext& context, Inbound inbound, std::optional<std
   auto parsed = parse_pop(std::move(query), inbound.request.params[0], std::move(partition), inbound.tenant,
                           context->settings);
   if (!parsed) return inbound.reply->send(std::move(parsed).error());
+  if (policy_of(inbound.request) != nullptr) {
+    RequestSummary summary{.waits = parsed->wait};
+    if (!parsed->command.partition) summary.destinations.push_back({parsed->command.queue, {}});
+    if (!passes_policy(inbound, summary)) return;
+  }
   start_pop(context, inbound, *std::move(parsed));
 }
 

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/messages/binary_body.h"
 #include "base/text.h"
 #include "json/reader.h"
@@ -150,17 +151,20 @@ void render_item(std::string& text, const broker::PushItem& item, std::size_t po
   text += '}';
 }
 
+std::size_t count_with_status(const broker::PushResponse& result, broker::PushItemResponse::Status status) {
+  std::int64_t total = 0;
+  for (const auto& batch : result.batches)
+    total += std::ranges::count(batch, status, &broker::PushItemResponse::status);
+  return static_cast<std::size_t>(total);
+}
+
 std::string render_push_counts(std::size_t count, const broker::PushResponse& result) {
   using Status = broker::PushItemResponse::Status;
   std::string text;
   JsonWriter out(text);
   out.open('{').name("count").number(count);
-  for (const Status status : {Status::queued, Status::duplicate, Status::error}) {
-    std::int64_t total = 0;
-    for (const auto& batch : result.batches)
-      total += std::ranges::count(batch, status, &broker::PushItemResponse::status);
-    out.name(name_of(status)).number(total);
-  }
+  for (const Status status : {Status::queued, Status::duplicate, Status::error})
+    out.name(name_of(status)).number(count_with_status(result, status));
   out.close('}');
   return text;
 }
@@ -171,12 +175,13 @@ struct PushJob {
   std::string body;                // the items' views point into it
   PushBody push;
   std::vector<broker::PushItemRef> places;
+  std::string producer;
 };
 
 machine::Command push_command(Context& context, PushJob& job, const std::string& tenant,
                               std::int64_t deadline) {
   const broker::PayloadEncryptor encryptor = context.encryptor_for(tenant);
-  const broker::EncodeOptions options = context.encode_options(encryptor);
+  const broker::EncodeOptions options = context.encode_options(encryptor, job.producer);
   broker::EncodedPush prepared = broker::encode_push(job.push.items, options);
   job.places = std::move(prepared.places);
   return {tenant, make_uuid_v7(options.wall_us, options.random), std::move(prepared.command), deadline};
@@ -214,8 +219,9 @@ std::string render_push(const PushBody& body, const std::vector<broker::PushItem
 void handle_push(const SharedContext& context, Inbound inbound) {
   auto job = std::make_shared<PushJob>();
   job->body = std::move(inbound.request.body);
+  job->producer = producer_of(inbound.request);
   auto parsed = is_binary_push(job->body)
-                    ? parse_binary_body(job->body, binary_limits(context->settings, *inbound.reply))
+                    ? parse_binary_body(job->body, binary_limits(context->settings, inbound))
                     : parse_push(job->body);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   job->push = *std::move(parsed);
@@ -223,6 +229,7 @@ void handle_push(const SharedContext& context, Inbound inbound) {
   if (job->push.items.empty()) return inbound.reply->send(json_response(201, render_push(job->push, {}, {})));
   if (auto error = check_push_names(job->push, inbound.tenant))
     return inbound.reply->send(request_error_response(*error));
+  if (!content_passes_policy(inbound, job->push.items)) return;
 
   const std::int64_t deadline = context->deadline_us(context->settings.default_timeout_ms);
   job->pending.emplace(context->deadlines, std::move(inbound.reply));
@@ -232,8 +239,9 @@ void handle_push(const SharedContext& context, Inbound inbound) {
   };
   auto done = [context, job](broker::RequestResult<broker::PushResponse> result) {
     if (!job->pending->claim()) return;
-    job->pending->send(result ? json_response(201, render_push(job->push, job->places, *result))
-                              : request_error_response(result.error()));
+    if (!result) return job->pending->send(request_error_response(result.error()));
+    job->pending->send(with_items(json_response(201, render_push(job->push, job->places, *result)),
+                                  count_with_status(*result, broker::PushItemResponse::Status::queued)));
   };
   submit_encrypting<broker::PushResponse>(
       context, prepare(),

@@ -2,6 +2,7 @@
 #include "api/messages/transaction.h"
 
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "api/messages/ack.h"
 #include "api/messages/binary_body.h"
@@ -139,7 +140,7 @@ TransactionEcho take_echo(TransactionBody& body, const Uuid& id) {
 
 // The state of a transaction in flight. The items hold views into `body`.
 struct TransactionJob {
-  std::string tenant;
+  std::string tenant, producer;
   std::string body;
   PushBody attached;  // the messages of a binary body
   TransactionEcho echo;
@@ -190,13 +191,14 @@ http::Response denied_transaction(const Uuid& id, const broker::Denied& denied) 
 machine::TransactionCommand prepare(const SharedContext& context, TransactionBody body, TransactionJob& job,
                                     const Uuid& id) {
   const broker::PayloadEncryptor encryptor = context->encryptor_for(job.tenant);
-  const broker::EncodeOptions options = context->encode_options(encryptor);
+  const broker::EncodeOptions options = context->encode_options(encryptor, job.producer);
   job.echo = take_echo(body, id);
   machine::TransactionCommand command = std::move(body.command);
   for (machine::AckCommand& ack : command.acks) assign_dead_letter_ids(ack, options.wall_us, options.random);
   broker::EncodedPush push = broker::encode_push(job.echo.push.items, options);
   job.echo.places = std::move(push.places);
   command.push = std::move(push.command);
+  set_producer(command.timers, job.producer);
   prepare_timers(command.timers, options.wall_us, options.random, encryptor);
   command.positions_bytes_max = options.batch_bytes_max;
   return command;
@@ -248,10 +250,11 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
   job->body = std::move(inbound.request.body);
   const Uuid id = make_uuid_v7(context->clock.wall_us(), context->random);
   job->tenant = std::move(inbound.tenant);
+  job->producer = producer_of(inbound.request);
   TimerLimits timers = timer_limits(context, job->tenant);
   timers.ops_max = SIZE_MAX;
   if (is_binary_transaction(job->body)) {
-    auto attached = parse_binary_body(job->body, binary_limits(context->settings, *inbound.reply));
+    auto attached = parse_binary_body(job->body, binary_limits(context->settings, inbound));
     if (!attached) return inbound.reply->send(request_error_response(attached.error()));
     job->attached = *std::move(attached);
   }
@@ -259,6 +262,7 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
       parse_transaction(json_part(job->body), job->tenant, context->settings, timers, job->attached);
   if (!parsed) return reject(*inbound.reply, id, parsed.error());
   report_ignored(*context, inbound.request, inbound.reply, parsed->push.ignored);
+  if (!content_passes_policy(inbound, parsed->push.items, parsed->command)) return;
   auto charge = charge_timers(context->limiter, job->tenant, parsed->command.timers, Within::transaction);
   if (!charge) return inbound.reply->send(denied_transaction(id, charge.error()));
   job->timers_charge = *std::move(charge);
@@ -281,7 +285,10 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
       },
       [job](const TransactionOutcome& outcome) {
         if (!outcome.reason.empty()) job->release_charges();
-        return json_response(200, render_transaction(job->echo, outcome));
+        const auto scheduled = std::ranges::count_if(job->echo.timers, &TimerEcho::schedules);
+        const std::size_t messages = stored_messages(outcome.push) + static_cast<std::size_t>(scheduled);
+        return with_items(json_response(200, render_transaction(job->echo, outcome)),
+                          outcome.reason.empty() ? messages : 0);
       },
       [job](const broker::RequestError& error) {
         if (had_no_effect(error)) job->release_charges();

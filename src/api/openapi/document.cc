@@ -12,7 +12,9 @@
 namespace queen::api {
 namespace {
 
-constexpr std::array kCommonErrors = {400, 403, 413, 500, 503};
+using auth::Access;
+
+constexpr std::array kCommonErrors = {400, 401, 403, 413, 500, 503};
 
 std::string_view method_name(http::Method method) {
   switch (method) {
@@ -31,6 +33,8 @@ std::string_view method_name(http::Method method) {
 
 std::string_view access_name(Access access) {
   switch (access) {
+    case Access::open:
+      return "public";
     case Access::read_only:
       return "read-only";
     case Access::write_only:
@@ -164,6 +168,8 @@ std::string openapi_document(std::span<const Route> routes, std::string_view ver
   out.open('{').name("openapi").text("3.1.0").name("info").open('{').name("title").text("Queen");
   out.name("version").text(version).name("license").open('{').name("name").text("Apache-2.0");
   out.name("identifier").text("Apache-2.0").close('}').close('}');
+  // The empty alternative stands for a node without JWT_ENABLED.
+  out.name("security").raw(R"([{"bearerToken":[]},{}])");
   // Group the routes by path, in order of first appearance.
   std::vector<std::pair<std::string_view, std::vector<const Route*>>> paths;
   for (const Route& route : routes) {

@@ -27,7 +27,7 @@ struct RouteDoc {
   std::string_view body;  // JSON schema of the request body; empty if there is none
   bool body_required = true;
   std::span<const ResponseDoc> responses;
-  // Standard error statuses in addition to those of every route (400, 403, 413, 500, 503).
+  // Standard error statuses in addition to those of every route (400, 401, 403, 413, 500, 503).
   std::span<const int> errors;
   std::string_view binary_type{};  // media type of a binary alternative to the request body
 };

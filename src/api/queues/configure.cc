@@ -7,6 +7,7 @@
 
 #include "api/common/names.h"
 #include "api/common/queue_json.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "json/reader.h"
 #include "json/writer.h"
@@ -273,6 +274,7 @@ std::string render_configure(std::string_view queue, const store::QueueRow& row,
 void handle_configure(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_configure(inbound.request.body, inbound.tenant);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
+  if (!content_passes_policy(inbound, *parsed)) return;
   const std::int64_t now = context->clock.wall_us();
   parsed->queue_uuid = make_uuid_v7(now, context->random);
   std::string queue = parsed->queue;

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "api/common/barrier.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "base/time_units.h"
 #include "json/reader.h"
@@ -50,14 +51,14 @@ void write_push_results(JsonWriter& out, const StreamsCycleEcho& echo, const mac
 
 // The state of a cycle in flight. The items hold views into `body`.
 struct CycleJob {
-  std::string tenant, body;
+  std::string tenant, producer, body;
   StreamsCycleBody parsed;
   StreamsCycleEcho echo;
 };
 
 machine::Command cycle_command(Context& context, CycleJob& job) {
   const broker::PayloadEncryptor encryptor = context.encryptor_for(job.tenant);
-  const broker::EncodeOptions options = context.encode_options(encryptor);
+  const broker::EncodeOptions options = context.encode_options(encryptor, job.producer);
   machine::StreamsCycleCommand command = job.parsed.command;
   command.pid = job.echo.pid;
   broker::EncodedPush push = broker::encode_push(job.echo.push.items, options);
@@ -87,7 +88,10 @@ void submit_cycle(const SharedContext& context, std::unique_ptr<Reply> reply,
             },
             std::move(done));
       },
-      [job](const machine::StreamsCycleOutcome& outcome) { return render_streams_cycle(job->echo, outcome); },
+      [job](const machine::StreamsCycleOutcome& outcome) {
+        return with_items(render_streams_cycle(job->echo, outcome),
+                          outcome.reason.empty() ? stored_messages(outcome.push) : 0);
+      },
       request_error_response);
 }
 
@@ -210,7 +214,11 @@ void handle_streams_query(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_streams_query(inbound.request.body);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   parsed->query_id = make_uuid_v7(context->clock.wall_us(), context->random);
-  parsed->queries_max = streams_queries_max(context->broker.queries().state(), inbound.tenant);
+  const broker::StateReads& state = context->broker.queries().state();
+  const RequestPolicy* policy = policy_of(inbound.request);
+  parsed->queries_max = policy != nullptr && !state.quota(store::QuotaKind::streams, inbound.tenant)
+                            ? policy->streams_queries_max
+                            : streams_queries_max(state, inbound.tenant);
   StreamsRegisterEcho echo{parsed->name, parsed->config_hash};
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            *std::move(parsed)};
@@ -252,6 +260,7 @@ void handle_streams_partitions(const SharedContext& context, Inbound inbound) {
 void handle_streams_claim(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_streams_claim(inbound.request.body);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
+  if (!passes_policy(inbound, {.consumes = true})) return;
   const Uuid lease_id = make_uuid_v7(context->clock.wall_us(), context->random);
   parsed->lease_id = lease_id;
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
@@ -271,11 +280,13 @@ void handle_streams_claim(const SharedContext& context, Inbound inbound) {
 void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
   auto job = std::make_shared<CycleJob>();
   job->tenant = std::move(inbound.tenant);
+  job->producer = producer_of(inbound.request);
   job->body = std::move(inbound.request.body);
   auto parsed = parse_streams_cycle(job->body, job->tenant);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   job->parsed = *std::move(parsed);
   report_ignored(*context, inbound.request, inbound.reply, job->parsed.push.ignored);
+  if (!content_passes_policy(inbound, job->parsed.push.items, job->parsed.command)) return;
   if (const auto pid = parse_pid(job->parsed.partition))
     return submit_cycle(context, std::move(inbound.reply), job, *pid);
   // Resolving a partition UUID scans all partitions, so it runs on an admin thread.

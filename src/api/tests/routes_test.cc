@@ -44,6 +44,31 @@ TEST(Tenancy, ReadsTheHeaderWhenOn) {
   EXPECT_EQ(harness.broker.commands.size(), 2U);
 }
 
+http::Request request_of(std::string subject, std::string_view tenant) {
+  auto principal = std::make_shared<http::Principal>();
+  principal->subject = std::move(subject);
+  principal->tenant = tenant;
+  http::Request request;
+  request.body = R"({"items":[{"queue":"q","payload":1}]})";
+  request.tenant_header = kDefaultTenant;
+  request.principal = std::move(principal);
+  return request;
+}
+
+TEST(Tenancy, ThePrincipalOverridesTheHeaderButNotTheReservation) {
+  ApiHarness harness;
+  harness.context->settings.tenancy_header = true;
+  harness.call(handle_push, request_of("", kTenant));
+  EXPECT_EQ(harness.broker.commands.at(0).tenant, kTenant);
+  const auto reserved = harness.call(handle_push, request_of("", "00000000-0000-0000-0000-00000000fffe"));
+  EXPECT_EQ(reserved->responses.at(0).status, 403);
+}
+
+TEST(Producer, IsBoundedUtf8) {
+  EXPECT_EQ(producer_of(request_of("a\xff", "")), "a\uFFFD");
+  EXPECT_EQ(producer_of(request_of(std::string(254, 'a') + "\u00e9", "")), std::string(254, 'a'));
+}
+
 TEST(Errors, HaveTheStatusAndHeaderOfTheirRow) {
   const std::vector<std::tuple<std::string, int, std::string>> rows = {
       {"bad_body", 400, ""},       {"bad_request", 400, ""},

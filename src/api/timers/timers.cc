@@ -5,6 +5,7 @@
 #include <array>
 
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 
 namespace queen::api {
@@ -128,6 +129,12 @@ http::Response timer_request_error_response(const broker::RequestError& error) {
   return request_error_response(error);
 }
 
+void set_producer(machine::TimersCommand& command, const std::string& producer) {
+  if (producer.empty()) return;
+  for (machine::TimerOp& op : command.ops)
+    if (op.kind == machine::TimerOp::Kind::schedule) op.producer_sub = producer;
+}
+
 std::vector<TimerEcho> echo_of(const machine::TimersCommand& command) {
   std::vector<TimerEcho> out;
   out.reserve(command.ops.size());
@@ -184,7 +191,13 @@ void handle_timers(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_timers(inbound.request.body, inbound.tenant, timer_limits(context, inbound.tenant));
   if (!parsed) return inbound.reply->send(timer_error_response(parsed.error()));
   if (parsed->ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
+  if (!content_passes_policy(inbound, *parsed)) return;
   auto echo = echo_of(*parsed);
+  const auto& principal = inbound.request.principal;
+  if (principal && principal->push_only && !std::ranges::all_of(echo, &TimerEcho::schedules))
+    return inbound.reply->send(
+        timer_error_response({{}, 403, "Insufficient permissions", {}, "a cancel needs read-write access"}));
+  set_producer(*parsed, producer_of(inbound.request));
   const bool mixed = is_mixed(echo);
   auto charge = charge_timers(context->limiter, inbound.tenant, *parsed, Within::call);
   if (!charge) {
@@ -195,7 +208,9 @@ void handle_timers(const SharedContext& context, Inbound inbound) {
       TimersJob{std::move(inbound.tenant), *std::move(parsed), *std::move(charge), mixed});
   submit_timers(context, std::move(inbound.reply), job,
                 [echo = std::move(echo)](const machine::TimersOutcome& outcome) {
-                  return json_response(200, render_timers(echo, outcome));
+                  const auto scheduled = std::ranges::count_if(echo, &TimerEcho::schedules);
+                  return with_items(json_response(200, render_timers(echo, outcome)),
+                                    static_cast<std::size_t>(scheduled));
                 });
 }
 

@@ -49,6 +49,8 @@ std::optional<TimerError> check_timer_name(std::string_view tenant, std::string_
                                            std::string_view key, std::string_view partition = {});
 std::optional<TimerError> check_timer_path(std::string_view tenant, std::string_view queue,
                                            std::string_view key);
+// Records `producer`, unless it is empty, as the producer of each scheduled timer.
+void set_producer(machine::TimersCommand& command, const std::string& producer);
 // Assigns a message id to each scheduled timer and encrypts its payload if the queue requires it.
 void prepare_timers(machine::TimersCommand& command, std::int64_t wall_us, Random& random,
                     const broker::PayloadEncryptor& encryptor);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <variant>
 
+#include "broker/proxy_tenant.h"
 #include "machine/model/commands.h"
 
 namespace queen::broker {
@@ -29,6 +30,8 @@ inline bool grows(const machine::StreamsCycleCommand& cycle) {
 // firing, dead-letter replays, traces, and stream writes. Returns false for acks, positions, pops, deletions,
 // renewals and maintenance, so that a full node can always be drained.
 inline bool grows(const machine::Command& command) {
+  // An operator must be able to revoke the keys of a tenant that has filled the disk, and to remove it.
+  if (command.tenant == kProxyTenant) return false;
   if (std::holds_alternative<machine::PushCommand>(command.body) ||
       std::holds_alternative<machine::DeadLetterReplayCommand>(command.body) ||
       std::holds_alternative<machine::TraceCommand>(command.body) ||

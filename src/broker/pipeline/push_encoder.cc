@@ -47,7 +47,7 @@ class BatchIndex {
 };
 
 // Reserves each batch's buffers, so that appending frames does not reallocate.
-void reserve_frames(std::span<const PushItem> items, EncodedPush& out) {
+void reserve_frames(std::span<const PushItem> items, std::size_t producer_bytes, EncodedPush& out) {
   std::vector<std::size_t> bytes(out.command.batches.size());
   std::vector<std::size_t> counts(out.command.batches.size());
   for (std::size_t i = 0; i < items.size(); ++i) {
@@ -55,7 +55,7 @@ void reserve_frames(std::span<const PushItem> items, EncodedPush& out) {
     std::size_t payload = item.payload.size();
     if (out.command.batches[out.places[i].batch].encrypted) payload += payload / 2 + kEnvelopeBytes;
     bytes[out.places[i].batch] +=
-        payload + kFrameExtraBytes + item.transaction_id.value_or(std::string_view{}).size();
+        payload + kFrameExtraBytes + producer_bytes + item.transaction_id.value_or(std::string_view{}).size();
     ++counts[out.places[i].batch];
   }
   for (std::size_t i = 0; i < bytes.size(); ++i) {
@@ -71,6 +71,7 @@ struct ItemScratch {
   const PayloadEncryptor* encryptor = nullptr;
   std::string id_text;
   Bytes envelope;
+  std::string_view producer_sub{};
 };
 
 // A null payload is encrypted as the text `null`, to hide that it is null.
@@ -87,6 +88,7 @@ void append_item(machine::PushBatch& batch, const PushItem& item, const Uuid& id
   frame.null_payload = item.null_payload;
   frame.payload = item.payload;
   frame.trace_id = item.trace_id;
+  if (!scratch.producer_sub.empty()) frame.producer_sub = scratch.producer_sub;
   if (item.transaction_id) {
     frame.transaction_id = *item.transaction_id;
   } else {
@@ -147,8 +149,9 @@ EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& op
   for (std::size_t i = 0; i < items.size(); ++i) out.places[i].batch = index.of(items[i]);
   for (machine::PushBatch& batch : out.command.batches)
     batch.encrypted = options.encryptor != nullptr && options.encryptor->should_encrypt(batch.queue);
-  reserve_frames(items, out);
+  reserve_frames(items, options.producer_sub.size(), out);
   ItemScratch scratch{options.encryptor, {}, {}};
+  scratch.producer_sub = options.producer_sub;
   MessageIds ids(options.wall_us, options.random);
   for (std::size_t i = 0; i < items.size(); ++i) {
     PushItemRef& ref = out.places[i];

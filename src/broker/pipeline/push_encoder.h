@@ -34,6 +34,7 @@ struct EncodeOptions {
   int zstd_level = 1;
   std::uint64_t batch_bytes_max = 0;
   const PayloadEncryptor* encryptor = nullptr;  // null = no encryption
+  std::string producer_sub{};                   // recorded in every message, unless empty
 };
 struct EncodedPush {
   machine::PushCommand command;

@@ -1,4 +1,4 @@
-// A token bucket rate limiter. TenantLimiter keeps one per tenant and kind of request. Not thread-safe.
+// A token bucket rate limiter, used by TenantLimiter and the proxy. Not thread-safe.
 #pragma once
 
 #include <algorithm>
@@ -17,11 +17,7 @@ class TokenBucket {
                                    std::int64_t burst) {
     const auto capacity = static_cast<double>(burst);
     const auto rate = static_cast<double>(per_second);
-    if (!filled_at_) tokens_ = capacity;
-    if (filled_at_)
-      tokens_ += static_cast<double>(std::max<std::int64_t>(0, now_us - *filled_at_)) * rate / 1e6;
-    tokens_ = std::min(tokens_, capacity);
-    filled_at_ = now_us;
+    refill(now_us, per_second, burst);
     const double needed = std::min(static_cast<double>(count), capacity);
     constexpr double kRounding = 1e-6;  // floating-point tolerance
     if (tokens_ + kRounding < needed)
@@ -30,7 +26,22 @@ class TokenBucket {
     return std::nullopt;
   }
 
+  // Takes `count` tokens even if that leaves the bucket in debt.
+  void charge(std::int64_t now_us, std::int64_t count, std::int64_t per_second, std::int64_t burst) {
+    refill(now_us, per_second, burst);
+    tokens_ -= static_cast<double>(count);
+  }
+
  private:
+  void refill(std::int64_t now_us, std::int64_t per_second, std::int64_t burst) {
+    const auto capacity = static_cast<double>(burst);
+    if (!filled_at_) tokens_ = capacity;
+    const std::int64_t since_us = filled_at_.value_or(now_us);
+    filled_at_ = std::max(now_us, since_us);
+    tokens_ += static_cast<double>(*filled_at_ - since_us) * static_cast<double>(per_second) / 1e6;
+    tokens_ = std::min(tokens_, capacity);
+  }
+
   double tokens_ = 0;
   std::optional<std::int64_t> filled_at_;
 };

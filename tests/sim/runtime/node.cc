@@ -80,7 +80,7 @@ void SimNode::start_sink(const NodePlan& plan, int number) {
   };
   if (plan.tenant_sinks) {
     instance.proxy =
-        sink::make_broker_port(*broker_, std::string(sink::kProxyTenant), env_.clock, *random_, feed);
+        sink::make_broker_port(*broker_, std::string(broker::kProxyTenant), env_.clock, *random_, feed);
     instance.rows =
         sink::make_kv_control_plane(*instance.proxy, *instance.lane, [](const std::string& cluster) {
           return sink::ClusterStatus{cluster, sink::AccountStatus::active, sink::AccountStatus::active};

@@ -117,7 +117,7 @@ Task<void> TenantsWorkload::put_row(Client& client, std::string key, std::string
     put.value = value;
     machine::KvCommand body;
     body.ops.push_back(std::move(put));
-    const machine::Command command{std::string(sink::kProxyTenant), client.uuid(), std::move(body)};
+    const machine::Command command{std::string(broker::kProxyTenant), client.uuid(), std::move(body)};
     Client::Start<CommandCallResult> start = [command](SimNode& node,
                                                        UniqueFunction<void(CommandCallResult)> done) {
       node.broker().writes().submit(command, std::move(done));

@@ -1,0 +1,79 @@
+// Lets the guard that admitted a request also decide on its content. A handler reports what it has parsed, so
+// the body is parsed once and the policy cannot read it differently from the broker.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "api/common/context.h"
+
+namespace queen::api {
+
+// What a parsed request would do. The views borrow from the request.
+struct RequestSummary {
+  struct Destination {
+    std::string_view queue, partition;  // `partition` is empty if the request creates none
+    bool operator==(const Destination&) const = default;
+  };
+  std::vector<Destination> destinations{};  // the queues and partitions that it creates if they are missing
+  std::int64_t messages = 0;                // pushed or scheduled
+  std::int64_t payload_bytes_max = 0;       // of the largest message
+  std::int64_t stored_bytes = 0;            // of the payloads and KV values that it stores durably
+  std::int64_t retention_seconds = 0;       // the longest retention that it configures
+  bool grows = false;                       // it adds messages, timers or KV rows
+  bool produces = false;                    // it pushes or schedules messages for a durable queue
+  bool consumes = false;                    // it acks, takes a lease or moves a cursor
+  bool uses_kv = false, uses_timers = false;
+  bool waits = false;  // it is a long poll
+
+  // Adds a message that is not stored durably.
+  void add_message(std::size_t payload_bytes);
+  void add_message(Destination destination, std::size_t payload_bytes);
+  void add(std::span<const broker::PushItem> items);
+  void add(const machine::KvCommand& kv);
+  void add(const machine::TimersCommand& timers);
+  void add(const machine::TransactionCommand& transaction);  // except its pushes
+  void add(const machine::StreamsCycleCommand& cycle);       // except its pushes
+  void add(const machine::ConfigureCommand& configure);
+};
+
+// The principal of a tenant's request. Responses to such a request carry no figures of the whole node.
+struct RequestPolicy : http::Principal {
+  // Returns the response that rejects the request, or nullopt. Called at most once, on any thread, before the
+  // request has any effect. Must not block.
+  virtual std::optional<http::Response> check(const RequestSummary& summary) const = 0;
+
+  std::uint64_t decompressed_bytes_max = 0;
+  // Applies if the tenant has no streams quota of its own. Empty = unlimited.
+  std::optional<std::uint64_t> streams_queries_max;
+};
+
+// Returns null if the request has no policy.
+inline const RequestPolicy* policy_of(const http::Request& request) {
+  return dynamic_cast<const RequestPolicy*>(request.principal.get());
+}
+
+// Sets Response::items, which is the number of messages that were stored or delivered.
+inline http::Response with_items(http::Response response, std::size_t messages) {
+  response.items = messages;
+  return response;
+}
+// Returns the number of messages that a committed push stored, which excludes duplicates.
+std::size_t stored_messages(const machine::PushOutcome& outcome);
+
+// Returns true if the request may proceed. Otherwise the policy's rejection has been sent.
+bool passes_policy(Inbound& inbound, const RequestSummary& summary);
+
+// Like passes_policy(), but summarizes `parts`, and only if the request has a policy.
+template <class... Parts>
+bool content_passes_policy(Inbound& inbound, const Parts&... parts) {
+  if (policy_of(inbound.request) == nullptr) return true;
+  RequestSummary summary;
+  (summary.add(parts), ...);
+  return passes_policy(inbound, summary);
+}
+
+}  // namespace queen::api

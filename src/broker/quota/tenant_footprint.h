@@ -1,0 +1,24 @@
+// Measures the bytes, queues and partitions of a tenant.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+
+#include "broker/query/state/state_reads.h"
+
+namespace queen::broker {
+
+using PartitionsByQueue = std::map<std::string, std::set<std::string, std::less<>>, std::less<>>;
+
+struct TenantFootprint {
+  std::int64_t bytes = 0;   // of retained messages before compression, KV rows and pending timers
+  PartitionsByQueue names;  // includes those that pending timers will create
+};
+enum class NameDetail : std::uint8_t { none, queues, partitions };
+
+// Thread-safe. Scans the tenant's rows, so call it through AdminService::post(). It is not a snapshot.
+TenantFootprint measure_footprint(const StateReads& state, const std::string& tenant, NameDetail detail);
+
+}  // namespace queen::broker
