@@ -18,6 +18,7 @@ add_subdirectory(ephemeral)
 add_subdirectory(api)
 add_subdirectory(sink)
 add_subdirectory(ops)
+add_subdirectory(proxy)
 add_subdirectory(app)
 add_subdirectory(cli)
 

@@ -2,13 +2,16 @@ queen_add_module(app
   brokers.cc
   cluster_settings.cc
   descriptors.cc
+  embedded_proxy.cc
   group_settings.cc
   heap_trimmer.cc
   node.cc
   process_use.cc
+  security.cc
+  security_settings.cc
   settings.cc
   signals.cc)
-target_link_libraries(queen_app PUBLIC queen_api queen_crypto queen_config queen_ops queen_peer queen_sink)
+target_link_libraries(queen_app PUBLIC queen_api queen_crypto queen_config queen_ops queen_peer queen_proxy queen_sink)
 target_compile_definitions(queen_app PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 
 add_executable(queen main.cc)
@@ -20,5 +23,6 @@ if(BUILD_TESTING)
     tests/cluster_settings_test.cc
     tests/group_settings_test.cc
     tests/heap_trimmer_test.cc
+    tests/security_test.cc
     tests/settings_test.cc)
 endif()

@@ -86,9 +86,10 @@ std::string check_port(const std::string& text) {
 // The settings that --help lists: what a first deployment needs.
 std::vector<config::Row> common_rows() {
   constexpr auto kCommon = std::to_array<std::string_view>(
-      {"LOG_LEVEL", "QUEEN_RAFT_DISK_HIGH_PCT", "QUEEN_ENCRYPTION_KEY", "QUEEN_S3_EMBEDDED",
-       "QUEEN_S3_QUEUES", "QUEEN_S3_ENDPOINT", "QUEEN_S3_REGION", "QUEEN_S3_BUCKET", "QUEEN_S3_ACCESS_KEY",
-       "QUEEN_S3_SECRET_KEY", "QUEEN_S3_PATH_STYLE", "QUEEN_S3_FORMAT"});
+      {"LOG_LEVEL", "QUEEN_RAFT_DISK_HIGH_PCT", "JWT_ENABLED", "JWT_SECRET", "QUEEN_TLS_CERT",
+       "QUEEN_TLS_KEY", "QUEEN_ENCRYPTION_KEY", "QUEEN_S3_EMBEDDED", "QUEEN_S3_QUEUES", "QUEEN_S3_ENDPOINT",
+       "QUEEN_S3_REGION", "QUEEN_S3_BUCKET", "QUEEN_S3_ACCESS_KEY", "QUEEN_S3_SECRET_KEY",
+       "QUEEN_S3_PATH_STYLE", "QUEEN_S3_FORMAT"});
   std::vector<config::Row> rows = all_rows();
   std::erase_if(rows, [&](const config::Row& row) { return std::ranges::count(kCommon, row.name) == 0; });
   return rows;
@@ -126,6 +127,8 @@ int run(const Overrides& overrides) {
   for (const auto& [heading, line] : settings->summary)
     boot.info("settings", {{"section", heading}, {"values", line}});
   boot.info("config: security", {{"encryption_key", settings->masked_encryption_key},
+                                 {"jwt", settings->security.jwt.has_value()},
+                                 {"tls", settings->http.tls.has_value()},
                                  {"tenancy_header", settings->api.tenancy_header}});
   if (settings->cipher) {
     boot.with_target("encryption")

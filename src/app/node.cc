@@ -53,9 +53,13 @@ Node::Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log)
       boot_(log, "boot"),
       shutdown_(log, "shutdown"),
       descriptors_(clock, settings_.descriptors_max),
-      disk_(disk::make_posix_disk(settings_.sync_delay_us)) {}
+      disk_(disk::make_posix_disk(settings_.sync_delay_us)) {
+  if (settings_.proxy) proxy_.emplace(settings_, clock_, log_sink_);
+}
 
 Node::~Node() {
+  security_.stop();
+  if (proxy_) proxy_->stop();
   if (server_) server_->stop();
 }
 
@@ -63,6 +67,7 @@ Status Node::start(std::function<void()> request_stop) {
   if (auto status = listen(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
   if (auto status = open_brokers(std::move(request_stop)); !status) return status;
+  if (auto status = proxy_ ? proxy_->start(brokers_, *disk_, random_) : Status(); !status) return status;
   start_sink();
   serve();
   return {};
@@ -70,11 +75,13 @@ Status Node::start(std::function<void()> request_stop) {
 
 // Opens the port before recovery, so that clients get 503 "starting" during log replay.
 Status Node::listen() {
-  auto server = http::Server::listen(settings_.http, clock_, Logger(log_sink_, "http"),
-                                     ops::starting_routes([this] { return progress_.load(); }));
+  const auto starting = ops::starting_routes([this] { return progress_.load(); });
+  auto server =
+      http::Server::listen(broker_listener_settings(settings_), clock_, Logger(log_sink_, "http"), starting);
   if (!server) return std::move(server).error();
   server_ = std::move(*server);
-  return {};
+  if (serves_broker_routes()) security_.warn_if_open(settings_.http);
+  return proxy_ ? proxy_->listen(starting) : Status();
 }
 
 Status Node::open_brokers(std::function<void()> request_stop) {
@@ -120,6 +127,7 @@ void Node::start_sink() {
   };
   const auto registered = std::make_shared<Event>();  // the sink may call back after the wait has ended
   parts.on_registered = [registered] { registered->set(); };
+  if (proxy_) proxy_->connect_sink(parts, *sink_executor_);
   sink_ = sink::make_sink(*settings_.sink, std::move(parts), *sink_executor_, random_, log,
                           std::string(kVersion));
   sink_->start();
@@ -148,12 +156,18 @@ void Node::serve() {
                                   Logger(log_sink_, "api"));
   ops::Extensions extensions;
   extensions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
-  extensions.metrics = [this] { return sink_ ? sink_->metrics_text() : std::string(); };
+  extensions.metrics = [this] {
+    return (sink_ ? sink_->metrics_text() : std::string()) +
+           (proxy_ ? proxy_->metrics_text() : std::string());
+  };
   extensions.warnings = [this](auto& warnings) {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
   };
   ops::add_routes(*routes, groups.brokers, std::string(kVersion), std::move(extensions));
-  server_->set_routes(std::move(routes));
+  if (serves_broker_routes()) security_.protect(*routes, settings_.api.node_name);
+  broker_routes_ = std::move(routes);
+  if (proxy_) proxy_->serve(*server_, broker_routes_);
+  if (serves_broker_routes()) server_->set_routes(broker_routes_);
   boot_.info("ready", {{"address", settings_.http.bind_address},
                        {"port", server_->port()},
                        {"directory", settings_.broker.directory}});
@@ -178,6 +192,8 @@ void Node::stop() {
     for (auto& builder : builders_) builder->stop();
     sink_readers_->stop();
   }
+  security_.stop();
+  if (proxy_) proxy_->stop();
   server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();
   brokers_.stop();
@@ -203,10 +219,14 @@ void Node::hand_over_ephemeral(std::int64_t grace_us) {
 // Completes long polls immediately, sends outstanding responses and closes the connections.
 void Node::drain_http(std::int64_t grace_us) {
   const auto drained = std::make_shared<Event>();  // the server may call back after the wait has ended
+  const auto proxy_drained = std::make_shared<Event>();
+  const std::int64_t deadline_us = clock_.mono_us() + grace_us + 1'000'000;
   server_->drain(grace_us, [drained] { drained->set(); });
+  if (proxy_) proxy_->drain(grace_us, [proxy_drained] { proxy_drained->set(); });
   brokers_.drain();
   api_shutdown_.release_pops();
-  drained->wait_for_us(grace_us + 1'000'000);
+  drained->wait_for_us(deadline_us - clock_.mono_us());
+  if (proxy_) proxy_drained->wait_for_us(deadline_us - clock_.mono_us());
 }
 
 }  // namespace queen::app

@@ -7,8 +7,10 @@
 
 #include "app/brokers.h"
 #include "app/descriptors.h"
+#include "app/embedded_proxy.h"
 #include "app/heap_trimmer.h"
 #include "app/process_use.h"
+#include "app/security.h"
 #include "app/settings.h"
 #include "base/async/executor.h"
 #include "base/clock.h"
@@ -35,6 +37,7 @@ class Node {
   Status open_brokers(std::function<void()> request_stop);
   void start_sink();
   void serve();
+  bool serves_broker_routes() const { return !proxy_ || !proxy_->replaces_broker(); }
   void resign();
   void hand_over_ephemeral(std::int64_t grace_us);
   void drain_http(std::int64_t grace_us);
@@ -51,12 +54,15 @@ class Node {
   SystemProcessProbe process_;
   HeapTrimmer heap_{resident_anonymous_bytes, trim_heap};
   std::unique_ptr<disk::Disk> disk_;
+  std::optional<EmbeddedProxy> proxy_;  // destroyed after everything that may hold a tenant's request
   std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
   Brokers brokers_{settings_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
   std::unique_ptr<ThreadPool> parsers_;  // handle large requests
+  Security security_{settings_.security, clock_, log_sink_};
+  std::shared_ptr<const http::Routes> broker_routes_;
   std::unique_ptr<http::Server> server_;
   api::ShutdownSteps api_shutdown_;
 };

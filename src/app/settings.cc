@@ -7,6 +7,7 @@
 #include "app/cluster_settings.h"
 #include "base/text.h"
 #include "base/time_units.h"
+#include "config/secret_files.h"
 #include "sink/config/settings_table.h"
 
 namespace queen::app {
@@ -28,9 +29,6 @@ Status validate_values(const Values& values) {
     return fatal(
         "QUEEN_TENANCY_HEADER is on without QUEEN_KV_TRUSTED_PROXY: any client could impersonate any "
         "tenant");
-  }
-  if (values.flag("JWT_ENABLED")) {
-    return fatal("JWT_ENABLED is on, but this build has no authentication; unset it to run unauthenticated");
   }
   const std::string bind = trim(values.text("QUEEN_BIND_ADDR"));
   const bool one_colon = std::count(bind.begin(), bind.end(), ':') == 1;
@@ -256,9 +254,32 @@ Result<bool> sink_enabled(const config::Lookup& lookup) {
   return *value;
 }
 
+// Returns all settings except the sink's, which it parses itself.
+std::vector<config::Row> node_rows() {
+  std::vector<config::Row> out;
+  for (const auto rows : {config::engine_rows(), proxy::setting_rows(), proxy::user_setting_rows()})
+    out.insert(out.end(), rows.begin(), rows.end());
+  return out;
+}
+
+Status read_proxy_settings(const Values& values, NodeSettings& out) {
+  auto settings = proxy::read_settings(values);
+  if (!settings) return std::move(settings).error();
+  out.proxy = std::move(*settings);
+  if (!out.proxy && values.is_set("QUEEN_PROXY_PORT"))
+    out.warnings.push_back(
+        {"QUEEN_PROXY_PORT", values.text("QUEEN_PROXY_PORT"), "QUEEN_PROXY_EMBEDDED is off"});
+  if (out.proxy && !out.proxy->port && out.security.jwt)
+    out.warnings.push_back(
+        {"JWT_ENABLED", "true", "it has no effect, because the proxy replaces the broker on PORT"});
+  return {};
+}
+
 std::vector<std::pair<std::string, std::string>> summarize_by_section(const Values& values) {
   std::vector<std::pair<std::string, std::string>> out;
-  for (const config::Row& row : config::engine_rows()) {
+  std::vector<config::Row> rows = node_rows();
+  if (!values.flag("QUEEN_PROXY_EMBEDDED")) rows.resize(config::engine_rows().size());
+  for (const config::Row& row : rows) {
     if (row.kind == config::Kind::custom) continue;  // logged separately
     if (out.empty() || out.back().first != row.section) out.emplace_back(row.section, "");
     auto& line = out.back().second;
@@ -268,25 +289,39 @@ std::vector<std::pair<std::string, std::string>> summarize_by_section(const Valu
   return out;
 }
 
+std::vector<std::string> known_names() {
+  // The sink reports the first three itself: it ignores two and rejects the third. The others are queenctl's.
+  std::vector<std::string> known{"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT", "QUEEN_S3_PARTITIONS",
+                                 "QUEEN_TOKEN", "QUEEN_TOKEN_FILE"};
+  for (const config::Row& row : all_rows()) {
+    known.emplace_back(row.name);
+    if (row.secret) known.push_back(config::file_variable(row));
+  }
+  return known;
+}
+
 }  // namespace
 
 std::vector<config::Row> all_rows() {
-  const auto engine = config::engine_rows();
-  std::vector<config::Row> out(engine.begin(), engine.end());
+  std::vector<config::Row> out = node_rows();
   for (const auto& row : sink::kSettingRows) {
     const bool unset = std::string_view(row.fallback) == "unset";
     config::Row added{row.name, config::Kind::custom, unset ? "" : row.fallback};
     added.section = "S3 sink";
     added.help = row.help;
     added.choices = row.range;
+    added.secret = std::string_view(row.name) == "QUEEN_S3_SECRET_KEY";
     out.push_back(added);
   }
   return out;
 }
 
-Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vector<std::string>& names,
+Result<NodeSettings> read_settings(const config::Lookup& environment, const std::vector<std::string>& names,
                                    unsigned cores, const std::string& host_name, std::uint64_t random_bits) {
-  auto values = Values::read(config::engine_rows(), lookup);
+  const auto with_files = config::with_secret_files(all_rows(), environment);
+  if (!with_files) return with_files.error();
+  const config::Lookup& lookup = *with_files;
+  auto values = Values::read(node_rows(), lookup);
   if (!values) return std::move(values).error();
   if (auto valid = validate_values(*values); !valid) return std::move(valid).error();
   NodeSettings out;
@@ -305,13 +340,14 @@ Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vect
         {"METRICS_FLUSH_MS", std::to_string(ms), fmt::format("below 1000; {} is used", kFlushMsDefault)});
   out.api.node_name = lookup("HOSTNAME").value_or(host_name);
   out.summary = summarize_by_section(*values);
-
-  std::vector<std::string> known;
-  for (const auto& row : all_rows()) known.emplace_back(row.name);
-  // The sink reports these itself: it ignores the first two and rejects the third.
-  for (const char* name : {"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT", "QUEEN_S3_PARTITIONS"})
-    known.emplace_back(name);
-  for (auto& warning : config::unknown_names(names, known)) out.warnings.push_back(std::move(warning));
+  auto security = read_security_settings(*values, out.api.node_name, lookup("SSL_CERT_FILE").value_or(""));
+  if (!security) return std::move(security).error();
+  out.security = *std::move(security);
+  out.http.tls = out.security.tls;
+  for (const auto& warning : out.security.warnings) out.warnings.push_back(warning);
+  if (auto status = read_proxy_settings(*values, out); !status) return std::move(status).error();
+  for (auto& warning : config::unknown_names(names, known_names()))
+    out.warnings.push_back(std::move(warning));
 
   auto cluster = read_cluster_settings(*values, out.api.node_name);
   if (!cluster) return std::move(cluster).error();

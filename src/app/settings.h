@@ -8,6 +8,7 @@
 
 #include "api/api.h"
 #include "app/group_settings.h"
+#include "app/security_settings.h"
 #include "base/result.h"
 #include "broker/broker.h"
 #include "broker/settings.h"
@@ -15,6 +16,7 @@
 #include "crypto/payload_cipher.h"
 #include "http/server.h"
 #include "peer/tcp_transport.h"
+#include "proxy/settings.h"
 #include "sink/config/settings.h"
 
 namespace queen::app {
@@ -24,12 +26,14 @@ struct NodeSettings {
   std::string log_level;
   bool log_json = false;
   http::ServerSettings http;
+  SecuritySettings security;
   api::ApiSettings api;
   broker::Settings broker;
   GroupSettings groups;                           // each group adapts `broker` and `transport`
   std::optional<peer::TcpSettings> transport;     // set on a cluster node with a peer list
   std::unique_ptr<crypto::PayloadCipher> cipher;  // null without a key; `api` and `broker` borrow it
   std::optional<sink::SinkSettings> sink;         // set if QUEEN_S3_EMBEDDED is on
+  std::optional<proxy::Settings> proxy;           // set if QUEEN_PROXY_EMBEDDED is on
   std::string masked_encryption_key = "<unset>";
   std::string ca_file;                   // SSL_CERT_FILE: extra CA certificates for the S3 client
   std::uint64_t descriptors_max = 1024;  // RLIMIT_NOFILE
@@ -41,7 +45,7 @@ struct NodeSettings {
 };
 
 // `names` lists all environment variables. Fails with Errc::invalid, naming the variable and its value.
-Result<NodeSettings> read_settings(const config::Lookup& lookup, const std::vector<std::string>& names,
+Result<NodeSettings> read_settings(const config::Lookup& environment, const std::vector<std::string>& names,
                                    unsigned cores, const std::string& host_name, std::uint64_t random_bits);
 
 // Returns the definitions of all settings, including the sink's.

@@ -39,11 +39,11 @@ struct HttpPoster::Handle {
   }
 };
 
-HttpPoster::HttpPoster(std::string base, const std::string& header)
+HttpPoster::HttpPoster(std::string base, const std::vector<std::string>& headers, const std::string& ca_file)
     : base_(std::move(base)), handle_(std::make_unique<Handle>()) {
   handle_->header("Content-Type: application/json");
   handle_->header("Expect:");  // libcurl would wait for a 100 before a longer body
-  if (!header.empty()) handle_->header(header);
+  for (const std::string& line : headers) handle_->header(line);
   CURL* easy = handle_->easy;
   curl_easy_setopt(easy, CURLOPT_HTTPHEADER, handle_->headers);
   curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
@@ -51,6 +51,7 @@ HttpPoster::HttpPoster(std::string base, const std::string& header)
   curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, kResponseMs);
   curl_easy_setopt(easy, CURLOPT_ERRORBUFFER, handle_->error.data());
   curl_easy_setopt(easy, CURLOPT_WRITEFUNCTION, &keep);
+  if (!ca_file.empty()) curl_easy_setopt(easy, CURLOPT_CAINFO, ca_file.c_str());
 }
 
 HttpPoster::~HttpPoster() = default;

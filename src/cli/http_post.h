@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/result.h"
 
@@ -16,8 +17,9 @@ struct HttpReply {
 // Reuses its connection and follows no redirects. Times out after 5 s to connect and 60 s in total.
 class HttpPoster {
  public:
-  // `base` is http(s)://host[:port]. A non-empty `header` is added to every request.
-  HttpPoster(std::string base, const std::string& header);
+  // `base` is http(s)://host[:port]. `headers` are `name: value` lines for every request. An empty `ca_file`
+  // selects the system's CA certificates.
+  HttpPoster(std::string base, const std::vector<std::string>& headers, const std::string& ca_file);
   ~HttpPoster();
   HttpPoster(const HttpPoster&) = delete;
   HttpPoster& operator=(const HttpPoster&) = delete;

@@ -17,6 +17,7 @@ constexpr const char* kState = "Key/value store";
 constexpr const char* kEphemeral = "In-memory queues";
 constexpr const char* kTimers = "Timers";
 constexpr const char* kSecurity = "Security";
+constexpr const char* kTokens = "Authentication";
 constexpr const char* kMetrics = "Metrics";
 constexpr const char* kTests = "Tests only";
 
@@ -52,8 +53,6 @@ constexpr std::array kRows = {
         "Read the tenant from the x-queen-tenant header. Requires QUEEN_KV_TRUSTED_PROXY."},
     Row{"QUEEN_KV_TRUSTED_PROXY", Kind::boolean, "false", 0, 0, "", kServer,
         "Confirms that only a trusted proxy can reach this port and set the tenant header."},
-    Row{"JWT_ENABLED", Kind::boolean, "false", 0, 0, "", kServer,
-        "Not supported: this build has no authentication. Enabling it prevents startup."},
     Row{"QUEEN_RAFT_REPLICATOR", Kind::text, "local", 0, 0, "", kNode,
         "local: a single node. raft (or openraft): a member of a cluster. Fixed when the data directory is "
         "created."},
@@ -286,6 +285,54 @@ constexpr std::array kRows = {
         "tenant is limited only if this or the burst is set."},
     Row{"QUEEN_EPHEMERAL_BURST", Kind::integer, "10000", 1, 1'000'000'000, "messages", kEphemeral,
         "Burst size for QUEEN_EPHEMERAL_RATE."},
+    Row{"JWT_ENABLED", Kind::boolean, "false", 0, 0, "", kTokens,
+        "Require a JSON Web Token on the broker's port. Needs JWT_SECRET, JWT_PUBLIC_KEY or JWT_JWKS_URL."},
+    Row{"JWT_ALGORITHM", Kind::text, "HS256", 0, 0, "", kTokens,
+        "Accepted signature algorithm: HS256, HS384, HS512, RS256 (which includes the next two), RS384, "
+        "RS512, EdDSA, or auto for all that have a key."},
+    Row{"JWT_SECRET", Kind::text, "", 0, 0, "", kTokens,
+        "Secret of the HS algorithms. Use at least 32 random bytes.", "", true},
+    Row{"JWT_PUBLIC_KEY", Kind::text, "", 0, 0, "", kTokens,
+        "PEM text of an RSA (2,048 to 8,192 bits) or Ed25519 public key. It is tried before the JWKS.", "",
+        true},
+    Row{"JWT_JWKS_URL", Kind::text, "", 0, 0, "", kTokens,
+        "URL of a JWK Set with RSA or Ed25519 keys. A token with an unknown kid causes a fetch, at most once "
+        "in 5 s."},
+    Row{"JWT_JWKS_REFRESH_INTERVAL", Kind::integer, "3600", 1, 2'592'000, "s", kTokens,
+        "Interval between fetches of the JWK Set. A key that was removed from it is accepted this long."},
+    Row{"JWT_JWKS_TIMEOUT_MS", Kind::integer, "5000", 1, 60'000, "ms", kTokens,
+        "Timeout for a fetch of the JWK Set."},
+    Row{"JWT_ISSUER", Kind::text, "", 0, 0, "", kTokens, "If set, the iss claim must equal it."},
+    Row{"JWT_AUDIENCE", Kind::text, "", 0, 0, "", kTokens, "If set, the aud claim must equal or contain it."},
+    Row{"JWT_CLOCK_SKEW", Kind::integer, "30", 0, 86'400, "s", kTokens,
+        "Tolerance for the exp, nbf and iat claims."},
+    Row{"JWT_SKIP_PATHS", Kind::text, "/health,/metrics/prometheus,/metrics,/", 0, 0, "", kTokens,
+        "Comma-separated paths that need no token. An item that ends in a slash, other than /, includes all "
+        "paths below it. /health never needs a token."},
+    Row{"JWT_ROLES_CLAIM", Kind::text, "role", 0, 0, "", kTokens, "Claim that holds one role."},
+    Row{"JWT_ROLES_ARRAY_CLAIM", Kind::text, "roles", 0, 0, "", kTokens, "Claim that holds a list of roles."},
+    Row{"JWT_ROLE_ADMIN", Kind::text, "admin", 0, 0, "", kTokens,
+        "Name of the role that may call every route."},
+    Row{"JWT_ROLE_READ_WRITE", Kind::text, "read-write", 0, 0, "", kTokens,
+        "Name of the role that may call every route except the admin routes."},
+    Row{"JWT_ROLE_READ_ONLY", Kind::text, "read-only", 0, 0, "", kTokens,
+        "Name of the role that may only read. A pop is not a read."},
+    Row{"JWT_ROLE_WRITE_ONLY", Kind::text, "write-only", 0, 0, "", kTokens,
+        "Name of the role that may only push messages and schedule timers."},
+    Row{"JWT_TENANT_CLAIM", Kind::text, "", 0, 0, "", kTokens,
+        "If set, every token needs this claim. A UUID confines the token to that tenant and excludes it from "
+        "node-wide routes; * does not confine it."},
+    Row{"QUEEN_TLS_CERT", Kind::text, "", 0, 0, "", kSecurity,
+        "PEM file with the certificate chain of the HTTP listeners, which then serve only HTTPS. Both files "
+        "are read again when they change."},
+    Row{"QUEEN_TLS_KEY", Kind::text, "", 0, 0, "", kSecurity,
+        "PEM file with the private key of that certificate."},
+    Row{"QUEEN_ALLOWED_ORIGINS", Kind::text, "", 0, 0, "", kSecurity,
+        "Comma-separated origins, such as https://app.example, whose web pages may call the API. Other "
+        "cross-site requests get 403."},
+    Row{"QUEEN_ALLOWED_HOSTS", Kind::text, "", 0, 0, "", kSecurity,
+        "Comma-separated host names, each exact or like *.example.com. If set, a request must name one of "
+        "them, an IP address or localhost."},
     Row{"QUEEN_ENCRYPTION_KEY", Kind::custom, "", 0, 0, "", kSecurity,
         "Key that encrypts the payloads of queues with encryptionEnabled. Every node needs it. If unset, "
         "those "

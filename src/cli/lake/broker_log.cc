@@ -18,6 +18,8 @@ constexpr std::uint64_t kFetchBytesMax = 8ULL << 20;
 constexpr std::size_t kDepthMax = 2048;  // 1,024 levels of payload plus the enclosing response
 constexpr std::string_view kOutOfRange = "OFFSET_OUT_OF_RANGE";
 
+enum class EmptyList : bool { error, allowed };
+
 // Parses one response without exceptions. status() returns the first error.
 class ResponseParser {
  public:
@@ -25,7 +27,7 @@ class ResponseParser {
 
   // Calls `entry` with the first element of the list `name`.
   template <class Entry>
-  Status first_of(const char* name, const Entry& entry) {
+  Status first_of(const char* name, const Entry& entry, EmptyList empty = EmptyList::error) {
     simdjson::ondemand::document document;
     simdjson::ondemand::array list;
     if (failed(parser_.allocate(body_.size(), kDepthMax)) || failed(parser_.iterate(body_).get(document)) ||
@@ -36,7 +38,7 @@ class ResponseParser {
       if (!failed(element.get(fields))) entry(fields);
       return status();
     }
-    failed(simdjson::INDEX_OUT_OF_BOUNDS);
+    if (empty == EmptyList::error) failed(simdjson::INDEX_OUT_OF_BOUNDS);
     return status();
   }
   template <class T>
@@ -64,10 +66,6 @@ class ResponseParser {
     std::string_view json;
     if (failed(fields[name].get(value)) || failed(simdjson::to_json_string(value).get(json))) return {};
     return std::string(json);
-  }
-  bool has(object& fields, const char* name) {
-    simdjson::ondemand::value value;
-    return fields[name].get(value) == simdjson::SUCCESS;
   }
   template <class Each>
   void each(object& fields, const char* name, const Each& call) {
@@ -99,19 +97,25 @@ class ResponseParser {
 
 class HttpBrokerLog final : public BrokerLog {
  public:
-  HttpBrokerLog(std::string url, const std::string& tenant, std::string queue)
-      : poster_(std::move(url), tenant == kDefaultTenant ? "" : "x-queen-tenant: " + tenant),
-        queue_(std::move(queue)) {}
+  HttpBrokerLog(std::string url, const std::vector<std::string>& headers, const std::string& ca_file,
+                std::string queue)
+      : poster_(std::move(url), headers, ca_file), queue_(std::move(queue)) {}
 
   Result<std::optional<sink::Committed>> committed(const std::string& sink) override {
+    // Unlike POST /api/v1/kv, this route needs only read access. A key is the first of those it is a prefix
+    // of.
+    const std::string key = sink::committed_key(sink, queue_);
     auto response =
-        post("/api/v1/kv", fmt::format(R"({{"operations":[{{"op":"get","ns":"queen-s3","key":{}}}]}})",
-                                       json_string(sink::committed_key(sink, queue_))));
+        post("/api/v1/resources/kv/list",
+             fmt::format(R"({{"namespace":"queen-s3","prefix":{},"limit":1}})", json_string(key)));
     if (!response) return std::move(response).error();
     std::string value;  // stays empty where there is no row
-    const auto read = (*response)->first_of("results", [&](object& row) {
-      if ((*response)->has(row, "value")) value = (*response)->raw(row, "value");
-    });
+    const auto read = (*response)->first_of(
+        "rows",
+        [&](object& row) {
+          if ((*response)->text(row, "key") == key) value = (*response)->raw(row, "value");
+        },
+        EmptyList::allowed);
     if (!read) return read.error();
     if (value.empty() || value == "null") return std::optional<sink::Committed>();
     auto pointer = sink::parse_committed(value);
@@ -203,12 +207,19 @@ class HttpBrokerLog final : public BrokerLog {
 }  // namespace
 
 Result<std::unique_ptr<BrokerLog>> connect_broker(const std::string& url, const std::string& tenant,
-                                                  const std::string& queue) {
+                                                  const std::string& queue,
+                                                  const BrokerCredentials& credentials) {
   const std::string base = url.ends_with('/') ? url.substr(0, url.size() - 1) : url;
   const bool http = base.starts_with("http://") || base.starts_with("https://");
   if (!http || base.find('/', base.find("//") + 2) != std::string::npos || base.ends_with("//"))
     return Error{Errc::invalid, fmt::format("--url {} is not http(s)://host[:port]", url)};
-  return std::unique_ptr<BrokerLog>(std::make_unique<HttpBrokerLog>(base, tenant, queue));
+  if (credentials.token.find_first_of("\r\n") != std::string::npos)
+    return Error{Errc::invalid, "QUEEN_TOKEN must be a single line"};
+  std::vector<std::string> headers;
+  if (tenant != kDefaultTenant) headers.push_back("x-queen-tenant: " + tenant);
+  if (!credentials.token.empty()) headers.push_back("Authorization: Bearer " + credentials.token);
+  return std::unique_ptr<BrokerLog>(
+      std::make_unique<HttpBrokerLog>(base, headers, credentials.ca_file, queue));
 }
 
 }  // namespace queen::cli

@@ -44,8 +44,15 @@ class BrokerLog {
                                  std::uint64_t bytes_max) = 0;
 };
 
-// `url` is http(s)://host[:port]. A non-default `tenant` is sent as a header. Errors: invalid (bad URL).
+struct BrokerCredentials {
+  std::string token;    // a JWT or an API key that may read; may be empty
+  std::string ca_file;  // empty: the system's CA certificates
+};
+
+// `url` is http(s)://host[:port]. A non-default `tenant` is sent as a header. Errors: invalid (bad URL or
+// token).
 Result<std::unique_ptr<BrokerLog>> connect_broker(const std::string& url, const std::string& tenant,
-                                                  const std::string& queue);
+                                                  const std::string& queue,
+                                                  const BrokerCredentials& credentials = {});
 
 }  // namespace queen::cli

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
+#include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <memory>
@@ -12,6 +13,7 @@
 #include "cli/lake/settings.h"
 #include "cli/lake/show.h"
 #include "cli/lake/verify.h"
+#include "config/secret_files.h"
 
 namespace queen::cli {
 namespace {
@@ -20,7 +22,8 @@ constexpr int kLakeValid = 0, kLakeInvalid = 1, kUnusable = 2;
 
 constexpr const char* kFooter =
     "Options override the sink's QUEEN_S3_* variables. The secret key is read only from "
-    "QUEEN_S3_SECRET_KEY.\n"
+    "QUEEN_S3_SECRET_KEY, and the broker's token or API key only from QUEEN_TOKEN. QUEEN_S3_SECRET_KEY_FILE "
+    "and QUEEN_TOKEN_FILE may name files with them instead. SSL_CERT_FILE names the CA certificates.\n"
     "Exit status: 0 success, 1 the lake is inconsistent, 2 usage error or unreadable bucket or broker.";
 
 struct LakeArguments {
@@ -43,6 +46,7 @@ struct OpenLake {
   SystemRandom random;
   NoLog log;
   LakeSettings settings;
+  BrokerCredentials credentials;
   std::unique_ptr<s3::ObjectStore> store;
   std::unique_ptr<LakeBucket> bucket;
 };
@@ -53,16 +57,28 @@ std::optional<std::string> variable(std::string_view name) {
   return value == nullptr ? std::nullopt : std::optional<std::string>(value);
 }
 
+// Returns the environment, in which each secret may be given as a file.
+Result<config::Lookup> read_environment() {
+  constexpr std::array kSecrets = {
+      config::Row{
+          .name = "QUEEN_S3_SECRET_KEY", .kind = config::Kind::text, .default_value = "", .secret = true},
+      config::Row{.name = "QUEEN_TOKEN", .kind = config::Kind::text, .default_value = "", .secret = true}};
+  return config::with_secret_files(kSecrets, variable);
+}
+
 int failed(const Error& error) {
   fmt::print(stderr, "queenctl: {}\n", error.what);
   return error.code == Errc::corrupt ? kLakeInvalid : kUnusable;
 }
 
 Result<std::unique_ptr<OpenLake>> open_lake(const LakeOptions& options) {
-  auto settings = lake_settings(options, variable);
+  const auto environment = read_environment();
+  if (!environment) return environment.error();
+  auto settings = lake_settings(options, *environment);
   if (!settings) return std::move(settings).error();
   auto lake = std::make_unique<OpenLake>();
   lake->settings = *std::move(settings);
+  lake->credentials = {trim((*environment)("QUEEN_TOKEN").value_or("")), lake->settings.client.ca_file};
   lake->store = s3::make_s3_client(lake->settings.client, lake->clock, lake->random, Logger(lake->log, "s3"));
   lake->bucket = std::make_unique<LakeBucket>(*lake->store, lake->settings.path);
   return lake;
@@ -73,7 +89,8 @@ int verify(const LakeArguments& arguments) {
   if (!lake) return failed(lake.error());
   std::unique_ptr<BrokerLog> log;
   if (!arguments.url.empty()) {
-    auto connected = connect_broker(arguments.url, arguments.options.tenant, arguments.options.queue);
+    auto connected = connect_broker(arguments.url, arguments.options.tenant, arguments.options.queue,
+                                    (*lake)->credentials);
     if (!connected) return failed(connected.error());
     log = *std::move(connected);
   }

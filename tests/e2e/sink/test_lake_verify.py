@@ -310,7 +310,7 @@ def test_an_inaccessible_lake_exits_with_status_2(shipped, change, part):
 def test_an_unreachable_broker_exits_with_status_2(shipped):
     broker, _, bucket, _ = shipped
     for url, part in ((f"http://127.0.0.1:{free_port()}", "connect"), ("localhost:6632", "http(s)://host[:port]"),
-                      (bucket.server_info["endpoint"], "POST /api/v1/kv failed with status")):
+                      (bucket.server_info["endpoint"], "POST /api/v1/resources/kv/list failed with status")):
         result = ctl(bucket, "verify", QUEUE, "--url", url)
         assert result.returncode == 2 and part in result.stderr, result.stderr
     result = ctl(bucket, "verify", "no such queue", "--url", broker.url(""))

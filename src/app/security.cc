@@ -1,0 +1,52 @@
+#include "app/security.h"
+
+#include "api/route_levels.h"
+#include "auth/broker_guard.h"
+#include "auth/identity_routes.h"
+#include "config/address.h"
+#include "ops/ops.h"
+
+namespace queen::app {
+
+void Security::warn_if_open(const http::ServerSettings& listener) const {
+  if (settings_.jwt || config::Address{listener.bind_address}.is_loopback()) return;
+  Logger(log_sink_, "boot")
+      .warn("no_authentication",
+            {{"address", listener.bind_address},
+             {"port", listener.port},
+             {"reason",
+              "anyone who can reach this port can read and delete the data of every queue; set JWT_ENABLED, "
+              "or set QUEEN_BIND_ADDR=127.0.0.1"}});
+}
+
+void Security::protect(http::Routes& routes, std::string_view server_id) {
+  const auto authentication = settings_.jwt ? auth::Authentication::on : auth::Authentication::off;
+  auth::BrokerGuardParts parts;
+  for (const auto& levels : {api::route_levels(), ops::route_levels(),
+                             auth::add_identity_routes(routes, authentication, server_id)})
+    parts.routes.insert(parts.routes.end(), levels.begin(), levels.end());
+  if (settings_.jwt) {
+    start_verifier(*settings_.jwt);
+    parts.skip_paths = settings_.jwt->skip_paths;
+    parts.verifier = verifier_.get();
+    parts.jwks = jwks_.get();
+  }
+  routes.set_guard(auth::with_browser_policy(
+      settings_.browser, auth::make_broker_guard(std::move(parts), {Logger(log_sink_, "audit"), clock_})));
+}
+
+void Security::start_verifier(const JwtSettings& jwt) {
+  if (jwt.jwks) {
+    jwks_ = std::make_unique<auth::Jwks>(
+        std::make_unique<ThreadExecutor>("queen-jwks", clock_),
+        [location = *jwt.jwks] { return auth::download_jwks(location); }, jwt.jwks_refresh_us,
+        Logger(log_sink_, "auth"));
+  }
+  verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_);
+}
+
+void Security::stop() {
+  if (jwks_) jwks_->stop();
+}
+
+}  // namespace queen::app

@@ -1,0 +1,37 @@
+// Protects the broker's own listener, and owns the threads and caches that this needs.
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "app/security_settings.h"
+#include "base/clock.h"
+#include "base/log.h"
+#include "http/server.h"
+
+namespace queen::app {
+
+// Must outlive the server. All references must outlive this.
+class Security {
+ public:
+  Security(const SecuritySettings& settings, Clock& clock, LogSink& log)
+      : settings_(settings), clock_(clock), log_sink_(log) {}
+
+  // Logs a warning if other machines can reach the listener and it requires no token.
+  void warn_if_open(const http::ServerSettings& listener) const;
+  // Adds the identity routes, sets the guard and starts to fetch the JWKS. Call at most once.
+  void protect(http::Routes& routes, std::string_view server_id);
+  // Releases the requests that wait for the JWKS. Call before the server stops. Blocks for at most one fetch.
+  void stop();
+
+ private:
+  void start_verifier(const JwtSettings& jwt);
+
+  const SecuritySettings& settings_;
+  Clock& clock_;
+  LogSink& log_sink_;
+  std::unique_ptr<auth::Jwks> jwks_;
+  std::unique_ptr<auth::TokenVerifier> verifier_;
+};
+
+}  // namespace queen::app

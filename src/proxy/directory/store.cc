@@ -1,0 +1,190 @@
+#include "proxy/directory/store.h"
+
+#include <fmt/format.h>
+
+#include <boost/scope/scope_exit.hpp>
+#include <deque>
+
+#include "base/time_units.h"
+#include "proxy/directory/stored_rows.h"
+
+namespace queen::proxy {
+namespace {
+
+constexpr std::int64_t kUpdateTimeoutUs = 10 * kSecondUs;
+constexpr std::int64_t kCatchUpWaitUs = kSecondUs;
+constexpr std::int64_t kResubmitPauseUs = 100 * kMsUs;
+
+Error store_error(const broker::RequestError& error) {
+  return {Errc::unavailable,
+          fmt::format("the proxy's store is unavailable ({}): {}", error.code, error.error)};
+}
+
+Error outcome_unknown_error() {
+  return {Errc::unavailable, "the write was not confirmed and may have taken effect; repeat the call"};
+}
+
+class KvDirectoryStore final : public DirectoryStore {
+ public:
+  KvDirectoryStore(Context& context, std::unique_ptr<ProxyKv> kv) : context_(context), kv_(std::move(kv)) {}
+
+  const Directory& directory() const override { return *directory_; }
+
+  Task<Status> catch_up() override {
+    co_return co_await callback_result<Status>(context_.executor, [this](UniqueFunction<void(Status)> done) {
+      next_round()->waiters.push_back(std::move(done));
+    });
+  }
+
+  void catch_up_then(UniqueFunction<void()> done) override {
+    context_.executor.post([this, done = std::move(done)]() mutable {
+      if (stopping_) return done();
+      const auto round = next_round();
+      if (round->timed_waiters.empty())
+        context_.executor.post_after(kCatchUpWaitUs, [round] { round->release_timed_waiters(); });
+      round->timed_waiters.push_back(std::move(done));
+    });
+  }
+
+  Task<http::Response> update(Decide decide) override {
+    const std::int64_t deadline_us = context_.clock.mono_us() + kUpdateTimeoutUs;
+    if (const Status status = co_await catch_up(); !status) co_return unavailable_response(status.error());
+    // Updates on one node take turns, because all but one would have to start over.
+    co_await callback_result<bool>(context_.executor, [this](UniqueFunction<void(bool)> start) {
+      writers_.push_back(std::move(start));
+      if (writers_.size() == 1) writers_.front()(true);
+    });
+    const boost::scope::scope_exit end_turn([this] {
+      writers_.pop_front();
+      if (!writers_.empty()) writers_.front()(true);
+    });
+    co_return co_await decide_and_write(decide, deadline_us);
+  }
+
+  Task<Result<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops) override {
+    auto outcome = co_await kv_->run(std::move(ops));
+    if (!outcome) co_return store_error(outcome.error());
+    if (outcome->failed_index) co_return Error{Errc::conflict, "a concurrent write came first; retry"};
+    co_return std::move(*outcome);
+  }
+
+  Task<void> follow(Signal& stop) override {
+    while (!stop.is_set()) {
+      ignore(refresh(), "logged, and retried at the next poll");
+      co_await stop.wait_for(context_.settings.control.poll_us);
+    }
+    stopping_ = true;
+    while (catching_up_) co_await sleep_for(context_.executor, 10 * kMsUs);
+  }
+
+ private:
+  // The callers that share one barrier.
+  struct Round {
+    std::vector<UniqueFunction<void(Status)>> waiters;
+    std::vector<UniqueFunction<void()>> timed_waiters;
+
+    void release_timed_waiters() {
+      for (auto& waiter : std::exchange(timed_waiters, {})) waiter();
+    }
+  };
+  enum class Written : std::uint8_t { yes, revision_taken, condition_failed };
+
+  // A barrier that has already begun may miss a write that the caller has seen, so callers join the next one.
+  std::shared_ptr<Round> next_round() {
+    if (!next_round_) next_round_ = std::make_shared<Round>();
+    if (!std::exchange(catching_up_, true)) spawn(context_.executor, run_rounds());
+    return next_round_;
+  }
+
+  Task<void> run_rounds() {
+    while (next_round_) {
+      const auto round = std::exchange(next_round_, nullptr);
+      const auto barrier = co_await kv_->barrier();
+      const Status status = barrier ? refresh() : Status(store_error(barrier.error()));
+      for (auto& waiter : std::exchange(round->waiters, {})) waiter(status);
+      round->release_timed_waiters();
+    }
+    catching_up_ = false;
+  }
+
+  // Brings the directory up to this node's store.
+  Status refresh() {
+    auto delta = read_delta(*kv_, directory_->revision(), context_.log);
+    const bool unreadable = !delta && delta.error().code == Errc::corrupt;
+    if (unreadable && !unreadable_) {
+      // Revocations can no longer be seen, so no credential may stay valid.
+      directory_->apply({.revision = 0, .replaces_all = true});
+      context_.log.error("directory_unreadable", {{"error", delta.error().what}});
+    }
+    unreadable_ = unreadable;
+    if (!delta) return Error{Errc::unavailable, delta.error().what};
+    if (delta->revision != directory_->revision()) directory_->apply(std::move(*delta));
+    return {};
+  }
+
+  Task<http::Response> decide_and_write(const Decide& decide, std::int64_t deadline_us) {
+    while (context_.clock.mono_us() < deadline_us && !unreadable_) {
+      Changes changes;
+      http::Response response = decide(*directory_, changes);
+      if (changes.put.empty() && changes.remove.empty() && changes.other.empty()) co_return response;
+      const Result<Written> written = co_await write(changes, deadline_us);
+      if (!written) co_return unavailable_response(written.error());
+      if (*written == Written::revision_taken) continue;
+      if (*written == Written::condition_failed)
+        co_return error_response(409, "conflict", "a concurrent write came first; repeat the call");
+      context_.log.with_target("audit").info(
+          "directory_changed", {{"put", row_keys(changes.put)}, {"removed", row_keys(changes.remove)}});
+      co_return response;
+    }
+    co_return error_response(503, "unavailable",
+                             "the directory is busy and was not changed; repeat the call");
+  }
+
+  // A command whose outcome is unknown is submitted again. The condition on the revision lets at most one
+  // copy take effect, and the change log tells whether one did.
+  Task<Result<Written>> write(const Changes& changes, std::int64_t deadline_us) {
+    const std::uint64_t revision = directory_->revision() + 1;
+    const std::string id = context_.new_id();
+    const std::vector<machine::KvOp> ops = encode_change(revision, id, changes);
+    auto outcome = co_await kv_->run(ops);
+    const bool in_doubt =
+        !outcome && (outcome.error().code == "timeout" || outcome.error().code == "outcome_unknown");
+    if (!outcome && !in_doubt) co_return store_error(outcome.error());
+    while (!outcome && context_.clock.mono_us() < deadline_us) {
+      co_await sleep_for(context_.executor, kResubmitPauseUs);
+      outcome = co_await kv_->run(ops);
+    }
+    if (!outcome) co_return outcome_unknown_error();
+    if (!outcome->failed_index) {
+      ignore(refresh(), "the change is durable, and the next poll loads it");
+      co_return Written::yes;
+    }
+    if (const Status status = co_await catch_up(); !status)
+      co_return in_doubt ? outcome_unknown_error() : status.error();
+    if (directory_->revision() < revision) co_return Written::condition_failed;
+    if (!in_doubt) co_return Written::revision_taken;
+    const auto winner = read_change_id(*kv_, revision);
+    if (!winner) co_return outcome_unknown_error();
+    co_return *winner == id ? Written::yes : Written::revision_taken;
+  }
+
+  Context& context_;
+  const std::unique_ptr<ProxyKv> kv_;
+  const std::unique_ptr<MemoryDirectory> directory_ = make_memory_directory();
+  // The rest is used on the executor only. Both queues are bounded by the number of open requests.
+  std::deque<UniqueFunction<void(bool)>> writers_;  // the first one is writing
+  std::shared_ptr<Round> next_round_;
+  bool catching_up_ = false, stopping_ = false, unreadable_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<DirectoryStore> make_directory_store(Context& context) {
+  return make_directory_store(context, make_proxy_kv(context));
+}
+
+std::unique_ptr<DirectoryStore> make_directory_store(Context& context, std::unique_ptr<ProxyKv> kv) {
+  return std::make_unique<KvDirectoryStore>(context, std::move(kv));
+}
+
+}  // namespace queen::proxy

@@ -1,0 +1,57 @@
+// Stores the directory in the replicated KV of the proxy's own tenant, and keeps this node's copy current.
+//
+// Every change increments one revision row, on the condition that the row still has the value that the change
+// was decided on. Changes from all nodes are therefore serializable.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <vector>
+
+#include "base/async/task.h"
+#include "base/result.h"
+#include "http/server.h"
+#include "machine/model/state_commands.h"
+#include "proxy/directory/directory.h"
+
+namespace queen::proxy {
+
+// One atomic write. A row may occur only once.
+struct Changes {
+  std::vector<DirectoryRow> put, remove;
+  std::vector<machine::KvOp> other;  // writes to namespaces of the proxy's tenant outside the directory
+};
+
+// Methods that return a Task must be awaited on the proxy's executor. The others are thread-safe.
+class DirectoryStore {
+ public:
+  virtual ~DirectoryStore() = default;
+  virtual const Directory& directory() const = 0;
+
+  // Completes once the directory includes every change that was acknowledged, on any node, before the call.
+  // Errors: unavailable.
+  virtual Task<Status> catch_up() = 0;
+  // Calls `done` after catch_up(), or after it has failed or taken a second. Concurrent calls share the work.
+  virtual void catch_up_then(UniqueFunction<void()> done) = 0;
+
+  // Calls `decide` with the current directory and writes its changes, starting over if another change came
+  // first. Returns its response once they are durable and visible in directory(), or else 503 `unavailable`,
+  // after which they may still take effect, once. Returns 409 `conflict` if a `required` operation failed.
+  using Decide = std::function<http::Response(const Directory&, Changes&)>;
+  virtual Task<http::Response> update(Decide decide) = 0;
+
+  // Runs operations atomically on the KV of the proxy's tenant. Errors: unavailable, or conflict if a
+  // `required` operation failed.
+  virtual Task<Result<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops) = 0;
+
+  // Loads the directory, and then polls this node's store for changes until `stop` is set. Spawn it once.
+  virtual Task<void> follow(Signal& stop) = 0;
+};
+
+struct Context;
+class ProxyKv;
+// `context` must outlive the store.
+std::unique_ptr<DirectoryStore> make_directory_store(Context& context);
+std::unique_ptr<DirectoryStore> make_directory_store(Context& context, std::unique_ptr<ProxyKv> kv);
+
+}  // namespace queen::proxy

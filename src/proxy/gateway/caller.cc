@@ -1,0 +1,107 @@
+#include "proxy/gateway/caller.h"
+
+#include <algorithm>
+
+#include "auth/bearer.h"
+#include "base/text.h"
+#include "proxy/directory/api_keys.h"
+#include "proxy/users/cookies.h"
+
+namespace queen::proxy {
+namespace {
+
+using CallerResult = tl::expected<Caller, http::Response>;
+
+CallerResult caller_error(int status, std::string_view code, std::string_view text) {
+  http::Response response = error_response(status, code, text);
+  if (status == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
+  return tl::unexpected(std::move(response));
+}
+
+CallerResult no_cluster_for_host() {
+  return caller_error(421, "cluster_unknown", "the first label of Host must be the slug of a cluster");
+}
+
+// Returns the Host header in lower case, without its port.
+std::string host_name_of(const http::Request& head) {
+  const std::string_view host = head.headers.get("host");
+  return lower_ascii(host.substr(0, host.starts_with('[') ? host.find(']') + 1 : host.find(':')));
+}
+
+bool is_shared_host(const Context& context, const std::string& host) {
+  return std::ranges::count(context.settings.gateway.shared_hosts, host) > 0;
+}
+
+Ref<Account> account_of_host(const Context& context, std::string_view host) {
+  if (auto account = context.directory().account_by_slug(host.substr(0, host.find('.')))) return account;
+  return context.directory().account_by_slug(context.settings.gateway.default_cluster);
+}
+
+CallerResult caller_with_key(const Context& context, const http::Request& head, std::string_view text) {
+  Ref<ApiKey> key = context.directory().key_by_hash(hash_api_key(text));
+  Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
+  if (!account) return caller_error(401, "unauthorized", "unknown or revoked API key");
+  if (const std::string host = host_name_of(head); !is_shared_host(context, host)) {
+    const Ref<Account> named = account_of_host(context, host);
+    if (!named) return no_cluster_for_host();
+    if (named->cluster->id != key->cluster_id) return caller_error(403, "forbidden", "key/cluster mismatch");
+  }
+  return Caller{std::move(account), std::move(key), std::nullopt};
+}
+
+CallerResult caller_with_session(const Context& context, const http::Request& head, Session session) {
+  const Directory& directory = context.directory();
+  const std::string host = host_name_of(head);
+  Ref<Account> account;
+  if (const auto named = head.headers.get("x-queen-act-cluster"); !named.empty()) {
+    account = directory.account_by_slug(named);
+    if (!account) account = directory.account(named);
+  } else if (is_shared_host(context, host)) {
+    const auto memberships = directory.memberships_of(session.user->id);
+    if (memberships.size() != 1)
+      return caller_error(421, "cluster_unknown", "name a cluster in the x-queen-act-cluster header");
+    account = directory.account(memberships.front()->cluster_id);
+  } else {
+    account = account_of_host(context, host);
+    if (!account) return no_cluster_for_host();
+  }
+  const auto role = account ? role_in(directory, session, account->cluster->id) : std::nullopt;
+  if (!role) return caller_error(403, "forbidden", "you are not a member of this cluster");
+  return Caller{std::move(account), nullptr, std::move(session), *role};
+}
+
+CallerResult identify_caller(const Context& context, const Sessions& sessions, const http::Request& head) {
+  if (context.directory().revision() == 0)
+    return caller_error(503, "unavailable", "the proxy has not loaded its directory yet");
+  const std::string_view bearer = auth::bearer_credential(head.headers);
+  if (bearer.starts_with(kApiKeyPrefix)) return caller_with_key(context, head, bearer);
+  auto session = sessions.of_request(head);
+  if (!session) return caller_error(401, "unauthorized", "the session is invalid or has expired");
+  return caller_with_session(context, head, *std::move(session));
+}
+
+}  // namespace
+
+std::string Caller::actor() const {
+  return key ? "key:" + key->id : "user:" + session->user->email;
+}
+
+tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const Sessions& sessions,
+                                                   const http::Request& head, bool retried) {
+  const bool offered = !auth::bearer_credential(head.headers).empty() ||
+                       !session_credential(head, context.settings.users).empty();
+  auto caller = offered ? identify_caller(context, sessions, head)
+                        : caller_error(401, "unauthorized", "missing bearer credential");
+  if (caller) return *std::move(caller);
+  http::Verdict verdict;
+  // The key, user, membership or cluster may have just been created on another node.
+  if (offered && !retried)
+    verdict.wait = [&context](UniqueFunction<void()> retry) {
+      context.store->catch_up_then(std::move(retry));
+    };
+  else
+    verdict.rejection = std::move(caller).error();
+  return tl::unexpected(std::move(verdict));
+}
+
+}  // namespace queen::proxy

@@ -1,0 +1,33 @@
+// Finds out who sent a request and which cluster it is for. Used by the data plane and the console.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "proxy/context.h"
+#include "proxy/users/sessions.h"
+
+namespace queen::proxy {
+
+// Has either `key` or `session`.
+struct Caller {
+  Ref<Account> account;  // never null; may be suspended
+  Ref<ApiKey> key;
+  std::optional<Session> session;
+  Role role = Role::viewer;  // of the session's user in the cluster; admin for an operator
+
+  // Returns `key:<id>` or `user:<email>`, for the audit log.
+  std::string actor() const;
+};
+
+// Authenticates the request and then resolves its cluster, so that only a valid credential learns whether a
+// cluster exists. The cluster is the first of: `x-queen-act-cluster` (sessions only), the credential's own
+// cluster (on a shared host), the first label of Host, and the default cluster.
+//
+// The error is the guard's verdict: 401 `unauthorized`, 403 `forbidden`, 421 `cluster_unknown` or 503
+// `unavailable`. Unless `retried` is true, it is a wait instead if this node's directory may be behind.
+// Thread-safe; does not block.
+tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const Sessions& sessions,
+                                                   const http::Request& head, bool retried);
+
+}  // namespace queen::proxy

@@ -1,0 +1,105 @@
+#include "proxy/gateway/cluster_limiter.h"
+
+namespace queen::proxy {
+namespace {
+
+std::int64_t burst_of(std::int64_t per_second, Limit burst) {
+  return std::max<std::int64_t>(burst.value_or(2 * std::min(per_second, INT64_MAX / 2)), 1);
+}
+
+// Returns the seconds until a retry if the bucket lacks the tokens.
+std::optional<std::int64_t> take_tokens(broker::TokenBucket& bucket, std::int64_t now_us, std::int64_t count,
+                                        Limit per_second, Limit burst) {
+  constexpr std::int64_t kRetryAfterSecondsMax = 60;
+  if (!per_second || count == 0) return std::nullopt;
+  if (*per_second <= 0) return kRetryAfterSecondsMax;
+  const auto wait_s = bucket.take(now_us, count, *per_second, burst_of(*per_second, burst));
+  return wait_s ? std::optional(std::min(*wait_s, kRetryAfterSecondsMax)) : std::nullopt;
+}
+
+}  // namespace
+
+std::optional<Violation> check_sizes(const api::RequestSummary& request, const Limits& limits,
+                                     std::int64_t batch_items_max) {
+  if (const auto max = limits.max_batch_items.value_or(batch_items_max); request.messages > max)
+    return Violation{LimitKind::batch_items, max, "split the request"};
+  if (const Limit max = limits.max_payload_bytes; max && request.payload_bytes_max > *max)
+    return Violation{LimitKind::payload_bytes, *max, "send a smaller payload"};
+  if (const Limit max = limits.max_retention_seconds; max && request.retention_seconds > *max)
+    return Violation{LimitKind::retention, *max, "lower retentionSeconds and completedRetentionSeconds"};
+  return std::nullopt;
+}
+
+std::optional<Violation> ClusterLimiter::take_request(const Limits& limits, std::int64_t now_us) {
+  const std::lock_guard lock(mutex_);
+  const auto wait_s = take_tokens(requests_, now_us, 1, limits.max_req_per_sec, limits.req_burst);
+  if (!wait_s) return std::nullopt;
+  return Violation{LimitKind::request_rate, *limits.max_req_per_sec, "retry later", *wait_s};
+}
+
+std::optional<Violation> ClusterLimiter::admit(const api::RequestSummary& request, const Limits& limits,
+                                               std::int64_t now_us) {
+  const std::lock_guard lock(mutex_);
+  std::optional<Violation> violation = names_.check(request.destinations, limits);
+  const bool names_fit = !violation;
+  if (names_fit) {
+    if (const auto wait_s =
+            take_tokens(messages_, now_us, request.messages, limits.max_msgs_per_sec, limits.msgs_burst))
+      violation = Violation{LimitKind::message_rate, *limits.max_msgs_per_sec, "retry later", *wait_s};
+  }
+  if (violation && mode_ == Mode::enforce) return violation;
+  if (names_fit) names_.add(request.destinations, limits, now_us);
+  admitted_bytes_ += request.stored_bytes;
+  return violation;
+}
+
+void ClusterLimiter::charge_delivered(std::int64_t messages, const Limits& limits, std::int64_t now_us) {
+  if (messages == 0 || !limits.max_msgs_per_sec) return;
+  const std::int64_t per_second = *limits.max_msgs_per_sec;
+  const std::lock_guard lock(mutex_);
+  messages_.charge(now_us, messages, per_second, burst_of(per_second, limits.msgs_burst));
+}
+
+void ClusterLimiter::queue_deleted(const std::string& queue) {
+  const std::lock_guard lock(mutex_);
+  names_.remove(queue);
+}
+
+bool ClusterLimiter::is_measured(const Limits& limits) const {
+  const std::lock_guard lock(mutex_);
+  return measured_detail_ && *measured_detail_ >= name_detail_for(limits);
+}
+
+void ClusterLimiter::measure(const Limits& limits, std::int64_t now_us,
+                             const std::function<broker::TenantFootprint()>& scan) {
+  const std::lock_guard measuring(measure_mutex_);
+  std::unique_lock lock(mutex_);
+  const std::int64_t admitted_before = admitted_bytes_;
+  lock.unlock();
+  broker::TenantFootprint footprint = scan();
+  lock.lock();
+  names_.set_measured(std::move(footprint.names), now_us);
+  measured_detail_ = name_detail_for(limits);
+  measured_bytes_ = footprint.bytes;
+  admitted_bytes_ -= admitted_before;
+  const Limit max = limits.max_retained_bytes;
+  measured_over_storage_ = max && (measured_bytes_ > *max || stays_over_storage(*max));
+}
+
+std::optional<std::int64_t> ClusterLimiter::retained_bytes() const {
+  const std::lock_guard lock(mutex_);
+  return measured_detail_ ? std::optional(measured_bytes_ + admitted_bytes_) : std::nullopt;
+}
+
+bool ClusterLimiter::is_over_storage(const Limits& limits) const {
+  const Limit max = limits.max_retained_bytes;
+  if (!max) return false;
+  const std::lock_guard lock(mutex_);
+  return measured_bytes_ + admitted_bytes_ > *max || stays_over_storage(*max);
+}
+
+bool ClusterLimiter::stays_over_storage(std::int64_t bytes_max) const {
+  return measured_over_storage_ && measured_bytes_ > bytes_max - bytes_max / 10;
+}
+
+}  // namespace queen::proxy

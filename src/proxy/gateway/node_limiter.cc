@@ -1,0 +1,128 @@
+#include "proxy/gateway/node_limiter.h"
+
+#include "broker/broker.h"
+
+namespace queen::proxy {
+
+NodeLimiter::NodeLimiter(Context& context, const Meter& meter)
+    : context_(context), meter_(meter), log_(context.log.with_target("limits")) {}
+
+std::shared_ptr<NodeLimiter::Entry> NodeLimiter::entry_of(const Account& account) const {
+  using Mode = ClusterLimiter::Mode;
+  const std::lock_guard lock(mutex_);
+  std::shared_ptr<Entry>& entry = entries_[account.cluster->id];
+  if (!entry)
+    entry = std::make_shared<Entry>(context_.settings.gateway.enforce ? Mode::enforce : Mode::shadow);
+  entry->idle_refreshes.store(0, std::memory_order_relaxed);
+  return entry;
+}
+
+QuotaStatus NodeLimiter::status(const Account& account) const {
+  const auto entry = entry_of(account);
+  return {entry->limiter.retained_bytes(), entry->limiter.is_over_storage(account.limits),
+          is_over_monthly(account)};
+}
+
+bool NodeLimiter::is_over_monthly(const Account& account) const {
+  const Limit quota = account.limits.monthly_msgs_quota;
+  return quota && meter_.messages_this_month(account.cluster->id) >= *quota;
+}
+
+void NodeLimiter::measure(const Account& account, Entry& entry) {
+  const std::string tenant = broker_tenant_of(context_.settings, account);
+  entry.limiter.measure(account.limits, context_.clock.mono_us(), [&] {
+    return broker::measure_footprint(context_.broker_of(tenant).queries().state(), tenant,
+                                     name_detail_for(account.limits));
+  });
+}
+
+std::optional<http::Response> NodeLimiter::push_block(const Account& account, Entry& entry) {
+  const Limits& limits = account.limits;
+  if (entry.limiter.is_over_storage(limits))
+    return report(account, entry,
+                  Violation{LimitKind::storage, *limits.max_retained_bytes,
+                            "delete data or shorten retention until at most 90% of it is used"});
+  if (is_over_monthly(account))
+    return report(
+        account, entry,
+        Violation{LimitKind::monthly, *limits.monthly_msgs_quota, "it resets with the next UTC month"});
+  if (account.status == AccountStatus::active) return std::nullopt;
+  return error_response(403, "push_blocked", "the operator has blocked new data for this cluster");
+}
+
+std::optional<http::Response> NodeLimiter::report(const Account& account, Entry& entry,
+                                                  const std::optional<Violation>& violation) {
+  if (!violation) return std::nullopt;
+  const auto kind = static_cast<std::size_t>(violation->kind);
+  const LimitRule& rule = kLimitRules.at(kind);
+  const bool blocked = rule.always_enforced || context_.settings.gateway.enforce;
+  ++violations_.at(kind);
+  if (const std::uint32_t bit = 1U << kind; (entry.logged_kinds.fetch_or(bit) & bit) == 0)
+    log_.warn("limit_exceeded", {{"cluster", account.cluster->slug},
+                                 {"limit", rule.name},
+                                 {"value", violation->limit},
+                                 {blocked ? "blocked" : "would_block", true}});
+  if (!blocked) return std::nullopt;
+  http::Response response =
+      error_response(rule.status, rule.code,
+                     fmt::format("{} ({}) is exceeded; {}", rule.name, violation->limit, violation->remedy));
+  if (violation->retry_after_s > 0)
+    response.headers.emplace_back("Retry-After", std::to_string(violation->retry_after_s));
+  return response;
+}
+
+Task<void> NodeLimiter::run(Signal& stop) {
+  while (true) {
+    const bool stopped = co_await stop.wait_for(context_.settings.gateway.storage_refresh_us);
+    if (stopped) co_return;
+    refresh();
+  }
+}
+
+void NodeLimiter::refresh() {
+  constexpr std::int64_t kIdleUsMax = 10 * kMinuteUs;
+  std::unique_lock lock(mutex_);
+  std::erase_if(entries_, [this](const auto& named) {
+    const auto& entry = named.second;
+    return entry.use_count() == 1 &&
+           entry->idle_refreshes > 1 + kIdleUsMax / context_.settings.gateway.storage_refresh_us;
+  });
+  const std::vector<std::pair<std::string, std::shared_ptr<Entry>>> entries(entries_.begin(), entries_.end());
+  lock.unlock();
+  for (const auto& [cluster_id, entry] : entries) {
+    entry->logged_kinds = 0;
+    // The second refresh after a request sees the writes that were still in flight during the first.
+    const bool idle = ++entry->idle_refreshes > 2;
+    const Ref<Account> account = context_.directory().account(cluster_id);
+    if (!account || (idle && !entry->limiter.is_over_storage(account->limits))) continue;
+    warn_of_monthly_quota(*account, *entry);
+    if (entry->refreshing.exchange(true)) continue;
+    context_.broker_of(broker_tenant_of(context_.settings, *account))
+        .admin()
+        .post([this, account, due = entry] {
+          measure(*account, *due);
+          due->refreshing = false;
+        });
+  }
+}
+
+void NodeLimiter::warn_of_monthly_quota(const Account& account, Entry& entry) {
+  const Limit quota = account.limits.monthly_msgs_quota;
+  if (!quota) return;
+  const std::int64_t used = meter_.messages_this_month(account.cluster->id);
+  const auto percent = static_cast<double>(context_.settings.gateway.quota_warn_percent);
+  const bool near = 100.0 * static_cast<double>(used) >= percent * static_cast<double>(*quota);
+  if (!entry.quota_warned.exchange(near) && near)
+    log_.warn("monthly_quota_near", {{"cluster", account.cluster->slug}, {"used", used}, {"quota", *quota}});
+}
+
+void NodeLimiter::write_metrics(MetricsPage& out) const {
+  out.family("queen_proxy_limit_exceeded_total", MetricsPage::Type::Counter,
+             "Requests over a limit, whether they were rejected or let through.");
+  for (std::size_t kind = 0; kind < kLimitRules.size(); ++kind)
+    out.sample({{"limit", std::string(kLimitRules[kind].name)}}, static_cast<double>(violations_[kind]));
+  out.family("queen_proxy_parked_pops", MetricsPage::Type::Gauge, "Long polls of all tenants in flight.");
+  out.sample({}, static_cast<double>(parked_pops_));
+}
+
+}  // namespace queen::proxy

@@ -1,0 +1,66 @@
+// Keeps a ClusterLimiter for each cluster that is in use, refreshes its measurement, and reports violations.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <unordered_map>
+
+#include "base/metrics_page.h"
+#include "proxy/context.h"
+#include "proxy/gateway/cluster_limiter.h"
+#include "proxy/gateway/quotas.h"
+#include "proxy/usage/meter.h"
+
+namespace queen::proxy {
+
+// Returns the broker tenant that the cluster's requests act on.
+inline std::string broker_tenant_of(const Settings& settings, const Account& account) {
+  return settings.separate_tenants ? account.cluster->broker_tenant : std::string(kDefaultTenant);
+}
+
+// Thread-safe. Only measure() blocks. Must outlive the brokers' threads.
+class NodeLimiter final : public Quotas {
+ public:
+  struct Entry {
+    explicit Entry(ClusterLimiter::Mode mode) : limiter(mode) {}
+    ClusterLimiter limiter;
+    std::atomic<int> idle_refreshes{0};
+    std::atomic<bool> refreshing{false}, quota_warned{false};
+    std::atomic<std::uint32_t> logged_kinds{0};  // a bit for each LimitKind; cleared by every refresh
+  };
+
+  NodeLimiter(Context& context, const Meter& meter);
+
+  QuotaStatus status(const Account& account) const override;
+  // Marks the cluster as in use. The entry is shared with the requests in flight.
+  std::shared_ptr<Entry> entry_of(const Account& account) const;
+  // Scans the cluster's rows, so call it on an admin thread of its broker.
+  void measure(const Account& account, Entry& entry);
+  // Returns the response to a request that would add data, if a quota or the cluster's status forbids that.
+  std::optional<http::Response> push_block(const Account& account, Entry& entry);
+  // Logs and counts a violation. Returns its response, unless there is none or it is not enforced.
+  std::optional<http::Response> report(const Account& account, Entry& entry,
+                                       const std::optional<Violation>& violation);
+  std::atomic<std::int64_t>& parked_pops() { return parked_pops_; }
+
+  // Measures the clusters that are in use and drops idle ones, until `stop` is set. Spawn it once.
+  Task<void> run(Signal& stop);
+  void write_metrics(MetricsPage& out) const;
+
+ private:
+  void refresh();
+  void warn_of_monthly_quota(const Account& account, Entry& entry);
+  bool is_over_monthly(const Account& account) const;
+
+  Context& context_;
+  const Meter& meter_;
+  Logger log_;
+  std::atomic<std::int64_t> parked_pops_{0};
+  std::array<std::atomic<std::uint64_t>, kLimitRules.size()> violations_{};
+  mutable std::mutex mutex_;                                                 // guards entries_
+  mutable std::unordered_map<std::string, std::shared_ptr<Entry>> entries_;  // by cluster id
+};
+
+}  // namespace queen::proxy

@@ -1,0 +1,44 @@
+// The embedded proxy: serves tenants, the control plane and the console in front of this node's brokers.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "auth/browser_policy.h"
+#include "disk/disk.h"
+#include "proxy/context.h"
+#include "proxy/control/sinks.h"
+
+namespace queen::proxy {
+
+// The references must outlive the proxy, and the brokers its stop().
+struct ProxyParts {
+  Clock& clock;
+  Random& random;
+  disk::Disk& disk;
+  Logger log;
+  std::function<broker::Broker&(std::string_view tenant)> broker_of;  // thread-safe
+  SinkSupport sinks;
+};
+
+// Destroy it after the servers and the brokers have stopped, because responses refer to it.
+class Proxy {
+ public:
+  virtual ~Proxy() = default;
+  // Starts to load the directory, without waiting for it. Fails with Errc::invalid for a bad session key.
+  static Result<std::unique_ptr<Proxy>> start(Settings settings, ProxyParts parts);
+
+  virtual const Directory& directory() const = 0;
+  // Returns the routes of the proxy's listener, with their guard. Call it once. `broker_routes` must outlive
+  // the last response.
+  virtual std::shared_ptr<const http::Routes> make_routes(std::shared_ptr<const http::Routes> broker_routes,
+                                                          auth::BrowserSettings browser) = 0;
+  // Returns metric families in the Prometheus text format. Thread-safe.
+  virtual std::string metrics_text() const = 0;
+  // Stores or spools the usage and waits for all tasks, each of which has a deadline. Call it after the
+  // listener has drained and before the brokers stop. Idempotent.
+  virtual void stop() = 0;
+};
+
+}  // namespace queen::proxy

@@ -1,0 +1,62 @@
+// Settings of the embedded proxy. settings.cc has the table of variables.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "config/settings.h"
+#include "proxy/users/settings.h"
+
+namespace queen::proxy {
+
+// An IPv6 address and a prefix length. An IPv4 network is in its mapped form (RFC 4291, section 2.5.5.2).
+struct Network {
+  std::array<unsigned char, 16> address{};
+  int prefix_bits = 128;
+};
+
+struct GatewaySettings {
+  bool enforce = false;                   // false: rates and counts over a limit are logged and let through
+  std::vector<std::string> shared_hosts;  // in lower case
+  std::string default_cluster;
+  std::vector<Network> trusted_proxies;
+  std::uint64_t body_bytes_max = 16 << 20;
+  std::int64_t batch_items_max = 10'000;  // if the plan has no limit
+  std::int64_t parked_pops_max = 5000;    // of all clusters on this node
+  std::int64_t storage_refresh_us = 10'000'000;
+  std::int64_t quota_warn_percent = 80;
+};
+
+struct UsageSettings {
+  std::int64_t flush_us = 15'000'000;
+  std::int64_t keep_days = 7;  // no route reads older minutes
+  std::string spool_directory;
+};
+
+struct ControlSettings {
+  std::string token;                 // empty: the control plane's routes do not exist
+  std::string cell_id;               // QUEEN_CELL_ID
+  std::int64_t poll_us = 1'000'000;  // how often a node looks for changes to the directory
+  // The tenant that is created at startup; none if `bootstrap_tenant` is empty.
+  std::string bootstrap_tenant, bootstrap_plan, bootstrap_email, bootstrap_password, bootstrap_api_key;
+};
+
+struct Settings {
+  std::optional<std::uint16_t> port;  // empty: the proxy replaces the broker on its port
+  bool separate_tenants = true;       // false: every cluster uses the default broker tenant
+  GatewaySettings gateway;
+  UsageSettings usage;
+  ControlSettings control;
+  UserSettings users;
+};
+
+std::span<const config::Row> setting_rows();
+// Returns nullopt if the proxy is off. Fails with Errc::invalid, naming the variable.
+Result<std::optional<Settings>> read_settings(const config::Values& values);
+
+}  // namespace queen::proxy

@@ -1,0 +1,94 @@
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "api/route_levels.h"
+#include "proxy/gateway/client_address.h"
+#include "proxy/gateway/gateway.h"
+#include "proxy/usage/stored_meter.h"
+
+namespace queen::proxy::gateway_routes_test {
+namespace {
+
+TEST(RouteClasses, ListEveryRouteOfTheBrokerOnce) {
+  std::multiset<std::pair<http::Method, std::string_view>> of_broker, classified;
+  for (const auto& route : api::route_levels()) of_broker.emplace(route.method, route.pattern);
+  for (const RouteRule& rule : route_rules()) classified.emplace(rule.method, rule.pattern);
+  EXPECT_EQ(classified, of_broker);
+}
+
+// No initial plan lacks these features, so the end-to-end tests cannot show this.
+TEST(TenantRequest, ATransactionNeedsTheFeaturesThatItUses) {
+  struct NoSessions final : Sessions {
+    std::optional<Session> of_request(const http::Request&) const override { return std::nullopt; }
+    bool can_sign() const override { return false; }
+    SessionToken start(const User&) const override { return {}; }
+    SessionToken short_token(const Session&) const override { return {}; }
+    std::string jwks() const override { return {}; }
+  } sessions;
+  SystemClock clock;
+  SystemRandom random;
+  ThreadExecutor executor("test", clock);
+  Context context{{}, executor, clock, random, Logger(null_log(), "proxy"), nullptr, nullptr};
+  const auto store = make_usage_store(context);
+  StoredMeter meter(*store, clock, "writer", 1);
+  NodeLimiter limiter(context, meter);
+  const GatewayServices services{context, sessions, limiter, meter};
+  const auto check = [&](Feature feature, const api::RequestSummary& summary) {
+    const Account account{std::make_shared<Cluster>(),
+                          nullptr,
+                          std::make_shared<Plan>(Plan{"p", {}, {feature}}),
+                          {},
+                          AccountStatus::active};
+    const TenantRequest request(
+        services, *find_open_rule(http::Method::post, "/api/v1/transaction"),
+        {std::make_shared<Account>(account), std::make_shared<ApiKey>(), std::nullopt});
+    return request.check(summary).value_or(http::Response()).status;
+  };
+  machine::TransactionCommand with_kv, with_timer;
+  with_kv.kv.ops.emplace_back();
+  with_timer.timers.ops.emplace_back().kind = machine::TimerOp::Kind::cancel;
+  api::RequestSummary kv, timers;
+  kv.add(with_kv);
+  timers.add(with_timer);
+  EXPECT_EQ(check(Feature::kv, kv), 200);
+  EXPECT_EQ(check(Feature::timers, kv), 403);
+  EXPECT_EQ(check(Feature::timers, timers), 200);
+  EXPECT_EQ(check(Feature::kv, timers), 403);
+}
+
+TEST(HideNodeDetails, KeepsTheCodesOfBothErrorFormats) {
+  for (const char* body :
+       {R"({"error":"/data/x","code":"the_code"})", R"({"error":"the_code","detail":"/data/x"})"}) {
+    http::Response response;
+    response.status = 500;
+    response.body = body;
+    hide_node_details(response);
+    EXPECT_EQ(response.body.find("/data/x"), std::string::npos);
+    EXPECT_NE(response.body.find("the_code"), std::string::npos);
+  }
+}
+
+std::string address_behind(std::string_view trusted, std::string peer, std::string_view forwarded) {
+  http::Request head;
+  head.peer_address = std::move(peer);
+  head.headers.add("X-Forwarded-For", forwarded);
+  return client_address(std::array{parse_network(trusted).value()}, head);
+}
+
+TEST(ClientAddress, IsTheLastHopThatIsNotTrusted) {
+  EXPECT_EQ(address_behind("10.0.0.0/9", "10.127.0.1", "192.0.2.1, 192.0.2.2,10.0.0.2"), "192.0.2.2");
+  EXPECT_EQ(address_behind("10.0.0.0/9", "10.128.0.1", "192.0.2.1"), "10.128.0.1");
+  EXPECT_EQ(address_behind("10.0.0.1", "::ffff:10.0.0.1", "2001:db8::1"), "2001:db8::1");
+  EXPECT_EQ(address_behind("fd00::/8", "fd12::1", "192.0.2.1"), "192.0.2.1");
+  EXPECT_EQ(address_behind("10.0.0.1", "10.0.0.1", "192.0.2.1, unknown"), "10.0.0.1");
+}
+
+TEST(ClientAddress, RejectsMalformedNetworks) {
+  for (const char* text :
+       {"", "host", "10.0.0", "10.0.0.0/", "10.0.0.0/33", "10.0.0.0/-1", "::/129", "::/8x"})
+    EXPECT_FALSE(parse_network(text)) << text;
+}
+
+}  // namespace
+}  // namespace queen::proxy::gateway_routes_test

@@ -1,0 +1,199 @@
+#include "proxy/usage/stored_meter.h"
+
+#include <algorithm>
+
+#include "base/time_units.h"
+
+namespace queen::proxy {
+
+// The caller holds mutex_.
+StoredMeter::ClusterUsage& StoredMeter::usage_of(std::string_view cluster_id) const {
+  const auto found = clusters_.find(cluster_id);
+  return found != clusters_.end() ? found->second : clusters_[std::string(cluster_id)];
+}
+
+std::string StoredMeter::key_of(std::string_view cluster_id, RowId id) const {
+  return usage_prefix(cluster_id, id.first, id.second) + writer_;
+}
+
+void StoredMeter::record(std::string_view cluster_id, std::string_view key_id, Operation op, Counts counts) {
+  const std::lock_guard lock(mutex_);
+  // A row that has been freed must not start again at zero, so time does not go back here.
+  const std::int64_t now_us = latest_us_ = std::max(latest_us_, clock_.wall_us());
+  auto& rows = usage_of(cluster_id).rows;
+  const auto add_to = [&](RowId id) -> UsageRow& {
+    OwnRow& own = rows[id];
+    ++own.version;
+    own.row.start_us = id.second;
+    add_counts(own.row.counts[op], counts);
+    return own.row;
+  };
+  const RowId minute{Period::minute, start_of(Period::minute, now_us)};
+  const bool known = rows.contains(minute);
+  if (known || minute_rows_ < kMinuteRowsMax) {
+    minute_rows_ += known ? 0 : 1;
+    add_to(minute);
+  }
+  UsageRow& month = add_to({Period::month, start_of(Period::month, now_us)});
+  month.last_request_us = now_us;
+  const bool pushed = counts.msgs > 0 && op != Operation::delivery;
+  if (pushed && !month.first_push_us) month.first_push_us = now_us;
+  if (key_id.empty()) return;
+  if (const auto used = month.key_used_us.find(key_id); used != month.key_used_us.end())
+    used->second = now_us;
+  else
+    month.key_used_us.emplace(key_id, now_us);
+}
+
+std::int64_t StoredMeter::messages_this_month(std::string_view cluster_id) const {
+  const RowId month{Period::month, start_of(Period::month, clock_.wall_us())};
+  std::unique_lock lock(mutex_);
+  auto others = usage_of(cluster_id).others;
+  if (!others || others->first != month.second) {
+    lock.unlock();
+    auto stored = stored_rows(usage_prefix(cluster_id, month.first, month.second), "");
+    stored.erase(key_of(cluster_id, month));
+    others = {month.second, 0};
+    for (const auto& [key, row] : stored) others->second += row.messages();
+    lock.lock();
+  }
+  ClusterUsage& usage = usage_of(cluster_id);
+  usage.others = others;
+  const auto own = usage.rows.find(month);
+  return others->second + (own == usage.rows.end() ? 0 : own->second.row.messages());
+}
+
+std::map<std::string, UsageRow> StoredMeter::stored_rows(const std::string& prefix, std::string after) const {
+  std::map<std::string, UsageRow> rows;
+  for (auto page = store_.read(prefix, after); !page.empty(); page = store_.read(prefix, after)) {
+    for (const auto& [key, value] : page)
+      if (auto row = decode_usage_row(value)) rows.emplace(key, *std::move(row));
+    after = page.back().first;
+  }
+  return rows;
+}
+
+// Returns the stored rows, with this process's rows as they are in memory.
+std::map<std::string, UsageRow> StoredMeter::rows_since(std::string_view cluster_id, RowId first) const {
+  auto rows =
+      stored_rows(usage_prefix(cluster_id, first.first), usage_prefix(cluster_id, first.first, first.second));
+  const std::lock_guard lock(mutex_);
+  for (const auto& [id, own] : usage_of(cluster_id).rows)
+    if (id.first == first.first && id.second >= first.second) rows[key_of(cluster_id, id)] = own.row;
+  return rows;
+}
+
+Task<Result<std::vector<MinuteUsage>>> StoredMeter::minutes(std::string cluster_id, std::int64_t since_us) {
+  std::map<std::pair<std::int64_t, Operation>, Counts> sums;
+  for (const auto& [key, row] : rows_since(cluster_id, {Period::minute, start_of(Period::minute, since_us)}))
+    for (const auto& [operation, counts] : row.counts) add_counts(sums[{row.start_us, operation}], counts);
+  std::vector<MinuteUsage> out;
+  for (const auto& [id, counts] : sums) out.push_back({id.first, id.second, counts});
+  co_return out;
+}
+
+Task<Result<Activity>> StoredMeter::activity(std::string cluster_id) {
+  Activity out;
+  for (const auto& [key, row] : rows_since(cluster_id, {Period::month, 0})) {
+    // An empty optional is less than any time.
+    out.last_active_minute_us = std::max(out.last_active_minute_us, row.last_request_us);
+    if (row.first_push_us)
+      out.first_push_us = std::min(*row.first_push_us, out.first_push_us.value_or(INT64_MAX));
+    for (const auto& [key_id, used_us] : row.key_used_us)
+      out.last_key_use_us = std::max(used_us, out.last_key_use_us.value_or(0));
+  }
+  if (auto& last = out.last_active_minute_us) last = start_of(Period::minute, *last);
+  co_return out;
+}
+
+Task<Result<std::optional<std::int64_t>>> StoredMeter::key_last_used_us(std::string cluster_id,
+                                                                        std::string key_id) {
+  std::optional<std::int64_t> last_us;
+  for (const auto& [key, row] : rows_since(cluster_id, {Period::month, 0}))
+    if (const auto used = row.key_used_us.find(key_id); used != row.key_used_us.end())
+      last_us = std::max(used->second, last_us.value_or(0));
+  co_return last_us;
+}
+
+Task<Status> StoredMeter::remove(std::string cluster_id) {
+  free_unused_rows();
+  for (std::string after;;) {
+    std::vector<machine::KvOp> deletes;
+    for (auto& row : store_.read(usage_prefix(cluster_id), after))
+      deletes.push_back(usage_op(machine::KvKind::del, std::move(row.first)));
+    if (deletes.empty()) co_return Status();
+    after = deletes.back().key;
+    Status written = co_await store_.write(std::move(deletes));
+    if (!written) co_return written;
+  }
+}
+
+std::vector<StoredMeter::Change> StoredMeter::changes() const {
+  std::vector<Change> out;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [cluster_id, usage] : clusters_) {
+    for (const auto& [id, own] : usage.rows) {
+      if (own.version == own.stored_version) continue;
+      machine::KvOp put = usage_op(machine::KvKind::put, key_of(cluster_id, id));
+      put.value = encode_usage_row(own.row);
+      if (id.first == Period::minute) put.ttl_seconds = keep_days_ * (kDayUs / kSecondUs);
+      out.push_back({std::move(put), id, own.version});
+    }
+  }
+  return out;
+}
+
+std::vector<machine::KvOp> StoredMeter::unstored() const {
+  std::vector<machine::KvOp> puts;
+  for (Change& change : changes()) puts.push_back(std::move(change.put));
+  return puts;
+}
+
+std::size_t StoredMeter::unstored_rows() const {
+  std::size_t count = 0;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [cluster_id, usage] : clusters_)
+    for (const auto& [id, own] : usage.rows) count += own.version != own.stored_version ? 1 : 0;
+  return count;
+}
+
+void StoredMeter::mark_stored(std::span<const Change> stored) {
+  const std::lock_guard lock(mutex_);
+  for (const Change& change : stored) {
+    auto& rows = usage_of(cluster_of_usage_key(change.put.key)).rows;
+    if (const auto own = rows.find(change.id); own != rows.end()) own->second.stored_version = change.version;
+  }
+}
+
+void StoredMeter::free_unused_rows() {
+  const std::lock_guard lock(mutex_);
+  latest_us_ = std::max(latest_us_, clock_.wall_us());
+  minute_rows_ = 0;
+  for (auto& [cluster_id, usage] : clusters_) {
+    usage.others.reset();
+    if (store_.is_deleted(cluster_id)) usage.rows.clear();
+    std::erase_if(usage.rows, [this](const auto& entry) {
+      const auto& [id, own] = entry;
+      return own.version == own.stored_version && id.second < start_of(id.first, latest_us_);
+    });
+    for (const auto& [id, own] : usage.rows) minute_rows_ += id.first == Period::minute ? 1 : 0;
+  }
+  std::erase_if(clusters_, [](const auto& entry) { return entry.second.rows.empty(); });
+}
+
+Task<Status> StoredMeter::flush() {
+  free_unused_rows();
+  const std::vector<Change> all = changes();
+  for (std::span<const Change> rest = all; !rest.empty();) {
+    const auto page = rest.first(std::min(rest.size(), UsageStore::kPageRows));
+    std::vector<machine::KvOp> puts;
+    for (const Change& change : page) puts.push_back(change.put);
+    Status written = co_await store_.write(std::move(puts));
+    if (!written) co_return written;
+    mark_stored(page);
+    rest = rest.subspan(page.size());
+  }
+  co_return Status();
+}
+
+}  // namespace queen::proxy

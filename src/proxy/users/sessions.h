@@ -1,0 +1,63 @@
+// Authenticates people by their session token, a JWT (RFC 7519) that any node can verify.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "base/clock.h"
+#include "base/result.h"
+#include "http/server.h"
+#include "proxy/directory/directory.h"
+#include "proxy/users/settings.h"
+
+namespace queen::proxy {
+
+struct Session {
+  std::string id;
+  Ref<User> user;
+  bool is_operator = false;  // admin of every cluster, and may read the node's own status
+  std::int64_t expires_at_us = 0;
+  bool from_short_token = false;  // the request carried a token from GET /auth/session-token
+};
+
+struct SessionToken {
+  std::string text;
+  std::int64_t lifetime_s = 0;
+};
+
+// Thread-safe.
+class Sessions {
+ public:
+  virtual ~Sessions() = default;
+  // Returns the session of a request: that of its bearer token or, without one, of its cookie. Returns
+  // nullopt if the token is missing, invalid, expired or revoked, or if its user is gone. See
+  // session_credential() for the requests on which the cookie is ignored.
+  virtual std::optional<Session> of_request(const http::Request& head) const = 0;
+
+  // Returns false if no signing key is configured. The next two methods must then not be called.
+  virtual bool can_sign() const = 0;
+  // Returns the token of a new session.
+  virtual SessionToken start(const User& user) const = 0;
+  // Returns a token that is valid for 15 minutes, but not after `session` has ended.
+  virtual SessionToken short_token(const Session& session) const = 0;
+  // Returns the public key as a JWK Set (RFC 7517), which is empty unless the key is Ed25519.
+  virtual std::string jwks() const = 0;
+};
+
+// `directory` and `clock` must outlive the result. Fails with Errc::invalid if the key cannot be used.
+Result<std::unique_ptr<Sessions>> make_sessions(const UserSettings& settings, const Directory& directory,
+                                                Clock& clock);
+
+inline constexpr std::size_t kLogoutsPerUserMax = 32;
+
+// Changes `user` so that, once the row is stored, no token of `session` is accepted. If more than
+// kLogoutsPerUserMax logged-out sessions have yet to expire, it ends all sessions of the user instead.
+void record_logout(User& user, const Session& session, std::int64_t now_us);
+
+// Returns the role of the session's user in a cluster, or nullopt if the user may not use the cluster.
+std::optional<Role> role_in(const Directory& directory, const Session& session, std::string_view cluster_id);
+
+}  // namespace queen::proxy

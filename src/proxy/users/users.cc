@@ -1,0 +1,154 @@
+#include "proxy/users/users.h"
+
+#include <algorithm>
+#include <array>
+
+#include "proxy/gateway/caller.h"
+#include "proxy/users/cookies.h"
+#include "proxy/users/handlers.h"
+#include "proxy/users/login_page.h"
+
+namespace queen::proxy {
+namespace {
+
+using http::Method;
+
+// Far more than any valid body. Anyone may send a login, and it counts against the listener's body budget.
+constexpr std::uint64_t kUserBodyBytesMax = 8 << 10;
+
+enum class Audience : std::uint8_t { anyone, user, member, admin };
+
+struct UserRoute {
+  Method method;
+  std::string_view pattern;
+  Audience audience;
+  Task<http::Response> (*handle)(UserRoutes&, http::Request);
+};
+
+Task<http::Response> get_session_keys(UserRoutes& routes, http::Request) {
+  http::Response response;
+  response.body = routes.sessions.jwks();
+  co_return response;
+}
+
+Task<http::Response> get_login_page(UserRoutes&, http::Request request) {
+  co_return login_page(request.query_value("next").value_or(""), "");
+}
+
+constexpr std::array kUserRoutes = {
+    UserRoute{Method::get, "/.well-known/jwks.json", Audience::anyone, get_session_keys},
+    UserRoute{Method::get, "/auth/login", Audience::anyone, get_login_page},
+    UserRoute{Method::post, "/auth/login", Audience::anyone, log_in},
+    UserRoute{Method::post, "/auth/logout", Audience::anyone, log_out},
+    UserRoute{Method::get, "/auth/me", Audience::user, get_identity},
+    UserRoute{Method::get, "/auth/session-token", Audience::user, get_session_token},
+    UserRoute{Method::post, "/auth/password", Audience::user, change_own_password},
+    UserRoute{Method::get, "/api/console/overview", Audience::member, get_console_overview},
+    UserRoute{Method::get, "/api/console/usage", Audience::member, get_console_usage},
+    UserRoute{Method::get, "/api/console/keys", Audience::admin, list_console_keys},
+    UserRoute{Method::post, "/api/console/keys", Audience::admin, create_console_key},
+    UserRoute{Method::del, "/api/console/keys/:id", Audience::admin, revoke_console_key},
+    UserRoute{Method::get, "/api/console/members", Audience::admin, list_members},
+    UserRoute{Method::post, "/api/console/members", Audience::admin, set_member},
+    UserRoute{Method::del, "/api/console/members", Audience::admin, remove_member},
+};
+
+http::Verdict admit_user(const UserServices& services, http::Request& head, bool retried) {
+  auto session = services.sessions.of_request(head);
+  if (!session && !retried && !session_credential(head, services.context.settings.users).empty()) {
+    // The session may have been started on a node whose directory is newer.
+    return {.wait = [&store = *services.context.store](UniqueFunction<void()> retry) {
+      store.catch_up_then(std::move(retry));
+    }};
+  }
+  if (!session) return {.rejection = session_required_response()};
+  auto principal = std::make_shared<SignedIn>();
+  principal->subject = "user:" + session->user->email;
+  principal->session = std::move(*session);
+  head.principal = std::move(principal);
+  return {};
+}
+
+http::Verdict admit_member(const UserServices& services, http::Request& head, Audience audience,
+                           bool retried) {
+  auto caller = resolve_caller(services.context, services.sessions, head, retried);
+  if (!caller) return std::move(caller).error();
+  auto principal = std::make_shared<SignedIn>();
+  principal->subject = caller->actor();
+  head.principal = principal;
+  if (!caller->session)
+    return {.rejection = error_response(403, "forbidden", "the console does not accept API keys; log in")};
+  if (audience == Audience::admin && caller->role != Role::admin)
+    return {.rejection = admin_required_response()};
+  principal->session = std::move(*caller->session);
+  principal->account = caller->account;
+  principal->role = caller->role;
+  return {};
+}
+
+http::Verdict guard_user_route(const UserServices& services, http::Request& head, bool retried) {
+  const auto route = std::ranges::find_if(kUserRoutes, [&](const UserRoute& one) {
+    return one.method == head.method && one.pattern == head.route;
+  });
+  if (route == kUserRoutes.end()) return {.rejection = error_response(404, "not_found", "no such route")};
+  http::Verdict verdict;
+  if (route->audience == Audience::user) verdict = admit_user(services, head, retried);
+  if (route->audience >= Audience::member) verdict = admit_member(services, head, route->audience, retried);
+  verdict.body_bytes_max = kUserBodyBytesMax;
+  // Logins and logouts are logged by their handlers, which know the user.
+  if (route->audience != Audience::anyone && head.method != Method::get && !verdict.wait) {
+    const std::string actor = head.principal ? head.principal->subject : "anonymous";
+    verdict.filter = services.context.audit.call(head, actor);
+  }
+  return verdict;
+}
+
+}  // namespace
+
+http::Response session_required_response() {
+  return error_response(401, "unauthorized", "the session is missing, expired or logged out; log in");
+}
+
+http::Response admin_required_response() {
+  return error_response(403, "forbidden", "this route needs the admin role");
+}
+
+Logger audit_log(const UserRoutes& routes, const http::Request& request) {
+  return routes.context.log.with_target("audit")
+      .with_field({"actor", signed_in(request).subject})
+      .with_field({"cluster", signed_in(request).account->cluster->slug});
+}
+
+Task<http::Response> update_as_admin(UserRoutes& routes, const http::Request& request,
+                                     DirectoryStore::Decide decide) {
+  co_return co_await routes.context.store->update([&](const Directory& directory, Changes& changes) {
+    const auto session = routes.sessions.of_request(request);
+    if (!session) return session_required_response();
+    const auto account = directory.account(signed_in(request).account->cluster->id);
+    if (!account || role_in(directory, *session, account->cluster->id) != Role::admin)
+      return admin_required_response();
+    if (account->status == AccountStatus::deleting)
+      return error_response(409, "deleting", "the cluster is being deleted");
+    return decide(directory, changes);
+  });
+}
+
+bool is_user_route(std::string_view pattern) {
+  return std::ranges::find(kUserRoutes, pattern, &UserRoute::pattern) != kUserRoutes.end();
+}
+
+http::Guard add_user_routes(http::Routes& routes, UserServices services) {
+  Context& context = services.context;
+  // Shared by the handlers.
+  const auto state =
+      std::make_shared<UserRoutes>(UserRoutes{services, {context.settings.users.throttle, context.clock}});
+  for (const UserRoute& route : kUserRoutes) {
+    routes.add(route.method, route.pattern,
+               on_executor(context, [state, handle = route.handle](http::Request request) {
+                 return handle(*state, std::move(request));
+               }));
+  }
+  return [services](http::Request& head, bool retried) { return guard_user_route(services, head, retried); };
+}
+
+}  // namespace queen::proxy

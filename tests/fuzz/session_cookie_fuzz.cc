@@ -1,0 +1,42 @@
+// Fuzzes what the proxy parses before a user is known: the Cookie header, the session token in it, and the
+// path to visit after a login.
+#include <boost/url/parse.hpp>
+#include <cstddef>
+#include <cstdint>
+
+#include "base/invariant.h"
+#include "proxy/directory/memory_directory.h"
+#include "proxy/users/cookies.h"
+#include "proxy/users/login_page.h"
+#include "proxy/users/sessions.h"
+
+namespace {
+
+using namespace queen;
+
+const proxy::Sessions& sessions() {
+  static SystemClock clock;
+  static const auto directory = proxy::make_memory_directory();
+  static const auto made = [] {
+    proxy::UserSettings settings;
+    settings.jwt_secret = std::string(32, 's');
+    return proxy::make_sessions(settings, *directory, clock);
+  }();
+  return **made;
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  const std::string text(reinterpret_cast<const char*>(data), size);
+  const std::string_view value = proxy::find_cookie(text, "s");
+  INVARIANT(value.find(';') == std::string_view::npos, "a value of {} bytes spans two cookies", value.size());
+
+  http::Request head;
+  head.headers.add("cookie", "queen_session=" + text);
+  INVARIANT(!sessions().of_request(head), "a token of {} bytes was accepted without a user", size);
+
+  const auto target = boost::urls::parse_uri_reference(proxy::path_after_login(text));
+  INVARIANT(!target || (!target->has_scheme() && !target->has_authority()), "{} leaves the host", text);
+  return 0;
+}
