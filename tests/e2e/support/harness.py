@@ -38,7 +38,20 @@ class Broker:
         self.port = free_port()
         self.log_path = self.directory.parent / f"{self.directory.name}.log"
         self.process: subprocess.Popen | None = None
+        self.ca_file: pathlib.Path | None = None
+        self.reset_session()
+
+    def reset_session(self) -> None:
         self.session = new_session()
+        if self.ca_file:
+            self.session.verify = str(self.ca_file)
+
+    def with_tls(self, pair) -> "Broker":
+        """Serves and calls HTTPS with a `certificates.Pair`. Call before `start`."""
+        self.settings.update(pair.env)
+        self.ca_file = pair.ca_file
+        self.reset_session()
+        return self
 
     def environment(self, extra: dict[str, str]) -> dict[str, str]:
         plain = {k: v for k, v in os.environ.items() if not k.startswith("QUEEN_")}
@@ -65,7 +78,7 @@ class Broker:
             return False
 
     def url(self, path: str) -> str:
-        return f"http://127.0.0.1:{self.port}{path}"
+        return f"{'https' if self.ca_file else 'http'}://127.0.0.1:{self.port}{path}"
 
     def log(self) -> str:
         return self.log_path.read_text(errors="replace")
@@ -76,17 +89,17 @@ class Broker:
     def kill9(self) -> None:
         self.process.kill()
         self.process.wait()
-        self.session = new_session()
+        self.reset_session()
 
     def terminate(self, timeout: float = 60) -> int:
         self.process.send_signal(signal.SIGTERM)
         code = self.process.wait(timeout)
-        self.session = new_session()
+        self.reset_session()
         return code
 
     def wait_exit(self, timeout: float = 60) -> int:
         code = self.process.wait(timeout)
-        self.session = new_session()
+        self.reset_session()
         return code
 
     def close(self) -> None:
