@@ -3,6 +3,9 @@
 One generator (push_load: one thread, closed loop, keep-alive, unique transactionIds) drives each server on the same volume.
 Queen responds after fdatasync and apply; Redis runs with `appendfsync always`. CPU is the server's user and system time.
 Disk bytes are the size of the queue log files. Messages per fdatasync come from the broker's `log_totals` log line.
+
+The same load then runs against the open port, a port that requires RS256 tokens, and the proxy with an API key and enforced
+limits. Their rounds are interleaved, each on a new broker, and the medians are compared.
 """
 
 import argparse
@@ -16,6 +19,7 @@ import sys
 import tempfile
 import urllib.request
 
+import authentication
 import servers
 from servers import BUILD
 
@@ -86,6 +90,7 @@ def main() -> int:
         show("Queen: 16 connections, batches of 100, 256-byte payloads", batches)
         singles = run_queen(work, 64, 1, options.seconds)
         show("Queen: 64 connections, single pushes, 256-byte payloads", singles)
+        access_goals = authentication.compare(work, options.seconds, PAYLOAD)
         disk_after = servers.run_program("disk_probe", work, 2)
         print(f"\nThe disk again, after the runs: fdatasync {disk_after['fdatasync_per_s']:,}/s; {disk_after['write_mib_per_s']:.0f} MiB/s")
     finally:
@@ -96,6 +101,7 @@ def main() -> int:
         ("messages/s over Redis Streams, batches", batches["messages_per_s"] / redis["messages_per_s"], ">=", 1.5),
         ("disk bytes per message over payload + ids, batches", batches["disk_bytes_per_message"] - PAYLOAD - ID_BYTES, "<=", 60.0),
         ("messages per fdatasync, singles at 64 in flight", singles["messages_per_sync"], ">=", 12.0),
+        *access_goals,
     ]
     print("\nAgainst the limits of this machine in this run")
     print(f"  log written at {log_mib_per_s:.0f} MiB/s, {100 * log_mib_per_s / disk['write_mib_per_s']:.0f}% of the disk's durable 1 MiB appends")

@@ -11,6 +11,7 @@ namespace {
 
 struct Options : LoadOptions {
   int connections = 16, payload = 256;
+  std::string bearer;
 };
 
 class PreparedPush {
@@ -20,6 +21,8 @@ class PreparedPush {
     for (int i = 0; i < options.batch; ++i)
       push.add(UINT64_MAX, payload_of(options.payload, partition * 1009 + i));
     request_ = push.finish();
+    if (!options.bearer.empty())
+      request_.insert(request_.find('\n') + 1, "Authorization: Bearer " + options.bearer + "\r\n");
     const std::string placeholder = fmt::format("{:x}", UINT64_MAX);
     for (std::size_t at = 0; (at = request_.find(placeholder, at + 1)) != std::string::npos;)
       id_offsets_.push_back(at);
@@ -43,6 +46,7 @@ int main(int argc, char** argv) {
   options.parse(argc, argv, "Measures pushes and prints one JSON line.",
                 {{"--protocol", &options.protocol, "Server type", 0, {"queen", "redis"}},
                  {"--payload", &options.payload, "Bytes per payload", 64},
+                 {"--bearer", &options.bearer, "Token or API key"},
                  {"--connections", &options.connections, "Requests in flight", 1}});
   Driver driver(options, options.connections);
   std::vector<PreparedPush> pushes;

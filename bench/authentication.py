@@ -1,0 +1,96 @@
+"""The part of `scripts/bench push` that measures the cost of tokens, of the proxy and of idle tenants."""
+
+import contextlib
+import json
+import pathlib
+import statistics
+import urllib.request
+
+import jwt
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
+
+import servers
+
+ROUNDS = 3
+IDLE_TENANTS = 1000
+LOADS = {"batches": {"connections": 16, "batch": 100}, "singles": {"connections": 64, "batch": 1}}
+CP_TOKEN = "the-control-plane-token-of-the-benchmark"
+PROXY = {"QUEEN_PROXY_EMBEDDED": "true", "QUEEN_PROXY_ENFORCE": "true", "QUEEN_PROXY_CP_TOKEN": CP_TOKEN,
+         "QUEEN_PROXY_SHARED_HOSTS": "127.0.0.1"}
+# Every limit is set, so that it is checked, but none is reached.
+LIMITS = {**dict.fromkeys(["max_req_per_sec", "req_burst", "max_msgs_per_sec", "msgs_burst", "max_partitions_per_queue"], 10**9),
+          "max_retained_bytes": 10**12, "monthly_msgs_quota": 10**12}
+
+
+def call(server: servers.Server, method: str, path: str, body: dict | None = None, key: str = "") -> dict:
+    headers = {"Authorization": key} if key else {"x-queen-cp-token": CP_TOKEN}
+    request = urllib.request.Request(f"http://127.0.0.1:{server.port}{path}", body and json.dumps(body).encode(), headers, method=method)
+    with urllib.request.urlopen(request) as response:
+        return json.load(response)
+
+
+def add_tenant(server: servers.Server, slug: str) -> dict:
+    return call(server, "POST", "/api/cp/bootstrap", {"tenant_slug": slug, "admin_email": f"admin@{slug}.example"})
+
+
+@contextlib.contextmanager
+def open_port(work: pathlib.Path):
+    with servers.queen(work) as server:
+        yield server, {}
+
+
+@contextlib.contextmanager
+def rs256_tokens(work: pathlib.Path):
+    key = rsa.generate_private_key(65537, 2048)
+    pem = key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo).decode()
+    with servers.queen(work, JWT_ENABLED="true", JWT_ALGORITHM="RS256", JWT_PUBLIC_KEY=pem) as server:
+        yield server, {"bearer": jwt.encode({"sub": "bench", "role": "write-only"}, key, "RS256")}
+
+
+@contextlib.contextmanager
+def api_key(work: pathlib.Path):
+    with servers.queen(work, **PROXY) as server:
+        tenant = add_tenant(server, "bench")
+        call(server, "PUT", f"/api/cp/clusters/{tenant['cluster_id']}/overrides", LIMITS)
+        yield server, {"bearer": tenant["api_key"]}
+
+
+SETUPS = {"open port": open_port, "RS256 tokens": rs256_tokens, "proxy with an API key": api_key}
+
+
+def measure(setup, work: pathlib.Path, seconds: float, **load) -> tuple[float, float]:
+    """Returns messages per second and the broker's CPU microseconds per message."""
+    with setup(work) as (server, credential):
+        options = {"port": server.port, **credential, **load}
+        servers.run_program("push_load", seconds=min(seconds, 1), **options)  # warm-up
+        cpu_before = server.cpu_seconds()
+        result = servers.run_program("push_load", seconds=seconds, **options)
+        return result["messages_per_s"], (server.cpu_seconds() - cpu_before) * 1e6 / result["messages"]
+
+
+def idle_tenants_mb(work: pathlib.Path) -> float:
+    """Each tenant has a cluster, a user and a key, and has made one request."""
+    with servers.queen(work, **PROXY) as server:
+        before = server.rss_mib()
+        for number in range(IDLE_TENANTS):
+            call(server, "GET", "/api/v1/resources/queues", key=add_tenant(server, f"tenant-{number}")["api_key"])
+        return (server.rss_mib() - before) * (1 << 20) / 1e6
+
+
+def compare(work: pathlib.Path, seconds: float, payload: int) -> list[tuple[str, float, str, float]]:
+    """Prints the measurements and returns the goals. The rounds of each setup take `seconds` in total."""
+    goals = []
+    for title, load in LOADS.items():
+        names = list(SETUPS)
+        rounds = {name: [] for name in names}
+        for first in range(ROUNDS):
+            for name in names[first:] + names[:first]:
+                rounds[name].append(measure(SETUPS[name], work, seconds / ROUNDS, payload=payload, **load))
+        medians = {name: statistics.median(rate for rate, _ in results) for name, results in rounds.items()}
+        print(f"\nQueen with authentication, {title}: median of {ROUNDS} rounds")
+        for name, results in rounds.items():
+            print(f"  {name:<22} messages/s {medians[name]:>12,}    CPU {statistics.median(cpu for _, cpu in results):.2f} µs per message"
+                  f"    rounds {' '.join(f'{rate:,}' for rate, _ in results)}")
+        goals += [(f"{name} over the open port, {title}", medians[name] / medians["open port"], ">=", 0.9) for name in names[1:]]
+    return [*goals, (f"memory added by {IDLE_TENANTS:,} idle tenants (MB)", idle_tenants_mb(work), "<=", 50.0)]
