@@ -136,3 +136,7 @@ def test_timers_guide_examples(shell, make_broker):
 def test_transactions_guide_examples(shell, make_broker):
     shell.port = make_broker().start().port
     assert follow(shell, "transactions.md") >= 3
+
+
+def test_securing_a_node_guide_examples(shell):
+    assert follow(shell, "securing-a-node.md") == 3
