@@ -41,6 +41,18 @@ bool may_dead_letter(const AckCommand& ack) {
   });
 }
 
+// Returns the size that the entry limit applies to. Of a single ack only the error counts: its message was
+// accepted by a push, perhaps under a higher limit, and would block its partition if it could not be removed.
+std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
+  if (acks.size() == 1 && acks.front().items.size() == 1) {
+    const auto& error = acks.front().items.front().error;
+    return error ? error->size() : 0;
+  }
+  std::uint64_t bytes = 0;
+  for (const AckCommand& ack : acks) bytes += machine::estimated_bytes(ack);
+  return bytes;
+}
+
 }  // namespace
 
 struct AckFlow::Call {
@@ -87,8 +99,7 @@ void AckFlow::fill_and_submit(const CallPtr& call) {
 
 void AckFlow::submit(const CallPtr& call) {
   // The other parts of a transaction have their own limits.
-  std::uint64_t bytes = 0;
-  for (const AckCommand& ack : acks_of(call->command)) bytes += machine::estimated_bytes(ack);
+  const std::uint64_t bytes = limited_bytes(acks_of(call->command));
   if (bytes > entry_bytes_max_)
     return call->fail(
         {"bad_request", "too_large",

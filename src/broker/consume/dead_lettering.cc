@@ -57,8 +57,9 @@ Status fill_partition(Reads& reads, const Reads::ResolvedAcks& resolved, machine
         item.message_id = message.id;
         item.payload =
             DeadLetterPayload{message.null_payload ? "null" : message.payload, message.encrypted}.encode();
+        const bool first = budget.payload_bytes == 0;
         budget.payload_bytes += item.payload->size() + kDeadLetterOverheadBytes;
-        if (budget.payload_bytes > budget.payload_bytes_max) return dead_letters_too_large(budget);
+        if (!first && budget.payload_bytes > budget.payload_bytes_max) return dead_letters_too_large(budget);
       }
       if (next != wanted.end() && next->first < message.offset)
         return unreadable_message();  // gap in the log

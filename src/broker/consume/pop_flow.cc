@@ -13,6 +13,18 @@ namespace {
 constexpr std::int64_t kWakeStepUs = 100'000;
 // During a log lookup, more rows may be evicted and other pops may claim, which requires another lookup.
 constexpr int kColdRoundsMax = 16;
+
+// Submits each command, of at least one, after the previous one. Reports the first error or the last outcome.
+void ack_in_turn(AckFlow& acks, std::vector<machine::Command> commands, Callback<machine::Outcome> done) {
+  machine::Command first = std::move(commands.front());
+  commands.erase(commands.begin());
+  acks.ack(std::move(first), [&acks, rest = std::move(commands),
+                              done = std::move(done)](RequestResult<machine::Outcome> acked) mutable {
+    if (!acked || rest.empty()) return done(std::move(acked));
+    ack_in_turn(acks, std::move(rest), std::move(done));
+  });
+}
+
 }  // namespace
 
 std::uint64_t PopFlow::pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
@@ -143,9 +155,17 @@ void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
   }
   machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), response);
   if (exhausted.items.empty()) return complete(pop, std::move(response));
-  // If the ack fails, the lease expires and the next pop tries again.
-  acks_.ack(
-      {pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(exhausted)},
+  // One ack per message, because several dead letters together may exceed the entry limit.
+  std::vector<machine::Command> commands;
+  for (machine::AckItem& item : exhausted.items) {
+    machine::AckCommand ack;
+    ack.group = exhausted.group;
+    ack.items.push_back(std::move(item));
+    commands.push_back({pop->command.tenant, make_uuid_v7(clock_.wall_us(), random_), std::move(ack)});
+  }
+  // If an ack fails, the lease expires and the next pop tries again.
+  ack_in_turn(
+      acks_, std::move(commands),
       [this, pop, response = std::move(response)](const RequestResult<machine::Outcome>& acked) mutable {
         if (!response.parts.empty()) return complete(pop, std::move(response));
         if (!acked) return finish(pop, tl::unexpected(acked.error()));

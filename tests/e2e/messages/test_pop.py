@@ -305,6 +305,22 @@ def test_a_partition_over_the_entry_limit_fails_alone(make_broker):
         [("queued", True)] * 2 + [("error", False)] * 2 + [("queued", True)] * 2
 
 
+def test_messages_above_the_entry_limit_can_be_dead_lettered(make_broker):
+    broker = make_broker().start()
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"maxDeliveries": 1, "leaseTime": 1}}).ok
+    broker.push([{"queue": queue, "partition": p, "payload": "x" * 5000} for queue, p in (("acked", "a"), ("q", "a"), ("q", "b"))])
+    assert broker.terminate() == 0
+    broker.start(QUEEN_RAFT_ENTRY_MAX_BYTES="4096")
+    assert broker.ack_all(broker.pop("acked"), status="dlq")[0]["success"]
+    assert len(broker.pop("q", partitions=2, batch=2)["messages"]) == 2
+
+    def dead_letters_after_a_pop() -> int:
+        assert broker.pop("q", partitions=2, batch=2) is None
+        return len(broker.get("/api/v1/dlq").json()["messages"])
+
+    wait_until(dead_letters_after_a_pop, lambda count: count == 3)
+
+
 def test_a_full_scan_returns_each_partition_once_during_concurrent_creation(broker):
     push(broker, "q", "seed", "x")
     for n in range(150):
