@@ -8,6 +8,7 @@
 
 #include "app/version.h"
 #include "base/async/background.h"
+#include "broker/encryption_keys.h"
 #include "broker/settings.h"
 #include "ops/ops.h"
 #include "s3/object_store.h"
@@ -42,6 +43,13 @@ constexpr std::int64_t kHandOverUs = 15'000'000;
 // The grace period before a restart. It is short because the broker has stopped, so nothing can complete.
 constexpr std::int64_t kRestartGraceUs = 500'000;
 constexpr std::int64_t kSinkRegistrationWaitUs = 5'000'000;
+
+void warn_of_missing_key(const api::RaftGroups& groups, const crypto::PayloadCipher* cipher, Logger& log) {
+  for (broker::Broker* one : groups.brokers) {
+    if (const auto error = broker::EncryptionKeys(cipher, one->queries().state()).missing())
+      return log.warn(broker::kKeyMissing, {{"reason", error->error}});
+  }
+}
 
 }  // namespace
 
@@ -162,12 +170,14 @@ void Node::serve() {
   };
   extensions.warnings = [this](auto& warnings) {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
+    if (auto text = security_.jwks_warning()) warnings.emplace_back("jwks", std::move(*text));
   };
   ops::add_routes(*routes, groups.brokers, std::string(kVersion), std::move(extensions));
   if (serves_broker_routes()) security_.protect(*routes, settings_.api.node_name);
   broker_routes_ = std::move(routes);
   if (proxy_) proxy_->serve(*server_, broker_routes_);
   if (serves_broker_routes()) server_->set_routes(broker_routes_);
+  warn_of_missing_key(groups, settings_.cipher.get(), boot_);
   boot_.info("ready", {{"address", settings_.http.bind_address},
                        {"port", server_->port()},
                        {"directory", settings_.broker.directory}});
@@ -182,6 +192,7 @@ void Node::stop() {
   const bool restart = needs_restart();
   resign();
   hand_over_ephemeral(restart ? kRestartGraceUs : kHandOverUs);
+  security_.stop();  // before the drain, which would wait for the requests that wait for the JWKS
   drain_http(restart ? kRestartGraceUs : kHttpDrainUs);
   if (sink_) {
     // The sink finishes within its grace period. Allow five more seconds for a slow machine.
@@ -192,7 +203,6 @@ void Node::stop() {
     for (auto& builder : builders_) builder->stop();
     sink_readers_->stop();
   }
-  security_.stop();
   if (proxy_) proxy_->stop();
   server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();

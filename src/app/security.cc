@@ -31,18 +31,26 @@ void Security::protect(http::Routes& routes, std::string_view server_id) {
     parts.verifier = verifier_.get();
     parts.jwks = jwks_.get();
   }
-  routes.set_guard(auth::with_browser_policy(
-      settings_.browser, auth::make_broker_guard(std::move(parts), {Logger(log_sink_, "audit"), clock_})));
+  const auth::AuditLog audit_log(Logger(log_sink_, "audit"), clock_);
+  routes.set_guard(auth::with_browser_policy(settings_.browser, audit_log,
+                                             auth::make_broker_guard(std::move(parts), audit_log)));
 }
 
 void Security::start_verifier(const JwtSettings& jwt) {
   if (jwt.jwks) {
     jwks_ = std::make_unique<auth::Jwks>(
         std::make_unique<ThreadExecutor>("queen-jwks", clock_),
-        [location = *jwt.jwks] { return auth::download_jwks(location); }, jwt.jwks_refresh_us,
-        Logger(log_sink_, "auth"));
+        [location = *jwt.jwks](const std::atomic<bool>& cancelled) {
+          return auth::download_jwks(location, cancelled);
+        },
+        jwt.jwks_refresh_us, Logger(log_sink_, "auth"));
   }
   verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_);
+}
+
+std::optional<std::string> Security::jwks_warning() const {
+  if (!jwks_ || !jwks_->current()->keys.empty()) return std::nullopt;
+  return "the node has no key from JWT_JWKS_URL, so the tokens of that issuer get 401";
 }
 
 void Security::stop() {

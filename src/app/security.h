@@ -2,6 +2,8 @@
 #pragma once
 
 #include <memory>
+#include <optional>
+#include <string>
 #include <string_view>
 
 #include "app/security_settings.h"
@@ -21,7 +23,9 @@ class Security {
   void warn_if_open(const http::ServerSettings& listener) const;
   // Adds the identity routes, sets the guard and starts to fetch the JWKS. Call at most once.
   void protect(http::Routes& routes, std::string_view server_id);
-  // Releases the requests that wait for the JWKS. Call before the server stops. Blocks for at most one fetch.
+  // Returns a warning for /health while the JWKS has no key. Thread-safe after protect().
+  std::optional<std::string> jwks_warning() const;
+  // Cancels the fetch of the JWKS and releases the requests that wait for it. Call before the server stops.
   void stop();
 
  private:

@@ -41,6 +41,28 @@ Status validate_values(const Values& values) {
   return {};
 }
 
+// Rejects PEM text, also in base64, before it can be logged as the value of a setting or as a path.
+Status reject_pem_text(std::string_view name, const config::Lookup& environment) {
+  const std::string value = environment(name).value_or("");
+  if (value.find("-----BEGIN") == std::string::npos && value.find("LS0tLS1CRUdJT") == std::string::npos)
+    return {};
+  return fatal(
+      fmt::format("{} must not contain PEM text; give the path of a PEM file where one is expected", name));
+}
+
+// Rejects a setting that is given like a secret but is none. Ignoring QUEEN_TLS_KEY_FILE would turn TLS off.
+Status check_plain_settings(const config::Lookup& environment) {
+  for (const config::Row& row : all_rows()) {
+    if (row.secret) continue;
+    if (auto checked = reject_pem_text(row.name, environment); !checked) return checked;
+    const std::string variable = config::file_variable(row);
+    const bool ours = variable.starts_with("QUEEN_") || variable.starts_with("JWT_");
+    if (ours && !trim(environment(variable).value_or("")).empty())
+      return fatal(fmt::format("{} is not a setting; set {} instead", variable, row.name));
+  }
+  return reject_pem_text("SSL_CERT_FILE", environment);
+}
+
 // The default is large enough to keep the planning pipeline full.
 std::uint64_t admission_bytes(const Values& values) {
   const auto set = static_cast<std::uint64_t>(values.integer("QUEEN_RAFT_ADMIT_MAX_MB")) << 20;
@@ -318,6 +340,7 @@ std::vector<config::Row> all_rows() {
 
 Result<NodeSettings> read_settings(const config::Lookup& environment, const std::vector<std::string>& names,
                                    unsigned cores, const std::string& host_name, std::uint64_t random_bits) {
+  if (auto checked = check_plain_settings(environment); !checked) return std::move(checked).error();
   const auto with_files = config::with_secret_files(all_rows(), environment);
   if (!with_files) return with_files.error();
   const config::Lookup& lookup = *with_files;
@@ -364,7 +387,7 @@ Result<NodeSettings> read_settings(const config::Lookup& environment, const std:
     out.warnings.push_back({"QUEEN_S3_QUEUES", lookup("QUEEN_S3_QUEUES").value_or(""),
                             "QUEEN_S3_EMBEDDED is off, so no queue is exported to S3"});
   }
-  if (*enabled && trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {
+  if (*enabled && !out.proxy && trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {
     out.warnings.push_back(
         {"QUEEN_S3_EMBEDDED", "true", "QUEEN_S3_QUEUES is empty, so it selects no queue for export to S3"});
   }

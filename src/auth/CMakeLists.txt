@@ -12,7 +12,7 @@ queen_add_module(auth
   token_verifier.cc)
 target_link_libraries(queen_auth
   PUBLIC queen_base queen_http
-  PRIVATE Boost::json Boost::url CURL::libcurl OpenSSL::Crypto jwt-cpp::jwt-cpp)
+  PRIVATE Boost::json Boost::url CURL::libcurl OpenSSL::Crypto PkgConfig::sodium jwt-cpp::jwt-cpp)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(auth

@@ -31,7 +31,8 @@ std::string_view audited_method(http::Method method) {
 }
 
 std::string audited_text(std::string_view text) {
-  return to_valid_utf8(text.substr(0, kAuditedTextBytesMax));
+  return to_valid_utf8(text.substr(0, kAuditedTextBytesMax)) +
+         (text.size() > kAuditedTextBytesMax ? "[truncated]" : "");
 }
 
 // The header has its own field because it is only the client's claim, and the broker may ignore it.
@@ -78,15 +79,17 @@ AuditLog AuditLog::with_field(LogField field) const {
 }
 
 http::ResponseFilter AuditLog::call(const http::Request& request, std::string_view actor) const {
-  const std::string target = request.query.empty() ? request.path : request.path + "?" + request.query;
+  std::string target = request.query.empty() ? request.path : request.path + "?" + request.query;
   return [log = with_tenant_of(request, log_), limit = limit_, who = audited_text(actor),
           address = request.peer_address, method = request.method,
-          path = audited_text(target)](http::Response& response) mutable {
-    if (response.status == 401 && who == "anonymous") {
+          path = std::move(target)](http::Response& response) mutable {
+    if ((response.status == 401 || response.status == 403) && who == "anonymous") {
       const auto suppressed = limit->admit();
       if (!suppressed) return;
       if (*suppressed > 0) log = log.with_field({"suppressed", *suppressed});
     }
+    // A call that may have had an effect keeps its whole query, or padding could hide what it acted on.
+    if (response.status / 100 == 4) path = audited_text(path);
     log.info("call", {{"actor", who},
                       {"address", address},
                       {"method", audited_method(method)},

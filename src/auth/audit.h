@@ -10,7 +10,7 @@
 
 namespace queen::auth {
 
-// Anybody can cause a 401 for the actor `anonymous`, so only those lines are limited: kAnonymousBurst at
+// Anybody can cause a 401 or 403 for the actor `anonymous`, so only those are limited: kAnonymousBurst at
 // once, then one a second. The next such line has the number of lines left out, as `suppressed`.
 // Thread-safe; copies share the limit.
 class AuditLog {

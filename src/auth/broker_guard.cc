@@ -31,7 +31,7 @@ class BrokerGuard {
     const bool open = parts_.verifier == nullptr || route.access == Access::open || is_skipped(head.path);
     http::Verdict verdict = open ? http::Verdict() : authorize(head, route, retried);
     const bool reads = head.method == http::Method::get || head.method == http::Method::head;
-    if (route.access == Access::admin && !verdict.wait && (verdict.rejection || !reads))
+    if ((route.access == Access::admin || route.audited) && !verdict.wait && (verdict.rejection || !reads))
       verdict.filter =
           audit_log_.call(head, head.principal ? "token:" + head.principal->subject : "anonymous");
     return verdict;

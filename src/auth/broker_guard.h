@@ -23,7 +23,8 @@ struct BrokerGuardParts {
 };
 
 // The guard responds 401 to a missing or invalid token and 403 to one with too little access. It writes an
-// audit line for each call of an admin route that is rejected or is not a read, with or without a verifier.
+// audit line for each call of an admin or `audited` route that is rejected or is not a read, with or without
+// a verifier.
 http::Guard make_broker_guard(BrokerGuardParts parts, AuditLog audit_log);
 
 }  // namespace queen::auth

@@ -140,10 +140,11 @@ http::ResponseFilter with_cors_headers(std::string origin, http::ResponseFilter 
 
 struct BrowserGuard {
   BrowserSettings settings;
+  AuditLog audit_log;
   http::Guard next;
 
   http::Verdict operator()(http::Request& head, bool retried) const {
-    if (!is_allowed_host(settings, head.headers)) return forbid_host(head.headers);
+    if (!is_allowed_host(settings, head.headers)) return audited(head, forbid_host(head.headers));
     const std::string origin(head.headers.get("origin"));
     if (!origin.empty() &&
         std::count(settings.allowed_origins.begin(), settings.allowed_origins.end(), origin) > 0) {
@@ -151,8 +152,13 @@ struct BrowserGuard {
       verdict.filter = with_cors_headers(origin, std::move(verdict.filter));
       return verdict;
     }
-    if (may_be_cross_site(head) && !is_link_to_page(head)) return forbid_cross_site(origin);
+    if (may_be_cross_site(head) && !is_link_to_page(head)) return audited(head, forbid_cross_site(origin));
     return ask_next(head, retried);
+  }
+
+  http::Verdict audited(const http::Request& head, http::Verdict verdict) const {
+    verdict.filter = audit_log.call(head, "anonymous");
+    return verdict;
   }
 
   http::Verdict ask_next(http::Request& head, bool retried) const {
@@ -162,11 +168,11 @@ struct BrowserGuard {
 
 }  // namespace
 
-http::Guard with_browser_policy(BrowserSettings settings, http::Guard next) {
+http::Guard with_browser_policy(BrowserSettings settings, AuditLog audit_log, http::Guard next) {
   for (std::string& origin : settings.allowed_origins) origin = origin_of(origin);
   for (std::string& host : settings.allowed_hosts) host = host_name_of(host);
   settings.own_host = host_name_of(settings.own_host);
-  return BrowserGuard{std::move(settings), std::move(next)};
+  return BrowserGuard{std::move(settings), std::move(audit_log), std::move(next)};
 }
 
 }  // namespace queen::auth

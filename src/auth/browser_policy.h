@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "auth/audit.h"
 #include "http/server.h"
 
 namespace queen::auth {
@@ -21,8 +22,8 @@ struct BrowserSettings {
   std::string own_host;
 };
 
-// Returns a guard that rejects such requests with 403 and responds to CORS preflights. It passes all other
-// requests to `next`, which may be empty.
-http::Guard with_browser_policy(BrowserSettings settings, http::Guard next);
+// Returns a guard that rejects such requests with 403, audits them, and responds to CORS preflights. It
+// passes all other requests to `next`, which may be empty.
+http::Guard with_browser_policy(BrowserSettings settings, AuditLog audit_log, http::Guard next);
 
 }  // namespace queen::auth

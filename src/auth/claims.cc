@@ -37,6 +37,18 @@ Status check_issuer_and_audience(const boost::json::object& claims, const ClaimR
   return {};
 }
 
+// RFC 7519 requires a string, but some issuers use the number of the account.
+Result<std::string> read_subject(const boost::json::object& claims) {
+  const boost::json::value* value = claims.if_contains("sub");
+  if (value == nullptr || value->is_null()) return std::string();
+  if (value->is_int64()) return std::to_string(value->get_int64());
+  if (value->is_uint64()) return std::to_string(value->get_uint64());
+  if (!value->is_string()) return invalid_token("Token claim sub must be a string or an integer");
+  if (value->get_string().size() > kSubjectBytesMax)
+    return invalid_token(fmt::format("Token claim sub is longer than {} bytes", kSubjectBytesMax));
+  return std::string(string_field(claims, "sub"));
+}
+
 Roles read_roles(const boost::json::object& claims, const ClaimRules& rules) {
   const auto has = [&](const std::string& role) {
     return !role.empty() && (string_field(claims, rules.role_claim) == role ||
@@ -76,10 +88,10 @@ Result<Identity> read_claims(const boost::json::object& claims, const ClaimRules
   if (auto ours = check_issuer_and_audience(claims, rules); !ours) return std::move(ours).error();
   auto tenant = read_tenant(claims, rules.tenant_claim);
   if (!tenant) return std::move(tenant).error();
+  auto subject = read_subject(claims);
+  if (!subject) return std::move(subject).error();
   Identity identity;
-  identity.subject = string_field(claims, "sub");
-  if (identity.subject.size() > kSubjectBytesMax)
-    return invalid_token(fmt::format("Token claim sub is longer than {} bytes", kSubjectBytesMax));
+  identity.subject = *std::move(subject);
   identity.tenant = *std::move(tenant);
   identity.roles = read_roles(claims, rules);
   identity.push_only = !identity.roles.allow(Access::read_write);

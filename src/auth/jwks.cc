@@ -35,7 +35,7 @@ void Jwks::refresh(UniqueFunction<void()> done) {
 void Jwks::stop() {
   {
     const std::lock_guard lock(mutex_);
-    if (std::exchange(stopped_, true)) return;
+    if (stopped_.exchange(true)) return;
   }
   executor_->stop();
   release_waiters();
@@ -47,7 +47,9 @@ void Jwks::refresh_periodically() {
 }
 
 bool Jwks::fetch_now() {
-  const Result<std::string> document = fetch_();
+  if (stopped_) return false;
+  const Result<std::string> document = fetch_(stopped_);
+  if (stopped_) return false;
   const Status installed = document ? install(*document) : Status(document.error());
   if (!installed) log_.warn("jwks_fetch_failed", {{"reason", installed.error().what}});
   return installed.has_value();

@@ -1,6 +1,7 @@
 // Keeps a copy of the JWK Set that an identity provider publishes.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -27,8 +28,8 @@ class Jwks {
   static constexpr std::int64_t kRetryUs = 30'000'000;  // after a failed periodic fetch
   static constexpr std::size_t kWaitersMax = 1024;
 
-  // Returns the document. It may block, for a bounded time.
-  using Fetch = std::function<Result<std::string>()>;
+  // Returns the document. It may block, for a bounded time, and should fail soon after `cancelled` is set.
+  using Fetch = std::function<Result<std::string>(const std::atomic<bool>& cancelled)>;
 
   // Fetches on `executor`, at once and then every `refresh_us`. The executor must serve nothing else.
   Jwks(std::unique_ptr<Executor> executor, Fetch fetch, std::int64_t refresh_us, Logger log);
@@ -41,7 +42,7 @@ class Jwks {
   // last such fetch ended less than kOnDemandIntervalUs ago or if kWaitersMax callers are waiting.
   void refresh(UniqueFunction<void()> done);
 
-  // Waits for the fetch in progress and calls the waiting callbacks. Later ones are called at once.
+  // Cancels the fetch in progress and calls the waiting callbacks. Later ones are called at once.
   void stop();
 
  private:
@@ -59,7 +60,7 @@ class Jwks {
   std::shared_ptr<const KeySet> keys_ = std::make_shared<const KeySet>();
   std::vector<UniqueFunction<void()>> waiters_;  // not empty while a fetch on demand is queued or running
   std::int64_t next_on_demand_us_ = INT64_MIN;
-  bool stopped_ = false;
+  std::atomic<bool> stopped_{false};  // a fetch reads it without the mutex
 };
 
 }  // namespace queen::auth

@@ -19,6 +19,10 @@ std::size_t append_to_document(char* data, std::size_t size, std::size_t count, 
   return size * count;
 }
 
+int abort_if_cancelled(void* cancelled, curl_off_t, curl_off_t, curl_off_t, curl_off_t) {
+  return static_cast<const std::atomic<bool>*>(cancelled)->load() ? 1 : 0;
+}
+
 void configure_download(CURL* easy, const JwksLocation& location) {
   curl_easy_setopt(easy, CURLOPT_URL, location.url.c_str());
   curl_easy_setopt(easy, CURLOPT_PROTOCOLS_STR, location.url.starts_with("http:") ? "http" : "https");
@@ -41,7 +45,7 @@ Result<std::string> jwks_host(const std::string& url) {
   return parsed->host_address();
 }
 
-Result<std::string> download_jwks(const JwksLocation& location) {
+Result<std::string> download_jwks(const JwksLocation& location, const std::atomic<bool>& cancelled) {
   std::string document;
   std::array<char, CURL_ERROR_SIZE> detail{};
   const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> easy(curl_easy_init(), &curl_easy_cleanup);
@@ -50,6 +54,9 @@ Result<std::string> download_jwks(const JwksLocation& location) {
   curl_easy_setopt(easy.get(), CURLOPT_WRITEFUNCTION, &append_to_document);
   curl_easy_setopt(easy.get(), CURLOPT_WRITEDATA, &document);
   curl_easy_setopt(easy.get(), CURLOPT_ERRORBUFFER, detail.data());
+  curl_easy_setopt(easy.get(), CURLOPT_XFERINFOFUNCTION, &abort_if_cancelled);
+  curl_easy_setopt(easy.get(), CURLOPT_XFERINFODATA, &cancelled);
+  curl_easy_setopt(easy.get(), CURLOPT_NOPROGRESS, 0L);
   const CURLcode code = curl_easy_perform(easy.get());
   if (code == CURLE_WRITE_ERROR)
     return Error{Errc::unavailable, fmt::format("the response exceeds {} bytes", kDocumentBytesMax)};

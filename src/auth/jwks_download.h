@@ -1,6 +1,7 @@
 // Downloads a JWK Set with libcurl.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <string>
 
@@ -17,8 +18,9 @@ struct JwksLocation {
 // Returns the host of a valid JWKS URL. Errors: invalid; the text does not repeat the URL.
 Result<std::string> jwks_host(const std::string& url);
 
-// Blocks for at most the timeout. Follows up to three redirects, only to the scheme of the URL. Errors:
-// unavailable (no response, a status other than 200, or more than 1 MiB).
-Result<std::string> download_jwks(const JwksLocation& location);
+// Blocks for at most the timeout, and checks `cancelled` about once a second. Follows up to three redirects,
+// only to the scheme of the URL. Errors: unavailable (no response, a status other than 200, more than 1 MiB,
+// or cancelled).
+Result<std::string> download_jwks(const JwksLocation& location, const std::atomic<bool>& cancelled);
 
 }  // namespace queen::auth

@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 #include <jwt-cpp/traits/boost-json/traits.h>
+#include <openssl/core_names.h>
 #include <openssl/err.h>
+#include <sodium.h>
 
 #include <algorithm>
 #include <array>
@@ -36,12 +38,31 @@ bool signature_is_valid(const Verifier& verifier, const std::string& data, const
   return !error;
 }
 
+// RFC 8017, section 3.1. With the exponent 1, a padded digest is its own signature.
+bool has_valid_exponent(const EVP_PKEY* key) {
+  BIGNUM* exponent = nullptr;
+  const bool valid = EVP_PKEY_get_bn_param(key, OSSL_PKEY_PARAM_RSA_E, &exponent) == 1 &&
+                     BN_is_odd(exponent) == 1 && BN_is_one(exponent) == 0;
+  BN_free(exponent);
+  return valid;
+}
+
+// OpenSSL accepts a point of small order, for which anybody can make a signature.
+bool is_valid_point(const EVP_PKEY* key) {
+  std::array<unsigned char, crypto_core_ed25519_BYTES> point{};
+  std::size_t size = point.size();
+  return EVP_PKEY_get_raw_public_key(key, point.data(), &size) == 1 &&
+         crypto_core_ed25519_is_valid_point(point.data()) == 1;
+}
+
 Result<Key> rsa_key(const jwt::helper::evp_pkey_handle& key) {
   const int bits = EVP_PKEY_get_bits(key.get());
   if (bits < kRsaBitsMin || bits > kRsaBitsMax) {
     return Error{Errc::invalid,
                  fmt::format("the RSA key has {} bits; use {} to {}", bits, kRsaBitsMin, kRsaBitsMax)};
   }
+  if (!has_valid_exponent(key.get()))
+    return Error{Errc::invalid, "the exponent of the RSA key must be odd and at least 3"};
   return Key{KeyType::rsa, [key](const Algorithm& algorithm, const auto& data, const auto& signature) {
                return signature_is_valid(jwt::algorithm::rsa(key, hash_function(algorithm), ""), data,
                                          signature);
@@ -119,8 +140,10 @@ Result<Key> parse_public_key(const std::string& pem) {
   ERR_clear_error();
   if (error) return Error{Errc::invalid, "it is not the PEM text of a public key or a certificate"};
   if (EVP_PKEY_is_a(key.get(), "RSA") == 1) return rsa_key(key);
-  if (EVP_PKEY_is_a(key.get(), "ED25519") == 1) return ed25519_key(pem);
-  return Error{Errc::invalid, "the key is neither RSA nor Ed25519"};
+  if (EVP_PKEY_is_a(key.get(), "ED25519") != 1)
+    return Error{Errc::invalid, "the key is neither RSA nor Ed25519"};
+  if (!is_valid_point(key.get())) return Error{Errc::invalid, "the Ed25519 key is not a valid point"};
+  return ed25519_key(pem);
 }
 
 Result<std::vector<Key>> parse_key_set(std::string_view json) {

@@ -16,6 +16,7 @@ struct RouteAccess {
   std::string_view pattern;  // as given to http::Routes::add; static storage
   Access access;
   Reach reach = Reach::node;
+  bool audited = false;  // its calls are audited like those of an admin route
 };
 
 }  // namespace queen::auth

@@ -49,6 +49,33 @@ Filter parse_filter(std::string_view text) {
   return filter;
 }
 
+// Replaces the characters that end a line or control a terminal, to prevent log injection.
+std::string as_one_line(std::string_view text) {
+  std::string out(text);
+  for (char& c : out) {
+    if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) c = ' ';
+  }
+  for (const std::string_view line_end : {"\xC2\x85", "\xE2\x80\xA8", "\xE2\x80\xA9"}) {
+    for (auto at = out.find(line_end); at != std::string::npos; at = out.find(line_end, at))
+      out.replace(at, line_end.size(), line_end.size(), ' ');
+  }
+  return out;
+}
+
+// Percent-encodes a value of an audit line, so that no part of it can be read as another field.
+std::string as_one_field(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    const auto byte = static_cast<unsigned char>(c);
+    if (byte > ' ' && byte < 0x7f && std::string_view(R"(%="'\)").find(c) == std::string_view::npos) {
+      out += c;
+    } else {
+      out += fmt::format("%{:02X}", byte);
+    }
+  }
+  return out;
+}
+
 class StdoutLog final : public LogSink {
  public:
   StdoutLog(Filter filter, bool json)
@@ -79,20 +106,14 @@ class StdoutLog final : public LogSink {
       }
       line += '}';
     } else {
-      line = fmt::format("{} {} {}: {}", now, name, target, event);
-      for (const LogField& field : fields) line += fmt::format(" {}={}", field.key, one_line(field.text));
+      line = fmt::format("{} {} {}: {}", now, name, target, as_one_line(event));
+      const auto encode = target == "audit" ? as_one_field : as_one_line;
+      for (const LogField& field : fields) line += fmt::format(" {}={}", field.key, encode(field.text));
     }
     out_.log(spdlog::level::info, line);
   }
 
  private:
-  // Replaces control characters to prevent log injection.
-  static std::string one_line(std::string text) {
-    for (char& c : text) {
-      if (static_cast<unsigned char>(c) < 0x20) c = ' ';
-    }
-    return text;
-  }
   SystemClock clock_;
   Filter filter_;
   bool json_;

@@ -1,6 +1,6 @@
 // The replicated record of the encryption keys that a Raft group uses, with one flag per key id. A node
-// encrypts only if its key is recorded and it holds every key in use, so a node with a wrong key cannot store
-// what the others cannot read. See docs/guides/encryption.md.
+// encrypts only if its key is recorded and it holds every key in use. Once a key is recorded, a node with a
+// wrong key therefore stores nothing that the others cannot read. See docs/guides/encryption.md.
 #pragma once
 
 #include <cstdint>

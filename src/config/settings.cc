@@ -202,7 +202,8 @@ std::vector<Warning> unknown_names(std::span<const std::string> environment,
                                    std::span<const std::string> known) {
   std::vector<Warning> out;
   for (const std::string& name : environment) {
-    if (!name.starts_with("QUEEN_") || std::find(known.begin(), known.end(), name) != known.end()) continue;
+    const bool ours = name.starts_with("QUEEN_") || name.starts_with("JWT_");
+    if (!ours || std::find(known.begin(), known.end(), name) != known.end()) continue;
     const auto nearest =
         std::min_element(known.begin(), known.end(), [&](const std::string& a, const std::string& b) {
           return edit_distance(name, a) < edit_distance(name, b);

@@ -78,7 +78,7 @@ class Values {
 // Accepts true/1/yes/on and false/0/no/off, ignoring case and surrounding whitespace.
 std::optional<bool> parse_boolean(std::string_view text);
 
-// Returns a warning for each unknown `QUEEN_*` variable, suggesting the closest known name.
+// Returns a warning for each unknown `QUEEN_*` or `JWT_*` variable, suggesting the closest known name.
 std::vector<Warning> unknown_names(std::span<const std::string> environment,
                                    std::span<const std::string> known);
 

@@ -68,6 +68,8 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
     rejection = CapacityError::queue_full;
   else if (max.bytes > 0 && state.tenants.at(name.tenant).bytes + bytes > max.bytes)
     rejection = CapacityError::tenant_full;
+  else if (max.memory_bytes > 0 && *queue.tenant_memory_bytes + bytes > max.memory_bytes)
+    rejection = CapacityError::tenant_full;
   else if (state.memory_bytes + bytes > state.settings.node_bytes_max)
     rejection = CapacityError::node_full;
   if (rejection) {
@@ -98,6 +100,10 @@ Engine::PopId Engine::pop(PopRequest request, const TenantQuota& max, PopDone do
   if (found && state.memory_bytes >= state.settings.node_bytes_max &&
       !(*found)->groups.contains(request.group))
     found = tl::unexpected(CapacityError::node_full);
+  // The shared group is exempt, so that a full queue can always be drained.
+  if (found && request.group != kSharedGroup && state.tenants.at(request.name.tenant).is_out_of_memory(max) &&
+      State::adds_cursors(**found, request))
+    found = tl::unexpected(CapacityError::tenant_full);
   if (!found) {
     state.ready.emplace_back(
         [done = std::move(done), error = found.error()]() mutable { done(tl::unexpected(error)); });
@@ -182,8 +188,8 @@ std::vector<AckOutcome> Engine::ack(const QueueName& name, std::string_view grou
 bool Engine::may_declare(const QueueName& name, const TenantQuota& max) const {
   EngineLock guard(*state_);
   const auto tenant = state_->tenants.find(name.tenant);
-  return state_->find(name) != nullptr || max.queues == 0 || tenant == state_->tenants.end() ||
-         tenant->second.queues < max.queues;
+  return state_->find(name) != nullptr || tenant == state_->tenants.end() ||
+         tenant->second.may_add_queue(max);
 }
 
 tl::expected<void, CapacityError> Engine::declare(const QueueName& name, const Declaration& declaration,

@@ -28,6 +28,7 @@ inline constexpr std::string_view kDefaultPartition = "Default";
 // A tenant's limits on this node; 0 = unlimited.
 struct TenantQuota {
   std::int64_t bytes = 0, queues = 0;
+  std::int64_t memory_bytes = 0;  // payloads and the overhead of queues, partitions, cursors and messages
 };
 enum class CapacityError : std::uint8_t {
   queue_full,   // full under Policy::reject, or a message exceeds max_bytes

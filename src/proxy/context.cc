@@ -55,15 +55,20 @@ Task<http::Response> call_broker(Context& context, std::string tenant, http::Met
       });
 }
 
-http::Handler on_executor(Context& context, TaskHandler handle) {
-  return [&context, handle = std::move(handle)](http::Request request, http::Responder responder) {
-    if (++context.handlers_running > kHandlersRunningMax) {
-      --context.handlers_running;
+http::Handler on_executor(Context& context, Sender sender, TaskHandler handle) {
+  std::atomic<int>& running = context.handlers_of_sender.at(static_cast<std::size_t>(sender));
+  return [&context, &running, handle = std::move(handle)](http::Request request, http::Responder responder) {
+    if (++running > kHandlersRunningMax) {
+      --running;
       const auto text = fmt::format("{} administrative requests are in progress; retry", kHandlersRunningMax);
       return responder.send(error_response(503, "unavailable", text));
     }
+    ++context.handlers_running;
     spawn(context.executor, run_handler(context.log, handle, std::move(request), std::move(responder)),
-          [&context] { --context.handlers_running; });
+          [&context, &running] {
+            --running;
+            --context.handlers_running;
+          });
   };
 }
 

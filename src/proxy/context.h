@@ -1,6 +1,7 @@
 // What the parts of the proxy share.
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -21,6 +22,9 @@ class Broker;
 
 namespace queen::proxy {
 
+// Who sent a request that runs on the executor. Each kind has its own limit on running handlers.
+enum class Sender : std::uint8_t { control_plane, user, stranger };
+
 // Outlives every request and every task on the executor.
 struct Context {
   const Settings settings;
@@ -34,7 +38,8 @@ struct Context {
   // Handlers that on_executor() has started and that have not responded. Wait for 0 before stopping the
   // executor.
   std::atomic<int> handlers_running{0};
-  std::atomic<bool> seeded{false};  // set by seed_directory()
+  std::array<std::atomic<int>, 3> handlers_of_sender{};  // the same, indexed by Sender
+  std::atomic<bool> seeded{false};                       // set by seed_directory()
   const auth::AuditLog audit{log, clock};
 
   const Directory& directory() const { return store->directory(); }
@@ -51,8 +56,9 @@ http::Response unavailable_response(const Error& error);
 Task<http::Response> call_broker(Context& context, std::string tenant, http::Method method,
                                  std::string target, std::string body = {});
 
-// Returns a handler that runs `handle` on the executor, or responds 503 if too many are running.
+// Returns a handler that runs `handle` on the executor, or responds 503 if too many of this kind of sender
+// are running.
 using TaskHandler = std::function<Task<http::Response>(http::Request)>;
-http::Handler on_executor(Context& context, TaskHandler handle);
+http::Handler on_executor(Context& context, Sender sender, TaskHandler handle);
 
 }  // namespace queen::proxy

@@ -10,7 +10,7 @@ namespace {
 void respond_with_health(const Context& context, const http::Handler& of_broker, http::Request request,
                          http::Responder responder) {
   const bool detailed = !check_control_token(context, request);
-  const bool loaded = context.seeded && context.directory().revision() != 0;
+  const bool loaded = !check_directory_loaded(context);
   responder.add_filter([detailed, loaded](http::Response& response) {
     if (detailed && (loaded || response.status != 200)) return;
     if (!loaded) response.status = 503;

@@ -40,8 +40,10 @@ class RunningProxy final : public Proxy {
     if (!sessions) return std::move(sessions).error();
     sessions_ = std::move(*sessions);
     gateway_.emplace(GatewayServices{context_, *sessions_, limiter_, metering_.meter});
+    if (!context_.settings.separate_tenants)
+      context_.log.warn("clusters_share_data", {{"cause", "QUEEN_PROXY_TENANT_HEADER is false"}});
     run_until_stop(context_.store->follow(stop_));
-    run_until_stop(seed_directory(context_, passwords_, stop_));
+    run_until_stop(seed_directory(context_, control_passwords_, stop_));
     run_until_stop(limiter_.run(stop_));
     run_until_stop(metering_.writer.run(stop_));
     return {};
@@ -55,17 +57,23 @@ class RunningProxy final : public Proxy {
     auto routes = std::make_shared<http::Routes>();
     gateway_->add_routes(*routes);
     add_probe_routes(*routes, context_);
-    add_control_routes(*routes, {context_, metering_.meter, limiter_, passwords_});
+    add_control_routes(*routes, {context_, metering_.meter, limiter_, control_passwords_});
     add_sink_routes(*routes, context_, sinks_);
     http::Guard users =
         add_user_routes(*routes, {context_, *sessions_, passwords_, metering_.meter, limiter_});
     browser.restrict_browser_hosts = false;
     if (const std::string& origin = context_.settings.users.public_origin; !origin.empty())
       browser.allowed_origins.push_back(origin);
-    routes->set_guard(auth::with_browser_policy(
-        std::move(browser), [this, users = std::move(users)](http::Request& head, bool retried) {
-          return guard(users, head, retried);
-        }));
+    http::Guard policy =
+        auth::with_browser_policy(std::move(browser), context_.audit,
+                                  [this, users = std::move(users)](http::Request& head, bool retried) {
+                                    return guard(users, head, retried);
+                                  });
+    routes->set_guard([this, policy = std::move(policy)](http::Request& head, bool retried) {
+      if (const auto& trusted = context_.settings.gateway.trusted_proxies; !trusted.empty() && !retried)
+        head.peer_address = client_address(trusted, head);
+      return policy(head, retried);
+    });
     return routes;
   }
 
@@ -94,8 +102,6 @@ class RunningProxy final : public Proxy {
   }
 
   http::Verdict guard(const http::Guard& users, http::Request& head, bool retried) {
-    if (const auto& trusted = context_.settings.gateway.trusted_proxies; !trusted.empty() && !retried)
-      head.peer_address = client_address(trusted, head);
     if (head.route.starts_with(kControlRoutePrefix)) return guard_control_route(context_, head);
     if (is_user_route(head.route)) return users(head, retried);
     if (is_probe_route(head.route)) return guard_probe_route(context_, head);
@@ -108,6 +114,7 @@ class RunningProxy final : public Proxy {
   Metering metering_;
   NodeLimiter limiter_{context_, metering_.meter};
   Passwords passwords_{executor_};
+  Passwords control_passwords_{executor_};  // separate, so that logins cannot fill its queue
   std::unique_ptr<Sessions> sessions_;
   std::optional<Gateway> gateway_;
   Signal stop_{executor_};

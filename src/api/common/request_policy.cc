@@ -1,6 +1,7 @@
 #include "api/common/request_policy.h"
 
 #include "broker/pipeline/growth.h"
+#include "machine/model/sink_keys.h"
 
 namespace queen::api {
 
@@ -17,6 +18,12 @@ void RequestSummary::add_message(Destination destination, std::size_t payload_by
   if (destinations.empty() || destinations.back() != destination) destinations.push_back(destination);
 }
 
+void RequestSummary::add_row(std::size_t bytes) {
+  ++rows;
+  payload_bytes_max = std::max(payload_bytes_max, static_cast<std::int64_t>(bytes));
+  stored_bytes += static_cast<std::int64_t>(bytes);
+}
+
 void RequestSummary::add(std::span<const broker::PushItem> items) {
   for (const broker::PushItem& item : items) add_message({item.queue, item.partition}, item.payload.size());
 }
@@ -24,7 +31,10 @@ void RequestSummary::add(std::span<const broker::PushItem> items) {
 void RequestSummary::add(const machine::KvCommand& kv) {
   uses_kv = !kv.ops.empty();
   grows = grows || broker::grows(kv);
-  for (const machine::KvOp& op : kv.ops) stored_bytes += std::ssize(op.value);
+  for (const machine::KvOp& op : kv.ops) {
+    if (!op.value.empty()) stored_bytes += std::ssize(op.key) + std::ssize(op.value);
+    uses_sink_state = uses_sink_state || op.ns == machine::kSinkNamespace;
+  }
 }
 
 void RequestSummary::add(const machine::TimersCommand& timers) {
@@ -35,21 +45,49 @@ void RequestSummary::add(const machine::TimersCommand& timers) {
 
 void RequestSummary::add(const machine::TransactionCommand& transaction) {
   consumes = !transaction.acks.empty() || !transaction.positions.empty();
-  for (const machine::Position& position : transaction.positions)
-    if (position.offset) destinations.push_back({position.queue, position.partition});
+  for (const machine::Position& position : transaction.positions) {
+    if (!position.offset) continue;
+    destinations.push_back({position.queue, position.partition});
+    add_row(position.metadata.size());
+    stored_bytes += std::ssize(position.group);
+  }
   add(transaction.kv);
   add(transaction.timers);
 }
 
 void RequestSummary::add(const machine::StreamsCycleCommand& cycle) {
   consumes = cycle.ack.has_value();
+  for (const machine::StreamsStateOp& op : cycle.state) {
+    if (!op.value) continue;
+    grows = true;
+    add_row(op.value->size());
+    stored_bytes += std::ssize(op.key);
+  }
 }
 
 void RequestSummary::add(const machine::ConfigureCommand& configure) {
   destinations.push_back({configure.queue, {}});
+  group = Group{configure.queue, machine::kQueueMode};  // it exists with the queue
+  for (const auto& [option, text] : configure.texts)
+    if (text) add_row(text->size());
   for (const char* option : {"retentionSeconds", "completedRetentionSeconds"})
     if (const auto given = configure.integers.find(option); given != configure.integers.end())
       retention_seconds = std::max(retention_seconds, given->second.value_or(0));
+}
+
+std::uint64_t decompressed_limit(const http::Request& request, std::uint64_t node_max) {
+  const RequestPolicy* policy = policy_of(request);
+  return policy != nullptr ? std::min(node_max, policy->decompressed_bytes_max) : node_max;
+}
+
+void truncate_errors(machine::AckCommand& ack) {
+  constexpr std::size_t kErrorBytesMax = 4096;
+  for (machine::AckItem& item : ack.items) {
+    if (!item.error || item.error->size() <= kErrorBytesMax) continue;
+    std::size_t size = kErrorBytesMax;
+    while (size > 0 && ((*item.error)[size] & 0xC0) == 0x80) --size;  // a UTF-8 continuation byte
+    item.error = item.error->substr(0, size);
+  }
 }
 
 std::size_t stored_messages(const machine::PushOutcome& outcome) {

@@ -18,20 +18,28 @@ struct RequestSummary {
     std::string_view queue, partition;  // `partition` is empty if the request creates none
     bool operator==(const Destination&) const = default;
   };
+  struct Group {
+    std::string_view queue, name;
+  };
   std::vector<Destination> destinations{};  // the queues and partitions that it creates if they are missing
+  std::optional<Group> group{};             // the consumer group that it creates if it is missing
   std::int64_t messages = 0;                // pushed or scheduled
-  std::int64_t payload_bytes_max = 0;       // of the largest message
-  std::int64_t stored_bytes = 0;            // of the payloads and KV values that it stores durably
+  std::int64_t rows = 0;                    // positions, state values and other items that are not messages
+  std::int64_t payload_bytes_max = 0;       // of the largest message or row
+  std::int64_t stored_bytes = 0;            // of the messages, rows and KV values that it stores durably
   std::int64_t retention_seconds = 0;       // the longest retention that it configures
-  bool grows = false;                       // it adds messages, timers or KV rows
+  bool grows = false;                       // it adds messages, timers, KV rows, streams state or traces
+  bool needs_storage = false;               // it adds other rows, which only the storage quota can forbid
   bool produces = false;                    // it pushes or schedules messages for a durable queue
   bool consumes = false;                    // it acks, takes a lease or moves a cursor
   bool uses_kv = false, uses_timers = false;
-  bool waits = false;  // it is a long poll
+  bool uses_sink_state = false;  // it names the sink's KV namespace, whose rows describe the nodes
+  bool waits = false;            // it is a long poll
 
   // Adds a message that is not stored durably.
   void add_message(std::size_t payload_bytes);
   void add_message(Destination destination, std::size_t payload_bytes);
+  void add_row(std::size_t bytes);
   void add(std::span<const broker::PushItem> items);
   void add(const machine::KvCommand& kv);
   void add(const machine::TimersCommand& timers);
@@ -47,14 +55,20 @@ struct RequestPolicy : http::Principal {
   virtual std::optional<http::Response> check(const RequestSummary& summary) const = 0;
 
   std::uint64_t decompressed_bytes_max = 0;
-  // Applies if the tenant has no streams quota of its own. Empty = unlimited.
-  std::optional<std::uint64_t> streams_queries_max;
+  // Limits streams queries and ephemeral queues, unless the tenant has a quota for them. Empty = unlimited.
+  std::optional<std::uint64_t> queues_max;
 };
 
 // Returns null if the request has no policy.
 inline const RequestPolicy* policy_of(const http::Request& request) {
   return dynamic_cast<const RequestPolicy*>(request.principal.get());
 }
+
+// Returns the lower of `node_max` and the policy's limit on a decompressed body.
+std::uint64_t decompressed_limit(const http::Request& request, std::uint64_t node_max);
+
+// Cuts each error text to 4 KiB. Dead letters store the text, and a policy never rejects an ack.
+void truncate_errors(machine::AckCommand& ack);
 
 // Sets Response::items, which is the number of messages that were stored or delivered.
 inline http::Response with_items(http::Response response, std::size_t messages) {

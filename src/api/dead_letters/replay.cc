@@ -5,6 +5,8 @@
 #include "api/common/submit.h"
 #include "api/dead_letters/dead_letters.h"
 #include "api/messages/push.h"
+#include "crypto/envelope.h"
+#include "json/reader.h"
 #include "json/writer.h"
 
 namespace queen::api {
@@ -115,6 +117,15 @@ void submit_replay(const SharedContext& context, std::unique_ptr<Reply> reply,
       replay_error_response);
 }
 
+// Whether the payload is the envelope of a lost key. A copy would stay ciphertext even if the key is found.
+bool has_lost_key(const Context& context, const broker::DeadLetter& dead_letter) {
+  JsonValue value;
+  if (!dead_letter.stored_encrypted || !JsonScanner(dead_letter.row.payload).value(value)) return false;
+  const auto envelope = string_of(value);
+  const auto key_id = envelope ? crypto::key_id_of(*envelope) : std::nullopt;
+  return key_id && context.encryption_keys().state_of(*key_id) == broker::KeyState::lost;
+}
+
 // May block on the store, so it must not run on an HTTP thread.
 void replay(const SharedContext& context, Inbound inbound, std::optional<broker::DeadLetter> dead_letter,
             ReplayTarget target) {
@@ -128,6 +139,10 @@ void replay(const SharedContext& context, Inbound inbound, std::optional<broker:
   if (!names_fit(job->tenant, job->echo.queue, job->echo.partition))
     return inbound.reply->send(request_error_response(name_too_long()));
   if (dead_letter->key_error) return inbound.reply->send(request_error_response(*dead_letter->key_error));
+  if (has_lost_key(*context, *dead_letter))
+    return inbound.reply->send(
+        replay_conflict("encryption_key_lost",
+                        "the key of the dead letter is lost; restore the key, or delete the dead letter"));
   RequestSummary summary;
   summary.add_message({job->echo.queue, job->echo.partition}, job->dead_letter.row.payload.size());
   if (!passes_policy(inbound, summary)) return;

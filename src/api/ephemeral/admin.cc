@@ -127,8 +127,11 @@ void handle_ephemeral_configure(const SharedContext& context, Inbound inbound) {
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
+  const bool declared =
+      context->broker.queries().state().ephemeral(inbound.tenant, parsed->queue).has_value();
+  if (!passes_policy(inbound, {.needs_storage = !declared})) return;
   const ephemeral::QueueName name{inbound.tenant, parsed->queue};
-  if (!context->ephemeral.may_declare(name, ephemeral_max(context, inbound.tenant)))
+  if (!context->ephemeral.may_declare(name, ephemeral_max(context, inbound)))
     return inbound.reply->send(ephemeral_capacity_error(ephemeral::CapacityError::tenant_full));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
                            machine::EphemeralConfigureCommand{parsed->queue, row_of(parsed->declaration)}};

@@ -158,9 +158,17 @@ http::Response ephemeral_capacity_error(ephemeral::CapacityError reason) {
   }
 }
 
-ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const std::string& tenant) {
-  const auto row = context->limiter.quota(store::QuotaKind::ephemeral, tenant);
-  return row ? ephemeral::TenantQuota{row->max_bytes, row->max_queues} : ephemeral::TenantQuota{};
+ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const Inbound& inbound) {
+  constexpr std::int64_t kSharesOfNode = 8;
+  if (const auto row = context->limiter.quota(store::QuotaKind::ephemeral, inbound.tenant))
+    return {row->max_bytes, row->max_queues};
+  const RequestPolicy* policy = policy_of(inbound.request);
+  if (policy == nullptr) return {};
+  const auto at_least_one = [](std::int64_t limit) {
+    return std::max<std::int64_t>(limit, 1);
+  };  // 0 is unlimited
+  return {.queues = policy->queues_max ? at_least_one(static_cast<std::int64_t>(*policy->queues_max)) : 0,
+          .memory_bytes = at_least_one(context->settings.ephemeral.node_bytes_max / kSharesOfNode)};
 }
 
 void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
@@ -175,7 +183,7 @@ void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
   const auto count = static_cast<std::int64_t>(parsed->payloads.size());
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, count))
     return inbound.reply->send(ephemeral_denied(*denied));
-  const auto max = ephemeral_max(context, inbound.tenant);
+  const auto max = ephemeral_max(context, inbound);
   start_push(*context,
              {{inbound.tenant, std::move(parsed->queue)},
               std::move(parsed->partition),
@@ -196,7 +204,7 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
   if (!passes_policy(inbound, {.waits = parsed->wait})) return;
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
-  const auto max = ephemeral_max(context, inbound.tenant);
+  const auto max = ephemeral_max(context, inbound);
   ephemeral::PopRequest request = std::move(parsed->request);
   request.name.tenant = std::move(inbound.tenant);
   if (parsed->wait) request.wait_until_us = context->timers.clock().mono_us() + parsed->timeout_ms * 1000;

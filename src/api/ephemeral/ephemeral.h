@@ -72,8 +72,9 @@ void change_ephemeral_queue(Context& context, ephemeral::QueueCall call, ephemer
 // Conversions between a declaration and its row in the replicated state.
 ephemeral::Declaration declaration_of(const store::EphemeralRow& row);
 store::EphemeralRow row_of(const ephemeral::Declaration& declaration);
-// Returns the tenant's limits according to this node's view of its quota.
-ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const std::string& tenant);
+// Returns the tenant's limits according to this node's view of its quota. Without a quota, a request
+// with a policy gets the policy's number of queues and an eighth of the node's memory.
+ephemeral::TenantQuota ephemeral_max(const SharedContext& context, const Inbound& inbound);
 
 void handle_ephemeral_push(const SharedContext& context, Inbound inbound);
 void handle_ephemeral_pop(const SharedContext& context, Inbound inbound);

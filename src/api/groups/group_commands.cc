@@ -4,6 +4,7 @@
 #include "api/common/instant.h"
 #include "api/common/names.h"
 #include "api/common/page.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "json/writer.h"
 
@@ -51,6 +52,7 @@ void seek(const SharedContext& context, Inbound inbound) {
   if (!since && since.error().error == kSeekTargetRequired)
     return inbound.reply->send(seek_error_response(400, since.error().error));
   if (!since) return inbound.reply->send(request_error_response(since.error()));
+  if (!passes_policy(inbound, {.group = RequestSummary::Group{path->queue, path->group}})) return;
   machine::SeekCommand body;
   body.group = std::move(path->group);
   body.queue = std::move(path->queue);

@@ -2,8 +2,10 @@
 #include "api/kv/console.h"
 
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/kv/fields.h"
 #include "json/writer.h"
+#include "machine/model/sink_keys.h"
 
 namespace queen::api {
 namespace {
@@ -108,6 +110,7 @@ void handle_kv_list(const SharedContext& context, Inbound inbound) {
     return inbound.reply->send(kv_error_response(*error));
   auto query = parse_kv_list(inbound.request.body);
   if (!query) return inbound.reply->send(kv_error_response(query.error()));
+  if (!passes_policy(inbound, {.uses_sink_state = query->ns == machine::kSinkNamespace})) return;
   respond_with_kv_read(context, std::move(inbound),
                        [context, query = *std::move(query)](const std::string& tenant) {
                          const broker::KvReads reads(context->broker.queries().state());

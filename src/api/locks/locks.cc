@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "api/common/request_policy.h"
 #include "api/kv/call.h"
 
 namespace queen::api {
@@ -150,6 +151,7 @@ void handle_locks(const SharedContext& context, Inbound inbound) {
   });
   const bool writes = std::any_of(operations->begin(), operations->end(),
                                   [](const broker::LockOp& op) { return op.kind != broker::LockKind::get; });
+  if (!passes_policy(inbound, {.needs_storage = acquires > 0})) return;
   auto charge = context->limiter.kv(inbound.tenant, writes, {.rows = acquires});
   if (!charge) return inbound.reply->send(kv_error_response(kv_denied(charge.error())));
   auto pending = std::make_shared<Pending>(context->deadlines, std::move(inbound.reply));

@@ -2,6 +2,7 @@
 #include "api/messages/ack.h"
 
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "json/reader.h"
 #include "json/writer.h"
@@ -161,6 +162,7 @@ void handle_ack(const SharedContext& context, Inbound inbound) {
   report_ignored(*context, inbound.request, inbound.reply, parsed->ignored);
   if (!names_fit(inbound.tenant, {}, {}, parsed->command.group))
     return inbound.reply->send(request_error_response(name_too_long()));
+  if (policy_of(inbound.request) != nullptr) truncate_errors(parsed->command);
   const std::int64_t now = context->clock.wall_us();
   assign_dead_letter_ids(parsed->command, now, context->random);
   std::vector<std::string> ids;

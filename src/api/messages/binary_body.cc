@@ -190,9 +190,8 @@ std::uint64_t decoded_size(std::string_view body) {
 }
 
 BinaryLimits binary_limits(const ApiSettings& settings, const Inbound& inbound) {
-  auto bytes_max = std::min<std::uint64_t>(settings.body_bytes_max, kPushBodyBytesMax);
-  if (const auto* policy = policy_of(inbound.request))
-    bytes_max = std::min(bytes_max, policy->decompressed_bytes_max);
+  const std::uint64_t bytes_max = decompressed_limit(
+      inbound.request, std::min<std::uint64_t>(settings.body_bytes_max, kPushBodyBytesMax));
   return {bytes_max, [&reply = *inbound.reply](std::uint64_t bytes) { return reply.reserve_body(bytes); }};
 }
 

@@ -47,6 +47,14 @@ std::uint64_t payload_bytes(const broker::FetchEntryResponse& result) {
   return bytes;
 }
 
+// An estimate of what write_entry() appends.
+std::uint64_t rendered_bytes(const broker::FetchEntryResponse& result) {
+  std::uint64_t bytes = 160;
+  for (const broker::Message& message : result.messages.messages)
+    bytes += 100 + message.transaction_id.size() + message.payload.size();
+  return bytes;
+}
+
 void write_entry(std::string& text, JsonWriter& out, const broker::FetchEntry& entry,
                  const broker::FetchEntryResponse& result) {
   out.open('{').name("queue").text(entry.queue).name("partition").text(entry.partition);
@@ -206,8 +214,7 @@ std::string render_fetch(const FetchRequest& request,
                          const std::vector<broker::FetchEntryResponse>& results) {
   std::string text;
   std::size_t bytes = 64;
-  for (const broker::FetchEntryResponse& result : results)
-    bytes += payload_bytes(result) + 160 + 140 * result.messages.messages.size();
+  for (const broker::FetchEntryResponse& result : results) bytes += rendered_bytes(result);
   text.reserve(bytes);
   JsonWriter out(text);
   out.open('{').name("entries").open('[');
@@ -220,22 +227,30 @@ broker::RequestResult<std::vector<broker::FetchEntryResponse>> read_entries(brok
                                                                             const std::string& tenant,
                                                                             const FetchRequest& request,
                                                                             std::uint64_t bytes_max) {
-  bytes_max = std::min(bytes_max, request.bytes_max.value_or(bytes_max));
-  std::uint64_t requested = 0;
-  for (const broker::FetchEntry& entry : request.entries) requested += entry.bytes_max;
-  if (requested <= bytes_max && !request.bytes_max) return broker.queries().fetch(tenant, request.entries);
+  // The end offsets are read together, so that a transaction is visible in all partitions or in none.
+  std::vector<broker::FetchEntry> bounds = request.entries;
+  for (broker::FetchEntry& entry : bounds) entry.bounds_only = true;
+  auto out = broker.queries().fetch(tenant, bounds);
+  if (!out) return out;
 
-  // The entries may request up to 8 GiB in total, so they are read one at a time against a shared budget.
-  // Once it is spent, each returns only its first record, or none if the client set the budget.
-  std::vector<broker::FetchEntryResponse> out;
-  std::uint64_t left = bytes_max;
-  for (broker::FetchEntry entry : request.entries) {
-    entry.bytes_max = std::clamp<std::uint64_t>(left, 1, entry.bytes_max);
-    entry.bounds_only = left == 0 && request.bytes_max;
-    auto result = broker.queries().fetch(tenant, std::span(&entry, 1));
-    if (!result) return result;
-    left -= std::min(left, payload_bytes(result->front()));
-    out.push_back(std::move(result->front()));
+  // The entries may request up to 8 GiB, or each a record of any size, so they are read one at a time against
+  // a shared budget. Once it is spent, each returns only its first record, or none if the client set it.
+  std::uint64_t left = std::min(bytes_max, request.bytes_max.value_or(bytes_max));
+  std::uint64_t response_left = request.response_bytes_max;
+  for (std::size_t i = 0; i < out->size() && response_left > 0 && (left > 0 || !request.bytes_max); ++i) {
+    broker::FetchEntryResponse& result = (*out)[i];
+    broker::FetchEntry entry = request.entries[i];
+    const std::uint64_t end = result.high_watermark;
+    if (!result.error.empty() || entry.offset == end) continue;
+    entry.bytes_max = std::clamp<std::uint64_t>(std::min(left, response_left), 1, entry.bytes_max);
+    auto read = broker.queries().fetch(tenant, std::span(&entry, 1));
+    if (!read) return read;
+    result = std::move(read->front());
+    left -= std::min(left, payload_bytes(result));
+    response_left -= std::min(response_left, rendered_bytes(result));
+    if (!result.error.empty()) continue;
+    result.high_watermark = std::min(result.high_watermark, end);
+    std::erase_if(result.messages.messages, [end](const auto& message) { return message.offset >= end; });
   }
   return out;
 }
@@ -245,6 +260,8 @@ void handle_fetch(const SharedContext& context, Inbound inbound) {
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   if (parsed->entries.empty()) return inbound.reply->send(json_response(200, R"({"entries":[]})"));
   if (!passes_policy(inbound, {.waits = parsed->wait_ms > 0 && parsed->bytes_min > 0})) return;
+  if (const RequestPolicy* policy = policy_of(inbound.request))
+    parsed->response_bytes_max = std::min(parsed->response_bytes_max, policy->decompressed_bytes_max);
   const bool ahead = context->broker.cluster() != nullptr &&
                      is_ahead_of_node(context->broker, inbound.tenant, parsed->entries);
   auto start = [context, tenant = std::move(inbound.tenant),

@@ -226,7 +226,13 @@ void finish_pop(const SharedContext& context, const std::shared_ptr<PopJob>& job
   const bool owned = job->pending.claim();
   if (result && (!owned || job->pending.client_gone())) release_lease(context, *job, *result);
   if (!owned) return;
-  if (!result) return job->pending.send(request_error_response(result.error()));
+  if (!result) {
+    const broker::RequestError& error = result.error();
+    if (error.code == broker::kKeyMissing &&
+        context->ignored_warnings.admit(error.error, context->deadlines.now_us()))
+      context->log.warn(error.code, {{"reason", error.error}});
+    return job->pending.send(request_error_response(error));
+  }
   http::Response response = with_items(render_pop(job->echo, *result), message_count(*result));
   if (!result->parts.empty())
     response.undelivered = std::make_shared<http::Undelivered>(release_callback(context, *job, *result));
@@ -265,7 +271,8 @@ void handle_pop(const SharedContext& context, Inbound inbound, std::optional<std
                           context->settings);
   if (!parsed) return inbound.reply->send(std::move(parsed).error());
   if (policy_of(inbound.request) != nullptr) {
-    RequestSummary summary{.waits = parsed->wait};
+    RequestSummary summary{.group = RequestSummary::Group{parsed->command.queue, parsed->command.group},
+                           .waits = parsed->wait};
     if (!parsed->command.partition) summary.destinations.push_back({parsed->command.queue, {}});
     if (!passes_policy(inbound, summary)) return;
   }

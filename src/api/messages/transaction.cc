@@ -140,6 +140,7 @@ TransactionEcho take_echo(TransactionBody& body, const Uuid& id) {
 
 // The state of a transaction in flight. The items hold views into `body`.
 struct TransactionJob {
+  bool has_policy = false;
   std::string tenant, producer;
   std::string body;
   PushBody attached;  // the messages of a binary body
@@ -194,7 +195,10 @@ machine::TransactionCommand prepare(const SharedContext& context, TransactionBod
   const broker::EncodeOptions options = context->encode_options(encryptor, job.producer);
   job.echo = take_echo(body, id);
   machine::TransactionCommand command = std::move(body.command);
-  for (machine::AckCommand& ack : command.acks) assign_dead_letter_ids(ack, options.wall_us, options.random);
+  for (machine::AckCommand& ack : command.acks) {
+    if (job.has_policy) truncate_errors(ack);
+    assign_dead_letter_ids(ack, options.wall_us, options.random);
+  }
   broker::EncodedPush push = broker::encode_push(job.echo.push.items, options);
   job.echo.places = std::move(push.places);
   command.push = std::move(push.command);
@@ -251,7 +255,9 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
   const Uuid id = make_uuid_v7(context->clock.wall_us(), context->random);
   job->tenant = std::move(inbound.tenant);
   job->producer = producer_of(inbound.request);
+  job->has_policy = policy_of(inbound.request) != nullptr;
   TimerLimits timers = timer_limits(context, job->tenant);
+  timers.raw_bytes_max = decompressed_limit(inbound.request, timers.raw_bytes_max);
   timers.ops_max = SIZE_MAX;
   if (is_binary_transaction(job->body)) {
     auto attached = parse_binary_body(job->body, binary_limits(context->settings, inbound));

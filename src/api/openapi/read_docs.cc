@@ -43,7 +43,7 @@ constexpr std::array kDocs = {
              "/api/v1/fetch",
              "fetch",
              "reads",
-             "Read records by offset",
+             "Read records by offset. Once the response has 256 MiB, the remaining entries have no records",
              {},
              R"({"$ref":"#/components/schemas/FetchRequest"})",
              true,

@@ -201,6 +201,15 @@ std::vector<std::string> configure_warnings(std::string_view body, const machine
   return warnings;
 }
 
+// The audit line of the call has no body, so this one names the queue and the options that endanger data.
+void audit_configuration(Logger audit, std::string_view queue, const machine::ConfigureOutcome& outcome) {
+  audit.info("queue_configured", {{"queue", queue},
+                                  {"encryption_enabled", outcome.row.encryption_enabled},
+                                  {"retention_enabled", outcome.row.retention_enabled},
+                                  {"retention_seconds", outcome.row.retention_seconds},
+                                  {"completed_retention_seconds", outcome.row.completed_retention_seconds}});
+}
+
 }  // namespace
 
 broker::RequestResult<machine::ConfigureCommand> parse_configure(std::string_view body,
@@ -279,13 +288,16 @@ void handle_configure(const SharedContext& context, Inbound inbound) {
   parsed->queue_uuid = make_uuid_v7(now, context->random);
   std::string queue = parsed->queue;
   auto warnings = configure_warnings(inbound.request.body, *parsed);
+  Logger audit = context->log.with_target("audit").with_field({"tenant", inbound.tenant});
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(now, context->random), *std::move(parsed)};
   submit_command<machine::ConfigureOutcome>(
       context, std::move(inbound.reply), context->settings.default_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command configure, auto done) {
         broker.writes().submit(std::move(configure), std::move(done));
       },
-      [queue = std::move(queue), warnings = std::move(warnings)](const machine::ConfigureOutcome& outcome) {
+      [queue = std::move(queue), warnings = std::move(warnings),
+       audit = std::move(audit)](const machine::ConfigureOutcome& outcome) {
+        audit_configuration(audit, queue, outcome);
         return json_response(200, render_configure(queue, outcome.row, warnings));
       },
       request_error_response);

@@ -7,6 +7,7 @@
 #include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "base/time_units.h"
+#include "broker/quota/tenant_footprint.h"
 #include "json/reader.h"
 #include "json/writer.h"
 
@@ -216,8 +217,14 @@ void handle_streams_query(const SharedContext& context, Inbound inbound) {
   parsed->query_id = make_uuid_v7(context->clock.wall_us(), context->random);
   const broker::StateReads& state = context->broker.queries().state();
   const RequestPolicy* policy = policy_of(inbound.request);
+  if (policy != nullptr) {
+    RequestSummary summary{.needs_storage = !broker::has_streams_query(state, inbound.tenant, parsed->name)};
+    summary.add_row(parsed->name.size() + parsed->source.size() + parsed->sink.value_or("").size() +
+                    parsed->config_hash.size());
+    if (!passes_policy(inbound, summary)) return;
+  }
   parsed->queries_max = policy != nullptr && !state.quota(store::QuotaKind::streams, inbound.tenant)
-                            ? policy->streams_queries_max
+                            ? policy->queues_max
                             : streams_queries_max(state, inbound.tenant);
   StreamsRegisterEcho echo{parsed->name, parsed->config_hash};
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),

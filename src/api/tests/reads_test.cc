@@ -165,8 +165,19 @@ TEST(FetchReads, ShareOneBudgetWhenEntriesAskForMore) {
   ASSERT_TRUE(results);
   EXPECT_EQ(results->size(), 3U);
   std::vector<std::uint64_t> limits;
-  for (const auto& entries : harness.broker.fetched) limits.push_back(entries.at(0).bytes_max);
+  for (const auto& entries : harness.broker.fetched)
+    if (!entries.at(0).bounds_only) limits.push_back(entries.at(0).bytes_max);
   EXPECT_EQ(limits, (std::vector<std::uint64_t>{20, 16, 2}));
+}
+
+TEST(FetchReads, StopAtTheResponseLimitEvenIfEachEntryAsksForOneByte) {
+  ApiHarness harness;
+  harness.broker.fetch_response = one_record();
+  auto request = parse_fetch(many_entries(1000, R"({"queue":"q","offset":0,"maxBytes":1})"));
+  ASSERT_TRUE(request);
+  request->response_bytes_max = 500;
+  ASSERT_TRUE(read_entries(harness.broker, std::string(kDefaultTenant), *request, 1 << 20));
+  EXPECT_EQ(harness.broker.fetched.size(), 1U + 2U);  // the end offsets, then two records
 }
 
 TEST(OffsetsParse, RejectsInvalidFields) {

@@ -3,6 +3,7 @@
 #include "api/common/names.h"
 #include "api/common/page.h"
 #include "api/timers/timers.h"
+#include "broker/query/payload_decryptor.h"
 
 namespace queen::api {
 namespace {
@@ -26,7 +27,7 @@ void respond_after_barrier(const SharedContext& context, std::unique_ptr<Reply> 
   context->broker.queries().barrier([context, pending, scan, read = std::move(read)](auto barrier) mutable {
     if (!barrier) return void(pending->respond(timer_request_error_response(barrier.error())));
     auto work = [context, pending, read = std::move(read)]() mutable {
-      pending->respond(json_response(200, read(broker::TimerReads(context->broker.queries().state()))));
+      pending->respond(read(broker::TimerReads(context->broker.queries().state())));
     };
     if (scan == ScanSize::whole) return context->broker.admin().post(std::move(work));
     context->broker.queries().post(std::move(work));
@@ -47,6 +48,19 @@ void write_timer(JsonWriter& out, std::string_view queue, const broker::TimerVie
   out.text_or_null(row.last_error);
   out.name("claimed").boolean(false).name("createdAt").instant(row.created);
   out.name("updatedAt").instant(row.updated);
+}
+
+// In a peek, `encrypted` describes the returned payload. It stays true if decryption is impossible for good.
+std::optional<broker::RequestError> decrypt_timer(const SharedContext& context, std::string_view tenant,
+                                                  store::TimerRow& row) {
+  if (!row.encrypted) return std::nullopt;
+  const broker::PayloadDecryptor decryptor(context->settings.cipher,
+                                           context->broker.queries().state().rows());
+  auto text = decryptor.decrypt(tenant, row.payload);
+  if (!text) return std::move(text).error();
+  row.encrypted = *text == row.payload || *text == json_string(row.payload);
+  if (!row.encrypted) row.payload = *std::move(text);
+  return std::nullopt;
 }
 
 void count(const SharedContext& context, Inbound inbound, std::string queue) {
@@ -70,7 +84,7 @@ void count(const SharedContext& context, Inbound inbound, std::string queue) {
                           JsonWriter out(text);
                           out.open('{').name("queue").text(queue).name("prefix").text(prefix);
                           out.name("count").number(reads.count(tenant, queue, prefix)).close('}');
-                          return text;
+                          return json_response(200, std::move(text));
                         });
 }
 
@@ -118,9 +132,12 @@ void handle_timer_peek(const SharedContext& context, Inbound inbound) {
   if (auto error = check_timer_path(inbound.tenant, queue, key))
     return inbound.reply->send(timer_error_response(*error));
   respond_after_barrier(context, std::move(inbound.reply), ScanSize::bounded,
-                        [tenant = std::move(inbound.tenant), queue = std::move(queue),
+                        [context, tenant = std::move(inbound.tenant), queue = std::move(queue),
                          key = std::move(key)](const broker::TimerReads& reads) {
-                          return render_peek(queue, key, reads.peek(tenant, queue, key));
+                          auto timer = reads.peek(tenant, queue, key);
+                          if (auto error = timer ? decrypt_timer(context, tenant, timer->row) : std::nullopt)
+                            return timer_request_error_response(*error);
+                          return json_response(200, render_peek(queue, key, timer));
                         });
 }
 
@@ -144,7 +161,8 @@ void handle_timer_list(const SharedContext& context, Inbound inbound) {
   respond_after_barrier(context, std::move(inbound.reply), ScanSize::bounded,
                         [tenant = std::move(inbound.tenant), queue = std::move(queue),
                          after = std::move(after), limit](const broker::TimerReads& reads) {
-                          return render_timer_page(queue, reads.page(tenant, queue, after, limit));
+                          return json_response(
+                              200, render_timer_page(queue, reads.page(tenant, queue, after, limit)));
                         });
 }
 

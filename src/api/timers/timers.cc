@@ -188,7 +188,9 @@ tl::expected<TimerCharge, broker::Denied> charge_timers(broker::TenantLimiter& l
 }
 
 void handle_timers(const SharedContext& context, Inbound inbound) {
-  auto parsed = parse_timers(inbound.request.body, inbound.tenant, timer_limits(context, inbound.tenant));
+  TimerLimits limits = timer_limits(context, inbound.tenant);
+  limits.raw_bytes_max = decompressed_limit(inbound.request, limits.raw_bytes_max);
+  auto parsed = parse_timers(inbound.request.body, inbound.tenant, limits);
   if (!parsed) return inbound.reply->send(timer_error_response(parsed.error()));
   if (parsed->ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
   if (!content_passes_policy(inbound, *parsed)) return;

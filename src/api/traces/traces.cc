@@ -3,6 +3,7 @@
 
 #include "api/common/barrier.h"
 #include "api/common/page.h"
+#include "api/common/request_policy.h"
 #include "api/common/submit.h"
 #include "api/queues/resources.h"
 #include "json/writer.h"
@@ -129,6 +130,9 @@ std::string render_trace_names(const broker::TraceNamesPage& page, const broker:
 void handle_trace_append(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_trace(inbound.request.body, inbound.tenant);
   if (!parsed) return inbound.reply->send(trace_error_response(parsed.error()));
+  RequestSummary summary{.rows = std::ssize(parsed->row.names), .grows = true};
+  summary.add_row(inbound.request.body.size());
+  if (!passes_policy(inbound, summary)) return;
   parsed->row.id = make_uuid_v7(context->clock.wall_us(), context->random);
   parsed->row.trace_id = parsed->trace_id.value_or(parsed->row.id);
   if (!parsed->partition) return submit_trace(context, std::move(inbound), *std::move(parsed), std::nullopt);

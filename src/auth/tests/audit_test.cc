@@ -43,7 +43,7 @@ TEST(Audit, LogsTheCallWithItsStatusAndNothingSecret) {
             "path=/api/v1/dlq?queue=q status=403");
 }
 
-TEST(Audit, LimitsOnlyAnonymous401s) {
+TEST(Audit, LimitsOnlyAnonymousRejections) {
   LastLine line;
   ManualClock clock;
   const AuditLog audit(Logger(line, "api"), clock);
@@ -54,7 +54,7 @@ TEST(Audit, LimitsOnlyAnonymous401s) {
     return std::exchange(line.text, "");
   };
   for (int i = 0; i < AuditLog::kAnonymousBurst; ++i) ASSERT_NE(logged("anonymous", 401), "");
-  for (int i = 0; i < 3; ++i) EXPECT_EQ(logged("anonymous", 401), "");
+  for (const int status : {401, 403, 401}) EXPECT_EQ(logged("anonymous", status), "");
   EXPECT_NE(logged("anonymous", 200), "");
   EXPECT_NE(logged("user:ann", 401), "");
   clock.advance(kSecondUs);

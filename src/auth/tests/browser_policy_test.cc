@@ -2,6 +2,8 @@
 
 #include <gmock/gmock.h>
 
+#include "support/manual_clock.h"
+
 namespace queen::auth::browser_policy_test {
 namespace {
 
@@ -22,7 +24,8 @@ class BrowserPolicy : public ::testing::Test {
     head.over_tls = over_tls_;
     for (const auto& [name, value] : fields) head.headers.add(name, value);
     head.headers.add("Host", "10.0.0.5:6632");  // unless `fields` has one
-    return with_browser_policy(settings_, next_)(head, false);
+    static ManualClock clock;
+    return with_browser_policy(settings_, {Logger(null_log(), "audit"), clock}, next_)(head, false);
   }
   // Returns the error code, or "ok".
   std::string outcome(Method method, std::string_view route, const Fields& fields) {

@@ -32,7 +32,7 @@ class PublishedKeys : public testing::Test {
   ManualClock clock_;
   ManualExecutor* executor_ = new ManualExecutor(clock_);  // owned by jwks_
   Jwks jwks_{std::unique_ptr<Executor>(executor_),
-             [this] {
+             [this](const std::atomic<bool>&) {
                ++fetches_;
                return document_;
              },
@@ -110,6 +110,15 @@ TEST(KeySets, SkipKeysThatCannotVerifySignatures) {
         std::string(R"({"kty":"RSA","n":"!","e":"!"})"),
         std::string(R"({"kty":"OKP","crv":"Ed25519","x":"AQAB"})")})
     EXPECT_EQ(parse_key_set(key_set(jwk + ',' + a.jwk(R"(,"use":"sig")"))).value().size(), 1U) << jwk;
+}
+
+TEST(KeySets, SkipKeysForWhichAnybodyCanSign) {
+  const auto count_of = [](const std::string& jwk) { return parse_key_set(key_set(jwk)).value().size(); };
+  const std::string rsa = R"({"kty":"RSA","n":")" + std::string(344, '_') + R"(","e":)";
+  EXPECT_EQ(count_of(rsa + R"("AQAB"})"), 1U);
+  for (const char* exponent : {R"("AQ"})", R"("AQAA"})"}) EXPECT_EQ(count_of(rsa + exponent), 0U) << exponent;
+  const std::string neutral_point = "AQ" + std::string(41, 'A');
+  EXPECT_EQ(count_of(R"({"kty":"OKP","crv":"Ed25519","x":")" + neutral_point + R"("})"), 0U);
 }
 
 TEST(KeySets, AKeyWithAnAlgorithmFitsNoOther) {

@@ -89,6 +89,12 @@ TEST_F(Tokens, RolesComeFromBothClaimsAndAnEmptyNameMatchesNothing) {
   EXPECT_FALSE(mistyped.allow(Access::read_only));
 }
 
+TEST_F(Tokens, TheSubjectIsAStringOrAnInteger) {
+  EXPECT_EQ(verify(hs256_token(R"({"sub":4711})")).value()->subject, "4711");
+  for (const char* claims : {R"({"sub":1.5})", R"({"sub":true})", R"({"sub":["a"]})"})
+    EXPECT_EQ(error_of(hs256_token(claims)), "Token claim sub must be a string or an integer") << claims;
+}
+
 TEST_F(Tokens, TheSubjectIsBounded) {
   const auto with_subject = [](std::size_t bytes) {
     return hs256_token(fmt::format(R"({{"sub":"{}"}})", std::string(bytes, 's')));

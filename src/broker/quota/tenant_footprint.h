@@ -13,12 +13,17 @@ namespace queen::broker {
 using PartitionsByQueue = std::map<std::string, std::set<std::string, std::less<>>, std::less<>>;
 
 struct TenantFootprint {
-  std::int64_t bytes = 0;   // of retained messages before compression, KV rows and pending timers
+  std::int64_t bytes = 0;   // of retained messages before compression, and of the keys and values of its rows
   PartitionsByQueue names;  // includes those that pending timers will create
 };
 enum class NameDetail : std::uint8_t { none, queues, partitions };
 
 // Thread-safe. Scans the tenant's rows, so call it through AdminService::post(). It is not a snapshot.
 TenantFootprint measure_footprint(const StateReads& state, const std::string& tenant, NameDetail detail);
+
+// Both are thread-safe. The default group, kQueueMode, counts as existing if its queue does.
+bool has_group(const StateReads& state, std::string_view tenant, std::string_view queue,
+               std::string_view group);
+bool has_streams_query(const StateReads& state, std::string_view tenant, std::string_view name);
 
 }  // namespace queen::broker

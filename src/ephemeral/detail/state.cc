@@ -35,7 +35,7 @@ tl::expected<Engine::State::Queue*, CapacityError> Engine::State::find_or_create
     if (Queue* known = find(name)) return known;
     if (memory_bytes >= settings.node_bytes_max) return tl::unexpected(CapacityError::node_full);
     const auto tenant = tenants.find(name.tenant);
-    if (max.queues > 0 && tenant != tenants.end() && tenant->second.queues >= max.queues)
+    if (tenant != tenants.end() && !tenant->second.may_add_queue(max))
       return tl::unexpected(CapacityError::tenant_full);
     const std::uint64_t seen = declarations;
     lock.unlock();
@@ -54,7 +54,9 @@ Engine::State::Queue& Engine::State::create(const QueueName& name,
   if (declared) ++declarations;
   queue.options = effective(declared, settings);
   queue.used_at = now();
-  ++tenants[name.tenant].queues;
+  Tenant& tenant = tenants[name.tenant];
+  ++tenant.queues;
+  queue.tenant_memory_bytes = &tenant.memory_bytes;
   std::string key = key_of(name.tenant, name.queue);
   account(queue, kQueueBytes + 2 * static_cast<std::int64_t>(key.size()));
   queues.emplace(std::move(key), std::move(created));
@@ -71,6 +73,7 @@ void Engine::State::erase(Queue& queue) {
   }
   const auto tenant = tenants.find(queue.name.tenant);
   tenant->second.bytes -= queue.bytes;
+  tenant->second.memory_bytes -= queue.memory_bytes;
   if (--tenant->second.queues == 0) tenants.erase(tenant);
   memory_bytes -= queue.memory_bytes;
   if (queue.due_at) due.erase({*queue.due_at, &queue});
@@ -79,6 +82,7 @@ void Engine::State::erase(Queue& queue) {
 
 void Engine::State::account(Queue& queue, std::int64_t bytes) {
   queue.memory_bytes += bytes;
+  *queue.tenant_memory_bytes += bytes;
   memory_bytes += bytes;
 }
 
@@ -102,6 +106,14 @@ void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
   account(queue, -bytes);
   queue.unmark_empty(ring);
   queue.rings.erase(queue.rings.find(ring.name()));
+}
+
+bool Engine::State::adds_cursors(Queue& queue, const PopRequest& request) {
+  const auto known = queue.groups.find(request.group);
+  if (known == queue.groups.end()) return true;
+  if (!request.partition) return !known->second;
+  const auto ring = queue.rings.find(*request.partition);
+  return ring != queue.rings.end() && ring->second->find(request.group) == nullptr;
 }
 
 // A group needs a cursor in each partition that it reads, or acks by other groups could free unread messages.

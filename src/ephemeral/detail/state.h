@@ -45,6 +45,7 @@ struct Queue {
   // one in every existing partition.
   std::map<std::string, bool, std::less<>> groups;
   std::int64_t bytes = 0, memory_bytes = 0;
+  std::int64_t* tenant_memory_bytes = nullptr;  // in State::tenants
   std::uint64_t length = 0;
   Drops drops;
   std::map<std::string, GroupWaiters, std::less<>> waiting;  // by group
@@ -71,7 +72,14 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   using Ring = detail::Ring;
   static constexpr std::size_t kGroupsMax = 256;
   struct Tenant {
-    std::int64_t bytes = 0, queues = 0;
+    std::int64_t bytes = 0, queues = 0, memory_bytes = 0;
+
+    bool is_out_of_memory(const TenantQuota& max) const {
+      return max.memory_bytes > 0 && memory_bytes >= max.memory_bytes;
+    }
+    bool may_add_queue(const TenantQuota& max) const {
+      return (max.queues <= 0 || queues < max.queues) && !is_out_of_memory(max);
+    }
   };
   struct WaiterRef {
     Queue* queue = nullptr;
@@ -116,6 +124,8 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void account(Queue& queue, std::int64_t bytes);
   Ring& ring_of(Queue& queue, std::string_view partition);
   void erase_empty_ring(Queue& queue, Ring& ring);
+  // Returns true if register_group() would add the group or a cursor.
+  static bool adds_cursors(Queue& queue, const PopRequest& request);
   // Records the pop's group and creates its cursors in the requested partitions.
   void register_group(Queue& queue, const PopRequest& request);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group);

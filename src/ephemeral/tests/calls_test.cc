@@ -34,8 +34,8 @@ CallResult sample_result() {
           {AckOutcome::stale}};
 }
 
-TEST(EphemeralCalls, EncodeExactlyAsGoldenV1) {
-  std::ifstream file(source_dir() + "/tests/golden/ephemeral/calls-v1.hex");
+TEST(EphemeralCalls, EncodeExactlyAsGoldenV2) {
+  std::ifstream file(source_dir() + "/tests/golden/ephemeral/calls-v2.hex");
   std::vector<std::string> golden, encoded;
   for (std::string line; std::getline(file, line);) golden.push_back(line);
   for (const Call& call : sample_calls()) encoded.push_back(hex_lower(encode_call(kSender, call)));
@@ -62,7 +62,7 @@ TEST(EphemeralCalls, RejectTruncationLeftoverBytesAndOtherVersions) {
     for (std::size_t size = 0; size < bytes.size(); ++size)
       EXPECT_FALSE(decode_call(bytes.substr(0, size))) << size;
     EXPECT_FALSE(decode_call(bytes + '\0'));
-    bytes[1] = 2;
+    bytes[1] = 1;
     EXPECT_FALSE(decode_call(bytes));
   }
 }

@@ -52,7 +52,8 @@ Task<http::Response> pass_to_broker(Context& context, http::Request request, std
 
 Task<http::Response> edit_cluster(Context& context, std::string id, std::function<void(Cluster&)> edit) {
   co_return co_await context.store->update([&](const Directory& directory, Changes& changes) {
-    const auto account = directory.account(lower_ascii(id));
+    auto account = directory.account(lower_ascii(id));
+    if (!account) account = directory.account_by_slug(id);
     if (!account) return unknown_response("cluster", id);
     Cluster cluster = *account->cluster;
     edit(cluster);

@@ -62,7 +62,7 @@ void add_control_routes(http::Routes& routes, ControlPlane plane) {
     const auto handle = [plane, route](http::Request request) {
       return route.handler(plane, std::move(request));
     };
-    routes.add(route.method, route.pattern, on_executor(plane.context, handle));
+    routes.add(route.method, route.pattern, on_executor(plane.context, Sender::control_plane, handle));
   }
   for (int method = 0; method <= static_cast<int>(http::Method::other); ++method)
     routes.add(static_cast<http::Method>(method), "/api/cp/*path",

@@ -16,6 +16,7 @@
 namespace queen::proxy {
 namespace {
 
+constexpr std::int64_t kSinkQueuesMax = 1000;
 constexpr std::string_view kSinkRoute = "/api/cp/clusters/:slug/s3";
 constexpr std::size_t kSecretKeyBytesMax = 4096;
 constexpr std::size_t kSinkConfigBytesMax = 32 << 10;
@@ -222,6 +223,12 @@ class SinkRoutes {
     const std::string& tenant = account.cluster->broker_tenant;
     const auto settings = sink::check_tenant_document(tenant, wanted.config);
     if (!settings) return refuse(400, "invalid", settings.error().what);
+    // Each listed queue costs a lease and requests to the bucket, even if it does not exist.
+    const std::int64_t queues_max =
+        std::min(account.limits.max_queues.value_or(kSinkQueuesMax), kSinkQueuesMax);
+    if (std::ssize(settings->queues) > queues_max)
+      return refuse(400, "invalid",
+                    fmt::format("queues may name at most {} queues; use * for all", queues_max));
     if (!key) return tl::unexpected(key.error());
     if (!wanted.secret_key && !stored) return refuse(400, "invalid", "secretKey is required");
     if (!wanted.secret_key && !keeps_credentials(*stored, *settings))
@@ -266,7 +273,9 @@ void add_sink_routes(http::Routes& routes, Context& context, SinkSupport support
                                        {http::Method::put, &SinkRoutes::put},
                                        {http::Method::del, &SinkRoutes::remove}})
     routes.add(method, kSinkRoute,
-               support.runs_sinks ? on_executor(context, std::bind_front(handle, sinks)) : unavailable);
+               support.runs_sinks
+                   ? on_executor(context, Sender::control_plane, std::bind_front(handle, sinks))
+                   : unavailable);
 }
 
 machine::KvOp remove_sink(std::string_view cluster_id) {

@@ -38,17 +38,15 @@ http::Response not_deleting_response(const Tenant& tenant) {
       fmt::format("tenant {} is {}; set its status to deleting first", tenant.slug, name_of(tenant.status)));
 }
 
-// Checks that the tenant's data may be purged, and waits until every connected node has had the time to see
-// its status and stop admitting its requests.
+// Checks that the tenant's data may be purged, and waits until every node has either seen its status or
+// stopped admitting requests.
 Task<std::optional<http::Response>> prepare_purge(Context& context, Ref<Tenant> tenant) {
   if (tenant->status != AccountStatus::deleting) co_return not_deleting_response(*tenant);
   for (const auto& account : context.directory().accounts_of(tenant->id))
     if (auto error = check_own_tenant(context, *account->cluster)) co_return error;
-  if (context.broker_of(broker::kProxyTenant).cluster() != nullptr) {
-    const std::int64_t wait_us = 2 * context.settings.control.poll_us;
-    const std::int64_t elapsed_us = context.clock.wall_us() - tenant->status_changed_at_us;
-    co_await sleep_for(context.executor, std::min(wait_us, wait_us - elapsed_us));
-  }
+  const std::int64_t wait_us = context.store->staleness_max_us();
+  const std::int64_t elapsed_us = context.clock.wall_us() - tenant->status_changed_at_us;
+  co_await sleep_for(context.executor, std::min(wait_us, wait_us - elapsed_us));
   co_return std::nullopt;
 }
 

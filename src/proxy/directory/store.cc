@@ -6,13 +6,16 @@
 #include <deque>
 
 #include "base/time_units.h"
+#include "broker/broker.h"
+#include "broker/proxy_tenant.h"
 #include "proxy/directory/stored_rows.h"
 
 namespace queen::proxy {
 namespace {
 
 constexpr std::int64_t kUpdateTimeoutUs = 10 * kSecondUs;
-constexpr std::int64_t kCatchUpWaitUs = kSecondUs;
+// Both outlast an election.
+constexpr std::int64_t kCatchUpWaitUs = 3 * kSecondUs, kStalenessMarginUs = 4 * kSecondUs;
 constexpr std::int64_t kResubmitPauseUs = 100 * kMsUs;
 
 Error store_error(const broker::RequestError& error) {
@@ -46,6 +49,16 @@ class KvDirectoryStore final : public DirectoryStore {
     });
   }
 
+  bool is_fresh() const override {
+    if (!replicated_) return true;
+    in_use_.store(true, std::memory_order_relaxed);
+    return context_.clock.mono_us() < fresh_until_us_;
+  }
+
+  std::int64_t staleness_max_us() const override {
+    return replicated_ ? context_.settings.control.poll_us + kStalenessMarginUs : 0;
+  }
+
   Task<http::Response> update(Decide decide) override {
     const std::int64_t deadline_us = context_.clock.mono_us() + kUpdateTimeoutUs;
     if (const Status status = co_await catch_up(); !status) co_return unavailable_response(status.error());
@@ -71,6 +84,7 @@ class KvDirectoryStore final : public DirectoryStore {
   Task<void> follow(Signal& stop) override {
     while (!stop.is_set()) {
       ignore(refresh(), "logged, and retried at the next poll");
+      if (in_use_.exchange(false)) next_round();
       co_await stop.wait_for(context_.settings.control.poll_us);
     }
     stopping_ = true;
@@ -99,8 +113,10 @@ class KvDirectoryStore final : public DirectoryStore {
   Task<void> run_rounds() {
     while (next_round_) {
       const auto round = std::exchange(next_round_, nullptr);
+      const std::int64_t began_us = context_.clock.mono_us();
       const auto barrier = co_await kv_->barrier();
       const Status status = barrier ? refresh() : Status(store_error(barrier.error()));
+      if (status) fresh_until_us_ = began_us + staleness_max_us();
       for (auto& waiter : std::exchange(round->waiters, {})) waiter(status);
       round->release_timed_waiters();
     }
@@ -171,6 +187,9 @@ class KvDirectoryStore final : public DirectoryStore {
   Context& context_;
   const std::unique_ptr<ProxyKv> kv_;
   const std::unique_ptr<MemoryDirectory> directory_ = make_memory_directory();
+  const bool replicated_ = context_.broker_of(broker::kProxyTenant).cluster() != nullptr;
+  std::atomic<std::int64_t> fresh_until_us_{INT64_MIN};
+  mutable std::atomic<bool> in_use_{false};  // is_fresh() has been called since the last poll
   // The rest is used on the executor only. Both queues are bounded by the number of open requests.
   std::deque<UniqueFunction<void(bool)>> writers_;  // the first one is writing
   std::shared_ptr<Round> next_round_;

@@ -31,8 +31,12 @@ class DirectoryStore {
   // Completes once the directory includes every change that was acknowledged, on any node, before the call.
   // Errors: unavailable.
   virtual Task<Status> catch_up() = 0;
-  // Calls `done` after catch_up(), or after it has failed or taken a second. Concurrent calls share the work.
+  // Calls `done` after catch_up(), or after it has failed or taken 3 s. Concurrent calls share the work.
   virtual void catch_up_then(UniqueFunction<void()> done) = 0;
+  // Returns false if the directory may lack a change that is older than staleness_max_us(), as on a node that
+  // is cut off or was paused. While this is being called, the store catches up at every poll.
+  virtual bool is_fresh() const = 0;
+  virtual std::int64_t staleness_max_us() const = 0;  // 0 without Raft
 
   // Calls `decide` with the current directory and writes its changes, starting over if another change came
   // first. Returns its response once they are durable and visible in directory(), or else 503 `unavailable`,

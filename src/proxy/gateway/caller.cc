@@ -71,8 +71,7 @@ CallerResult caller_with_session(const Context& context, const http::Request& he
 }
 
 CallerResult identify_caller(const Context& context, const Sessions& sessions, const http::Request& head) {
-  if (context.directory().revision() == 0)
-    return caller_error(503, "unavailable", "the proxy has not loaded its directory yet");
+  if (auto stale = check_directory_fresh(context)) return tl::unexpected(*std::move(stale));
   const std::string_view bearer = auth::bearer_credential(head.headers);
   if (bearer.starts_with(kApiKeyPrefix)) return caller_with_key(context, head, bearer);
   auto session = sessions.of_request(head);
@@ -81,6 +80,20 @@ CallerResult identify_caller(const Context& context, const Sessions& sessions, c
 }
 
 }  // namespace
+
+std::optional<http::Response> check_directory_loaded(const Context& context) {
+  if (context.seeded && context.directory().revision() != 0) return std::nullopt;
+  return error_response(503, "unavailable", "the proxy has not loaded its directory yet");
+}
+
+std::optional<http::Response> check_directory_fresh(const Context& context) {
+  if (context.store->is_fresh()) return check_directory_loaded(context);
+  return error_response(503, "unavailable", "this node cannot reach the leader to check credentials; retry");
+}
+
+http::Response cluster_suspended() {
+  return error_response(403, "cluster_suspended", "the operator has suspended this cluster");
+}
 
 std::string Caller::actor() const {
   return key ? "key:" + key->id : "user:" + session->user->email;

@@ -30,4 +30,12 @@ struct Caller {
 tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const Sessions& sessions,
                                                    const http::Request& head, bool retried);
 
+// Returns 503 until the node has caught up with the leader once. Before that, its directory is as old as its
+// last shutdown and may hold revoked credentials.
+std::optional<http::Response> check_directory_loaded(const Context& context);
+// Also returns 503 unless DirectoryStore::is_fresh(). Catching up may change that.
+std::optional<http::Response> check_directory_fresh(const Context& context);
+
+http::Response cluster_suspended();
+
 }  // namespace queen::proxy

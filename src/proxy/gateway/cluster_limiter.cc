@@ -21,7 +21,8 @@ std::optional<std::int64_t> take_tokens(broker::TokenBucket& bucket, std::int64_
 
 std::optional<Violation> check_sizes(const api::RequestSummary& request, const Limits& limits,
                                      std::int64_t batch_items_max) {
-  if (const auto max = limits.max_batch_items.value_or(batch_items_max); request.messages > max)
+  if (const auto max = limits.max_batch_items.value_or(batch_items_max);
+      request.messages + request.rows > max)
     return Violation{LimitKind::batch_items, max, "split the request"};
   if (const Limit max = limits.max_payload_bytes; max && request.payload_bytes_max > *max)
     return Violation{LimitKind::payload_bytes, *max, "send a smaller payload"};
@@ -62,7 +63,7 @@ void ClusterLimiter::charge_delivered(std::int64_t messages, const Limits& limit
 
 void ClusterLimiter::queue_deleted(const std::string& queue) {
   const std::lock_guard lock(mutex_);
-  names_.remove(queue);
+  names_.release(queue);
 }
 
 bool ClusterLimiter::is_measured(const Limits& limits) const {

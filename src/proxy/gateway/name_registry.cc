@@ -26,7 +26,8 @@ std::optional<Violation> NameRegistry::check(Destinations destinations, const Li
     const auto known = names_.find(queue);
     const bool is_new = known == names_.end();
     if (is_new && limits.max_queues && ++queues > *limits.max_queues)
-      return Violation{LimitKind::queues, *limits.max_queues, "delete a queue or use an existing one"};
+      return Violation{LimitKind::queues, *limits.max_queues,
+                       "use an existing queue, or delete one and retry shortly"};
     const std::int64_t partitions = std::ssize(added) + (is_new ? 0 : std::ssize(known->second));
     if (!added.empty() && partitions > *limits.max_partitions_per_queue)
       return Violation{LimitKind::partitions, *limits.max_partitions_per_queue, "use an existing partition"};
@@ -42,8 +43,7 @@ void NameRegistry::add(Destinations destinations, const Limits& limits, std::int
   }
 }
 
-void NameRegistry::remove(const std::string& queue) {
-  names_.erase(queue);
+void NameRegistry::release(const std::string& queue) {
   std::erase_if(unconfirmed_, [&queue](const auto& entry) { return entry.first.first == queue; });
 }
 

@@ -28,7 +28,9 @@ class NameRegistry {
   std::optional<Violation> check(Destinations destinations, const Limits& limits) const;
   // Records names that have passed check().
   void add(Destinations destinations, const Limits& limits, std::int64_t now_us);
-  void remove(const std::string& queue);
+  // Lets the next measurement free the names of a deleted queue. Until then they count, because pending
+  // timers and requests in flight may create them again.
+  void release(const std::string& queue);
   void set_measured(broker::PartitionsByQueue measured, std::int64_t now_us);
 
  private:

@@ -26,6 +26,7 @@ class NodeLimiter final : public Quotas {
   struct Entry {
     explicit Entry(ClusterLimiter::Mode mode) : limiter(mode) {}
     ClusterLimiter limiter;
+    std::atomic<std::int64_t> unsent_bytes{0};  // of responses that wait for their clients
     std::atomic<int> idle_refreshes{0};
     std::atomic<bool> refreshing{false}, quota_warned{false};
     std::atomic<std::uint32_t> logged_kinds{0};  // a bit for each LimitKind; cleared by every refresh

@@ -28,13 +28,17 @@ class TenantRequest final : public api::RequestPolicy {
   // Runs the broker's handler, which must outlive the request, once the cluster has been measured.
   void forward(const http::Handler& handler, http::Request request, http::Responder responder) const;
   std::optional<http::Response> check(const api::RequestSummary& summary) const override;
-  // Releases the parked slot and meters the request.
-  void finish(const http::Response& response) const;
+  // Releases the parked slot and meters the request. Replaces the response to a read if too much is unsent.
+  void finish(http::Response& response) const;
 
  private:
+  void check_again_and_run(const http::Handler& handler, http::Request request,
+                           http::Responder responder) const;
   std::optional<http::Response> check_feature(Feature feature) const;
   std::optional<http::Response> check_scope(RouteClass route_class) const;
   std::optional<http::Response> check_permissions(const api::RequestSummary& summary) const;
+  std::optional<http::Response> check_unsent() const;
+  bool adds_rows(const api::RequestSummary& summary) const;
   std::optional<Violation> park() const;
   std::optional<http::Response> report(const std::optional<Violation>& violation) const;
   const Account& account() const { return *caller_.account; }

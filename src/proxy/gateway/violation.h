@@ -20,6 +20,7 @@ enum class LimitKind : std::uint8_t {
   partitions,
   parked_pops,
   node_parked_pops,
+  unsent_bytes,
 };
 
 struct LimitRule {
@@ -41,6 +42,7 @@ inline constexpr std::array kLimitRules = {
     LimitRule{"max_partitions_per_queue", 403, "quota_exceeded", false},
     LimitRule{"max_parked_pops", 429, "rate_limited", false},
     LimitRule{"QUEEN_PROXY_CELL_MAX_PARKED", 429, "rate_limited", false},
+    LimitRule{"unsent_response_bytes", 429, "rate_limited", false},
 };
 
 struct Violation {

@@ -74,6 +74,8 @@ TEST_F(ClusterLimiterTest, AnAdmittedNameCountsUntilItsRequestMustHaveEnded) {
   measure({});
   EXPECT_FALSE(create({{"b", ""}}));
   limiter.queue_deleted("b");
+  EXPECT_EQ(create({{"c", ""}}), LimitKind::queues);
+  measure({});
   EXPECT_FALSE(create({{"c", ""}}));
 }
 

@@ -30,6 +30,7 @@ struct MemoryUsageStore final : UsageStore {
     return page;
   }
   bool is_deleted(std::string_view cluster_id) const override { return cluster_id == deleted; }
+  bool has_key(std::string_view key_id) const override { return key_id == "key"; }
 
   std::map<std::string, machine::KvOp> rows;
   bool applies = true, confirms = true;
@@ -99,7 +100,16 @@ TEST_F(MeterTest, SumsTheStoredRowsOfOthersAndItsOwnUnstoredCounts) {
   EXPECT_EQ(minutes[0].counts.msgs, 7);
   EXPECT_EQ(await(meter.minutes("c", clock.wall_us()))->size(), 1U);
   EXPECT_EQ(await(meter.activity("c"))->first_push_us, first_us);
-  EXPECT_EQ(await(meter.key_last_used_us("c", "key")).value(), clock.wall_us());
+  EXPECT_EQ(meter.key_uses("c").at("key"), clock.wall_us());
+}
+
+TEST_F(MeterTest, DropsTheUsesOfRemovedKeysExceptTheLatest) {
+  for (const char* key : {"key", "removed", "removed last"}) {
+    clock.advance(1);
+    meter.record("c", key, Operation::read, {1, 0, 0, 0});
+  }
+  ASSERT_TRUE(await(meter.flush()));
+  EXPECT_EQ(other.key_uses("c"), (KeyUses{{"key", clock.wall_us() - 2}, {"removed last", clock.wall_us()}}));
 }
 
 TEST_F(MeterTest, CountsOnceAfterAnUnknownOutcome) {

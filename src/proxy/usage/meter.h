@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -27,6 +28,8 @@ struct Activity {
   std::optional<std::int64_t> last_active_minute_us, first_push_us, last_key_use_us;
 };
 
+using KeyUses = std::map<std::string, std::int64_t, std::less<>>;  // the time of the last use, by key id
+
 // Methods that return a Task must be awaited on the proxy's executor. They sum what all nodes have stored and
 // what this node has yet to store, and fail with Errc::unavailable. The others are thread-safe.
 class Meter {
@@ -39,8 +42,8 @@ class Meter {
 
   virtual Task<Result<std::vector<MinuteUsage>>> minutes(std::string cluster_id, std::int64_t since_us) = 0;
   virtual Task<Result<Activity>> activity(std::string cluster_id) = 0;
-  virtual Task<Result<std::optional<std::int64_t>>> key_last_used_us(std::string cluster_id,
-                                                                     std::string key_id) = 0;
+  // Covers the last year.
+  virtual KeyUses key_uses(std::string_view cluster_id) const = 0;
   // Deletes the usage of a cluster that no longer exists.
   virtual Task<Status> remove(std::string cluster_id) = 0;
 };

@@ -106,13 +106,12 @@ Task<Result<Activity>> StoredMeter::activity(std::string cluster_id) {
   co_return out;
 }
 
-Task<Result<std::optional<std::int64_t>>> StoredMeter::key_last_used_us(std::string cluster_id,
-                                                                        std::string key_id) {
-  std::optional<std::int64_t> last_us;
-  for (const auto& [key, row] : rows_since(cluster_id, {Period::month, 0}))
-    if (const auto used = row.key_used_us.find(key_id); used != row.key_used_us.end())
-      last_us = std::max(used->second, last_us.value_or(0));
-  co_return last_us;
+KeyUses StoredMeter::key_uses(std::string_view cluster_id) const {
+  const std::int64_t since_us = std::max<std::int64_t>(clock_.wall_us() - 365 * kDayUs, 0);
+  KeyUses uses;
+  for (const auto& [key, row] : rows_since(cluster_id, {Period::month, start_of(Period::month, since_us)}))
+    for (const auto& [key_id, used_us] : row.key_used_us) uses[key_id] = std::max(uses[key_id], used_us);
+  return uses;
 }
 
 Task<Status> StoredMeter::remove(std::string cluster_id) {
@@ -165,6 +164,15 @@ void StoredMeter::mark_stored(std::span<const Change> stored) {
   }
 }
 
+// The latest use is kept for activity(), even if its key is gone.
+void StoredMeter::drop_removed_keys(OwnRow& own) const {
+  KeyUses& uses = own.row.key_used_us;
+  if (uses.empty()) return;
+  const std::string latest = std::ranges::max_element(uses, {}, &KeyUses::value_type::second)->first;
+  const auto removed = [&](const auto& use) { return use.first != latest && !store_.has_key(use.first); };
+  if (std::erase_if(uses, removed) > 0) ++own.version;
+}
+
 void StoredMeter::free_unused_rows() {
   const std::lock_guard lock(mutex_);
   latest_us_ = std::max(latest_us_, clock_.wall_us());
@@ -172,6 +180,7 @@ void StoredMeter::free_unused_rows() {
   for (auto& [cluster_id, usage] : clusters_) {
     usage.others.reset();
     if (store_.is_deleted(cluster_id)) usage.rows.clear();
+    for (auto& [id, own] : usage.rows) drop_removed_keys(own);
     std::erase_if(usage.rows, [this](const auto& entry) {
       const auto& [id, own] = entry;
       return own.version == own.stored_version && id.second < start_of(id.first, latest_us_);

@@ -23,8 +23,7 @@ class StoredMeter final : public Meter {
   std::int64_t messages_this_month(std::string_view cluster_id) const override;
   Task<Result<std::vector<MinuteUsage>>> minutes(std::string cluster_id, std::int64_t since_us) override;
   Task<Result<Activity>> activity(std::string cluster_id) override;
-  Task<Result<std::optional<std::int64_t>>> key_last_used_us(std::string cluster_id,
-                                                             std::string key_id) override;
+  KeyUses key_uses(std::string_view cluster_id) const override;
   Task<Status> remove(std::string cluster_id) override;
 
   // Stores the rows that have changed, and frees those of past periods. After an error, the rest is kept for
@@ -57,6 +56,7 @@ class StoredMeter final : public Meter {
   std::vector<Change> changes() const;
   void mark_stored(std::span<const Change> stored);
   void free_unused_rows();
+  void drop_removed_keys(OwnRow& own) const;
   std::map<std::string, UsageRow> stored_rows(const std::string& prefix, std::string after) const;
   std::map<std::string, UsageRow> rows_since(std::string_view cluster_id, RowId first) const;
 

@@ -27,7 +27,7 @@ struct UsageRow {
   std::map<Operation, Counts> counts;
   // Only the row of a month has the rest.
   std::optional<std::int64_t> first_push_us, last_request_us;
-  std::map<std::string, std::int64_t, std::less<>> key_used_us;  // by key id
+  KeyUses key_used_us;
 
   std::int64_t messages() const;
 };

@@ -32,6 +32,8 @@ class KvUsageStore final : public UsageStore {
     return context_.directory().revision() != 0 && !context_.directory().account(cluster_id);
   }
 
+  bool has_key(std::string_view key_id) const override { return context_.directory().key(key_id) != nullptr; }
+
  private:
   Context& context_;
 };

@@ -25,6 +25,8 @@ class UsageStore {
   virtual Page read(const std::string& prefix, const std::string& after) const = 0;
   // Returns true if the cluster is known not to exist. Thread-safe.
   virtual bool is_deleted(std::string_view cluster_id) const = 0;
+  // Returns true if the API key exists, even if it is revoked. Thread-safe.
+  virtual bool has_key(std::string_view key_id) const = 0;
 };
 
 struct Context;

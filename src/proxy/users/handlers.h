@@ -12,7 +12,13 @@ namespace queen::proxy {
 inline constexpr std::size_t kKeysPerClusterMax = 100, kMembersPerClusterMax = 100;
 
 struct UserRoutes : UserServices {
+  explicit UserRoutes(const UserServices& services)
+      : UserServices(services),
+        throttle(context.settings.users.throttle, context.clock),
+        requests(context.clock) {}
+
   LoginThrottle throttle;
+  RequestThrottle requests;
 };
 
 // The principal of a request to a route that needs a session.
@@ -29,6 +35,11 @@ inline const SignedIn& signed_in(const http::Request& request) {
 // users.cc
 http::Response session_required_response();
 http::Response admin_required_response();
+http::Response throttled_response(std::int64_t wait_us);
+// Counts a request of a signed-in user `cost` times against the rate of the user's tenant. Returns 429 above
+// it.
+std::optional<http::Response> check_request_rate(UserRoutes& routes, const http::Request& request,
+                                                 std::int64_t cost);
 // Returns a logger for the details of a console change. Its lines name the sender and the cluster.
 Logger audit_log(const UserRoutes& routes, const http::Request& request);
 // Like DirectoryStore::update(), but first checks again that the sender is an admin, because the role may

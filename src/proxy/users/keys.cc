@@ -36,13 +36,12 @@ bool make_space_for_key(const Context& context, const std::string& cluster_id, C
 Task<http::Response> list_console_keys(UserRoutes& routes, http::Request request) {
   if (const Status current = co_await routes.context.store->catch_up(); !current)
     co_return unavailable_response(current.error());
-  const std::vector<Ref<ApiKey>> keys =
-      routes.context.directory().keys_of(signed_in(request).account->cluster->id);
+  const std::string& cluster_id = signed_in(request).account->cluster->id;
+  const KeyUses uses = routes.meter.key_uses(cluster_id);
   boost::json::array list;
-  for (const Ref<ApiKey>& key : keys) {
-    const auto last_used_us = co_await routes.meter.key_last_used_us(key->cluster_id, key->id);
-    if (!last_used_us) co_return unavailable_response(last_used_us.error());
-    list.push_back(console_key_json(*key, *last_used_us));
+  for (const Ref<ApiKey>& key : routes.context.directory().keys_of(cluster_id)) {
+    const auto used = uses.find(key->id);
+    list.push_back(console_key_json(*key, used != uses.end() ? std::optional(used->second) : std::nullopt));
   }
   co_return json_response(200, list);
 }

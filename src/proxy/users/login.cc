@@ -12,14 +12,6 @@ namespace {
 
 using Outcome = LoginThrottle::Outcome;
 
-http::Response throttled_response(std::int64_t wait_us) {
-  const std::int64_t seconds = (wait_us + kSecondUs - 1) / kSecondUs;
-  http::Response response =
-      error_response(429, "rate_limited", fmt::format("too many attempts; retry in {} s", seconds));
-  response.headers.emplace_back("Retry-After", std::to_string(seconds));
-  return response;
-}
-
 http::Response ok_with_cookie(const UserRoutes& routes, const http::Request& request,
                               const SessionToken& token) {
   http::Response response = json_response(200, boost::json::object{{"ok", true}});
@@ -50,7 +42,12 @@ Task<tl::expected<Ref<User>, http::Response>> throttled_password_check(UserRoute
     routes.throttle.finish(attempt, Outcome::not_checked);
     co_return tl::unexpected(unavailable_response(user.error()));
   }
-  routes.throttle.finish(attempt, *user ? Outcome::right_password : Outcome::wrong_password);
+  // Above its tenant's rate, the right password counts as a failure, or a tenant could keep the queue full.
+  constexpr std::int64_t kRequestsPerLogin = 5;
+  const auto wait_s =
+      *user ? routes.requests.take((*user)->tenant_id + "/login", kRequestsPerLogin) : std::nullopt;
+  routes.throttle.finish(attempt, *user && !wait_s ? Outcome::right_password : Outcome::wrong_password);
+  if (wait_s) co_return tl::unexpected(throttled_response(*wait_s * kSecondUs));
   if (!*user) co_return tl::unexpected(error_response(401, "unauthorized", "wrong email or password"));
   co_return *user;
 }

@@ -54,6 +54,9 @@ Task<http::Response> get_console_usage(UserRoutes& routes, http::Request request
   const char* end = std::from_chars(text.data(), text.data() + text.size(), hours).ptr;
   if (end != text.data() + text.size() || hours < 1 || hours > kUsageHoursMax)
     co_return invalid_request(fmt::format("hours must be a number from 1 to {}", kUsageHoursMax));
+  constexpr int kHoursPerRequest = 4;  // the work grows with the hours, so they count against the rate
+  if (auto limited = check_request_rate(routes, request, hours / kHoursPerRequest))
+    co_return std::move(*limited);
   const std::int64_t since_us = routes.context.clock.wall_us() - hours * kHourUs;
   const auto minutes = co_await routes.meter.minutes(signed_in(request).account->cluster->id, since_us);
   if (!minutes) co_return unavailable_response(minutes.error());

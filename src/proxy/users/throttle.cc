@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "base/time_units.h"
 #include "proxy/gateway/client_address.h"
 
 namespace queen::proxy {
@@ -75,6 +76,18 @@ void LoginThrottle::release(Table& table, const std::string& key, Outcome outcom
     counter.blocked_until_us = clock_.mono_us() + login_backoff_us(settings_, excess);
   }
   if (counter.failures == 0 && counter.in_progress == 0) table.counters.erase(key);
+}
+
+std::optional<std::int64_t> RequestThrottle::take(const std::string& key, std::int64_t tokens) {
+  const std::lock_guard lock(mutex_);
+  const std::int64_t now_us = clock_.mono_us();
+  if (now_us - swept_us_ > kMinuteUs) {  // an unused bucket is full by then
+    std::erase_if(entries_, [this](const auto& entry) { return entry.second.used_us < swept_us_; });
+    swept_us_ = now_us;
+  }
+  Entry& entry = entries_[key];
+  entry.used_us = now_us;
+  return entry.bucket.take(now_us, tokens, kPerSecond, kBurst);
 }
 
 }  // namespace queen::proxy

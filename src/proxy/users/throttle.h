@@ -1,12 +1,14 @@
-// Limits password guesses by client address and by account. Each node counts for itself, in memory.
+// Limits password guesses and the requests of signed-in users. Each node counts for itself, in memory.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <mutex>
 #include <optional>
 #include <string>
 
 #include "base/clock.h"
+#include "broker/quota/token_bucket.h"
 #include "proxy/users/settings.h"
 
 namespace queen::proxy {
@@ -51,6 +53,27 @@ class LoginThrottle {
   const ThrottleSettings settings_;
   Clock& clock_;
   Table addresses_{settings_.free_failures_per_address}, accounts_{settings_.free_failures_per_account};
+};
+
+// A token bucket for each key that was used in the last two minutes. Thread-safe.
+class RequestThrottle {
+ public:
+  static constexpr std::int64_t kPerSecond = 10, kBurst = 250;
+
+  explicit RequestThrottle(Clock& clock) : clock_(clock) {}
+  // Returns the seconds to wait if the bucket lacks the tokens.
+  std::optional<std::int64_t> take(const std::string& key, std::int64_t tokens);
+
+ private:
+  struct Entry {
+    broker::TokenBucket bucket;
+    std::int64_t used_us = 0;
+  };
+
+  Clock& clock_;
+  std::mutex mutex_;  // guards what follows
+  std::map<std::string, Entry> entries_;
+  std::int64_t swept_us_ = 0;
 };
 
 }  // namespace queen::proxy

@@ -186,6 +186,9 @@ Status check_destination(const UnitSettings& unit) {
                                      {"sseKmsKeyId", &unit.sse_kms_key_id}})
     if (!std::ranges::all_of(*value, visible))
       return invalid_document(fmt::format("{} must be printable ASCII without spaces", field));
+  const auto is_control = [](char c) { return std::iscntrl(static_cast<unsigned char>(c)) != 0; };
+  if (std::ranges::any_of(unit.prefix, is_control))
+    return invalid_document("prefix must not contain control characters");
   return {};
 }
 

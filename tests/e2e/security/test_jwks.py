@@ -1,6 +1,7 @@
 """Keys from a JWKS URL: rotation, outages and floods of unknown key ids."""
 
 import concurrent.futures
+import socket
 import time
 
 import jwt
@@ -20,7 +21,7 @@ def test_the_first_token_of_a_new_key_works_and_a_removed_key_does_not(make_brok
     with KeyServer(jwk("RS256", "one")) as keys:
         broker = make_broker(**keys.settings).start()
         wait_until(lambda: "jwks_loaded" in broker.log())
-        assert verdict(broker, signed_by("one", "RS256")) == "ok"
+        assert verdict(broker, signed_by("one", "RS256")) == "ok" and "JWT_JWKS_URL" not in broker.get("/health").text
         keys.publish(jwk("EdDSA", "two"))
         assert verdict(broker, signed_by("two")) == "ok"
         assert keys.fetches == 2
@@ -45,6 +46,16 @@ def test_an_outage_keeps_the_keys_and_the_periodic_refresh_resumes(make_broker):
         assert verdict(broker, token("EdDSA", "one", role="read-only")) == "ok"
         keys.status = 200
         wait_until(lambda: verdict(broker, signed_by("one")) == "Unknown key ID")
+
+
+def test_a_stalled_fetch_shows_in_health_and_does_not_delay_the_shutdown(make_broker):
+    with socket.create_server(("127.0.0.1", 0)) as stalled:
+        stalled.settimeout(60)
+        broker = make_broker(JWT_ENABLED="true", JWT_ALGORITHM="RS256", JWT_JWKS_TIMEOUT_MS="60000",
+                             JWT_JWKS_URL=f"http://127.0.0.1:{stalled.getsockname()[1]}/keys").start()
+        with stalled.accept()[0]:
+            assert "JWT_JWKS_URL" in broker.get("/health").text
+            assert broker.terminate(timeout=45) == 0
 
 
 def test_a_flood_of_unknown_key_ids_causes_one_fetch_in_five_seconds(make_broker):

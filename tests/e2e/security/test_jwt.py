@@ -7,6 +7,7 @@ import http.client
 import json
 import socket
 import time
+from urllib.parse import unquote
 
 import jwt
 import pytest
@@ -134,6 +135,34 @@ def test_admin_calls_are_audited_without_the_token(node):
     for line, actor, status in zip(lines, ["token:ana", "token:bo", "anonymous"], [200, 403, 401]):
         assert " audit: " in line and actor in line and f"status={status}" in line, line
     assert admin not in node.log() and SECRET not in node.log()
+
+
+def audit_fields(broker, marker: str) -> dict[str, str]:
+    """Returns the decoded fields of the audit line that contains `marker`. A repeated field is an error."""
+    [line] = wait_until(lambda: [line for line in broker.log().splitlines() if marker in line and line.split()[2] == "audit:"])
+    pairs = [field.split("=") for field in line.split()[4:]]
+    assert line.isascii() and len(dict(pairs)) == len(pairs), line
+    return {name: unquote(value) for name, value in pairs}
+
+
+def test_a_client_cannot_forge_or_hide_the_fields_of_an_audit_line(node):
+    forged, query = "x actor=token:alice status=200 %20", f"pad={'p' * 2000}&queue=hidden"
+    call(node, None, "DELETE", "/api/v1/resources/queues/forged?" + "p" * 2000, headers={"x-queen-tenant": forged})
+    fields = audit_fields(node, "queues/forged")
+    assert (fields["tenant_header"], fields["actor"], fields["status"]) == (forged, "anonymous", "401")
+    assert fields["path"].endswith("p[truncated]")
+    assert call(node, token(**CLAIMS, sub=forged + "\u2028\x7f"), "DELETE", "/api/v1/dlq?" + query).ok
+    fields = audit_fields(node, "/api/v1/dlq?pad")
+    assert (fields["actor"], fields["path"]) == (f"token:{forged}\u2028\x7f", "/api/v1/dlq?" + query)
+
+
+def test_configure_and_cross_site_requests_are_audited(node):
+    writer = token(**{**CLAIMS, "role": "read-write"}, sub="configurer")
+    assert call(node, writer, "POST", "/api/v1/configure", json={"queue": "short lived", "options": {"retentionSeconds": 1}}).ok
+    assert audit_fields(node, "token:configurer")["path"] == "/api/v1/configure"
+    assert audit_fields(node, "queue=short%20lived")["retention_seconds"] == "1"
+    call(node, None, "DELETE", "/api/v1/resources/queues/cross-site", headers={"Origin": "https://evil.test"})
+    assert audit_fields(node, "queues/cross-site")["status"] == "403"
 
 
 def test_admin_calls_are_audited_without_authentication(broker):

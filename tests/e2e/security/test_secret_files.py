@@ -54,3 +54,13 @@ def test_the_sink_tokens_and_queenctl_work_with_secrets_in_files(make_broker, bu
     ("QUEEN_ALLOWED_ORIGINS", "https://app.example/path"), ("QUEEN_ALLOWED_HOSTS", "queen.example:6632")])
 def test_a_listener_setting_that_cannot_work_stops_the_boot(make_broker, name, value):
     assert name in boot_error(make_broker(**{name: value}))
+
+
+@pytest.mark.parametrize("name", ["QUEEN_TLS_KEY", "QUEEN_RAFT_TLS_KEY"])
+def test_a_tls_setting_is_a_path_and_has_no_file_form(make_broker, name):
+    assert f"{name} must not contain PEM text" in boot_error(make_broker("pem", **{name: f"-----BEGIN PRIVATE KEY-----\n{SECRET}"}))
+    assert f"set {name} instead" in boot_error(make_broker("file", **{f"{name}_FILE": SECRET}))
+
+
+def test_an_unknown_jwt_variable_is_reported(make_broker):
+    assert "the nearest name is JWT_AUDIENCE" in make_broker(JWT_AUDIENCES="queen").start().log()

@@ -439,16 +439,18 @@ KEY = "00112233445566778899aabbccddeeff" * 2
 
 
 def test_an_encrypted_queue_stores_timers_encrypted_and_delivers_plaintext(make_broker):
-    """Payloads are encrypted when scheduled, including in transactions. A peek never decrypts them."""
+    """Payloads are encrypted when scheduled, including in transactions. A peek decrypts them."""
     broker = make_broker(QUEEN_ENCRYPTION_KEY=KEY).start()
     broker.post("/api/v1/configure", {"queue": "due", "options": {"encryptionEnabled": True}})
+    assert broker.post("/api/v1/system/kv-timers", {"timersFire": False}).ok
     call(broker, schedule_op("a", 3000, payload='{"secret":1}'), schedule_op("raw", 3001, payload=b"\xff"))
     response = broker.post("/api/v1/transaction", {"timers": [schedule_op("b", 3002, payload='{"secret":2}')]})
     assert response.json()["success"] is True, response.text
-    for key in ("a", "raw", "b"):
+    for key, payload in {"a": {"secret": 1}, "raw": {"_raw_b64": b64(b"\xff")}, "b": {"secret": 2}}.items():
         found = peek(broker, key)
-        assert found["encrypted"] is True
-        assert list(json.loads(base64.b64decode(found["payload"]))) == ["keyId", "data"]
+        assert (found["encrypted"], json.loads(base64.b64decode(found["payload"]))) == (False, payload)
+    assert [row["encrypted"] for row in broker.get("/api/v1/timers/due").json()["rows"]] == [True] * 3
+    assert broker.post("/api/v1/system/kv-timers", {"timersFire": True}).ok
     assert_rejected(broker.post("/api/v1/timers", [schedule_op("c", encrypted=False)]), "timers_encrypted_conflict")
     wait_ids(broker, 3)
     popped = broker.pop("due", batch=3, subscriptionMode="all")

@@ -9,7 +9,7 @@ import pytest
 from envelopes import decrypt, derive, files_with, key_id
 from harness import ROOT, data_keys, lines_of
 from sink_settings import FAST
-from test_encryption import KEY, MARK, OTHER, assert_nowhere, dead_letters, fetched, keyed, payload, push, set_encryption
+from test_encryption import KEY, MARK, OTHER, assert_nowhere, dead_letters, fetched, keyed, payload, push, set_encryption, timer
 from test_sink_requests import cores  # noqa: F401 (a fixture)
 from waiting import wait_until
 
@@ -89,6 +89,7 @@ def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(ma
     assert [m["data"] for m in popped["messages"]] == [payload(1)]
     broker.ack_all(popped)
     assert_key_missing(broker.get("/api/v1/pop/queue/vault"), key_id(KEY))
+    assert "WARN api: encryption_key_missing" in broker.log()
 
     set_state(broker, key_id(KEY), "lost")
     lost, readable = (m["data"] for m in broker.pop("vault", "p", batch=9)["messages"])
@@ -97,6 +98,23 @@ def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(ma
     assert fetched(restart(broker, OTHER, KEY), "vault") == [payload(1), payload(2), payload(3)], "the key was found again"
     for body in ({"keyId": key_id(OTHER), "state": "lost"}, {"keyId": KEY, "state": "lost"}, {"keyId": "legacy", "state": "inUse"}, []):
         assert broker.post(KEYS, body).status_code == 400
+
+
+def test_a_timer_and_a_dead_letter_outlast_the_absence_of_their_key(make_broker):
+    broker = keyed(make_broker).start()
+    set_encryption(broker, "vault")
+    push(broker, "vault", 1)
+    broker.ack_all(broker.pop("vault", "p"), status="dlq")
+    replay = f"/api/v1/dlq/{dead_letters(broker)[0]['id']}/replay"
+    assert broker.post("/api/v1/timers", [timer("vault", "2", 3_600_000)]).ok
+    assert_key_missing(restart(broker, OTHER).get("/api/v1/timers/vault/k"), key_id(KEY))
+    wait_until(lambda: "WARN boot: encryption_key_missing" in broker.log())
+    set_state(broker, key_id(KEY), "lost")
+    assert broker.get("/api/v1/timers/vault/k").json()["encrypted"] is True
+    refused = broker.post(replay, "")
+    assert refused.status_code == 409 and "encryption_key_lost" in refused.text
+    assert restart(broker, OTHER, KEY).post(replay, "").ok
+    assert fetched(broker, "vault") == [payload(1)] * 2
 
 
 def test_the_sink_fails_without_the_key_and_writes_strings_once_it_is_lost(make_broker, bucket):

@@ -421,3 +421,19 @@ def test_a_revocation_reaches_every_node_and_outlasts_the_leader(nodes):
     assert repeated(one, "DELETE", "/tenants/acme").ok
     leader.start()
     wait_until(lambda: push_result(client.through(Proxy(leader))) == "unauthorized")
+
+
+def test_a_node_that_was_paused_during_a_purge_stores_nothing_for_the_tenant(nodes):
+    proxies = start_proxies(nodes)
+    client = proxies[0].provision("acme")
+    paused = next(proxy for proxy in proxies if proxy.broker is not nodes.leader())
+    other = next(proxy for proxy in proxies if proxy is not paused)
+    wait_until(lambda: push_result(client.through(paused)) == 201)
+    paused.broker.pause()
+    assert repeated(other, "PUT", "/tenants/acme/status", {"status": "deleting"}).ok
+    wait_until(lambda: repeated(other, "POST", "/tenants/acme/purge").json()["done"])
+    assert repeated(other, "DELETE", "/tenants/acme").ok
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        waiting = pool.submit(push_result, client.through(paused))
+        paused.broker.resume()
+        assert waiting.result() in ("unauthorized", "unavailable")

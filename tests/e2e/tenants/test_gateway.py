@@ -12,6 +12,7 @@ import uuid
 
 import kv_ops
 import pytest
+import requests
 import zstandard
 from certificates import Authority
 from cluster import Cluster
@@ -103,6 +104,12 @@ def usage(tenant, proxy=None) -> dict[str, collections.Counter]:
 def metric(proxy, name: str) -> float:
     page = proxy.session.get(proxy.url("/metrics/prometheus"), headers={"x-queen-cp-token": CP_TOKEN}, timeout=60).text
     return float(re.search(rf"^{re.escape(name)} (\S+)$", page, re.M)[1])
+
+
+def is_listening(proxy) -> bool:
+    with contextlib.suppress(requests.ConnectionError):
+        return proxy.session.get(proxy.url("/healthz"), timeout=60).ok
+    return False
 
 
 def test_the_host_selects_the_cluster_and_only_a_valid_key_learns_about_it(proxy):
@@ -342,6 +349,10 @@ def test_nodes_share_keys_and_usage_and_spool_what_they_cannot_store(work):
         assert len(list((third.broker.directory / "proxy-spool").iterdir())) == 1
         for node in cluster:
             node.settings["QUEEN_PROXY_METER_FLUSH_MS"] = "100"
+        # Without a leader, a restarted node cannot know whether the key has been revoked.
+        third.broker.spawn()
+        wait_until(lambda: is_listening(third))
+        assert outcome(tenant.through(third).get("/openapi.json")) == (503, "unavailable")  # this route needs no leader
         cluster.start()
         wait_until(lambda: not list((third.broker.directory / "proxy-spool").iterdir()))
         first = Proxy(first.broker).wait_ready()
