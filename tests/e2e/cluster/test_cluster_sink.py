@@ -81,6 +81,8 @@ def test_sigterm_releases_the_lease_on_the_leader_and_on_a_follower(make_cluster
     sinks = Sinks(make_cluster, bucket, ["q"], QUEEN_S3_LEASE_TTL_MS="3600000")
     cluster, owner = sinks.cluster, sinks.wait_owner("q")
     elect(cluster, owner)
+    # A node that has just started tries once to take the lease, and could get it between the steps below.
+    wait_until(lambda: all("queue_held_elsewhere" in node.log().rsplit("sink_started")[-1] for node in cluster.others(owner)))
     for role in ("leader", "follower"):
         sinks.push()
         assert (sinks.wait_owner("q"), owner.raft()["role"]) == (owner, role)

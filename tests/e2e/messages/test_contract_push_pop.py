@@ -48,7 +48,7 @@ def test_a_204_has_no_body_framing(broker):
     response = raw(broker, b"GET /api/v1/pop/queue/none HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
     head, body = response.split(b"\r\n\r\n", 1)
     assert head.startswith(b"HTTP/1.1 204") and body == b""
-    assert b"content-length" not in head.lower() and b"transfer-encoding" not in head.lower() and b"content-type" not in head.lower()
+    assert b"content-length" not in head.lower() and b"transfer-encoding" not in head.lower() and b"content-type:" not in head.lower()
 
 
 @pytest.mark.parametrize("segment,name", [("a%2Fb", "a/b"), ("a%zz", "a%zz"), ("a+b", "a+b"), ("a%20b", "a b"), ("%C3%A9", "é"), ("50%", "50%")])

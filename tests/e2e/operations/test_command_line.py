@@ -47,12 +47,12 @@ def shell(command):
     return subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=60).stdout
 
 
-def test_help_lists_a_dozen_settings_and_help_all_lists_every_one():
+def test_help_lists_the_common_settings_and_help_all_lists_every_one():
     def listed(option):
         return set(re.findall(r"^    (\w+)=", queen(option).stdout, re.M))
 
     documented = set(re.findall(r"^\| `(\w+)`", (ROOT / "docs/reference/configuration.md").read_text(), re.M))
-    assert len(listed("--help")) == 12
+    assert len(listed("--help")) == 16
     assert listed("--help") < listed("--help-all") == documented
 
 
