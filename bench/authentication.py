@@ -4,6 +4,7 @@ import contextlib
 import json
 import pathlib
 import statistics
+import tempfile
 import urllib.request
 
 import jwt
@@ -12,7 +13,8 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 import servers
 
-ROUNDS = 3
+# The rate of one setup varies more from second to second than the setups differ, so rounds are many and short.
+ROUNDS = 21
 IDLE_TENANTS = 1000
 LOADS = {"batches": {"connections": 16, "batch": 100}, "singles": {"connections": 64, "batch": 1}}
 CP_TOKEN = "the-control-plane-token-of-the-benchmark"
@@ -59,14 +61,25 @@ def api_key(work: pathlib.Path):
 SETUPS = {"open port": open_port, "RS256 tokens": rs256_tokens, "proxy with an API key": api_key}
 
 
-def measure(setup, work: pathlib.Path, seconds: float, **load) -> tuple[float, float]:
+def measure(server: servers.Server, seconds: float, **load) -> tuple[float, float]:
     """Returns messages per second and the broker's CPU microseconds per message."""
-    with setup(work) as (server, credential):
-        options = {"port": server.port, **credential, **load}
-        servers.run_program("push_load", seconds=min(seconds, 1), **options)  # warm-up
-        cpu_before = server.cpu_seconds()
-        result = servers.run_program("push_load", seconds=seconds, **options)
-        return result["messages_per_s"], (server.cpu_seconds() - cpu_before) * 1e6 / result["messages"]
+    cpu_before = server.cpu_seconds()
+    result = servers.run_program("push_load", port=server.port, seconds=seconds, **load)
+    return result["messages_per_s"], (server.cpu_seconds() - cpu_before) * 1e6 / result["messages"]
+
+
+def interleaved_rounds(work: pathlib.Path, seconds: float, **load) -> dict[str, list[tuple[float, float]]]:
+    """Runs the setups in turn, in rotating order, after a round that warms them up."""
+    names, rounds = list(SETUPS), {name: [] for name in SETUPS}
+    with contextlib.ExitStack() as stack:
+        running = {name: stack.enter_context(setup(pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=work)))))
+                   for name, setup in SETUPS.items()}
+        for number in range(1 + ROUNDS):
+            first = number % len(names)
+            for name in names[first:] + names[:first]:
+                server, credential = running[name]
+                rounds[name].append(measure(server, seconds, **credential, **load))
+    return {name: results[1:] for name, results in rounds.items()}
 
 
 def idle_tenants_mb(work: pathlib.Path) -> float:
@@ -79,18 +92,16 @@ def idle_tenants_mb(work: pathlib.Path) -> float:
 
 
 def compare(work: pathlib.Path, seconds: float, payload: int) -> list[tuple[str, float, str, float]]:
-    """Prints the measurements and returns the goals. The rounds of each setup take `seconds` in total."""
+    """Prints the measurements and returns the goals. A round takes a tenth of `seconds` for each setup."""
     goals = []
     for title, load in LOADS.items():
-        names = list(SETUPS)
-        rounds = {name: [] for name in names}
-        for first in range(ROUNDS):
-            for name in names[first:] + names[:first]:
-                rounds[name].append(measure(SETUPS[name], work, seconds / ROUNDS, payload=payload, **load))
-        medians = {name: statistics.median(rate for rate, _ in results) for name, results in rounds.items()}
+        rounds = interleaved_rounds(work, seconds / 10, payload=payload, **load)
         print(f"\nQueen with authentication, {title}: median of {ROUNDS} rounds")
         for name, results in rounds.items():
-            print(f"  {name:<22} messages/s {medians[name]:>12,}    CPU {statistics.median(cpu for _, cpu in results):.2f} µs per message"
-                  f"    rounds {' '.join(f'{rate:,}' for rate, _ in results)}")
-        goals += [(f"{name} over the open port, {title}", medians[name] / medians["open port"], ">=", 0.9) for name in names[1:]]
+            rates, cpu = zip(*results)
+            print(f"  {name:<22} messages/s {statistics.median(rates):>12,}    CPU {statistics.median(cpu):.2f} µs per message"
+                  f"    range {min(rates):,} to {max(rates):,}")
+            if name != "open port":
+                ratio = statistics.median(rate / base for rate, (base, _) in zip(rates, rounds["open port"]))
+                goals.append((f"{name} over the open port, {title}", ratio, ">=", 0.9))
     return [*goals, (f"memory added by {IDLE_TENANTS:,} idle tenants (MB)", idle_tenants_mb(work), "<=", 50.0)]

@@ -5,7 +5,7 @@ Queen responds after fdatasync and apply; Redis runs with `appendfsync always`. 
 Disk bytes are the size of the queue log files. Messages per fdatasync come from the broker's `log_totals` log line.
 
 The same load then runs against the open port, a port that requires RS256 tokens, and the proxy with an API key and enforced
-limits. Their rounds are interleaved, each on a new broker, and the medians are compared.
+limits. Their rounds are interleaved, and a goal is the median of the ratios within each round.
 """
 
 import argparse
