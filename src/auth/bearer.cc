@@ -1,7 +1,7 @@
 #include "auth/bearer.h"
 
 #include <openssl/crypto.h>
-#include <openssl/sha.h>
+#include <openssl/evp.h>
 
 #include <algorithm>
 
@@ -20,8 +20,10 @@ std::string_view bearer_credential(const http::Headers& headers) {
 
 Digest digest_of(std::string_view secret) {
   Digest digest{};
-  const auto* bytes = reinterpret_cast<const unsigned char*>(secret.data());
-  const bool computed = SHA256(bytes, secret.size(), digest.data()) != nullptr;
+  // SHA256() would look the algorithm up at every call, under a lock that all threads share.
+  static const EVP_MD* const algorithm = EVP_MD_fetch(nullptr, "SHA256", nullptr);
+  const bool computed =
+      EVP_Digest(secret.data(), secret.size(), digest.data(), nullptr, algorithm, nullptr) == 1;
   INVARIANT(computed, "OpenSSL cannot compute SHA-256");
   return digest;
 }

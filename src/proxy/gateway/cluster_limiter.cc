@@ -41,7 +41,9 @@ std::optional<Violation> ClusterLimiter::take_request(const Limits& limits, std:
 std::optional<Violation> ClusterLimiter::admit(const api::RequestSummary& request, const Limits& limits,
                                                std::int64_t now_us) {
   const std::lock_guard lock(mutex_);
-  std::optional<Violation> violation = names_.check(request.destinations, limits);
+  const bool has_new_names = !names_.missing(request.destinations, limits).empty();
+  std::optional<Violation> violation =
+      has_new_names ? names_.check(request.destinations, limits) : std::nullopt;
   const bool names_fit = !violation;
   if (names_fit) {
     if (const auto wait_s =
@@ -49,7 +51,7 @@ std::optional<Violation> ClusterLimiter::admit(const api::RequestSummary& reques
       violation = Violation{LimitKind::message_rate, *limits.max_msgs_per_sec, "retry later", *wait_s};
   }
   if (violation && mode_ == Mode::enforce) return violation;
-  if (names_fit) names_.add(request.destinations, limits, now_us);
+  if (has_new_names && names_fit) names_.add(request.destinations, limits, now_us);
   admitted_bytes_ += request.stored_bytes;
   return violation;
 }

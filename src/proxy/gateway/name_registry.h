@@ -24,6 +24,8 @@ class NameRegistry {
   // An admitted name that no measurement shows counts for this long, which is the longest request deadline.
   static constexpr std::int64_t kUnconfirmedUs = kMinuteUs;
 
+  // Returns the names that count towards a limit and are not known yet.
+  broker::PartitionsByQueue missing(Destinations destinations, const Limits& limits) const;
   // Returns the limit that creating the missing names would exceed. Existing names always pass.
   std::optional<Violation> check(Destinations destinations, const Limits& limits) const;
   // Records names that have passed check().
@@ -34,8 +36,6 @@ class NameRegistry {
   void set_measured(broker::PartitionsByQueue measured, std::int64_t now_us);
 
  private:
-  broker::PartitionsByQueue missing(Destinations destinations, const Limits& limits) const;
-
   broker::PartitionsByQueue names_;
   // When each (queue, partition) was admitted. The partition is empty for the queue itself.
   std::map<std::pair<std::string, std::string>, std::int64_t> unconfirmed_;
