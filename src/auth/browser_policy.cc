@@ -65,13 +65,6 @@ bool may_be_cross_site(const http::Request& head) {
   return head.method != http::Method::get || is_pop_route(head.route);
 }
 
-// Returns the name in lower case, without a port, brackets or a final dot.
-std::string host_name_of(std::string_view host) {
-  host = host.starts_with('[') ? host.substr(1, host.find(']') - 1) : host.substr(0, host.find(':'));
-  if (host.ends_with('.')) host.remove_suffix(1);
-  return lower_ascii(host);
-}
-
 // Whether the name reaches this machine without DNS, which an attacker could control (RFC 6761, section 6.3).
 bool needs_no_dns(const std::string& name) {
   in6_addr address{};
@@ -167,6 +160,12 @@ struct BrowserGuard {
 };
 
 }  // namespace
+
+std::string host_name_of(std::string_view host) {
+  host = host.starts_with('[') ? host.substr(1, host.find(']') - 1) : host.substr(0, host.find(':'));
+  if (host.ends_with('.')) host.remove_suffix(1);
+  return lower_ascii(host);
+}
 
 http::Guard with_browser_policy(BrowserSettings settings, AuditLog audit_log, http::Guard next) {
   for (std::string& origin : settings.allowed_origins) origin = origin_of(origin);

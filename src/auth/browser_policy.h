@@ -22,6 +22,9 @@ struct BrowserSettings {
   std::string own_host;
 };
 
+// Returns the name in a Host header: in lower case, without a port, brackets or a final dot.
+std::string host_name_of(std::string_view host);
+
 // Returns a guard that rejects such requests with 403, audits them, and responds to CORS preflights. It
 // passes all other requests to `next`, which may be empty.
 http::Guard with_browser_policy(BrowserSettings settings, AuditLog audit_log, http::Guard next);

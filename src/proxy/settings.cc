@@ -7,6 +7,7 @@
 #include <charconv>
 #include <ranges>
 
+#include "auth/browser_policy.h"
 #include "base/text.h"
 #include "proxy/control/plans.h"
 #include "proxy/directory/api_keys.h"
@@ -94,7 +95,8 @@ Result<std::optional<std::uint16_t>> read_port(const config::Values& values) {
 Result<GatewaySettings> read_gateway(const config::Values& values) {
   GatewaySettings out;
   out.enforce = values.flag("QUEEN_PROXY_ENFORCE");
-  out.shared_hosts = lower_case_list(values.text("QUEEN_PROXY_SHARED_HOSTS"));
+  for (const std::string& host : lower_case_list(values.text("QUEEN_PROXY_SHARED_HOSTS")))
+    out.shared_hosts.push_back(auth::host_name_of(host));
   out.default_cluster = trim(values.text("QUEEN_PROXY_DEFAULT_CLUSTER"));
   for (const std::string& text : lower_case_list(values.text("QUEEN_EDGE_TRUSTED_PROXIES"))) {
     const auto network = parse_network(text);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "auth/bearer.h"
+#include "auth/browser_policy.h"
 #include "base/text.h"
 #include "proxy/directory/api_keys.h"
 #include "proxy/users/cookies.h"
@@ -22,12 +23,6 @@ CallerResult no_cluster_for_host() {
   return caller_error(421, "cluster_unknown", "the first label of Host must be the slug of a cluster");
 }
 
-// Returns the Host header in lower case, without its port.
-std::string host_name_of(const http::Request& head) {
-  const std::string_view host = head.headers.get("host");
-  return lower_ascii(host.substr(0, host.starts_with('[') ? host.find(']') + 1 : host.find(':')));
-}
-
 bool is_shared_host(const Context& context, const std::string& host) {
   return std::ranges::count(context.settings.gateway.shared_hosts, host) > 0;
 }
@@ -41,7 +36,7 @@ CallerResult caller_with_key(const Context& context, const http::Request& head, 
   Ref<ApiKey> key = context.directory().key_by_hash(hash_api_key(text));
   Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
   if (!account) return caller_error(401, "unauthorized", "unknown or revoked API key");
-  if (const std::string host = host_name_of(head); !is_shared_host(context, host)) {
+  if (const std::string host = auth::host_name_of(head.headers.get("host")); !is_shared_host(context, host)) {
     const Ref<Account> named = account_of_host(context, host);
     if (!named) return no_cluster_for_host();
     if (named->cluster->id != key->cluster_id) return caller_error(403, "forbidden", "key/cluster mismatch");
@@ -51,7 +46,7 @@ CallerResult caller_with_key(const Context& context, const http::Request& head, 
 
 CallerResult caller_with_session(const Context& context, const http::Request& head, Session session) {
   const Directory& directory = context.directory();
-  const std::string host = host_name_of(head);
+  const std::string host = auth::host_name_of(head.headers.get("host"));
   Ref<Account> account;
   if (const auto named = head.headers.get("x-queen-act-cluster"); !named.empty()) {
     account = directory.account_by_slug(named);

@@ -119,7 +119,7 @@ def test_the_host_selects_the_cluster_and_only_a_valid_key_learns_about_it(proxy
     def on(host: str, client=tenant):
         return outcome(client.request("GET", "/api/v1/resources/queues", headers={"Host": host}))
 
-    assert on(f"{tenant.slug.upper()}.example:443") == on("shared.example") == (200, None)
+    assert on(f"{tenant.slug.upper()}.example:443") == on("shared.example") == on("shared.example.:443") == (200, None)
     assert (on(other.slug), on("nobody.example")) == ((403, "forbidden"), (421, "cluster_unknown"))
     assert {on(host, with_headers(tenant)) for host in (tenant.slug, other.slug, "nobody.example")} == {(401, "unauthorized")}
 
