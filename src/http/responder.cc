@@ -34,13 +34,12 @@ void Responder::add_filter(ResponseFilter filter) {
 void Responder::send(Response response) {
   const std::shared_ptr<Impl> impl = std::move(impl_);
   if (!impl) return;
-  for (; !impl->filters.empty(); impl->filters.pop_back()) impl->filters.back()(response);
+  // The worker runs the filters: the sender is often the apply thread, for which all writes wait.
+  if (impl->worker && !(impl->worker->on_own_thread() && impl->dispatching))
+    return impl->worker->post_response(impl, std::move(response));
+  impl->run_filters(response);
   if (impl->done) return impl->done(std::move(response));
-  if (impl->worker->on_own_thread() && impl->dispatching) {
-    impl->inline_response = std::move(response);
-    return;
-  }
-  impl->worker->post_response(impl, std::move(response));
+  impl->inline_response = std::move(response);
 }
 
 void Responder::on_disconnect(UniqueFunction<void()> callback) {

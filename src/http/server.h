@@ -78,7 +78,7 @@ struct Response {
   std::size_t items = 0;  // how many items the request stored or the body carries; for filters, never sent
 };
 
-// Sees a response, and may change it, before it is sent. Runs once, on the thread that sends the response.
+// Sees a response, and may change it, before it is sent. Runs once, on any thread, and must not block.
 using ResponseFilter = UniqueFunction<void(Response&)>;
 
 // Sends the response to one request. Call send() exactly once, from any thread. If the responder is destroyed

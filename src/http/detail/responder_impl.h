@@ -19,13 +19,17 @@ class Worker;
 namespace queen::http {
 
 struct Responder::Impl {
+  void run_filters(Response& response) {
+    for (; !filters.empty(); filters.pop_back()) filters.back()(response);
+  }
+
   // Keeps the worker alive so that a response sent after shutdown is dropped safely.
   std::shared_ptr<detail::Worker> worker;
   // Keeps the handler alive while the request is in flight.
   std::shared_ptr<const Routes> routes;
   // Set instead of `worker` for a request made within the process.
   UniqueFunction<void(Response)> done;
-  // Only the holder of the Responder uses these.
+  // Used by the holder of the Responder, then by the thread that takes the response.
   std::vector<ResponseFilter> filters;
 
   // Only the worker's thread uses the next three. `connection` is null after the response or a close.

@@ -64,6 +64,10 @@ void Worker::start(int number) {
   });
 }
 
+void Worker::Message::run_filters() {
+  if (response) impl->run_filters(*response);
+}
+
 void Worker::post_response(std::shared_ptr<Responder::Impl> impl, Response response) {
   post({std::move(impl), std::move(response)});
 }
@@ -75,13 +79,14 @@ void Worker::post_disconnect(std::shared_ptr<Responder::Impl> impl) {
 // Responses posted together, as after a group commit, share one wake-up. Messages posted after close_all()
 // are dropped, because they would form a reference cycle with the worker.
 void Worker::post(Message message) {
-  bool first = false;
-  {
-    const std::lock_guard lock(mailbox_.mutex);
-    if (mailbox_.closed) return;
-    first = mailbox_.messages.empty();
-    mailbox_.messages.push_back(std::move(message));
+  std::unique_lock lock(mailbox_.mutex);
+  if (mailbox_.closed) {
+    lock.unlock();
+    return message.run_filters();
   }
+  const bool first = mailbox_.messages.empty();
+  mailbox_.messages.push_back(std::move(message));
+  lock.unlock();
   if (first) asio::post(context_, [this] { drain_mailbox(); });
 }
 
@@ -92,6 +97,7 @@ void Worker::drain_mailbox() {
     messages.swap(mailbox_.messages);
   }
   for (Message& message : messages) {
+    message.run_filters();
     if (!message.response) {
       if (Connection::notify_disconnect(*message.impl) && message.impl->connection != nullptr)
         message.impl->connection->close();
@@ -143,6 +149,7 @@ void Worker::close_all() {
     mailbox_.closed = true;
     unread.swap(mailbox_.messages);
   }
+  for (Message& message : unread) message.run_filters();
   while (!connections_.empty()) {
     const std::shared_ptr<Connection> connection = connections_.front();
     connection->close();

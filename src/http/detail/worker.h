@@ -88,6 +88,7 @@ class Worker : public std::enable_shared_from_this<Worker> {
   struct Message {
     std::shared_ptr<Responder::Impl> impl;
     std::optional<Response> response;  // nullopt runs the disconnect callback
+    void run_filters();
   };
   void post(Message message);
   void drain_mailbox();

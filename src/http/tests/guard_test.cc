@@ -173,6 +173,18 @@ TEST_F(HttpGuard, FiltersRunInReverseOrderAndTheGuardsRunsLast) {
   EXPECT_EQ(client.receive().body, "body|second|first|guard");
 }
 
+TEST_F(HttpGuard, FiltersRunForAResponseThatIsSentAfterShutdown) {
+  start();
+  Client client = this->client();
+  client.send(get("/park"));
+  Responder responder = parked_.take();
+  int filtered_status = 0;
+  responder.add_filter([&](Response& response) { filtered_status = response.status; });
+  server_.reset();
+  responder.send(text(201, "body"));
+  EXPECT_EQ(filtered_status, 201);
+}
+
 TEST_F(HttpGuard, ResponsesForbidCachingUnlessTheySayOtherwise) {
   start();
   Client client = this->client();
