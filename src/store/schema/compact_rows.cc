@@ -44,11 +44,29 @@ struct Tenant {
   TenantEncoding encoding = TenantEncoding::text;
   Uuid uuid;
 };
+
+// The tenant that this thread converted last. A push codes its partition's row several times, and converting
+// the tenant each time took 2% of the broker's CPU.
+struct TenantUuid {
+  Uuid uuid;
+  std::string text = uuid.str();
+};
+thread_local TenantUuid last_tenant;
+
 Tenant tenant_of(std::string_view text) {
   if (text == kDefaultTenant) return {TenantEncoding::omitted, {}};
-  const auto uuid = uuid_of(text);
-  if (!uuid) return {};
-  return {TenantEncoding::uuid, *uuid};
+  if (text != last_tenant.text) {
+    const auto uuid = uuid_of(text);
+    if (!uuid) return {};
+    last_tenant.uuid = *uuid;
+    last_tenant.text = text;
+  }
+  return {TenantEncoding::uuid, last_tenant.uuid};
+}
+
+const std::string& tenant_text(const Uuid& uuid) {
+  if (uuid != last_tenant.uuid) last_tenant = {uuid};
+  return last_tenant.text;
 }
 
 std::string take_tenant(ByteReader& reader, std::uint8_t encoding) {
@@ -56,7 +74,7 @@ std::string take_tenant(ByteReader& reader, std::uint8_t encoding) {
     case TenantEncoding::omitted:
       return std::string(kDefaultTenant);
     case TenantEncoding::uuid:
-      return Uuid{reader.array<16>()}.str();
+      return tenant_text(Uuid{reader.array<16>()});
     case TenantEncoding::text:
       return std::string(read_length_prefixed(reader));
   }

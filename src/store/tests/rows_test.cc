@@ -334,6 +334,18 @@ RC_GTEST_PROP(Rows, AppendsRoundTrip, (std::int64_t end, std::int64_t created, b
 }
 
 // Bounds the row sizes of an idle partition, excluding block overhead.
+TEST(Rows, PartitionRowsOfAlternatingTenantsKeepTheirTenant) {
+  std::vector<std::pair<std::string, Bytes>> encoded;
+  for (const char* tenant :
+       {"00000000-0000-0000-0000-000000000000", "5f0b9f0e-3f1c-4f5e-9d0a-8a2f6f1d2c33",
+        "5F0B9F0E-3F1C-4F5E-9D0A-8A2F6F1D2C33", "", "00000000-0000-0000-0000-000000000000"}) {
+    PartitionRow row = sample_partition();
+    row.tenant = tenant;
+    encoded.emplace_back(tenant, row.encode());
+  }
+  for (const auto& [tenant, bytes] : encoded) EXPECT_EQ(PartitionRow::decode(bytes).value().tenant, tenant);
+}
+
 TEST(Rows, PartitionRowsAreCompact) {
   PartitionRow row = sample_partition_of_default();
   row.partition = "device-12345678";
