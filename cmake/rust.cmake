@@ -4,7 +4,7 @@ set(QUEEN_CARGO_HOME "" CACHE PATH "Where Cargo has downloaded the crates; empty
 set(QUEEN_CARGO_TARGET_DIR ${PROJECT_BINARY_DIR}/cargo CACHE PATH "Where Cargo builds; build trees may share it")
 
 # queen_add_rust_library(<name> <directory>)
-# Adds the target <name> for the staticlib crate of that name in <directory>.
+# Adds the target <name> for the staticlib crate of that name in <directory>, and the crates below it.
 function(queen_add_rust_library name directory)
   # Cargo finds rustc on PATH, and rustc finds the C compiler that links the build scripts there.
   cmake_path(GET QUEEN_CARGO PARENT_PATH tools)
@@ -14,13 +14,13 @@ function(queen_add_rust_library name directory)
   endif()
 
   set(archive ${CMAKE_CURRENT_BINARY_DIR}/lib${name}.a)
-  file(GLOB sources CONFIGURE_DEPENDS ${directory}/src/*.rs)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${directory}/*.rs ${directory}/Cargo.toml)
   add_custom_command(
     OUTPUT ${archive}
     COMMAND ${CMAKE_COMMAND} -E env ${environment}
             ${QUEEN_CARGO} build --release --locked --offline --quiet --target-dir ${QUEEN_CARGO_TARGET_DIR}
     COMMAND ${CMAKE_COMMAND} -E copy ${QUEEN_CARGO_TARGET_DIR}/release/lib${name}.a ${archive}
-    DEPENDS ${directory}/Cargo.toml ${directory}/Cargo.lock ${sources}
+    DEPENDS ${directory}/Cargo.lock ${sources}
     WORKING_DIRECTORY ${directory}
     COMMENT "Building Rust library ${name}"
     VERBATIM)

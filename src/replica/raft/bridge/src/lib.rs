@@ -2,7 +2,7 @@
 //!
 //! References and boxes in the signatures are pointers in C. They are sound because `bridge.h`
 //! requires pointers to be valid, a node to be used by one thread at a time, and callbacks not
-//! to call into the node. `panic = "abort"` keeps a panic from unwinding into C++.
+//! to call into the node. A panic aborts the process when it reaches an `extern "C"` function.
 
 #![deny(unsafe_op_in_unsafe_fn)]
 
