@@ -9,6 +9,7 @@ queen_add_module(base
   metrics_page.cc
   table_hash.cc
   text.cc
+  trust_store.cc
   async/background.cc
   async/executor.cc
   async/pool.cc)

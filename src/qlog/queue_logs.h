@@ -174,7 +174,8 @@ struct LogStats {
   std::uint64_t damaged_reads = 0;  // reads that hit a damaged record
   std::uint64_t gaps = 0;           // missing offset ranges skipped by reads
   std::uint64_t scrubbed_bytes = 0, scrub_rounds = 0;
-  std::uint64_t files = 0, bytes = 0;  // record files and their total size on disk
+  std::uint64_t files = 0, bytes = 0;    // record files and their total size on disk
+  std::uint64_t syncs = 0, sync_us = 0;  // groups synced; the time that took, which needs Options::clock
 };
 
 // A log whose file list changed since the last checkpoint.

@@ -129,6 +129,7 @@ class QueueLogsImpl final : public QueueLogs {
 
   std::mutex sync_mutex_;  // serialises syncs: the kernel reports a write error to only one caller
   std::atomic<bool> poisoned_{false};
+  std::atomic<std::uint64_t> syncs_{0}, sync_us_{0};
 };
 
 // Calls `operation`, and retries it if it failed while a file of `log` was being replaced or removed.

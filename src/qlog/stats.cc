@@ -29,7 +29,9 @@ LogStats QueueLogsImpl::stats() const {
           .scrubbed_bytes = shared_->scrubbed_bytes.load(),
           .scrub_rounds = shared_->scrub_rounds.load(),
           .files = files,
-          .bytes = bytes};
+          .bytes = bytes,
+          .syncs = syncs_.load(),
+          .sync_us = sync_us_.load()};
 }
 
 std::unique_ptr<LogScrub> QueueLogsImpl::make_scrub() {

@@ -50,4 +50,11 @@ Status link_logs(disk::Disk& disk, const std::string& from, const std::string& t
   return {};
 }
 
+bool is_linked_file(std::string_view path) {
+  const std::size_t slash = path.find('/');
+  if (slash == std::string_view::npos) return path == "LANES" || path == "SHARDS" || path == "REMOVED";
+  return detail::parse_log_directory(path.substr(0, slash)) &&
+         detail::parse_file_name(path.substr(slash + 1), ".qlog");
+}
+
 }  // namespace queen::qlog

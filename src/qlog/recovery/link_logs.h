@@ -16,4 +16,7 @@ namespace queen::qlog {
 Status link_logs(disk::Disk& disk, const std::string& from, const std::string& to,
                  const DurableState& durable);
 
+// Returns true if link_logs() can create `path`, which is relative to `to`.
+bool is_linked_file(std::string_view path);
+
 }  // namespace queen::qlog

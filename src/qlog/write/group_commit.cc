@@ -317,7 +317,11 @@ Status QueueLogsImpl::sync(const WrittenGroup& group) {
   std::vector<std::shared_ptr<Log>> logs;
   for (const LogId id : group.logs)
     if (auto log = find(id)) logs.push_back(std::move(log));
+  Clock* const clock = shared_->options.clock;
+  const std::int64_t started_us = clock != nullptr ? clock->mono_us() : 0;
   if (auto done = sync_logs(std::move(logs)); !done) return done;
+  if (clock != nullptr) sync_us_ += static_cast<std::uint64_t>(clock->mono_us() - started_us);
+  ++syncs_;
   synced_index_.store(group.last_index, std::memory_order_release);
   reach_point(shared_->options.crash_points, CrashPoint::log_flushed);
   return {};
