@@ -45,6 +45,19 @@ std::string payload_of(std::mt19937_64& random) {
   return out + "\"}";
 }
 
+// The first `count` of five typed columns, from the start, the middle and the end of the payload.
+lake::Columns typed_columns(int count) {
+  using lake::ColumnType;
+  lake::Columns columns = {{"device", "/device", ColumnType::string},
+                           {"temperature", "/reading/temperature", ColumnType::decimal, 9, 2},
+                           {"battery", "/reading/battery", ColumnType::int64},
+                           {"latitude", "/position/lat", ColumnType::float64},
+                           {"state", "/state", ColumnType::string}};
+  if (count > std::ssize(columns)) fail("--columns is at most 5");
+  columns.resize(static_cast<std::size_t>(count));
+  return columns;
+}
+
 // Records and the strings that they point into.
 struct Input {
   std::vector<std::string> partitions, ids, payloads;
@@ -75,13 +88,16 @@ struct Encoded {
   double seconds = std::numeric_limits<double>::max();
 };
 
-Encoded encode(lake::Kind kind, const Input& input) {
+Encoded encode(lake::Kind kind, const Input& input, const lake::Columns& columns = {}) {
   const double start = cpu_seconds();
-  const auto writer = lake::make_writer(kind, {"readings", "00000000-0000-0000-0000-000000000001", "0.0.0"});
+  const auto writer =
+      lake::make_writer(kind, {"readings", "00000000-0000-0000-0000-000000000001", "0.0.0"}, columns);
   for (const lake::Record& record : input.records)
     if (auto pushed = writer->push(record); !pushed) fail(pushed.error().what);
   auto object = writer->finish();
   if (!object) fail(object.error().what);
+  if (std::ranges::any_of(writer->misfits(), [](std::uint64_t count) { return count > 0; }))
+    fail("a value did not fit its column");
   return {*std::move(object), cpu_seconds() - start};
 }
 
@@ -100,12 +116,13 @@ Encoded compress_baseline(const Bytes& text) {
 
 int main(int argc, char** argv) {
   std::string format_name, codec_name, text_file;
-  int records = 0, rounds = 0;
+  int records = 0, rounds = 0, columns = 0;
   parse_command_line(argc, argv, "Measures a lake encoder and prints one JSON line.",
                      {{"format", &format_name, "jsonl or parquet"},
                       {"codec", &codec_name, "Compression codec"},
                       {"records", &records, "Records per object", kPartitions},
                       {"rounds", &rounds, "Repetitions", 1},
+                      {"--columns", &columns, "Typed columns of a Parquet object"},
                       {"--text-file", &text_file, "Also write the records to this file as JSONL"}});
   const auto format = lake::parse_format(format_name);
   const auto codec = lake::parse_codec(codec_name);
@@ -116,7 +133,7 @@ int main(int argc, char** argv) {
   if (!text_file.empty()) std::ofstream(text_file, std::ios::binary) << text;
   Encoded writer, baseline;
   for (int round = rounds; round > 0; --round) {
-    writer = std::min(encode({*format, *codec}, input), std::move(writer),
+    writer = std::min(encode({*format, *codec}, input, typed_columns(columns)), std::move(writer),
                       [](const Encoded& a, const Encoded& b) { return a.seconds < b.seconds; });
     baseline = std::min(compress_baseline(text), std::move(baseline),
                         [](const Encoded& a, const Encoded& b) { return a.seconds < b.seconds; });

@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "lake/detail/readers.h"
+#include "lake/statistics.h"
 
 namespace queen::lake {
 namespace {
@@ -24,12 +27,22 @@ std::optional<Kind> kind_of_key(std::string_view key) {
 
 }  // namespace
 
-Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object) {
+Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object,
+                                                  std::uint64_t memory_bytes_max) {
   const auto kind = kind_of_key(key);
   if (!kind)
     return Error{Errc::invalid,
                  fmt::format("{} does not end in .jsonl, .jsonl.zst, .jsonl.gz or .parquet", key)};
-  return kind->format == Format::parquet ? open_parquet(object) : open_jsonl(kind->codec, object);
+  // A value is both in the reader's buffer and in the record.
+  const std::uint64_t buffer_bytes_max = memory_bytes_max / 2;
+  if (kind->format == Format::jsonl)
+    return open_jsonl(kind->codec, object, std::min<std::uint64_t>(buffer_bytes_max, kValueBytesMax));
+  // libparquet decodes a column chunk of three bytes into a structure of several hundred.
+  const std::uint64_t footer_bytes_max = memory_bytes_max / 256;
+  if (footer_bytes(object).value_or(0) > footer_bytes_max)
+    return Error{Errc::corrupt,
+                 fmt::format("the Parquet footer exceeds the size limit of {} bytes", footer_bytes_max)};
+  return open_parquet(object, std::min(static_cast<std::int64_t>(buffer_bytes_max), kReaderBytesMax));
 }
 
 }  // namespace queen::lake

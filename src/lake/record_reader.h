@@ -14,7 +14,7 @@
 
 namespace queen::lake {
 
-// A decoded record that owns its data.
+// A decoded record that owns its data. Typed columns are left out: they repeat parts of the payload.
 struct ReadRecord {
   std::string partition;
   std::uint64_t offset = 0;
@@ -34,7 +34,13 @@ class RecordReader {
 
 // The extension of `key` (`.jsonl.zst`, `.jsonl.gz`, `.jsonl` or `.parquet`) selects the format. `object`
 // must outlive the reader. Errors: invalid (unknown extension), corrupt (bad footer), unavailable (out of
-// memory).
-Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object);
+// memory). An object that takes more than about `memory_bytes_max` to decode is corrupt too.
+Result<std::unique_ptr<RecordReader>> open_object(std::string_view key, BytesView object,
+                                                  std::uint64_t memory_bytes_max = UINT64_MAX);
+
+// Checks that each typed value of a Parquet object is what its payload yields. The columns are those that the
+// footer lists; read_statistics() returns them. Errors: corrupt (names the column and the record),
+// unavailable (out of memory).
+Status verify_typed_values(BytesView object);
 
 }  // namespace queen::lake

@@ -6,14 +6,16 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "lake/columns.h"
 
 namespace queen::lake {
 
 // Must be incremented whenever the output of any writer changes. Golden-file tests enforce this.
-inline constexpr int kWriterGeneration = 2;
+inline constexpr int kWriterGeneration = 3;
 
 enum class Format : std::uint8_t { jsonl, parquet };
 enum class Codec : std::uint8_t { zstd, gzip, none, snappy };
@@ -60,6 +62,9 @@ class RecordWriter {
   // Returns the object, which is valid even without records. Errors: invalid (already finished), unavailable.
   virtual Result<Bytes> finish() = 0;
   virtual std::uint64_t records() const = 0;
+  // For each typed column, how many values so far did not fit its type and were stored as NULL. A value that
+  // is absent or `null` is not counted. Empty for JSONL.
+  virtual std::vector<std::uint64_t> misfits() const { return {}; }
 };
 
 // Metadata for the Parquet footer. JSONL ignores it.
@@ -67,7 +72,7 @@ struct Origin {
   std::string queue, tenant;    // omitted from empty files
   std::string product_version;  // written to `created_by`
 };
-// Requires can_write(kind).
-std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin);
+// Requires can_write(kind) and validate_columns(columns). JSONL ignores `columns`.
+std::unique_ptr<RecordWriter> make_writer(Kind kind, Origin origin, const Columns& columns = {});
 
 }  // namespace queen::lake

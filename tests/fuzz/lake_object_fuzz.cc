@@ -1,5 +1,6 @@
 // Fuzzes the lake reader. The first byte selects the extension and the rest is the object. Decoded records
-// that a writer accepts must round-trip through Parquet and JSONL.
+// that a writer accepts must round-trip through Parquet and JSONL. The same bytes are also parsed as a list
+// of columns and written as a payload with typed columns.
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -9,6 +10,7 @@
 #include "base/text.h"
 #include "lake/detail/writers.h"
 #include "lake/record_reader.h"
+#include "lake/statistics.h"
 
 namespace {
 
@@ -65,11 +67,30 @@ bool representable_in_jsonl(const lake::ReadRecord& record) {
   return !raw_end && parse_iso_micros_strict(iso_micros(record.ts)) == record.ts;
 }
 
+void expect_typed_round_trip(BytesView payload) {
+  using lake::ColumnType;
+  const lake::Columns fixed = {{"a", "/a", ColumnType::boolean},      {"b", "/b", ColumnType::int64},
+                               {"c", "/c/0", ColumnType::float64},    {"d", "/c/d", ColumnType::string},
+                               {"e", "/e", ColumnType::timestamp},    {"f", "/b", ColumnType::decimal, 9, 2},
+                               {"g", "", ColumnType::decimal, 38, 10}};
+  const lake::Columns columns = lake::parse_columns(payload).value_or(fixed);
+  const auto writer = lake::make_writer({lake::Format::parquet, lake::Codec::snappy}, {}, columns);
+  INVARIANT(writer->push({"p", 0, "t", 0, lake::Payload::json, payload}).has_value(),
+            "a payload was rejected");
+  const auto object = writer->finish();
+  INVARIANT(object && lake::verify_typed_values(*object), "typed values do not round-trip");
+  const auto statistics = lake::read_statistics(*object);
+  INVARIANT(statistics && statistics->typed_columns == columns, "the columns do not round-trip");
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size == 0) return 0;
   const BytesView object(reinterpret_cast<const char*>(data) + 1, size - 1);
+  ignore(lake::read_statistics(object), "it must only return");
+  ignore(lake::verify_typed_values(object), "it must only return");
+  expect_typed_round_trip(object);
   auto records = read_all(kKeys[data[0] % std::size(kKeys)], object);
   expect_round_trip(*lake::make_parquet_writer(lake::Codec::snappy, {}, {3, 100}), "w.parquet", records);
   std::erase_if(records, [](const lake::ReadRecord& record) { return !representable_in_jsonl(record); });

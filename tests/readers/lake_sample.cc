@@ -1,7 +1,7 @@
 // Writes one sample lake per format and codec to `<directory>/<format>-<codec>/`, for
 // tests/e2e/sink/test_readers.py, which computes the same rows. Queues `rides` and `a/b c` have three
 // partitions, two hours and small row groups. `steady` has 25,000 consecutive offsets with one timestamp and
-// uses the production limits, so its first pages are full.
+// uses the production limits, so its first pages are full. `<directory>/typed.parquet` has typed columns.
 #include <fmt/format.h>
 
 #include <filesystem>
@@ -104,6 +104,28 @@ bool write_lake(const std::filesystem::path& directory, lake::Kind kind) {
   return write_object(path_of("steady", 0), *writer, steady_rows());
 }
 
+bool write_typed(const std::filesystem::path& path) {
+  constexpr std::int64_t kRows = 25'000;
+  using lake::ColumnType;
+  const lake::Columns columns = {
+      {"even", "/even", ColumnType::boolean},          {"n", "/n", ColumnType::int64},
+      {"half", "/half", ColumnType::float64},          {"City", "/to/0/city", ColumnType::string},
+      {"seen", "/seen", ColumnType::timestamp},        {"small", "/fare", ColumnType::decimal, 9, 2},
+      {"medium", "/fare", ColumnType::decimal, 18, 3}, {"large", "/fare", ColumnType::decimal, 30, 20}};
+  std::vector<Row> rows;
+  for (std::int64_t i = 0; i < kRows; ++i) {
+    std::string payload = fmt::format(
+        R"({{"even":{},"n":{},"half":{}.5,"to":[{{"city":"\u00e8{}"}}],"seen":"2026-11-07T09:00:00.{:06}+01:00","fare":{}.25}})",
+        i % 2 == 0, i * i - 1000, i, i % 300, i, i - 1000);
+    if (i % 7 == 3) payload = R"({"even":0,"n":0.5,"half":"x","to":[{"city":1}],"seen":"today","fare":1e30})";
+    if (i % 7 == 5) payload = "{}";
+    rows.push_back({"one", static_cast<std::uint64_t>(i), "t", kFirstHourUs + i * i, std::move(payload)});
+  }
+  const auto writer =
+      lake::make_writer({lake::Format::parquet, lake::Codec::zstd}, {"typed", "t", "0.1.0"}, columns);
+  return write_object(path, *writer, rows);
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -117,5 +139,5 @@ int main(int argc, char** argv) {
                  name_of(kind.codec));
       return 1;
     }
-  return 0;
+  return write_typed(std::filesystem::path(argv[1]) / "typed.parquet") ? 0 : 1;
 }

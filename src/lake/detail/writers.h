@@ -3,7 +3,7 @@
 
 #include <memory>
 
-#include "lake/parquet/parquet_meta.h"
+#include "lake/parquet/limits.h"
 #include "lake/record_writer.h"
 
 namespace queen::lake {
@@ -15,6 +15,7 @@ struct RowGroupLimits {
   std::uint64_t rows = kRowGroupRowsMax;
   std::uint64_t bytes = kRowGroupBytesMax;  // uncompressed; a larger record gets its own group
 };
-std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits = {});
+std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits = {},
+                                                  const Columns& columns = {});
 
 }  // namespace queen::lake

@@ -6,14 +6,14 @@
 #include "lake/detail/readers.h"
 #include "lake/jsonl/json_line.h"
 #include "lake/jsonl/text_source.h"
-#include "lake/parquet/parquet_meta.h"
 
 namespace queen::lake {
 namespace {
 
 class JsonlReader final : public RecordReader {
  public:
-  explicit JsonlReader(std::unique_ptr<TextSource> source) : source_(std::move(source)) {}
+  JsonlReader(std::unique_ptr<TextSource> source, std::size_t line_bytes_max)
+      : source_(std::move(source)), line_bytes_max_(line_bytes_max) {}
 
   Result<std::optional<ReadRecord>> next() override {
     if (failed_) return *failed_;
@@ -39,9 +39,9 @@ class JsonlReader final : public RecordReader {
     while (end == Bytes::npos) {
       text_.erase(0, std::exchange(line_at_, 0));
       searched = text_.size();
-      if (searched > kValueBytesMax)
+      if (searched > line_bytes_max_)
         return Error{Errc::corrupt,
-                     fmt::format("line {} has more than {} bytes", lines_ + 1, kValueBytesMax)};
+                     fmt::format("line {} has more than {} bytes", lines_ + 1, line_bytes_max_)};
       auto more = source_->read(text_);
       if (!more) return std::move(more).error();
       if (!*more && !text_.empty())
@@ -55,6 +55,7 @@ class JsonlReader final : public RecordReader {
   }
 
   std::unique_ptr<TextSource> source_;
+  const std::size_t line_bytes_max_;
   Bytes text_;
   std::size_t line_at_ = 0;
   std::uint64_t lines_ = 0;
@@ -63,10 +64,10 @@ class JsonlReader final : public RecordReader {
 
 }  // namespace
 
-Result<std::unique_ptr<RecordReader>> open_jsonl(Codec codec, BytesView object) {
+Result<std::unique_ptr<RecordReader>> open_jsonl(Codec codec, BytesView object, std::size_t line_bytes_max) {
   auto source = make_text_source(codec, object);
   if (!source) return std::move(source).error();
-  return std::unique_ptr<RecordReader>(std::make_unique<JsonlReader>(*std::move(source)));
+  return std::unique_ptr<RecordReader>(std::make_unique<JsonlReader>(*std::move(source), line_bytes_max));
 }
 
 }  // namespace queen::lake

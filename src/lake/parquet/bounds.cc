@@ -46,6 +46,20 @@ std::uint32_t successor(std::uint32_t code) {
   return code == kBeforeSurrogates ? kAfterSurrogates : code + 1;
 }
 
+// `a < b`. On short strings this is faster than calling memcmp.
+inline bool precedes(BytesView a, BytesView b) {
+  constexpr std::size_t kWord = sizeof(std::uint64_t);
+  const std::size_t common = std::min(a.size(), b.size());
+  std::size_t at = 0;
+  for (; at + kWord <= common; at += kWord) {
+    const auto x = load_le<std::uint64_t>(a.data() + at), y = load_le<std::uint64_t>(b.data() + at);
+    if (x != y) return __builtin_bswap64(x) < __builtin_bswap64(y);
+  }
+  for (; at < common; ++at)
+    if (a[at] != b[at]) return static_cast<unsigned char>(a[at]) < static_cast<unsigned char>(b[at]);
+  return a.size() < b.size();
+}
+
 }  // namespace
 
 void TextBounds::Prefix::assign(BytesView value) {
@@ -55,8 +69,8 @@ void TextBounds::Prefix::assign(BytesView value) {
 
 void TextBounds::update(BytesView value) {
   const BytesView prefix = value.substr(0, kBoundBytesMax + 1);
-  if (!seen_ || prefix < min_.view()) min_.assign(prefix);
-  if (!seen_ || prefix > max_.view()) max_.assign(prefix);
+  if (!seen_ || precedes(prefix, min_.view())) min_.assign(prefix);
+  if (!seen_ || precedes(max_.view(), prefix)) max_.assign(prefix);
   seen_ = true;
 }
 
@@ -89,20 +103,6 @@ Bound TextBounds::max() const {
     append_character(*bound.value, raised, last.size());
     return bound;
   }
-  return bound;
-}
-
-void Int64Bounds::update(std::int64_t value) {
-  min_ = seen_ ? std::min(min_, value) : value;
-  max_ = seen_ ? std::max(max_, value) : value;
-  seen_ = true;
-}
-
-Bound Int64Bounds::of(std::int64_t value) const {
-  Bound bound;
-  if (!seen_) return bound;
-  bound.value.emplace();
-  append_le(*bound.value, value);
   return bound;
 }
 

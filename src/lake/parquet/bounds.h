@@ -1,16 +1,19 @@
-// Minimum and maximum statistics of a column chunk, truncated to 64 bytes.
+// Minimum and maximum statistics of a string column chunk, truncated to 64 bytes.
 #pragma once
 
 #include <array>
-#include <cstdint>
+#include <optional>
 #include <string>
 
 #include "base/bytes.h"
-#include "lake/parquet/parquet_meta.h"
+#include "lake/statistics.h"
 
 namespace queen::lake {
 
-inline constexpr std::size_t kBoundBytesMax = 64;
+struct Bound {
+  std::optional<std::string> value;  // unset if there are no values or no truncated upper bound exists
+  bool exact = true;
+};
 
 // Tracks UTF-8 strings in byte order, storing only a prefix of each bound.
 class TextBounds {
@@ -33,19 +36,6 @@ class TextBounds {
 
   bool seen_ = false;
   Prefix min_, max_;
-};
-
-class Int64Bounds {
- public:
-  void update(std::int64_t value);
-  Bound min() const { return of(min_); }
-  Bound max() const { return of(max_); }
-
- private:
-  Bound of(std::int64_t value) const;
-
-  bool seen_ = false;
-  std::int64_t min_ = 0, max_ = 0;
 };
 
 }  // namespace queen::lake

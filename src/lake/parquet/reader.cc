@@ -1,111 +1,189 @@
-// Reads Queen's Parquet objects row by row, buffering one page per column.
+// Reads Queen's Parquet objects row by row with libparquet, buffering one page per column.
+#include <arrow/io/memory.h>
+#include <arrow/memory_pool.h>
 #include <fmt/format.h>
+#include <parquet/column_reader.h>
 
 #include <utility>
 
 #include "lake/detail/readers.h"
-#include "lake/parquet/chunk_reader.h"
-#include "lake/parquet/parquet_meta.h"
+#include "lake/parquet/exceptions.h"
+#include "lake/parquet/footer.h"
+#include "lake/parquet/schema.h"
+#include "lake/statistics.h"
+#include "lake/typed/extractor.h"
 
 namespace queen::lake {
 namespace {
 
-constexpr std::size_t kTailBytes = sizeof(std::uint32_t) + kMagic.size();
+template <class Reader, class Convert = std::identity>
+Cell read_as(parquet::ColumnReader& reader, const Convert& to_cell = {}) {
+  typename Reader::T value{};
+  std::int16_t level = 0;
+  std::int64_t values = 0;
+  if (static_cast<Reader&>(reader).ReadBatch(1, &level, nullptr, &value, &values) != 1 ||
+      (values == 0 && reader.descr()->max_definition_level() == 0))
+    throw parquet::ParquetException("column ", reader.descr()->name(), " has fewer values than rows");
+  return values == 0 ? Cell() : Cell(to_cell(value));
+}
 
-class RowGroupReader {
+// The result borrows from `reader` until its next use.
+Cell read_cell(parquet::ColumnReader& reader) {
+  switch (reader.type()) {
+    case parquet::Type::BOOLEAN:
+      return read_as<parquet::BoolReader>(reader);
+    case parquet::Type::INT32:
+      return read_as<parquet::Int32Reader>(reader);
+    case parquet::Type::INT64:
+      return read_as<parquet::Int64Reader>(reader);
+    case parquet::Type::DOUBLE:
+      return read_as<parquet::DoubleReader>(reader);
+    case parquet::Type::FIXED_LEN_BYTE_ARRAY:
+      return read_as<parquet::FixedLenByteArrayReader>(reader, [&](parquet::FixedLenByteArray value) {
+        return BytesView(reinterpret_cast<const char*>(value.ptr),
+                         static_cast<std::size_t>(reader.descr()->type_length()));
+      });
+    default:
+      return read_as<parquet::ByteArrayReader>(reader,
+                                               [](parquet::ByteArray value) { return BytesView(value); });
+  }
+}
+
+// Reads the first `columns` columns of each row.
+class RowReader {
  public:
-  RowGroupReader(Codec codec, const RowGroupLocation& location, BytesView object)
-      : partition_(pages(codec, location, object, Column::partition), Nulls::never),
-        offset_(pages(codec, location, object, Column::offset)),
-        transaction_id_(pages(codec, location, object, Column::transaction_id), Nulls::never),
-        ts_(pages(codec, location, object, Column::ts)),
-        payload_(pages(codec, location, object, Column::payload), Nulls::allowed),
-        rows_left_(location.rows) {}
+  RowReader(BytesView object, Footer footer, std::size_t columns, std::int64_t memory_bytes_max)
+      : object_(object),
+        footer_(std::move(footer)),
+        pool_(arrow::system_memory_pool(), memory_bytes_max),
+        row_(columns) {}
 
-  std::uint64_t rows_left() const { return rows_left_; }
+  // Returns no cells at the end. They are valid until the next call. Throws if a page is damaged.
+  std::span<const Cell> next() {
+    if (rows_left_ == 0) {
+      close_row_group();
+      if (next_group_ == footer_.metadata->num_row_groups()) return {};
+      open_row_group(*footer_.metadata->RowGroup(next_group_++));
+    }
+    for (std::size_t i = 0; i < row_.size(); ++i) row_[i] = read_cell(*chunks_[i]);
+    --rows_left_;
+    return row_;
+  }
 
-  Result<ReadRecord> next() {
-    const auto partition = partition_.next();
-    if (!partition) return partition.error();
-    const auto offset = offset_.next();
-    if (!offset) return offset.error();
-    const auto transaction_id = transaction_id_.next();
-    if (!transaction_id) return transaction_id.error();
-    const auto ts = ts_.next();
-    if (!ts) return ts.error();
-    const auto payload = payload_.next();
-    if (!payload) return payload.error();
-    if (*offset < 0) return Error{Errc::corrupt, fmt::format("negative record offset {}", *offset)};
-    ReadRecord record{std::string(**partition), static_cast<std::uint64_t>(*offset),
-                      std::string(**transaction_id), *ts, std::nullopt};
-    if (*payload) record.payload.emplace(**payload);
-    if (--rows_left_ > 0) return record;
-    if (auto whole = done(); !whole) return std::move(whole).error();
+ private:
+  void open_row_group(const parquet::RowGroupMetaData& group) {
+    rows_left_ = group.num_rows();
+    for (int i = 0; i < static_cast<int>(row_.size()); ++i) {
+      const auto chunk = group.ColumnChunk(i);
+      const parquet::ColumnDescriptor* column = group.schema()->Column(i);
+      const BytesView bytes = object_.substr(static_cast<std::size_t>(start_of(*chunk)),
+                                             static_cast<std::size_t>(chunk->total_compressed_size()));
+      auto stream = std::make_shared<arrow::io::BufferReader>(std::make_shared<arrow::Buffer>(bytes));
+      auto pages = parquet::PageReader::Open(std::move(stream), rows_left_, chunk->compression(),
+                                             reader_properties(&pool_), *column);
+      chunks_.push_back(parquet::ColumnReader::Make(column, std::move(pages), &pool_));
+    }
+  }
+
+  void close_row_group() {
+    for (const auto& chunk : chunks_)
+      if (chunk->HasNext())
+        throw parquet::ParquetException("column ", chunk->descr()->name(), " has more values than rows");
+    chunks_.clear();
+  }
+
+  const BytesView object_;
+  const Footer footer_;
+  arrow::CappedMemoryPool pool_;  // bounds decompression, whatever size a page declares
+  std::vector<std::shared_ptr<parquet::ColumnReader>> chunks_;
+  std::vector<Cell> row_;
+  int next_group_ = 0;
+  std::int64_t rows_left_ = 0;
+};
+
+// Field ids count from 1, in the order of the schema.
+template <class T>
+T field_of(std::span<const Cell> row, int field_id) {
+  return std::get<T>(row[static_cast<std::size_t>(field_id - 1)]);
+}
+
+std::optional<BytesView> payload_of(std::span<const Cell> row) {
+  if (is_null(row[kPayloadFieldId - 1])) return std::nullopt;
+  return field_of<BytesView>(row, kPayloadFieldId);
+}
+
+class ParquetReader final : public RecordReader {
+ public:
+  ParquetReader(BytesView object, Footer footer, std::int64_t memory_bytes_max)
+      : rows_(object, std::move(footer), std::size(kFixedColumnNames), memory_bytes_max) {}
+
+  Result<std::optional<ReadRecord>> next() override {
+    if (failed_) return *failed_;
+    auto record = catch_parquet(Errc::corrupt, [&] { return read_record(); });
+    if (!record) failed_ = record.error();
     return record;
   }
 
  private:
-  static PageReader pages(Codec codec, const RowGroupLocation& location, BytesView object, Column column) {
-    const ChunkLocation& chunk = location.chunks[static_cast<std::size_t>(column)];
-    return {codec, object.substr(chunk.at, chunk.stored_bytes), location.rows};
+  Result<std::optional<ReadRecord>> read_record() {
+    const std::span<const Cell> row = rows_.next();
+    if (row.empty()) return std::nullopt;
+    const auto offset = field_of<std::int64_t>(row, kOffsetFieldId);
+    if (offset < 0) return Error{Errc::corrupt, fmt::format("negative record offset {}", offset)};
+    return ReadRecord{std::string(field_of<BytesView>(row, kPartitionFieldId)),
+                      static_cast<std::uint64_t>(offset),
+                      std::string(field_of<BytesView>(row, kTransactionIdFieldId)),
+                      field_of<std::int64_t>(row, kTsFieldId), std::optional<std::string>(payload_of(row))};
   }
 
-  Status done() const {
-    for (const Status& status :
-         {partition_.done(), offset_.done(), transaction_id_.done(), ts_.done(), payload_.done()})
-      if (!status) return status;
-    return {};
-  }
-
-  TextReader partition_;
-  Int64Reader offset_;
-  TextReader transaction_id_;
-  Int64Reader ts_;
-  TextReader payload_;
-  std::uint64_t rows_left_;
-};
-
-class ParquetReader final : public RecordReader {
- public:
-  ParquetReader(BytesView object, FileLayout layout) : object_(object), layout_(std::move(layout)) {}
-
-  Result<std::optional<ReadRecord>> next() override {
-    if (failed_) return *failed_;
-    if (!group_ || group_->rows_left() == 0) {
-      if (next_group_ == layout_.row_groups.size()) return std::nullopt;
-      group_ = std::make_unique<RowGroupReader>(layout_.codec, layout_.row_groups[next_group_++], object_);
-    }
-    auto record = group_->next();
-    if (!record) {
-      failed_ = record.error();
-      return *failed_;
-    }
-    return std::optional(*std::move(record));
-  }
-
- private:
-  const BytesView object_;
-  const FileLayout layout_;
-  std::size_t next_group_ = 0;
-  std::unique_ptr<RowGroupReader> group_;
+  RowReader rows_;
   std::optional<Error> failed_;
 };
 
+// Also checks that the chunks fill the object between the magic and the footer.
+Result<Footer> footer_of_object(BytesView object) {
+  auto footer = read_footer(object);
+  if (!footer) return footer;
+  if (!object.starts_with(kMagic)) return Error{Errc::corrupt, "not a Parquet file: missing PAR1 magic"};
+  const std::size_t footer_start = object.size() - *footer_bytes(object);
+  if (static_cast<std::size_t>(footer->pages_end) != footer_start)
+    return Error{Errc::corrupt, fmt::format("Parquet pages end at byte {}, but the footer starts at byte {}",
+                                            footer->pages_end, footer_start)};
+  return footer;
+}
+
+Status compare_typed_values(BytesView object, const Footer& footer) {
+  const Columns& columns = footer.typed_columns;
+  RowReader rows(object, footer, std::size(kFixedColumnNames) + columns.size(), kReaderBytesMax);
+  Extractor extractor(columns);
+  std::vector<Cell> expected(columns.size());
+  for (auto row = rows.next(); !row.empty(); row = rows.next()) {
+    extractor.extract(payload_of(row).value_or(""), Payload::json, expected);
+    const auto differs = std::ranges::mismatch(expected, row.last(columns.size())).in1;
+    if (differs == expected.end()) continue;
+    return Error{Errc::corrupt,
+                 fmt::format("column {} of partition {} offset {} does not match the payload",
+                             columns[static_cast<std::size_t>(differs - expected.begin())].name,
+                             field_of<BytesView>(row, kPartitionFieldId),
+                             field_of<std::int64_t>(row, kOffsetFieldId))};
+  }
+  return {};
+}
+
 }  // namespace
 
-Result<std::unique_ptr<RecordReader>> open_parquet(BytesView object) {
-  const bool framed =
-      object.size() >= kMagic.size() + kTailBytes && object.starts_with(kMagic) && object.ends_with(kMagic);
-  if (!framed) return Error{Errc::corrupt, "not a Parquet file: missing PAR1 magic"};
-  const BytesView body = object.substr(0, object.size() - kTailBytes);
-  const auto footer_bytes = load_le<std::uint32_t>(object.data() + body.size());
-  if (footer_bytes > body.size() - kMagic.size())
-    return Error{Errc::corrupt, fmt::format("footer of {} bytes does not fit in an object of {} bytes",
-                                            footer_bytes, object.size())};
-  const std::size_t pages_end = body.size() - footer_bytes;
-  auto layout = decode_footer(body.substr(pages_end), pages_end);
-  if (!layout) return std::move(layout).error();
-  return std::unique_ptr<RecordReader>(std::make_unique<ParquetReader>(object, *std::move(layout)));
+Result<std::unique_ptr<RecordReader>> open_parquet(BytesView object, std::int64_t memory_bytes_max) {
+  auto footer = footer_of_object(object);
+  if (!footer) return std::move(footer).error();
+  return std::unique_ptr<RecordReader>(
+      std::make_unique<ParquetReader>(object, *std::move(footer), memory_bytes_max));
+}
+
+Status verify_typed_values(BytesView object) {
+  const auto footer = footer_of_object(object);
+  if (!footer) return footer.error();
+  if (footer->typed_columns.empty()) return {};
+  return catch_parquet(Errc::corrupt, [&] { return compare_typed_values(object, *footer); });
 }
 
 }  // namespace queen::lake

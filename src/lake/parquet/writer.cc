@@ -1,92 +1,101 @@
-// Writes each record as a row of five columns (docs/formats/lake.md, "Parquet"). Only the current page of
-// each column is held uncompressed.
+// Turns records into rows and decides where batches and row groups end (docs/formats/lake.md, "Parquet").
+// Those boundaries depend on the records alone, which makes the output deterministic.
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <limits>
 #include <utility>
 
 #include "base/invariant.h"
 #include "lake/detail/record_rules.h"
 #include "lake/detail/writers.h"
-#include "lake/parquet/columns.h"
-#include "lake/parquet/parquet_meta.h"
+#include "lake/parquet/exceptions.h"
+#include "lake/parquet/file_writer.h"
+#include "lake/typed/extractor.h"
 
 namespace queen::lake {
 namespace {
 
-// Accumulates the rows of the current row group.
-class RowGroupBuilder {
+constexpr std::size_t kFixedColumns = std::size(kFixedColumnNames);
+
+// The size of a row for the limits: its strings and, per cell, the size of a number.
+std::uint64_t bytes_of(std::span<const Cell> row) {
+  std::uint64_t bytes = row.size() * sizeof(std::int64_t);
+  for (const Cell& cell : row)
+    if (const auto* text = std::get_if<BytesView>(&cell)) bytes += text->size();
+  return bytes;
+}
+
+// Holds rows, with copies of their strings, until they fill a batch.
+class Batcher {
  public:
-  explicit RowGroupBuilder(Codec codec) : compressor_(codec) {}
+  Batcher(Codec codec, Origin origin, const Columns& columns, RowGroupLimits limits)
+      : limits_(limits), file_(codec, std::move(origin), columns) {}
 
-  std::uint64_t rows() const { return rows_; }
-
-  void add(const Record& record, BytesView payload) {
-    partition_.push(record.partition);
-    offset_.push(static_cast<std::int64_t>(record.offset));
-    transaction_id_.push(record.transaction_id);
-    ts_.push(record.ts);
-    if (is_null(record)) {
-      payload_.push_null();
-    } else {
-      payload_.push(payload);
+  void add(std::span<const Cell> row) {
+    const std::uint64_t bytes = bytes_of(row);
+    if (group_rows_ == limits_.rows || group_bytes_ + bytes > limits_.bytes) {
+      flush();
+      file_.close_row_group();
+      group_rows_ = group_bytes_ = 0;
     }
-    ++rows_;
+    ++group_rows_;
+    group_bytes_ += bytes;
+    if (batch_bytes_ + bytes > kBatchBytesMax) flush();
+    if (bytes > kBatchBytesMax) return file_.write_batch(row);
+    batch_bytes_ += bytes;
+    cells_.insert(cells_.end(), row.begin(), row.end());
+    for (Cell& cell : std::span(cells_).last(row.size()))
+      if (auto* text = std::get_if<BytesView>(&cell)) *text = copy_of(*text);
   }
 
-  // Appends the row group, which must not be empty, to `object` and starts a new one. Errors: unavailable.
-  Result<RowGroupInfo> close(Bytes& object) {
-    RowGroupInfo group;
-    group.rows = std::exchange(rows_, 0);
-    for (const Column column : kAllColumns) {
-      auto chunk = finish(column, object);
-      if (!chunk) return std::move(chunk).error();
-      group.chunks[static_cast<std::size_t>(column)] = *std::move(chunk);
-    }
-    return group;
+  Bytes finish() {
+    flush();
+    return file_.finish();
   }
 
  private:
-  Result<ChunkInfo> finish(Column column, Bytes& object) {
-    switch (column) {
-      case Column::partition:
-        return partition_.finish(object);
-      case Column::offset:
-        return offset_.finish(object);
-      case Column::transaction_id:
-        return transaction_id_.finish(object);
-      case Column::ts:
-        return ts_.finish(object);
-      case Column::payload:
-        break;
-    }
-    return payload_.finish(object);
+  BytesView copy_of(BytesView text) {
+    char* const copy = strings_.get() + string_bytes_;
+    string_bytes_ += text.copy(copy, text.size());
+    return {copy, text.size()};
   }
 
-  PageCompressor compressor_;
-  DictionaryColumn partition_{compressor_};
-  Int64Column offset_{compressor_};
-  TextColumn transaction_id_{compressor_, Nulls::never};
-  Int64Column ts_{compressor_};
-  TextColumn payload_{compressor_, Nulls::allowed};
-  std::uint64_t rows_ = 0;
+  void flush() {
+    if (cells_.empty()) return;
+    file_.write_batch(cells_);
+    cells_.clear();
+    string_bytes_ = 0;
+    batch_bytes_ = 0;
+  }
+
+  const RowGroupLimits limits_;
+  FileWriter file_;
+  std::uint64_t group_rows_ = 0, group_bytes_ = 0, batch_bytes_ = 0;
+  std::vector<Cell> cells_;
+  const std::unique_ptr<char[]> strings_ = std::make_unique_for_overwrite<char[]>(kBatchBytesMax);
+  std::size_t string_bytes_ = 0;
 };
 
 class ParquetWriter final : public RecordWriter {
  public:
-  ParquetWriter(Codec codec, Origin origin, RowGroupLimits limits)
-      : limits_(limits), group_(codec), object_(kMagic) {
-    info_.codec = codec;
-    info_.origin = std::move(origin);
-  }
+  ParquetWriter(Codec codec, Origin origin, RowGroupLimits limits, const Columns& columns)
+      : batcher_(codec, std::move(origin), columns, limits),
+        extractor_(columns),
+        row_(kFixedColumns + columns.size()) {}
 
   Status push(const Record& record) override {
     if (finished_) return invalid_record(record, "was pushed into a finished object");
     if (auto ordered = order_.check(record); !ordered) return ordered;
     const BytesView payload = payload_text(record);
     if (auto fits = check_sizes(record, payload); !fits) return fits;
-    if (auto flushed = flush_if_full(bytes_of(record, payload)); !flushed) return flushed;
-    group_.add(record, payload);
+    auto added = catch_parquet(Errc::unavailable, [&] {
+      fill_row(record, payload);
+      batcher_.add(row_);
+      return Status();
+    });
+    finished_ = !added;
+    if (!added) return added;
     order_.advance(record);
     ++records_;
     return {};
@@ -95,28 +104,29 @@ class ParquetWriter final : public RecordWriter {
   Result<Bytes> finish() override {
     if (finished_) return Error{Errc::invalid, "the object is already finished"};
     finished_ = true;
-    if (auto closed = close_row_group(); !closed) return std::move(closed).error();
-    const Bytes footer = encode_footer(info_);
-    object_ += footer;
-    append_le(object_, static_cast<std::uint32_t>(footer.size()));
-    object_ += kMagic;
-    return std::move(object_);
+    return catch_parquet(Errc::unavailable, [&] { return Result<Bytes>(batcher_.finish()); });
   }
 
   std::uint64_t records() const override { return records_; }
+  std::vector<std::uint64_t> misfits() const override { return extractor_.misfits(); }
 
  private:
-  // Returns the payload as JSON. Raw bytes are quoted into `quoted_`.
+  void fill_row(const Record& record, BytesView payload) {
+    row_[kPartitionFieldId - 1] = record.partition;
+    row_[kOffsetFieldId - 1] = static_cast<std::int64_t>(record.offset);
+    row_[kTransactionIdFieldId - 1] = record.transaction_id;
+    row_[kTsFieldId - 1] = record.ts;
+    row_[kPayloadFieldId - 1] = payload.empty() ? Cell() : Cell(payload);
+    extractor_.extract(payload, record.payload_kind, std::span(row_).subspan(kFixedColumns));
+  }
+
+  // Returns the payload as JSON, or nothing for NULL. Raw bytes are quoted into `quoted_`.
   BytesView payload_text(const Record& record) {
-    if (record.payload_kind != Payload::raw_bytes) return record.payload;
+    if (is_null(record)) return {};
+    if (record.payload_kind == Payload::json) return record.payload;
     quoted_.clear();
     append_raw_as_json(quoted_, record.payload);
     return quoted_;
-  }
-
-  static std::uint64_t bytes_of(const Record& record, BytesView payload) {
-    constexpr std::uint64_t kNumbers = 2 * sizeof(std::int64_t) + 3 * sizeof(std::uint32_t);
-    return kNumbers + record.partition.size() + record.transaction_id.size() + payload.size();
   }
 
   static Status check_sizes(const Record& record, BytesView payload) {
@@ -129,45 +139,22 @@ class ParquetWriter final : public RecordWriter {
     return {};
   }
 
-  Status flush_if_full(std::uint64_t record_bytes) {
-    const bool full =
-        group_.rows() >= limits_.rows || (group_.rows() > 0 && group_bytes_ + record_bytes > limits_.bytes);
-    if (full) {
-      if (auto closed = close_row_group(); !closed) return closed;
-    }
-    group_bytes_ += record_bytes;
-    return {};
-  }
-
-  // After an error the writer is unusable.
-  Status close_row_group() {
-    if (group_.rows() == 0) return {};
-    auto closed = group_.close(object_);
-    if (!closed) {
-      finished_ = true;
-      return std::move(closed).error();
-    }
-    info_.row_groups.push_back(*std::move(closed));
-    group_bytes_ = 0;
-    return {};
-  }
-
-  const RowGroupLimits limits_;
-  RowGroupBuilder group_;
-  std::uint64_t group_bytes_ = 0;
+  Batcher batcher_;
+  Extractor extractor_;
+  std::vector<Cell> row_;
   RecordOrder order_;
   std::uint64_t records_ = 0;
   bool finished_ = false;
   std::string quoted_;
-  FileInfo info_;
-  Bytes object_;
 };
 
 }  // namespace
 
-std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits) {
+std::unique_ptr<RecordWriter> make_parquet_writer(Codec codec, Origin origin, RowGroupLimits limits,
+                                                  const Columns& columns) {
   INVARIANT(limits.rows > 0 && limits.rows <= kRowGroupRowsMax, "row groups of {} rows", limits.rows);
-  return std::make_unique<ParquetWriter>(codec, std::move(origin), limits);
+  INVARIANT(validate_columns(columns).has_value(), "invalid columns {}", encode_columns(columns));
+  return std::make_unique<ParquetWriter>(codec, std::move(origin), limits, columns);
 }
 
 }  // namespace queen::lake

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/text.h"
+#include "lake/detail/writers.h"
 #include "lake/record_writer.h"
 #include "support/source_dir.h"
 
@@ -63,6 +64,39 @@ inline Bytes object_of(Kind kind, const std::vector<Record>& records) {
 }
 inline Bytes object_of(Codec codec, const std::vector<Record>& records) {
   return object_of({Format::jsonl, codec}, records);
+}
+
+inline Bytes parquet_of(Codec codec, RowGroupLimits limits, const std::vector<Record>& records,
+                        const Columns& columns = {}) {
+  return write_all(*make_parquet_writer(codec, sample_origin(), limits, columns), records);
+}
+
+// Returns records of one partition that borrow `payloads`.
+inline std::vector<Record> records_of(const std::vector<std::string>& payloads) {
+  std::vector<Record> records;
+  for (std::size_t i = 0; i < payloads.size(); ++i)
+    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
+  return records;
+}
+
+// Every type, and every representation of a decimal.
+inline Columns sample_columns() {
+  return {{"paid", "/paid", ColumnType::boolean},
+          {"n", "/n", ColumnType::int64},
+          {"km", "/km", ColumnType::float64},
+          {"city", "/to/city", ColumnType::string},
+          {"at", "/at", ColumnType::timestamp},
+          {"small", "/fare", ColumnType::decimal, 9, 2},
+          {"medium", "/fare", ColumnType::decimal, 18, 2},
+          {"large", "/fare", ColumnType::decimal, 38, 2}};
+}
+
+inline const std::vector<std::string>& typed_payloads() {
+  static const std::vector<std::string> payloads = {
+      R"({"paid":true,"n":256,"km":3.5,"to":{"city":"Rome"},"at":"1970-01-01T00:00:01Z","fare":1.28})",
+      R"({"paid":false,"n":-2,"km":-0.5,"to":{"city":"Bari"},"at":"1970-01-01T00:59:59+01:00","fare":"-1.29"})",
+      R"({"paid":1,"n":"x","km":null,"fare":0.001})", R"({"n":1,"km":1,"to":{"city":"Pisa"},"fare":-0.01})"};
+  return payloads;
 }
 
 inline Bytes gunzip(const Bytes& object, std::size_t size_max) {

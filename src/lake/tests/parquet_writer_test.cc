@@ -1,22 +1,29 @@
+#include <arrow/io/memory.h>
+#include <arrow/memory_pool.h>
+#include <arrow/util/key_value_metadata.h>
 #include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <parquet/column_page.h>
+#include <parquet/column_reader.h>
+#include <parquet/file_reader.h>
 
-#include "lake/tests/parquet_test_support.h"
+#include <filesystem>
+#include <map>
+
+#include "lake/record_reader.h"
+#include "lake/tests/lake_test_support.h"
 
 namespace queen::lake::parquet_writer_test {
 namespace {
 
+using parquet::Encoding;
+using testing::ElementsAre;
+
 constexpr Codec kCodecs[] = {Codec::zstd, Codec::snappy};
+constexpr int kPartition = 0, kOffset = 1, kTransactionId = 2, kTs = 3, kPayload = 4;
 
 Bytes sample_object(Codec codec) {
   return object_of({Format::parquet, codec}, sample_records());
-}
-
-// Returns records of one partition that borrow `payloads`.
-std::vector<Record> records_of(const std::vector<std::string>& payloads) {
-  std::vector<Record> records;
-  for (std::size_t i = 0; i < payloads.size(); ++i)
-    records.push_back({"p", i, "id", kTimestamp, Payload::json, payloads[i]});
-  return records;
 }
 
 std::vector<Record> many_records(std::size_t count) {
@@ -25,140 +32,145 @@ std::vector<Record> many_records(std::size_t count) {
   return records;
 }
 
-std::vector<std::int64_t> rows_of_groups(const wire::Footer& footer) {
+std::unique_ptr<parquet::ParquetFileReader> open_file(const Bytes& object) {
+  return parquet::ParquetFileReader::Open(
+      std::make_shared<arrow::io::BufferReader>(arrow::Buffer::FromString(object)));
+}
+
+std::shared_ptr<parquet::FileMetaData> footer_of(const Bytes& object) {
+  return open_file(object)->metadata();
+}
+
+std::vector<std::int64_t> rows_of_groups(const std::shared_ptr<parquet::FileMetaData>& footer) {
   std::vector<std::int64_t> rows;
-  for (const wire::RowGroup& group : footer.row_groups) rows.push_back(group.rows);
+  for (int g = 0; g < footer->num_row_groups(); ++g) rows.push_back(footer->RowGroup(g)->num_rows());
   return rows;
+}
+
+struct Pages {
+  std::vector<int> rows;  // of each data page
+  std::vector<Encoding::type> encodings;
+};
+Pages pages_of(const Bytes& object, int column, int group = 0) {
+  Pages pages;
+  const auto file = open_file(object);
+  const auto reader = file->RowGroup(group)->GetColumnPageReader(column);
+  while (const auto page = reader->NextPage()) {
+    if (page->type() != parquet::PageType::DATA_PAGE) continue;
+    pages.rows.push_back(static_cast<const parquet::DataPage&>(*page).num_values());
+    pages.encodings.push_back(static_cast<const parquet::DataPage&>(*page).encoding());
+  }
+  return pages;
 }
 
 // Changing these bytes requires a new kWriterGeneration and new golden files.
 TEST(ParquetWriter, EncodesExactlyAsGolden) {
-  ASSERT_EQ(kWriterGeneration, 2);
-  EXPECT_EQ(hex_lower(sample_object(Codec::zstd)), hex_lower(golden("parquet-zstd-v2.hex")));
-  EXPECT_EQ(hex_lower(sample_object(Codec::snappy)), hex_lower(golden("parquet-snappy-v2.hex")));
+  ASSERT_EQ(kWriterGeneration, 3);
+  EXPECT_EQ(hex_lower(sample_object(Codec::zstd)), hex_lower(golden("parquet-zstd-v3.hex")));
+  EXPECT_EQ(hex_lower(sample_object(Codec::snappy)), hex_lower(golden("parquet-snappy-v3.hex")));
+  EXPECT_EQ(hex_lower(parquet_of(Codec::snappy, {}, records_of(typed_payloads()), sample_columns())),
+            hex_lower(golden("parquet-typed-v3.hex")));
 }
 
 TEST(ParquetFooter, HasExpectedSchema) {
-  const auto schema = footer_of(sample_object(Codec::zstd)).schema;
-  ASSERT_EQ(schema.size(), 6U);
-  EXPECT_EQ(schema[0].name, "queen_record");
-  EXPECT_EQ(schema[0].children, 5);
-  EXPECT_FALSE(schema[0].__isset.type || schema[0].__isset.repetition);
-  struct Expected {
-    const char* name;
-    int type, repetition, converted;  // -1: none
-  };
-  const Expected expected[] = {{"partition", 6, 0, 0},
-                               {"offset", 2, 0, -1},
-                               {"transaction_id", 6, 0, 0},
-                               {"ts", 2, 0, 10},
-                               {"payload", 6, 1, 0}};
-  for (std::size_t i = 0; i < 5; ++i) {
-    const wire::SchemaElement& element = schema[i + 1];
-    EXPECT_EQ(element.name, expected[i].name);
-    EXPECT_EQ(element.type, expected[i].type);
-    EXPECT_EQ(element.repetition, expected[i].repetition);
-    EXPECT_EQ(element.__isset.converted_type ? element.converted_type : -1, expected[i].converted);
-    EXPECT_EQ(element.logical_type.__isset.text, expected[i].converted == 0);
-  }
-  EXPECT_TRUE(schema[4].logical_type.timestamp.adjusted_to_utc);
-  EXPECT_TRUE(schema[4].logical_type.timestamp.unit.__isset.micros);
+  const auto footer = footer_of(parquet_of(Codec::zstd, {}, sample_records(), sample_columns()));
+  const std::string timestamp =
+      "(Timestamp(isAdjustedToUTC=true, timeUnit=microseconds, is_from_converted_type=false, "
+      "force_set_converted_type=false));\n";
+  EXPECT_EQ(footer->schema()->ToString(),
+            "required group field_id=-1 queen_record {\n"
+            "  required binary field_id=1 partition (String);\n"
+            "  required int64 field_id=2 offset;\n"
+            "  required binary field_id=3 transaction_id (String);\n"
+            "  required int64 field_id=4 ts " +
+                timestamp +
+                "  optional binary field_id=5 payload (String);\n"
+                "  optional boolean field_id=6 paid;\n"
+                "  optional int64 field_id=7 n;\n"
+                "  optional double field_id=8 km;\n"
+                "  optional binary field_id=9 city (String);\n"
+                "  optional int64 field_id=10 at " +
+                timestamp +
+                "  optional int32 field_id=11 small (Decimal(precision=9, scale=2));\n"
+                "  optional int64 field_id=12 medium (Decimal(precision=18, scale=2));\n"
+                "  optional fixed_len_byte_array(16) field_id=13 large (Decimal(precision=38, scale=2));\n"
+                "}\n");
 }
 
 TEST(ParquetFooter, RecordsVersionWriterOrderAndOrigin) {
-  const wire::Footer footer = footer_of(sample_object(Codec::snappy));
-  EXPECT_EQ(footer.version, 1);
-  EXPECT_EQ(footer.rows, 4);
-  EXPECT_EQ(footer.created_by, "queen-s3 version 1.2.3 (build 2)");
-  ASSERT_EQ(footer.column_orders.size(), 5U);
-  for (const wire::ColumnOrder& order : footer.column_orders) EXPECT_TRUE(order.__isset.by_type);
-  ASSERT_EQ(footer.key_values.size(), 3U);
-  EXPECT_EQ(footer.key_values[0].key + "=" + footer.key_values[0].value, "queen.envelope=1");
-  EXPECT_EQ(footer.key_values[1].key + "=" + footer.key_values[1].value, "queen.queue=rides");
-  EXPECT_EQ(footer.key_values[2].key + "=" + footer.key_values[2].value,
-            "queen.tenant=00000000-0000-0000-0000-000000000001");
+  const auto footer = footer_of(sample_object(Codec::snappy));
+  EXPECT_EQ(footer->version(), parquet::ParquetVersion::PARQUET_2_6);
+  EXPECT_EQ(footer->num_rows(), 4);
+  EXPECT_EQ(footer->created_by(), "queen-s3 version 1.2.3 (build 3)");
+  for (int i = 0; i < footer->num_columns(); ++i)
+    EXPECT_EQ(footer->schema()->Column(i)->column_order().get_order(),
+              parquet::ColumnOrder::TYPE_DEFINED_ORDER);
+  EXPECT_THAT(footer->key_value_metadata()->keys(),
+              ElementsAre("queen.envelope", "queen.queue", "queen.tenant"));
+  EXPECT_THAT(footer->key_value_metadata()->values(),
+              ElementsAre("1", "rides", "00000000-0000-0000-0000-000000000001"));
 }
 
-void expect_metadata_matches_pages(const Bytes& object, const wire::ColumnMeta& meta, std::int64_t at) {
-  const std::vector<Page> pages = pages_of(object, meta);
-  std::int64_t plain = 0;
-  std::int64_t values = 0;
-  std::map<std::pair<int, int>, int> counts;
-  for (const Page& page : pages) {
-    plain += static_cast<std::int64_t>(page.header_bytes + page.info.plain_bytes);
-    if (page.info.type == PageType::data) values += page.info.values;
-    ++counts[{static_cast<int>(page.info.type), static_cast<int>(page.info.encoding)}];
-  }
-  const bool dictionary = pages.front().info.type == PageType::dictionary;
-  EXPECT_EQ(meta.__isset.dictionary_page_at, dictionary);
-  if (dictionary) {
-    EXPECT_EQ(meta.dictionary_page_at, at);
-  }
-  const std::int64_t before =
-      dictionary ? static_cast<std::int64_t>(pages[0].header_bytes + pages[0].info.stored_bytes) : 0;
-  EXPECT_EQ(meta.data_page_at, at + before);
-  EXPECT_EQ(meta.plain_bytes, plain);
-  EXPECT_EQ(meta.values, values);
-  std::map<std::pair<int, int>, int> declared;
-  for (const wire::EncodingStats& stats : meta.encoding_stats)
-    declared[{stats.page_type, stats.encoding}] = stats.count;
-  EXPECT_EQ(declared, counts);
-}
-
-// Compares the footer's offsets, sizes and page counts with the actual pages, which must be contiguous.
 TEST(ParquetFooter, MetadataMatchesPages) {
   for (const Codec codec : kCodecs) {
     const Bytes object = parquet_of(codec, {1000, kRowGroupBytesMax}, many_records(2500));
+    const auto footer = footer_of(object);
     std::int64_t at = 4;
-    std::int16_t ordinal = 0;
-    for (const wire::RowGroup& group : footer_of(object).row_groups) {
-      EXPECT_EQ(group.file_offset, at);
-      EXPECT_EQ(group.ordinal, ordinal++);
+    for (int g = 0; g < footer->num_row_groups(); ++g) {
+      const auto group = footer->RowGroup(g);
+      EXPECT_EQ(group->file_offset(), at);
       std::int64_t plain = 0;
-      std::int64_t stored = 0;
-      for (const wire::ColumnChunk& chunk : group.columns) {
-        EXPECT_EQ(chunk.file_offset, 0);
-        EXPECT_EQ(chunk.meta.codec, codec == Codec::zstd ? 6 : 1);
-        expect_metadata_matches_pages(object, chunk.meta, at);
-        plain += chunk.meta.plain_bytes;
-        stored += chunk.meta.stored_bytes;
-        at += chunk.meta.stored_bytes;
+      for (int i = 0; i < group->num_columns(); ++i) {
+        const auto chunk = group->ColumnChunk(i);
+        EXPECT_EQ(chunk->has_dictionary_page(), i == kPartition);
+        EXPECT_EQ(i == kPartition ? chunk->dictionary_page_offset() : chunk->data_page_offset(), at);
+        EXPECT_EQ(chunk->compression(),
+                  codec == Codec::zstd ? parquet::Compression::ZSTD : parquet::Compression::SNAPPY);
+        EXPECT_THAT(pages_of(object, i, g).rows, ElementsAre(chunk->num_values()));
+        EXPECT_EQ(chunk->encoding_stats().back().count, 1);
+        plain += chunk->total_uncompressed_size();
+        at += chunk->total_compressed_size();
       }
-      EXPECT_EQ(group.plain_bytes, plain);
-      EXPECT_EQ(group.stored_bytes, stored);
+      EXPECT_EQ(group->total_byte_size(), plain);
+      EXPECT_EQ(group->total_compressed_size(), at - group->file_offset());
     }
+    EXPECT_EQ(at + footer->size() + 8, std::ssize(object));
   }
 }
 
 TEST(ParquetFooter, ListsEncodingsPerColumn) {
-  const wire::Footer footer = footer_of(sample_object(Codec::zstd));
-  const wire::RowGroup& group = footer.row_groups.at(0);
-  EXPECT_EQ(meta_of(group, Column::partition).encodings, (std::vector<int>{0, 3, 8}));
-  EXPECT_EQ(meta_of(group, Column::offset).encodings, (std::vector<int>{3, 5}));
-  EXPECT_EQ(meta_of(group, Column::transaction_id).encodings, (std::vector<int>{0, 3}));
-  EXPECT_EQ(meta_of(group, Column::ts).encodings, (std::vector<int>{3, 5}));
-  EXPECT_EQ(meta_of(group, Column::payload).encodings, (std::vector<int>{0, 3}));
+  const auto footer = footer_of(sample_object(Codec::zstd));
+  const std::map<int, Encoding::type> expected = {{kPartition, Encoding::RLE_DICTIONARY},
+                                                  {kOffset, Encoding::DELTA_BINARY_PACKED},
+                                                  {kTransactionId, Encoding::PLAIN},
+                                                  {kTs, Encoding::DELTA_BINARY_PACKED},
+                                                  {kPayload, Encoding::PLAIN}};
+  for (const auto& [column, encoding] : expected)
+    EXPECT_THAT(footer->RowGroup(0)->ColumnChunk(column)->encodings(), testing::Contains(encoding));
 }
 
 TEST(ParquetFooter, StatisticsOfEachRowGroup) {
+  const std::string long_payload = '"' + std::string(100'000, 'w') + '"';
   const std::vector<Record> records = {{"a", 1, "x", kTimestamp, Payload::null, ""},
-                                       {"a", 2, "y", kTimestamp + 1, Payload::json, "7"},
+                                       {"a", 2, "y", kTimestamp + 1, Payload::json, long_payload},
                                        {"b", 0, "z", kTimestamp, Payload::null, ""}};
-  const wire::Footer footer = footer_of(parquet_of(Codec::zstd, {2, kRowGroupBytesMax}, records));
-  ASSERT_EQ(footer.row_groups.size(), 2U);
-  const auto& partition = meta_of(footer.row_groups[0], Column::partition).statistics;
-  EXPECT_EQ(partition.min_value + partition.max_value, "aa");
-  EXPECT_TRUE(partition.__isset.min_is_exact && partition.min_is_exact);
-  EXPECT_TRUE(partition.__isset.max_is_exact && partition.max_is_exact);
-  const auto& ts = meta_of(footer.row_groups[0], Column::ts).statistics;
-  EXPECT_EQ(load_le<std::int64_t>(ts.min_value.data()), kTimestamp);
-  EXPECT_EQ(load_le<std::int64_t>(ts.max_value.data()), kTimestamp + 1);
-  EXPECT_EQ(meta_of(footer.row_groups[0], Column::payload).statistics.null_count, 1);
-  // All null: a count and no bounds.
-  const auto& nulls = meta_of(footer.row_groups[1], Column::payload).statistics;
+  const auto footer = footer_of(parquet_of(Codec::zstd, {2, kRowGroupBytesMax}, records));
+  const auto statistics = [&](int group, int column) {
+    return *footer->RowGroup(group)->ColumnChunk(column)->encoded_statistics();
+  };
+  const auto partition = statistics(0, kPartition);
+  EXPECT_EQ(partition.min() + partition.max(), "aa");
+  EXPECT_TRUE(partition.is_min_value_exact == true && partition.is_max_value_exact == true);
+  EXPECT_EQ(load_le<std::int64_t>(statistics(0, kTs).min().data()), kTimestamp);
+  EXPECT_EQ(load_le<std::int64_t>(statistics(0, kTs).max().data()), kTimestamp + 1);
+  const auto truncated = statistics(0, kPayload);
+  EXPECT_EQ(truncated.null_count, 1);
+  EXPECT_EQ(truncated.max(), '"' + std::string(62, 'w') + 'x');
+  EXPECT_TRUE(truncated.is_min_value_exact == false && truncated.is_max_value_exact == false);
+  EXPECT_LT(footer->size(), 2000U);
+  const auto nulls = statistics(1, kPayload);
   EXPECT_EQ(nulls.null_count, 1);
-  EXPECT_FALSE(nulls.__isset.min_value || nulls.__isset.max_value);
-  EXPECT_FALSE(nulls.__isset.min_is_exact || nulls.__isset.max_is_exact);
+  EXPECT_FALSE(nulls.has_min || nulls.has_max);
 }
 
 TEST(ParquetWriter, ClosesRowGroupsByRowsAndLeavesNoEmptyOne) {
@@ -178,65 +190,52 @@ TEST(ParquetWriter, DefaultRowGroupHas100000Rows) {
 TEST(ParquetWriter, ClosesRowGroupsByBytes) {
   const std::string small(40, '1');
   const std::string big(200, '1');
-  const Bytes object = parquet_of(Codec::zstd, {1000, 150}, records_of({small, big, small, small, small}));
+  const Bytes object = parquet_of(Codec::zstd, {1000, 170}, records_of({small, big, small, small, small}));
   EXPECT_EQ(rows_of_groups(footer_of(object)), (std::vector<std::int64_t>{1, 1, 2, 1}));
+}
+
+TEST(ParquetWriter, WritesAsManyRowGroupsAsTheReaderAccepts) {
+  const Bytes most = parquet_of(Codec::snappy, {1, kRowGroupBytesMax}, many_records(kRowGroupsMax));
+  EXPECT_TRUE(open_object("w.parquet", most));
+  EXPECT_EQ(parquet_of(Codec::snappy, {1, kRowGroupBytesMax}, many_records(kRowGroupsMax + 1)),
+            "finish failed");
 }
 
 TEST(ParquetWriter, PagesEndAt20000Rows) {
   const Bytes object = object_of({Format::parquet, Codec::zstd}, many_records(45'000));
-  const wire::Footer footer = footer_of(object);
-  for (const Column column : kAllColumns)
-    EXPECT_EQ(rows_of_pages(pages_of(object, meta_of(footer.row_groups.at(0), column))),
-              (std::vector<std::uint32_t>{20'000, 20'000, 5'000}));
+  for (int column = kPartition; column <= kPayload; ++column)
+    EXPECT_THAT(pages_of(object, column).rows, ElementsAre(20'000, 20'000, 5'000));
 }
 
-// The limit is checked before each value. The second would overflow the page; the third alone exceeds 1 MiB.
-TEST(ParquetWriter, PagesEndBeforeTheyCrossOneMebibyte) {
-  const std::string half(600'000, '1');
-  const std::string fits((1 << 20) - 4, '2');
-  const std::string above(3 << 20, '3');
+TEST(ParquetWriter, PagesStayWithinTheirLimit) {
+  const std::vector<std::string> payloads(2000, std::string(996, '1'));  // 1,000 bytes with the length
+  const Pages pages = pages_of(object_of({Format::parquet, Codec::zstd}, records_of(payloads)), kPayload);
+  EXPECT_THAT(pages.rows, testing::Each(testing::Le(kPageBytesMax / 1000)));
+  EXPECT_GT(pages.rows.front(), kPageBytesMax / 2000);
+}
+
+TEST(ParquetWriter, ALargeValueEndsItsPage) {
+  const std::string large(3 << 20, '3');
   const Bytes object =
-      object_of({Format::parquet, Codec::zstd}, records_of({half, half, above, "4", "5", fits, "6"}));
-  const wire::Footer footer = footer_of(object);
-  EXPECT_EQ(rows_of_pages(pages_of(object, meta_of(footer.row_groups.at(0), Column::payload))),
-            (std::vector<std::uint32_t>{1, 1, 1, 2, 1, 1}));
+      object_of({Format::parquet, Codec::zstd}, records_of({large, large, "4", large, "5", "6"}));
+  EXPECT_THAT(pages_of(object, kPayload).rows, ElementsAre(1, 1, 2, 2));
 }
 
 TEST(ParquetWriter, FullDictionaryFallsBackToPlain) {
   std::vector<std::string> names;
   std::vector<Record> records;
-  for (char c = 'a'; c < 'g'; ++c) names.push_back(std::string(300'000, c));
+  for (const char c : {'a', 'b'}) names.push_back(std::string(300'000, c));
   for (const std::string& name : names) records.push_back({name, 0, "id", kTimestamp, Payload::null, ""});
-  const Bytes object = object_of({Format::parquet, Codec::zstd}, records);
-  const wire::Footer footer = footer_of(object);
-  const wire::ColumnMeta& meta = meta_of(footer.row_groups.at(0), Column::partition);
-  const std::vector<Page> pages = pages_of(object, meta);
-  ASSERT_EQ(pages.size(), 3U);
-  EXPECT_EQ(pages[0].info.values, 3U);
-  EXPECT_EQ(pages[1].info.encoding, Encoding::rle_dictionary);
-  EXPECT_EQ(pages[2].info.encoding, Encoding::plain);
-  EXPECT_EQ(rows_of_pages(pages), (std::vector<std::uint32_t>{3, 3}));
-  expect_metadata_matches_pages(object, meta, 4);
-  EXPECT_EQ(meta.statistics.max_value, std::string(63, 'f') + "g");
-}
-
-TEST(ParquetWriter, ANameAboveTheDictionaryLimitHasNoDictionary) {
-  const std::string name(2 << 20, 'n');
-  const Bytes object =
-      object_of({Format::parquet, Codec::zstd}, {{name, 0, "id", kTimestamp, Payload::null, ""}});
-  const wire::Footer footer = footer_of(object);
-  const wire::ColumnMeta& meta = meta_of(footer.row_groups.at(0), Column::partition);
-  EXPECT_FALSE(meta.__isset.dictionary_page_at);
-  EXPECT_EQ(meta.encodings, (std::vector<int>{0, 3}));
+  EXPECT_THAT(pages_of(object_of({Format::parquet, Codec::zstd}, records), kPartition).encodings,
+              ElementsAre(Encoding::RLE_DICTIONARY, Encoding::PLAIN));
 }
 
 TEST(ParquetWriter, EmptyObjectIsValidAndNamesNoQueue) {
   for (const Codec codec : kCodecs) {
-    const wire::Footer footer = footer_of(object_of({Format::parquet, codec}, {}));
-    EXPECT_EQ(footer.rows, 0);
-    EXPECT_TRUE(footer.row_groups.empty());
-    ASSERT_EQ(footer.key_values.size(), 1U);
-    EXPECT_EQ(footer.key_values[0].key, "queen.envelope");
+    const auto footer = footer_of(object_of({Format::parquet, codec}, {}));
+    EXPECT_EQ(footer->num_rows(), 0);
+    EXPECT_EQ(footer->num_row_groups(), 0);
+    EXPECT_THAT(footer->key_value_metadata()->keys(), ElementsAre("queen.envelope"));
   }
 }
 
@@ -251,21 +250,25 @@ TEST(ParquetWriter, TwoQueuesDifferByTheFootersStringOnly) {
   EXPECT_EQ(a.replace(at, 5, "RIDES"), b);
 }
 
-TEST(ParquetWriter, ADefinitionLevelForEachPayload) {
-  const std::vector<Record> records = {{"p", 0, "i", kTimestamp, Payload::json, "1"},
-                                       {"p", 1, "i", kTimestamp, Payload::null, ""},
-                                       {"p", 2, "i", kTimestamp, Payload::json, ""},
-                                       {"p", 3, "i", kTimestamp, Payload::raw_bytes, "\"\xFF"}};
-  const Bytes object = object_of({Format::parquet, Codec::zstd}, records);
-  const wire::Footer footer = footer_of(object);
-  const auto pages = pages_of(object, meta_of(footer.row_groups.at(0), Column::payload));
-  ASSERT_EQ(pages.size(), 1U);
-  EXPECT_EQ(hex_lower(pages[0].plain),
-            "02000000"                // two bytes of levels
-            "0309"                    // one group of eight: 1 0 0 1, then zeros
-            "0100000031"              // 1
-            "07000000225c22efbfbd22"  // non-JSON bytes as a JSON string
-  );
+TEST(ParquetWriter, CountsValuesThatDoNotFitPerColumn) {
+  const auto writer = make_writer({Format::parquet, Codec::zstd}, sample_origin(), sample_columns());
+  EXPECT_TRUE(verify_typed_values(write_all(*writer, records_of(typed_payloads()))));
+  EXPECT_THAT(writer->misfits(), ElementsAre(1, 1, 0, 0, 0, 1, 1, 1));
+}
+
+TEST(ParquetWriter, UsesOnlyTheSystemAllocatorAndStartsNoThread) {
+  const auto threads = [] {
+    return std::distance(std::filesystem::directory_iterator("/proc/self/task"), {});
+  };
+  const auto threads_before = threads();
+  arrow::MemoryPool* const default_pool = arrow::default_memory_pool();
+  const std::int64_t allocated_before = default_pool->total_bytes_allocated();
+  EXPECT_TRUE(
+      verify_typed_values(parquet_of(Codec::zstd, {}, records_of(typed_payloads()), sample_columns())));
+  EXPECT_EQ(threads(), threads_before);
+  if (default_pool != arrow::system_memory_pool()) {
+    EXPECT_EQ(default_pool->total_bytes_allocated(), allocated_before);
+  }
 }
 
 TEST(ParquetWriter, RejectsOffsetAboveInt64Max) {

@@ -6,7 +6,9 @@
 
 #include <algorithm>
 
-#include "lake/detail/writers.h"
+#include "base/varint.h"
+#include "lake/detail/readers.h"
+#include "lake/statistics.h"
 #include "lake/tests/lake_test_support.h"
 
 namespace queen::lake::record_reader_test {
@@ -45,14 +47,34 @@ std::vector<std::string> describe(const std::vector<ReadRecord>& records) {
   return lines;
 }
 
-TEST(RecordReader, ReadsParquetOfTheFirstWriterGeneration) {
-  for (const std::string codec : {"zstd", "snappy"}) {
-    const Read old = read_all("w.parquet", golden("parquet-" + codec + "-v1.hex"));
-    EXPECT_FALSE(old.error);
-    EXPECT_EQ(old.records.size(), sample_records().size());
-    EXPECT_EQ(describe(old.records),
-              describe(read_all("w.parquet", golden("parquet-" + codec + "-v2.hex")).records));
-  }
+TEST(RecordReader, ReadsParquetOfEveryWriterGeneration) {
+  const Read expected = read_all("w.parquet", object_of({Format::parquet, Codec::zstd}, sample_records()));
+  ASSERT_EQ(expected.records.size(), sample_records().size());
+  for (int generation = 1; generation <= kWriterGeneration; ++generation)
+    for (const char* codec : {"zstd", "snappy"}) {
+      const Read read = read_all("w.parquet", golden(fmt::format("parquet-{}-v{}.hex", codec, generation)));
+      EXPECT_FALSE(read.error) << read.error->what;
+      EXPECT_EQ(describe(read.records), describe(expected.records));
+    }
+}
+
+TEST(RecordReader, ReturnsTheFixedColumnsOfATypedObject) {
+  const auto records = records_of(typed_payloads());
+  const Read typed = read_all("w.parquet", parquet_of(Codec::zstd, {}, records, sample_columns()));
+  EXPECT_FALSE(typed.error);
+  ASSERT_EQ(typed.records.size(), records.size());
+  EXPECT_EQ(describe(typed.records),
+            describe(read_all("w.parquet", parquet_of(Codec::zstd, {}, records)).records));
+}
+
+TEST(VerifyTypedValues, FindsAValueThatThePayloadDoesNotYield) {
+  Bytes object =
+      parquet_of(Codec::zstd, {2, kRowGroupBytesMax}, records_of(typed_payloads()), sample_columns());
+  EXPECT_TRUE(verify_typed_values(object));
+  EXPECT_TRUE(verify_typed_values(golden("parquet-zstd-v1.hex")));
+  object.replace(object.rfind("/to/city"), 8, "/to/town");
+  EXPECT_EQ(verify_typed_values(object).error().what,
+            "column city of partition p offset 0 does not match the payload");
 }
 
 TEST(RecordReader, DetectsFormatFromExtension) {
@@ -189,17 +211,48 @@ TEST(RecordReader, SurvivesEveryDamagedByte) {
   }
 }
 
-// A small compressed page expands beyond the limit for pages with multiple values.
+TEST(RecordReader, SurvivesEveryDamagedByteOfATypedObject) {
+  const Bytes object = parquet_of(Codec::snappy, {}, records_of(typed_payloads()), sample_columns());
+  std::size_t rejected = 0;
+  for (std::size_t at = 0; at < object.size(); ++at) {
+    Bytes bad = object;
+    bad[at] = static_cast<char>(bad[at] ^ 1);
+    if (!verify_typed_values(bad)) ++rejected;
+    if (const auto statistics = read_statistics(bad)) {
+      EXPECT_EQ(statistics->record_count, 4);
+    }
+  }
+  EXPECT_GT(rejected, object.size() / 2);
+}
+
 TEST(RecordReader, DoesNotInflateAPagePastItsLimit) {
-  std::vector<std::string> payloads(2, '"' + std::string(2 << 20, 'z') + '"');
-  const std::vector<Record> records = {{"a", 0, "t", kTimestamp, Payload::json, payloads[0]}};
-  Bytes object = object_of({Format::parquet, Codec::snappy}, records);
-  ASSERT_FALSE(read_all("x.parquet", object).error);
-  // A page of this size is valid with one value. Patch its header to declare two.
-  const auto expected = std::string("\x2C\x15\x02", 3);  // data page header: values = 1
-  ASSERT_NE(object.rfind(expected), Bytes::npos);
-  object[object.rfind(expected) + 2] = '\x04';
-  EXPECT_EQ(read_all("x.parquet", object).error->code, Errc::corrupt);
+  const Bytes object = parquet_of(Codec::zstd, {}, records_of({'"' + std::string(2 << 20, 'z') + '"'}));
+  EXPECT_TRUE((*open_parquet(object, 3 << 20))->next());
+  EXPECT_EQ((*open_parquet(object, 2 << 20))->next().error().code, Errc::corrupt);
+}
+
+TEST(RecordReader, KeepsToTheCallersMemoryLimit) {
+  const auto records = records_of({'"' + std::string(4 << 20, 'z') + '"'});
+  for (const Kind kind : {Kind{Format::parquet, Codec::zstd}, Kind{Format::jsonl, Codec::zstd}}) {
+    const Bytes object = object_of(kind, records);
+    EXPECT_TRUE((*open_object(key_of(kind), object, 16 << 20))->next());
+    EXPECT_FALSE((*open_object(key_of(kind), object, 4 << 20))->next());
+  }
+  EXPECT_FALSE(open_object("w.parquet", parquet_of(Codec::zstd, {}, records), 16 << 10)) << "the footer";
+}
+
+// libparquet builds a schema recursively. The footers are in Thrift's compact protocol.
+TEST(RecordReader, RejectsADeeplyNestedSchema) {
+  for (const std::size_t elements : {std::size_t{kRowGroupsMax}, std::size_t{500'000}}) {
+    Bytes footer = *hex_decode("150219fc");  // version 1; a list of structs
+    append_varint(footer, elements);
+    const Bytes group = *hex_decode("3500180161150200");  // required, named `a`, one child
+    for (std::size_t i = 1; i < elements; ++i) footer += group;
+    footer += *hex_decode("15042500180161001600190c00");  // an int64; no rows, no row groups
+    Bytes object = "PAR1" + footer;
+    append_le(object, static_cast<std::uint32_t>(footer.size()));
+    EXPECT_EQ(read_all("x.parquet", object + "PAR1").error->code, Errc::corrupt);
+  }
 }
 
 TEST(RecordReader, RejectsNonCanonicalLines) {

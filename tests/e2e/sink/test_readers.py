@@ -4,14 +4,16 @@ Checks counts, NULLs, types, order and timestamps. tests/readers/lake_sample.cc 
 formulas."""
 
 import collections
+import decimal
 import hashlib
 import json
+import os
 import subprocess
 
 import pytest
 
 from harness import LAKE_SAMPLE
-from lake_readers import KINDS, READERS, READS_ONE_QUEUE_OF_JSONL, SAMPLES, Lake, plain
+from lake_readers import KINDS, READERS, READS_ONE_QUEUE_OF_JSONL, SAMPLES, Lake, micros, plain
 
 pytestmark = pytest.mark.xdist_group("readers")  # one worker imports the readers
 
@@ -117,6 +119,52 @@ def test_an_independent_reader_parses_the_footer(lakes, reader):
     assert columns[1][1] == "RLE, DELTA_BINARY_PACKED"
     [(created_by, groups, version)] = duckdb.execute(
         f"SELECT created_by, num_row_groups, format_version FROM parquet_file_metadata('{file}')").fetchall()
-    assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 2)", 3, 1)
+    assert (created_by, groups, version) == ("queen-s3 version 0.1.0 (build 3)", 3, 2)
     pairs = duckdb.execute(f"SELECT decode(key), decode(value) FROM parquet_kv_metadata('{file}') ORDER BY 1").fetchall()
     assert pairs == [("queen.envelope", "1"), ("queen.queue", "rides"), ("queen.tenant", "00000000-0000-0000-0000-000000000001")]
+
+
+TYPED_COLUMNS = ["even", "n", "half", "City", "seen", "small", "medium", "large"]
+
+
+def expected_typed() -> list[tuple]:
+    """Every seventh row has values that do not fit, and another seventh has none."""
+    def row(i):
+        fare = decimal.Decimal(f"{i - 1000}.25")
+        return (i % 2 == 0, i * i - 1000, i + 0.5, f"è{i % 300}", FIRST_HOUR_US + i, fare, fare, fare)
+    return [(None,) * len(TYPED_COLUMNS) if i % 7 in (3, 5) else row(i) for i in range(25_000)]
+
+
+def test_pyarrow_reads_typed_columns_with_their_field_ids(lakes):
+    import pyarrow.parquet
+    table = pyarrow.parquet.read_table(lakes / "typed.parquet")
+    assert [int(field.metadata[b"PARQUET:field_id"]) for field in table.schema] == list(range(1, 14))
+    assert [str(table.schema.field(name).type) for name in TYPED_COLUMNS] == [
+        "bool", "int64", "double", "string", "timestamp[us, tz=UTC]", "decimal128(9, 2)", "decimal128(18, 3)", "decimal128(30, 20)"]
+    rows = zip(*(table[name].to_pylist() for name in TYPED_COLUMNS))
+    assert [(*row[:4], row[4] and micros(row[4]), *row[5:]) for row in rows] == expected_typed()
+
+
+def test_duckdb_reads_and_filters_typed_columns(lakes, reader):
+    duckdb, source = reader("duckdb").connection, f"'{lakes}/typed.parquet'"
+    types = {name: kind for name, kind, *_ in duckdb.execute(f"DESCRIBE FROM {source}").fetchall()}
+    assert [types[name] for name in TYPED_COLUMNS] == [
+        "BOOLEAN", "BIGINT", "DOUBLE", "VARCHAR", "TIMESTAMP WITH TIME ZONE", "DECIMAL(9,2)", "DECIMAL(18,3)", "DECIMAL(30,20)"]
+    rows = duckdb.execute(f'SELECT even, n, half, city, epoch_us(seen), small, medium, large FROM {source} ORDER BY "offset"').fetchall()
+    assert rows == expected_typed()
+    # These are the smallest values, so statistics that are too narrow would skip the row group.
+    assert duckdb.execute(f'SELECT "offset" FROM {source} WHERE small = -1000.25 AND large = -1000.25 AND city = \'è0\'').fetchall() == [(0,)]
+
+
+@pytest.mark.parametrize("arrow_level, simdjson_level", [("NONE", "fallback"), ("SSE4_2", None), ("AVX2", None)])
+def test_the_bytes_do_not_depend_on_the_run_or_the_instruction_set(lakes, tmp_path, arrow_level, simdjson_level):
+    def digests(root):
+        return {file.relative_to(root): hashlib.sha256(file.read_bytes()).hexdigest() for file in root.rglob("*.parquet")}
+
+    # MALLOC_PERTURB_ fills fresh memory, which would show in padding that is not initialised.
+    environment = {**os.environ, "ARROW_USER_SIMD_LEVEL": arrow_level, "MALLOC_PERTURB_": "90"}
+    if simdjson_level:
+        environment["SIMDJSON_FORCE_IMPLEMENTATION"] = simdjson_level
+    subprocess.run([LAKE_SAMPLE, tmp_path], env=environment, check=True, timeout=60)
+    assert len(digests(lakes)) == 11
+    assert digests(tmp_path) == digests(lakes)

@@ -1,0 +1,24 @@
+// The limits of a Parquet object (docs/formats/lake.md, "Parquet").
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace queen::lake {
+
+inline constexpr std::uint64_t kRowGroupRowsMax = 100'000;
+inline constexpr std::uint64_t kRowGroupBytesMax = 512ULL << 20;
+// Also the limit of every list in a footer. libparquet allocates a list's declared length, and its recursion
+// is as deep as the list of schema elements is long.
+inline constexpr int kRowGroupsMax = 4096;
+inline constexpr std::int64_t kPageRowsMax = 20'000;
+inline constexpr std::int64_t kPageBytesMax = 256 << 10;  // only a record above kBatchBytesMax can exceed it
+// Rows reach libparquet in batches that fit in the processor's cache. A larger record gets its own batch.
+inline constexpr std::size_t kBatchBytesMax = 64 << 10;
+inline constexpr std::int64_t kDictionaryBytesMax = 256 << 10;
+// A log entry has at most 96 MiB, and JSON escaping expands a byte to at most six.
+inline constexpr std::size_t kValueBytesMax = 640 << 20;
+// What a reader may allocate for the current pages of all columns.
+inline constexpr std::int64_t kReaderBytesMax = 1 << 30;
+
+}  // namespace queen::lake

@@ -1,0 +1,60 @@
+#include "lake/parquet/schema.h"
+
+#include "lake/typed/decimal.h"
+
+namespace queen::lake {
+namespace {
+
+struct ParquetType {
+  std::shared_ptr<const parquet::LogicalType> logical;
+  parquet::Type::type physical;
+  int length = -1;
+};
+
+ParquetType parquet_type_of(const Column& column) {
+  using parquet::LogicalType;
+  using parquet::Type;
+  switch (column.type) {
+    case ColumnType::boolean:
+      return {LogicalType::None(), Type::BOOLEAN};
+    case ColumnType::int64:
+      return {LogicalType::None(), Type::INT64};
+    case ColumnType::float64:
+      return {LogicalType::None(), Type::DOUBLE};
+    case ColumnType::string:
+      return {LogicalType::String(), Type::BYTE_ARRAY};
+    case ColumnType::timestamp:
+      return {LogicalType::Timestamp(/*is_adjusted_to_utc=*/true, LogicalType::TimeUnit::MICROS),
+              Type::INT64};
+    case ColumnType::decimal:
+      break;
+  }
+  const auto decimal = LogicalType::Decimal(column.precision, column.scale);
+  if (column.precision <= kInt32DigitsMax) return {decimal, Type::INT32};
+  if (column.precision <= kInt64DigitsMax) return {decimal, Type::INT64};
+  return {decimal, Type::FIXED_LEN_BYTE_ARRAY, decimal_bytes(column.precision)};
+}
+
+}  // namespace
+
+std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns, FieldIds ids) {
+  using parquet::Repetition;
+  Columns all;
+  for (const ColumnType type :
+       {ColumnType::string, ColumnType::int64, ColumnType::string, ColumnType::timestamp, ColumnType::string})
+    all.push_back({std::string(kFixedColumnNames[all.size()]), "", type});
+  all.insert(all.end(), columns.begin(), columns.end());
+
+  parquet::schema::NodeVector fields;
+  for (const Column& column : all) {
+    const int id = static_cast<int>(fields.size()) + 1;
+    const ParquetType type = parquet_type_of(column);
+    fields.push_back(parquet::schema::PrimitiveNode::Make(
+        column.name, id < kPayloadFieldId ? Repetition::REQUIRED : Repetition::OPTIONAL, type.logical,
+        type.physical, type.length, ids == FieldIds::yes ? id : -1));
+  }
+  return std::static_pointer_cast<parquet::schema::GroupNode>(
+      parquet::schema::GroupNode::Make("queen_record", Repetition::REQUIRED, fields));
+}
+
+}  // namespace queen::lake

@@ -1,0 +1,21 @@
+// The Parquet schema and the footer keys of a lake object (docs/formats/lake.md, "Schema").
+#pragma once
+
+#include <parquet/schema.h>
+
+#include <memory>
+
+#include "base/bytes.h"
+#include "lake/columns.h"
+
+namespace queen::lake {
+
+inline constexpr BytesView kMagic = "PAR1";  // at both ends of a file
+inline constexpr char kColumnsKey[] = "queen.columns";
+
+enum class FieldIds : bool { no, yes };  // generations 1 and 2 have none
+
+// Requires validate_columns(columns).
+std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns, FieldIds ids);
+
+}  // namespace queen::lake

@@ -1,0 +1,48 @@
+// What an Iceberg manifest says about a Parquet object, computed from the object's footer.
+// Source: https://iceberg.apache.org/spec/, "Data File Fields" and "Binary single-value serialization".
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/result.h"
+#include "lake/columns.h"
+
+namespace queen::lake {
+
+// String bounds are truncated to this size, at a character boundary.
+inline constexpr std::size_t kBoundBytesMax = 64;
+
+struct ColumnStatistics {
+  int field_id = 0;
+  std::int64_t stored_bytes = 0;  // compressed, with page headers
+  std::int64_t value_count = 0;   // including NULLs
+  std::int64_t null_count = 0;
+  // Inclusive, in Iceberg's serialization; never NaN, which no column holds. Unset if unknown or if all
+  // values are NULL. `offset` and `ts` (int64, little-endian) have bounds whenever the object has records.
+  std::optional<Bytes> lower_bound, upper_bound;
+
+  bool operator==(const ColumnStatistics&) const = default;
+};
+
+struct ObjectStatistics {
+  std::int64_t record_count = 0;
+  std::vector<ColumnStatistics> columns;    // by ascending field id, from 1
+  std::vector<std::int64_t> split_offsets;  // where each row group starts
+  Columns typed_columns;                    // the columns that the object was written with
+  bool has_field_ids = false;               // false before generation 3: a table then needs a name mapping
+
+  bool operator==(const ObjectStatistics&) const = default;
+};
+
+// `tail` is an untrusted Parquet object of any writer generation, or any suffix of it that holds the footer.
+// Thread-safe. Errors: corrupt (the footer is damaged or incomplete, or Queen did not write it).
+Result<ObjectStatistics> read_statistics(BytesView tail);
+
+// Returns the size of the shortest suffix that read_statistics() accepts, given at least the last 8 bytes.
+// Errors: corrupt (not Parquet).
+Result<std::size_t> footer_bytes(BytesView tail);
+
+}  // namespace queen::lake

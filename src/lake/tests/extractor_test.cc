@@ -1,0 +1,182 @@
+#include "lake/typed/extractor.h"
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+
+#include "base/text.h"
+
+namespace queen::lake::extractor_test {
+namespace {
+
+using testing::ElementsAre;
+
+// Returns each value as text, `NULL`, or `misfit` for a NULL that was counted.
+std::vector<std::string> values_of(const Columns& columns, BytesView payload, Payload kind = Payload::json) {
+  Extractor extractor(columns);
+  std::vector<Cell> cells(columns.size());
+  extractor.extract(payload, kind, cells);
+  std::vector<std::string> values;
+  for (const Cell& cell : cells) {
+    const auto describe = [&]<class T>(const T& value) -> std::string {
+      if constexpr (std::is_same_v<T, std::monostate>) {
+        return extractor.misfits()[values.size()] == 0 ? "NULL" : "misfit";
+      } else {
+        return fmt::format("{}", value);
+      }
+    };
+    values.push_back(std::visit(describe, cell));
+  }
+  return values;
+}
+
+void expect_conversions(const Column& column, const std::vector<std::pair<std::string, std::string>>& cases) {
+  for (const auto& [json, expected] : cases)
+    EXPECT_THAT(values_of({column}, R"({"v":)" + json + "}"), ElementsAre(expected)) << json.substr(0, 80);
+  EXPECT_THAT(values_of({column}, R"({"v":null})"), ElementsAre("NULL"));
+  EXPECT_THAT(values_of({column}, R"({"w":1})"), ElementsAre("NULL"));
+  EXPECT_THAT(values_of({column}, R"({"v":{}})"), ElementsAre("misfit"));
+  EXPECT_THAT(values_of({column}, R"({"v":[1]})"), ElementsAre("misfit"));
+}
+
+Columns longs_at(std::initializer_list<const char*> pointers) {
+  Columns columns;
+  for (const char* pointer : pointers)
+    columns.push_back({fmt::format("c{}", columns.size()), pointer, ColumnType::int64});
+  return columns;
+}
+
+TEST(Extractor, ConvertsBooleans) {
+  expect_conversions({"v", "/v", ColumnType::boolean},
+                     {{"true", "true"}, {"false", "false"}, {"1", "misfit"}, {R"("true")", "misfit"}});
+}
+
+TEST(Extractor, ConvertsLongsExactly) {
+  expect_conversions({"v", "/v", ColumnType::int64}, {{"9223372036854775807", "9223372036854775807"},
+                                                      {"-9223372036854775808", "-9223372036854775808"},
+                                                      {"9223372036854775808", "misfit"},
+                                                      {"-9223372036854775809", "misfit"},
+                                                      {"9007199254740993.0", "9007199254740993"},
+                                                      {"3E+1", "30"},
+                                                      {"1200e-2", "12"},
+                                                      {"-0", "0"},
+                                                      {"1.5", "misfit"},
+                                                      {"1.00000000000000000001", "misfit"},
+                                                      {R"("1")", "misfit"},
+                                                      {"1e99999999999999999999", "misfit"},
+                                                      {"0e99999999999999999999", "0"},
+                                                      {std::string(100'000, '9'), "misfit"},
+                                                      {"1" + std::string(100'000, '0') + "e-100000", "1"}});
+}
+
+TEST(Extractor, ConvertsFiniteDoubles) {
+  expect_conversions({"v", "/v", ColumnType::float64}, {{"0.1", "0.1"},
+                                                        {"-7", "-7"},
+                                                        {"1e308", "1e+308"},
+                                                        {"1e309", "misfit"},
+                                                        {"1e-999", "misfit"},
+                                                        {R"("NaN")", "misfit"},
+                                                        {std::string(100'000, '9'), "misfit"}});
+}
+
+TEST(Extractor, ConvertsStrings) {
+  const std::string longest(kStringValueBytesMax, 'w');
+  expect_conversions({"v", "/v", ColumnType::string}, {{R"("")", ""},
+                                                       {R"("a\n\ud83d\ude00")", "a\n\xF0\x9F\x98\x80"},
+                                                       {R"("\ud83d")", "misfit"},
+                                                       {"\"\xFF\"", "misfit"},
+                                                       {"7", "misfit"},
+                                                       {'"' + longest + '"', longest},
+                                                       {'"' + longest + "w\"", "misfit"},
+                                                       {'"' + longest + "\\n\"", "misfit"}});
+}
+
+TEST(Extractor, ConvertsTimestampsWithAnOffset) {
+  expect_conversions({"v", "/v", ColumnType::timestamp},
+                     {{R"("1970-01-01T00:00:01.000002999Z")", "1000002"},
+                      {R"("1970-01-01 00:00:00-01:00")", "3600000000"},
+                      {R"("0001-01-01T00:00:00Z")", "-62135596800000000"},
+                      {R"("9999-12-31T23:59:59.999999Z")", "253402300799999999"},
+                      {R"("0001-01-01T00:00:00+00:01")", "misfit"},
+                      {R"("9999-12-31T23:59:59-00:01")", "misfit"},
+                      {R"("2026-11-07T09:04:50")", "misfit"},
+                      {R"("2026-11-07")", "misfit"},
+                      {R"("2026-02-30T09:04:50Z")", "misfit"},
+                      {"1794042290", "misfit"}});
+}
+
+TEST(Extractor, ConvertsDecimalsWithoutRounding) {
+  expect_conversions({"v", "/v", ColumnType::decimal, 5, 2}, {{"12.5", "1250"},
+                                                              {"-999.99", "-99999"},
+                                                              {"0.0100", "1"},
+                                                              {"1e2", "10000"},
+                                                              {R"("12.50")", "1250"},
+                                                              {"1000", "misfit"},
+                                                              {"0.001", "misfit"},
+                                                              {R"("")", "misfit"},
+                                                              {R"(" 1")", "misfit"},
+                                                              {R"("1,5")", "misfit"},
+                                                              {R"("true")", "misfit"},
+                                                              {"true", "misfit"}});
+  expect_conversions({"v", "/v", ColumnType::decimal, 38, 0},
+                     {{"-1", std::string(16, '\xFF')},
+                      {std::string(38, '9'), *hex_decode("4b3b4ca85a86c47a098a223fffffffff")},
+                      {"1e38", "misfit"}});
+}
+
+TEST(Extractor, FollowsPointersThroughObjectsAndArrays) {
+  EXPECT_THAT(values_of(longs_at({"/a/1/b", "/a~1b", "/~0", "/", "/0", "/a/01", "/a/-", "/a", "/0/x", "/k"}),
+                        R"({"a":[0,{"b":1}], "a/b":2, "~":3, "":4, "0":5, "\u006b":6, "\ud83d":7})"),
+              ElementsAre("1", "2", "3", "4", "5", "NULL", "NULL", "misfit", "NULL", "6"));
+  EXPECT_THAT(values_of(longs_at({"", "/a"}), " 42 "), ElementsAre("42", "NULL"));
+}
+
+TEST(Extractor, TheLastDuplicateKeyWins) {
+  EXPECT_THAT(values_of(longs_at({"/n", "/o/a", "/o/b"}), R"({"n":"x","o":{"a":1,"b":2},"n":3,"o":{"b":4}})"),
+              ElementsAre("3", "NULL", "4"));
+}
+
+TEST(Extractor, KeepsNothingFromThePreviousPayload) {
+  Extractor extractor(longs_at({"/o/a"}));
+  Cell cells[1];
+  for (const BytesView next : {"{}", "7", ""}) {
+    extractor.extract(R"({"o":{"a":1}})", Payload::json, cells);
+    extractor.extract(next, Payload::json, cells);
+    EXPECT_TRUE(is_null(cells[0]));
+  }
+  EXPECT_THAT(extractor.misfits(), ElementsAre(0));
+}
+
+TEST(Extractor, APayloadThatIsNotJsonFitsNoColumn) {
+  for (const char* payload :
+       {R"({"n":1)", R"({"n":1,})", R"({"n":1}x)", R"({"n":"})", "{\"n\":1,\"\xFF\":2}", " "})
+    EXPECT_THAT(values_of(longs_at({"/n", "/m"}), payload), ElementsAre("misfit", "misfit")) << payload;
+  EXPECT_THAT(values_of(longs_at({"/n"}), R"("ciphertext")", Payload::raw_bytes), ElementsAre("misfit"));
+}
+
+TEST(Extractor, UnusualValuesDoNotHideOthers) {
+  const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
+  for (const std::string& value :
+       {deep, std::string(R"("\ud83d")"), std::string(1000, '9'), std::string("1e999")})
+    EXPECT_THAT(values_of(longs_at({"/v", "/n"}), R"({"v":)" + value + R"(,"n":1})"),
+                ElementsAre("misfit", "1"));
+}
+
+TEST(Extractor, APayloadAboveTheLimitFitsNoColumn) {
+  const Columns columns = {{"text", "/text"}, {"n", "/n", ColumnType::int64}};
+  std::string payload = R"({"n":1,"text":"\n)";
+  payload += std::string(kParsedPayloadBytesMax - payload.size() - 2, 'w') + "\"}";
+  EXPECT_THAT(values_of(columns, payload), ElementsAre("misfit", "1"));
+  EXPECT_THAT(values_of(columns, payload + " "), ElementsAre("misfit", "misfit"));
+}
+
+// Every deletion and every replacement by a structural character, mostly malformed.
+TEST(Extractor, SurvivesDamagedPayloads) {
+  const Columns columns = longs_at({"", "/a/1/b", "/a/0", "/k", "/o/n"});
+  const std::string payload = R"({"a":[7,{"b":1}],"\u006b":"x\n","o":{"n":-1.5e3},"z":[{}]})";
+  for (std::size_t at = 0; at < payload.size(); ++at)
+    for (const char* replacement : {"", "{", "}", "[", "]", ",", ":", "\"", "\\", " "})
+      EXPECT_EQ(values_of(columns, std::string(payload).replace(at, 1, replacement)).front(), "misfit");
+}
+
+}  // namespace
+}  // namespace queen::lake::extractor_test
