@@ -3,18 +3,17 @@ queen_add_module(s3
   digests.cc
   link_local.cc
   request_limiter.cc
-  sigv4.cc
   detail/call.cc
+  detail/credentials.cc
   detail/errors.cc
-  detail/http_engine.cc
-  detail/put_call.cc
-  detail/read_calls.cc
-  detail/request.cc
+  detail/objects.cc
+  detail/sdk.cc
   detail/transfer.cc
+  detail/upload.cc
   detail/xml.cc)
 target_link_libraries(queen_s3
   PUBLIC queen_base
-  PRIVATE CURL::libcurl OpenSSL::Crypto)
+  PRIVATE aws-cpp-sdk-s3 aws-cpp-sdk-core CURL::libcurl OpenSSL::Crypto)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(s3
@@ -24,7 +23,7 @@ if(BUILD_TESTING)
     tests/errors_test.cc
     tests/memory_store_test.cc
     tests/recording_server.cc
-    tests/sigv4_test.cc
-    tests/untrusted_endpoint_test.cc
-    tests/xml_test.cc)
+    tests/request_limiter_test.cc
+    tests/untrusted_endpoint_test.cc)
+  target_link_libraries(s3_tests PRIVATE CURL::libcurl)
 endif()

@@ -1,100 +1,165 @@
-// Implements ObjectStore over HTTP by posting calls to the engine's thread.
+// Implements the asynchronous ObjectStore by running blocking calls on the limiter's threads.
 #include <algorithm>
+#include <list>
 #include <memory>
 #include <mutex>
+#include <stop_token>
 #include <utility>
 #include <vector>
 
 #include "base/core_scrub.h"
 #include "s3/detail/call.h"
-#include "s3/detail/http_engine.h"
 #include "s3/object_store.h"
+#include "s3/request_limiter.h"
 
 namespace queen::s3 {
 namespace {
 
-bool starts_with_one_of(const std::string& text, const std::vector<std::string>& prefixes) {
-  return std::any_of(prefixes.begin(), prefixes.end(),
-                     [&](const std::string& prefix) { return text.starts_with(prefix); });
-}
+constexpr std::size_t kIdleConnectionsMax = 4;
 
-class Client final : public ObjectStore {
+class Client final : public DeletingObjectStore {
  public:
   Client(ClientSettings settings, Clock& clock, Random& random, Logger log)
-      : settings_(std::move(settings)),
-        context_{settings_, RequestBuilder(settings_), clock, random, std::move(log), nullptr, {}},
-        engine_(std::make_unique<HttpEngine>(
-            HttpSettings{settings_.user_agent, settings_.ca_file, settings_.requests_in_flight_max,
-                         settings_.node_limiter, settings_.progress_timeout_us, settings_.untrusted_endpoint,
-                         settings_.download_bytes_max},
-            clock)) {
-    context_.engine = engine_.get();
-    register_secret(settings_.secret_key);
+      : context_{std::move(settings), clock, random, std::move(log)},
+        limiter_(context_.settings.node_limiter
+                     ? context_.settings.node_limiter
+                     : std::make_shared<RequestLimiter>(context_.settings.requests_in_flight_max)),
+        queue_(*limiter_, context_.settings.requests_in_flight_max, [this] { run_next(); }) {
+    register_secret(context_.settings.secret_key);
+    register_secret(context_.settings.session_token);
   }
 
   ~Client() override { Client::cancel(); }
 
   void put(std::string key, std::shared_ptr<const Bytes> body, PutOptions options,
            Done<PutDone> done) override {
-    begin(make_put_call(context_, std::move(key), std::move(body), std::move(options), std::move(done)));
+    submit(key, std::move(done), [key, body = std::move(body), options = std::move(options)](Call& call) {
+      return put_object(call, key, *body, options);
+    });
   }
   void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override {
-    begin(make_get_call(context_, std::move(key), bytes_max, std::move(done)));
+    submit(key, std::move(done), [=](Call& call) { return get_object(call, key, bytes_max); });
   }
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
-    begin(make_head_call(context_, std::move(key), std::move(done)));
+    submit(key, std::move(done), [=](Call& call) {
+      return head_object(call, key).map([](const ObjectHead& head) { return head.size_bytes; });
+    });
   }
   void list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) override {
-    begin(make_list_call(context_, {std::move(prefix), std::move(start_after), max_keys}, std::move(done)));
+    submit(prefix, std::move(done),
+           [=](Call& call) { return list_objects(call, prefix, start_after, max_keys); });
+  }
+  void remove(std::string key, Done<RemoveDone> done) override {
+    submit(key, std::move(done), [=](Call& call) { return remove_object(call, key); });
   }
 
   void cancel() override {
-    const std::lock_guard lock(mutex_);
-    open_ = false;
-    engine_->post([this] {
-      const std::vector<std::shared_ptr<Call>> calls(context_.calls.begin(), context_.calls.end());
-      for (const auto& call : calls) call->cancel();
-    });
+    set_open(false);
+    Client::cancel_keys({""});
   }
+  void resume() override { set_open(true); }
 
   void cancel_keys(const std::vector<std::string>& prefixes) override {
-    const std::lock_guard lock(mutex_);
-    engine_->post([this, prefixes] {
-      const std::vector<std::shared_ptr<Call>> calls(context_.calls.begin(), context_.calls.end());
-      for (const auto& call : calls)
-        if (starts_with_one_of(call->subject(), prefixes)) call->cancel();
-    });
-  }
-
-  void resume() override {
-    const std::lock_guard lock(mutex_);
-    open_ = true;
+    const auto matches = [&](const Job& job) {
+      return std::ranges::any_of(prefixes,
+                                 [&](const auto& prefix) { return job.subject.starts_with(prefix); });
+    };
+    std::list<Job> not_started;
+    std::unique_lock lock(mutex_);
+    for (Job& job : running_)
+      if (matches(job)) job.stop.request_stop();
+    for (auto next = waiting_.begin(); next != waiting_.end();)
+      if (const auto job = next++; matches(*job)) not_started.splice(not_started.end(), waiting_, job);
+    lock.unlock();
+    for (Job& job : not_started) job.reject();
   }
 
  private:
-  // Posts under the lock, so that a call started before cancel() reaches the engine first and is cancelled.
-  void begin(std::shared_ptr<Call> call) {
+  struct Job {
+    std::string subject;                           // the key, or the prefix of a listing
+    UniqueFunction<void(std::stop_token)> finish;  // makes the call, unless stopped, and reports its outcome
+    std::stop_source stop = {};
+
+    void reject() {
+      stop.request_stop();
+      finish(stop.get_token());
+    }
+  };
+
+  void set_open(bool open) {
     const std::lock_guard lock(mutex_);
-    engine_->post([call = std::move(call), admitted = open_] {
-      if (admitted) {
-        call->begin();
-      } else {
-        call->reject();
-      }
-    });
+    open_ = open;
   }
 
-  const ClientSettings settings_;
-  CallContext context_;  // used only on the engine's thread
-  std::mutex mutex_;     // guards open_ and the order of posts
+  template <class T, class Work>
+  void submit(std::string subject, Done<T> done, Work work) {
+    Job job{std::move(subject),
+            [this, done = std::move(done), work = std::move(work)](std::stop_token stop) mutable {
+              CallResult<T> result =
+                  run<T>(std::move(work), std::move(stop));  // frees the body before `done`
+              done(result ? Outcome<T>{std::move(*result), std::nullopt}
+                          : Outcome<T>{std::nullopt, std::move(result).error()});
+            }};
+    std::unique_lock lock(mutex_);
+    if (!open_) {
+      lock.unlock();
+      return job.reject();
+    }
+    waiting_.push_back(std::move(job));
+    queue_.post();
+  }
+
+  void run_next() {
+    std::unique_lock lock(mutex_);
+    if (waiting_.empty()) return;  // it was cancelled
+    const auto job = waiting_.begin();
+    running_.splice(running_.end(), waiting_, job);
+    lock.unlock();
+    std::exchange(job->finish, nullptr)(job->stop.get_token());
+    lock.lock();
+    running_.erase(job);
+  }
+
+  template <class T, class Work>
+  CallResult<T> run(Work work, std::stop_token stop) {
+    if (stop.stop_requested()) return tl::unexpected(cancelled_error());
+    std::unique_ptr<Connection> connection = take_idle_connection();
+    if (!connection) connection = std::make_unique<Connection>(context_, *sdk_);
+    Call call(context_, *connection, std::move(stop));
+    CallResult<T> result = work(call);
+    const std::lock_guard lock(mutex_);
+    if (idle_.size() < kIdleConnectionsMax) idle_.push_back(std::move(connection));
+    return result;
+  }
+
+  std::unique_ptr<Connection> take_idle_connection() {
+    const std::lock_guard lock(mutex_);
+    if (idle_.empty()) return nullptr;
+    std::unique_ptr<Connection> connection = std::move(idle_.back());
+    idle_.pop_back();
+    return connection;
+  }
+
+  const std::shared_ptr<Sdk> sdk_ = Sdk::get();
+  CallContext context_;
+  std::mutex mutex_;  // guards the next four
   bool open_ = true;
-  std::unique_ptr<HttpEngine> engine_;  // declared last so that its thread stops first
+  std::list<Job> waiting_;
+  std::list<Job> running_;
+  std::vector<std::unique_ptr<Connection>> idle_;
+  const std::shared_ptr<RequestLimiter> limiter_;
+  RequestLimiter::Queue queue_;  // declared last, because its destructor waits for the running calls
 };
 
 }  // namespace
 
 std::unique_ptr<ObjectStore> make_s3_client(ClientSettings settings, Clock& clock, Random& random,
                                             Logger log) {
+  return make_deleting_s3_client(std::move(settings), clock, random, std::move(log));
+}
+
+std::unique_ptr<DeletingObjectStore> make_deleting_s3_client(ClientSettings settings, Clock& clock,
+                                                             Random& random, Logger log) {
   return std::make_unique<Client>(std::move(settings), clock, random, std::move(log));
 }
 

@@ -8,8 +8,7 @@
 
 namespace queen::s3 {
 
-std::string sha256_hex(BytesView bytes);            // 64 lower-case hex digits
-Bytes md5_raw(BytesView bytes);                     // 16 bytes
-Bytes hmac_sha256(BytesView key, BytesView bytes);  // 32 bytes
+std::string sha256_hex(BytesView bytes);  // 64 lower-case hex digits
+Bytes md5_raw(BytesView bytes);           // 16 bytes
 
 }  // namespace queen::s3

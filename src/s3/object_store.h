@@ -14,13 +14,14 @@
 #include "base/ids.h"
 #include "base/log.h"
 #include "base/unique_function.h"
-#include "s3/request_limiter.h"
 
 namespace queen::s3 {
 
+class RequestLimiter;
+
 // Why a request failed after the client's own retries.
 enum class Failure : std::uint8_t {
-  transport,  // no response: DNS, connect, TLS, timeout or reset
+  transport,  // no response: DNS, connect, TLS, timeout or reset; or no credentials
   status,     // an HTTP error status
   body,       // a successful response with invalid content
   integrity,  // ETag or checksum mismatch
@@ -47,10 +48,17 @@ struct Outcome {
 struct PutDone {
   std::string etag;
 };
+struct RemoveDone {};
+struct ObjectDetails {
+  std::uint64_t size_bytes = 0;
+  std::optional<std::int64_t>
+      modified_wall_us;  // by the store's clock; unset if the store gave no valid time
+};
 struct Listing {
   std::vector<std::string> keys;
   bool truncated = false;  // more after keys.back()
   bool stuck = false;      // the listing ended early because the store's pagination made no progress
+  std::vector<ObjectDetails> details = {};  // of each key, in the same order
 };
 
 struct PutOptions {
@@ -60,7 +68,7 @@ struct PutOptions {
 };
 
 // A client for one bucket. Every request returns immediately and calls `done` exactly once, on an unspecified
-// thread. Thread-safe.
+// thread. A cancelled request may call it from within cancel() or the request method. Thread-safe.
 class ObjectStore {
  public:
   template <class T>
@@ -88,12 +96,22 @@ class ObjectStore {
   }
 };
 
+// An ObjectStore that can also delete. It is for `queenctl`: the broker never deletes an object.
+class DeletingObjectStore : public ObjectStore {
+ public:
+  // Deletes the object. Succeeds if the key is absent.
+  virtual void remove(std::string key, Done<RemoveDone> done) = 0;
+};
+
+// `keys`: those in ClientSettings. `chain`: the default credential provider chain of the AWS SDK.
+enum class CredentialSource : std::uint8_t { keys, chain };
+
 enum class Sse : std::uint8_t { off, aes256, aws_kms };
 
 // One attempt of a request, reported for metrics and status.
 struct Attempt {
   std::string_view op;  // `put`, `multipart_create`, `multipart_part`, `multipart_complete`,
-                        // `multipart_abort`, `head`, `get`, `list`; a literal
+                        // `multipart_abort`, `head`, `get`, `list`, `delete`; a literal
   int status = 0;       // HTTP status; 0 if there was no response
   // Both are borrowed until the callback returns.
   std::string_view key = {};       // empty for a listing
@@ -104,8 +122,10 @@ struct ClientSettings {
   std::string endpoint;  // http(s)://host[:port], no path
   std::string region;
   std::string bucket;
+  CredentialSource credentials = CredentialSource::keys;  // an untrusted endpoint always uses `keys`
   std::string access_key;
   std::string secret_key;
+  std::string session_token;  // of temporary keys, otherwise empty
   bool path_style = false;
   Sse sse = Sse::off;
   std::string sse_kms_key_id;
@@ -121,18 +141,21 @@ struct ClientSettings {
   // Optional PEM file (`SSL_CERT_FILE`) trusted in addition to the system store. Certificates are always
   // verified.
   std::string ca_file;
-  // Called on the client's thread after every attempt. Must not block.
+  // Called after every attempt, possibly on several threads at once. Must not block.
   std::function<void(const Attempt&)> on_attempt;
   // The base retry delay, and how long a request may go without transferring a byte. Tests shorten both.
   std::int64_t retry_unit_us = 1'000'000;
   std::int64_t progress_timeout_us = 30'000'000;
 };
 
-// Creates a libcurl client with SigV4 signing, pooled HTTP/1.1 connections, retries (see detail/retry.h) and
-// one thread, `queen-s3-http`. It honours the usual proxy environment variables. Destroying it cancels
-// in-flight requests and is not allowed from a `done` callback. `clock` must follow real time, because it
-// dates signatures and times retries. `clock` and `random` must outlive the client.
+// Creates a client on the AWS SDK, with pooled HTTP/1.1 connections and retries (see detail/retry.h).
+// Requests run on the threads of request_limiter.h; an idle client has none. It honours the usual proxy
+// environment variables. Destroying it cancels in-flight requests and is not allowed from a `done` callback.
+// `clock` must follow real time, because it times requests. `clock` and `random` must be thread-safe and
+// outlive the client.
 std::unique_ptr<ObjectStore> make_s3_client(ClientSettings settings, Clock& clock, Random& random,
                                             Logger log);
+std::unique_ptr<DeletingObjectStore> make_deleting_s3_client(ClientSettings settings, Clock& clock,
+                                                             Random& random, Logger log);
 
 }  // namespace queen::s3

@@ -1,35 +1,76 @@
 #include "s3/request_limiter.h"
 
+#include <pthread.h>
+#include <signal.h>
+
+#include <algorithm>
 #include <utility>
 
+#include "base/async/background.h"
+
 namespace queen::s3 {
+namespace {
 
-bool RequestLimiter::try_acquire() {
-  const std::lock_guard lock(mutex_);
-  if (free_ == 0) {
-    has_waiters_ = true;
-    return false;
+void set_up_request_thread() {
+  pthread_setname_np(pthread_self(), "queen-s3-http");
+  run_in_background();
+  // libcurl leaves SIGPIPE alone under CURLOPT_NOSIGNAL, and a TLS library may write to a closed socket.
+  sigset_t pipes;
+  sigemptyset(&pipes);
+  sigaddset(&pipes, SIGPIPE);
+  pthread_sigmask(SIG_BLOCK, &pipes, nullptr);
+}
+
+}  // namespace
+
+RequestLimiter::Queue::~Queue() {
+  std::unique_lock lock(limiter_.mutex_);
+  limiter_.waiting_.remove(this);
+  limiter_.finished_.wait(lock, [this] { return running_ == 0; });
+}
+
+void RequestLimiter::Queue::post() {
+  const std::lock_guard lock(limiter_.mutex_);
+  if (waiting_++ == 0) limiter_.waiting_.push_back(this);
+  if (limiter_.threads_.size() == limiter_.threads_max_) return;
+  Queue* const admitted = limiter_.admit();
+  if (admitted == nullptr) return;
+  const auto thread = limiter_.threads_.emplace(limiter_.threads_.end());
+  *thread = std::thread(&RequestLimiter::work, &limiter_, thread, admitted);
+}
+
+RequestLimiter::~RequestLimiter() {
+  std::unique_lock lock(mutex_);
+  finished_.wait(lock, [this] { return threads_.empty(); });
+  if (exited_.joinable()) exited_.join();
+}
+
+RequestLimiter::Queue* RequestLimiter::admit() {
+  const auto next = std::ranges::find_if(waiting_, [this](const Queue* queue) {
+    return queue->running_ == 0 || (free_slots_ > 0 && queue->running_ < queue->running_max_);
+  });
+  if (next == waiting_.end()) return nullptr;
+  Queue* const queue = *next;
+  waiting_.erase(next);
+  if (--queue->waiting_ > 0) waiting_.push_back(queue);
+  if (queue->running_++ > 0) --free_slots_;
+  return queue;
+}
+
+void RequestLimiter::work(Threads::iterator self, Queue* queue) {
+  set_up_request_thread();
+  std::unique_lock lock(mutex_);
+  for (; queue != nullptr; queue = admit()) {
+    lock.unlock();
+    queue->run_one_();
+    lock.lock();
+    if (--queue->running_ > 0) ++free_slots_;
+    finished_.notify_all();
   }
-  --free_;
-  return true;
-}
-
-void RequestLimiter::release() {
-  const std::lock_guard lock(mutex_);
-  ++free_;
-  if (!std::exchange(has_waiters_, false)) return;
-  for (const auto& [id, wake] : listeners_) wake();
-}
-
-std::uint64_t RequestLimiter::add_listener(std::function<void()> wake) {
-  const std::lock_guard lock(mutex_);
-  listeners_.emplace(++last_listener_, std::move(wake));
-  return last_listener_;
-}
-
-void RequestLimiter::remove_listener(std::uint64_t listener) {
-  const std::lock_guard lock(mutex_);
-  listeners_.erase(listener);
+  std::thread previous = std::exchange(exited_, std::move(*self));
+  threads_.erase(self);
+  lock.unlock();
+  if (previous.joinable()) previous.join();
 }
 
 }  // namespace queen::s3

@@ -1,38 +1,61 @@
-// Limits the number of in-flight S3 requests across all clients of a node.
+// Runs the blocking S3 calls of all clients of a node, on threads that exist only while there is work.
 #pragma once
 
-#include <cstdint>
+#include <condition_variable>
+#include <cstddef>
 #include <functional>
-#include <map>
+#include <list>
 #include <mutex>
+#include <thread>
 
 namespace queen::s3 {
 
-// Each client may also have one request in flight without a slot, so unresponsive buckets that occupy every
-// slot slow the other clients down but do not stop them.
+// The slots of a node. Each client may also run one call without a slot, so unresponsive buckets that occupy
+// every slot slow the other clients down but do not stop them.
 inline constexpr int kNodeRequestsMax = 32;
+// When this many calls are running, the clients with waiting calls take turns.
+inline constexpr std::size_t kNodeThreadsMax = 512;
 
-// A non-blocking counting semaphore. Thread-safe.
+// The threads are named `queen-s3-http` and have a reduced priority. Thread-safe.
 class RequestLimiter {
  public:
-  explicit RequestLimiter(int slots) : free_(slots) {}
-  RequestLimiter(const RequestLimiter&) = delete;
-  RequestLimiter& operator=(const RequestLimiter&) = delete;
+  // The calls of one client. The limiter must outlive it.
+  class Queue {
+   public:
+    Queue(RequestLimiter& limiter, int running_max, std::function<void()> run_one)
+        : limiter_(limiter), running_max_(running_max), run_one_(std::move(run_one)) {}
+    // Drops the waiting calls and blocks until the running ones return.
+    ~Queue();
+    // Has `run_one` called once, as soon as the limits allow.
+    void post();
 
-  // Returns false if no slot is free. The next release() then wakes all listeners.
-  bool try_acquire();
-  void release();
-  // Registers `wake`, which runs on any thread with the lock held. Returns an id for remove_listener(), after
-  // which `wake` is not called again.
-  std::uint64_t add_listener(std::function<void()> wake);
-  void remove_listener(std::uint64_t listener);
+   private:
+    friend class RequestLimiter;
+    RequestLimiter& limiter_;
+    const int running_max_;
+    const std::function<void()> run_one_;
+    int waiting_ = 0;  // this and running_ are guarded by the limiter's mutex
+    int running_ = 0;
+  };
+
+  explicit RequestLimiter(int slots, std::size_t threads_max = kNodeThreadsMax)
+      : threads_max_(threads_max), free_slots_(slots) {}
+  ~RequestLimiter();
 
  private:
+  using Threads = std::list<std::thread>;
+
+  // Counts the next call that may start as running and returns its queue, or null. Requires mutex_.
+  Queue* admit();
+  void work(Threads::iterator self, Queue* queue);
+
+  const std::size_t threads_max_;
   std::mutex mutex_;  // guards everything below
-  int free_;
-  bool has_waiters_ = false;
-  std::uint64_t last_listener_ = 0;
-  std::map<std::uint64_t, std::function<void()>> listeners_;
+  std::condition_variable finished_;
+  int free_slots_;
+  std::list<Queue*> waiting_;  // the queues with waiting calls, least recently served first
+  Threads threads_;
+  std::thread exited_;  // joined by the next thread that exits
 };
 
 }  // namespace queen::s3

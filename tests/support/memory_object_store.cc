@@ -174,6 +174,7 @@ Listing MemoryObjectStore::State::find(const std::string& prefix, const std::str
       break;
     }
     listing.keys.push_back(at->first);
+    listing.details.push_back({at->second.size(), std::nullopt});
   }
   return listing;
 }

@@ -1,127 +1,95 @@
-// An ObjectStore call in progress: a sequence of requests, each with retries. Runs on the engine's thread.
+// An ObjectStore call in progress: a sequence of blocking requests on one connection, each with retries.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
-#include <set>
+#include <stop_token>
 #include <string>
-#include <utility>
+#include <tl/expected.hpp>
 
+#include "s3/detail/credentials.h"
 #include "s3/detail/errors.h"
-#include "s3/detail/http_engine.h"
-#include "s3/detail/request.h"
-#include "s3/object_store.h"
+#include "s3/detail/retry.h"
+#include "s3/detail/sdk.h"
 
 namespace queen::s3 {
 
-class Call;
+template <class T>
+using CallResult = tl::expected<T, S3Error>;
 
-// State shared by the calls of one client. The client owns it, and it outlives the calls.
+// What the calls of one client share. It outlives them.
 struct CallContext {
-  const ClientSettings& settings;
-  RequestBuilder builder;
+  const ClientSettings settings;
   Clock& clock;
   Random& random;
   Logger log;
-  HttpEngine* engine = nullptr;
-  std::set<std::shared_ptr<Call>> calls;  // in progress
+  std::atomic<std::uint64_t> downloading_bytes{0};
+  const std::shared_ptr<ClientCredentials> credentials = std::make_shared<ClientCredentials>(settings);
 };
 
-// The result of a request: a valid response, or the error of the last attempt.
-struct Reply {
-  HttpResponse response;
-  std::optional<S3Error> error;
+struct Connection {
+  Connection(CallContext& context, const Sdk& sdk)
+      : transfer(context.settings, context.clock, context.downloading_bytes),
+        client(sdk.connect(context.settings, context.credentials, transfer)) {}
+
+  Transfer transfer;
+  std::unique_ptr<Aws::S3::S3Client> client;
 };
 
-class Call : public std::enable_shared_from_this<Call> {
+struct RequestPlan {
+  Operation operation;
+  std::string_view key;  // empty for a listing
+  // Calls the SDK once and returns whether it succeeded.
+  std::function<bool(const Aws::S3::S3Client&)> send;
+  // Optional. Returns the error in a response that the SDK accepted, if any.
+  std::function<std::optional<S3Error>(const RequestInfo&, const HttpResponse&)> check = nullptr;
+  BodyLimit limit = {};
+  bool key_may_be_missing = false;  // then 404 is a valid response, unless the bucket is missing
+  int attempts_max = kAttemptsMax;
+};
+
+class Call {
  public:
-  // `subject` is the key, or the prefix of a listing.
-  Call(CallContext& context, std::string subject) : context_(context), subject_(std::move(subject)) {}
-  virtual ~Call() = default;
-  Call(const Call&) = delete;
-  Call& operator=(const Call&) = delete;
+  // Once `stop` is requested, the current request and all later ones fail with `cancelled`.
+  Call(CallContext& context, Connection& connection, std::stop_token stop)
+      : context_(context), connection_(connection), stop_(std::move(stop)) {}
 
-  void begin();
-  // Fails the call with `cancelled`. No further request is sent.
-  void cancel();
-  const std::string& subject() const { return subject_; }
-  // Fails a call that has not started with `cancelled`.
-  void reject() { deliver_error(cancelled_error()); }
+  CallContext& context() const { return context_; }
+  // Makes attempts while they fail with retriable errors. Returns a valid response or the last error.
+  CallResult<HttpResponse> request(const RequestPlan& plan);
+  // Blocks for the delay that follows failed attempt `attempt`, or until the call is cancelled.
+  void wait_after(int attempt, std::optional<std::int64_t> retry_after_us);
 
- protected:
-  // Returns the error that a response represents, or nullopt on success.
-  using ResponseCheck = UniqueFunction<std::optional<S3Error>(const RequestInfo&, const HttpResponse&)>;
-  using Next = UniqueFunction<void(Reply)>;
-
-  virtual void start() = 0;
-  virtual void deliver_error(S3Error error) = 0;
-
-  // Sends `request`, making up to `attempts_max` attempts while `check` returns retriable errors, then calls
-  // `next`. Only one request may be outstanding.
-  void send(S3Request request, int attempts_max, ResponseCheck check, Next next);
-  // Runs `work` after the wait that follows failed attempt `attempt`.
-  void wait_then(int attempt, HttpEngine::Work work);
-  // Unregisters the call. Must precede delivery of the result.
-  void end();
-
-  // Accepts a 2xx response within the size limit.
-  static std::optional<S3Error> check_status(const RequestInfo& info, const HttpResponse& response);
+ private:
+  CallResult<HttpResponse> attempt_once(const RequestPlan& plan);
 
   CallContext& context_;
-
- private:
-  void attempt();
-  void on_response(HttpResponse response);
-
-  const std::string subject_;
-  S3Request request_;
-  ResponseCheck check_;
-  Next next_;
-  int attempts_max_ = 0;
-  int attempts_ = 0;
-  std::int64_t attempt_wall_us_ = 0;
-  std::uint64_t active_ = 0;  // transfer or timer, 0 = none
+  Connection& connection_;
+  const std::stop_token stop_;
 };
 
-// A call whose result is a T.
-template <class T>
-class CallFor : public Call {
- public:
-  CallFor(CallContext& context, std::string subject, ObjectStore::Done<T> done)
-      : Call(context, std::move(subject)), done_(std::move(done)) {}
+// The operations of ObjectStore, in blocking form.
+CallResult<PutDone> put_object(Call& call, const std::string& key, BytesView body, const PutOptions& options);
+CallResult<std::optional<Bytes>> get_object(Call& call, const std::string& key, std::uint64_t bytes_max);
+CallResult<Listing> list_objects(Call& call, const std::string& prefix, const std::string& start_after,
+                                 int max_keys);
+CallResult<RemoveDone> remove_object(Call& call, const std::string& key);
 
- protected:
-  void succeed(T value) {
-    end();
-    done_(Outcome<T>{std::move(value), std::nullopt});
-  }
-  void fail(S3Error error) {
-    end();
-    deliver_error(std::move(error));
-  }
-  void deliver_error(S3Error error) override { done_(Outcome<T>{std::nullopt, std::move(error)}); }
-
- private:
-  ObjectStore::Done<T> done_;
+struct ObjectHead {
+  std::optional<std::uint64_t> size_bytes;  // unset if the key is absent
+  std::string etag;
 };
+CallResult<ObjectHead> head_object(Call& call, const std::string& key);
 
-std::shared_ptr<Call> make_put_call(CallContext& context, std::string key, std::shared_ptr<const Bytes> body,
-                                    PutOptions options, ObjectStore::Done<PutDone> done);
-std::shared_ptr<Call> make_get_call(CallContext& context, std::string key, std::uint64_t bytes_max,
-                                    ObjectStore::Done<std::optional<Bytes>> done);
-std::shared_ptr<Call> make_head_call(CallContext& context, std::string key,
-                                     ObjectStore::Done<std::optional<std::uint64_t>> done);
-
-struct ListRequest {
-  std::string prefix;
-  std::string start_after;
-  int max_keys = 1000;
-};
-std::shared_ptr<Call> make_list_call(CallContext& context, ListRequest request,
-                                     ObjectStore::Done<Listing> done);
-
-// Returns Content-Length, or nullopt if it is missing or invalid.
-std::optional<std::uint64_t> content_length(const HttpResponse& response);
+// Returns a request of the SDK for `key` in the client's bucket.
+template <class Request>
+Request request_for(const Call& call, const std::string& key) {
+  Request request;
+  request.SetBucket(call.context().settings.bucket);
+  request.SetKey(key);
+  return request;
+}
 
 }  // namespace queen::s3

@@ -24,7 +24,7 @@ constexpr std::array<std::string_view, 9> kRetriableCodes = {
 };
 
 // Sanitizes text from the server into one short, printable line.
-std::string quoted(std::string_view text) {
+std::string printable(std::string_view text) {
   std::string line = trim(text);
   for (char& c : line)
     if (static_cast<unsigned char>(c) < 0x20 || c == 0x7F) c = ' ';
@@ -33,37 +33,24 @@ std::string quoted(std::string_view text) {
 
 // An untrusted endpoint may be an internal service, whose responses must not be disclosed. Only a word in the
 // place of an S3 error code is taken from it.
-std::string text_of(const RequestInfo& info, const HttpResponse& response, std::string_view element) {
-  std::string text = quoted(element_text(response.body, element).value_or(""));
+std::string text_of(const RequestInfo& info, const HttpResponse& response, const char* element) {
+  std::string text = printable(element_text(response.body, element));
   if (!info.settings.untrusted_endpoint) return text;
   const auto in_code = [](unsigned char c) { return std::isalnum(c) != 0 || c == '.'; };
-  const bool code = element == "Code" && text.size() <= kCodeCharsMax && std::ranges::all_of(text, in_code);
+  const bool code = std::string_view(element) == "Code" && text.size() <= kCodeCharsMax &&
+                    std::ranges::all_of(text, in_code);
   return code ? text : std::string();
-}
-
-std::string_view permission_of(Operation operation) {
-  switch (operation) {
-    case Operation::head:
-    case Operation::get:
-      return "s3:GetObject (and s3:ListBucket, without which a missing object also returns 403)";
-    case Operation::list:
-      return "s3:ListBucket";
-    case Operation::multipart_abort:
-      return "s3:AbortMultipartUpload";
-    default:
-      return "s3:PutObject";
-  }
 }
 
 std::string skew_advice(const RequestInfo& info, const HttpResponse& response) {
   std::string server_time = text_of(info, response, "ServerTime");
-  if (server_time.empty()) server_time = quoted(response.header("date"));
+  if (server_time.empty()) server_time = printable(response.header("date"));
   return fmt::format("node time is {}, store time is {}: correct the node's clock", iso_micros(info.wall_us),
                      server_time.empty() ? "unknown" : server_time);
 }
 
 std::string region_advice(const RequestInfo& info, const HttpResponse& response) {
-  std::string region = quoted(response.header("x-amz-bucket-region"));
+  std::string region = printable(response.header("x-amz-bucket-region"));
   if (region.empty()) region = text_of(info, response, "Region");
   const std::string endpoint = text_of(info, response, "Endpoint");
   std::string advice = fmt::format("QUEEN_S3_REGION={} or QUEEN_S3_ENDPOINT={} does not match the bucket",
@@ -82,23 +69,28 @@ bool is_one_of(std::string_view code, std::initializer_list<std::string_view> co
   return std::find(codes.begin(), codes.end(), code) != codes.end();
 }
 
-std::string credentials_advice(std::string_view code) {
-  if (code == "SignatureDoesNotMatch")
-    return "QUEEN_S3_SECRET_KEY does not belong to QUEEN_S3_ACCESS_KEY, or a proxy changes the request";
-  if (code == "InvalidAccessKeyId") return "the store does not know QUEEN_S3_ACCESS_KEY";
-  if (is_one_of(code, {"ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"}))
-    return "the credentials have expired: set new QUEEN_S3_ACCESS_KEY and QUEEN_S3_SECRET_KEY";
-  if (code == "InvalidToken")
-    return "the credentials are temporary or have expired: set static QUEEN_S3_ACCESS_KEY and "
-           "QUEEN_S3_SECRET_KEY";
-  return {};
+std::string credentials_advice(const ClientSettings& settings, std::string_view code) {
+  const bool expired = is_one_of(code, {"ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"});
+  const bool bad_token = is_one_of(code, {"InvalidToken", "InvalidTokenId"});
+  if (!expired && !bad_token && !is_one_of(code, {"SignatureDoesNotMatch", "InvalidAccessKeyId"})) return {};
+  if (settings.credentials == CredentialSource::chain)
+    return fmt::format("the credentials that QUEEN_S3_CREDENTIALS=chain found {}: check their source",
+                       expired ? "have expired" : "are not valid for this store");
+  if (expired)
+    return "the credentials have expired: set new QUEEN_S3_ACCESS_KEY, QUEEN_S3_SECRET_KEY and "
+           "QUEEN_S3_SESSION_TOKEN, or use QUEEN_S3_CREDENTIALS=chain, which refreshes them";
+  if (bad_token)
+    return "QUEEN_S3_SESSION_TOKEN is missing, has expired or does not belong to QUEEN_S3_ACCESS_KEY";
+  if (code == "InvalidAccessKeyId")
+    return "the store does not know QUEEN_S3_ACCESS_KEY; a temporary key also needs QUEEN_S3_SESSION_TOKEN";
+  return "QUEEN_S3_SECRET_KEY does not belong to QUEEN_S3_ACCESS_KEY, or a proxy changes the request";
 }
 
 // Returns the setting or permission to change, or an empty string if no remedy is known.
 std::string advice_for(const RequestInfo& info, const HttpResponse& response, std::string_view code) {
   const int status = response.status;
   if (code == "RequestTimeTooSkewed") return skew_advice(info, response);
-  if (std::string advice = credentials_advice(code); !advice.empty()) return advice;
+  if (std::string advice = credentials_advice(info.settings, code); !advice.empty()) return advice;
   if (code == "NoSuchBucket")
     return fmt::format("QUEEN_S3_BUCKET={} does not exist there; {}", info.settings.bucket,
                        style_advice(info));
@@ -111,7 +103,7 @@ std::string advice_for(const RequestInfo& info, const HttpResponse& response, st
   if (status == 401 || status == 403) {
     return fmt::format(
         "the access key needs {} on the bucket {} and the objects under the prefix{}",
-        permission_of(info.operation), info.settings.bucket,
+        info.operation.permission, info.settings.bucket,
         code.empty() ? "; the response gives no reason, so the key, its secret or the clock may be wrong too"
                      : "");
   }
@@ -124,13 +116,19 @@ std::string advice_for(const RequestInfo& info, const HttpResponse& response, st
 std::string describe_request(const RequestInfo& info) {
   const auto& settings = info.settings;
   if (info.key.empty())
-    return fmt::format("{} of bucket {} at {}", name_of(info.operation), settings.bucket, settings.endpoint);
-  return fmt::format("{} of {} in bucket {} at {}", name_of(info.operation), info.key, settings.bucket,
+    return fmt::format("{} of bucket {} at {}", info.operation.name, settings.bucket, settings.endpoint);
+  return fmt::format("{} of {} in bucket {} at {}", info.operation.name, info.key, settings.bucket,
                      settings.endpoint);
 }
 
 std::string transport_advice(const RequestInfo& info, TransportFailure failure) {
   switch (failure) {
+    case TransportFailure::host:
+      return "the host of QUEEN_S3_ENDPOINT must be an IP address or a name of letters, digits, `-` and `.`" +
+             (info.settings.path_style ? std::string() : "; " + style_advice(info));
+    case TransportFailure::credentials:
+      return "QUEEN_S3_CREDENTIALS=chain found none in the AWS_* variables, the profile, a web identity "
+             "token, the container's endpoint or the instance's role, or one of them does not respond";
     case TransportFailure::resolve:
       return "check the host of QUEEN_S3_ENDPOINT and the node's DNS configuration" +
              (info.settings.path_style ? std::string() : "; " + style_advice(info));
@@ -154,16 +152,19 @@ std::string with_advice(const std::string& message, const std::string& advice) {
 }
 
 S3Error transport_error(const RequestInfo& info, const HttpResponse& response) {
-  const std::string_view kind = response.failure == TransportFailure::tls ? "TLS failure: " : "no response: ";
+  std::string_view kind = "no response: ";
+  if (response.failure == TransportFailure::tls) kind = "TLS failure: ";
+  if (response.failure == TransportFailure::host) kind = "invalid host";
+  if (response.failure == TransportFailure::credentials) kind = "no credentials";
   S3Error error;
   error.message =
-      with_advice(fmt::format("{}: {}{}", describe_request(info), kind, quoted(response.failure_text)),
+      with_advice(fmt::format("{}: {}{}", describe_request(info), kind, printable(response.failure_text)),
                   transport_advice(info, response.failure));
   return error;
 }
 
 std::string request_id_of(const RequestInfo& info, const HttpResponse& response) {
-  std::string id = quoted(response.header("x-amz-request-id"));
+  std::string id = printable(response.header("x-amz-request-id"));
   if (id.empty()) id = text_of(info, response, "RequestId");
   return id.empty() ? "none" : id;
 }
@@ -201,7 +202,8 @@ S3Error error_of(const RequestInfo& info, const HttpResponse& response) {
   error.status = response.status;
   error.s3_code = text_of(info, response, "Code");
   // A 2xx gets here only with an error document: the store failed mid-request, so a retry may succeed.
-  error.retriable = response.status < 300 || is_retriable(response.status, error.s3_code);
+  error.retriable =
+      (response.successful() && !is_no_such_upload(error)) || is_retriable(response.status, error.s3_code);
   error.throttled = response.status == 429 || response.status == 503 || error.s3_code == "SlowDown";
   error.retry_after_us = parse_retry_after_us(response.header("retry-after"));
   const std::string reason = text_of(info, response, "Message");

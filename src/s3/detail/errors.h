@@ -5,7 +5,8 @@
 #include <optional>
 #include <string_view>
 
-#include "s3/detail/request.h"
+#include "s3/detail/response.h"
+#include "s3/object_store.h"
 
 namespace queen::s3 {
 
@@ -22,6 +23,10 @@ S3Error error_of(const RequestInfo& info, const HttpResponse& response);
 S3Error body_error(const RequestInfo& info, const HttpResponse& response, std::string_view why);
 S3Error integrity_error(const RequestInfo& info, const HttpResponse& response, std::string_view why);
 S3Error cancelled_error();
+
+inline bool is_no_such_upload(const S3Error& error) {
+  return error.s3_code == "NoSuchUpload";
+}
 
 // Returns true for transient S3 codes with any status, and for statuses 408, 429 and 5xx.
 bool is_retriable(int status, std::string_view s3_code);

@@ -1,25 +1,30 @@
 #include "s3/detail/transfer.h"
 
+#include <aws/core/client/CoreErrors.h>
+#include <aws/core/http/HttpRequest.h>
+#include <aws/core/http/standard/StandardHttpResponse.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
-#include <algorithm>
-#include <cstdio>
-#include <cstring>
+#include <charconv>
+#include <sstream>
 #include <utility>
 
 #include "base/invariant.h"
-#include "base/text.h"
+#include "s3/detail/xml.h"
 #include "s3/link_local.h"
 
 namespace queen::s3 {
 namespace {
 
-constexpr long kConnectTimeoutMs = 5'000;
-constexpr std::size_t kHeadersMax = 100;
-constexpr std::size_t kErrorBodyBytesKept = 64 << 10;
-constexpr std::uint64_t kErrorBodyBytesMax = 1 << 20;
+constexpr std::uint64_t kErrorBodyBytesMax = 64 << 10;
 
-TransportFailure transport_failure_of(CURLcode code) {
+// The SDK reports libcurl's code only in its message: `curlCode: 7, <text>`.
+TransportFailure transport_failure_of(std::string_view message) {
+  constexpr std::string_view kPrefix = "curlCode: ";
+  int code = 0;
+  if (message.starts_with(kPrefix))
+    std::from_chars(message.data() + kPrefix.size(), message.data() + message.size(), code);
   switch (code) {
     case CURLE_COULDNT_RESOLVE_HOST:
     case CURLE_COULDNT_RESOLVE_PROXY:
@@ -48,157 +53,133 @@ void set(CURL* easy, CURLoption option, Value value) {
             curl_easy_strerror(code));
 }
 
-}  // namespace
-
-Transfer::~Transfer() {
-  download_bytes_left_ += downloaded_;
-  if (easy_ != nullptr) curl_easy_cleanup(easy_);
-  curl_slist_free_all(header_lines_);
+// libcurl rewinds and resends immediately if a pooled connection closes without a response. Failing the seek
+// fails the attempt instead, so that the retry backoff applies.
+int refuse_seek(void* /*context*/, curl_off_t /*offset*/, int /*origin*/) {
+  return CURL_SEEKFUNC_FAIL;
 }
 
-CURL* Transfer::prepare(const HttpSettings& settings, std::uint64_t id) {
-  easy_ = curl_easy_init();
-  INVARIANT(easy_ != nullptr, "curl_easy_init failed");
-  // NOLINTNEXTLINE(performance-no-int-to-ptr): libcurl only stores it
-  set(easy_, CURLOPT_PRIVATE, reinterpret_cast<void*>(static_cast<std::uintptr_t>(id)));
-  set(easy_, CURLOPT_ERRORBUFFER, error_text_);
-  set(easy_, CURLOPT_URL, request_.url.c_str());
-  set(easy_, CURLOPT_PATH_AS_IS, 1L);  // `..` and `//` in a key are signed verbatim
-  set(easy_, CURLOPT_PROTOCOLS_STR, "http,https");
-  set(easy_, CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_1_1));
-  set(easy_, CURLOPT_FOLLOWLOCATION, 0L);
-  set(easy_, CURLOPT_CONNECTTIMEOUT_MS, kConnectTimeoutMs);
-  set(easy_, CURLOPT_NOSIGNAL, 1L);
-  set(easy_, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
-  set(easy_, CURLOPT_BUFFERSIZE, 256L << 10);
-  set(easy_, CURLOPT_UPLOAD_BUFFERSIZE, 256L << 10);
-  if (!settings.user_agent.empty()) set(easy_, CURLOPT_USERAGENT, settings.user_agent.c_str());
-  // libcurl trusts this file in addition to the system certificate directory.
-  if (!settings.ca_file.empty()) set(easy_, CURLOPT_CAINFO, settings.ca_file.c_str());
-  if (settings.untrusted_endpoint) restrict_destinations();
-  set_headers();
-  set_body();
-  set(easy_, CURLOPT_HEADERFUNCTION, &Transfer::on_header);
-  set(easy_, CURLOPT_HEADERDATA, this);
-  set(easy_, CURLOPT_WRITEFUNCTION, &Transfer::on_body);
-  set(easy_, CURLOPT_WRITEDATA, this);
-  return easy_;
+}  // namespace
+
+void Transfer::begin(BodyLimit limit, std::stop_token stop) {
+  current_ = Current{limit, std::move(stop)};
+  current_.response.failure = TransportFailure::host;  // unless the SDK gets as far as prepare()
+}
+
+void Transfer::interrupt() {
+  const std::lock_guard lock(mutex_);
+  for (const curl_socket_t socket : sockets_) ::shutdown(socket, SHUT_RDWR);
+}
+
+bool Transfer::prepare(Aws::Http::HttpRequest& request) {
+  if (!request.HasAwsAuthorization()) {  // without credentials, the SDK sends requests unsigned
+    current_.response.failure = TransportFailure::credentials;
+    return false;
+  }
+  current_.response.failure = TransportFailure::other;
+  request.SetUserAgent(settings_.user_agent);  // the SDK's describes the node and its environment
+  request.SetResponseStreamFactory([] { return Aws::New<std::stringstream>("queen"); });
+  request.SetContinueRequestHandle([this](const auto*) { return should_continue(); });
+  request.SetDataReceivedEventHandler([this](const auto*, auto* response, long long bytes) {
+    count_received(static_cast<int>(response->GetResponseCode()), static_cast<std::uint64_t>(bytes));
+  });
+  return should_continue();
+}
+
+void Transfer::configure(CURL* easy) {
+  set(easy, CURLOPT_PATH_AS_IS, 1L);  // `.` and `..` in a key are signed verbatim
+  set(easy, CURLOPT_PROTOCOLS_STR, "http,https");
+  set(easy, CURLOPT_COOKIEFILE, static_cast<const char*>(nullptr));
+  set(easy, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
+  set(easy, CURLOPT_UPLOAD_BUFFERSIZE, 256L << 10);
+  set(easy, CURLOPT_QUICK_EXIT, 1L);  // a cancelled request does not wait for the name server
+  set(easy, CURLOPT_SEEKFUNCTION, &refuse_seek);
+  set(easy, CURLOPT_NOPROGRESS, 0L);
+  set(easy, CURLOPT_XFERINFOFUNCTION, &on_progress);
+  set(easy, CURLOPT_XFERINFODATA, this);
+  set(easy, CURLOPT_OPENSOCKETFUNCTION, &on_open_socket);
+  set(easy, CURLOPT_OPENSOCKETDATA, this);
+  set(easy, CURLOPT_CLOSESOCKETFUNCTION, &on_close_socket);
+  set(easy, CURLOPT_CLOSESOCKETDATA, this);
+}
+
+void Transfer::count_received(int status, std::uint64_t bytes) {
+  current_.received_bytes += bytes;
+  const std::uint64_t of_client = downloading_bytes_ += bytes;
+  if (status >= 300
+          ? current_.received_bytes > kErrorBodyBytesMax
+          : current_.received_bytes > current_.limit.bytes_max || of_client > settings_.download_bytes_max)
+    current_.response.too_large = true;
+}
+
+bool Transfer::record(Aws::Http::HttpResponse& response) {
+  downloading_bytes_ -= current_.received_bytes;
+  HttpResponse& out = current_.response;
+  const int status = static_cast<int>(response.GetResponseCode());
+  // An error response takes precedence over a connection failure. A server that rejects an upload may respond
+  // and close while the client is still sending, and the broken pipe must not hide the response.
+  if (response.HasClientError() && status < 300 && !out.too_large) {
+    out.failure_text = response.GetClientErrorMessage();
+    if (out.failure == TransportFailure::other) out.failure = transport_failure_of(out.failure_text);
+    return false;
+  }
+  out.status = status;
+  out.headers = response.GetHeaders();
+  auto& body = dynamic_cast<std::stringstream&>(response.GetResponseBody());
+  out.body = current_.limit.is_object ? std::move(body).str() : body.str();
+  return out.successful() && !out.too_large && (current_.limit.is_object || is_safe_to_parse(out.body));
+}
+
+// libcurl calls this at least once a second. Its own timeout could only limit the average speed.
+int Transfer::on_progress(void* self, curl_off_t, curl_off_t received, curl_off_t, curl_off_t sent) {
+  Transfer& transfer = *static_cast<Transfer*>(self);
+  Current& current = transfer.current_;
+  const std::int64_t now = transfer.clock_.mono_us();
+  if (std::exchange(current.progress_bytes, received + sent) != received + sent)
+    current.progress_mono_us = now;
+  const bool stalled = now - current.progress_mono_us >= transfer.settings_.progress_timeout_us;
+  if (stalled) current.response.failure = TransportFailure::stalled;
+  return stalled || !transfer.should_continue() ? 1 : 0;
 }
 
 // The address is checked for every connection, because the owner of a name can change what it resolves to.
-void Transfer::restrict_destinations() {
-  set(easy_, CURLOPT_PROXY, "");  // a proxy has the node's credentials, and would resolve the name itself
-  set(easy_, CURLOPT_OPENSOCKETFUNCTION, &Transfer::on_open_socket);
-  set(easy_, CURLOPT_OPENSOCKETDATA, this);
-  // Otherwise destroying the client would wait for a name server that the tenant controls.
-  set(easy_, CURLOPT_QUICK_EXIT, 1L);
-}
-
 curl_socket_t Transfer::on_open_socket(void* self, curlsocktype /*purpose*/, curl_sockaddr* address) {
-  if (!is_link_local_or_metadata(address->addr))
-    return socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
-  static_cast<Transfer*>(self)->blocked_ = true;
-  return CURL_SOCKET_BAD;
-}
-
-// Suppresses the headers that libcurl adds by default, such as `Expect` and `Accept`.
-void Transfer::set_headers() {
-  const auto add = [this](const std::string& line) {
-    curl_slist* const longer = curl_slist_append(header_lines_, line.c_str());
-    INVARIANT(longer != nullptr, "no memory for a header line");
-    header_lines_ = longer;
-  };
-  for (const NamedValue& header : request_.headers) add(header.name + ": " + header.value);
-  for (const char* const off : {"Expect:", "Accept:", "Transfer-Encoding:"}) add(off);
-  set(easy_, CURLOPT_HTTPHEADER, header_lines_);
-}
-
-void Transfer::set_body() {
-  if (request_.method == "HEAD") {
-    set(easy_, CURLOPT_NOBODY, 1L);
-  } else if (request_.method == "GET") {
-    set(easy_, CURLOPT_HTTPGET, 1L);
-  } else if (request_.method == "DELETE") {
-    set(easy_, CURLOPT_CUSTOMREQUEST, "DELETE");
-  } else {
-    set(easy_, CURLOPT_UPLOAD, 1L);
-    set(easy_, CURLOPT_CUSTOMREQUEST, request_.method.c_str());
-    set(easy_, CURLOPT_INFILESIZE_LARGE, static_cast<curl_off_t>(request_.body.size()));
-    set(easy_, CURLOPT_READFUNCTION, &Transfer::on_send);
-    set(easy_, CURLOPT_READDATA, this);
-    set(easy_, CURLOPT_SEEKFUNCTION, &Transfer::on_seek);
-    set(easy_, CURLOPT_SEEKDATA, this);
-  }
-}
-
-std::uint64_t Transfer::bytes_transferred() const {
-  curl_off_t up = 0;
-  curl_off_t down = 0;
-  long head = 0;
-  curl_easy_getinfo(easy_, CURLINFO_SIZE_UPLOAD_T, &up);
-  curl_easy_getinfo(easy_, CURLINFO_SIZE_DOWNLOAD_T, &down);
-  curl_easy_getinfo(easy_, CURLINFO_HEADER_SIZE, &head);
-  return static_cast<std::uint64_t>(up) + static_cast<std::uint64_t>(down) + static_cast<std::uint64_t>(head);
-}
-
-// An error response takes precedence over a connection failure. A server that rejects an upload may respond
-// and close while the client is still sending, and the broken pipe must not hide the response.
-HttpResponse Transfer::take_response(CURLcode code) {
-  long status = 0;
-  curl_easy_getinfo(easy_, CURLINFO_RESPONSE_CODE, &status);
-  if (code == CURLE_OK || status >= 300 || response_.too_large) {
-    response_.status = static_cast<int>(status);
-  } else {
-    response_.failure =
-        blocked_ && code == CURLE_COULDNT_CONNECT ? TransportFailure::blocked : transport_failure_of(code);
-    response_.failure_text = error_text_[0] != '\0' ? error_text_ : curl_easy_strerror(code);
-  }
-  return std::move(response_);
-}
-
-std::size_t Transfer::on_header(char* line, std::size_t size, std::size_t count, void* self) {
-  HttpResponse& response = static_cast<Transfer*>(self)->response_;
-  const std::string_view text(line, size * count);
-  if (text.starts_with("HTTP/")) response.headers.clear();  // discard those of a 100 Continue
-  const std::size_t colon = text.find(':');
-  if (colon != std::string_view::npos && response.headers.size() < kHeadersMax)
-    response.headers.push_back({lower_ascii(text.substr(0, colon)), trim(text.substr(colon + 1))});
-  return text.size();
-}
-
-std::size_t Transfer::on_body(char* bytes, std::size_t size, std::size_t count, void* self) {
   Transfer& transfer = *static_cast<Transfer*>(self);
-  HttpResponse& response = transfer.response_;
-  const BytesView more(bytes, size * count);
-  long status = 0;
-  curl_easy_getinfo(transfer.easy_, CURLINFO_RESPONSE_CODE, &status);
-  const bool error = status >= 300;
-  if (!error) {
-    response.too_large = more.size() > transfer.download_bytes_left_;
-    if (response.too_large) return CURL_WRITEFUNC_ERROR;
-    transfer.download_bytes_left_ -= more.size();
-    transfer.downloaded_ += more.size();
+  if (transfer.settings_.untrusted_endpoint && is_link_local_or_metadata(address->addr)) {
+    transfer.current_.response.failure = TransportFailure::blocked;
+    return CURL_SOCKET_BAD;
   }
-  transfer.received_ += more.size();
-  const std::uint64_t kept_max = error ? kErrorBodyBytesKept : transfer.request_.response_bytes_max;
-  response.body.append(more.substr(0, std::min<std::uint64_t>(more.size(), kept_max - response.body.size())));
-  const bool too_much = transfer.received_ > (error ? kErrorBodyBytesMax : kept_max);
-  response.too_large = too_much && !error;
-  return too_much ? CURL_WRITEFUNC_ERROR : more.size();
+  const std::lock_guard lock(transfer.mutex_);
+  if (!transfer.should_continue()) return CURL_SOCKET_BAD;
+  const curl_socket_t opened = ::socket(address->family, address->socktype | SOCK_CLOEXEC, address->protocol);
+  if (opened != CURL_SOCKET_BAD) transfer.sockets_.insert(opened);
+  return opened;
 }
 
-std::size_t Transfer::on_send(char* to, std::size_t size, std::size_t count, void* self) {
+int Transfer::on_close_socket(void* self, curl_socket_t socket) {
   Transfer& transfer = *static_cast<Transfer*>(self);
-  const BytesView next = transfer.request_.body.substr(transfer.sent_, size * count);
-  std::memcpy(to, next.data(), next.size());
-  transfer.sent_ += next.size();
-  return next.size();
+  const std::lock_guard lock(transfer.mutex_);
+  transfer.sockets_.erase(socket);
+  return ::close(socket);
 }
 
-// libcurl rewinds and resends immediately if a pooled connection closes without a response. Failing the seek
-// fails the attempt instead, so that the retry backoff applies.
-int Transfer::on_seek(void* /*transfer*/, curl_off_t /*offset*/, int /*origin*/) {
-  return CURL_SEEKFUNC_FAIL;
+// The SDK sees only successful responses. It would act on some errors, by changing the region, the endpoint
+// or its clock, whereas errors.h reports them.
+std::shared_ptr<Aws::Http::HttpResponse> SupervisedHttpClient::MakeRequest(
+    const std::shared_ptr<Aws::Http::HttpRequest>& request,
+    Aws::Utils::RateLimits::RateLimiterInterface* read_limiter,
+    Aws::Utils::RateLimits::RateLimiterInterface* write_limiter) const {
+  if (transfer_ == nullptr || transfer_->prepare(*request)) {
+    auto response = CurlHttpClient::MakeRequest(request, read_limiter, write_limiter);
+    if (transfer_ == nullptr || transfer_->record(*response)) return response;
+  }
+  auto failure = std::make_shared<Aws::Http::Standard::StandardHttpResponse>(request);
+  failure->SetClientErrorType(Aws::Client::CoreErrors::USER_CANCELLED);
+  return failure;
+}
+
+void SupervisedHttpClient::OverrideOptionsOnConnectionHandle(CURL* easy) const {
+  if (transfer_ != nullptr) transfer_->configure(easy);
 }
 
 }  // namespace queen::s3

@@ -1,57 +1,84 @@
-// One request in progress: the libcurl easy handle and the response received so far.
+// Adds to the SDK's libcurl client what it lacks: limits on the size of responses, a timeout on progress,
+// immediate cancellation, and the restrictions for an untrusted endpoint.
 #pragma once
 
+#include <aws/core/http/curl/CurlHttpClient.h>
 #include <curl/curl.h>
 
-#include <cstdint>
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <stop_token>
 
-#include "s3/detail/http_engine.h"
+#include "s3/detail/response.h"
+#include "s3/object_store.h"
 
 namespace queen::s3 {
 
+struct BodyLimit {
+  std::uint64_t bytes_max = 1 << 20;  // of a successful response
+  bool is_object = false;             // otherwise the SDK parses it as XML
+};
+
+// Supervises the requests of one connection, one at a time. Only interrupt() is thread-safe.
 class Transfer {
  public:
-  // The body of a successful response is subtracted from `download_bytes_left` until the transfer is
-  // destroyed.
-  Transfer(HttpRequest request, HttpEngine::Done done, std::uint64_t& download_bytes_left)
-      : request_(std::move(request)), done_(std::move(done)), download_bytes_left_(download_bytes_left) {}
-  Transfer(const Transfer&) = delete;
-  Transfer& operator=(const Transfer&) = delete;
-  ~Transfer();  // remove the handle from its multi handle first
+  // `downloading_bytes` is shared by the connections of a client. All three must outlive this object.
+  Transfer(const ClientSettings& settings, Clock& clock, std::atomic<std::uint64_t>& downloading_bytes)
+      : settings_(settings), clock_(clock), downloading_bytes_(downloading_bytes) {}
 
-  // Creates the easy handle and stores `id` in CURLOPT_PRIVATE.
-  CURL* prepare(const HttpSettings& settings, std::uint64_t id);
-  CURL* handle() const { return easy_; }
-  // Returns the number of bytes sent and received so far.
-  std::uint64_t bytes_transferred() const;
-  // Returns the response after libcurl has finished with `code`.
-  HttpResponse take_response(CURLcode code);
-  HttpEngine::Done take_done() { return std::move(done_); }
-
-  std::uint64_t last_progress_bytes = 0;  // used by the engine to detect stalls
-  std::int64_t last_progress_mono_us = 0;
+  // Call these before and after each operation of the SDK.
+  void begin(BodyLimit limit, std::stop_token stop);
+  HttpResponse take_response() { return std::move(current_.response); }
+  // Shuts the sockets down, which wakes a thread that waits for them.
+  void interrupt();
 
  private:
-  void set_headers();
-  void set_body();
-  void restrict_destinations();
-  static curl_socket_t on_open_socket(void* self, curlsocktype purpose, curl_sockaddr* address);
-  static std::size_t on_header(char* line, std::size_t size, std::size_t count, void* self);
-  static std::size_t on_body(char* bytes, std::size_t size, std::size_t count, void* self);
-  static std::size_t on_send(char* to, std::size_t size, std::size_t count, void* self);
-  static int on_seek(void* self, curl_off_t offset, int origin);
+  friend class SupervisedHttpClient;
 
-  HttpRequest request_;
-  HttpEngine::Done done_;
-  std::uint64_t& download_bytes_left_;
-  std::uint64_t downloaded_ = 0;
-  bool blocked_ = false;  // an address was refused
-  HttpResponse response_;
-  CURL* easy_ = nullptr;
-  curl_slist* header_lines_ = nullptr;
-  std::size_t sent_ = 0;
-  std::uint64_t received_ = 0;
-  char error_text_[CURL_ERROR_SIZE] = {};
+  struct Current {
+    BodyLimit limit;
+    std::stop_token stop;
+    HttpResponse response = {};
+    std::uint64_t received_bytes = 0;
+    curl_off_t progress_bytes = -1;
+    std::int64_t progress_mono_us = 0;
+  };
+
+  bool prepare(Aws::Http::HttpRequest& request);  // returns false if it must not be sent
+  void configure(CURL* easy);
+  bool record(Aws::Http::HttpResponse& response);  // returns false if the SDK must not read it
+  void count_received(int status, std::uint64_t bytes);
+  bool should_continue() const { return !current_.stop.stop_requested() && !current_.response.too_large; }
+  static int on_progress(void* self, curl_off_t, curl_off_t received, curl_off_t, curl_off_t sent);
+  static curl_socket_t on_open_socket(void* self, curlsocktype purpose, curl_sockaddr* address);
+  static int on_close_socket(void* self, curl_socket_t socket);
+
+  const ClientSettings& settings_;
+  Clock& clock_;
+  std::atomic<std::uint64_t>& downloading_bytes_;
+  Current current_;
+  std::mutex mutex_;  // guards sockets_
+  std::set<curl_socket_t> sockets_;
+};
+
+// The HTTP client of every SDK object in the process. Credential providers use it without a transfer.
+class SupervisedHttpClient final : public Aws::Http::CurlHttpClient {
+ public:
+  using CurlHttpClient::CurlHttpClient;
+
+  // `transfer` must outlive this object.
+  void attach(Transfer& transfer) { transfer_ = &transfer; }
+  std::shared_ptr<Aws::Http::HttpResponse> MakeRequest(
+      const std::shared_ptr<Aws::Http::HttpRequest>& request,
+      Aws::Utils::RateLimits::RateLimiterInterface* read_limiter,
+      Aws::Utils::RateLimits::RateLimiterInterface* write_limiter) const override;
+
+ private:
+  void OverrideOptionsOnConnectionHandle(CURL* easy) const override;
+
+  Transfer* transfer_ = nullptr;
 };
 
 }  // namespace queen::s3

@@ -93,6 +93,17 @@ TEST(ClientFaults, RedirectsAreNotFollowed) {
   EXPECT_EQ(server.seen().size(), 1U);
 }
 
+// In this region the SDK would repeat the request at the endpoint that an error names.
+TEST(ClientFaults, TheGlobalRegionIsNotRedirected) {
+  RecordingServer server([](const RecordedRequest&) {
+    return ServerReply{301, {{"x-amz-bucket-region", "eu-9"}}, error_xml("PermanentRedirect")};
+  });
+  ClientSettings settings = test_settings(server);
+  settings.region = "aws-global";
+  EXPECT_EQ(TestClient(settings).get("k").error.value().status, 301);
+  EXPECT_EQ(server.seen().size(), 1U);
+}
+
 TEST(ClientFaults, AWrongMd5EtagIsAnIntegrityFailureAfterAFewAttempts) {
   RecordingServer server([](const RecordedRequest&) {
     return ServerReply{200, {{"ETag", "\"0123456789ABCDEF0123456789abcdef\""}}, ""};
@@ -142,6 +153,13 @@ TEST(ClientFaults, ConnectFailureIsATransportError) {
   EXPECT_TRUE(done.error->retriable);
   EXPECT_EQ(done.error->status, 0);
   EXPECT_THAT(done.error->message, HasSubstr("QUEEN_S3_ENDPOINT"));
+}
+
+TEST(ClientFaults, AHostThatTheSdkRejectsIsNamed) {
+  RecordingServer server(etag_reply);
+  ClientSettings settings = test_settings(server);
+  settings.endpoint = "http://under_score.localhost:1";
+  EXPECT_THAT(TestClient(settings).head("k").error.value().message, HasSubstr("invalid host; the host of"));
 }
 
 TEST(ClientFaults, TruncatedResponseIsATransportError) {
@@ -199,10 +217,15 @@ TEST(ClientFaults, APeerThatNeverReadsIsDropped) {
   server.stop_reading();
   ClientSettings settings = test_settings(server);
   settings.progress_timeout_us = 50'000;
-  const auto done = TestClient(settings).put("k", Bytes(32 << 20, 'x'));
-  ASSERT_FALSE(done.ok());
-  EXPECT_EQ(done.error->failure, Failure::transport);
-  EXPECT_THAT(done.error->message, HasSubstr("no data transferred"));
+  std::promise<S3Error> first;
+  settings.on_attempt = [&, seen = false](const Attempt& attempt) mutable {
+    if (!std::exchange(seen, true)) first.set_value(*attempt.error);
+  };
+  TestClient client(settings);
+  client.store->put("k", std::make_shared<const Bytes>(32 << 20, 'x'), {}, [](const auto&) {});
+  const S3Error error = first.get_future().get();
+  EXPECT_EQ(error.failure, Failure::transport);
+  EXPECT_THAT(error.message, HasSubstr("no data transferred"));
 }
 
 TEST(ClientFaults, StalledAttemptsTimeOut) {
@@ -319,10 +342,10 @@ TEST(ClientFaults, DestroyedClientReleasesItsSlots) {
   auto gone = std::make_unique<TestClient>(settings);
   for (int i = 0; i < 2; ++i) gone->store->head("hang", [](const auto&) {});
   while (server.hanging() < 2) std::this_thread::yield();
-  EXPECT_FALSE(settings.node_limiter->try_acquire());
   gone.reset();
-  EXPECT_TRUE(settings.node_limiter->try_acquire());
-  EXPECT_FALSE(settings.node_limiter->try_acquire());
+  TestClient next(settings);
+  next.store->head("hang", [](const auto&) {});
+  EXPECT_TRUE(next.head("needs the slot").ok());
 }
 
 TEST(ClientFaults, CancelEndsAWaitBetweenAttempts) {

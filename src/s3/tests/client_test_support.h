@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "s3/digests.h"
 #include "s3/object_store.h"
+#include "s3/request_limiter.h"
 #include "s3/tests/recording_server.h"
 
 namespace queen::s3 {
@@ -22,6 +23,15 @@ inline std::string error_xml(std::string_view code, std::string_view more = "") 
 
 inline ServerReply etag_reply(const RecordedRequest& seen) {
   return {200, {{"ETag", '"' + hex_lower(md5_raw(seen.body)) + '"'}}, ""};
+}
+
+// Returns the sorted header names, without the optional ones that the SDK and libcurl add.
+inline std::vector<std::string> own_headers(const RecordedRequest& seen) {
+  std::vector<std::string> names = seen.header_names();
+  std::erase_if(names, [](const std::string& name) {
+    return name == "accept" || name == "x-amz-api-version" || name.starts_with("amz-sdk-");
+  });
+  return names;
 }
 
 inline ClientSettings test_settings(const RecordingServer& server) {
@@ -39,7 +49,7 @@ inline ClientSettings test_settings(const RecordingServer& server) {
 class TestClient {
  public:
   explicit TestClient(ClientSettings settings)
-      : store(make_s3_client(std::move(settings), clock_, random_, Logger(null_log(), "s3"))) {}
+      : store(make_deleting_s3_client(std::move(settings), clock_, random_, Logger(null_log(), "s3"))) {}
 
   Outcome<PutDone> put(std::string key, Bytes body, PutOptions options = {"text/plain", nullptr}) {
     return wait<PutDone>([&](auto done) {
@@ -59,6 +69,9 @@ class TestClient {
     return wait<Listing>([&](auto done) {
       store->list(std::move(prefix), std::move(start_after), max_keys, std::move(done));
     });
+  }
+  Outcome<RemoveDone> remove(std::string key) {
+    return wait<RemoveDone>([&](auto done) { store->remove(std::move(key), std::move(done)); });
   }
 
   // Calls `begin` with a completion callback and returns a future for the result.
@@ -82,7 +95,7 @@ class TestClient {
   SystemRandom random_;
 
  public:
-  std::unique_ptr<ObjectStore> store;  // destroyed before the clock
+  std::unique_ptr<DeletingObjectStore> store;  // destroyed before the clock
 };
 
 }  // namespace queen::s3

@@ -1,4 +1,5 @@
 // Tests the URLs, headers and signatures that the client sends.
+#include <curl/curl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -12,23 +13,32 @@ using testing::HasSubstr;
 
 constexpr char kEmptySha[] = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
-// Recomputes the signature from the request as the server received it.
-std::string recompute_signature(const RecordedRequest& seen) {
+std::string signature_of(const RecordedRequest& seen) {
   const std::string authorization = seen.header("authorization");
-  const std::size_t from = authorization.find("SignedHeaders=") + 14;
-  std::string names = authorization.substr(from, authorization.find(',', from) - from) + ";";
-  UnsignedRequest request{seen.method, seen.target, "", {}, sha256_hex(seen.body)};
-  if (const std::size_t mark = seen.target.find('?'); mark != std::string::npos) {
-    request.path = seen.target.substr(0, mark);
-    request.query = seen.target.substr(mark + 1);
-  }
-  for (std::size_t at = 0, end; (end = names.find(';', at)) != std::string::npos; at = end + 1)
-    request.headers.push_back({names.substr(at, end - at), seen.header(names.substr(at, end - at))});
-  const std::string date = seen.header("x-amz-date");
-  const auto instant =
-      parse_iso_micros_strict(date.substr(0, 4) + "-" + date.substr(4, 2) + "-" + date.substr(6, 5) + ":" +
-                              date.substr(11, 2) + ":" + date.substr(13, 2) + "Z");
-  return sign(request, {"AK", "hush-hush", "eu-test-1"}, instant.value_or(0)).authorization;
+  return authorization.substr(authorization.find("Signature="));
+}
+
+// Has libcurl, an independent implementation of SigV4, sign the request as the server received it.
+std::string recompute_signature(const RecordedRequest& seen) {
+  RecordingServer server([](const RecordedRequest&) { return ServerReply{}; });
+  const std::string authorization = seen.header("authorization");
+  curl_slist* headers = nullptr;
+  for (const auto& [name, value] : seen.headers)
+    if (name != "user-agent" && (authorization.find(name + ";") != std::string::npos ||
+                                 authorization.find(name + ",") != std::string::npos))
+      headers = curl_slist_append(headers, (name + ": " + value).c_str());
+  CURL* const easy = curl_easy_init();
+  curl_easy_setopt(easy, CURLOPT_URL, (server.endpoint() + seen.target).c_str());
+  curl_easy_setopt(easy, CURLOPT_PROXY, "");
+  curl_easy_setopt(easy, CURLOPT_CUSTOMREQUEST, seen.method.c_str());
+  if (seen.method == "PUT") curl_easy_setopt(easy, CURLOPT_POSTFIELDS, seen.body.c_str());
+  curl_easy_setopt(easy, CURLOPT_HTTPHEADER, headers);
+  curl_easy_setopt(easy, CURLOPT_USERPWD, "AK:hush-hush");
+  curl_easy_setopt(easy, CURLOPT_AWS_SIGV4, "aws:amz:eu-test-1:s3");
+  EXPECT_EQ(curl_easy_perform(easy), CURLE_OK);
+  curl_easy_cleanup(easy);
+  curl_slist_free_all(headers);
+  return signature_of(server.seen().at(0));
 }
 
 TEST(ClientWire, PathStylePutSendsExactHeaders) {
@@ -39,9 +49,8 @@ TEST(ClientWire, PathStylePutSendsExactHeaders) {
   EXPECT_EQ(seen.method, "PUT");
   EXPECT_EQ(seen.target, "/bkt/q/dt%3D2026-01-01/a%252Fb%20c");
   EXPECT_EQ(seen.version, "HTTP/1.1");
-  EXPECT_THAT(seen.header_names(),
-              ElementsAre("authorization", "content-length", "content-md5", "content-type", "host",
-                          "user-agent", "x-amz-content-sha256", "x-amz-date"));
+  EXPECT_THAT(own_headers(seen), ElementsAre("authorization", "content-length", "content-md5", "content-type",
+                                             "host", "user-agent", "x-amz-content-sha256", "x-amz-date"));
   EXPECT_EQ(seen.header("host"), server.host());
   EXPECT_EQ(seen.header("content-length"), "5");
   EXPECT_EQ(seen.header("content-type"), "text/plain");
@@ -50,9 +59,8 @@ TEST(ClientWire, PathStylePutSendsExactHeaders) {
   EXPECT_THAT(
       seen.header("authorization"),
       HasSubstr("Credential=AK/" + seen.header("x-amz-date").substr(0, 8) + "/eu-test-1/s3/aws4_request, "));
-  EXPECT_THAT(seen.header("authorization"),
-              HasSubstr("SignedHeaders=content-md5;content-type;host;x-amz-content-sha256;x-amz-date,"));
-  EXPECT_EQ(seen.header("authorization"), recompute_signature(seen));
+  EXPECT_THAT(seen.header("authorization"), HasSubstr(";content-md5;content-type;host;"));
+  EXPECT_EQ(signature_of(seen), recompute_signature(seen));
   EXPECT_EQ(seen.body, "hello");
 }
 
@@ -61,7 +69,7 @@ TEST(ClientWire, LargePutUsesNoExpectOrChunking) {
   TestClient client(test_settings(server));
   const Bytes body(3 << 20, 'x');
   ASSERT_TRUE(client.put("k", body).ok());
-  EXPECT_THAT(server.seen().at(0).header_names(),
+  EXPECT_THAT(own_headers(server.seen().at(0)),
               ElementsAre("authorization", "content-length", "content-md5", "content-type", "host",
                           "user-agent", "x-amz-content-sha256", "x-amz-date"));
   EXPECT_EQ(server.seen().at(0).body, body);
@@ -81,17 +89,60 @@ TEST(ClientWire, ReadsCarryNothingButTheSignature) {
   ASSERT_TRUE(client.get("a").ok());
   ASSERT_TRUE(client.head("a").ok());
   for (const RecordedRequest& seen : server.seen()) {
-    EXPECT_THAT(seen.header_names(),
-                ElementsAre("authorization", "host", "user-agent", "x-amz-content-sha256", "x-amz-date"));
-    EXPECT_EQ(seen.header("authorization"), recompute_signature(seen));
+    EXPECT_THAT(own_headers(seen), ElementsAre("authorization", "content-type", "host", "user-agent",
+                                               "x-amz-content-sha256", "x-amz-date"));
+    EXPECT_EQ(signature_of(seen), recompute_signature(seen));
   }
 }
 
 TEST(ClientWire, KeysAreNotNormalised) {
   RecordingServer server([](const RecordedRequest&) { return ServerReply{404, {}, ""}; });
   TestClient client(test_settings(server));
-  ASSERT_TRUE(client.get("a/../b//./c/..").ok());
-  EXPECT_EQ(server.seen().at(0).target, "/bkt/a/../b//./c/..");
+  for (const std::string key : {"a/../b//./c/..", "..", ".", "a/", "a//", "/a", "//a", "a///b"}) {
+    ASSERT_TRUE(client.get(key).ok());
+    EXPECT_EQ(server.seen().back().target, "/bkt/" + key);
+  }
+}
+
+TEST(ClientWire, ASessionTokenIsSentAndSigned) {
+  RecordingServer server(etag_reply);
+  ClientSettings settings = test_settings(server);
+  settings.session_token = "for-an-hour";
+  ASSERT_TRUE(TestClient(settings).put("k", "a").ok());
+  const RecordedRequest seen = server.seen().at(0);
+  EXPECT_EQ(seen.header("x-amz-security-token"), "for-an-hour");
+  EXPECT_THAT(seen.header("authorization"), HasSubstr(";x-amz-security-token,"));
+  EXPECT_EQ(signature_of(seen), recompute_signature(seen));
+}
+
+TEST(ClientWire, RemoveSendsDeleteAndAcceptsAMissingKey) {
+  RecordingServer server([](const RecordedRequest& seen) {
+    if (seen.target.ends_with("denied")) return ServerReply{403, {}, error_xml("AccessDenied")};
+    return seen.target.ends_with("missing") ? ServerReply{404, {}, error_xml("NoSuchKey")}
+                                            : ServerReply{204, {}, ""};
+  });
+  TestClient client(test_settings(server));
+  EXPECT_TRUE(client.remove("a=b").ok());
+  EXPECT_EQ(server.seen().at(0).method + " " + server.seen().at(0).target, "DELETE /bkt/a%3Db");
+  EXPECT_TRUE(client.remove("missing").ok());
+  EXPECT_THAT(client.remove("denied").error.value().message, HasSubstr("s3:DeleteObject"));
+}
+
+TEST(ClientWire, ListReturnsSizesAndTimesInTheOrderOfTheKeys) {
+  RecordingServer server([](const RecordedRequest&) {
+    return ServerReply{
+        200,
+        {},
+        "<ListBucketResult><Contents><Key>b</Key><Size>5000000000</Size><LastModified>"
+        "2026-11-07T09:04:50.000Z</LastModified></Contents><Contents><Key>a</Key><Size>1</Size>"
+        "<LastModified>soon</LastModified></Contents></ListBucketResult>"};
+  });
+  const Listing listing = TestClient(test_settings(server)).list("").value.value();
+  EXPECT_THAT(listing.keys, ElementsAre("a", "b"));
+  EXPECT_EQ(listing.details.at(0).size_bytes, 1U);
+  EXPECT_EQ(listing.details.at(0).modified_wall_us, std::nullopt);
+  EXPECT_EQ(listing.details.at(1).size_bytes, 5'000'000'000U);
+  EXPECT_EQ(listing.details.at(1).modified_wall_us, 1'794'042'290'000'000);
 }
 
 TEST(ClientWire, SseHeadersAreExactAndSigned) {
@@ -111,7 +162,7 @@ TEST(ClientWire, SseHeadersAreExactAndSigned) {
   EXPECT_EQ(seen.at(2).header("x-amz-server-side-encryption-aws-kms-key-id"), "arn:k1");
   EXPECT_THAT(seen.at(2).header("authorization"),
               HasSubstr(";x-amz-server-side-encryption;x-amz-server-side-encryption-aws-kms-key-id,"));
-  for (const RecordedRequest& one : seen) EXPECT_EQ(one.header("authorization"), recompute_signature(one));
+  for (const RecordedRequest& one : seen) EXPECT_EQ(signature_of(one), recompute_signature(one));
 }
 
 // Every subdomain of `localhost` resolves to loopback, so the virtual host reaches the test server.

@@ -24,16 +24,15 @@ const ClientSettings& settings() {
   return made;
 }
 
-S3Error error_for(int status, std::string_view code, std::string_view more = "",
-                  Operation operation = Operation::put,
-                  std::vector<NamedValue> headers = {{"x-amz-request-id", "REQ7"}}) {
+S3Error error_for(int status, std::string_view code, std::string_view more = "", Operation operation = kPut,
+                  std::map<std::string, std::string> headers = {{"x-amz-request-id", "REQ7"}}) {
   HttpResponse response;
   response.status = status;
   response.headers = std::move(headers);
   if (!code.empty())
     response.body = "<Error><Code>" + std::string(code) + "</Code><Message>said\n&lt;so&gt;</Message>" +
                     std::string(more) + "</Error>";
-  return error_of({settings(), operation, operation == Operation::list ? "" : "a/k", 1'794'042'290'000'000},
+  return error_of({settings(), operation, operation.name == "list" ? "" : "a/k", 1'794'042'290'000'000},
                   response);
 }
 
@@ -68,8 +67,8 @@ TEST(Errors, MessageIncludesOperationStatusCodeAndRequestId) {
 
 TEST(Errors, AdviceNamesWhatToChange) {
   EXPECT_THAT(error_for(403, "AccessDenied").message, HasSubstr("s3:PutObject"));
-  EXPECT_THAT(error_for(403, "AccessDenied", "", Operation::list).message, HasSubstr("s3:ListBucket"));
-  EXPECT_THAT(error_for(403, "", "", Operation::head).message,
+  EXPECT_THAT(error_for(403, "AccessDenied", "", kList).message, HasSubstr("s3:ListBucket"));
+  EXPECT_THAT(error_for(403, "", "", kHead).message,
               AllOf(HasSubstr("s3:GetObject"), HasSubstr("its secret or the clock")));
   EXPECT_THAT(error_for(403, "InvalidAccessKeyId").message, HasSubstr("QUEEN_S3_ACCESS_KEY"));
   EXPECT_THAT(error_for(403, "SignatureDoesNotMatch").message, HasSubstr("QUEEN_S3_SECRET_KEY"));
@@ -89,8 +88,7 @@ TEST(Errors, ASkewedClockNamesBothTimes) {
   EXPECT_THAT(error_for(403, "RequestTimeTooSkewed", "<ServerTime>2026-11-07T12:00:00Z</ServerTime>").message,
               AllOf(HasSubstr("2026-11-07T09:04:50.000000Z"), HasSubstr("2026-11-07T12:00:00Z")));
   EXPECT_THAT(
-      error_for(403, "RequestTimeTooSkewed", "", Operation::put, {{"date", "Sat, 07 Nov 2026 12:00:00 GMT"}})
-          .message,
+      error_for(403, "RequestTimeTooSkewed", "", kPut, {{"date", "Sat, 07 Nov 2026 12:00:00 GMT"}}).message,
       HasSubstr("Sat, 07 Nov 2026 12:00:00 GMT"));
 }
 
@@ -99,7 +97,7 @@ TEST(Errors, TransportFailuresNameTheirKind) {
     HttpResponse response;
     response.failure = failure;
     response.failure_text = "why";
-    const S3Error error = error_of({settings(), Operation::get, "k", 0}, response);
+    const S3Error error = error_of({settings(), kGet, "k", 0}, response);
     EXPECT_EQ(error.failure, Failure::transport);
     EXPECT_TRUE(error.retriable);
     return error.message;
@@ -112,11 +110,12 @@ TEST(Errors, TransportFailuresNameTheirKind) {
 }
 
 TEST(Errors, AHostileMessageIsOneShortLine) {
-  const S3Error error = error_for(400, "X", "");
   HttpResponse response;
   response.status = 400;
-  response.body = "<Code>\x01\xFF" + std::string(10'000, 'y') + "</Code><Message>a&#10;b\r\n\x7F</Message>";
-  const std::string message = error_of({settings(), Operation::get, "k", 0}, response).message;
+  response.body = "<Error><Code>\x01\xFF" + std::string(10'000, 'y') +
+                  "</Code><Message>a&#10;b\r\n\x7F</Message></Error>";
+  const std::string message = error_of({settings(), kGet, "k", 0}, response).message;
+  EXPECT_THAT(message, HasSubstr("yyy"));
   EXPECT_LT(message.size(), 1'000U);
   EXPECT_EQ(message.find_first_of("\r\n\x01\x7F"), std::string::npos);
 }

@@ -10,9 +10,12 @@
 #include <thread>
 #include <vector>
 
-#include "s3/sigv4.h"
-
 namespace queen::s3 {
+
+struct NamedValue {
+  std::string name;
+  std::string value;
+};
 
 struct RecordedRequest {
   std::string method;

@@ -1,0 +1,119 @@
+// The operations that take one request: get, head, list and delete.
+#include <aws/s3/model/DeleteObjectRequest.h>
+#include <aws/s3/model/GetObjectRequest.h>
+#include <aws/s3/model/HeadObjectRequest.h>
+#include <aws/s3/model/ListObjectsV2Request.h>
+
+#include <algorithm>
+#include <charconv>
+#include <map>
+
+#include "s3/detail/call.h"
+
+namespace queen::s3 {
+namespace {
+
+namespace model = Aws::S3::Model;
+
+constexpr std::uint64_t kListingBytesMax = 8 << 20;  // 1,000 keys of 1,024 characters, escaped
+
+std::optional<std::uint64_t> content_length(const HttpResponse& response) {
+  const std::string_view text = response.header("content-length");
+  std::uint64_t value = 0;
+  const auto [end, bad] = std::from_chars(text.data(), text.data() + text.size(), value);
+  if (bad != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return value;
+}
+
+std::optional<S3Error> check_head(const RequestInfo& info, const HttpResponse& response) {
+  if (content_length(response)) return std::nullopt;
+  return body_error(info, response, "the response has no valid Content-Length");
+}
+
+// The SDK reads any document as an empty listing.
+std::optional<S3Error> check_listing(const RequestInfo& info, const HttpResponse& response) {
+  if (response.body.find("</ListBucketResult>") != Bytes::npos) return std::nullopt;
+  return body_error(info, response, "the response is not a ListBucketResult");
+}
+
+ObjectDetails details_of(const model::Object& object) {
+  ObjectDetails details;
+  details.size_bytes = static_cast<std::uint64_t>(std::max(object.GetSize(), 0LL));
+  if (object.LastModifiedHasBeenSet() && object.GetLastModified().WasParseSuccessful())
+    details.modified_wall_us = object.GetLastModified().Millis() * 1000;
+  return details;
+}
+
+// Sorts the keys, and drops those outside the requested range, which some servers return.
+Listing listing_of(const model::ListObjectsV2Result& page, const model::ListObjectsV2Request& request) {
+  std::map<std::string, ObjectDetails> in_range;
+  for (const model::Object& object : page.GetContents())
+    if (object.GetKey().starts_with(request.GetPrefix()) && object.GetKey() > request.GetStartAfter())
+      in_range.emplace(object.GetKey(), details_of(object));
+  Listing listing;
+  for (const auto& [key, details] : in_range) {
+    listing.keys.push_back(key);
+    listing.details.push_back(details);
+  }
+  listing.stuck = page.GetIsTruncated() && in_range.empty();  // the caller would request this page for ever
+  listing.truncated = page.GetIsTruncated() && !listing.stuck;
+  return listing;
+}
+
+}  // namespace
+
+CallResult<std::optional<Bytes>> get_object(Call& call, const std::string& key, std::uint64_t bytes_max) {
+  const auto request = request_for<model::GetObjectRequest>(call, key);
+  auto response = call.request({.operation = kGet,
+                                .key = key,
+                                .send = [&](const auto& s3) { return s3.GetObject(request).IsSuccess(); },
+                                .limit = {.bytes_max = bytes_max, .is_object = true},
+                                .key_may_be_missing = true});
+  if (!response) return tl::unexpected(std::move(response).error());
+  return response->status == 404 ? std::nullopt : std::optional(std::move(response->body));
+}
+
+CallResult<ObjectHead> head_object(Call& call, const std::string& key) {
+  const auto request = request_for<model::HeadObjectRequest>(call, key);
+  auto response = call.request({.operation = kHead,
+                                .key = key,
+                                .send = [&](const auto& s3) { return s3.HeadObject(request).IsSuccess(); },
+                                .check = check_head,
+                                .key_may_be_missing = true});
+  if (!response) return tl::unexpected(std::move(response).error());
+  if (response->status == 404) return ObjectHead{};
+  return ObjectHead{content_length(*response), std::string(response->header("etag"))};
+}
+
+CallResult<Listing> list_objects(Call& call, const std::string& prefix, const std::string& start_after,
+                                 int max_keys) {
+  CallContext& context = call.context();
+  model::ListObjectsV2Request request;
+  request.WithBucket(context.settings.bucket).WithPrefix(prefix).WithMaxKeys(std::clamp(max_keys, 1, 1000));
+  if (!start_after.empty()) request.SetStartAfter(start_after);
+  model::ListObjectsV2Outcome page;
+  auto response =
+      call.request({.operation = kList,
+                    .key = {},
+                    .send = [&](const auto& s3) { return (page = s3.ListObjectsV2(request)).IsSuccess(); },
+                    .check = check_listing,
+                    .limit = {.bytes_max = kListingBytesMax}});
+  if (!response) return tl::unexpected(std::move(response).error());
+  Listing listing = listing_of(page.GetResult(), request);
+  if (listing.stuck)
+    context.log.warn("s3_list_stalled",
+                     {{"bucket", context.settings.bucket}, {"prefix", prefix}, {"after", start_after}});
+  return listing;
+}
+
+CallResult<RemoveDone> remove_object(Call& call, const std::string& key) {
+  const auto request = request_for<model::DeleteObjectRequest>(call, key);
+  auto response = call.request({.operation = kDelete,
+                                .key = key,
+                                .send = [&](const auto& s3) { return s3.DeleteObject(request).IsSuccess(); },
+                                .key_may_be_missing = true});
+  if (!response) return tl::unexpected(std::move(response).error());
+  return RemoveDone{};
+}
+
+}  // namespace queen::s3
