@@ -18,5 +18,6 @@ queen_add_benchmark(state_load)
 
 # Single modules, measured in process.
 queen_add_benchmark(engine_bench queen_broker)
+queen_add_benchmark(iceberg_bench queen_iceberg)
 queen_add_benchmark(lake_bench queen_lake zstd::libzstd)
 queen_add_benchmark(store_rows queen_store)

@@ -2,6 +2,7 @@
 
 Encoders: lake_bench encodes 300,000 records of 256 bytes. Rates are JSONL bytes per second of thread CPU time, best of --rounds.
   The baselines are ZSTD_compress at level 3 in the same process, and `zstd -b3`, which measures elapsed time.
+Iceberg: iceberg_bench commits 10,000 windows in memory. Bytes per commit are averaged over all windows so far.
 Backlog: --records messages are pushed in batches of 500, and the broker restarts with the sink enabled. The rate covers the time
   until the last record is committed. CPU is reported for the queen-s3 threads and for the whole process.
 Memory: peak RSS above that of the idle broker without the sink. The goal allows --memory-mb plus the largest object.
@@ -33,7 +34,8 @@ from servers import BUILD, ROOT, check_goals, run_program
 from storage import MIB, Node, push_partitions
 
 PUSH = 500  # messages per push; they share a timestamp
-KINDS = (("jsonl", "zstd"), ("jsonl", "gzip"), ("jsonl", "none"), ("parquet", "zstd"), ("parquet", "snappy"))
+# Format, codec and number of typed columns.
+KINDS = (("jsonl", "zstd", 0), ("jsonl", "gzip", 0), ("jsonl", "none", 0), ("parquet", "zstd", 0), ("parquet", "snappy", 0), ("parquet", "zstd", 5))
 
 
 class Store:
@@ -97,15 +99,25 @@ def wait_for(what: str, ready, timeout: float = 600) -> None:
 
 def encoders(work: pathlib.Path, rounds: int) -> dict:
     text = work / "records.jsonl"
-    results = {kind: run_program("lake_bench", *kind, 300_000, rounds, text_file=text) for kind in KINDS}
+    results = {kind: run_program("lake_bench", *kind[:2], 300_000, rounds, columns=kind[2], text_file=text) for kind in KINDS}
     peer = subprocess.run(["zstd", "-b3", "-i2", text], capture_output=True, text=True, check=True)
     peer_line = [line for line in re.split(r"[\r\n]", peer.stdout + peer.stderr) if line.count("MB/s") == 2][-1].split(":", 1)[1]
     print(f"\nEncoders: {results[KINDS[0]]['records']:,} records, {results[KINDS[0]]['text_bytes'] / MIB:.0f} MiB of JSONL")
-    for (file_format, codec), result in results.items():
-        print(f"  {file_format + ' ' + codec:15} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
+    for (file_format, codec, columns), result in results.items():
+        label = f"{file_format} {codec}" + (f", {columns} typed columns" if columns else "")
+        print(f"  {label:30} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
               f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s")
     print(f"  zstd -b3 says {peer_line.strip()}")
     return {kind: result["mb_per_s"] / result["codec_mb_per_s"] for kind, result in results.items()}
+
+
+def table_growth() -> float:
+    result = run_program("iceberg_bench")
+    print("\nIceberg metadata")
+    for at in result.values():
+        print(f"  at window {at['window']:>6,}: {at['bytes_per_commit']:,} bytes and {at['cpu_ms_per_commit']:.1f} ms of CPU per commit; "
+              f"{at['manifests']} manifests; a new owner reads {at['restore_bytes']:,} bytes")
+    return result["old"]["bytes_per_commit"] / result["young"]["bytes_per_commit"]
 
 
 def push_texts(node: Node, text: pathlib.Path, records: int) -> None:
@@ -233,6 +245,7 @@ def main() -> int:
     try:
         print(f"This machine: {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f} at the start; S3 server: {options.store}")
         ratios = encoders(work, options.rounds)
+        growth = table_growth()
         directory = work / "backlog"
         records = options.records // PUSH * PUSH
         idle_memory = push_backlog(directory, work / "records.jsonl", records)
@@ -250,10 +263,12 @@ def main() -> int:
         store.close()
         shutil.rmtree(work, ignore_errors=True)
     goals = [
-        ("JSONL zstd over the codec's own rate", ratios[("jsonl", "zstd")], ">=", 0.7),
-        ("Parquet zstd over the codec's own rate", ratios[("parquet", "zstd")], ">=", 0.5),
+        ("JSONL zstd over the codec's own rate", ratios[("jsonl", "zstd", 0)], ">=", 0.7),
+        ("Parquet zstd over the codec's own rate", ratios[("parquet", "zstd", 0)], ">=", 0.8),
+        ("Parquet zstd with five typed columns over the codec's own rate", ratios[("parquet", "zstd", 5)], ">=", 0.6),
         *((f"RSS grown, {file_format}, over budget and one object", result["VmRSS"] / (options.memory_mb * MIB + result["largest"]), "<=", 1.0)
           for file_format, result in exported.items()),
+        ("Iceberg bytes per commit, window 10,000 over 200", growth, "<=", 2),
         ("reads of idle partitions", reads, "<=", 0),
         ("p99 with the sink over without", ratio, "<=", 1.3),
     ]

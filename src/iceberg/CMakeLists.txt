@@ -1,0 +1,15 @@
+queen_add_module(iceberg
+  avro/avro_file.cc
+  file_names.cc
+  manifest.cc
+  manifest_list.cc
+  schema.cc
+  snapshot_builder.cc
+  table_metadata.cc)
+target_link_libraries(queen_iceberg
+  PUBLIC queen_lake
+  PRIVATE queen_json queen_s3 queen_rust simdjson::simdjson)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(iceberg tests/table_test.cc)
+endif()

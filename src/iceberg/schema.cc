@@ -1,0 +1,101 @@
+#include "iceberg/schema.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+
+#include "json/writer.h"
+
+namespace queen::iceberg {
+namespace {
+
+constexpr std::string_view kFixedColumnTypes[] = {"string", "long", "string", "timestamptz", "string"};
+static_assert(std::size(kFixedColumnTypes) == std::size(lake::kFixedColumnNames));
+
+// Calls `visit(id, name, type)` for the fixed columns and then for `fields`.
+template <class Visit>
+void each_column(std::span<const Field> fields, const Visit& visit) {
+  int id = 0;
+  for (std::size_t i = 0; i < std::size(kFixedColumnTypes); ++i)
+    visit(++id, lake::kFixedColumnNames[i], kFixedColumnTypes[i]);
+  for (const Field& field : fields) visit(++id, field.name, field.type);
+}
+
+std::string_view transform_name(Partitioning partitioning) {
+  return partitioning == Partitioning::day ? "day" : "hour";
+}
+
+}  // namespace
+
+Fields fields_of(const lake::Columns& columns) {
+  Fields fields;
+  for (const lake::Column& column : columns) {
+    const bool instant = column.type == lake::ColumnType::timestamp;
+    fields.push_back({column.name, instant ? "timestamptz" : lake::type_name(column)});
+  }
+  return fields;
+}
+
+bool compatible(const Fields& a, const Fields& b) {
+  const auto [end_a, end_b] = std::ranges::mismatch(a, b);
+  return end_a == a.end() || end_b == b.end();
+}
+
+std::string encode_schema(std::span<const Field> fields) {
+  std::string out;
+  JsonWriter json(out);
+  json.open('{').name("type").text("struct").name("schema-id").number(fields.size());
+  json.name("fields").open('[');
+  each_column(fields, [&](int id, std::string_view name, std::string_view type) {
+    json.open('{').name("id").number(id).name("name").text(name);
+    json.name("required").boolean(id < lake::kPayloadFieldId).name("type").text(type).close('}');
+  });
+  json.close(']').close('}');
+  return out;
+}
+
+std::string encode_name_mapping(const Fields& fields) {
+  std::string out;
+  JsonWriter json(out);
+  json.open('[');
+  each_column(fields, [&](int id, std::string_view name, std::string_view) {
+    json.open('{').name("field-id").number(id).name("names").open('[').text(name).close(']').close('}');
+  });
+  json.close(']');
+  return out;
+}
+
+std::optional<Partitioning> partitioning_of(std::uint64_t spec_id) {
+  if (spec_id >= std::size(kPartitionings)) return std::nullopt;
+  return kPartitionings[spec_id];
+}
+
+std::string partition_field_name(Partitioning partitioning) {
+  return fmt::format("ts_{}", transform_name(partitioning));
+}
+
+std::string encode_partition_fields(Partitioning partitioning) {
+  if (partitioning == Partitioning::none) return "[]";
+  return fmt::format(R"([{{"name":"{}","transform":"{}","source-id":{},"field-id":{}}}])",
+                     partition_field_name(partitioning), transform_name(partitioning), lake::kTsFieldId,
+                     partition_field_id(partitioning));
+}
+
+std::int32_t partition_of(Partitioning partitioning, std::int64_t ts) {
+  using namespace std::chrono;
+  if (partitioning == Partitioning::none) return 0;
+  const microseconds time(ts);
+  const auto units =
+      partitioning == Partitioning::day ? floor<days>(time).count() : floor<hours>(time).count();
+  return static_cast<std::int32_t>(units);
+}
+
+Partitioning fit_partitioning(Partitioning wanted, std::int64_t min_ts, std::int64_t max_ts) {
+  for (const Partitioning one : {Partitioning::hour, Partitioning::day})
+    if (one <= wanted && partition_of(one, min_ts) == partition_of(one, max_ts)) return one;
+  return Partitioning::none;
+}
+
+}  // namespace queen::iceberg

@@ -1,0 +1,49 @@
+// The schemas and partition specs that a table of a queue can have. Source: https://iceberg.apache.org/spec/,
+// "Schemas and Data Types", "Partitioning" and "Appendix C: JSON serialization".
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "lake/columns.h"
+
+namespace queen::iceberg {
+
+// A typed column. These follow the five fixed columns, and are only ever appended. The schema with id N has
+// the first N of them.
+struct Field {
+  std::string name;
+  std::string type;  // Iceberg's name
+  bool operator==(const Field&) const = default;
+};
+using Fields = std::vector<Field>;
+
+Fields fields_of(const lake::Columns& columns);
+// Returns whether one list starts with the other, so that no field id has two meanings.
+bool compatible(const Fields& a, const Fields& b);
+std::string encode_schema(std::span<const Field> fields);
+// The name mapping, by which readers find the columns of data files without field ids.
+std::string encode_name_mapping(const Fields& fields);
+
+// The transform of `ts` by which files are partitioned, from coarsest to finest. The value is the spec id.
+enum class Partitioning : std::uint8_t { none = 0, day = 1, hour = 2 };
+inline constexpr Partitioning kPartitionings[] = {Partitioning::none, Partitioning::day, Partitioning::hour};
+
+std::optional<Partitioning> partitioning_of(std::uint64_t spec_id);
+// The name and the id of the partition field. Not for Partitioning::none.
+std::string partition_field_name(Partitioning partitioning);
+constexpr int partition_field_id(Partitioning partitioning) {
+  return partitioning == Partitioning::day ? 1000 : 1001;
+}
+// The JSON list of the spec's fields.
+std::string encode_partition_fields(Partitioning partitioning);
+// Days or hours from 1970 to `ts`, which is in µs; 0 for Partitioning::none.
+std::int32_t partition_of(Partitioning partitioning, std::int64_t ts);
+// The finest partitioning, up to `wanted`, in which both timestamps are in the same partition.
+Partitioning fit_partitioning(Partitioning wanted, std::int64_t min_ts, std::int64_t max_ts);
+
+}  // namespace queen::iceberg

@@ -1,0 +1,54 @@
+// The table metadata file, format version 2 (https://iceberg.apache.org/spec/, "Table Metadata"), as far as
+// Queen uses it. See docs/formats/iceberg.md.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.h"
+#include "iceberg/schema.h"
+
+namespace queen::iceberg {
+
+// Older snapshots are dropped from the metadata.
+inline constexpr std::size_t kSnapshotsMax = 100;
+// No metadata file, manifest list or manifest is larger.
+inline constexpr std::uint64_t kFileBytesMax = 32ULL << 20;
+
+// Amounts of data files.
+struct Totals {
+  std::uint64_t files = 0, records = 0, bytes = 0;
+  bool operator==(const Totals&) const = default;
+};
+
+struct Snapshot {
+  std::uint64_t id = 0;           // also its sequence number, and the number of its newest window
+  std::uint64_t parent_id = 0;    // 0 if it is the first
+  std::int64_t timestamp_ms = 0;  // every record is older
+  std::string manifest_list;      // location
+  std::size_t schema_id = 0;
+  Totals added, total;
+  std::uint64_t lost_records = 0;  // reported as lost by the windows that it added
+  bool operator==(const Snapshot&) const = default;
+};
+
+struct TableMetadata {
+  std::string uuid;
+  std::string location;
+  Fields fields;                                   // of the current schema
+  Partitioning partitioning = Partitioning::none;  // the default spec
+  std::set<Partitioning> specs;                    // all that were ever used, including the default
+  std::vector<Snapshot> snapshots;                 // oldest first; the last is current. Never empty in a file
+  std::uint64_t windows_omitted = 0;               // committed windows that could not be adopted
+  bool operator==(const TableMetadata&) const = default;
+};
+
+// Requires a snapshot.
+std::string encode(const TableMetadata& metadata);
+// Parses untrusted JSON that encode() wrote. Errors: corrupt, naming the field.
+Result<TableMetadata> parse_table_metadata(std::string_view json);
+
+}  // namespace queen::iceberg
