@@ -3,6 +3,9 @@ queen_add_module(sink
   broker_port.cc
   control_plane.cc
   sink.cc
+  tenant_lake.cc
+  commit/bucket_calls.cc
+  commit/column_choice.cc
   commit/commit_sequence.cc
   commit/loss_check.cc
   commit/restore.cc
@@ -15,6 +18,7 @@ queen_add_module(sink
   config/unit_reader.cc
   format/checkpoint.cc
   format/documents.cc
+  format/json_limit.cc
   format/layout.cc
   format/manifest.cc
   format/object_builder.cc
@@ -33,6 +37,10 @@ queen_add_module(sink
   runtime/sink_context.cc
   runtime/sink_unit.cc
   runtime/tenant_sinks.cc
+  table/adoption.cc
+  table/table_store.cc
+  table/table_writer.cc
+  table/window_files.cc
   window/engine_state.cc
   window/offset_range.cc
   window/partition_losses.cc
@@ -42,7 +50,7 @@ queen_add_module(sink
   window/window_close.cc
   window/window_engine.cc)
 target_link_libraries(queen_sink
-  PUBLIC queen_crypto queen_broker queen_json queen_lake queen_s3
+  PUBLIC queen_crypto queen_broker queen_iceberg queen_json queen_lake queen_s3
   PRIVATE simdjson::simdjson zstd::libzstd)
 if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
   # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.
@@ -61,12 +69,14 @@ if(BUILD_TESTING)
     tests/settings_test.cc
     tests/task_adapter_test.cc
     tests/task_bucket_test.cc
+    tests/task_columns_test.cc
     tests/task_crash_test.cc
     tests/task_lake_checker_test.cc
     tests/task_layouts_test.cc
     tests/task_manager_test.cc
     tests/task_placement_test.cc
     tests/task_recovery_test.cc
+    tests/task_table_test.cc
     tests/task_tenants_test.cc
     tests/task_test.cc
     tests/tenant_document_test.cc

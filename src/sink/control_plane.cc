@@ -3,7 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/text.h"
-#include "sink/format/json_fields.h"
+#include "json/field_reader.h"
 
 namespace queen::sink {
 namespace {
@@ -47,9 +47,9 @@ class KvControlPlane final : public ControlPlanePort {
 
 Result<StoredSink> parse_sink_row(std::string_view json) {
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, json, "the sink row");
+  auto document = parse_json(parser, json, "the sink row");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the sink row", *document);
+  FieldReader fields("the sink row", *document);
   StoredSink out;
   out.cluster_id = fields.text("cluster_id");
   out.tenant = fields.text("broker_tenant");

@@ -100,6 +100,26 @@ class Manager final : public SinkManager {
     return healthy;
   }
 
+  std::optional<SinkStatus> status(std::string_view tenant) const override {
+    std::optional<SinkStatus> out;
+    each_unit([&](const SinkSupervisor& unit) {
+      if (!out && unit.tenant() == tenant) out = unit.status();
+    });
+    return out;
+  }
+
+  bool loading(std::string_view tenant) const override {
+    return tenants_ && tenant != kDefaultTenant && tenants_->loading(std::string(tenant));
+  }
+
+  std::shared_ptr<TenantLake> lake(std::string_view tenant) const override {
+    std::shared_ptr<TenantLake> out;
+    each_unit([&](const SinkSupervisor& unit) {
+      if (!out && unit.tenant() == tenant) out = unit.lake();
+    });
+    return out;
+  }
+
  private:
   void begin() {
     log_.info("sink_started",

@@ -4,7 +4,9 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/async/executor.h"
@@ -22,10 +24,13 @@ class PayloadCipher;
 namespace queen::sink {
 
 class ControlPlanePort;
+class TenantLake;
+struct SinkStatus;
 
 // The manager's dependencies. Objects that they point to must outlive it.
 struct SinkParts {
   // Factories for a tenant's broker port and bucket client. Called on the executor whenever a sink starts.
+  // `store` is also called, on any thread, for the readers of a lake.
   std::function<std::unique_ptr<BrokerPort>(const std::string& tenant)> broker;
   std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)> store;
   // NodeSettings::threads executors that encode objects. If empty, the sink's executor is used.
@@ -58,6 +63,13 @@ class SinkManager {
   virtual std::string metrics_text() const = 0;
   // Returns whether every queue on this node keeps up and every bucket is reachable.
   virtual bool healthy() const = 0;
+  // Returns the state of the tenant's sink on this node, or nullopt if the tenant has none.
+  virtual std::optional<SinkStatus> status(std::string_view tenant) const = 0;
+  // Returns true while the node has yet to find out whether the tenant has a sink, or to create it. Once it
+  // returns false, a null result of lake() means that there is none.
+  virtual bool loading(std::string_view tenant) const = 0;
+  // Returns null if the tenant has no sink, or one whose settings are invalid.
+  virtual std::shared_ptr<TenantLake> lake(std::string_view tenant) const = 0;
 };
 
 // With QUEEN_S3_START=new, the time of this call is the sink's first start unless one is stored already.

@@ -49,6 +49,7 @@ add_executable(sim
   workloads/dead_letters.cc
   workloads/kv.cc
   workloads/lake.cc
+  workloads/lake_tables.cc
   workloads/locks.cc
   workloads/messages.cc
   workloads/recreate.cc

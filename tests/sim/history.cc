@@ -150,17 +150,19 @@ void History::undo_due(std::int64_t now) {
   }
 }
 
-// An operator restarts the node with another format, codec, layout, alignment and prefix.
+// An operator restarts the node with another format, codec, table, layout, alignment and prefix.
 void History::change_sink_settings() {
   if (!plan_.node.sink || !plan_.node.sink->environment || node_.boots() == 0) return;
   Rng& rng = scheduler_.rng();
-  if (!rng.chance(30)) return;
   sink::UnitSettings& unit = *plan_.node.sink->environment;
+  // The table changes at other restarts too, because adoption needs earlier Parquet windows.
+  if (!rng.chance(30)) return draw_table(plan_.seed + node_.boots(), unit);
   unit.kind = rng.pick<lake::Kind>({{lake::Format::jsonl, lake::Codec::zstd},
                                     {lake::Format::jsonl, lake::Codec::none},
                                     {lake::Format::jsonl, lake::Codec::gzip},
                                     {lake::Format::parquet, lake::Codec::zstd},
                                     {lake::Format::parquet, lake::Codec::snappy}});
+  draw_table(plan_.seed + node_.boots(), unit);
   unit.layout = rng.pick({sink::Layout::merged, sink::Layout::per_partition});
   if (unit.align != sink::Align::none) {
     unit.align = unit.align == sink::Align::day ? sink::Align::hour : sink::Align::day;

@@ -111,7 +111,8 @@ void print(const RunReport& report) {
       "%lu histories in %.1f s (%.1f s of CPU: %.0f per core-second), %.0f times real time\n"
       "  %lu with a sink: %lu with a deleted queue, %lu with changed settings (%lu the prefix),\n"
       "    %lu with a restored backup (%lu behind the bucket), %lu with lost records,\n"
-      "    %lu with a redo that waited, %lu with records removed before a baseline was stored\n"
+      "    %lu with a redo that waited, %lu with records removed before a baseline was stored,\n"
+      "    %lu with an Iceberg table (%lu adopted several windows at once)\n"
       "  %lu boots, %lu messages, %lu calls, %lu responses, %lu steps; %lu ran "
       "twice\n"
       "  digest of all: %016lx\n",
@@ -119,8 +120,8 @@ void print(const RunReport& report) {
       static_cast<double>(report.histories) / report.cpu_seconds,
       static_cast<double>(report.virtual_us) / 1e6 / report.cpu_seconds, report.with_sink, sink.queue_deleted,
       sink.settings_changed, sink.prefix_changed, sink.backup_restored, sink.bucket_ahead, sink.records_lost,
-      sink.redo_waited, sink.before_baseline, report.boots, report.messages, report.calls, report.responses,
-      report.steps, report.twice, report.digest);
+      sink.redo_waited, sink.before_baseline, sink.with_table, sink.table_adopted, report.boots,
+      report.messages, report.calls, report.responses, report.steps, report.twice, report.digest);
 }
 
 // Returns false if a long run never reached one of the situations.

@@ -302,6 +302,11 @@ LakePlan lake_plan(Rng& rng, MessagesPlan& messages) {
   return out;
 }
 
+void draw_table(std::uint64_t seed, sink::UnitSettings& unit) {
+  const bool wanted = unit.kind.format == lake::Format::parquet && Rng(seed, "table").chance(60);
+  unit.table = wanted ? sink::TableFormat::iceberg : sink::TableFormat::none;
+}
+
 std::string to_string(const Fault& fault) {
   constexpr std::array kNames = {"power",       "power_twice", "stop",    "freeze",     "clock",
                                  "disk_full",   "disk_error",  "network", "disconnect", "bucket",
@@ -338,6 +343,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   if (out.lake.sink) {
     out.bucket = bucket_faults(rng, out);
     if (rng.chance(25)) share_queues(rng, out);
+    draw_table(seed, *out.lake.sink->environment);
     draw_access(seed, out);
     draw_sink_calls(seed, out);
   }

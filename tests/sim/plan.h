@@ -79,4 +79,7 @@ MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted);
 // Mirrors some of the queues of `messages`.
 LakePlan lake_plan(Rng& rng, MessagesPlan& messages);
 
+// Turns the Iceberg table on for most sinks that write Parquet.
+void draw_table(std::uint64_t seed, sink::UnitSettings& unit);
+
 }  // namespace queen::sim

@@ -10,6 +10,7 @@ struct SinkScenarioCounts {
   std::uint64_t settings_changed = 0, prefix_changed = 0;
   std::uint64_t backup_restored = 0, bucket_ahead = 0;
   std::uint64_t records_lost = 0, redo_waited = 0;
+  std::uint64_t with_table = 0, table_adopted = 0;
   std::uint64_t before_baseline = 0;  // see LakeCheckResult
 
   void operator+=(const SinkScenarioCounts& other) {
@@ -20,6 +21,8 @@ struct SinkScenarioCounts {
     bucket_ahead += other.bucket_ahead;
     records_lost += other.records_lost;
     redo_waited += other.redo_waited;
+    with_table += other.with_table;
+    table_adopted += other.table_adopted;
     before_baseline += other.before_baseline;
   }
 };

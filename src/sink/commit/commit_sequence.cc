@@ -3,21 +3,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <numeric>
 #include <set>
 #include <utility>
 
 #include "base/invariant.h"
+#include "sink/commit/column_choice.h"
+#include "sink/runtime/on_builder.h"
 
 namespace queen::sink {
 namespace {
 
-// Minimum delay between requests for the same key, even while draining.
-constexpr std::int64_t kStoreWaitUs = kSecondUs;
 constexpr int kCheckpointAttempts = 3;
 
-RunStop lost_lease() {
-  return {QueueState::fenced, "the lease was lost"};
-}
 RunStop crashed(CrashPoint point) {
   return {QueueState::crashed, std::string(name_of(point))};
 }
@@ -62,16 +60,12 @@ void CommitSequence::restored(const Restored& restored) {
   committed_version_ = restored.committed_version;
   intent_version_ = restored.intent_version;
   restored_at_us_ = context_.now_us();
-  if (restored.point.committed) last_manifest_ = restored.point.committed->manifest;
+  if (restored.point.committed) pointer_ = *restored.point.committed;
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
 }
 
 void CommitSequence::adopt(const Manifest& manifest) {
-  finished_ = Finished{.manifest = manifest_key(context_.redo_path, manifest.bounds.k),
-                       .format = lake::parse_format(manifest.format).value_or(lake::Format::jsonl),
-                       .records = manifest.records,
-                       .bytes = manifest.bytes,
-                       .lost = manifest.lost};
+  finished_ = Finished{manifest_key(context_.redo_path, manifest.bounds.k), manifest};
   context_.log.info("redo_from_finished_upload", {{"k", manifest.bounds.k}, {"records", manifest.records}});
 }
 
@@ -158,65 +152,33 @@ Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
 
 Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   context_.set_state(QueueState::intent);
-  const WindowFormat format = running_format();
+  WindowFormat format{.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
+  if (format.kind.format == lake::Format::parquet) {
+    auto columns = co_await choose_columns(context_, lease_, pointer_.columns);
+    if (!columns) co_return std::move(columns.error());
+    format.columns = std::move(*columns);
+  }
   const std::string writer = lake::writer_string(format.kind, context_.sink.version);
-  const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
   Intent intent = make_intent(action.bounds, format, writer);
   intent.details = IntentDetails{.bucket = context_.sink.unit.bucket,
                                  .prefix = context_.path.prefix,
                                  .align = std::string(name_of(context_.sink.unit.align)),
                                  .records = action.records,
                                  .offsets = std::move(action.offsets)};
-  const std::string value = encode(intent);
-  auto version = co_await fenced_put("kv intent", key, value, intent_version_);
-  if (!version) co_return std::move(version.error());
-  intent_version_ = *version;
+  auto stop = co_await store_intent(intent);
+  if (stop) co_return stop;
+  format_ = std::move(format);
   if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
   co_return std::nullopt;
 }
 
-Task<std::optional<RunStop>> CommitSequence::put_until_done(std::string key,
-                                                            std::shared_ptr<const Bytes> body,
-                                                            std::string content_type) {
-  Backoff backoff;
-  while (true) {
-    if (lease_.lost()) co_return lost_lease();
-    // The next owner waits only for requests that began while the lease was valid.
-    if (lease_.overdue()) {
-      const auto refreshed = co_await lease_.refresh();
-      if (!refreshed) co_await context_.interrupt.pause(kStoreWaitUs, kStoreWaitUs);
-      continue;
-    }
-    s3::PutOptions options;
-    options.content_type = content_type;
-    if (context_.sink.node.crash_at == CrashPoint::mid_upload)
-      options.between_parts = [crash = context_.sink.crash] { crash(CrashPoint::mid_upload); };
-    auto put = co_await context_.sink.store.put(key, body, std::move(options));
-    if (put.ok()) co_return std::nullopt;
-    if (lease_.lost()) co_return lost_lease();
-    const s3::S3Error error = *put.error;
-    const std::string message = format_error("put " + key, error);
-    context_.record_error("put_failed", message);
-    if (!error.retriable && error.failure != s3::Failure::cancelled)
-      co_return RunStop{QueueState::failed, message};
-    const std::int64_t wait =
-        std::max(kStoreWaitUs, backoff.next_us(context_.sink.random, error.retry_after_us));
-    co_await context_.interrupt.pause(wait, kStoreWaitUs);
-  }
-}
-
-Task<Result<BuiltObject>> CommitSequence::build(std::shared_ptr<const WindowPlan> plan, std::size_t index,
-                                                ObjectSpec spec) {
-  using Value = Result<BuiltObject>;
-  Executor& builder = context_.sink.builder();
-  auto start = [&](UniqueFunction<void(Value)> done) {
-    auto job = [plan, index, spec = std::move(spec), done = std::move(done)]() mutable {
-      done(catch_exceptions([&] { return build_object(*plan, index, spec); }));
-    };
-    builder.post(std::move(job));
-  };
-  auto awaiter = callback_result<Value>(context_.sink.executor, start);
-  co_return co_await awaiter;
+Task<std::optional<RunStop>> CommitSequence::store_intent(const Intent& intent) {
+  const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
+  const std::string value = encode(intent);
+  auto version = co_await fenced_put("kv intent", key, value, intent_version_);
+  if (!version) co_return std::move(version.error());
+  intent_version_ = *version;
+  co_return std::nullopt;
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
@@ -230,7 +192,8 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
     if (upload.kept.contains(merged ? "" : action.plan->partitions[index].name)) continue;
-    auto built = co_await build(action.plan, index, upload.spec);
+    const auto build = [&] { return build_object(*action.plan, index, upload.spec); };
+    auto built = co_await on_builder(context_.sink, build);
     if (!built)
       co_return RunStop{QueueState::failed, fmt::format("queue {}: {}", context_.queue, built.error().what)};
     if (index + 1 == count) {
@@ -239,9 +202,11 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
       context_.report_memory(context_.row.buffered_bytes + (upload.reserved_slot ? built->entry.bytes : 0));
     }
     const std::string key = built->entry.key;
-    auto stop = co_await put_until_done(key, std::move(built->body), std::move(built->content_type));
+    auto stop =
+        co_await put_object(context_, lease_, key, std::move(built->body), std::move(built->content_type));
     if (stop) co_return stop;
     add_object(manifest, std::move(built->entry));
+    for (std::size_t i = 0; i < built->misfits.size(); ++i) manifest.misfits[i] += built->misfits[i];
     if (index == 0 && maybe_crash(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
   if (!merged)
@@ -251,18 +216,13 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
 }
 
 Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, ObjectSpec spec) {
-  if (last_manifest_ != manifest_key(spec.path, manifest.bounds.k - 1)) manifest.previous = last_manifest_;
+  if (last_manifest() != manifest_key(spec.path, manifest.bounds.k - 1)) manifest.previous = last_manifest();
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
   const std::string key = manifest_key(spec.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
-  const Finished done{.manifest = key,
-                      .format = spec.format.kind.format,
-                      .records = manifest.records,
-                      .bytes = manifest.bytes,
-                      .lost = manifest.lost};
-  auto stop = co_await put_until_done(key, std::move(body), "application/json");
+  auto stop = co_await put_object(context_, lease_, key, std::move(body), "application/json");
   if (stop) co_return stop;
-  finished_ = done;
+  finished_ = Finished{key, std::move(manifest)};
   if (maybe_crash(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);
   co_return std::nullopt;
 }
@@ -279,9 +239,13 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bo
                                                                  Upload& upload) {
   auto keys = co_await list_keys(context_, lease_, window_prefix(upload.spec.path, align, bounds));
   if (!keys) co_return std::move(keys.error());
+  std::uint64_t kept_bytes = 0;
   for (const std::string& key : *keys) {
     auto object = co_await read_object(context_, lease_, key, upload.spec.format.layout);
     if (!object) co_return std::move(object.error());
+    kept_bytes += memory_bytes_of(object->offsets);
+    if (kept_bytes > decoding_bytes_max(context_.sink))
+      co_return cannot_read(key, "the objects of the window exceed the size limit");
     upload.spec.align = align;
     StoredObject& kept = upload.kept[object->entry.run ? object->entry.run->partition : ""];
     if (object->entry.records >= kept.entry.records) kept = std::move(*object);
@@ -291,7 +255,7 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bo
 
 bool CommitSequence::repeats_objects(const UploadAction& action) const {
   const Intent& intent = *action.redo;
-  return intent.details && action.plan->records >= intent.details->records &&
+  return intent.details && !intent.details->other_writer && action.plan->records >= intent.details->records &&
          intent.writer == lake::writer_string(format_of(intent)->kind, context_.sink.version);
 }
 
@@ -337,16 +301,22 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
     upload.kept.clear();
     co_return std::nullopt;
   }
-  if (!stop)
-    context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
-  co_return stop;
+  if (stop) co_return stop;
+  context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
+  if (!intent.details || intent.writer == lake::writer_string(spec.format.kind, context_.sink.version))
+    co_return std::nullopt;
+  // Otherwise a later redo by the intent's own build would not wait for the requests of this one, which could
+  // then replace a committed object with other bytes.
+  Intent marked = intent;
+  marked.details->other_writer = true;
+  co_return co_await store_intent(marked);
 }
 
 Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& adopted) {
   context_.set_state(QueueState::upload);
   adopted = false;
   Upload upload;
-  upload.spec = {running_format(), context_.path, context_.sink.unit.align, context_.sink.version};
+  upload.spec = {format_, context_.path, context_.sink.unit.align, context_.sink.version};
   // The records count against the budget until the last object is built, so that an unresponsive bucket
   // cannot exhaust memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
@@ -356,10 +326,8 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
     if (!stop) stop = co_await wait_for_earlier_attempts(action);
     if (stop) co_return stop;
   }
-  const AsyncSemaphore::Permit sink_slot = co_await context_.sink.windows.acquire();
-  AsyncSemaphore& slots = context_.sink.window_slots();
-  upload.reserved_slot = &slots == &context_.sink.reserved_window;
-  const AsyncSemaphore::Permit node_slot = co_await slots.acquire();
+  const WindowSlot slot = co_await context_.sink.acquire_window_slot();
+  upload.reserved_slot = slot.reserved;
   if (action.redo) {
     const Intent intent = *action.redo;
     auto found = co_await find_finished(context_, lease_, intent);
@@ -378,26 +346,58 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
 Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   context_.set_state(QueueState::commit);
   INVARIANT(finished_.has_value(), "window {} has no finished upload to commit", action.k);
+  const Manifest& manifest = finished_->manifest;
+  Committed next = pointer_;
+  next.k = action.k;
+  next.t_end = action.t_end;
+  next.manifest = finished_->key;
+  next.records = manifest.records;
+  next.bytes = manifest.bytes;
+  if (manifest.columns.size() > next.columns.size()) next.columns = manifest.columns;
+  if (context_.sink.unit.table == TableFormat::iceberg) {
+    auto table = co_await table_.append(pointer_, manifest);
+    if (!table) co_return std::move(table.error());
+    next.table = std::move(*table);
+  }
   if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
-  const Committed pointer{.k = action.k,
-                          .t_end = action.t_end,
-                          .manifest = finished_->manifest,
-                          .records = finished_->records,
-                          .bytes = finished_->bytes,
-                          .committed_at_ms = context_.sink.executor.clock().wall_us() / 1000};
+  next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
+  co_return co_await write_pointer(std::move(next));
+}
+
+Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next) {
   const std::string key = committed_key(context_.sink.unit.sink, context_.queue);
-  const std::string value = encode(pointer);
+  const std::string value = encode(next);
   auto version = co_await fenced_put("kv commit", key, value, committed_version_);
   if (!version) co_return std::move(version.error());
   committed_version_ = *version;
+  pointer_ = std::move(next);
+  co_return std::nullopt;
+}
+
+Task<std::optional<RunStop>> CommitSequence::maintain_table(LastStep last) {
+  if (context_.sink.unit.table != TableFormat::iceberg || pointer_.k == 0) co_return std::nullopt;
+  // A queue that does not exist starts a run every few seconds.
+  const bool current =
+      context_.hinted_table == pointer_.table && iceberg::snapshot_of(pointer_.table) == pointer_.k;
+  if (context_.absent && current) co_return std::nullopt;
+  do {
+    auto table = co_await table_.catch_up(pointer_);
+    if (!table) co_return std::move(table.error());
+    if (*table != pointer_.table) {
+      Committed next = pointer_;
+      next.table = std::move(*table);
+      auto stop = co_await write_pointer(std::move(next));
+      if (stop) co_return stop;
+    }
+    co_await table_.publish();
+  } while (last == LastStep::yes && table_.adopting() && !context_.interrupt.any());
   co_return std::nullopt;
 }
 
 void CommitSequence::committed(const EngineStatus& status) {
   INVARIANT(finished_.has_value(), "window {} was committed without an upload", status.k);
-  const Finished done = std::move(*finished_);
+  const Manifest done = std::move(finished_->manifest);
   finished_.reset();
-  last_manifest_ = done.manifest;
   // An intent with many partitions does not list all offsets, so a redo may miss more records than it can
   // name.
   const std::uint64_t expected = std::max(std::exchange(redo_records_, 0), done.records);
@@ -408,9 +408,12 @@ void CommitSequence::committed(const EngineStatus& status) {
   row.windows_committed += 1;
   row.records += done.records;
   row.bytes += done.bytes;
+  const std::uint64_t misfits = std::reduce(done.misfits.begin(), done.misfits.end());
+  row.misfits += misfits;
   if (checkpoint_k_) row.checkpoint_age_windows = status.k - std::min(status.k, *checkpoint_k_);
-  context_.sink.shared.metrics.count_window(context_.sink.tenant, context_.queue, done.format,
-                                            {.records = done.records, .bytes = done.bytes});
+  context_.sink.shared.metrics.count_window(
+      context_.sink.tenant, context_.queue, lake::parse_format(done.format).value_or(lake::Format::jsonl),
+      {.records = done.records, .bytes = done.bytes, .misfits = misfits});
   const double lag = static_cast<double>(status.lag_us.value_or(0)) / 1e6;
   context_.log.info("window committed", {{"k", status.k},
                                          {"records", done.records},
@@ -442,7 +445,7 @@ Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpo
     if (last)
       context_.log.warn("checkpoint_write_failed",
                         {{"k", k}, {"error", format_error("put " + key, *put.error)}});
-    if (!last) co_await context_.interrupt.pause(attempt * kSecondUs, kStoreWaitUs);
+    if (!last) co_await context_.interrupt.pause(attempt * kSecondUs, kSecondUs);
   }
   co_return std::nullopt;
 }

@@ -1,5 +1,5 @@
-// Makes a window durable by writing its intent, objects, manifest, commit pointer and checkpoint, in that
-// order. Each step retries transient errors and returns a RunStop if the run must end.
+// Makes a window durable by writing its intent, objects, manifest, table metadata, commit pointer and
+// checkpoint, in that order. Each step retries transient errors and returns a RunStop if the run must end.
 #pragma once
 
 #include <cstdint>
@@ -13,6 +13,7 @@
 #include "sink/format/manifest.h"
 #include "sink/format/object_builder.h"
 #include "sink/runtime/sink_context.h"
+#include "sink/table/table_writer.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::sink {
@@ -36,9 +37,13 @@ class CommitSequence {
   // Updates metrics and logs the window. Call it after WindowEngine::on_committed().
   void committed(const EngineStatus& status);
   Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
+  // Call it after each step. Updates the table's version hint, and adopts windows that the table lacks: a few
+  // at a time, or all of them if the run is about to end.
+  enum class LastStep : bool { no, yes };
+  Task<std::optional<RunStop>> maintain_table(LastStep last);
 
   // Key of the manifest of the last committed window.
-  const std::string& last_manifest() const { return last_manifest_; }
+  const std::string& last_manifest() const { return pointer_.manifest; }
 
   // Aborts the process if QUEEN_S3_CRASH_AT selects `point`. Returns true if a test's crash hook returned.
   bool maybe_crash(CrashPoint point);
@@ -48,10 +53,8 @@ class CommitSequence {
  private:
   // An upload that is complete in the bucket.
   struct Finished {
-    std::string manifest;
-    lake::Format format = lake::Format::jsonl;
-    std::uint64_t records = 0, bytes = 0;
-    std::vector<LostRange> lost;
+    std::string key;  // of the manifest
+    Manifest manifest;
   };
   // How one window is written.
   struct Upload {
@@ -70,19 +73,17 @@ class CommitSequence {
   Task<void> delay_at_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);
-  Task<std::optional<RunStop>> put_until_done(std::string key, std::shared_ptr<const Bytes> body,
-                                              std::string content_type);
-  Task<Result<BuiltObject>> build(std::shared_ptr<const WindowPlan> plan, std::size_t index, ObjectSpec spec);
-  WindowFormat running_format() const {
-    return {.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
-  }
+  Task<std::optional<RunStop>> store_intent(const Intent& intent);
+  Task<std::optional<RunStop>> write_pointer(Committed next);
 
   QueueContext& context_;
   Lease& lease_;
   std::uint64_t committed_version_ = 0;
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
-  std::string last_manifest_;
+  Committed pointer_;    // as stored; `k` is 0 if there is none
+  WindowFormat format_;  // of the intent that this run wrote last
+  TableWriter table_{context_, lease_};
   std::int64_t restored_at_us_ = 0;  // monotonic
   std::uint64_t redo_records_ = 0;   // record count of the first attempt at the window being redone
   std::optional<std::uint64_t> checkpoint_k_;

@@ -52,12 +52,17 @@ void LossCheck::apply(const OffsetRanges& committed, Candidates& open) {
 }
 
 Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::string key, Candidates& open) {
-  const AsyncSemaphore::Permit sink_slot = co_await context_.sink.windows.acquire();
-  AsyncSemaphore& slots = context_.sink.window_slots();
-  const AsyncSemaphore::Permit node_slot = co_await slots.acquire();
+  const WindowSlot slot = co_await context_.sink.acquire_window_slot();
+  const std::uint64_t cache_bytes_max = decoding_bytes_max(context_.sink);
+  if (cached_bytes_ > cache_bytes_max) {
+    manifests_.clear();
+    objects_.clear();
+    cached_bytes_ = 0;
+  }
   if (!manifests_.contains(k)) {
     auto read = co_await read_manifest(context_, lease_, key);
     if (!read) co_return std::move(read.error());
+    cached_bytes_ += encode(*read).size();
     manifests_[k] = std::move(*read);
   }
   const Manifest& manifest = manifests_[k];
@@ -74,12 +79,15 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
         continue;
       }
     }
-    if (!objects_.contains(object.key)) {
-      auto read = co_await read_object(context_, lease_, object.key, Layout::merged);
-      if (!read) co_return std::move(read.error());
-      objects_[object.key] = std::move(read->offsets);
+    if (objects_.contains(object.key)) {
+      apply(objects_[object.key], open);
+      continue;
     }
-    apply(objects_[object.key], open);
+    auto read = co_await read_object(context_, lease_, object.key, Layout::merged);
+    if (!read) co_return std::move(read.error());
+    apply(read->offsets, open);
+    cached_bytes_ += memory_bytes_of(read->offsets);
+    if (cached_bytes_ <= cache_bytes_max) objects_[object.key] = std::move(read->offsets);
   }
   co_return std::nullopt;
 }
@@ -133,8 +141,7 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
     if (k == floor_k_) break;
     const Manifest& manifest = manifests_.at(k);
     end = manifest.bounds.t_start;
-    key = manifest.previous.empty() ? fmt::format("{}/{:010}.json", key.substr(0, key.rfind('/')), k - 1)
-                                    : manifest.previous;
+    key = previous_manifest_key(manifest, key);
   }
   for (const auto& [partition, candidate] : open) {
     if (candidate.after_checkpoint || candidate.found) {

@@ -53,6 +53,7 @@ class LossCheck {
   // Download caches.
   std::map<std::uint64_t, Manifest> manifests_;
   std::map<std::string, OffsetRanges> objects_;
+  std::uint64_t cached_bytes_ = 0;  // stays near decoding_bytes_max()
 };
 
 }  // namespace queen::sink

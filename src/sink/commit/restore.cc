@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "sink/commit/stored_window.h"
 #include "sink/commit/tombstones.h"
+#include "sink/format/json_limit.h"
 
 namespace queen::sink {
 namespace {
@@ -278,9 +279,8 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
     warn_checkpoint(context, key + " is listed but does not exist");
     co_return std::nullopt;
   }
-  auto decoded = decode_checkpoint(
-      **object.value,
-      std::min(kCheckpointBytesMax, download_bytes_max(context.sink.unit, context.sink.node)));
+  const std::uint64_t limit = decoding_bytes_max(context.sink);
+  auto decoded = decode_checkpoint(**object.value, std::min(kCheckpointBytesMax, limit / kJsonCopies), limit);
   if (decoded && decoded->k <= k_max) co_return std::move(*decoded);
   warn_checkpoint(
       context,
@@ -382,34 +382,27 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
                                                                    Intent intent) {
   const std::string key = manifest_key(context.redo_path, intent.bounds.k);
-  Backoff backoff;
-  while (true) {
-    if (lease.lost()) co_return tl::unexpected(RunStop{QueueState::fenced, "the lease was lost"});
-    auto object = co_await context.sink.store.get(key, kManifestBytesMax);
-    if (object.ok()) {
-      if (!*object.value) co_return std::optional<Manifest>();
-      auto manifest = parse_manifest(**object.value);
-      if (!manifest)
-        context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
-      if (manifest && manifest->bounds != intent.bounds)
-        co_return tl::unexpected(bucket_ahead(context.redo_path, key));
-      if (!manifest || !matches(*manifest, intent, context.sink.unit.sink, context.path))
-        co_return std::optional<Manifest>();
-      if (!manifest->lost.empty()) {
-        auto ahead = co_await check_lost_are_gone(context, lease, *manifest);
-        if (ahead) co_return tl::unexpected(std::move(*ahead));
-      }
-      co_return std::optional<Manifest>(std::move(*manifest));
-    }
-    auto stop = co_await wait_to_retry(context, lease, backoff, "get " + key, *object.error);
-    if (stop) co_return tl::unexpected(std::move(*stop));
+  auto text = co_await get_manifest_text(context, lease, key);
+  if (!text) co_return tl::unexpected(std::move(text.error()));
+  if (!*text) co_return std::optional<Manifest>();
+  auto manifest = parse_manifest(**text);
+  if (!manifest) context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
+  if (manifest && manifest->bounds != intent.bounds)
+    co_return tl::unexpected(bucket_ahead(context.redo_path, key));
+  if (!manifest || !matches(*manifest, intent, context.sink.unit.sink, context.path))
+    co_return std::optional<Manifest>();
+  if (!manifest->lost.empty()) {
+    auto ahead = co_await check_lost_are_gone(context, lease, *manifest);
+    if (ahead) co_return tl::unexpected(std::move(*ahead));
   }
+  co_return std::optional<Manifest>(std::move(*manifest));
 }
 
 Task<void> warn_if_alignment_changed(QueueContext& context, Committed last) {
   if (std::exchange(context.alignment_checked, true)) co_return;
   auto object = co_await context.sink.store.get(last.manifest, kManifestBytesMax);
   if (!object.ok() || !*object.value) co_return;
+  if (!check_json_limit(**object.value, decoding_bytes_max(context.sink))) co_return;
   auto manifest = parse_manifest(**object.value);
   if (!manifest || manifest->objects.empty()) co_return;
   const std::string& key = manifest->objects.front().key;

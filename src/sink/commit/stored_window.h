@@ -5,14 +5,19 @@
 #include <optional>
 #include <string>
 #include <tl/expected.hpp>
-#include <vector>
 
+#include "sink/commit/bucket_calls.h"
 #include "sink/format/manifest.h"
 #include "sink/runtime/sink_context.h"
 
 namespace queen::sink {
 
 inline constexpr std::uint64_t kManifestBytesMax = 1ULL << 30;
+
+// The memory for decoding one object or document. It is limited only if a tenant controls the bucket.
+std::uint64_t decoding_bytes_max(const SinkContext& sink);
+// The memory that `ranges` take.
+std::uint64_t memory_bytes_of(const OffsetRanges& ranges);
 
 // A data object in the bucket.
 struct StoredObject {
@@ -21,19 +26,13 @@ struct StoredObject {
   std::optional<std::int64_t> min_ts, max_ts;  // µs; unset if there are no records
 };
 
-// Reports a failed bucket read and backs off. Returns a RunStop instead if the error is permanent, the lease
-// is lost or the task is interrupted.
-Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
-                                           std::string what, s3::S3Error error);
-
-// All keys that start with `prefix`. Retries transient errors, as do the functions below.
-Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
-                                                                std::string prefix);
-
-// Downloads and decodes one object or manifest. Fails if it is absent or damaged.
+// Downloads and decodes one object or manifest. Retries transient errors. Fails if it is absent or damaged.
 Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lease& lease, std::string key,
                                                       Layout layout);
 
 Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease& lease, std::string key);
+// Returns nullopt if the key is absent. Fails if parsing the text would exceed decoding_bytes_max().
+Task<tl::expected<std::optional<Bytes>, RunStop>> get_manifest_text(QueueContext& context, Lease& lease,
+                                                                    std::string key);
 
 }  // namespace queen::sink

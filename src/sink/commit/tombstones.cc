@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "json/field_reader.h"
 #include "machine/model/sink_keys.h"
-#include "sink/format/json_fields.h"
 
 namespace queen::sink {
 
@@ -17,14 +17,14 @@ std::string mirror_all_key(std::string_view sink) {
 Tombstone parse_tombstone(std::string key, std::string_view json) {
   Tombstone corrupt{key, {}, {}};
   simdjson::dom::parser parser;
-  const auto document = detail::parse_json(parser, json, "the tombstone");
+  const auto document = parse_json(parser, json, "the tombstone");
   if (!document) return corrupt;
-  detail::JsonFields fields("the tombstone", *document);
+  FieldReader fields("the tombstone", *document);
   Tombstone out{std::move(key), fields.text("queue"), {}};
   const auto partitions = fields.array("partitions");
   if (!partitions) return corrupt;
   for (const simdjson::dom::element element : *partitions) {
-    detail::JsonFields item("a partition", element);
+    FieldReader item("a partition", element);
     ChangedRow row{.name = item.text("name"),
                    .id = Uuid::parse(item.text("id")),
                    .last_offset = item.integer("lastOffset"),

@@ -144,8 +144,10 @@ s3::ClientSettings client_settings(const UnitSettings& unit, const NodeSettings&
   out.endpoint = unit.endpoint;
   out.region = unit.region;
   out.bucket = unit.bucket;
+  out.credentials = unit.credentials;
   out.access_key = unit.access_key;
   out.secret_key = unit.secret_key;
+  out.session_token = unit.session_token;
   out.path_style = unit.path_style;
   out.sse = unit.sse;
   out.sse_kms_key_id = unit.sse_kms_key_id;

@@ -29,6 +29,12 @@ enum class CrashPoint : std::uint8_t {
 };
 std::string_view name_of(CrashPoint point);
 
+// The table metadata that is written beside the data objects.
+enum class TableFormat : std::uint8_t { none, iceberg };
+constexpr std::string_view name_of(TableFormat table) {
+  return table == TableFormat::iceberg ? "iceberg" : "none";
+}
+
 // Settings of one sink: source queues, destination and format.
 struct UnitSettings {
   bool all_queues = false;          // `*`; then `queues` is empty
@@ -36,8 +42,10 @@ struct UnitSettings {
   std::string endpoint;             // without a trailing slash
   std::string region;
   std::string bucket;
+  s3::CredentialSource credentials = s3::CredentialSource::keys;  // a tenant cannot choose `chain`
   std::string access_key;
   std::string secret_key;
+  std::string session_token;
   std::string prefix = "queen";
   bool path_style = false;
   s3::Sse sse = s3::Sse::off;
@@ -45,6 +53,7 @@ struct UnitSettings {
   lake::Kind kind;  // format and codec
   Layout layout = Layout::merged;
   Align align = Align::hour;
+  TableFormat table = TableFormat::none;  // `iceberg` only with Parquet
   StartFrom start = StartFrom::latest;
   std::uint64_t target_bytes = 128ULL << 20;
   std::int64_t max_window_us = 300'000'000;

@@ -43,6 +43,7 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
                      lake::name_of(unit.kind.format), lake::name_of(unit.kind.codec), name_of(unit.layout),
                      name_of(unit.align), unit.target_bytes / kMiB, unit.max_window_us / 1000,
                      start_text(unit.start));
+  if (unit.table != TableFormat::none) out += fmt::format(" table={}", name_of(unit.table));
   out += fmt::format(
       " checkpoint_every={} memory_mb={} fetch_concurrency={} discovery_interval_ms={} safe_guard_ms={} "
       "lease_ttl_ms={} multipart_threshold_mb={} crash_at={}",

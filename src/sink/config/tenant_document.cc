@@ -10,10 +10,10 @@
 #include <utility>
 #include <vector>
 
+#include "json/field_reader.h"
 #include "s3/link_local.h"
 #include "sink/config/setting_reader.h"
 #include "sink/config/unit_reader.h"
-#include "sink/format/json_fields.h"
 
 namespace queen::sink {
 namespace {
@@ -204,7 +204,7 @@ Status check_not_secret(std::string_view field) {
 Result<UnitSettings> read_tenant_document(TenantDocument document) {
   if (trim(document.tenant).empty()) return invalid_document("the tenant is empty");
   simdjson::dom::parser parser;
-  auto root = detail::parse_json(parser, document.config, "the document");
+  auto root = parse_json(parser, document.config, "the document");
   if (!root) return invalid_document(root.error().what);
   simdjson::dom::object fields;
   if (root->get(fields) != simdjson::SUCCESS)

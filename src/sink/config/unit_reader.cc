@@ -111,12 +111,19 @@ std::string read_prefix(SettingReader& reader) {
     reader.fail(fmt::format("{}={} is empty: name at least one path segment", setting, *raw));
     return "queen";
   }
+  // The rest of a key has up to 473 of S3's 1,024 bytes. Stores that map keys to files limit each segment.
+  constexpr std::size_t kPrefixBytesMax = 512, kSegmentBytesMax = 255;
+  if (value.size() > kPrefixBytesMax)
+    reader.fail(fmt::format("{} has {} bytes: use at most {}", setting, value.size(), kPrefixBytesMax));
   std::string_view rest = value;
   while (true) {
     const auto slash = rest.find('/');
     const std::string_view segment = rest.substr(0, slash);
     if (segment.empty() || segment == "." || segment == "..")
       reader.fail(fmt::format("{}={} has an empty or relative segment \"{}\"", setting, *raw, segment));
+    if (segment.size() > kSegmentBytesMax)
+      reader.fail(fmt::format("{} has a segment of {} bytes: use at most {}", setting, segment.size(),
+                              kSegmentBytesMax));
     if (slash == std::string_view::npos) break;
     rest.remove_prefix(slash + 1);
   }
@@ -133,6 +140,23 @@ std::string read_sink_name(SettingReader& reader) {
                     "sink; two sinks on one queue also use different {} values",
                     reader.name("QUEEN_S3_SINK"), value, reader.name("QUEEN_S3_PREFIX")));
   return value;
+}
+
+void read_credentials(SettingReader& reader, UnitSettings& unit) {
+  using s3::CredentialSource;
+  unit.credentials = reader.choice<CredentialSource>(
+      "QUEEN_S3_CREDENTIALS", CredentialSource::keys, "a source of credentials",
+      {{"static", CredentialSource::keys}, {"chain", CredentialSource::chain}});
+  if (unit.credentials == CredentialSource::keys) {
+    unit.access_key = reader.required("QUEEN_S3_ACCESS_KEY");
+    unit.secret_key = reader.required("QUEEN_S3_SECRET_KEY");
+    unit.session_token = reader.text("QUEEN_S3_SESSION_TOKEN").value_or("");
+    return;
+  }
+  for (const char* name : {"QUEEN_S3_ACCESS_KEY", "QUEEN_S3_SECRET_KEY", "QUEEN_S3_SESSION_TOKEN"})
+    if (reader.text(name))
+      reader.fail(
+          fmt::format("{} is set but QUEEN_S3_CREDENTIALS=chain does not use it: unset one of them", name));
 }
 
 void read_sse(SettingReader& reader, UnitSettings& unit) {
@@ -176,6 +200,20 @@ void read_format(SettingReader& reader, UnitSettings& unit) {
                                        {"perpartition", Layout::per_partition}});
 }
 
+void read_table(SettingReader& reader, UnitSettings& unit) {
+  unit.table = reader.choice<TableFormat>("QUEEN_S3_TABLE", TableFormat::none, "a table format",
+                                          {{"none", TableFormat::none}, {"iceberg", TableFormat::iceberg}});
+  if (unit.table == TableFormat::none) return;
+  const std::string setting = reader.name("QUEEN_S3_TABLE");
+  if (unit.kind.format != lake::Format::parquet)
+    reader.fail(
+        fmt::format("{}=iceberg requires Parquet: set {}=parquet", setting, reader.name("QUEEN_S3_FORMAT")));
+  // Readers take these for a query, a fragment or a pattern.
+  if (unit.prefix.find_first_of("?#*[") != std::string::npos)
+    reader.fail(fmt::format("{}=iceberg cannot be used with {}={}: choose a prefix without ? # * [", setting,
+                            reader.name("QUEEN_S3_PREFIX"), unit.prefix));
+}
+
 void read_times(SettingReader& reader, UnitSettings& unit) {
   unit.align = reader.choice<Align>("QUEEN_S3_ALIGN", Align::hour, "an alignment",
                                     {{"hour", Align::hour},
@@ -207,12 +245,12 @@ UnitSettings read_unit(SettingReader& reader) {
   unit.endpoint = read_endpoint(reader);
   unit.region = reader.required("QUEEN_S3_REGION");
   unit.bucket = read_bucket(reader);
-  unit.access_key = reader.required("QUEEN_S3_ACCESS_KEY");
-  unit.secret_key = reader.required("QUEEN_S3_SECRET_KEY");
+  read_credentials(reader, unit);
   unit.prefix = read_prefix(reader);
   unit.path_style = reader.boolean("QUEEN_S3_PATH_STYLE", false);
   read_sse(reader, unit);
   read_format(reader, unit);
+  read_table(reader, unit);
   read_times(reader, unit);
   unit.sink = read_sink_name(reader);
   return unit;

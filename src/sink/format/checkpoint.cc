@@ -8,7 +8,8 @@
 
 #include "base/invariant.h"
 #include "base/text.h"
-#include "sink/format/json_fields.h"
+#include "json/field_reader.h"
+#include "sink/format/json_limit.h"
 
 namespace queen::sink {
 namespace {
@@ -88,13 +89,15 @@ Bytes encode_checkpoint(Checkpoint checkpoint) {
   return object;
 }
 
-Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max) {
+Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max,
+                                     std::uint64_t memory_bytes_max) {
   auto text = decompress_frame(object, bytes_max);
   if (!text) return std::move(text).error();
+  if (auto fits = check_json_limit(*text, memory_bytes_max); !fits) return std::move(fits).error();
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, *text, "the checkpoint");
+  auto document = parse_json(parser, *text, "the checkpoint");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the checkpoint", *document);
+  FieldReader fields("the checkpoint", *document);
   Checkpoint checkpoint;
   checkpoint.k = fields.count("k");
   checkpoint.t_end = fields.integer("tEnd");

@@ -32,7 +32,9 @@ struct Checkpoint {
 
 // Returns one zstd frame. Positions are sorted by name, so the output is independent of their order.
 Bytes encode_checkpoint(Checkpoint checkpoint);
-// Errors: corrupt, also if the decompressed size exceeds `bytes_max`.
-Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max = kCheckpointBytesMax);
+// Errors: corrupt, also if the decompressed size exceeds `bytes_max` or parsing would take more than
+// `memory_bytes_max`.
+Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max = kCheckpointBytesMax,
+                                     std::uint64_t memory_bytes_max = UINT64_MAX);
 
 }  // namespace queen::sink

@@ -3,12 +3,12 @@
 #include <fmt/format.h>
 
 #include "base/text.h"
-#include "sink/format/json_fields.h"
+#include "json/field_reader.h"
 
 namespace queen::sink {
 namespace {
 
-std::int64_t committed_end(detail::JsonFields& fields) {
+std::int64_t committed_end(FieldReader& fields) {
   const auto raw = fields.raw("tEnd");
   std::string_view text;
   if (!raw || raw->get(text) != simdjson::SUCCESS) return fields.integer("tEnd");
@@ -27,18 +27,19 @@ std::string encode_details(const IntentDetails& details) {
     if (offsets.size() + item.size() > kOffsetsBytesMax) break;
     offsets += item;
   }
-  return fmt::format(R"(, "bucket": {}, "prefix": {}, "align": {}, "records": {}, "offsets": [{}])",
+  return fmt::format(R"(, "bucket": {}, "prefix": {}, "align": {}, "records": {}, "offsets": [{}]{})",
                      json_string(details.bucket), json_string(details.prefix), json_string(details.align),
-                     details.records, offsets);
+                     details.records, offsets, details.other_writer ? R"(, "otherWriter": true)" : "");
 }
 
-IntentDetails parse_details(detail::JsonFields& fields) {
+IntentDetails parse_details(FieldReader& fields) {
   IntentDetails details{
       fields.text("bucket"), fields.text("prefix"), fields.text("align"), fields.count("records"), {}};
+  details.other_writer = fields.has("otherWriter");
   const auto offsets = fields.array("offsets");
   if (!offsets) return details;
   for (const simdjson::dom::element element : *offsets) {
-    detail::JsonFields item("an offset range", element);
+    FieldReader item("an offset range", element);
     OffsetRange range{item.text("partition"), item.count("from"), item.count("to")};
     if (!item.ok() || range.to < range.from) fields.fail("has an invalid offset range");
     details.offsets.push_back(std::move(range));
@@ -46,12 +47,25 @@ IntentDetails parse_details(detail::JsonFields& fields) {
   return details;
 }
 
+// Encodes a field that is left out if `json` is empty.
+std::string optional_field(std::string_view name, std::string_view json) {
+  return json.empty() ? "" : fmt::format(R"(, "{}": {})", name, json);
+}
+
+std::string columns_or_empty(const lake::Columns& columns) {
+  return columns.empty() ? "" : lake::encode_columns(columns);
+}
+
 }  // namespace
 
 Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer) {
-  return Intent{bounds, std::string(lake::name_of(format.kind.format)),
-                std::string(lake::name_of(format.kind.codec)), std::string(name_of(format.layout)),
-                std::move(writer)};
+  return Intent{bounds,
+                std::string(lake::name_of(format.kind.format)),
+                std::string(lake::name_of(format.kind.codec)),
+                std::string(name_of(format.layout)),
+                std::move(writer),
+                std::nullopt,
+                columns_or_empty(format.columns)};
 }
 
 Result<WindowFormat> format_of(const Intent& intent) {
@@ -66,7 +80,9 @@ Result<WindowFormat> format_of(const Intent& intent) {
   if (!layout) return unsupported("layout", intent.layout);
   if (intent.details && !parse_align(intent.details->align))
     return unsupported("align", intent.details->align);
-  return WindowFormat{{*format, *codec}, *layout};
+  auto columns = intent.columns.empty() ? lake::Columns() : lake::parse_columns(intent.columns);
+  if (!columns) return Error{Errc::invalid, "this build cannot write the columns: " + columns.error().what};
+  return WindowFormat{{*format, *codec}, *layout, *std::move(columns)};
 }
 
 std::string encode(const LeaseRow& row) {
@@ -76,24 +92,26 @@ std::string encode(const LeaseRow& row) {
 
 std::string encode(const Intent& intent) {
   return fmt::format(
-      R"({{"k": {}, "tStart": {}, "tEnd": {}, "format": {}, "compression": {}, "layout": {}, "writer": {}{}}})",
+      R"({{"k": {}, "tStart": {}, "tEnd": {}, "format": {}, "compression": {}, "layout": {}, "writer": {}{}{}}})",
       intent.bounds.k, intent.bounds.t_start, intent.bounds.t_end, json_string(intent.format),
       json_string(intent.compression), json_string(intent.layout), json_string(intent.writer),
-      intent.details ? encode_details(*intent.details) : "");
+      intent.details ? encode_details(*intent.details) : "", optional_field("columns", intent.columns));
 }
 
 std::string encode(const Committed& committed) {
   return fmt::format(
-      R"({{"k": {}, "tEnd": "{}", "manifest": {}, "records": {}, "bytes": {}, "committedAtMs": {}}})",
+      R"({{"k": {}, "tEnd": "{}", "manifest": {}, "records": {}, "bytes": {}, "committedAtMs": {}{}{}}})",
       committed.k, iso_micros(committed.t_end), json_string(committed.manifest), committed.records,
-      committed.bytes, committed.committed_at_ms);
+      committed.bytes, committed.committed_at_ms,
+      optional_field("table", committed.table.empty() ? "" : json_string(committed.table)),
+      optional_field("columns", columns_or_empty(committed.columns)));
 }
 
 Result<LeaseRow> parse_lease_row(std::string_view json) {
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, json, "the lease row");
+  auto document = parse_json(parser, json, "the lease row");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the lease row", *document);
+  FieldReader fields("the lease row", *document);
   LeaseRow row{fields.text("instance"), fields.text("incarnation"), fields.integer("sinceMs")};
   if (auto status = fields.status(); !status) return std::move(status).error();
   return row;
@@ -101,9 +119,9 @@ Result<LeaseRow> parse_lease_row(std::string_view json) {
 
 Result<Intent> parse_intent(std::string_view json) {
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, json, "the intent");
+  auto document = parse_json(parser, json, "the intent");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the intent", *document);
+  FieldReader fields("the intent", *document);
   Intent intent;
   intent.bounds = {fields.count("k"), fields.integer("tStart"), fields.integer("tEnd")};
   intent.format = fields.text("format");
@@ -111,6 +129,7 @@ Result<Intent> parse_intent(std::string_view json) {
   intent.layout = fields.text("layout");
   intent.writer = fields.text("writer");
   if (fields.has("prefix")) intent.details = parse_details(fields);
+  if (const auto columns = fields.raw("columns")) intent.columns = simdjson::minify(*columns);
   if (intent.bounds.k == 0 || intent.bounds.t_start >= intent.bounds.t_end)
     fields.fail("has invalid bounds: k must be at least 1 and tStart less than tEnd");
   if (auto status = fields.status(); !status) return std::move(status).error();
@@ -119,9 +138,9 @@ Result<Intent> parse_intent(std::string_view json) {
 
 Result<Committed> parse_committed(std::string_view json) {
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, json, "the commit pointer");
+  auto document = parse_json(parser, json, "the commit pointer");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the commit pointer", *document);
+  FieldReader fields("the commit pointer", *document);
   Committed committed;
   committed.k = fields.count("k");
   committed.t_end = committed_end(fields);
@@ -129,6 +148,8 @@ Result<Committed> parse_committed(std::string_view json) {
   committed.records = fields.count("records");
   committed.bytes = fields.count("bytes");
   committed.committed_at_ms = fields.integer("committedAtMs");
+  if (fields.has("table")) committed.table = fields.text("table");
+  committed.columns = read_columns(fields);
   if (committed.k == 0) fields.fail("has k 0, but windows are numbered from 1");
   if (auto status = fields.status(); !status) return std::move(status).error();
   return committed;
@@ -140,12 +161,37 @@ std::string encode_start(std::int64_t t_start) {
 
 Result<std::int64_t> parse_start(std::string_view json) {
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, json, "the start document");
+  auto document = parse_json(parser, json, "the start document");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the start document", *document);
+  FieldReader fields("the start document", *document);
   const std::int64_t t_start = fields.integer("tStart");
   if (auto status = fields.status(); !status) return std::move(status).error();
   return t_start;
+}
+
+std::string encode_columns_document(const lake::Columns& columns) {
+  return fmt::format(R"({{"columns": {}}})", lake::encode_columns(columns));
+}
+
+Result<lake::Columns> parse_columns_document(std::string_view json) {
+  simdjson::dom::parser parser;
+  simdjson::dom::element list;
+  if (parser.parse(json.data(), json.size()).at_key("columns").get(list) != simdjson::SUCCESS)
+    return Error{Errc::invalid, "expected a JSON object with the field columns"};
+  auto columns = lake::parse_columns(simdjson::minify(list));
+  const std::size_t bytes = columns ? encode_columns_document(*columns).size() : 0;
+  if (bytes > kColumnsDocumentBytesMax)
+    return Error{Errc::invalid,
+                 fmt::format("the columns take {} bytes, and the limit is {}; use shorter pointers", bytes,
+                             kColumnsDocumentBytesMax)};
+  return columns;
+}
+
+lake::Columns read_columns(FieldReader& fields) {
+  const auto list = fields.raw("columns");
+  auto columns = list ? lake::parse_columns(simdjson::minify(*list)) : lake::Columns();
+  if (!columns) fields.fail("has invalid columns: " + columns.error().what);
+  return std::move(columns).value_or(lake::Columns());
 }
 
 std::string encode(const UnknownLoss& loss) {
@@ -155,9 +201,9 @@ std::string encode(const UnknownLoss& loss) {
 
 Result<UnknownLoss> parse_unknown_loss(std::string_view json) {
   simdjson::dom::parser parser;
-  auto document = detail::parse_json(parser, json, "the unknown loss");
+  auto document = parse_json(parser, json, "the unknown loss");
   if (!document) return std::move(document).error();
-  detail::JsonFields fields("the unknown loss", *document);
+  FieldReader fields("the unknown loss", *document);
   UnknownLoss loss{fields.text("queue"), fields.count("ranges"), fields.text("partition"),
                    fields.count("from"), fields.count("to")};
   if (auto status = fields.status(); !status) return std::move(status).error();

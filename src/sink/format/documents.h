@@ -12,6 +12,10 @@
 #include "sink/format/layout.h"
 #include "sink/window/offset_range.h"
 
+namespace queen {
+class FieldReader;
+}
+
 namespace queen::sink {
 
 // Lease and presence row.
@@ -28,6 +32,8 @@ struct IntentDetails {
   std::uint64_t records = 0;
   // The window's lost ranges, then the offsets of its records. encode() keeps as many as fit in 16 KiB.
   OffsetRanges offsets;
+  // A build other than the intent's `writer` has begun a redo, so attempts may differ in their bytes.
+  bool other_writer = false;
   bool operator==(const IntentDetails&) const = default;
 };
 
@@ -37,12 +43,14 @@ struct Intent {
   WindowBounds bounds;
   std::string format, compression, layout, writer;
   std::optional<IntentDetails> details = {};  // absent in intents of earlier versions
+  std::string columns = {};                   // the typed columns as a JSON list; empty if there are none
   bool operator==(const Intent&) const = default;
 };
 
 struct WindowFormat {
   lake::Kind kind;
   Layout layout = Layout::merged;
+  lake::Columns columns = {};
 };
 Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer);
 // Returns the format that a redo must use, regardless of the current settings. Errors: invalid, naming the
@@ -56,6 +64,10 @@ struct Committed {
   std::string manifest;    // key
   std::uint64_t records = 0, bytes = 0;
   std::int64_t committed_at_ms = 0;
+  // The location of the Iceberg table's metadata file; empty if there is no table. The table is behind `k`
+  // while it is turned off or adopts earlier windows.
+  std::string table = {};
+  lake::Columns columns = {};  // the typed columns in use, which later windows can only extend
   bool operator==(const Committed&) const = default;
 };
 
@@ -73,6 +85,14 @@ Result<Committed> parse_committed(std::string_view json);
 // The start document of a queue or of a sink: one time, in µs. Errors: corrupt.
 std::string encode_start(std::int64_t t_start);
 Result<std::int64_t> parse_start(std::string_view json);
+
+// The typed columns that a user wants for a queue: `{"columns": [...]}`.
+inline constexpr std::size_t kColumnsDocumentBytesMax = 32 << 10;  // the intent must fit in a KV value, too
+std::string encode_columns_document(const lake::Columns& columns);
+// Validates the columns and their encoded size. Errors: invalid, with a message for the user.
+Result<lake::Columns> parse_columns_document(std::string_view json);
+// Reads the optional field `columns` of a document that the sink wrote.
+lake::Columns read_columns(FieldReader& fields);
 
 // Records that left the log and of which the sink cannot tell whether they are in the bucket.
 struct UnknownLoss {

@@ -131,6 +131,10 @@ std::string manifest_key(const LakePath& path, std::uint64_t k) {
   return fmt::format("{}/windows/{:010}.json", root_of(path, "_queen/"), k);
 }
 
+std::string table_key(const LakePath& path) {
+  return root_of(path, "_queen/") + "/iceberg";
+}
+
 std::vector<std::string> queue_prefixes(const LakePath& path) {
   return {root_of(path, "") + "/", root_of(path, "_queen/") + "/"};
 }
@@ -169,6 +173,9 @@ std::string start_key(std::string_view sink, std::string_view queue) {
 }
 std::string baseline_key(std::string_view sink, std::string_view queue) {
   return machine::sink_document_key(sink, queue, "baseline");
+}
+std::string columns_key(std::string_view queue) {
+  return machine::sink_key("columns:", queue, "");
 }
 std::string first_start_key(std::string_view sink) {
   return fmt::format("s3:{}:first-start", sink);

@@ -64,6 +64,8 @@ std::string manifest_key(const LakePath& path, std::uint64_t k);
 std::string checkpoint_key(const LakePath& path, std::uint64_t k);
 // Returns the common prefix of the queue's checkpoint keys, ending in a slash.
 std::string checkpoint_prefix(const LakePath& path);
+// The root of the queue's Iceberg table, without a trailing slash.
+std::string table_key(const LakePath& path);
 // Returns the prefix of the queue's data objects, then that of its manifests and checkpoints.
 std::vector<std::string> queue_prefixes(const LakePath& path);
 // Returns the window number, or nullopt if `key` is not a valid checkpoint key of this queue.
@@ -75,6 +77,8 @@ std::string intent_key(std::string_view sink, std::string_view queue);
 std::string committed_key(std::string_view sink, std::string_view queue);
 std::string start_key(std::string_view sink, std::string_view queue);
 std::string baseline_key(std::string_view sink, std::string_view queue);
+// Shared by all sinks of the tenant.
+std::string columns_key(std::string_view queue);
 std::string first_start_key(std::string_view sink);
 std::string unknown_loss_prefix(std::string_view sink);
 std::string unknown_loss_key(std::string_view sink, std::string_view queue);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/result.h"
+#include "lake/statistics.h"
 #include "sink/format/documents.h"
 #include "sink/format/layout.h"
 
@@ -21,6 +22,8 @@ struct ManifestObject {
   std::uint64_t bytes = 0, records = 0;
   std::string sha256;               // of the object's bytes, lower-case hex
   std::optional<PartitionRun> run;  // layout per-partition only
+  // Parquet only, and absent in manifests of earlier versions. `payload` has no bounds.
+  std::vector<lake::ColumnStatistics> statistics = {};
   bool operator==(const ManifestObject&) const = default;
 };
 
@@ -36,6 +39,8 @@ struct Manifest {
   std::string previous = {};  // key of the manifest before this one, if it is under another prefix
   std::string writer;
   std::int64_t committed_at_us = 0;  // the writer's wall clock; encoded in whole ms
+  lake::Columns columns = {};
+  std::vector<std::uint64_t> misfits = {};  // for each of `columns`: values stored as NULL for not fitting
   bool operator==(const Manifest&) const = default;
 };
 
@@ -43,6 +48,9 @@ struct Manifest {
 std::string encode(const Manifest& manifest);
 // Unknown fields are ignored; `tenant` and `lost` may be absent. Errors: corrupt, naming the field.
 Result<Manifest> parse_manifest(std::string_view json);
+
+// The key of the manifest of the window before that of `manifest`, whose own key is `key`.
+std::string previous_manifest_key(const Manifest& manifest, std::string_view key);
 
 // Returns whether `manifest` is the finished upload of `intent` for this sink, tenant and queue.
 bool matches(const Manifest& manifest, const Intent& intent, std::string_view sink, const LakePath& path);

@@ -32,7 +32,8 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
   const auto& [format, path, align, product_version] = spec;
   INVARIANT(index < object_count(plan, format.layout), "object {} of {}", index,
             object_count(plan, format.layout));
-  const auto writer = lake::make_writer(format.kind, {path.queue, path.tenant, product_version});
+  const auto writer =
+      lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, format.columns);
   const bool merged = format.layout == Layout::merged;
   const std::size_t first = merged ? 0 : index;
   const std::size_t end = merged ? plan.partitions.size() : index + 1;
@@ -52,9 +53,23 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
   object.entry.bytes = bytes->size();
   object.entry.records = records;
   object.entry.sha256 = s3::sha256_hex(*bytes);
+  if (format.kind.format == lake::Format::parquet)
+    if (auto status = add_statistics(object.entry, *bytes); !status) return std::move(status).error();
+  object.misfits = writer->misfits();
   object.content_type = std::string(lake::content_type(format.kind));
   object.body = std::make_shared<const Bytes>(*std::move(bytes));
   return object;
+}
+
+Status add_statistics(ManifestObject& entry, BytesView object) {
+  if (entry.records == 0) return {};
+  auto statistics = lake::read_statistics(object);
+  if (!statistics) return std::move(statistics).error();
+  entry.statistics = std::move(statistics->columns);
+  // The first bytes of a JSON document prune nothing, and payloads do not belong in metadata.
+  for (lake::ColumnStatistics& column : entry.statistics)
+    if (column.field_id == lake::kPayloadFieldId) column.lower_bound = column.upper_bound = std::nullopt;
+  return {};
 }
 
 Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std::string sink,
@@ -73,6 +88,8 @@ Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std:
     widen(manifest, partition.records.back().ts);
   }
   manifest.lost = plan.lost;
+  manifest.columns = format.columns;
+  manifest.misfits.resize(format.columns.size());
   manifest.writer = std::move(writer);
   return manifest;
 }

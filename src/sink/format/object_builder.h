@@ -28,7 +28,8 @@ auto catch_exceptions(Work work) -> decltype(work()) {
 struct BuiltObject {
   ManifestObject entry;  // key, sizes, digest
   std::string content_type;
-  std::shared_ptr<const Bytes> body;  // shared with the upload, which may outlive the caller's wait
+  std::shared_ptr<const Bytes> body;   // shared with the upload, which may outlive the caller's wait
+  std::vector<std::uint64_t> misfits;  // for each typed column
 };
 
 // Returns 1 for the merged layout, otherwise the number of partitions. Objects are built one at a time to
@@ -44,6 +45,8 @@ struct ObjectSpec {
 // Builds object `index` (less than object_count(), in partition name order). CPU-bound; does no I/O. Errors:
 // invalid, naming the partition and offset that the writer rejected.
 Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec);
+// Sets the statistics of a Parquet object from its footer. Errors: corrupt.
+Status add_statistics(ManifestObject& entry, BytesView object);
 // Fills in the fields that come from the plan, so that the plan can be freed early. The caller then calls
 // add_object() for each object and sets `committed_at_us`.
 Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std::string sink,

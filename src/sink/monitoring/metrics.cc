@@ -76,6 +76,9 @@ void write_windows(MetricsPage& out, const Counters& counters) {
   out.family("queen_s3_records_lost_total", Type::Counter,
              "Records that retention or a deletion removed before they reached the bucket.");
   counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.lost; });
+  out.family("queen_s3_column_misfits_total", Type::Counter,
+             "Values that did not fit the type of their column and were stored as NULL.");
+  counter_of_queues(out, counters, [](const QueueCounters& queue) { return queue.misfits; });
   out.family("queen_s3_window_records", Type::Histogram, "Records of a committed window.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
     out.histogram(tenant_labels(tenant), kWindowRecordBounds, totals.window_records.counts,
@@ -140,6 +143,7 @@ void MetricRegistry::count_window(const std::string& tenant, const std::string& 
   QueueCounters& counted = totals.queues[queue];
   ++counted.windows;
   counted.records += window.records;
+  counted.misfits += window.misfits;
   counted.bytes[std::string(lake::name_of(format))] += window.bytes;
   totals.window_records.observe(kWindowRecordBounds, window.records);
   totals.window_bytes.observe(kWindowByteBounds, window.bytes);

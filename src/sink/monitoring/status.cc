@@ -8,6 +8,12 @@
 namespace queen::sink {
 namespace {
 
+std::string table_json(const TableStatus& table) {
+  JsonObject out;
+  out.text_or_null("metadata", table.metadata).add("snapshot", table.snapshot);
+  return out.add("windowsOmitted", table.windows_omitted).text_or_null("error", table.error).str();
+}
+
 std::string queue_json(const std::string& name, const QueueRow& row) {
   JsonObject out;
   out.text("name", name).add("ownedHere", row.owned_here).text_or_null("heldBy", row.held_by);
@@ -17,6 +23,8 @@ std::string queue_json(const std::string& name, const QueueRow& row) {
   out.add("redo", row.redo).add("bufferedBytes", row.buffered_bytes).add("partitions", row.partitions);
   out.add("windowsCommitted", row.windows_committed).add("records", row.records).add("bytes", row.bytes);
   out.add("recordsLost", row.records_lost).add("recordsSkipped", row.records_skipped);
+  out.raw("table", row.table ? table_json(*row.table) : "null");
+  out.add("misfits", row.misfits).text_or_null("columnsWarning", row.columns_warning);
   std::string error = "null";
   if (row.last_error) {
     JsonObject last;
@@ -196,6 +204,7 @@ std::string unit_json(const UnitState& unit, const UnitSettings* settings, const
     out.text("format", lake::name_of(settings->kind.format));
     out.text("compression", lake::name_of(settings->kind.codec));
     out.text("layout", name_of(settings->layout)).text("align", name_of(settings->align));
+    out.text("table", name_of(settings->table));
   }
   out.raw("health", health_json(now.health, now.unknown_losses))
       .raw("placement", placement_json(now.placement));

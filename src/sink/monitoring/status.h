@@ -36,6 +36,14 @@ struct LastError {
   std::string message;
 };
 
+// A queue's Iceberg table, as its owner last saw it.
+struct TableStatus {
+  std::string metadata;  // location; empty until the first snapshot is committed
+  std::uint64_t snapshot = 0;
+  std::uint64_t windows_omitted = 0;  // JSONL, or no longer in the bucket
+  std::string error;                  // why the table cannot catch up with the committed windows
+};
+
 // The status of one queue on this node. Times are log timestamps in µs.
 struct QueueRow {
   QueueState state = QueueState::claiming;
@@ -54,6 +62,9 @@ struct QueueRow {
   std::string key_segment;            // `queue=…`, to match requests to the queue
   bool failing = false;               // the last run failed, and no retry has succeeded yet
   std::optional<bool> healthy;        // in snapshots, for a queue that runs or failed on this node
+  std::optional<TableStatus> table;   // unset if it is turned off, or there is no window yet
+  std::uint64_t misfits = 0;          // typed values stored as NULL, since the sink started here
+  std::string columns_warning;        // why the queue's columns document is ignored
 };
 
 struct BucketState {

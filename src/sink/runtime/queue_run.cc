@@ -92,6 +92,9 @@ Task<RunStop> QueueRun::run() {
       stop = co_await verify_lost();
       if (!stop) stop = co_await record_baseline();
       if (!stop) co_await delete_tombstones();
+      // A redo may yet find that the bucket is ahead, and then nothing must have been written.
+      if (!stop && !engine_->redo())
+        stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
     }
     publish();
     if (!stop && engine_->draining() && !acted_) co_return RunStop{QueueState::drained, ""};

@@ -189,6 +189,8 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   row.complete_through = row.safe_time = row.lag_us = std::nullopt;
   row.buffered_bytes = row.partitions = 0;
   row.redo = false;
+  row.table.reset();
+  row.columns_warning.clear();
   sink.board.health_forget(context_.queue);
   context_.set_state(QueueState::held);
   sink.rebalancer.on_held_elsewhere(context_.queue);

@@ -4,6 +4,14 @@
 
 namespace queen::sink {
 
+Task<WindowSlot> SinkContext::acquire_window_slot() {
+  AsyncSemaphore::Permit sink_slot = co_await windows.acquire();
+  const bool reserved = !shared.windows.available();
+  AsyncSemaphore& slots = reserved ? reserved_window : shared.windows;
+  AsyncSemaphore::Permit node_slot = co_await slots.acquire();
+  co_return WindowSlot{std::move(sink_slot), std::move(node_slot), reserved};
+}
+
 std::string QueueContext::percent_name(std::string_view name) {
   return percent_encode_name(name);
 }

@@ -41,6 +41,12 @@ struct SinkNode {
   MetricRegistry metrics;
 };
 
+// Permission to hold an object in memory outside the budget.
+struct WindowSlot {
+  AsyncSemaphore::Permit sink, node;
+  bool reserved = false;  // the node had no free slot
+};
+
 // Shared by all queues of a sink.
 struct SinkContext {
   const UnitSettings& unit;
@@ -66,8 +72,10 @@ struct SinkContext {
   AsyncSemaphore windows{executor, kSinkWindowSlots};  // acquired before the node's slot
   // Used when the node has no free slot, so that a sink never waits for another tenant's bucket.
   AsyncSemaphore reserved_window{executor, 1};
+  // Held while a queue has the files of windows in memory to add them to its table.
+  AsyncSemaphore adoptions{executor, 4};
 
-  AsyncSemaphore& window_slots() { return shared.windows.available() ? shared.windows : reserved_window; }
+  Task<WindowSlot> acquire_window_slot();
   std::size_t share() const { return fair_share(queues, nodes); }
   // Returns the share that would apply if one more queue existed.
   std::size_t share_with_one_more() const { return fair_share(queues + 1, nodes); }
@@ -104,6 +112,7 @@ struct QueueContext {
   std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
   std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
   std::uint64_t lost_counted = 0;       // records counted as lost that no committed manifest names yet
+  std::string hinted_table;             // the metadata file that this task last wrote a version hint for
 
   std::int64_t now_us() const { return sink.executor.clock().mono_us(); }
   // Makes `row` visible to status requests.

@@ -82,6 +82,7 @@ SinkSupervisor::SinkSupervisor(const SupervisorParts& parts, UnitOwner owner, Re
       board_(settings ? settings->max_window_us : 0) {
   if (settings) {
     settings_ = std::move(*settings);
+    lake_ = std::make_shared<TenantLake>(owner_.tenant, *settings_, parts.node, parts.store);
   } else {
     error_ = truncate_error(settings.error().what);
     state_.phase = "error";
@@ -155,7 +156,7 @@ Task<void> SinkSupervisor::run() {
   });
 }
 
-std::string SinkSupervisor::status_json() const {
+SinkStatus SinkSupervisor::status() const {
   const RunState now = run_state();
   const std::int64_t mono = parts_.executor.clock().mono_us();
   const UnitState unit{.tenant = owner_.tenant,
@@ -167,9 +168,14 @@ std::string SinkSupervisor::status_json() const {
                        .last_exit = now.last_exit,
                        .uptime_us = now.phase == "running" ? mono - now.running_since_us : 0,
                        .backoff_us = now.backoff_us};
+  return {unit, board_.snapshot(mono)};
+}
+
+std::string SinkSupervisor::status_json() const {
+  const SinkStatus now = status();
   const NodeState node{
       .node = parts_.node, .version = parts_.version, .buffered_bytes = parts_.shared.memory.total()};
-  return unit_json(unit, settings_ ? &*settings_ : nullptr, node, board_.snapshot(mono));
+  return unit_json(now.unit, settings_ ? &*settings_ : nullptr, node, now.board);
 }
 
 bool SinkSupervisor::healthy() const {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "sink/runtime/sink_unit.h"
+#include "sink/tenant_lake.h"
 
 namespace queen::sink {
 
@@ -48,6 +49,9 @@ class SinkSupervisor {
   void stop();
 
   const std::string& tenant() const { return owner_.tenant; }
+  // Null if the settings are invalid.
+  const std::shared_ptr<TenantLake>& lake() const { return lake_; }
+  SinkStatus status() const;
   std::string status_json() const;
   bool healthy() const;
   // Returns the status of each queue, or an empty map if the sink is not running.
@@ -71,6 +75,7 @@ class SinkSupervisor {
   UnitOwner owner_;
   Logger log_;
   std::optional<UnitSettings> settings_;
+  std::shared_ptr<TenantLake> lake_;  // shared with the requests that read it
   std::string error_;
   Interrupt interrupt_;
   StatusBoard board_;

@@ -10,6 +10,7 @@ namespace queen::sink {
 namespace {
 
 constexpr std::int64_t kReconcileIntervalUs = 2 * kSecondUs;  // a change must take effect within 5 s
+constexpr std::int64_t kFirstReadRetryUs = 100'000;           // readers of tables wait for the first read
 constexpr std::int64_t kWarnEveryUs = 60 * kSecondUs;
 
 // A sink runs as long as both its cluster and the cluster's owner have read access.
@@ -46,6 +47,13 @@ void TenantSinks::set_error(std::string error) {
   error_ = std::move(error);
 }
 
+bool TenantSinks::loading(const std::string& tenant) const {
+  if (!loaded_) return true;
+  const std::lock_guard lock(mutex_);
+  const auto slot = slots_.find(tenant);
+  return slot != slots_.end() && !slot->second.unit;
+}
+
 void TenantSinks::visit(const std::function<void(const SinkSupervisor&)>& visitor) const {
   const std::lock_guard lock(mutex_);
   for (const auto& [tenant, slot] : slots_) {
@@ -56,7 +64,7 @@ void TenantSinks::visit(const std::function<void(const SinkSupervisor&)>& visito
 Task<void> TenantSinks::run() {
   while (!interrupt_.stopping()) {
     co_await reconcile();
-    co_await interrupt_.pause(kReconcileIntervalUs);
+    co_await interrupt_.pause(loaded_ ? kReconcileIntervalUs : kFirstReadRetryUs);
   }
   co_await supervisors_.join();
 }
@@ -68,6 +76,7 @@ Task<void> TenantSinks::reconcile() {
   if (desired) {
     set_error("");
     apply(std::move(*desired));
+    loaded_ = true;
     co_return;
   }
   const std::string why = format_error("read tenant sinks", desired.error());

@@ -1,6 +1,7 @@
 // Reconciles the tenant sinks on this node with the control plane's definitions.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -15,7 +16,7 @@
 
 namespace queen::sink {
 
-// Used on the executor of `parts`, except that error() and visit() are thread-safe.
+// Used on the executor of `parts`, except that error(), loading() and visit() are thread-safe.
 class TenantSinks {
  public:
   // `cipher` decrypts secret keys and is null if the node has no key. The arguments must outlive the object.
@@ -27,6 +28,8 @@ class TenantSinks {
 
   // Returns the error of the last control plane read, or an empty string if it succeeded.
   std::string error() const;
+  // See SinkManager::loading().
+  bool loading(const std::string& tenant) const;
   // Visits every sink in tenant order, with the lock held.
   void visit(const std::function<void(const SinkSupervisor&)>& visitor) const;
 
@@ -59,7 +62,8 @@ class TenantSinks {
   LogRateLimiter limit_;
   Interrupt interrupt_;
   TaskGroup supervisors_;
-  mutable std::mutex mutex_;  // guards error_, the keys of slots_ and each slot's unit pointer
+  std::atomic<bool> loaded_ = false;  // a read has succeeded and has been applied
+  mutable std::mutex mutex_;          // guards error_, the keys of slots_ and each slot's unit pointer
   std::string error_;
   std::map<std::string, Slot> slots_;  // by tenant; changed on the executor only
 };

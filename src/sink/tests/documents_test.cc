@@ -307,5 +307,18 @@ TEST(Checkpoint, HoldsAMillionPositionsInThirtyMegabytes) {
   EXPECT_EQ(decode_checkpoint(object).value().positions.size(), 1'000'000U);
 }
 
+TEST(Manifest, RejectsKeysAndBoundsThatTheSinkCannotHaveWritten) {
+  Manifest key = sample_manifest(), bound = key, previous = key;
+  key.objects.at(0).key = previous.previous = std::string(1025, 'k');
+  bound.objects.at(0).statistics = {{.field_id = 1, .lower_bound = Bytes(129, 'b'), .upper_bound = Bytes()}};
+  for (const Manifest& manifest : {key, bound, previous}) EXPECT_FALSE(parse_manifest(encode(manifest)));
+}
+
+TEST(Checkpoint, IsNotParsedIfThatWouldExceedTheMemoryLimit) {
+  const Bytes object = encode_checkpoint({1, 1, std::vector<CheckpointPosition>(10'000)});  // 70 kB of JSON
+  EXPECT_TRUE(decode_checkpoint(object, 100'000, 1'000'000));
+  EXPECT_FALSE(decode_checkpoint(object, 100'000, 500'000));
+}
+
 }  // namespace
 }  // namespace queen::sink::documents_test

@@ -34,6 +34,7 @@ TEST(SinkMetrics, DeclaresEachFamilyOnceAlsoWithoutASample) {
       {"queen_s3_records_written_total", "counter"},
       {"queen_s3_bytes_written_total", "counter"},
       {"queen_s3_records_lost_total", "counter"},
+      {"queen_s3_column_misfits_total", "counter"},
       {"queen_s3_window_records", "histogram"},
       {"queen_s3_window_bytes", "histogram"},
       {"queen_s3_buffer_bytes", "gauge"},

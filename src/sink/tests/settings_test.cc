@@ -139,6 +139,17 @@ TEST(SinkSettings, EachRequiredVariableIsNamedWhenMissing) {
   }
 }
 
+TEST(SinkSettings, TheCredentialChainReplacesTheKeys) {
+  Env env = with("QUEEN_S3_CREDENTIALS", "chain");
+  env["QUEEN_S3_SESSION_TOKEN"] = "hush-hush";
+  for (const char* name : {"QUEEN_S3_ACCESS_KEY", "QUEEN_S3_SECRET_KEY", "QUEEN_S3_SESSION_TOKEN"}) {
+    EXPECT_THAT(error_for(env), AllOf(HasSubstr(std::string(name) + " is set but"), Not(HasSubstr("hush"))));
+    env.erase(name);
+  }
+  EXPECT_EQ(client_settings(read(env)->environment.value(), {}).credentials, s3::CredentialSource::chain);
+  EXPECT_THAT(error_for(with("QUEEN_S3_CREDENTIALS", "role")), HasSubstr("use one of static, chain"));
+}
+
 struct Alias {
   const char* name;
   const char* value;
@@ -220,6 +231,15 @@ INSTANTIATE_TEST_SUITE_P(
         Bad{"QUEEN_S3_PARTITIONS", "p0,p1", "/api/v1/partitions/changed"},
         Bad{"QUEEN_S3_PARTITIONS", "{", "/api/v1/partitions/changed"}));
 
+TEST(SinkSettings, TableNeedsParquetAndAPrefixThatReadersAccept) {
+  Env env = with("QUEEN_S3_TABLE", "Iceberg");
+  EXPECT_THAT(error_for(env), HasSubstr("set QUEEN_S3_FORMAT=parquet"));
+  env["QUEEN_S3_FORMAT"] = "parquet";
+  EXPECT_EQ(read(env)->environment->table, TableFormat::iceberg);
+  env["QUEEN_S3_PREFIX"] = "lake#1";
+  EXPECT_THAT(error_for(env), HasSubstr("choose a prefix without"));
+}
+
 TEST(SinkSettings, QueuesAreTrimmedAndListedOnce) {
   const auto list = read(with("QUEEN_S3_QUEUES", " a , b,,a "));
   ASSERT_TRUE(list);
@@ -265,6 +285,16 @@ TEST(SinkSettings, InstanceCarriesTheNodeOnce) {
   const auto generated = read(minimal(), nowhere);
   EXPECT_EQ(generated->node.instance, "s3-0000000000000abc");
   EXPECT_TRUE(generated->node.instance_generated);
+}
+
+TEST(SinkSettings, PrefixLeavesRoomForTheLongestKey) {
+  const std::string longest = std::string(255, 'a') + "/" + std::string(254, 'b') + "/c";
+  EXPECT_TRUE(read(with("QUEEN_S3_PREFIX", longest)));
+  EXPECT_THAT(error_for(with("QUEEN_S3_PREFIX", longest + "c")), HasSubstr("513 bytes: use at most 512"));
+  EXPECT_THAT(error_for(with("QUEEN_S3_PREFIX", std::string(256, 'a'))), HasSubstr("use at most 255"));
+  const LakePath path{longest, std::string(kDefaultTenant), std::string(249, 'q')};
+  const PartitionRun run{std::string(1000, 'p'), UINT64_MAX, UINT64_MAX};
+  EXPECT_LE(data_key(path, Align::hour, {UINT64_MAX, 0, 1}, "jsonl.zst", &run).size(), 1024U);
 }
 
 TEST(SinkSettings, ThreadsDefaultToAQuarterOfTheCoresWithinOneAndTwo) {

@@ -174,6 +174,20 @@ TEST(TenantSinks, TwoBucketsThatHangDoNotBlockTheUploadsOfAThird) {
   cluster.bucket("lake").release();
 }
 
+TEST(TenantSinks, AreLoadingUntilTheFirstReadHasSucceeded) {
+  Cluster cluster;
+  cluster.set_row("1", kTenantA, 7, "lake-a");
+  cluster.control_plane.fail = 1000;
+  TenantNode node(cluster, std::nullopt);
+  cluster.executor.run_for(5 * kSecond);
+  EXPECT_TRUE(node.loading(kTenantA) && node.loading(kTenantB));
+  EXPECT_FALSE(node.loading(std::string(kDefaultTenant)));
+  cluster.control_plane.fail = 0;
+  ASSERT_TRUE(cluster.run_until([&] { return !node.loading(kTenantA); }, kSecond));
+  EXPECT_TRUE(node.has_lake(kTenantA));
+  EXPECT_FALSE(node.loading(kTenantB) || node.has_lake(kTenantB));
+}
+
 TEST(TenantSinks, FailedReadIsReportedAndChangesNothing) {
   Cluster cluster;
   cluster.broker(kTenantA).push(kQueue, "p", "1");

@@ -87,7 +87,8 @@ TEST(TenantDocument, EveryFieldMatchesItsVariable) {
       {"compression", "gz"},       {"parquetCodec", "snap"},
       {"layout", "per_partition"}, {"align", "Daily"},
       {"start", "beginning"},      {"targetMb", "7"},
-      {"maxWindowMs", "1000"},     {"sink", "blue"}};
+      {"maxWindowMs", "1000"},     {"sink", "blue"},
+      {"table", "Iceberg"}};
   std::map<std::string, std::string, std::less<>> variables = {{"QUEEN_S3_SECRET_KEY", "hush-hush"}};
   Fields fields;
   std::size_t listed = 0;
@@ -99,7 +100,7 @@ TEST(TenantDocument, EveryFieldMatchesItsVariable) {
     variables[row.name] = found->second;
     fields[row.field] = "\"" + found->second + "\"";
   }
-  EXPECT_EQ(listed, 18U);
+  EXPECT_EQ(listed, 19U);
   const auto got = read(text_of(fields));
   ASSERT_TRUE(got) << got.error().what;
   const UnitSettings expected = from_environment(variables);
@@ -171,6 +172,8 @@ INSTANTIATE_TEST_SUITE_P(
         Bad{"compression", "\"snappy\"", "the codec of Parquet is parquetCodec"},
         Bad{"parquetCodec", "\"gzip\"", "is not a codec"}, Bad{"layout", "\"wide\"", "is not a layout"},
         Bad{"align", "\"week\"", "is not an alignment"}, Bad{"start", "\"middle\"", "is not a start"},
+        Bad{"table", "\"delta\"", "is not a table format"},
+        Bad{"table", "\"iceberg\"", "table=iceberg requires Parquet: set format=parquet"},
         Bad{"sse", "\"yes\"", "the key of aws:kms is sseKmsKeyId"},
         Bad{"sseKmsKeyId", "\"k\"", "sseKmsKeyId is set but sse=off"},
         Bad{"accessKey", "[\"AKIDEXAMPLE\"]", "accessKey is a list, which is not a string"},
@@ -197,7 +200,7 @@ TEST(TenantDocument, UnknownFieldErrorListsValidFields) {
       error_for(R"({"x":1})"),
       HasSubstr(
           "use queues, endpoint, region, bucket, accessKey, prefix, pathStyle, sse, sseKmsKeyId, format, "
-          "compression, parquetCodec, layout, align, start, targetMb, maxWindowMs, sink"));
+          "compression, parquetCodec, layout, align, table, start, targetMb, maxWindowMs, sink"));
 }
 
 TEST(TenantDocument, NonObjectErrorNamesTheType) {

@@ -67,6 +67,7 @@ void draw_lake(Rng& rng, HistoryPlan& plan) {
   sink.environment->max_window_us = rng.pick({200 * kMsUs, 500 * kMsUs});
   sink.node.discovery_interval_us = rng.pick({100 * kMsUs, 300 * kMsUs});
   sink.node.safe_guard_us = rng.pick<std::int64_t>({0, 100 * kMsUs});
+  draw_table(plan.seed, *sink.environment);
   sink.node.lease_ttl_us = kSecondUs;
   sink.node.shutdown_grace_us = 300 * kMsUs;
   plan.bucket.delay_us_max = rng.pick({kMsUs, 20 * kMsUs, 100 * kMsUs});

@@ -10,6 +10,10 @@ namespace {
 constexpr const char* kBackupRule = "a restored backup does not damage the lake";
 constexpr std::int64_t kCatchUpUsMax = 300 * kSecondUs;
 
+bool is_manifest_key(std::string_view key) {
+  return key.find("/windows/") != std::string_view::npos;
+}
+
 class RestoredNode {
  public:
   RestoredNode(Harness& harness, Backup& backup)
@@ -74,7 +78,7 @@ class RestoredNode {
 
   bool has_last_push(const std::string& queue) const {
     return std::ranges::any_of(std::span(bucket_.puts()).subspan(inherited_), [&](const auto& put) {
-      if (!belongs_to(put.key, queue) || !put.key.ends_with(".json")) return false;
+      if (!belongs_to(put.key, queue) || !is_manifest_key(put.key)) return false;
       return sink::parse_manifest(*put.body).value().max_ts > pushed_after_us_;
     });
   }
@@ -109,7 +113,7 @@ class RestoredNode {
       const bool is_new = ++number > inherited_;
       if (!belongs_to(put.key, queue)) continue;
       const bool changed = window_of(put.key) && *put.body != *bucket_.objects().at(put.key);
-      if (changed || (put.key.ends_with(".json") && !manifests.insert(put.key).second && is_new))
+      if (changed || (is_manifest_key(put.key) && !manifests.insert(put.key).second && is_new))
         harness_.trace.violate(kBackupRule, "{} was overwritten", put.key);
     }
   }
@@ -121,7 +125,7 @@ class RestoredNode {
     std::int64_t start = INT64_MIN;
     for (const auto& [key, body] : bucket_.objects()) {
       if (!belongs_to(key, queue)) continue;
-      if (key.ends_with(".json")) {
+      if (is_manifest_key(key)) {
         const sink::Manifest manifest = sink::parse_manifest(*body).value();
         for (const auto& object : manifest.objects) named.insert(object.key);
         if (manifest.bounds.k == 1 && unit_.start == sink::StartFrom::latest) start = manifest.bounds.t_start;

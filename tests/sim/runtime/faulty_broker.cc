@@ -7,6 +7,15 @@ using sink::BrokerPort;
 using sink::CallDone;
 using sink::CallOutcome;
 
+void observe_rows(const BrokerPortControls& controls, const std::vector<machine::KvOp>& ops,
+                  const machine::KvOutcome& outcome) {
+  for (std::size_t i = 0; !outcome.failed_index && i < outcome.ops.size(); ++i) {
+    if (ops[i].kind == machine::KvKind::put && outcome.ops[i].applied)
+      controls.on_kv_row(ops[i].key, ops[i].value);
+    for (const machine::KvFound& row : outcome.ops[i].rows) controls.on_kv_row(row.key, row.value);
+  }
+}
+
 class FaultyBrokerPort final : public BrokerPort {
  public:
   FaultyBrokerPort(Scheduler& scheduler, BrokerPortControls& controls, Executor& lane,
@@ -40,8 +49,11 @@ class FaultyBrokerPort final : public BrokerPort {
         });
   }
   void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
-    send<machine::KvOutcome>(std::move(done), [port = port_, ops = std::move(ops)](auto respond) mutable {
-      port->kv(std::move(ops), std::move(respond));
+    send<machine::KvOutcome>(std::move(done), [port = port_, controls = &controls_, ops](auto respond) {
+      port->kv(ops, [=, respond = std::move(respond)](CallOutcome<machine::KvOutcome> outcome) mutable {
+        if (outcome && controls->on_kv_row) observe_rows(*controls, ops, *outcome);
+        respond(std::move(outcome));
+      });
     });
   }
   void list_queues(CallDone<std::vector<std::string>> done) override {

@@ -23,6 +23,7 @@ struct BrokerPortControls {
   std::function<void(const std::string& queue, const sink::ChangedRow&)> on_row;
   std::function<void(const std::string& queue, const std::string& partition, const sink::FetchedEntry&)>
       on_read;
+  std::function<void(const std::string& key, const std::string& value)> on_kv_row;  // written or read
 };
 
 // Delayed calls run on `lane`, which must be stopped before the broker is destroyed.

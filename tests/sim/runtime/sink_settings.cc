@@ -72,6 +72,7 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   const bool parquet = unit.kind.format == lake::Format::parquet;
   out[parquet ? "QUEEN_S3_PARQUET_CODEC" : "QUEEN_S3_COMPRESSION"] = lake::name_of(unit.kind.codec);
   out["QUEEN_S3_LAYOUT"] = unit.layout == sink::Layout::merged ? "merged" : "per-partition";
+  out["QUEEN_S3_TABLE"] = name_of(unit.table);
   out["QUEEN_S3_ALIGN"] = setting_text(unit.align);
   out["QUEEN_S3_START"] = unit.start == sink::StartFrom::earliest ? "earliest" : "now";
   out["QUEEN_S3_MAX_WINDOW_MS"] = std::to_string(unit.max_window_us / kUsPerMs);
@@ -95,7 +96,8 @@ bool same(const sink::UnitSettings& one, const sink::UnitSettings& other) {
          one.path_style == other.path_style && one.sse == other.sse &&
          one.sse_kms_key_id == other.sse_kms_key_id && one.kind.format == other.kind.format &&
          one.kind.codec == other.kind.codec && one.layout == other.layout && one.align == other.align &&
-         one.start == other.start && one.max_window_us == other.max_window_us && one.sink == other.sink;
+         one.table == other.table && one.start == other.start && one.max_window_us == other.max_window_us &&
+         one.sink == other.sink;
 }
 
 bool same(const sink::NodeSettings& one, const sink::NodeSettings& other) {

@@ -8,6 +8,7 @@
 #include "s3/digests.h"
 #include "sim/checkers/lake_oracle.h"
 #include "sim/models/deleted_partitions.h"
+#include "sim/workloads/lake_tables.h"
 #include "sink/broker_port.h"
 #include "sink/commit/tombstones.h"
 #include "sink/format/manifest.h"
@@ -76,6 +77,7 @@ class LakeWorkload final : public Workload {
 
   Harness& harness_;
   LakePlan plan_;
+  LakeTables tables_{harness_, unit()};
   Tasks tasks_;
   std::unique_ptr<Client> watcher_;
   std::map<std::string, sink::Committed> pointers_;
@@ -87,7 +89,10 @@ class LakeWorkload final : public Workload {
 };
 
 void LakeWorkload::start() {
-  harness_.bucket.on_put = [this](const std::string& key, const Bytes& body) { on_put(key, body); };
+  harness_.bucket.on_put = [this](const std::string& key, const Bytes& body) {
+    on_put(key, body);
+    tables_.on_put(key, body);
+  };
   harness_.trace.on_line = [this](std::string_view event, std::span<const LogField>) {
     if (event == "redo_waits") harness_.sink_scenarios.redo_waited = 1;
   };
@@ -97,6 +102,7 @@ void LakeWorkload::start() {
 }
 
 void LakeWorkload::observe_reads(BrokerPortControls& port) {
+  port.on_kv_row = [this](const auto& key, const auto& value) { tables_.on_kv_row(key, value); };
   port.on_row = [this](const auto& queue, const auto& row) {
     if (is_recreated(queue)) deleted_.discovered(row);
   };
@@ -157,6 +163,7 @@ Task<void> LakeWorkload::watch(Client& client) {
   while (!harness_.quiet && !harness_.trace.failed()) {
     sample_status();
     co_await client.sleep(kLakePollUs);
+    if (unit().kind.format == lake::Format::parquet) co_await tables_.add_column(client);
   }
 }
 
@@ -217,7 +224,7 @@ Task<void> LakeWorkload::wait_for_bucket(Client& client) {
     while (!harness_.trace.failed()) {
       const auto committed = co_await pointer(client, queue);
       if (committed) pointers_[queue] = *committed;
-      if (reached(queue, committed) && harness_.node.up() &&
+      if (reached(queue, committed) && tables_.caught_up(committed) && harness_.node.up() &&
           !first_row(machine::tombstone_prefix(unit().sink, queue)))
         break;
       sample_status();
@@ -345,6 +352,7 @@ void LakeWorkload::check() {
     if (harness_.trace.failed()) return;
     check_queue(queue);
     check_lag(queue);
+    if (pointers_.contains(queue)) tables_.check_every_snapshot(pointers_.at(queue));
   }
 }
 

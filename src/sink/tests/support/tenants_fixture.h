@@ -127,6 +127,8 @@ class TenantNode {
     return cluster_.run_until([this] { return drained_; }, us);
   }
   std::string status() const { return manager_->status_json(); }
+  bool loading(const std::string& tenant) const { return manager_->loading(tenant); }
+  bool has_lake(const std::string& tenant) const { return manager_->lake(tenant) != nullptr; }
   std::string metrics() const { return manager_->metrics_text(); }
 
   std::vector<std::string> secrets;  // the secret key of each client created

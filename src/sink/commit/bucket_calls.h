@@ -1,0 +1,37 @@
+// Requests to the bucket on behalf of a queue's owner. They retry transient errors, and return a RunStop if
+// the error is permanent or the lease is lost. Reads also stop retrying when the task is interrupted.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <tl/expected.hpp>
+#include <vector>
+
+#include "sink/runtime/sink_context.h"
+
+namespace queen::sink {
+
+inline RunStop lost_lease() {
+  return {QueueState::fenced, "the lease was lost"};
+}
+RunStop cannot_read(std::string_view key, std::string_view why);
+
+// Reports a failed read and backs off, or returns why it must not be retried.
+Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
+                                           std::string what, s3::S3Error error);
+
+// All keys that start with `prefix`.
+Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
+                                                                std::string prefix);
+// The object, or its size in bytes; nullopt if the key is absent.
+Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,
+                                                             std::string key, std::uint64_t bytes_max);
+Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(QueueContext& context, Lease& lease,
+                                                                      std::string key);
+// Sends requests only while the lease is valid.
+Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
+                                        std::shared_ptr<const Bytes> body, std::string content_type);
+
+}  // namespace queen::sink

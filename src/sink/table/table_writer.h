@@ -1,0 +1,57 @@
+// Keeps a queue's Iceberg table in step with its committed windows (docs/formats/iceberg.md). It only uploads
+// files; they become part of the table when the caller stores their location in the commit pointer.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <tl/expected.hpp>
+
+#include "sink/format/manifest.h"
+#include "sink/table/adoption.h"
+#include "sink/table/table_store.h"
+
+namespace queen::sink {
+
+// Belongs to one run of a queue, on the sink's executor. append() and catch_up() return the location that the
+// pointer must hold next, which is empty while there is no table. The caller stores it before any other call,
+// or ends the run.
+class TableWriter {
+ public:
+  TableWriter(QueueContext& context, Lease& lease)
+      : context_(context), lease_(lease), store_(context, lease) {}
+
+  // Adds a snapshot for the uploaded window after that of `pointer`, unless the table is behind.
+  Task<tl::expected<std::string, RunStop>> append(const Committed& pointer, const Manifest& window);
+  // Moves the table to the current prefix, and does a bounded part of adopting the windows that it lacks. A
+  // permanent error does not end the run: it is shown in the status, and the work resumes later.
+  Task<tl::expected<std::string, RunStop>> catch_up(const Committed& pointer);
+  // Returns whether catch_up() has more to do now.
+  bool adopting() const { return adoption_ && context_.now_us() >= retry_at_us_; }
+  // Updates the status and the version hint, if they do not show the committed table yet.
+  Task<void> publish();
+
+ private:
+  Task<TableResult<void>> load(const Committed& pointer);
+  Task<TableResult<void>> move_to_prefix();
+  Task<TableResult<void>> adopt(const Committed& pointer);
+  std::string table_location() const;
+  bool is_under_other_prefix() const;
+  void start_new_table();
+  void discard_damaged(const TableError& error);
+  void set_table(StoredTable stored);
+  iceberg::SnapshotBuilder begin_snapshot(std::uint64_t k, std::int64_t t_end) const;
+
+  QueueContext& context_;
+  Lease& lease_;
+  TableStore store_;
+  std::optional<StoredTable> stored_;  // unset until it is loaded
+  std::optional<Adoption> adoption_;
+  std::string error_;  // of the last attempt to catch up
+  // Monotonic times.
+  std::int64_t retry_at_us_ = INT64_MIN;
+  std::int64_t hint_due_us_ = INT64_MAX;
+  std::int64_t earlier_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;
+};
+
+}  // namespace queen::sink

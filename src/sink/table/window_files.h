@@ -1,0 +1,18 @@
+// Describes a window's objects as data files of an Iceberg table, from its manifest alone; no I/O.
+#pragma once
+
+#include <string_view>
+
+#include "iceberg/snapshot_builder.h"
+#include "sink/format/manifest.h"
+
+namespace queen::sink {
+
+// Adds the objects that have records, and the window's typed columns. A JSONL window, or one whose columns
+// contradict the table's, is counted as omitted instead.
+void add_window(iceberg::SnapshotBuilder& builder, const Manifest& manifest, std::string_view bucket);
+
+// The column statistics that the table has for an object of `manifest`.
+std::vector<lake::ColumnStatistics> table_statistics(const Manifest& manifest, const ManifestObject& object);
+
+}  // namespace queen::sink

@@ -1,0 +1,52 @@
+// What readers of a tenant's lake need from its sink: the settings, the status and access to the bucket.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <utility>
+
+#include "s3/object_store.h"
+#include "sink/config/settings.h"
+#include "sink/format/layout.h"
+#include "sink/monitoring/status.h"
+
+namespace queen::sink {
+
+// Exists as long as the sink's settings stay the same, whether or not the sink runs. Thread-safe. A callback
+// of store() must not own it, because a client cannot be destroyed from its own callback.
+class TenantLake {
+ public:
+  using MakeStore = std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)>;
+  // Readers may not load a larger object.
+  static constexpr std::uint64_t kObjectBytesMax = 8 * kMiB;
+
+  TenantLake(std::string tenant, UnitSettings settings, const NodeSettings& node, MakeStore make_store);
+
+  // They include the credentials.
+  const UnitSettings& settings() const { return settings_; }
+  LakePath path(std::string queue) const { return {settings_.prefix, tenant_, std::move(queue)}; }
+  // The memory for downloading and parsing one object. The requests in flight share the sink's download
+  // limit.
+  std::uint64_t read_bytes_max() const { return read_bytes_max_; }
+  // A client for readers, created on first use. It is not the sink's, so a reader neither waits for uploads
+  // nor affects the sink's status, and it retries for a shorter time.
+  s3::ObjectStore& store();
+
+ private:
+  const std::string tenant_;
+  const UnitSettings settings_;
+  s3::ClientSettings client_;
+  const std::uint64_t read_bytes_max_;
+  const MakeStore make_store_;
+  std::once_flag created_;
+  std::unique_ptr<s3::ObjectStore> store_;
+};
+
+// The state of a tenant's sink on one node.
+struct SinkStatus {
+  UnitState unit;
+  StatusBoard::Snapshot board;
+};
+
+}  // namespace queen::sink

@@ -1,0 +1,93 @@
+// The typed columns of a queue task.
+#include "sink/tests/support/table_fixture.h"
+
+namespace queen::sink::test::task_columns_test {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+const lake::Column kCount{"n", "/n", lake::ColumnType::int64};
+const lake::Column kWhen{"at", "/at", lake::ColumnType::timestamp};
+
+void set_columns(TableEnv& env, const lake::Columns& columns) {
+  env.broker.force_put(columns_key(kQueue), encode_columns_document(columns));
+}
+
+TEST(QueueColumns, AddedColumnsBecomeNewSchemasAndMisfitsAreCounted) {
+  TableEnv env;
+  Node node(env, quick_node(), table_unit());
+  env.commit_windows(1);
+  set_columns(env, {kCount});
+  env.commit_windows(1);
+  set_columns(env, {kCount, kWhen});
+  env.push(R"({"n":2,"at":"yesterday"})");
+  env.commit_windows(1);
+
+  const auto table = env.check_table();
+  EXPECT_THAT(table.metadata.fields,
+              ElementsAre(iceberg::Field{"n", "long"}, iceberg::Field{"at", "timestamptz"}));
+  for (const iceberg::Snapshot& snapshot : table.metadata.snapshots)
+    EXPECT_EQ(snapshot.schema_id, snapshot.id - 1);
+  const lake::ColumnStatistics& counts = table.files.at(2).columns.at(5);
+  EXPECT_EQ(load_le<std::int64_t>(counts.upper_bound.value().data()), 2);
+  EXPECT_THAT(env.manifest(3).misfits, ElementsAre(0, 2));
+  EXPECT_EQ(node.row().misfits, 2U);
+  EXPECT_EQ(node.counters().queues.at(kQueue).misfits, 2U);
+}
+
+TEST(QueueColumns, RedoUsesTheColumnsOfTheIntent) {
+  TableEnv env;
+  set_columns(env, {kCount});
+  env.crash_at(CrashPoint::mid_upload);
+  set_columns(env, {kCount, kWhen});
+  Node node(env, quick_node(), table_unit());
+  ASSERT_TRUE(env.wait_for_snapshot(1));
+  EXPECT_THAT(env.pointer().columns, ElementsAre(kCount));
+  env.commit_windows(1);
+  EXPECT_EQ(env.check_table().metadata.fields.size(), 2U);
+}
+
+TEST(QueueColumns, DocumentThatIsInvalidOrDoesNotAppendIsIgnoredWithAWarning) {
+  TableEnv env;
+  set_columns(env, {kCount});
+  env.run_windows(1, table_unit());
+  env.run_windows(1, quick_unit());  // the columns outlast a JSONL window
+  Node node(env, quick_node(), table_unit());
+  for (const std::string& document :
+       {std::string("7"), encode_columns_document({kWhen}), encode_columns_document({})}) {
+    env.broker.force_put(columns_key(kQueue), document);
+    env.commit_windows(1);
+    EXPECT_THAT(node.row().columns_warning, HasSubstr("columns:rides is ignored")) << document;
+    EXPECT_THAT(env.manifest(env.committed_k()).columns, ElementsAre(kCount));
+  }
+  set_columns(env, {kCount, kWhen});
+  env.commit_windows(1);
+  EXPECT_EQ(node.row().columns_warning, "");
+  EXPECT_EQ(env.check_table().metadata.fields.size(), 2U);
+}
+
+TEST(QueueColumns, IntentWithAnUnknownTypeStopsTheQueueNamingIt) {
+  TableEnv env;
+  env.crash_at(CrashPoint::after_intent);
+  const std::string key = intent_key("default", kQueue);
+  Intent intent = parse_intent(env.broker.live(key)->value).value();
+  intent.columns = R"([{"name":"place","pointer":"/p","type":"geometry"}])";
+  env.broker.force_put(key, encode(intent));
+  Node node(env, quick_node(), table_unit());
+  ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }));
+  EXPECT_THAT(node.row().last_error->message, HasSubstr("cannot write the columns"));
+}
+
+TEST(QueueColumns, DocumentMustFitInAnIntent) {
+  lake::Columns columns;
+  for (std::size_t i = 0; i < lake::kColumnsMax; ++i)
+    columns.push_back({fmt::format("c{}", i), fmt::format("/{:x>{}}", i, lake::kPointerBytesMax - 1)});
+  EXPECT_EQ(parse_columns_document(encode_columns_document(columns)).value(), columns);
+  for (lake::Column& column : columns) std::ranges::replace(column.pointer, 'x', '"');
+  EXPECT_THAT(parse_columns_document(encode_columns_document(columns)).error().what,
+              HasSubstr("the limit is 32768"));
+}
+
+}  // namespace
+}  // namespace queen::sink::test::task_columns_test
