@@ -1,0 +1,123 @@
+#include "catalog/object_reader.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "sink/format/json_limit.h"
+
+namespace queen::catalog {
+
+// The requests of one read(). Shared by their callbacks and the deadline.
+class ObjectReader::Download : public std::enable_shared_from_this<Download> {
+ public:
+  Download(std::shared_ptr<ObjectReader> reader, const Read& read, api::Deadlines& deadlines, Done done)
+      : reader_(std::move(reader)),
+        tenant_(read.lake->path("").tenant),
+        scope_(fmt::format("{} {} {} {} ", tenant_, read.lake->settings().endpoint,
+                           read.lake->settings().bucket, read.generation)),
+        convert_(read.convert),
+        memory_bytes_max_(read.lake->read_bytes_max()),
+        deadlines_(deadlines),
+        done_(std::move(done)) {}
+
+  void start(const Read& read) {
+    std::vector<std::size_t> missing;
+    for (const std::string& key : read.keys) {
+      auto cached = reader_->cache_.find(scope_ + key);
+      if (!cached) missing.push_back(objects_.size());
+      objects_.emplace_back(std::move(cached));
+    }
+    if (missing.empty()) return done_(std::move(objects_));
+    if (!reader_->begin_read(tenant_))
+      return done_(
+          Error{Errc::busy, fmt::format("{} requests are waiting for the bucket; retry", kTenantReadsMax)});
+    waiting_ = missing.size();
+    set_deadline(read);
+    const std::uint64_t bytes_max =
+        std::min(sink::TenantLake::kObjectBytesMax, memory_bytes_max_ / sink::kJsonCopies);
+    for (const std::size_t index : missing) {
+      const std::string& key = read.keys[index];
+      read.lake->store().get(key, bytes_max,
+                             [self = shared_from_this(), index, key](s3::Outcome<std::optional<Bytes>> got) {
+                               self->on_response(index, key, std::move(got));
+                             });
+    }
+  }
+
+ private:
+  void set_deadline(const Read& read) {
+    auto expire = [self = shared_from_this(), lake = std::weak_ptr(read.lake), keys = read.keys] {
+      self->fail(fmt::format("no response within {} s", kTimeoutUs / 1'000'000));
+      if (const auto held = lake.lock()) held->store().cancel_keys(keys);
+    };
+    ticket_ = deadlines_.add(deadlines_.now_us() + kTimeoutUs, std::move(expire));
+  }
+
+  Object object_of(const std::string& key, s3::Outcome<std::optional<Bytes>> got) {
+    if (got.error) return Error{Errc::corrupt, got.error->message};
+    if (!*got.value) return Error{Errc::not_found, "the object is not in the bucket"};
+    if (auto fits = sink::check_json_limit(**got.value, memory_bytes_max_); !fits)
+      return std::move(fits).error();
+    auto text = convert_(key, std::move(**got.value));
+    if (!text) return std::move(text).error();
+    constexpr std::uint64_t kEntryBytes = 256;
+    const std::uint64_t cost = text->capacity() + 2 * (scope_.size() + key.size()) + kEntryBytes;
+    return reader_->cache_.insert(scope_ + key, std::make_shared<const std::string>(*std::move(text)), cost);
+  }
+
+  // The read counts against the tenant's limit until its last request has ended, even if it failed earlier.
+  void on_response(std::size_t index, const std::string& key, s3::Outcome<std::optional<Bytes>> got) {
+    // The deadline of an earlier read of the same key cancels this request too.
+    if (got.error && got.error->failure == s3::Failure::cancelled) fail("it did not respond in time");
+    if (got.error && got.error->failure != s3::Failure::body) fail(got.error->message);
+    Object object = object_of(key, std::move(got));
+    std::unique_lock lock(mutex_);
+    objects_[index] = std::move(object);
+    if (--waiting_ > 0) return;
+    Done done = std::exchange(done_, nullptr);
+    lock.unlock();
+    deadlines_.cancel(ticket_);
+    reader_->end_read(tenant_);
+    if (done) done(std::move(objects_));
+  }
+
+  void fail(const std::string& why) {
+    std::unique_lock lock(mutex_);
+    Done done = std::exchange(done_, nullptr);
+    lock.unlock();
+    if (done) done(Error{Errc::unavailable, "the bucket cannot be read: " + why});
+  }
+
+  const std::shared_ptr<ObjectReader> reader_;
+  const std::string tenant_;
+  const std::string scope_;  // the start of the cache keys
+  const decltype(Read::convert) convert_;
+  const std::uint64_t memory_bytes_max_;
+  api::Deadlines& deadlines_;
+  api::Deadlines::Ticket ticket_ = 0;
+  std::mutex mutex_;  // guards everything below once the first request has started
+  Done done_;         // null after it has been called
+  std::vector<Object> objects_;
+  std::size_t waiting_ = 0;
+};
+
+void ObjectReader::read(const Read& read, api::Deadlines& deadlines, Done done) {
+  std::make_shared<Download>(shared_from_this(), read, deadlines, std::move(done))->start(read);
+}
+
+bool ObjectReader::begin_read(const std::string& tenant) {
+  const std::lock_guard lock(mutex_);
+  int& reads = reads_[tenant];
+  if (reads == kTenantReadsMax) return false;
+  ++reads;
+  return true;
+}
+
+void ObjectReader::end_read(const std::string& tenant) {
+  const std::lock_guard lock(mutex_);
+  if (--reads_.at(tenant) == 0) reads_.erase(tenant);
+}
+
+}  // namespace queen::catalog

@@ -1,0 +1,20 @@
+<!-- What Spark needs to read Iceberg tables from S3. `scripts/setup full` copies the jars to .toolchain/spark-iceberg. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>queen</groupId>
+  <artifactId>spark-iceberg</artifactId>
+  <version>1</version>
+  <packaging>pom</packaging>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.iceberg</groupId>
+      <artifactId>iceberg-spark-runtime-4.1_2.13</artifactId>
+      <version>1.12.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.iceberg</groupId>
+      <artifactId>iceberg-aws-bundle</artifactId>
+      <version>1.12.0</version>
+    </dependency>
+  </dependencies>
+</project>
