@@ -1,4 +1,8 @@
 queen_add_module(broker
+  backup/backups.cc
+  backup/manifest.cc
+  backup/restore.cc
+  backup/snapshot_source.cc
   boot.cc
   encryption_keys.cc
   cluster/broker_message.cc
@@ -32,6 +36,9 @@ queen_add_module(broker
   metrics/metrics.cc
   metrics/node_metrics.cc
   metrics/request_metrics.cc
+  metrics/state_sampler.cc
+  metrics/state_scans.cc
+  metrics/top_series.cc
   moved_tenants.cc
   node.cc
   tenant_groups.cc
@@ -68,16 +75,18 @@ queen_add_module(broker
   query/state/timer_reads.cc
   query/stats/group_reads.cc
   query/stats/partition_stats.cc
+  query/stats/queue_counter.cc
   query/stats/queue_counts.cc
   query/stats/queue_depth.cc
   query/stats/queue_reads.cc
   query/stats/queue_status.cc
+  query/stats/summary_cache.cc
   quota/tenant_footprint.cc
   quota/tenant_limiter.cc
   quota/tenant_usage.cc)
 target_link_libraries(queen_broker
   PUBLIC queen_crypto queen_machine queen_qlog queen_replica queen_store
-  PRIVATE queen_json simdjson::simdjson)
+  PRIVATE queen_config queen_json simdjson::simdjson)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(broker
@@ -105,10 +114,12 @@ if(BUILD_TESTING)
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
     tests/request_metrics_test.cc
+    tests/state_sampler_test.cc
     tests/retention_scanner_test.cc
     tests/sink_pointer_test.cc
     tests/snapshot_storage_test.cc
     tests/store_scrub_test.cc
+    tests/summary_cache_test.cc
     tests/tenant_limiter_test.cc
     tests/timer_firing_test.cc
     tests/traces_test.cc)

@@ -15,6 +15,7 @@ namespace queen::broker {
 class DeadLetters;
 class Groups;
 class Resources;
+class SnapshotSource;
 class Traces;
 
 struct QueueSummary {
@@ -49,6 +50,7 @@ class AdminService {
 
   virtual const Metrics& metrics() const = 0;
   virtual Health health() = 0;
+  virtual SnapshotSource* snapshots() { return nullptr; }  // for backups; null if it has no data directory
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.
   virtual void post(UniqueFunction<void()> work) = 0;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "broker/backup/restore.h"
 #include "broker/maintenance/store_scrub.h"
 #include "broker/moved_tenants.h"
 #include "broker/pipeline/disk_reserve.h"
@@ -65,6 +66,8 @@ Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& direct
   if (!*existed) {
     if (auto synced = disk.sync_dir(parent_of(directory)); !synced) return failed(synced.error());
   }
+  if (auto restored = check_no_unfinished_restore(disk, directory); !restored)
+    return boot_error(restored.error().what);
   auto lock = disk.lock(directory + "/LOCK");
   if (lock) return std::move(*lock);
   if (lock.error().code != Errc::busy) return failed(lock.error());
@@ -321,6 +324,7 @@ Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk,
       settings.raft ? replica::install_snapshot(disk, settings.directory, log, settings.crash_points)
                     : check_owner(settings.directory, disk);
   if (!prepared) return prepared.error();
+  if (!settings.raft) replica::remove_snapshots(disk, settings.directory, log);  // those of backups
 
   const std::int64_t started = clock.mono_us();
   if (auto done = open_store(settings, opened, clock, log); !done) return std::move(done).error();

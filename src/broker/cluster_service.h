@@ -10,7 +10,7 @@
 namespace queen::broker {
 
 // What a call between nodes is for. The values are sent to other nodes.
-enum class PeerService : std::uint8_t { node_status = 1, ephemeral = 2 };
+enum class PeerService : std::uint8_t { node_status = 1, ephemeral = 2, lake_status = 3, throughput = 8 };
 
 // Thread-safe; no call blocks.
 class ClusterService {

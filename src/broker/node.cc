@@ -37,15 +37,19 @@ class Node final : public Broker {
                   [this](bool leading) { on_leadership(leading); }),
         metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
                   [this] { return gauges(); }, [this] { return writes_.pops().parked(); },
-                  [this] { return pipeline_.watermark().closed(); }},
+                  [this] { return pipeline_.watermark().closed(); },
+                  [this] { return make_state_scans(node_.store, node_.logs, node_.clock); },
+                  [this] { return pipeline_.core().replicator().role() == replica::Role::leader; }},
                  node_.settings.directory, node_.settings.metrics, log),
         counts_(metrics_, node_.store, clock),
         queries_(node_, pipeline_.direct()),
         writes_(node_, pipeline_, queries_.reads(), counts_),
-        leader_(node_, {pipeline_.admitted(), [this] { return !pipeline_.core().stopped_cause().empty(); },
+        leader_(node_, {counts_.counting(pipeline_.admitted()),
+                        [this] { return !pipeline_.core().stopped_cause().empty(); },
                         [this] { return pipeline_.core().clock_lead_us(); }}),
         maintenance_(node_, pipeline_, [this] { return leader_.retention_warning(); }),
-        admin_(node_, {pipeline_, queries_.reads(), writes_.pops(), leader_, maintenance_, metrics_}) {}
+        admin_(node_,
+               {pipeline_, queries_, queries_.reads(), writes_.pops(), leader_, maintenance_, metrics_}) {}
   ~Node() override { stop(); }
 
   void start(Executors& executors) {

@@ -1,6 +1,7 @@
 // Implements AdminService, and assembles the health report from the parts of the node.
 #pragma once
 
+#include "broker/backup/snapshot_source.h"
 #include "broker/consume/pop_flow.h"
 #include "broker/leader/leader_tasks.h"
 #include "broker/maintenance/maintenance.h"
@@ -15,6 +16,7 @@ class NodeAdmin final : public AdminService {
  public:
   struct Sources {
     Pipeline& pipeline;
+    QueryService& queries;
     Reads& reads;
     const PopFlow& pops;
     const LeaderTasks& leader;
@@ -33,6 +35,7 @@ class NodeAdmin final : public AdminService {
   const Traces& traces() const override { return traces_; }
   const Metrics& metrics() const override { return sources_.metrics; }
   Health health() override;
+  SnapshotSource* snapshots() override { return &snapshots_; }
   void post(UniqueFunction<void()> work) override { node_.threads.admin_readers->post(std::move(work)); }
 
  private:
@@ -44,6 +47,7 @@ class NodeAdmin final : public AdminService {
   GroupReads groups_;
   DeadLetters dead_letters_;
   Traces traces_;
+  SnapshotSource snapshots_{node_, sources_.pipeline, sources_.queries};
 };
 
 }  // namespace queen::broker

@@ -41,7 +41,8 @@ void NodeWrites::submit(machine::Command command, Callback<machine::Outcome> don
     return groups_.seek(std::move(command), std::move(done));
   if (std::holds_alternative<machine::SubscribeCommand>(command.body))
     return groups_.subscribe(std::move(command), std::move(done));
-  pipeline_.admit({std::move(command), std::move(done)});
+  auto counted = counts_.other(command, std::move(done));
+  pipeline_.admit({std::move(command), std::move(counted)});
 }
 
 void NodeWrites::push(machine::Command command, Callback<PushResponse> done) {

@@ -296,6 +296,19 @@ std::optional<DepthView> Engine::depth(const QueueName& name, std::string_view g
   return out;
 }
 
+void Engine::each_size(const SizeVisit& visit) const {
+  constexpr std::size_t kQueuesPerLock = 256;
+  std::string from;
+  for (;;) {
+    const std::scoped_lock lock(state_->mutex);
+    auto at = state_->queues.lower_bound(from);
+    for (std::size_t seen = 0; seen < kQueuesPerLock && at != state_->queues.end(); ++seen, ++at)
+      visit(at->second->name, at->second->length, at->second->bytes);
+    if (at == state_->queues.end()) return;
+    from = at->first;
+  }
+}
+
 std::int64_t Engine::bytes() const {
   const std::scoped_lock lock(state_->mutex);
   return state_->memory_bytes;

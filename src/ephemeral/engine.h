@@ -136,6 +136,9 @@ class Engine {
   std::vector<QueueView> queues(std::string_view tenant);
   // Returns nullopt if the queue is not in memory.
   std::optional<DepthView> depth(const QueueName& name, std::string_view group);
+  // Visits the queues of all tenants with the lock held, which is released between batches.
+  using SizeVisit = std::function<void(const QueueName& name, std::uint64_t messages, std::int64_t bytes)>;
+  void each_size(const SizeVisit& visit) const;
   // Returns the memory used by all queues, including estimated overhead.
   std::int64_t bytes() const;
   // Returns the totals for all queues since startup.

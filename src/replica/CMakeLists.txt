@@ -25,6 +25,7 @@ queen_add_module(replica
   raft/raft_node.cc
   raft/raft_replicator.cc
   raft/recovery.cc
+  raft/snapshot/chunked_files.cc
   raft/snapshot/file_tree.cc
   raft/snapshot/install.cc
   raft/snapshot/receiver.cc
@@ -34,11 +35,7 @@ queen_add_module(replica
   raft/snapshot/snapshots.cc
   raft/snapshot/staging_writer.cc
   raft/state_files.cc)
-target_link_libraries(queen_replica PUBLIC queen_machine queen_peer queen_qlog queen_store PRIVATE queen_json)
-
-# Always from the source tree, so that a build with mutations shares Cargo's output with the others.
-queen_add_rust_library(queen_raft_bridge ${PROJECT_SOURCE_DIR}/src/replica/raft/bridge)
-target_link_libraries(queen_replica PRIVATE queen_raft_bridge)
+target_link_libraries(queen_replica PUBLIC queen_machine queen_peer queen_qlog queen_store PRIVATE queen_json queen_rust)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(replica

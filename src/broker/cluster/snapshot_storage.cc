@@ -66,6 +66,50 @@ Status copy_checkpoint_rows(store::CheckpointFile& from, store::CheckpointFile& 
   return scanned ? to.write(batch) : scanned;
 }
 
+Result<std::unique_ptr<store::CheckpointFile>> open_snapshot_store(const SnapshotHost& host,
+                                                                   const std::string& directory) {
+  if (auto made = host.disk.make_dirs(directory); !made) return std::move(made).error();
+  if (auto* factory = host.settings.checkpoint_home) return factory->open(directory);
+  return store::open_lmdb_checkpoint(directory, host.settings.map_bytes, host.log);
+}
+
+Status scan_snapshot_store(const SnapshotHost& host, const std::string& directory, StoreSample& sample) {
+  const auto file = open_snapshot_store(host, directory);
+  if (!file) return file.error();
+  if ((*file)->fresh()) return Error{Errc::corrupt, "the snapshot has no store"};
+  return (*file)->scan([&](store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
+    sample.add(keyspace, key, value, checksum);
+    return Status();
+  });
+}
+
+// LMDB leaves this file behind. It is never synced, and holds no data.
+Status remove_lock_file(const SnapshotHost& host, const std::string& directory) {
+  auto removed = host.disk.remove_file(directory + "/store/lock.mdb");
+  return !removed && removed.error().code == Errc::not_found ? Status() : removed;
+}
+
+// Runs the recovery of a boot, which removes the entries above the checkpoint. A snapshot has no indexes,
+// so recovery verifies every record, and the indexes are built before the node restarts.
+Status recover_snapshot_logs(const SnapshotHost& host, const std::string& directory,
+                             const qlog::DurableState& durable) {
+  const auto exists = host.disk.exists(directory);
+  if (!exists) return exists.error();
+  if (!*exists) return Error{Errc::corrupt, "the snapshot has no queue logs"};
+  auto requested = qlog::request_truncation(host.disk, directory, EntryIndex{durable.durable_index + 1});
+  if (!requested) return requested;
+  qlog::Options options = host.settings.logs;
+  options.directory = directory;
+  options.clock = &host.clock;
+  qlog::InlineRunner runner;
+  const auto logs = qlog::QueueLogs::open(host.disk, runner, options, durable, appends_of_entry(), host.log);
+  if (!logs) return logs.error();
+  const std::uint64_t last = (*logs)->recovery().last_index;
+  if (last == durable.durable_index) return (*logs)->close();
+  return Error{Errc::corrupt,
+               fmt::format("the snapshot's logs end at entry {}, expected {}", last, durable.durable_index)};
+}
+
 class NodeSnapshotStorage final : public replica::SnapshotStorage {
  public:
   NodeSnapshotStorage(NodeContext node, Checkpointer& checkpointer)
@@ -74,26 +118,14 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
   void create(const std::string& directory, EntryIndex index_min,
               UniqueFunction<void(Result<Position>)> done) override {
     schedule({.directory = directory,
-              .index_min = std::max(index_min, EntryIndex{1}),
+              .index_min = index_min,
               .deadline_mono_us = node_.clock.mono_us() + kCheckpointWaitUs + node_.settings.durable_every_us,
               .done = std::move(done)},
              0);
   }
 
   Status verify(const std::string& directory, Position position) override {
-    StoreSample sample;
-    if (auto scanned = scan_store(directory + "/store", sample); !scanned) return scanned;
-    if (auto removed = remove_lock_file(directory); !removed) return removed;
-    if (auto known = check_version(sample.rows()); !known) return known;
-    if (auto known = store::check_row_versions(sample.rows(), directory + "/store"); !known) return known;
-    const Position found = sample.position();
-    if (found.index != position.index || found.term != position.term)
-      return Error{Errc::corrupt,
-                   fmt::format("the snapshot's store is at entry {} of term {}, expected {} of {}",
-                               found.index.value, found.term, position.index.value, position.term)};
-    const auto durable = durable_state(sample.rows());
-    if (!durable) return durable.error();
-    return recover_logs(directory + "/qlog", *durable);
+    return verify_snapshot(host(), directory, position);
   }
 
  private:
@@ -105,6 +137,8 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
     std::int64_t deadline_mono_us = 0;
     UniqueFunction<void(Result<Position>)> done;
   };
+
+  SnapshotHost host() const { return {node_.settings, node_.disk, node_.clock, node_.log}; }
 
   void schedule(Request request, std::int64_t delay_us) {
     node_.threads.checkpoint->post_after(delay_us, [this, waiting = std::move(request)]() mutable {
@@ -129,7 +163,7 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
                                damaged.size())};
     StoreSample sample;
     if (auto copied = copy_store(directory + "/store", sample); !copied) return std::move(copied).error();
-    if (auto removed = remove_lock_file(directory); !removed) return std::move(removed).error();
+    if (auto removed = remove_lock_file(host(), directory); !removed) return std::move(removed).error();
     const auto durable = durable_state(sample.rows());
     if (!durable) return durable.error();
     auto linked =
@@ -138,14 +172,8 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
     return sample.position();
   }
 
-  Result<std::unique_ptr<store::CheckpointFile>> open_store(const std::string& directory) {
-    if (auto made = node_.disk.make_dirs(directory); !made) return std::move(made).error();
-    if (auto* factory = node_.settings.checkpoint_home) return factory->open(directory);
-    return store::open_lmdb_checkpoint(directory, node_.settings.map_bytes, node_.log);
-  }
-
   Status copy_store(const std::string& directory, StoreSample& sample) {
-    const auto copy = open_store(directory);
+    const auto copy = open_snapshot_store(host(), directory);
     // Errc::corrupt would mean that this node's own data is damaged.
     if (!copy && copy.error().code == Errc::corrupt) return Error{Errc::unavailable, copy.error().what};
     if (!copy) return copy.error();
@@ -154,49 +182,28 @@ class NodeSnapshotStorage final : public replica::SnapshotStorage {
     return copied;
   }
 
-  Status scan_store(const std::string& directory, StoreSample& sample) {
-    const auto file = open_store(directory);
-    if (!file) return file.error();
-    if ((*file)->fresh()) return Error{Errc::corrupt, "the snapshot has no store"};
-    return (*file)->scan(
-        [&](store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
-          sample.add(keyspace, key, value, checksum);
-          return Status();
-        });
-  }
-
-  // LMDB leaves this file behind. It is never synced, and holds no data.
-  Status remove_lock_file(const std::string& directory) {
-    auto removed = node_.disk.remove_file(directory + "/store/lock.mdb");
-    return !removed && removed.error().code == Errc::not_found ? Status() : removed;
-  }
-
-  // Runs the recovery of a boot, which removes the entries above the checkpoint. A snapshot has no indexes,
-  // so recovery verifies every record, and the indexes are built before the node restarts.
-  Status recover_logs(const std::string& directory, const qlog::DurableState& durable) {
-    const auto exists = node_.disk.exists(directory);
-    if (!exists) return exists.error();
-    if (!*exists) return Error{Errc::corrupt, "the snapshot has no queue logs"};
-    auto requested = qlog::request_truncation(node_.disk, directory, EntryIndex{durable.durable_index + 1});
-    if (!requested) return requested;
-    qlog::Options options = node_.settings.logs;
-    options.directory = directory;
-    options.clock = &node_.clock;
-    qlog::InlineRunner runner;
-    const auto logs =
-        qlog::QueueLogs::open(node_.disk, runner, options, durable, appends_of_entry(), node_.log);
-    if (!logs) return logs.error();
-    const std::uint64_t last = (*logs)->recovery().last_index;
-    if (last == durable.durable_index) return (*logs)->close();
-    return Error{Errc::corrupt, fmt::format("the snapshot's logs end at entry {}, expected {}", last,
-                                            durable.durable_index)};
-  }
-
   const NodeContext node_;
   Checkpointer& checkpointer_;
 };
 
 }  // namespace
+
+Status verify_snapshot(const SnapshotHost& host, const std::string& directory,
+                       replica::SnapshotStorage::Position position) {
+  StoreSample sample;
+  if (auto scanned = scan_snapshot_store(host, directory + "/store", sample); !scanned) return scanned;
+  if (auto removed = remove_lock_file(host, directory); !removed) return removed;
+  if (auto known = check_version(sample.rows()); !known) return known;
+  if (auto known = store::check_row_versions(sample.rows(), directory + "/store"); !known) return known;
+  const auto found = sample.position();
+  if (found.index != position.index || found.term != position.term)
+    return Error{Errc::corrupt,
+                 fmt::format("the snapshot's store is at entry {} of term {}, expected {} of {}",
+                             found.index.value, found.term, position.index.value, position.term)};
+  const auto durable = durable_state(sample.rows());
+  if (!durable) return durable.error();
+  return recover_snapshot_logs(host, directory + "/qlog", *durable);
+}
 
 std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const NodeContext& node,
                                                                 Checkpointer& checkpointer) {

@@ -1,4 +1,5 @@
-// Creates snapshots from the checkpoint and the queue logs of this node, and checks those of other nodes.
+// Creates snapshots from the checkpoint and the queue logs of this node, and checks those of other nodes and
+// of backups.
 #pragma once
 
 #include <memory>
@@ -13,5 +14,16 @@ namespace queen::broker {
 // result, and the threads of `node` must be stopped before the result is destroyed.
 std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const NodeContext& node,
                                                                 Checkpointer& checkpointer);
+
+// The references are borrowed for one call.
+struct SnapshotHost {
+  const Settings& settings;
+  disk::Disk& disk;
+  Clock& clock;
+  Logger log;
+};
+// SnapshotStorage::verify() without a running node.
+Status verify_snapshot(const SnapshotHost& host, const std::string& directory,
+                       replica::SnapshotStorage::Position position);
 
 }  // namespace queen::broker

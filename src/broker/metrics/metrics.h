@@ -3,12 +3,14 @@
 // 1. Counter: append it to Op, increase kOps, and count it in request_metrics.cc.
 // 2. Gauge: add a field to NodeGauges and set it in Pipeline::gauges() or Node::gauges(). To keep its
 // history, also append it to Gauge, increase kGauges, and add it to NodeMetrics::sample_gauges().
-// 3. Export it in ops/prometheus.cc.
-// 4. If Op or Gauge changed, update docs/formats/metrics.md and tests/golden/figures/file.hex.
+// 3. A value that needs a scan of the store: add it to StateSample and collect it in state_scans.cc.
+// 4. Export it in ops/prometheus.cc, and describe it in docs/operations/monitoring.md.
+// 5. If Op or Gauge changed, update docs/formats/metrics.md and tests/golden/figures/file.hex.
 #pragma once
 
 #include <array>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,6 +18,8 @@
 #include "base/time_units.h"
 
 namespace queen::broker {
+
+struct StateSample;
 
 // Request counters. The values are stored in files (docs/formats/metrics.md), so only append.
 enum class Op : std::uint8_t {
@@ -33,8 +37,17 @@ enum class Op : std::uint8_t {
   conflated,     // messages skipped by conflation
   partitions_created,
   partitions_deleted,
+  // Messages removed by retentionSeconds, completedRetentionSeconds and maxWaitTimeSeconds.
+  removed_by_age,
+  removed_completed,
+  removed_by_wait,
+  retention_steps,  // each removes messages from one partition
+  timers_fired,     // this and the following are not counted per queue
+  timers_dead_lettered,
+  stream_cycles,           // committed
+  stream_cycles_rejected,  // such as those whose lease had ended
 };
-inline constexpr std::size_t kOps = 14;
+inline constexpr std::size_t kOps = 22;
 
 // A summary of delays, such as the time from a message's creation to its delivery.
 struct LagSum {
@@ -100,10 +113,6 @@ struct ParkedPops {
   std::string tenant, queue;
   std::uint64_t count = 0;
 };
-struct DeadLetterDepth {
-  std::string tenant, queue;
-  std::uint64_t count = 0;
-};
 
 // Instantaneous values.
 struct NodeGauges {
@@ -113,6 +122,10 @@ struct NodeGauges {
   std::uint64_t map_used_pct = 0;
   std::uint64_t waiting_pops = 0;
   bool storage_full = false;
+  double disk_used_pct = 0, disk_high_pct = 0;  // of the volume, as last measured; writes stop at the second
+  std::uint64_t disk_free_bytes = 0;
+  std::optional<std::int64_t> sample_age_us;  // since the pass of Metrics::state() began
+  std::uint64_t syncs = 0, sync_us = 0;       // of the logs, since startup
 };
 
 struct ProcessUsage {
@@ -130,12 +143,12 @@ struct MetricsSettings {
   std::int64_t flush_us = 0;  // METRICS_FLUSH_MS; 0 = count only, and write no rows
   std::int64_t node_hours = 168, queue_hours = 24;
   std::uint64_t queue_rows_max = 500'000;
+  std::size_t series_max = 1000;    // QUEEN_METRICS_SERIES_MAX
   ProcessProbe* process = nullptr;  // outlives the broker; null: its gauges are 0
 };
 
 // Thread-safe. Row queries return, in no particular order, the periods whose starting minute is in the range,
-// including the current period. They read files, and dead_letters() scans all queues, so call these through
-// AdminService::post().
+// including the current period. They read files, so call them through AdminService::post().
 class Metrics {
  public:
   virtual ~Metrics() = default;
@@ -153,7 +166,8 @@ class Metrics {
   virtual std::vector<NodeRow> node_rows(std::int64_t from_us, std::int64_t to_us) const = 0;
   virtual std::vector<QueueOpsRow> queue_rows(const std::string& tenant, std::int64_t from_us,
                                               std::int64_t to_us) const = 0;
-  virtual std::vector<DeadLetterDepth> dead_letters() const = 0;  // all tenants; non-zero counts only
+  // Returns the latest sample of the store, without scanning. Null on a follower and before the first sample.
+  virtual std::shared_ptr<const StateSample> state() const = 0;
 };
 
 // Rounds a timestamp down to the minute, by which rows are selected and merged.

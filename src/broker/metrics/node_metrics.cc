@@ -33,6 +33,8 @@ NodeMetrics::NodeMetrics(Parts parts, const std::string& data_directory, Metrics
     : parts_(std::move(parts)),
       settings_(settings),
       started_mono_us_(parts_.clock.mono_us()),
+      sampler_({parts_.files, parts_.make_scans, parts_.leading}, std::min(kGaugePollUs, settings.flush_us),
+               settings.series_max),
       files_(parts_.disk, data_directory + "/figures", limits_of(settings), log),
       period_from_us_(parts_.clock.wall_us()),
       used_(process()),
@@ -48,6 +50,7 @@ void NodeMetrics::start() {
   });
   parts_.files.post_after(std::min(kGaugePollUs, settings_.flush_us), [this] { tick_sample(); });
   parts_.files.post_after(next_flush_in_us(), [this] { tick_flush(); });
+  sampler_.start();
   const std::int64_t due = parts_.clock.mono_us() + kLoopUs;
   parts_.timers.post_at(due, [this, due] { tick_loop(due); });
 }
@@ -74,6 +77,12 @@ void NodeMetrics::erase_tenant(std::string tenant) {
     const std::lock_guard last(last_mutex_);
     std::erase_if(last_rows_, [&](const QueueOpsRow& row) { return row.tenant == tenant; });
   });
+}
+
+NodeGauges NodeMetrics::gauges() const {
+  NodeGauges out = parts_.gauges();
+  if (const auto sample = state()) out.sample_age_us = parts_.clock.mono_us() - sample->started_mono_us;
+  return out;
 }
 
 ProcessUsage NodeMetrics::process() const {
@@ -231,23 +240,6 @@ std::vector<QueueOpsRow> NodeMetrics::queue_rows(const std::string& tenant, std:
   };
   files_.read(HistoryFiles::Kind::queue, from_us, to_us, {nullptr, add});
   for (QueueOpsRow& row : with_parked(queues_.read())) add(std::move(row));
-  return out;
-}
-
-std::vector<DeadLetterDepth> NodeMetrics::dead_letters() const {
-  std::vector<DeadLetterDepth> out;
-  each_row(parts_.store, store::Keyspace::queues, {}, [&](BytesView key, BytesView) {
-    const auto name = store::parse_queue_key(key);
-    INVARIANT(name.has_value(), "a queue's key does not parse");
-    const auto bytes = parts_.store.get(
-        store::Keyspace::counters,
-        store::counter_key(store::CounterScope::queue, store::counter_id(name->tenant, name->queue),
-                           store::Counter::dlq_count));
-    const auto count = bytes ? store::decode_i64_row(*bytes) : Result<std::int64_t>(0);
-    INVARIANT(count.has_value(), "a counter does not decode");
-    if (*count > 0) out.push_back({name->tenant, name->queue, static_cast<std::uint64_t>(*count)});
-    return true;
-  });
   return out;
 }
 

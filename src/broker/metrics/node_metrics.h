@@ -15,6 +15,7 @@
 #include "broker/metrics/counters.h"
 #include "broker/metrics/history_files.h"
 #include "broker/metrics/metrics.h"
+#include "broker/metrics/state_sampler.h"
 #include "disk/disk.h"
 #include "store/store.h"
 
@@ -33,6 +34,8 @@ class NodeMetrics final : public Metrics {
     std::function<NodeGauges()> gauges;
     std::function<std::vector<ParkedPops>()> parked;
     std::function<bool()> storage_full;  // if true, queue rows are not written
+    std::function<std::vector<std::unique_ptr<StateScan>>()> make_scans;  // see StateSampler
+    std::function<bool()> leading;
   };
   NodeMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings, const Logger& log);
 
@@ -48,7 +51,7 @@ class NodeMetrics final : public Metrics {
   OpCounts totals() const override;
   std::int64_t uptime_us() const override { return parts_.clock.mono_us() - started_mono_us_; }
   LagSum loop_lag() const override;
-  NodeGauges gauges() const override { return parts_.gauges(); }
+  NodeGauges gauges() const override;
   ProcessUsage process() const override;
   std::vector<ParkedPops> parked() const override { return parts_.parked(); }
   std::vector<QueueOpsRow> last_rows() const override;
@@ -56,7 +59,7 @@ class NodeMetrics final : public Metrics {
   std::vector<NodeRow> node_rows(std::int64_t from_us, std::int64_t to_us) const override;
   std::vector<QueueOpsRow> queue_rows(const std::string& tenant, std::int64_t from_us,
                                       std::int64_t to_us) const override;
-  std::vector<DeadLetterDepth> dead_letters() const override;
+  std::shared_ptr<const StateSample> state() const override { return sampler_.latest(); }
 
  private:
   void tick_sample();
@@ -75,6 +78,7 @@ class NodeMetrics final : public Metrics {
   const std::int64_t started_mono_us_;
   OpCounters node_, loop_;  // current period; loop_ uses only the lag
   QueueCounterTable queues_;
+  StateSampler sampler_;
 
   mutable std::shared_mutex flush_mutex_;  // guards what follows, down to finished_
   HistoryFiles files_;

@@ -7,6 +7,7 @@
 
 #include "base/table_hash.h"
 #include "broker/query/store_scan.h"
+#include "machine/model/retention_policy.h"
 
 namespace queen::broker {
 namespace {
@@ -147,6 +148,23 @@ LagSum lag_of(const PopPart& part, std::int64_t now_us) {
   return out;
 }
 
+// Returns the retention rule that removes the oldest message of a partition. Requires the store's read lock.
+Op removal_cause(const store::Store& store, Pid pid, const store::PartitionRow& partition,
+                 std::int64_t now_us) {
+  const auto queue = store.get(store::Keyspace::queues, store::queue_key(partition.tenant, partition.queue));
+  if (!queue) return Op::removed_by_age;
+  auto row = decode_row<store::QueueRow>(*queue);
+  row.retention_sink_hold.clear();  // a hold only delays the removal
+  const machine::Cutoffs cutoffs = machine::cutoffs_of(row, now_us, std::nullopt, 0);
+  const std::int64_t timestamp = partition.oldest_live_at.value_or(0);
+  if (timestamp < cutoffs.all) return Op::removed_by_age;
+  if (timestamp >= cutoffs.wait) return Op::removed_completed;
+  if (timestamp >= cutoffs.completed) return Op::removed_by_wait;
+  const auto completion = machine::completion_of(store, pid, {});
+  const bool completed = completion && machine::completed(*completion, partition.log_start, timestamp);
+  return completed ? Op::removed_completed : Op::removed_by_wait;
+}
+
 }  // namespace
 
 Callback<PushResponse> RequestMetrics::push(const machine::Command& command, Callback<PushResponse> done) {
@@ -223,6 +241,42 @@ RequestMetrics::OutcomeDone RequestMetrics::ack(const machine::Command& command,
   };
 }
 
+RequestMetrics::OutcomeDone RequestMetrics::other(const machine::Command& command, OutcomeDone done) {
+  if (!std::holds_alternative<machine::TimerFireCommand>(command.body) &&
+      !std::holds_alternative<machine::StreamsCycleCommand>(command.body))
+    return done;
+  return [&node = metrics_.node(), done = std::move(done)](RequestResult<machine::Outcome> response) mutable {
+    const auto* body = response ? &response->body : nullptr;
+    if (const auto* timers = std::get_if<machine::TimerFireOutcome>(body)) {
+      node.add(Op::timers_fired, timers->fired);
+      node.add(Op::timers_dead_lettered, timers->dead_lettered);
+    } else if (const auto* cycle = std::get_if<machine::StreamsCycleOutcome>(body)) {
+      node.add(cycle->found && cycle->reason.empty() ? Op::stream_cycles : Op::stream_cycles_rejected, 1);
+    }
+    done(std::move(response));
+  };
+}
+
+Submit RequestMetrics::counting(Submit submit) {
+  return [this, submit = std::move(submit)](machine::Command command, OutcomeDone done) {
+    auto counted = other(command, std::move(done));
+    submit(std::move(command), std::move(counted));
+  };
+}
+
+// All messages of a step are attributed to the rule that removes the first.
+void RequestMetrics::count_removal(const machine::Watermark& watermark, std::int64_t now_us) {
+  const auto store_lock = store_.read_lock();
+  const auto bytes = store_.get(store::Keyspace::partitions, store::partition_key(watermark.pid));
+  if (!bytes) return;
+  const auto row = decode_row<store::PartitionRow>(*bytes);
+  if (watermark.log_start <= row.log_start) return;
+  const CounterHandle queue = metrics_.of(row.tenant, row.queue);
+  queue.add(removal_cause(store_, watermark.pid, row, now_us),
+            static_cast<std::uint64_t>(watermark.log_start - row.log_start));
+  queue.add(Op::retention_steps, 1);
+}
+
 void RequestMetrics::entry(const machine::Entry& entry) {
   for (const machine::Effect& effect : entry.effects) {
     if (const auto* created = std::get_if<machine::PartitionCreate>(&effect)) {
@@ -233,6 +287,8 @@ void RequestMetrics::entry(const machine::Entry& entry) {
       if (!bytes) continue;
       const auto row = decode_row<store::PartitionRow>(*bytes);
       metrics_.of(row.tenant, row.queue).add(Op::partitions_deleted, 1);
+    } else if (const auto* watermark = std::get_if<machine::Watermark>(&effect)) {
+      count_removal(*watermark, entry.now_us);
     } else if (const auto* purge = std::get_if<machine::TenantPurge>(&effect)) {
       metrics_.erase_tenant(purge->tenant);
     }

@@ -3,6 +3,7 @@
 
 #include "broker/broker.h"
 #include "broker/metrics/node_metrics.h"
+#include "broker/pipeline/submit.h"
 #include "store/store.h"
 
 namespace queen::broker {
@@ -18,13 +19,18 @@ class RequestMetrics {
   Callback<PopResponse> pop(const machine::Command& command, Callback<PopResponse> done);
   // `command` must hold an AckCommand or a TransactionCommand.
   OutcomeDone ack(const machine::Command& command, OutcomeDone done);
-  // Counts the partitions that an entry creates and deletes, and drops the metrics of a tenant that it
-  // purges. Call it before the entry is applied.
+  // Counts timer firings and stream cycles. For other commands it returns `done` as it is.
+  OutcomeDone other(const machine::Command& command, OutcomeDone done);
+  // Returns a `submit` that passes every command through other().
+  Submit counting(Submit submit);
+  // Counts the partitions that an entry creates and deletes and the messages that retention removes, and
+  // drops the metrics of a tenant that it purges. Call it before the entry is applied.
   void entry(const machine::Entry& entry);
 
  private:
   void count_pop(const std::string& tenant, const CounterHandle& queue,
                  const RequestResult<PopResponse>& response);
+  void count_removal(const machine::Watermark& watermark, std::int64_t now_us);
 
   NodeMetrics& metrics_;
   const store::Store& store_;

@@ -18,10 +18,11 @@ DiskWatermark::DiskWatermark(disk::Disk& disk, const std::string& directory, Lim
 void DiskWatermark::check() {
   const auto usage = disk_.volume(directory_);
   if (!usage || usage->total_bytes == 0) return;
-  const double free_pct =
-      100.0 * static_cast<double>(reserve_.free_for_growth(*usage)) / static_cast<double>(usage->total_bytes);
-  const double used_pct = 100.0 - free_pct;
-  set(closed() ? used_pct >= limits_.low_pct : used_pct >= limits_.high_pct, used_pct);
+  free_bytes_ = reserve_.free_for_growth(*usage);
+  const double pct =
+      100.0 - 100.0 * static_cast<double>(free_bytes_) / static_cast<double>(usage->total_bytes);
+  used_pct_ = pct;
+  set(closed() ? pct >= limits_.low_pct : pct >= limits_.high_pct, pct);
   reserve_.restore(*usage);
 }
 

@@ -23,6 +23,10 @@ class DiskWatermark {
 
   // True from when usage reaches the high watermark until it falls below the low one.
   bool closed() const { return closed_.load(std::memory_order_relaxed); }
+  // As of the last check().
+  double used_pct() const { return used_pct_; }
+  std::uint64_t free_bytes() const { return free_bytes_; }
+  const Limits& limits() const { return limits_; }
   // Returns `what` followed by the usage hint, if there is one.
   std::string error_text(std::string_view what) const;
   // Sets a description of what fills the volume, such as a sink's retention hold. Empty clears it.
@@ -43,6 +47,8 @@ class DiskWatermark {
   Logger log_;
   DiskReserve reserve_;
   std::atomic<bool> closed_{false};
+  std::atomic<double> used_pct_{0};
+  std::atomic<std::uint64_t> free_bytes_{0};
   mutable std::mutex mutex_;  // guards usage_hint_
   std::string usage_hint_;
 };

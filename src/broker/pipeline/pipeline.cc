@@ -128,6 +128,11 @@ NodeGauges Pipeline::gauges() const {
   out.log_bytes = logs.bytes;
   out.map_used_pct = map.map_bytes == 0 ? 0 : map.used_bytes * 100 / map.map_bytes;
   out.storage_full = watermark_.closed();
+  out.disk_used_pct = watermark_.used_pct();
+  out.disk_high_pct = watermark_.limits().high_pct;
+  out.disk_free_bytes = watermark_.free_bytes();
+  out.syncs = logs.syncs;
+  out.sync_us = logs.sync_us;
   return out;
 }
 

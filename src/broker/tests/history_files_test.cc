@@ -51,13 +51,25 @@ Bytes sample_file() {
   return out;
 }
 
-TEST(HistoryCodec, MatchesGoldenFile) {
-  std::ifstream file(source_dir() + "/tests/golden/figures/file.hex");
-  std::string golden;
+Bytes golden_history(const std::string& name) {
+  std::ifstream file(source_dir() + "/tests/golden/figures/" + name);
+  Bytes bytes;
   for (std::string line; std::getline(file, line);)
-    for (const char c : line.substr(0, line.find('#')))
-      if (std::isspace(static_cast<unsigned char>(c)) == 0) golden.push_back(c);
-  EXPECT_EQ(hex_lower(sample_file()), golden);
+    for (std::size_t at = 0; std::isxdigit(static_cast<unsigned char>(line[at])) != 0; at += 2)
+      bytes.push_back(static_cast<char>(std::stoi(line.substr(at, 2), nullptr, 16)));
+  return bytes;
+}
+
+TEST(HistoryCodec, MatchesGoldenFile) {
+  EXPECT_EQ(hex_lower(sample_file()), hex_lower(golden_history("file.hex")));
+}
+
+TEST(HistoryCodec, ReadsFileWithFewerCounters) {
+  Rows rows;
+  ASSERT_TRUE(read_history(golden_history("file-14-counters.hex"), rows.visitor()));
+  ASSERT_EQ(rows.queues.size(), 1U);
+  EXPECT_EQ(rows.queues[0].ops.counts, queue_row(kStart, "orders.eu", 5).ops.counts);
+  EXPECT_EQ(rows.queues[0].parked, 3U);
 }
 
 TEST(HistoryCodec, RoundTripsRows) {

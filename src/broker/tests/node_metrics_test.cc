@@ -35,7 +35,8 @@ class NodeMetricsTest : public ::testing::Test {
   }
   void reopen() {
     metrics_.emplace(NodeMetrics::Parts{store_, disk_, clock_, files_, timers_, [this] { return gauges_; },
-                                        [this] { return parked_; }, [this] { return gauges_.storage_full; }},
+                                        [this] { return parked_; }, [this] { return gauges_.storage_full; },
+                                        nullptr, [] { return false; }},
                      "/data", settings_, Logger(null_log(), "rsm"));
     metrics_->start();
   }
@@ -186,23 +187,6 @@ TEST_F(NodeMetricsTest, LateTimerCountsAsLoopLag) {
   const LagSum lag = metrics_->loop_lag();
   EXPECT_EQ(lag.count, 2U);
   EXPECT_EQ(lag.max_us, 50'000U);
-}
-
-TEST_F(NodeMetricsTest, DeadLettersAreCountedOverAllTenants) {
-  const std::string other = "00000000-0000-0000-0000-0000000000aa";
-  {
-    const auto store_lock = store_.write_lock();
-    store_.put(store::Keyspace::queues, store::queue_key(other, "bills"), store::QueueRow{}.encode());
-    store_.put(store::Keyspace::counters,
-               store::counter_key(store::CounterScope::queue, store::counter_id(other, "bills"),
-                                  store::Counter::dlq_count),
-               store::encode_i64_row(4));
-  }
-  const auto depths = metrics_->dead_letters();
-  ASSERT_EQ(depths.size(), 1U);
-  EXPECT_EQ(depths[0].tenant, other);
-  EXPECT_EQ(depths[0].queue, "bills");
-  EXPECT_EQ(depths[0].count, 4U);
 }
 
 // Idle counters are removed, but counts added through a retained handle are not lost.

@@ -129,6 +129,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
       const auto row = store_.get(Keyspace::partitions, store::partition_key(head.pid));
       if (!row || decode_row<store::PartitionRow>(*row).partition != *filter.partition) return true;
     }
+    if (filter.error && !filter.error(decode_row<store::DeadLetterRow>(value).error)) return true;
     ++out.total;
     newest.add(head.failed_at, key);
     return true;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -27,6 +28,7 @@ struct DeadLetterFilter {
   std::optional<std::string> queue, group;  // empty = any
   std::optional<std::string> partition{};
   std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
+  std::function<bool(std::string_view error)> error{};
 };
 struct DeadLetterPage {
   std::vector<DeadLetter> dead_letters;  // newest first

@@ -105,6 +105,12 @@ std::int64_t counter_of(const store::Store& store, BytesView key) {
   return *value;
 }
 
+std::int64_t queue_counter_of(const store::Store& store, std::string_view tenant, std::string_view queue,
+                              store::Counter counter) {
+  return counter_of(
+      store, store::counter_key(store::CounterScope::queue, store::counter_id(tenant, queue), counter));
+}
+
 std::int64_t retained_bytes_of(const store::Store& store, Pid pid) {
   return counter_of(store, store::counter_key(store::CounterScope::partition, store::counter_id(pid),
                                               store::Counter::retained_bytes));

@@ -9,6 +9,7 @@
 
 #include "broker/query/stats/resources.h"
 #include "qlog/queue_logs.h"
+#include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
 
@@ -51,6 +52,8 @@ class QueueSegments {
 MessageStats message_stats(const store::PartitionRow& row, const std::vector<CursorState>& cursors);
 std::int64_t dead_letters_of(const store::Store& store, Pid pid);
 std::int64_t counter_of(const store::Store& store, BytesView key);
+std::int64_t queue_counter_of(const store::Store& store, std::string_view tenant, std::string_view queue,
+                              store::Counter counter);
 std::int64_t retained_bytes_of(const store::Store& store, Pid pid);
 
 // Returns the time for lease expiry checks. It includes the wall clock, as an idle node applies no entries.

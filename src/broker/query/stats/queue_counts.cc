@@ -8,7 +8,6 @@
 namespace queen::broker {
 
 using store::Counter;
-using store::CounterScope;
 using store::Keyspace;
 
 void Reads::count(const std::string& tenant, QueueSummary& summary) {
@@ -27,11 +26,9 @@ void Reads::count(const std::string& tenant, QueueSummary& summary) {
       return true;
     });
   }
-  const auto id = store::counter_id(tenant, summary.name);
   const auto store_lock = store_.read_lock();
-  sum.dead_letter = counter_of(store_, store::counter_key(CounterScope::queue, id, Counter::dlq_count));
-  summary.retained_bytes =
-      counter_of(store_, store::counter_key(CounterScope::queue, id, Counter::retained_bytes));
+  sum.dead_letter = queue_counter_of(store_, tenant, summary.name, Counter::dlq_count);
+  summary.retained_bytes = queue_counter_of(store_, tenant, summary.name, Counter::retained_bytes);
   summary.segments = segments.count();
   summary.total = sum.total;
   summary.pending = sum.waiting();

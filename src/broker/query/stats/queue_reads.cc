@@ -9,7 +9,6 @@
 namespace queen::broker {
 
 using store::Counter;
-using store::CounterScope;
 using store::Keyspace;
 
 struct QueueReads::NamedQueue {
@@ -199,8 +198,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     cold.clear();
   }
   const auto store_lock = store_.read_lock();
-  out.totals.dead_letter += counter_of(
-      store_, store::counter_key(CounterScope::queue, store::counter_id(tenant, queue), Counter::dlq_count));
+  out.totals.dead_letter += queue_counter_of(store_, tenant, queue, Counter::dlq_count);
   return {};
 }
 

@@ -9,11 +9,12 @@
 
 namespace queen::broker {
 
-// Implements Resources::queue_status().
+// Implements Resources::queue_status() and activity().
 class StatusReads {
  public:
   StatusReads(const store::Store& store, Clock& clock) : store_(store), clock_(clock) {}
   StatusView queue_status(const std::string& tenant, const QueueFilter& filter);
+  std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter);
 
  private:
   void add_partitions(const std::string& tenant, QueueActivity& queue);

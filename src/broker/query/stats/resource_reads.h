@@ -5,13 +5,17 @@
 #include "broker/query/stats/queue_reads.h"
 #include "broker/query/stats/queue_status.h"
 #include "broker/query/stats/resources.h"
+#include "broker/query/stats/summary_cache.h"
 
 namespace queen::broker {
 
 class ResourceReads final : public Resources {
  public:
   ResourceReads(const store::Store& store, qlog::QueueLogs& logs, Clock& clock, Reads& reads)
-      : queues_(store, logs, clock), messages_(store, logs, clock, reads), status_(store, clock) {}
+      : queues_(store, logs, clock),
+        messages_(store, logs, clock, reads),
+        status_(store, clock),
+        summaries_(store, logs, clock) {}
 
   std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
                                  std::size_t partitions_max) override {
@@ -33,8 +37,15 @@ class ResourceReads final : public Resources {
   RequestResult<OverviewView> overview(const std::string& tenant) override {
     return queues_.overview(tenant);
   }
+  std::vector<QueueSummaryView> summaries(const std::string& tenant,
+                                          const std::optional<std::string>& queue) override {
+    return summaries_.read(tenant, queue);
+  }
   StatusView queue_status(const std::string& tenant, const QueueFilter& filter) override {
     return status_.queue_status(tenant, filter);
+  }
+  std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter) override {
+    return status_.activity(tenant, filter);
   }
   RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) override {
     return messages_.messages(tenant, query);
@@ -49,6 +60,7 @@ class ResourceReads final : public Resources {
   QueueReads queues_;
   MessageReads messages_;
   StatusReads status_;
+  SummaryCache summaries_;
 };
 
 }  // namespace queen::broker

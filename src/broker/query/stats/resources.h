@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "broker/broker.h"
+#include "broker/query/stats/summaries.h"
 #include "store/schema/rows.h"
 
 namespace queen::broker {
@@ -99,6 +100,11 @@ struct QueueActivity {
   std::int64_t consumed = 0;  // by all cursors together
   std::uint64_t leases = 0, leased_partitions = 0;
   std::int64_t leased_messages = 0;
+  std::uint64_t groups = 0;  // that are registered or have a cursor, including queue mode
+  // Partitions that were written, or created, within the last hour, day or week.
+  std::uint64_t written_in_hour = 0, written_in_day = 0, written_in_week = 0, created_in_day = 0;
+  // The earliest and the latest of the partitions' last writes; empty if none was written.
+  std::optional<std::int64_t> oldest_write_at, newest_write_at;
 };
 struct StatusView {
   std::vector<QueueActivity> queues;  // by name
@@ -189,8 +195,14 @@ class Resources {
                                                          const std::optional<std::string>& queue,
                                                          std::size_t limit, std::size_t partitions_max) = 0;
   virtual RequestResult<OverviewView> overview(const std::string& tenant) = 0;
+  // Returns all queues by name, or only `queue`. It takes a bounded time, so the counts of a tenant with many
+  // partitions can be minutes old (summary_cache.h).
+  virtual std::vector<QueueSummaryView> summaries(const std::string& tenant,
+                                                  const std::optional<std::string>& queue) = 0;
   // Summarises the queues that match `filter`.
   virtual StatusView queue_status(const std::string& tenant, const QueueFilter& filter) = 0;
+  // Returns only the queues of queue_status(), which does not read their dead letters.
+  virtual std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter) = 0;
 
   // Returns a page of messages. Uses 32 bytes for each of offset + limit messages, plus at most
   // kBrowsePayloadBytesMax of payloads; a payload that does not fit is not `payload_available`.

@@ -95,9 +95,13 @@ Status install_snapshot(disk::Disk& disk, const std::string& directory, Logger l
                                     {"files", staged->files},
                                     {"bytes", staged->bytes}});
   }
+  remove_snapshots(disk, directory, log);
+  return {};
+}
+
+void remove_snapshots(disk::Disk& disk, const std::string& directory, Logger log) {
   if (auto cleared = clear_tree(disk, snapshots_directory(directory)); !cleared)
     log.warn("snapshot_cleanup_failed", {{"error", cleared.error().what}});
-  return {};
 }
 
 }  // namespace queen::replica

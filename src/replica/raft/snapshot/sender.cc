@@ -1,21 +1,18 @@
 #include "replica/raft/snapshot/sender.h"
 
-#include <algorithm>
-
 namespace queen::replica {
 
 void SnapshotSender::prepare(NodeId to, EntryIndex index_min,
                              UniqueFunction<void(Result<SnapshotOffer>)> done) {
   release(to);
-  const auto outgoing = std::make_shared<Outgoing>();
-  outgoing->to = to;
-  outgoing->offer.id = parts_.random.next();
-  outgoing->directory = outgoing_directory(parts_.directory, outgoing->offer.id);
-  outgoing->done = std::move(done);
+  const std::uint64_t id = parts_.random.next();
+  const std::string directory = outgoing_directory(parts_.directory, id);
+  const auto outgoing = std::make_shared<Outgoing>(
+      Outgoing{to, {.id = id, .index = {}}, ChunkedFiles(parts_.disk, directory), std::move(done)});
   outgoing_[to] = outgoing;
-  if (auto made = parts_.disk.make_dirs(outgoing->directory); !made) return finish_preparing(outgoing, made);
+  if (auto made = parts_.disk.make_dirs(directory); !made) return finish_preparing(outgoing, made);
   parts_.storage.create(
-      outgoing->directory, index_min, [this, outgoing](const Result<SnapshotStorage::Position>& position) {
+      directory, index_min, [this, outgoing](const Result<SnapshotStorage::Position>& position) {
         parts_.executor.post([this, outgoing, position] { on_created(outgoing, position); });
       });
 }
@@ -26,30 +23,9 @@ void SnapshotSender::on_created(const OutgoingPtr& outgoing,
   outgoing->offer.index = position->index;
   outgoing->offer.term = position->term;
   walk_tree(
-      parts_.disk, parts_.executor, outgoing->directory,
-      [this, outgoing](const TreeEntry& entry) { return add_file(*outgoing, entry); },
+      parts_.disk, parts_.executor, outgoing->files.directory(),
+      [outgoing](const TreeEntry& entry) { return outgoing->files.add(entry); },
       [this, outgoing](Status status) { finish_preparing(outgoing, std::move(status)); });
-}
-
-// Divides the file into pieces. Its length is fixed here, although a linked log file may still grow.
-Status SnapshotSender::add_file(Outgoing& outgoing, const TreeEntry& entry) {
-  if (entry.kind != TreeEntry::Kind::file) return {};
-  const auto size = file_bytes(parts_.disk, entry.path);
-  if (!size) return size.error();
-  outgoing.offer.bytes += *size;
-  std::uint64_t offset = 0;
-  do {
-    const std::uint64_t bytes = std::min<std::uint64_t>(*size - offset, kChunkBytesMax);
-    const auto has_room = [bytes](const std::vector<Piece>& chunk) {
-      std::uint64_t total = bytes;
-      for (const Piece& piece : chunk) total += piece.bytes;
-      return chunk.size() < kChunkPiecesMax && total <= kChunkBytesMax;
-    };
-    if (outgoing.chunks.empty() || !has_room(outgoing.chunks.back())) outgoing.chunks.emplace_back();
-    outgoing.chunks.back().push_back({entry.relative, offset, bytes});
-    offset += bytes;
-  } while (offset < *size);
-  return {};
 }
 
 void SnapshotSender::finish_preparing(const OutgoingPtr& outgoing, Status status) {
@@ -65,6 +41,7 @@ void SnapshotSender::finish_preparing(const OutgoingPtr& outgoing, Status status
     return done(std::move(status).error());
   }
   outgoing->ready = true;
+  outgoing->offer.bytes = outgoing->files.bytes();
   parts_.log.info("snapshot_created", {{"to", outgoing->to.value},
                                        {"index", outgoing->offer.index.value},
                                        {"term", outgoing->offer.term},
@@ -81,7 +58,7 @@ void SnapshotSender::release(NodeId to) {
 }
 
 void SnapshotSender::remove_files(const Outgoing& outgoing) {
-  remove_tree(parts_.disk, parts_.executor, outgoing.directory, [this](const Status& removed) {
+  remove_tree(parts_.disk, parts_.executor, outgoing.files.directory(), [this](const Status& removed) {
     if (!removed) parts_.log.warn("snapshot_cleanup_failed", {{"error", removed.error().what}});
   });
 }
@@ -91,28 +68,14 @@ void SnapshotSender::on_request(NodeId from, std::uint64_t snapshot_id, std::uin
   const auto found = outgoing_.find(from);
   if (found == outgoing_.end() || !found->second->ready || found->second->offer.id != snapshot_id) {
     response.body = ChunkFailure{.released = true, .text = "the snapshot was released"};
-  } else if (chunk_number >= found->second->chunks.size()) {
+  } else if (chunk_number >= found->second->files.chunk_count()) {
     return;  // the receiver requests ahead without knowing the number of chunks
-  } else if (auto chunk = read_chunk(*found->second, chunk_number)) {
+  } else if (auto chunk = found->second->files.read(chunk_number)) {
     response.body = std::move(*chunk);
   } else {
     response.body = ChunkFailure{.released = false, .text = chunk.error().what};
   }
   parts_.send(from, encode_snapshot_message(response));
-}
-
-// A linked log file shrinks when its preallocated zeros or its uncommitted entries are truncated. The missing
-// bytes are sent as zeros; the receiver's verification fails if the snapshot needed them.
-Result<Chunk> SnapshotSender::read_chunk(const Outgoing& outgoing, std::uint64_t number) {
-  Chunk chunk{.last = number + 1 == outgoing.chunks.size(), .pieces = {}};
-  for (const Piece& piece : outgoing.chunks[number]) {
-    const auto file = parts_.disk.open(outgoing.directory + "/" + piece.path, disk::Open::read);
-    if (!file) return file.error();
-    Bytes bytes(piece.bytes, '\0');
-    if (const auto got = (*file)->pread(piece.offset, bytes); !got) return got.error();
-    chunk.pieces.push_back({piece.path, piece.offset, std::move(bytes)});
-  }
-  return chunk;
 }
 
 }  // namespace queen::replica

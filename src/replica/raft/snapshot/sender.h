@@ -3,10 +3,8 @@
 
 #include <map>
 #include <memory>
-#include <vector>
 
-#include "replica/raft/snapshot/file_tree.h"
-#include "replica/raft/snapshot/snapshot_format.h"
+#include "replica/raft/snapshot/chunked_files.h"
 #include "replica/raft/snapshot/snapshots.h"
 
 namespace queen::replica {
@@ -23,15 +21,10 @@ class SnapshotSender {
   void on_request(NodeId from, std::uint64_t snapshot_id, std::uint64_t chunk_number);
 
  private:
-  struct Piece {
-    std::string path;
-    std::uint64_t offset = 0, bytes = 0;
-  };
   struct Outgoing {
     NodeId to;
     SnapshotOffer offer;
-    std::string directory;
-    std::vector<std::vector<Piece>> chunks;
+    ChunkedFiles files;
     UniqueFunction<void(Result<SnapshotOffer>)> done;
     bool ready = false;
   };
@@ -39,10 +32,8 @@ class SnapshotSender {
   using OutgoingPtr = std::shared_ptr<Outgoing>;
 
   void on_created(const OutgoingPtr& outgoing, const Result<SnapshotStorage::Position>& position);
-  Status add_file(Outgoing& outgoing, const TreeEntry& entry);
   void finish_preparing(const OutgoingPtr& outgoing, Status status);
   void remove_files(const Outgoing& outgoing);
-  Result<Chunk> read_chunk(const Outgoing& outgoing, std::uint64_t number);
 
   Snapshots::Parts& parts_;
   std::map<NodeId, OutgoingPtr> outgoing_;

@@ -83,5 +83,7 @@ class Snapshots {
 // After a crash the next call continues. Errors: corrupt, unavailable.
 Status install_snapshot(disk::Disk& disk, const std::string& directory, Logger log,
                         CrashPoints* crash_points = nullptr);
+// Only deletes what is left of snapshots, for a node without Raft. Errors are logged.
+void remove_snapshots(disk::Disk& disk, const std::string& directory, Logger log);
 
 }  // namespace queen::replica

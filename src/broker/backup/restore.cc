@@ -1,0 +1,124 @@
+// The new owner is recorded by one more log entry, so the store is still derived from the log alone. For a
+// cluster it is a membership entry of a new term. For one node it is a blank entry of term 0.
+#include "broker/backup/restore.h"
+
+#include <fmt/format.h>
+
+#include "broker/boot.h"
+#include "broker/cluster/snapshot_storage.h"
+#include "config/address.h"
+#include "machine/apply/apply.h"
+#include "machine/model/control_entry.h"
+#include "replica/raft/log/entries.h"
+
+namespace queen::broker {
+namespace {
+
+class GroupRestore {
+ public:
+  GroupRestore(const RestoreParts& parts, std::string directory) : parts_(parts) {
+    settings_.directory = std::move(directory);
+    settings_.logs.precreate = false;  // nothing is written after the last entry
+  }
+
+  Status open(const GroupSnapshot& snapshot) {
+    auto verified = verify_snapshot({settings_, parts_.disk, parts_.clock, parts_.log}, settings_.directory,
+                                    {snapshot.index, snapshot.term});
+    if (!verified) return verified;
+    auto opened = open_directory(settings_, parts_.disk, runner_, parts_.clock, nullptr, parts_.log);
+    if (!opened) return std::move(opened).error();
+    storage_ = std::move(*opened);
+    return {};
+  }
+
+  Status become_single_node() { return append_last(*replica::make_blank_entry(next_index(), 0, now_us())); }
+
+  // The cluster id is random, so the members of the old cluster and those of another restore are refused.
+  Status become_first_member(const replica::Peer& peer, std::size_t group) {
+    const auto raft_address = config::add_to_port(peer.raft_address, group);
+    if (!raft_address)
+      return Error{Errc::invalid,
+                   fmt::format("the port of {} is too high for Raft group {}", peer.raft_address, group)};
+    const auto terms = machine::applied_terms(*storage_.store);
+    if (!terms) return terms.error();
+    const std::uint64_t term = terms->empty() ? 1 : terms->back().term + 1;
+    const EntryIndex index = next_index();
+    const replica::NodeState state{peer.id, parts_.random.next() | 1, {term, peer.id, index}};
+    const replica::Member self{peer.id, true, *raft_address, peer.http_address, state.directory_id};
+    const replica::Membership membership{index, parts_.random.next() | 1, machine::kKindsVersion, {self}};
+
+    Status done = append_last(*replica::make_membership_entry(membership, term, now_us()));
+    if (done) done = parts_.disk.make_dirs(settings_.directory + "/raft");
+    if (done) done = replica::save_state(parts_.disk, settings_.directory, state);
+    // Raft never reads the earlier entries, some of which may have term 0. New members load a snapshot.
+    return done ? replica::save_purged(parts_.disk, settings_.directory, index) : done;
+  }
+
+ private:
+  EntryIndex next_index() const { return EntryIndex{storage_.last.value + 1}; }
+  std::int64_t now_us() const {
+    return std::max(parts_.clock.wall_us(), machine::safe_time_us(*storage_.store));
+  }
+
+  // Writes and applies `entry`, writes a checkpoint and closes the logs.
+  Status append_last(const replica::LogEntry& entry) {
+    const qlog::EntryToWrite record{entry.index, entry.term, entry.now_us, entry.entry, {}, entry.touched};
+    const auto written = storage_.logs->write_group({&record, 1});
+    if (!written) return written.error();
+    if (auto synced = storage_.logs->sync(*written); !synced) return synced;
+    const auto decoded = machine::decode_entry(entry.entry);
+    if (!decoded) return decoded.error();
+    if (auto applied = machine::apply_entry(*storage_.store, entry.index, entry.term, *decoded); !applied)
+      return std::move(applied).error();
+
+    ThreadExecutor stopped("queen-restore", parts_.clock);  // finish() runs on this thread
+    stopped.stop();
+    Checkpointer checkpointer(*storage_.store, *storage_.checkpoint, *storage_.logs, stopped, stopped,
+                              nullptr, parts_.log);
+    checkpointer.start(storage_.last);
+    checkpointer.applied(entry.index, entry.touched, entry.bytes);
+    if (auto finished = checkpointer.finish(); !finished) return finished;
+    return storage_.logs->close();
+  }
+
+  const RestoreParts& parts_;
+  Settings settings_;
+  qlog::InlineRunner runner_;
+  OpenedStorage storage_;
+};
+
+Status sync_directories(disk::Disk& disk, const std::string& root) {
+  auto synced = replica::walk_tree(disk, root, [&disk](const replica::TreeEntry& entry) {
+    return entry.kind == replica::TreeEntry::Kind::directory_end ? disk.sync_dir(entry.path) : Status();
+  });
+  return synced ? disk.sync_dir(root) : synced;
+}
+
+}  // namespace
+
+Status check_no_unfinished_restore(disk::Disk& disk, const std::string& directory) {
+  const auto unfinished = disk.exists(fmt::format("{}/{}", directory, kRestoreStagingName));
+  if (!unfinished) return unfinished.error();
+  if (!*unfinished) return {};
+  return Error{Errc::corrupt,
+               fmt::format("{} holds an unfinished restore: if `queenctl restore` is no longer "
+                           "running, empty the directory and restore again",
+                           directory)};
+}
+
+Status make_data_directory(const RestoreParts& parts, const std::string& directory,
+                           const BackupManifest& manifest, const std::optional<replica::Peer>& first_member) {
+  for (std::size_t group = 0; group < manifest.groups.size(); ++group) {
+    GroupRestore restore(parts, group_directory(directory, group));
+    if (auto opened = restore.open(manifest.groups[group]); !opened) return opened;
+    auto owned =
+        first_member ? restore.become_first_member(*first_member, group) : restore.become_single_node();
+    if (!owned) return owned;
+  }
+  if (manifest.groups.size() > 1) {
+    if (auto saved = save_tenant_groups(parts.disk, directory, manifest.tenants); !saved) return saved;
+  }
+  return sync_directories(parts.disk, directory);
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,102 @@
+// Tests the series limit, and the pace of the sampler in virtual time.
+#include "broker/metrics/state_sampler.h"
+
+#include <gtest/gtest.h>
+
+#include "support/manual_executor.h"
+
+namespace queen::broker::state_sampler_test {
+namespace {
+
+constexpr std::int64_t kIntervalUs = 5'000'000, kStepUs = 300;
+
+std::string names_of(const TopSeries& top) {
+  std::string names;
+  for (const Series& series : top.largest()) names += series.name;
+  return names;
+}
+
+TEST(TopSeries, KeepsTheLargestAndCombinesTheRest) {
+  TopSeries top(2);
+  top.add({.name = "d", .count = 1, .bytes = 10, .age_us = 900});
+  top.add({.name = "c", .count = 5, .bytes = 20, .age_us = 100});
+  EXPECT_FALSE(top.overflow());
+  top.add({.name = "a", .count = 9});
+  top.add({.name = "b", .count = 5});
+  EXPECT_EQ(names_of(top), "ab");
+  ASSERT_TRUE(top.overflow());
+  EXPECT_EQ(top.overflow()->count, 6);
+  EXPECT_EQ(top.overflow()->bytes, 30);
+  EXPECT_EQ(top.overflow()->age_us, 900);
+}
+
+TEST(TopSeries, MergeKeepsTheLimitAndTheTotal) {
+  TopSeries top(1), other(1);
+  top.add({.name = "a", .count = 3});
+  other.add({.name = "b", .count = 7});
+  other.add({.name = "c", .count = 1});
+  top.merge(other);
+  EXPECT_EQ(names_of(top), "b");
+  EXPECT_EQ(top.overflow()->count, 4);
+}
+
+class StateSamplerTest : public ::testing::Test {
+ protected:
+  // Counts one partition in each step, which takes kStepUs.
+  struct SlowScan final : StateScan {
+    explicit SlowScan(StateSamplerTest& of) : test(of) {}
+    bool step(StateSample& sample) override {
+      test.clock_.advance(kStepUs);
+      test.worked_us_ += kStepUs;
+      return ++sample.partitions < test.partitions_;
+    }
+    StateSamplerTest& test;
+  };
+  StateSamplerTest() { sampler_.start(); }
+
+  std::vector<std::unique_ptr<StateScan>> make_scans() {
+    std::vector<std::unique_ptr<StateScan>> scans;
+    scans.push_back(std::make_unique<SlowScan>(*this));
+    return scans;
+  }
+
+  ManualClock clock_;
+  ManualExecutor executor_{clock_};
+  std::uint64_t partitions_ = 3;
+  std::int64_t worked_us_ = 0;
+  bool leading_ = true;
+  StateSampler sampler_{
+      {executor_, [this] { return make_scans(); }, [this] { return leading_; }}, kIntervalUs, 10};
+};
+
+TEST_F(StateSamplerTest, UsesTwoPercentOfTheTimeAndPublishesOnlyWholePasses) {
+  partitions_ = 10'000;  // 3 s of work
+  executor_.run_for(kIntervalUs + 100'000'000);
+  EXPECT_NEAR(static_cast<double>(worked_us_), 2'000'000, 10'000);
+  EXPECT_EQ(sampler_.latest(), nullptr);
+  executor_.run_for(60'000'000);
+  ASSERT_NE(sampler_.latest(), nullptr);
+  EXPECT_EQ(sampler_.latest()->partitions, 10'000U);
+}
+
+TEST_F(StateSamplerTest, WaitsForTheIntervalBetweenPasses) {
+  executor_.run_for(3 * kIntervalUs + kIntervalUs / 2);
+  EXPECT_EQ(worked_us_, 3 * 3 * kStepUs);
+}
+
+TEST_F(StateSamplerTest, AFollowerNeitherScansNorKeepsItsSample) {
+  executor_.run_for(kIntervalUs + kIntervalUs / 2);
+  ASSERT_NE(sampler_.latest(), nullptr);
+  leading_ = false;
+  worked_us_ = 0;
+  EXPECT_EQ(sampler_.latest(), nullptr);
+  executor_.run_for(2 * kIntervalUs);
+  EXPECT_EQ(worked_us_, 0);
+  leading_ = true;
+  EXPECT_EQ(sampler_.latest(), nullptr);
+  executor_.run_for(kIntervalUs);
+  EXPECT_NE(sampler_.latest(), nullptr);
+}
+
+}  // namespace
+}  // namespace queen::broker::state_sampler_test

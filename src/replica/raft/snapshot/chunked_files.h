@@ -1,0 +1,49 @@
+// Divides the files of a created snapshot into the chunks in which it is sent.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "replica/raft/snapshot/file_tree.h"
+#include "replica/raft/snapshot/snapshot_format.h"
+
+namespace queen::replica {
+
+struct SnapshotFile {
+  std::string path;  // relative to the snapshot's directory
+  std::uint64_t bytes = 0;
+};
+
+// Not thread-safe. add() and read() block on the disk.
+class ChunkedFiles {
+ public:
+  ChunkedFiles(disk::Disk& disk, std::string directory) : disk_(disk), directory_(std::move(directory)) {}
+
+  // A TreeVisitor for directory(). It fixes the length of the file, although a linked log file may still
+  // grow.
+  Status add(const TreeEntry& entry);
+  // `number` is below chunk_count(). Errors: not_found, unavailable.
+  Result<Chunk> read(std::uint64_t number) const;
+
+  const std::string& directory() const { return directory_; }
+  const std::vector<SnapshotFile>& files() const { return files_; }
+  std::uint64_t chunk_count() const { return chunks_.size(); }
+  std::uint64_t bytes() const { return bytes_; }
+
+ private:
+  // Each piece after the first begins a file.
+  struct Extent {
+    std::size_t first_file = 0;
+    std::uint64_t first_offset = 0;
+    std::size_t pieces = 0;
+    std::uint64_t bytes = 0;
+  };
+
+  disk::Disk& disk_;
+  std::string directory_;
+  std::vector<SnapshotFile> files_;
+  std::vector<Extent> chunks_;
+  std::uint64_t bytes_ = 0;
+};
+
+}  // namespace queen::replica
