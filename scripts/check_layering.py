@@ -6,7 +6,7 @@ import sys
 import tempfile
 
 LAYER = {
-    "app": 7, "cli": 7, "proxy": 6, "ops": 6, "api": 5, "sink": 5, "broker": 4, "ephemeral": 4, "replica": 3, "auth": 3, "machine": 3,
+    "app": 7, "cli": 7, "proxy": 6, "ops": 6, "dashboard": 6, "catalog": 6, "api": 5, "sink": 5, "broker": 4, "ephemeral": 4, "replica": 3, "auth": 3, "iceberg": 3, "machine": 3,
     "store": 2, "qlog": 2, "lake": 2, "s3": 2, "http": 2, "peer": 2, "crypto": 2, "disk": 1, "config": 1, "json": 1, "base": 0,
 }
 SAME_LAYER_INCLUDES = {("replica", "machine")}  # allowed (module, included module) pairs within one layer

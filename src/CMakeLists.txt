@@ -1,3 +1,6 @@
+# Always from the source tree, so that a build with mutations shares Cargo's output with the others.
+queen_add_rust_library(queen_rust ${PROJECT_SOURCE_DIR}/src)
+
 # The modules, lowest layer first (docs/internals/architecture.md).
 add_subdirectory(base)
 add_subdirectory(config)
@@ -11,12 +14,15 @@ add_subdirectory(peer)
 add_subdirectory(qlog)
 add_subdirectory(s3)
 add_subdirectory(store)
+add_subdirectory(iceberg)
 add_subdirectory(machine)
 add_subdirectory(replica)
 add_subdirectory(broker)
 add_subdirectory(ephemeral)
 add_subdirectory(api)
 add_subdirectory(sink)
+add_subdirectory(catalog)
+add_subdirectory(dashboard)
 add_subdirectory(ops)
 add_subdirectory(proxy)
 add_subdirectory(app)

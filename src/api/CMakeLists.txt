@@ -3,13 +3,19 @@ queen_add_module(api
   route_levels.cc
   routes.cc
   admin/analytics.cc
+  admin/backups.cc
   admin/node_analytics.cc
+  admin/partition_liveness.cc
   admin/queue_analytics.cc
+  admin/retention_analytics.cc
+  admin/workload.cc
   admin/quota.cc
   admin/status.cc
   admin/encryption_keys.cc
   admin/switches.cc
   admin/tenant_purge.cc
+  admin/throughput.cc
+  cluster/gather.cc
   cluster/membership.cc
   cluster/node_status.cc
   common/barrier.cc
@@ -19,6 +25,7 @@ queen_add_module(api
   common/raft_groups.cc
   common/reply.cc
   common/request_policy.cc
+  common/scan_queue.cc
   dead_letters/dead_letters.cc
   dead_letters/replay.cc
   dead_letters/signatures.cc
@@ -49,12 +56,14 @@ queen_add_module(api
   messages/transaction.cc
   messages/transaction_parse.cc
   openapi/analytics_docs.cc
+  openapi/backup_docs.cc
   openapi/cluster_docs.cc
   openapi/dead_letter_docs.cc
   openapi/document.cc
   openapi/ephemeral_docs.cc
   openapi/group_docs.cc
   openapi/kv_docs.cc
+  openapi/lake_docs.cc
   openapi/message_docs.cc
   openapi/operator_docs.cc
   openapi/queue_docs.cc
@@ -66,6 +75,7 @@ queen_add_module(api
   queues/overview.cc
   queues/queue_detail.cc
   queues/queues.cc
+  queues/summary.cc
   streams/parse.cc
   streams/streams.cc
   timers/parse.cc
@@ -107,6 +117,7 @@ if(BUILD_TESTING)
     tests/reads_test.cc
     tests/resources_test.cc
     tests/routes_test.cc
+    tests/scan_queue_test.cc
     tests/streams_test.cc
     tests/switches_test.cc
     tests/timers_test.cc

@@ -17,11 +17,21 @@
 #include "machine/model/commands.h"
 #include "peer/node_id.h"
 
+namespace queen::broker {
+class Backups;
+}
+
 namespace queen::crypto {
 class PayloadCipher;
 }
 
+namespace queen::ephemeral {
+class Engine;
+}
+
 namespace queen::api {
+
+class LakeHandlers;
 
 struct ApiSettings {
   std::int64_t default_timeout_ms = 30'000;  // DEFAULT_TIMEOUT; clamped to 1..60,000
@@ -39,6 +49,8 @@ struct ApiSettings {
   std::uint32_t timers_ops_max = 256;
   std::int64_t timers_payload_bytes_max = 1 << 20;  // decoded
   const crypto::PayloadCipher* cipher = nullptr;    // outlives the routes; null = no key
+  LakeHandlers* lake = nullptr;                     // outlives the routes; null = the lake routes get 404
+  broker::Backups* backups = nullptr;               // outlives the routes; null = no backups
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
   // Payload budget of one fetch. Once it is spent, each remaining entry returns at most one record.
   std::uint64_t fetch_bytes_max = 64ULL << 20;
@@ -57,8 +69,11 @@ struct RaftGroups {
   std::function<std::size_t(std::string_view tenant)> group_of{};
 };
 
-// The steps that the routes take at shutdown, in order. Neither blocks.
-struct ShutdownSteps {
+// What the process needs from the routes after adding them.
+struct ApiHandle {
+  // The ephemeral engine of each Raft group. They live as long as the routes.
+  std::vector<const ephemeral::Engine*> ephemeral;
+  // The steps at shutdown, in order. Neither blocks.
   // Moves this node's ephemeral partitions to the other nodes, and then calls its argument.
   std::function<void(UniqueFunction<void()>)> hand_over;
   // Completes all waiting ephemeral pops and prevents new ones from waiting.
@@ -68,7 +83,7 @@ struct ShutdownSteps {
 // Adds the API routes, /openapi.json, and a 404 `no_such_route` fallback. Deadlines run on `timers` and large
 // requests on `parsers`. All references must outlive the last response. Handlers block only for short disk
 // reads.
-ShutdownSteps add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
-                         Executor& timers, Pool& parsers, ApiSettings settings, Logger log);
+ApiHandle add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
+                     Executor& timers, Pool& parsers, ApiSettings settings, Logger log);
 
 }  // namespace queen::api

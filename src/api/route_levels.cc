@@ -20,7 +20,8 @@ constexpr auto kAuditedPatterns = std::to_array<std::string_view>(
     {"/api/v1/configure", "/api/v1/consumer-groups/:group/queues/:queue/seek",
      "/api/v1/consumer-groups/:group/queues/:queue/partitions/:partition/seek",
      "/api/v1/consumer-groups/:group/subscription", "/api/v1/messages/:partitionId/:transactionId",
-     "/api/v1/ephemeral/configure", "/api/v1/ephemeral/reset", "/streams/v1/queries"});
+     "/api/v1/ephemeral/configure", "/api/v1/ephemeral/reset", "/api/v1/lake/queues/:queue/columns",
+     "/streams/v1/queries"});
 
 bool has_audited_calls(const Route& route) {
   return route.method != http::Method::get && std::ranges::count(kAuditedPatterns, route.pattern) > 0;

@@ -1,11 +1,14 @@
 // The route table, and the checks that run before every handler.
+#include <algorithm>
 #include <array>
 #include <atomic>
 
 #include "api/admin/analytics.h"
+#include "api/admin/backups.h"
 #include "api/admin/encryption_keys.h"
 #include "api/admin/switches.h"
 #include "api/admin/tenant_purge.h"
+#include "api/admin/throughput.h"
 #include "api/api.h"
 #include "api/cluster/cluster.h"
 #include "api/common/barrier.h"
@@ -13,12 +16,14 @@
 #include "api/common/large_requests.h"
 #include "api/common/names.h"
 #include "api/common/raft_groups.h"
+#include "api/common/scan_queue.h"
 #include "api/dead_letters/dead_letters.h"
 #include "api/ephemeral/ephemeral.h"
 #include "api/groups/consumer_groups.h"
 #include "api/groups/group_commands.h"
 #include "api/kv/console.h"
 #include "api/kv/kv.h"
+#include "api/lake/lake_handlers.h"
 #include "api/locks/locks.h"
 #include "api/messages/ack.h"
 #include "api/messages/binary_body.h"
@@ -47,7 +52,8 @@ using auth::Access;
 using http::Method;
 
 // A handler that reads the store without a command or a barrier of its own is wrapped in caught_up, unless it
-// must work without a leader: status, analytics, partitions/changed and the lists of ephemeral queues.
+// must work without a leader: status, summary, analytics, partitions/changed and the lists of ephemeral
+// queues.
 constexpr std::array kRoutes = {
     Route{Method::post, "/api/v1/push", Access::write_only, handle_push},
     Route{Method::get, "/api/v1/pop", Access::read_write, handle_pop_discovery},
@@ -83,6 +89,7 @@ constexpr std::array kRoutes = {
     Route{Method::get, "/api/v1/resources/namespaces", Access::read_only, caught_up<handle_namespaces>},
     Route{Method::get, "/api/v1/resources/tasks", Access::read_only, caught_up<handle_tasks>},
     Route{Method::get, "/api/v1/resources/overview", Access::read_only, caught_up<handle_overview>},
+    Route{Method::get, "/api/v1/resources/summary", Access::read_only, handle_summary},
     Route{Method::get, "/api/v1/status", Access::read_only, handle_status},
     Route{Method::get, "/api/v1/status/queues", Access::read_only, handle_status_queues},
     Route{Method::get, "/api/v1/status/queues/:queue", Access::read_only, handle_status_queue},
@@ -92,7 +99,11 @@ constexpr std::array kRoutes = {
     Route{Method::get, "/api/v1/analytics/system-metrics", Access::read_only, handle_system_metrics},
     Route{Method::get, "/api/v1/analytics/worker-metrics", Access::read_only, handle_worker_metrics},
     Route{Method::get, "/api/v1/analytics/queue-ops", Access::read_only, handle_queue_ops},
+    Route{Method::get, "/api/v1/analytics/throughput", Access::read_only, handle_throughput},
     Route{Method::get, "/api/v1/analytics/queue-lag", Access::read_only, handle_queue_lag},
+    Route{Method::get, "/api/v1/analytics/workload", Access::read_only, handle_workload},
+    Route{Method::get, "/api/v1/analytics/retention", Access::read_only, handle_retention},
+    Route{Method::get, "/api/v1/analytics/partition-liveness", Access::read_only, handle_partition_liveness},
     Route{Method::get, "/api/v1/analytics/dlq-signatures", Access::read_only, handle_dlq_signatures},
     Route{Method::get, "/api/v1/analytics/queue-parked-replicas", Access::read_only, handle_parked_replicas},
     Route{Method::get, "/api/v1/messages", Access::read_only, caught_up<handle_messages>},
@@ -115,6 +126,7 @@ constexpr std::array kRoutes = {
     Route{Method::get, "/api/v1/timers/:queue", Access::read_only, handle_timer_list},
     Route{Method::get, "/api/v1/timers/:queue/*timerKey", Access::read_only, handle_timer_peek},
     Route{Method::del, "/api/v1/timers/:queue/*timerKey", Access::read_write, handle_timer_cancel},
+    Route{Method::get, "/api/v1/system/shared-state", Access::admin, handle_shared_state},
     Route{Method::post, "/api/v1/system/kv", Access::admin, handle_system_kv},
     Route{Method::get, "/api/v1/system/kv-timers", Access::admin, caught_up<handle_kv_timers>},
     Route{Method::post, "/api/v1/system/kv-timers", Access::admin, in_every_group<handle_kv_timers_switch>},
@@ -124,6 +136,9 @@ constexpr std::array kRoutes = {
           in_named_group<caught_up<handle_encryption_keys>>},
     Route{Method::post, "/api/v1/system/encryption-keys", Access::admin,
           in_every_group<handle_encryption_key_state>},
+    Route{Method::post, "/api/v1/system/backups", Access::admin, handle_backup_create},
+    Route{Method::get, "/api/v1/system/backups/:id/chunks/:number", Access::admin, handle_backup_chunk},
+    Route{Method::del, "/api/v1/system/backups/:id", Access::admin, handle_backup_release},
     Route{Method::post, "/api/v1/system/quota", Access::admin, handle_quota},
     Route{Method::post, "/api/v1/system/quotas", Access::admin, handle_quota},
     Route{Method::post, "/api/v1/resources/quota", Access::admin, handle_quota},
@@ -163,6 +178,29 @@ constexpr std::array kRoutes = {
     Route{Method::get, "/api/v1/traces/by-name/:name", Access::read_only, caught_up<handle_traces_by_name>},
     Route{Method::get, "/api/v1/traces/:partitionId/:transactionId", Access::read_only,
           caught_up<handle_traces_of_message>},
+    Route{Method::get, "/api/v1/lake", Access::read_only, handle_lake<LakeRoute::status>},
+    Route{Method::get, "/api/v1/lake/queues/:queue/windows", Access::read_only,
+          handle_lake<LakeRoute::windows>},
+    Route{Method::get, "/api/v1/lake/queues/:queue/columns", Access::read_only,
+          handle_lake<LakeRoute::get_columns>},
+    Route{Method::put, "/api/v1/lake/queues/:queue/columns", Access::read_write,
+          handle_lake<LakeRoute::put_columns>},
+    Route{Method::get, "/iceberg/v1/config", Access::read_only, handle_lake<LakeRoute::config>},
+    Route{Method::get, "/iceberg/v1/namespaces", Access::read_only, handle_lake<LakeRoute::list_namespaces>},
+    Route{Method::get, "/iceberg/v1/namespaces/:namespace", Access::read_only,
+          handle_lake<LakeRoute::load_namespace>},
+    Route{Method::head, "/iceberg/v1/namespaces/:namespace", Access::read_only,
+          handle_lake<LakeRoute::load_namespace>},
+    Route{Method::get, "/iceberg/v1/namespaces/:namespace/tables", Access::read_only,
+          handle_lake<LakeRoute::list_tables>},
+    Route{Method::get, "/iceberg/v1/namespaces/:namespace/tables/:table", Access::read_only,
+          handle_lake<LakeRoute::load_table>},
+    Route{Method::head, "/iceberg/v1/namespaces/:namespace/tables/:table", Access::read_only,
+          handle_lake<LakeRoute::load_table>},
+    Route{Method::post, "/iceberg/v1/namespaces/:namespace/tables/:table/metrics", Access::read_only,
+          handle_lake<LakeRoute::report_metrics>},
+    Route{Method::post, "/iceberg/v1/*path", Access::read_only, handle_lake<LakeRoute::unsupported>},
+    Route{Method::del, "/iceberg/v1/*path", Access::read_only, handle_lake<LakeRoute::unsupported>},
 };
 
 http::Response malformed_tenant() {
@@ -172,11 +210,61 @@ http::Response malformed_tenant() {
   return response;
 }
 
+// Whether a route's work grows with the tenant's data, so that its requests go through the ScanQueue.
+enum class ScanKind : std::uint8_t { none, local, needs_leader };
+
+ScanKind scan_kind_of(const Route& route) {
+  constexpr auto kLocal = std::to_array<std::string_view>(
+      {"/api/v1/status", "/api/v1/status/queues", "/api/v1/status/queues/:queue", "/api/v1/status/analytics",
+       "/api/v1/analytics/queue-ops", "/api/v1/analytics/queue-lag", "/api/v1/analytics/workload",
+       "/api/v1/analytics/retention", "/api/v1/analytics/partition-liveness",
+       "/api/v1/analytics/dlq-signatures"});
+  constexpr auto kNeedsLeader = std::to_array<std::string_view>(
+      {"/api/v1/consumer-groups", "/api/v1/consumer-groups/lagging", "/api/v1/consumer-groups/:group",
+       "/api/v1/resources/queues", "/api/v1/resources/queues/:queue", "/api/v1/resources/queues/:queue/depth",
+       "/api/v1/resources/queues/:queue/sizes", "/api/v1/resources/partitions", "/api/v1/resources/overview",
+       "/api/v1/messages", "/api/v1/messages/:partitionId/:transactionId", "/api/v1/dlq",
+       "/api/v1/traces/names"});
+  if (route.method != Method::get) return ScanKind::none;
+  if (std::ranges::count(kLocal, route.pattern) > 0) return ScanKind::local;
+  return std::ranges::count(kNeedsLeader, route.pattern) > 0 ? ScanKind::needs_leader : ScanKind::none;
+}
+
+// Calls `run(context, inbound)` with the context of the tenant's group, or responds with an error.
+template <class Run>
+void with_tenant(const SharedContext& context, http::Request request, std::unique_ptr<Reply> reply,
+                 const Run& run) {
+  const bool bound = request.principal && !request.principal->tenant.empty();
+  TenantChoice choice = bound ? choose_tenant(true, request.principal->tenant)
+                              : choose_tenant(context->settings.tenancy_header, request.tenant_header);
+  if (choice.verdict == TenantChoice::Verdict::malformed) return reply->send(malformed_tenant());
+  if (choice.verdict == TenantChoice::Verdict::reserved)
+    return reply->send(error_response("reserved_tenant", "this tenant is reserved: no route acts on it"));
+  Inbound inbound{std::move(request), std::move(choice.tenant), std::move(reply)};
+  if (context->group.all.empty()) return run(context, std::move(inbound));
+  const SharedContext of_tenant = context_of_tenant(context, inbound.tenant);
+  run(of_tenant, std::move(inbound));
+}
+
+void add_scan(ScanQueue& scans, const SharedContext& context, RouteHandler handler, Inbound inbound) {
+  const std::string tenant = inbound.tenant;
+  auto reply = std::move(inbound.reply);
+  scans.add(tenant, std::move(reply),
+            [context, handler, waiting = std::move(inbound)](std::unique_ptr<Reply> back) mutable {
+              waiting.reply = std::move(back);
+              context->broker.queries().post([context, handler, started = std::move(waiting)]() mutable {
+                handler(context, std::move(started));
+              });
+            });
+}
+
 // Shared by the route table and by the large requests that are waiting.
 struct Endpoint {
   std::vector<SharedContext> contexts;  // by Raft group
   RouteHandler handler;
   KnownInput known;
+  ScanKind scan_kind;
+  std::shared_ptr<ScanQueue> scans;  // shared by all routes
 
   void handle(http::Request request, http::Responder responder) const {
     if (auto error = known.check_limits(request.body)) return responder.send(request_error_response(*error));
@@ -186,7 +274,21 @@ struct Endpoint {
       ignored.add("header", "x-queen-tenant");
     auto reply = reply_to(std::move(responder));
     report_ignored(*context, request, reply, ignored);
-    serve(context, handler, std::move(request), std::move(reply));
+    if (scan_kind == ScanKind::none) return serve(context, handler, std::move(request), std::move(reply));
+    with_tenant(context, std::move(request), std::move(reply),
+                [this](const SharedContext& group, Inbound inbound) { scan(group, std::move(inbound)); });
+  }
+
+  // The wait for a leader precedes the queue. Inside it, it would hold up the routes that work without one.
+  void scan(const SharedContext& context, Inbound inbound) const {
+    if (scan_kind == ScanKind::local) return add_scan(*scans, context, handler, std::move(inbound));
+    auto reply = std::move(inbound.reply);
+    catch_up(context, std::move(reply),
+             [queue = scans, context, run = handler,
+              waiting = std::move(inbound)](std::unique_ptr<Reply> back) mutable {
+               waiting.reply = std::move(back);
+               add_scan(*queue, context, run, std::move(waiting));
+             });
   }
 };
 
@@ -220,8 +322,11 @@ void release_ephemeral_pops(const std::weak_ptr<Context>& weak) {
   context->ephemeral.release_parked();
 }
 
-ShutdownSteps shutdown_steps(const WeakContexts& contexts) {
-  return {[contexts](UniqueFunction<void()> done) { hand_over_ephemeral(contexts, std::move(done)); },
+ApiHandle handle_of(const WeakContexts& contexts) {
+  std::vector<const ephemeral::Engine*> engines;
+  for (const auto& context : contexts) engines.push_back(&context.lock()->ephemeral);
+  return {std::move(engines),
+          [contexts](UniqueFunction<void()> done) { hand_over_ephemeral(contexts, std::move(done)); },
           [contexts] { std::ranges::for_each(contexts, release_ephemeral_pops); }};
 }
 
@@ -267,20 +372,11 @@ http::Response no_such_route(std::string_view path) {
 
 void serve(const SharedContext& context, RouteHandler handler, http::Request request,
            std::unique_ptr<Reply> reply) {
-  const bool bound = request.principal && !request.principal->tenant.empty();
-  TenantChoice choice = bound ? choose_tenant(true, request.principal->tenant)
-                              : choose_tenant(context->settings.tenancy_header, request.tenant_header);
-  if (choice.verdict == TenantChoice::Verdict::malformed) return reply->send(malformed_tenant());
-  if (choice.verdict == TenantChoice::Verdict::reserved)
-    return reply->send(error_response("reserved_tenant", "this tenant is reserved: no route acts on it"));
-  Inbound inbound{std::move(request), std::move(choice.tenant), std::move(reply)};
-  if (context->group.all.empty()) return handler(context, std::move(inbound));
-  const SharedContext of_tenant = context_of_tenant(context, inbound.tenant);
-  handler(of_tenant, std::move(inbound));
+  with_tenant(context, std::move(request), std::move(reply), handler);
 }
 
-ShutdownSteps add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
-                         Executor& timers, Pool& parsers, ApiSettings settings, Logger log) {
+ApiHandle add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
+                     Executor& timers, Pool& parsers, ApiSettings settings, Logger log) {
   std::vector<SharedContext> contexts;
   for (broker::Broker* broker : groups.brokers)
     contexts.emplace_back(new Context{*broker, clock, random, timers, settings, log});
@@ -289,13 +385,15 @@ ShutdownSteps add_routes(http::Routes& routes, const RaftGroups& groups, Clock& 
     if (contexts.size() > 1) contexts[group]->group = {group, weak, groups.group_of};
     start_usage_refresh(contexts[group]);
     serve_node_status(contexts[group]);
+    serve_throughput(contexts[group]);
     start_ephemeral_router(*contexts[group]);
   }
   const auto large = std::make_shared<LargeRequests>(parsers, clock);
+  const auto scans = std::make_shared<ScanQueue>();
   std::vector<KnownInput> inputs = KnownInput::of_all_routes();
   for (std::size_t i = 0; i < kRoutes.size(); ++i) {
-    const auto endpoint =
-        std::make_shared<const Endpoint>(Endpoint{contexts, kRoutes[i].handler, std::move(inputs[i])});
+    const auto endpoint = std::make_shared<const Endpoint>(
+        Endpoint{contexts, kRoutes[i].handler, std::move(inputs[i]), scan_kind_of(kRoutes[i]), scans});
     routes.add(kRoutes[i].method, kRoutes[i].pattern,
                [endpoint, large](http::Request request, http::Responder responder) {
                  const std::uint64_t bytes = decoded_size(request.body);
@@ -314,7 +412,7 @@ ShutdownSteps add_routes(http::Routes& routes, const RaftGroups& groups, Clock& 
   routes.fallback([](const http::Request& request, http::Responder responder) {
     responder.send(no_such_route(request.path));
   });
-  return shutdown_steps(weak);
+  return handle_of(weak);
 }
 
 }  // namespace queen::api

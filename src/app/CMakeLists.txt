@@ -11,7 +11,7 @@ queen_add_module(app
   security_settings.cc
   settings.cc
   signals.cc)
-target_link_libraries(queen_app PUBLIC queen_api queen_crypto queen_config queen_ops queen_peer queen_proxy queen_sink)
+target_link_libraries(queen_app PUBLIC queen_api queen_catalog queen_crypto queen_config queen_dashboard queen_ops queen_peer queen_proxy queen_sink)
 target_compile_definitions(queen_app PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 
 add_executable(queen main.cc)

@@ -10,8 +10,12 @@
 #include "base/async/background.h"
 #include "broker/encryption_keys.h"
 #include "broker/settings.h"
+#include "catalog/catalog.h"
+#include "dashboard/dashboard.h"
 #include "ops/ops.h"
+#include "ops/state_metrics.h"
 #include "s3/object_store.h"
+#include "s3/request_limiter.h"
 #include "sink/broker_adapter.h"
 
 namespace queen::app {
@@ -77,6 +81,7 @@ Status Node::start(std::function<void()> request_stop) {
   if (auto status = open_brokers(std::move(request_stop)); !status) return status;
   if (auto status = proxy_ ? proxy_->start(brokers_, *disk_, random_) : Status(); !status) return status;
   start_sink();
+  start_backups();
   serve();
   return {};
 }
@@ -143,6 +148,16 @@ void Node::start_sink() {
   if (settings_.sink->environment) registered->wait_for_us(kSinkRegistrationWaitUs);
 }
 
+void Node::start_backups() {
+  std::vector<broker::SnapshotSource*> sources;
+  for (broker::Broker* one : brokers_.all()) sources.push_back(one->admin().snapshots());
+  backups_ = std::make_unique<broker::Backups>(
+      broker::Backups::Parts{std::move(sources), settings_.groups.tenants, settings_.broker.directory, *disk_,
+                             random_, settings_.backup_idle_us, Logger(log_sink_, "backup"),
+                             std::make_unique<ThreadExecutor>("queen-backup", clock_)});
+  settings_.api.backups = backups_.get();
+}
+
 // Runs on a dedicated thread because a trim takes time proportional to the heap size.
 void Node::watch_heap() {
   heap_.tick();
@@ -160,12 +175,16 @@ void Node::serve() {
   api.port = server_->port();
   const api::RaftGroups groups{
       brokers_.all(), [this](std::string_view tenant) { return settings_.groups.tenants.group_of(tenant); }};
-  api_shutdown_ = api::add_routes(*routes, groups, clock_, random_, *api_timers_, *parsers_, std::move(api),
-                                  Logger(log_sink_, "api"));
+  lake_handlers_ = catalog::make_handlers(groups, sink_.get());
+  api.lake = lake_handlers_.get();
+  api_ = api::add_routes(*routes, groups, clock_, random_, *api_timers_, *parsers_, std::move(api),
+                         Logger(log_sink_, "api"));
   ops::Extensions extensions;
   extensions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };
   extensions.metrics = [this] {
-    return (sink_ ? sink_->metrics_text() : std::string()) +
+    return ops::ephemeral_metrics(api_.ephemeral, settings_.api.ephemeral.node_bytes_max,
+                                  settings_.broker.metrics.series_max) +
+           (sink_ ? sink_->metrics_text() : std::string()) +
            (proxy_ ? proxy_->metrics_text() : std::string());
   };
   extensions.warnings = [this](auto& warnings) {
@@ -173,7 +192,9 @@ void Node::serve() {
     if (auto text = security_.jwks_warning()) warnings.emplace_back("jwks", std::move(*text));
   };
   ops::add_routes(*routes, groups.brokers, std::string(kVersion), std::move(extensions));
-  if (serves_broker_routes()) security_.protect(*routes, settings_.api.node_name);
+  dashboard::add_routes(*routes);
+  if (serves_broker_routes())
+    security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name);
   broker_routes_ = std::move(routes);
   if (proxy_) proxy_->serve(*server_, broker_routes_);
   if (serves_broker_routes()) server_->set_routes(broker_routes_);
@@ -206,6 +227,7 @@ void Node::stop() {
   if (proxy_) proxy_->stop();
   server_->stop();  // stop the handlers before their dependencies
   parsers_->stop();
+  backups_->stop();
   brokers_.stop();
   sink_.reset();
   api_timers_->stop();
@@ -221,7 +243,7 @@ void Node::resign() {
 
 void Node::hand_over_ephemeral(std::int64_t grace_us) {
   const auto handed_over = std::make_shared<Event>();
-  api_shutdown_.hand_over([handed_over] { handed_over->set(); });
+  api_.hand_over([handed_over] { handed_over->set(); });
   if (!handed_over->wait_for_us(grace_us))
     shutdown_.warn("ephemeral_hand_over_incomplete", {{"ms", grace_us / 1000}});
 }
@@ -234,7 +256,7 @@ void Node::drain_http(std::int64_t grace_us) {
   server_->drain(grace_us, [drained] { drained->set(); });
   if (proxy_) proxy_->drain(grace_us, [proxy_drained] { proxy_drained->set(); });
   brokers_.drain();
-  api_shutdown_.release_pops();
+  api_.release_pops();
   drained->wait_for_us(deadline_us - clock_.mono_us());
   if (proxy_) proxy_drained->wait_for_us(deadline_us - clock_.mono_us());
 }

@@ -15,6 +15,7 @@
 #include "base/async/executor.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "broker/backup/backups.h"
 #include "disk/disk.h"
 #include "sink/sink.h"
 
@@ -36,6 +37,7 @@ class Node {
   Status listen();
   Status open_brokers(std::function<void()> request_stop);
   void start_sink();
+  void start_backups();
   void serve();
   bool serves_broker_routes() const { return !proxy_ || !proxy_->replaces_broker(); }
   void resign();
@@ -57,14 +59,16 @@ class Node {
   std::optional<EmbeddedProxy> proxy_;  // destroyed after everything that may hold a tenant's request
   std::unique_ptr<ThreadExecutor> api_timers_, sink_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
+  std::unique_ptr<broker::Backups> backups_;  // destroyed after the brokers, whose threads call it
   Brokers brokers_{settings_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;
+  std::shared_ptr<api::LakeHandlers> lake_handlers_;
   std::unique_ptr<ThreadPool> parsers_;  // handle large requests
   Security security_{settings_.security, clock_, log_sink_};
   std::shared_ptr<const http::Routes> broker_routes_;
   std::unique_ptr<http::Server> server_;
-  api::ShutdownSteps api_shutdown_;
+  api::ApiHandle api_;
 };
 
 }  // namespace queen::app

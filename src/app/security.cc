@@ -2,8 +2,8 @@
 
 #include "api/route_levels.h"
 #include "auth/broker_guard.h"
-#include "auth/identity_routes.h"
 #include "config/address.h"
+#include "dashboard/dashboard.h"
 #include "ops/ops.h"
 
 namespace queen::app {
@@ -19,11 +19,11 @@ void Security::warn_if_open(const http::ServerSettings& listener) const {
               "or set QUEEN_BIND_ADDR=127.0.0.1"}});
 }
 
-void Security::protect(http::Routes& routes, std::string_view server_id) {
+void Security::protect(http::Routes& routes, auth::TenantHeader tenant_header, std::string_view server_id) {
   const auto authentication = settings_.jwt ? auth::Authentication::on : auth::Authentication::off;
   auth::BrokerGuardParts parts;
-  for (const auto& levels : {api::route_levels(), ops::route_levels(),
-                             auth::add_identity_routes(routes, authentication, server_id)})
+  for (const auto& levels : {api::route_levels(), ops::route_levels(), dashboard::route_levels(),
+                             auth::add_identity_routes(routes, authentication, tenant_header, server_id)})
     parts.routes.insert(parts.routes.end(), levels.begin(), levels.end());
   if (settings_.jwt) {
     start_verifier(*settings_.jwt);

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "app/security_settings.h"
+#include "auth/identity_routes.h"
 #include "base/clock.h"
 #include "base/log.h"
 #include "http/server.h"
@@ -22,7 +23,7 @@ class Security {
   // Logs a warning if other machines can reach the listener and it requires no token.
   void warn_if_open(const http::ServerSettings& listener) const;
   // Adds the identity routes, sets the guard and starts to fetch the JWKS. Call at most once.
-  void protect(http::Routes& routes, std::string_view server_id);
+  void protect(http::Routes& routes, auth::TenantHeader tenant_header, std::string_view server_id);
   // Returns a warning for /health while the JWKS has no key. Thread-safe after protect().
   std::optional<std::string> jwks_warning() const;
   // Cancels the fetch of the JWKS and releases the requests that wait for it. Call before the server stops.

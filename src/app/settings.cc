@@ -93,6 +93,7 @@ broker::MetricsSettings metrics_settings(const Values& values) {
   out.node_hours = values.integer("QUEEN_DASH_NODE_RETENTION_H");
   out.queue_hours = values.integer("QUEEN_DASH_QUEUE_RETENTION_H");
   out.queue_rows_max = static_cast<std::uint64_t>(values.integer("QUEEN_DASH_MAX_QUEUE_ROWS"));
+  out.series_max = static_cast<std::size_t>(values.integer("QUEEN_METRICS_SERIES_MAX"));
   return out;
 }
 
@@ -332,7 +333,8 @@ std::vector<config::Row> all_rows() {
     added.section = "S3 sink";
     added.help = row.help;
     added.choices = row.range;
-    added.secret = std::string_view(row.name) == "QUEEN_S3_SECRET_KEY";
+    const std::string_view name = row.name;
+    added.secret = name == "QUEEN_S3_SECRET_KEY" || name == "QUEEN_S3_SESSION_TOKEN";
     out.push_back(added);
   }
   return out;
@@ -355,6 +357,7 @@ Result<NodeSettings> read_settings(const config::Lookup& environment, const std:
   out.broker = broker_settings(*values);
   if (auto key = read_encryption_key(lookup, out); !key) return std::move(key).error();
   if (auto keys = read_old_encryption_keys(lookup, out); !keys) return std::move(keys).error();
+  out.backup_idle_us = values->integer("QUEEN_BACKUP_IDLE_MS") * 1000;
   out.test_faults = trim(values->text("QUEEN_TEST_FAULTS"));
   out.sync_delay_us = values->integer("QUEEN_TEST_FSYNC_DELAY_MS") * 1000;
   out.warnings = values->warnings();

@@ -37,6 +37,7 @@ struct NodeSettings {
   std::string masked_encryption_key = "<unset>";
   std::string ca_file;                   // SSL_CERT_FILE: extra CA certificates for the S3 client
   std::uint64_t descriptors_max = 1024;  // RLIMIT_NOFILE
+  std::int64_t backup_idle_us = 0;       // QUEEN_BACKUP_IDLE_MS
   std::string test_faults;               // QUEEN_TEST_FAULTS, unchecked: see CrashPoints::arm()
   std::int64_t sync_delay_us = 0;        // QUEEN_TEST_FSYNC_DELAY_MS
   std::vector<config::Warning> warnings;

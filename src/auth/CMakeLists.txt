@@ -1,8 +1,10 @@
 queen_add_module(auth
+  api_keys.cc
   audit.cc
   bearer.cc
   broker_guard.cc
   browser_policy.cc
+  capabilities.cc
   claims.cc
   identity_routes.cc
   jwks.cc

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "auth/bearer.h"
+#include "auth/capabilities.h"
 #include "base/text.h"
 
 namespace queen::auth {
@@ -28,7 +29,9 @@ class BrokerGuard {
 
   http::Verdict operator()(http::Request& head, bool retried) const {
     const RouteAccess route = route_of(head);
-    const bool open = parts_.verifier == nullptr || route.access == Access::open || is_skipped(head.path);
+    const bool asks_about_token = head.route == kAccessRoute && !bearer_credential(head.headers).empty();
+    const bool open = parts_.verifier == nullptr ||
+                      (!asks_about_token && (route.access == Access::open || is_skipped(head.path)));
     http::Verdict verdict = open ? http::Verdict() : authorize(head, route, retried);
     const bool reads = head.method == http::Method::get || head.method == http::Method::head;
     if ((route.access == Access::admin || route.audited) && !verdict.wait && (verdict.rejection || !reads))

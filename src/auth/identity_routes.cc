@@ -3,6 +3,8 @@
 #include <boost/json/serialize.hpp>
 #include <boost/json/value.hpp>
 
+#include "auth/capabilities.h"
+#include "auth/claims.h"
 #include "base/ids.h"
 #include "base/text.h"
 
@@ -46,25 +48,45 @@ http::Response no_identity() {
   return response;
 }
 
-http::Response redirect_to_root() {
+Capabilities capabilities_of(const Roles& roles, std::string_view bound_tenant) {
+  return {.read = roles.allow(Access::read_only),
+          .push = roles.allow(Access::write_only),
+          .configure = roles.allow(Access::read_write),
+          .remove = roles.allow(Access::admin),
+          .write_state = roles.allow(Access::read_write),
+          .read_nodes = roles.allow(Access::read_only) && bound_tenant.empty()};
+}
+
+// The tenant of a request whose token is not bound to one. Empty if the header is malformed.
+std::string unbound_tenant(const http::Request& request, TenantHeader header) {
+  if (header == TenantHeader::ignored || request.tenant_header.empty()) return std::string(kDefaultTenant);
+  const auto id = Uuid::parse(request.tenant_header);
+  return id ? id->str() : "";
+}
+
+http::Response broker_access(const http::Request& request, Authentication authentication,
+                             TenantHeader header) {
+  const std::string tenant = unbound_tenant(request, header);
+  if (authentication == Authentication::off)
+    return access_response(Listener::broker, Credential::not_needed, "", tenant,
+                           capabilities_of({.admin = true}, ""));
+  const auto identity = std::static_pointer_cast<const Identity>(request.principal);
+  if (!identity) return access_response(Listener::broker, Credential::missing, "", tenant, {});
+  return access_response(Listener::broker, Credential::token, identity->subject,
+                         identity->tenant.empty() ? tenant : identity->tenant,
+                         capabilities_of(identity->roles, identity->tenant));
+}
+
+}  // namespace
+
+http::Response redirect_to_dashboard() {
   http::Response response = fixed_response(302, "");
   response.headers.emplace_back("Location", "/");
   return response;
 }
 
-http::Response no_login_page() {
-  http::Response response = fixed_response(
-      200,
-      "<!doctype html>\n<title>Queen</title>\n<p>This port accepts only bearer tokens. To sign "
-      "in to the dashboard, use the proxy.</p>\n");
-  response.content_type = "text/html; charset=utf-8";
-  return response;
-}
-
-}  // namespace
-
 std::vector<RouteAccess> add_identity_routes(http::Routes& routes, Authentication authentication,
-                                             std::string_view server_id) {
+                                             TenantHeader tenant_header, std::string_view server_id) {
   std::vector<RouteAccess> levels;
   const auto add = [&](http::Method method, std::string_view path, const http::Response& response) {
     routes.add(method, path,
@@ -73,8 +95,13 @@ std::vector<RouteAccess> add_identity_routes(http::Routes& routes, Authenticatio
   };
   const bool on = authentication == Authentication::on;
   add(http::Method::get, "/auth/me", on ? no_identity() : local_identity(server_id));
-  add(http::Method::get, "/auth/login", on ? no_login_page() : redirect_to_root());
+  add(http::Method::get, "/auth/login", redirect_to_dashboard());
   add(http::Method::post, "/auth/logout", fixed_response(200, R"({"ok":true})"));
+  routes.add(http::Method::get, kAccessRoute,
+             [authentication, tenant_header](const http::Request& request, http::Responder responder) {
+               responder.send(broker_access(request, authentication, tenant_header));
+             });
+  levels.push_back({http::Method::get, kAccessRoute, Access::open, Reach::tenant});
   return levels;
 }
 

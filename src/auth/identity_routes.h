@@ -1,5 +1,4 @@
-// /auth/me, /auth/login and /auth/logout on the broker's listener, which has no users. A dashboard calls them
-// to find out whether it needs the proxy.
+// The routes below /auth/ on the broker's listener, which has no users.
 #pragma once
 
 #include <string_view>
@@ -11,9 +10,13 @@
 namespace queen::auth {
 
 enum class Authentication : bool { off, on };
+enum class TenantHeader : bool { ignored, read };  // QUEEN_TENANCY_HEADER
 
 // Returns the access levels of the routes that it added. `server_id` is reported as the cell.
 std::vector<RouteAccess> add_identity_routes(http::Routes& routes, Authentication authentication,
-                                             std::string_view server_id);
+                                             TenantHeader tenant_header, std::string_view server_id);
+
+// The response of GET /auth/login, on the proxy's listener too.
+http::Response redirect_to_dashboard();
 
 }  // namespace queen::auth

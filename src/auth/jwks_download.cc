@@ -7,6 +7,8 @@
 #include <boost/url/parse.hpp>
 #include <memory>
 
+#include "base/trust_store.h"
+
 namespace queen::auth {
 namespace {
 
@@ -31,7 +33,8 @@ void configure_download(CURL* easy, const JwksLocation& location) {
   curl_easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(easy, CURLOPT_TIMEOUT_MS, static_cast<long>(location.timeout_ms));
   curl_easy_setopt(easy, CURLOPT_USERAGENT, "queen");
-  if (!location.ca_file.empty()) curl_easy_setopt(easy, CURLOPT_CAINFO, location.ca_file.c_str());
+  if (const auto file = ca_file_or_system_bundle(location.ca_file); !file.empty())
+    curl_easy_setopt(easy, CURLOPT_CAINFO, file.c_str());
 }
 
 }  // namespace

@@ -218,7 +218,7 @@ void add_routes(http::Routes& routes, const std::vector<broker::Broker*>& broker
     for (const http::Method method : {http::Method::get, http::Method::head})
       routes.add(method, path, handler);
   };
-  add("/health", [brokers, version = std::move(version), more = std::move(extensions.warnings)](
+  add("/health", [brokers, version = std::move(version), more = extensions.warnings](
                      const http::Request&, http::Responder responder) {
     Warnings warnings;
     if (more) more(warnings);
@@ -233,13 +233,15 @@ void add_routes(http::Routes& routes, const std::vector<broker::Broker*>& broker
     for (broker::Broker* broker : brokers) metrics.push_back(&broker->admin().metrics());
     responder.send(metrics_response(metrics, health_of(brokers)));
   });
-  add("/metrics/prometheus",
-      [brokers, metrics = std::move(extensions.metrics)](const http::Request&, http::Responder responder) {
-        brokers.front()->admin().post([brokers, more = metrics ? metrics() : std::string(),
-                                       responder = std::move(responder)]() mutable {
-          responder.send(prometheus_response(brokers, more));
+  add("/metrics/prometheus", [brokers, metrics = std::move(extensions.metrics), more = extensions.warnings](
+                                 const http::Request&, http::Responder responder) {
+    Warnings warnings;
+    if (more) more(warnings);
+    brokers.front()->admin().post(
+        [brokers, metrics, warnings = std::move(warnings), responder = std::move(responder)]() mutable {
+          responder.send(prometheus_response(brokers, warnings, metrics ? metrics() : std::string()));
         });
-      });
+  });
 }
 
 std::vector<auth::RouteAccess> route_levels() {

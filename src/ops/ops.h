@@ -19,7 +19,7 @@ using Warnings = std::vector<std::pair<std::string, std::string>>;  // (code, te
 struct Extensions {
   // Returns the sink's status as JSON, or an empty string if there is no sink.
   std::function<std::string()> s3_status;
-  // Returns complete metric families in the Prometheus text format.
+  // Returns complete metric families in the Prometheus text format. Runs on an admin thread.
   std::function<std::string()> metrics;
   // Appends process-level health warnings.
   std::function<void(Warnings&)> warnings;

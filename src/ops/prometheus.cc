@@ -1,14 +1,37 @@
 #include "ops/prometheus.h"
 
 #include <map>
+#include <set>
 
 #include "base/metrics_page.h"
+#include "ops/state_metrics.h"
 
 namespace queen::ops {
 namespace {
 
 using broker::Op;
 using Type = MetricsPage::Type;
+
+void write_counters(MetricsPage& out, const broker::OpCounts& total) {
+  const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
+    out.family(name, Type::Counter, help);
+    out.sample({}, value);
+  };
+  counter("queen_process_push_requests_total", "Push requests completed.", total[Op::push_requests]);
+  counter("queen_process_pop_requests_total", "Pop requests completed.", total[Op::pop_requests]);
+  counter("queen_process_ack_requests_total", "Ack requests completed.", total[Op::ack_requests]);
+  counter("queen_process_transactions_total", "Transactions committed.", total[Op::transactions]);
+  counter("queen_process_errors_total", "Pushes, pops, acks and transactions that the server failed.",
+          total[Op::errors]);
+  counter("queen_process_push_messages_total", "Messages stored.", total[Op::push_messages]);
+  counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
+  counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
+  counter("queen_timers_fired_total", "Timers that became messages.", total[Op::timers_fired]);
+  counter("queen_timers_dlq_total", "Timers that became dead letters.", total[Op::timers_dead_lettered]);
+  out.family("queen_stream_cycles_total", Type::Counter, "Cycles of stream queries.");
+  out.sample({{"result", "committed"}}, total[Op::stream_cycles]);
+  out.sample({{"result", "rejected"}}, total[Op::stream_cycles_rejected]);
+}
 
 void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers) {
   const broker::Metrics& metrics = brokers.front()->admin().metrics();
@@ -21,17 +44,11 @@ void write_process(MetricsPage& out, const std::vector<broker::Broker*>& brokers
   out.family("queen_uptime_seconds", Type::Gauge, "Seconds since the process began to serve.");
   out.sample({}, static_cast<std::uint64_t>(metrics.uptime_us() / 1'000'000));
   out.family("queen_process_resident_memory_bytes", Type::Gauge, "Resident memory of the process.");
-  out.sample({}, metrics.process().rss_bytes);
-  const auto counter = [&](std::string_view name, std::string_view help, std::uint64_t value) {
-    out.family(name, Type::Counter, help);
-    out.sample({}, value);
-  };
-  counter("queen_process_push_requests_total", "Push requests completed.", total[Op::push_requests]);
-  counter("queen_process_pop_requests_total", "Pop requests completed.", total[Op::pop_requests]);
-  counter("queen_process_ack_requests_total", "Ack requests completed.", total[Op::ack_requests]);
-  counter("queen_process_push_messages_total", "Messages stored.", total[Op::push_messages]);
-  counter("queen_process_pop_messages_total", "Messages delivered.", total[Op::pop_messages]);
-  counter("queen_process_ack_messages_total", "Messages acknowledged.", total.acks());
+  const broker::ProcessUsage process = metrics.process();
+  out.sample({}, process.rss_bytes);
+  out.family("queen_process_cpu_seconds_total", Type::Counter, "User and system CPU time of the process.");
+  out.sample({}, static_cast<double>(process.cpu_user_us + process.cpu_system_us) / 1e6);
+  write_counters(out, total);
   out.family("queen_parked_long_polls", Type::Gauge, "Waiting long polls across all tenants.");
   for (const auto& [queue, count] : parked) out.sample({{"queue", queue}}, count);
   const broker::LagSum loop = metrics.loop_lag();
@@ -61,6 +78,34 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   out.sample({}, health.cold_claims);
   out.family("queen_clock_lead_milliseconds", Type::Gauge, "How far log time is ahead of the wall clock.");
   out.sample({}, static_cast<double>(health.clock_lead_us) / 1000);
+}
+
+void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
+  const auto single = [&out](std::string_view name, Type type, std::string_view help, double value) {
+    out.family(name, type, help);
+    out.sample({}, value);
+  };
+  single("queen_disk_used_ratio", Type::Gauge, "Used share of the data volume.", now.disk_used_pct / 100);
+  single("queen_disk_high_watermark_ratio", Type::Gauge, "Used share at which writes are rejected.",
+         now.disk_high_pct / 100);
+  single("queen_log_syncs_total", Type::Counter, "Group commits synced to disk.", now.syncs);
+  single("queen_log_sync_seconds_total", Type::Counter, "Time spent in those syncs.",
+         static_cast<double>(now.sync_us) / 1e6);
+  single("queen_log_damaged_files", Type::Gauge, "Log files with corrupt records.", health.damaged.size());
+  single("queen_writes_stopped", Type::Gauge, "1 after a failure has stopped writes until a restart.",
+         !health.stopped_cause.empty());
+  if (now.sample_age_us) {
+    single("queen_state_sample_age_seconds", Type::Gauge,
+           "Time since the start of the scan that the metrics of queues and groups come from.",
+           static_cast<double>(*now.sample_age_us) / 1e6);
+  }
+}
+
+void write_warnings(MetricsPage& out, const Warnings& warnings) {
+  std::set<std::string> codes;
+  for (const auto& [code, text] : warnings) codes.insert(code);
+  out.family("queen_health_warning", Type::Gauge, "1 for each warning of /health.");
+  for (const std::string& code : codes) out.sample({{"code", code}}, 1);
 }
 
 void write_consensus(MetricsPage& out, const replica::ClusterStatus& cluster, std::int64_t apply_lag_us) {
@@ -120,9 +165,6 @@ void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health
     out.sample(tenant_labels(row.tenant, {{"queue", row.queue}, {"stat", "avg"}}), average);
     out.sample(tenant_labels(row.tenant, {{"queue", row.queue}, {"stat", "max"}}), most);
   }
-  out.family("queen_dlq_depth_by_queue", Type::Gauge, "Dead letters of a queue.");
-  for (const auto& depth : broker.admin().metrics().dead_letters())
-    out.sample(tenant_labels(depth.tenant, {{"queue", depth.queue}}), depth.count);
   out.family("queen_queue_conflated_per_minute", Type::Gauge,
              "Messages skipped by conflation in the last metrics interval.");
   for (const auto& row : rows)
@@ -143,10 +185,12 @@ void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health
 }
 
 // The series of queues need no label for the Raft group, because a tenant is in only one.
-void write_group(MetricsPage& out, broker::Broker& broker, const MetricsPage::Labels& labels) {
-  const broker::Health health = broker.admin().health();
+void write_group(MetricsPage& out, broker::Broker& broker, const broker::Health& health,
+                 const MetricsPage::Labels& labels) {
   MetricsPage log, queues;
-  write_log(log, broker.admin().metrics().gauges(), health);
+  const broker::NodeGauges now = broker.admin().metrics().gauges();
+  write_log(log, now, health);
+  write_storage(log, now, health);
   if (health.cluster) {
     write_consensus(log, *health.cluster, health.apply_lag_us);
     write_members(log, *health.cluster);
@@ -158,14 +202,20 @@ void write_group(MetricsPage& out, broker::Broker& broker, const MetricsPage::La
 
 }  // namespace
 
-http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, std::string_view more) {
+http::Response prometheus_response(const std::vector<broker::Broker*>& brokers, const Warnings& of_process,
+                                   std::string_view more) {
   MetricsPage out;
   write_process(out, brokers);
+  Warnings warnings = of_process;
   for (std::size_t group = 0; group < brokers.size(); ++group) {
     MetricsPage::Labels labels;
     if (brokers.size() > 1) labels.push_back({"group", std::to_string(group)});
-    write_group(out, *brokers[group], labels);
+    const broker::Health health = brokers[group]->admin().health();
+    write_group(out, *brokers[group], health, labels);
+    warnings.insert(warnings.end(), health.warnings.begin(), health.warnings.end());
   }
+  write_warnings(out, warnings);
+  write_state(out, brokers);
   out.drop_empty_families();
   http::Response response;
   response.content_type = "text/plain; version=0.0.4";

@@ -12,7 +12,6 @@ queen_add_module(proxy
   control/seed.cc
   control/sinks.cc
   control/tenants.cc
-  directory/api_keys.cc
   directory/memory_directory.cc
   directory/names.cc
   directory/proxy_kv.cc
@@ -34,7 +33,6 @@ queen_add_module(proxy
   users/identity.cc
   users/keys.cc
   users/login.cc
-  users/login_page.cc
   users/members.cc
   users/overview.cc
   users/passwords.cc

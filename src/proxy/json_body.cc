@@ -25,6 +25,25 @@ boost::json::value json_time(std::optional<std::int64_t> us) {
   return us ? boost::json::value(iso_micros(*us)) : boost::json::value();
 }
 
+boost::json::object json_key(const ApiKey& key, std::optional<std::int64_t> last_used_us) {
+  return {{"id", key.id},
+          {"name", key.name},
+          {"scopes", boost::json::value_from(key.scopes)},
+          {"created_at", json_time(key.created_at_us)},
+          {"last_used_at", json_time(last_used_us)},
+          {"revoked_at", json_time(key.revoked_at_us)}};
+}
+
+boost::json::value json_keys(const Directory& directory, const Meter& meter, const std::string& cluster_id) {
+  const KeyUses uses = meter.key_uses(cluster_id);
+  boost::json::array list;
+  for (const Ref<ApiKey>& key : directory.keys_of(cluster_id)) {
+    const auto used = uses.find(key->id);
+    list.push_back(json_key(*key, used != uses.end() ? std::optional(used->second) : std::nullopt));
+  }
+  return list;
+}
+
 boost::json::value json_usage(const std::vector<MinuteUsage>& minutes) {
   boost::json::array rows;
   for (const MinuteUsage& usage : minutes)

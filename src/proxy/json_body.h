@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "http/server.h"
+#include "proxy/directory/directory.h"
 #include "proxy/directory/row_json.h"
 #include "proxy/usage/meter.h"
 
@@ -25,6 +26,9 @@ http::Response invalid_request(std::string_view text);
 boost::json::value json_time(std::optional<std::int64_t> us);
 // Returns the rows of Meter::minutes() as an array.
 boost::json::value json_usage(const std::vector<MinuteUsage>& minutes);
+// Return an API key, and all keys of a cluster, without their hashes.
+boost::json::object json_key(const ApiKey& key, std::optional<std::int64_t> last_used_us);
+boost::json::value json_keys(const Directory& directory, const Meter& meter, const std::string& cluster_id);
 
 // Reads the fields of a request body that must be a JSON object. A getter that fails records the error and
 // returns an empty value, so a handler reads all fields and then calls error() once. A field that is null

@@ -10,6 +10,11 @@
 namespace queen::proxy {
 namespace {
 
+// The dashboard's files are the same on both listeners, and public.
+bool is_dashboard_file(std::string_view pattern) {
+  return pattern == "/" || pattern.starts_with("/assets/");
+}
+
 // The meter with what stores its rows.
 struct Metering {
   Metering(Context& context, disk::Disk& disk)
@@ -57,6 +62,9 @@ class RunningProxy final : public Proxy {
     auto routes = std::make_shared<http::Routes>();
     gateway_->add_routes(*routes);
     add_probe_routes(*routes, context_);
+    for (const auto& [method, pattern] : context_.broker_routes->patterns())
+      if (is_dashboard_file(pattern))
+        routes->add(method, pattern, std::cref(broker_handler(context_, method, pattern)));
     add_control_routes(*routes, {context_, metering_.meter, limiter_, control_passwords_});
     add_sink_routes(*routes, context_, sinks_);
     http::Guard users =
@@ -104,6 +112,7 @@ class RunningProxy final : public Proxy {
   http::Verdict guard(const http::Guard& users, http::Request& head, bool retried) {
     if (head.route.starts_with(kControlRoutePrefix)) return guard_control_route(context_, head);
     if (is_user_route(head.route)) return users(head, retried);
+    if (is_dashboard_file(head.route)) return {.body_bytes_max = 0};
     if (is_probe_route(head.route)) return guard_probe_route(context_, head);
     return gateway_->guard(head, retried);
   }

@@ -7,10 +7,10 @@
 #include <charconv>
 #include <ranges>
 
+#include "auth/api_keys.h"
 #include "auth/browser_policy.h"
 #include "base/text.h"
 #include "proxy/control/plans.h"
-#include "proxy/directory/api_keys.h"
 #include "proxy/directory/names.h"
 #include "proxy/gateway/client_address.h"
 #include "proxy/users/passwords.h"
@@ -123,7 +123,7 @@ Status check_bootstrap(const ControlSettings& settings) {
   if (std::ranges::count(initial_plans(), settings.bootstrap_plan, &Plan::code) == 0)
     return invalid("PLAN", "one of " + initial_plan_codes());
   if (!parse_email(settings.bootstrap_email)) return invalid("EMAIL", "an email address");
-  if (!key.empty() && (!key.starts_with(kApiKeyPrefix) || key == kApiKeyPrefix))
+  if (!key.empty() && (!key.starts_with(auth::kApiKeyPrefix) || key == auth::kApiKeyPrefix))
     return invalid("API_KEY", "qk_ followed by random characters");
   if (settings.bootstrap_password.empty()) return {};
   return check_new_password("QUEEN_PROXY_BOOTSTRAP_PASSWORD", settings.bootstrap_password);

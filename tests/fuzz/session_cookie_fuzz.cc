@@ -1,13 +1,10 @@
-// Fuzzes what the proxy parses before a user is known: the Cookie header, the session token in it, and the
-// path to visit after a login.
-#include <boost/url/parse.hpp>
+// Fuzzes what the proxy parses before a user is known: the Cookie header and the session token in it.
 #include <cstddef>
 #include <cstdint>
 
 #include "base/invariant.h"
 #include "proxy/directory/memory_directory.h"
 #include "proxy/users/cookies.h"
-#include "proxy/users/login_page.h"
 #include "proxy/users/sessions.h"
 
 namespace {
@@ -35,8 +32,5 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   http::Request head;
   head.headers.add("cookie", "queen_session=" + text);
   INVARIANT(!sessions().of_request(head), "a token of {} bytes was accepted without a user", size);
-
-  const auto target = boost::urls::parse_uri_reference(proxy::path_after_login(text));
-  INVARIANT(!target || (!target->has_scheme() && !target->has_authority()), "{} leaves the host", text);
   return 0;
 }

@@ -91,6 +91,26 @@ QueueCreationTimes queue_creation_times(broker::Broker& broker, const std::strin
   return out;
 }
 
+std::optional<GroupBy> parse_group_by(std::string_view text) {
+  if (text == "namespace") return GroupBy::namespace_name;
+  if (text == "task") return GroupBy::task;
+  if (text == "queue") return GroupBy::queue;
+  return std::nullopt;
+}
+
+std::string group_key_of(GroupBy group_by, const std::string& queue, const store::QueueRow& row) {
+  if (group_by == GroupBy::queue) return queue;
+  return (group_by == GroupBy::task ? row.task : row.namespace_name).value_or("");
+}
+
+broker::QueueFilter parse_label_filter(const Query& query) {
+  return {query.non_empty("queue"), query.text("namespace"), query.text("task")};
+}
+
+void write_label_strings(JsonWriter& out, const store::QueueRow& row) {
+  out.name("namespace").text(row.namespace_name.value_or("")).name("task").text(row.task.value_or(""));
+}
+
 void write_time_range(JsonWriter& out, const AnalyticsRange& range) {
   out.name("timeRange").open('{').name("from").instant_ms(range.from_us).name("to").instant_ms(range.to_us);
   out.close('}');

@@ -55,6 +55,17 @@ std::vector<broker::QueueOpsRow> drop_stale_rows(std::vector<broker::QueueOpsRow
                                                  const QueueCreationTimes& creation_times);
 QueueCreationTimes queue_creation_times(broker::Broker& broker, const std::string& tenant);
 
+// The `groupBy` parameter.
+enum class GroupBy : std::uint8_t { namespace_name, task, queue };
+inline constexpr std::string_view kBadGroupBy = "bad groupBy: it must be namespace, task or queue";
+std::optional<GroupBy> parse_group_by(std::string_view text);
+// Returns the queue's name or label. A missing label is the empty string.
+std::string group_key_of(GroupBy group_by, const std::string& queue, const store::QueueRow& row);
+// Parses `queue`, `namespace` and `task`. An empty label selects the queues that have none.
+broker::QueueFilter parse_label_filter(const Query& query);
+// Writes `namespace` and `task`.
+void write_label_strings(JsonWriter& out, const store::QueueRow& row);
+
 void write_time_range(JsonWriter& out, const AnalyticsRange& range);
 void write_rate(JsonWriter& out, std::string_view name, std::uint64_t count, const AnalyticsRange& range);
 // What write_lag_ms() writes when there are no samples.
@@ -81,6 +92,10 @@ void handle_worker_metrics(const SharedContext& context, Inbound inbound);
 void handle_queue_ops(const SharedContext& context, Inbound inbound);
 void handle_queue_lag(const SharedContext& context, Inbound inbound);
 void handle_parked_replicas(const SharedContext& context, Inbound inbound);
+void handle_workload(const SharedContext& context, Inbound inbound);
+void handle_retention(const SharedContext& context, Inbound inbound);
+void handle_partition_liveness(const SharedContext& context, Inbound inbound);
+void handle_shared_state(const SharedContext& context, Inbound inbound);
 void handle_dlq_signatures(const SharedContext& context, Inbound inbound);
 
 }  // namespace queen::api

@@ -246,6 +246,19 @@ void handle_status_buffers(const SharedContext& context, Inbound inbound) {
   inbound.reply->send(json_response(200, std::move(text)));
 }
 
+void handle_shared_state(const SharedContext& context, Inbound inbound) {
+  respond_on_admin_thread(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
+    broker::AdminService& admin = context->broker.admin();
+    const broker::NodeGauges now = admin.metrics().gauges();
+    std::string text;
+    JsonWriter out(text);
+    out.open('{').name("enabled").boolean(true).name("reason").text("raft_state_machine");
+    out.name("appliedIndex").number(now.applied).name("durableIndex").number(now.durable);
+    out.name("queues").number(admin.queues(tenant, broker::QueueDetail::names).queues.size()).close('}');
+    return json_response(200, std::move(text));
+  });
+}
+
 void handle_stats_refresh(const SharedContext&, Inbound inbound) {
   inbound.reply->send(json_response(200, R"({"success":true,"refreshed":false,"engine":"raft"})"));
 }

@@ -13,6 +13,8 @@ namespace queen::api {
 
 // Returns this node's view of the cluster. A node with the local replicator is the only voter of its own.
 replica::ClusterStatus cluster_status(Context& context);
+// The same, but a node that has not joined a cluster yet lists itself.
+replica::ClusterStatus status_with_self(Context& context);
 
 // What the leader knows about a member, as of now.
 struct MemberView {

@@ -1,8 +1,8 @@
 // The routes under /api/v1/raft. They need no leader.
 #include <algorithm>
-#include <mutex>
 
 #include "api/cluster/cluster.h"
+#include "api/cluster/gather.h"
 #include "api/common/names.h"
 #include "broker/cluster_service.h"
 #include "json/reader.h"
@@ -12,8 +12,6 @@ namespace {
 
 using replica::ClusterStatus;
 using replica::Member;
-
-constexpr std::int64_t kGatherTimeoutUs = 1'500'000;
 
 std::string_view member_role(const Member* member) {
   return member != nullptr && member->voter ? "voter" : "learner";
@@ -70,12 +68,23 @@ void write_storage(JsonWriter& out, const broker::Metrics& metrics) {
       .number(now.log_bytes)
       .close('}');
   out.name("store").open('{').name("mapUsedPct").number(now.map_used_pct).close('}');
+  out.name("disk").open('{').name("usedPct").decimal(now.disk_used_pct);
+  out.name("highPct").decimal(now.disk_high_pct).name("freeBytes").number(now.disk_free_bytes);
+  out.name("full").boolean(now.storage_full).close('}');
+}
+
+void write_node_warnings(JsonWriter& out, const broker::Health& health) {
+  out.name("warnings").open('[');
+  for (const auto& [code, text] : health.warnings)
+    out.open('{').name("code").text(code).name("text").text(text).close('}');
+  out.close(']').name("damagedFiles").number(health.damaged.size());
 }
 
 std::string render_node_status(Context& context) {
   const ClusterStatus status = cluster_status(context);
   const broker::Metrics& metrics = context.broker.admin().metrics();
-  const std::string stopped_cause = context.broker.admin().health().stopped_cause;
+  const broker::Health health = context.broker.admin().health();
+  const std::string& stopped_cause = health.stopped_cause;
   std::string text;
   JsonWriter out(text);
   write_cluster(out.open('{'), context, status);
@@ -84,6 +93,7 @@ std::string render_node_status(Context& context) {
   out.name("state").text(node_state(stopped_cause.empty() ? status.role : replica::Role::stopped));
   out.name("local").boolean(true).name("reachable").boolean(true);
   write_storage(out, metrics);
+  write_node_warnings(out, health);
   out.name("proposals").number(status.counters.proposals);
   out.name("host").open('{').name("rssBytes").number(metrics.process().rss_bytes).close('}');
   out.name("version").text(context.settings.version);
@@ -95,47 +105,22 @@ std::string render_node_status(Context& context) {
   return text;
 }
 
-// A GET /api/v1/raft/members that waits for the other nodes.
-struct MemberGather {
-  SharedContext context;
-  std::unique_ptr<Reply> reply;
-  ClusterStatus status;
-  std::mutex mutex;                                   // guards the next two
-  std::vector<broker::RequestResult<Bytes>> results;  // by position in the membership
-  std::size_t waiting = 0;
-
-  void complete(std::size_t position, broker::RequestResult<Bytes> result) {
-    {
-      const std::lock_guard lock(mutex);
-      results[position] = std::move(result);
-      if (--waiting > 0) return;
-    }
-    std::string text;
-    JsonWriter out(text);
-    write_cluster(out.open('{'), *context, status);
-    out.name("members").open('[');
-    for (std::size_t i = 0; i < results.size(); ++i)
-      write_member(out, status.membership.members[i], results[i]);
-    out.close(']').close('}');
-    reply->send(json_response(200, std::move(text)));
+void write_member_status(JsonWriter& out, const ClusterStatus& status, const Member& member,
+                         const broker::RequestResult<Bytes>& result) {
+  const auto value = result ? body_value(*result) : tl::unexpected(result.error());
+  const auto fields = value ? JsonFields::of(*value) : std::nullopt;
+  out.open('{').name("local").boolean(member.id == status.self);
+  if (fields) {
+    for (const std::string_view name : fields->names())
+      if (name != "local") out.key(name).raw(fields->find(name)->text);
+  } else {
+    write_identity(out, member.id, &member);
+    out.name("state").text("unreachable").name("reachable").boolean(false).name("hostname").null();
+    out.name("error").text(result ? "the node's response is not a JSON object" : result.error().error);
   }
-
-  void write_member(JsonWriter& out, const Member& member, const broker::RequestResult<Bytes>& result) const {
-    const auto value = result ? body_value(*result) : tl::unexpected(result.error());
-    const auto fields = value ? JsonFields::of(*value) : std::nullopt;
-    out.open('{').name("local").boolean(member.id == status.self);
-    if (fields) {
-      for (const std::string_view name : fields->names())
-        if (name != "local") out.key(name).raw(fields->find(name)->text);
-    } else {
-      write_identity(out, member.id, &member);
-      out.name("state").text("unreachable").name("reachable").boolean(false).name("hostname").null();
-      out.name("error").text(result ? "the node's response is not a JSON object" : result.error().error);
-    }
-    if (!status.progress.empty()) write_progress(out, member_view(status, member.id));
-    out.close('}');
-  }
-};
+  if (!status.progress.empty()) write_progress(out, member_view(status, member.id));
+  out.close('}');
+}
 
 std::string_view liveness_state(const ClusterStatus& status, const Member& member) {
   if (member.id == status.self) return node_state(status.role);
@@ -158,6 +143,12 @@ ClusterStatus cluster_status(Context& context) {
   out.membership.members = {{out.self, true, "", fmt::format("{}:{}", settings.node_name, settings.port), 0}};
   out.progress = {{out.self, out.last, 0, true, false}};
   return out;
+}
+
+ClusterStatus status_with_self(Context& context) {
+  ClusterStatus status = cluster_status(context);
+  if (status.membership.members.empty()) status.membership.members.push_back({status.self, false, "", "", 0});
+  return status;
 }
 
 MemberView member_view(const ClusterStatus& status, NodeId id) {
@@ -198,25 +189,18 @@ void handle_raft_status(const SharedContext& context, Inbound inbound) {
 }
 
 void handle_raft_members(const SharedContext& context, Inbound inbound) {
-  const auto gather = std::make_shared<MemberGather>();
-  gather->context = context;
-  gather->reply = std::move(inbound.reply);
-  gather->status = cluster_status(*context);
-  std::vector<Member>& members = gather->status.membership.members;
-  // A node that has not joined a cluster yet lists only itself.
-  if (members.empty()) members.push_back({gather->status.self, false, "", "", 0});
-  gather->results.resize(members.size());
-  gather->waiting = members.size();
-  const std::int64_t deadline_us = context->deadlines.now_us() + kGatherTimeoutUs;
-  for (std::size_t i = 0; i < members.size(); ++i) {
-    if (members[i].id == gather->status.self) {
-      gather->complete(i, render_node_status(*context));
-      continue;
-    }
-    context->broker.cluster()->call(
-        members[i].id, broker::PeerService::node_status, "", deadline_us,
-        [gather, i](broker::RequestResult<Bytes> result) { gather->complete(i, std::move(result)); });
-  }
+  const ClusterStatus status = status_with_self(*context);
+  gather(*context, status, {broker::PeerService::node_status, "", render_node_status(*context)},
+         [context, status, reply = std::move(inbound.reply)](const PeerResults& results) {
+           std::string text;
+           JsonWriter out(text);
+           write_cluster(out.open('{'), *context, status);
+           out.name("members").open('[');
+           for (std::size_t i = 0; i < results.size(); ++i)
+             write_member_status(out, status, status.membership.members[i], results[i]);
+           out.close(']').close('}');
+           reply->send(json_response(200, std::move(text)));
+         });
 }
 
 void handle_raft_liveness(const SharedContext& context, Inbound inbound) {

@@ -1,6 +1,7 @@
 // Listing, purging and deleting dead letters. Replay is in replay.cc.
 #include "api/dead_letters/dead_letters.h"
 
+#include "api/admin/analytics.h"
 #include "api/common/names.h"
 #include "api/common/page.h"
 #include "api/common/submit.h"
@@ -94,6 +95,10 @@ void handle_dlq_list(const SharedContext& context, Inbound inbound) {
   broker::DeadLetterFilter filter{query.non_empty("queue"), query.non_empty("consumerGroup"),
                                   query.non_empty("partition"), query.instant("from"), query.instant("to")};
   if (filter.to_us) *filter.to_us += kMsUs - 1;  // includes that whole millisecond
+  if (auto signature = query.non_empty("signature"))
+    filter.error = [wanted = *std::move(signature)](std::string_view error) {
+      return error_signature(error) == wanted;
+    };
   if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
   respond_on_admin_thread(context, std::move(inbound.reply),
                           [context, tenant = std::move(inbound.tenant), filter = std::move(filter), range] {

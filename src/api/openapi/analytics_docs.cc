@@ -32,6 +32,25 @@ constexpr std::array kSignaturesQuery = {
     QueryDoc{"limit", R"({"type":"integer","default":200})",
              "Number of recent dead letters to sample, clamped to between 1 and 1000."}};
 
+constexpr std::string_view kGroupBy = R"({"type":"string","enum":["namespace","task","queue"]})";
+constexpr QueryDoc kQueueFilter{"queue", kText, "Only this queue."};
+constexpr QueryDoc kNamespaceFilter{"namespace", kText,
+                                    "Only queues with this label; if empty, without one."};
+constexpr QueryDoc kTaskFilter{"task", kText, "Only queues with this label; if empty, without one."};
+constexpr std::array kWorkloadQuery = {
+    QueryDoc{"from", kInstant, kFromText},
+    QueryDoc{"to", kInstant, kToText},
+    QueryDoc{"groupBy", kGroupBy, "What a row describes. Defaults to namespace."},
+    kQueueFilter,
+    kNamespaceFilter,
+    kTaskFilter};
+constexpr std::array kRetentionQuery = {
+    QueryDoc{"from", kInstant, kFromText}, QueryDoc{"to", kInstant, kToText},
+    QueryDoc{"groupBy", kGroupBy, "If given, adds rows with the totals of each value."}, kQueueFilter};
+constexpr std::array kLivenessQuery = {kQueueFilter, kNamespaceFilter, kTaskFilter,
+                                       QueryDoc{"limit", R"({"type":"integer","default":20})",
+                                                "Number of queues, clamped to between 1 and 200."}};
+
 constexpr ResponseDoc kBadQuery{400, "A query parameter is invalid.",
                                 R"({"$ref":"#/components/schemas/RouteError"})"};
 constexpr std::array kStatusResponses = {
@@ -56,6 +75,10 @@ constexpr std::array kWorkerResponses = {
 constexpr std::array kOpsResponses = {
     ResponseDoc{200, "Counts by bucket and queue.", R"({"$ref":"#/components/schemas/QueueOps"})"},
     kBadQuery};
+constexpr std::array kThroughputResponses = {
+    ResponseDoc{200, "Counts by bucket, summed over queues and nodes. Idle buckets are omitted.",
+                R"({"$ref":"#/components/schemas/Throughput"})"},
+    kBadQuery};
 constexpr std::array kLagResponses = {
     ResponseDoc{200, "Delivery lag by bucket and queue, newest bucket first.",
                 R"({"$ref":"#/components/schemas/QueueLag"})"},
@@ -68,6 +91,20 @@ constexpr std::array kSignaturesResponses = {
     ResponseDoc{200, "Dead letters grouped by error, group, retry count and day.",
                 R"({"$ref":"#/components/schemas/DeadLetterSignatures"})"},
     ResponseDoc{400, "The queue parameter is missing.", R"({"$ref":"#/components/schemas/RouteError"})"}};
+constexpr std::array kWorkloadResponses = {
+    ResponseDoc{200, "Traffic through this node, and the current backlog.",
+                R"({"$ref":"#/components/schemas/Workload"})"},
+    kBadQuery};
+constexpr std::array kRetentionResponses = {
+    ResponseDoc{200, "Messages removed, by bucket and rule.",
+                R"({"$ref":"#/components/schemas/RetentionHistory"})"},
+    kBadQuery};
+constexpr std::array kLivenessResponses = {
+    ResponseDoc{200, "The queues with the most partitions.",
+                R"({"$ref":"#/components/schemas/PartitionLiveness"})"},
+    kBadQuery};
+constexpr std::array kSharedStateResponses = {ResponseDoc{200, "The progress of this node's state machine.",
+                                                          R"({"$ref":"#/components/schemas/SharedState"})"}};
 
 constexpr RouteDoc reads(std::string_view pattern, std::string_view id, std::string_view summary,
                          std::span<const QueryDoc> query, std::span<const ResponseDoc> responses) {
@@ -96,8 +133,18 @@ constexpr std::array kDocs = {
     reads("/api/v1/analytics/worker-metrics", "workerMetrics", "Get node counters", kWorkerQuery,
           kWorkerResponses),
     reads("/api/v1/analytics/queue-ops", "queueOps", "Get queue counters", kQueueQuery, kOpsResponses),
+    reads("/api/v1/analytics/throughput", "throughput", "Get message counts of all nodes", kQueueQuery,
+          kThroughputResponses),
     reads("/api/v1/analytics/queue-lag", "queueLag", "Get delivery lag per queue", kQueueQuery,
           kLagResponses),
+    reads("/api/v1/analytics/workload", "workload", "Get traffic and backlog by namespace, task or queue",
+          kWorkloadQuery, kWorkloadResponses),
+    reads("/api/v1/analytics/retention", "retentionHistory", "Count messages removed by retention",
+          kRetentionQuery, kRetentionResponses),
+    reads("/api/v1/analytics/partition-liveness", "partitionLiveness", "Count recently written partitions",
+          kLivenessQuery, kLivenessResponses),
+    reads("/api/v1/system/shared-state", "sharedState", "Get the applied and checkpointed log indexes", {},
+          kSharedStateResponses),
     reads("/api/v1/analytics/dlq-signatures", "deadLetterSignatures", "Summarize dead letters",
           kSignaturesQuery, kSignaturesResponses),
     reads("/api/v1/analytics/queue-parked-replicas", "queueParkedReplicas", "Count waiting long polls",

@@ -16,6 +16,7 @@ constexpr std::array kListQuery = {
     QueryDoc{"queue", R"({"type":"string"})", "Only dead letters of this queue."},
     QueryDoc{"consumerGroup", R"({"type":"string"})", "Only this consumer group."},
     QueryDoc{"partition", R"({"type":"string"})", "Only from partitions with this name."},
+    QueryDoc{"signature", R"({"type":"string"})", "Only errors with this text of `dlq-signatures`."},
     QueryDoc{"from", R"({"type":"string","format":"date-time"})", "Failed at or after this time."},
     QueryDoc{"to", R"({"type":"string","format":"date-time"})", "Failed at or before this time."},
     kLimit,

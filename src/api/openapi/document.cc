@@ -100,6 +100,8 @@ void write_body(JsonWriter& out, const RouteDoc& doc) {
 void write_response(JsonWriter& out, const ResponseDoc& response) {
   const auto& [status, text, schema, binary_type] = response;
   out.name(std::to_string(status)).open('{').name("description").text(text);
+  if (schema.empty() && !binary_type.empty())
+    out.name("content").open('{').name(binary_type).raw("{}").close('}');
   if (!schema.empty()) {
     out.name("content").open('{').name("application/json").open('{').name("schema").raw(schema);
     out.close('}');
@@ -151,7 +153,7 @@ std::vector<const RouteDoc*> all_docs() {
   std::vector<const RouteDoc*> out;
   for (const auto docs : {message_docs(), read_docs(), group_docs(), queue_docs(), dead_letter_docs(),
                           state_docs(), operator_docs(), kv_docs(), timer_docs(), streams_docs(),
-                          ephemeral_docs(), analytics_docs(), cluster_docs()})
+                          ephemeral_docs(), analytics_docs(), cluster_docs(), backup_docs(), lake_docs()})
     for (const RouteDoc& doc : docs) out.push_back(&doc);
   return out;
 }

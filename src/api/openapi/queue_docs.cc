@@ -43,6 +43,11 @@ constexpr std::array kTasksResponses = {
     ResponseDoc{200, "Statistics by label.", R"({"$ref":"#/components/schemas/TasksResponse"})"}};
 constexpr std::array kOverviewResponses = {
     ResponseDoc{200, "Totals over all queues.", R"({"$ref":"#/components/schemas/OverviewResponse"})"}};
+constexpr std::array kSummaryQuery = {
+    QueryDoc{"queue", R"({"type":"string"})", "Only this queue, with its options."}};
+constexpr std::array kSummaryResponses = {ResponseDoc{
+    200, "The queues by name. With many partitions, `counts` can be minutes old, and null at first.",
+    R"({"$ref":"#/components/schemas/SummaryResponse"})"}};
 
 constexpr std::array kDocs = {
     RouteDoc{Method::post,
@@ -144,6 +149,16 @@ constexpr std::array kDocs = {
              "",
              false,
              kOverviewResponses,
+             {}},
+    RouteDoc{Method::get,
+             "/api/v1/resources/summary",
+             "summary",
+             "queues",
+             "Poll the backlog and rates of queues and groups",
+             kSummaryQuery,
+             "",
+             false,
+             kSummaryResponses,
              {}},
 };
 

@@ -13,11 +13,11 @@ struct QueryDoc {
   std::string_view name, schema, text;
   bool required = false;
 };
-// A route-specific response. `schema` is JSON text, or empty if there is no body.
+// A route-specific response. `schema` is JSON text, or empty if there is no JSON body.
 struct ResponseDoc {
   int status = 200;
   std::string_view text, schema;
-  std::string_view binary_type{};  // media type of a binary alternative
+  std::string_view binary_type{};  // media type of a binary alternative, or of the only body
 };
 struct RouteDoc {
   http::Method method = http::Method::get;
@@ -46,5 +46,7 @@ std::span<const RouteDoc> kv_docs();
 std::span<const RouteDoc> streams_docs();
 std::span<const RouteDoc> analytics_docs();
 std::span<const RouteDoc> cluster_docs();
+std::span<const RouteDoc> backup_docs();
+std::span<const RouteDoc> lake_docs();
 
 }  // namespace queen::api

@@ -30,6 +30,7 @@ void handle_partitions(const SharedContext& context, Inbound inbound);
 void handle_namespaces(const SharedContext& context, Inbound inbound);
 void handle_tasks(const SharedContext& context, Inbound inbound);
 void handle_overview(const SharedContext& context, Inbound inbound);
+void handle_summary(const SharedContext& context, Inbound inbound);
 
 http::Response queue_not_found();
 

@@ -46,11 +46,18 @@ class FakeResources final : public broker::Resources {
   broker::RequestResult<broker::OverviewView> overview(const std::string&) override {
     return result_or_error(overview_view);
   }
+  std::vector<broker::QueueSummaryView> summaries(const std::string&,
+                                                  const std::optional<std::string>&) override {
+    return {};
+  }
   broker::StatusView queue_status(const std::string&, const broker::QueueFilter& filter) override {
     filtered = filter;
     broker::StatusView out = status_view;
     std::erase_if(out.queues, [&](const auto& queue) { return !filter.matches(queue.name, queue.row); });
     return out;
+  }
+  std::vector<broker::QueueActivity> activity(const std::string&, const broker::QueueFilter&) override {
+    return status_view.queues;
   }
   broker::RequestResult<broker::MessagesView> messages(const std::string&,
                                                        const broker::MessageQuery& query) override {
@@ -124,7 +131,7 @@ class FakeMetrics final : public broker::Metrics {
     });
     return rows;
   }
-  std::vector<broker::DeadLetterDepth> dead_letters() const override { return {}; }
+  std::shared_ptr<const broker::StateSample> state() const override { return nullptr; }
 
   broker::OpCounts sum;
   broker::LagSum loop;

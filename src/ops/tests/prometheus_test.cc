@@ -26,7 +26,7 @@ class FixedMetrics final : public broker::Metrics {
   std::vector<broker::QueueOpsRow> queue_rows(const std::string&, std::int64_t, std::int64_t) const override {
     return {};
   }
-  std::vector<broker::DeadLetterDepth> dead_letters() const override { return {}; }
+  std::shared_ptr<const broker::StateSample> state() const override { return nullptr; }
 };
 
 // push, pop and ack requests are counters 1, 3 and 6; their messages 2, 4 and 7 + 8.

@@ -146,6 +146,16 @@ Task<http::Response> set_cluster_status(ControlPlane plane, http::Request reques
                                   [&](Cluster& cluster) { cluster.status = status; });
 }
 
+Task<http::Response> list_keys(ControlPlane plane, http::Request request) {
+  if (const Status status = co_await plane.context.store->catch_up(); !status)
+    co_return unavailable_response(status.error());
+  const Directory& directory = plane.context.directory();
+  const auto account = directory.account_by_slug(request.params[0]);
+  if (!account) co_return unknown_response("cluster", request.params[0]);
+  const boost::json::object body{{"keys", json_keys(directory, plane.meter, account->cluster->id)}};
+  co_return json_response(200, body);
+}
+
 Task<http::Response> get_usage(ControlPlane plane, http::Request request) {
   if (const Status status = co_await plane.context.store->catch_up(); !status)
     co_return unavailable_response(status.error());

@@ -30,6 +30,7 @@ constexpr ControlRoute kControlRoutes[] = {
     {http::Method::post, "/api/cp/clusters", control::create_cluster},
     {http::Method::get, "/api/cp/clusters/:slug", control::get_cluster},
     {http::Method::get, "/api/cp/clusters/:slug/queues", control::list_queues},
+    {http::Method::get, "/api/cp/clusters/:slug/keys", control::list_keys},
     {http::Method::post, "/api/cp/clusters/:slug/configure", control::configure_queue},
     {http::Method::put, "/api/cp/clusters/:id/overrides", control::set_overrides},
     {http::Method::put, "/api/cp/clusters/:id/status", control::set_cluster_status},

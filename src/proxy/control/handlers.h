@@ -23,7 +23,7 @@ Handler set_password, delete_user;
 Handler set_tenant_status, purge_tenant, delete_tenant;
 // clusters.cc
 Handler list_clusters, get_cluster, list_queues, configure_queue, set_overrides, set_cluster_status,
-    get_usage, get_activity;
+    list_keys, get_usage, get_activity;
 
 // Returns 404. `kind` is `cluster` or `user`, and the code is `<kind>_unknown`.
 http::Response unknown_response(std::string_view kind, std::string_view name);

@@ -1,10 +1,10 @@
 // The routes that create tenants, clusters, users and keys.
 #include <fmt/format.h>
 
+#include "auth/api_keys.h"
 #include "base/text.h"
 #include "proxy/control/draft.h"
 #include "proxy/control/handlers.h"
-#include "proxy/directory/api_keys.h"
 
 namespace queen::proxy::control {
 namespace {
@@ -52,8 +52,8 @@ void grant_role(const Directory& directory, Changes& changes, Member member) {
 }
 
 http::Response decide_bootstrap(const Context& context, Changes& changes, Wanted wanted) {
-  const std::string plaintext = generate_api_key();
-  wanted.key.hash = hash_api_key(plaintext);
+  const std::string plaintext = auth::generate_api_key();
+  wanted.key.hash = auth::hash_api_key(plaintext);
   Draft draft(context, changes);
   const Tenant tenant = draft.tenant(wanted.tenant).row;
   const Cluster cluster = draft.cluster(tenant, wanted.cluster).row;

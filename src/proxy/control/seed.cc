@@ -1,9 +1,9 @@
 // What a node writes to the directory at startup.
+#include "auth/api_keys.h"
 #include "base/time_units.h"
 #include "proxy/control/control.h"
 #include "proxy/control/draft.h"
 #include "proxy/control/plans.h"
-#include "proxy/directory/api_keys.h"
 
 namespace queen::proxy {
 namespace {
@@ -39,7 +39,7 @@ http::Response add_bootstrap_tenant(const Context& context, Changes& changes,
   if (!settings.bootstrap_api_key.empty()) {
     ApiKey key;
     key.name = "bootstrap";
-    key.hash = hash_api_key(settings.bootstrap_api_key);
+    key.hash = auth::hash_api_key(settings.bootstrap_api_key);
     key.scopes = {Scope::read, Scope::consume, Scope::produce, Scope::admin};
     const auto existing = context.directory().key_by_hash(key.hash);
     if (!existing || existing->cluster_id != cluster.id) draft.key(cluster, key);

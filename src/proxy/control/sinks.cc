@@ -83,15 +83,15 @@ Result<SinkRequest> parse_sink_request(std::string_view body) {
   return out;
 }
 
-http::Response render_sink(std::string_view slug, const sink::StoredSink& row) {
+boost::json::object sink_json(std::string_view slug, const sink::StoredSink& row) {
   const std::string key_id = crypto::key_id_of(row.encrypted_secret_key).value_or("");
-  return json_response(200, boost::json::object{{"cluster", slug},
-                                                {"tenant", row.tenant},
-                                                {"enabled", row.enabled},
-                                                {"config", boost::json::parse(row.config)},
-                                                {"secretKeySet", true},
-                                                {"encryptionKeyId", key_id},
-                                                {"updatedAt", json_time(row.updated_at_us)}});
+  return {{"cluster", slug},
+          {"tenant", row.tenant},
+          {"enabled", row.enabled},
+          {"config", boost::json::parse(row.config)},
+          {"secretKeySet", true},
+          {"encryptionKeyId", key_id},
+          {"updatedAt", json_time(row.updated_at_us)}};
 }
 
 // A stored secret is used only with the endpoint and the access key that it was given for. Otherwise a caller
@@ -126,7 +126,12 @@ class SinkRoutes {
     const auto row = co_await read_row((*cluster)->id);
     if (!row) co_return unavailable_response(row.error());
     if (!row->sink) co_return error_response(404, "s3_unset", "the cluster has no sink");
-    co_return render_sink((*cluster)->slug, *row->sink);
+    const http::Response lake =
+        co_await call_broker(context_, row->sink->tenant, http::Method::get, "/api/v1/lake");
+    boost::json::object body = sink_json((*cluster)->slug, *row->sink);
+    boost::system::error_code ignored;  // the state is then null
+    body["state"] = boost::json::parse(lake.status == 200 ? lake.body : "", ignored);
+    co_return json_response(200, body);
   }
 
   Task<http::Response> put(http::Request request) const {
@@ -146,7 +151,7 @@ class SinkRoutes {
       if (!next) return next.error();
       written = !row->sink || next->updated_at_us != row->sink->updated_at_us;
       if (written) changes.other.push_back(put_sink_row(*next, row->version));
-      return render_sink((*cluster)->slug, *next);
+      return json_response(200, sink_json((*cluster)->slug, *next));
     };
     http::Response response = co_await context_.store->update(decide);
     if (written && response.status == 200)

@@ -2,10 +2,10 @@
 
 #include <algorithm>
 
+#include "auth/api_keys.h"
 #include "auth/bearer.h"
 #include "auth/browser_policy.h"
 #include "base/text.h"
-#include "proxy/directory/api_keys.h"
 #include "proxy/users/cookies.h"
 
 namespace queen::proxy {
@@ -33,7 +33,7 @@ Ref<Account> account_of_host(const Context& context, std::string_view host) {
 }
 
 CallerResult caller_with_key(const Context& context, const http::Request& head, std::string_view text) {
-  Ref<ApiKey> key = context.directory().key_by_hash(hash_api_key(text));
+  Ref<ApiKey> key = context.directory().key_by_hash(auth::hash_api_key(text));
   Ref<Account> account = key && !key->revoked_at_us ? context.directory().account(key->cluster_id) : nullptr;
   if (!account) return caller_error(401, "unauthorized", "unknown or revoked API key");
   if (const std::string host = auth::host_name_of(head.headers.get("host")); !is_shared_host(context, host)) {
@@ -68,7 +68,7 @@ CallerResult caller_with_session(const Context& context, const http::Request& he
 CallerResult identify_caller(const Context& context, const Sessions& sessions, const http::Request& head) {
   if (auto stale = check_directory_fresh(context)) return tl::unexpected(*std::move(stale));
   const std::string_view bearer = auth::bearer_credential(head.headers);
-  if (bearer.starts_with(kApiKeyPrefix)) return caller_with_key(context, head, bearer);
+  if (bearer.starts_with(auth::kApiKeyPrefix)) return caller_with_key(context, head, bearer);
   auto session = sessions.of_request(head);
   if (!session) return caller_error(401, "unauthorized", "the session is invalid or has expired");
   return caller_with_session(context, head, *std::move(session));

@@ -3,7 +3,6 @@
 #include <gtest/gtest.h>
 
 #include "proxy/users/cookies.h"
-#include "proxy/users/login_page.h"
 
 namespace queen::proxy {
 namespace {
@@ -62,19 +61,6 @@ TEST(SessionCookie, IsSecureUnderTlsOrAnHttpsPublicUrl) {
   settings.public_origin = "https://queen.example";
   settings.cookie_domain = "queen.example";
   EXPECT_EQ(session_cookie(request, settings, "t", 5), plain + "; Domain=queen.example; Secure");
-}
-
-TEST(LoginPage, LeadsOnlyToPathsOnThisHost) {
-  EXPECT_EQ(path_after_login("/console?tab=keys"), "/console?tab=keys");
-  for (const char* next : {"", "https://other.example", "//other.example", "/\\other.example",
-                           "/\t/other.example", "javascript:alert(1)", "/a\r\nSet-Cookie: b=c"})
-    EXPECT_EQ(path_after_login(next), "/auth/me") << next;
-}
-
-TEST(LoginPage, EscapesItsArguments) {
-  const std::string page = login_page("/\"><script>", "<b>&").body;
-  EXPECT_THAT(page, testing::HasSubstr(R"(value="/&#34;&#62;&#60;script&#62;")"));
-  EXPECT_THAT(page, testing::HasSubstr(">&#60;b&#62;&#38;<"));
 }
 
 }  // namespace

@@ -59,6 +59,7 @@ Task<tl::expected<std::string, http::Response>> hash_new_password(UserRoutes& ro
 
 // identity.cc
 Task<http::Response> get_identity(UserRoutes& routes, http::Request request);
+Task<http::Response> get_access(UserRoutes& routes, http::Request request);
 Task<http::Response> get_session_token(UserRoutes& routes, http::Request request);
 
 // overview.cc

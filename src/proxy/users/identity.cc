@@ -1,6 +1,9 @@
-// Tells a logged-in user who they are, and issues short-lived tokens.
-#include "proxy/gateway/caller.h"
+// Tells callers who they are and what they may do, and issues short-lived tokens.
+#include "auth/capabilities.h"
+#include "proxy/gateway/node_limiter.h"
+#include "proxy/gateway/route_classes.h"
 #include "proxy/json_body.h"
+#include "proxy/users/cookies.h"
 #include "proxy/users/handlers.h"
 
 namespace queen::proxy {
@@ -30,6 +33,15 @@ boost::json::array clusters_of_session(const Context& context, const Session& se
   return clusters;
 }
 
+auth::Capabilities capabilities_of(const Caller& caller) {
+  return {.read = permits(caller, RouteClass::read),
+          .push = permits(caller, RouteClass::produce),
+          .configure = permits(caller, RouteClass::queue_admin),
+          .remove = permits(caller, RouteClass::queue_admin),
+          .write_state = permits(caller, RouteClass::state_write),
+          .read_nodes = permits(caller, RouteClass::operator_only)};
+}
+
 }  // namespace
 
 Task<http::Response> get_identity(UserRoutes& routes, http::Request request) {
@@ -55,6 +67,29 @@ Task<http::Response> get_identity(UserRoutes& routes, http::Request request) {
     body["role"] = name_of(caller->role);
   }
   co_return json_response(200, body);
+}
+
+// A session that addresses none of its clusters has no capabilities. /auth/me lists the clusters.
+Task<http::Response> get_access(UserRoutes& routes, http::Request request) {
+  using auth::Credential;
+  constexpr auto kProxy = auth::Listener::proxy;
+  if (session_credential(request, routes.context.settings.users).empty())
+    co_return auth::access_response(kProxy, Credential::missing, "", "", {});
+  auto caller = resolve_caller(routes.context, routes.sessions, request, /*retried=*/true);
+  // The credential may have just been created on another node.
+  if (!caller) {
+    const Status current = co_await routes.context.store->catch_up();
+    if (!current) co_return unavailable_response(current.error());
+    caller = resolve_caller(routes.context, routes.sessions, request, /*retried=*/true);
+  }
+  const std::string tenant = caller ? broker_tenant_of(routes.context.settings, *caller->account) : "";
+  if (caller && caller->key)
+    co_return auth::access_response(kProxy, Credential::token, caller->key->name, tenant,
+                                    capabilities_of(*caller));
+  const auto session = routes.sessions.of_request(request);
+  if (!session) co_return caller ? session_required_response() : *std::move(caller.error().rejection);
+  co_return auth::access_response(kProxy, Credential::session, session->user->email, tenant,
+                                  caller ? capabilities_of(*caller) : auth::Capabilities{});
 }
 
 Task<http::Response> get_session_token(UserRoutes& routes, http::Request request) {

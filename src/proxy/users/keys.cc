@@ -3,28 +3,19 @@
 
 #include <algorithm>
 
-#include "proxy/directory/api_keys.h"
+#include "auth/api_keys.h"
 #include "proxy/json_body.h"
 #include "proxy/users/handlers.h"
 
 namespace queen::proxy {
 namespace {
 
-boost::json::object console_key_json(const ApiKey& key, std::optional<std::int64_t> last_used_us) {
-  return {{"id", key.id},
-          {"name", key.name},
-          {"scopes", boost::json::value_from(key.scopes)},
-          {"created_at", json_time(key.created_at_us)},
-          {"last_used_at", json_time(last_used_us)},
-          {"revoked_at", json_time(key.revoked_at_us)}};
-}
-
 // Returns whether the cluster may have another key. At the limit, it removes the key that was revoked first.
 bool make_space_for_key(const Context& context, const std::string& cluster_id, Changes& changes) {
   std::vector<Ref<ApiKey>> keys = context.directory().keys_of(cluster_id);
   if (keys.size() < kKeysPerClusterMax) return true;
   // Without its row, the next startup would create the bootstrap key again.
-  const std::string bootstrap_hash = hash_api_key(context.settings.control.bootstrap_api_key);
+  const std::string bootstrap_hash = auth::hash_api_key(context.settings.control.bootstrap_api_key);
   std::erase_if(keys, [&](const auto& key) { return !key->revoked_at_us || key->hash == bootstrap_hash; });
   if (keys.empty()) return false;
   changes.remove.emplace_back(*std::ranges::min(keys, {}, &ApiKey::revoked_at_us));
@@ -37,22 +28,16 @@ Task<http::Response> list_console_keys(UserRoutes& routes, http::Request request
   if (const Status current = co_await routes.context.store->catch_up(); !current)
     co_return unavailable_response(current.error());
   const std::string& cluster_id = signed_in(request).account->cluster->id;
-  const KeyUses uses = routes.meter.key_uses(cluster_id);
-  boost::json::array list;
-  for (const Ref<ApiKey>& key : routes.context.directory().keys_of(cluster_id)) {
-    const auto used = uses.find(key->id);
-    list.push_back(console_key_json(*key, used != uses.end() ? std::optional(used->second) : std::nullopt));
-  }
-  co_return json_response(200, list);
+  co_return json_response(200, json_keys(routes.context.directory(), routes.meter, cluster_id));
 }
 
 Task<http::Response> create_console_key(UserRoutes& routes, http::Request request) {
   JsonBody body(request.body);
-  const std::string secret = generate_api_key();
+  const std::string secret = auth::generate_api_key();
   const ApiKey key{.id = routes.context.new_id(),
                    .cluster_id = signed_in(request).account->cluster->id,
                    .name = body.text("name"),
-                   .hash = hash_api_key(secret),
+                   .hash = auth::hash_api_key(secret),
                    .scopes = body.scopes("scopes"),
                    .created_at_us = routes.context.clock.wall_us(),
                    .revoked_at_us = std::nullopt};
@@ -64,7 +49,7 @@ Task<http::Response> create_console_key(UserRoutes& routes, http::Request reques
           return error_response(
               409, "conflict", fmt::format("a cluster may have {} API keys; revoke one", kKeysPerClusterMax));
         changes.put.emplace_back(key);
-        boost::json::object created = console_key_json(key, std::nullopt);
+        boost::json::object created = json_key(key, std::nullopt);
         created["key"] = secret;
         return json_response(201, created);
       });

@@ -1,11 +1,7 @@
 // Login, logout and password changes.
-#include <fmt/format.h>
-
-#include "base/text.h"
 #include "proxy/json_body.h"
 #include "proxy/users/cookies.h"
 #include "proxy/users/handlers.h"
-#include "proxy/users/login_page.h"
 
 namespace queen::proxy {
 namespace {
@@ -52,11 +48,13 @@ Task<tl::expected<Ref<User>, http::Response>> throttled_password_check(UserRoute
   co_return *user;
 }
 
-Task<http::Response> log_in_with_json(UserRoutes& routes, const http::Request& request, std::string json) {
+}  // namespace
+
+Task<http::Response> log_in(UserRoutes& routes, http::Request request) {
   if (!routes.sessions.can_sign())
     co_return error_response(503, "login_disabled",
                              "login is disabled; set QUEEN_PROXY_JWT_SECRET to the same value on every node");
-  JsonBody body(json);
+  JsonBody body(request.body);
   const LoginThrottle::Attempt attempt{request.peer_address, body.email("email")};
   std::string password = body.text("password");
   if (auto error = body.error()) co_return std::move(*error);
@@ -67,36 +65,6 @@ Task<http::Response> log_in_with_json(UserRoutes& routes, const http::Request& r
   // Attempts that were not checked cost the sender nothing, so they could flood the log.
   if (user || response.status == 401) routes.context.audit.call(request, "user:" + attempt.account)(response);
   co_return response;
-}
-
-// Responds with a redirect, or with the form and the error.
-Task<http::Response> log_in_with_form(UserRoutes& routes, const http::Request& request) {
-  http::Request form;
-  form.query = request.body;  // a form is encoded like a query
-  const auto field = [&](std::string_view name) { return form.query_value(name).value_or(""); };
-  std::string json =
-      fmt::format(R"({{"email":{},"password":{}}})", json_string(to_valid_utf8(field("email"))),
-                  json_string(to_valid_utf8(field("password"))));
-  http::Response response = co_await log_in_with_json(routes, request, std::move(json));
-  if (response.status == 200) {
-    response.status = 303;
-    response.headers.emplace_back("Location", path_after_login(field("next")));
-    co_return response;
-  }
-  http::Response page = login_page(field("next"), boost::json::parse(response.body).at("error").as_string());
-  page.status = response.status;
-  page.headers.insert(page.headers.end(), response.headers.begin(), response.headers.end());
-  co_return page;
-}
-
-}  // namespace
-
-Task<http::Response> log_in(UserRoutes& routes, http::Request request) {
-  // `curl -d` labels JSON as a form.
-  const bool is_form = request.headers.get("content-type").starts_with("application/x-www-form-urlencoded") &&
-                       !request.body.starts_with('{');
-  if (is_form) co_return co_await log_in_with_form(routes, request);
-  co_return co_await log_in_with_json(routes, request, request.body);
 }
 
 Task<http::Response> log_out(UserRoutes& routes, http::Request request) {

@@ -5,11 +5,12 @@
 #include <algorithm>
 #include <array>
 
+#include "auth/capabilities.h"
+#include "auth/identity_routes.h"
 #include "base/time_units.h"
 #include "proxy/gateway/caller.h"
 #include "proxy/users/cookies.h"
 #include "proxy/users/handlers.h"
-#include "proxy/users/login_page.h"
 
 namespace queen::proxy {
 namespace {
@@ -36,8 +37,8 @@ Task<http::Response> get_session_keys(UserRoutes& routes, http::Request) {
   co_return response;
 }
 
-Task<http::Response> get_login_page(UserRoutes&, http::Request request) {
-  co_return login_page(request.query_value("next").value_or(""), "");
+Task<http::Response> get_login_page(UserRoutes&, http::Request) {
+  co_return auth::redirect_to_dashboard();
 }
 
 constexpr std::array kUserRoutes = {
@@ -45,6 +46,7 @@ constexpr std::array kUserRoutes = {
     UserRoute{Method::get, "/auth/login", Audience::anyone, get_login_page},
     UserRoute{Method::post, "/auth/login", Audience::anyone, log_in},
     UserRoute{Method::post, "/auth/logout", Audience::anyone, log_out},
+    UserRoute{Method::get, auth::kAccessRoute, Audience::anyone, get_access},
     UserRoute{Method::get, "/auth/me", Audience::user, get_identity},
     UserRoute{Method::get, "/auth/session-token", Audience::user, get_session_token, kNeedsService},
     UserRoute{Method::post, "/auth/password", Audience::user, change_own_password, kNeedsService},

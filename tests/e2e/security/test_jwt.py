@@ -176,7 +176,7 @@ def test_the_identity_routes(node, broker):
     assert call(broker, None, path="/auth/login").headers["Location"] == "/"
     denied = call(node, token(**CLAIMS), path="/auth/me")
     assert (denied.status_code, denied.json()) == (401, {"error": "auth_required", "code": "auth_required"})
-    assert "proxy" in call(node, None, path="/auth/login").text
+    assert call(node, None, path="/auth/login").headers["Location"] == "/"
     assert call(node, None, "POST", "/auth/logout").json() == {"ok": True}
 
 

@@ -18,6 +18,7 @@ LEVELS = [
     ("read-only", r"GET /api/v1/(status|analytics|resources|messages|consumer-groups|dlq|traces|kv|timers|ephemeral/queues|raft)(/.*)?"),
     ("read-only", r"POST /api/v1/(fetch|fetch/offsets|partitions/changed|resources/kv/list|consumer-groups/positions)"),
     ("read-only", r"POST /streams/v1/state/(get|partitions)"),
+    ("read-only", r"GET /api/v1/lake.*|\w+ /iceberg/.*"),
     ("write-only", r"POST /api/v1/(push|timers|ephemeral/push)"),
     ("read-write", r".*"),
 ]

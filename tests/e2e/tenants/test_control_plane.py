@@ -211,7 +211,8 @@ def test_a_key_works_until_it_is_revoked(proxy, slug):
 # ---- clusters ----
 
 @pytest.mark.parametrize("method,path,body", [
-    ("GET", "%ff", None), ("GET", "none/queues", None), ("POST", "none/configure", {}), ("PUT", f"{NO_ID}/overrides", {}),
+    ("GET", "%ff", None), ("GET", "none/queues", None), ("GET", "none/keys", None),
+    ("POST", "none/configure", {}), ("PUT", f"{NO_ID}/overrides", {}),
     ("PUT", f"{NO_ID}/status", {"status": "active"}), ("GET", f"{NO_ID}/usage", None)])
 def test_an_unknown_cluster_is_404(proxy, method, path, body):
     assert error_of(proxy.cp(method, f"/clusters/{path}", body)) == (404, "cluster_unknown")

@@ -98,20 +98,9 @@ def test_guesses_at_many_accounts_block_only_their_network(tenant, email):
     assert post_login(tenant, email, **{"X-Forwarded-For": "2001:db8:1::1"}).status_code == 200
 
 
-def test_the_form_logs_in_and_redirects_within_the_host(proxy, email):
-    page = requests.get(proxy.url("/auth/login"), params={"next": "/console"}, timeout=60)
-    assert 'name="next" value="/console"' in page.text and "default-src 'none'" in page.headers["Content-Security-Policy"]
-
-    def submit(password, target, site="same-origin"):
-        return requests.post(proxy.url("/auth/login"), data={"email": email, "password": password, "next": target},
-                             headers={"Sec-Fetch-Site": site, "Sec-Fetch-Mode": "navigate"}, allow_redirects=False, timeout=60)
-
-    wrong = submit("wrong password", "/console")
-    assert wrong.status_code == 401 and 'role="alert">wrong email or password' in wrong.text
-    right = submit(PASSWORD, "/console")
-    assert (right.status_code, right.headers["Location"]) == (303, "/console") and "Set-Cookie" in right.headers
-    assert submit(PASSWORD, "//other.example").headers["Location"] == "/auth/me"
-    assert submit(PASSWORD, "/console", site="cross-site").status_code == 403
+def test_the_login_page_is_the_dashboard_and_other_sites_cannot_log_in(tenant, email):
+    assert requests.get(tenant.url("/auth/login"), allow_redirects=False, timeout=60).headers["Location"] == "/"
+    assert post_login(tenant, email, **{"Sec-Fetch-Site": "cross-site"}).status_code == 403
 
 
 def test_the_cookie_does_not_work_for_a_navigation_or_another_site(tenant):

@@ -22,8 +22,8 @@ CLASSES = {
     "consume": r"GET /pop/.*|POST /(ack.*|lease/.*|fetch.*|partitions/changed|consumer-groups/positions)",
     "state read": r"GET /((kv|timers)/.*|ephemeral/queues.*|openapi.json)",
     "state write": r"\w+ /(kv|timers|ephemeral|locks|streams).*|POST /traces",
-    "read": r"GET /(resources|status/|analytics|consumer-groups|messages|dlq|traces).*|POST /resources/kv/list",
-    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|messages).*",
+    "read": r"GET /(resources|status/|analytics|consumer-groups|messages|dlq|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
+    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|messages).*|PUT /lake/.*",
 }
 SCOPE_MAY = {"read": {"read", "state read"}, "consume": {"consume", "state read", "state write"},
              "produce": {"produce", "state read", "state write"}, "admin": {"admin", "read", "state read"}}
@@ -47,7 +47,8 @@ def proxy(tmp_path_factory):
 @pytest.fixture(scope="module")
 def routes(proxy) -> list[tuple[str, str]]:
     paths = proxy.broker.get("/openapi.json").json()["paths"]
-    found = [(method.upper(), path) for path, methods in paths.items() for method in methods if path.startswith(("/api/", "/streams/"))]
+    found = [(method.upper(), path) for path, methods in paths.items() for method in methods
+             if path.startswith(("/api/", "/streams/", "/iceberg/")) and method != "head"]  # a HEAD response has no code
     assert {class_of(*route) for route in found} == set(CLASSES)
     return found
 
@@ -115,7 +116,8 @@ def succeed(client, method: str, path: str, body=None):
 
 def populate(tenant) -> dict[str, str]:
     """Stores SECRET in every kind of state, and returns the value of each path parameter."""
-    ids = {"queue": "q", "partition": "p", "group": "g", "ns": "n", "key": "k", "timerKey": "t", "name": "named", "transactionId": "dead"}
+    ids = {"queue": "q", "partition": "p", "group": "g", "ns": "n", "key": "k", "timerKey": "t", "name": "named", "transactionId": "dead",
+           "namespace": "queen", "table": "q", "path": "namespaces"}
     tenant.push([{"queue": "q", "partition": "p", "transactionId": name, "payload": SECRET} for name in ("dead", "leased")]
                 + [{"queue": SECRET, "payload": 1}])
     tenant.ack_all(tenant.pop("q", consumerGroup="g", subscriptionMode="all", batch=1), "g", "dlq")
@@ -159,6 +161,8 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/traces": {"transactionId": "dead", "partitionId": ids["partitionId"], "data": {"text": "other"}},
         "/ephemeral/push": {"queue": "q", "messages": [{"payload": 1}]}, "/ephemeral/ack": {"queue": "q", "acks": [{"id": "1"}]},
         "/ephemeral/configure": {"queue": "q", "options": {"maxLength": 5}}, "/ephemeral/reset": {"queue": "q"},
+        "/lake/queues/{queue}/columns": {"columns": []}, "/iceberg/v1/{path}": {},
+        "/iceberg/v1/namespaces/{namespace}/tables/{table}/metrics": {},
         "/streams/v1/queries": {"name": "s", "source_queue": "q", "config_hash": "other", "reset": True},
         "/streams/v1/state/get": stream, "/streams/v1/state/partitions": {"query_id": ids["queryId"]},
         "/streams/v1/claim": {"query_id": ids["queryId"], "partition_ids": [ids["partitionId"]]},

@@ -33,6 +33,11 @@ def tenant(proxy):
     return proxy.provision("t" + uuid.uuid4().hex[:8])
 
 
+def stored_sink(tenant) -> dict:
+    """The response to GET without `state`, which changes by itself."""
+    return {name: value for name, value in s3(tenant, "GET").json().items() if name != "state"}
+
+
 def s3(tenant, method: str, body=None):
     return tenant.proxy.cp(method, f"/clusters/{tenant.slug}/s3", body)
 
@@ -49,7 +54,7 @@ def refusal(response) -> tuple[int, str]:
 def test_a_sink_is_stored_redacted_replaced_and_removed(proxy, tenant):
     assert refusal(s3(tenant, "GET")) == (404, "s3_unset")
     first = put(tenant, {**BODY, "format": "parquet"})
-    assert first == s3(tenant, "GET").json() == {
+    assert first == stored_sink(tenant) == {
         "cluster": tenant.slug, "tenant": tenant.ids["broker_tenant_uuid"], "enabled": False, "config": {**CONFIG, "format": "parquet"},
         "secretKeySet": True, "encryptionKeyId": first["encryptionKeyId"], "updatedAt": first["updatedAt"]}
 
@@ -95,7 +100,7 @@ def test_the_stored_secret_is_not_used_with_another_endpoint_or_access_key(tenan
     for change in ({"endpoint": "http://127.0.0.1:10"}, {"endpoint": "https://127.0.0.1:9"}, {"accessKey": "other"}):
         response = s3(tenant, "PUT", {**CONFIG, **change})
         assert refusal(response) == (400, "invalid") and "secretKey is required" in response.text
-    assert s3(tenant, "GET").json() == stored
+    assert stored_sink(tenant) == stored
     assert put(tenant, {**BODY, "endpoint": "http://127.0.0.1:10"})["config"]["endpoint"] == "http://127.0.0.1:10"
 
 
@@ -106,7 +111,7 @@ def test_concurrent_writes_succeed_or_conflict(proxy, tenant):
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         responses = list(pool.map(write, range(8)))
     assert all(response.ok or refusal(response) == (409, "conflict") for response in responses)
-    assert s3(tenant, "GET").json() == max((one.json() for one in responses if one.ok), key=lambda sink: sink["updatedAt"])
+    assert stored_sink(tenant) == max((one.json() for one in responses if one.ok), key=lambda sink: sink["updatedAt"])
 
 
 def test_a_tenant_that_is_being_deleted_takes_no_sink_and_a_purge_removes_its_own(proxy, tenant):
@@ -118,7 +123,7 @@ def test_a_tenant_that_is_being_deleted_takes_no_sink_and_a_purge_removes_its_ow
     assert s3(tenant, "GET").status_code == 200
     proxy.purge(tenant.slug)
     assert refusal(s3(tenant, "GET")) == (404, "s3_unset")
-    assert s3(neighbour, "GET").json() == kept
+    assert stored_sink(neighbour) == kept
 
 
 def test_the_example_of_the_guide_mirrors_a_queue_until_it_is_disabled(proxy, tenant, bucket):

@@ -1,4 +1,4 @@
-#include "proxy/directory/api_keys.h"
+#include "auth/api_keys.h"
 
 #include <sodium.h>
 
@@ -8,7 +8,7 @@
 #include "base/invariant.h"
 #include "base/text.h"
 
-namespace queen::proxy {
+namespace queen::auth {
 
 std::string generate_api_key() {
   INVARIANT(sodium_init() >= 0, "libsodium failed to initialise");
@@ -21,8 +21,8 @@ std::string generate_api_key() {
 }
 
 std::string hash_api_key(std::string_view key) {
-  const auth::Digest digest = auth::digest_of(key);
+  const Digest digest = digest_of(key);
   return hex_lower({reinterpret_cast<const char*>(digest.data()), digest.size()});
 }
 
-}  // namespace queen::proxy
+}  // namespace queen::auth

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-namespace queen::proxy {
+namespace queen::auth {
 
 inline constexpr std::string_view kApiKeyPrefix = "qk_";
 
@@ -13,4 +13,4 @@ std::string generate_api_key();
 // Returns the SHA-256 of the key in lower-case hex. Thread-safe.
 std::string hash_api_key(std::string_view key);
 
-}  // namespace queen::proxy
+}  // namespace queen::auth
