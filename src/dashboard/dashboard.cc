@@ -1,0 +1,59 @@
+#include "dashboard/dashboard.h"
+
+#include <array>
+
+#include "dashboard/files.h"
+
+namespace queen::dashboard {
+namespace {
+
+constexpr std::array kMethods = {http::Method::get, http::Method::head};
+
+// Payloads and names are written by untrusted clients. If one were ever inserted as HTML, it could neither
+// run nor send anything.
+constexpr std::string_view kContentSecurityPolicy =
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+// RFC 9110, section 12.5.3. A weight of zero refuses the coding.
+bool accepts_gzip(std::string_view accept_encoding) {
+  const std::size_t at = accept_encoding.find("gzip");
+  if (at == std::string_view::npos) return false;
+  const std::string_view coding = accept_encoding.substr(at, accept_encoding.find(',', at) - at);
+  return coding.find('=') == std::string_view::npos ||
+         coding.find_first_of("123456789") != std::string_view::npos;
+}
+
+http::Response file_response(const File& file, const http::Request& request) {
+  const bool gzip = accepts_gzip(request.headers.get("accept-encoding"));
+  const std::span<const unsigned char> bytes = gzip ? file.gzip : file.plain;
+  http::Response response;
+  response.content_type = file.content_type;
+  response.body.assign(bytes.begin(), bytes.end());
+  // Without Referer, the browser policy could not tell that a request over plain HTTP comes from this page.
+  response.headers = {{"Content-Security-Policy", std::string(kContentSecurityPolicy)},
+                      {"Referrer-Policy", "same-origin"},
+                      {"Vary", "Accept-Encoding"}};
+  if (gzip) response.headers.emplace_back("Content-Encoding", "gzip");
+  if (file.immutable) response.headers.emplace_back("Cache-Control", "public, max-age=31536000, immutable");
+  return response;
+}
+
+}  // namespace
+
+void add_routes(http::Routes& routes) {
+  for (const File& file : files())
+    for (const http::Method method : kMethods)
+      routes.add(method, file.path, [&file](const http::Request& request, http::Responder responder) {
+        responder.send(file_response(file, request));
+      });
+}
+
+std::vector<auth::RouteAccess> route_levels() {
+  std::vector<auth::RouteAccess> levels;
+  for (const File& file : files())
+    for (const http::Method method : kMethods) levels.push_back({method, file.path, auth::Access::open});
+  return levels;
+}
+
+}  // namespace queen::dashboard

@@ -1,0 +1,38 @@
+import { request } from './http';
+
+interface NodeBase {
+  nodeId: number;
+  role: 'voter' | 'learner';
+  state: string;
+  local: boolean;
+  httpAddr: string;
+  error: string | null;
+  /** Entries behind the leader, as the leader sees it. */
+  lagEntries?: number | null;
+  heartbeatAgeMs?: number | null;
+}
+
+export interface ReachableNode extends NodeBase {
+  reachable: true;
+  hostname: string;
+  version: string;
+  uptimeSeconds: number;
+  appliedIndex: number;
+  log: { bytes: number };
+  host: { rssBytes: number };
+  // A node of an earlier version omits these during an upgrade.
+  disk?: { usedPct: number; highPct: number; freeBytes: number; full: boolean };
+  warnings?: { code: string; text: string }[];
+  damagedFiles?: number;
+}
+
+export type ClusterNode = ReachableNode | (NodeBase & { reachable: false });
+
+export interface Cluster {
+  leaderId: number | null;
+  term: number;
+  voters: number[];
+  members: ClusterNode[];
+}
+
+export const getCluster = (signal: AbortSignal) => request<Cluster>('GET', 'api/v1/raft/members', { signal });

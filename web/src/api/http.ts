@@ -1,0 +1,87 @@
+// Sends requests to the listener that served the page.
+
+export class ApiError extends Error {
+  /** `status` is 0 if there was no response. */
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+export interface RequestOptions {
+  query?: Record<string, string | number | undefined>;
+  /** A string is sent as it is, and anything else as JSON. */
+  body?: unknown;
+  signal?: AbortSignal;
+}
+
+const TIMEOUT_MS = 30_000;
+
+/** Set by the session. */
+export const credentials = { token: '', cluster: '', onRejected: () => {} };
+
+/** A tag that percent-encodes each value as one path segment. */
+export function path(parts: TemplateStringsArray, ...values: string[]): string {
+  return String.raw(parts, ...values.map(encodeURIComponent));
+}
+
+/** Omits the parameters that are undefined or empty. The result is empty or starts with `?`. */
+export function queryString(query: RequestOptions['query'] = {}): string {
+  const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== '');
+  return given.length ? `?${new URLSearchParams(given.map(([name, value]) => [name, String(value)]))}` : '';
+}
+
+function errorText(response: Response, body: string): string {
+  try {
+    const { error, detail, status } = JSON.parse(body);
+    if (status === 'starting') return 'The node is starting.';
+    return [error, detail].filter(Boolean).join(': ') || `HTTP ${response.status}`;
+  } catch {
+    const plain = response.headers.get('content-type')?.startsWith('text/plain');
+    return (plain && body) || `HTTP ${response.status}`;
+  }
+}
+
+function headers(hasBody: boolean): Headers {
+  const result = new Headers();
+  if (hasBody) result.set('Content-Type', 'application/json');
+  if (credentials.token) result.set('Authorization', `Bearer ${credentials.token}`);
+  if (credentials.cluster) result.set('x-queen-act-cluster', credentials.cluster);
+  return result;
+}
+
+/** Returns the body of a successful response. `route` is relative to the page. Throws ApiError. */
+export async function requestText(method: string, route: string, options: RequestOptions = {}) {
+  // A browser removes these segments from a URL, even if they are encoded, and so would call another route.
+  if (route.split('/').some((segment) => segment === '.' || segment === '..'))
+    throw new ApiError(400, 'A browser cannot address the names . and .. in a URL. Use queenctl for this.');
+  const { query, body, signal } = options;
+  const timeout = AbortSignal.timeout(TIMEOUT_MS);
+  let response: Response;
+  let text: string;
+  try {
+    response = await fetch(route + queryString(query), {
+      method,
+      headers: headers(body !== undefined),
+      body: typeof body === 'string' ? body : JSON.stringify(body),
+      signal: signal ? AbortSignal.any([signal, timeout]) : timeout,
+    });
+    text = await response.text();
+  } catch {
+    const outcome = method === 'GET' ? '' : ' The request may still have taken effect.';
+    throw new ApiError(0, `The node did not respond.${outcome}`);
+  }
+  if (response.status === 401 && !route.startsWith('auth/')) credentials.onRejected();
+  if (!response.ok) throw new ApiError(response.status, errorText(response, text));
+  return text;
+}
+
+export async function request<T = void>(method: string, route: string, options?: RequestOptions): Promise<T> {
+  return JSON.parse(await requestText(method, route, options));
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

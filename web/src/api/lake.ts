@@ -1,0 +1,60 @@
+import { path, request } from './http';
+
+export interface LakeQueue {
+  name: string;
+  state: string;
+  ownerNode: number | null;
+  healthy: boolean | null;
+  lagSeconds: number | null;
+  lastWindow: { k: number; end: string } | null;
+  recordsLost: number;
+  lossUnknown: boolean;
+  tableError: string | null;
+  location: string;
+  lastError: { at: string; message: string } | null;
+}
+
+export interface Bucket {
+  name: string;
+  endpoint: string;
+  region: string;
+  prefix: string;
+  pathStyle: boolean;
+  reachable: boolean | null;
+  error: string | null;
+}
+
+/** The optional fields are absent if there is no sink, or if its settings are invalid. */
+export interface Lake {
+  configured: boolean;
+  queues: LakeQueue[];
+  ok?: boolean;
+  phase?: string;
+  error?: string | null;
+  bucket?: Bucket;
+  format?: 'jsonl' | 'parquet';
+  compression?: string;
+  catalog?: { path: string; namespace: string } | null;
+  lagAlarmSeconds?: number;
+}
+
+export interface LakeWindow {
+  k: number;
+  start: string;
+  end: string;
+  committedAt: string;
+  records: number;
+  bytes: number;
+  objects: number;
+  lostRecords: number;
+  lost: { partition: string; from: number; to: number }[];
+}
+
+export const getLake = (signal: AbortSignal) => request<Lake>('GET', 'api/v1/lake', { signal });
+
+/** Returns the newest first. `next` is the `before` of the following page. */
+export const getWindows = (signal: AbortSignal, queue: string, before: string) =>
+  request<{ windows: LakeWindow[]; next: number | null }>('GET', path`api/v1/lake/queues/${queue}/windows`, {
+    query: { before, limit: 40 },
+    signal,
+  });

@@ -1,0 +1,75 @@
+import { path, request } from './http';
+
+export interface Backlog {
+  pending: number;
+  processing: number;
+  partitionsPending: number;
+  lagSeconds: number;
+  oldestPartition: string | null;
+}
+
+export interface QueueCounts extends Backlog {
+  ageSeconds: number;
+  partitions: number;
+  retained: number;
+  groups: (Backlog & { name: string })[];
+}
+
+/** Messages per second. */
+export interface Rates {
+  pushed: number;
+  consumed: number;
+}
+
+export type QueueOptions = Record<string, number | boolean | string | null>;
+
+export interface Queue {
+  name: string;
+  namespace: string | null;
+  task: string | null;
+  deadLetters: number;
+  retainedBytes: number;
+  /** Null until the broker has counted the partitions. */
+  counts: QueueCounts | null;
+  rates: Rates | null;
+  /** Present if only this queue was requested. */
+  options?: QueueOptions;
+}
+
+export interface Partition {
+  id: string;
+  partition: string;
+  pending: number;
+  processing: number;
+  lagSeconds: number | null;
+}
+
+export interface Throughput {
+  timeRange: { from: string; to: string };
+  bucketMinutes: number;
+  complete: boolean;
+  series: { bucket: string; pushMessages: number; ackSuccess: number; ackFailed: number }[];
+}
+
+export async function getQueues(signal: AbortSignal, queue?: string): Promise<Queue[]> {
+  const options = { query: { queue }, signal };
+  return (await request<{ queues: Queue[] }>('GET', 'api/v1/resources/summary', options)).queues;
+}
+
+export const getBusiestPartitions = (signal: AbortSignal, queue: string, limit: number) =>
+  request<{ partitions: Partition[]; truncated?: true }>('GET', 'api/v1/resources/partitions', {
+    query: { queue, limit },
+    signal,
+  });
+
+export const getThroughput = (signal: AbortSignal, minutes: number, queue?: string) =>
+  request<Throughput>('GET', 'api/v1/analytics/throughput', {
+    query: { queue, from: new Date(Date.now() - minutes * 60_000).toISOString() },
+    signal,
+  });
+
+/** Creates the queue if it does not exist. Options that are not given keep their values. */
+export const configureQueue = (queue: string, options: QueueOptions) =>
+  request('POST', 'api/v1/configure', { body: { queue, options } });
+
+export const deleteQueue = (queue: string) => request('DELETE', path`api/v1/resources/queues/${queue}`);

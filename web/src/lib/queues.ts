@@ -1,0 +1,40 @@
+// What several pages derive from the list of queues.
+import { getQueues, type Backlog, type Queue, type Rates } from '../api/queues';
+import { FAST_MS, poll } from './poll.svelte';
+
+/** The broker reports a group that is further behind as lagging. */
+const LAGGING_SECONDS = 300;
+const COUNTING_MS = 250;
+
+export type GroupOnQueue = Backlog & { name: string; queue: string };
+
+/** The broker counts some more partitions with each request, so this polls quickly until it has all. */
+export const pollQueues = (only?: () => string) =>
+  poll(
+    (signal) => getQueues(signal, only?.()),
+    (queues) => (queues?.some((queue) => !queue.counts) ? COUNTING_MS : FAST_MS),
+  );
+
+export const isLagging = (backlog: Backlog) => backlog.lagSeconds > LAGGING_SECONDS;
+
+export function sum<T>(items: T[], value: (item: T) => number | undefined): number {
+  return items.reduce((total, item) => total + (value(item) ?? 0), 0);
+}
+
+export function totalRates(queues: Queue[]): Rates | undefined {
+  if (queues.length && queues.every((queue) => !queue.rates)) return undefined;
+  return {
+    pushed: sum(queues, (queue) => queue.rates?.pushed),
+    consumed: sum(queues, (queue) => queue.rates?.consumed),
+  };
+}
+
+export function groupsOf(queues: Queue[]): GroupOnQueue[] {
+  return queues.flatMap(
+    ({ name, counts }) => counts?.groups.map((group) => ({ ...group, queue: name })) ?? [],
+  );
+}
+
+export function matches(search: string, ...texts: (string | null)[]): boolean {
+  return texts.some((text) => text?.toLowerCase().includes(search.toLowerCase()));
+}

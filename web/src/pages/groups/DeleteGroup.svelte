@@ -1,0 +1,19 @@
+<script lang="ts">
+  import { deleteGroup } from '../../api/groups';
+  import { groupName } from '../../lib/format';
+  import Action from '../../ui/Action.svelte';
+
+  let { group, queue }: { group: string; queue: string } = $props();
+
+  async function remove() {
+    await deleteGroup(group, queue);
+    return `Deleted ${groupName(group)} from ${queue}.`;
+  }
+</script>
+
+<Action label="Delete" title="Delete {groupName(group)} from {queue}?" kind="danger" run={remove}>
+  <p>
+    The group loses its position in every partition. If its consumers still run, it starts again as a new
+    group.
+  </p>
+</Action>

@@ -1,0 +1,48 @@
+<script lang="ts">
+  import type { LakeQueue } from '../../api/lake';
+  import { count, duration, time, UNKNOWN } from '../../lib/format';
+  import { currentError } from '../../lib/problems';
+  import { href } from '../../lib/route.svelte';
+  import Badge from '../../ui/Badge.svelte';
+  import Empty from '../../ui/Empty.svelte';
+  import Meter from '../../ui/Meter.svelte';
+  import Table, { type Column } from '../../ui/Table.svelte';
+  import { statusOf } from './status';
+
+  let { queues, alarmSeconds }: { queues: LakeQueue[]; alarmSeconds: number } = $props();
+
+  const ALARM_AT = 0.75; // of the width of a meter
+  const COLUMNS: Column<LakeQueue>[] = [
+    { title: 'Queue', sortBy: (queue) => queue.name },
+    { title: 'Status', sortBy: (queue) => statusOf(queue).text },
+    { title: 'Lag', sortBy: (queue) => -(queue.lagSeconds ?? 0) },
+    { title: 'Owner', sortBy: (queue) => queue.ownerNode ?? undefined },
+    { title: 'Complete through' },
+    { title: 'Windows', numeric: true, sortBy: (queue) => queue.lastWindow?.k },
+    { title: 'Lost', numeric: true, sortBy: (queue) => queue.recordsLost },
+    { title: 'Error' },
+  ];
+</script>
+
+<Table rows={queues} columns={COLUMNS} key={(queue) => queue.name} sort="Queue">
+  {#snippet cells(queue)}
+    <td><a href={href('lake', { queue: queue.name })}>{queue.name}</a></td>
+    <td><Badge {...statusOf(queue)} /></td>
+    <td>
+      <Meter
+        share={((queue.lagSeconds ?? 0) / alarmSeconds) * ALARM_AT}
+        limit={ALARM_AT}
+        tone={queue.healthy === false ? 'bad' : 'good'}
+        text="{duration(queue.lagSeconds)} of {duration(alarmSeconds)}"
+      />
+    </td>
+    <td>{queue.ownerNode ? `Node ${queue.ownerNode}` : UNKNOWN}</td>
+    <td>{time(queue.lastWindow?.end)}</td>
+    <td class="numeric">{count(queue.lastWindow?.k ?? 0)}</td>
+    <td class={['numeric', queue.recordsLost > 0 && 'bad toned']}>{count(queue.recordsLost)}</td>
+    <td title={currentError(queue)}>{currentError(queue) ?? UNKNOWN}</td>
+  {/snippet}
+  {#snippet empty()}<Empty title="No queues">
+      The sink has no queue, or none matches the filter.
+    </Empty>{/snippet}
+</Table>

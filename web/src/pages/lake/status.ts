@@ -1,0 +1,19 @@
+import type { LakeQueue } from '../../api/lake';
+import type { Tone } from '../../ui/tone';
+
+const STATUSES: Record<string, { text: string; tone: Tone }> = {
+  filling: { text: 'Copying', tone: 'good' },
+  intent: { text: 'Copying', tone: 'good' },
+  upload: { text: 'Copying', tone: 'good' },
+  commit: { text: 'Copying', tone: 'good' },
+  restoring: { text: 'Starting', tone: 'accent' },
+  missing: { text: 'No such queue', tone: 'neutral' },
+  failed: { text: 'Failed', tone: 'bad' },
+  crashed: { text: 'Failed', tone: 'bad' },
+};
+
+/** The sink's states change many times per window. This tells apart only those that an operator acts on. */
+export function statusOf({ state, healthy }: LakeQueue): { text: string; tone: Tone } {
+  const status = STATUSES[state] ?? { text: 'Changing owner', tone: 'warn' };
+  return status.tone === 'good' && healthy === false ? { text: 'Behind', tone: 'bad' } : status;
+}

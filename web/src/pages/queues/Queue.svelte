@@ -1,0 +1,75 @@
+<script lang="ts">
+  import { deleteQueue } from '../../api/queues';
+  import { groupsOf, pollQueues } from '../../lib/queues';
+  import { href, route } from '../../lib/route.svelte';
+  import { session } from '../../lib/session.svelte';
+  import Action from '../../ui/Action.svelte';
+  import Card from '../../ui/Card.svelte';
+  import Empty from '../../ui/Empty.svelte';
+  import Loaded from '../../ui/Loaded.svelte';
+  import Page from '../../ui/Page.svelte';
+  import Tabs from '../../ui/Tabs.svelte';
+  import GroupTable from '../groups/GroupTable.svelte';
+  import CountsAge from './CountsAge.svelte';
+  import Messages from './Messages.svelte';
+  import Options from './Options.svelte';
+  import Partitions from './Partitions.svelte';
+  import Push from './Push.svelte';
+  import QueueStats from './QueueStats.svelte';
+  import Throughput from './Throughput.svelte';
+
+  let { name }: { name: string } = $props();
+
+  const TABS = { activity: 'Activity', partitions: 'Partitions', messages: 'Messages', options: 'Options' };
+  const queues = pollQueues(() => name);
+  const queue = $derived(queues.data?.[0]);
+  const tab = $derived(route.param('tab') || 'activity');
+  const labels = $derived([
+    queue?.namespace && `Namespace ${queue.namespace}`,
+    queue?.task && `Task ${queue.task}`,
+  ]);
+
+  async function remove() {
+    const deleted = name;
+    await deleteQueue(deleted);
+    location.hash = href('queues');
+    return `Deleted ${deleted}.`;
+  }
+</script>
+
+<Page
+  title={name}
+  subtitle={labels.filter(Boolean).join(' · ')}
+  parent={{ title: 'Queues', href: href('queues') }}
+>
+  {#snippet actions()}
+    <CountsAge queues={queues.data} />
+    {#if queue?.deadLetters}<a href={href('dead-letters', { queue: name })}>Dead letters</a>{/if}
+    {#if queue && session.can.remove}
+      <Action label="Delete queue" title="Delete {name}?" kind="danger" confirmWith={name} run={remove}>
+        <p>This deletes its messages, dead letters and group positions. It cannot be undone.</p>
+      </Action>
+    {/if}
+    {#if queue && session.can.push}<Push queue={name} />{/if}
+  {/snippet}
+  <Loaded from={queues}>
+    {#snippet children(found)}
+      {#if queue}
+        <QueueStats queues={found} />
+        <Tabs tabs={TABS} current={tab} link={(next) => href('queues', { queue: name, tab: next })} />
+        {#if tab === 'partitions'}
+          <Partitions queue={name} />
+        {:else if tab === 'messages'}
+          <Messages queue={name} />
+        {:else if tab === 'options'}
+          <Options {queue} />
+        {:else}
+          <Throughput queues={found} only={name} />
+          <Card title="Consumer groups" flush><GroupTable groups={groupsOf(found)} /></Card>
+        {/if}
+      {:else}
+        <Empty title="This queue does not exist">It may have been deleted.</Empty>
+      {/if}
+    {/snippet}
+  </Loaded>
+</Page>

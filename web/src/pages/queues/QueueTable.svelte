@@ -1,0 +1,54 @@
+<script lang="ts">
+  import type { Queue } from '../../api/queues';
+  import { bytes, count, rate } from '../../lib/format';
+  import { href } from '../../lib/route.svelte';
+  import Code from '../../ui/Code.svelte';
+  import Empty from '../../ui/Empty.svelte';
+  import Table, { type Column } from '../../ui/Table.svelte';
+  import Lag from './Lag.svelte';
+
+  let { queues, sort }: { queues: Queue[]; sort: string } = $props();
+
+  const COLUMNS: Column<Queue>[] = [
+    { title: 'Queue', sortBy: (queue) => queue.name },
+    { title: 'Pending', numeric: true, sortBy: (queue) => queue.counts?.pending },
+    { title: 'Leased', numeric: true, sortBy: (queue) => queue.counts?.processing },
+    { title: 'Oldest', numeric: true, sortBy: (queue) => queue.counts?.lagSeconds },
+    { title: 'Pushed/s', numeric: true, sortBy: (queue) => queue.rates?.pushed },
+    { title: 'Consumed/s', numeric: true, sortBy: (queue) => queue.rates?.consumed },
+    { title: 'Dead letters', numeric: true, sortBy: (queue) => queue.deadLetters },
+    { title: 'Partitions', numeric: true, sortBy: (queue) => queue.counts?.partitions },
+    { title: 'Groups', numeric: true, sortBy: (queue) => queue.counts?.groups.length },
+    { title: 'Retained', numeric: true, sortBy: (queue) => queue.retainedBytes },
+  ];
+  const FIRST_PUSH = `curl ${new URL('api/v1/push', location.href)} -d '{"items":[{"queue":"orders","payload":{"id":1}}]}'`;
+</script>
+
+<Table rows={queues} columns={COLUMNS} key={(queue) => queue.name} {sort}>
+  {#snippet cells({ name, counts, rates, deadLetters, retainedBytes })}
+    <td><a href={href('queues', { queue: name })}>{name}</a></td>
+    <td class="numeric">{count(counts?.pending)}</td>
+    <td class="numeric">{count(counts?.processing)}</td>
+    <Lag backlog={counts} />
+    <td class="numeric">{rate(rates?.pushed)}</td>
+    <td class="numeric">{rate(rates?.consumed)}</td>
+    <td class="numeric">
+      {#if deadLetters}
+        <a class="warn toned" href={href('dead-letters', { queue: name })}>{count(deadLetters)}</a>
+      {:else}0{/if}
+    </td>
+    <td class="numeric">{count(counts?.partitions)}</td>
+    <td class="numeric">{count(counts?.groups.length)}</td>
+    <td class="numeric">{bytes(retainedBytes)}</td>
+  {/snippet}
+  {#snippet empty()}
+    <Empty title="No queues yet">A queue is created by its first push.</Empty>
+    <div><Code label="Push a message" text={FIRST_PUSH} /></div>
+  {/snippet}
+</Table>
+
+<style>
+  div {
+    padding: 0 var(--gap) var(--gap);
+  }
+</style>

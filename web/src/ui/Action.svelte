@@ -1,0 +1,51 @@
+<!-- A button that opens a form in a dialog. Nothing changes until the form is submitted. -->
+<script lang="ts">
+  import type { Snippet } from 'svelte';
+  import { changed } from '../lib/notices.svelte';
+  import Dialog from './Dialog.svelte';
+  import Field from './Field.svelte';
+  import Form from './Form.svelte';
+
+  interface Props {
+    label: string;
+    title: string;
+    /** Makes the change and returns the confirmation to show. */
+    run: () => Promise<string>;
+    kind?: 'plain' | 'solid' | 'danger';
+    disabled?: boolean;
+    /** Text that must be typed to enable the action. */
+    confirmWith?: string;
+    children: Snippet;
+  }
+  let { label, title, run, kind = 'plain', disabled, confirmWith = '', children: content }: Props = $props();
+
+  let open = $state(false);
+  let typed = $state('');
+
+  async function submit(close: () => void) {
+    const confirmation = await run();
+    close();
+    changed(confirmation);
+  }
+</script>
+
+<button class={kind} {disabled} onclick={() => ([open, typed] = [true, ''])}>{label}</button>
+
+{#if open}
+  <Dialog {title} onclose={() => (open = false)}>
+    {#snippet children(close)}
+      <Form
+        action={label}
+        destructive={kind === 'danger'}
+        disabled={typed !== confirmWith}
+        submit={() => submit(close)}
+        cancel={close}
+      >
+        {@render content()}
+        {#if confirmWith}
+          <Field label="Type the name to confirm"><input bind:value={typed} autocomplete="off" /></Field>
+        {/if}
+      </Form>
+    {/snippet}
+  </Dialog>
+{/if}
