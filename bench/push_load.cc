@@ -11,16 +11,26 @@ namespace {
 
 struct Options : LoadOptions {
   int connections = 16, payload = 256;
-  std::string bearer;
+  std::string bearer, encoding = "json";
+
+  bool binary() const { return encoding == "binary"; }
 };
+
+// Every transaction id is UINT64_MAX.
+std::string push_template(const Options& options, int partition) {
+  std::vector<std::string> payloads;
+  for (int i = 0; i < options.batch; ++i)
+    payloads.push_back(payload_of(options.payload, partition * 1009 + i));
+  if (options.binary())
+    return binary_push_request(options.queue, partition, fmt::format("{:x}", UINT64_MAX), payloads);
+  PushBuilder push(options.redis(), options.queue, partition);
+  for (const std::string& payload : payloads) push.add(UINT64_MAX, payload);
+  return push.finish();
+}
 
 class PreparedPush {
  public:
-  PreparedPush(const Options& options, int partition) {
-    PushBuilder push(options.redis(), options.queue, partition);
-    for (int i = 0; i < options.batch; ++i)
-      push.add(UINT64_MAX, payload_of(options.payload, partition * 1009 + i));
-    request_ = push.finish();
+  PreparedPush(const Options& options, int partition) : request_(push_template(options, partition)) {
     if (!options.bearer.empty())
       request_.insert(request_.find('\n') + 1, "Authorization: Bearer " + options.bearer + "\r\n");
     const std::string placeholder = fmt::format("{:x}", UINT64_MAX);
@@ -45,9 +55,13 @@ int main(int argc, char** argv) {
   Options options;
   options.parse(argc, argv, "Measures pushes and prints one JSON line.",
                 {{"--protocol", &options.protocol, "Server type", 0, {"queen", "redis"}},
+                 {"--encoding", &options.encoding, "Of a push to Queen", 0, {"json", "binary"}},
                  {"--payload", &options.payload, "Bytes per payload", 64},
                  {"--bearer", &options.bearer, "Token or API key"},
                  {"--connections", &options.connections, "Requests in flight", 1}});
+  if (options.redis() && options.binary()) fail("--encoding binary needs --protocol queen");
+  const std::string queued =
+      options.binary() ? fmt::format(R"("queued":{})", options.batch) : R"("status":"queued")";
   Driver driver(options, options.connections);
   std::vector<PreparedPush> pushes;
   for (int i = 0; i < options.connections; ++i) pushes.emplace_back(options, i);
@@ -55,7 +69,7 @@ int main(int argc, char** argv) {
   const auto on_response = [&](std::string_view response, std::uint32_t latency_us) {
     if (!options.redis()) {
       expect_status(response, 201);
-      if (response.find(R"("status":"queued")") == std::string_view::npos) fail(response);
+      if (response.find(queued) == std::string_view::npos) fail(response);
     }
     latencies.push_back(latency_us);
   };

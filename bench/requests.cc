@@ -5,6 +5,25 @@
 #include "command_line.h"
 
 namespace queen::bench {
+namespace {
+
+std::string post_as(std::string_view content_type, std::string_view path, std::string_view body) {
+  return fmt::format(
+      "POST {} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: {}\r\nContent-Length: {}\r\n\r\n{}", path,
+      content_type, body.size(), body);
+}
+
+std::string little_endian(std::size_t value, int bytes) {
+  std::string out;
+  for (int i = 0; i < bytes; ++i) out.push_back(static_cast<char>(value >> (8 * i)));
+  return out;
+}
+
+std::string with_length(std::string_view text, int length_bytes) {
+  return little_endian(text.size(), length_bytes).append(text);
+}
+
+}  // namespace
 
 std::string payload_of(int bytes, unsigned seed) {
   std::string out = fmt::format(R"({{"device":"meter-{:05}","kwh":{}.{:02},"state":"ok","trace":")",
@@ -18,9 +37,16 @@ std::string payload_of(int bytes, unsigned seed) {
 }
 
 std::string post_request(std::string_view path, std::string_view body) {
-  return fmt::format(
-      "POST {} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{}",
-      path, body.size(), body);
+  return post_as("application/json", path, body);
+}
+
+// See docs/formats/wire.md.
+std::string binary_push_request(std::string_view queue, int partition, std::string_view id,
+                                const std::vector<std::string>& payloads) {
+  std::string body = "QPB1\x06" + little_endian(1, 4) + with_length(queue, 2) +
+                     with_length(fmt::format("p{}", partition), 2) + little_endian(payloads.size(), 4);
+  for (const std::string& payload : payloads) body += with_length(id, 2) + with_length(payload, 4);
+  return post_as("application/x-queen-push", "/api/v1/push", body);
 }
 
 std::string get_request(std::string_view target) {

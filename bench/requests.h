@@ -13,6 +13,10 @@ std::string payload_of(int bytes, unsigned seed);
 
 std::string get_request(std::string_view target);
 std::string post_request(std::string_view path, std::string_view body);
+// A push of one partition's messages in the binary encoding, which asks for a response of totals. Every
+// transaction id is `id`.
+std::string binary_push_request(std::string_view queue, int partition, std::string_view id,
+                                const std::vector<std::string>& payloads);
 std::string redis_command(const std::vector<std::string_view>& words);
 
 // Messages for one partition, as an HTTP push or as pipelined XADD commands.

@@ -1,5 +1,32 @@
+queen_add_module(cli_framework
+  framework/api_call.cc
+  framework/command.cc
+  framework/contexts.cc
+  framework/http_client.cc
+  framework/input.cc
+  framework/interrupt.cc
+  framework/invocation.cc
+  framework/json_view.cc
+  framework/output.cc
+  framework/progress.cc
+  framework/table.cc
+  framework/values.cc
+  framework/yaml.cc)
+target_compile_definitions(queen_cli_framework PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
+target_link_libraries(queen_cli_framework
+  PUBLIC queen_json
+  PRIVATE queen_config queen_disk CURL::libcurl indicators::indicators yaml-cpp::yaml-cpp)
+
+# The commands that read or write stored data.
 queen_add_module(cli
-  http_post.cc
+  backup/archive_file.cc
+  backup/archive_reader.cc
+  backup/archive_writer.cc
+  backup/checksums.cc
+  backup/commands.cc
+  backup/download.cc
+  backup/restore_target.cc
+  data/commands.cc
   data/coverage.cc
   data/directory.cc
   data/dump.cc
@@ -11,19 +38,55 @@ queen_add_module(cli
   lake/bucket.cc
   lake/commands.cc
   lake/compare.cc
+  lake/connection.cc
   lake/objects.cc
   lake/positions.cc
   lake/report.cc
+  lake/restore/restore.cc
+  lake/restore/target.cc
   lake/settings.cc
   lake/show.cc
-  lake/verify.cc)
+  lake/table/check.cc
+  lake/table/files.cc
+  lake/table/gc.cc
+  lake/verify.cc
+  lake/windows.cc)
 target_link_libraries(queen_cli
-  PUBLIC queen_broker queen_config queen_json queen_lake queen_s3 queen_sink
-  PRIVATE CLI11::CLI11 CURL::libcurl simdjson::simdjson)
+  PUBLIC queen_cli_framework queen_broker queen_config queen_json queen_lake queen_s3 queen_sink
+  PRIVATE OpenSSL::Crypto PkgConfig::libarchive simdjson::simdjson)
+
+# The commands that call a server, and the tree of all commands.
+queen_add_module(cli_commands
+  command_tree.cc
+  commands/ack_batch.cc
+  commands/apply.cc
+  commands/bench.cc
+  commands/cg.cc
+  commands/cluster.cc
+  commands/completion.cc
+  commands/config.cc
+  commands/consume.cc
+  commands/docs.cc
+  commands/doctor/bucket.cc
+  commands/doctor/doctor.cc
+  commands/doctor/members.cc
+  commands/doctor/node.cc
+  commands/kv.cc
+  commands/messages.cc
+  commands/push/batch.cc
+  commands/push/push.cc
+  commands/push/pusher.cc
+  commands/push/record.cc
+  commands/queue.cc
+  commands/s3.cc
+  commands/seek.cc
+  commands/status.cc
+  commands/tail.cc
+  commands/tenant.cc)
+target_link_libraries(queen_cli_commands PUBLIC queen_cli PRIVATE queen_auth)
 
 add_executable(queenctl main.cc)
-target_compile_definitions(queenctl PRIVATE QUEEN_VERSION="${PROJECT_VERSION}")
-target_link_libraries(queenctl PRIVATE queen_cli CLI11::CLI11)
+target_link_libraries(queenctl PRIVATE queen_cli_commands CLI11::CLI11)
 install(TARGETS queenctl)
 
 if(BUILD_TESTING)

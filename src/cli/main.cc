@@ -1,124 +1,141 @@
-// queenctl, the administration tool. Exit status: 0 success, 1 damage found, 2 usage error or unreadable
-// input.
+// queenctl. This is the only file that uses CLI11: it parses the command line by the command tree.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <CLI/CLI.hpp>
-#include <algorithm>
+#include <csignal>
 #include <cstdio>
+#include <system_error>
 
-#include "cli/data/dump.h"
-#include "cli/data/verify.h"
-#include "cli/lake/commands.h"
+#include "base/clock.h"
+#include "cli/command_tree.h"
+#include "cli/commands/completion.h"
+#include "cli/framework/invocation.h"
+#include "cli/framework/values.h"
 #include "disk/mapped_reads.h"
 
 namespace queen::cli {
 namespace {
 
-constexpr int kHealthy = 0, kDamaged = 1, kUnusable = 2;
+// CLI11 reads `[[11]]` as an escaped `[1]`. This suffix prevents that, and is removed after parsing.
+constexpr char kVerbatim = '\x1f';
 
-// Progress goes to stderr, so that stdout contains only the result.
-class StderrLog final : public LogSink {
- public:
-  bool enabled(LogLevel level, std::string_view) const override { return level >= LogLevel::info; }
-  void write(LogLevel, std::string_view, std::string_view event, std::span<const LogField> fields) override {
-    std::string line(event);
-    for (const auto& field : fields) line += fmt::format(" {}={}", field.key, field.text);
-    fmt::print(stderr, "{}\n", line);
-  }
+struct ParsedCommand {
+  const Command* command;
+  const CLI::App* app;
 };
 
-int unusable(const Error& error) {
-  fmt::print(stderr, "queenctl: {}\n", error.what);
-  return kUnusable;
+CLI::Option* add_option(CLI::App& app, const Option& option) {
+  const std::string names(option.names());
+  CLI::Option* added = option.type == Type::flag ? app.add_flag(names) : app.add_option(names);
+  added->description(std::string(option.help))->required(option.required());
+  if (option.type != Type::flag) added->type_name(std::string(placeholder_of(option.type)));
+  if (!option.fallback.empty()) added->default_str(std::string(option.fallback));
+  if (option.type == Type::list) added->take_all();
+  if (option.type == Type::list && option.positional()) added->expected(1, -1)->allow_extra_args();
+  return added;
 }
 
-int verify(const std::string& directory, bool json) {
-  const auto disk = disk::make_posix_disk();
-  SystemClock clock;
-  StderrLog log;
-  const auto report = verify_directory(*disk, directory, clock, Logger(log, "verify"));
-  if (!report) return unusable(report.error());
-  fmt::print("{}", json ? report->as_json() : report->as_text());
-  return report->damaged ? kDamaged : kHealthy;
+ParsedCommand add_command(CLI::App& parent, const Command& command) {
+  CLI::App* app = parent.add_subcommand(std::string(command.name), std::string(command.summary));
+  for (const Option& option : command.options) add_option(*app, option);
+  app->footer(fmt::format("{}{}EXAMPLES:\n  {}", command.details, command.details.empty() ? "" : "\n\n",
+                          fmt::join(command.examples, "\n  ")));
+  return {&command, app};
 }
 
-struct DumpArguments {
-  std::string directory, queue, keyspace;
-  std::string tenant{kDefaultTenant};
-  std::optional<std::uint64_t> log;
-  std::uint64_t from = 0;
-  bool json = false, payloads = false;
-};
+CLI::App& add_group(CLI::App& root, const Group& group) {
+  CLI::App* app = root.add_subcommand(std::string(group.name), std::string(group.summary));
+  std::string footer = "EXAMPLES:";
+  for (const Command& command : group.commands) footer += fmt::format("\n  {}", command.examples.at(0));
+  return *app->require_subcommand(1)->footer(footer);
+}
 
-Result<DumpOptions> dump_options(const DumpArguments& arguments, disk::Disk& disk) {
-  DumpOptions options;
-  options.json = arguments.json;
-  options.payloads = arguments.payloads ? Payloads::shown : Payloads::hidden;
-  options.from_seq = arguments.from;
-  const bool of_logs = arguments.log || !arguments.queue.empty() || arguments.from > 0;
-  options.logs = of_logs || arguments.keyspace.empty();
-  options.store = !of_logs || !arguments.keyspace.empty();
-  if (arguments.log) options.only_logs.push_back(LogId{*arguments.log});
-  if (!arguments.queue.empty()) {
-    auto logs = logs_of_queue(disk, arguments.directory, arguments.tenant, arguments.queue);
-    if (!logs) return std::move(logs).error();
-    options.only_logs.insert(options.only_logs.end(), logs->begin(), logs->end());
+Status collect(const CLI::App& app, const std::vector<Option>& options, Arguments& arguments) {
+  const std::int64_t now_us = SystemClock().wall_us();
+  for (const Option& option : options) {
+    const std::string key(option.key()), name = option.positional() ? key : "--" + key;
+    std::vector<std::string> values = app.get_option(name)->results();
+    if (values.empty() && !option.fallback.empty()) values.emplace_back(option.fallback);
+    for (std::string& value : values) {
+      if (value.ends_with(kVerbatim)) value.pop_back();
+      auto normal = normalize(option.type, value, now_us);
+      if (!normal) return Error{Errc::invalid, name + ": " + normal.error().what};
+      arguments[key].push_back(*std::move(normal));
+    }
   }
-  if (arguments.keyspace.empty()) return options;
-  const auto found = std::ranges::find(store::kKeyspaceNames, arguments.keyspace);
-  if (found == store::kKeyspaceNames.end())
-    return Error{Errc::invalid, fmt::format("unknown keyspace {}; expected one of {}", arguments.keyspace,
-                                            fmt::join(store::kKeyspaceNames, ", "))};
-  options.keyspace = static_cast<store::Keyspace>(found - store::kKeyspaceNames.begin());
-  return options;
+  return {};
 }
 
-int dump(const DumpArguments& arguments) {
-  const auto disk = disk::make_posix_disk();
-  const auto options = dump_options(arguments, *disk);
-  if (!options) return unusable(options.error());
-  bool damaged = false;
-  const auto done = dump_directory(*disk, arguments.directory, *options, [&](const std::string& line) {
-    damaged = damaged || line.starts_with("damage ") || line.starts_with(R"({"line":"damage")");
-    fmt::print("{}\n", line);
-  });
-  if (!done) return unusable(done.error());
-  return damaged ? kDamaged : kHealthy;
+Exit usage_status(const CLI::App& root) {
+  for (const Group& group : command_tree())
+    if (!group.name.empty() && root.got_subcommand(std::string(group.name))) return group.usage_error;
+  return Exit::user;
 }
 
-int run(int argc, char** argv) {
-  CLI::App app{"queenctl: the Queen administration tool"};
-  app.set_version_flag("--version", "queenctl " QUEEN_VERSION);
-  app.require_subcommand(1);
-  const auto run_lake = add_lake_commands(app);
-  auto* data = app.add_subcommand("data", "Inspect the data directory of a stopped node (read-only)");
-  data->require_subcommand(1);
+// CLI11 reports an unknown command as a missing one.
+Outcome usage_error(const CLI::App& root, std::string what) {
+  std::string path = "queenctl";
+  const CLI::App* app = &root;
+  while (!app->get_subcommands().empty()) {
+    app = app->get_subcommands().front();
+    path += " " + app->get_name();
+  }
+  const auto unknown = root.remaining(true);
+  if (!unknown.empty()) what = fmt::format("unexpected argument {}", unknown.front());
+  if (unknown.empty() && app->get_require_subcommand_min() > 0)
+    std::fputs(app->help(app == &root ? "" : "queenctl").c_str(), stderr);
+  return {usage_status(root), fmt::format("{}; see {} --help", what, path)};
+}
 
-  std::string directory;
-  bool json = false;
-  auto* verifying = data->add_subcommand("verify", "Run all startup and scrub integrity checks");
-  verifying->add_option("DIR", directory, "The data directory (QUEEN_RAFT_DIR)")->required();
-  verifying->add_flag("--json", json, "One JSON document instead of text");
+Outcome execute(const CLI::App& root, const ParsedCommand& parsed) {
+  Arguments arguments;
+  Status valid = collect(root, global_options(), arguments);
+  if (valid) valid = collect(*parsed.app, parsed.command->options, arguments);
+  if (!valid) return {usage_status(root), valid.error().what};
+  Invocation in(*parsed.command, std::move(arguments));
+  // An unset shell variable must not select the default tenant. For set-context, empty means "remove".
+  for (const char* key : {"tenant", "into-tenant"})
+    if (in.text(key) == "" && parsed.command->name != "set-context")
+      return {usage_status(root), fmt::format("--{} is empty", key)};
+  if (const auto format = in.text("output"); format && !parse_format(*format))
+    return {usage_status(root), fmt::format("--output: '{}' is not table, json, ndjson or yaml", *format)};
+  Outcome outcome = parsed.command->run(in);
+  // A reader that closes the pipe has all that it wants.
+  if (in.out().flush() || in.out().write_errno() == EPIPE) return outcome;
+  return {Exit::unusable,
+          "cannot write to stdout: " + std::generic_category().message(in.out().write_errno())};
+}
 
-  DumpArguments arguments;
-  auto* dumping = data->add_subcommand("dump", "List records and rows, one line each");
-  dumping->add_option("DIR", arguments.directory, "The data directory (QUEEN_RAFT_DIR)")->required();
-  auto* log = dumping->add_option("--log", arguments.log, "Only this log, by its number");
-  dumping->add_option("--queue", arguments.queue, "Only the logs of this queue")->excludes(log);
-  dumping->add_option("--tenant", arguments.tenant, "The tenant of --queue, if not the default tenant");
-  dumping->add_option("--from", arguments.from, "Only records of this entry and later ones");
-  dumping->add_option("--keyspace", arguments.keyspace, "Only rows of this table of the store");
-  dumping->add_flag("--json", arguments.json, "One JSON object per line");
-  dumping->add_flag("--payloads", arguments.payloads, "Include message payloads and stored values");
-
+Outcome run(std::vector<std::string> words) {
+  if (!words.empty() && words[0] == kCompleteWord) return print_completions({words.begin() + 1, words.end()});
+  CLI::App root("The command-line client and administration tool of Queen", "queenctl");
+  root.set_version_flag("--version", "queenctl " QUEEN_VERSION)->group("GLOBAL OPTIONS");
+  root.fallthrough()->require_subcommand(1)->get_formatter()->enable_footer_formatting(false);
+  root.get_formatter()->column_width(38);
+  root.get_formatter()->right_column_width(80);
+  root.group("COMMANDS");
+  for (const Option& option : global_options()) add_option(root, option)->group("GLOBAL OPTIONS");
+  std::vector<ParsedCommand> commands;
+  for (const Group& group : command_tree()) {
+    CLI::App& parent = group.name.empty() ? root : add_group(root, group);
+    for (const Command& command : group.commands) commands.push_back(add_command(parent, command));
+  }
+  root.footer(
+      "EXAMPLES:\n  queenctl push orders --data '{\"total\":42}'\n  queenctl tail orders --follow\n"
+      "  queenctl doctor --server https://queen.example.com:6632\n\n"
+      "Exit status: 0 success, 1 usage or input error, 2 server error, 3 not authorized, 4 nothing to do.");
+  for (std::string& word : words)
+    if (word.ends_with("]]") || word.ends_with(kVerbatim)) word += kVerbatim;
   try {
-    app.parse(argc, argv);
+    root.parse(std::vector(words.rbegin(), words.rend()));
+  } catch (const CLI::Success& help) {
+    root.exit(help);
+    return {};
   } catch (const CLI::ParseError& error) {
-    return app.exit(error) == 0 ? kHealthy : kUnusable;
+    return usage_error(root, error.what());
   }
-  if (!data->parsed()) return run_lake();
-  return verifying->parsed() ? verify(directory, json) : dump(arguments);
+  return execute(root, *std::ranges::find_if(commands, [](const auto& each) { return each.app->parsed(); }));
 }
 
 }  // namespace
@@ -126,7 +143,11 @@ int run(int argc, char** argv) {
 
 // NOLINTNEXTLINE(bugprone-exception-escape): an unexpected exception should abort with a core dump
 int main(int argc, char** argv) {
+  using namespace queen::cli;
   queen::disk::install_bus_error_handler();
-  const int status = queen::cli::run(argc, argv);
-  return std::fflush(stdout) == 0 ? status : 2;
+  std::signal(SIGPIPE, SIG_IGN);
+  const Outcome outcome = run({argv + 1, argv + argc});
+  if (!outcome.message.empty())
+    std::fputs(("queenctl: " + printable(outcome.message) + "\n").c_str(), stderr);
+  return static_cast<int>(outcome.exit);
 }

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "broker/backup/restore.h"
 #include "broker/boot.h"
 #include "broker/pipeline/placement.h"
 #include "broker/tenant_groups.h"
@@ -110,6 +111,8 @@ class DataVerification {
   }
 
   Status check_root() {
+    if (const auto restored = broker::check_no_unfinished_restore(disk_, root_); !restored)
+      return add_if_corrupt("restore", root_, restored.error());
     const auto names = disk_.list(directory_);
     if (!names) return names.error();
     for (const auto& [name, unused] : *names) {

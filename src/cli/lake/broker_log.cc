@@ -7,7 +7,6 @@
 #include <optional>
 
 #include "base/text.h"
-#include "cli/http_post.h"
 
 namespace queen::cli {
 namespace {
@@ -97,9 +96,8 @@ class ResponseParser {
 
 class HttpBrokerLog final : public BrokerLog {
  public:
-  HttpBrokerLog(std::string url, const std::vector<std::string>& headers, const std::string& ca_file,
-                std::string queue)
-      : poster_(std::move(url), headers, ca_file), queue_(std::move(queue)) {}
+  HttpBrokerLog(Endpoint endpoint, std::string queue)
+      : client_(std::move(endpoint)), queue_(std::move(queue)) {}
 
   Result<std::optional<sink::Committed>> committed(const std::string& sink) override {
     // Unlike POST /api/v1/kv, this route needs only read access. A key is the first of those it is a prefix
@@ -165,8 +163,8 @@ class HttpBrokerLog final : public BrokerLog {
 
  private:
   Result<std::unique_ptr<ResponseParser>> post(const std::string& path, const std::string& body) {
-    auto reply = poster_.post(path, body);
-    if (!reply) return std::move(reply).error();
+    auto reply = client_.send({.method = "POST", .path = path, .body = body, .retry = Retry::idempotent});
+    if (!reply) return Error{Errc::unavailable, reply.error().message};
     if (reply->status != 200)
       return Error{Errc::unavailable, fmt::format("POST {} failed with status {}: {}", path, reply->status,
                                                   reply->body.substr(0, 200))};
@@ -200,26 +198,16 @@ class HttpBrokerLog final : public BrokerLog {
     return batch;
   }
 
-  HttpPoster poster_;
+  HttpClient client_;
   const std::string queue_;
 };
 
 }  // namespace
 
-Result<std::unique_ptr<BrokerLog>> connect_broker(const std::string& url, const std::string& tenant,
-                                                  const std::string& queue,
-                                                  const BrokerCredentials& credentials) {
-  const std::string base = url.ends_with('/') ? url.substr(0, url.size() - 1) : url;
-  const bool http = base.starts_with("http://") || base.starts_with("https://");
-  if (!http || base.find('/', base.find("//") + 2) != std::string::npos || base.ends_with("//"))
-    return Error{Errc::invalid, fmt::format("--url {} is not http(s)://host[:port]", url)};
-  if (credentials.token.find_first_of("\r\n") != std::string::npos)
-    return Error{Errc::invalid, "QUEEN_TOKEN must be a single line"};
-  std::vector<std::string> headers;
-  if (tenant != kDefaultTenant) headers.push_back("x-queen-tenant: " + tenant);
-  if (!credentials.token.empty()) headers.push_back("Authorization: Bearer " + credentials.token);
-  return std::unique_ptr<BrokerLog>(
-      std::make_unique<HttpBrokerLog>(base, headers, credentials.ca_file, queue));
+Result<std::unique_ptr<BrokerLog>> connect_broker(Endpoint endpoint, const std::string& queue) {
+  auto valid = validated(std::move(endpoint));
+  if (!valid) return std::move(valid).error();
+  return std::unique_ptr<BrokerLog>(std::make_unique<HttpBrokerLog>(*std::move(valid), queue));
 }
 
 }  // namespace queen::cli

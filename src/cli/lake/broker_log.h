@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "base/ids.h"
 #include "base/result.h"
+#include "cli/framework/http_client.h"
 #include "sink/format/documents.h"
 
 namespace queen::cli {
@@ -44,15 +44,7 @@ class BrokerLog {
                                  std::uint64_t bytes_max) = 0;
 };
 
-struct BrokerCredentials {
-  std::string token;    // a JWT or an API key that may read; may be empty
-  std::string ca_file;  // empty: the system's CA certificates
-};
-
-// `url` is http(s)://host[:port]. A non-default `tenant` is sent as a header. Errors: invalid (bad URL or
-// token).
-Result<std::unique_ptr<BrokerLog>> connect_broker(const std::string& url, const std::string& tenant,
-                                                  const std::string& queue,
-                                                  const BrokerCredentials& credentials = {});
+// The token must be allowed to read. Errors: invalid (bad URL or token).
+Result<std::unique_ptr<BrokerLog>> connect_broker(Endpoint endpoint, const std::string& queue);
 
 }  // namespace queen::cli

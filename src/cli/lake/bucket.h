@@ -2,12 +2,15 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "lake/record_reader.h"
 #include "s3/object_store.h"
 #include "sink/format/layout.h"
 #include "sink/format/manifest.h"
@@ -25,21 +28,36 @@ class LakeBucket {
   LakeBucket(s3::ObjectStore& store, sink::LakePath path);
 
   const sink::LakePath& path() const { return path_; }
+  // Where window `k` is: path(), unless set_prefixes() says otherwise.
+  sink::LakePath path_of(std::uint64_t k) const;
+  // `prefixes` maps the first window under each prefix to that prefix.
+  void set_prefixes(std::map<std::uint64_t, std::string> prefixes) { prefixes_ = std::move(prefixes); }
   // Returns nullopt if the key does not exist. Errors: corrupt (larger than `bytes_max`).
   Result<std::optional<Bytes>> get(const std::string& key, std::uint64_t bytes_max);
   // Returns nullopt if the window does not exist. Errors: corrupt (malformed manifest).
   Result<std::optional<sink::Manifest>> manifest(std::uint64_t k);
+  Result<std::optional<sink::Manifest>> manifest_at(const std::string& key);
   // Returns the lowest existing window number greater than `k`.
   Result<std::optional<std::uint64_t>> window_above(std::uint64_t k);
-  // Returns one page of data object keys, in order.
-  Result<s3::Listing> data_keys(const std::string& start_after);
+  // The common prefix of the keys of the queue's data objects.
+  std::string data_prefix() const;
+  // Calls `each` for every key that starts with `prefix`, in order. Stops at its first error and returns it.
+  Status each_key(const std::string& prefix,
+                  const std::function<Status(const std::string& key, const s3::ObjectDetails&)>& each);
+  // Loads an object, checks its SHA-256 and calls `each` for its records until that returns false. Returns
+  // whether it reached the end. Errors: corrupt (the object is missing or differs from the manifest).
+  Result<bool> each_record(const sink::ManifestObject& object,
+                           const std::function<bool(const lake::ReadRecord&)>& each);
 
  private:
   s3::ObjectStore& store_;
   sink::LakePath path_;
+  std::map<std::uint64_t, std::string> prefixes_;
 };
 
 // Extracts `k` from a key of the form `…/w-<k>-…`. Returns nullopt for other keys.
 std::optional<std::uint64_t> window_of_key(std::string_view key);
+// Extracts `k` from `<folder><k>.json`. Returns nullopt for other keys.
+std::optional<std::uint64_t> window_of_manifest_key(std::string_view key, std::string_view folder);
 
 }  // namespace queen::cli

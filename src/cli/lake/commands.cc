@@ -2,193 +2,239 @@
 
 #include <fmt/format.h>
 
-#include <CLI/CLI.hpp>
-#include <array>
-#include <cstdio>
-#include <cstdlib>
-#include <memory>
+#include <algorithm>
 
 #include "base/text.h"
+#include "cli/framework/progress.h"
 #include "cli/lake/broker_log.h"
-#include "cli/lake/settings.h"
+#include "cli/lake/connection.h"
+#include "cli/lake/restore/restore.h"
 #include "cli/lake/show.h"
+#include "cli/lake/table/gc.h"
 #include "cli/lake/verify.h"
-#include "config/secret_files.h"
+#include "json/writer.h"
 
 namespace queen::cli {
 namespace {
 
-constexpr int kLakeValid = 0, kLakeInvalid = 1, kUnusable = 2;
-
-constexpr const char* kFooter =
-    "Options override the sink's QUEEN_S3_* variables. The secret key is read only from "
-    "QUEEN_S3_SECRET_KEY, and the broker's token or API key only from QUEEN_TOKEN. QUEEN_S3_SECRET_KEY_FILE "
-    "and QUEEN_TOKEN_FILE may name files with them instead. SSL_CERT_FILE names the CA certificates.\n"
+constexpr std::string_view kLakeDetails =
+    "Options override the sink's QUEEN_S3_* variables. The secret key is read only from QUEEN_S3_SECRET_KEY "
+    "or\n"
+    "the file that QUEEN_S3_SECRET_KEY_FILE names. SSL_CERT_FILE names the CA certificates.\n"
     "Exit status: 0 success, 1 the lake is inconsistent, 2 usage error or unreadable bucket or broker.";
 
-struct LakeArguments {
-  LakeOptions options;
-  std::string url, from, to;
-  std::optional<std::string> partition;
-  bool json = false;
-};
+constexpr std::string_view kLakeRestoreDetails =
+    "The bucket is named as for `lake verify`, and the broker by the global options. If the restore is\n"
+    "interrupted, run the same command again: it continues where it stopped and stores no record twice.";
 
-// Discards the S3 client's log, because its errors are reported to the user anyway.
-class NoLog final : public LogSink {
- public:
-  bool enabled(LogLevel, std::string_view) const override { return false; }
-  void write(LogLevel, std::string_view, std::string_view, std::span<const LogField>) override {}
-};
-
-// Owns an S3 client and its dependencies.
-struct OpenLake {
-  SystemClock clock;
-  SystemRandom random;
-  NoLog log;
-  LakeSettings settings;
-  BrokerCredentials credentials;
-  std::unique_ptr<s3::ObjectStore> store;
-  std::unique_ptr<LakeBucket> bucket;
-};
-
-std::optional<std::string> variable(std::string_view name) {
-  // NOLINTNEXTLINE(concurrency-mt-unsafe): nothing changes the environment
-  const char* value = std::getenv(std::string(name).c_str());
-  return value == nullptr ? std::nullopt : std::optional<std::string>(value);
-}
-
-// Returns the environment, in which each secret may be given as a file.
-Result<config::Lookup> read_environment() {
-  constexpr std::array kSecrets = {
-      config::Row{
-          .name = "QUEEN_S3_SECRET_KEY", .kind = config::Kind::text, .default_value = "", .secret = true},
-      config::Row{.name = "QUEEN_TOKEN", .kind = config::Kind::text, .default_value = "", .secret = true}};
-  return config::with_secret_files(kSecrets, variable);
-}
-
-int failed(const Error& error) {
-  fmt::print(stderr, "queenctl: {}\n", error.what);
-  return error.code == Errc::corrupt ? kLakeInvalid : kUnusable;
-}
-
-Result<std::unique_ptr<OpenLake>> open_lake(const LakeOptions& options) {
-  const auto environment = read_environment();
+// A context's token is not used, because --url may name another server.
+Result<std::unique_ptr<BrokerLog>> broker_to_compare(const Invocation& in, const LakeSettings& settings) {
+  const std::string url = in.text("url").value_or("");
+  if (url.empty()) return nullptr;
+  const auto environment = read_lake_environment();
   if (!environment) return environment.error();
-  auto settings = lake_settings(options, *environment);
-  if (!settings) return std::move(settings).error();
-  auto lake = std::make_unique<OpenLake>();
-  lake->settings = *std::move(settings);
-  lake->credentials = {trim((*environment)("QUEEN_TOKEN").value_or("")), lake->settings.client.ca_file};
-  lake->store = s3::make_s3_client(lake->settings.client, lake->clock, lake->random, Logger(lake->log, "s3"));
-  lake->bucket = std::make_unique<LakeBucket>(*lake->store, lake->settings.path);
-  return lake;
+  return connect_broker({.url = url,
+                         .token = in.text("token").value_or(trim((*environment)("QUEEN_TOKEN").value_or(""))),
+                         .tenant = settings.path.tenant == kDefaultTenant ? "" : settings.path.tenant,
+                         .ca_file = in.text("ca-file").value_or(settings.client.ca_file),
+                         .insecure = in.flag("insecure")},
+                        settings.path.queue);
 }
 
-int verify(const LakeArguments& arguments) {
-  const auto lake = open_lake(arguments.options);
-  if (!lake) return failed(lake.error());
-  std::unique_ptr<BrokerLog> log;
-  if (!arguments.url.empty()) {
-    auto connected = connect_broker(arguments.url, arguments.options.tenant, arguments.options.queue,
-                                    (*lake)->credentials);
-    if (!connected) return failed(connected.error());
-    log = *std::move(connected);
-  }
+Outcome run_lake_verify(Invocation& in) {
+  const auto settings = read_lake_settings(in);
+  if (!settings) return lake_failure(settings.error());
+  const auto log = broker_to_compare(in, *settings);
+  if (!log) return lake_failure(log.error());
+  const LakeConnection lake(*settings);
+  LakeBucket bucket(*lake.store, settings->path);
   const auto report =
-      verify_lake(*(*lake)->bucket, {(*lake)->settings.sink, (*lake)->settings.align, log.get()});
-  if (!report) {
-    fmt::print(stderr, "queenctl: {}\n", report.error().what);
-    return kUnusable;
-  }
-  fmt::print("{}", arguments.json ? report->as_json() : report->as_text());
-  return report->findings.any() ? kLakeInvalid : kLakeValid;
+      verify_lake(bucket, {settings->sink, settings->align, log->get(), settings->client.bucket});
+  if (!report) return {Exit::unusable, report.error().what};
+  in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
+  return report->findings.any() ? Exit::damaged : Exit::ok;
 }
 
-Result<LakeTimeRange> parse_range(const LakeArguments& arguments) {
+Result<LakeTimeRange> parse_range(const Invocation& in) {
   LakeTimeRange range;
-  const auto read = [](const std::string& text, const char* option, std::int64_t& into) -> Status {
+  const auto read = [&in](std::string_view option, std::int64_t& into) -> Status {
+    const std::string text = in.text(option).value_or("");
     if (text.empty()) return {};
     const auto us = parse_iso_micros(text);
     if (!us)
       return Error{Errc::invalid,
-                   fmt::format("{} {} is not a timestamp such as 2026-11-07T09:00:00Z", option, text)};
+                   fmt::format("--{} {} is not a timestamp such as 2026-11-07T09:00:00Z", option, text)};
     into = *us;
     return {};
   };
-  if (auto from = read(arguments.from, "--from", range.from); !from) return from.error();
-  if (auto to = read(arguments.to, "--to", range.to); !to) return to.error();
+  if (auto from = read("from", range.from); !from) return from.error();
+  if (auto to = read("to", range.to); !to) return to.error();
   if (range.from >= range.to) return Error{Errc::invalid, "--from is not before --to"};
   return range;
 }
 
-bool print_line(const std::string& line) {
-  return std::fwrite(line.data(), 1, line.size(), stdout) == line.size() && std::fputc('\n', stdout) != EOF;
+Outcome run_lake_show(Invocation& in) {
+  const auto range = parse_range(in);
+  if (!range) return lake_failure(range.error());
+  const auto settings = read_lake_settings(in);
+  if (!settings) return lake_failure(settings.error());
+  const LakeConnection lake(*settings);
+  LakeBucket bucket(*lake.store, settings->path);
+  const auto print = [&in](const std::string& line) { return in.out().line(line); };
+  const auto done =
+      in.command().name == "ls"
+          ? list_windows(bucket, *range, in.wants_json() ? ListFormat::json : ListFormat::plain, print)
+          : print_records(bucket, *range, in.text("partition"), print);
+  return done || in.out().write_errno() != 0 ? Outcome() : lake_failure(done.error());
 }
 
-int show(const LakeArguments& arguments, bool windows) {
-  const auto range = parse_range(arguments);
-  if (!range) return failed(range.error());
-  const auto lake = open_lake(arguments.options);
-  if (!lake) return failed(lake.error());
-  LakeBucket& bucket = *(*lake)->bucket;
-  const auto done = windows ? list_windows(bucket, *range,
-                                           arguments.json ? ListFormat::json : ListFormat::plain, print_line)
-                            : print_records(bucket, *range, arguments.partition, print_line);
-  return done ? kLakeValid : failed(done.error());
+Outcome run_lake_restore(Invocation& in) {
+  const auto range = parse_range(in);
+  if (!range) return lake_failure(range.error());
+  const auto settings = read_lake_settings(in);
+  if (!settings) return lake_failure(settings.error());
+  const LakeRestoreOptions options{
+      .into = in.text("into").value_or(settings->path.queue),
+      .range = *range,
+      .on_duplicate = in.flag("skip-duplicates") ? OnDuplicate::skip : OnDuplicate::stop,
+      .restart = in.flag("restart"),
+      .dry_run = in.flag("dry-run")};
+  if (options.into.empty()) return {Exit::unusable, "--into must not be empty"};
+  auto endpoint = in.endpoint();
+  if (!endpoint) return endpoint.error();
+  endpoint->tenant = in.text("into-tenant").value_or(endpoint->tenant);
+  const auto target = validated(*endpoint);
+  if (!target) return lake_failure(target.error());
+  HttpClient client(*target);
+  const LakeConnection lake(*settings);
+  LakeBucket bucket(*lake.store, settings->path);
+  const auto report = restore_lake(bucket, client, options, in.out());
+  if (!report) return report.error();
+  in.out().line(in.wants_json() ? report->as_json() : report->as_text());
+  return {};
 }
 
-void add_bucket_options(CLI::App& command, LakeArguments& arguments) {
-  LakeOptions& options = arguments.options;
-  command.add_option("QUEUE", options.queue, "The queue name, unescaped")->required();
-  command.add_option("--endpoint", options.endpoint,
-                     "http(s)://host[:port] of the store (QUEEN_S3_ENDPOINT)");
-  command.add_option("--region", options.region, "The region that requests are signed for (QUEEN_S3_REGION)");
-  command.add_option("--bucket", options.bucket, "The bucket (QUEEN_S3_BUCKET)");
-  command.add_option("--prefix", options.prefix, "The root of the keys (QUEEN_S3_PREFIX, else queen)");
-  command.add_option("--access-key", options.access_key, "The access key (QUEEN_S3_ACCESS_KEY)");
-  command.add_flag("--path-style", options.path_style,
-                   "The bucket is in the path, not in the host name (QUEEN_S3_PATH_STYLE)");
-  command.add_option("--tenant", options.tenant, "The tenant of the queue, if not the default tenant");
-  command.footer(kFooter);
+struct Collected {
+  std::uint64_t files = 0, bytes = 0;
+};
+
+Result<Collected> collect_garbage(Invocation& in, const LakeSettings& settings) {
+  LakeConnection lake(settings);
+  LakeBucket bucket(*lake.store, settings.path);
+  const std::int64_t now_us = lake.clock.wall_us();
+  const std::int64_t grace_us = std::min(in.integer("grace").value_or(0), now_us / 1000) * 1000;
+  Progress progress(in.out(), "gc", Unit::none);
+  Collected collected;
+  const auto collect = [&](const std::string& key, std::uint64_t bytes) -> Status {
+    if (in.flag("delete")) {
+      const auto removed =
+          wait_for<s3::RemoveDone>([&](auto done) { lake.store->remove(key, std::move(done)); });
+      if (!removed.ok()) return Error{Errc::unavailable, removed.error->message};
+    }
+    collected.bytes += bytes;
+    progress.update(++collected.files, std::nullopt);
+    return {};
+  };
+  const Status found = find_unreferenced({bucket, settings.client.bucket}, now_us - grace_us, collect);
+  if (!found) return found.error();
+  return collected;
 }
 
-void add_range_options(CLI::App& command, LakeArguments& arguments, const char* what) {
-  command.add_option("--from", arguments.from, fmt::format("Only {} at or after this time (ISO, UTC)", what));
-  command.add_option("--to", arguments.to, fmt::format("Only {} before this time (ISO, UTC)", what));
+Outcome run_lake_gc(Invocation& in) {
+  const auto settings = read_lake_settings(in);
+  if (!settings) return lake_failure(settings.error());
+  const auto collected = collect_garbage(in, *settings);
+  if (!collected) return lake_failure(collected.error());
+  const bool dry_run = !in.flag("delete");
+  const std::string amount = fmt::format("{} unreferenced metadata files ({})", collected->files,
+                                         human_bytes(static_cast<double>(collected->bytes)));
+  JsonObject json;
+  json.add("dryRun", dry_run).add("files", collected->files).add("bytes", collected->bytes);
+  const std::string text = dry_run ? "Found " + amount + "; --delete removes them" : "Deleted " + amount;
+  in.out().line(in.wants_json() ? json.str() : text);
+  return {};
+}
+
+// Returns QUEUE, the bucket's options, --tenant and `own`.
+std::vector<Option> lake_options(std::initializer_list<Option> own) {
+  std::vector<Option> options = bucket_options();
+  options.insert(options.begin(), {"QUEUE", Type::text, "The queue name, unescaped"});
+  options.push_back({"--tenant", Type::text, "The tenant of the queue, if not the default tenant"});
+  options.insert(options.end(), own);
+  return options;
+}
+
+Command lake_restore_command() {
+  return {.name = "restore",
+          .summary = "Push the records in the bucket back into a queue",
+          .options = lake_options(
+              {{"--into", Type::text, "The queue to push to, if not QUEUE; it is created if necessary"},
+               {"--into-tenant", Type::text, "The tenant to push to, if not that of --tenant or the context"},
+               {"--from", Type::text, "Only records with a timestamp at or after this time (ISO, UTC)"},
+               {"--to", Type::text, "Only records with a timestamp before this time (ISO, UTC)"},
+               {"--skip-duplicates", Type::flag,
+                "Leave out and count records whose transaction id the queue has, instead of stopping"},
+               {"--restart", Type::flag, "Begin again, even though records were already restored"},
+               {"--dry-run", Type::flag, "Read and check the objects, but write nothing"},
+               {"--json", Type::flag, "One JSON document instead of text"}}),
+          .examples = {"queenctl lake restore orders",
+                       "queenctl lake restore orders --into replay --from 2026-11-07 --to 2026-11-08"},
+          .run = run_lake_restore,
+          .details = kLakeRestoreDetails};
+}
+
+Command lake_gc_command() {
+  return {.name = "gc",
+          .summary = "Find or delete Iceberg metadata files that are no longer referenced",
+          .options = lake_options(
+              {{"--delete", Type::flag, "Delete the files; without it they are only counted"},
+               {"--grace", Type::duration,
+                "Keep what was referenced this recently; must exceed the longest query", "", "24h"},
+               {"--json", Type::flag, "One JSON document instead of text"}}),
+          .examples = {"queenctl lake gc orders --grace 6h --delete"},
+          .run = run_lake_gc,
+          .details = kLakeDetails};
 }
 
 }  // namespace
 
-std::function<int()> add_lake_commands(CLI::App& app) {
-  const auto arguments = std::make_shared<LakeArguments>();  // shared with the returned function
-  auto* lake = app.add_subcommand("lake", "Inspect a queue's objects in a bucket (read-only)");
-  lake->require_subcommand(1);
-
-  auto* verifying = lake->add_subcommand("verify", "Check for missing, duplicate and unexpected records");
-  add_bucket_options(*verifying, *arguments);
-  verifying->add_option("--url", arguments->url,
-                        "Also compare with the log of the broker at http(s)://host[:port]");
-  verifying->add_option("--sink", arguments->options.sink,
-                        "The name of the sink (QUEEN_S3_SINK, else default)");
-  verifying->add_option("--align", arguments->options.align,
-                        "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any");
-  verifying->add_flag("--json", arguments->json, "One JSON document instead of text");
-
-  auto* listing = lake->add_subcommand("ls", "List windows, one line each");
-  add_bucket_options(*listing, *arguments);
-  add_range_options(*listing, *arguments, "windows that cover a time");
-  listing->add_flag("--json", arguments->json, "One JSON object per line");
-
-  auto* printing =
-      lake->add_subcommand("cat", "Print records as JSON lines, whatever the format of the objects");
-  add_bucket_options(*printing, *arguments);
-  add_range_options(*printing, *arguments, "records with a timestamp");
-  printing->add_option("--partition", arguments->partition, "Only records of this partition");
-
-  return [arguments, verifying, listing] {
-    if (verifying->parsed()) return verify(*arguments);
-    return show(*arguments, listing->parsed());
-  };
+Group lake_commands() {
+  return {.name = "lake",
+          .summary = "Inspect and restore a queue's objects in a bucket",
+          .commands =
+              {{.name = "verify",
+                .summary = "Check for missing, duplicate and unexpected records, and check the Iceberg table",
+                .options = lake_options(
+                    {{"--url", Type::text,
+                      "Also compare with the log of the broker at http(s)://host[:port], using QUEEN_TOKEN"},
+                     {"--sink", Type::text, "The name of the sink (QUEEN_S3_SINK, else default)"},
+                     {"--align", Type::text,
+                      "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any"},
+                     {"--json", Type::flag, "One JSON document instead of text"}}),
+                .examples = {"queenctl lake verify orders --url http://localhost:6632"},
+                .run = run_lake_verify,
+                .details = kLakeDetails},
+               {.name = "ls",
+                .summary = "List windows, one line each",
+                .options = lake_options(
+                    {{"--from", Type::text, "Only windows that cover a time at or after this one (ISO, UTC)"},
+                     {"--to", Type::text, "Only windows that cover a time before this one (ISO, UTC)"},
+                     {"--json", Type::flag, "One JSON object per line"}}),
+                .examples = {"queenctl lake ls orders --from 2026-11-07"},
+                .run = run_lake_show,
+                .details = kLakeDetails},
+               {.name = "cat",
+                .summary = "Print records as JSON lines, whatever the format of the objects",
+                .options = lake_options(
+                    {{"--from", Type::text, "Only records with a timestamp at or after this time (ISO, UTC)"},
+                     {"--to", Type::text, "Only records with a timestamp before this time (ISO, UTC)"},
+                     {"--partition", Type::text, "Only records of this partition"}}),
+                .examples = {"queenctl lake cat orders --partition cust-7"},
+                .run = run_lake_show,
+                .details = kLakeDetails},
+               lake_restore_command(),
+               lake_gc_command()},
+          .usage_error = Exit::unusable};
 }
 
 }  // namespace queen::cli

@@ -6,6 +6,7 @@
 
 #include "base/text.h"
 #include "s3/digests.h"
+#include "sink/format/object_builder.h"
 
 namespace queen::cli {
 namespace {
@@ -46,8 +47,8 @@ bool LakeObjectChecker::key_matches(const sink::Manifest& manifest, const sink::
   for (const sink::Align align : {sink::Align::hour, sink::Align::day, sink::Align::none}) {
     if (align_ && *align_ != align) continue;
     for (const auto names : {sink::LongNames::shortened, sink::LongNames::full})
-      if (object.key ==
-          sink::data_key(bucket_.path(), align, manifest.bounds, lake::extension(kind), run, names))
+      if (object.key == sink::data_key(bucket_.path_of(manifest.bounds.k), align, manifest.bounds,
+                                       lake::extension(kind), run, names))
         return true;
   }
   return false;
@@ -106,7 +107,23 @@ Status LakeObjectChecker::check_object(const sink::Manifest& manifest, const sin
                 fmt::format("{} bytes, but the manifest declares {}", (*bytes)->size(), object.bytes));
   else if (s3::sha256_hex(**bytes) != object.sha256)
     add_finding("bytes", manifest, object.key, "sha256 does not match the manifest");
+  else if (auto checked = check_columns(manifest, object, **bytes); !checked)
+    return checked;
   return read(manifest, object, **bytes, totals, each);
+}
+
+// The Iceberg table copies the manifest's statistics, and readers skip files by them.
+Status LakeObjectChecker::check_columns(const sink::Manifest& manifest, const sink::ManifestObject& object,
+                                        BytesView bytes) {
+  if (sink::ManifestObject actual = object;
+      !object.statistics.empty() && (!sink::add_statistics(actual, bytes) || actual != object))
+    add_finding("statistics", manifest, object.key,
+                "the manifest's column statistics differ from the object's");
+  if (manifest.columns.empty()) return {};
+  const Status typed = lake::verify_typed_values(bytes);
+  if (typed || typed.error().code != Errc::corrupt) return typed;
+  add_finding("typed", manifest, object.key, typed.error().what);
+  return {};
 }
 
 Status LakeObjectChecker::read(const sink::Manifest& manifest, const sink::ManifestObject& object,

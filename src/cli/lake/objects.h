@@ -41,6 +41,7 @@ class LakeObjectChecker {
   bool key_matches(const sink::Manifest& manifest, const sink::ManifestObject& object, lake::Kind kind) const;
   Status check_object(const sink::Manifest& manifest, const sink::ManifestObject& object, Totals& totals,
                       const EachRecord& each);
+  Status check_columns(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes);
   Status read(const sink::Manifest& manifest, const sink::ManifestObject& object, BytesView bytes,
               Totals& totals, const EachRecord& each);
   void check_record(const sink::Manifest& manifest, const sink::ManifestObject& object,

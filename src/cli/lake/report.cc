@@ -24,6 +24,12 @@ std::string json_of(const LakeFinding& finding) {
   return out.str();
 }
 
+std::string json_of(const TableSummary& table) {
+  JsonObject out;
+  out.add("metadata", table.metadata).add("snapshot", table.snapshot).add("files", table.files);
+  return out.add("records", table.records).add("windowsOmitted", table.windows_omitted).str();
+}
+
 }  // namespace
 
 std::string LakeReport::as_text() const {
@@ -37,6 +43,9 @@ std::string LakeReport::as_text() const {
   if (with_broker)
     out += fmt::format("; the commit pointer is at window {}, {} records compared with the broker's log",
                        windows_committed, compared);
+  if (table)
+    out += fmt::format("\nIceberg table at snapshot {}: {} files, {} records, {} windows omitted",
+                       table->snapshot, table->files, table->records, table->windows_omitted);
   out += findings.any() ? "\nWRONG\n" : "\nright\n";
   return out;
 }
@@ -57,7 +66,8 @@ std::string LakeReport::as_json() const {
       .add("bytes", bytes)
       .add("recordsLost", lost)
       .time("from", begin)
-      .time("to", end);
+      .time("to", end)
+      .raw("table", table ? json_of(*table) : "null");
   if (!with_broker) return out.raw("broker", "null").str() + "\n";
   JsonObject broker;
   broker.add("committedWindows", windows_committed).add("recordsCompared", compared);

@@ -13,8 +13,9 @@ namespace {
 constexpr std::string_view kScope = "QUEEN_S3_EMBEDDED=true: ";  // prefix of the sink's error messages
 
 // Only variables that locate the lake are read. Sink tuning variables are ignored.
-constexpr std::array<std::string_view, 5> kFromEnvironmentToo = {
-    "QUEEN_S3_SECRET_KEY", "QUEEN_S3_PATH_STYLE", "QUEEN_S3_PREFIX", "QUEEN_S3_SINK", "QUEEN_S3_ALIGN"};
+constexpr std::array<std::string_view, 7> kFromEnvironmentToo = {
+    "QUEEN_S3_CREDENTIALS", "QUEEN_S3_SECRET_KEY", "QUEEN_S3_SESSION_TOKEN", "QUEEN_S3_PATH_STYLE",
+    "QUEEN_S3_PREFIX",      "QUEEN_S3_SINK",       "QUEEN_S3_ALIGN"};
 
 std::string option_of(const LakeOptions& options, std::string_view name) {
   if (name == "QUEEN_S3_ENDPOINT") return options.endpoint;

@@ -2,12 +2,9 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "base/text.h"
 #include "json/writer.h"
 #include "lake/record_reader.h"
-#include "s3/digests.h"
 
 namespace queen::cli {
 namespace {
@@ -95,27 +92,6 @@ std::string line_of(const lake::ReadRecord& record) {
                      iso_micros(record.ts), payload);
 }
 
-Result<bool> print_object(LakeBucket& bucket, const sink::ManifestObject& object, const LakeTimeRange& range,
-                          const std::optional<std::string>& partition, const LineCallback& line) {
-  const auto corrupt = [&](const std::string& what) {
-    return Error{Errc::corrupt, object.key + ": " + what};
-  };
-  const auto bytes = bucket.get(object.key, std::min(object.bytes, kObjectBytesMax));
-  if (!bytes && bytes.error().code == Errc::corrupt) return corrupt(bytes.error().what);
-  if (!bytes) return bytes.error();
-  if (!*bytes) return corrupt("object not found in the bucket");
-  if (s3::sha256_hex(**bytes) != object.sha256) return corrupt("sha256 does not match the manifest");
-  auto reader = lake::open_object(object.key, **bytes);
-  if (!reader) return corrupt(reader.error().what);
-  for (;;) {
-    const auto record = (*reader)->next();
-    if (!record) return corrupt(record.error().what);
-    if (!*record) return true;
-    const bool wanted = range.has((*record)->ts) && (!partition || (*record)->partition == *partition);
-    if (wanted && !line(line_of(**record))) return false;
-  }
-}
-
 }  // namespace
 
 Status list_windows(LakeBucket& bucket, const LakeTimeRange& range, ListFormat text,
@@ -130,7 +106,10 @@ Status print_records(LakeBucket& bucket, const LakeTimeRange& range,
   return each_window(bucket, range, [&](const sink::Manifest& manifest) -> Result<bool> {
     for (const auto& object : manifest.objects) {
       if (partition && object.run && object.run->partition != *partition) continue;
-      auto more = print_object(bucket, object, range, partition, line);
+      auto more = bucket.each_record(object, [&](const lake::ReadRecord& record) {
+        const bool wanted = range.has(record.ts) && (!partition || record.partition == *partition);
+        return !wanted || line(line_of(record));
+      });
       if (!more || !*more) return more;
     }
     return true;

@@ -8,6 +8,7 @@
 #include "cli/lake/compare.h"
 #include "cli/lake/objects.h"
 #include "cli/lake/positions.h"
+#include "cli/lake/windows.h"
 
 namespace queen::cli {
 namespace {
@@ -23,8 +24,8 @@ class LakeVerification {
   }
 
   Result<LakeReport> run() {
-    if (options_.log != nullptr)
-      if (auto loaded = load_broker_state(); !loaded) return loaded.error();
+    if (auto checked = load_state_and_check_table(); !checked) return checked.error();
+    if (auto found = find_earlier_prefixes(); !found) return found.error();
     if (auto walked = walk(); !walked) return walked.error();
     check_pointer();
     if (auto checked = check_orphans(); !checked) return checked.error();
@@ -40,7 +41,24 @@ class LakeVerification {
  private:
   void add_finding(const char* reason, std::uint64_t k, std::string what) {
     report_.findings.add(
-        {reason, k, sink::manifest_key(bucket_.path(), k), std::nullopt, std::nullopt, std::move(what)});
+        {reason, k, sink::manifest_key(bucket_.path_of(k), k), std::nullopt, std::nullopt, std::move(what)});
+  }
+
+  // Reads the hint before the pointer, so that a commit in between cannot put the hint ahead.
+  Status load_state_and_check_table() {
+    const TableFiles files(bucket_, options_.bucket);
+    const auto hinted = files.hinted_metadata();
+    if (!hinted && hinted.error().code != Errc::corrupt) return hinted.error();
+    if (!hinted) report_.findings.add({"hint", 0, "", std::nullopt, std::nullopt, hinted.error().what});
+    TableRoots roots{hinted ? *hinted : std::nullopt, std::nullopt};
+    if (options_.log != nullptr) {
+      if (auto loaded = load_broker_state(); !loaded) return loaded;
+      roots.committed = pointer_ ? pointer_->table : "";
+    }
+    auto table = check_table(files, roots, report_.findings);
+    if (!table) return table.error();
+    report_.table = *std::move(table);
+    return {};
   }
 
   // Reads the pointer first, so that the partition bounds include everything that it covers.
@@ -57,6 +75,14 @@ class LakeVerification {
     positions_.on_lost_range([this](const lake::ReadRecord& record, std::uint64_t from, std::uint64_t to) {
       if (lost_range_status_) lost_range_status_ = compare_->check_lost_range(k_, record, from, to);
     });
+    return {};
+  }
+
+  // walk() reports what is missing or corrupt.
+  Status find_earlier_prefixes() {
+    const auto windows = LakeWindows::find(bucket_);
+    if (!windows && windows.error().code == Errc::unavailable) return windows.error();
+    if (windows) bucket_.set_prefixes(windows->prefixes());
     return {};
   }
 
@@ -137,7 +163,7 @@ class LakeVerification {
     if (!pointer_ || !last_ || last_->bounds.k != pointer_->k) return;
     if (pointer_->t_end != last_->bounds.t_end || pointer_->records != last_->records ||
         pointer_->bytes != last_->bytes ||
-        pointer_->manifest != sink::manifest_key(bucket_.path(), pointer_->k))
+        pointer_->manifest != sink::manifest_key(bucket_.path_of(pointer_->k), pointer_->k))
       add_finding("pointer", pointer_->k, "the broker's commit pointer does not match the manifest");
   }
 
@@ -145,14 +171,9 @@ class LakeVerification {
   // may belong to an upload in progress and are ignored.
   Status check_orphans() {
     std::optional<sink::Manifest> manifest;
-    for (std::string after;;) {
-      auto page = bucket_.data_keys(after);
-      if (!page) return std::move(page).error();
-      for (const std::string& key : page->keys)
-        if (auto done = check_referenced(key, manifest); !done) return done;
-      if (!page->truncated || page->keys.empty()) return {};
-      after = page->keys.back();
-    }
+    return bucket_.each_key(bucket_.data_prefix(), [&](const std::string& key, const s3::ObjectDetails&) {
+      return check_referenced(key, manifest);
+    });
   }
 
   Status check_referenced(const std::string& key, std::optional<sink::Manifest>& manifest) {

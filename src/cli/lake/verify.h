@@ -9,6 +9,7 @@
 #include "cli/lake/broker_log.h"
 #include "cli/lake/bucket.h"
 #include "cli/lake/findings.h"
+#include "cli/lake/table/check.h"
 #include "sink/format/layout.h"
 
 namespace queen::cli {
@@ -17,6 +18,7 @@ struct LakeVerifyOptions {
   std::string sink;                  // sink name
   std::optional<sink::Align> align;  // unset: accept any alignment
   BrokerLog* log = nullptr;          // to compare with; may be null
+  std::string bucket = {};           // its name, for the locations in the Iceberg table
 };
 
 struct LakeReport {
@@ -27,14 +29,16 @@ struct LakeReport {
   bool with_broker = false;
   std::uint64_t compared = 0;           // records that the broker's log still has
   std::uint64_t windows_committed = 0;  // the commit pointer's k; 0 without a broker
+  std::optional<TableSummary> table;
 
   std::string as_text() const;
   std::string as_json() const;
 };
 
-// Verifies windows in order, up to the commit pointer or, without a broker, the last one. Holds one object
-// and a position per partition in memory. Errors: unavailable (bucket or broker), not_found (unknown queue or
-// empty lake), corrupt (malformed broker response).
+// Verifies the Iceberg table, if there is one, and then the windows in order, up to the commit pointer or,
+// without a broker, the last one. Holds one object and a position per partition in memory. Errors:
+// unavailable (bucket or broker), not_found (unknown queue or empty lake), corrupt (malformed broker
+// response).
 Result<LakeReport> verify_lake(LakeBucket& bucket, const LakeVerifyOptions& options);
 
 }  // namespace queen::cli

@@ -100,13 +100,13 @@ TEST(LakeSettings, IgnoreSinkTuningVariables) {
 
 TEST(ConnectBroker, RequiresUrlWithoutPath) {
   for (const char* url : {"", "localhost:6632", "ftp://x", "http://", "http://x/api", "https://x/y/"})
-    EXPECT_EQ(connect_broker(url, std::string(kDefaultTenant), "q").error().code, Errc::invalid) << url;
+    EXPECT_EQ(connect_broker({.url = url}, "q").error().code, Errc::invalid) << url;
   for (const char* url : {"http://localhost:6632", "http://localhost:6632/", "https://broker"})
-    EXPECT_TRUE(connect_broker(url, std::string(kDefaultTenant), "q")) << url;
+    EXPECT_TRUE(connect_broker({.url = url}, "q")) << url;
 }
 
 TEST(ConnectBroker, ReportsConnectionFailure) {
-  const auto log = connect_broker("http://127.0.0.1:1", std::string(kDefaultTenant), "q");
+  const auto log = connect_broker({.url = "http://127.0.0.1:1"}, "q");
   const auto partitions = (*log)->partitions();
   ASSERT_FALSE(partitions);
   EXPECT_EQ(partitions.error().code, Errc::unavailable);

@@ -16,11 +16,12 @@ ORDERS = [("cust-1", "o-1", '{"total":42.00,"items":["tea"]}'), ("cust-2", "o-2"
           ("cust-1", "o-3", '{"total":123456789012345678901234567890}')]
 
 UNIT_FIELDS = ["tenant", "source", "cluster", "phase", "error", "restarts", "lastExit", "uptimeMs", "backoffMs", "ok", "sink",
-               "instance", "version", "running", "bucket", "format", "compression", "layout", "align", "health", "placement",
+               "instance", "version", "running", "bucket", "format", "compression", "layout", "align", "table", "health", "placement",
                "memory", "queues"]
 BUCKET_FIELDS = ["reachable", "error", "checkedAt", "name", "endpoint", "region", "prefix"]
 ROW_FIELDS = ["name", "ownedHere", "heldBy", "state", "k", "tEnd", "completeThrough", "safeTime", "lagSeconds", "redo",
-              "bufferedBytes", "partitions", "windowsCommitted", "records", "bytes", "recordsLost", "recordsSkipped", "lastError"]
+              "bufferedBytes", "partitions", "windowsCommitted", "records", "bytes", "recordsLost", "recordsSkipped", "table",
+              "misfits", "columnsWarning", "lastError"]
 MANIFEST_FIELDS = ["sink", "tenant", "queue", "k", "tStart", "tEnd", "format", "compression", "layout", "objects", "records",
                    "bytes", "partitions", "minTs", "maxTs", "lost", "writer", "committedAt"]
 ISO = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{6}Z")
@@ -96,7 +97,7 @@ def check_demo_manifest(raw: bytes, manifest) -> None:
     fixed = {name: manifest[name] for name in ("sink", "tenant", "queue", "k", "format", "compression", "layout", "records",
                                                "partitions", "lost", "writer")}
     assert fixed == {"sink": "default", "tenant": TENANT, "queue": "orders", "k": 1, "format": "jsonl", "compression": "zstd",
-                     "layout": "merged", "records": 3, "partitions": 2, "lost": [], "writer": "queen-s3/0.1.0 jsonl+zstd/2"}
+                     "layout": "merged", "records": 3, "partitions": 2, "lost": [], "writer": "queen-s3/0.1.0 jsonl+zstd/3"}
     assert manifest["minTs"] == manifest["maxTs"]
     assert ISO.fullmatch(manifest["committedAt"]) and manifest["committedAt"].endswith("000Z"), "whole milliseconds"
 

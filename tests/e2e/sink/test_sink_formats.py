@@ -1,7 +1,6 @@
 """The sink's Parquet format, per-partition layout and metrics."""
 
 import json
-import pathlib
 import re
 
 import duckdb
@@ -112,10 +111,8 @@ def test_a_node_without_a_sink_exports_no_sink_metrics(broker):
 def test_threads_of_the_sink_are_named_after_it(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("orders"), **FAST, "QUEEN_S3_THREADS": "2"}).start()
     broker.wait_sink("orders", lambda row: row["state"] == "missing")
-    tasks = pathlib.Path(f"/proc/{broker.process.pid}/task")
-    names = [(task / "comm").read_text().strip() for task in tasks.iterdir()]
-    of_sink = [name for name in names if "s3" in name]
-    assert {"queen-s3", "queen-s3-b0", "queen-s3-b1", "queen-s3-http"} == set(of_sink)
+    of_sink = {name for name in broker.threads().values() if "s3" in name}
+    assert of_sink - {"queen-s3-http"} == {"queen-s3", "queen-s3-b0", "queen-s3-b1"}, "a request thread exists only during a request"
 
 
 def test_the_tenant_of_the_lake_is_the_default_one(make_broker, bucket):

@@ -2,7 +2,6 @@
 
 import json
 import os
-import pathlib
 import re
 
 import pytest
@@ -230,11 +229,16 @@ def test_a_backlog_of_many_budgets_arrives_exactly_once_in_windows_that_fit_the_
     assert max(json.loads(objects[place.manifest_key(k)])["records"] for k in range(1, row["k"] + 1)) * len(payload) < 2 << 20
 
 
+def is_idle(threads: dict[int, str]) -> bool:
+    """A new request thread has the name of the sink's thread until it renames itself."""
+    return [name for name in threads.values() if name in ("queen-s3", "queen-s3-http")] == ["queen-s3"]
+
+
 def test_only_the_sinks_heavy_threads_have_a_lower_priority(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("polite"), **FAST}).start()
     PushRecorder("polite").push_generated(broker, 3)
     broker.wait_sink("polite", lambda row: row["records"] == 3)
-    tasks = pathlib.Path(f"/proc/{broker.process.pid}/task").iterdir()
-    background = {(task / "comm").read_text().rstrip("-0123456789\n") for task in tasks
-                  if os.sched_getscheduler(int(task.name)) == os.SCHED_BATCH}
-    assert background == {"queen-feed", "queen-s3-b", "queen-s3-http"}
+    # Request threads come and go, so s3_tests checks theirs.
+    background = {name.rstrip("-0123456789") for thread, name in wait_until(broker.threads, is_idle).items()
+                  if os.sched_getscheduler(thread) == os.SCHED_BATCH}
+    assert background == {"queen-feed", "queen-s3-b"}

@@ -129,7 +129,7 @@ def test_a_directory_in_use_is_not_inspected(make_broker, work):
 
 
 @pytest.mark.parametrize("arguments", [["data", "verify"], ["data", "verify", "/nowhere"], ["data", "verify", "/tmp"], ["data", "look", "/tmp"],
-                                       ["data", "verify", "/tmp", "--fast"], ["data", "dump", "/nowhere"], []])
+                                       ["data", "verify", "/tmp", "--fast"], ["data", "dump", "/nowhere"]])
 def test_a_usage_error_or_invalid_directory_exits_with_status_2(arguments):
     assert ctl(*arguments).returncode == 2
 

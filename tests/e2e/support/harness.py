@@ -174,6 +174,14 @@ class Broker:
         """The deadline is shorter than the timeouts of the polls, which would also bring the count to 0."""
         wait_until(self.parked_pops, lambda parked: parked.get(queue, 0) == count, seconds=10)
 
+    def threads(self) -> dict[int, str]:
+        """Returns the name of each thread by its id."""
+        names = {}
+        for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has exited
+                names[int(task.name)] = (task / "comm").read_text().strip()
+        return names
+
     def unread_bytes(self, client_port: int) -> int | None:
         """What a client has sent and the broker has not read; None when the broker has closed the connection."""
         established_or_close_wait = "(?:01|08)"

@@ -95,6 +95,15 @@ class ClickHouse:
         return self.query(lake, "offset, toUnixTimestamp64Micro(ts)", "WHERE queue = 'steady' ORDER BY offset")
 
 
+def stop_spark(session) -> None:
+    """Ends the JVM too, because its class path is fixed and the next test may need another."""
+    from pyspark import SparkContext
+    session.stop()
+    SparkContext._gateway.shutdown()
+    SparkContext._gateway.proc.stdin.close()
+    SparkContext._gateway = SparkContext._jvm = None
+
+
 class Spark:
     queues = SAMPLES
 
@@ -113,7 +122,7 @@ class Spark:
         self.session.sparkContext.setLogLevel("OFF")
 
     def close(self) -> None:
-        self.session.stop()
+        stop_spark(self.session)
 
     def frame(self, lake: Lake):
         if lake.parquet:

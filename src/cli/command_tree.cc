@@ -1,0 +1,42 @@
+#include "cli/command_tree.h"
+
+#include "cli/backup/commands.h"
+#include "cli/commands/groups.h"
+#include "cli/data/commands.h"
+#include "cli/lake/commands.h"
+
+namespace queen::cli {
+
+const std::vector<Group>& command_tree() {
+  // clang-format off
+  static const std::vector<Group> kTree = {
+      push_commands(),
+      tail_commands(),
+      consume_commands(),
+      lease_commands(),
+      queue_commands(),
+      partition_commands(),
+      cg_commands(),
+      lag_commands(),
+      messages_commands(),
+      dlq_commands(),
+      kv_commands(),
+      apply_commands(),
+      status_commands(),
+      doctor_commands(),
+      bench_commands(),
+      cluster_commands(),
+      tenant_commands(),
+      s3_commands(),
+      lake_commands(),
+      backup_commands(),
+      data_commands(),
+      config_commands(),
+      completion_commands(),
+      docs_commands(),
+  };
+  // clang-format on
+  return kTree;
+}
+
+}  // namespace queen::cli

@@ -1,0 +1,81 @@
+// `queenctl doctor`.
+#include <algorithm>
+#include <array>
+
+#include "cli/commands/doctor/report.h"
+#include "cli/commands/groups.h"
+#include "cli/lake/connection.h"
+#include "json/writer.h"
+
+namespace queen::cli {
+namespace doctor {
+namespace {
+
+// By Level.
+constexpr std::array<std::string_view, 4> kLevelNames = {"ok", "skipped", "warning", "failure"};
+constexpr std::array<Color, 4> kLevelColors = {Color::green, Color::faint, Color::yellow, Color::red};
+
+void print_as_text(Output& out, const Report& report) {
+  std::size_t width = 0;
+  for (const Finding& finding : report) width = std::max(width, finding.check.size());
+  for (const Finding& finding : report) {
+    const auto level = static_cast<std::size_t>(finding.level);
+    out.colored(fmt::format("{:<9}", kLevelNames[level]), kLevelColors[level]);
+    out.line(printable(fmt::format("{:<{}}  {}", finding.check, width, finding.detail)));
+    if (!finding.remedy.empty())
+      out.line(printable(fmt::format("{:<{}}-> {}", "", width + 11, finding.remedy)));
+  }
+}
+
+void print_as_document(Output& out, const Report& report) {
+  std::string rows;
+  JsonWriter writer(rows);
+  writer.open('[');
+  for (const Finding& finding : report) {
+    JsonObject row;
+    row.text("check", finding.check).text("result", kLevelNames[static_cast<std::size_t>(finding.level)]);
+    writer.raw(
+        row.text("detail", to_valid_utf8(finding.detail)).text_or_null("remedy", finding.remedy).str());
+  }
+  writer.close(']');
+  out.document(rows);
+}
+
+Outcome run_checks(Invocation& in) {
+  const auto client = in.client();
+  if (!client) return client.error();
+  Report report;
+  const bool reached = check_node(**client, report);
+  // A node that is not ready would hold the reads of the access and sink checks until they time out.
+  const bool ready = report.front().level == Level::ok;
+  if (ready) check_access(**client, report);
+  if (reached) check_members(**client, report);
+  if (ready) check_sink(**client, report);
+  check_bucket(in, report);
+  in.out().format() == Format::table ? print_as_text(in.out(), report) : print_as_document(in.out(), report);
+  if (!reached) return Exit::server;
+  return std::ranges::count(report, Level::failure, &Finding::level) > 0 ? Exit::user : Exit::ok;
+}
+
+}  // namespace
+}  // namespace doctor
+
+Group doctor_commands() {
+  return {
+      .name = "",
+      .commands = {{.name = "doctor",
+                    .summary = "Check a node, its peers and its bucket, and say what to change",
+                    .options = bucket_options(),
+                    .examples = {"queenctl doctor --server https://queen.example.com:6632",
+                                 "(set -a; . /etc/queen/queen.env; queenctl doctor)"},
+                    .run = doctor::run_checks,
+                    .details =
+                        "It checks readiness, versions, clocks, disks, authentication, TLS, the quorum and "
+                        "the sink. With the sink's\n"
+                        "QUEEN_S3_* variables, it also lists the bucket and writes, reads and deletes "
+                        "PREFIX/_queenctl-doctor.\n"
+                        "The status is 1 if a check fails, and 2 if the node cannot be reached. Warnings do "
+                        "not change it."}}};
+}
+
+}  // namespace queen::cli

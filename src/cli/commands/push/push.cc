@@ -1,0 +1,148 @@
+// `queenctl push`.
+#include "base/clock.h"
+#include "base/time_units.h"
+#include "cli/commands/groups.h"
+#include "cli/commands/push/pusher.h"
+#include "cli/commands/push/record.h"
+#include "cli/framework/input.h"
+#include "cli/framework/interrupt.h"
+#include "cli/framework/progress.h"
+#include "json/writer.h"
+
+namespace queen::cli {
+namespace {
+
+constexpr std::int64_t kLingerUs = 200 * kMsUs;  // how long a message from a slow producer waits for others
+
+RecordOptions record_options(const Invocation& in) {
+  return {.partition = in.text("partition").value_or(""),
+          .trace_id = in.text("trace-id").value_or(""),
+          .partition_key = in.text("partition-key").value_or(""),
+          .transaction_id = in.text("transaction-id").value_or(fmt::format("{:016x}", SystemRandom().next())),
+          .numbered = !in.has("data"),
+          .wrapped = in.flag("wrapped")};
+}
+
+// Reads the input into a Pusher, or with --dry-run only checks it.
+class PushRun {
+ public:
+  PushRun(Invocation& in, PushSettings settings, RecordOptions options)
+      : in_(in), pusher_(std::move(settings)), parser_(std::move(options)) {}
+
+  // The messages before a bad line are pushed, so that the user knows where to continue.
+  Outcome run() {
+    const auto data = in_.text("data");
+    const Outcome read = data ? add(*data, 1) : add_lines();
+    const Outcome sent = pusher_.finish();
+    return sent.ok() ? read : sent;
+  }
+
+  PushCounts counts() const { return pusher_.counts(); }
+  std::uint64_t valid() const { return valid_; }
+
+ private:
+  Outcome add(std::string_view text, std::uint64_t line) {
+    const auto message = parser_.parse(text, line);
+    if (!message) return message.error();
+    ++valid_;
+    return dry_run_ ? Outcome() : pusher_.add(*message);
+  }
+
+  Outcome add_lines() {
+    Progress progress(in_.out(), "push", Unit::bytes);
+    LineReader lines(in_.text("file").value_or("-"), [&] {
+      progress.update(lines.bytes_read(), lines.total_bytes());
+      return flush_if_due();
+    });
+    while (true) {
+      const auto line = lines.next();
+      if (!line) return line.error();
+      if (!*line) return {};
+      if (Outcome added = add(**line, lines.line_number()); !added.ok()) return added;
+    }
+  }
+
+  Outcome flush_if_due() {
+    if (clock_.mono_us() < flush_at_us_) return {};
+    Outcome flushed = pusher_.flush();
+    flush_at_us_ = clock_.mono_us() + kLingerUs;
+    return flushed;
+  }
+
+  Invocation& in_;
+  Pusher pusher_;
+  RecordParser parser_;
+  const bool dry_run_ = in_.flag("dry-run");
+  std::uint64_t valid_ = 0;
+  SystemClock clock_;
+  std::int64_t flush_at_us_ = clock_.mono_us() + kLingerUs;
+};
+
+Outcome run_push(Invocation& in) {
+  if (in.has("data") && in.has("file")) return {Exit::user, "give --data or --file, not both"};
+  if (in.has("partition") && in.has("partition-key"))
+    return {Exit::user, "give --partition or --partition-key, not both"};
+  if (in.text("transaction-id") == "") return {Exit::user, "--transaction-id is empty"};
+  const std::string queue = in.text("QUEUE").value_or("");
+  auto settings = PushSettings::of(in, queue);
+  if (!settings) return settings.error();
+  const RecordOptions options = record_options(in);
+  if (options.wrapped || !options.trace_id.empty()) settings->encoding = PushEncoding::json;
+  catch_interrupts();
+  PushRun push(in, *std::move(settings), options);
+  const Outcome outcome = push.run();
+  if (in.flag("dry-run")) {
+    if (outcome.ok())
+      in.out().result(JsonObject().add("valid", push.valid()).str(),
+                      fmt::format("{} messages are valid; nothing was pushed", push.valid()));
+    return outcome;
+  }
+  const auto [queued, duplicate] = push.counts();
+  if (!outcome.ok())
+    return {outcome.exit,
+            fmt::format("{}. {} messages were acknowledged. To continue without duplicates, repeat the "
+                        "command with --transaction-id {}",
+                        outcome.message.empty() ? "interrupted" : outcome.message, queued + duplicate,
+                        options.transaction_id)};
+  JsonObject json;
+  json.text("queue", queue).add("queued", queued).add("duplicate", duplicate);
+  in.out().result(json.text("transactionId", options.transaction_id).str(),
+                  fmt::format("Pushed to {}: {} queued, {} duplicate", queue, queued, duplicate));
+  return queued + duplicate == 0 ? Exit::nothing : Exit::ok;
+}
+
+}  // namespace
+
+Group push_commands() {
+  return {
+      .name = "",
+      .commands = {
+          {.name = "push",
+           .summary = "Push one message, or a stream of JSON lines",
+           .options = {kQueueArgument,
+                       {"-d,--data", Type::json, "The payload of one message"},
+                       {"-f,--file", Type::file, "One payload per line; stdin if absent or -"},
+                       {"-p,--partition", Type::text, "The partition of every message"},
+                       {"--partition-key", Type::text,
+                        "The payload's field that names the partition, such as customer.id"},
+                       {"--transaction-id", Type::text,
+                        "The id of --data, or the prefix of the ids of a stream"},
+                       {"--trace-id", Type::text, "A UUID for every message"},
+                       {"--wrapped", Type::flag,
+                        "Lines are objects with data and optionally partition, transactionId and traceId"},
+                       kBatchOption,
+                       kConcurrencyOption,
+                       {"--dry-run", Type::flag, "Check the input and push nothing"}},
+           .examples = {R"(queenctl push orders --partition cust-7 --data '{"total":12.50}')",
+                        "queenctl push orders --file orders.ndjson --partition-key customer.id",
+                        "queenctl tail orders --from beginning | queenctl push orders-copy --wrapped"},
+           .run = run_push,
+           .details =
+               "Each partition keeps the order of the input. A message's transaction id is a prefix and its "
+               "line number,\n"
+               "so a request that is repeated within the queue's dedupWindowSeconds stores nothing twice. A "
+               "bad line\n"
+               "ends the command after the lines before it have been pushed."}}};
+}
+
+}  // namespace queen::cli

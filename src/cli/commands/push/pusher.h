@@ -1,0 +1,70 @@
+// Pushes a stream of messages over several connections.
+//
+// A partition always uses the same connection, and a connection has one request in flight, so the order
+// within each partition survives retries. Each connection holds at most three batches: one being filled, one
+// waiting and one in flight.
+#pragma once
+
+#include <condition_variable>
+#include <deque>
+#include <mutex>
+#include <optional>
+#include <thread>
+
+#include "cli/commands/push/batch.h"
+#include "cli/framework/invocation.h"
+
+namespace queen::cli {
+
+inline constexpr Option kBatchOption{"--batch", Type::integer, "Messages per request, 1 to 100000", "",
+                                     "1000"};
+inline constexpr Option kConcurrencyOption{"--concurrency", Type::integer, "Requests in flight, 1 to 64", "",
+                                           "8"};
+
+struct PushSettings {
+  Endpoint endpoint;
+  std::string queue;
+  PushEncoding encoding = PushEncoding::binary;
+  std::size_t batch = 1, connections = 1;
+
+  // Reads kBatchOption and kConcurrencyOption.
+  static Expected<PushSettings> of(const Invocation& in, std::string queue);
+};
+
+// Its methods must be called from one thread. After the first failed request, no other is started.
+class Pusher {
+ public:
+  explicit Pusher(PushSettings settings);
+  ~Pusher();
+  Pusher(const Pusher&) = delete;
+  Pusher& operator=(const Pusher&) = delete;
+
+  // Copies the message. Blocks while its connection is behind. Returns the first failure once it is noticed.
+  Outcome add(const PushMessage& message);
+  // Submits the batches that are not full.
+  Outcome flush();
+  // Flushes and waits for all responses. Nothing may be added afterwards.
+  Outcome finish();
+  // What the server has acknowledged so far.
+  PushCounts counts() const;
+
+ private:
+  struct Connection {
+    PushBatch filling;
+    std::optional<PushBatch> waiting = {};
+    std::thread thread = {};  // started by the first batch
+  };
+
+  Outcome submit(Connection& connection);
+  void send_batches(Connection& connection);
+
+  const PushSettings settings_;
+  std::deque<Connection> connections_;
+  mutable std::mutex mutex_;  // guards Connection::waiting and what follows
+  std::condition_variable changed_;
+  PushCounts counts_;
+  Outcome failure_;
+  bool finishing_ = false;
+};
+
+}  // namespace queen::cli

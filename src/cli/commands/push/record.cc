@@ -1,0 +1,55 @@
+#include "cli/commands/push/record.h"
+
+#include <fmt/compile.h>
+
+#include "base/ids.h"
+#include "base/text.h"
+#include "cli/framework/json_view.h"
+
+namespace queen::cli {
+
+Result<PushMessage> RecordParser::parse(std::string_view text, std::uint64_t line) {
+  transaction_id_ = options_.transaction_id;
+  if (options_.numbered) fmt::format_to(std::back_inserter(transaction_id_), FMT_COMPILE("-{}"), line);
+  PushMessage message{options_.partition, transaction_id_, text, options_.trace_id, line};
+  if (const Status filled = fill(text, message); !filled)
+    return Error{Errc::invalid, fmt::format("line {}: {}", line, filled.error().what)};
+  return message;
+}
+
+Status RecordParser::fill(std::string_view text, PushMessage& message) {
+  if (!is_utf8(text)) return Error{Errc::invalid, "not UTF-8"};
+  if (options_.wrapped)
+    if (Status unwrapped = unwrap(text, message); !unwrapped) return unwrapped;
+  const auto payload = JsonView::of_payload(message.payload);
+  if (!payload)
+    return Error{Errc::invalid, fmt::format("not one JSON value of at most {} levels", kNestingMax)};
+  if (!options_.partition_key.empty()) {
+    const JsonView key = (*payload)[options_.partition_key];
+    if (key.kind() != JsonKind::string && key.kind() != JsonKind::number)
+      return Error{Errc::invalid,
+                   fmt::format("the field {} is not a string or a number", options_.partition_key)};
+    message.partition = partition_ = key.text();
+  }
+  if (std::max(message.partition.size(), message.transaction_id.size()) > UINT16_MAX)
+    return Error{Errc::invalid, "the partition or the transaction id exceeds 65535 bytes"};
+  if (!message.trace_id.empty() && !Uuid::parse(message.trace_id))
+    return Error{Errc::invalid, "the trace id is not a UUID"};
+  return {};
+}
+
+Status RecordParser::unwrap(std::string_view text, PushMessage& message) {
+  message.payload = {};
+  for (const auto& [name, value] : JsonView(text).fields()) {
+    if (name == "data" || name == "payload") message.payload = value.json();
+    if (value.is_null() || value.json() == R"("")") continue;
+    if (name == "partition") message.partition = partition_ = value.text();
+    if (name == "transactionId") message.transaction_id = transaction_id_ = value.text();
+    if (name == "traceId") message.trace_id = trace_id_ = value.text();
+  }
+  if (message.payload.empty())
+    return Error{Errc::invalid, "--wrapped needs a JSON object with data or payload"};
+  return {};
+}
+
+}  // namespace queen::cli

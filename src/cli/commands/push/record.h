@@ -1,0 +1,37 @@
+// Turns a line of `queenctl push` into a message.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "cli/commands/push/batch.h"
+
+namespace queen::cli {
+
+struct RecordOptions {
+  std::string partition = {}, trace_id = {};
+  std::string partition_key = {};  // the path of the payload's field that names the partition
+  std::string transaction_id = {};
+  bool numbered = true;  // append `-<line>` to the transaction id
+  bool wrapped =
+      false;  // a line is an object with `data` or `payload`, whose other fields override these options
+};
+
+class RecordParser {
+ public:
+  explicit RecordParser(RecordOptions options) : options_(std::move(options)) {}
+
+  // The message borrows from `text` and, until the next call, from this object. Errors: invalid, naming the
+  // line.
+  Result<PushMessage> parse(std::string_view text, std::uint64_t line);
+
+ private:
+  Status unwrap(std::string_view text, PushMessage& message);
+  Status fill(std::string_view text, PushMessage& message);
+
+  const RecordOptions options_;
+  std::string partition_, transaction_id_, trace_id_;
+};
+
+}  // namespace queen::cli

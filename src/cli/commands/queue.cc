@@ -1,0 +1,180 @@
+// `queenctl queue` and `partition`.
+#include "cli/commands/groups.h"
+#include "cli/commands/seek.h"
+#include "cli/framework/api_call.h"
+#include "cli/framework/json_view.h"
+
+namespace queen::cli {
+namespace {
+
+constexpr std::string_view kQueuePath = "/api/v1/resources/queues/{QUEUE}";
+
+Command configure_command() {
+  std::vector<Option> options = {{"QUEUE", Type::text, "The queue", "queue"}};
+  options.insert(options.end(), queue_options().begin(), queue_options().end());
+  return {.name = "configure",
+          .summary = "Create a queue or change its options",
+          .options = std::move(options),
+          .examples = {"queenctl queue configure orders --lease-time 30s --retry-limit 5",
+                       "queenctl queue configure orders --retention-enabled --retention 7d",
+                       "queenctl queue configure orders --retention-enabled=false"},
+          .run = calls({.method = "POST",
+                        .path = "/api/v1/configure",
+                        .retry = Retry::idempotent,
+                        .done = "Configured {QUEUE}"}),
+          .details = "Options that are not given keep their values."};
+}
+
+// The partitions would not fit on the line of a field.
+Outcome describe_queue(Invocation& in) {
+  const auto body = fetch_json(in, {.path = kQueuePath});
+  if (!body) return body.error();
+  std::string summary;
+  for (const auto& [name, value] : JsonView(*body).fields())
+    if (name != "partitions") add_field(summary, name, value.json());
+  in.out().document(in.out().format() == Format::table ? summary : *body);
+  return {};
+}
+
+Outcome describe_partition(Invocation& in) {
+  const auto body = fetch_json(in, {.path = kQueuePath});
+  if (!body) return body.error();
+  const JsonView queue(*body);
+  for (const JsonView partition : queue["partitions"].elements()) {
+    if (partition["name"].text() != in.text("PARTITION")) continue;
+    in.out().document(partition.json());
+    return {};
+  }
+  return {Exit::user, queue["partitionsTruncated"].is_true()
+                          ? "the partition is not among those that the server lists; use tail --partition"
+                          : "the queue has no such partition"};
+}
+
+}  // namespace
+
+const std::vector<Option>& queue_options() {
+  static const std::vector<Option> kOptions = {
+      {"--namespace", Type::text, "A label by which a pop can select queues", "options.namespace"},
+      {"--task", Type::text, "A second such label", "options.task"},
+      {"--lease-time", Type::seconds, "How long a consumer has to acknowledge", "options.leaseTime"},
+      {"--retry-limit", Type::integer, "Redeliveries after failures", "options.retryLimit"},
+      {"--retry-delay", Type::duration, "The pause after a failure", "options.retryDelay"},
+      {"--max-deliveries", Type::integer, "Expired leases after which a message is dead-lettered",
+       "options.maxDeliveries"},
+      {"--dead-letter-queue", Type::flag, "Dead-letter a message that exceeds the retry limit",
+       "options.deadLetterQueue"},
+      {"--dlq-after-max-retries", Type::flag, "The same; set both to false to turn it off",
+       "options.dlqAfterMaxRetries"},
+      {"--delayed-processing", Type::seconds, "The time from a push until delivery",
+       "options.delayedProcessing"},
+      {"--window-buffer", Type::seconds, "How long a partition collects messages", "options.windowBuffer"},
+      {"--window-buffer-max", Type::seconds, "The longest such wait", "options.windowBufferMaxSeconds"},
+      {"--dedup-window", Type::seconds, "How long a transaction id is remembered",
+       "options.dedupWindowSeconds"},
+      {"--retention-enabled", Type::flag, "Apply the next two options", "options.retentionEnabled"},
+      {"--retention", Type::seconds, "Remove messages of this age", "options.retentionSeconds"},
+      {"--completed-retention", Type::seconds, "Remove acknowledged messages of this age",
+       "options.completedRetentionSeconds"},
+      {"--sink-hold", Type::text, "Keep messages until this sink has copied them",
+       "options.retentionSinkHold"},
+      {"--sink-hold-max", Type::seconds, "The age at which that hold ends",
+       "options.retentionSinkHoldMaxSeconds"},
+      {"--max-wait-time", Type::seconds, "Remove messages of this age in any case",
+       "options.maxWaitTimeSeconds"},
+      {"--encryption", Type::flag, "Encrypt new payloads", "options.encryptionEnabled"},
+  };
+  return kOptions;
+}
+
+Group queue_commands() {
+  return {.name = "queue",
+          .summary = "List, configure and delete queues",
+          .commands = {
+              {.name = "list",
+               .summary = "List the queues",
+               .examples = {"queenctl queue list", "queenctl queue list -o ndjson | jq -r .name"},
+               .run = calls({.path = "/api/v1/resources/queues",
+                             .view = {"queues",
+                                      {{"NAME", "name"},
+                                       {"PARTITIONS", "partitions"},
+                                       {"MESSAGES", "messages.total"},
+                                       {"PENDING", "messages.pending"},
+                                       {"PROCESSING", "messages.processing"},
+                                       {"DEAD", "messages.deadLetter"},
+                                       {"SIZE", "retainedBytes", Unit::bytes}}}})},
+              {.name = "describe",
+               .summary = "Show a queue's options and totals",
+               .options = {kQueueArgument},
+               .examples = {"queenctl queue describe orders"},
+               .run = describe_queue},
+              {.name = "depth",
+               .summary = "Show how many messages a consumer group has left",
+               .options = {kQueueArgument,
+                           {"--cg", Type::text, "The group; the one furthest behind if absent", "?group"}},
+               .examples = {"queenctl queue depth orders --cg billing"},
+               .run = calls({.path = "/api/v1/resources/queues/{QUEUE}/depth",
+                             .view = {"",
+                                      {{"QUEUE", "queue"},
+                                       {"GROUP", "group"},
+                                       {"PENDING", "pending"},
+                                       {"PROCESSING", "processing"},
+                                       {"READY", "ready"},
+                                       {"PARTITIONS-PENDING", "partitionsPending"}}}})},
+              {.name = "stats",
+               .summary = "Show the message counts and the size of each partition",
+               .options = {kQueueArgument},
+               .examples = {"queenctl queue stats orders"},
+               .run = calls({.path = kQueuePath,
+                             .view = {"partitions",
+                                      {{"PARTITION", "name"},
+                                       {"MESSAGES", "messages.total"},
+                                       {"PENDING", "messages.pending"},
+                                       {"PROCESSING", "messages.processing"},
+                                       {"DEAD", "messages.deadLetter"},
+                                       {"SIZE", "retainedBytes", Unit::bytes},
+                                       {"NEWEST", "newestMessage"}}}})},
+              configure_command(),
+              {.name = "delete",
+               .summary = "Delete a queue with its messages, dead letters and cursors",
+               .options = {kQueueArgument, kYesOption},
+               .examples = {"queenctl queue delete orders --yes"},
+               .run = calls({.method = "DELETE",
+                             .path = kQueuePath,
+                             .confirm = "Delete queue {QUEUE} and all its messages",
+                             .found = "existed",
+                             .done = "Deleted {QUEUE}"})}}};
+}
+
+Group partition_commands() {
+  constexpr Option kPartition{"PARTITION", Type::text, "The partition"};
+  return {
+      .name = "partition",
+      .summary = "Inspect partitions",
+      .commands = {{.name = "list",
+                    .summary = "List partitions, those with most pending messages first",
+                    .options = {{"[QUEUE]", Type::text, "Only this queue", "?queue"},
+                                {"-n,--limit", Type::integer, "The most rows, up to 5000", "?limit"}},
+                    .examples = {"queenctl partition list orders -n 20"},
+                    .run = calls({.path = "/api/v1/resources/partitions",
+                                  .view = {"partitions",
+                                           {{"QUEUE", "queue"},
+                                            {"PARTITION", "partition"},
+                                            {"PENDING", "pending"},
+                                            {"PROCESSING", "processing"},
+                                            {"LAG", "lagSeconds", Unit::seconds},
+                                            {"ID", "id"}}}})},
+                   {.name = "describe",
+                    .summary = "Show one partition",
+                    .options = {kQueueArgument, kPartition},
+                    .examples = {"queenctl partition describe orders cust-7"},
+                    .run = describe_partition},
+                   {.name = "seek",
+                    .summary = "Move a consumer group in one partition",
+                    .options = {kQueueArgument, kPartition, kSeekGroupOption, kSeekToOption,
+                                kSeekCreateOption, kYesOption},
+                    .examples = {"queenctl partition seek orders cust-7 --cg billing --to now"},
+                    .run = seeks("/api/v1/consumer-groups/{cg}/queues/{QUEUE}/partitions/{PARTITION}/seek",
+                                 "Move group {cg} to {to} in partition {PARTITION} of {QUEUE}")}}};
+}
+
+}  // namespace queen::cli

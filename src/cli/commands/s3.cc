@@ -1,0 +1,102 @@
+// `queenctl s3`: the sink as a running node reports it.
+#include "cli/commands/groups.h"
+#include "cli/framework/api_call.h"
+#include "cli/framework/json_view.h"
+#include "json/writer.h"
+
+namespace queen::cli {
+namespace {
+
+constexpr std::string_view kColumnsPath = "/api/v1/lake/queues/{QUEUE}/columns";
+
+View columns_view() {
+  return {"columns", {{"NAME", "name"}, {"POINTER", "pointer"}, {"TYPE", "type"}}};
+}
+
+Outcome show_sink(Invocation& in) {
+  const auto body = fetch_json(in, {.path = "/api/v1/lake"});
+  if (!body) return body.error();
+  const JsonView sink(*body);
+  if (!sink["configured"].is_true()) {
+    in.out().result(*body, "No sink is configured");
+    return Exit::nothing;
+  }
+  if (in.out().format() == Format::table)
+    in.out().note(fmt::format("Sink {} is {}: {} in s3://{}/{} at {}", sink["sink"].text(),
+                              sink["phase"].text(), sink["format"].text(), sink["bucket.name"].text(),
+                              sink["bucket.prefix"].text(), sink["bucket.endpoint"].text()));
+  in.out().document(*body, {"queues",
+                            {{"QUEUE", "name"},
+                             {"STATE", "state"},
+                             {"NODE", "ownerNode"},
+                             {"HEALTHY", "healthy"},
+                             {"LAG", "lagSeconds", Unit::seconds},
+                             {"WINDOW", "lastWindow.k"},
+                             {"LOST", "recordsLost"},
+                             {"LAST-ERROR", "lastError.message"}}});
+  if (sink["ok"].is_true()) return {};
+  const std::string error = sink[sink["error"].is_null() ? "bucket.error" : "error"].text();
+  return {Exit::server, "the sink is not healthy: " + (error.empty() ? "see its queues" : error)};
+}
+
+// The route takes the whole list, and rejects it if the version has changed since it was read.
+Outcome add_column(Invocation& in) {
+  const auto body = fetch_json(in, {.path = kColumnsPath});
+  if (!body) return body.error();
+  const JsonView current(*body);
+  return run_call(in, {.method = "PUT", .path = kColumnsPath, .view = columns_view()}, [&](Request& request) {
+    const std::string column = std::exchange(request.body, {});
+    JsonWriter out(request.body);
+    out.open('{').name("version").raw(current["version"].json()).name("columns").open('[');
+    for (const JsonView existing : current["columns"].elements()) out.raw(existing.json());
+    out.raw(column).close(']').close('}');
+  });
+}
+
+}  // namespace
+
+Group s3_commands() {
+  return {
+      .name = "s3",
+      .summary = "Inspect the S3 sink and manage typed columns",
+      .commands = {
+          {.name = "status",
+           .summary = "Show the sink and its lag for each queue",
+           .examples = {"queenctl s3 status"},
+           .run = show_sink,
+           .details = "The status is 2 if the sink is not healthy, and 4 if there is none."},
+          {.name = "windows",
+           .summary = "List a queue's committed windows, the newest first",
+           .options = {kQueueArgument,
+                       {"-n,--limit", Type::integer, "The most rows, up to 200", "?limit"},
+                       {"--before", Type::integer, "Only windows with a lower number", "?before"}},
+           .examples = {"queenctl s3 windows orders -n 10"},
+           .run = calls({.path = "/api/v1/lake/queues/{QUEUE}/windows",
+                         .view = {"windows",
+                                  {{"WINDOW", "k"},
+                                   {"START", "start"},
+                                   {"END", "end"},
+                                   {"RECORDS", "records"},
+                                   {"SIZE", "bytes", Unit::bytes},
+                                   {"OBJECTS", "objects"},
+                                   {"LOST", "lostRecords"}}}})},
+          {.name = "columns",
+           .summary = "List the typed columns of a queue's Parquet files",
+           .options = {kQueueArgument},
+           .examples = {"queenctl s3 columns orders"},
+           .run = calls({.path = kColumnsPath, .view = columns_view()})},
+          {.name = "add-column",
+           .summary = "Copy a field of the payload into a typed column",
+           .options = {kQueueArgument,
+                       {"NAME", Type::text, "The column", "name"},
+                       {"POINTER", Type::text, "The JSON pointer of the field, such as /customer/id",
+                        "pointer"},
+                       {"TYPE", Type::text, "An Iceberg type, such as string, long, double or decimal(12,2)",
+                        "type"}},
+           .examples = {"queenctl s3 add-column orders total /total 'decimal(12,2)'"},
+           .run = add_column,
+           .details =
+               "A column cannot be changed or removed. Windows that are already written do not get it."}}};
+}
+
+}  // namespace queen::cli

@@ -1,0 +1,120 @@
+#include "cli/data/commands.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <charconv>
+#include <csignal>
+
+#include "cli/data/dump.h"
+#include "cli/data/verify.h"
+#include "cli/framework/invocation.h"
+
+namespace queen::cli {
+namespace {
+
+// Progress goes to stderr, so that stdout contains only the result.
+class StderrLog final : public LogSink {
+ public:
+  explicit StderrLog(const Output& output) : output_(output) {}
+  bool enabled(LogLevel level, std::string_view) const override { return level >= LogLevel::info; }
+  void write(LogLevel, std::string_view, std::string_view event, std::span<const LogField> fields) override {
+    std::string line(event);
+    for (const auto& field : fields) line += fmt::format(" {}={}", field.key, field.text);
+    output_.note(line);
+  }
+
+ private:
+  const Output& output_;
+};
+
+Outcome run_data_verify(Invocation& in) {
+  const auto disk = disk::make_posix_disk();
+  SystemClock clock;
+  StderrLog log(in.out());
+  const auto report = verify_directory(*disk, in.text("DIR").value_or(""), clock, Logger(log, "verify"));
+  if (!report) return {Exit::unusable, report.error().what};
+  in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
+  return report->damaged ? Exit::damaged : Exit::ok;
+}
+
+Result<DumpOptions> dump_options(const Invocation& in, disk::Disk& disk) {
+  if (in.has("log") && in.has("queue")) return Error{Errc::invalid, "give --log or --queue, not both"};
+  DumpOptions options;
+  options.json = in.wants_json();
+  options.payloads = in.flag("payloads") ? Payloads::shown : Payloads::hidden;
+  options.from_seq = static_cast<std::uint64_t>(in.integer("from").value_or(0));
+  const std::string keyspace = in.text("keyspace").value_or("");
+  const bool of_logs = in.has("log") || in.has("queue") || options.from_seq > 0;
+  options.logs = of_logs || keyspace.empty();
+  options.store = !of_logs || !keyspace.empty();
+  if (const auto log = in.text("log")) {
+    LogId id;
+    const auto [end, failure] = std::from_chars(log->data(), log->data() + log->size(), id.value);
+    if (failure != std::errc{} || *end != '\0')
+      return Error{Errc::invalid, "--log is not the number of a log"};
+    options.only_logs.push_back(id);
+  }
+  if (const auto queue = in.text("queue")) {
+    auto logs = logs_of_queue(disk, in.text("DIR").value_or(""),
+                              in.text("tenant").value_or(std::string(kDefaultTenant)), *queue);
+    if (!logs) return std::move(logs).error();
+    options.only_logs.assign(logs->begin(), logs->end());
+  }
+  if (keyspace.empty()) return options;
+  const auto found = std::ranges::find(store::kKeyspaceNames, keyspace);
+  if (found == store::kKeyspaceNames.end())
+    return Error{Errc::invalid, fmt::format("unknown keyspace {}; expected one of {}", keyspace,
+                                            fmt::join(store::kKeyspaceNames, ", "))};
+  options.keyspace = static_cast<store::Keyspace>(found - store::kKeyspaceNames.begin());
+  return options;
+}
+
+Outcome run_data_dump(Invocation& in) {
+  std::signal(SIGPIPE, SIG_DFL);  // the scan has no other way to end early
+  const auto disk = disk::make_posix_disk();
+  const auto options = dump_options(in, *disk);
+  if (!options) return {Exit::unusable, options.error().what};
+  bool damaged = false;
+  const auto done =
+      dump_directory(*disk, in.text("DIR").value_or(""), *options, [&](const std::string& line) {
+        damaged = damaged || line.starts_with("damage ") || line.starts_with(R"({"line":"damage")");
+        in.out().line(line);
+      });
+  if (!done) return {Exit::unusable, done.error().what};
+  return damaged ? Exit::damaged : Exit::ok;
+}
+
+}  // namespace
+
+Group data_commands() {
+  constexpr Option kDirectory{"DIR", Type::file, "The data directory (QUEEN_RAFT_DIR)"};
+  constexpr std::string_view kStatuses =
+      "Exit status: 0 success, 1 damage found, 2 usage error or unreadable input.";
+  return {
+      .name = "data",
+      .summary = "Inspect the data directory of a stopped node (read-only)",
+      .commands = {{.name = "verify",
+                    .summary = "Run all startup and scrub integrity checks",
+                    .options = {kDirectory, {"--json", Type::flag, "One JSON document instead of text"}},
+                    .examples = {"queenctl data verify /var/lib/queen/raft"},
+                    .run = run_data_verify,
+                    .details = kStatuses},
+                   {.name = "dump",
+                    .summary = "List records and rows, one line each",
+                    .options = {kDirectory,
+                                {"--log", Type::text, "Only this log, by its number"},
+                                {"--queue", Type::text, "Only the logs of this queue"},
+                                {"--tenant", Type::text, "The tenant of --queue, if not the default tenant"},
+                                {"--from", Type::integer, "Only records of this entry and later ones"},
+                                {"--keyspace", Type::text, "Only rows of this table of the store"},
+                                {"--json", Type::flag, "One JSON object per line"},
+                                {"--payloads", Type::flag, "Include message payloads and stored values"}},
+                    .examples = {"queenctl data dump /var/lib/queen/raft --queue orders --payloads"},
+                    .run = run_data_dump,
+                    .details = kStatuses}},
+      .usage_error = Exit::unusable};
+}
+
+}  // namespace queen::cli

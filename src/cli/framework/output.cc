@@ -1,0 +1,141 @@
+#include "cli/framework/output.h"
+
+#include <fmt/format.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cerrno>
+#include <cstdio>
+
+#include "base/text.h"
+#include "cli/framework/table.h"
+#include "cli/framework/yaml.h"
+
+namespace queen::cli {
+namespace {
+
+struct CodePoint {
+  char32_t value;
+  std::size_t bytes;
+};
+
+// `text` is valid UTF-8 and not empty.
+CodePoint first_code_point(std::string_view text) {
+  const auto lead = static_cast<unsigned char>(text[0]);
+  if (lead < 0x80) return {lead, 1};
+  const auto bytes = static_cast<std::size_t>(std::countl_one(lead));
+  char32_t value = lead & (0x7FU >> bytes);
+  for (std::size_t i = 1; i < bytes; ++i) value = value << 6 | (static_cast<unsigned char>(text[i]) & 0x3FU);
+  return {value, bytes};
+}
+
+bool is_control(char32_t c) {
+  return c < 0x20 || (c >= 0x7F && c <= 0x9F) || (c >= 0x202A && c <= 0x202E) || (c >= 0x2066 && c <= 0x2069);
+}
+
+}  // namespace
+
+std::optional<Format> parse_format(std::string_view name) {
+  if (name == "table") return Format::table;
+  if (name == "json") return Format::json;
+  if (name == "ndjson" || name == "jsonl") return Format::ndjson;
+  return name == "yaml" ? std::optional(Format::yaml) : std::nullopt;
+}
+
+Output::Output(Settings settings) : settings_(settings), terminal_(isatty(STDOUT_FILENO) != 0) {}
+
+bool Output::document(std::string_view json, const View& view) {
+  if (format() == Format::json) return line(json);
+  const JsonView whole(json);
+  if (format() == Format::yaml) return line(json_to_yaml(whole));
+  const JsonView part = whole[view.rows];
+  const auto rows = part.kind() == JsonKind::array ? part.elements() : std::vector{part};
+  if (format() == Format::ndjson)
+    return std::ranges::all_of(rows, [this](JsonView row) { return record(row.json()); });
+  auto texts = view.columns.empty() ? field_lines(part) : table_lines(rows, view.columns);
+  if (!view.columns.empty()) {
+    if (settings_.headers && colored(texts[0], Color::bold)) line("");
+    texts.erase(texts.begin());
+  }
+  return std::ranges::all_of(texts, [this](const std::string& text) { return line(text); });
+}
+
+bool Output::result(std::string_view json, std::string_view sentence) {
+  return format() == Format::table ? line(printable(sentence)) : document(json);
+}
+
+bool Output::record(std::string_view json) {
+  if (format() == Format::yaml) return line("---\n" + json_to_yaml(JsonView(json)));
+  if (json.find('\n') == std::string_view::npos && json.find('\r') == std::string_view::npos)
+    return line(json);
+  // In JSON these can only be whitespace between tokens.
+  std::string one_line(json);
+  std::ranges::replace_if(one_line, [](char c) { return c == '\n' || c == '\r'; }, ' ');
+  return line(one_line);
+}
+
+bool Output::line(std::string_view text) {
+  return (terminal_ ? write(printable(text, Newlines::keep)) : write(text)) && write("\n");
+}
+
+bool Output::colored(std::string_view text, Color color) {
+  return settings_.color ? write(fmt::format("\x1b[{}m{}\x1b[0m", static_cast<int>(color), text))
+                         : write(text);
+}
+
+bool Output::write(std::string_view bytes) {
+  if (write_errno_ == 0 && std::fwrite(bytes.data(), 1, bytes.size(), stdout) != bytes.size())
+    write_errno_ = errno;
+  return write_errno_ == 0;
+}
+
+bool Output::flush() {
+  if (write_errno_ == 0 && std::fflush(stdout) != 0) write_errno_ = errno;
+  return write_errno_ == 0;
+}
+
+bool Output::reader_gone() const {
+  pollfd out{.fd = STDOUT_FILENO, .events = 0, .revents = 0};
+  return write_errno_ != 0 || poll(&out, 1, 0) > 0;
+}
+
+void Output::note(std::string_view text) const {
+  if (!quiet()) std::fputs((printable(text) + "\n").c_str(), stderr);
+}
+
+std::string printable(std::string_view text, Newlines newlines) {
+  const std::string valid = to_valid_utf8(text);
+  std::string out;
+  for (std::string_view rest = valid; !rest.empty();) {
+    const auto [c, bytes] = first_code_point(rest);
+    const bool kept = !is_control(c) || (newlines == Newlines::keep && (c == '\n' || c == '\t'));
+    if (kept) {
+      out += rest.substr(0, bytes);
+    } else {
+      out += fmt::format("\\u{:04x}", static_cast<std::uint32_t>(c));
+    }
+    rest.remove_prefix(bytes);
+  }
+  return out;
+}
+
+std::string human_bytes(double bytes) {
+  constexpr std::array kUnits = {"B", "KiB", "MiB", "GiB", "TiB", "PiB"};
+  std::size_t unit = 0;
+  for (; bytes >= 1024 && unit + 1 < kUnits.size(); ++unit) bytes /= 1024;
+  return fmt::format("{:.{}f} {}", bytes, unit == 0 ? 0 : 1, kUnits[unit]);
+}
+
+std::string human_duration(double seconds) {
+  if (seconds > 0 && seconds < 1) return fmt::format("{:.3g}ms", std::min(seconds * 1000, 999.0));
+  const auto whole = static_cast<std::int64_t>(std::clamp(seconds, 0.0, 1e15));
+  if (whole < 60) return fmt::format("{}s", whole);
+  if (whole < 3600) return fmt::format("{}m {}s", whole / 60, whole % 60);
+  if (whole < 86400) return fmt::format("{}h {}m", whole / 3600, whole / 60 % 60);
+  return fmt::format("{}d {}h", whole / 86400, whole / 3600 % 24);
+}
+
+}  // namespace queen::cli

@@ -1,0 +1,207 @@
+#include "cli/lake/restore/restore.h"
+
+#include <fmt/format.h>
+
+#include <set>
+
+#include "base/text.h"
+#include "cli/framework/progress.h"
+#include "cli/lake/connection.h"
+#include "cli/lake/windows.h"
+#include "json/writer.h"
+
+namespace queen::cli {
+namespace {
+
+Status check_object_list(const sink::Manifest& manifest) {
+  std::set<std::string_view> keys;
+  std::uint64_t records = 0;
+  for (const sink::ManifestObject& object : manifest.objects) {
+    keys.insert(object.key);
+    records += object.records;
+  }
+  if (keys.size() == manifest.objects.size() && records == manifest.records) return {};
+  return Error{Errc::corrupt, fmt::format("the manifest of window {} is damaged: it lists an object twice, "
+                                          "or its objects do not have its {} records",
+                                          manifest.bounds.k, manifest.records)};
+}
+
+class LakeRestore {
+ public:
+  LakeRestore(LakeBucket& bucket, const LakeWindows& windows, HttpClient& client,
+              const LakeRestoreOptions& options, const Output& out)
+      : bucket_(bucket),
+        windows_(windows),
+        options_(options),
+        out_(out),
+        target_(client, options.into, options.on_duplicate),
+        report_{.into = options.into, .dry_run = options.dry_run} {}
+
+  Expected<LakeRestoreReport> run() {
+    const auto exists = load_cursor();
+    if (!exists) return exists.error();
+    if (const Status planned = plan(); !planned) return lake_failure(planned.error());
+    if (!options_.dry_run)
+      if (const Outcome claimed = claim(*exists); !claimed.ok()) return claimed;
+    report_.earlier = start_.restored;
+    if (const Outcome copied = copy_windows(); !copied.ok()) return copied;
+    if (options_.dry_run) return report_;
+    if (const Outcome finished = target_.finish(); !finished.ok()) return finished;
+    report_.skipped = target_.cursor()->skipped - start_.skipped;
+    report_.restored = target_.cursor()->restored - start_.restored;
+    return report_;
+  }
+
+ private:
+  // The bucket and the prefix are not part of a restore's identity, because a lake can move.
+  Expected<bool> load_cursor() {
+    return target_.load(fmt::format("{} {} {} {}", bucket_.path().tenant, json_string(bucket_.path().queue),
+                                    options_.range.from, options_.range.to));
+  }
+
+  bool resumes() const { return target_.cursor() && !options_.restart; }
+
+  Status plan() {
+    const auto first = first_window();
+    if (!first) return first.error();
+    if (auto chosen = choose_start(*first); !chosen) return chosen;
+    for (end_ = *first; end_ <= start_.last_window; ++end_) {
+      const auto manifest = windows_.read(end_);
+      if (!manifest) return manifest.error();
+      if (manifest->bounds.t_start >= options_.range.to) break;
+      if (auto checked = check_object_list(*manifest); !checked) return checked;
+      ++report_.windows;
+      if (end_ >= start_.next.window) records_to_read_ += manifest->records;
+      report_.lost += sink::count_of(manifest->lost);
+      for (const sink::LostRange& range : manifest->lost)
+        if (report_.lost_ranges.size() < LakeRestoreReport::kLostRangesMax)
+          report_.lost_ranges.push_back(range);
+    }
+    return {};
+  }
+
+  Result<std::uint64_t> first_window() const {
+    const auto oldest = windows_.read(windows_.first());
+    if (!oldest) return oldest.error();
+    if (windows_.first() > 1 && options_.range.from < oldest->bounds.t_start)
+      return Error{
+          Errc::corrupt,
+          fmt::format("the manifest of window {} is missing; --from {} restores the windows after it",
+                      windows_.first() - 1, iso_micros(oldest->bounds.t_start))};
+    return windows_.first_ending_after(options_.range.from);
+  }
+
+  Status choose_start(std::uint64_t first) {
+    const std::uint64_t k = resumes() ? target_.cursor()->last_window : windows_.last();
+    const Error other_lake{Errc::invalid,
+                           fmt::format("an earlier restore into queue {} read another lake of this queue; "
+                                       "--restart restores this one from its beginning",
+                                       options_.into)};
+    if (k < windows_.first() || k > windows_.last()) return other_lake;
+    const auto last = windows_.read(k);
+    if (!last) return last.error();
+    start_ = resumes() ? *target_.cursor() : RestoreCursor{{first, 0}, k, last->bounds.t_end, last->records};
+    if (start_.last_end != last->bounds.t_end || start_.last_records != last->records) return other_lake;
+    return {};
+  }
+
+  Outcome claim(bool queue_exists) {
+    const bool resume = resumes();
+    if (!queue_exists) {
+      if (Outcome created = target_.create_queue(); !created.ok()) return created;
+      out_.note(fmt::format("Created queue {} with the default options, without encryption", options_.into));
+      const auto loaded = load_cursor();
+      if (!loaded) return loaded.error();
+      if (!*loaded || target_.cursor())
+        return {Exit::user, "another client changed the new queue; run this command again"};
+    }
+    if (Outcome claimed = target_.claim(resume ? std::nullopt : std::optional(start_)); !claimed.ok())
+      return claimed;
+    if (target_.cursor()->last_end != start_.last_end)
+      return {Exit::user, "another queenctl has restarted this restore"};
+    start_ = *target_.cursor();
+    return {};
+  }
+
+  Outcome copy_windows() {
+    Progress progress(out_, "restore", Unit::none);
+    std::uint64_t records_read = 0;
+    for (std::uint64_t k = start_.next.window; k < end_; ++k) {
+      const auto manifest = windows_.read(k);
+      if (!manifest) return lake_failure(manifest.error());
+      LakePosition position{k, 0};
+      const auto show = [&](std::uint64_t index) { progress.update(records_read + index, records_to_read_); };
+      for (const sink::ManifestObject& object : manifest->objects) {
+        if (Outcome copied = copy_object(object, position, show); !copied.ok()) return copied;
+        position.record += object.records;
+      }
+      records_read += manifest->records;
+    }
+    return {};
+  }
+
+  // `first` is the position of the object's first record.
+  Outcome copy_object(const sink::ManifestObject& object, LakePosition first,
+                      const std::function<void(std::uint64_t)>& show) {
+    if (LakePosition{first.window, first.record + object.records} <= start_.next) return {};
+    Outcome outcome;
+    const auto read = bucket_.each_record(object, [&, at = first](const lake::ReadRecord& record) mutable {
+      if (at >= start_.next && options_.range.has(record.ts)) {
+        if (options_.dry_run)
+          ++report_.restored;
+        else
+          outcome = target_.add(at, record);
+      }
+      show(++at.record);
+      return outcome.ok();
+    });
+    return read ? outcome : lake_failure(read.error());
+  }
+
+  LakeBucket& bucket_;
+  const LakeWindows& windows_;
+  const LakeRestoreOptions& options_;
+  const Output& out_;
+  TargetQueue target_;
+  LakeRestoreReport report_;
+  RestoreCursor start_;    // where this run began
+  std::uint64_t end_ = 0;  // the first window after the range
+  std::uint64_t records_to_read_ = 0;
+};
+
+}  // namespace
+
+Expected<LakeRestoreReport> restore_lake(LakeBucket& bucket, HttpClient& client,
+                                         const LakeRestoreOptions& options, const Output& out) {
+  const auto windows = LakeWindows::find(bucket);
+  if (!windows) return lake_failure(windows.error());
+  return LakeRestore(bucket, *windows, client, options, out).run();
+}
+
+std::string LakeRestoreReport::as_text() const {
+  std::string text = fmt::format("{} {} records from {} windows into queue {}",
+                                 dry_run ? "Would restore" : "Restored", restored, windows, into);
+  if (earlier > 0) text += fmt::format("; {} were restored earlier", earlier);
+  if (skipped > 0) text += fmt::format("; {} were skipped as duplicates", skipped);
+  if (lost > 0) text += fmt::format("\n{} records never reached the lake, including:", lost);
+  for (const sink::LostRange& range : lost_ranges)
+    text +=
+        fmt::format("\n  partition {}, offsets {} to {}", json_string(range.partition), range.from, range.to);
+  return text;
+}
+
+std::string LakeRestoreReport::as_json() const {
+  std::string json;
+  JsonWriter out(json);
+  out.open('{').name("queue").text(into).name("dryRun").boolean(dry_run).name("windows").number(windows);
+  out.name("restored").number(restored).name("restoredEarlier").number(earlier);
+  out.name("skipped").number(skipped).name("recordsLost").number(lost).name("lost").open('[');
+  for (const sink::LostRange& range : lost_ranges) {
+    out.open('{').name("partition").text(range.partition);
+    out.name("from").number(range.from).name("to").number(range.to).close('}');
+  }
+  out.close(']').close('}');
+  return json;
+}
+
+}  // namespace queen::cli

@@ -1,0 +1,44 @@
+// `queenctl lake restore` pushes the records of a lake into a queue
+// (docs/operations/restore-from-the-lake.md).
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "cli/framework/output.h"
+#include "cli/lake/bucket.h"
+#include "cli/lake/restore/target.h"
+#include "cli/lake/show.h"
+
+namespace queen::cli {
+
+struct LakeRestoreOptions {
+  std::string into;  // the target queue
+  LakeTimeRange range;
+  OnDuplicate on_duplicate = OnDuplicate::stop;
+  bool restart = false;  // ignore the stored cursor
+  bool dry_run = false;  // read and check the objects, but write nothing
+};
+
+struct LakeRestoreReport {
+  static constexpr std::size_t kLostRangesMax = 100;
+
+  std::string into;
+  bool dry_run = false;
+  std::uint64_t windows = 0;  // that overlap the range
+  // Records. `restored` and `skipped` are of this run, `earlier` was restored by earlier runs, and `lost` is
+  // what the windows declare lost.
+  std::uint64_t restored = 0, skipped = 0, earlier = 0, lost = 0;
+  std::vector<sink::LostRange> lost_ranges = {};  // the first ones
+
+  std::string as_text() const;
+  std::string as_json() const;
+};
+
+// Holds one object and one batch in memory, and shows its progress on `out`. After any error, calling it
+// again continues the restore.
+Expected<LakeRestoreReport> restore_lake(LakeBucket& bucket, HttpClient& client,
+                                         const LakeRestoreOptions& options, const Output& out);
+
+}  // namespace queen::cli

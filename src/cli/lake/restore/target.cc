@@ -1,0 +1,216 @@
+#include "cli/lake/restore/target.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/ids.h"
+#include "base/text.h"
+#include "cli/framework/json_view.h"
+#include "json/writer.h"
+
+namespace queen::cli {
+namespace {
+
+constexpr std::string_view kCursorNamespace = "queen-restore";
+// A request of a killed run may still be in flight, and then makes the first attempt fail.
+constexpr int kClaimAttempts = 3;
+
+std::string new_run_id() {
+  SystemRandom random;
+  return make_uuid_v7(SystemClock().wall_us(), random).str();
+}
+
+std::string encode_cursor(const RestoreCursor& cursor, std::string_view queue, std::string_view run) {
+  JsonObject out;
+  out.text("queue", queue).text("run", run);
+  out.add("window", cursor.next.window).add("record", cursor.next.record);
+  out.add("lastWindow", cursor.last_window).add("lastEnd", cursor.last_end);
+  out.add("lastRecords", cursor.last_records);
+  return out.add("restored", cursor.restored).add("skipped", cursor.skipped).str();
+}
+
+std::optional<RestoreCursor> parse_cursor(const JsonView& value) {
+  bool valid = true;
+  const auto count = [&](std::string_view name) {
+    valid = valid && !value[name].is_null() && value[name].integer() >= 0;
+    return static_cast<std::uint64_t>(value[name].integer());
+  };
+  const RestoreCursor cursor{.next = {count("window"), count("record")},
+                             .last_window = count("lastWindow"),
+                             .last_end = value["lastEnd"].integer(),
+                             .last_records = count("lastRecords"),
+                             .restored = count("restored"),
+                             .skipped = count("skipped")};
+  return valid ? std::optional(cursor) : std::nullopt;
+}
+
+std::string describe_record(std::uint64_t window, std::string_view partition, std::uint64_t offset) {
+  return fmt::format("offset {} of partition {} in window {}", offset, json_string(partition), window);
+}
+
+Outcome taken_over() {
+  return {Exit::user, "another queenctl is running the same restore, so this one has stopped"};
+}
+
+}  // namespace
+
+TargetQueue::TargetQueue(HttpClient& client, std::string queue, OnDuplicate on_duplicate)
+    : client_(client), queue_(std::move(queue)), on_duplicate_(on_duplicate), run_(new_run_id()) {}
+
+Expected<bool> TargetQueue::load(std::string_view source) {
+  const auto queue = client_.send({.path = "/api/v1/resources/queues/" + percent_encode_name(queue_)});
+  if (!queue) return queue.error();
+  if (queue->status == 404) return false;
+  if (!queue->ok()) return failure_of(*queue);
+  const std::string identity =
+      fmt::format("{} {} {}", source, json_string(queue_), JsonView(queue->body)["createdAt"].text());
+  key_ = hex_lower(xxh3_128(identity).view());
+  const auto row = client_.call({.path = fmt::format("/api/v1/kv/{}/{}", kCursorNamespace, key_)});
+  if (!row) return row.error();
+  if (const Outcome adopted = adopt(*row); !adopted.ok()) return adopted;
+  return true;
+}
+
+Outcome TargetQueue::create_queue() {
+  const auto created = client_.call({.method = "POST",
+                                     .path = "/api/v1/configure",
+                                     .body = JsonObject().text("queue", queue_).str(),
+                                     .retry = Retry::idempotent});
+  return created ? Outcome() : created.error();
+}
+
+// `row` has the fields `value` and `version`, unless the key does not exist.
+Outcome TargetQueue::adopt(std::string_view row) {
+  version_ = JsonView(row)["version"].integer();
+  cursor_ = parse_cursor(JsonView(row)["value"]);
+  if (cursor_ || version_ == 0) return {};
+  return {Exit::user, fmt::format("key {} in namespace {} is not the cursor of a restore; delete it", key_,
+                                  kCursorNamespace)};
+}
+
+Expected<TargetQueue::Commit> TargetQueue::commit(std::size_t records, const RestoreCursor& next) {
+  Request request{.method = "POST", .path = "/api/v1/transaction", .retry = Retry::idempotent};
+  JsonWriter out(request.body);
+  out.open('{').name("operations").open('[');
+  for (std::size_t i = 0; i < records; ++i) out.raw(pending_[i].operation);
+  out.close(']').name("kv").open('[').open('{').name("op").text("put");
+  out.name("ns").text(kCursorNamespace).name("key").text(key_);
+  out.name("value").raw(encode_cursor(next, queue_, run_)).name("forever").boolean(true);
+  out.name("expect").number(version_).name("required").boolean(true).close('}').close(']').close('}');
+
+  const auto response = client_.send(request);
+  if (!response) return response.error();
+  if (response->status == 413 && records > 0) return Commit::too_large;
+  if (!response->ok()) return failure_of(*response);
+  const JsonView body(response->body);
+  if (const auto results = body["results"].elements(); body["success"].is_true() && !results.empty()) {
+    version_ = results.back()["version"].integer();
+    cursor_ = next;
+    return Commit::stored;
+  }
+  const std::string reason = body["reason"].text();
+  if (reason == "duplicate" && records > 0) return Commit::duplicate;
+  if (reason == "too_large" && records > 0) return Commit::too_large;
+  if (reason != "kv_precondition") return Outcome(Exit::user, failure_of(*response).message);
+  if (const Outcome adopted = adopt(response->body); !adopted.ok()) return adopted;
+  if (!cursor_) return Outcome(Exit::user, "the cursor of the restore was deleted while it ran");
+  return body["value.run"].text() == run_ ? Commit::stored : Commit::taken_over;
+}
+
+Outcome TargetQueue::claim(const std::optional<RestoreCursor>& fresh) {
+  // A run that found no cursor must not overwrite one that appears meanwhile.
+  for (int attempts = fresh ? 1 : kClaimAttempts; attempts > 0; --attempts) {
+    const auto committed = commit(0, fresh ? *fresh : RestoreCursor(*cursor_));
+    if (!committed) return committed.error();
+    if (*committed == Commit::stored) return {};
+  }
+  return taken_over();
+}
+
+Outcome TargetQueue::save(const RestoreCursor& next) {
+  const auto committed = commit(0, next);
+  if (!committed) return committed.error();
+  return *committed == Commit::stored ? Outcome() : taken_over();
+}
+
+Outcome TargetQueue::add(LakePosition position, const lake::ReadRecord& record) {
+  // The payload is copied into the request, where anything but one JSON value could add operations.
+  if (record.payload && trim(*record.payload) != "null" && JsonView(*record.payload).is_null())
+    return {Exit::damaged, fmt::format("the payload at {} is not JSON",
+                                       describe_record(position.window, record.partition, record.offset))};
+  Pending pending{position, record.partition, record.offset, {}};
+  JsonWriter out(pending.operation);
+  out.open('{').name("type").text("push").name("queue").text(queue_).name("partition").text(record.partition);
+  out.name("transactionId").text(record.transaction_id).name("payload");
+  out.raw(record.payload ? std::string_view(*record.payload) : "null").close('}');
+
+  // Within one transaction the broker stores a transaction id only once, even with deduplication off.
+  std::pair id{record.partition, record.transaction_id};
+  if (pending_.size() == kBatchRecordsMax || pending_bytes_ + pending.operation.size() > kBatchBytesMax ||
+      pending_ids_.contains(id))
+    if (Outcome flushed = flush(); !flushed.ok()) return flushed;
+  pending_ids_.insert(std::move(id));
+  pending_bytes_ += pending.operation.size();
+  pending_.push_back(std::move(pending));
+  return {};
+}
+
+Outcome TargetQueue::finish() {
+  if (Outcome flushed = flush(); !flushed.ok()) return flushed;
+  RestoreCursor next = *cursor_;
+  next.next = {next.last_window + 1, 0};
+  return save(next);
+}
+
+Outcome TargetQueue::flush() {
+  while (!pending_.empty()) {
+    if (Outcome written = write_batch(); !written.ok()) return written;
+    while (!pending_.empty() && pending_.front().position < cursor_->next) pending_.pop_front();
+  }
+  pending_ids_.clear();
+  pending_bytes_ = 0;
+  return {};
+}
+
+// A rejection does not say which record caused it, so the batch is halved until it is that record alone.
+Outcome TargetQueue::write_batch() {
+  const std::size_t records = std::min(batch_records_, pending_.size());
+  RestoreCursor next = *cursor_;
+  next.next = pending_[records - 1].after();
+  next.restored += records;
+  const auto committed = commit(records, next);
+  if (!committed) return committed.error();
+  if (*committed == Commit::taken_over) return taken_over();
+  const bool stored = *committed == Commit::stored;
+  batch_records_ = std::clamp<std::size_t>(stored ? batch_records_ * 2 : records / 2, 1, kBatchRecordsMax);
+  if (stored || records > 1) return {};
+  const Pending& record = pending_.front();
+  if (*committed == Commit::duplicate) return handle_duplicate(record);
+  return {
+      Exit::user,
+      fmt::format("the record at {} ({} bytes) is too large for the server. Raise QUEEN_MAX_BODY_BYTES, or "
+                  "the limits of the proxy, and run this command again",
+                  describe_record(record.position.window, record.partition, record.offset),
+                  record.operation.size())};
+}
+
+// The broker checks for duplicates before it checks the cursor, so this may be a record that this or another
+// run has just stored. Writing the cursor finds that out.
+Outcome TargetQueue::handle_duplicate(const Pending& record) {
+  RestoreCursor next = *cursor_;
+  if (on_duplicate_ == OnDuplicate::skip) {
+    next.next = record.after();
+    ++next.skipped;
+  }
+  if (Outcome saved = save(next); !saved.ok() || record.position < cursor_->next) return saved;
+  return {Exit::user,
+          fmt::format("queue {} already has the transaction id of the record at {}. Run this command again, "
+                      "either after `queenctl queue configure --dedup-window 0` to store such records, or "
+                      "with --skip-duplicates to leave them out",
+                      queue_, describe_record(record.position.window, record.partition, record.offset))};
+}
+
+}  // namespace queen::cli
