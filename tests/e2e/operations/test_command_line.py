@@ -89,9 +89,10 @@ def test_run_suggests_commands_that_work_and_keeps_data_between_runs(work):
 def test_run_with_a_lake_mirrors_a_push_and_stops_both_servers(work):
     port, s3_port = free_port(), free_port()
     with running(ROOT / "scripts/run", "--no-build", "--lake", "--port", port, "--s3-port", s3_port, "--data-dir", work) as process:
-        push, _, read_lake = suggested_commands(process)
+        push, _, read_lake, query = suggested_commands(process)
         shell(push)
         wait_until(lambda: '"total":42' in shell(read_lake), interval=0.5)
+        wait_until(lambda: '"total":42' in shell(query), interval=0.5)
     assert process.returncode == 0 and not listens(port) and not listens(s3_port)
 
 
@@ -100,7 +101,7 @@ def test_run_with_three_nodes_and_a_lake_restarts_a_killed_node_and_stops_all(wo
     command = [ROOT / "scripts/run", "--no-build", "--nodes", 3, "--port", first, "--data-dir", work]
     with running(*command, "--peer-port", first + 5, "--lake", "--s3-port", s3_port, QUEEN_S3_LEASE_TTL_MS="3000") as process:
         pid = next(int(found[1]) for line in process.stdout if (found := re.search(r"Node 3 .*pid (\d+)", line)))
-        push, pop, read_lake = suggested_commands(process)
+        push, pop, read_lake, _ = suggested_commands(process)
         assert json.loads(shell(push))[0]["status"] == "queued"
         os.kill(pid, signal.SIGKILL)
         assert any("started node 3 again" in line for line in process.stdout)

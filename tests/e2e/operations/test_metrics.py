@@ -175,7 +175,8 @@ def test_calls_are_counted_by_outcome(broker):
     assert ops(broker, "orders")["pushMessages"] == 5
 
 
-def test_failed_messages_and_dead_letters_are_counted(broker):
+def test_failed_messages_and_dead_letters_are_counted(make_broker):
+    broker = make_broker(METRICS_FLUSH_MS="1000").start()
     broker.post("/api/v1/configure", {"queue": "orders", "options": {"retryLimit": 0}})
     broker.push(items("orders", 2))
     popped = broker.pop("orders", batch=10, consumerGroup="g", subscriptionMode="all")
@@ -186,7 +187,7 @@ def test_failed_messages_and_dead_letters_are_counted(broker):
     dead_letters = status["deadLetterQueue"]
     assert (dead_letters["totalMessages"], dead_letters["currentMessages"], dead_letters["affectedPartitions"]) == (2, 2, 1)
     assert sum(row["count"] for row in dead_letters["topErrors"]) == 2
-    assert samples(broker)['queen_dlq_depth_by_queue{queue="orders"}'] == 2
+    wait_until(lambda: samples(broker).get('queen_dlq_depth_by_queue{queue="orders"}') == 2, interval=0.1)
 
 
 def test_a_transaction_counts_where_it_pushes_and_acks(broker):

@@ -1,0 +1,121 @@
+"""The Prometheus series of consumer groups, timers, streams and ephemeral queues."""
+
+import pytest
+
+import test_streams as streams
+import test_timers as timers
+from test_metrics import OTHER, items, samples
+from test_timers_operator import switch
+from waiting import wait_until
+
+LAG, AGE = "queen_consumer_group_lag_messages", "queen_consumer_group_lag_seconds"
+SAMPLE_EVERY_SECOND = {"METRICS_FLUSH_MS": "1000"}
+
+
+@pytest.fixture
+def broker(make_broker):
+    return make_broker(**SAMPLE_EVERY_SECOND, QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true",
+                       QUEEN_KV_REQUIRE_GRANT="false", QUEEN_EPHEMERAL_REQUIRE_GRANT="false").start()
+
+
+def family(broker, name: str) -> dict[str, float]:
+    """The values of one metric by the text between its braces."""
+    return {series[len(name) + 1:-1]: value for series, value in samples(broker).items() if series.split("{")[0] == name}
+
+
+def wait_family(broker, name: str, expected: dict[str, float]) -> None:
+    wait_until(lambda: family(broker, name), lambda values: values == expected, interval=0.1)
+
+
+def subscribe(broker, queue: str, group: str) -> dict:
+    """Leases the first message."""
+    return broker.pop(queue, consumerGroup=group, subscriptionMode="all", batch=1)
+
+
+def test_lag_counts_what_each_group_has_not_acknowledged(broker):
+    broker.push(items("orders", 4, "a") + items("orders", 2, "b"))
+    broker.ack_all(broker.pop("orders", "a", consumerGroup="pinned", subscriptionMode="all", batch=3), "pinned")
+    subscribe(broker, "orders", "leasing")
+    assert broker.pop("orders", consumerGroup="late", subscriptionMode="new") is None
+    broker.push(items("orders", 1, "b", start=2))
+    while popped := broker.pop("orders", batch=10):
+        broker.ack_all(popped)
+    expected = {"pinned": 1, "leasing": 7, "late": 1, "__QUEUE_MODE__": 0}
+    wait_family(broker, LAG, {f'queue="orders",group="{group}"': lag for group, lag in expected.items()})
+    wait_family(broker, "queen_queue_retained_messages", {'queue="orders"': 7})
+    assert (samples(broker)["queen_queues"], samples(broker)["queen_partitions"]) == (1, 2)
+
+    ages = family(broker, AGE)
+    late = 'queue="orders",group="late"'
+    assert ages['queue="orders",group="leasing"'] > ages[late] > ages['queue="orders",group="__QUEUE_MODE__"'] == 0
+    wait_until(lambda: family(broker, AGE)[late] > ages[late], interval=0.1)  # although nobody polls
+
+
+def test_series_of_deleted_groups_and_queues_disappear(broker):
+    broker.push(items("orders", 2) + items("bills", 3))
+    for queue, group in (("orders", "g"), ("orders", "h"), ("bills", "g")):
+        subscribe(broker, queue, group)
+    wait_until(lambda: len(family(broker, LAG)) == 3, interval=0.1)
+    for path in ("/api/v1/consumer-groups/h", "/api/v1/resources/queues/bills"):
+        assert broker.session.delete(broker.url(path), timeout=60).ok
+    wait_family(broker, LAG, {'queue="orders",group="g"': 2})
+    wait_until(lambda: not any('"bills"' in series for series in samples(broker)), interval=0.1)
+
+
+def test_labels_are_escaped_and_name_the_tenant(broker):
+    broker.session.headers["x-queen-tenant"] = OTHER
+    broker.push(items('a"b', 2))
+    subscribe(broker, 'a"b', "c\\d\n")
+    wait_family(broker, LAG, {rf'tenant="{OTHER}",queue="a\"b",group="c\\d\n"': 2})
+
+
+def test_series_beyond_the_limit_are_combined(make_broker):
+    broker = make_broker(**SAMPLE_EVERY_SECOND, QUEEN_METRICS_SERIES_MAX="2").start()
+    for count in range(1, 6):
+        broker.push(items(f"q{count}", count))
+        subscribe(broker, f"q{count}", "g")
+        assert broker.post("/api/v1/ephemeral/push", {"queue": f"q{count}", "messages": [{"payload": 1}] * count}).ok
+    wait_family(broker, LAG, {'queue="q5",group="g"': 5, 'queue="q4",group="g"': 4, 'overflow="true"': 6})
+    assert family(broker, "queen_ephemeral_queue_messages") == {'queue="q5"': 5, 'queue="q4"': 4, 'overflow="true"': 6}
+    assert samples(broker)["queen_ephemeral_queues"] == 5
+
+
+def test_timers_are_pending_then_late_then_fired(broker):
+    switch(broker, timersFire=False)
+    timers.call(broker, timers.schedule_op("far"), timers.schedule_op("now", 0), timers.schedule_op("now", 0, queue="other"))
+    wait_family(broker, "queen_timers_pending", {'queue="due"': 2, 'queue="other"': 1})
+    wait_until(lambda: samples(broker), lambda now: now["queen_timers_due"] == 2 and now["queen_timers_oldest_late_seconds"] > 0)
+    switch(broker, timersFire=True)
+    wait_family(broker, "queen_timers_fired_total", {"": 2})
+    wait_family(broker, "queen_timers_pending", {'queue="due"': 1})
+    wait_until(lambda: samples(broker), lambda now: now["queen_timers_due"] == now["queen_timers_oldest_late_seconds"] == 0)
+
+
+def test_streams_report_their_state_and_cycles(broker):
+    query = streams.query_of(broker)
+    streams.push(broker, 2)
+    partition, lease, _ = streams.take(broker)
+    streams.committed(broker, query, partition, state_ops=[streams.upsert("a", "x" * 1000), streams.upsert("b", 1)], ack=streams.ack(lease, 2))
+    streams.assert_rejected(broker, query, partition, "bad_lease", ack=streams.ack(lease, 2))
+    assert family(broker, "queen_stream_cycles_total") == {'result="committed"': 1, 'result="rejected"': 1}
+    wait_family(broker, "queen_stream_state_rows", {'query="sales"': 2})
+    assert 1000 < family(broker, "queen_stream_state_bytes")['query="sales"'] < 1200
+
+
+def test_ephemeral_queues_report_their_size_and_drops(broker):
+    assert broker.post("/api/v1/ephemeral/configure", {"queue": "e", "options": {"maxLength": 2, "policy": "dropOldest"}}).ok
+    for _ in range(3):
+        assert broker.post("/api/v1/ephemeral/push", {"queue": "e", "messages": [{"payload": 12345}]}).ok
+    assert family(broker, "queen_ephemeral_queue_bytes") == {'queue="e"': 10}
+    assert family(broker, "queen_ephemeral_dropped_total") == {'cause="bounds"': 1, 'cause="ttl"': 0, 'cause="retry"': 0}
+    assert broker.post("/api/v1/ephemeral/reset", {"queue": "e"}).ok
+    assert family(broker, "queen_ephemeral_queue_bytes") == {}
+
+
+def test_sync_time_includes_a_slow_disk(make_broker):
+    broker = make_broker(QUEEN_TEST_FSYNC_DELAY_MS="20").start()
+    before = samples(broker)
+    broker.push(items("orders", 1))
+    after = samples(broker)
+    assert after["queen_log_syncs_total"] > before["queen_log_syncs_total"]
+    assert after["queen_log_sync_seconds_total"] - before["queen_log_sync_seconds_total"] >= 0.0199
