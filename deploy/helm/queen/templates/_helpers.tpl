@@ -1,0 +1,48 @@
+{{/* Short enough for the suffixes of pod names and revision labels. */}}
+{{- define "queen.name" -}}
+{{- (contains "queen" .Release.Name) | ternary .Release.Name (printf "%s-queen" .Release.Name) | trunc 50 | trimSuffix "-" -}}
+{{- end -}}
+
+{{- define "queen.selector" -}}
+app.kubernetes.io/name: queen
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "queen.labels" -}}
+{{ include "queen.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end -}}
+
+{{/* The value of QUEEN_RAFT_PEERS. Pod N is node N + 1. */}}
+{{- define "queen.peers" -}}
+{{- $name := include "queen.name" . -}}
+{{- $peers := list -}}
+{{- range until (int .Values.replicas) -}}
+{{- $host := printf "%s-%d.%s-peers.%s.svc" $name . $name $.Release.Namespace -}}
+{{- $peers = append $peers (printf "%d=%s:7400/%s:6632" (add1 .) $host $host) -}}
+{{- end -}}
+{{- join "," $peers -}}
+{{- end -}}
+
+{{/* The settings that follow from the chart's values, as YAML. */}}
+{{- define "queen.settings" -}}
+PORT: "6632"
+QUEEN_RAFT_DIR: /var/lib/queen/raft
+QUEEN_RAFT_REPLICATOR: raft
+QUEEN_RAFT_NODE_ID: ordinal
+QUEEN_RAFT_PEERS: {{ include "queen.peers" . | quote }}
+{{- if .Values.tls.secretName }}
+QUEEN_TLS_CERT: /etc/queen/tls/tls.crt
+QUEEN_TLS_KEY: /etc/queen/tls/tls.key
+{{- end }}
+{{- if .Values.tls.peerSecretName }}
+QUEEN_RAFT_TLS_CERT: /etc/queen/peer-tls/tls.crt
+QUEEN_RAFT_TLS_KEY: /etc/queen/peer-tls/tls.key
+QUEEN_RAFT_TLS_CA: /etc/queen/peer-tls/ca.crt
+{{- end }}
+{{- if .Values.proxy.enabled }}
+QUEEN_PROXY_EMBEDDED: "true"
+QUEEN_PROXY_PORT: "6711"
+{{- end }}
+{{- end -}}

@@ -1,0 +1,58 @@
+# The number of nodes, usually 3 or 5. Changing it later adds or removes no member: see docs/operations/install.md.
+replicas: 3
+
+image:
+  # No image is published. Build deploy/docker/Dockerfile and push it to your registry.
+  repository: queen
+  tag: ""  # defaults to the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Required. A Secret whose keys become environment variables. It must contain QUEEN_RAFT_TOKEN, and is the place for
+# JWT_SECRET, QUEEN_ENCRYPTION_KEY, QUEEN_S3_SECRET_KEY and the proxy's secrets.
+existingSecret: ""
+
+# Other settings, by their names in docs/reference/configuration.md. Values must be strings.
+settings: {}
+
+tls:
+  # A Secret of type kubernetes.io/tls. The HTTP ports then serve only HTTPS, and a renewed certificate needs no restart.
+  secretName: ""
+  # A Secret with tls.crt, tls.key and ca.crt, for mutual TLS between the nodes. It is read only at startup: after
+  # each renewal, and before the old certificate expires, run kubectl rollout restart.
+  peerSecretName: ""
+
+# Serves tenants on port 6711, through a Service of its own.
+proxy:
+  enabled: false
+  serviceType: ClusterIP
+
+storage:
+  size: 20Gi
+  className: ""
+
+resources:
+  cpu: "1"  # a request only: a throttled node misses its heartbeats
+  memory: 2Gi  # both request and limit; see docs/operations/sizing.md
+
+# Must exceed QUEEN_S3_SHUTDOWN_GRACE_MS by about a minute.
+terminationGracePeriodSeconds: 90
+
+# Requires a host for each pod. Turn it off only for a test cluster.
+onePodPerHost: true
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+# For example eks.amazonaws.com/role-arn, with QUEEN_S3_CREDENTIALS=chain.
+serviceAccountAnnotations: {}
+
+networkPolicy:
+  enabled: true
+  # Who may connect to port 6632, as NetworkPolicy peers. If empty, every source may. With podMonitor, include Prometheus.
+  clients: []
+
+# Creates a PodMonitor for the Prometheus operator, with the labels that deploy/monitoring expects.
+podMonitor:
+  enabled: false
+  # More fields of its endpoint, such as tlsConfig or authorization.
+  endpoint: {}

@@ -1,0 +1,117 @@
+"""The release archive of scripts/package."""
+
+import hashlib
+import json
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+
+import pytest
+
+from certificates import Authority
+from harness import ROOT, Broker
+from iceberg_readers import PyIceberg, wait_committed
+from mounts import require_root
+from sink_settings import FAST
+from waiting import wait_until
+
+pytestmark = [pytest.mark.full, pytest.mark.xdist_group("archive")]
+
+DEBIAN_ROOT = ROOT / ".toolchain/debian-root"
+GLIBC = re.compile(r"(linux-vdso|ld-linux-x86-64|lib(c|m|dl|rt|pthread|resolv|util))\.so")
+
+
+@pytest.fixture(scope="module")
+def archive():
+    with tempfile.TemporaryDirectory(prefix="queen-package-") as directory:
+        yield pathlib.Path(subprocess.check_output([ROOT / "scripts/package", "--no-build", "--output", directory], text=True).strip())
+
+
+def unpack(archive: pathlib.Path, directory: pathlib.Path) -> pathlib.Path:
+    directory.mkdir(parents=True)
+    subprocess.run(["tar", "-xzf", archive, "--strip-components=1", "-C", directory], check=True)
+    return directory
+
+
+@pytest.fixture(scope="module")
+def unpacked(archive):
+    return unpack(archive, archive.parent / "any directory")
+
+
+def test_the_checksum_file_matches(archive):
+    assert pathlib.Path(f"{archive}.sha256").read_text().split() == [hashlib.sha256(archive.read_bytes()).hexdigest(), archive.name]
+
+
+def test_the_programs_need_only_glibc_from_the_system(unpacked):
+    for program in ("queen", "queenctl"):
+        for line in subprocess.check_output(["ldd", unpacked / "bin" / program], text=True).splitlines():
+            assert f"=> {unpacked}/" in line or GLIBC.search(line), line
+
+
+def test_binaries_are_stripped_and_do_not_name_the_build_directory(unpacked):
+    for path in [*unpacked.glob("bin/*"), *unpacked.glob("lib/*")]:
+        assert bytes(ROOT / ".toolchain") not in path.read_bytes(), path
+        assert ".symtab" not in subprocess.check_output(["readelf", "--section-headers", path], text=True), path
+
+
+def test_every_component_comes_with_a_licence_text(unpacked):
+    rows = re.findall(r"^\| (\S+) \| (\d\S*) \|", (unpacked / "licenses/README.md").read_text(), re.M)
+    assert {"libarrow", "aws-sdk-cpp", "openssl", "lmdb", "raft", "apache-avro", "svelte"} <= {name for name, _ in rows}
+    assert [name for name, version in rows if not any((unpacked / "licenses" / f"{name}-{version}").rglob("*"))] == []
+
+
+class ChrootedBroker(Broker):
+    """Runs as an unprivileged user in `root`, with nothing but its settings in the environment."""
+
+    def __init__(self, root: pathlib.Path, **settings: str):
+        super().__init__(root / "data", **settings)
+        self.root = root
+        self.directory.mkdir()
+        shutil.chown(self.directory, 65534, 65534)
+
+    def command(self, *words: str) -> list:
+        # The loader reads /proc/self/exe to find the libraries beside the program.
+        script = 'mount -t proc proc "$0/proc" && exec chroot --userspec=65534:65534 "$0" env -i "$@"'
+        return ["unshare", "--mount", "sh", "-c", script, self.root, *words]
+
+    def spawn(self) -> "ChrootedBroker":
+        settings = {"PORT": self.port, "QUEEN_BIND_ADDR": "127.0.0.1", "QUEEN_RAFT_DIR": "/data", "QUEEN_RAFT_DISK_HIGH_PCT": 100, **self.settings}
+        with self.log_path.open("ab") as log:
+            self.process = subprocess.Popen(self.command(*(f"{name}={value}" for name, value in settings.items()), "/srv/queen/bin/queen"),
+                                            stdout=log, stderr=log)
+        return self
+
+    def queenctl(self, *arguments: str, **options) -> str:
+        return subprocess.check_output(self.command("/srv/queen/bin/queenctl", "--server", self.url(""), *arguments), text=True, **options)
+
+
+@pytest.mark.on_disk
+def test_the_archive_runs_in_a_bare_debian_root(archive, bucket, work):
+    require_root()
+    if not DEBIAN_ROOT.exists():
+        pytest.skip("needs the Debian root that scripts/setup full creates as root")
+    root = work / "root"
+    subprocess.run(["cp", "--archive", DEBIAN_ROOT, root], check=True)
+    unpack(archive, root / "srv/queen")
+    # queenctl must find this authority in the system's bundle, without being told.
+    pair = Authority(root / "etc/queen").issue()
+    with (root / "etc/ssl/certs/ca-certificates.crt").open("a") as bundle:
+        bundle.write(pair.ca_file.read_text())
+    settings = bucket.settings("orders", QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg", **FAST)
+    node = ChrootedBroker(root, **settings)
+    try:
+        node.start()
+        node.queenctl("push", "orders", input='{"total": 42.00}\n')
+        wait_committed(node, "orders", 1)
+        assert PyIceberg(node.url(""), settings).rows("orders", ["payload"]) == [('{"total": 42.00}',)]
+        assert "<title>" in node.get("/").text
+        node.kill9()
+
+        node.with_tls(pair).settings.update({name: path.removeprefix(str(root)) for name, path in pair.env.items()})
+        wait_until(node.spawn().is_ready, explain=node.log_tail)
+        assert json.loads(node.queenctl("pop", "orders"))["data"] == {"total": 42}
+        assert node.terminate() == 0
+    finally:
+        node.close()

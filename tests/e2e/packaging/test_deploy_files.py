@@ -1,0 +1,175 @@
+"""The files of deploy/. Without a container engine they are checked by their own tools, and real nodes run with their settings."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+
+import kubernetes_validate
+import pytest
+import yaml
+
+from certificates import Authority
+from harness import BINARY, QUEENCTL, ROOT, Broker
+from iceberg_readers import PyIceberg, wait_committed
+from ports import free_port
+from sink_settings import FAST
+from waiting import wait_until
+
+DEPLOY = ROOT / "deploy"
+CHART = DEPLOY / "helm/queen"
+TOKEN = "a-token-of-the-cluster-that-is-long-enough"
+ALL_FEATURES = {"existingSecret": "queen", "tls": {"secretName": "tls", "peerSecretName": "peer-tls"}, "proxy": {"enabled": True},
+                "podMonitor": {"enabled": True}, "storage": {"className": "fast"}, "settings": {"QUEEN_LOG_JSON": "true"},
+                "networkPolicy": {"clients": [{"namespaceSelector": {"matchLabels": {"team": "orders"}}}]}}
+
+
+def run(*command, **options) -> subprocess.CompletedProcess:
+    return subprocess.run(command, text=True, capture_output=True, **options)
+
+
+def rendered(values: dict) -> list[dict]:
+    done = run("helm", "template", "queen", CHART, "--values", "-", input=json.dumps(values))
+    assert done.returncode == 0, done.stderr
+    return [document for document in yaml.safe_load_all(done.stdout) if document]
+
+
+def only(documents: list[dict], kind: str) -> dict:
+    [document] = [document for document in documents if document["kind"] == kind]
+    return document
+
+
+@pytest.fixture
+def start_nodes(work):
+    """Starts a node for each {host name: settings}. Only addresses and the data directory are replaced."""
+    nodes: list[Broker] = []
+
+    def start(hosts: dict[str, dict[str, str]], pair=None) -> list[Broker]:
+        addresses = {f"{host}:{port}": free_port() for host in hosts for port in (6632, 7400)}
+        for number, (host, settings) in enumerate(hosts.items()):
+            peers = re.sub(r"[\w.-]+:\d+", lambda address: f"127.0.0.1:{addresses[address[0]]}", settings["QUEEN_RAFT_PEERS"])
+            kept = {name: value for name, value in settings.items() if name not in ("PORT", "QUEEN_RAFT_DIR")}
+            node = Broker(work / f"node{number}", **{**kept, "QUEEN_RAFT_PEERS": peers,
+                                                     "QUEEN_RAFT_LISTEN": f"127.0.0.1:{addresses[f'{host}:7400']}"})
+            node.port = addresses[f"{host}:6632"]
+            nodes.append((node.with_tls(pair) if pair else node).spawn())
+        for node in nodes:
+            wait_until(node.is_ready, explain=node.log_tail)
+            assert not re.findall(r"WARN\W.*\bsetting\b.*", node.log()), "a setting is unknown or was changed"
+        return nodes
+
+    yield start
+    for node in nodes:
+        node.close()
+
+
+def push_orders(node: Broker) -> None:
+    node.push([{"queue": "orders", "partition": "p", "payload": number} for number in range(3)])
+
+
+@pytest.mark.parametrize("values", [{"existingSecret": "queen"}, ALL_FEATURES], ids=["default", "all features"])
+def test_the_chart_renders_valid_kubernetes_objects(values):
+    for document in rendered(values):
+        if document["kind"] != "PodMonitor":  # a custom resource, whose schema is not part of Kubernetes
+            kubernetes_validate.validate(document, "1.33", strict=True)
+
+
+def test_the_chart_passes_helm_lint():
+    done = run("helm", "lint", "--strict", CHART, "--set", "existingSecret=queen")
+    assert done.returncode == 0, done.stdout
+
+
+@pytest.mark.parametrize("values, error", [
+    ({}, "set existingSecret"),
+    ({"existingSecret": "queen", "replica": 5}, "replica"),
+    ({"existingSecret": "queen", "settings": {"QUEEN_S3_MEMORY_MB": 1000000}}, "QUEEN_S3_MEMORY_MB"),
+    ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
+])
+def test_the_chart_rejects_bad_values(values, error):
+    done = run("helm", "template", "queen", CHART, "--values", "-", input=json.dumps(values))
+    assert done.returncode != 0 and error in done.stderr
+
+
+def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):
+    stateful_set = only(rendered(ALL_FEATURES), "StatefulSet")["spec"]
+    [container] = stateful_set["template"]["spec"]["containers"]
+    pair = Authority(work / "ca").issue()
+    mounts = {mount["mountPath"] for mount in container["volumeMounts"]}
+    files = {"tls.crt": pair.cert, "tls.key": pair.key, "ca.crt": pair.ca_file}
+    settings = {variable["name"]: variable["value"] for variable in container["env"] if "value" in variable}
+    for name, value in settings.items():
+        if value.startswith("/"):
+            assert os.path.dirname(value) in mounts, name
+            settings[name] = str(files.get(os.path.basename(value), value))
+    pods = [f"queen-{ordinal}" for ordinal in range(stateful_set["replicas"])]
+    nodes = start_nodes({f"{pod}.{stateful_set['serviceName']}.default.svc": {
+        **settings, "HOSTNAME": pod, "QUEEN_RAFT_TOKEN": TOKEN, "QUEEN_PROXY_PORT": "0"} for pod in pods}, pair)
+
+    push_orders(nodes[0])
+    assert len(nodes[2].fetch_all("orders", "p")) == 3
+    assert nodes[1].get("/api/v1/system/raft/membership").json()["membership"]["voters"] == [1, 2, 3]
+
+
+@pytest.mark.parametrize("value, warns", [("false", True), ("true", False)])
+def test_the_notes_of_the_chart_warn_unless_authentication_is_on(value, warns):
+    done = run("helm", "install", "queen", CHART, "--dry-run=client", "--set", "existingSecret=queen", "--set-string", f"settings.JWT_ENABLED={value}")
+    assert done.returncode == 0, done.stderr
+    assert ("can read and delete all data" in done.stdout) == warns
+
+
+def test_the_restore_steps_match_the_chart():
+    guide = (ROOT / "docs/operations/install.md").read_text()
+    stateful_set = only(rendered({"existingSecret": "queen"}), "StatefulSet")["spec"]
+    pod = stateful_set["template"]["spec"]
+    settings = {variable["name"]: variable.get("value") for variable in pod["containers"][0]["env"]}
+    assert set(re.findall(r"[\w.-]+\.svc:\d+", guide)) == set(re.findall(r"[\w.-]+:\d+", settings["QUEEN_RAFT_PEERS"]))
+    assert set(re.findall(r"restore - (\S+)", guide)) == {settings["QUEEN_RAFT_DIR"]}
+    claim, restorer = yaml.safe_load_all(re.search(r"<<'END'\n(.*?)\nEND", guide, re.DOTALL)[1])
+    for document in (claim, restorer):
+        kubernetes_validate.validate(document, "1.33", strict=True)
+    assert claim["metadata"]["name"] == stateful_set["volumeClaimTemplates"][0]["metadata"]["name"] + "-queen-0"
+    assert restorer["spec"]["securityContext"].items() <= pod["securityContext"].items()
+
+
+def compose_config(**environment: str) -> subprocess.CompletedProcess:
+    return run("docker-compose", "--file", DEPLOY / "docker/compose.yaml", "--env-file", os.devnull, "config", "--format", "json",
+               env={"PATH": os.environ["PATH"], **environment})
+
+
+def test_the_compose_file_has_no_default_secrets():
+    done = compose_config()
+    assert done.returncode != 0 and "openssl rand" in done.stderr
+
+
+def test_nodes_with_the_settings_of_the_compose_file_write_an_iceberg_table(start_nodes, bucket):
+    done = compose_config(QUEEN_RAFT_TOKEN=TOKEN, MINIO_PASSWORD="a-password")
+    assert done.returncode == 0, done.stderr
+    server = {name: value for name, value in bucket.settings("*").items() if name.endswith(("_ENDPOINT", "_KEY"))}
+    hosts = {name: {**service["environment"], **server, **FAST} for name, service in json.loads(done.stdout)["services"].items()
+             if name != "minio"}
+    nodes = start_nodes(hosts)
+
+    push_orders(nodes[0])
+    wait_committed(nodes[1], "orders", 3)
+    assert sorted(PyIceberg(nodes[2].url(""), hosts["queen-1"]).rows("orders", ["payload"])) == [("0",), ("1",), ("2",)]
+
+
+def test_the_files_name_the_version_of_the_programs():
+    version = run(QUEENCTL, "--version").stdout.split()[-1]
+    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
+    for path in (DEPLOY / "docker/compose.yaml", DEPLOY / "docker/Dockerfile", ROOT / "docs/operations/install.md"):
+        assert set(re.findall(r"queen[:-](\d+\.\d+\.\d+)", path.read_text())) == {version}, path
+
+
+@pytest.mark.skipif(not shutil.which("systemd-analyze"), reason="needs systemd-analyze")
+def test_systemd_accepts_the_unit(work):
+    unit = work / "queen.service"
+    unit.write_text((DEPLOY / "systemd/queen.service").read_text().replace("/opt/queen/bin/queen", str(BINARY)))
+    done = run("systemd-analyze", "verify", "--man=no", unit)
+    assert done.returncode == 0 and "queen.service" not in done.stderr, done.stderr
+
+
+def test_systemd_does_not_restart_a_node_that_refuses_to_start(work):
+    refused = run(BINARY, env={"QUEEN_RAFT_DIR": str(work / "data"), "QUEEN_RAFT_REPLICATOR": "unknown"}, timeout=60)
+    assert f"\nRestartPreventExitStatus={refused.returncode}\n" in (DEPLOY / "systemd/queen.service").read_text()
