@@ -1,6 +1,5 @@
-"""Runs the commands of docs/operations/verify-a-lake.md verbatim, in one shell, against a real bucket."""
+"""Runs the commands of docs/operations/verify-a-lake.md and restore-from-the-lake.md verbatim, each in one shell, against a real bucket."""
 
-import json
 import re
 
 import pytest
@@ -9,12 +8,9 @@ from harness import QUEENCTL, ROOT
 from ports import free_port
 from test_guides import Shell, same, values
 
-GUIDE = (ROOT / "docs/operations/verify-a-lake.md").read_text()
-SINK_GUIDE = (ROOT / "docs/guides/s3-sink.md").read_text()
 
-
-def blocks() -> list[tuple[str, str]]:
-    return re.findall(r"^```(bash|json|text)\n(.*?)^```$", GUIDE, re.M | re.S)
+def blocks(page: str) -> list[tuple[str, str]]:
+    return re.findall(r"^```(bash|json|text)\n(.*?)^```$", (ROOT / "docs/operations" / page).read_text(), re.M | re.S)
 
 
 class LakeShell(Shell):
@@ -39,10 +35,10 @@ def shell(work, bucket):
     made.close()
 
 
-def test_guide_examples_run_and_restore_the_window_unchanged(shell, work):
-    (work / "restore.py").write_text(re.search(r"^```python\n(.*?)^```$", SINK_GUIDE, re.M | re.S)[1])
+@pytest.mark.parametrize("page", ["verify-a-lake.md", "restore-from-the-lake.md"])
+def test_the_examples_print_what_the_page_shows(shell, page):
     printed, compared = "", 0
-    for language, body in blocks():
+    for language, body in blocks(page):
         if language == "bash":
             printed = shell.run(body)
             continue
@@ -50,9 +46,3 @@ def test_guide_examples_run_and_restore_the_window_unchanged(shell, work):
         assert right, f"shown:\n{body}\nprinted:\n{printed}"
         compared += 1
     assert compared == 4
-    for partition, expected in (("cust-0", ["order-2-2"]), ("cust-1", ["order-2-1", "order-2-3"])):
-        entry = json.dumps({"entries": [{"queue": "orders-again", "partition": partition, "offset": 0}]})
-        response = shell.run(f"curl -s localhost:6632/api/v1/fetch -d '{entry}'")
-        records = json.loads(response)["entries"][0]["records"]
-        assert [record["transactionId"] for record in records] == expected
-        assert all(f'"payload":{{"total":{name[-1]}.50}}' in response for name in expected)

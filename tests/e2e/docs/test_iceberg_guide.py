@@ -1,0 +1,42 @@
+"""Runs the examples of docs/guides/iceberg.md. sink/test_catalog_readers.py runs Spark with the guide's settings."""
+
+import contextlib
+import decimal
+import re
+
+import pytest
+
+import lake_query
+from harness import ROOT
+from sink_settings import FAST
+from test_guides import Shell, follow
+from waiting import wait_until
+
+pytestmark = pytest.mark.xdist_group("readers")
+
+GUIDE = (ROOT / "docs/guides/iceberg.md").read_text()
+
+
+def test_iceberg_guide_examples(make_broker, bucket, work):
+    def blocks(language: str) -> list[str]:
+        text = GUIDE.replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"]).replace("<token>", "unchecked")
+        text = text.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace("localhost:6632", f"127.0.0.1:{broker.port}")
+        return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
+
+    server, broker = bucket.server_info, make_broker(**bucket.settings("orders", **{**FAST, "QUEEN_S3_ALIGN": "hour"}))
+    broker.start(**dict(line.split("=") for line in blocks("ini")[0].splitlines()))
+    with contextlib.closing(Shell(broker.port, work)) as shell:
+        assert follow(shell, "iceberg.md") == 2
+    wait_until(lambda: broker.get("/api/v1/lake").json()["queues"][0]["misfits"] == 1)
+
+    names: dict = {}
+    exec(blocks("python")[0], names)
+    assert names["rows"]["transaction_id"].to_pylist() == ["order-1", "order-2"]
+
+    duckdb = lake_query.with_extensions()
+    by_city, time_travel, bucket_alone = blocks("sql")
+    assert duckdb.execute(by_city).fetchall() == [("Oslo", 2, decimal.Decimal("49.50")), (None, 1, None)]
+    assert duckdb.execute(time_travel).fetchall() == [(3,)]
+    wait_until(lambda: any(key.endswith("version-hint.text") for key in bucket.keys()))
+    broker.kill9()
+    assert duckdb.execute(bucket_alone).fetchall() == [(3,)]
