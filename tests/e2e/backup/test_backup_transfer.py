@@ -1,6 +1,8 @@
 """Who may take a backup, and what remains when either side fails."""
 
 import json
+import os
+import re
 import signal
 import socket
 import stat
@@ -80,11 +82,21 @@ def test_two_backups_may_be_open_and_requests_name_no_files(broker):
 
 def test_a_client_that_leaves_before_the_response_holds_nothing(make_broker):
     node = make_broker(QUEEN_BACKUP_IDLE_MS="3600000").start()
-    with socket.create_connection(("127.0.0.1", node.port)) as client:
-        node.process.send_signal(signal.SIGSTOP)
-        client.sendall(f"POST {BACKUPS} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
-    node.process.send_signal(signal.SIGCONT)
-    wait_until(lambda: "backup_released" in node.log() and held_backups(node) == [], explain=node.log_tail)
+
+    def released_by_the_node() -> bool:
+        """The node may respond before it notices the close. Such an attempt is cleaned up and repeated."""
+        earlier = len(node.log())
+        with socket.create_connection(("127.0.0.1", node.port)) as client:
+            node.process.send_signal(signal.SIGSTOP)
+            os.waitpid(node.process.pid, os.WUNTRACED)
+            client.sendall(f"POST {BACKUPS} HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
+        node.process.send_signal(signal.SIGCONT)
+        created = wait_until(lambda: re.search(r"backup_created id=(\w+) .*status=201", node.log()[earlier:], re.DOTALL), explain=node.log_tail)
+        released = node.session.delete(node.url(f"{BACKUPS}/{created[1]}")).status_code == 404
+        wait_until(lambda: held_backups(node) == [])
+        return released
+
+    wait_until(released_by_the_node, explain=node.log_tail)
 
 
 def test_a_stalled_or_killed_client_loses_its_backup(make_broker):
