@@ -41,7 +41,7 @@ class ReplyWithIgnored final : public Reply {
 // Push and ack find unknown fields while they parse, to save a pass. Configure returns `warnings`.
 bool checks_own_body(const Route& route) {
   return route.handler == handle_push || route.handler == handle_ack || route.handler == handle_configure ||
-         route.pattern.starts_with("/iceberg/");
+         (route.method == http::Method::post && route.pattern.starts_with("/iceberg/"));
 }
 
 }  // namespace

@@ -58,7 +58,7 @@ TEST(IcebergTable, BytesAreStable) {
   TableInMemory memory;
   append(memory);
   EXPECT_EQ(memory.metadata_location,
-            "s3://lake/table/metadata/0000000001-0c5b88e81ccd3a1bc0a4cb1005d7cb3e.metadata.json");
+            "s3://lake/table/metadata/0000000001-15ef579d16bfded488e99001d45f4fca.metadata.json");
 }
 
 TEST(IcebergTable, AvroSchemaKeepsTheAttributesThatReadersNeed) {

@@ -19,7 +19,9 @@ def test_every_route_names_an_unknown_parameter_and_field(broker):
     for path, methods in broker.get("/openapi.json").json()["paths"].items():
         for method in methods:
             response = broker.session.request(method, broker.url(path + "?typo=1"), json={**bodies.get(path, {}), "typo": 1})
-            expected = {"query.typo"} if path == "/api/v1/configure" else {"query.typo", "body.typo"}  # configure has `warnings`
+            # configure has `warnings`. The catalog discards a scan report and rejects a write, whatever fields Iceberg gives them.
+            body_is_exempt = path == "/api/v1/configure" or (method == "post" and path.startswith("/iceberg/"))
+            expected = {"query.typo"} if body_is_exempt else {"query.typo", "body.typo"}
             assert set((ignored(response) or "").split(", ")) == expected, (method, path)
 
 

@@ -11,10 +11,11 @@ Error corrupt_file(const std::string& location, const std::string& what) {
   return {Errc::corrupt, location + ": " + what};
 }
 
+// The error of a failed request already names its key.
 template <class T>
 Result<T> named(const std::string& location, Result<T> result) {
-  if (!result) return Error{result.error().code, location + ": " + result.error().what};
-  return result;
+  if (result || result.error().code == Errc::unavailable) return result;
+  return Error{result.error().code, location + ": " + result.error().what};
 }
 
 }  // namespace
