@@ -232,7 +232,8 @@ TEST(RecordReader, DoesNotInflateAPagePastItsLimit) {
 }
 
 TEST(RecordReader, KeepsToTheCallersMemoryLimit) {
-  const auto records = records_of({'"' + std::string(4 << 20, 'z') + '"'});
+  const std::vector<std::string> payloads{'"' + std::string(4 << 20, 'z') + '"'};
+  const auto records = records_of(payloads);
   for (const Kind kind : {Kind{Format::parquet, Codec::zstd}, Kind{Format::jsonl, Codec::zstd}}) {
     const Bytes object = object_of(kind, records);
     EXPECT_TRUE((*open_object(key_of(kind), object, 16 << 20))->next());
