@@ -2,8 +2,8 @@
 
 The records have 256 bytes, and both programs send the binary encoding in batches of 1,000. queenctl runs with its defaults: once into
 16 partitions that a field selects, on 8 connections, and once into a single partition, where order allows only one request in flight.
-The generator (push_load) has one partition per connection. The first case is compared with the faster of its runs on 8 and on 16
-connections, and the second with its run on one connection. Every run has a new broker on the same volume,
+The generator (push_load) has one partition per connection. Both goals compare with the faster of its runs on 8 and on 16
+connections. Its run on one connection shows what order costs. Every run has a new broker on the same volume,
 and the file is in the page cache.
 """
 
@@ -87,10 +87,10 @@ def main() -> int:
         generator_single = generate(work, options.seconds, 1)
     finally:
         shutil.rmtree(work, ignore_errors=True)
-    print(f"  one partition over the generator's fastest run: {single['rate'] / generator:.2f}")
+    print(f"  one partition over the generator on one connection: {single['rate'] / generator_single:.2f}")
     missed = servers.check_goals([
         ("rate over the generator's, 16 partitions", keyed["rate"] / generator, ">=", 0.5),
-        ("rate over the generator's, one partition", single["rate"] / generator_single, ">=", 0.5),
+        ("rate over the generator's, one partition", single["rate"] / generator, ">=", 0.5),
         ("peak RSS over that for a tenth of the file", keyed["rss"] / tenth["rss"], "<=", 1.25),
     ])
     return 1 if missed and options.check else 0
