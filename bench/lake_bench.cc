@@ -1,5 +1,6 @@
 // Measures a lake encoder in thread CPU time. The baseline is one call of ZSTD_compress at level 3 on the
-// same records as JSONL. Encoder and baseline alternate, and the best round of each is reported.
+// same records as JSONL. The speed of a shared machine drifts, so each encoding is compared with the
+// baselines just before and after it. Rates and their ratio are the medians of the rounds.
 #include <fmt/format.h>
 #include <zstd.h>
 
@@ -7,7 +8,6 @@
 #include <cstdlib>
 #include <ctime>
 #include <fstream>
-#include <limits>
 #include <random>
 #include <string>
 #include <vector>
@@ -85,7 +85,7 @@ Input make_input(std::size_t count) {
 
 struct Encoded {
   Bytes object;
-  double seconds = std::numeric_limits<double>::max();
+  double seconds = 0;
 };
 
 Encoded encode(lake::Kind kind, const Input& input, const lake::Columns& columns = {}) {
@@ -112,6 +112,11 @@ Encoded compress_baseline(const Bytes& text) {
   return out;
 }
 
+double median_of(std::vector<double> values) {
+  std::ranges::sort(values);
+  return (values[(values.size() - 1) / 2] + values[values.size() / 2]) / 2;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -131,18 +136,23 @@ int main(int argc, char** argv) {
   const Input input = make_input(records);
   const Bytes text = encode({lake::Format::jsonl, lake::Codec::none}, input).object;
   if (!text_file.empty()) std::ofstream(text_file, std::ios::binary) << text;
-  Encoded writer, baseline;
-  for (int round = rounds; round > 0; --round) {
-    writer = std::min(encode({*format, *codec}, input, typed_columns(columns)), std::move(writer),
-                      [](const Encoded& a, const Encoded& b) { return a.seconds < b.seconds; });
-    baseline = std::min(compress_baseline(text), std::move(baseline),
-                        [](const Encoded& a, const Encoded& b) { return a.seconds < b.seconds; });
+  Encoded writer, baseline = compress_baseline(text);
+  std::vector<double> writer_seconds, baseline_seconds, ratios;
+  for (int round = 0; round < rounds; ++round) {
+    const double before = baseline.seconds;
+    writer = encode({*format, *codec}, input, typed_columns(columns));
+    baseline = compress_baseline(text);
+    writer_seconds.push_back(writer.seconds);
+    baseline_seconds.push_back((before + baseline.seconds) / 2);
+    ratios.push_back(baseline_seconds.back() / writer.seconds);
   }
+  const double typical = median_of(writer_seconds);
   const auto rate = [&](double seconds) { return static_cast<double>(text.size()) / 1e6 / seconds; };
   fmt::print(
       R"({{"records":{},"text_bytes":{},"object_bytes":{},"codec_bytes":{},"mb_per_s":{:.1f},"codec_mb_per_s":{:.1f},)"
-      R"("records_per_s":{:.0f}}})"
+      R"("records_per_s":{:.0f},"ratio":{:.3f},"ratio_min":{:.3f},"ratio_max":{:.3f}}})"
       "\n",
-      input.records.size(), text.size(), writer.object.size(), baseline.object.size(), rate(writer.seconds),
-      rate(baseline.seconds), static_cast<double>(input.records.size()) / writer.seconds);
+      input.records.size(), text.size(), writer.object.size(), baseline.object.size(), rate(typical),
+      rate(median_of(baseline_seconds)), static_cast<double>(input.records.size()) / typical,
+      median_of(ratios), std::ranges::min(ratios), std::ranges::max(ratios));
 }

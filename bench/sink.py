@@ -1,7 +1,7 @@
 """`scripts/bench sink`: the lake encoders compared with plain zstd, and the S3 sink of a running broker.
 
-Encoders: lake_bench encodes 300,000 records of 256 bytes. Rates are JSONL bytes per second of thread CPU time, best of --rounds.
-  The baselines are ZSTD_compress at level 3 in the same process, and `zstd -b3`, which measures elapsed time.
+Encoders: lake_bench encodes 300,000 records of 256 bytes. Rates are JSONL bytes per second of thread CPU time, the median of --rounds.
+  The baselines are ZSTD_compress at level 3 in the same process, just before and after each round, and `zstd -b3`, which measures elapsed time.
 Iceberg: iceberg_bench commits 10,000 windows in memory. Bytes per commit are averaged over all windows so far.
 Backlog: --records messages are pushed in batches of 500, and the broker restarts with the sink enabled. The rate covers the time
   until the last record is committed. CPU is reported for the queen-s3 threads and for the whole process.
@@ -106,9 +106,10 @@ def encoders(work: pathlib.Path, rounds: int) -> dict:
     for (file_format, codec, columns), result in results.items():
         label = f"{file_format} {codec}" + (f", {columns} typed columns" if columns else "")
         print(f"  {label:30} {result['mb_per_s']:6.0f} MB/s of CPU, {result['records_per_s']:>9,.0f} records/s, "
-              f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s")
+              f"1 : {result['text_bytes'] / result['object_bytes']:.2f}; ZSTD_compress baseline {result['codec_mb_per_s']:.0f} MB/s, "
+              f"ratios of {result['ratio_min']:.2f} to {result['ratio_max']:.2f}")
     print(f"  zstd -b3 says {peer_line.strip()}")
-    return {kind: result["mb_per_s"] / result["codec_mb_per_s"] for kind, result in results.items()}
+    return {kind: result["ratio"] for kind, result in results.items()}
 
 
 def table_growth() -> float:
@@ -235,7 +236,7 @@ def main() -> int:
     arguments.add_argument("--memory-mb", type=int, default=128)
     arguments.add_argument("--target-mb", type=int, default=64)
     arguments.add_argument("--idle-seconds", type=float, default=60)
-    arguments.add_argument("--rounds", type=int, default=5)
+    arguments.add_argument("--rounds", type=int, default=9)
     arguments.add_argument("--store", choices=("minio", "moto"), default="minio")
     arguments.add_argument("--check", action="store_true", help="exit 1 when a goal is missed")
     options = arguments.parse_args()

@@ -23,6 +23,8 @@ queen_add_module(lake
 target_link_libraries(queen_lake
   PUBLIC queen_base
   PRIVATE queen_json Parquet::parquet_shared simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
+# GCC would copy pairs of words that were just stored with one vector load, which stalls the processor.
+target_compile_options(queen_lake PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(lake

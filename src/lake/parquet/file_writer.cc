@@ -8,6 +8,7 @@
 #include <parquet/file_writer.h>
 #include <parquet/statistics.h>
 
+#include <deque>
 #include <utility>
 
 #include "lake/detail/object_capacity.h"
@@ -92,6 +93,30 @@ struct ColumnCells {
   std::size_t column, columns;
 };
 
+// A copy of the cells of one string column. Not movable, because they borrow from `text`.
+struct StringBatch {
+  explicit StringBatch(const ColumnCells& from) {
+    cells.reserve(from.batch.size() / from.columns);
+    std::size_t text_bytes = 0;
+    for (std::size_t at = from.column; at < from.batch.size(); at += from.columns)
+      if (const auto* value = std::get_if<BytesView>(&cells.emplace_back(from.batch[at])))
+        text_bytes += value->size();
+    text.resize(text_bytes);
+    char* copy = text.data();
+    for (Cell& cell : cells)
+      if (auto* value = std::get_if<BytesView>(&cell)) {
+        *value = {copy, value->copy(copy, value->size())};
+        copy += value->size();
+      }
+  }
+  StringBatch(const StringBatch&) = delete;
+
+  std::size_t bytes() const { return sizeof *this + text.size() + cells.size() * sizeof(Cell); }
+
+  Bytes text;
+  std::vector<Cell> cells;
+};
+
 // Writes one column of one row group.
 class ChunkWriter {
  public:
@@ -104,6 +129,26 @@ class ChunkWriter {
             &properties)) {}
 
   void write(const ColumnCells& cells) {
+    if (!defers_) return encode(cells);
+    deferred_bytes_ += deferred_.emplace_back(cells).bytes();
+    if (deferred_bytes_ >= kDeferredBytesMax) encode_deferred();
+  }
+
+  // Appends the chunk to the file and returns its uncompressed size.
+  std::int64_t close() {
+    encode_deferred();
+    if (writer_->type() == parquet::Type::BYTE_ARRAY) metadata_.SetStatistics(text_statistics());
+    return writer_->Close();
+  }
+
+ private:
+  void encode_deferred() {
+    for (const StringBatch& batch : deferred_) encode({batch.cells, 0, 1});
+    deferred_.clear();
+    deferred_bytes_ = 0;
+  }
+
+  void encode(const ColumnCells& cells) {
     const auto data_of = [](BytesView bytes) { return reinterpret_cast<const std::uint8_t*>(bytes.data()); };
     switch (writer_->type()) {
       case parquet::Type::BOOLEAN:
@@ -125,13 +170,6 @@ class ChunkWriter {
     }
   }
 
-  // Appends the chunk to the file and returns its uncompressed size.
-  std::int64_t close() {
-    if (writer_->type() == parquet::Type::BYTE_ARRAY) metadata_.SetStatistics(text_statistics());
-    return writer_->Close();
-  }
-
- private:
   template <class Writer, class Value, class Convert = std::identity>
   void write_as(const ColumnCells& cells, const Convert& to_parquet = {}) {
     const std::size_t rows = cells.batch.size() / cells.columns;
@@ -163,6 +201,12 @@ class ChunkWriter {
   std::shared_ptr<parquet::ColumnWriter> writer_;
   TextBounds bounds_;
   std::int64_t nulls_ = 0;
+  // Compressing the payloads evicts a dictionary of strings from the processor's cache. The batches of a
+  // typed string column are therefore encoded many at a time, which does not change the output.
+  const bool defers_ = writer_->type() == parquet::Type::BYTE_ARRAY &&
+                       metadata_.descr()->schema_node()->field_id() > kPayloadFieldId;
+  std::deque<StringBatch> deferred_;
+  std::size_t deferred_bytes_ = 0;
 };
 
 }  // namespace
@@ -175,7 +219,7 @@ struct FileWriter::State {
   std::unique_ptr<parquet::FileMetaDataBuilder> metadata;
   std::shared_ptr<BytesStream> file = std::make_shared<BytesStream>();  // shared with libparquet
   parquet::RowGroupMetaDataBuilder* group = nullptr;                    // the open one; owned by `metadata`
-  std::vector<ChunkWriter> chunks;
+  std::deque<ChunkWriter> chunks;
   std::int64_t group_rows = 0;
   std::int16_t closed_groups = 0;
 };

@@ -15,6 +15,8 @@ inline constexpr std::int64_t kPageRowsMax = 20'000;
 inline constexpr std::int64_t kPageBytesMax = 256 << 10;  // only a record above kBatchBytesMax can exceed it
 // Rows reach libparquet in batches that fit in the processor's cache. A larger record gets its own batch.
 inline constexpr std::size_t kBatchBytesMax = 64 << 10;
+// What a typed string column collects before it is encoded.
+inline constexpr std::size_t kDeferredBytesMax = 512 << 10;
 inline constexpr std::int64_t kDictionaryBytesMax = 256 << 10;
 // A log entry has at most 96 MiB, and JSON escaping expands a byte to at most six.
 inline constexpr std::size_t kValueBytesMax = 640 << 20;

@@ -130,6 +130,13 @@ TEST(Extractor, FollowsPointersThroughObjectsAndArrays) {
   EXPECT_THAT(values_of(longs_at({"", "/a"}), " 42 "), ElementsAre("42", "NULL"));
 }
 
+TEST(Extractor, ComparesWholeKeys) {
+  EXPECT_THAT(
+      values_of(longs_at({"/abcdefg", "/abcdefgh", "/abcdefghi", "/abcdefghj", "/abcdef"}),
+                R"({"abcdefghj":4,"abcdefghi":3,"abcdefgh":2,"abcdefg":1,"abcdefghk":0,"abcdefgx":0})"),
+      ElementsAre("1", "2", "3", "4", "NULL"));
+}
+
 TEST(Extractor, TheLastDuplicateKeyWins) {
   EXPECT_THAT(values_of(longs_at({"/n", "/o/a", "/o/b"}), R"({"n":"x","o":{"a":1,"b":2},"n":3,"o":{"b":4}})"),
               ElementsAre("3", "NULL", "4"));

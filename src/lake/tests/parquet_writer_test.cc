@@ -256,6 +256,14 @@ TEST(ParquetWriter, CountsValuesThatDoNotFitPerColumn) {
   EXPECT_THAT(writer->misfits(), ElementsAre(1, 1, 0, 0, 0, 1, 1, 1));
 }
 
+TEST(ParquetWriter, DeferredStringsKeepTheirRows) {
+  std::vector<std::string> payloads;
+  for (int i = 0; i < 2000; ++i)
+    payloads.push_back(i % 7 == 0 ? "{}" : fmt::format(R"({{"s":"{:{}}"}})", i, 1 + i % 1000));
+  const auto writer = make_writer({Format::parquet, Codec::zstd}, sample_origin(), {{"s", "/s"}});
+  EXPECT_TRUE(verify_typed_values(write_all(*writer, records_of(payloads))));
+}
+
 TEST(ParquetWriter, UsesOnlyTheSystemAllocatorAndStartsNoThread) {
   const auto threads = [] {
     return std::distance(std::filesystem::directory_iterator("/proc/self/task"), {});

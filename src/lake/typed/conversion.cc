@@ -80,7 +80,7 @@ Cell to_decimal(const JsonValue& value, const Column& column, Bytes& storage) {
 
 }  // namespace
 
-Cell convert(const JsonValue& value, const Column& column, Bytes& storage) {
+[[gnu::flatten]] Cell convert(const JsonValue& value, const Column& column, Bytes& storage) {
   switch (column.type) {
     case ColumnType::boolean:
       return value.kind == JsonKind::boolean ? Cell(value.is_true()) : Cell();

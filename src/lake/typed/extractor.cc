@@ -19,10 +19,24 @@ namespace ondemand = simdjson::ondemand;
 // The pointers form a tree of reference tokens, whose depth bounds the recursion.
 struct PointerNode {
   std::string token;
+  std::uint64_t head = 0;  // see head_of()
   std::optional<std::size_t> array_index;
   std::vector<PointerNode> children;
   std::vector<std::size_t> columns_here, columns_below;
 };
+
+constexpr std::size_t kHeadBytes = sizeof(std::uint64_t);
+
+// Returns the first bytes of `key`, filled up with zeros. kHeadBytes must be readable, whatever its size.
+std::uint64_t head_of(std::string_view key) {
+  const auto word = load_le<std::uint64_t>(key.data());
+  return key.size() >= kHeadBytes ? word : word & ((1ULL << 8 * key.size()) - 1);
+}
+
+PointerNode node_for(const std::string& token) {
+  const std::string padded = token + std::string(kHeadBytes, '\0');
+  return {token, head_of(padded), array_index_of(token), {}, {}, {}};
+}
 
 PointerNode pointer_tree(const Columns& columns) {
   PointerNode root;
@@ -34,7 +48,7 @@ PointerNode pointer_tree(const Columns& columns) {
       node->columns_below.push_back(i);
       auto& children = node->children;
       auto child = std::ranges::find(children, token, &PointerNode::token);
-      if (child == children.end()) child = children.insert(child, {token, array_index_of(token), {}, {}, {}});
+      if (child == children.end()) child = children.insert(child, node_for(token));
       node = &*child;
     }
     node->columns_here.push_back(i);
@@ -46,6 +60,16 @@ template <class Key, class Member>
 const PointerNode* child_of(const PointerNode& node, const Key& key, Member member) {
   for (const PointerNode& child : node.children)
     if (child.*member == key) return &child;
+  return nullptr;
+}
+
+// `key` has no escapes and is followed by padding. Most keys are short, and need no call of memcmp.
+const PointerNode* child_of_plain(const PointerNode& node, std::string_view key) {
+  const std::uint64_t head = head_of(key);
+  for (const PointerNode& child : node.children)
+    if (child.head == head && child.token.size() == key.size() &&
+        (key.size() <= kHeadBytes || child.token == key))
+      return &child;
   return nullptr;
 }
 
@@ -89,9 +113,9 @@ class Extractor::Finder {
   }
 
  private:
-  // `Value` is a document or a value.
+  // `Value` is a document or a value. Inlining keeps it in registers.
   template <class Value>
-  bool visit(const PointerNode& node, Value& value) {
+  [[gnu::always_inline]] bool visit(const PointerNode& node, Value& value) {
     BytesView token;
     if (simdjson::simdjson_result<BytesView>(value.raw_json_token()).get(token)) return false;
     for (const std::size_t column : node.columns_here) tokens_[column] = token;
@@ -111,8 +135,7 @@ class Extractor::Finder {
       ondemand::field& field = next.value_unsafe();
       const std::string_view key = field.escaped_key();
       const bool escaped = has_escapes_ && key.find('\\') != std::string_view::npos;
-      const PointerNode* child =
-          escaped ? child_of_escaped(node, key) : child_of(node, key, &PointerNode::token);
+      const PointerNode* child = escaped ? child_of_escaped(node, key) : child_of_plain(node, key);
       if (child != nullptr && !visit(*child, field.value())) return false;
     }
     return true;
@@ -148,7 +171,8 @@ void Extractor::extract(BytesView payload, Payload kind, std::span<Cell> cells) 
   const bool parsed = finder_->find(payload);
   for (std::size_t i = 0; i < columns_.size(); ++i) {
     const JsonValue value = parsed ? finder_->value(i) : JsonValue();
-    cells[i] = convert(value, columns_[i], storage_[i]);
+    // Assigning would copy the result while its stores are still pending, which stalls the processor.
+    new (&cells[i]) Cell(convert(value, columns_[i], storage_[i]));
     const bool plain_null = parsed && value.is_null() && kind == Payload::json;
     if (is_null(cells[i]) && !plain_null) ++misfits_[i];
   }
