@@ -32,7 +32,9 @@ RunStop cannot_read(std::string_view key, std::string_view why) {
 Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
                                            std::string what, s3::S3Error error) {
   if (lease.lost()) co_return lost_lease();
-  const std::string message = format_error(what, error);
+  std::string message = format_error(what, error);
+  const bool too_large = error.failure == s3::Failure::body && !error.retriable;
+  if (too_large && context.sink.unit.untrusted_endpoint) message += kSizeLimitRemedy;
   context.record_error("get_failed", message);
   if (context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
   if (!error.retriable && error.failure != s3::Failure::cancelled)

@@ -13,6 +13,10 @@
 
 namespace queen::sink {
 
+// Ends the messages about a tenant's object that is too large to read.
+inline constexpr std::string_view kSizeLimitRemedy =
+    "; a tenant's recovery may use a quarter of QUEEN_S3_MEMORY_MB, so the operator must raise that setting";
+
 inline RunStop lost_lease() {
   return {QueueState::fenced, "the lease was lost"};
 }

@@ -245,7 +245,8 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bo
     if (!object) co_return std::move(object.error());
     kept_bytes += memory_bytes_of(object->offsets);
     if (kept_bytes > decoding_bytes_max(context_.sink))
-      co_return cannot_read(key, "the objects of the window exceed the size limit");
+      co_return cannot_read(
+          key, fmt::format("the objects of the window exceed the size limit{}", kSizeLimitRemedy));
     upload.spec.align = align;
     StoredObject& kept = upload.kept[object->entry.run ? object->entry.run->partition : ""];
     if (object->entry.records >= kept.entry.records) kept = std::move(*object);

@@ -51,14 +51,17 @@ void LossCheck::apply(const OffsetRanges& committed, Candidates& open) {
   }
 }
 
+void LossCheck::limit_caches(std::uint64_t bytes_max) {
+  if (cached_bytes_ <= bytes_max) return;
+  manifests_.clear();
+  objects_.clear();
+  cached_bytes_ = 0;
+}
+
 Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::string key, Candidates& open) {
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   const std::uint64_t cache_bytes_max = decoding_bytes_max(context_.sink);
-  if (cached_bytes_ > cache_bytes_max) {
-    manifests_.clear();
-    objects_.clear();
-    cached_bytes_ = 0;
-  }
+  limit_caches(cache_bytes_max);
   if (!manifests_.contains(k)) {
     auto read = co_await read_manifest(context_, lease_, key);
     if (!read) co_return std::move(read.error());
@@ -150,6 +153,7 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
       out.unknown.push_back(candidate.range);
     }
   }
+  limit_caches(decoding_bytes_max(context_.sink) / std::max<std::size_t>(context_.sink.queues, 1));
   co_return out;
 }
 

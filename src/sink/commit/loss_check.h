@@ -28,7 +28,8 @@ class LossCheck {
     OffsetRanges lost;
     OffsetRanges unknown;  // may be in a window that was not searched, or older than the mirroring
   };
-  // Classifies `removed`. Fails only if the lease is lost or the task is interrupted.
+  // Classifies `removed`. The caller holds the recovery permit. Fails only if the lease is lost or the task
+  // is interrupted.
   Task<tl::expected<Losses, RunStop>> find_lost(std::vector<RemovedRange> removed);
 
  private:
@@ -40,6 +41,7 @@ class LossCheck {
   static void apply(const OffsetRanges& committed, Candidates& open);
   Task<std::optional<RunStop>> search_window(std::uint64_t k, std::string key, Candidates& open);
   Task<std::optional<RunStop>> search_with_retries(std::uint64_t k, std::string key, Candidates& open);
+  void limit_caches(std::uint64_t bytes_max);
   void settle(const Candidate& candidate, Losses& out);
 
   QueueContext& context_;
@@ -53,7 +55,8 @@ class LossCheck {
   // Download caches.
   std::map<std::uint64_t, Manifest> manifests_;
   std::map<std::string, OffsetRanges> objects_;
-  std::uint64_t cached_bytes_ = 0;  // stays near decoding_bytes_max()
+  std::uint64_t cached_bytes_ =
+      0;  // near decoding_bytes_max() in a search; afterwards this queue's share of it
 };
 
 }  // namespace queen::sink

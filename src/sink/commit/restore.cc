@@ -11,6 +11,7 @@
 #include "sink/commit/stored_window.h"
 #include "sink/commit/tombstones.h"
 #include "sink/format/json_limit.h"
+#include "sink/window/partition_table.h"
 
 namespace queen::sink {
 namespace {
@@ -260,6 +261,18 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
   }
 }
 
+// A run keeps the position of a partition that does not exist, so all queues of a sink share one limit.
+Status reserve_positions(QueueContext& context, const Checkpoint& checkpoint) {
+  std::uint64_t bytes = 0;
+  for (const CheckpointPosition& position : checkpoint.positions)
+    bytes += detail::restored_bytes_of(position);
+  if (context.sink.checkpoint_bytes + bytes > decoding_bytes_max(context.sink))
+    return Error{Errc::full,
+                 fmt::format("the checkpoints of this sink exceed the size limit{}", kSizeLimitRemedy)};
+  context.set_checkpoint_bytes(bytes);
+  return {};
+}
+
 Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max) {
   const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, k_max);
   if (!k || interrupted(context, lease)) co_return std::nullopt;
@@ -281,10 +294,11 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   }
   const std::uint64_t limit = decoding_bytes_max(context.sink);
   auto decoded = decode_checkpoint(**object.value, std::min(kCheckpointBytesMax, limit / kJsonCopies), limit);
-  if (decoded && decoded->k <= k_max) co_return std::move(*decoded);
-  warn_checkpoint(
-      context,
-      key + ": " + (decoded ? "its window number is ahead of the commit pointer" : decoded.error().what));
+  if (decoded && decoded->k > k_max)
+    decoded = Error{Errc::corrupt, "its window number is ahead of the commit pointer"};
+  const Status usable = decoded ? reserve_positions(context, *decoded) : Status(decoded.error());
+  if (usable) co_return std::move(*decoded);
+  warn_checkpoint(context, key + ": " + usable.error().what);
   co_return std::nullopt;
 }
 

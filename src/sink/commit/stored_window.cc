@@ -1,5 +1,7 @@
 #include "sink/commit/stored_window.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -39,7 +41,7 @@ Result<StoredObject> decode_object(const std::string& key, const Bytes& body, La
     decoded_bytes += sizeof(record.offset) + sizeof(record.ts) + record.partition.size() +
                      record.transaction_id.size() + (record.payload ? record.payload->size() : 0);
     if (held_bytes > memory_bytes_max || decoded_bytes / kDecodedPerMemoryByte > memory_bytes_max)
-      return Error{Errc::corrupt, "its records exceed the size limit"};
+      return Error{Errc::corrupt, fmt::format("its records exceed the size limit{}", kSizeLimitRemedy)};
     out.min_ts = std::min(out.min_ts.value_or(record.ts), record.ts);
     out.max_ts = std::max(out.max_ts.value_or(record.ts), record.ts);
   }
@@ -92,7 +94,7 @@ Task<tl::expected<std::optional<Bytes>, RunStop>> get_manifest_text(QueueContext
   const std::uint64_t limit = decoding_bytes_max(context.sink);
   auto text = co_await get_object(context, lease, key, std::min(kManifestBytesMax, limit / kJsonCopies));
   const Status fits = text && *text ? check_json_limit(**text, limit) : Status();
-  if (!fits) co_return tl::unexpected(cannot_read(key, fits.error().what));
+  if (!fits) co_return tl::unexpected(cannot_read(key, fits.error().what + std::string(kSizeLimitRemedy)));
   co_return text;
 }
 

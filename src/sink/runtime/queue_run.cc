@@ -142,9 +142,11 @@ Task<std::optional<RunStop>> QueueRun::start() {
                                        {"positions", positions}});
   if (engine_->redo()) {
     const Intent intent = *engine_->redo();
+    RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
     auto found = co_await find_finished(context_, lease_, intent);
     if (!found) co_return std::move(found.error());
     if (*found) {
+      recovery_ = std::move(permit);
       sequence_.adopt(**found);
       engine_->adopt_finished();
     } else if (auto unsupported = sequence_.check_redo_supported(intent)) {
@@ -181,6 +183,8 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
 Task<std::optional<RunStop>> QueueRun::verify_lost() {
   std::vector<RemovedRange> removed = engine_->take_unverified_lost();
   if (removed.empty()) co_return std::nullopt;
+  RecoveryPermit permit;
+  if (!recovery_) permit = co_await context_.sink.acquire_recovery_permit();
   auto losses = co_await loss_check_.find_lost(std::move(removed));
   if (!losses) co_return std::move(losses.error());
   // Stored before any later checkpoint, after which no run would find these ranges again.
@@ -282,6 +286,7 @@ Task<std::optional<RunStop>> QueueRun::perform_intent(IntentAction action) {
 Task<std::optional<RunStop>> QueueRun::perform_upload(UploadAction action) {
   bool adopted = false;
   publish();
+  if (action.redo) recovery_ = co_await context_.sink.acquire_recovery_permit();
   auto stop = co_await sequence_.upload(std::move(action), adopted);
   if (stop) co_return stop;
   if (adopted) {
@@ -298,6 +303,7 @@ Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
   const bool redone = engine_->redo().has_value();
   engine_->on_committed();
   sequence_.committed(engine_->status());
+  recovery_.reset();
   if (redone) loss_check_.inherit(action, sequence_.last_manifest());
   publish();
   if (sequence_.maybe_crash(CrashPoint::after_commit))
@@ -473,6 +479,7 @@ void QueueRun::publish() {
   row.swept_partitions = status.swept_partitions;
   report_lag();
   context_.report_memory(status.buffered_weight + status.closed_weight);
+  context_.set_checkpoint_bytes(status.checkpoint_bytes);
   context_.publish();
   const MemoryBudget& memory = context_.sink.shared.memory;
   // When over budget, read only what is needed to close the window.

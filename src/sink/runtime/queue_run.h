@@ -53,6 +53,7 @@ class QueueRun {
 
   QueueContext& context_;
   Lease& lease_;
+  RecoveryPermit recovery_;  // from reading a window back from the bucket until its commit
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
   std::optional<std::int64_t> safe_time_;  // the highest reported by the broker

@@ -243,6 +243,7 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
 void QueueTask::reset_run_state() {
   QueueRow& row = context_.row;
   row.owned_here = false;
+  context_.set_checkpoint_bytes(0);
   row.buffered_bytes = 0;
   row.partitions = 0;
   row.redo = false;

@@ -12,6 +12,12 @@ Task<WindowSlot> SinkContext::acquire_window_slot() {
   co_return WindowSlot{std::move(sink_slot), std::move(node_slot), reserved};
 }
 
+Task<RecoveryPermit> SinkContext::acquire_recovery_permit() {
+  if (!unit.untrusted_endpoint) co_return std::nullopt;
+  AsyncSemaphore::Permit permit = co_await recoveries.acquire();
+  co_return RecoveryPermit(std::move(permit));
+}
+
 std::string QueueContext::percent_name(std::string_view name) {
   return percent_encode_name(name);
 }
@@ -45,6 +51,10 @@ void QueueContext::count_lost(std::uint64_t uncommitted) {
 
 void QueueContext::report_memory(std::uint64_t bytes) {
   sink.shared.memory.report(memory_key, bytes);
+}
+
+void QueueContext::set_checkpoint_bytes(std::uint64_t bytes) {
+  sink.checkpoint_bytes += bytes - std::exchange(checkpoint_bytes, bytes);
 }
 
 }  // namespace queen::sink

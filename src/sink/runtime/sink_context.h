@@ -47,6 +47,8 @@ struct WindowSlot {
   bool reserved = false;  // the node had no free slot
 };
 
+using RecoveryPermit = std::optional<AsyncSemaphore::Permit>;
+
 // Shared by all queues of a sink.
 struct SinkContext {
   const UnitSettings& unit;
@@ -74,8 +76,14 @@ struct SinkContext {
   AsyncSemaphore reserved_window{executor, 1};
   // Held while a queue has the files of windows in memory to add them to its table.
   AsyncSemaphore adoptions{executor, 4};
+  AsyncSemaphore recoveries{executor, 1};  // see acquire_recovery_permit()
+  std::uint64_t checkpoint_bytes = 0;      // the sum of QueueContext::checkpoint_bytes
 
   Task<WindowSlot> acquire_window_slot();
+  // Held while a queue keeps manifests or offsets that it read from the bucket, so that a tenant cannot
+  // multiply their size by its queues. Empty for the operator's bucket. Acquire it before a window slot, and
+  // do not wait for the memory budget while holding it.
+  Task<RecoveryPermit> acquire_recovery_permit();
   std::size_t share() const { return fair_share(queues, nodes); }
   // Returns the share that would apply if one more queue existed.
   std::size_t share_with_one_more() const { return fair_share(queues + 1, nodes); }
@@ -112,6 +120,7 @@ struct QueueContext {
   std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
   std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
   std::uint64_t lost_counted = 0;       // records counted as lost that no committed manifest names yet
+  std::uint64_t checkpoint_bytes = 0;   // restored positions whose partitions have not been discovered
   std::string hinted_table;             // the metadata file that this task last wrote a version hint for
 
   std::int64_t now_us() const { return sink.executor.clock().mono_us(); }
@@ -129,6 +138,7 @@ struct QueueContext {
   void count_lost(std::uint64_t uncommitted);
   // Sets this queue's usage of the node's memory budget.
   void report_memory(std::uint64_t bytes);
+  void set_checkpoint_bytes(std::uint64_t bytes);
 
  private:
   static std::string percent_name(std::string_view name);

@@ -8,6 +8,8 @@
 namespace queen::sink::test::task_recovery_test {
 namespace {
 
+using ::testing::AllOf;
+using ::testing::Contains;
 using ::testing::HasSubstr;
 
 void push(TestEnv& env, const std::string& partition, int count) {
@@ -220,6 +222,91 @@ TEST(PlacementStatus, IsCurrentWithinASecond) {
   ASSERT_TRUE(env.run_until([&] { return held_by(env, {kQueue}, "node-1@a") == 1; }));
   env.run_for(kSecond);
   EXPECT_EQ(node.held(), 1);
+}
+
+UnitSettings tenant_unit(std::vector<std::string> queues = {kQueue}) {
+  UnitSettings unit = quick_unit();
+  unit.queues = std::move(queues);
+  unit.untrusted_endpoint = true;
+  return unit;
+}
+
+// A tenant's recovery may use 16 MiB.
+NodeSettings small_node() {
+  NodeSettings node = quick_node();
+  node.memory_bytes = 64 * kMiB;
+  return node;
+}
+
+std::ptrdiff_t committed_queues(const TestEnv& env, const UnitSettings& unit) {
+  return std::ranges::count_if(unit.queues, [&](const std::string& queue) {
+    return env.broker.live(committed_key("default", queue)) ? true : false;
+  });
+}
+
+void commit_one_window_each(TestEnv& env, const UnitSettings& unit) {
+  for (const std::string& queue : unit.queues) env.broker.push(queue, "a", "1");
+  ManagerNode node(env, unit, "node-1@a");
+  ASSERT_TRUE(env.run_until([&] { return committed_queues(env, unit) == std::ssize(unit.queues); }));
+}
+
+// Returns the most manifests that were requested for recovery and not yet committed.
+std::ptrdiff_t most_manifests_held(const UnitSettings& unit) {
+  TestEnv env;
+  commit_one_window_each(env, unit);
+  for (const std::string& queue : unit.queues) env.broker.rows.erase(committed_key("default", queue));
+  env.store.delay(2 * kSecond);
+  ManagerNode node(env, unit, "node-1@b");
+  std::ptrdiff_t most = 0;
+  EXPECT_TRUE(env.run_until([&] {
+    const auto requested = std::ranges::count_if(
+        node.requests, [](const StoreRequest& request) { return request.kind == StoreRequest::Kind::get; });
+    most = std::max(most, requested - committed_queues(env, unit));
+    return committed_queues(env, unit) == std::ssize(unit.queues);
+  }));
+  EXPECT_EQ(node.log.count("redo_from_finished_upload"), unit.queues.size());
+  return most;
+}
+
+TEST(TenantRecovery, OneQueueAtATimeHoldsAManifest) {
+  UnitSettings unit = tenant_unit({"a", "b", "c", "d"});
+  EXPECT_EQ(most_manifests_held(unit), 1);
+  unit.untrusted_endpoint = false;
+  EXPECT_GT(most_manifests_held(unit), 1);
+}
+
+TEST(TenantRecovery, QueuesShareTheLimitForCheckpoints) {
+  TestEnv env;
+  const UnitSettings unit = tenant_unit({"a", "b", "c"});
+  commit_one_window_each(env, unit);
+  const Bytes checkpoint = encode_checkpoint({1, 0, {{std::string(3 * kMiB, 'p'), 0, std::nullopt}}});
+  for (const std::string& queue : unit.queues)
+    env.store.insert(
+        checkpoint_key({.prefix = "queen", .tenant = std::string(kDefaultTenant), .queue = queue}, 1),
+        checkpoint);
+  ManagerNode node(env, unit, "node-1@b", small_node());
+  ASSERT_TRUE(env.run_until([&] { return node.log.count("queue_restored") == 3; }));
+  EXPECT_THAT(node.log.lines,
+              Contains(HasSubstr("the checkpoints of this sink exceed the size limit")).Times(1));
+}
+
+// The first manifest is too large to download, and the second to parse.
+TEST(TenantRecovery, AManifestAboveTheLimitNamesTheSettingThatLetsItsQueueContinue) {
+  for (const Bytes& padding : {Bytes(6 * kMiB, ' '), Bytes(kMiB, ',')}) {
+    TestEnv env;
+    push(env, "a", 1);
+    crash_at(env, CrashPoint::after_upload);
+    const std::string key = manifest_key(env.path(), 1);
+    env.store.insert(key, env.store.object(key)->insert(1, R"("padding":")" + padding + R"(",)"));
+    {
+      Node node(env, small_node(), tenant_unit());
+      ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }));
+      EXPECT_THAT(node.row().last_error->message, AllOf(HasSubstr(key), HasSubstr("QUEEN_S3_MEMORY_MB")));
+    }
+    Node node(env, quick_node(), tenant_unit());
+    ASSERT_TRUE(commits(env, 1));
+    EXPECT_TRUE(env.check_lake().ok());
+  }
 }
 
 }  // namespace

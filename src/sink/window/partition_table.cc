@@ -27,7 +27,8 @@ bool was_deleted(const Partition& partition, const FetchedEntry& entry) {
 
 void PartitionTable::restore_positions(const Checkpoint& checkpoint) {
   for (const CheckpointPosition& position : checkpoint.positions)
-    restored_.insert_or_assign(position.partition, position);
+    if (restored_.insert_or_assign(position.partition, position).second)
+      restored_bytes_ += restored_bytes_of(position);
 }
 
 void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
@@ -84,6 +85,7 @@ bool PartitionTable::position_from_checkpoint(Partition& partition, const Change
   if (found == restored_.end() || other_incarnation(found->second.id, row.id)) return false;
   partition.next = found->second.offset;
   partition.from_checkpoint = true;
+  restored_bytes_ -= restored_bytes_of(found->second);
   restored_.erase(found);
   partition.replaying = !partition.caught_up();
   skip_trimmed(partition);

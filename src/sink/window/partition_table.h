@@ -66,9 +66,15 @@ struct TimeRange {
   std::int64_t from = kNever, end = kForever;
 };
 
+// The memory that a PartitionTable takes for a restored position.
+inline std::uint64_t restored_bytes_of(const CheckpointPosition& position) {
+  return 2 * (sizeof position + position.partition.size());
+}
+
 class PartitionTable {
  public:
   void restore_positions(const Checkpoint& checkpoint);
+  std::uint64_t restored_bytes() const { return restored_bytes_; }
   void merge(const ChangedRow& row, const PageContext& page);
   // Called at the end of a pass. Records older than `t_prev` are already committed or skipped.
   void merge_tombstones(const ChangedPage& page, std::int64_t t_prev);
@@ -139,7 +145,8 @@ class PartitionTable {
 
   std::unordered_map<std::string, Partition> partitions_;
   std::unordered_map<std::string, CheckpointPosition>
-      restored_;                             // consumed when discovery reports the partition
+      restored_;  // consumed when discovery reports the partition
+  std::uint64_t restored_bytes_ = 0;
   std::unordered_set<Partition*> open_;      // not yet known to be caught up with the last pass
   std::unordered_set<Partition*> buffered_;  // with records in their buffer
   std::vector<LostRange> lost_;

@@ -200,6 +200,7 @@ EngineStatus WindowEngine::status() const {
   out.redo = s.redo.has_value();
   out.buffered_weight = s.table.weight();
   out.closed_weight = s.plan ? s.plan->weight : 0;
+  out.checkpoint_bytes = s.table.restored_bytes();
   out.partitions = s.table.size();
   out.swept_partitions = s.pass.swept;
   out.boundaries_stepped = s.stepped;

@@ -102,6 +102,7 @@ struct EngineStatus {
   bool redo = false;                              // a window of an earlier owner is being finished
   std::uint64_t buffered_weight = 0;              // records not yet in a closed window
   std::uint64_t closed_weight = 0;                // a closed window, until its upload is issued
+  std::uint64_t checkpoint_bytes = 0;             // restored positions that no discovered partition has used
   std::size_t partitions = 0;                     // tracked
   std::optional<std::uint64_t> swept_partitions;  // rows of the last complete full sweep
   std::uint64_t boundaries_stepped = 0;           // empty hours or days skipped
