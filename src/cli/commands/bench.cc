@@ -132,7 +132,7 @@ Group bench_commands() {
                     .options = {{"-n,--messages", Type::integer, "How many messages", "", "200000"},
                                 {"--size", Type::integer, "Bytes per payload", "", "256"},
                                 {"--partitions", Type::integer, "How many partitions", "", "16"},
-                                kBatchOption,
+                                {"--batch", Type::integer, "Messages per request, 1 to 100000", "", "1000"},
                                 kConcurrencyOption},
                     .examples = {"queenctl bench", "queenctl bench -n 1000000 --size 1024 --batch 100"},
                     .run = run_bench,

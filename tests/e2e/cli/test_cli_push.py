@@ -2,6 +2,7 @@
 
 import json
 import signal
+import threading
 
 import pytest
 import requests
@@ -79,6 +80,30 @@ def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
         counts = Ctl(url).json("push", queue, "--batch", 10, stdin=ndjson(range(50)))
     assert counts["queued"] + counts["duplicate"] == 50 and counts["duplicate"] > 0
     assert stored(node, queue) == list(range(50))
+
+
+@pytest.mark.parametrize("options", [[], ["--trace-id", "6f1d3c54-8a57-4a0e-9a53-2f0a4c1b7e11"]], ids=["binary", "json"])
+@pytest.mark.parametrize("reject", [False, True], ids=["accepted", "rejected"])
+def test_waiting_batches_are_combined_unless_the_server_rejects_that(node, queue, options, reject):
+    """The first response is held back until queenctl has read far enough to have several batches waiting."""
+    lines, written, sizes = 6000, threading.Event(), []
+
+    def forward(request, body):
+        written.wait(60)
+        sizes.append(body.count(b"prefix-"))
+        if reject and sizes[-1] > 1000:
+            return 413, {}, b'{"error":"too many messages"}'
+        return 201, {}, requests.post(node.url(request.path), data=body, timeout=60).content
+
+    with scripted_server(forward) as url, Ctl(url).running("push", queue, "--transaction-id", "prefix", *options) as push:
+        push.stdin.write(ndjson(range(lines)))
+        push.stdin.write((" " * 1023 + "\n") * 1024)  # more than the pipe and one read hold
+        push.stdin.close()
+        written.set()
+        assert push.wait(60) == 0 and json.load(push.stdout)["queued"] == lines
+    combined = [size for size in sizes if size > 1000]
+    assert len(combined) == 1 if reject else combined
+    assert stored(node, queue) == list(range(lines))
 
 
 def test_a_slow_producer_is_not_held_back_and_ctrl_c_reports_the_count(ctl, node, queue):

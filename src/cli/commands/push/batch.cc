@@ -1,5 +1,7 @@
 #include "cli/commands/push/batch.h"
 
+#include <functional>
+
 #include "base/bytes.h"
 #include "cli/framework/json_view.h"
 #include "json/writer.h"
@@ -7,9 +9,9 @@
 namespace queen::cli {
 namespace {
 
-// The magic, the flags for a response of totals and for transaction ids, and a group count of 0.
-constexpr std::string_view kBinaryPushHead("QPB1\x06\0\0\0\0", 9);
-constexpr std::size_t kGroupsAt = 5;
+// The magic, and the flags for a response of totals and for transaction ids.
+constexpr std::string_view kBinaryPushHead = "QPB1\x06";
+constexpr std::string_view kJsonPushHead = R"({"items":[)";
 
 template <class Length>
 void append_with_length(std::string& body, std::string_view text) {
@@ -17,8 +19,11 @@ void append_with_length(std::string& body, std::string_view text) {
   body += text;
 }
 
-void increment_count(std::string& body, std::size_t at) {
-  store_le(&body[at], load_le<std::uint32_t>(&body[at]) + 1);
+template <class Member>
+std::size_t sum_of(std::span<const PushBatch> batches, Member member) {
+  std::size_t sum = 0;
+  for (const PushBatch& batch : batches) sum += std::invoke(member, batch);
+  return sum;
 }
 
 PushCounts counts_of(JsonView response) {
@@ -41,42 +46,51 @@ void PushBatch::add(const PushMessage& message) {
 }
 
 void PushBatch::add_binary(const PushMessage& message) {
-  if (count_ == 0) body_ = kBinaryPushHead;
   if (count_ == 0 || message.partition != partition_) {
     partition_ = message.partition;
-    increment_count(body_, kGroupsAt);
-    append_with_length<std::uint16_t>(body_, queue_);
-    append_with_length<std::uint16_t>(body_, partition_);
-    group_count_at_ = body_.size();
-    append_le<std::uint32_t>(body_, 0);
+    ++groups_;
+    append_with_length<std::uint16_t>(items_, queue_);
+    append_with_length<std::uint16_t>(items_, partition_);
+    group_count_at_ = items_.size();
+    append_le<std::uint32_t>(items_, 0);
   }
-  increment_count(body_, group_count_at_);
-  append_with_length<std::uint16_t>(body_, message.transaction_id);
-  append_with_length<std::uint32_t>(body_, message.payload);
+  store_le(&items_[group_count_at_], load_le<std::uint32_t>(&items_[group_count_at_]) + 1);
+  append_with_length<std::uint16_t>(items_, message.transaction_id);
+  append_with_length<std::uint32_t>(items_, message.payload);
 }
 
 void PushBatch::add_json(const PushMessage& message) {
-  body_ += count_ == 0 ? R"({"items":[)" : ",";
-  JsonWriter out(body_);
+  JsonWriter out(items_);
   out.open('{').name("queue").text(queue_).name("transactionId").text(message.transaction_id);
   if (!message.partition.empty()) out.name("partition").text(message.partition);
   if (!message.trace_id.empty()) out.name("traceId").text(message.trace_id);
   out.name("payload").raw(message.payload).close('}');
+  items_ += ',';
 }
 
-Expected<PushCounts> PushBatch::send(HttpClient& client) {
-  const bool binary = encoding_ == PushEncoding::binary;
-  if (!binary) body_ += "]}";
+std::string PushBatch::body_of(std::span<const PushBatch> batches) {
+  const bool binary = batches.front().encoding_ == PushEncoding::binary;
+  std::string body(binary ? kBinaryPushHead : kJsonPushHead);
+  if (binary) append_le(body, static_cast<std::uint32_t>(sum_of(batches, &PushBatch::groups_)));
+  body.reserve(body.size() + sum_of(batches, &PushBatch::bytes) + 1);
+  for (const PushBatch& batch : batches) body += batch.items_;
+  if (!binary) body.replace(body.size() - 1, 1, "]}");
+  return body;
+}
+
+Expected<PushCounts> PushBatch::send(HttpClient& client, std::span<const PushBatch> batches) {
+  const bool binary = batches.front().encoding_ == PushEncoding::binary;
   const auto body = client.call({.method = "POST",
                                  .path = "/api/v1/push",
-                                 .body = std::move(body_),
+                                 .body = body_of(batches),
                                  .retry = Retry::idempotent,
                                  .content_type = binary ? "application/x-queen-push" : "application/json"});
   const PushCounts counts = body ? counts_of(JsonView(*body)) : PushCounts();
-  if (counts.queued + counts.duplicate == count_) return counts;
+  if (counts.queued + counts.duplicate == sum_of(batches, &PushBatch::count)) return counts;
   Outcome failure = body ? Outcome(Exit::server, "the server did not store every message") : body.error();
   if (!failure.message.empty())
-    failure.message = fmt::format("lines {} to {}: {}", first_line_, last_line_, failure.message);
+    failure.message = fmt::format("lines {} to {}: {}", batches.front().first_line_,
+                                  batches.back().last_line_, failure.message);
   return failure;
 }
 

@@ -1,7 +1,8 @@
-// Encodes messages of one queue as a push request.
+// Encodes messages of one queue for a push request.
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -29,20 +30,22 @@ class PushBatch {
 
   void add(const PushMessage& message);
   std::size_t count() const { return count_; }
-  std::size_t bytes() const { return body_.size(); }
+  std::size_t bytes() const { return items_.size(); }
 
-  // Sends the messages, repeating the request if its outcome is unknown. Requires count() > 0, and leaves the
-  // batch unusable. Errors: those of the client, naming the lines.
-  Expected<PushCounts> send(HttpClient& client);
+  // Sends the batches as one request, which is repeated if its outcome is unknown. Requires at least one
+  // batch, no empty one, and a single encoding. Errors: those of the client, naming the lines.
+  static Expected<PushCounts> send(HttpClient& client, std::span<const PushBatch> batches);
 
  private:
   void add_binary(const PushMessage& message);
   void add_json(const PushMessage& message);
+  static std::string body_of(std::span<const PushBatch> batches);
 
   std::string queue_;
   PushEncoding encoding_;
-  std::string body_;
+  std::string items_;  // binary groups, or JSON items that are each followed by a comma
   std::size_t count_ = 0;
+  std::uint32_t groups_ = 0;
   std::uint64_t first_line_ = 0, last_line_ = 0;
   std::string partition_;           // of the last group of the binary form
   std::size_t group_count_at_ = 0;  // the position of that group's message count

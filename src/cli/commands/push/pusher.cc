@@ -1,5 +1,6 @@
 #include "cli/commands/push/pusher.h"
 
+#include <iterator>
 #include <utility>
 
 namespace queen::cli {
@@ -7,11 +8,14 @@ namespace {
 
 constexpr std::size_t kBatchBytesMax = 1 << 20;  // exceeded only by the last message of a batch
 constexpr std::int64_t kBatchMessagesMax = 100'000, kConnectionsMax = 64;
+// Together they are the default of QUEEN_PROXY_MAX_BATCH_ITEMS.
+constexpr std::size_t kDefaultBatchMessages = 1000, kCombinedBatchesMax = 10;
+constexpr std::size_t kCombinedBytesMax = 4 << 20;
 
 }  // namespace
 
 Expected<PushSettings> PushSettings::of(const Invocation& in, std::string queue) {
-  const std::int64_t batch = in.integer("batch").value_or(0),
+  const std::int64_t batch = in.integer("batch").value_or(kDefaultBatchMessages),
                      connections = in.integer("concurrency").value_or(0);
   if (batch < 1 || batch > kBatchMessagesMax) return Outcome(Exit::user, "--batch must be from 1 to 100000");
   if (connections < 1 || connections > kConnectionsMax)
@@ -22,7 +26,8 @@ Expected<PushSettings> PushSettings::of(const Invocation& in, std::string queue)
   return PushSettings{.endpoint = *std::move(endpoint),
                       .queue = std::move(queue),
                       .batch = static_cast<std::size_t>(batch),
-                      .connections = static_cast<std::size_t>(connections)};
+                      .connections = static_cast<std::size_t>(connections),
+                      .combined_max = in.integer("batch") ? 1 : kCombinedBatchesMax};
 }
 
 Pusher::Pusher(PushSettings settings) : settings_(std::move(settings)) {
@@ -72,26 +77,43 @@ Outcome Pusher::submit(Connection& connection) {
   if (!connection.thread.joinable()) connection.thread = std::thread([&] { send_batches(connection); });
   PushBatch batch = std::exchange(connection.filling, PushBatch(settings_.queue, settings_.encoding));
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [&] { return !connection.waiting || !failure_.ok(); });
-  connection.waiting = std::move(batch);
+  changed_.wait(lock, [&] { return may_wait(connection, batch) || !failure_.ok(); });
+  if (failure_.ok()) connection.waiting.push_back(std::move(batch));
   changed_.notify_all();
   return failure_;
 }
 
+// One batch can always wait. The limits for more apply to all connections together, which bounds memory.
+bool Pusher::may_wait(const Connection& connection, const PushBatch& batch) const {
+  std::size_t batches = 1, bytes = batch.bytes();
+  for (const Connection& any : connections_) {
+    batches += any.waiting.size();
+    for (const PushBatch& waiting : any.waiting) bytes += waiting.bytes();
+  }
+  return connection.waiting.empty() || (batches <= combined_max_ && bytes <= kCombinedBytesMax);
+}
+
 void Pusher::send_batches(Connection& connection) {
   HttpClient client(settings_.endpoint);
+  std::vector<PushBatch>& waiting = connection.waiting;
   std::unique_lock lock(mutex_);
   while (true) {
-    changed_.wait(lock, [&] { return connection.waiting || finishing_; });
-    if (!connection.waiting || !failure_.ok()) return;
-    PushBatch batch = *std::exchange(connection.waiting, std::nullopt);
+    changed_.wait(lock, [&] { return !waiting.empty() || finishing_; });
+    if (waiting.empty() || !failure_.ok()) return;
+    const auto end = waiting.begin() + static_cast<std::ptrdiff_t>(std::min(waiting.size(), combined_max_));
+    const std::vector<PushBatch> batches(std::make_move_iterator(waiting.begin()),
+                                         std::make_move_iterator(end));
+    waiting.erase(waiting.begin(), end);
     changed_.notify_all();
     lock.unlock();
-    const auto sent = batch.send(client);
+    const auto sent = PushBatch::send(client, batches);
     lock.lock();
     if (sent) {
       counts_.queued += sent->queued;
       counts_.duplicate += sent->duplicate;
+    } else if (sent.error().exit == Exit::user && batches.size() > 1) {
+      combined_max_ = 1;
+      waiting.insert(waiting.begin(), batches.begin(), batches.end());
     } else if (failure_.ok()) {
       failure_ = sent.error();
       changed_.notify_all();

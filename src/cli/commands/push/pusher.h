@@ -1,23 +1,22 @@
 // Pushes a stream of messages over several connections.
 //
 // A partition always uses the same connection, and a connection has one request in flight, so the order
-// within each partition survives retries. Each connection holds at most three batches: one being filled, one
-// waiting and one in flight.
+// within each partition survives retries. A single partition therefore waits for one log sync per request,
+// so the batches that wait for a connection are combined into its next request. If the server rejects such a
+// request, they are sent one at a time from then on, and the outcome is the same as without combining.
 #pragma once
 
 #include <condition_variable>
 #include <deque>
 #include <mutex>
-#include <optional>
 #include <thread>
+#include <vector>
 
 #include "cli/commands/push/batch.h"
 #include "cli/framework/invocation.h"
 
 namespace queen::cli {
 
-inline constexpr Option kBatchOption{"--batch", Type::integer, "Messages per request, 1 to 100000", "",
-                                     "1000"};
 inline constexpr Option kConcurrencyOption{"--concurrency", Type::integer, "Requests in flight, 1 to 64", "",
                                            "8"};
 
@@ -26,8 +25,9 @@ struct PushSettings {
   std::string queue;
   PushEncoding encoding = PushEncoding::binary;
   std::size_t batch = 1, connections = 1;
+  std::size_t combined_max = 1;  // batches per request
 
-  // Reads kBatchOption and kConcurrencyOption.
+  // Reads --batch and kConcurrencyOption. Batches are combined only if --batch has no value.
   static Expected<PushSettings> of(const Invocation& in, std::string queue);
 };
 
@@ -51,11 +51,12 @@ class Pusher {
  private:
   struct Connection {
     PushBatch filling;
-    std::optional<PushBatch> waiting = {};
+    std::vector<PushBatch> waiting = {};
     std::thread thread = {};  // started by the first batch
   };
 
   Outcome submit(Connection& connection);
+  bool may_wait(const Connection& connection, const PushBatch& batch) const;
   void send_batches(Connection& connection);
 
   const PushSettings settings_;
@@ -64,6 +65,7 @@ class Pusher {
   std::condition_variable changed_;
   PushCounts counts_;
   Outcome failure_;
+  std::size_t combined_max_ = settings_.combined_max;
   bool finishing_ = false;
 };
 
