@@ -3,7 +3,7 @@ import type { Cluster, ClusterNode } from '../api/cluster';
 import type { Lake, LakeQueue } from '../api/lake';
 import type { Queue } from '../api/queues';
 import { count, duration, groupName, plural } from './format';
-import { groupsOf, isLagging } from './queues';
+import { groupsOf, isLagging, type GroupOnQueue } from './queues';
 import { href } from './route.svelte';
 
 export interface Problem {
@@ -24,6 +24,21 @@ const warn = (title: string, advice: string, link: string): Problem => ({
   advice,
   link,
 });
+
+/** Makes its texts when they are read. There can be thousands of warnings, of which a page shows a few. */
+class LazyWarning implements Problem {
+  readonly tone = 'warn';
+  constructor(private readonly describe: () => Problem) {}
+  get title() {
+    return this.describe().title;
+  }
+  get advice() {
+    return this.describe().advice;
+  }
+  get link() {
+    return this.describe().link;
+  }
+}
 
 export function diskTone(disk: { usedPct: number; highPct: number; full: boolean }) {
   if (disk.full) return 'bad';
@@ -103,28 +118,30 @@ export function lakeProblems(lake: Lake): Problem[] {
   return problems;
 }
 
+const describeLag = (group: GroupOnQueue) =>
+  warn(
+    `${groupName(group.name)} is ${duration(group.lagSeconds)} behind on ${group.queue}`,
+    group.processing
+      ? 'Add consumers, or make them faster.'
+      : 'It holds no lease. Check that its consumers run.',
+    href('queues', { queue: group.queue }),
+  );
+
+const describeDeadLetters = ({ name, deadLetters }: Queue) =>
+  warn(
+    `${name} has ${plural(deadLetters, 'dead letter')}`,
+    'Fix the cause of the errors, then replay or purge them.',
+    href('dead-letters', { queue: name }),
+  );
+
 export function queueProblems(queues: Queue[]): Problem[] {
   const lagging = groupsOf(queues)
     .filter(isLagging)
     .sort((a, b) => b.lagSeconds - a.lagSeconds)
-    .map((group) =>
-      warn(
-        `${groupName(group.name)} is ${duration(group.lagSeconds)} behind on ${group.queue}`,
-        group.processing
-          ? 'Add consumers, or make them faster.'
-          : 'It holds no lease. Check that its consumers run.',
-        href('queues', { queue: group.queue }),
-      ),
-    );
+    .map((group) => new LazyWarning(() => describeLag(group)));
   const failed = queues
     .filter((queue) => queue.deadLetters > 0)
     .sort((a, b) => b.deadLetters - a.deadLetters)
-    .map(({ name, deadLetters }) =>
-      warn(
-        `${name} has ${plural(deadLetters, 'dead letter')}`,
-        'Fix the cause of the errors, then replay or purge them.',
-        href('dead-letters', { queue: name }),
-      ),
-    );
+    .map((queue) => new LazyWarning(() => describeDeadLetters(queue)));
   return [...lagging, ...failed];
 }

@@ -1,19 +1,24 @@
 // What several pages derive from the list of queues.
 import { getQueues, type Backlog, type Queue, type Rates } from '../api/queues';
-import { FAST_MS, poll } from './poll.svelte';
+import { FAST_MS, poll, SLOW_MS } from './poll.svelte';
 
 /** The broker reports a group that is further behind as lagging. */
 const LAGGING_SECONDS = 300;
 const COUNTING_MS = 250;
+const INTERVAL_MS_PER_QUEUE = 6;
 
 export type GroupOnQueue = Backlog & { name: string; queue: string };
 
-/** The broker counts some more partitions with each request, so this polls quickly until it has all. */
-export const pollQueues = (only?: () => string) =>
-  poll(
-    (signal) => getQueues(signal, only?.()),
-    (queues) => (queues?.some((queue) => !queue.counts) ? COUNTING_MS : FAST_MS),
-  );
+/**
+ * The broker counts some more partitions with each request, so this is short until it has all. It then grows
+ * with the list, whose size decides what a reload costs the broker and the browser.
+ */
+function intervalOf(queues: Queue[] = []): number {
+  if (queues.some((queue) => !queue.counts)) return COUNTING_MS;
+  return Math.min(Math.max(queues.length * INTERVAL_MS_PER_QUEUE, FAST_MS), SLOW_MS);
+}
+
+export const pollQueues = (only?: () => string) => poll((signal) => getQueues(signal, only?.()), intervalOf);
 
 export const isLagging = (backlog: Backlog) => backlog.lagSeconds > LAGGING_SECONDS;
 
