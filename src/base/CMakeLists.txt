@@ -12,7 +12,8 @@ queen_add_module(base
   trust_store.cc
   async/background.cc
   async/executor.cc
-  async/pool.cc)
+  async/pool.cc
+  async/shared_threads.cc)
 target_link_libraries(queen_base
   PUBLIC fmt::fmt tl::expected Threads::Threads
   PRIVATE Boost::headers OpenSSL::Crypto prometheus-cpp::core simdjson::simdjson spdlog::spdlog PkgConfig::xxhash)
@@ -23,5 +24,6 @@ if(BUILD_TESTING)
     tests/core_scrub_test.cc
     tests/crash_points_test.cc
     tests/metrics_page_test.cc
+    tests/shared_threads_test.cc
     tests/text_test.cc)
 endif()

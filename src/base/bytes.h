@@ -33,6 +33,7 @@ template <class T>
 void store_le(char* to, T value) {
   static_assert(std::is_integral_v<T>);
   const auto bits = static_cast<std::make_unsigned_t<T>>(value);
+#pragma GCC unroll 8  // which lets GCC merge the stores at -O2
   for (std::size_t i = 0; i < sizeof(T); ++i) to[i] = static_cast<char>((bits >> (8 * i)) & 0xFF);
 }
 
@@ -47,13 +48,18 @@ void append_le(Bytes& to, T value) {
 template <class T>
 void append_be(Bytes& to, T value) {
   static_assert(std::is_unsigned_v<T>);
-  for (std::size_t i = sizeof(T); i-- > 0;) to.push_back(static_cast<char>((value >> (8 * i)) & 0xFF));
+  char bytes[sizeof(T)];
+#pragma GCC unroll 8
+  for (std::size_t i = 0; i < sizeof(T); ++i)
+    bytes[i] = static_cast<char>(value >> (8 * (sizeof(T) - 1 - i)));
+  to.append(bytes, sizeof bytes);
 }
 
 template <class T>
 T load_be(const char* from) {
   static_assert(std::is_unsigned_v<T>);
   T value = 0;
+#pragma GCC unroll 8
   for (std::size_t i = 0; i < sizeof(T); ++i)
     value = static_cast<T>((value << 8) | static_cast<unsigned char>(from[i]));
   return value;

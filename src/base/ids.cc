@@ -26,7 +26,8 @@ std::uint64_t split_mix(std::uint64_t& state) {
 void Uuid::append_to(std::string& out) const {
   char text[36];
   std::size_t at = 0;
-  for (std::size_t i = 0; i < bytes.size(); ++i) {
+#pragma GCC unroll 16
+  for (std::size_t i = 0; i < 16; ++i) {
     if (i == 4 || i == 6 || i == 8 || i == 10) text[at++] = '-';
     text[at++] = kUuidDigits[bytes[i] >> 4];
     text[at++] = kUuidDigits[bytes[i] & 15];

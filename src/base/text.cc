@@ -110,12 +110,6 @@ std::string iso_trimmed_offset(std::int64_t us) {
   return out + "+00:00";
 }
 
-std::string basic_utc_seconds(std::int64_t us) {
-  std::string out = iso_micros(us);
-  std::erase_if(out, [](char c) { return c == '-' || c == ':'; });
-  return out.substr(0, out.find('.')) + 'Z';
-}
-
 std::optional<std::int64_t> parse_iso_micros_strict(std::string_view text) {
   const auto date = take_date(text);
   if (!date || !take_char(text, 'T')) return std::nullopt;

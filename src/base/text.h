@@ -13,8 +13,6 @@ std::string iso_micros(std::int64_t us);
 void append_iso_micros(std::string& out, std::int64_t us);
 // Formats as `2026-10-02T09:14:03.5129+00:00`, omitting trailing fractional zeros. Used in KV responses.
 std::string iso_trimmed_offset(std::int64_t us);
-// `20130524T000000Z` (SigV4).
-std::string basic_utc_seconds(std::int64_t us);
 // Accepts only `YYYY-MM-DDTHH:MM:SS[.f{1,6}]Z` with a valid date.
 std::optional<std::int64_t> parse_iso_micros_strict(std::string_view text);
 // Also accepts up to nine fractional digits (truncated to six), a numeric or missing UTC offset, a space

@@ -63,7 +63,8 @@ void ThreadExecutor::post_at(std::int64_t mono_us, Work work) {
   {
     std::lock_guard lock(mutex_);
     if (stopping_) return;
-    timers_.emplace(mono_us, std::move(work));
+    const auto timer = timers_.emplace(mono_us, std::move(work));
+    if (timer != timers_.begin()) return;  // the thread wakes earlier anyway
   }
   wake_.notify_one();
 }

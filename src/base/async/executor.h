@@ -17,12 +17,15 @@
 
 namespace queen {
 
-// Runs tasks one at a time in FIFO order. post() and post_at() are thread-safe.
+// Runs tasks one at a time in FIFO order. post(), defer() and post_at() are thread-safe.
 class Executor {
  public:
   using Work = UniqueFunction<void()>;
   virtual ~Executor() = default;
   virtual void post(Work work) = 0;
+  // Like post(), for work that continues the calling task. It may wait for the end of that task and then run
+  // on its thread, so the caller must not block afterwards. See SharedThreads.
+  virtual void defer(Work work) { post(std::move(work)); }
   // Runs `work` once mono_us() of the executor's clock has reached `mono_us`.
   virtual void post_at(std::int64_t mono_us, Work work) = 0;
   virtual Clock& clock() = 0;

@@ -8,13 +8,7 @@
 
 namespace queen {
 
-ThreadPool::ThreadPool(std::string name, std::size_t threads_max)
-    : name_(std::move(name)), threads_max_(threads_max) {}
-ThreadPool::~ThreadPool() {
-  stop();
-}
-
-void ThreadPool::run_all(std::vector<UniqueFunction<void()>> tasks) {
+void Pool::run_all(std::vector<UniqueFunction<void()>> tasks) {
   if (tasks.size() > 1) {
     auto left = std::make_shared<std::latch>(static_cast<std::ptrdiff_t>(tasks.size() - 1));
     for (std::size_t i = 1; i < tasks.size(); ++i) {
@@ -28,6 +22,12 @@ void ThreadPool::run_all(std::vector<UniqueFunction<void()>> tasks) {
   } else if (!tasks.empty()) {
     tasks[0]();
   }
+}
+
+ThreadPool::ThreadPool(std::string name, std::size_t threads_max)
+    : name_(std::move(name)), threads_max_(threads_max) {}
+ThreadPool::~ThreadPool() {
+  stop();
 }
 
 void ThreadPool::post(UniqueFunction<void()> work) {

@@ -28,8 +28,12 @@ class InlineRunner final : public ParallelRunner {
 
 class Pool : public ParallelRunner {
  public:
+  // The calling thread runs the first task.
+  void run_all(std::vector<UniqueFunction<void()>> tasks) override;
   // Schedules `work`. After stop() it runs inline, so that callers waiting for it never hang.
   virtual void post(UniqueFunction<void()> work) = 0;
+  // Like Executor::defer().
+  virtual void defer(UniqueFunction<void()> work) { post(std::move(work)); }
   // Waits for running and queued tasks. Idempotent.
   virtual void stop() = 0;
 };
@@ -39,8 +43,6 @@ class ThreadPool final : public Pool {
  public:
   ThreadPool(std::string name, std::size_t threads_max);
   ~ThreadPool() override;
-  // The calling thread runs the first task.
-  void run_all(std::vector<UniqueFunction<void()>> tasks) override;
   void post(UniqueFunction<void()> work) override;
   void stop() override;
 

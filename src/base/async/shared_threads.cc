@@ -1,0 +1,228 @@
+#include "base/async/shared_threads.h"
+
+#include <fmt/format.h>
+#include <pthread.h>
+
+#include <list>
+#include <utility>
+
+namespace queen {
+
+class SharedThreads::Scheduler {
+ public:
+  // The tasks of one executor or pool. A task that may start is given a turn, which a thread then takes.
+  struct Lane {
+    std::size_t running_max = 1;
+    std::deque<Executor::Work> waiting;
+    std::size_t turns = 0, running = 0;
+    std::uint64_t finished = 0;
+    bool stopped = false;
+  };
+  enum class Start : bool { at_once, after_caller };
+  enum class Waiting : bool { run, discard };
+
+  Scheduler(std::string name, Clock& clock) : name_(std::move(name)), timers_(name_ + "-tmr", clock) {}
+  ~Scheduler() {
+    timers_.stop();
+    {
+      const std::lock_guard lock(mutex_);
+      stopping_ = true;
+    }
+    for (Worker& worker : workers_) worker.wake.notify_one();
+    for (Worker& worker : workers_) worker.thread.join();
+  }
+
+  ThreadExecutor& timers() { return timers_; }
+
+  // The lane lives as long as the scheduler.
+  Lane& add_lane(std::size_t running_max) {
+    const std::lock_guard lock(mutex_);
+    for (std::size_t i = 0; i < running_max; ++i) {
+      const std::string name = fmt::format("{}-{}", name_, workers_.size());
+      Worker& worker = workers_.emplace_back();
+      worker.scheduler = this;
+      worker.thread = std::thread([this, &worker, name] { run(worker, name); });
+    }
+    Lane& lane = lanes_.emplace_back();
+    lane.running_max = running_max;
+    return lane;
+  }
+
+  // Returns false, leaving `work` unchanged, if the lane has been stopped.
+  bool add(Lane& lane, Executor::Work& work, Start start) {
+    std::unique_lock lock(mutex_);
+    if (lane.stopped) return false;
+    lane.waiting.push_back(std::move(work));
+    if (!give_turn(lane)) return true;
+    if (start == Start::after_caller && current_ && current_->scheduler == this && !current_->deferred)
+      current_->deferred = &lane;
+    else
+      offer(lane, lock);
+    return true;
+  }
+
+  void stop(Lane& lane, Waiting waiting) {
+    std::deque<Executor::Work> discarded;  // destroyed outside the lock: their captures may post
+    std::unique_lock lock(mutex_);
+    lane.stopped = true;
+    if (waiting == Waiting::discard) discarded.swap(lane.waiting);
+    wait(lock, [&] { return lane.running == 0 && lane.waiting.empty(); });
+  }
+
+  // `done` is called without the mutex because it may take locks that callers of add() hold.
+  void run_until(const Lane& lane, const std::function<bool()>& done) {
+    std::unique_lock lock(mutex_);
+    while (true) {
+      const std::uint64_t seen = lane.finished;
+      lock.unlock();
+      if (done()) return;
+      lock.lock();
+      wait(lock, [&] { return lane.finished != seen; });
+    }
+  }
+
+ private:
+  struct Worker {
+    const Scheduler* scheduler = nullptr;
+    Lane* deferred = nullptr;  // a turn that its running task has reserved for it
+    bool idle = false;
+    std::condition_variable wake;
+    std::thread thread;
+  };
+
+  static bool give_turn(Lane& lane) {
+    if (lane.turns >= lane.waiting.size() || lane.turns + lane.running >= lane.running_max) return false;
+    ++lane.turns;
+    return true;
+  }
+
+  // Releases the lock. Wakes the thread that ran last, whose caches are the warmest.
+  void offer(Lane& lane, std::unique_lock<std::mutex>& lock) {
+    offered_.push_back(&lane);
+    if (idle_.empty()) return lock.unlock();
+    Worker& worker = *idle_.back();
+    idle_.pop_back();
+    worker.idle = false;
+    lock.unlock();
+    worker.wake.notify_one();
+  }
+
+  void wait(std::unique_lock<std::mutex>& lock, const std::function<bool()>& done) {
+    ++waiters_;
+    task_finished_.wait(lock, done);
+    --waiters_;
+  }
+
+  // Returns null when the scheduler stops.
+  Lane* take_offered(Worker& worker, std::unique_lock<std::mutex>& lock) {
+    while (offered_.empty() && !stopping_) {
+      worker.idle = true;
+      idle_.push_back(&worker);
+      worker.wake.wait(lock, [&] { return !worker.idle || stopping_; });
+    }
+    if (stopping_) return nullptr;
+    Lane* lane = offered_.front();
+    offered_.pop_front();
+    return lane;
+  }
+
+  void run_turn(Lane& lane, std::unique_lock<std::mutex>& lock) {
+    --lane.turns;
+    if (lane.waiting.empty()) return;  // discarded by stop()
+    Executor::Work work = std::move(lane.waiting.front());
+    lane.waiting.pop_front();
+    ++lane.running;
+    lock.unlock();
+    work();
+    work = nullptr;  // destroyed outside the lock: its captures may post
+    lock.lock();
+    --lane.running;
+    ++lane.finished;
+    if (waiters_ != 0) task_finished_.notify_all();
+  }
+
+  // A thread stays with its lane while that has tasks, and otherwise continues with the deferred turn.
+  void run(Worker& worker, const std::string& name) {
+    pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
+    current_ = &worker;
+    std::unique_lock lock(mutex_);
+    for (Lane* lane = nullptr; lane != nullptr || (lane = take_offered(worker, lock)) != nullptr;) {
+      run_turn(*lane, lock);
+      Lane* const deferred = std::exchange(worker.deferred, nullptr);
+      if (!give_turn(*lane)) {
+        lane = deferred;
+      } else if (deferred != nullptr) {
+        offer(*deferred, lock);
+        lock.lock();
+      }
+    }
+  }
+
+  static inline thread_local Worker* current_ = nullptr;
+
+  const std::string name_;
+  std::mutex mutex_;  // guards the lanes, the workers and everything down to stopping_
+  std::list<Lane> lanes_;
+  std::list<Worker> workers_;
+  std::vector<Worker*> idle_;
+  std::deque<Lane*> offered_;  // turns that any thread may take
+  std::size_t waiters_ = 0;    // threads in wait()
+  bool stopping_ = false;
+  std::condition_variable task_finished_;
+  ThreadExecutor timers_;
+};
+
+class SharedThreads::SerialExecutor final : public Executor {
+ public:
+  explicit SerialExecutor(std::shared_ptr<Scheduler> scheduler)
+      : scheduler_(std::move(scheduler)), lane_(scheduler_->add_lane(1)) {}
+  ~SerialExecutor() override { stop(); }
+
+  void post(Work work) override { scheduler_->add(lane_, work, Scheduler::Start::at_once); }
+  void defer(Work work) override { scheduler_->add(lane_, work, Scheduler::Start::after_caller); }
+  void post_at(std::int64_t mono_us, Work work) override {
+    scheduler_->timers().post_at(mono_us,
+                                 [&scheduler = *scheduler_, &lane = lane_, work = std::move(work)]() mutable {
+                                   scheduler.add(lane, work, Scheduler::Start::at_once);
+                                 });
+  }
+  Clock& clock() override { return scheduler_->timers().clock(); }
+  void stop() override { scheduler_->stop(lane_, Scheduler::Waiting::discard); }
+  void run_until(const std::function<bool()>& done) override { scheduler_->run_until(lane_, done); }
+
+ private:
+  const std::shared_ptr<Scheduler> scheduler_;
+  Scheduler::Lane& lane_;
+};
+
+class SharedThreads::LimitedPool final : public Pool {
+ public:
+  LimitedPool(std::shared_ptr<Scheduler> scheduler, std::size_t threads_max)
+      : scheduler_(std::move(scheduler)), lane_(scheduler_->add_lane(threads_max)) {}
+  ~LimitedPool() override { stop(); }
+
+  void post(Executor::Work work) override {
+    if (!scheduler_->add(lane_, work, Scheduler::Start::at_once)) work();
+  }
+  void defer(Executor::Work work) override {
+    if (!scheduler_->add(lane_, work, Scheduler::Start::after_caller)) work();
+  }
+  void stop() override { scheduler_->stop(lane_, Scheduler::Waiting::run); }
+
+ private:
+  const std::shared_ptr<Scheduler> scheduler_;
+  Scheduler::Lane& lane_;
+};
+
+SharedThreads::SharedThreads(std::string name, Clock& clock)
+    : scheduler_(std::make_shared<Scheduler>(std::move(name), clock)) {}
+
+std::unique_ptr<Executor> SharedThreads::thread(std::string) {
+  return std::make_unique<SerialExecutor>(scheduler_);
+}
+
+std::unique_ptr<Pool> SharedThreads::pool(std::string, std::size_t threads_max) {
+  return std::make_unique<LimitedPool>(scheduler_, threads_max);
+}
+
+}  // namespace queen

@@ -1,0 +1,103 @@
+#include "base/async/shared_threads.h"
+
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <future>
+#include <latch>
+
+namespace queen::shared_threads_test {
+namespace {
+
+class SharedThreadsTest : public ::testing::Test {
+ protected:
+  SystemClock clock_;
+  SharedThreads threads_{"test", clock_};
+  const std::unique_ptr<Executor> first_ = threads_.thread("first"), second_ = threads_.thread("second");
+  const std::unique_ptr<Pool> pool_ = threads_.pool("pool", 2);
+};
+
+TEST_F(SharedThreadsTest, DeferredWorkContinuesOnTheCallersThread) {
+  std::thread::id started;
+  std::promise<std::thread::id> ended;
+  first_->post([&] {
+    started = std::this_thread::get_id();
+    second_->defer([&] { pool_->defer([&] { ended.set_value(std::this_thread::get_id()); }); });
+  });
+  const std::thread::id last = ended.get_future().get();
+  EXPECT_EQ(last, started);
+  pool_->stop();
+}
+
+TEST_F(SharedThreadsTest, ABlockedTaskDoesNotDelayTheExecutorThatDeferredIt) {
+  std::latch blocked(1), released(1);
+  first_->post([&] {
+    second_->defer([&] {
+      blocked.count_down();
+      released.wait();
+    });
+  });
+  blocked.wait();
+  first_->post([&] { released.count_down(); });
+  second_->stop();
+  first_->stop();
+}
+
+TEST_F(SharedThreadsTest, DeferredWorkDoesNotWaitForLaterTasksOfTheCaller) {
+  std::latch ran(1), done(1);
+  first_->post([&] {
+    second_->defer([&] { ran.count_down(); });
+    first_->post([&] {
+      ran.wait();
+      done.count_down();
+    });
+  });
+  done.wait();
+  first_->stop();
+  second_->stop();
+}
+
+TEST_F(SharedThreadsTest, AnExecutorRunsOneTaskAtATimeInOrder) {
+  constexpr int kTasks = 20'000;
+  int next = 0, misordered = 0;  // used only by second_
+  std::atomic<int> finished = 0;
+  for (int i = 0; i < kTasks; ++i)
+    first_->post([&, i] {
+      second_->defer([&, i] {
+        misordered += next++ != i;
+        ++finished;
+      });
+    });
+  second_->run_until([&] { return finished == kTasks; });
+  EXPECT_EQ(misordered, 0);
+}
+
+TEST_F(SharedThreadsTest, APoolRunsUpToItsLimitAtATime) {
+  std::latch both(2);
+  std::atomic<int> running = 0, too_many = 0;
+  for (int i = 0; i < 2; ++i) pool_->post([&] { both.arrive_and_wait(); });
+  for (int i = 0; i < 2'000; ++i)
+    pool_->post([&] {
+      too_many += ++running > 2;
+      --running;
+    });
+  pool_->stop();
+  EXPECT_EQ(too_many, 0);
+}
+
+TEST_F(SharedThreadsTest, AStoppedExecutorDiscardsWorkAndAStoppedPoolRunsItInline) {
+  bool ran = false;
+  first_->stop();
+  first_->post([&] { ran = true; });
+  first_->post_after(0, [&] { ran = true; });
+  std::atomic<bool> later = false;
+  second_->post_after(1'000, [&] { later = true; });
+  second_->run_until([&] { return later.load(); });
+  EXPECT_FALSE(ran);
+  pool_->stop();
+  pool_->defer([&] { ran = true; });
+  EXPECT_TRUE(ran);
+}
+
+}  // namespace
+}  // namespace queen::shared_threads_test
