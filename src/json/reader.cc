@@ -30,7 +30,7 @@ class Validator {
   }
 
   // Consumes a string through its closing quote. `at` points past the opening quote.
-  const char* string_rest(const char* at, bool& escaped) const {
+  [[gnu::always_inline]] const char* string_rest(const char* at, bool& escaped) const {
     for (;;) {
       at = find_json_escape(at, end_);
       if (at == end_ || static_cast<unsigned char>(*at) < 0x20) return nullptr;
@@ -231,7 +231,7 @@ bool unescape(std::string_view text, LoneSurrogate lone, std::string& out) {
 
 }  // namespace
 
-void JsonScanner::skip_whitespace() {
+inline void JsonScanner::skip_whitespace() {
   at_ = Validator(end_).whitespace(at_);
 }
 
@@ -251,6 +251,11 @@ bool JsonScanner::value(JsonValue& out) {
   return true;
 }
 
+char JsonScanner::peek() {
+  skip_whitespace();
+  return ok_ && at_ < end_ ? *at_ : '\0';
+}
+
 bool JsonScanner::enter(char bracket) {
   if (!ok_) return false;
   skip_whitespace();
@@ -260,7 +265,7 @@ bool JsonScanner::enter(char bracket) {
   return true;
 }
 
-bool JsonScanner::next(char closing) {
+inline bool JsonScanner::next(char closing) {
   if (!ok_) return false;
   skip_whitespace();
   if (at_ == end_) return fail();
@@ -284,7 +289,10 @@ bool JsonScanner::next_element() {
 bool JsonScanner::next_field(JsonValue& key) {
   if (!next('}')) return false;
   if (*at_ != '"') return fail();
-  if (!value(key)) return false;
+  key = {JsonKind::string, false, {}};
+  const char* after = Validator(end_).string_rest(at_ + 1, key.escaped);
+  if (after == nullptr) return fail();
+  key.text = {std::exchange(at_, after), after};
   skip_whitespace();
   if (at_ == end_ || *at_ != ':') return fail();
   ++at_;
@@ -342,15 +350,27 @@ std::optional<JsonFields> JsonFields::of(const JsonValue& value) {
   if (value.kind != JsonKind::object) return std::nullopt;
   JsonFields out;
   JsonScanner scanner(value.text);
-  scanner.enter_object();
-  for (JsonValue key; scanner.next_field(key);) {
-    const auto name = view_of(key, out.arena_);
-    JsonValue content;
-    if (!name || !scanner.value(content)) return std::nullopt;
-    out.fields_.push_back({*name, content});
-  }
-  if (!scanner.ok()) return std::nullopt;
+  if (!out.read(scanner)) return std::nullopt;
   return out;
+}
+
+bool JsonFields::read(JsonScanner& scanner) {
+  constexpr std::size_t kUsualFields = 8;
+  fields_.clear();
+  fields_.reserve(kUsualFields);
+  unescaped_.clear();
+  if (!scanner.enter_object()) return false;
+  for (JsonValue key; scanner.next_field(key);) {
+    Field& field = fields_.emplace_back();
+    field.name = key.unquoted();
+    if (key.escaped) {
+      auto name = string_of(key);
+      if (!name) return false;
+      field.name = unescaped_.emplace_front(std::move(*name));
+    }
+    if (!scanner.value(field.value)) return false;
+  }
+  return scanner.ok();
 }
 
 const JsonValue* JsonFields::find(std::string_view name) const {

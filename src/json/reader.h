@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <forward_list>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -35,6 +36,8 @@ class JsonScanner {
 
   // Reads one complete value, including nested values.
   bool value(JsonValue& out);
+  // Returns the first character of the next value without consuming it, or 0 at the end or after an error.
+  char peek();
   // Enters an object or array. Fails if the next value has another type.
   bool enter_object() { return enter('{'); }
   bool enter_array() { return enter('['); }
@@ -80,6 +83,9 @@ class JsonFields {
  public:
   // Returns nullopt if `value` is not an object or a name has a lone surrogate.
   static std::optional<JsonFields> of(const JsonValue& value);
+  // Replaces the fields with those of the scanner's next value, which saves of() its second pass. Returns
+  // false where of() returns nullopt, and if the input is malformed; the scanner is then unusable.
+  bool read(JsonScanner& scanner);
   // Returns null if the field is absent.
   const JsonValue* find(std::string_view name) const;
   // Like find(), but treats a JSON null as absent.
@@ -98,7 +104,7 @@ class JsonFields {
     JsonValue value;
   };
   std::vector<Field> fields_;
-  std::deque<std::string> arena_;
+  std::forward_list<std::string> unescaped_;  // names that have escapes
 };
 
 // Returns the elements, or nullopt if `value` is not an array.

@@ -138,25 +138,25 @@ void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
   }
 }
 
-// Recurses only as deep as the schema goes: an array inside an array is not entered.
-void KnownInput::check_body(const JsonValue& value, const std::string& path, IgnoredInput& out) const {
+// Consumes one value. Recurses only as deep as the schema goes: an array inside an array is not entered.
+void KnownInput::check_body(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const {
+  if (scanner.peek() != '[' || !fields_.contains(path)) return check_object(scanner, path, out);
+  for (scanner.enter_array(); scanner.next_element();) check_object(scanner, path, out);
+}
+
+void KnownInput::check_object(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const {
+  JsonValue skipped;
   const auto known = fields_.find(path);
-  if (known == fields_.end()) return;
-  JsonScanner scanner(value.text);
-  JsonValue child;
-  if (value.kind == JsonKind::array) {
-    scanner.enter_array();
-    while (scanner.next_element() && scanner.value(child))
-      if (child.kind == JsonKind::object) check_body(child, path, out);
-    return;
-  }
+  if (scanner.peek() != '{' || known == fields_.end()) return void(scanner.value(skipped));
   scanner.enter_object();
-  for (JsonValue key; scanner.next_field(key) && scanner.value(child);) {
+  for (JsonValue key; scanner.next_field(key);) {
     const std::string name = string_of(key, LoneSurrogate::replace).value_or("");
-    if (!known->second.contains(name))
-      out.add(path, name);
-    else if (child.kind == JsonKind::object || child.kind == JsonKind::array)
-      check_body(child, fmt::format("{}.{}", path, name), out);
+    const bool is_known = known->second.contains(name);
+    if (!is_known) out.add(path, name);
+    if (is_known && (scanner.peek() == '{' || scanner.peek() == '['))
+      check_body(scanner, path + '.' + name, out);
+    else
+      scanner.value(skipped);
   }
 }
 
@@ -168,8 +168,11 @@ IgnoredInput KnownInput::unknown_in(const http::Request& request) const {
   }
   check_query(request.query, out);
   if (!reports_body_ || request.body.empty()) return out;
-  if (const auto body = body_value(json_part(request.body))) check_body(*body, "body", out);
-  return out;
+  const std::string_view body = json_part(request.body);
+  JsonScanner scanner(body);
+  IgnoredInput with_body = out;
+  check_body(scanner, "body", with_body);
+  return scanner.done() && is_utf8(body) ? with_body : out;
 }
 
 broker::RequestError too_many_elements(std::string_view path) {

@@ -65,7 +65,8 @@ class KnownInput {
                                                    ElementCounts& counts) const;
   void add_schema(const JsonFields& schemas, const JsonValue& schema, const std::string& path);
   void check_query(std::string_view query, IgnoredInput& out) const;
-  void check_body(const JsonValue& value, const std::string& path, IgnoredInput& out) const;
+  void check_body(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;
+  void check_object(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;
 
   bool reports_body_ = false;  // false if the handler reports unknown fields itself
   ElementCounts lists_;        // the path of each array, with a count of 0

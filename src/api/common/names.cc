@@ -12,6 +12,14 @@ std::size_t key_bytes(std::string_view name) {
   return name.size() + static_cast<std::size_t>(std::count(name.begin(), name.end(), '\0'));
 }
 
+bool may_be_too_deep(std::string_view json) {
+  std::size_t containers = 0;
+  for (const char bracket : {'{', '['})
+    for (std::size_t at = json.find(bracket); at != json.npos; at = json.find(bracket, at + 1))
+      if (++containers > kNestingMax) return true;
+  return false;
+}
+
 }  // namespace
 
 bool names_fit(std::string_view tenant, std::string_view queue, std::string_view partition,
@@ -42,6 +50,17 @@ broker::RequestResult<JsonValue> body_value(std::string_view body) {
   if (!scanner.value(value) || !scanner.done())
     return tl::unexpected(bad_body("the body is not JSON, or nested deeper than 1024"));
   return value;
+}
+
+broker::RequestResult<JsonFields> body_fields(std::string_view body) {
+  JsonFields fields;
+  JsonScanner scanner(body);
+  const bool is_object = is_utf8(body) && fields.read(scanner) && scanner.done();
+  // The scanner has limited the depth of each field, but the limit includes the object.
+  if (is_object && !may_be_too_deep(body)) return fields;
+  if (const auto value = body_value(body); !value) return tl::unexpected(value.error());
+  if (!is_object) return tl::unexpected(bad_body("the body must be an object"));
+  return fields;
 }
 
 std::optional<machine::Subscription::Mode> subscription_mode(std::string_view text,

@@ -28,6 +28,8 @@ std::string quoted_excerpt(std::string_view text);
 
 // Checks that `body` is exactly one UTF-8 JSON value and returns a view of it. Errors: bad_body.
 broker::RequestResult<JsonValue> body_value(std::string_view body);
+// Like body_value(), for a body that must be an object.
+broker::RequestResult<JsonFields> body_fields(std::string_view body);
 
 // Parses `new`, `all` and their aliases. Returns `fallback` if `text` is empty and nullopt if it is unknown.
 std::optional<machine::Subscription::Mode> subscription_mode(std::string_view text,

@@ -12,6 +12,12 @@ class ResponderReply final : public Reply {
  public:
   explicit ResponderReply(http::Responder responder) : responder_(std::move(responder)) {}
   void send(http::Response response) override { responder_.send(std::move(response)); }
+  // The filter that is added last runs first.
+  void send_rendered(UniqueFunction<http::Response()> render) override {
+    responder_.add_filter(
+        [render = std::move(render)](http::Response& response) mutable { response = render(); });
+    responder_.send({});
+  }
   void on_disconnect(UniqueFunction<void()> gone) override { responder_.on_disconnect(std::move(gone)); }
   bool client_gone() const override { return responder_.client_gone(); }
   bool reserve_body(std::uint64_t bytes) override { return responder_.reserve_body(bytes); }
@@ -99,15 +105,23 @@ std::int64_t Deadlines::now_us() const {
   return state_->executor.clock().mono_us();
 }
 
-void Pending::send(http::Response response) {
+void Pending::cancel_deadline() {
   const Deadlines::Ticket ticket = ticket_;
   if (ticket != 0) deadlines_.cancel(ticket);
+}
+
+void Pending::send(http::Response response) {
+  cancel_deadline();
   reply_->send(std::move(response));
 }
 
+void Pending::send_rendered(UniqueFunction<http::Response()> render) {
+  cancel_deadline();
+  reply_->send_rendered(std::move(render));
+}
+
 std::unique_ptr<Reply> Pending::release() {
-  const Deadlines::Ticket ticket = ticket_;
-  if (ticket != 0) deadlines_.cancel(ticket);
+  cancel_deadline();
   return std::move(reply_);
 }
 

@@ -19,6 +19,8 @@ class Reply {
  public:
   virtual ~Reply() = default;
   virtual void send(http::Response response) = 0;
+  // Like send(), but the connection's thread calls `render`, so that the apply thread need not.
+  virtual void send_rendered(UniqueFunction<http::Response()> render) { send(render()); }
   virtual void on_disconnect(UniqueFunction<void()> gone) = 0;
   virtual bool client_gone() const = 0;
   // See http::Responder::reserve_body. Without a connection there is no budget.
@@ -66,6 +68,7 @@ class Pending {
   // Returns true for exactly one caller, which may then call send() or release().
   bool claim() { return !claimed_.exchange(true); }
   void send(http::Response response);
+  void send_rendered(UniqueFunction<http::Response()> render);
   // Combines claim() and send(). Returns false if the request was already claimed.
   bool respond(http::Response response);
   // Cancels the deadline and transfers the reply to the caller. Requires a successful claim().
@@ -74,6 +77,8 @@ class Pending {
   bool client_gone() const { return reply_->client_gone(); }
 
  private:
+  void cancel_deadline();
+
   Deadlines& deadlines_;
   std::unique_ptr<Reply> reply_;
   std::atomic<Deadlines::Ticket> ticket_ = 0;  // atomic: a short deadline may pass while it is being set

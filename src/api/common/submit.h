@@ -32,7 +32,9 @@ void submit_command(const SharedContext& context, std::unique_ptr<Reply> reply, 
                                broker::RequestResult<machine::Outcome> result) mutable {
     if (!pending->claim()) return;
     if (const auto error = outcome_error(result)) return pending->send(reject(*error));
-    if (const T* body = std::get_if<T>(&result->body)) return pending->send(render(*body));
+    if (T* body = std::get_if<T>(&result->body))
+      return pending->send_rendered(
+          [context, render = std::move(render), body = std::move(*body)]() mutable { return render(body); });
     pending->send(reject(broker::RequestError{"internal", "the broker returned an unexpected outcome type"}));
   });
 }

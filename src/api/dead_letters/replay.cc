@@ -175,10 +175,8 @@ std::optional<std::string> name_of(const JsonFields& fields, std::string_view na
 broker::RequestResult<ReplayTarget> parse_replay(std::string_view body) {
   ReplayTarget target;
   if (body.empty()) return target;
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  const auto fields = JsonFields::of(*value);
-  if (!fields) return tl::unexpected(bad_body("the body must be an object"));
+  const auto fields = body_fields(body);
+  if (!fields) return tl::unexpected(fields.error());
   std::optional<broker::RequestError> error;
   target.queue = name_of(*fields, "queue", error);
   target.partition = name_of(*fields, "partition", error);

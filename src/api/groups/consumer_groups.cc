@@ -149,10 +149,8 @@ std::string render_lagging(const std::vector<broker::GroupCursor>& cursors) {
 }
 
 broker::RequestResult<PositionsRequest> parse_positions(std::string_view body) {
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  const auto fields = JsonFields::of(*value);
-  if (!fields) return tl::unexpected(bad_body("the body must be an object"));
+  const auto fields = body_fields(body);
+  if (!fields) return tl::unexpected(fields.error());
   PositionsRequest out;
   const JsonValue* group = fields->find("consumerGroup");
   auto name = group != nullptr ? string_of(*group) : std::nullopt;

@@ -95,10 +95,8 @@ void erase(const SharedContext& context, Inbound inbound) {
 
 broker::RequestResult<std::optional<std::int64_t>> parse_seek(std::string_view body) {
   if (trim(body).empty()) return std::optional<std::int64_t>();
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  const auto fields = JsonFields::of(*value);
-  if (!fields) return tl::unexpected(bad_body("the body must be an object"));
+  const auto fields = body_fields(body);
+  if (!fields) return tl::unexpected(fields.error());
   if (const JsonValue* position = fields->find_set("position")) {
     if (fields->find_set("toEnd") != nullptr || fields->find_set("timestamp") != nullptr)
       return tl::unexpected(bad_request("position cannot be combined with toEnd or timestamp"));
@@ -141,10 +139,8 @@ broker::RequestResult<SubscriptionBody> parse_subscription(std::string_view body
     return tl::unexpected(bad_request("subscriptionTimestamp must be a timestamp (ISO-8601)"));
   };
   if (trim(body).empty()) return missing();
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  const auto fields = JsonFields::of(*value);
-  if (!fields) return tl::unexpected(bad_body("the body must be an object"));
+  const auto fields = body_fields(body);
+  if (!fields) return tl::unexpected(fields.error());
   const JsonValue* timestamp = fields->find_set("subscriptionTimestamp");
   auto text = timestamp != nullptr ? string_of(*timestamp) : std::nullopt;
   const auto instant = text ? parse_instant_ms(*text) : std::nullopt;

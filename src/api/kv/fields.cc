@@ -62,12 +62,12 @@ std::optional<KvError> read_kv_flag(const JsonFields& fields, std::string_view n
 }
 
 std::optional<std::vector<JsonValue>> operations_of(std::string_view body) {
+  if (const auto top = body_fields(body)) {
+    const JsonValue* list = top->find("operations");
+    return list != nullptr ? elements_of(*list) : std::nullopt;
+  }
   const auto value = body_value(body);
-  if (!value) return std::nullopt;
-  if (value->kind == JsonKind::array) return elements_of(*value);
-  const auto top = JsonFields::of(*value);
-  const JsonValue* list = top ? top->find("operations") : nullptr;
-  return list != nullptr ? elements_of(*list) : std::nullopt;
+  return value ? elements_of(*value) : std::nullopt;
 }
 
 }  // namespace queen::api

@@ -45,7 +45,8 @@ struct KvPath {
 };
 // A request whose operations have not been parsed yet. The views point into the body.
 struct RawKvRequest {
-  std::vector<JsonValue> operations;
+  using Operations = std::vector<std::optional<JsonFields>>;  // nullopt if it is not an object
+  Operations operations;
   std::optional<KvPath> path;  // if set, there is one operation, without `op`, `ns` and `key`
 };
 tl::expected<RawKvRequest, KvError> read_kv_batch(std::string_view body);
@@ -55,7 +56,6 @@ struct KvCost {
   bool writes = false;  // contains a put, putIfAbsent, delete, incr or check
   broker::UsageDelta adds;
 };
-KvCost kv_cost(const std::vector<JsonValue>& operations);
 KvCost kv_cost(const RawKvRequest& text);
 // Checks the operation count, key count and value sizes.
 std::optional<KvError> check_kv_limits(const RawKvRequest& text, const KvLimits& limits);

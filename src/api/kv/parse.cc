@@ -19,6 +19,7 @@ namespace {
 using machine::KvKind;
 using machine::KvOp;
 using MaybeKvError = std::optional<KvError>;
+using Operations = RawKvRequest::Operations;
 
 constexpr std::size_t kKvKeyBytesMax = 512;
 
@@ -61,8 +62,7 @@ bool has_expiry(KvKind kind) {
 }
 
 // Returns the maximum number of keys that an operation can access.
-std::uint64_t keys_of(const JsonValue& element) {
-  const auto fields = JsonFields::of(element);
+std::uint64_t keys_of(const std::optional<JsonFields>& fields) {
   const auto kind = fields ? kind_of(*fields) : std::nullopt;
   if (kind == KvKind::get_many) {
     const JsonValue* keys = fields->find("keys");
@@ -76,20 +76,20 @@ std::uint64_t keys_of(const JsonValue& element) {
 }
 
 MaybeKvError check_value(const JsonValue& value, const KvLimits& limits) {
-  if (compact_bytes(value.text) <= static_cast<std::uint64_t>(limits.value_bytes_max)) return std::nullopt;
+  const auto bytes_max = static_cast<std::uint64_t>(limits.value_bytes_max);
+  if (value.text.size() <= bytes_max || compact_bytes(value.text) <= bytes_max) return std::nullopt;
   return too_large("kv_value_too_large",
                    fmt::format("a value must be at most {} bytes", limits.value_bytes_max));
 }
 
-MaybeKvError check_batch_limits(const std::vector<JsonValue>& elements, const KvLimits& limits) {
+MaybeKvError check_batch_limits(const Operations& elements, const KvLimits& limits) {
   if (elements.size() > limits.ops_max)
     return kv_bad_request("kv_too_many_ops", fmt::format("at most {} operations per call", limits.ops_max));
   std::uint64_t keys = 0;
-  for (const JsonValue& element : elements) keys += keys_of(element);
+  for (const auto& fields : elements) keys += keys_of(fields);
   if (keys > limits.keys_max)
     return kv_bad_request("kv_too_many_keys", fmt::format("at most {} keys per call", limits.keys_max));
-  for (const JsonValue& element : elements) {
-    const auto fields = JsonFields::of(element);
+  for (const auto& fields : elements) {
     const JsonValue* value = fields ? fields->find("value") : nullptr;
     if (value == nullptr || !has_value(kind_of(*fields).value_or(KvKind::get))) continue;
     if (auto error = check_value(*value, limits)) return error;
@@ -286,23 +286,30 @@ MaybeKvError check_path_fields(const JsonFields& fields) {
   return std::nullopt;
 }
 
-tl::expected<machine::KvCommand, KvError> read_ops(const std::vector<JsonValue>& elements,
-                                                   std::string_view tenant, const KvLimits& limits) {
+tl::expected<machine::KvCommand, KvError> read_ops(const Operations& elements, std::string_view tenant,
+                                                   const KvLimits& limits) {
   machine::KvCommand out;
-  std::set<std::pair<std::string, std::string>> written;
-  for (const JsonValue& element : elements) {
-    const auto fields = JsonFields::of(element);
+  out.ops.reserve(elements.size());  // `written` points into it
+  std::set<std::pair<std::string_view, std::string_view>> written;
+  for (const auto& fields : elements) {
     if (!fields) return tl::unexpected(kv_bad_request("kv_bad_request", "an operation must be an object"));
     if (!limits.prefixes && kind_of(*fields) == KvKind::get_prefix)
       return tl::unexpected(kv_bad_request("kv_get_prefix_not_allowed_in_transaction",
                                            "getPrefix is not allowed in a transaction"));
     auto op = KvOpReader(*fields, tenant, limits.writer).run();
     if (!op) return tl::unexpected(std::move(op).error());
-    if (is_write(op->kind) && !written.emplace(op->ns, op->key).second)
+    const KvOp& added = out.ops.emplace_back(*std::move(op));
+    if (is_write(added.kind) && !written.emplace(added.key, added.ns).second)
       return tl::unexpected(
           kv_bad_request("kv_duplicate_key_in_call", "a key may be written or checked once per call"));
-    out.ops.push_back(*std::move(op));
   }
+  return out;
+}
+
+Operations fields_of_each(const std::vector<JsonValue>& elements) {
+  Operations out;
+  out.reserve(elements.size());
+  for (const JsonValue& element : elements) out.push_back(JsonFields::of(element));
   return out;
 }
 
@@ -317,52 +324,45 @@ void add_cost(const JsonFields& fields, std::optional<KvKind> kind, KvCost& cost
 
 }  // namespace
 
-KvCost kv_cost(const std::vector<JsonValue>& operations) {
-  KvCost out;
-  for (const JsonValue& operation : operations)
-    if (const auto fields = JsonFields::of(operation)) add_cost(*fields, kind_of(*fields), out);
-  return out;
-}
-
 KvCost kv_cost(const RawKvRequest& text) {
-  if (!text.path) return kv_cost(text.operations);
   KvCost out;
-  if (const auto fields = JsonFields::of(text.operations.at(0))) add_cost(*fields, text.path->kind, out);
+  for (const auto& fields : text.operations)
+    if (fields) add_cost(*fields, text.path ? text.path->kind : kind_of(*fields), out);
   return out;
 }
 
 tl::expected<RawKvRequest, KvError> read_kv_batch(std::string_view body) {
-  auto operations = operations_of(body);
+  const auto operations = operations_of(body);
   if (!operations)
     return tl::unexpected(
         kv_bad_request("kv_bad_body", R"(the body must be an array, or {"operations":[...]})"));
-  return RawKvRequest{*std::move(operations), std::nullopt};
+  return RawKvRequest{fields_of_each(*operations), std::nullopt};
 }
 
 tl::expected<RawKvRequest, KvError> read_kv_path(KvPath path, std::string_view body) {
   constexpr JsonValue kNothing{JsonKind::object, false, "{}"};
   const bool may_be_empty = path.kind != KvKind::put;
   const bool empty = body.find_first_not_of(" \t\r\n") == std::string_view::npos;
-  if (path.kind == KvKind::get || (may_be_empty && empty)) return RawKvRequest{{kNothing}, std::move(path)};
+  if (path.kind == KvKind::get || (may_be_empty && empty))
+    return RawKvRequest{fields_of_each({kNothing}), std::move(path)};
   auto value = body_value(body);
   if (value && value->is_null() && may_be_empty) *value = kNothing;
   const auto fields = value ? JsonFields::of(*value) : std::nullopt;
   if (!fields) return tl::unexpected(kv_bad_request("kv_bad_body", "the body must be an object"));
   if (auto error = check_path_fields(*fields)) return tl::unexpected(*std::move(error));
-  return RawKvRequest{{*value}, std::move(path)};
+  return RawKvRequest{fields_of_each({*value}), std::move(path)};
 }
 
 MaybeKvError check_kv_limits(const RawKvRequest& text, const KvLimits& limits) {
   if (!text.path) return check_batch_limits(text.operations, limits);
-  const auto fields = JsonFields::of(text.operations.at(0));
-  const JsonValue* value = fields ? fields->find("value") : nullptr;
+  const JsonValue* value = text.operations.at(0)->find("value");
   return value != nullptr && has_value(text.path->kind) ? check_value(*value, limits) : std::nullopt;
 }
 
 tl::expected<machine::KvCommand, KvError> parse_kv(const RawKvRequest& text, std::string_view tenant,
                                                    const KvLimits& limits) {
   if (!text.path) return read_ops(text.operations, tenant, limits);
-  auto op = KvOpReader(*JsonFields::of(text.operations.at(0)), tenant, limits.writer).run(*text.path);
+  auto op = KvOpReader(*text.operations.at(0), tenant, limits.writer).run(*text.path);
   if (!op) return tl::unexpected(std::move(op).error());
   machine::KvCommand out;
   out.ops.push_back(*std::move(op));
@@ -371,8 +371,9 @@ tl::expected<machine::KvCommand, KvError> parse_kv(const RawKvRequest& text, std
 
 tl::expected<machine::KvCommand, KvError> parse_kv_ops(const std::vector<JsonValue>& elements,
                                                        std::string_view tenant, const KvLimits& limits) {
-  if (auto error = check_batch_limits(elements, limits)) return tl::unexpected(*std::move(error));
-  return read_ops(elements, tenant, limits);
+  const Operations operations = fields_of_each(elements);
+  if (auto error = check_batch_limits(operations, limits)) return tl::unexpected(*std::move(error));
+  return read_ops(operations, tenant, limits);
 }
 
 }  // namespace queen::api

@@ -20,36 +20,31 @@ bool optional_string(const JsonFields& fields, std::string_view name, std::strin
   return true;
 }
 
-broker::RequestResult<std::vector<JsonFields>> items_of(const JsonFields& top) {
-  const JsonValue* list = top.find_set("acknowledgments");
-  std::vector<JsonFields> out;
-  if (list == nullptr) return out;
-  const auto elements = elements_of(*list);
-  if (!elements) return tl::unexpected(bad_body("acknowledgments must be an array"));
-  out.reserve(elements->size());
-  for (const JsonValue& element : *elements) {
-    auto fields = JsonFields::of(element);
-    if (!fields) return tl::unexpected(bad_body("an acknowledgment must be an object"));
-    out.push_back(*std::move(fields));
-  }
-  return out;
+bool is_item_field(std::string_view name) {
+  return name == "transactionId" || name == "partitionId" || name == "leaseId" || name == "status" ||
+         name == "error";
 }
 
-IgnoredInput ignored_ack_fields(const JsonFields& top, const std::vector<JsonFields>& batch) {
-  const auto of_item = [](std::string_view name) {
-    return name == "transactionId" || name == "partitionId" || name == "leaseId" || name == "status" ||
-           name == "error";
-  };
-  IgnoredInput out;
-  top.each_name([&](std::string_view name) {
-    const bool of_request = name == "acknowledgments" || name == "consumerGroup" || name == "answer";
-    if (!of_request && !(batch.empty() && of_item(name))) out.add("body", name);
-  });
-  for (const JsonFields& item : batch)
-    item.each_name([&](std::string_view name) {
-      if (!of_item(name)) out.add("body.acknowledgments", name);
+std::optional<broker::RequestError> add_item(const JsonFields& fields, AckRequest& out) {
+  auto item = parse_ack_item(fields);
+  if (!item) return std::move(item).error();
+  out.command.items.push_back(*std::move(item));
+  return std::nullopt;
+}
+
+std::optional<broker::RequestError> add_items(const JsonValue& list, AckRequest& out) {
+  constexpr std::size_t kUsualItemBytes = 100;
+  JsonScanner scanner(list.text);
+  if (!scanner.enter_array()) return bad_body("acknowledgments must be an array");
+  out.command.items.reserve(std::min(list.text.size() / kUsualItemBytes, std::size_t{1024}));
+  for (JsonFields fields; scanner.next_element();) {
+    if (!fields.read(scanner)) return bad_body("an acknowledgment must be an object");
+    if (auto error = add_item(fields, out)) return error;
+    fields.each_name([&](std::string_view name) {
+      if (!is_item_field(name)) out.ignored.add("body.acknowledgments", name);
     });
-  return out;
+  }
+  return std::nullopt;
 }
 
 std::string render_ack_counts(const machine::AckOutcome& outcome) {
@@ -107,52 +102,48 @@ void assign_dead_letter_ids(machine::AckCommand& command, std::int64_t wall_us, 
 }
 
 broker::RequestResult<AckRequest> parse_ack(std::string_view body) {
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  const auto top = JsonFields::of(*value);
-  if (!top) return tl::unexpected(bad_body("the body must be an object"));
-  machine::AckCommand command;
+  const auto top = body_fields(body);
+  if (!top) return tl::unexpected(top.error());
+  AckRequest out;
   std::string group;
   if (!optional_string(*top, "consumerGroup", group))
     return tl::unexpected(bad_body("consumerGroup must be a string"));
-  if (!group.empty()) command.group = std::move(group);
+  if (!group.empty()) out.command.group = std::move(group);
   std::string response_mode;
   if (!optional_string(*top, "answer", response_mode) ||
       !(response_mode.empty() || response_mode == "counts"))
     return tl::unexpected(bad_body("answer must be counts, or absent for one result per acknowledgment"));
-  const auto batch = items_of(*top);
-  if (!batch) return tl::unexpected(batch.error());
-  if (batch->empty()) {
-    auto item = parse_ack_item(*top);
-    if (!item) return tl::unexpected(item.error());
-    command.items.push_back(*std::move(item));
-  }
-  for (const JsonFields& fields : *batch) {
-    auto item = parse_ack_item(fields);
-    if (!item) return tl::unexpected(item.error());
-    command.items.push_back(*std::move(item));
-  }
-  return AckRequest{std::move(command), response_mode == "counts", ignored_ack_fields(*top, *batch)};
+  out.counts_only = response_mode == "counts";
+  if (const JsonValue* list = top->find_set("acknowledgments"))
+    if (auto error = add_items(*list, out)) return tl::unexpected(*std::move(error));
+  const bool single = out.command.items.empty();
+  if (auto error = single ? add_item(*top, out) : std::nullopt) return tl::unexpected(*std::move(error));
+  top->each_name([&](std::string_view name) {
+    const bool of_request = name == "acknowledgments" || name == "consumerGroup" || name == "answer";
+    if (!of_request && !(single && is_item_field(name))) out.ignored.add("body", name);
+  });
+  return out;
 }
 
 std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome) {
   std::string text;
   text.reserve(2 + 192 * outcome.items.size());
-  JsonWriter out(text);
-  out.open('[');
+  text += '[';
+  // Runs once per message, so it appends a few large fragments instead of one field at a time.
   for (std::size_t i = 0; i < outcome.items.size(); ++i) {
+    using namespace std::string_view_literals;
     const machine::AckItemOutcome& item = outcome.items[i];
-    out.open('{').name("index").number(i).name("transactionId").text(transaction_ids[i]);
-    out.name("success").boolean(item.success).name("error");
-    if (item.error.empty()) {
-      out.null();
-    } else {
-      out.text(item.error);
-    }
-    out.name("leaseReleased").boolean(item.lease_released).name("dlq").boolean(item.dlq);
-    out.name("noop").boolean(item.noop).close('}');
+    text += i == 0 ? R"({"index":)"sv : R"(,{"index":)"sv;
+    JsonWriter(text).number(i);
+    text += R"(,"transactionId":)"sv;
+    append_json_string(text, transaction_ids[i]);
+    text += item.success ? R"(,"success":true,"error":)"sv : R"(,"success":false,"error":)"sv;
+    text += item.error.empty() ? "null" : json_string(item.error);
+    text += item.lease_released ? R"(,"leaseReleased":true)"sv : R"(,"leaseReleased":false)"sv;
+    text += item.dlq ? R"(,"dlq":true)"sv : R"(,"dlq":false)"sv;
+    text += item.noop ? R"(,"noop":true})"sv : R"(,"noop":false})"sv;
   }
-  out.close(']');
+  text += ']';
   return text;
 }
 

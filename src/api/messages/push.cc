@@ -24,7 +24,7 @@ class PushParser {
     bool items_seen = false;
     scanner_.enter_object();
     for (JsonValue key; scanner_.next_field(key);) {
-      if (!is_named(key, "items")) {
+      if (name_of(key) != "items") {
         scanner_.value(scratch_);
         out_.ignored.add("body", key.unquoted());
         continue;
@@ -65,20 +65,21 @@ class PushParser {
   }
 
   void read_field(const JsonValue& key, broker::PushItem& item) {
-    if (is_named(key, "payload")) {
+    const std::string_view name = name_of(key);
+    if (name == "payload") {
       payload_seen_ = true;
       item.null_payload = scratch_.is_null();
       item.payload = item.null_payload ? std::string_view{} : scratch_.text;
-    } else if (is_named(key, "queue")) {
+    } else if (name == "queue") {
       queue_seen_ = true;
       if (const auto text = text_of("queue")) item.queue = *text;
-    } else if (is_named(key, "partition")) {
+    } else if (name == "partition") {
       item.partition = optional_text("partition").value_or(std::string_view{});
-    } else if (is_named(key, "transactionId")) {
+    } else if (name == "transactionId") {
       item.transaction_id = optional_text("transactionId");
       if (item.transaction_id && item.transaction_id->size() > kTransactionIdBytesMax)
         reject(bad_body("transactionId is longer than 65535 bytes"));
-    } else if (is_named(key, "traceId")) {
+    } else if (name == "traceId") {
       // A traceId that is not a UUID is ignored.
       const auto text = view_of(scratch_, out_.arena);
       item.trace_id = text ? Uuid::parse(*text) : std::nullopt;
@@ -98,9 +99,10 @@ class PushParser {
     return text_of(field);
   }
 
-  bool is_named(const JsonValue& key, std::string_view name) {
-    if (!key.escaped) return key.unquoted() == name;
-    return string_of(key, LoneSurrogate::replace) == name;
+  // The result is valid until the next call.
+  std::string_view name_of(const JsonValue& key) {
+    if (!key.escaped) return key.unquoted();
+    return unescaped_name_ = string_of(key, LoneSurrogate::replace).value_or("");
   }
 
   void reject(broker::RequestError error) {
@@ -109,6 +111,7 @@ class PushParser {
 
   JsonScanner scanner_;
   JsonValue scratch_;
+  std::string unescaped_name_;
   PushBody out_;
   std::optional<broker::RequestError> error_;
   bool queue_seen_ = false, payload_seen_ = false;
@@ -240,8 +243,10 @@ void handle_push(const SharedContext& context, Inbound inbound) {
   auto done = [context, job](broker::RequestResult<broker::PushResponse> result) {
     if (!job->pending->claim()) return;
     if (!result) return job->pending->send(request_error_response(result.error()));
-    job->pending->send(with_items(json_response(201, render_push(job->push, job->places, *result)),
-                                  count_with_status(*result, broker::PushItemResponse::Status::queued)));
+    job->pending->send_rendered([job, pushed = *std::move(result)] {
+      return with_items(json_response(201, render_push(job->push, job->places, pushed)),
+                        count_with_status(pushed, broker::PushItemResponse::Status::queued));
+    });
   };
   submit_encrypting<broker::PushResponse>(
       context, prepare(),

@@ -214,10 +214,8 @@ void audit_configuration(Logger audit, std::string_view queue, const machine::Co
 
 broker::RequestResult<machine::ConfigureCommand> parse_configure(std::string_view body,
                                                                  std::string_view tenant) {
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  const auto top = JsonFields::of(*value);
-  if (!top) return tl::unexpected(bad_body("the body must be an object"));
+  const auto top = body_fields(body);
+  if (!top) return tl::unexpected(top.error());
   machine::ConfigureCommand out;
   if (auto error = read_command(*top, tenant, out)) return tl::unexpected(*std::move(error));
   for (const auto& [name, text] : out.texts)

@@ -86,14 +86,6 @@ class BodyReader {
   std::optional<RequestError>& error_;
 };
 
-broker::RequestResult<JsonFields> fields_of(std::string_view body) {
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  auto fields = JsonFields::of(*value);
-  if (!fields) return tl::unexpected(bad_body("the body must be an object"));
-  return *std::move(fields);
-}
-
 class CycleParser {
  public:
   CycleParser(std::string_view tenant, StreamsCycleBody& out) : tenant_(tenant), out_(out) {}
@@ -187,7 +179,7 @@ class CycleParser {
 }  // namespace
 
 broker::RequestResult<machine::StreamsRegisterCommand> parse_streams_query(std::string_view body) {
-  const auto fields = fields_of(body);
+  const auto fields = body_fields(body);
   if (!fields) return tl::unexpected(fields.error());
   std::optional<RequestError> error;
   BodyReader reader(*fields, error);
@@ -203,7 +195,7 @@ broker::RequestResult<machine::StreamsRegisterCommand> parse_streams_query(std::
 }
 
 broker::RequestResult<StreamsStateRequest> parse_streams_state(std::string_view body) {
-  const auto fields = fields_of(body);
+  const auto fields = body_fields(body);
   if (!fields) return tl::unexpected(fields.error());
   std::optional<RequestError> error;
   BodyReader reader(*fields, error);
@@ -222,7 +214,7 @@ broker::RequestResult<StreamsStateRequest> parse_streams_state(std::string_view 
 }
 
 broker::RequestResult<StreamsCycleBody> parse_streams_cycle(std::string_view body, std::string_view tenant) {
-  const auto fields = fields_of(body);
+  const auto fields = body_fields(body);
   if (!fields) return tl::unexpected(fields.error());
   StreamsCycleBody out;
   if (auto error = CycleParser(tenant, out).run(*fields)) return tl::unexpected(*std::move(error));
@@ -231,7 +223,7 @@ broker::RequestResult<StreamsCycleBody> parse_streams_cycle(std::string_view bod
 
 broker::RequestResult<machine::StreamsClaimCommand> parse_streams_claim(std::string_view body) {
   constexpr std::int64_t kClaimSecondsMax = 600;
-  const auto fields = fields_of(body);
+  const auto fields = body_fields(body);
   if (!fields) return tl::unexpected(fields.error());
   std::optional<RequestError> error;
   BodyReader reader(*fields, error);
@@ -251,7 +243,7 @@ broker::RequestResult<machine::StreamsClaimCommand> parse_streams_claim(std::str
 
 broker::RequestResult<StreamsPartitionsRequest> parse_streams_partitions(std::string_view body,
                                                                          std::int64_t now_us) {
-  const auto fields = fields_of(body);
+  const auto fields = body_fields(body);
   if (!fields) return tl::unexpected(fields.error());
   std::optional<RequestError> error;
   BodyReader reader(*fields, error);

@@ -11,6 +11,15 @@ namespace {
 
 using Status = machine::AckStatus;
 
+TEST(AckParse, TheBodyCountsTowardsTheNestingLimit) {
+  const auto nested = [](std::size_t depth) {
+    return R"({"transactionId":"t","partitionId":"1","x":)" + std::string(depth, '[') +
+           std::string(depth, ']') + '}';
+  };
+  EXPECT_TRUE(parse_ack(nested(kNestingMax - 1)));
+  EXPECT_FALSE(parse_ack(nested(kNestingMax)));
+}
+
 TEST(AckParse, RejectsMalformedBodies) {
   for (const std::string_view body :
        {"", "[]", "{}", "null", R"({"transactionId":"t"})", R"({"partitionId":"1"})",

@@ -76,10 +76,8 @@ void check_keys(TraceBody& body, const TraceRequest& request, std::string_view t
 }  // namespace
 
 broker::RequestResult<TraceRequest> parse_trace(std::string_view text, std::string_view tenant) {
-  const auto value = body_value(text);
-  if (!value) return tl::unexpected(value.error());
-  auto fields = JsonFields::of(*value);
-  if (!fields) return tl::unexpected(bad_body("the body must be an object"));
+  auto fields = body_fields(text);
+  if (!fields) return tl::unexpected(fields.error());
   TraceBody body(*std::move(fields));
   TraceRequest out;
   const JsonValue* transaction = body.find("transactionId", "transaction_id");
