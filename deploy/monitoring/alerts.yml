@@ -95,6 +95,14 @@ groups:
           summary: '{{ $labels.instance }} rejects writes for lack of disk space.'
           runbook: docs/operations/runbook.md#queendiskfull
 
+      - alert: QueenMemoryPressure
+        expr: max by (cluster, instance) (queen_memory_pressure) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} rejects writes for lack of memory.'
+          runbook: docs/operations/runbook.md#queenmemorypressure
+
       - alert: QueenSlowFsync
         expr: max by (cluster, instance) (rate(queen_log_sync_seconds_total[5m]) / rate(queen_log_syncs_total[5m])) > 0.1
         for: 10m

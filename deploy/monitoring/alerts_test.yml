@@ -156,6 +156,19 @@ tests:
         exp_samples:
           - {labels: '{cluster="a", instance="n1"}', value: 1}
 
+  - name: QueenMemoryPressure
+    interval: 1m
+    input_series:
+      - {series: 'queen_memory_pressure{cluster="a", instance="n1"}', values: 0x4 1x5}
+      - {series: 'queen_memory_pressure{cluster="a", instance="n2"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: QueenMemoryPressure, eval_time: 5m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenMemoryPressure", alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{cluster="a", instance="n1"}', value: 1}
+
   - name: QueenSlowFsync
     interval: 1m
     input_series:

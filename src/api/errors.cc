@@ -31,6 +31,7 @@ constexpr std::array kErrors = {
     ErrorRow{"outcome_unknown", 503, 1},
     ErrorRow{"encryption_key_missing", 503, 1},
     ErrorRow{"lake_unavailable", 503, 1},
+    ErrorRow{"memory_pressure", 503, 1},
     ErrorRow{"standby", 503, 1},
     ErrorRow{"raft_phase1_unsupported", 503, 1},
     ErrorRow{"storage_full", 507, 0},

@@ -5,6 +5,7 @@ queen_add_module(app
   embedded_proxy.cc
   group_settings.cc
   heap_trimmer.cc
+  memory_limit.cc
   node.cc
   process_use.cc
   security.cc
@@ -23,6 +24,7 @@ if(BUILD_TESTING)
     tests/cluster_settings_test.cc
     tests/group_settings_test.cc
     tests/heap_trimmer_test.cc
+    tests/memory_limit_test.cc
     tests/security_test.cc
     tests/settings_test.cc)
 endif()

@@ -113,6 +113,7 @@ Result<GroupSettings> read_group_settings(const config::Values& values, const Cl
 broker::Settings broker_of_group(broker::Settings node, const GroupSettings& groups, std::size_t group) {
   node.directory = broker::group_directory(node.directory, group);
   node.logs.maps_limit /= groups.tenants.count();
+  node.dedup.bytes_max /= groups.tenants.count();
   if (!node.raft) return node;
   node.raft->group = group;
   node.raft->groups = groups.tenants.count();

@@ -14,6 +14,8 @@
 #include <thread>
 
 #include "app/descriptors.h"
+#include "app/heap_trimmer.h"
+#include "app/memory_limit.h"
 #include "app/node.h"
 #include "app/signals.h"
 #include "app/version.h"
@@ -153,6 +155,11 @@ int run(const Overrides& overrides) {
       groups * 2 * fd_cache + kReservedDescriptors + (groups - 1) * kGroupDescriptors;
   settings->http.connections_max = limit.now > for_files + 16 ? limit.now - for_files : 16;
   settings->descriptors_max = limit.now;
+
+  fit_to_memory(settings->broker, memory_limit("", machine_memory_bytes()));
+  settings->broker.memory.used_bytes = resident_anonymous_bytes;
+  boot.info("memory", {{"limit_bytes", settings->broker.memory.limit_bytes},
+                       {"dedup_bytes", settings->broker.dedup.bytes_max}});
 
   settings->broker.logs.maps_limit = map_limit();
   settings->broker.logs.pause = [](std::int64_t us) {

@@ -160,8 +160,15 @@ void Node::start_backups() {
 
 // Runs on a dedicated thread because a trim takes time proportional to the heap size.
 void Node::watch_heap() {
-  heap_.tick();
-  heap_executor_->post_after(HeapTrimmer::kIntervalUs, [this] { watch_heap(); });
+  constexpr std::int64_t kNearLimitIntervalUs = 3'000'000;
+  // Near the limit the heap cannot grow enough to cause a trim, and writes resume only after one.
+  const broker::MemorySettings& memory = settings_.broker.memory;
+  const bool near_limit =
+      memory.limit_bytes != 0 && 100.0 * static_cast<double>(resident_anonymous_bytes()) >=
+                                     memory.low_pct * static_cast<double>(memory.limit_bytes);
+  if (!heap_.tick() && near_limit) trim_heap();
+  heap_executor_->post_after(near_limit ? kNearLimitIntervalUs : HeapTrimmer::kIntervalUs,
+                             [this] { watch_heap(); });
 }
 
 void Node::serve() {

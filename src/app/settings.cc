@@ -97,6 +97,14 @@ broker::MetricsSettings metrics_settings(const Values& values) {
   return out;
 }
 
+broker::MemorySettings memory_settings(const Values& values) {
+  broker::MemorySettings out;
+  out.limit_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_MEMORY_LIMIT_MB")) << 20;
+  out.high_pct = values.percent("QUEEN_MEMORY_HIGH_PCT");
+  out.low_pct = std::min(values.percent("QUEEN_MEMORY_LOW_PCT"), out.high_pct);
+  return out;
+}
+
 broker::TimerSettings timer_settings(const Values& values) {
   broker::TimerSettings out;
   out.tick_us = values.integer("QUEEN_RAFT_TIMER_TICK_MS") * 1000;
@@ -156,6 +164,8 @@ broker::Settings broker_settings(const Values& values) {
   out.kv_sweep_us = values.integer("QUEEN_RAFT_KV_SWEEP_MS") * 1000;
   out.kv_sweep_limit = static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_KV_SWEEP_LIMIT"));
   out.retention = retention_settings(values);
+  out.dedup.bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_DEDUP_MEMORY_MB")) << 20;
+  out.memory = memory_settings(values);
   out.metrics = metrics_settings(values);
   out.traces.retention_us = values.integer("QUEEN_RAFT_TRACE_RETENTION_S") * 1'000'000;
   out.timers = timer_settings(values);

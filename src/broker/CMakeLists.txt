@@ -17,6 +17,12 @@ queen_add_module(broker
   consume/lease_expiry_stats.cc
   consume/pop_flow.cc
   consume/pop_waiters.cc
+  dedup/id_filter.cc
+  dedup/id_index.cc
+  dedup/id_run.cc
+  dedup/id_source.cc
+  dedup/row_evictor.cc
+  dedup/run_chain.cc
   leader/due_timers.cc
   leader/leader_tasks.cc
   leader/retention_holds.cc
@@ -50,6 +56,7 @@ queen_add_module(broker
   pipeline/core.cc
   pipeline/disk_reserve.cc
   pipeline/disk_watermark.cc
+  pipeline/memory_watermark.cc
   pipeline/payload_encryptor.cc
   pipeline/pipeline.cc
   pipeline/placement.cc
@@ -69,6 +76,7 @@ queen_add_module(broker
   query/dead_letter_payload.cc
   query/payload_decryptor.cc
   query/reads.cc
+  query/ready_partitions.cc
   query/state/kv_reads.cc
   query/state/state_reads.cc
   query/state/streams_reads.cc
@@ -102,10 +110,13 @@ if(BUILD_TESTING)
     tests/forwarding_test.cc
     tests/growth_test.cc
     tests/history_files_test.cc
+    tests/id_index_test.cc
+    tests/id_run_test.cc
     tests/kv_reads_test.cc
     tests/leader_tasks_test.cc
     tests/log_clock_test.cc
     tests/log_scrub_test.cc
+    tests/memory_watermark_test.cc
     tests/message_reads_test.cc
     tests/node_metrics_test.cc
     tests/payload_decryptor_test.cc

@@ -1,6 +1,7 @@
 // Constructs the parts of a node, connects them, and starts and stops them in order.
 #include <atomic>
 
+#include "base/async/shared_threads.h"
 #include "broker/boot.h"
 #include "broker/broker.h"
 #include "broker/node_admin.h"
@@ -31,10 +32,10 @@ class Node final : public Broker {
               clock,
               random,
               log},
-        pipeline_(node_,
-                  {[this](const machine::Entry& entry) { counts_.entry(entry); },
-                   [this](const machine::Applied& applied) { on_applied(applied); }},
-                  [this](bool leading) { on_leadership(leading); }),
+        pipeline_(node_, {[this](std::span<const Pending> batch) { return writes_.pops().wake_for(batch); },
+                          {[this](const machine::Entry& entry) { counts_.entry(entry); },
+                           [this](const machine::Applied& applied) { on_applied(applied); }},
+                          [this](bool leading) { on_leadership(leading); }}),
         metrics_({node_.store, disk, clock, *node_.threads.metrics, *node_.threads.timers,
                   [this] { return gauges(); }, [this] { return writes_.pops().parked(); },
                   [this] { return pipeline_.watermark().closed(); },
@@ -132,7 +133,10 @@ Result<std::unique_ptr<Broker>> Broker::open(Settings settings, disk::Disk& disk
   auto pool = executors.pool("queen-fsync", static_cast<std::size_t>(settings.fsync_threads));
   auto storage = open_directory(settings, disk, *pool, clock, progress, log, &random);
   if (!storage) return std::move(storage).error();
-  NodeResources resources{std::move(settings), std::move(pool), std::move(*storage), NodeThreads(executors)};
+  std::optional<SharedThreads> shared;
+  Executors& stages = settings.executors != nullptr ? executors : shared.emplace("queen-pipe", clock);
+  NodeResources resources{std::move(settings), std::move(pool), std::move(*storage),
+                          NodeThreads(executors, stages)};
   auto node = std::make_unique<Node>(std::move(resources), disk, clock, random, log);
   node->start(executors);
   return std::unique_ptr<Broker>(std::move(node));

@@ -46,6 +46,8 @@ Health NodeAdmin::health() {
 void NodeAdmin::add_warnings(Health& out) const {
   if (sources_.pipeline.watermark().closed())
     out.warnings.emplace_back("disk", "disk usage of the data directory is above the high watermark");
+  if (const MemoryWatermark& memory = sources_.pipeline.memory(); memory.closed())
+    out.warnings.emplace_back("memory", memory.error_text());
   if (const auto usage = node_.checkpoint.usage(); usage.nearly_full())
     out.warnings.emplace_back("map", fmt::format("the store's file uses {} of the {} bytes of its map",
                                                  usage.used_bytes, usage.map_bytes));

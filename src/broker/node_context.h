@@ -13,22 +13,23 @@ namespace queen::broker {
 struct NodeThreads {
   static constexpr std::size_t kReaders = 4, kAdminReaders = 2;
 
-  explicit NodeThreads(Executors& executors)
-      : planner(executors.thread("queen-planner")),
-        writer(executors.thread("queen-writer")),
-        syncer(executors.thread("queen-syncer")),
-        apply(executors.thread("queen-apply")),
+  // A request passes from one executor of `stages` to the next (see SharedThreads).
+  NodeThreads(Executors& executors, Executors& stages)
+      : writer(stages.thread("queen-writer")),
+        syncer(stages.thread("queen-syncer")),
+        apply(stages.thread("queen-apply")),
         checkpoint(executors.thread("queen-ckpt")),
         timers(executors.thread("queen-timers")),
         compaction(executors.thread("queen-compact")),
         log_scrub(executors.thread("queen-scrub")),
         retention(executors.thread("queen-retain")),
+        dedup(executors.thread("queen-dedup")),
         metrics(executors.thread("queen-metrics")),
-        readers(executors.pool("queen-read", kReaders)),
+        readers(stages.pool("queen-read", kReaders)),
         admin_readers(executors.pool("queen-admin", kAdminReaders)) {}
 
-  std::unique_ptr<Executor> planner, writer, syncer, apply, checkpoint, timers, compaction, log_scrub,
-      retention, metrics;
+  std::unique_ptr<Executor> writer, syncer, apply, checkpoint, timers, compaction, log_scrub, retention,
+      dedup, metrics;
   std::unique_ptr<Pool> readers, admin_readers;
 };
 

@@ -31,6 +31,18 @@ struct RetentionSettings {
   bool rows_window = true;  // evict append rows from RAM when their dedup window ends
 };
 
+struct DedupSettings {
+  static constexpr std::uint64_t kBytesDefault = 384ULL << 20;
+  std::uint64_t bytes_max = kBytesDefault;  // for append rows, the planner's index of them, and filters
+  std::int64_t check_us = 100'000;          // between checks of the budget
+};
+
+struct MemorySettings {
+  std::uint64_t limit_bytes = 0;  // of the process; 0 = none
+  double high_pct = 85, low_pct = 75;
+  std::function<std::uint64_t()> used_bytes;  // measures the process; required if there is a limit
+};
+
 struct TraceSettings {
   std::int64_t retention_us = 7LL * 86'400 * 1'000'000;
   std::uint32_t trim_limit = 512;  // traces dropped by one step
@@ -71,6 +83,8 @@ struct Settings {
   std::int64_t admit_hold_us = 15'000'000;
   bool wall_clock = false;  // log time follows only the wall clock (QUEEN_RAFT_CLOCK)
   RetentionSettings retention;
+  DedupSettings dedup;
+  MemorySettings memory;
   TraceSettings traces;
   TimerSettings timers;
   const crypto::PayloadCipher* cipher = nullptr;      // outlives the broker; null = no encryption key

@@ -142,7 +142,8 @@ constexpr std::array kRows = {
         "Source of log timestamps. With wall they follow the wall clock; with any other value they keep "
         "advancing in real time when it jumps."},
     Row{"QUEEN_RAFT_DURABLE_EVERY_MS", Kind::integer, "1000", 1, 3'600'000, "ms", kStore,
-        "Interval between store checkpoints. Bounds log replay after a restart."},
+        "Interval between store checkpoints. Bounds log replay after a restart. After a slow checkpoint the "
+        "next one waits four times its duration, up to ten intervals."},
     Row{"QUEEN_RAFT_DURABLE_EVERY_BYTES", Kind::integer, "268435456", 1, kMax, "bytes", kStore,
         "Take a checkpoint early after this many log bytes."},
     Row{"QUEEN_BACKUP_IDLE_MS", Kind::integer, "120000", 100, 86'400'000, "ms", kStore,
@@ -160,9 +161,18 @@ constexpr std::array kRows = {
     Row{"QUEEN_RAFT_DISK_HIGH_PCT", Kind::percent, "85", 0, 0, "%", kStore,
         "Disk usage at which writes that need space are rejected with 507."},
     Row{"QUEEN_RAFT_DISK_CHECK_MS", Kind::integer, "100", 10, 60'000, "ms", kStore,
-        "Interval between disk usage checks."},
+        "Interval between checks of disk and memory usage."},
     Row{"QUEEN_RAFT_DISK_LOW_PCT", Kind::percent, "80", 0, 0, "%", kStore,
         "Disk usage below which writes are accepted again."},
+    Row{"QUEEN_MEMORY_LIMIT_MB", Kind::integer, "0", 0, 1LL << 30, "MiB", kStore,
+        "Memory that the process may use. 0 = the limit of its cgroup, or else the machine's memory."},
+    Row{"QUEEN_MEMORY_HIGH_PCT", Kind::percent, "85", 0, 0, "%", kStore,
+        "Anonymous memory, as a share of the limit, at which writes that add data are rejected with 503."},
+    Row{"QUEEN_MEMORY_LOW_PCT", Kind::percent, "75", 0, 0, "%", kStore,
+        "Anonymous memory, as a share of the limit, below which writes are accepted again."},
+    Row{"QUEEN_DEDUP_MEMORY_MB", Kind::integer, "0", 0, 1LL << 30, "MiB", kStore,
+        "Memory for deduplication. Older transaction ids are looked up on disk. 0 = 384, or a quarter of the "
+        "memory limit if that is less."},
     Row{"QUEEN_RAFT_SEGMENT_BYTES", Kind::integer, "67108864", 33, 1LL << 40, "bytes", kLogs,
         "Size at which a log file is sealed and a new one is started."},
     Row{"QUEEN_RAFT_QLOG_ZSTD_LEVEL", Kind::integer, "1", 0, 19, "", kLogs,
@@ -211,7 +221,7 @@ constexpr std::array kRows = {
         "Minimum time for which transaction ids are kept, regardless of queue settings."},
     Row{"QUEEN_RAFT_ROWS_WINDOW", Kind::on_switch, "on", 0, 0, "", kRetention,
         "Evict a message's row from memory after the deduplication window. If off, the row is kept as long "
-        "as the message."},
+        "as the message, regardless of QUEEN_DEDUP_MEMORY_MB."},
     Row{"PARTITION_CLEANUP_DAYS", Kind::integer, "30", 1, 36'500, "days", kRetention,
         "Delete an empty partition after this long without a write."},
     Row{"QUEEN_PARTITION_CLEANUP_ENABLED", Kind::on_switch, "on", 0, 0, "", kRetention,

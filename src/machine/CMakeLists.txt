@@ -13,6 +13,7 @@ queen_add_module(machine
   model/effect_codec.cc
   model/effect_kinds.cc
   model/effects.cc
+  model/queue_state.cc
   model/retention_policy.cc
   model/row_lookup.cc
   model/streams_rows.cc
@@ -20,7 +21,9 @@ queen_add_module(machine
   model/validate.cc
   plan/admin.cc
   plan/configure.cc
-  plan/dedup_index.cc
+  plan/dedup/dedup_index.cc
+  plan/dedup/evict_rows.cc
+  plan/dedup/evicted_id_check.cc
   plan/delete.cc
   plan/effect_check.cc
   plan/kv.cc
@@ -68,6 +71,7 @@ if(BUILD_TESTING)
     tests/dlq_test.cc
     tests/effects_test.cc
     tests/everything_test.cc
+    tests/eviction_test.cc
     tests/kv_incr_test.cc
     tests/kv_test.cc
     tests/pop_test.cc

@@ -80,6 +80,21 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
   out.sample({}, static_cast<double>(health.clock_lead_us) / 1000);
 }
 
+void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
+  out.family("queen_memory_pressure", Type::Gauge, "1 while writes are rejected for lack of memory.");
+  out.sample({}, std::uint64_t{now.memory_pressure ? 1U : 0U});
+  out.family("queen_memory_bytes", Type::Gauge, "Anonymous memory of the process, and its limit.");
+  out.sample({{"kind", "used"}}, now.memory_used_bytes);
+  out.sample({{"kind", "limit"}}, now.memory_limit_bytes);
+  out.family("queen_dedup_memory_bytes", Type::Gauge, "Memory of the append rows and of the id filter.");
+  out.sample({{"kind", "rows"}}, now.dedup_row_bytes);
+  out.sample({{"kind", "filter"}}, now.dedup_filter_bytes);
+  out.family("queen_dedup_indexed_ids", Type::Gauge, "Transaction ids in the index on disk.");
+  out.sample({}, now.dedup_indexed_ids);
+  out.family("queen_dedup_lookups_total", Type::Counter, "Transaction ids that were looked up on disk.");
+  out.sample({}, now.dedup_lookups);
+}
+
 void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
   const auto single = [&out](std::string_view name, Type type, std::string_view help, double value) {
     out.family(name, type, help);
@@ -190,6 +205,7 @@ void write_group(MetricsPage& out, broker::Broker& broker, const broker::Health&
   MetricsPage log, queues;
   const broker::NodeGauges now = broker.admin().metrics().gauges();
   write_log(log, now, health);
+  write_memory(log, now);
   write_storage(log, now, health);
   if (health.cluster) {
     write_consensus(log, *health.cluster, health.apply_lag_us);

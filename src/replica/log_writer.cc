@@ -66,18 +66,18 @@ std::vector<EntryPtr> LogWriter::take_group() {
 }
 
 // Requires mutex_. While the sync queue is full, entries accumulate into the next group.
-void LogWriter::wake_writer() {
+void LogWriter::wake_writer(Schedule schedule) {
   if (writing_ || to_sync_.size() == kWrittenMax || waiting_.empty() || failed_) return;
   const bool truncates = waiting_.front()->index <= written_;
   if (truncates && (syncing_ || !to_sync_.empty())) return;
   writing_ = true;
-  parts_.writer.post([this] { write_group(); });
+  (parts_.writer.*schedule)([this] { write_group(); });
 }
 
 void LogWriter::wake_syncer() {
   if (syncing_ || to_sync_.empty() || failed_) return;
   syncing_ = true;
-  parts_.syncer.post([this] { sync_group(); });
+  parts_.syncer.defer([this] { sync_group(); });
 }
 
 // Runs on the writer thread, with `writing_` set.
@@ -139,7 +139,7 @@ void LogWriter::sync_group() {
     if (failed_) return;
     group = std::move(to_sync_.front());
     to_sync_.pop_front();
-    wake_writer();
+    wake_writer(&Executor::post);  // not deferred, because this task is about to block
   }
   make_durable(std::move(group));
 }

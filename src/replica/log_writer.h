@@ -55,7 +55,8 @@ class LogWriter {
     qlog::WrittenGroup written;
   };
   std::vector<EntryPtr> take_group();
-  void wake_writer();
+  using Schedule = void (Executor::*)(Executor::Work);
+  void wake_writer(Schedule schedule = &Executor::defer);
   void wake_syncer();
   void write_group();
   Result<qlog::WrittenGroup> write(const std::vector<EntryPtr>& entries);

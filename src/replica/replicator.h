@@ -54,7 +54,7 @@ class Replicator {
   // Starts to deliver events.
   virtual void start() {}
   // Gives the entry the next index and the epoch's term, and queues it without waiting for the disk. Call it
-  // only on the planner thread. Errors: unavailable (the epoch has ended, or the node has stopped), full
+  // only on the apply thread. Errors: unavailable (the epoch has ended, or the node has stopped), full
   // (accept_loss() has not been called after a loss).
   virtual Result<EntryIndex> propose(std::shared_ptr<LogEntry> entry, Epoch epoch) = 0;
   // Confirms that the entries reported by on_lost were discarded. Their indexes are then reused.

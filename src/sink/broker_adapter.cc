@@ -18,11 +18,12 @@ struct CodeStatus {
   int status;
 };
 // Error codes whose HTTP status is not 400.
-constexpr std::array<CodeStatus, 10> kStatuses = {{{"retry", 503},
+constexpr std::array<CodeStatus, 11> kStatuses = {{{"retry", 503},
                                                    {"no_leader", 503},
                                                    {"timeout", 503},
                                                    {"outcome_unknown", 503},
                                                    {"standby", 503},
+                                                   {"memory_pressure", 503},
                                                    {"raft_phase1_unsupported", 503},
                                                    {"overloaded", 429},
                                                    {"internal", 500},

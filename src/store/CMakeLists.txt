@@ -20,7 +20,7 @@ queen_add_module(store
   table/table.cc)
 target_link_libraries(queen_store
   PUBLIC queen_disk
-  PRIVATE LMDB::LMDB)
+  PRIVATE Boost::headers LMDB::LMDB)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(store

@@ -1,102 +1,179 @@
 #include "store/overlay.h"
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <set>
 #include <utility>
 
 #include "base/invariant.h"
+#include "base/table_hash.h"
 #include "store/table/key_order.h"
 
 namespace queen::store {
 
-std::optional<Bytes> Overlay::get(Keyspace keyspace, BytesView key) const {
-  const Changes& changes = of(keyspace);
-  const auto found = changes.find(key);
-  return found == changes.end() ? base_.get(keyspace, key) : found->second.value;
+// The latest write of each changed row of one keyspace. Most keyspaces are only read by key, so the rows are
+// hashed, and are sorted only from the first scan until none is left.
+class Overlay::Index {
+ public:
+  // An element's write is replaced only by one with the same key.
+  struct Element {
+    mutable const Write* write;
+  };
+  struct Keys {
+    using is_transparent = void;
+    static BytesView of(BytesView key) { return key; }
+    static BytesView of(const Element& element) { return element.write->key; }
+  };
+  struct Less : Keys {
+    bool operator()(const auto& a, const auto& b) const { return detail::compare(of(a), of(b)) < 0; }
+  };
+  using Sorted = std::set<Element, Less>;
+
+  std::size_t size() const { return slots_.size(); }
+  const Write* find(BytesView key) const {
+    const auto found = slots_.find(key);
+    return found == slots_.end() ? nullptr : found->write;
+  }
+  // Returns the write that it replaces, if any.
+  const Write* set(const Write& write) {
+    const auto [slot, fresh] = slots_.insert(Slot{{&write}, {}});
+    if (sorted_ && fresh) slot->in_order = sorted_->insert(*slot).first;
+    if (sorted_) slot->in_order->write = &write;
+    return fresh ? nullptr : std::exchange(slot->write, &write);
+  }
+  // Does nothing if a later write has replaced `write`.
+  void remove(const Write& write) {
+    const auto slot = slots_.find(write.key);
+    if (slot->write != &write) return;
+    if (sorted_) sorted_->erase(slot->in_order);
+    slots_.erase(slot);
+    if (slots_.empty()) sorted_.reset();
+  }
+  const Sorted& sorted() const {
+    if (sorted_) return *sorted_;
+    sorted_.emplace();
+    for (const Slot& slot : slots_) slot.in_order = sorted_->insert(slot).first;
+    return *sorted_;
+  }
+  bool is_oversized() const { return slots_.empty() && slots_.bucket_count() > kIdleBucketsMax; }
+
+ private:
+  static constexpr std::size_t kIdleBucketsMax = 1U << 15;
+  struct Slot : Element {
+    mutable Sorted::iterator in_order;  // valid while there is a sorted_
+  };
+  struct Hash : Keys {
+    std::size_t operator()(const auto& row) const { return table_hash(of(row)); }
+  };
+  struct Equal : Keys {
+    bool operator()(const auto& a, const auto& b) const { return detail::compare(of(a), of(b)) == 0; }
+  };
+
+  boost::unordered_flat_set<Slot, Hash, Equal> slots_;
+  mutable std::optional<Sorted> sorted_;
+};
+
+Overlay::Overlay(const View& base) : base_(base) {}
+Overlay::~Overlay() = default;
+
+const Overlay::Index* Overlay::changes_in(Keyspace keyspace) const {
+  const auto& index = indexes_[static_cast<std::size_t>(keyspace)];
+  return index && index->size() > 0 ? index.get() : nullptr;
+}
+
+std::optional<BytesView> Overlay::find(Keyspace keyspace, BytesView key) const {
+  const Index* index = changes_in(keyspace);
+  const Write* write = index != nullptr ? index->find(key) : nullptr;
+  if (write == nullptr) return base_.find(keyspace, key);
+  return write->value;
 }
 
 void Overlay::put(Keyspace keyspace, BytesView key, BytesView value) {
-  change(keyspace, key, Bytes(value));
+  add({keyspace, key, value});
 }
 
 bool Overlay::erase(Keyspace keyspace, BytesView key) {
   // An absent row needs no tombstone, because no in-flight entry can still create it.
-  if (!get(keyspace, key)) return false;
-  change(keyspace, key, std::nullopt);
+  if (!find(keyspace, key)) return false;
+  add({keyspace, key, std::nullopt});
   return true;
 }
 
-void Overlay::change(Keyspace keyspace, BytesView key, std::optional<Bytes> value) {
-  Changes& changes = of(keyspace);
-  auto found = changes.find(key);
-  const bool fresh = found == changes.end();
-  if (fresh) found = changes.try_emplace(Bytes(key)).first;
-  Change& row = found->second;
-  if (fresh || row.epoch != epoch_) journal_.push_back({epoch_, keyspace, Bytes(key)});
-  Change before = std::exchange(row, Change{std::move(value), epoch_});
-  if (!journal_size_at_savepoint_) return;
-  undo_.push_back({keyspace, found, std::nullopt});
-  if (!fresh) undo_.back().before = std::move(before);
+void Overlay::add(const Write& write) {
+  if (!current_.writes) {
+    current_.writes = std::make_shared<WriteSet>();
+    epochs_.push_back(current_);
+  }
+  auto& index = indexes_[static_cast<std::size_t>(write.keyspace)];
+  if (!index) index = std::make_unique<Index>();
+  const Write* replaced = index->set(current_.writes->add(write));
+  if (has_savepoint_) replaced_.push_back(replaced);
 }
 
 void Overlay::savepoint() {
-  undo_.clear();
-  journal_size_at_savepoint_ = journal_.size();
+  replaced_.clear();
+  has_savepoint_ = true;
 }
 
 void Overlay::drop_savepoint() {
-  undo_.clear();
-  journal_size_at_savepoint_.reset();
+  replaced_.clear();
+  has_savepoint_ = false;
 }
 
 void Overlay::rollback() {
-  INVARIANT(journal_size_at_savepoint_.has_value(), "rollback without a savepoint");
-  for (; !undo_.empty(); undo_.pop_back()) {
-    Undo& undo = undo_.back();
-    if (undo.before)
-      undo.row->second = std::move(*undo.before);
+  INVARIANT(has_savepoint_, "rollback without a savepoint");
+  for (; !replaced_.empty(); replaced_.pop_back(), current_.writes->remove_last()) {
+    const Write& undone = current_.writes->all().back();
+    Index& index = *indexes_[static_cast<std::size_t>(undone.keyspace)];
+    if (replaced_.back() != nullptr)
+      index.set(*replaced_.back());
     else
-      of(undo.keyspace).erase(undo.row);
+      index.remove(undone);
   }
-  journal_.resize(*journal_size_at_savepoint_);
 }
 
 // Merges the changes with the base rows in key order. A change shadows the base row with the same key.
 void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const {
-  const Changes& changes = of(keyspace);
+  const Index* index = changes_in(keyspace);
+  if (index == nullptr) return base_.scan(keyspace, prefix, from, visit);
+  const Index::Sorted& changes = index->sorted();
   auto next = changes.lower_bound(std::max(prefix, from));
   bool keep_going = true;
   const auto visit_changes_below = [&](const BytesView* bound) {
-    for (; keep_going && next != changes.end() && next->first.starts_with(prefix); ++next) {
-      if (bound != nullptr && next->first >= *bound) return;
-      if (next->second.value) keep_going = visit(next->first, *next->second.value);
+    for (; keep_going && next != changes.end(); ++next) {
+      const Write& change = *next->write;
+      if (!change.key.starts_with(prefix) || (bound != nullptr && change.key >= *bound)) return;
+      if (change.value) keep_going = visit(change.key, *change.value);
     }
   };
-  base_.scan(keyspace, prefix, from, [&](BytesView key, BytesView value) {
+  const auto visit_base = [&](BytesView key, BytesView value) {
     visit_changes_below(&key);
     if (!keep_going) return false;
-    if (next == changes.end() || next->first != key) return keep_going = visit(key, value);
-    if (next->second.value) keep_going = visit(key, *next->second.value);
-    ++next;
+    if (next == changes.end() || next->write->key != key) return keep_going = visit(key, value);
+    if (const auto& changed = (next++)->write->value) keep_going = visit(key, *changed);
     return keep_going;
-  });
+  };
+  base_.scan(keyspace, prefix, from, std::cref(visit_base));
   visit_changes_below(nullptr);
 }
 
 std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const {
-  const Changes& changes = of(keyspace);
+  const Index* index = changes_in(keyspace);
+  if (index == nullptr) return base_.last_at_or_below(keyspace, prefix, to);
   if (to < prefix) return std::nullopt;
+  const Index::Sorted& changes = index->sorted();
   // If `to` is past the prefix range, clamp it to the end of the range.
   const std::optional<Bytes> end = to.starts_with(prefix) ? std::nullopt : detail::prefix_successor(prefix);
-  auto at = end ? changes.lower_bound(*end) : changes.upper_bound(to);
-  const auto first = changes.lower_bound(prefix);
+  auto at = end ? changes.lower_bound(BytesView(*end)) : changes.upper_bound(to);
   std::optional<Row> planned;
-  while (at != first && !planned) {
-    --at;
-    if (at->second.value) planned = Row{at->first, *at->second.value};
+  while (at != changes.begin() && !planned) {
+    const Write& change = *(--at)->write;
+    if (!change.key.starts_with(prefix)) break;
+    if (change.value) planned = Row{Bytes(change.key), Bytes(*change.value)};
   }
   // Step back to the last base row that is not shadowed.
   std::optional<Row> base = base_.last_at_or_below(keyspace, prefix, to);
-  while (base && changes.contains(base->key)) {
+  while (base && index->find(base->key) != nullptr) {
     if (planned && planned->key >= base->key) return planned;
     base = base_.last_at_or_below(keyspace, prefix, detail::key_predecessor(base->key));
   }
@@ -105,30 +182,41 @@ std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView 
 }
 
 void Overlay::set_epoch(std::uint64_t epoch) {
-  INVARIANT(epoch >= epoch_ || journal_.empty(), "overlay epoch decreased from {} to {}", epoch_, epoch);
-  epoch_ = epoch;
+  INVARIANT(epoch >= current_.number || epochs_.empty(), "overlay epoch decreased from {} to {}",
+            current_.number, epoch);
+  drop_savepoint();
+  if (current_.writes && current_.writes->all().empty()) epochs_.pop_back();
+  current_ = {epoch, nullptr};
+}
+
+std::shared_ptr<const WriteSet> Overlay::writes() const {
+  return current_.writes;
 }
 
 void Overlay::prune(std::uint64_t applied) {
   drop_savepoint();
-  while (!journal_.empty() && journal_.front().epoch <= applied) {
-    const JournalEntry& entry = journal_.front();
-    Changes& changes = of(entry.keyspace);
-    const auto found = changes.find(entry.key);
-    if (found != changes.end() && found->second.epoch <= applied) changes.erase(found);
-    journal_.pop_front();
+  const auto kept = std::ranges::upper_bound(epochs_, applied, {}, &Epoch::number);
+  for (auto epoch = epochs_.begin(); epoch != kept; ++epoch) {
+    for (const Write& write : epoch->writes->all()) {
+      auto& index = indexes_[static_cast<std::size_t>(write.keyspace)];
+      index->remove(write);
+      if (index->is_oversized()) index.reset();
+    }
   }
+  epochs_.erase(epochs_.begin(), kept);
+  if (current_.number <= applied) current_.writes.reset();
 }
 
 void Overlay::clear() {
   drop_savepoint();
-  for (Changes& changes : changes_) changes.clear();
-  journal_.clear();
+  indexes_ = {};
+  epochs_.clear();
+  current_.writes.reset();
 }
 
 std::size_t Overlay::changes() const {
   std::size_t out = 0;
-  for (const Changes& changes : changes_) out += changes.size();
+  for (const auto& index : indexes_) out += index ? index->size() : 0;
   return out;
 }
 

@@ -4,11 +4,11 @@
 
 #include <array>
 #include <cstdint>
-#include <deque>
-#include <map>
+#include <memory>
 #include <vector>
 
 #include "store/view.h"
+#include "store/write_set.h"
 
 namespace queen::store {
 
@@ -17,22 +17,26 @@ namespace queen::store {
 class Overlay final : public View {
  public:
   // `base` must outlive the overlay.
-  explicit Overlay(const View& base) : base_(base) {}
+  explicit Overlay(const View& base);
+  ~Overlay() override;
 
-  std::optional<Bytes> get(Keyspace keyspace, BytesView key) const override;
+  std::optional<BytesView> find(Keyspace keyspace, BytesView key) const override;
   void put(Keyspace keyspace, BytesView key, BytesView value) override;
   bool erase(Keyspace keyspace, BytesView key) override;
   void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
 
-  // Tags subsequent changes with `epoch`, the index of the entry being planned. It must not decrease, except
-  // after clear().
+  // Starts a write set for `epoch`, the index of the entry being planned. It must not decrease, except after
+  // clear().
   void set_epoch(std::uint64_t epoch);
+  // Returns the changes since set_epoch(), or null if there was none. Later changes in this epoch modify it.
+  std::shared_ptr<const WriteSet> writes() const;
   // Drops changes with an epoch up to `applied`, which the base now has. Rows changed again later are kept.
   void prune(std::uint64_t applied);
   // Drops all changes. Used when the planned entries will not be applied.
   void clear();
-  // Sets the point that rollback() returns to. It lasts until the next savepoint(), prune() or clear().
+  // Sets the point that rollback() returns to. It lasts until the next savepoint(), set_epoch(), prune() or
+  // clear().
   void savepoint();
   // Undoes every change made since the savepoint.
   void rollback();
@@ -40,35 +44,23 @@ class Overlay final : public View {
   std::size_t changes() const;
 
  private:
-  struct Change {
-    std::optional<Bytes> value;  // nullopt is a tombstone
-    std::uint64_t epoch = 0;
-  };
-  using Changes = std::map<Bytes, Change, std::less<>>;
-  // Kept in epoch order, so that prune() visits only the changes that it drops.
-  struct JournalEntry {
-    std::uint64_t epoch = 0;
-    Keyspace keyspace{};
-    Bytes key;
+  class Index;
+  struct Epoch {
+    std::uint64_t number = 0;
+    std::shared_ptr<WriteSet> writes;
   };
 
-  struct Undo {
-    Keyspace keyspace{};
-    Changes::iterator row;
-    std::optional<Change> before;  // nullopt if the overlay did not have the row
-  };
-
+  // Returns null if no row of the keyspace is changed.
+  const Index* changes_in(Keyspace keyspace) const;
+  void add(const Write& write);
   void drop_savepoint();
-  Changes& of(Keyspace keyspace) { return changes_[static_cast<std::size_t>(keyspace)]; }
-  const Changes& of(Keyspace keyspace) const { return changes_[static_cast<std::size_t>(keyspace)]; }
-  void change(Keyspace keyspace, BytesView key, std::optional<Bytes> value);
 
   const View& base_;
-  std::array<Changes, kKeyspaceCount> changes_;
-  std::deque<JournalEntry> journal_;
-  std::uint64_t epoch_ = 0;
-  std::optional<std::size_t> journal_size_at_savepoint_;
-  std::vector<Undo> undo_;
+  std::array<std::unique_ptr<Index>, kKeyspaceCount> indexes_;  // created by the first write
+  std::vector<Epoch> epochs_;                                   // those with writes, oldest first
+  Epoch current_;
+  bool has_savepoint_ = false;
+  std::vector<const Write*> replaced_;  // by each write since the savepoint; null if it was the row's first
 };
 
 }  // namespace queen::store

@@ -104,11 +104,11 @@ void Store::State::verify_read(Keyspace keyspace, BytesView key, const detail::T
   INVARIANT(false, "{}", row_corruption(keyspace, key, "checksum does not match in memory").what);
 }
 
-std::optional<Bytes> Store::get(Keyspace keyspace, BytesView key) const {
+std::optional<BytesView> Store::find(Keyspace keyspace, BytesView key) const {
   const auto found = state_->table(keyspace).find(key);
   if (!found) return std::nullopt;
   state_->verify_read(keyspace, key, *found);
-  return Bytes(found->value);
+  return found->value;
 }
 
 void Store::put(Keyspace keyspace, BytesView key, BytesView value) {
@@ -148,6 +148,10 @@ void Store::load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_
 
 std::size_t Store::rows(Keyspace keyspace) const {
   return state_->table(keyspace).rows();
+}
+
+std::size_t Store::value_bytes(Keyspace keyspace) const {
+  return state_->table(keyspace).value_bytes();
 }
 
 std::size_t Store::bytes(Keyspace keyspace) const {

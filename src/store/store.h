@@ -41,7 +41,7 @@ class Store final : public View {
   [[nodiscard]] WriteLock write_lock();
 
   // Reads require the read lock, except on the writer's thread. put() and erase() require the write lock.
-  std::optional<Bytes> get(Keyspace keyspace, BytesView key) const override;
+  std::optional<BytesView> find(Keyspace keyspace, BytesView key) const override;
   void put(Keyspace keyspace, BytesView key, BytesView value) override;
   // Takes a precomputed row_checksum(). A wrong one is later reported as corruption.
   void put(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
@@ -56,6 +56,8 @@ class Store final : public View {
   std::size_t rows(Keyspace keyspace) const;
   // Returns the memory allocated for a table's blocks, excluding out-of-line values and allocator overhead.
   std::size_t bytes(Keyspace keyspace) const;
+  // Returns the total size of a table's values, in constant time.
+  std::size_t value_bytes(Keyspace keyspace) const;
 
   // Snapshots the changes so far in constant time. Requires the write lock and must be called between
   // entries. The previous delta must have been collected.

@@ -9,10 +9,17 @@
 
 namespace queen::store {
 
+class WriteSet;
+
 class View {
  public:
   virtual ~View() = default;
-  virtual std::optional<Bytes> get(Keyspace keyspace, BytesView key) const = 0;
+  // The result is valid until the view or anything below it changes, and must not be passed to put().
+  virtual std::optional<BytesView> find(Keyspace keyspace, BytesView key) const = 0;
+  // Like find(), but returns a copy.
+  std::optional<Bytes> get(Keyspace keyspace, BytesView key) const {
+    return std::optional<Bytes>(find(keyspace, key));
+  }
   virtual void put(Keyspace keyspace, BytesView key, BytesView value) = 0;
   // Returns false if the row did not exist.
   virtual bool erase(Keyspace keyspace, BytesView key) = 0;

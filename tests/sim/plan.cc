@@ -253,6 +253,7 @@ broker::Settings broker_settings(Rng& rng) {
   out.zstd_level = rng.pick({0, 1});
   out.scrub_every_us = rng.pick<std::int64_t>({0, 3 * kSecondUs});
   out.disk_check_us = 500 * kMsUs;
+  out.dedup.check_us = 5 * kSecondUs;
   out.retention.interval_us = rng.pick({kSecondUs, 5 * kSecondUs});
   out.retention.batch_appends = static_cast<std::size_t>(rng.pick({1, 7, 1000}));
   out.retention.rows_window = rng.chance(70);
@@ -261,6 +262,15 @@ broker::Settings broker_settings(Rng& rng) {
   out.compaction.seal_age_us = rng.pick<std::int64_t>({0, kSecondUs, 600 * kSecondUs});
   if (rng.chance(40)) out.compaction.min_dead_pct = rng.pick({0.0, 30.0});
   return out;
+}
+
+void draw_eviction(std::uint64_t seed, HistoryPlan& plan) {
+  Rng rng(seed, "eviction");
+  broker::Settings& broker = plan.node.broker;
+  if (!broker.retention.rows_window || !rng.chance(30)) return;
+  broker.dedup = {rng.pick<std::uint64_t>({128, 1024, 4096}), rng.pick({20 * kMsUs, 100 * kMsUs})};
+  // Only checkpointed rows are evicted.
+  if (rng.chance(70)) broker.durable_every_us = 50 * kMsUs;
 }
 
 MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted) {
@@ -357,6 +367,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
     out.faults.push_back(power_loss(rng, last.at_us + rng.between(kMsUs, 500 * kMsUs), 30));
   }
   draw_burst(seed, out);
+  draw_eviction(seed, out);
   draw_reclaim(seed, out);
   draw_tenant_sinks(seed, size, out);
   draw_store(seed, out);

@@ -75,6 +75,8 @@ HistoryPlan make_cluster_plan(std::uint64_t seed);
 
 // Parts of both kinds of plan.
 broker::Settings broker_settings(Rng& rng);
+// Sometimes sets a budget that evicts rows inside the deduplication window.
+void draw_eviction(std::uint64_t seed, HistoryPlan& plan);
 MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted);
 // Mirrors some of the queues of `messages`.
 LakePlan lake_plan(Rng& rng, MessagesPlan& messages);

@@ -93,7 +93,8 @@ void submit_timers(const SharedContext& context, std::unique_ptr<Reply> reply,
       [job](const broker::RequestError& error) {
         job->on_error(error);
         http::Response response = timer_request_error_response(error);
-        return job->mixed && error.code == "storage_full" ? with_hint(std::move(response)) : response;
+        const bool full = error.code == "storage_full" || error.code == "memory_pressure";
+        return job->mixed && full ? with_hint(std::move(response)) : response;
       });
 }
 

@@ -4,6 +4,9 @@
 
 #include <algorithm>
 
+#include "broker/query/ready_partitions.h"
+#include "store/schema/keys.h"
+
 namespace queen::broker {
 
 using machine::PopCommand;
@@ -11,8 +14,16 @@ using machine::PopOutcome;
 
 namespace {
 constexpr std::int64_t kWakeStepUs = 100'000;
+// The most pops of a group that are woken at a time. Each one that claims messages wakes another.
+constexpr std::size_t kWokenMax = 8;
 // During a log lookup, more rows may be evicted and other pops may claim, which requires another lookup.
 constexpr int kColdRoundsMax = 16;
+
+const machine::PushCommand* push_of(const machine::Command& command) {
+  if (const auto* transaction = std::get_if<machine::TransactionCommand>(&command.body))
+    return &transaction->push;
+  return std::get_if<machine::PushCommand>(&command.body);
+}
 
 // Submits each command, of at least one, after the previous one. Reports the first error or the last outcome.
 void ack_in_turn(AckFlow& acks, std::vector<machine::Command> commands, Callback<machine::Outcome> done) {
@@ -75,8 +86,8 @@ void PopFlow::on_outcome(const PopPtr& pop, std::uint64_t wakes_before,
   if (body.claims.empty()) return park_or_end(pop, wakes_before, body);
   count_claims(*pop, body);
   // More may be ready than this pop took.
-  wake_next(pop->name, pop->group);
-  readers_.post([this, pop, body = std::move(body)]() mutable { deliver(pop, std::move(body)); });
+  if (waiters_.has_parked(pop->name)) wake_ready(pop->name, pop->group, 1);
+  readers_.defer([this, pop, body = std::move(body)]() mutable { deliver(pop, std::move(body)); });
 }
 
 // Loads the evicted append rows that the planner requested, then retries the pop.
@@ -142,7 +153,8 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   if (!waiters_.arm_wake(name, at)) return;
   timers_.post_at(at, [this, name, at] {
     waiters_.disarm_wake(name, at);
-    wake(name);
+    for (const std::string& group : waiters_.count_wake(name)) wake_oldest(name, group, kWokenMax);
+    wake_pinned(name);
   });
 }
 
@@ -273,7 +285,27 @@ void PopFlow::give_up(const PopPtr& pop, RequestResult<PopResponse> response) {
 
 // Also for a pop that ends empty: it may have held its group's only recheck timer.
 void PopFlow::wake_next(const QueueName& name, const std::string& group) {
-  for (const auto& next : waiters_.wake_next(name, group)) attempt(next);
+  wake_oldest(name, group, 1);
+}
+
+bool PopFlow::wake_oldest(const QueueName& name, const std::string& group, std::size_t count) {
+  const std::vector<PopPtr> woken = waiters_.unpark_oldest(name, group, count);
+  for (const auto& pop : woken) attempt(pop);
+  return !woken.empty();
+}
+
+void PopFlow::wake_pinned(const QueueName& name) {
+  for (const auto& pop : waiters_.unpark_pinned(name)) attempt(pop);
+}
+
+// Wakes a pop for each partition that is ready or soon will be; a pop that is too early sets an exact timer.
+// Entries that are not applied yet wake pops themselves.
+void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
+  const std::int64_t soon = clock_.wall_us() + log_time_offset_us_() + 2 * kWakeStepUs;
+  const ReadyPartitions ready =
+      ready_partitions(reads_.store(), store::group_key(name.tenant, name.queue, group), soon, count_max);
+  wake_oldest(name, group, ready.count);
+  if (ready.next_us) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
 }
 
 void PopFlow::cancel(std::uint64_t id) {
@@ -299,7 +331,24 @@ void PopFlow::release_parked() {
 }
 
 void PopFlow::wake(const QueueName& name) {
-  for (const auto& pop : waiters_.wake(name)) attempt(pop);
+  for (const std::string& group : waiters_.count_wake(name)) wake_ready(name, group, kWokenMax);
+  wake_pinned(name);
+}
+
+bool PopFlow::wake_for(std::span<const Pending> batch) {
+  if (waiters_.waiting() == 0) return false;
+  std::map<std::pair<std::string_view, std::string_view>, std::size_t> partitions;  // by tenant and queue
+  for (const Pending& pending : batch)
+    if (const machine::PushCommand* push = push_of(pending.command))
+      for (const machine::PushBatch& pushed : push->batches)
+        ++partitions[{pending.command.tenant, pushed.queue}];
+  bool submitted = false;
+  for (const auto& [queue, count] : partitions) {
+    const QueueName name{std::string(queue.first), std::string(queue.second)};
+    for (const std::string& group : waiters_.count_wake(name))
+      submitted |= wake_oldest(name, group, std::min(count, kWokenMax));
+  }
+  return submitted;
 }
 
 }  // namespace queen::broker

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/lease_expiry_stats.h"
 #include "broker/consume/pop_waiters.h"
+#include "broker/pipeline/command_queue.h"
 #include "broker/pipeline/submit.h"
 #include "broker/query/reads.h"
 
@@ -47,8 +49,12 @@ class PopFlow {
   void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                const PopResponse& response);
   void release_parked();
-  // Retry the queue's parked pops now, or at the given log time.
+  // Retries parked pops of the queues that `batch` pushes to, so that the entry that stores a message can
+  // also lease it. Returns true if it submitted a pop.
+  bool wake_for(std::span<const Pending> batch);
+  // Retries the queue's parked pops that may get messages, after an entry has changed the queue.
   void wake(const QueueName& name);
+  // Retries the queue's parked pops at the given log time.
   void wake_at(const QueueName& name, std::int64_t timestamp_us);
   // Counts claims whose first message's append row had been evicted from RAM.
   std::uint64_t cold_claims() const { return cold_claims_.load(std::memory_order_relaxed); }
@@ -71,7 +77,10 @@ class PopFlow {
   std::int64_t mono_at(std::int64_t timestamp_us) const;
   void finish(const PopPtr& pop, RequestResult<PopResponse> response);
   void give_up(const PopPtr& pop, RequestResult<PopResponse> response);
+  void wake_ready(const QueueName& name, const std::string& group, std::size_t count_max);
+  bool wake_oldest(const QueueName& name, const std::string& group, std::size_t count);
   void wake_next(const QueueName& name, const std::string& group);
+  void wake_pinned(const QueueName& name);
   static PopResponse empty_response(const machine::PopOutcome& outcome);
 
   const Submit submit_;

@@ -61,27 +61,33 @@ void PopWaiters::take(std::deque<PopPtr>& from, std::size_t count, std::vector<P
   }
 }
 
-std::vector<PopPtr> PopWaiters::wake(const QueueName& name) {
+std::vector<std::string> PopWaiters::count_wake(const QueueName& name) {
+  std::vector<std::string> groups;
+  std::lock_guard lock(mutex_);
+  const auto queue = queues_.find(name);
+  if (queue == queues_.end()) return groups;
+  ++queue->second.wakes;
+  for (const auto& [group, pops] : queue->second.groups) groups.push_back(group);
+  return groups;
+}
+
+std::vector<PopPtr> PopWaiters::unpark_pinned(const QueueName& name) {
   std::vector<PopPtr> woken;
   std::lock_guard lock(mutex_);
-  const auto found = queues_.find(name);
-  if (found == queues_.end()) return woken;
-  Queue& queue = found->second;
-  ++queue.wakes;
-  for (auto& [group, pops] : queue.groups) take(pops, kWokenMax, woken);
-  std::erase_if(queue.groups, [](const auto& item) { return item.second.empty(); });
-  take(queue.pinned, queue.pinned.size(), woken);
+  const auto queue = queues_.find(name);
+  if (queue != queues_.end()) take(queue->second.pinned, queue->second.pinned.size(), woken);
   return woken;
 }
 
-std::vector<PopPtr> PopWaiters::wake_next(const QueueName& name, const std::string& group) {
+std::vector<PopPtr> PopWaiters::unpark_oldest(const QueueName& name, const std::string& group,
+                                              std::size_t count) {
   std::vector<PopPtr> woken;
   std::lock_guard lock(mutex_);
   const auto queue = queues_.find(name);
   if (queue == queues_.end()) return woken;
   const auto found = queue->second.groups.find(group);
   if (found == queue->second.groups.end()) return woken;
-  take(found->second, 1, woken);
+  take(found->second, count, woken);
   if (found->second.empty()) queue->second.groups.erase(found);
   return woken;
 }

@@ -51,10 +51,11 @@ class PopWaiters {
   Park park(const PopPtr& pop, std::uint64_t wakes_before, std::uint64_t& generation);
   // Unparks the pop and returns true if it is still parked in `generation`.
   bool unpark(const PopPtr& pop, std::uint64_t generation);
-  // Unparks and returns the pops to retry: all that name a partition, and at most kWokenMax per group. Each
-  // one that claims messages must call wake_next().
-  std::vector<PopPtr> wake(const QueueName& name);
-  std::vector<PopPtr> wake_next(const QueueName& name, const std::string& group);
+  // Counts a wake-up of the queue, and returns the groups that have a parked pop without a partition.
+  std::vector<std::string> count_wake(const QueueName& name);
+  // Unparks and returns the group's `count` oldest pops, or all pops that name a partition.
+  std::vector<PopPtr> unpark_oldest(const QueueName& name, const std::string& group, std::size_t count);
+  std::vector<PopPtr> unpark_pinned(const QueueName& name);
   bool has_parked(const QueueName& name) const;
   // parked() counts parked pops by queue; waiting() counts all registered pops.
   std::vector<ParkedPops> parked() const;
@@ -70,7 +71,6 @@ class PopWaiters {
   std::vector<PopPtr> release_all();
 
  private:
-  static constexpr std::size_t kWokenMax = 8;
   struct Queue {
     std::uint64_t wakes = 0;
     std::size_t pops = 0;

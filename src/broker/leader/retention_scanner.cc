@@ -213,7 +213,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   std::optional<std::int64_t> row_timestamp;
   if (partition.rows_start <= partition.last_offset) row_timestamp = first_row_timestamp(store_, pid);
   out.rows = settings_.rows_window && row_timestamp && *row_timestamp < cutoffs.rows;
-  // Evicted rows are old enough, because eviction uses the same cutoff.
+  // Evicted rows are old enough, unless they were evicted to save memory; make_proposal() checks.
   const bool old_list =
       partition.rows_start > partition.txns_start || (row_timestamp && *row_timestamp < cutoffs.txns);
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);

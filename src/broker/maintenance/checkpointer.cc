@@ -1,5 +1,7 @@
 #include "broker/maintenance/checkpointer.h"
 
+#include <algorithm>
+
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -89,15 +91,21 @@ void Checkpointer::begin() {
   });
 }
 
+void Checkpointer::begin_periodic(std::int64_t interval_us) {
+  const std::int64_t pause_us = std::min(4 * last_took_us_, 10 * interval_us);
+  if (apply_.clock().mono_us() >= last_ended_us_ + pause_us) begin();
+}
+
 void Checkpointer::done(const Running& running, const Status& status, std::int64_t started_us) {
   const auto held = std::move(running_);  // keeps `running` alive
   busy_ = false;
   if (status) {
     durable_.store(running.index, std::memory_order_release);
     checkpoints_durable_.store(running.number, std::memory_order_release);
-    log_.debug("checkpoint", {{"index", running.index},
-                              {"rows", running.delta.count()},
-                              {"ms", (apply_.clock().mono_us() - started_us) / 1000}});
+    last_ended_us_ = apply_.clock().mono_us();
+    last_took_us_ = last_ended_us_ - started_us;
+    log_.debug("checkpoint",
+               {{"index", running.index}, {"rows", running.delta.count()}, {"ms", last_took_us_ / 1000}});
     return;
   }
   {

@@ -35,6 +35,9 @@ class Checkpointer {
   std::uint64_t bytes_since() const { return bytes_since_; }
   // Starts a checkpoint, unless one is running or neither the store nor any log's file list has changed.
   void begin();
+  // Like begin(), but first lets four times the duration of the last checkpoint pass, up to ten intervals.
+  // Rows scattered over a large store each cost a page, and checkpoints would otherwise run without a pause.
+  void begin_periodic(std::int64_t interval_us);
   // Writes the final checkpoint on this thread. Requires that all entries are applied and both executors have
   // stopped.
   Status finish();
@@ -73,6 +76,7 @@ class Checkpointer {
   std::uint64_t applied_ = 0;
   std::uint64_t bytes_since_ = 0;
   bool busy_ = false;
+  std::int64_t last_ended_us_ = 0, last_took_us_ = 0;  // of the last checkpoint that was written
   std::shared_ptr<Running> running_;
   std::uint64_t failures_ = 0;
   std::map<LogId, std::uint64_t> changed_tails_;  // since the last delta

@@ -6,6 +6,8 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
                          std::function<std::optional<std::string>()> disk_hint)
     : node_(node),
       watermark_(pipeline.watermark()),
+      memory_(pipeline.memory()),
+      ids_(pipeline.ids()),
       disk_hint_(std::move(disk_hint)),
       compaction_(node.logs, node.store, pipeline.checkpointer(), *node.threads.compaction,
                   node.settings.compaction,
@@ -16,7 +18,13 @@ Maintenance::Maintenance(const NodeContext& node, Pipeline& pipeline,
       store_scrub_(
           node.store, node.checkpoint, *node.threads.checkpoint,
           {node.settings.scrub_every_us, node.settings.scrub_rows_per_s},
-          [&node](const Error& damage) { abort_on_corruption(node.store, damage); }, node.log) {
+          [&node](const Error& damage) { abort_on_corruption(node.store, damage); }, node.log),
+      evictor_(node, ids_,
+               {pipeline.direct(),
+                [&pipeline] { return pipeline.core().replicator().role() == replica::Role::leader; },
+                [&pipeline] { return pipeline.checkpointer().durable(); },
+                [&pipeline] { return pipeline.memory().closed(); },
+                [&pipeline] { return pipeline.watermark().closed(); }}) {
   compaction_.set_floor([&pipeline] { return pipeline.compaction_floor(); });
 }
 
@@ -24,20 +32,24 @@ void Maintenance::start() {
   compaction_.start();
   log_scrub_.start();
   store_scrub_.start(node_.random);
-  check_disk();
+  evictor_.start();
+  check_watermarks();
 }
 
 void Maintenance::stop() {
+  ids_.cancel();
+  node_.threads.dedup->stop();
   log_scrub_.stop();
   node_.threads.log_scrub->stop();
   compaction_.stop();
   node_.threads.compaction->stop();
 }
 
-void Maintenance::check_disk() {
+void Maintenance::check_watermarks() {
+  memory_.check();
   watermark_.check();
   watermark_.set_usage_hint(disk_hint_().value_or(""));
-  node_.threads.timers->post_after(node_.settings.disk_check_us, [this] { check_disk(); });
+  node_.threads.timers->post_after(node_.settings.disk_check_us, [this] { check_watermarks(); });
 }
 
 }  // namespace queen::broker

@@ -1,6 +1,8 @@
-// The background work of every node, leader or not: log compaction, scrubs and the disk watermark check.
+// The background work of every node, leader or not: log compaction, scrubs, the deduplication budget and the
+// watermark checks.
 #pragma once
 
+#include "broker/dedup/row_evictor.h"
 #include "broker/maintenance/compactor.h"
 #include "broker/maintenance/log_scrub.h"
 #include "broker/maintenance/store_scrub.h"
@@ -23,14 +25,17 @@ class Maintenance {
   ScrubStats store_scrub_stats() const { return store_scrub_.stats(); }
 
  private:
-  void check_disk();
+  void check_watermarks();
 
   const NodeContext& node_;
   DiskWatermark& watermark_;
+  MemoryWatermark& memory_;
+  IdIndex& ids_;
   const std::function<std::optional<std::string>()> disk_hint_;
   Compactor compaction_;
   LogScrub log_scrub_;
   StoreScrub store_scrub_;
+  RowEvictor evictor_;
 };
 
 }  // namespace queen::broker

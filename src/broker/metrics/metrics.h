@@ -126,6 +126,11 @@ struct NodeGauges {
   std::uint64_t disk_free_bytes = 0;
   std::optional<std::int64_t> sample_age_us;  // since the pass of Metrics::state() began
   std::uint64_t syncs = 0, sync_us = 0;       // of the logs, since startup
+  bool memory_pressure = false;
+  std::uint64_t memory_used_bytes = 0, memory_limit_bytes = 0;  // of the process, as last measured
+  // Deduplication: the memory of append rows and of the filter, and the ids in the index on disk.
+  std::uint64_t dedup_row_bytes = 0, dedup_filter_bytes = 0, dedup_indexed_ids = 0;
+  std::uint64_t dedup_lookups = 0;  // ids searched on disk since startup
 };
 
 struct ProcessUsage {

@@ -15,8 +15,9 @@ namespace {
 using machine::AckStatus;
 
 // The codes of server errors. All other codes mean an invalid request.
-constexpr std::array<std::string_view, 7> kNodeErrors = {
-    "internal", "retry", "no_leader", "timeout", "outcome_unknown", "storage_full", "overloaded"};
+constexpr std::array<std::string_view, 8> kNodeErrors = {"internal",        "retry",           "no_leader",
+                                                         "timeout",         "outcome_unknown", "storage_full",
+                                                         "memory_pressure", "overloaded"};
 bool is_node_error(std::string_view code) {
   return std::ranges::find(kNodeErrors, code) != kNodeErrors.end();
 }

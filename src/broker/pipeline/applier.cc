@@ -13,7 +13,8 @@ Applier::Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hook
     skipped_.push_back({index.value, term});
 }
 
-Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogEntry& entry) {
+Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogEntry& entry,
+                                                             const store::WriteSet* planned) {
   auto decoded = std::static_pointer_cast<const machine::Entry>(entry.decoded);
   if (!decoded) {
     auto read = machine::decode_entry(entry.entry);
@@ -25,7 +26,7 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   hooks_.before(*decoded);
   const Status injected = node_.settings.apply_fault ? node_.settings.apply_fault(*decoded) : Status{};
   const auto applied =
-      injected ? machine::apply_entry(node_.store, entry.index, entry.term, *decoded, crash_points)
+      injected ? machine::apply_entry(node_.store, entry.index, entry.term, *decoded, crash_points, planned)
                : Result<machine::Applied>(injected.error());
   if (!applied) {
     // An invalid entry fails on every node; a disk or memory error is local.

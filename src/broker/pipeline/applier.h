@@ -26,9 +26,11 @@ class Applier {
   Applier(const NodeContext& node, Checkpointer& checkpointer, Hooks hooks);
 
   // Returns the decoded entry. Errors: corrupt; the store may be partly updated, and the node must stop.
-  Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry);
-  // Starts a checkpoint now, or only if enough has been applied since the last one.
-  void checkpoint() { checkpointer_.begin(); }
+  // `planned` may be null; see machine::apply_entry().
+  Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry,
+                                                      const store::WriteSet* planned);
+  // Starts the periodic checkpoint, or one only if enough has been applied since the last.
+  void checkpoint() { checkpointer_.begin_periodic(node_.settings.durable_every_us); }
   void checkpoint_if_due();
 
   // The entry that could not be applied, if any.

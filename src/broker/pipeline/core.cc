@@ -24,17 +24,19 @@ RequestError not_leader_error() {
 
 }  // namespace
 
-Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, Hooks hooks)
+Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, IdIndex& ids,
+           Hooks hooks)
     : store_(node.store),
       logs_(node.logs),
       watermark_(watermark),
+      ids_(ids),
       threads_(node.threads),
       settings_(node.settings),
       hooks_(std::move(hooks)),
       applier_(node, checkpointer, hooks_.apply),
       log_(node.log),
       clock_(node.clock, node.settings.wall_clock ? LogClock::Follow::wall : LogClock::Follow::monotonic),
-      planner_(node.store) {}
+      planner_(node.store, machine::Planner::kEffectBytesMax, &ids) {}
 
 Core::~Core() {
   stop();
@@ -52,7 +54,7 @@ void Core::start(EntryIndex next, const replica::Factory& make_replicator) {
 replica::Events Core::replicator_events() {
   replica::Events events;
   events.on_committed = [this](std::vector<replica::EntryPtr> entries) {
-    threads_.apply->post([this, entries = std::move(entries)] { on_committed(entries); });
+    threads_.apply->defer([this, entries = std::move(entries)] { on_committed(entries); });
   };
   events.on_lost = [this](EntryIndex first, const Error& cause) {
     std::lock_guard lock(mutex_);
@@ -72,7 +74,6 @@ replica::Events Core::replicator_events() {
 void Core::on_epoch(std::optional<replica::Epoch> epoch) {
   std::vector<Pending> queued;
   {
-    const std::lock_guard planner_lock(planner_mutex_);
     const std::lock_guard lock(mutex_);
     epoch_ = epoch;
     queued = queue_.take_all();
@@ -143,8 +144,8 @@ void Core::stop() {
   }
   // Entries in flight must not wait forever for file descriptors.
   replicator_->stop_waiting();
-  // Wait until every accepted command has completed. Apply wakes the planner thread after the last one.
-  threads_.planner->run_until([this] {
+  // Wait until every accepted command has completed.
+  threads_.apply->run_until([this] {
     std::lock_guard lock(mutex_);
     return !planning_ && (!cause_.empty() || cluster() != nullptr || (queue_.empty() && in_flight_.empty()));
   });
@@ -167,7 +168,6 @@ void Core::poison(const Error& cause) {
     if (!cause_.empty()) return;
     cause_ = cause.what;
   }
-  threads_.planner->post([] {});  // wakes stop()
   replicator_->abandon();
   log_.error("node_stopped", {{"reason", cause.what}});
   // Use the apply thread, so that entries that did commit are reported as successful first.
@@ -220,7 +220,7 @@ void Core::wake_planner() {
                                 : !queue_.empty() && in_flight_.size() < settings_.pipeline;
   if (!ready) return;
   planning_ = true;
-  threads_.planner->post([this] { run_planner(); });
+  threads_.apply->post([this] { run_planner(); });
 }
 
 // One step of the planner; `planning_` is set.
@@ -234,6 +234,11 @@ void Core::run_planner() {
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_ && epoch_) batch = take_batch();
     epoch = epoch_.value_or(epoch);
+  }
+  if (hooks_.planning(batch)) {
+    std::lock_guard lock(mutex_);
+    queue_.requeue(std::move(batch));
+    batch = take_batch();
   }
   if (lost) {
     discard_lost_entries();
@@ -256,26 +261,15 @@ std::vector<Pending> Core::take_batch() {
   return std::move(batch.commands);
 }
 
-// Requires planner_mutex_. Returns false if the epoch has ended.
-bool Core::enter_epoch(const replica::Epoch& epoch) {
-  {
-    const std::lock_guard lock(mutex_);
-    if (!epoch_ || epoch_->number != epoch.number) return false;
-  }
-  if (std::exchange(planned_epoch_, epoch.number) == epoch.number) return true;
+void Core::enter_epoch(const replica::Epoch& epoch) {
+  if (std::exchange(planned_epoch_, epoch.number) == epoch.number) return;
   planner_.reset();
   const auto store_lock = store_.read_lock();
   clock_.resume(machine::safe_time_us(store_));
-  return true;
 }
 
 void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
-  const std::lock_guard planner_lock(planner_mutex_);
-  if (!enter_epoch(epoch)) {
-    for (Pending& pending : batch) reject(std::move(pending), not_leader_error());
-    return;
-  }
-  planner_.applied(applied());
+  enter_epoch(epoch);
   std::vector<const machine::Command*> commands;
   commands.reserve(batch.size());
   for (const auto& pending : batch) commands.push_back(&pending.command);
@@ -287,6 +281,10 @@ void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
   waiters.reserve(batch.size());
   for (std::size_t i = 0; i < batch.size(); ++i) {
     auto& call = batch[i];
+    if (!cycle.outcomes[i].id_lookups.empty()) {
+      look_up_ids(std::move(call), std::move(cycle.outcomes[i].id_lookups));
+      continue;
+    }
     waiters.push_back({std::move(call.done), std::move(cycle.outcomes[i]), {}, nullptr});
     waiters.back().unconfirmed = !cycle.entry && cluster() != nullptr;
     const bool may_retry = !call.retried && !grows(call.command);
@@ -300,14 +298,23 @@ void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
   if (cycle.entry) {
     reach_point(settings_.crash_points, CrashPoint::planner_planned);
     clock_.raise(cycle.entry->now_us);
-    propose(std::move(*cycle.entry), std::move(waiters), epoch);
+    propose(std::move(cycle), std::move(waiters), epoch);
   } else {
     respond_after_in_flight(std::move(waiters), epoch.term);
   }
 }
 
-void Core::propose(machine::Entry entry, std::vector<Waiter> waiters, const replica::Epoch& epoch) {
-  auto shared = std::make_shared<const machine::Entry>(std::move(entry));
+// The command keeps its admission permit, which bounds the commands that wait here.
+void Core::look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups) {
+  threads_.readers->post([this, pending = std::move(pending), lookups = std::move(lookups)]() mutable {
+    const Status status = ids_.look_up(lookups, pending.command.evicted_ids);
+    if (!status) return reject(std::move(pending), {"retry", status.error().what});
+    submit(std::move(pending));
+  });
+}
+
+void Core::propose(machine::PlannedCycle cycle, std::vector<Waiter> waiters, const replica::Epoch& epoch) {
+  auto shared = std::make_shared<const machine::Entry>(std::move(*cycle.entry));
   auto compressed = compress_unsettled(*shared, compressors_, settings_.zstd_level);
   std::shared_ptr<replica::LogEntry> proposal;
   {
@@ -319,7 +326,7 @@ void Core::propose(machine::Entry entry, std::vector<Waiter> waiters, const repl
   {
     // Register first: the entry may commit before propose() returns.
     std::lock_guard lock(mutex_);
-    in_flight_.push_back({index, epoch.term, std::move(waiters)});
+    in_flight_.push_back({index, epoch.term, std::move(cycle.writes), std::move(waiters)});
   }
   const auto proposed = replicator_->propose(std::move(proposal), epoch);
   if (proposed) {
@@ -437,12 +444,21 @@ void Core::on_committed(const std::vector<replica::EntryPtr>& entries) {
   for (const auto& entry : entries) {
     if (!apply_one(*entry)) return;
   }
+  planner_.applied(entries.back()->index);
   replicator_->applied(entries.back()->index);
   if (stopped_cause().empty()) applier_.checkpoint_if_due();
 }
 
+// Returns null unless this node planned the entry. An index and a term identify it and all before it.
+std::shared_ptr<const store::WriteSet> Core::planned_writes(const replica::LogEntry& entry) const {
+  const std::lock_guard lock(mutex_);
+  if (in_flight_.empty()) return nullptr;
+  const InFlight& oldest = in_flight_.front();
+  return oldest.index == entry.index && oldest.term == entry.term ? oldest.writes : nullptr;
+}
+
 bool Core::apply_one(const replica::LogEntry& entry) {
-  const auto decoded = applier_.apply(entry);
+  const auto decoded = applier_.apply(entry, planned_writes(entry).get());
   if (!decoded) {
     poison(decoded.error());
     fail_all({"outcome_unknown", "apply failed on this node"});
@@ -460,8 +476,6 @@ bool Core::apply_one(const replica::LogEntry& entry) {
       in_flight_.pop_front();
     }
     wake_planner();
-    // Wake stop() once nothing is in flight.
-    if (stopping_ && in_flight_.empty()) threads_.planner->post([] {});
   }
   respond(std::move(waiters), entry.term);
   for (InFlight& lost : overwritten) fail(std::move(lost.waiters), not_leader_error());

@@ -1,4 +1,5 @@
-// The path of every write: command -> planner -> replicator -> apply -> response.
+// The path of every write: command -> planner -> replicator -> apply -> response. The planner and apply take
+// turns on the apply thread, because each needs the store to itself.
 #pragma once
 
 #include <atomic>
@@ -7,9 +8,11 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "broker/broker.h"
+#include "broker/dedup/id_index.h"
 #include "broker/node_context.h"
 #include "broker/pipeline/applier.h"
 #include "broker/pipeline/command_queue.h"
@@ -25,13 +28,17 @@ class Core {
  public:
   // All run on the apply thread.
   struct Hooks {
+    // These commands are about to be planned. Returns true if it has submitted commands that should join
+    // them.
+    std::function<bool(std::span<const Pending>)> planning;
     Applier::Hooks apply;
     // Only in a cluster. An entry has been applied, and applied() includes it.
     std::function<void(const replica::LogEntry&, const machine::Entry&)> applied;
     // Only in a cluster. This node begins or ceases to accept commands.
     std::function<void(bool leading)> leadership;
   };
-  Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, Hooks hooks);
+  Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, IdIndex& ids,
+       Hooks hooks);
   ~Core();
 
   // Starts after recovery. `next` is the index after the end of the log.
@@ -70,15 +77,17 @@ class Core {
   struct InFlight {
     EntryIndex index;
     std::uint64_t term = 0;
+    std::shared_ptr<const store::WriteSet> writes;
     std::vector<Waiter> waiters;
   };
 
   void wake_planner();
   void run_planner();
   std::vector<Pending> take_batch();
-  bool enter_epoch(const replica::Epoch& epoch);
+  void enter_epoch(const replica::Epoch& epoch);
   void plan(std::vector<Pending> batch, const replica::Epoch& epoch);
-  void propose(machine::Entry entry, std::vector<Waiter> waiters, const replica::Epoch& epoch);
+  void look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups);
+  void propose(machine::PlannedCycle cycle, std::vector<Waiter> waiters, const replica::Epoch& epoch);
   void respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t term);
   void discard_lost_entries();
   void retry_or_fail(std::vector<Waiter> lost);
@@ -90,6 +99,7 @@ class Core {
   replica::Events replicator_events();
   void on_epoch(std::optional<replica::Epoch> epoch);
   void on_committed(const std::vector<replica::EntryPtr>& entries);
+  std::shared_ptr<const store::WriteSet> planned_writes(const replica::LogEntry& entry) const;
   bool apply_one(const replica::LogEntry& entry);
   void tick_checkpoint();
   void fail_all(const RequestError& error);
@@ -99,18 +109,16 @@ class Core {
   store::Store& store_;
   qlog::QueueLogs& logs_;
   DiskWatermark& watermark_;
+  IdIndex& ids_;
   const NodeThreads& threads_;
   const Settings& settings_;
   const Hooks hooks_;
   Applier applier_;
   Logger log_;
   qlog::CompressorPool compressors_;
-  // Held while a batch is planned. Ending an epoch takes it, so that the entries of another leader are never
-  // applied underneath the planner's overlay. Taken before mutex_.
-  std::mutex planner_mutex_;
-  LogClock clock_;                   // planner thread
-  machine::Planner planner_;         // planner thread
-  std::uint64_t planned_epoch_ = 0;  // planner thread
+  LogClock clock_;                   // apply thread
+  machine::Planner planner_;         // apply thread
+  std::uint64_t planned_epoch_ = 0;  // apply thread
   std::unique_ptr<replica::Replicator> replicator_;
 
   mutable std::mutex mutex_;  // guards everything down to cause_

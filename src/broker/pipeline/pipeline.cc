@@ -1,40 +1,44 @@
 #include "broker/pipeline/pipeline.h"
 
+#include "broker/dedup/row_evictor.h"
 #include "broker/maintenance/store_scrub.h"
 #include "broker/pipeline/growth.h"
 
 namespace queen::broker {
 
-Pipeline::Pipeline(const NodeContext& node, Applier::Hooks hooks, std::function<void(bool)> on_leadership)
+Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
     : node_(node),
       watermark_(node.disk, node.settings.directory,
                  {node.settings.disk_high_pct, node.settings.disk_low_pct, node.settings.reserve_bytes},
                  node.log),
+      memory_(node.settings.memory, node.log),
+      ids_(node),
       admission_({node.settings.admit_bytes_max, node.settings.admit_hold_us}, *node.threads.timers,
                  node.random, node.log),
       checkpointer_(
           node.store, node.checkpoint, node.logs, *node.threads.apply, *node.threads.checkpoint,
           [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
-      core_(node, checkpointer_, watermark_, core_hooks(std::move(hooks), std::move(on_leadership))) {
+      core_(node, checkpointer_, watermark_, ids_, core_hooks(std::move(hooks))) {
   if (!node.settings.raft) return;
   cluster_ = std::make_unique<ClusterNode>(node, core_, checkpointer_, [this](Pending pending) {
     admit_to(std::move(pending), &Pipeline::submit_here);
   });
 }
 
-Core::Hooks Pipeline::core_hooks(Applier::Hooks apply, std::function<void(bool)> on_leadership) {
-  if (!node_.settings.raft) return {std::move(apply), nullptr, nullptr};
-  return {std::move(apply),
+Core::Hooks Pipeline::core_hooks(Hooks hooks) {
+  if (!node_.settings.raft) return {std::move(hooks.planning), std::move(hooks.apply), nullptr, nullptr};
+  return {std::move(hooks.planning), std::move(hooks.apply),
           [this](const replica::LogEntry& entry, const machine::Entry& decoded) {
             cluster_->router().on_applied(entry, decoded);
           },
-          [this, on_leadership = std::move(on_leadership)](bool leading) {
+          [this, on_leadership = std::move(hooks.leadership)](bool leading) {
             cluster_->router().on_leadership(leading);
             on_leadership(leading);
           }};
 }
 
 void Pipeline::start(const OpenedStorage& recovered, Executors& executors) {
+  ids_.open();
   checkpointer_.on_volume_full([this] { watermark_.volume_full(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
   const EntryIndex next{recovered.last.value + 1};
@@ -57,6 +61,9 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
     return pending.done(tl::unexpected(
         RequestError{"storage_full",
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
+  // Firing a timer frees memory, because its payload moves to the log.
+  if (memory_.closed() && !std::holds_alternative<machine::TimerFireCommand>(pending.command.body))
+    return pending.done(tl::unexpected(RequestError{"memory_pressure", memory_.error_text()}));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
     if (permit) {
@@ -90,7 +97,6 @@ void Pipeline::stop() {
   const NodeThreads& threads = node_.threads;
   if (cluster_) cluster_->stop();
   core_.stop();
-  threads.planner->stop();
   threads.writer->stop();
   threads.syncer->stop();
   threads.admin_readers->stop();
@@ -133,6 +139,14 @@ NodeGauges Pipeline::gauges() const {
   out.disk_free_bytes = watermark_.free_bytes();
   out.syncs = logs.syncs;
   out.sync_us = logs.sync_us;
+  out.memory_pressure = memory_.closed();
+  out.memory_used_bytes = memory_.used_bytes();
+  out.memory_limit_bytes = node_.settings.memory.limit_bytes;
+  const IdIndex::Stats ids = ids_.stats();
+  out.dedup_row_bytes = append_row_bytes(node_.store);
+  out.dedup_filter_bytes = ids.filter_bytes;
+  out.dedup_indexed_ids = ids.ids;
+  out.dedup_lookups = ids.lookups;
   return out;
 }
 

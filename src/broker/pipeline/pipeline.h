@@ -1,11 +1,12 @@
-// The write pipeline: the disk watermark and admission control in front of the core, and checkpoints behind
-// it.
+// The write pipeline: the disk and memory watermarks and admission control in front of the core, and
+// checkpoints behind it.
 #pragma once
 
 #include "broker/boot.h"
 #include "broker/cluster/cluster_node.h"
 #include "broker/node_context.h"
 #include "broker/pipeline/core.h"
+#include "broker/pipeline/memory_watermark.h"
 #include "broker/pipeline/submit.h"
 
 namespace queen::broker {
@@ -13,14 +14,19 @@ namespace queen::broker {
 // Thread-safe, except for start(), stop() and close().
 class Pipeline {
  public:
-  // `on_leadership` runs on the apply thread of a cluster node, when it begins or ceases to plan commands.
-  Pipeline(const NodeContext& node, Applier::Hooks hooks, std::function<void(bool leading)> on_leadership);
+  // See Core::Hooks.
+  struct Hooks {
+    std::function<bool(std::span<const Pending>)> planning;
+    Applier::Hooks apply;
+    std::function<void(bool leading)> leadership;
+  };
+  Pipeline(const NodeContext& node, Hooks hooks);
 
   // Accepts commands from now on, continuing the log where recovery ended.
   void start(const OpenedStorage& recovered, Executors& executors);
 
-  // Submits a command. One that grows the data must pass the watermark (else `storage_full`) and wait for
-  // admission (else `overloaded`).
+  // Submits a command. One that grows the data must pass the watermarks (else `storage_full` or
+  // `memory_pressure`) and wait for admission (else `overloaded`).
   void admit(Pending pending) { admit_to(std::move(pending), &Pipeline::submit); }
   // Submits a command without admission. In a cluster it goes to the leader.
   void submit(Pending pending);
@@ -47,16 +53,20 @@ class Pipeline {
   ClusterNode* cluster() { return cluster_.get(); }  // null unless the node uses Raft
   Core& core() { return core_; }
   DiskWatermark& watermark() { return watermark_; }
+  MemoryWatermark& memory() { return memory_; }
+  IdIndex& ids() { return ids_; }
   Checkpointer& checkpointer() { return checkpointer_; }
 
  private:
-  Core::Hooks core_hooks(Applier::Hooks apply, std::function<void(bool)> on_leadership);
+  Core::Hooks core_hooks(Hooks hooks);
   void admit_to(Pending pending, void (Pipeline::*next)(Pending));
   void submit_here(Pending pending) { core_.submit(std::move(pending)); }
   void on_checkpoint_error(const Error& cause);
 
   NodeContext node_;
   DiskWatermark watermark_;
+  MemoryWatermark memory_;
+  IdIndex ids_;
   Admission admission_;
   Checkpointer checkpointer_;
   Core core_;

@@ -22,6 +22,7 @@ class Reads {
         const crypto::PayloadCipher* cipher = nullptr)
       : store_(store), logs_(logs), clock_(clock), cold_(logs), decryptor_(cipher, store) {}
 
+  const store::Store& store() const { return store_; }
   const ColdLog& cold() const { return cold_; }
   const PayloadDecryptor& decryptor() const { return decryptor_; }
 

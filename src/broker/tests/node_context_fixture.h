@@ -26,7 +26,7 @@ class NodeContextFixture : public ::testing::Test, private Executors {
   Settings settings_;
   disk::RamDisk disk_;
   store::Store store_;
-  NodeThreads threads_{*this};
+  NodeThreads threads_{*this, *this};
   std::unique_ptr<store::CheckpointFile> checkpoint_ = store::make_memory_checkpoint();
   std::unique_ptr<qlog::QueueLogs> logs_ = open_logs();
   NodeContext node_{

@@ -2,6 +2,7 @@
 #include "broker/consume/pop_flow.h"
 
 #include "broker/tests/node_context_fixture.h"
+#include "store/schema/keys.h"
 
 namespace queen::broker::pop_flow_test {
 namespace {
@@ -45,6 +46,52 @@ TEST_F(PopFlowTest, WokenPopsThatFailPassTheWakeUpOn) {
   ASSERT_EQ(submitted_.size(), 8U);
   respond(tl::unexpected(RequestError{"timeout", "the cluster did not respond in time"}));
   timers().run_for(1'000'000);
+  EXPECT_EQ(submitted_.size(), 1U);
+}
+
+TEST_F(PopFlowTest, APushThatIsAboutToBePlannedWakesOnePopPerPartition) {
+  for (int i = 0; i < 3; ++i) start_long_poll();
+  respond(empty_);
+  std::vector<Pending> batch(1);
+  batch[0].command.tenant = name_.tenant;
+  auto& pushed = batch[0].command.body.emplace<machine::PushCommand>().batches;
+  pushed.emplace_back().queue = "other";
+  EXPECT_FALSE(flow_.wake_for(batch));
+  pushed.emplace_back().queue = name_.queue;
+  pushed.emplace_back().queue = name_.queue;
+  EXPECT_TRUE(flow_.wake_for(batch));
+  EXPECT_EQ(submitted_.size(), 2U);
+}
+
+TEST_F(PopFlowTest, AnEntryWakesOnePopPerReadyPartitionAndTheOthersWhenALeaseEnds) {
+  const auto pending = [&](std::uint64_t pid, std::int64_t ready_at) {
+    store_.put(store::Keyspace::pending, store::pending_key(name_.tenant, name_.queue, "workers", Pid{pid}),
+               store::encode_i64_row(ready_at));
+  };
+  store_.put(store::Keyspace::groups, store::group_key(name_.tenant, name_.queue, "workers"),
+             store::GroupRow{}.encode());
+  for (int i = 0; i < 3; ++i) start_long_poll();
+  respond(empty_);
+  pending(1, clock_.wall_us() + 5'000'000);
+  flow_.wake(name_);
+  EXPECT_EQ(submitted_.size(), 0U);
+  pending(2, clock_.wall_us());
+  flow_.wake(name_);
+  EXPECT_EQ(submitted_.size(), 1U);
+  timers().run_for(5'000'000);
+  EXPECT_EQ(submitted_.size(), 3U);
+}
+
+TEST_F(PopFlowTest, AnAppliedMessageWakesAPopAlthoughThisNodesClockIsBehind) {
+  const std::int64_t log_time = clock_.wall_us() + 5'000'000;
+  store_.put(store::Keyspace::meta, store::kMetaLastNowUs, store::encode_meta_i64(log_time));
+  store_.put(store::Keyspace::groups, store::group_key(name_.tenant, name_.queue, "workers"),
+             store::GroupRow{}.encode());
+  start_long_poll();
+  respond(empty_);
+  store_.put(store::Keyspace::pending, store::pending_key(name_.tenant, name_.queue, "workers", Pid{1}),
+             store::encode_i64_row(log_time));
+  flow_.wake(name_);
   EXPECT_EQ(submitted_.size(), 1U);
 }
 

@@ -243,17 +243,18 @@ class SnapshotStorageTest : public ::testing::Test {
   OpenedStorage opened_ = open_directory(settings_, *disk_, runner_, clock_, nullptr, log_).value();
   HookedCheckpoint checkpoint_{*opened_.checkpoint};
   TwoThreads executors_{clock_};
-  NodeThreads threads_{executors_};
+  NodeThreads threads_{executors_, executors_};
   NodeContext node_{settings_, *opened_.store, checkpoint_, *opened_.logs, threads_,
                     *disk_,    clock_,         random_,     log_};
   std::map<EntryIndex, std::uint64_t> digests_;  // after each entry
   std::map<std::string, std::uint64_t> pushed_;
   Pipeline pipeline_{node_,
-                     {[](const machine::Entry&) {},
-                      [this](const machine::Applied&) {
-                        digests_[machine::applied_index(node_.store)] = node_.store.digest();
-                      }},
-                     nullptr};
+                     {[](std::span<const Pending>) { return false; },
+                      {[](const machine::Entry&) {},
+                       [this](const machine::Applied&) {
+                         digests_[machine::applied_index(node_.store)] = node_.store.digest();
+                       }},
+                      nullptr}};
   LeaderTasks leader_{node_, {pipeline_.direct(), [] { return false; }, [] { return 0; }}};
   Maintenance maintenance_{node_, pipeline_, [] { return std::optional<std::string>(); }};
   std::unique_ptr<replica::SnapshotStorage> storage_ = make_snapshot_storage(node_, pipeline_.checkpointer());

@@ -26,9 +26,9 @@ using store::Keyspace;
 // small enough to reject random bytes.
 constexpr std::uint64_t kUnknownDurable = 1ULL << 40;
 
-constexpr auto kRootNames =
-    std::to_array<std::string_view>({"LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db",
-                                     "reserve.bin", "groups", "figures", "groups.json", "snapshot.pending"});
+constexpr auto kRootNames = std::to_array<std::string_view>(
+    {"LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db", "reserve.bin", "groups", "figures",
+     "groups.json", "snapshot.pending", "dedup"});
 
 class ReportFindings final : public Findings {
  public:

@@ -7,11 +7,13 @@
 
 #include "base/hash.h"
 #include "machine/apply/digesting_view.h"
+#include "machine/apply/run_effect.h"
 #include "machine/model/coalescing_view.h"
 #include "machine/model/control_entry.h"
 #include "machine/model/effect_codec.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/planner.h"
+#include "store/write_set.h"
 
 namespace queen::machine {
 namespace {
@@ -79,7 +81,7 @@ class WakeUpCollector final : public PendingWatch {
     if (const auto* append = std::get_if<Append>(&effect)) return add(append->pid, append->queue_id, -1);
     const auto* cursor = std::get_if<CursorSet>(&effect);
     if (cursor == nullptr || cursor->row.worker) return {};
-    return add(cursor->pid, 0, cursor->row.committed);
+    return add(cursor->pid, cursor->queue_id, cursor->row.committed);
   }
   std::vector<Applied::QueueTouched> take() {
     const auto less = [](const auto& a, const auto& b) {
@@ -141,21 +143,38 @@ bool has_oversized_key(const Effect& effect) {
          store::eph_config_key(config->tenant, config->queue).size() > store::kKeyBytesMax;
 }
 
-Status run_effects(CoalescingView& view, WakeUpCollector& wake_ups, EntryIndex index, const Entry& entry,
+Status run_effects(View& rows, PendingWatch& watch, EntryIndex index, const Entry& entry, LogState state,
                    CrashPoints* crash_points) {
+  CoalescingView view(rows, &watch);
   for (std::uint32_t i = 0; i < entry.effects.size(); ++i) {
     if (i > 0) reach_point(crash_points, CrashPoint::apply_mid_entry);
     if (has_oversized_key(entry.effects[i])) continue;
-    if (Status status = run_effect(view, entry.effects[i], index, i, entry.now_us); !status)
+    if (Status status = detail::run_effect(view, entry.effects[i], index, i, entry.now_us); !status)
       return at_effect(status.error(), entry, i);
     if (const auto key = view.take_invalid_key())
       return at_effect(
           apply_error(index, fmt::format("key of {} bytes in {}", key->bytes, name_of(key->keyspace))), entry,
           i);
   }
-  for (const Effect& effect : entry.effects)
-    if (Status status = wake_ups.add(effect); !status) return apply_error(index, status.error().what);
+  view.flush();
+  advance(state, entry);
+  state.save(rows);
   return {};
+}
+
+// The planner made these writes by running the same effects on the same state.
+void write_planned(View& rows, PendingWatch& watch, const store::WriteSet& planned, const Entry& entry,
+                   CrashPoints* crash_points) {
+  std::size_t done = 0;
+  for (const auto& [keyspace, key, value] : planned.all()) {
+    if (done++ > 0 && done <= entry.effects.size()) reach_point(crash_points, CrashPoint::apply_mid_entry);
+    if (!value) {
+      rows.erase(keyspace, key);
+      continue;
+    }
+    rows.put(keyspace, key, *value);
+    if (keyspace == Keyspace::pending) watch.pending(key, must(store::decode_i64_row(*value)));
+  }
 }
 
 // Nodes with the same digest at the same index have gone through the same states.
@@ -171,20 +190,20 @@ Status extend_chain(store::Store& store, EntryIndex index, std::uint64_t changes
 }
 
 Result<Applied> apply_commands(store::Store& store, EntryIndex index, const Entry& entry,
-                               CrashPoints* crash_points) {
-  auto state = LogState::load(store);
+                               CrashPoints* crash_points, const store::WriteSet* planned) {
+  const auto state = LogState::load(store);
   if (!state) return state.error();
   if (Status status = check_against(*state, index, entry); !status) return status.error();
   DigestingView changes(store);
   WakeUpCollector wake_ups(changes, entry.now_us);
-  CoalescingView view(changes, &wake_ups);
-  if (Status status = run_effects(view, wake_ups, index, entry, crash_points); !status) return status.error();
-  Applied out{wake_ups.take(), wake_ups.take_later(), wake_ups.timer_due(), false};
-  view.flush();
-  advance(*state, entry);
-  state->save(changes);
+  if (planned != nullptr)
+    write_planned(changes, wake_ups, *planned, entry, crash_points);
+  else if (Status status = run_effects(changes, wake_ups, index, entry, *state, crash_points); !status)
+    return status.error();
+  for (const Effect& effect : entry.effects)
+    if (Status status = wake_ups.add(effect); !status) return apply_error(index, status.error().what);
   if (Status status = extend_chain(store, index, changes.sum()); !status) return status.error();
-  return out;
+  return Applied{wake_ups.take(), wake_ups.take_later(), wake_ups.timer_due(), false};
 }
 
 Result<Applied> apply_skip_marker(store::Store& store, EntryIndex index, std::uint64_t term,
@@ -207,7 +226,7 @@ Result<Applied> apply_control(store::Store& store, EntryIndex index, std::uint64
   if (entry.effects.empty()) return Applied{};
   if (Status status = validate_entry(entry); !status) return apply_error(index, status.error().what);
   DigestingView changes(store);
-  if (Status status = run_effect(changes, entry.effects.front(), index, 0, entry.now_us); !status)
+  if (Status status = machine::run_effect(changes, entry.effects.front(), index, 0, entry.now_us); !status)
     return status.error();
   if (Status status = extend_chain(store, index, changes.sum()); !status) return status.error();
   return Applied{};
@@ -236,7 +255,7 @@ Status record_term(store::Store& store, EntryIndex index, std::uint64_t term) {
 }  // namespace
 
 Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry,
-                            CrashPoints* crash_points) {
+                            CrashPoints* crash_points, const store::WriteSet* planned) {
   const auto store_lock = store.write_lock();
   const auto applied = meta_number(store, store::kMetaAppliedIndex, 0);
   if (!applied) return applied.error();
@@ -245,7 +264,7 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
     return apply_error(index, fmt::format("the last applied index is {}", *applied));
 
   auto out = entry.commands.empty() ? apply_control(store, index, term, entry)
-                                    : apply_commands(store, index, entry, crash_points);
+                                    : apply_commands(store, index, entry, crash_points, planned);
   if (!out) return out;
   if (Status status = record_term(store, index, term); !status) return status.error();
   store.put(Keyspace::meta, store::kMetaAppliedTerm, store::encode_meta_u64(term));

@@ -35,8 +35,10 @@ struct Applied {
 // Validates the entry, executes its effects in order and updates the metadata, the applied index last. Takes
 // the store's write lock. Errors: corrupt (an index gap or violated invariant). After an error the store may
 // be partly updated and the node must stop; a restart replays from the checkpoint.
+// `planned` is PlannedCycle::writes, if this node planned the entry. Those rows are then written instead of
+// executing the effects a second time, with the same result.
 Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry,
-                            CrashPoints* crash_points = nullptr);
+                            CrashPoints* crash_points = nullptr, const store::WriteSet* planned = nullptr);
 
 EntryIndex applied_index(const store::Store& store);
 // Returns the rolling digest of all changes to replicated rows. It is equal on nodes that applied the same

@@ -11,8 +11,8 @@ class DigestingView final : public store::View {
  public:
   explicit DigestingView(store::Store& under) : under_(under) {}
 
-  std::optional<Bytes> get(store::Keyspace keyspace, BytesView key) const override {
-    return under_.get(keyspace, key);
+  std::optional<BytesView> find(store::Keyspace keyspace, BytesView key) const override {
+    return under_.find(keyspace, key);
   }
   void put(store::Keyspace keyspace, BytesView key, BytesView value) override {
     const std::uint64_t checksum = store::row_checksum(keyspace, key, value);

@@ -1,5 +1,5 @@
-// Executes effects. The planner runs this code on its overlay and apply runs it on the store, so both produce
-// the same rows.
+// Executes effects. The planner runs this code on its overlay; followers and recovery run it on the store, so
+// all produce the same rows.
 #include "machine/apply/run_effect.h"
 
 #include <fmt/format.h>
@@ -132,16 +132,16 @@ struct NewMessages {
 
 // Creates the group's pending row for new messages, or moves its ready time earlier.
 Status mark_group_pending(const EffectContext& context, const store::PartitionRow& partition,
-                          std::string_view group, const store::GroupRow& row, const NewMessages& messages) {
-  const Bytes key = store::pending_key(partition.tenant, partition.queue, group, messages.pid);
+                          const QueueState::Group& group, const NewMessages& messages) {
+  const Bytes key = store::pending_key(group.pending_prefix, messages.pid);
   const auto present = number_row(context.view, Keyspace::pending, key);
   if (!present) return present.error();
   if (*present && **present <= messages.ready_at) return {};
-  const auto cursor = cursor_row(context.view, messages.pid, group);
+  const auto cursor = cursor_row(context.view, messages.pid, group.name);
   if (!cursor) return cursor.error();
   // A transaction may have set the position beyond the end.
   if (*cursor && (*cursor)->committed >= partition.last_offset) return {};
-  if (!*cursor && messages.created_at < subscription_start_us(row)) return {};
+  if (!*cursor && messages.created_at < group.subscription_start_us) return {};
   std::int64_t ready_at = messages.ready_at;
   if (*cursor && lease_live(**cursor, context.now_us))
     ready_at = std::max(ready_at, *(*cursor)->lease_expires);
@@ -150,41 +150,33 @@ Status mark_group_pending(const EffectContext& context, const store::PartitionRo
   return {};
 }
 
-Status mark_groups_pending(const EffectContext& context, const store::PartitionRow& partition,
-                           const Append& effect) {
-  std::vector<std::pair<std::string, store::GroupRow>> groups;
-  bool corrupt = false;
-  context.view.scan(Keyspace::groups, store::groups_prefix(partition.tenant, partition.queue), {},
-                    [&](BytesView key, BytesView value) {
-                      auto name = store::parse_group_key(key);
-                      auto row = store::GroupRow::decode(value);
-                      corrupt = !name || !row;
-                      if (!corrupt) groups.emplace_back(std::move(name->group), std::move(*row));
-                      return !corrupt;
-                    });
-  if (corrupt) return fatal(fmt::format("a group row of queue {} does not decode", partition.queue));
-  if (groups.empty()) return {};
-  const auto queue = queue_row(context.view, partition.tenant, partition.queue);
-  if (!queue) return queue.error();
+Status mark_groups_pending(const EffectContext& context, const QueueState& queue,
+                           const store::PartitionRow& partition, const Append& effect) {
+  const auto groups = queue.groups(context.view);
+  if (!groups) return groups.error();
   const NewMessages messages{effect.pid, effect.created_at,
-                             effect.created_at + (*queue ? hold_us(**queue) : 0)};
-  for (const auto& [name, row] : groups)
-    if (Status status = mark_group_pending(context, partition, name, row, messages); !status) return status;
+                             effect.created_at + (queue.row ? hold_us(*queue.row) : 0)};
+  for (const QueueState::Group& group : **groups)
+    if (Status status = mark_group_pending(context, partition, group, messages); !status) return status;
   return {};
 }
 
-Status count_append(const EffectContext& context, const store::PartitionRow& partition,
-                    const Append& effect) {
-  const Bytes queue = store::counter_id(partition.tenant, partition.queue);
-  const Bytes pid = store::counter_id(effect.pid);
-  for (Status status :
-       {count(context.view, CounterScope::queue, queue, Counter::pushed, effect.count, CounterOp::add),
-        count(context.view, CounterScope::queue, queue, Counter::retained_bytes, effect.payload_bytes,
-              CounterOp::add),
-        count(context.view, CounterScope::queue, queue, Counter::last_push_us, effect.created_at,
-              CounterOp::greatest),
-        count(context.view, CounterScope::partition, pid, Counter::retained_bytes, effect.payload_bytes,
-              CounterOp::add)})
+Status update_counter(View& view, BytesView key, std::int64_t value, CounterOp op) {
+  const auto old = number_row(view, Keyspace::counters, key);
+  if (!old) return old.error();
+  const std::int64_t before = old->value_or(0);
+  view.put(Keyspace::counters, key,
+           store::encode_i64_row(op == CounterOp::add ? before + value : std::max(before, value)));
+  return {};
+}
+
+Status count_append(View& view, const QueueState::CounterKeys& queue, const Append& effect) {
+  for (const Status& status :
+       {update_counter(view, queue.pushed, effect.count, CounterOp::add),
+        update_counter(view, queue.retained_bytes, effect.payload_bytes, CounterOp::add),
+        update_counter(view, queue.last_push_us, effect.created_at, CounterOp::greatest),
+        count(view, CounterScope::partition, store::counter_id(effect.pid), Counter::retained_bytes,
+              effect.payload_bytes, CounterOp::add)})
     if (!status) return status;
   return {};
 }
@@ -206,15 +198,17 @@ Status run(const EffectContext& context, const Append& effect) {
   context.view.put(Keyspace::txns, store::txns_key(effect.pid, base),
                    store::encode_append_row(partition.last_offset, effect.created_at, effect.hashes,
                                             effect.payload_bytes));
-  if (Status status = count_append(context, partition, effect); !status) return status;
-  return mark_groups_pending(context, partition, effect);
+  const auto queue = context.view.queue(partition.tenant, partition.queue);
+  if (!queue) return queue.error();
+  if (Status status = count_append(context.view, (*queue)->counters, effect); !status) return status;
+  return mark_groups_pending(context, **queue, partition, effect);
 }
 
 Status set_pending(const EffectContext& context, const store::PartitionRow& partition,
                    const CursorSet& effect) {
-  if (!context.view.get(Keyspace::groups, store::group_key(partition.tenant, partition.queue, effect.group)))
-    return {};
-  const Bytes key = store::pending_key(partition.tenant, partition.queue, effect.group, effect.pid);
+  const Bytes group = store::group_key(partition.tenant, partition.queue, effect.group);
+  if (!context.view.find(Keyspace::groups, group)) return {};
+  const Bytes key = store::pending_key(group, effect.pid);
   if (effect.row.committed >= partition.last_offset)
     context.view.erase(Keyspace::pending, key);
   else
@@ -284,6 +278,11 @@ Status run(const EffectContext&, const Noop&) {
   return {};
 }
 
+// Sees the overloads of this file as well as those in run_effect.h.
+Status run_any(const EffectContext& context, const auto& effect) {
+  return run(context, effect);
+}
+
 }  // namespace
 
 namespace detail {
@@ -294,13 +293,7 @@ Error fatal(std::string what) {
 
 Status count(View& view, CounterScope scope, BytesView id, Counter counter, std::int64_t value,
              CounterOp op) {
-  const Bytes key = store::counter_key(scope, id, counter);
-  const auto old = number_row(view, Keyspace::counters, key);
-  if (!old) return old.error();
-  const std::int64_t before = old->value_or(0);
-  view.put(Keyspace::counters, key,
-           store::encode_i64_row(op == CounterOp::add ? before + value : std::max(before, value)));
-  return {};
+  return update_counter(view, store::counter_key(scope, id, counter), value, op);
 }
 
 void put_pending(View& view, BytesView key, std::int64_t ready_at) {
@@ -328,15 +321,23 @@ Status mark_pending(const EffectContext& context, const GroupName& group, Pid pi
   return {};
 }
 
+Status run_effect(CoalescingView& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
+                  std::int64_t now_us) {
+  const EffectContext context{view, index, ordinal, now_us};
+  Status status = std::visit([&](const auto& one) { return run_any(context, one); }, effect);
+  if (status) return status;
+  return Error{Errc::corrupt,
+               fmt::format("entry {} effect {}: {}", index.value, ordinal, status.error().what)};
+}
+
 }  // namespace detail
 
 Status run_effect(store::View& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
                   std::int64_t now_us) {
-  const EffectContext context{view, index, ordinal, now_us};
-  Status status = std::visit([&](const auto& one) { return run(context, one); }, effect);
-  if (status) return status;
-  return Error{Errc::corrupt,
-               fmt::format("entry {} effect {}: {}", index.value, ordinal, status.error().what)};
+  CoalescingView coalescing(view);
+  Status status = detail::run_effect(coalescing, effect, index, ordinal, now_us);
+  coalescing.flush();
+  return status;
 }
 
 }  // namespace queen::machine

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "machine/model/coalescing_view.h"
 #include "machine/model/effects.h"
 #include "machine/model/row_lookup.h"
 
@@ -15,11 +16,15 @@ using store::Counter;
 using store::CounterScope;
 
 struct EffectContext {
-  View& view;
+  CoalescingView& view;
   EntryIndex index;
   std::uint32_t ordinal = 0;
   std::int64_t now_us = 0;
 };
+
+// Like machine::run_effect(), within an entry whose effects share `view`.
+Status run_effect(CoalescingView& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
+                  std::int64_t now_us);
 
 // Returns the error for an effect that contradicts the store. During apply, it stops the node.
 Error fatal(std::string what);

@@ -1,5 +1,6 @@
 // A view that buffers counter updates for one entry, so that each counter is written once. Other writes pass
-// through. Scans of `counters` do not see the buffer and must not use this view.
+// through. Scans of `counters` do not see the buffer and must not use this view. The underlying view
+// must not change except through this one.
 // A row whose key the store cannot hold is not written; take_invalid_key() reports it.
 #pragma once
 
@@ -9,6 +10,7 @@
 #include <vector>
 
 #include "base/table_hash.h"
+#include "machine/model/queue_state.h"
 #include "store/schema/rows.h"
 #include "store/view.h"
 
@@ -26,10 +28,20 @@ class CoalescingView final : public store::View {
   // `watch` may be null. Otherwise it must outlive the view.
   explicit CoalescingView(store::View& under, PendingWatch* watch = nullptr) : under_(under), watch_(watch) {}
 
-  std::optional<Bytes> get(store::Keyspace keyspace, BytesView key) const override {
-    if (keyspace != store::Keyspace::counters) return under_.get(keyspace, key);
-    const auto found = counters_.find(Bytes(key));
-    return found == counters_.end() || !found->second ? under_.get(keyspace, key) : found->second;
+  // Returns the state of a queue, which is valid until the next call or change of a queue or group. Errors:
+  // corrupt.
+  Result<const QueueState*> queue(std::string_view tenant, std::string_view name) {
+    if (queue_ && queue_->name == name && queue_->tenant == tenant) return &*queue_;
+    auto loaded = QueueState::load(under_, tenant, name);
+    if (!loaded) return loaded.error();
+    return &queue_.emplace(std::move(*loaded));
+  }
+
+  std::optional<BytesView> find(store::Keyspace keyspace, BytesView key) const override {
+    if (keyspace != store::Keyspace::counters) return under_.find(keyspace, key);
+    const auto found = counters_.find(key);
+    if (found == counters_.end() || !found->second) return under_.find(keyspace, key);
+    return *found->second;
   }
   void put(store::Keyspace keyspace, BytesView key, BytesView value) override {
     if (key.empty() || key.size() > store::kKeyBytesMax) {
@@ -40,11 +52,13 @@ class CoalescingView final : public store::View {
       hold(key, Bytes(value));
       return;
     }
+    changing(keyspace);
     under_.put(keyspace, key, value);
     if (watch_ == nullptr || keyspace != store::Keyspace::pending) return;
     if (const auto ready_at = store::decode_i64_row(value)) watch_->pending(key, *ready_at);
   }
   bool erase(store::Keyspace keyspace, BytesView key) override {
+    changing(keyspace);
     const bool held = keyspace == store::Keyspace::counters && hold(key, std::nullopt);
     return under_.erase(keyspace, key) || held;
   }
@@ -74,24 +88,30 @@ class CoalescingView final : public store::View {
   // Like store::Overlay's savepoint() and rollback(), for the buffered counters.
   void savepoint() { undo_.clear(); }
   void rollback() {
+    queue_.reset();
     for (; !undo_.empty(); undo_.pop_back()) *undo_.back().first = std::move(undo_.back().second);
   }
 
  private:
   using Held = std::optional<Bytes>;  // nullopt: the underlying view has the current value
 
+  void changing(store::Keyspace keyspace) {
+    if (keyspace == store::Keyspace::queues || keyspace == store::Keyspace::groups) queue_.reset();
+  }
   // Returns whether a value was already buffered.
   bool hold(BytesView key, Held value) {
-    Held& held = counters_[Bytes(key)];
+    const auto found = counters_.find(key);
+    Held& held = found != counters_.end() ? found->second : counters_[Bytes(key)];
     undo_.emplace_back(&held, std::exchange(held, std::move(value)));
     return undo_.back().second.has_value();
   }
 
   store::View& under_;
   PendingWatch* watch_;
-  std::unordered_map<Bytes, Held, TableHash> counters_;
+  std::unordered_map<Bytes, Held, TableHash, std::equal_to<>> counters_;
   std::vector<std::pair<Held*, Held>> undo_;  // elements of an unordered_map do not move
   std::optional<InvalidKey> invalid_key_;
+  std::optional<QueueState> queue_;  // the last one asked for
 };
 
 }  // namespace queen::machine::detail

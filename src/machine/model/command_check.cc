@@ -60,6 +60,9 @@ class CommandCheck {
       if (move.sink_progress) require(move.sink_progress->end_us >= -kMagnitudeMax, "end_us is too low");
     }
   }
+  void operator()(const EvictRowsCommand& eviction) {
+    within("rows_max", eviction.rows_max, 1, EvictRowsCommand::kRowsMax);
+  }
   void operator()(const TransactionCommand& transaction) {
     for (const AckCommand& ack : transaction.acks) (*this)(ack);
     (*this)(transaction.push);

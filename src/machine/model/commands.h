@@ -15,6 +15,7 @@
 #include "base/ids.h"
 #include "machine/model/cold_read.h"
 #include "machine/model/effects.h"
+#include "machine/model/evicted_ids.h"
 #include "machine/model/push_command.h"
 #include "machine/model/state_commands.h"
 #include "store/schema/rows.h"
@@ -338,12 +339,14 @@ struct Command {
                TransactionCommand, BarrierCommand, DeadLetterDeleteCommand, DeadLetterReplayCommand,
                TraceCommand, TraceExpireCommand, SeekCommand, SubscribeCommand, RenewCommand, TimersCommand,
                TimerFireCommand, StreamsRegisterCommand, StreamsCycleCommand, FlagCommand, QuotaCommand,
-               EphemeralConfigureCommand, EphemeralDeleteCommand, StreamsClaimCommand, TenantPurgeCommand>
+               EphemeralConfigureCommand, EphemeralDeleteCommand, StreamsClaimCommand, TenantPurgeCommand,
+               EvictRowsCommand>
       body;
   // The caller's deadline on the monotonic clock; 0 = none. Limits queueing time. The planner ignores it.
   std::int64_t deadline_mono_us = 0;
   // Set if another node forwarded the command. If it has effects, its outcome is then recorded in the entry.
   std::optional<Origin> origin = std::nullopt;
+  IdAnswers evicted_ids = {};  // answers to Outcome::id_lookups; never sent to another node
 };
 
 // The result of a command. If it was rejected, `code` is the API error code and `error` is the message.
@@ -354,9 +357,10 @@ struct Outcome {
                DeadLetterDeleteOutcome, DeadLetterReplayOutcome, TraceOutcome, TraceExpireOutcome,
                ReleaseOutcome, SeekOutcome, SubscribeOutcome, RenewOutcome, TimersOutcome, TimerFireOutcome,
                StreamsRegisterOutcome, StreamsCycleOutcome, EphemeralConfigureOutcome, EphemeralDeleteOutcome,
-               StreamsClaimOutcome, TenantPurgeOutcome>
+               StreamsClaimOutcome, TenantPurgeOutcome, EvictRowsOutcome>
       body;
-  bool recorded = false;  // the entry contains this outcome; see Command::origin
+  bool recorded = false;                  // the entry contains this outcome; see Command::origin
+  std::vector<IdLookup> id_lookups = {};  // if not empty, nothing changed; look them up and resubmit
 };
 
 // Estimates the bytes that a command adds to an entry, for batching and admission control.

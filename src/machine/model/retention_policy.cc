@@ -62,10 +62,18 @@ Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optio
   if (queue.max_wait_time_seconds > 0) out.wait = ago(now_us, queue.max_wait_time_seconds);
   const std::int64_t window = std::max({queue.dedup_window_seconds, queue.completed_retention_seconds, 0});
   out.txns = now_us - std::max(window * kSecondUs, txn_window_min_us);
-  const std::int64_t hold =
-      std::max({queue.delayed_processing, queue.window_buffer, queue.window_buffer_max_seconds, 0});
-  out.rows = std::min(out.txns, ago(now_us, hold));
+  out.rows = std::min(out.txns, rows_needed_from(queue, now_us));
   return out;
+}
+
+std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us) {
+  return ago(now_us,
+             std::max({queue.delayed_processing, queue.window_buffer, queue.window_buffer_max_seconds, 0}));
+}
+
+std::int64_t evicted_before_us(const View& view) {
+  const auto row = view.get(Keyspace::flags, store::flag_key(kEvictedBeforeFlag));
+  return row ? must(store::decode_i64_row(must(store::decode_bytes_row(*row)))) : 0;
 }
 
 Result<std::vector<RegisteredGroup>> registered_groups(const View& view, std::string_view tenant,

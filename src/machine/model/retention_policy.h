@@ -36,6 +36,14 @@ struct Cutoffs {
 Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optional<std::int64_t> sink_end_us,
                    std::int64_t txn_window_min_us);
 
+// Returns the timestamp from which pops need the append rows in memory, to evaluate a delay or window buffer.
+std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us);
+
+// Append rows created before the time in this flag may have been evicted inside the deduplication window.
+inline constexpr std::string_view kEvictedBeforeFlag = "rows_evicted_before";
+// Returns that time, or 0 if no row was evicted early. It never decreases.
+std::int64_t evicted_before_us(const store::View& view);
+
 // The progress of a partition's slowest consumer groups.
 struct Completion {
   // The lowest committed offset of any cursor, and the earliest subscription start of any registered group

@@ -40,7 +40,8 @@ Result<std::optional<store::CursorRow>> cursor_row(const View& view, Pid pid, st
 
 Result<std::optional<Pid>> pid_of(const View& view, std::string_view tenant, std::string_view queue,
                                   std::string_view partition) {
-  const auto bytes = view.get(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, partition));
+  const auto bytes =
+      view.find(Keyspace::partitions_by_key, store::partition_by_key(tenant, queue, partition));
   if (!bytes) return std::optional<Pid>();
   const auto pid = store::decode_pid_row(*bytes);
   if (!pid) return pid.error();
@@ -48,7 +49,7 @@ Result<std::optional<Pid>> pid_of(const View& view, std::string_view tenant, std
 }
 
 Result<std::optional<std::int64_t>> number_row(const View& view, Keyspace keyspace, BytesView key) {
-  const auto bytes = view.get(keyspace, key);
+  const auto bytes = view.find(keyspace, key);
   if (!bytes) return std::optional<std::int64_t>();
   const auto value = store::decode_i64_row(*bytes);
   if (!value) return value.error();
@@ -103,7 +104,7 @@ std::uint64_t queue_id(std::string_view tenant, std::string_view queue) {
 }
 
 Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::uint64_t otherwise) {
-  const auto bytes = view.get(Keyspace::meta, name);
+  const auto bytes = view.find(Keyspace::meta, name);
   if (!bytes) return otherwise;
   return store::decode_meta_u64(*bytes);
 }

@@ -23,7 +23,7 @@ using store::View;
 // Returns the decoded row, or nullopt if the key does not exist. Errors: corrupt.
 template <class Row>
 Result<std::optional<Row>> read_row(const View& view, Keyspace keyspace, BytesView key) {
-  const std::optional<Bytes> bytes = view.get(keyspace, key);
+  const auto bytes = view.find(keyspace, key);
   if (!bytes) return std::optional<Row>();
   auto row = Row::decode(*bytes);
   if (!row) return row.error();

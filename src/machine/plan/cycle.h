@@ -14,7 +14,8 @@
 #include "machine/model/commands.h"
 #include "machine/model/row_lookup.h"
 #include "machine/plan/consume/ready_runs.h"
-#include "machine/plan/dedup_index.h"
+#include "machine/plan/dedup/dedup_index.h"
+#include "machine/plan/dedup/evicted_id_check.h"
 #include "machine/plan/effect_check.h"
 #include "machine/plan/planner.h"
 
@@ -71,6 +72,7 @@ class BatchDuplicateFinder {
 struct PushScratch {
   BatchDuplicateFinder duplicates;
   std::vector<std::optional<std::uint64_t>> stored;
+  EvictedIdCheck evicted;
 };
 
 // The effects of a tentative cycle may still be discarded (see TentativeCycle).
@@ -123,6 +125,7 @@ Outcome plan_configure(Cycle& cycle, const Command& command, const ConfigureComm
 KvOutcome plan_kv(Cycle& cycle, const Command& command, const KvCommand& kv);
 void plan_kv_sweep(Cycle& cycle, const KvSweepCommand& sweep);
 RetentionOutcome plan_retention(Cycle& cycle, const RetentionCommand& command);
+EvictRowsOutcome plan_evict_rows(Cycle& cycle, const EvictRowsCommand& command);
 QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const QueueDeleteCommand& body);
 // Writes tombstones for the sinks that mirror the queue. All `partitions` must belong to the same queue.
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);

@@ -26,8 +26,10 @@ std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std
 void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids) {
   std::vector<store::PartitionRow> partitions;
   for (const Pid pid : pids) {
-    cycle.dedup.forget(pid);
-    if (auto row = must(partition_row(cycle.view, pid))) partitions.push_back(std::move(*row));
+    auto row = must(partition_row(cycle.view, pid));
+    if (!row) continue;
+    cycle.dedup.removed(pid, row->last_offset + 1 - row->rows_start);
+    partitions.push_back(std::move(*row));
   }
   plan_tombstones(cycle, partitions);
 }

@@ -1,7 +1,6 @@
 // Plans KV operations: preconditions, versions and expiry. Reads see the state at the command's log position.
 #include <algorithm>
 #include <limits>
-#include <map>
 #include <numeric>
 
 #include "machine/model/decimal.h"
@@ -45,7 +44,8 @@ class KvEvaluator {
     Key& key = key_of(op);
     const bool live = key.row && key.row->live_at(cycle_.now);
     KvOpOutcome out;
-    if (live) out.row = found(op.key, *key.row);
+    const bool overwrites = op.kind == KvKind::put && !op.expect;  // which reports the new row
+    if (live && !overwrites) out.row = found(op.key, *key.row);
     if (op.kind == KvKind::get) {
       if (live) budget_.spend(*key.row);
       return out;
@@ -73,9 +73,10 @@ class KvEvaluator {
   void commit() {
     for (auto& [name, row] : written_) {
       if (row)
-        cycle_.emit(KvPut{std::string(tenant_), name.first, name.second, std::move(*row)});
+        cycle_.emit(
+            KvPut{std::string(tenant_), std::string(name.first), std::string(name.second), std::move(*row)});
       else
-        cycle_.emit(KvDelete{std::string(tenant_), name.first, name.second});
+        cycle_.emit(KvDelete{std::string(tenant_), std::string(name.first), std::string(name.second)});
     }
     cycle_.log.kv_version_next = version_;
   }
@@ -129,7 +130,7 @@ class KvEvaluator {
   }
 
  private:
-  using Name = std::pair<std::string, std::string>;  // namespace, key
+  using Name = std::pair<std::string_view, std::string_view>;  // namespace and key, in the command
   struct Key {
     std::optional<store::KvRow> row;  // includes buffered writes
     Name name;
@@ -138,10 +139,11 @@ class KvEvaluator {
   std::optional<store::KvRow> stored(std::string_view ns, std::string_view key) const {
     return must(read_row<store::KvRow>(cycle_.view, Keyspace::kv, store::kv_key(tenant_, ns, key)));
   }
+  // The operations on one key are evaluated consecutively.
   Key& key_of(const KvOp& op) {
-    const auto [at, fresh] = keys_.try_emplace({op.ns, op.key});
-    if (fresh) at->second = {stored(op.ns, op.key), at->first};
-    return at->second;
+    const Name name{op.ns, op.key};
+    if (!current_ || current_->name != name) current_ = Key{stored(op.ns, op.key), name};
+    return *current_;
   }
 
   // Returns why the precondition fails, or an empty string if it holds. `version` is 0 without a live row.
@@ -205,7 +207,7 @@ class KvEvaluator {
   std::string_view tenant_;
   std::uint64_t version_;
   ReadBudget budget_;
-  std::map<Name, Key> keys_;
+  std::optional<Key> current_;
   std::vector<std::pair<Name, std::optional<store::KvRow>>> written_;
 };
 

@@ -4,6 +4,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "machine/apply/run_effect.h"
 #include "machine/model/command_codec.h"
 #include "machine/model/effect_codec.h"
 #include "machine/plan/cycle.h"
@@ -40,6 +41,7 @@ struct CommandDispatcher {
     return {};
   }
   Outcome operator()(const RetentionCommand& body) const { return {{}, {}, plan_retention(cycle, body)}; }
+  Outcome operator()(const EvictRowsCommand& body) const { return {{}, {}, plan_evict_rows(cycle, body)}; }
   Outcome operator()(const QueueDeleteCommand& body) const {
     return {{}, {}, plan_queue_delete(cycle, command, body)};
   }
@@ -228,7 +230,7 @@ void GroupHints::smooth(GroupHint& hint, double per_second) {
 
 void Cycle::emit(Effect effect) {
   const auto ordinal = static_cast<std::uint32_t>(entry.effects.size());
-  const Status status = run_effect(view, effect, index, ordinal, now);
+  const Status status = detail::run_effect(view, effect, index, ordinal, now);
   if (auto found = check_effect(effect, status, view); found && !rejection) rejection = std::move(found);
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) {
     // The new settings may shorten a delay or window.
@@ -274,8 +276,8 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 }  // namespace detail
 
 struct Planner::State {
-  State(const store::Store& from, std::size_t bytes_max)
-      : store(from), effect_bytes_max(bytes_max), overlay(from) {}
+  State(const store::Store& from, std::size_t bytes_max, const EvictedIdFilter* filter)
+      : store(from), effect_bytes_max(bytes_max), overlay(from), push{{}, {}, EvictedIdCheck(filter)} {}
 
   const store::Store& store;
   const std::size_t effect_bytes_max;
@@ -300,7 +302,9 @@ struct Planner::State {
     overlay.savepoint();
     cycle.view.savepoint();
     Outcome outcome = std::visit(CommandDispatcher{cycle, command}, command.body);
-    if (effects.size() == first) return outcome;
+    auto lookups = push.evicted.take_lookups();
+    if (!lookups.empty()) cycle.rejection = Rejection{"retry", "evicted transaction ids must be looked up"};
+    if (effects.size() == first && lookups.empty()) return outcome;
     EntryCommand logged{command.request_id, static_cast<std::uint32_t>(first),
                         static_cast<std::uint32_t>(effects.size() - first), record_outcome(command, outcome)};
     auto rejection = std::exchange(cycle.rejection, std::nullopt);
@@ -311,17 +315,18 @@ struct Planner::State {
       return outcome;
     }
     for (; effects.size() > first; effects.pop_back())
-      if (const auto* append = std::get_if<Append>(&effects.back())) dedup.forget(append->pid);
+      if (const auto* append = std::get_if<Append>(&effects.back()))
+        dedup.removed(append->pid, append->count);
     hints.invalidate_runs();
     cycle.view.rollback();
     overlay.rollback();
     cycle.log = log_before;
-    return {std::move(rejection->code), std::move(rejection->error), {}};
+    return {std::move(rejection->code), std::move(rejection->error), {}, false, std::move(lookups)};
   }
 };
 
-Planner::Planner(const store::Store& store, std::size_t effect_bytes_max)
-    : state_(std::make_unique<State>(store, effect_bytes_max)) {}
+Planner::Planner(const store::Store& store, std::size_t effect_bytes_max, const EvictedIdFilter* filter)
+    : state_(std::make_unique<State>(store, effect_bytes_max, filter)) {}
 Planner::~Planner() = default;
 
 PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us) {
@@ -355,6 +360,7 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   view.flush();
   log.save(state_->overlay);
   out.entry = std::move(entry);
+  out.writes = state_->overlay.writes();
   return out;
 }
 

@@ -17,10 +17,11 @@ namespace queen::machine {
 struct PlannedCycle {
   std::optional<Entry> entry;     // nullopt if no command had an effect
   std::vector<Outcome> outcomes;  // in command order
+  // The rows that the entry changes, for apply_entry(). Null without an entry.
+  std::shared_ptr<const store::WriteSet> writes;
 };
 
-// Executes an effect deterministically. The planner calls this on its overlay, and apply calls it on the
-// store. Errors: corrupt, if the effect contradicts the rows.
+// Executes one effect deterministically. Errors: corrupt, if the effect contradicts the rows.
 Status run_effect(store::View& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
                   std::int64_t now_us);
 
@@ -31,7 +32,9 @@ class Planner {
   static constexpr std::size_t kEffectBytesMax = 192U << 20;
 
   // `effect_bytes_max` bounds one entry's encoded effects and recorded outcomes, without message payloads.
-  explicit Planner(const store::Store& store, std::size_t effect_bytes_max = kEffectBytesMax);
+  // `filter` outlives the planner. Without one, every id that may have been evicted needs a lookup.
+  explicit Planner(const store::Store& store, std::size_t effect_bytes_max = kEffectBytesMax,
+                   const EvictedIdFilter* filter = nullptr);
   ~Planner();
 
   // Plans `commands` in order into one entry with index `index`. Later calls see its effects, unless reset()
@@ -40,7 +43,8 @@ class Planner {
   // The caller must withhold the outcomes until the entry is applied or, if there is no entry, until all
   // earlier entries are, because the outcomes may depend on them.
   // A command that apply or the log would reject leaves no effect; its outcome has the code name_too_long,
-  // too_large, retry or internal. So does one that needs a data version above the cluster's (retry).
+  // too_large, retry or internal. So does one that needs a data version above the cluster's (retry), and one
+  // whose outcome has `id_lookups`.
   PlannedCycle plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us);
 
   // Drops the overlay rows of entries up to `index`, which must have been applied.

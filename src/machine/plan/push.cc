@@ -36,9 +36,12 @@ std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome
   auto& stored = cycle.push.stored;
   stored.assign(batch.items(), std::nullopt);
   const std::int64_t window = target.queue ? target.queue->dedup_window_seconds : 0;
-  if (target.partition && window > 0)
-    cycle.dedup.find(cycle.view, *target.pid, *target.partition, batch.hashes, cycle.now - window * kSecondUs,
-                     stored);
+  if (target.partition && window > 0) {
+    const IdQuery query{cycle.view, *target.pid, *target.partition, batch.hashes,
+                        cycle.now - window * kSecondUs};
+    cycle.dedup.find(query, stored);
+    cycle.push.evicted.find(query, target.command.evicted_ids, stored);
+  }
   const auto& firsts = cycle.push.duplicates.find(batch.hashes);
   std::size_t kept = 0;
   for (std::size_t i = 0; i < batch.items(); ++i) {
@@ -134,8 +137,9 @@ PushBatchOutcome plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max
             batch.frames.size());
   PushBatchOutcome out;
   out.items.resize(batch.items());
-  out.queue_id = queue_id(target.command.tenant, batch.queue);
-  target.queue = must(queue_row(cycle.view, target.command.tenant, batch.queue));
+  const QueueState& queue = *must(cycle.view.queue(target.command.tenant, batch.queue));
+  out.queue_id = queue.id;
+  target.queue = queue.row;
   target.pid = must(pid_of(cycle.view, target.command.tenant, batch.queue, batch.partition));
   if (target.pid) target.partition = must(partition_row(cycle.view, *target.pid));
   if (batch.weight() > bytes_max) {
@@ -188,7 +192,7 @@ Outcome plan_push(Cycle& cycle, const Command& command, const PushCommand& push)
   // Reject the whole push rather than store plaintext in an encrypted queue.
   for (const PushBatch& batch : push.batches) {
     if (batch.encrypted) continue;
-    const auto queue = must(queue_row(cycle.view, command.tenant, batch.queue));
+    const auto& queue = must(cycle.view.queue(command.tenant, batch.queue))->row;
     if (queue && queue->encryption_enabled)
       return {"encryption_required",
               "queue " + batch.queue +

@@ -41,6 +41,7 @@ class RetentionPlanner {
       ++out.dropped;
       return;
     }
+    cycle_.dedup.removed(move.pid, mark->rows_start - partition->rows_start);
     cycle_.emit(*mark);
     moved_.insert(move.pid.value);
     ++out.moved;
@@ -65,7 +66,6 @@ class RetentionPlanner {
       return;
     }
     cycle_.emit(PartitionDelete{pid, queue_id(partition.tenant, partition.queue)});
-    cycle_.dedup.forget(pid);
     removed_[store::queue_key(partition.tenant, partition.queue)].push_back(partition);
     moved_.insert(pid.value);
     ++out.removed;

@@ -109,6 +109,9 @@ struct SizeEstimator {
   std::uint64_t operator()(const QuotaCommand&) const { return kCommandBytes; }
   std::uint64_t operator()(const EphemeralConfigureCommand&) const { return kCommandBytes; }
   std::uint64_t operator()(const EphemeralDeleteCommand&) const { return kCommandBytes; }
+  std::uint64_t operator()(const EvictRowsCommand& body) const {
+    return kCommandBytes + std::uint64_t{body.rows_max} * kDeletionBytes;
+  }
   std::uint64_t operator()(const TenantPurgeCommand&) const {
     return kCommandBytes + kDeleteChunkRowsMax * kDeletionBytes;
   }

@@ -312,8 +312,8 @@ PlannedCycle plan_forwarded(Node& node, Commands& commands) {
   return cycle;
 }
 
-// The leader applies the planner's entry. A follower applies a decoded one, which lacks payloads and queue
-// ids.
+// The leader applies the planner's entry and write set. A follower applies a decoded one, which lacks
+// payloads and queue ids.
 RC_GTEST_PROP(Everything, LeaderAndFollowerReachTheSameStateAndWakeTheSameQueues, ()) {
   Node follower;
   configure(follower);
@@ -324,11 +324,14 @@ RC_GTEST_PROP(Everything, LeaderAndFollowerReachTheSameStateAndWakeTheSameQueues
     follower.now += *rc::gen::inRange<std::int64_t>(1, 20 * kSecond);
     const PlannedCycle cycle = plan_forwarded(follower, commands);
     if (!cycle.entry) continue;
-    const Applied planned = apply_entry(leader, EntryIndex{follower.next_index}, 0, *cycle.entry).value();
+    const Applied planned =
+        apply_entry(leader, EntryIndex{follower.next_index}, 0, *cycle.entry, nullptr, cycle.writes.get())
+            .value();
     const Applied decoded = follower.apply(*cycle.entry);
     RC_ASSERT(planned.queues == decoded.queues);
     RC_ASSERT(planned.later == decoded.later);
     RC_ASSERT(leader.digest() == follower.store.digest());
+    RC_ASSERT(digest_chain(leader) == digest_chain(follower.store));
   }
 }
 

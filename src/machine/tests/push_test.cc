@@ -4,7 +4,7 @@
 #include <map>
 #include <set>
 
-#include "machine/plan/dedup_index.h"
+#include "machine/plan/dedup/dedup_index.h"
 #include "machine/tests/harness.h"
 #include "store/overlay.h"
 
@@ -152,6 +152,21 @@ TEST(Push, DeduplicatesWithinBatchWithoutWindow) {
   EXPECT_EQ(node.push("p", {"a"}).items[0].status, Status::queued);
 }
 
+TEST(Push, FindsTheEarliestInTheWindowOfAnIdThatWasStoredManyTimes) {
+  Node node;
+  node.configure({{"dedupWindowSeconds", 0}});
+  for (int i = 0; i < 50; ++i) node.push("p", {"a"});
+  node.now += 100 * kSecond;
+  for (int i = 0; i < 50; ++i) node.push("p", {"a"});
+  node.configure({{"dedupWindowSeconds", 60}});
+  const PushItemOutcome item = node.push("p", {"a"}).items[0];
+  EXPECT_EQ(item.status, Status::duplicate);
+  EXPECT_EQ(item.offset, 50U);
+  node.now += 100 * kSecond;
+  EXPECT_EQ(node.push("p", {"a"}).items[0].status, Status::queued);
+  EXPECT_EQ(node.push("p", {"a"}).items[0].offset, 100U);
+}
+
 TEST(Push, DeduplicatesAgainstUnappliedEntries) {
   Node node;
   const auto push = [&] {
@@ -228,11 +243,11 @@ RC_GTEST_PROP(Dedup, MatchesLinearSearch, ()) {
   }
 }
 
-// A long stream makes the tables grow, drop expired slots and get evicted.
+// A long stream makes the table grow, and be cleared and reloaded as rows are evicted.
 TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
   store::Store rows;
   const auto store_lock = rows.write_lock();
-  DedupIndex index(64 << 10);
+  DedupIndex index;
   store::PartitionRow partitions[2];
   std::vector<std::optional<std::uint64_t>> found;
   constexpr std::int64_t kWindow = 500;
@@ -248,7 +263,7 @@ TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
       Bytes lookups = hashes;
       for (const std::int64_t offset : {base - 1, oldest, oldest - 1})
         lookups += xxh3_128(std::to_string(offset)).view();
-      index.find(rows, pid, partition, lookups, at - kWindow, found);
+      index.find({rows, pid, partition, lookups, at - kWindow}, found);
       for (int i = 0; i < 4; ++i) ASSERT_FALSE(found[i]) << at;
       if (base > 0) {
         ASSERT_EQ(found[4], static_cast<std::uint64_t>(base - 1)) << at;
@@ -261,9 +276,13 @@ TEST(DedupIndex, StaysExactWhileItGrowsAndIsEvicted) {
       partition.last_offset = base + 3;
       partition.last_created_at = at;
       if (base == 0) partition.created_at = at;
+      if (at <= kWindow + 1) continue;
+      rows.erase(store::Keyspace::txns, store::txns_key(pid, partition.rows_start));
+      partition.rows_start += 4;
+      index.removed(pid, 4);
     }
   }
-  EXPECT_LE(index.bytes(), 128U << 10);
+  EXPECT_LE(index.bytes(), 2U * 4 * kWindow * 24);
 }
 
 }  // namespace

@@ -9,6 +9,9 @@ namespace {
 class KeyWriter {
  public:
   KeyWriter& name(std::string_view value) {
+    // One allocation is enough for most keys that do not fit into the string itself.
+    if (bytes_.size() + value.size() + 2 > bytes_.capacity())
+      bytes_.reserve(bytes_.size() + value.size() + 74);
     append_key_name(bytes_, value);
     return *this;
   }
@@ -157,6 +160,12 @@ std::optional<LeaseByWorkerKey> parse_lease_by_worker_key(BytesView bytes) {
 
 Bytes pending_key(std::string_view tenant, std::string_view queue, std::string_view group, Pid pid) {
   return key().name(tenant).name(queue).name(group).pid(pid).bytes();
+}
+Bytes pending_key(BytesView group_prefix, Pid pid) {
+  Bytes out;
+  out.reserve(group_prefix.size() + sizeof pid.value);
+  append_be(out.append(group_prefix), pid.value);
+  return out;
 }
 Bytes pending_prefix(std::string_view tenant, std::string_view queue, std::string_view group) {
   return group_key(tenant, queue, group);

@@ -123,6 +123,7 @@ struct LeaseByWorkerKey {
 std::optional<LeaseByWorkerKey> parse_lease_by_worker_key(BytesView key);
 
 Bytes pending_key(std::string_view tenant, std::string_view queue, std::string_view group, Pid pid);
+Bytes pending_key(BytesView group_prefix, Pid pid);
 Bytes pending_prefix(std::string_view tenant, std::string_view queue, std::string_view group);
 Bytes pending_prefix(std::string_view tenant, std::string_view queue);
 struct PendingKey {

@@ -21,7 +21,10 @@ inline Error undecodable_row(std::string_view row) {
 
 class RowWriter {
  public:
-  explicit RowWriter(std::uint8_t version) { bytes_.push_back(static_cast<char>(version)); }
+  explicit RowWriter(std::uint8_t version) {
+    bytes_.reserve(kUsualBytes);
+    bytes_.push_back(static_cast<char>(version));
+  }
 
   template <class... T>
   void fields(const T&... values) {
@@ -30,6 +33,8 @@ class RowWriter {
   Bytes bytes() { return std::move(bytes_); }
 
  private:
+  static constexpr std::size_t kUsualBytes = 190;  // fits a cursor with a lease
+
   void put(bool value) { bytes_.push_back(value ? '\1' : '\0'); }
   template <class T>
     requires(std::is_integral_v<T> && !std::is_same_v<T, bool>)

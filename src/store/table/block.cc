@@ -156,7 +156,7 @@ std::size_t Block::shared_with(BytesView key) const {
   return common_prefix(key, prefix());
 }
 
-BytesView Block::suffix_at(std::size_t index) const {
+inline BytesView Block::suffix_at(std::size_t index) const {
   const char* at = row(index);
   const auto flags = load_le<std::uint8_t>(at);
   const std::size_t low = flags >> kSuffixLowBits;
@@ -172,14 +172,17 @@ bool Block::ends_below(BytesView key) const {
 }
 
 Block::Position Block::find(BytesView key) const {
-  const int side = key.substr(0, prefix_bytes_).compare(prefix());
+  const int side = compare(key.substr(0, prefix_bytes_), prefix());
   if (side != 0) return {side < 0 ? 0 : count(), false};
   const BytesView suffix = key.substr(prefix_bytes_);
   std::size_t low = 0;
   std::size_t high = count_;
   while (low < high) {
     const std::size_t middle = (low + high) / 2;
-    const int order = suffix_at(middle).compare(suffix);
+    // The rows are rarely cached, so start loading both candidates of the next step.
+    __builtin_prefetch(row((low + middle) / 2));
+    __builtin_prefetch(row((middle + high) / 2));
+    const int order = compare(suffix_at(middle), suffix);
     if (order == 0) return {middle, true};
     if (order < 0)
       low = middle + 1;

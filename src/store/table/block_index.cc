@@ -20,17 +20,17 @@ std::uint64_t BlockIndex::Heads::head_of(BytesView key) const {
 template <class KeyAt>
 std::size_t BlockIndex::Heads::find(BytesView key, std::size_t count, const KeyAt& key_at) const {
   if (count == 1) return 0;
-  const int side = key.substr(0, prefix.size()).compare(prefix);
+  const int side = compare(key.substr(0, prefix.size()), prefix);
   if (side != 0) return side < 0 ? 0 : count - 1;
   const std::uint64_t head = head_of(key);
   const auto begin = heads.begin() + 1;
   auto from = std::lower_bound(begin, heads.end(), head);
-  const auto to = std::upper_bound(from, heads.end(), head);
+  const auto to = from != heads.end() && *from == head ? std::upper_bound(from, heads.end(), head) : from;
   auto low = static_cast<std::size_t>(from - heads.begin());
   auto high = static_cast<std::size_t>(to - heads.begin());
   while (low < high) {
     const std::size_t middle = (low + high) / 2;
-    if (key_at(middle) <= key)
+    if (compare(key_at(middle), key) <= 0)
       low = middle + 1;
     else
       high = middle;

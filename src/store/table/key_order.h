@@ -1,12 +1,24 @@
 // Helpers for keys in lexicographic byte order.
 #pragma once
 
+#include <algorithm>
 #include <optional>
 
 #include "base/bytes.h"
 
 namespace queen::store::detail {
 
+// Like a.compare(b). Most keys are compared after their shared prefix, where a call of memcmp costs more than
+// the comparison.
+inline int compare(BytesView a, BytesView b) {
+  const std::size_t common = std::min(a.size(), b.size());
+  std::size_t at = 0;
+  while (at + 8 <= common && load_le<std::uint64_t>(a.data() + at) == load_le<std::uint64_t>(b.data() + at))
+    at += 8;
+  for (; at < common; ++at)
+    if (a[at] != b[at]) return static_cast<unsigned char>(a[at]) - static_cast<unsigned char>(b[at]);
+  return a.size() < b.size() ? -1 : a.size() > b.size();
+}
 std::size_t common_prefix(BytesView a, BytesView b);
 // Returns the smallest key greater than all keys with `prefix`, or nullopt if there is none.
 std::optional<Bytes> prefix_successor(BytesView prefix);

@@ -43,7 +43,9 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum, Dirty di
   Location at = blocks_.find(key);
   Block* block = &blocks_.block(at);
   auto position = block->find(key);
+  value_bytes_ += value.size();
   if (position.exact) {
+    value_bytes_ -= block->value_at(position.index).size();
     if (dirty == Dirty::yes) record_change(*block, position.index, key);
     block->replace(position.index, value, checksum);
     if (block->overfull()) split(at, block->count() / 2);
@@ -108,6 +110,7 @@ void Table::append(const NewRow& row) {
   }
   Block& block = blocks_.block(at);
   block.insert(block.count(), row.key, row.value, row.checksum, Mark::clean);
+  value_bytes_ += row.value.size();
   ++rows_;
 }
 
@@ -126,6 +129,7 @@ bool Table::erase(BytesView key) {
   const auto position = block.find(key);
   if (!position.exact) return false;
   record_change(block, position.index, key);
+  value_bytes_ -= block.value_at(position.index).size();
   block.erase(position.index);
   --rows_;
   shrink(at);

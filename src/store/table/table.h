@@ -48,6 +48,7 @@ class Table {
   void scan_rows(BytesView prefix, BytesView from, const VisitRow& visit) const;
   std::optional<View::Row> last_at_or_below(BytesView prefix, BytesView to) const;
   std::size_t rows() const { return rows_; }
+  std::size_t value_bytes() const { return value_bytes_; }
 
   // Bulk loading. append() requires a key greater than all existing ones and does not mark it dirty.
   struct NewRow {
@@ -87,7 +88,7 @@ class Table {
   void shrink(Location at);
 
   BlockIndex blocks_;
-  std::size_t rows_ = 0;
+  std::size_t rows_ = 0, value_bytes_ = 0;
   Mark generation_ = Mark::odd;
   KeyList dirty_;                                 // keys changed in this generation
   std::map<Bytes, SavedRow, std::less<>> saved_;  // old values of uncollected rows

@@ -116,6 +116,31 @@ TEST(Overlay, ClearRestoresBaseAndAllowsEarlierEpoch) {
   EXPECT_EQ(overlay.changes(), 0U);
 }
 
+TEST(Overlay, WriteSetHasTheEpochsChangesInOrderWithoutThoseRolledBack) {
+  Store base;
+  Overlay overlay(base);
+  overlay.set_epoch(1);
+  overlay.put(kSpace, "a", "1");
+  overlay.set_epoch(2);
+  overlay.put(kSpace, "b", "2");
+  EXPECT_EQ(scan_of(overlay, kSpace, {}, {}, 9).size(), 2U);
+  overlay.savepoint();
+  overlay.put(kSpace, "a", "undone");
+  overlay.put(kSpace, "c", "undone");
+  overlay.erase(kSpace, "b");
+  overlay.rollback();
+  EXPECT_EQ(scan_of(overlay, kSpace, {}, {}, 9).size(), 2U);
+  EXPECT_EQ(overlay.get(kSpace, "a"), "1");
+  EXPECT_EQ(overlay.get(kSpace, "b"), "2");
+  overlay.erase(kSpace, "a");
+  const auto writes = overlay.writes();
+  overlay.prune(2);
+  ASSERT_EQ(writes->all().size(), 2U);
+  EXPECT_EQ(writes->all().at(0).value, "2");
+  EXPECT_EQ(writes->all().at(1).key, "a");
+  EXPECT_EQ(writes->all().at(1).value, std::nullopt);
+}
+
 TEST(Overlay, ScanStopsWhenVisitorReturnsFalse) {
   Store base;
   base.put(kSpace, "b", "base");

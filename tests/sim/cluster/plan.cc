@@ -114,7 +114,7 @@ ClusterFault draw_fault(Rng& rng, Kind kind, std::int64_t at_us) {
       break;
     case Kind::stall:
       out.name = rng.pick({"queen-syncer", "queen-syncer", "queen-writer", "queen-apply", "queen-apply",
-                           "queen-planner", "queen-raft", "queen-ckpt", "queen-raft-read"});
+                           "queen-raft", "queen-ckpt", "queen-raft-read"});
       if (rng.chance(40)) out.target = rng.pick({Target::follower, Target::all});
       break;
     case Kind::clock:
@@ -260,6 +260,7 @@ HistoryPlan make_cluster_plan(std::uint64_t seed) {
   cluster.haste = 4;
   cluster.final_crash = rng.chance(15);
   draw_node(rng, out);
+  draw_eviction(seed, out);
   out.encrypted = rng.chance(15);
   out.active_us = rng.pick({800 * kMsUs, 1200 * kMsUs, 1600 * kMsUs});
   if (seed % 64 == 0) out.active_us = 6 * kSecondUs;

@@ -85,17 +85,18 @@ std::vector<std::optional<std::int64_t>> resolve_ahead(const AckContext& context
 
 std::vector<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget& target,
                                          const std::vector<std::optional<std::int64_t>>& offsets) {
-  std::map<std::int64_t, ResolvedAck> by_offset;
-  for (std::size_t i = 0; i < offsets.size(); ++i) {
-    if (!offsets[i]) continue;
-    const AckItem& item = context.ack.items[target.items[i]];
-    const auto [at, fresh] = by_offset.try_emplace(*offsets[i], ResolvedAck{*offsets[i], item.status, &item});
-    if (!fresh && precedence(item.status) > precedence(at->second.status))
-      at->second = {*offsets[i], item.status, &item};
-  }
   std::vector<ResolvedAck> resolved;
-  resolved.reserve(by_offset.size());
-  for (const auto& [offset, message] : by_offset) resolved.push_back(message);
+  resolved.reserve(offsets.size());
+  for (std::size_t i = 0; i < offsets.size(); ++i) {
+    const AckItem& item = context.ack.items[target.items[i]];
+    if (offsets[i]) resolved.push_back({*offsets[i], item.status, &item});
+  }
+  // Of the items for one message, the first with the highest precedence is kept.
+  const auto order = [](const ResolvedAck& one) {
+    return std::tuple(one.offset, -precedence(one.status), one.item);
+  };
+  if (!std::ranges::is_sorted(resolved, {}, order)) std::ranges::sort(resolved, {}, order);
+  resolved.erase(std::ranges::unique(resolved, {}, &ResolvedAck::offset).begin(), resolved.end());
   return resolved;
 }
 
@@ -210,14 +211,13 @@ struct TargetKey {
 // Loads the target's rows. If one is missing, fails the items and returns nullopt.
 std::optional<AckTarget> load_target(const AckContext& context, const TargetKey& key,
                                      const std::vector<std::size_t>& items) {
-  const std::string missing = "no partition " + context.ack.items[items.front()].partition_id;
   auto partition = must(partition_row(context.cycle.view, key.pid));
   std::optional<store::QueueRow> queue;
   if (partition && partition->tenant == context.command.tenant)
-    queue = must(queue_row(context.cycle.view, partition->tenant, partition->queue));
+    queue = must(context.cycle.view.queue(partition->tenant, partition->queue))->row;
   auto cursor = queue ? must(cursor_row(context.cycle.view, key.pid, context.ack.group)) : std::nullopt;
   if (!queue)
-    context.fail(items, missing);
+    context.fail(items, "no partition " + context.ack.items[items.front()].partition_id);
   else if (!cursor)
     context.fail(items, key.lease_id.empty() ? kUnresolvable : kBadLease);
   if (!cursor) return std::nullopt;
@@ -240,6 +240,10 @@ std::vector<std::pair<TargetKey, std::vector<std::size_t>>> group_items(const Ac
       context.out.items[i].error = "no partition " + item.partition_id;
       continue;
     }
+    if (!targets.empty() && targets.back().first == TargetKey{*pid, item.lease_id}) {
+      targets.back().second.push_back(i);
+      continue;
+    }
     const auto [at, fresh] = known.try_emplace({pid->value, item.lease_id}, targets.size());
     if (fresh) targets.push_back({{*pid, item.lease_id}, {}});
     targets[at->second].second.push_back(i);
@@ -260,7 +264,9 @@ AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack,
   out.items.resize(ack.items.size());
   const AckContext context{cycle, command, ack, retries, out};
   std::vector<AckTarget> targets;
-  for (const auto& [key, items] : group_items(context)) {
+  const auto groups = group_items(context);
+  targets.reserve(groups.size());
+  for (const auto& [key, items] : groups) {
     auto target = load_target(context, key, items);
     if (!target) continue;
     const auto range = cold_ahead(context, *target);

@@ -46,6 +46,15 @@ std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, st
 std::vector<std::optional<std::int64_t>> resolve_between(const Cycle& cycle, const AckTarget& target,
                                                          std::int64_t from, std::int64_t to) {
   std::vector<std::optional<std::int64_t>> out(target.items.size());
+  // Usually the items are the first messages of the range, in order.
+  std::size_t in_order = 0;
+  for_each_hash(cycle, target, from, to, [&](std::int64_t offset, const Hash128& hash, std::int64_t) {
+    if (in_order == out.size() || hash != target.command.items[target.items[in_order]].hash) return false;
+    out[in_order++] = offset;
+    return in_order < out.size();
+  });
+  if (in_order == out.size()) return out;
+  std::ranges::fill(out, std::nullopt);
   // Positions in `out` by hash, in request order.
   struct Wanted {
     std::vector<std::size_t> positions;

@@ -207,7 +207,7 @@ void skip_to_end(PopContext& pop, Candidate& candidate, bool is_new_cursor) {
 }
 
 // Returns the latest time to which the window buffer can delay the first message. Append rows are kept at
-// least that long, so a cold message is ready now.
+// least that long, unless the window was set after their eviction, so a cold message is ready now.
 std::int64_t window_limit(const PopContext& pop, const Candidate& candidate) {
   const auto head = append_at(pop.cycle.view, candidate.pid, candidate.first);
   if (!head) return pop.cycle.now;

@@ -57,7 +57,7 @@ Status link_staged_files(disk::Disk& disk, const std::string& directory, const S
 Status replace_with_snapshot(disk::Disk& disk, const std::string& directory, const StagedSnapshot& staged,
                              CrashPoints* crash_points) {
   if (auto complete = check_staged_files(disk, directory, staged); !complete) return complete;
-  for (const char* name : {"/store", "/qlog"})
+  for (const char* name : {"/store", "/qlog", "/dedup"})
     if (auto cleared = clear_tree(disk, directory + name); !cleared) return cleared;
   reach_point(crash_points, CrashPoint::snapshot_old_removed);
   if (auto made = disk.make_dirs(directory + "/raft"); !made) return made;

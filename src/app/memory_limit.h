@@ -1,0 +1,19 @@
+// Finds the memory limit of this process, and derives the settings that depend on it.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "broker/settings.h"
+
+namespace queen::app {
+
+// Returns the lowest limit in bytes of the process's cgroup and its ancestors, or `machine_bytes` if that is
+// lower. Reads cgroup v2 and v1 (cgroups(7)) at their usual mount points. `root` is prepended to every path.
+std::uint64_t memory_limit(const std::string& root, std::uint64_t machine_bytes);
+std::uint64_t machine_memory_bytes();
+
+// Fills in the memory limit and the deduplication budget where they are 0.
+void fit_to_memory(broker::Settings& settings, std::uint64_t limit_bytes);
+
+}  // namespace queen::app

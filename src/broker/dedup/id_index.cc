@@ -1,0 +1,204 @@
+#include "broker/dedup/id_index.h"
+
+#include <algorithm>
+#include <limits>
+
+#include "broker/dedup/dedup_budget.h"
+#include "machine/model/retention_policy.h"
+
+namespace queen::broker {
+namespace {
+
+using machine::kHashBytes;
+
+// A filter is built with 6 bytes per key, and rebuilt when it has fewer than 3 or far more than it needs.
+constexpr std::uint64_t kBytesPerKeyBuilt = 6, kBytesPerKeyMin = 3, kBytesPerKeyMax = 24;
+// Keys handled per acquisition of the mutex, which the planner also takes.
+constexpr std::size_t kKeysPerLock = 256;
+
+std::uint64_t entries_of(const IdRuns& runs) {
+  std::uint64_t entries = 0;
+  for (const auto& run : runs) entries += run->entries();
+  return entries;
+}
+
+// Returns the ascending offsets of the entries that have the key.
+Result<std::vector<std::uint64_t>> offsets_of(const IdRuns& runs, std::uint64_t key, std::int64_t since_us) {
+  std::vector<std::uint64_t> offsets;
+  for (const auto& run : runs) {
+    if (run->info().until_us <= since_us) continue;
+    RunCursor cursor(*run, key);
+    for (; cursor.valid() && cursor.entry().key == key; cursor.advance())
+      offsets.push_back(cursor.entry().offset());
+    if (!cursor.status()) return cursor.status().error();
+  }
+  std::ranges::sort(offsets);
+  return offsets;
+}
+
+// Keys can collide, so the log decides which of `offsets`, if any, is the earliest with the id.
+Status confirm_in_log(qlog::QueueLogs& logs, const machine::IdLookup& lookup,
+                      std::span<const std::uint64_t> offsets, machine::IdAnswer& answer) {
+  if (offsets.empty()) return {};
+  const LogId log = logs.layout().of_partition(LogId{lookup.queue_id}, lookup.pid);
+  const auto first =
+      logs.offset_for_timestamp(log, lookup.pid, offsets.front(), offsets.back() + 1, lookup.since_us);
+  if (!first) return first.error();
+  for (const std::uint64_t offset : offsets) {
+    if (offset < *first) continue;
+    const auto read = logs.hashes_at(log, lookup.pid, offset);
+    if (!read && read.error().code != Errc::corrupt) return read.error();
+    // For a damaged record the key has to do. Reading the original then reports the damage to the client.
+    answer.created_at = std::numeric_limits<std::int64_t>::max();
+    if (read) {
+      const auto& append = *read;
+      if (!append || append->hashes.compare((offset - append->base_offset) * kHashBytes, kHashBytes,
+                                            lookup.hash.view()) != 0)
+        continue;
+      answer.created_at = append->created_at;
+    }
+    answer.offset = offset;
+    break;
+  }
+  return {};
+}
+
+}  // namespace
+
+void IdIndex::open() {
+  chain_.open();
+  publish_runs();
+}
+
+void IdIndex::publish_runs() {
+  const std::lock_guard lock(mutex_);
+  runs_ = chain_.runs();
+  until_us_ = chain_.until_us();
+}
+
+Status IdIndex::extend(std::int64_t until) {
+  if (until <= chain_.until_us()) return {};
+  if (Status status = chain_.extend(until); !status) return status;
+  Status status = checked(add_to_filter(*chain_.runs().back()));
+  if (!status) {
+    const std::lock_guard lock(mutex_);
+    filters_ = {};
+    filter_bytes_.reset();
+  }
+  publish_runs();
+  return status ? checked(fit_filter()) : status;
+}
+
+Status IdIndex::add_to_filter(const IdRun& run) {
+  filter_keys_ += run.entries();
+  RunCursor cursor(run);
+  std::vector<std::uint64_t> keys;
+  while (cursor.valid()) {
+    for (keys.clear(); cursor.valid() && keys.size() < kKeysPerLock; cursor.advance())
+      keys.push_back(cursor.entry().key);
+    const std::lock_guard lock(mutex_);
+    for (const std::uint64_t key : keys) filters_[key >> kShardShift].add(key);
+  }
+  return cursor.status();
+}
+
+Status IdIndex::maintain() {
+  if (damaged_.exchange(false)) chain_.clear();
+  const Status compacted = checked(chain_.compact());
+  publish_runs();
+  // The filter matters more than the merge, which may have failed for lack of space.
+  const Status fitted = checked(fit_filter());
+  return compacted ? fitted : compacted;
+}
+
+Status IdIndex::fit_filter() {
+  if (chain_.runs().empty()) return {};
+  const std::uint64_t keys = entries_of(chain_.runs());
+  const std::uint64_t bytes =
+      std::min(keys * kBytesPerKeyBuilt, DedupBudget{node_.settings.dedup.bytes_max}.filter_bytes_max());
+  if (!filter_bytes_) return rebuild_filter(bytes);
+  const bool crowded = filter_keys_ * kBytesPerKeyMin > *filter_bytes_;
+  const bool can_improve = bytes > *filter_bytes_ || filter_keys_ > keys + keys / 4;
+  const bool oversized = *filter_bytes_ > keys * kBytesPerKeyMax;
+  return (crowded && can_improve) || oversized ? rebuild_filter(bytes) : Status();
+}
+
+// Each shard, old or new, has all of its keys, so an error leaves the filter correct.
+Status IdIndex::rebuild_filter(std::uint64_t bytes) {
+  for (std::uint64_t shard = 0; shard < filters_.size(); ++shard) {
+    if (cancelled_) return Error{Errc::busy, "this node is stopping"};
+    IdFilter filter(bytes / filters_.size());
+    for (const auto& run : chain_.runs()) {
+      RunCursor cursor(*run, shard << kShardShift);
+      for (; cursor.valid() && cursor.entry().key >> kShardShift == shard; cursor.advance())
+        filter.add(cursor.entry().key);
+      if (!cursor.status()) return cursor.status();
+    }
+    const std::lock_guard lock(mutex_);
+    std::swap(filters_[shard], filter);
+  }
+  filter_bytes_ = bytes;
+  filter_keys_ = entries_of(chain_.runs());
+  return {};
+}
+
+// Takes the result of reading runs.
+Status IdIndex::checked(Status status) {
+  if (!status && status.error().code == Errc::corrupt && !damaged_.exchange(true))
+    Logger(node_.log).warn("dedup_index_damaged", {{"reason", status.error().what}});
+  return status;
+}
+
+std::int64_t IdIndex::until_us() const {
+  const std::lock_guard lock(mutex_);
+  return until_us_;
+}
+
+void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
+                     std::vector<std::uint32_t>& out) const {
+  std::array<std::uint64_t, kKeysPerLock> keys;
+  const std::size_t total = hashes.size() / kHashBytes;
+  for (std::size_t first = 0; first < total; first += keys.size()) {
+    const std::size_t count = std::min(keys.size(), total - first);
+    const std::lock_guard lock(mutex_);
+    for (std::size_t i = 0; i < count; ++i) {
+      keys[i] = id_key(chain_.seed(), pid, hashes.substr((first + i) * kHashBytes, kHashBytes));
+      filters_[keys[i] >> kShardShift].prefetch(keys[i]);
+    }
+    for (std::size_t i = 0; i < count; ++i)
+      if (until_us_ < before_us || filters_[keys[i] >> kShardShift].may_contain(keys[i]))
+        out.push_back(static_cast<std::uint32_t>(first + i));
+  }
+}
+
+Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers) {
+  const std::int64_t evicted_before = [this] {
+    const auto store_lock = node_.store.read_lock();
+    return machine::evicted_before_us(node_.store);
+  }();
+  std::unique_lock lock(mutex_);
+  const IdRuns runs = runs_;
+  const std::int64_t until = until_us_;
+  lock.unlock();
+  if (until < evicted_before)
+    return Error{Errc::busy, "the deduplication index is being rebuilt from the logs; nothing was changed"};
+  lookups_ += lookups.size();
+  for (const machine::IdLookup& lookup : lookups) {
+    const auto offsets =
+        offsets_of(runs, id_key(chain_.seed(), lookup.pid, lookup.hash.view()), lookup.since_us);
+    if (!offsets) return checked(offsets.error());
+    machine::IdAnswer answer{lookup.since_us, until, std::nullopt, 0};
+    if (Status status = confirm_in_log(node_.logs, lookup, *offsets, answer); !status) return status;
+    answers.insert_or_assign({lookup.pid, lookup.hash}, answer);
+  }
+  return {};
+}
+
+IdIndex::Stats IdIndex::stats() const {
+  const std::lock_guard lock(mutex_);
+  Stats out{entries_of(runs_), 0, lookups_};
+  for (const IdFilter& filter : filters_) out.filter_bytes += filter.bytes();
+  return out;
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,73 @@
+// This node's index of the transaction ids whose append rows may be evicted: sorted runs on disk behind one
+// filter in memory. It is a cache of the logs, and is rebuilt from them if it is missing or damaged. See
+// docs/internals/deduplication.md.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <mutex>
+#include <span>
+
+#include "broker/dedup/id_filter.h"
+#include "broker/dedup/run_chain.h"
+#include "machine/model/evicted_ids.h"
+
+namespace queen::broker {
+
+// open(), extend() and maintain() block and must not run concurrently. The other methods are thread-safe.
+class IdIndex final : public machine::EvictedIdFilter {
+ public:
+  // The references in `node` outlive it.
+  explicit IdIndex(const NodeContext& node) : node_(node), chain_(node, cancelled_) {}
+
+  // Loads the runs. Until the first maintain(), the filter rules out nothing.
+  void open();
+  // Indexes the appends created before `until`. A checkpoint must include all of them. Errors: full, corrupt,
+  // unavailable, busy (cancelled); the call can be repeated.
+  Status extend(std::int64_t until);
+  // Discards a damaged index, merges and expires runs, and resizes the filter. Errors: as for extend().
+  Status maintain();
+  // Makes the two calls above fail soon, now and later.
+  void cancel() { cancelled_ = true; }
+
+  // Every id that a queue needs and that was appended before this log time is in the index.
+  std::int64_t until_us() const;
+  // True until maintain() has run after damage was found.
+  bool damaged() const { return damaged_; }
+
+  void select(Pid pid, BytesView hashes, std::int64_t before_us,
+              std::vector<std::uint32_t>& out) const override;
+  // Adds an exact answer for each lookup. Blocks on the disk. Errors: busy (the index does not cover the
+  // evicted rows yet), corrupt, unavailable.
+  Status look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers);
+
+  struct Stats {
+    std::uint64_t ids = 0, filter_bytes = 0, lookups = 0;
+  };
+  Stats stats() const;
+
+ private:
+  // The filter is split by the top bits of the key, so that it can be rebuilt a part at a time.
+  static constexpr unsigned kShardShift = 58;
+  using Filters = std::array<IdFilter, 1U << (64 - kShardShift)>;
+
+  Status add_to_filter(const IdRun& run);
+  Status fit_filter();
+  Status rebuild_filter(std::uint64_t bytes);
+  void publish_runs();
+  Status checked(Status status);
+
+  const NodeContext node_;
+  std::atomic<bool> cancelled_{false}, damaged_{false};
+  std::atomic<std::uint64_t> lookups_{0};
+  RunChain chain_;
+  std::uint64_t filter_keys_ = 0;              // added since the filter was built, including expired ones
+  std::optional<std::uint64_t> filter_bytes_;  // as requested when it was built
+
+  mutable std::mutex mutex_;  // guards the next three; never held across I/O
+  IdRuns runs_;               // the filters have all of their keys
+  std::int64_t until_us_ = 0;
+  Filters filters_;
+};
+
+}  // namespace queen::broker

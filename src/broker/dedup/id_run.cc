@@ -1,0 +1,201 @@
+#include "broker/dedup/id_run.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/hash.h"
+#include "base/invariant.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::string_view kRunMagic = "QDDX";
+constexpr std::uint32_t kRunVersion = 1;
+constexpr std::size_t kRunPageBytes = 4096, kRunEntryBytes = 16, kEntriesPerPage = 255;
+constexpr std::size_t kPageChecksumAt = kRunPageBytes - sizeof(std::uint64_t);
+constexpr std::size_t kRunTailBytes = 12;  // the footer's length and checksum
+constexpr std::size_t kFooterBytesMax = 1 << 20;
+constexpr std::size_t kRunBufferBytes = 64 * kRunPageBytes;
+// A single sync of a large run would delay the syncs of the logs.
+constexpr std::uint64_t kRunSyncBytes = 32 * kRunBufferBytes;
+// Interpolation fails if many entries have one key. Bisection then takes over.
+constexpr int kInterpolationsMax = 6;
+
+Error run_damage(const std::string& path, std::string_view what) {
+  return {Errc::corrupt, fmt::format("{}: {}", path, what)};
+}
+
+Result<Bytes> read_exactly(disk::File& file, const std::string& path, std::uint64_t at, std::size_t size) {
+  Bytes bytes(size, '\0');
+  const auto read = file.pread(at, bytes);
+  if (!read) return read.error();
+  if (*read != size) return run_damage(path, "the file is truncated");
+  return bytes;
+}
+
+Bytes encode_footer(const RunInfo& info) {
+  Bytes out(kRunMagic);
+  append_le(out, kRunVersion);
+  append_le(out, info.seed);
+  append_le(out, info.from_us);
+  append_le(out, info.until_us);
+  for (const auto& [tag, count] : info.counts) {
+    append_le(out, tag);
+    append_le(out, count);
+  }
+  const std::uint64_t checksum = xxh3_64(out);
+  append_le(out, static_cast<std::uint32_t>(out.size()));
+  append_le(out, checksum);
+  return out;
+}
+
+std::optional<RunInfo> decode_footer(BytesView bytes) {
+  ByteReader reader(bytes);
+  if (reader.take(kRunMagic.size()) != kRunMagic || reader.le<std::uint32_t>() != kRunVersion) return {};
+  RunInfo info{reader.le<std::uint64_t>(), reader.le<std::int64_t>(), reader.le<std::int64_t>()};
+  while (reader.ok() && reader.left() > 0) {
+    const auto tag = reader.le<QueueTag>();
+    info.counts[tag] = reader.le<std::uint64_t>();
+  }
+  if (!reader.ok() || info.from_us >= info.until_us) return {};
+  return info;
+}
+
+Result<Bytes> read_footer(disk::File& file, const std::string& path, std::uint64_t size) {
+  if (size < kRunTailBytes) return run_damage(path, "the file is truncated");
+  const auto tail = read_exactly(file, path, size - kRunTailBytes, kRunTailBytes);
+  if (!tail) return tail.error();
+  ByteReader reader(*tail);
+  const auto length = reader.le<std::uint32_t>();
+  if (length > std::min<std::uint64_t>(kFooterBytesMax, size - kRunTailBytes))
+    return run_damage(path, "the footer is too long");
+  auto footer = read_exactly(file, path, size - kRunTailBytes - length, length);
+  if (footer && xxh3_64(*footer) != reader.le<std::uint64_t>())
+    return run_damage(path, "the footer has a wrong checksum");
+  return footer;
+}
+
+}  // namespace
+
+IdEntry IdEntry::of(std::uint64_t key, QueueTag tag, std::uint64_t offset) {
+  INVARIANT(offset >> kOffsetBits == 0, "offset {} does not fit in the index", offset);
+  return {key, std::uint64_t{tag} << kOffsetBits | offset};
+}
+
+Result<std::shared_ptr<const IdRun>> IdRun::open(disk::Disk& disk, const std::string& path) {
+  auto file = disk.open(path, disk::Open::read);
+  if (!file) return file.error();
+  const auto size = (*file)->size();
+  if (!size) return size.error();
+  const auto footer = read_footer(**file, path, *size);
+  if (!footer) return footer.error();
+  auto info = decode_footer(*footer);
+  if (!info) return run_damage(path, "the footer is invalid or of an unknown version");
+  IdRun run;
+  run.path_ = path;
+  run.file_ = std::move(*file);
+  run.info_ = std::move(*info);
+  for (const auto& [tag, count] : run.info_.counts) run.entries_ += count;
+  run.pages_ = (*size - kRunTailBytes - footer->size()) / kRunPageBytes;
+  if (run.pages_ != (run.entries_ + kEntriesPerPage - 1) / kEntriesPerPage)
+    return run_damage(path, "the size does not match the number of entries");
+  return std::make_shared<const IdRun>(std::move(run));
+}
+
+Status IdRun::read_pages(std::uint64_t first, std::uint64_t count, std::vector<IdEntry>& out) const {
+  out.clear();
+  count = std::min(count, pages_ - first);
+  if (count == 0) return {};
+  const auto bytes = read_exactly(*file_, path_, first * kRunPageBytes, count * kRunPageBytes);
+  if (!bytes) return bytes.error();
+  out.reserve(count * kEntriesPerPage);
+  for (std::uint64_t page = first; page < first + count; ++page) {
+    const char* at = bytes->data() + (page - first) * kRunPageBytes;
+    if (xxh3_64({at, kPageChecksumAt}, page) != load_le<std::uint64_t>(at + kPageChecksumAt))
+      return run_damage(path_, fmt::format("page {} has a wrong checksum", page));
+    const auto entries = std::min<std::uint64_t>(kEntriesPerPage, entries_ - page * kEntriesPerPage);
+    for (std::uint64_t i = 0; i < entries; ++i, at += kRunEntryBytes)
+      out.push_back({load_le<std::uint64_t>(at), load_le<std::uint64_t>(at + sizeof(std::uint64_t))});
+  }
+  return {};
+}
+
+RunCursor::RunCursor(const IdRun& run, std::uint64_t key) : run_(&run) {
+  seek(key);
+}
+
+void RunCursor::load(std::uint64_t page, std::uint64_t count) {
+  status_ = run_->read_pages(page, count, entries_);
+  if (!status_) entries_.clear();
+  next_ = 0;
+  next_page_ = std::min(page + count, run_->pages_);
+}
+
+// Keys are uniform, so interpolation search needs no index in memory (Perl, Itai and Avni, 1978).
+void RunCursor::seek(std::uint64_t key) {
+  // The first page that ends at or above `key` is in [low, high].
+  std::uint64_t low = 0, high = run_->pages_;
+  std::uint64_t low_key = 0, high_key = UINT64_MAX;
+  for (int step = 0; low < high; ++step) {
+    const double share = step < kInterpolationsMax ? static_cast<double>(key - low_key) /
+                                                         (static_cast<double>(high_key - low_key) + 1)
+                                                   : 0.5;
+    const auto page =
+        std::min(low + static_cast<std::uint64_t>(share * static_cast<double>(high - low)), high - 1);
+    load(page, 1);
+    if (!status_) return;
+    if (entries_.back().key < key) {
+      low = page + 1;
+      low_key = entries_.back().key;
+    } else if (entries_.front().key < key) {
+      low = high = page;
+    } else {
+      high = page;
+      high_key = entries_.front().key;
+    }
+  }
+  if (next_page_ != low + 1) load(low, 1);
+  next_ =
+      static_cast<std::size_t>(std::ranges::lower_bound(entries_, key, {}, &IdEntry::key) - entries_.begin());
+}
+
+RunWriter::RunWriter(disk::Disk& disk, std::string path, RunInfo info)
+    : info_(std::move(info)), file_(disk.open(path, disk::Open::create_new)) {}
+
+void RunWriter::add(const IdEntry& entry) {
+  if (entry.tag() >= counts_.size()) counts_.resize(entry.tag() + 1U);
+  ++counts_[entry.tag()];
+  append_le(buffer_, entry.key);
+  append_le(buffer_, entry.place);
+  if (++entries_ % kEntriesPerPage == 0) close_page();
+}
+
+void RunWriter::close_page() {
+  const std::size_t start = buffer_.size() / kRunPageBytes * kRunPageBytes;
+  buffer_.resize(start + kPageChecksumAt, '\0');
+  append_le(buffer_, xxh3_64(BytesView(buffer_).substr(start), (entries_ - 1) / kEntriesPerPage));
+  if (buffer_.size() == kRunBufferBytes) write_buffer();
+}
+
+void RunWriter::write_buffer() {
+  if (file_) {
+    Status status = (*file_)->pwrite(written_bytes_, buffer_);
+    written_bytes_ += buffer_.size();
+    if (status && written_bytes_ % kRunSyncBytes == 0) status = (*file_)->sync();
+    if (!status) file_ = std::move(status).error();
+  }
+  buffer_.clear();
+}
+
+Status RunWriter::finish() {
+  if (entries_ % kEntriesPerPage != 0) close_page();
+  for (std::size_t tag = 0; tag < counts_.size(); ++tag)
+    if (counts_[tag] > 0) info_.counts[static_cast<QueueTag>(tag)] = counts_[tag];
+  buffer_ += encode_footer(info_);
+  write_buffer();
+  if (!file_) return file_.error();
+  return (*file_)->sync();
+}
+
+}  // namespace queen::broker

@@ -1,0 +1,106 @@
+// A run: an immutable file with the sorted keys of the transaction ids that were appended in an interval of
+// log time. Bytes: docs/formats/dedup-index.md.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "disk/disk.h"
+
+namespace queen::broker {
+
+// The low bits of a queue id. Tells how long an entry is needed.
+using QueueTag = std::uint16_t;
+
+struct IdEntry {
+  static constexpr unsigned kOffsetBits = 48;
+  std::uint64_t key = 0;    // a hash of the partition and the id
+  std::uint64_t place = 0;  // the queue's tag, then the message's offset
+
+  static IdEntry of(std::uint64_t key, QueueTag tag, std::uint64_t offset);
+  QueueTag tag() const { return static_cast<QueueTag>(place >> kOffsetBits); }
+  std::uint64_t offset() const { return place & ((std::uint64_t{1} << kOffsetBits) - 1); }
+};
+
+struct RunInfo {
+  std::uint64_t seed = 0;                         // of the keys
+  std::int64_t from_us = 0, until_us = 0;         // covers the appends created in [from_us, until_us)
+  std::map<QueueTag, std::uint64_t> counts = {};  // of entries
+};
+
+// Keeps its file open, so it can be read after the file was removed. Thread-safe. Reads block and verify
+// checksums. Errors: corrupt, unavailable.
+class IdRun {
+ public:
+  static Result<std::shared_ptr<const IdRun>> open(disk::Disk& disk, const std::string& path);
+
+  const std::string& path() const { return path_; }
+  const RunInfo& info() const { return info_; }
+  std::uint64_t entries() const { return entries_; }
+
+ private:
+  friend class RunCursor;
+  IdRun() = default;
+  // Replaces `out` with the entries of up to `count` pages.
+  Status read_pages(std::uint64_t first, std::uint64_t count, std::vector<IdEntry>& out) const;
+
+  std::string path_;
+  std::unique_ptr<disk::File> file_;
+  RunInfo info_;
+  std::uint64_t entries_ = 0, pages_ = 0;
+};
+// Shared between the index and the lookups that are in progress.
+using IdRuns = std::vector<std::shared_ptr<const IdRun>>;
+
+// Reads a run in ascending order. `run` outlives it.
+class RunCursor {
+ public:
+  // Starts at the first entry whose key is at least `key`. Usually reads two or three pages to find it.
+  explicit RunCursor(const IdRun& run, std::uint64_t key = 0);
+
+  // False at the end and after an error.
+  bool valid() const { return next_ < entries_.size(); }
+  const IdEntry& entry() const { return entries_[next_]; }
+  void advance() {
+    if (++next_ == entries_.size()) load(next_page_, kPagesPerRead);
+  }
+  const Status& status() const { return status_; }
+
+ private:
+  static constexpr std::uint64_t kPagesPerRead = 16;
+  void load(std::uint64_t page, std::uint64_t count);
+  void seek(std::uint64_t key);
+
+  const IdRun* run_;
+  std::vector<IdEntry> entries_;
+  std::size_t next_ = 0;
+  std::uint64_t next_page_ = 0;
+  Status status_;
+};
+
+// Writes a run. Blocks. Errors: full, unavailable; the file is then left for the caller to remove.
+class RunWriter {
+ public:
+  RunWriter(disk::Disk& disk, std::string path, RunInfo info);
+
+  // Keys must not decrease. An error is kept for finish().
+  void add(const IdEntry& entry);
+  // The contents of the file are durable on return.
+  Status finish();
+
+ private:
+  void close_page();
+  void write_buffer();
+
+  RunInfo info_;
+  Result<std::unique_ptr<disk::File>> file_;  // or the first error
+  std::vector<std::uint64_t> counts_;         // by tag
+  Bytes buffer_;
+  std::uint64_t entries_ = 0, written_bytes_ = 0;
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,123 @@
+#include "broker/dedup/row_evictor.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "broker/dedup/dedup_budget.h"
+#include "machine/apply/apply.h"
+#include "machine/model/retention_policy.h"
+#include "machine/model/row_lookup.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::uint64_t kRowOverheadBytes = 24;  // the key, the checksum and unused space in blocks
+constexpr std::uint64_t kPressureDivisor = 8;    // of the budget, under memory pressure
+constexpr std::uint32_t kEvictedRowsPerStep = 2'048;
+constexpr std::int64_t kMaintainEveryUs = 10 * kSecondUs;
+constexpr std::int64_t kIndexRetryUs = kSecondUs;
+
+}  // namespace
+
+std::uint64_t append_row_bytes(const store::Store& store) {
+  const auto store_lock = store.read_lock();
+  return store.value_bytes(store::Keyspace::txns) + store.rows(store::Keyspace::txns) * kRowOverheadBytes;
+}
+
+void RowEvictor::start() {
+  check_later(0);
+}
+
+void RowEvictor::check_later(std::int64_t delay_us) {
+  node_.threads.dedup->post_after(delay_us, [this] { check(); });
+}
+
+void RowEvictor::check() {
+  // The space that is left is for acks and deletions, and no push needs the index now.
+  if (host_.storage_full()) return check_later(kIndexRetryUs);
+  advance_marks();
+  const auto over_budget = update_index();
+  if (!over_budget) {
+    if (over_budget.error().code != Errc::busy)
+      Logger(node_.log).warn("dedup_indexing_failed", {{"reason", over_budget.error().what}});
+    return check_later(kIndexRetryUs);
+  }
+  if (!*over_budget || !host_.leading()) return check_later(node_.settings.dedup.check_us);
+  evict({older_half_us_, 0, 0}, false);
+}
+
+// Only checkpointed appends are indexed, so that a restart never finds runs from beyond its applied state.
+void RowEvictor::advance_marks() {
+  const bool below_half = counted_bytes() < budget() / 2;
+  const auto store_lock = node_.store.read_lock();
+  const Mark now{machine::applied_index(node_.store), machine::safe_time_us(node_.store) + 1};
+  if (below_half || older_half_us_ == 0) older_half_us_ = now.time_us;
+  if (host_.durable() < next_mark_.index) return;
+  durable_us_ = host_.durable() < now.index ? next_mark_.time_us : now.time_us;
+  next_mark_ = now;
+}
+
+// Returns whether rows should be evicted.
+Result<bool> RowEvictor::update_index() {
+  const std::int64_t evicted_before = [this] {
+    const auto store_lock = node_.store.read_lock();
+    return machine::evicted_before_us(node_.store);
+  }();
+  // Followers start before the budget is reached, so that they read rows and not the logs.
+  const bool due = counted_bytes() > budget() - budget() / 8 && may_evict();
+  // This is how a follower notices an eviction.
+  if (std::exchange(was_due_, due) && !due) older_half_us_ = 0;
+  const std::int64_t needed_us = due ? std::max(evicted_before, older_half_us_) : evicted_before;
+  if (index_.until_us() < needed_us && index_.until_us() < durable_us_) {
+    if (Status status = index_.extend(durable_us_); !status) return status.error();
+    maintain_at_us_ = 0;
+  }
+  if (index_.damaged() || node_.clock.mono_us() >= maintain_at_us_) {
+    maintain_at_us_ = node_.clock.mono_us() + kMaintainEveryUs;
+    if (Status status = index_.maintain(); !status) return status.error();
+  }
+  return due && counted_bytes() > budget() && index_.until_us() >= older_half_us_;
+}
+
+bool RowEvictor::may_evict() const {
+  using namespace machine::detail;
+  const auto store_lock = node_.store.read_lock();
+  return node_.settings.retention.rows_window &&
+         must(meta_number(node_.store, store::kMetaClusterVersion, machine::kKindsVersion)) >=
+             machine::kEvictionDataVersion;
+}
+
+std::uint64_t RowEvictor::budget() const {
+  const auto bytes = DedupBudget{node_.settings.dedup.bytes_max}.row_bytes(index_.stats().filter_bytes);
+  return host_.memory_pressure() ? bytes / kPressureDivisor : bytes;
+}
+
+std::uint64_t RowEvictor::counted_bytes() {
+  const std::uint64_t bytes = append_row_bytes(node_.store);
+  held_bytes_ = std::min(held_bytes_, bytes);
+  return bytes - held_bytes_;
+}
+
+// Small steps keep the latency of other commands low. Large ones are for when those do not keep up.
+void RowEvictor::evict(machine::EvictRowsCommand step, bool held) {
+  const bool behind = counted_bytes() > budget() + budget() / 8;
+  step.rows_max = behind ? machine::EvictRowsCommand::kRowsMax : kEvictedRowsPerStep;
+  host_.submit(internal_command(step, node_.clock, node_.random),
+               [this, step, held](RequestResult<machine::Outcome> result) {
+                 node_.threads.dedup->post([this, step, held, result = std::move(result)] {
+                   const auto* out = result ? std::get_if<machine::EvictRowsOutcome>(&result->body) : nullptr;
+                   if (out == nullptr || !host_.leading()) return check_later(kIndexRetryUs);
+                   if (!out->resume_from) return end_eviction(held || out->held);
+                   evict({step.before_us, 0, *out->resume_from}, held || out->held);
+                 });
+               });
+}
+
+void RowEvictor::end_eviction(bool held) {
+  const std::uint64_t bytes = append_row_bytes(node_.store);
+  held_bytes_ = held ? bytes - std::min(bytes, budget() / 2) : 0;
+  older_half_us_ = 0;
+  check_later(node_.settings.dedup.check_us);
+}
+
+}  // namespace queen::broker

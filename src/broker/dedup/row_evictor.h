@@ -1,0 +1,59 @@
+// Keeps the append rows within their budget. Every node indexes the ids in its rows as they approach it, and
+// the leader then evicts the older half of the rows.
+#pragma once
+
+#include <functional>
+
+#include "broker/dedup/id_index.h"
+#include "broker/pipeline/submit.h"
+
+namespace queen::broker {
+
+// Estimates the memory of the append rows. Takes the store's read lock.
+std::uint64_t append_row_bytes(const store::Store& store);
+
+// Runs on the node's `dedup` thread, which must be stopped before this is destroyed.
+class RowEvictor {
+ public:
+  // All are thread-safe.
+  struct Host {
+    Submit submit;
+    std::function<bool()> leading;
+    std::function<EntryIndex()> durable;  // the last checkpoint
+    std::function<bool()> memory_pressure, storage_full;
+  };
+  // The references outlive it.
+  RowEvictor(const NodeContext& node, IdIndex& index, Host host)
+      : node_(node), index_(index), host_(std::move(host)) {}
+
+  void start();
+
+ private:
+  // A point of the applied state: every append created before `time_us` is in the entries up to `index`.
+  struct Mark {
+    EntryIndex index;
+    std::int64_t time_us = 0;
+  };
+
+  void check();
+  Result<bool> update_index();
+  void advance_marks();
+  bool may_evict() const;
+  std::uint64_t budget() const;
+  std::uint64_t counted_bytes();
+  void evict(machine::EvictRowsCommand step, bool held);
+  void end_eviction(bool held);
+  void check_later(std::int64_t delay_us);
+
+  const NodeContext node_;
+  IdIndex& index_;
+  const Host host_;
+  Mark next_mark_;                   // waits for a checkpoint
+  std::int64_t durable_us_ = 0;      // the time of the last mark that a checkpoint includes
+  std::int64_t older_half_us_ = 0;   // the rows created before this time are evicted next; 0 = now
+  bool was_due_ = false;             // the rows were near their budget at the last check
+  std::uint64_t held_bytes_ = 0;     // rows that could not be evicted, which the budget does not count
+  std::int64_t maintain_at_us_ = 0;  // monotonic
+};
+
+}  // namespace queen::broker

@@ -1,0 +1,215 @@
+#include "broker/dedup/run_chain.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/hash.h"
+#include "broker/dedup/dedup_budget.h"
+#include "machine/apply/apply.h"
+
+namespace queen::broker {
+namespace {
+
+constexpr std::size_t kPartsMax = 16;  // files of one run that are open while it is sorted
+// A run is merged with the newer ones once they are this many times as large.
+constexpr std::uint64_t kMergeRatio = 3;
+// 1 GiB. Limits the time for which a merge delays eviction, and the disk space that it needs.
+constexpr std::uint64_t kMergedEntriesMax = 64ULL << 20;
+
+Error indexing_cancelled() {
+  return {Errc::busy, "this node is stopping"};
+}
+
+bool is_needed(const IdCutoffs& cutoffs, QueueTag tag, const RunInfo& run) {
+  const auto cutoff = cutoffs.find(tag);
+  return cutoff != cutoffs.end() && run.until_us > cutoff->second;
+}
+
+std::uint64_t needed_entries(const IdRun& run, const IdCutoffs& cutoffs) {
+  std::uint64_t needed = 0;
+  for (const auto& [tag, count] : run.info().counts)
+    if (is_needed(cutoffs, tag, run.info())) needed += count;
+  return needed;
+}
+
+// Returns the range of runs to merge next, as its first index and its length. The length is 0 if none is due.
+std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutoffs& cutoffs) {
+  for (std::size_t i = 0; i < runs.size(); ++i) {
+    if (needed_entries(*runs[i], cutoffs) * 2 < runs[i]->entries()) return {i, 1};
+    if (i > 0 && runs[i - 1]->entries() + runs[i]->entries() == 0) return {i - 1, 2};
+  }
+  std::size_t first = runs.size();
+  std::uint64_t newer = 0;
+  for (std::size_t i = runs.size(); i-- > 0 && newer + runs[i]->entries() <= kMergedEntriesMax;) {
+    if (runs[i]->entries() > 0 && runs[i]->entries() * kMergeRatio <= newer) first = i;
+    newer += runs[i]->entries();
+  }
+  return {first, runs.size() - first};
+}
+
+// One input of a merge.
+struct MergeInput {
+  RunCursor cursor;
+  const RunInfo* run;
+};
+
+// There are few inputs, so a linear search for the lowest key is faster than a heap.
+Status merge_entries(std::vector<MergeInput>& inputs, const IdCutoffs* cutoffs, RunWriter& writer,
+                     const std::atomic<bool>& cancelled) {
+  while (!inputs.empty()) {
+    if (cancelled.load(std::memory_order_relaxed)) return indexing_cancelled();
+    const auto ended = std::ranges::find_if(inputs, [](const auto& one) { return !one.cursor.valid(); });
+    if (ended != inputs.end()) {
+      if (!ended->cursor.status()) return ended->cursor.status();
+      inputs.erase(ended);
+      continue;
+    }
+    MergeInput& lowest =
+        *std::ranges::min_element(inputs, {}, [](const auto& one) { return one.cursor.entry().key; });
+    const IdEntry& entry = lowest.cursor.entry();
+    if (cutoffs == nullptr || is_needed(*cutoffs, entry.tag(), *lowest.run)) writer.add(entry);
+    lowest.cursor.advance();
+  }
+  return {};
+}
+
+}  // namespace
+
+std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash) {
+  return xxh3_64(hash, seed + pid.value * 0x9E3779B97F4A7C15ULL);
+}
+
+RunChain::RunChain(const NodeContext& node, const std::atomic<bool>& cancelled)
+    : node_(node), cancelled_(cancelled), directory_(node.settings.directory + "/dedup") {}
+
+void RunChain::open() {
+  const std::int64_t applied_us = [this] {
+    const auto store_lock = node_.store.read_lock();
+    return machine::safe_time_us(node_.store);
+  }();
+  IdRuns found;
+  for (const disk::DirEntry& file : node_.disk.list(directory_).value_or(std::vector<disk::DirEntry>())) {
+    if (!file.name.ends_with(".ids")) continue;
+    auto run = IdRun::open(node_.disk, directory_ + "/" + file.name);
+    if (!run) Logger(node_.log).warn("dedup_run_dropped", {{"reason", run.error().what}});
+    // A run from beyond the applied state belongs to a history that this directory no longer has.
+    if (run && (*run)->info().until_us <= applied_us + 1) found.push_back(std::move(*run));
+  }
+  std::ranges::sort(found, {},
+                    [](const auto& run) { return std::pair(run->info().from_us, -run->info().until_us); });
+  seed_ = found.empty() ? node_.random.next() : found.front()->info().seed;
+  for (auto& run : found)
+    if (run->info().from_us == until_us() && run->info().seed == seed_) runs_.push_back(std::move(run));
+  remove_unused_files();
+}
+
+// An external merge sort: the ids are sorted in parts that fit in memory.
+Status RunChain::extend(std::int64_t until) {
+  const RunInfo info{seed_, until_us(), until};
+  std::vector<IdEntry> entries;
+  entries.reserve(DedupBudget{node_.settings.dedup.bytes_max}.sort_bytes() / sizeof(IdEntry) + 1);
+  IdRuns parts;
+  Status status = node_.disk.make_dirs(directory_);
+  const VisitIds add = [&](const AppendIds& append) -> Status {
+    if (cancelled_) return indexing_cancelled();
+    for (std::size_t i = 0; i * machine::kHashBytes < append.hashes.size(); ++i) {
+      if (entries.size() == entries.capacity())
+        if (Status spilled = spill(entries, info, parts); !spilled) return spilled;
+      const auto hash = BytesView(append.hashes).substr(i * machine::kHashBytes, machine::kHashBytes);
+      entries.push_back(IdEntry::of(id_key(seed_, append.pid, hash), append.tag, append.base_offset + i));
+    }
+    return {};
+  };
+  if (status) status = read_ids(node_, info.from_us, until, add);
+  if (status) status = spill(entries, info, parts);
+  RunResult run = !status ? status.error() : parts.size() == 1 ? parts.front() : merge(parts, nullptr);
+  if (run) run = publish(**run);
+  if (run) runs_.push_back(*run);
+  remove_unused_files();
+  return run ? Status() : run.error();
+}
+
+Status RunChain::spill(std::vector<IdEntry>& entries, const RunInfo& info, IdRuns& parts) {
+  if (parts.size() == kPartsMax) {
+    const auto merged = merge(parts, nullptr);
+    if (!merged) return merged.error();
+    for (const auto& part : std::exchange(parts, {*merged}))
+      ignore(node_.disk.remove_file(part->path()), "remove_unused_files() tries again");
+  }
+  std::ranges::sort(entries, {}, &IdEntry::key);
+  const auto part = write(info, [&](RunWriter& writer) {
+    for (const IdEntry& entry : entries) writer.add(entry);
+    return Status();
+  });
+  entries.clear();
+  if (!part) return part.error();
+  parts.push_back(*part);
+  return {};
+}
+
+Status RunChain::compact() {
+  if (runs_.empty()) return {};
+  const IdCutoffs cutoffs = id_cutoffs(node_);
+  for (;;) {
+    const auto [first, count] = next_merge(runs_, cutoffs);
+    if (count == 0) return {};
+    auto merged = merge(std::span(runs_).subspan(first, count), &cutoffs);
+    if (merged) merged = publish(**merged);
+    if (merged) {
+      const auto at = runs_.begin() + static_cast<std::ptrdiff_t>(first);
+      *at = *merged;
+      runs_.erase(at + 1, at + static_cast<std::ptrdiff_t>(count));
+    }
+    remove_unused_files();
+    if (!merged) return merged.error();
+  }
+}
+
+// Keeps all entries if `cutoffs` is null.
+RunChain::RunResult RunChain::merge(Inputs inputs, const IdCutoffs* cutoffs) {
+  return write({seed_, inputs.front()->info().from_us, inputs.back()->info().until_us},
+               [&](RunWriter& writer) -> Status {
+                 std::vector<MergeInput> open;
+                 for (const auto& run : inputs)
+                   if (cutoffs == nullptr || needed_entries(*run, *cutoffs) > 0)
+                     open.push_back({RunCursor(*run), &run->info()});
+                 return merge_entries(open, cutoffs, writer, cancelled_);
+               });
+}
+
+// Writes a temporary file.
+RunChain::RunResult RunChain::write(const RunInfo& info, const std::function<Status(RunWriter&)>& fill) {
+  const std::string path = fmt::format("{}/{}.tmp", directory_, temporaries_++);
+  RunWriter writer(node_.disk, path, info);
+  Status status = fill(writer);
+  if (status) status = writer.finish();
+  if (!status) return status.error();
+  return IdRun::open(node_.disk, path);
+}
+
+// The new name is durable before the runs that it replaces are removed.
+RunChain::RunResult RunChain::publish(const IdRun& temporary) {
+  const std::string path =
+      fmt::format("{}/{}-{}.ids", directory_, temporary.info().from_us, temporary.info().until_us);
+  Status status = node_.disk.rename(temporary.path(), path);
+  if (status) status = node_.disk.sync_dir(directory_);
+  if (!status) return status.error();
+  return IdRun::open(node_.disk, path);
+}
+
+void RunChain::clear() {
+  runs_.clear();
+  remove_unused_files();
+}
+
+void RunChain::remove_unused_files() {
+  for (const disk::DirEntry& file : node_.disk.list(directory_).value_or(std::vector<disk::DirEntry>())) {
+    const std::string path = directory_ + "/" + file.name;
+    if (std::ranges::none_of(runs_, [&](const auto& run) { return run->path() == path; }))
+      ignore(node_.disk.remove_file(path), "the next call tries again");
+  }
+}
+
+}  // namespace queen::broker

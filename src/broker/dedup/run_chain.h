@@ -1,0 +1,54 @@
+// The files of the id index: runs that cover log time from 0 without a gap. Similar sizes are merged, as in a
+// size-tiered LSM tree, so the number of runs grows with the logarithm of the ids.
+#pragma once
+
+#include <atomic>
+#include <span>
+#include <string>
+
+#include "broker/dedup/id_run.h"
+#include "broker/dedup/id_source.h"
+
+namespace queen::broker {
+
+// Returns the key of a 16-byte transaction id hash. The seed keeps clients from choosing keys.
+std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash);
+
+// Use it on one thread at a time. Calls block. After an error (full, corrupt, unavailable), the chain is
+// valid and covers what it did before.
+class RunChain {
+ public:
+  // Both outlive it. Once `cancelled` is set, calls fail soon.
+  RunChain(const NodeContext& node, const std::atomic<bool>& cancelled);
+
+  // Loads the longest valid chain that the applied state confirms, and removes all other files.
+  void open();
+  // Adds a run for the appends from until_us() to `until`. A checkpoint must include all of them.
+  Status extend(std::int64_t until);
+  // Merges runs, and drops the entries that no queue needs.
+  Status compact();
+  void clear();
+
+  const IdRuns& runs() const { return runs_; }  // oldest first
+  std::uint64_t seed() const { return seed_; }
+  std::int64_t until_us() const { return runs_.empty() ? 0 : runs_.back()->info().until_us; }
+
+ private:
+  using RunResult = Result<std::shared_ptr<const IdRun>>;
+  using Inputs = std::span<const std::shared_ptr<const IdRun>>;
+
+  RunResult write(const RunInfo& info, const std::function<Status(RunWriter&)>& fill);
+  RunResult merge(Inputs inputs, const IdCutoffs* cutoffs);
+  Status spill(std::vector<IdEntry>& entries, const RunInfo& info, IdRuns& parts);
+  RunResult publish(const IdRun& temporary);
+  void remove_unused_files();
+
+  const NodeContext node_;
+  const std::atomic<bool>& cancelled_;
+  const std::string directory_;
+  std::uint64_t seed_ = 0;
+  std::uint64_t temporaries_ = 0;
+  IdRuns runs_;
+};
+
+}  // namespace queen::broker

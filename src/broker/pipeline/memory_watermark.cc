@@ -1,0 +1,25 @@
+#include "broker/pipeline/memory_watermark.h"
+
+#include <fmt/format.h>
+
+namespace queen::broker {
+
+void MemoryWatermark::check() {
+  if (settings_.limit_bytes == 0) return;
+  used_bytes_ = settings_.used_bytes();
+  const double pct = 100.0 * static_cast<double>(used_bytes()) / static_cast<double>(settings_.limit_bytes);
+  const bool close = pct >= (closed() ? settings_.low_pct : settings_.high_pct);
+  if (closed_.exchange(close) == close) return;
+  log_.warn("memory_watermark",
+            {{"pressure", close}, {"used_bytes", used_bytes()}, {"limit_bytes", settings_.limit_bytes}});
+}
+
+std::string MemoryWatermark::error_text() const {
+  return fmt::format(
+      "this node uses {} MiB of its memory limit of {} MiB, and accepts new data again below {}%; retry "
+      "later, delete unused queues, keys or timers, or raise the limit (the cgroup's, or "
+      "QUEEN_MEMORY_LIMIT_MB)",
+      used_bytes() >> 20, settings_.limit_bytes >> 20, settings_.low_pct);
+}
+
+}  // namespace queen::broker

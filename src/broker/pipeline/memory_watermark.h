@@ -1,0 +1,35 @@
+// Rejects writes that grow the data while the process is near its memory limit, so that it is not killed
+// while consumers can still drain it. Thread-safe, except that one thread calls check().
+#pragma once
+
+#include <atomic>
+#include <string>
+#include <utility>
+
+#include "base/log.h"
+#include "broker/settings.h"
+
+namespace queen::broker {
+
+class MemoryWatermark {
+ public:
+  MemoryWatermark(MemorySettings settings, Logger log)
+      : settings_(std::move(settings)), log_(std::move(log)) {}
+
+  // True from when usage reaches the high watermark until it falls below the low one.
+  bool closed() const { return closed_.load(std::memory_order_relaxed); }
+  // As of the last check().
+  std::uint64_t used_bytes() const { return used_bytes_; }
+  // Names the usage, the limit and the remedy.
+  std::string error_text() const;
+  // Measures the process and updates closed(). Does nothing if there is no limit.
+  void check();
+
+ private:
+  const MemorySettings settings_;
+  Logger log_;
+  std::atomic<bool> closed_{false};
+  std::atomic<std::uint64_t> used_bytes_{0};
+};
+
+}  // namespace queen::broker

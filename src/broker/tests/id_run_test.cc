@@ -1,0 +1,95 @@
+#include "broker/dedup/id_run.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+
+#include "base/ids.h"
+#include "base/text.h"
+#include "broker/dedup/id_filter.h"
+#include "support/ram_disk.h"
+
+namespace queen::broker::id_run_test {
+namespace {
+
+class IdRunFile : public ::testing::Test {
+ protected:
+  Bytes write(std::vector<std::uint64_t> keys) {
+    EXPECT_TRUE(disk_.make_dirs("/d"));
+    ignore(disk_.remove_file(path_), "the first call has none");
+    std::ranges::sort(keys);
+    RunWriter writer(disk_, path_, {7, 1, 2});
+    for (std::size_t i = 0; i < keys.size(); ++i) writer.add(IdEntry::of(keys[i], 3, i));
+    EXPECT_TRUE(writer.finish());
+    return disk::read_file(disk_, path_, 1 << 20).value();
+  }
+  bool reads_completely(BytesView bytes) {
+    EXPECT_TRUE(disk::replace_file(disk_, path_, bytes));
+    const auto run = IdRun::open(disk_, path_);
+    if (!run) return false;
+    RunCursor cursor(**run);
+    while (cursor.valid()) cursor.advance();
+    return cursor.status().has_value();
+  }
+
+  disk::RamDisk disk_;
+  const std::string path_ = "/d/run";
+  SeededRandom random_{1};
+};
+
+TEST_F(IdRunFile, EncodesAsTheFormatPageShows) {
+  const Bytes bytes = write({0x1122334455667788});
+  EXPECT_EQ(hex_lower(bytes.substr(0, 16)), "88776655443322110000000000000300");
+  EXPECT_EQ(bytes.substr(16, 4072), Bytes(4072, '\0'));
+  EXPECT_EQ(hex_lower(bytes.substr(4088)),
+            "fa9c60f01a30c303"
+            "5144445801000000070000000000000001000000000000000200000000000000"
+            "030001000000000000002a0000000a757fdff26b5514");
+}
+
+// Sizes around a page of 255 entries, uniform keys and keys that are mostly equal.
+TEST_F(IdRunFile, ACursorStartsAtTheFirstEntryOfItsKey) {
+  for (const std::size_t size : {0, 1, 255, 256, 510, 20'000}) {
+    for (const bool uniform : {true, false}) {
+      std::vector<std::uint64_t> keys(size);
+      for (auto& key : keys) key = uniform || random_.next() % 50 == 0 ? random_.next() : random_.next() % 3;
+      write(keys);
+      std::ranges::sort(keys);
+      const auto run = IdRun::open(disk_, path_).value();
+      std::vector<std::uint64_t> wanted{0, 1, 2, 3, UINT64_MAX};
+      for (std::size_t i = 254; i < size; i += 255) wanted.insert(wanted.end(), {keys[i], keys[i] + 1});
+      for (const std::uint64_t key : wanted) {
+        const RunCursor cursor(*run, key);
+        const auto first = static_cast<std::size_t>(std::ranges::lower_bound(keys, key) - keys.begin());
+        ASSERT_EQ(cursor.valid() ? cursor.entry().offset() : size, first) << size << " " << key;
+      }
+    }
+  }
+}
+
+TEST_F(IdRunFile, EveryChangedByteAndEveryTruncationIsDetected) {
+  const Bytes bytes = write({1, 2, 3});
+  ASSERT_TRUE(reads_completely(bytes));
+  for (std::size_t at = 0; at < bytes.size(); ++at) {
+    Bytes changed = bytes;
+    changed[at] ^= 1;
+    EXPECT_FALSE(reads_completely(changed)) << at;
+    EXPECT_FALSE(reads_completely(bytes.substr(0, at))) << at;
+  }
+}
+
+TEST(IdFilter, HasEveryKeyAndFewOthersAtTwoBytesPerKey) {
+  constexpr int kKeys = 100'000;
+  IdFilter filter(2 * kKeys);
+  SeededRandom added(1), repeated(1), others(2);
+  for (int i = 0; i < kKeys; ++i) filter.add(added.next());
+  int false_positives = 0;
+  for (int i = 0; i < kKeys; ++i) {
+    ASSERT_TRUE(filter.may_contain(repeated.next()));
+    false_positives += filter.may_contain(others.next());
+  }
+  EXPECT_LT(false_positives, kKeys / 700);
+}
+
+}  // namespace
+}  // namespace queen::broker::id_run_test

@@ -1,0 +1,26 @@
+#include "broker/pipeline/memory_watermark.h"
+
+#include <gmock/gmock.h>
+
+namespace queen::broker::memory_watermark_test {
+namespace {
+
+TEST(MemoryWatermark, ClosesAtTheHighMarkAndOpensBelowTheLowOne) {
+  std::uint64_t used_mb = 0;
+  MemoryWatermark watermark({100ULL << 20, 85, 75, [&] { return used_mb << 20; }},
+                            Logger(null_log(), "test"));
+  const auto closed_at = [&](std::uint64_t mb) {
+    used_mb = mb;
+    watermark.check();
+    return watermark.closed();
+  };
+  EXPECT_FALSE(closed_at(84));
+  EXPECT_TRUE(closed_at(85));
+  EXPECT_THAT(watermark.error_text(), ::testing::HasSubstr("85 MiB of its memory limit of 100 MiB"));
+  EXPECT_TRUE(closed_at(75));
+  EXPECT_FALSE(closed_at(74));
+  EXPECT_FALSE(closed_at(84));
+}
+
+}  // namespace
+}  // namespace queen::broker::memory_watermark_test

@@ -1,0 +1,72 @@
+// An index of the transaction ids in the `txns` rows, which are authoritative. One open-addressing table
+// serves all partitions, so that a partition costs only its ids: 10 to 15 bytes each. A slot has a
+// fingerprint of partition and id, and an offset. Matches are verified against the row's full hash, so stale
+// slots are harmless. push.cc looks up every pushed message here, and drops the duplicates.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "base/bytes.h"
+#include "base/ids.h"
+#include "store/schema/rows.h"
+#include "store/view.h"
+
+namespace queen::machine {
+
+// A search for the earliest messages of a partition that have given ids. Borrows everything.
+struct IdQuery {
+  const store::View& view;  // includes every planned append
+  Pid pid;
+  const store::PartitionRow& partition;
+  BytesView hashes;           // 16 bytes each
+  std::int64_t since_us = 0;  // older messages do not count
+};
+using FoundOffsets = std::vector<std::optional<std::uint64_t>>;  // one per hash
+
+// A partition's rows are loaded by its first find(). Not thread-safe; used only by the planner.
+class DedupIndex {
+ public:
+  // Resizes `offsets`.
+  void find(const IdQuery& query, FoundOffsets& offsets);
+  // Must be called for every planned append; otherwise find() misses duplicates.
+  void appended(Pid pid, std::uint64_t base_offset, BytesView hashes);
+  // The rows of this many messages are gone. Once a third of the slots are stale, the index is cleared.
+  void removed(Pid pid, std::int64_t messages);
+  void clear() { *this = {}; }
+
+  std::size_t bytes() const;
+
+ private:
+  struct Slot {
+    std::uint32_t fingerprint = 0;  // 0 = free
+    std::uint32_t offset = 0;       // modulo 2^32; a partition has fewer messages in memory
+  };
+  // The table is split by fingerprint, so that growing it copies only a small part at a time.
+  struct Shard {
+    std::vector<Slot> slots;  // at most 4/5 used
+    std::size_t used = 0;
+
+    std::size_t home_of(std::uint32_t fingerprint) const;
+    void reserve(std::size_t count);
+    void place(Slot slot);
+  };
+  static constexpr unsigned kShardBits = 6;
+
+  Shard& shard_of(std::uint32_t fingerprint) { return shards_[fingerprint >> (32 - kShardBits)]; }
+  bool is_loaded(Pid pid) const;
+  void load(const IdQuery& query);
+  void prepare(Pid pid, BytesView hashes);
+  void insert(Pid pid, std::uint64_t base_offset, BytesView hashes);
+  std::optional<std::uint64_t> probe(const IdQuery& query, std::size_t index);
+
+  std::array<Shard, 1U << kShardBits> shards_;
+  std::unordered_map<std::uint64_t, std::uint64_t> loaded_;  // a bit per partition, by pid / 64
+  std::size_t used_ = 0, stale_ = 0;                         // slots
+  std::vector<std::uint32_t> fingerprints_;                  // set by prepare()
+};
+
+}  // namespace queen::machine
