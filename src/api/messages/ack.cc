@@ -25,6 +25,11 @@ bool is_item_field(std::string_view name) {
          name == "error";
 }
 
+bool is_empty_array(const JsonValue& value) {
+  JsonScanner scanner(value.text);
+  return scanner.enter_array() && !scanner.next_element();
+}
+
 std::optional<broker::RequestError> add_item(const JsonFields& fields, AckRequest& out) {
   auto item = parse_ack_item(fields);
   if (!item) return std::move(item).error();
@@ -114,14 +119,14 @@ broker::RequestResult<AckRequest> parse_ack(std::string_view body) {
       !(response_mode.empty() || response_mode == "counts"))
     return tl::unexpected(bad_body("answer must be counts, or absent for one result per acknowledgment"));
   out.counts_only = response_mode == "counts";
-  if (const JsonValue* list = top->find_set("acknowledgments"))
-    if (auto error = add_items(*list, out)) return tl::unexpected(*std::move(error));
-  const bool single = out.command.items.empty();
-  if (auto error = single ? add_item(*top, out) : std::nullopt) return tl::unexpected(*std::move(error));
+  const JsonValue* list = top->find_set("acknowledgments");
+  const bool single = list == nullptr || is_empty_array(*list);
   top->each_name([&](std::string_view name) {
     const bool of_request = name == "acknowledgments" || name == "consumerGroup" || name == "answer";
     if (!of_request && !(single && is_item_field(name))) out.ignored.add("body", name);
   });
+  if (auto error = single ? add_item(*top, out) : add_items(*list, out))
+    return tl::unexpected(*std::move(error));
   return out;
 }
 

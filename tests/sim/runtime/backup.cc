@@ -65,15 +65,22 @@ class RestoredNode {
     return status(queue).find("the bucket is ahead") != std::string::npos;
   }
 
+  // A backup has no index of evicted ids, so pushes get `retry` until the node has rebuilt it.
   void push(const std::string& queue, const std::string& name) {
+    wait_for(queue, [&] { return try_push(queue, name) != "retry"; });
+  }
+
+  // Returns the error code, or an empty string.
+  std::string try_push(const std::string& queue, const std::string& name) {
     machine::PushCommand body;
     body.batches.push_back(batch_of(*client_, {queue, "p0"}, {"restored/" + name}, harness_.cipher));
-    bool completed = false;
+    std::optional<std::string> code;
     pushed_after_us_ = node_.safe_time_us();
     node_.broker().writes().push(command_of(*client_, std::move(body)),
-                                 [&](const auto&) { completed = true; });
-    while (!completed && harness_.scheduler.step()) {
+                                 [&](const auto& result) { code = result ? "" : result.error().code; });
+    while (!code && harness_.scheduler.step()) {
     }
+    return code.value_or("");
   }
 
   bool has_last_push(const std::string& queue) const {
