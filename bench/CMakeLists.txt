@@ -1,7 +1,7 @@
 # The programs that scripts/bench runs.
 add_custom_target(benchmarks)
 
-add_library(bench_support STATIC command_line.cc driver.cc requests.cc)
+add_library(bench_support STATIC command_line.cc driver.cc queen_protocol.cc redis_protocol.cc requests.cc)
 target_link_libraries(bench_support PUBLIC fmt::fmt PRIVATE CLI11::CLI11)
 
 function(queen_add_benchmark name)
@@ -12,8 +12,7 @@ endfunction()
 
 # Load generators and probes, which link no part of the broker.
 queen_add_benchmark(disk_probe)
-queen_add_benchmark(flow_load)
-queen_add_benchmark(push_load)
+queen_add_benchmark(message_load)
 queen_add_benchmark(state_load)
 
 # Single modules, measured in process.

@@ -64,8 +64,8 @@ SETUPS = {"open port": open_port, "RS256 tokens": rs256_tokens, "proxy with an A
 def measure(server: servers.Server, seconds: float, **load) -> tuple[float, float]:
     """Returns messages per second and the broker's CPU microseconds per message."""
     cpu_before = server.cpu_seconds()
-    result = servers.run_program("push_load", port=server.port, seconds=seconds, **load)
-    return result["messages_per_s"], (server.cpu_seconds() - cpu_before) * 1e6 / result["messages"]
+    result = servers.push_load(server.port, seconds=seconds, **load)
+    return result["messages_per_s"], (server.cpu_seconds() - cpu_before) * 1e6 / result["pushed"]
 
 
 def interleaved_rounds(work: pathlib.Path, seconds: float, **load) -> dict[str, list[tuple[float, float]]]:

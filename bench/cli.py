@@ -1,8 +1,9 @@
 """`scripts/bench cli`: `queenctl push` of an NDJSON file, compared with the load generator in the same run.
 
-The records have 256 bytes, and both programs send the binary encoding in batches of 1,000. queenctl runs with its defaults: once into
-16 partitions that a field selects, on 8 connections, and once into a single partition, where order allows only one request in flight.
-The generator (push_load) has one partition per connection. Both goals compare with the faster of its runs on 8 and on 16
+The records have 256 bytes, and both programs send the binary encoding in batches of 1,000. queenctl runs with its defaults, so it
+combines up to ten waiting batches in a request. It runs once into 16 partitions that a field selects, on 8 connections, and once into a
+single partition, where order allows only one request in flight.
+The generator (message_load) has one partition per connection. Both goals compare with the faster of its runs on 8 and on 16
 connections. Its run on one connection shows what order costs. Every run has a new broker on the same volume,
 and the file is in the page cache.
 """
@@ -62,9 +63,8 @@ def push(work: pathlib.Path, path: pathlib.Path, count: int, *options: str) -> d
 
 def generate(work: pathlib.Path, seconds: float, connections: int) -> float:
     with servers.queen(work) as server:
-        result = servers.run_program("push_load", port=server.port, connections=connections, batch=BATCH, payload=PAYLOAD, seconds=seconds,
-                                     encoding="binary")
-    print(f"  push_load --connections {connections:<14} {result['messages']:>10,} records  {result['messages_per_s']:>10,}/s")
+        result = servers.push_load(server.port, connections, batch=BATCH, payload=PAYLOAD, seconds=seconds, encoding="binary")
+    print(f"  message_load --producers {connections:<13} {result['messages']:>10,} records  {result['messages_per_s']:>10,}/s")
     return result["messages_per_s"]
 
 

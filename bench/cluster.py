@@ -60,7 +60,7 @@ class Cluster:
             directory = self.work / f"node{node}"
             environment = servers.queen_environment(self.ports[node], directory, QUEEN_RAFT_REPLICATOR="raft", QUEEN_RAFT_NODE_ID=str(node),
                                                     QUEEN_RAFT_PEERS=peers, QUEEN_RAFT_LISTEN=f"127.0.0.1:{self.raft_ports[node]}")
-            process = subprocess.Popen([servers.BUILD / "queen"], env=environment, stdout=subprocess.DEVNULL)
+            process = subprocess.Popen([servers.queen_binary], env=environment, stdout=subprocess.DEVNULL)
             self.nodes[node] = servers.Server(process, self.ports[node], directory)
         for port in self.ports.values():
             servers.wait_until(lambda port: servers.healthy(port) and push_one(port), port)

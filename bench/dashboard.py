@@ -2,14 +2,18 @@
 
 Each partition has one message, and each queue a group that has read 64 partitions. A page is timed in a new tab with an
 empty cache, from the start of its navigation until it shows its data. The first also meets a broker that has counted nothing.
-Pushes then run in pairs of rounds, with and without an open overview, in alternating order. The browser shares the
-machine's cores with the broker. The goal is the median of the ratios within each pair.
+
+Pushes then run in rounds of a quarter of a second, with the overview open and the browser on the broker's cores. The dashboard works in
+bursts, so rounds with and without its work are interleaved: in an idle round, the browser and the broker's admin threads, which serve it,
+use under 1% of a core. The rate lost is that of all rounds compared with the idle ones, in blocks of 6 s because the machine's speed drifts.
 """
 
 import argparse
+import collections
 import contextlib
 import http.client
 import json
+import os
 import pathlib
 import shutil
 import statistics
@@ -24,6 +28,7 @@ sys.path += [str(servers.ROOT / "scripts"), str(servers.ROOT / "tests/e2e/suppor
 from browser import CHROMIUM, NO_CHROMIUM, Dashboard, chromium
 
 QUEUE = "queue-0000"
+ROUND_SECONDS, BLOCK_ROUNDS, IDLE_CORES = 0.25, 24, 0.01
 ROWS = "main tbody tr"
 # The fragment of each page, and an element that exists only when its data has arrived.
 PAGES = {"overview": ROWS, "queues": ROWS, f"queues?queue={QUEUE}": ROWS, f"queues?queue={QUEUE}&tab=partitions": ROWS,
@@ -75,29 +80,58 @@ def time_pages(browser, url: str) -> float:
     return slowest
 
 
-def push_cost_pct(browser, url: str, port: int, rounds: int, seconds: float) -> float:
-    def rate(watched: bool) -> float:
-        with contextlib.closing(Dashboard(browser, url)) as tab:
-            if watched:
-                tab.open().page.get_by_text("Counting partitions").wait_for(state="detached")
-            time.sleep(1)
-            return load("queen", port, 16, 100, seconds)["messages_per_s"]
+def thread_seconds(pids: list[int], name: str = "") -> collections.Counter:
+    """The CPU time of each thread whose name starts with `name`."""
+    seconds = collections.Counter()
+    for pid in pids:
+        for task in pathlib.Path(f"/proc/{pid}/task").glob("*"):
+            with contextlib.suppress(OSError):  # it has ended
+                if not name or (task / "comm").read_text().startswith(name):
+                    seconds[task] = int((task / "schedstat").read_text().split()[0]) / 1e9
+    return seconds
 
-    load("queen", port, 16, 100, 1)  # warm-up
-    ratios = []
-    for number in range(rounds):
-        rates = {watched: rate(watched) for watched in ((False, True) if number % 2 else (True, False))}
-        ratios.append(rates[True] / rates[False])
-        print(f"  {rates[False]:>10,} messages/s alone, {rates[True]:>10,} with the dashboard")
-    return 100 * (1 - statistics.median(ratios))
+
+def push_rounds(server: servers.Server, browser_pids: list[int]):
+    """Yields the rate of each round, its seconds, and the CPU seconds of the broker's admin threads and of the browser."""
+    def sample():
+        return time.monotonic(), thread_seconds([server.process.pid], "queen-admin"), thread_seconds(browser_pids)
+
+    now = sample()
+    while True:
+        rate = load("queen", server.port, 16, 100, ROUND_SECONDS)["messages_per_s"]
+        before, now = now, sample()
+        yield {"rate": rate, "seconds": now[0] - before[0], "broker": (now[1] - before[1]).total(), "browser": (now[2] - before[2]).total()}
+
+
+def block_cost_pct(rounds: list[dict]) -> float:
+    idle = [one["rate"] for one in rounds if one["broker"] + one["browser"] < IDLE_CORES * one["seconds"]]
+    if not idle:
+        raise SystemExit("the dashboard was never idle")
+    rate, idle_rate = statistics.mean(one["rate"] for one in rounds), statistics.mean(idle)
+    print(f"  {rate:>10,.0f} messages/s in all {len(rounds)} rounds, {idle_rate:>10,.0f} in the {len(idle)} idle ones")
+    return 100 * (1 - rate / idle_rate)
+
+
+def push_cost_pct(browser, url: str, server: servers.Server, blocks: int) -> float:
+    with contextlib.closing(Dashboard(browser, url)) as tab:
+        tab.open().page.get_by_text("Counting partitions").wait_for(state="detached")
+        load("queen", server.port, 16, 100, 2)  # warm-up
+        processes = browser.new_browser_cdp_session().send("SystemInfo.getProcessInfo")["processInfo"]
+        rounds = push_rounds(server, [process["id"] for process in processes])
+        measured = [[next(rounds) for _ in range(BLOCK_ROUNDS)] for _ in range(blocks)]
+    costs = [block_cost_pct(block) for block in measured]
+    seconds, broker, in_browser = (sum(one[name] for block in measured for one in block) for name in ("seconds", "broker", "browser"))
+    print(f"  lost: {statistics.mean(costs):.1f}%, with a standard error of {statistics.stdev(costs) / blocks ** 0.5:.1f}")
+    print(f"  CPU in {seconds:.0f} s: {broker:.2f} s in the broker's admin threads and {in_browser:.2f} s in the browser, "
+          f"together {100 * (broker + in_browser) / seconds / os.cpu_count():.1f}% of {os.cpu_count()} cores")
+    return statistics.mean(costs)
 
 
 def main() -> int:
     arguments = argparse.ArgumentParser()
     arguments.add_argument("--queues", type=int, default=1000)
     arguments.add_argument("--partitions", type=int, default=1_000_000)
-    arguments.add_argument("--rounds", type=int, default=10, help="pairs of push rounds; 0 times only the pages")
-    arguments.add_argument("--seconds", type=float, default=3, help="of each round; the overview polls every 3")
+    arguments.add_argument("--blocks", type=int, default=10, help="of push rounds; fewer than 2 times only the pages")
     arguments.add_argument("--check", action="store_true", help="exit 1 when a goal is missed")
     options = arguments.parse_args()
     if not CHROMIUM:
@@ -110,8 +144,8 @@ def main() -> int:
             fill(server.port, options.queues, options.partitions)
             print(f"{options.queues:,} queues, {options.partitions:,} partitions")
             goals = [("slowest page (s)", time_pages(browser, url), "<=", 1.0)]
-            if options.rounds:
-                cost = push_cost_pct(browser, url, server.port, options.rounds, options.seconds)
+            if options.blocks >= 2:
+                cost = push_cost_pct(browser, url, server, options.blocks)
                 goals.append(("push rate lost to an open dashboard (%)", cost, "<=", 5.0))
     finally:
         shutil.rmtree(work, ignore_errors=True)

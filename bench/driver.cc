@@ -4,6 +4,8 @@
 #include <netinet/tcp.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <charconv>
@@ -11,6 +13,8 @@
 
 namespace queen::bench {
 namespace {
+
+constexpr int kAlarmIndex = -1;
 
 int connect_to(int port) {
   const int fd = ::socket(AF_INET, SOCK_STREAM, 0);
@@ -22,22 +26,21 @@ int connect_to(int port) {
   return fd;
 }
 
-// Returns the end of the RESP value that starts at `at`, or npos if it is incomplete.
-std::size_t resp_end(std::string_view in, std::size_t at) {
-  const std::size_t line = in.find("\r\n", at);
-  if (line == std::string_view::npos) return line;
-  if (in[at] != '$' && in[at] != '*') return line + 2;
-  long count = 0;
-  std::from_chars(in.data() + at + 1, in.data() + line, count);
-  if (count < 0) return line + 2;
-  if (in[at] == '$') {
-    const std::size_t end = line + 2 + static_cast<std::size_t>(count) + 2;
-    return end <= in.size() ? end : std::string_view::npos;
-  }
-  std::size_t next = line + 2;
-  for (long i = 0; i < count && next != std::string_view::npos; ++i)
-    next = next < in.size() ? resp_end(in, next) : std::string_view::npos;
-  return next;
+// Returns the part that did not fit in the socket's buffer.
+std::string_view write_some(int fd, std::string_view bytes) {
+  const ssize_t sent = ::send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+  if (sent < 0 && errno != EAGAIN) fail("the server closed the connection");
+  return bytes.substr(std::max<ssize_t>(sent, 0));
+}
+
+bool http_complete(std::string_view in) {
+  constexpr std::string_view kLength = "Content-Length: ";
+  const std::size_t head = in.find("\r\n\r\n");
+  if (head == std::string_view::npos) return false;
+  std::size_t length = 0;
+  if (const auto at = in.find(kLength); at < head)
+    std::from_chars(&in[at + kLength.size()], &in[head], length);
+  return in.size() >= head + 4 + length;
 }
 
 }  // namespace
@@ -51,36 +54,47 @@ void LoadOptions::parse(int argc, char** argv, const std::string& description, s
 }
 
 Driver::Driver(const LoadOptions& options, int connections)
-    : redis_(options.redis()), epoll_(::epoll_create1(0)), connections_(connections) {
+    : redis_(options.redis()),
+      epoll_(::epoll_create1(0)),
+      alarm_(::timerfd_create(CLOCK_MONOTONIC, 0)),
+      connections_(connections) {
+  watch(EPOLL_CTL_ADD, alarm_, EPOLLIN | EPOLLET, kAlarmIndex);
   for (int i = 0; i < connections; ++i) {
     connections_[i].fd = connect_to(options.port);
-    epoll_event event{EPOLLIN, {.u32 = static_cast<std::uint32_t>(i)}};
-    ::epoll_ctl(epoll_, EPOLL_CTL_ADD, connections_[i].fd, &event);
+    watch(EPOLL_CTL_ADD, connections_[i].fd, EPOLLIN, i);
   }
 }
 
 Driver::~Driver() {
   for (const Connection& connection : connections_) ::close(connection.fd);
+  ::close(alarm_);
   ::close(epoll_);
 }
 
-void Driver::send(int index, std::string request, Handler handler, int replies) {
+void Driver::send(int index, std::string_view request, Handler handler, int replies) {
   Connection& connection = connections_[index];
-  connection.out = std::move(request);
-  connection.in.clear();
-  connection.sent = connection.parsed = 0;
-  connection.replies_left = replies;
-  connection.handler = std::move(handler);
   connection.started = SteadyClock::now();
-  write(index);
+  connection.unsent = write_some(connection.fd, request);
+  if (!connection.unsent.empty()) watch(EPOLL_CTL_MOD, connection.fd, EPOLLIN | EPOLLOUT, index);
+  connection.in.clear();
+  connection.parsed = 0;
+  connection.values_left = replies;
+  connection.handler = std::move(handler);
 }
 
 void Driver::drain(const OnIdle& on_idle) {
   for (start_ = now_ = SteadyClock::now(); start_requests(on_idle);) poll(on_idle);
 }
 
-void Driver::run_for(double seconds, const OnIdle& on_idle) {
-  for (start_ = now_ = SteadyClock::now(); elapsed() < seconds; poll(on_idle)) start_requests(on_idle);
+void Driver::run_until(const std::function<bool()>& done, const OnIdle& on_idle) {
+  for (start_ = now_ = SteadyClock::now(); !done(); poll(on_idle)) start_requests(on_idle);
+}
+
+void Driver::set_alarm(double seconds) {
+  using namespace std::chrono;
+  const auto due_ns = (start_.time_since_epoch() + ceil<nanoseconds>(duration<double>(seconds))).count();
+  const itimerspec alarm{{}, {due_ns / std::nano::den, due_ns % std::nano::den}};
+  ::timerfd_settime(alarm_, TFD_TIMER_ABSTIME, &alarm, nullptr);
 }
 
 bool Driver::start_requests(const OnIdle& on_idle) {
@@ -88,33 +102,36 @@ bool Driver::start_requests(const OnIdle& on_idle) {
   for (int i = 0; i < std::ssize(connections_); ++i) {
     if (!connections_[i].handler) on_idle(i);
     if (!connections_[i].handler) continue;
-    if (now_ - connections_[i].started > std::chrono::seconds(10)) fail("no response within 10 s");
+    if (now_ - connections_[i].started > std::chrono::duration<double>(kTimeoutSeconds))
+      fail("a request timed out");
     in_flight = true;
   }
   return in_flight;
 }
 
 void Driver::poll(const OnIdle& on_idle) {
-  constexpr int kTimeoutMs = 1;  // the resolution of rate-limited workloads
+  constexpr int kTimeoutMs = 100;
   epoll_event events[64];
   const int count = ::epoll_wait(epoll_, events, std::size(events), kTimeoutMs);
   now_ = SteadyClock::now();
   for (int i = 0; i < count; ++i) {
     const auto index = static_cast<int>(events[i].data.u32);
-    if ((events[i].events & EPOLLOUT) != 0) write(index);
+    if (index == kAlarmIndex) continue;
+    if ((events[i].events & EPOLLOUT) != 0) write_unsent(index);
     if ((events[i].events & EPOLLIN) != 0) read(connections_[index]);
     if (!connections_[index].handler) on_idle(index);
   }
 }
 
-void Driver::write(int index) {
+void Driver::watch(int operation, int fd, std::uint32_t events, int index) const {
+  epoll_event event{events, {.u32 = static_cast<std::uint32_t>(index)}};
+  ::epoll_ctl(epoll_, operation, fd, &event);
+}
+
+void Driver::write_unsent(int index) {
   Connection& connection = connections_[index];
-  const auto rest = std::string_view(connection.out).substr(connection.sent);
-  const ssize_t sent = ::send(connection.fd, rest.data(), rest.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
-  if (sent > 0) connection.sent += sent;
-  epoll_event event{EPOLLIN, {.u32 = static_cast<std::uint32_t>(index)}};
-  if (connection.sent < connection.out.size()) event.events |= EPOLLOUT;
-  ::epoll_ctl(epoll_, EPOLL_CTL_MOD, connection.fd, &event);
+  connection.unsent = write_some(connection.fd, connection.unsent);
+  if (connection.unsent.empty()) watch(EPOLL_CTL_MOD, connection.fd, EPOLLIN, index);
 }
 
 void Driver::read(Connection& connection) {
@@ -124,29 +141,27 @@ void Driver::read(Connection& connection) {
   if (size <= 0) fail("the server closed the connection");
   if (!connection.handler) fail("received a response without a request");
   connection.in.append(buffer, size);
-  if (!response_complete(connection)) return;
+  if (!(redis_ ? resp_complete(connection) : http_complete(connection.in))) return;
+  now_ = SteadyClock::now();
   const auto latency_us = (now_ - connection.started) / std::chrono::microseconds(1);
   std::exchange(connection.handler, nullptr)(connection.in, static_cast<std::uint32_t>(latency_us));
 }
 
-bool Driver::response_complete(Connection& connection) const {
+// RESP2: https://redis.io/docs/latest/develop/reference/protocol-spec/
+bool Driver::resp_complete(Connection& connection) {
   const std::string_view in = connection.in;
-  if (redis_) {
-    for (; connection.replies_left > 0; --connection.replies_left) {
-      const std::size_t end = resp_end(in, connection.parsed);
-      if (end == std::string_view::npos) return false;
-      if (in[connection.parsed] == '-') fail(in.substr(connection.parsed));
-      connection.parsed = end;
-    }
-    return true;
+  for (; connection.values_left > 0; --connection.values_left) {
+    const std::size_t line = in.find('\n', connection.parsed);
+    if (line == std::string_view::npos) return false;
+    const char type = in[connection.parsed];
+    long count = -1;
+    std::from_chars(&in[connection.parsed + 1], &in[line], count);
+    const std::size_t end = line + 1 + (type == '$' && count >= 0 ? count + 2 : 0);
+    if (end > in.size()) return false;
+    if (type == '*' && count > 0) connection.values_left += count;
+    connection.parsed = end;
   }
-  constexpr std::string_view kLength = "Content-Length: ";
-  const std::size_t head = in.find("\r\n\r\n");
-  if (head == std::string_view::npos) return false;
-  std::size_t length = 0;
-  if (const auto at = in.find(kLength); at < head)
-    std::from_chars(&in[at + kLength.size()], &in[head], length);
-  return in.size() >= head + 4 + length;
+  return true;
 }
 
 std::uint32_t percentile(std::vector<std::uint32_t>& values, double fraction) {

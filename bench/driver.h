@@ -1,8 +1,6 @@
 // The event loop of the load generators: one thread, epoll, at most one request in flight per connection.
-// A socket error, a Redis error reply or ten seconds without a response ends the process with status 1.
+// A socket error or a minute without a response ends the process with status 1.
 #pragma once
-
-#include <unistd.h>
 
 #include <chrono>
 #include <functional>
@@ -12,6 +10,8 @@
 namespace queen::bench {
 
 using SteadyClock = std::chrono::steady_clock;
+
+constexpr double kTimeoutSeconds = 60;
 
 // The options that all load generators accept.
 struct LoadOptions {
@@ -35,34 +35,35 @@ class Driver {
   ~Driver();
 
   // `replies` is the number of pipelined Redis commands in the request; HTTP ignores it.
-  void send(int connection, std::string request, Handler handler, int replies = 1);
-  // Both call `on_idle` for each connection that has no request in flight. drain() returns when it leaves
-  // all of them idle; run_for() returns on time and abandons the requests in flight.
+  void send(int connection, std::string_view request, Handler handler, int replies = 1);
+  // Both call `on_idle` for each connection that has no request in flight, after every wakeup. drain()
+  // returns when it leaves all of them idle; run_until() abandons the requests in flight.
   void drain(const OnIdle& on_idle);
-  void run_for(double seconds, const OnIdle& on_idle);
-  // Seconds from the start of the last drain() or run_for() to its last wakeup.
+  void run_until(const std::function<bool()>& done, const OnIdle& on_idle);
+  // Seconds from the start of the last drain() or run_until() to the last wakeup or response.
   double elapsed() const { return std::chrono::duration<double>(now_ - start_).count(); }
-  // Differs between processes, so that the broker does not deduplicate a second run.
-  std::uint64_t next_id() { return next_id_++; }
+  // Causes a wakeup when elapsed() reaches `seconds`. Replaces the previous alarm.
+  void set_alarm(double seconds);
 
  private:
   struct Connection {
-    int fd = -1, replies_left = 0;
-    std::string out, in;
-    std::size_t sent = 0, parsed = 0;
-    Handler handler;  // empty while idle
+    int fd = -1;
+    std::string unsent, in;
+    std::size_t parsed = 0;
+    long values_left = 0;  // RESP values, counting the elements of arrays
+    Handler handler;       // empty while idle
     SteadyClock::time_point started;
   };
   bool start_requests(const OnIdle& on_idle);  // returns whether any request is in flight
   void poll(const OnIdle& on_idle);
-  void write(int index);
+  void watch(int operation, int fd, std::uint32_t events, int index) const;
+  void write_unsent(int index);
   void read(Connection& connection);
-  bool response_complete(Connection& connection) const;
+  static bool resp_complete(Connection& connection);
 
   const bool redis_;
-  const int epoll_;
+  const int epoll_, alarm_;
   std::vector<Connection> connections_;
-  std::uint64_t next_id_ = static_cast<std::uint64_t>(::getpid()) << 36;
   SteadyClock::time_point start_, now_;
 };
 

@@ -1,4 +1,4 @@
-"""Runs a Kafka cluster of three brokers that sync every write, and measures it with Kafka's own ProducerPerformance."""
+"""Runs Kafka: three brokers measured with Kafka's own ProducerPerformance, or one broker measured with kafka/Load.java."""
 
 import contextlib
 import json
@@ -24,9 +24,9 @@ def tool(name: str, *arguments) -> str:
 
 
 @contextlib.contextmanager
-def cluster(work: pathlib.Path):
-    """Yields the brokers' addresses. Each process is both a broker and a controller."""
-    ports = {node: (servers.free_port(), servers.free_port()) for node in (1, 2, 3)}
+def cluster(work: pathlib.Path, size: int):
+    """Yields the brokers' addresses and processes. Each process is both a broker and a controller."""
+    ports = {node: (servers.free_port(), servers.free_port()) for node in range(1, size + 1)}
     voters = ",".join(f"{node}@127.0.0.1:{controller}" for node, (_, controller) in ports.items())
     processes = []
     try:
@@ -35,12 +35,12 @@ def cluster(work: pathlib.Path):
             settings.write_text("\n".join([
                 "process.roles=broker,controller", f"node.id={node}", f"controller.quorum.voters={voters}",
                 f"listeners=PLAINTEXT://127.0.0.1:{broker},CONTROLLER://127.0.0.1:{controller}",
-                "controller.listener.names=CONTROLLER", f"log.dirs={work}/kafka/{node}"]))
+                "controller.listener.names=CONTROLLER", f"log.dirs={work}/kafka/{node}", f"offsets.topic.replication.factor={size}"]))
             tool("kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", settings)
-            processes.append(subprocess.Popen([*JAVA, "kafka.Kafka", settings], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+            processes.append(subprocess.Popen([*JAVA, "-Xms1g", "-XX:+UseG1GC", "kafka.Kafka", settings], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
         for broker, _ in ports.values():
             servers.wait_until(servers.listens, broker, seconds=120)
-        yield ",".join(f"127.0.0.1:{broker}" for broker, _ in ports.values())
+        yield ",".join(f"127.0.0.1:{broker}" for broker, _ in ports.values()), processes
     finally:
         for process in processes:
             process.kill()
@@ -49,7 +49,7 @@ def cluster(work: pathlib.Path):
 
 
 def write_payloads(path: pathlib.Path, size: int) -> None:
-    """The same shape as the payloads of push_load."""
+    """The same shape as the payloads of message_load."""
     generator = random.Random(1)
     with path.open("w") as out:
         for n in range(1600):
@@ -59,10 +59,34 @@ def write_payloads(path: pathlib.Path, size: int) -> None:
             print(json.dumps(record, separators=(",", ":")), file=out)
 
 
+class Client:
+    """A running kafka/Load.java."""
+
+    def __init__(self, process: subprocess.Popen):
+        self.process = process
+
+    def load(self, topic: str, **options) -> dict:
+        """Takes the options of message_load, and `flush`."""
+        print(f"topic={topic}", *(f"{name}={value}" for name, value in options.items()), file=self.process.stdin, flush=True)
+        for line in self.process.stdout:
+            if line.startswith("{"):
+                return json.loads(line)
+        raise SystemExit("the Kafka load generator failed")
+
+
+@contextlib.contextmanager
+def broker_and_client(work: pathlib.Path):
+    write_payloads(work / "payloads", 256)
+    with cluster(work, 1) as (address, (broker,)):
+        command = [*JAVA, "-XX:+UseParallelGC", "-Xms1g", servers.ROOT / "bench/kafka/Load.java", address, str(broker.pid), work / "payloads"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+            yield Client(process)
+
+
 def push_rate(work: pathlib.Path, partitions: int, batch: int, payload: int, seconds: float) -> float:
     """Messages per second after a warm-up, with batches of `batch` messages. The producer is not limited to one batch per partition."""
     write_payloads(work / "payloads", payload)
-    with cluster(work) as address:
+    with cluster(work, 3) as (address, _):
         time.sleep(2)  # the brokers listen before they have registered with the controller
         tool("org.apache.kafka.tools.TopicCommand", "--bootstrap-server", address, "--create", "--topic", "bench", "--partitions", partitions,
              "--replication-factor", 3, "--config", "min.insync.replicas=2", "--config", "flush.messages=1")

@@ -1,6 +1,6 @@
 """`scripts/bench push`: durable pushes over loopback HTTP, compared with the raw disk and Redis Streams in the same run.
 
-One generator (push_load: one thread, closed loop, keep-alive, unique transactionIds) drives each server on the same volume.
+One generator (message_load: one thread, closed loop, keep-alive, unique transactionIds) drives each server on the same volume.
 Queen responds after fdatasync and apply; Redis runs with `appendfsync always`. CPU is the server's user and system time.
 Disk bytes are the size of the queue log files. Messages per fdatasync come from the broker's `log_totals` log line.
 
@@ -24,12 +24,11 @@ import servers
 from servers import BUILD
 
 PAYLOAD = 256
-ID_BYTES = 16 + 16  # the transactionId that is sent, and the message id that the broker generates
+ID_BYTES = 36 + 16  # the transactionId that is sent, and the message id that the broker generates
 
 
 def load(protocol: str, port: int, connections: int, batch: int, seconds: float) -> dict:
-    return servers.run_program("push_load", protocol=protocol, port=port, connections=connections, batch=batch,
-                               payload=PAYLOAD, seconds=seconds)
+    return servers.push_load(port, connections, protocol=protocol, batch=batch, payload=PAYLOAD, seconds=seconds)
 
 
 def log_bytes(directory: pathlib.Path) -> int:
@@ -41,14 +40,14 @@ def run_queen(work: pathlib.Path, connections: int, batch: int, seconds: float) 
         load("queen", server.port, connections, batch, 1)  # warm-up
         bytes_before, cpu_before = log_bytes(server.directory), server.cpu_seconds()
         result = load("queen", server.port, connections, batch, seconds)
-        result["cpu_us_per_message"] = (server.cpu_seconds() - cpu_before) * 1e6 / result["messages"]
+        result["cpu_us_per_message"] = (server.cpu_seconds() - cpu_before) * 1e6 / result["pushed"]
         result["rss_mib"] = server.rss_mib()
         with urllib.request.urlopen(f"http://127.0.0.1:{server.port}/api/v1/resources/queues") as response:
             result["stored"] = json.load(response)["queues"][0]["messages"]["total"]
         server.process.send_signal(signal.SIGTERM)
         server.process.wait(60)
         # After a clean stop the preallocated space is truncated.
-        result["disk_bytes_per_message"] = (log_bytes(server.directory) - bytes_before) / result["messages"]
+        result["disk_bytes_per_message"] = (log_bytes(server.directory) - bytes_before) / result["pushed"]
         log.seek(0)
         totals = re.search(r"log_totals groups=(\d+) entries=(\d+) messages=(\d+) syncs=(\d+)", log.read())
         result["messages_per_sync"] = int(totals[3]) / int(totals[4])
@@ -60,13 +59,13 @@ def run_redis(work: pathlib.Path, connections: int, batch: int, seconds: float) 
         load("redis", server.port, connections, batch, 1)
         cpu_before = server.cpu_seconds()
         result = load("redis", server.port, connections, batch, seconds)
-        result["cpu_us_per_message"] = (server.cpu_seconds() - cpu_before) * 1e6 / result["messages"]
+        result["cpu_us_per_message"] = (server.cpu_seconds() - cpu_before) * 1e6 / result["pushed"]
         return result
 
 
 def show(title: str, result: dict) -> None:
     print(f"\n{title}")
-    print(f"  messages/s {result['messages_per_s']:>12,}    p50 {result['p50_us'] / 1000:.2f} ms    p99 {result['p99_us'] / 1000:.2f} ms"
+    print(f"  messages/s {result['messages_per_s']:>12,}    p50 {result['push_p50_us'] / 1000:.2f} ms    p99 {result['push_p99_us'] / 1000:.2f} ms"
           f"    CPU {result['cpu_us_per_message']:.2f} µs per message ({result['cpu_us_per_message']:.2f} s per million)")
     if "disk_bytes_per_message" in result:
         print(f"  disk bytes per message {result['disk_bytes_per_message']:.1f}    messages per fdatasync {result['messages_per_sync']:.1f}"

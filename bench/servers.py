@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import socket
 import subprocess
 import time
@@ -13,6 +14,7 @@ import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 BUILD = ROOT / "build/release"
+queen_binary = BUILD / "queen"  # --queen replaces it
 
 
 def run_program(name: str, *arguments, **options) -> dict:
@@ -22,6 +24,11 @@ def run_program(name: str, *arguments, **options) -> dict:
     if done.returncode != 0:
         raise SystemExit(f"{name} failed: {done.stdout} {done.stderr}")
     return json.loads(done.stdout)
+
+
+def push_load(port: int, connections: int, **options) -> dict:
+    """Pushes in a closed loop, with one partition per connection and no consumers."""
+    return run_program("message_load", port=port, producers=connections, partitions=connections, consumers=0, **options)
 
 
 def free_port() -> int:
@@ -62,9 +69,15 @@ class Server:
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def rss_mib(self, field: str = "VmRSS") -> float:
-        """Resident memory now, or with "VmHWM" at its peak."""
+        """Resident memory now, with "VmHWM" at its peak, or with "RssAnon" without mapped files."""
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
         return int(re.search(rf"{field}:\s+(\d+)", status)[1]) / 1024
+
+    @contextlib.contextmanager
+    def suspended(self):
+        self.process.send_signal(signal.SIGSTOP)
+        yield
+        self.process.send_signal(signal.SIGCONT)
 
 
 @contextlib.contextmanager
@@ -87,15 +100,15 @@ def queen_environment(port: int, directory: pathlib.Path, **settings: str) -> di
 def queen(work: pathlib.Path, log=subprocess.DEVNULL, **settings: str):
     """Queen with default settings and an empty directory, listening on loopback."""
     port, directory = free_port(), work / "queen"
-    return running([BUILD / "queen"], port, directory, log, healthy, env=queen_environment(port, directory, **settings))
+    return running([queen_binary], port, directory, log, healthy, env=queen_environment(port, directory, **settings))
 
 
-def redis(work: pathlib.Path):
+def redis(work: pathlib.Path, io_threads: int = 1):
     """Redis, syncing every write before it responds."""
     port, directory = free_port(), work / "redis"
     directory.mkdir(exist_ok=True)
     return running(["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--dir", str(directory), "--appendonly", "yes",
-                   "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0"],
+                   "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0", "--io-threads", str(io_threads)],
                   port, directory, subprocess.DEVNULL, listens)
 
 

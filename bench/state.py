@@ -1,6 +1,6 @@
 """`scripts/bench state`: KV, timers and transactions over loopback HTTP, compared with pushes in the same run.
 
-One generator (state_load: one thread, closed loop, keep-alive) drives a fresh server for each measurement. All writes are durable.
+One thread (state_load, or message_load for pushes) drives a fresh server for each measurement. All writes are durable.
 KV: 16 connections put batches of 100 (20-byte keys, 80-byte values, no expiry). The baseline pushes batches of 100-byte payloads.
 Transactions: 64 connections; one ack, one push and one KV put each. The baseline is single pushes from 64 connections.
 Timer memory: RSS growth per timer after scheduling 1,000,000 timers an hour ahead.
@@ -39,6 +39,14 @@ def rate(work: pathlib.Path, kind: str, seconds: float, **options) -> dict:
         result = load(server, kind, seconds=seconds, queue="run", **options)
         result["cpu_us"] = (server.cpu_seconds() - cpu) * 1e6 / max(result["done"], 1)
         return result
+
+
+def push_rate(work: pathlib.Path, seconds: float, connections: int, batch: int) -> dict:
+    """The baseline, with the same fields as rate()."""
+    with servers.queen(work) as server:
+        result = servers.push_load(server.port, connections, batch=batch, payload=100, warm_up=1, seconds=seconds, server_pid=server.process.pid)
+    return {"per_s": result["messages_per_s"], "cpu_us": result["server_cores"] * 1e6 / result["messages_per_s"],
+            "p50_us": result["push_p50_us"], "p99_us": result["push_p99_us"]}
 
 
 def show(title: str, result: dict) -> None:
@@ -109,13 +117,13 @@ def main() -> int:
     work = pathlib.Path(tempfile.mkdtemp(prefix="queen-bench-", dir=BUILD))
     seconds = options.seconds
     try:
-        pushes = rate(work, "push", seconds)
+        pushes = push_rate(work, seconds, connections=16, batch=100)
         show("pushes, batches of 100", pushes)
         puts = rate(work, "kv", seconds, keys=100_000)
         show("KV puts, batches of 100, 100,000 keys", puts)
         wide = rate(work, "kv", seconds, keys=1_000_000)
         show("KV puts, batches of 100, 1,000,000 keys", wide)
-        singles = rate(work, "push", seconds, batch=1, connections=64)
+        singles = push_rate(work, seconds, connections=64, batch=1)
         show("single pushes, 64 in flight", singles)
         transactions = rate(work, "transactions", seconds, count=30_000, connections=64)
         show("transactions (ack, push, KV put), 64 in flight", transactions)

@@ -1,11 +1,11 @@
 // Closed-loop load, selected with --work:
-//   push          batches of 100-byte payloads
 //   kv            batches of puts with 20-byte keys and 80-byte values
 //   timers        batches of timers with 16-byte keys, over 100 partitions
 //   transactions  one ack, one push and one KV put each; the messages to ack are pushed before timing starts
 #include <fmt/format.h>
+#include <unistd.h>
 
-#include <algorithm>
+#include <deque>
 
 #include "driver.h"
 #include "requests.h"
@@ -42,8 +42,7 @@ class StateLoad {
       if (driver_.elapsed() >= options_.seconds) return;
       if (options_.work == "kv") return put_batch(connection);
       if (options_.work == "timers") return schedule_timers(connection);
-      if (options_.work == "transactions") return transact(connection);
-      send_timed(connection, push_request(connection, options_.batch), options_.batch);
+      transact(connection);
     });
     fmt::println(R"({{"done":{},"seconds":{:.3f},"per_s":{:.0f},"p50_us":{},"p99_us":{}}})", done_,
                  driver_.elapsed(), done_ == 0 ? 0 : done_ / driver_.elapsed(), percentile(latencies_, 0.5),
@@ -55,28 +54,25 @@ class StateLoad {
   struct Input {
     int pushed = 0;
     bool exhausted = false;
-    std::vector<std::string> acks;  // in reverse order
+    std::deque<std::string> acks;
   };
 
-  void send_timed(int connection, std::string request, int items) {
-    driver_.send(connection, std::move(request), [this, items](auto response, auto latency_us) {
+  void send_timed(int connection, std::string_view request, int items) {
+    driver_.send(connection, request, [this, items](auto response, auto latency_us) {
       expect_success(response);
       done_ += items;
       latencies_.push_back(latency_us);
     });
   }
 
-  std::string push_request(int partition, int count) {
-    PushBuilder push(/*redis=*/false, options_.queue, partition);
-    for (int i = 0; i < count; ++i) {
-      const std::uint64_t id = driver_.next_id();
-      push.add(id, payloads_[id % payloads_.size()]);
-    }
-    return push.finish();
+  std::string push_item(std::string_view queue, int partition) {
+    const std::uint64_t id = next_id_++;
+    return fmt::format(R"({{"queue":"{}","partition":"p{}","transactionId":"{}","payload":{}}})", queue,
+                       partition, transaction_id(id), payloads_[id % payloads_.size()]);
   }
 
   std::string kv_put() {
-    const std::uint64_t id = driver_.next_id();
+    const std::uint64_t id = next_id_++;
     return fmt::format(
         R"({{"op":"put","ns":"bench","key":"customer-{:011}","value":"{:078}","forever":true}})",
         id * 0x9E3779B97F4A7C15ULL % options_.keys, id);
@@ -94,7 +90,7 @@ class StateLoad {
     std::string body = "[";
     for (int i = 0; i < batch; ++i, ++scheduled_) {
       const double due_ms = options_.delay_ms + 1.0 * scheduled_ / options_.count * options_.spread_ms;
-      const std::uint64_t id = driver_.next_id();
+      const std::uint64_t id = next_id_++;
       body +=
           fmt::format(R"({}{{"op":"schedule","queue":"{}","timerKey":"{:016x}","partition":"p{}",)"
                       R"("delayMs":{},"txn":"t{:015x}","payload":"{}"}})",
@@ -107,7 +103,9 @@ class StateLoad {
   void push_input(int connection) {
     if (inputs_[connection].pushed >= options_.count) return;
     inputs_[connection].pushed += kInputBatch;
-    driver_.send(connection, push_request(connection, kInputBatch), expect_success);
+    std::string body = R"({"items":[)";
+    for (int i = 0; i < kInputBatch; ++i) body += (i == 0 ? "" : ",") + push_item(options_.queue, connection);
+    driver_.send(connection, post_request("/api/v1/push", body + "]}"), expect_success);
   }
 
   void pop_input(int connection) {
@@ -116,8 +114,7 @@ class StateLoad {
                     options_.queue, connection, kInputBatch);
     driver_.send(connection, get_request(target), [&input = inputs_[connection]](auto response, auto) {
       expect_success(response);
-      input.acks = ack_fields(response);
-      std::ranges::reverse(input.acks);
+      for (const Popped& message : parse_pop(response)) message.append_ack_fields(input.acks.emplace_back());
       input.exhausted = input.acks.empty();
     });
   }
@@ -126,12 +123,11 @@ class StateLoad {
     Input& input = inputs_[connection];
     if (input.exhausted) return;
     if (input.acks.empty()) return pop_input(connection);
-    const std::uint64_t id = driver_.next_id();
     const auto body = fmt::format(
-        R"({{"operations":[{{"type":"ack",{},"consumerGroup":"workers"}},{{"type":"push","items":[)"
-        R"({{"queue":"{}-out","partition":"p{}","transactionId":"{:016x}","payload":{}}}]}}],"kv":[{}]}})",
-        input.acks.back(), options_.queue, connection, id, payloads_[id % payloads_.size()], kv_put());
-    input.acks.pop_back();
+        R"({{"operations":[{{"type":"ack",{},"consumerGroup":"workers"}},{{"type":"push","items":[{}]}}],)"
+        R"("kv":[{}]}})",
+        input.acks.front(), push_item(options_.queue + "-out", connection), kv_put());
+    input.acks.pop_front();
     send_timed(connection, post_request("/api/v1/transaction", body), 1);
   }
 
@@ -140,6 +136,7 @@ class StateLoad {
   std::vector<Input> inputs_;
   std::vector<std::string> payloads_;
   std::vector<std::uint32_t> latencies_;
+  std::uint64_t next_id_ = static_cast<std::uint64_t>(::getpid()) << 24;  // another run writes other keys
   int scheduled_ = 0;
   std::int64_t done_ = 0;
 };
@@ -150,7 +147,7 @@ int main(int argc, char** argv) {
   Options options;
   options.seconds = 5;
   options.parse(argc, argv, "Measures KV, timers or transactions and prints one JSON line.",
-                {{"--work", &options.work, "Workload", 0, {"push", "kv", "timers", "transactions"}},
+                {{"--work", &options.work, "Workload", 0, {"kv", "timers", "transactions"}},
                  {"--connections", &options.connections, "Requests in flight", 1},
                  {"--count", &options.count, "Timers in total, or transactions per connection"},
                  {"--keys", &options.keys, "Distinct KV keys", 1},

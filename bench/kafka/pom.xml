@@ -1,4 +1,4 @@
-<!-- The Kafka that `scripts/bench cluster` compares with. scripts/setup copies its jars to .toolchain/kafka. -->
+<!-- The Kafka that `scripts/bench peers` and `cluster` compare with. scripts/setup copies its jars to .toolchain/kafka. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>queen</groupId>

@@ -1,0 +1,88 @@
+"""`scripts/bench page`: regenerates the tables in docs/performance.md and its plots from the JSON files in bench/results.
+
+A table replaces the text between `<!-- generated NAME -->` and `<!-- end -->`. The rest of the page is written by hand.
+"""
+
+import argparse
+import json
+import re
+
+import matplotlib
+from matplotlib.figure import Figure
+from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
+
+import dedup
+import peers
+import report
+import scaling
+from servers import ROOT
+
+BENCHMARKS = {"peers": peers, "scaling": scaling, "dedup": dedup}
+PAGE = ROOT / "docs/performance.md"
+# The background is transparent. This grey and these colours have enough contrast with both white and black.
+GREY = "#7d8590"
+STYLES = {"queen": ("#2f81f7", "o"), "cluster": ("#1a9c8b", "s"), "redis": ("#e5633a", "^")}
+THEME = {"text.color": GREY, "axes.labelcolor": GREY, "axes.edgecolor": GREY, "xtick.color": GREY, "ytick.color": GREY, "grid.color": GREY,
+         "axes.grid": True, "grid.alpha": 0.25, "axes.spines.top": False, "axes.spines.right": False, "legend.frameon": False,
+         "font.size": 11, "axes.titlesize": 11, "svg.fonttype": "none", "svg.hashsalt": "queen"}  # the salt makes the output reproducible
+TICKS = FuncFormatter(lambda value, _: f"{value:,.10g}")
+
+
+def draw_curves(axes, curves: dict[str, list[dict]], x: str, y) -> None:
+    for system, curve in curves.items():
+        colour, marker = STYLES[system]
+        axes.plot([point[x] for point in curve], [y(point) for point in curve], color=colour, marker=marker, label=report.NAMES[system])
+    axes.set_xscale("log")
+    axes.xaxis.set(major_formatter=TICKS, minor_formatter=NullFormatter())
+
+
+def draw_partitions(figure: Figure, results: dict) -> None:
+    axes = figure.subplots()
+    draw_curves(axes, results["partitions"], "partitions", lambda point: point["messages_per_s"])
+    axes.set(title=f"Push, pop and ack, every write synced to disk, {results['machine']['cores']} cores", xlabel="Partitions",
+             ylabel="Messages per second", ylim=0)
+    axes.yaxis.set_major_formatter(TICKS)
+
+
+def draw_latency(figure: Figure, results: dict) -> None:
+    curves = {system: list(filter(scaling.sustained, curve)) for system, curve in results["latency"].items()}
+    for axes, percentile in zip(figure.subplots(1, 2, sharey=True), ("p50", "p99")):
+        draw_curves(axes, curves, "rate", lambda point: point[f"delivery_{percentile}_us"] / 1000)
+        axes.set(title=percentile, xlabel="Offered messages per second", yscale="log")
+        axes.yaxis.set(major_locator=LogLocator(subs=(1, 2, 5)), major_formatter=TICKS, minor_formatter=NullFormatter())
+    figure.axes[0].set_ylabel("Delivery latency, ms")
+
+
+def save_plot(name: str, draw, results: dict) -> None:
+    with matplotlib.rc_context(THEME):
+        figure = Figure(figsize=(8, 3.8), layout="constrained")
+        draw(figure, results)
+        figure.legend(*figure.axes[0].get_legend_handles_labels(), loc="outside lower center", ncols=len(STYLES))
+        figure.savefig(ROOT / f"docs/images/{name}.svg", transparent=True, metadata={"Date": None, "Creator": None})
+
+
+def machine_row(name: str, results: dict) -> list[str]:
+    machine = results["machine"]
+    return [f"`{name}`", machine["date"], f"{machine['cores']} × {machine['cpu']}", report.number(machine["fdatasync_per_s"]), machine["redis"]]
+
+
+def main() -> None:
+    argparse.ArgumentParser(description=__doc__).parse_args()
+    results = {name: json.loads((ROOT / f"bench/results/{name}.json").read_text()) for name in BENCHMARKS}
+    tables = {"machine": report.table(["Benchmark", "Date", "Cores", "4 KiB appends with fdatasync, per second", "Redis"],
+                                      [machine_row(name, results[name]) for name in BENCHMARKS])}
+    for name, module in BENCHMARKS.items():
+        tables |= module.tables(results[name])
+
+    def replace(match: re.Match) -> str:
+        if match[1] not in tables:
+            raise SystemExit(f"bench/results has no data for the table '{match[1]}'; run the benchmark with all its workloads")
+        return f"<!-- generated {match[1]} -->\n{tables[match[1]]}\n<!-- end -->"
+
+    PAGE.write_text(re.sub(r"<!-- generated (\S+) -->.*?<!-- end -->", replace, PAGE.read_text(), flags=re.S))
+    save_plot("partitions", draw_partitions, results["scaling"])
+    save_plot("latency", draw_latency, results["scaling"])
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,147 @@
+"""`scripts/bench peers`: Queen against Redis Streams and Kafka on this machine. docs/performance.md describes the method.
+
+Each round runs every workload on every system. A figure is the median of the rounds, and a ratio is a ratio of medians.
+"""
+
+import argparse
+import collections
+import contextlib
+import functools
+import os
+import pathlib
+import sys
+from collections.abc import Callable
+
+import kafka
+import report
+import servers
+import state
+from report import Goal
+
+# Options of message_load. Payloads have 256 bytes, and a pop asks for 100 messages.
+WINDOW = 4000  # unacknowledged messages at which the producers pause
+WORKLOADS = {
+    "a": {"producers": 64, "consumers": 0, "batch": 1, "partitions": 64},
+    "b": {"producers": 16, "consumers": 0, "batch": 100, "partitions": 16},
+    "c": {"producers": 8, "consumers": 8, "batch": 100, "partitions": 8},
+    "d": {"producers": 8, "consumers": 8, "batch": 100, "partitions": 1000, "spread": "random", "claim": 64},
+    "e": {"producers": 64, "consumers": 4, "batch": 1, "partitions": 4, "spread": "cycle", "rate": 1000},
+}
+KAFKA_WORKLOADS = ("b", "d")
+# Compared with Queen's own pushes: the options of state_load, and those of the baseline.
+STATE_WORKLOADS = {
+    "kv": ({"keys": 100_000}, {"connections": 16, "batch": 100}),
+    "transactions": ({"connections": 64, "count": 5000}, {"connections": 64, "batch": 1}),
+}
+PEERS = ("redis", "kafka-flush", "kafka")
+# Workload, description, field, divisor, relation, limit of the ratio.
+TARGETS = [
+    ("a", "a: single pushes, messages/s", "messages_per_s", 1, ">=", 1.2),
+    ("b", "b: batches to one partition, messages/s", "messages_per_s", 1, ">=", 4),
+    ("c", "c: push, pop and ack, 8 partitions, messages/s", "messages_per_s", 1, ">=", 3),
+    ("d", "d: push, pop and ack, 1,000 partitions, messages/s", "messages_per_s", 1, ">=", 2),
+    ("e", "e: delivery latency p50, ms", "delivery_p50_us", 1000, "<=", 1.3),
+    ("e", "e: delivery latency p99, ms", "delivery_p99_us", 1000, "<=", 1.3),
+    ("e", "e: server CPU, cores", "server_cores", 1, "<=", 1.2),
+    ("kv", "KV puts against pushes, batches of 100, per second", "per_s", 1, ">=", 0.5),
+    ("transactions", "Transactions against single pushes, per second", "per_s", 1, ">=", 0.6),
+]
+
+
+def load(server: servers.Server, system: str, **options) -> dict:
+    result = servers.run_program("message_load", protocol="redis" if system == "redis" else "queen", port=server.port,
+                                 server_pid=server.process.pid, **{"window": WINDOW, **options})
+    return {field: value for field, value in result.items() if field not in ("first_id", "by_second")}
+
+
+def on_new_server(options: argparse.Namespace, work: pathlib.Path, system: str, workload: str) -> dict:
+    with servers.redis(work, options.redis_io_threads) if system == "redis" else servers.queen(work) as server:
+        return load(server, system, warm_up=options.warm_up, seconds=options.seconds, **WORKLOADS[workload])
+
+
+def measurements_of(workload: str, options: argparse.Namespace, work: pathlib.Path, client: kafka.Client | None) -> dict[str, Callable]:
+    """By system, a function that measures the workload once."""
+    if workload in STATE_WORKLOADS:
+        own, baseline = STATE_WORKLOADS[workload]
+        return {"queen": functools.partial(state.rate, work, workload, options.seconds, **own),
+                "pushes": functools.partial(state.push_rate, work, options.seconds, **baseline)}
+    out = {}
+    for system in ("queen", *options.peers):
+        if not system.startswith("kafka"):
+            out[system] = functools.partial(on_new_server, options, work, system, workload)
+        elif workload in KAFKA_WORKLOADS:
+            out[system] = functools.partial(client.load, workload, flush=system == "kafka-flush", warm_up=2 * options.warm_up,
+                                            seconds=options.seconds, window=WINDOW, **WORKLOADS[workload])
+    return out
+
+
+@contextlib.contextmanager
+def warm_kafka(options: argparse.Namespace, work: pathlib.Path):
+    """One broker and one client for all rounds, because a new JVM runs slowly until it has compiled its hot paths."""
+    workloads = [workload for workload in KAFKA_WORKLOADS if workload in options.only]
+    if not workloads or not any(peer.startswith("kafka") for peer in options.peers):
+        yield None
+        return
+    with kafka.broker_and_client(work) as client:
+        for workload in workloads:
+            result = client.load(workload, flush=False, warm_up=0, seconds=options.kafka_warm_up, window=WINDOW, **WORKLOADS[workload])
+            print(f"warm-up {workload} kafka: {result}", flush=True)
+        yield client
+
+
+def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
+    runs = {workload: collections.defaultdict(list) for workload in options.only}
+    with warm_kafka(options, work) as client:
+        for round_index in range(options.rounds):
+            for workload in options.only:
+                measurements = collections.deque(measurements_of(workload, options, work, client).items())
+                measurements.rotate(round_index)
+                for system, run in measurements:
+                    os.sync()  # so that no run pays for the unwritten data of the one before
+                    runs[workload][system].append(run())
+                    print(f"round {round_index + 1} {workload} {system}: {runs[workload][system][-1]}", flush=True)
+    return {"runs": runs}
+
+
+def goals_against(results: dict, baseline: str) -> list[Goal]:
+    runs = results["runs"]
+    return [Goal.ratio(name, *(report.median(runs[workload][system], field) / divisor for system in ("queen", baseline)), relation, limit)
+            for workload, name, field, divisor, relation, limit in TARGETS if baseline in runs.get(workload, {})]
+
+
+def goals(results: dict) -> list[Goal]:
+    return goals_against(results, "redis") + goals_against(results, "pushes")
+
+
+def rate_row(workload: str, system: str, rounds: list[dict]) -> list[str]:
+    rates = [result["messages_per_s"] for result in rounds]
+    return [f"{workload}: {report.NAMES[system]}", report.number(report.median(rounds, "messages_per_s")),
+            f"{report.number(min(rates))} to {report.number(max(rates))}",
+            *(f"{report.median(rounds, field):.2f}" for field in ("server_cores", "generator_cores"))]
+
+
+def tables(results: dict) -> dict[str, str]:
+    rows = [rate_row(workload, system, rounds) for workload, systems in results["runs"].items() if workload in WORKLOADS
+            for system, rounds in systems.items()]
+    out = {"rates": report.table(["Workload and system", "Messages/s", "Range of the rounds", "Server cores", "Generator cores"], rows)}
+    for baseline in ("redis", "pushes"):
+        if found := goals_against(results, baseline):
+            out[baseline] = report.goal_table(found, baseline.capitalize())
+    return out
+
+
+def main() -> int:
+    workloads = [*WORKLOADS, *STATE_WORKLOADS]
+    arguments = report.parser(__doc__)
+    arguments.add_argument("--only", type=report.names_from(workloads), default=workloads, metavar=",".join(workloads))
+    arguments.add_argument("--peers", type=report.names_from(PEERS), default=PEERS, metavar=",".join(PEERS), help="may be empty")
+    arguments.add_argument("--rounds", type=int, default=3)
+    arguments.add_argument("--seconds", type=float, default=3, help="of each measurement")
+    arguments.add_argument("--warm-up", type=float, default=1, help="seconds before each measurement of a to e; Kafka gets twice that")
+    arguments.add_argument("--kafka-warm-up", type=float, default=40, help="seconds of each workload before the first round")
+    arguments.add_argument("--redis-io-threads", type=int, default=1)
+    return report.run(arguments.parse_args(), measure, tables, goals)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
