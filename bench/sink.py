@@ -200,7 +200,7 @@ def p99_us(work: pathlib.Path, seconds: float, exported: list[int], **settings: 
         if settings:
             wait_for("the first window under load", lambda: load("queen", node.port, 8, 10, 1) and committed(node) > 0, 60)
         before = committed(node) if settings else 0
-        result = load("queen", node.port, 8, 10, seconds)["p99_us"]
+        result = load("queen", node.port, 8, 10, seconds)["push_p99_us"]
         if settings:
             exported.append(committed(node) - before)
         return result

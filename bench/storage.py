@@ -111,7 +111,7 @@ def p99_us(work: pathlib.Path, seconds: float, **settings: str) -> float:
     node = Node(directory, **settings)
     try:
         load("queen", node.port, 8, 10, 1)
-        return load("queen", node.port, 8, 10, seconds)["p99_us"]
+        return load("queen", node.port, 8, 10, seconds)["push_p99_us"]
     finally:
         node.stop(signal.SIGKILL)
         shutil.rmtree(directory)
