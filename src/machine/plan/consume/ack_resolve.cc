@@ -94,7 +94,7 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
   std::unordered_multimap<Hash128, std::size_t, TableHash> wanted;
   for (const std::size_t position : positions)
     wanted.emplace(target.command.items[target.items[position]].hash, position);
-  // Search for all items in one pass, because this blocks the planner thread.
+  // Search for all items in one pass, because this blocks the apply thread.
   for (const std::int64_t depth : kSearchDepths) {
     if (wanted.empty()) break;
     const std::int64_t from = std::max<std::int64_t>(committed - depth + 1, target.partition.rows_start);
