@@ -7,8 +7,6 @@ import pytest
 from harness import TENANT, Broker
 from tokens import HMAC_SETTINGS, call, token
 
-pytestmark = pytest.mark.xdist_group("role_matrix")
-
 # The first match of "METHOD path" wins, and everything else is read-write.
 LEVELS = [
     ("public", r"(GET|HEAD) /(health|metrics|metrics/prometheus)|GET /auth/login|POST /auth/logout"),
@@ -66,9 +64,10 @@ def state(broker) -> tuple:
     return broker.get("/health").json()["raft"]["applied"], call(broker, OPERATOR, path="/api/v1/ephemeral/queues/x/depth").json()
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory):
-    broker = Broker(tmp_path_factory.mktemp("matrix") / "data", **HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", METRICS_FLUSH_MS="3600000",
+@pytest.fixture
+def node(tmp_path):
+    """Not shared, because the rows of a queue that one test deletes are removed by log entries up to a second later."""
+    broker = Broker(tmp_path / "data", **HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", METRICS_FLUSH_MS="3600000",
                     QUEEN_TENANCY_HEADER="true", QUEEN_KV_TRUSTED_PROXY="true", QUEEN_KV_REQUIRE_GRANT="false",
                     QUEEN_EPHEMERAL_REQUIRE_GRANT="false", RETENTION_INTERVAL="3600000")
     yield broker.start()
