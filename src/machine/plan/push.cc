@@ -18,9 +18,10 @@ struct Target {
   const Command& command;
   const PushBatch& batch;
   std::size_t ordinal = 0;  // index of the batch in its command
-  std::optional<store::QueueRow> queue;
-  std::optional<Pid> pid;
-  std::optional<store::PartitionRow> partition;
+  bool queue_exists = false;
+  std::int64_t dedup_window_us = 0;
+  std::optional<Pid> pid = {};
+  std::optional<store::PartitionRow> partition = {};
 };
 
 std::uint16_t bucket_of(std::string_view tenant, const PushBatch& batch) {
@@ -35,10 +36,9 @@ std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome
   const PushBatch& batch = target.batch;
   auto& stored = cycle.push.stored;
   stored.assign(batch.items(), std::nullopt);
-  const std::int64_t window = target.queue ? target.queue->dedup_window_seconds : 0;
-  if (target.partition && window > 0) {
+  if (target.partition && target.dedup_window_us > 0) {
     const IdQuery query{cycle.view, *target.pid, *target.partition, batch.hashes,
-                        cycle.now - window * kSecondUs};
+                        cycle.now - target.dedup_window_us};
     cycle.dedup.find(query, stored);
     cycle.push.evicted.find(query, target.command.evicted_ids, stored);
   }
@@ -102,9 +102,9 @@ Pid create_partition(Cycle& cycle, const Command& command, const Destination& de
 
 // Creates the queue and partition in the same entry as their first message.
 void create_missing(Cycle& cycle, Target& target) {
-  if (target.queue && target.partition) return;
+  if (target.queue_exists && target.partition) return;
   const Destination destination{target.batch.queue, target.batch.partition, target.ordinal};
-  if (!target.queue) create_queue(cycle, target.command, destination);
+  if (!target.queue_exists) create_queue(cycle, target.command, destination);
   if (target.partition) return;
   target.pid = create_partition(cycle, target.command, destination);
   target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
@@ -139,7 +139,8 @@ PushBatchOutcome plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max
   out.items.resize(batch.items());
   const QueueState& queue = *must(cycle.view.queue(target.command.tenant, batch.queue));
   out.queue_id = queue.id;
-  target.queue = queue.row;
+  target.queue_exists = queue.row.has_value();
+  if (queue.row) target.dedup_window_us = queue.row->dedup_window_seconds * kSecondUs;
   target.pid = must(pid_of(cycle.view, target.command.tenant, batch.queue, batch.partition));
   if (target.pid) target.partition = must(partition_row(cycle.view, *target.pid));
   if (batch.weight() > bytes_max) {
@@ -202,7 +203,7 @@ Outcome plan_push(Cycle& cycle, const Command& command, const PushCommand& push)
   PushOutcome out;
   out.batches.reserve(push.batches.size());
   for (std::size_t i = 0; i < push.batches.size(); ++i)
-    out.batches.push_back(plan_batch(cycle, {command, push.batches[i], i, {}, {}, {}}, push.batch_bytes_max));
+    out.batches.push_back(plan_batch(cycle, {command, push.batches[i], i}, push.batch_bytes_max));
   return {{}, {}, std::move(out)};
 }
 

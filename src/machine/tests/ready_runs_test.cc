@@ -53,6 +53,16 @@ TEST(ReadyRuns, MergesShortAdjacentRuns) {
   EXPECT_EQ(earliest, 80);
 }
 
+TEST(ReadyRuns, KeepsARangeWithoutRowsOnlyAsPartOfAnotherRun) {
+  ReadyRuns runs;
+  runs.record(0, 10, ReadyRuns::kNever, 0);
+  EXPECT_EQ(runs.size(), 0U);
+  runs.record(20, 30, 100, 1);
+  runs.record(30, 40, ReadyRuns::kNever, 0);
+  std::int64_t earliest = ReadyRuns::kNever;
+  EXPECT_EQ(runs.skip_not_ready(20, 50, 0, earliest), 40U);
+}
+
 RC_GTEST_PROP(ReadyRuns, NeverHideAReadyRow, ()) {
   ReadyRuns runs;
   std::map<std::uint64_t, std::int64_t> rows;

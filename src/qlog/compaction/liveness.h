@@ -36,6 +36,7 @@ class LivenessScan {
   const SealedFile& file() const { return file_; }
   std::size_t dead_prefix() const { return dead_prefix_; }
   bool any_dead() const { return any_dead_; }
+  std::size_t live_partitions() const { return alive_.size(); }
   bool all_dead() const { return dead_prefix_ == index_->count(); }
   // Returns the percentage of message bytes that are dead. Requires a complete scan.
   double dead_pct() const;

@@ -14,6 +14,9 @@ constexpr std::int64_t kPassUs = 200'000;
 constexpr std::size_t kLogsMax = 4096;  // per pass; most logs have no sealed file and are cheap to visit
 // Delay before a file is examined again.
 constexpr std::int64_t kRecheckUs = 5'000'000;
+// Each live partition costs a lookup of about a microsecond, so this keeps the scans of a file to 1% of a
+// core.
+constexpr std::int64_t kRecheckUsPerPartition = 100;
 constexpr std::int64_t kRecheckAfterFailureUs = 60'000'000;
 // Limits the average rewrite rate. Otherwise retention that expires a large file one message at a time would
 // copy the remainder after every message.
@@ -212,8 +215,11 @@ bool Reclaimer::examine(Log& log, const SealedFile& file) {
 bool Reclaimer::finish_scan() {
   if (!scan_) return true;
   const bool finished = scan_->advance(host_, budget_);
-  file_states_[{scan_->log(), scan_->file().id, scan_->file().generation}].dead_prefix = scan_->dead_prefix();
+  FileState& state = file_states_[{scan_->log(), scan_->file().id, scan_->file().generation}];
+  state.dead_prefix = scan_->dead_prefix();
   if (!finished) return false;
+  const auto partitions = static_cast<std::int64_t>(scan_->live_partitions());
+  state.recheck_at_us = std::max(state.recheck_at_us, now() + partitions * kRecheckUsPerPartition);
   const LivenessScan scan = std::move(*scan_);
   scan_.reset();
   decide(scan);

@@ -1,6 +1,7 @@
 #include "store/table/block.h"
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <limits>
 #include <new>
@@ -289,10 +290,26 @@ void Block::rebuild(std::size_t capacity) {
   *this = std::move(fresh);
 }
 
+// Packs the rows in place. Every lease resizes a cursor, and a new allocation would be as cold as this one.
+void Block::close_holes() {
+  std::array<char, kBlockBytes> rows;
+  std::size_t size = 0;
+  for (std::size_t i = 0; i < count_; ++i) {
+    const std::size_t row_bytes = parse(row(i)).row_bytes();
+    copy({row(i), row_bytes}, rows.data() + size);
+    store_le(slot(i), static_cast<std::uint16_t>(prefix_bytes_ + size));
+    size += row_bytes;
+  }
+  copy({rows.data(), size}, data_ + prefix_bytes_);
+  used_ = static_cast<std::uint16_t>(prefix_bytes_ + size);
+  holes_ = 0;
+}
+
 void Block::reserve(std::size_t bytes) {
   if (used_ + bytes + slot_bytes(count_) <= capacity_) return;
   const std::size_t needed = this->bytes() + bytes;
-  rebuild(holes_ != 0 && needed <= capacity_ ? capacity_ : capacity_for(needed));
+  if (needed <= std::min<std::size_t>(capacity_, kBlockBytes)) return close_holes();
+  rebuild(capacity_for(needed));
 }
 
 void Block::shrink_to_fit() {

@@ -90,6 +90,7 @@ class Block {
   char* append(const Header& header, BytesView lead, BytesView suffix);
   void reserve(std::size_t bytes);
   void rebuild(std::size_t capacity);
+  void close_holes();
   void set_prefix(BytesView prefix);
   void begin(BytesView prefix, std::size_t capacity);
   std::size_t bytes_of(std::size_t from, std::size_t to, std::size_t prefix_bytes) const;

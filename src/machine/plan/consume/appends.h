@@ -36,14 +36,24 @@ void for_each_append(const View& view, const ColdData& cold_data, Pid pid, std::
     next = append.end + 1;
   }
   if (next > to) return;
-  const auto start = append_at(view, pid, next);
-  const Bytes first = store::txns_key(pid, start ? start->base : next);
-  view.scan(Keyspace::txns, store::txns_prefix(pid), first, [&](BytesView key, BytesView value) {
-    const std::int64_t base = store::parse_txns_key(key)->base_offset;
-    if (base > to) return false;
+  // Returns whether the next append is wanted.
+  const auto visit_row = [&](std::int64_t base, BytesView value) {
     const auto row = must(store::AppendRowView::decode(value));
-    return visit(AppendInfo{base, row.end, row.created_at, row.retained_bytes.value_or(0), row.hashes});
-  });
+    next = row.end + 1;
+    return visit(AppendInfo{base, row.end, row.created_at, row.retained_bytes.value_or(0), row.hashes}) &&
+           next <= to;
+  };
+  // Most ranges begin with an append and many end with it. A lookup by key is cheaper than an ordered search.
+  if (const auto value = view.find(Keyspace::txns, store::txns_key(pid, next))) {
+    if (!visit_row(next, *value)) return;
+  } else if (const auto start = append_at(view, pid, next)) {
+    if (!visit_row(start->base, start->bytes)) return;
+  }
+  view.scan(Keyspace::txns, store::txns_prefix(pid), store::txns_key(pid, next),
+            [&](BytesView key, BytesView value) {
+              const std::int64_t base = store::parse_txns_key(key)->base_offset;
+              return base <= to && visit_row(base, value);
+            });
 }
 
 }  // namespace queen::machine::detail

@@ -61,7 +61,8 @@ class ReadyRuns {
         return;
       }
     }
-    runs_.emplace_hint(at, from, run);
+    // A run without rows saves no reading, and among many partitions every claim would leave one.
+    if (run.rows > 0) runs_.emplace_hint(at, from, run);
   }
 
   void clear() { runs_.clear(); }
