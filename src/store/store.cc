@@ -158,6 +158,15 @@ std::size_t Store::bytes(Keyspace keyspace) const {
   return state_->table(keyspace).block_bytes();
 }
 
+Store::Changes Store::changes() const {
+  Changes out;
+  for (const detail::Table& table : state_->tables) {
+    out.rows += table.dirty();
+    out.bytes += table.dirty_bytes();
+  }
+  return out;
+}
+
 void Store::begin_delta() {
   INVARIANT(!state_->delta_pending, "the previous delta has not been collected");
   state_->delta_pending = true;

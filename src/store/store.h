@@ -59,6 +59,12 @@ class Store final : public View {
   // Returns the total size of a table's values, in constant time.
   std::size_t value_bytes(Keyspace keyspace) const;
 
+  struct Changes {
+    std::size_t rows = 0;
+    std::size_t bytes = 0;  // of their keys and values
+  };
+  // Estimates the size of the next delta, in constant time.
+  Changes changes() const;
   // Snapshots the changes so far in constant time. Requires the write lock and must be called between
   // entries. The previous delta must have been collected.
   void begin_delta();

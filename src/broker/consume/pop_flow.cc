@@ -19,12 +19,6 @@ constexpr std::size_t kWokenMax = 8;
 // During a log lookup, more rows may be evicted and other pops may claim, which requires another lookup.
 constexpr int kColdRoundsMax = 16;
 
-const machine::PushCommand* push_of(const machine::Command& command) {
-  if (const auto* transaction = std::get_if<machine::TransactionCommand>(&command.body))
-    return &transaction->push;
-  return std::get_if<machine::PushCommand>(&command.body);
-}
-
 // Submits each command, of at least one, after the previous one. Reports the first error or the last outcome.
 void ack_in_turn(AckFlow& acks, std::vector<machine::Command> commands, Callback<machine::Outcome> done) {
   machine::Command first = std::move(commands.front());
@@ -339,7 +333,7 @@ bool PopFlow::wake_for(std::span<const Pending> batch) {
   if (waiters_.waiting() == 0) return false;
   std::map<std::pair<std::string_view, std::string_view>, std::size_t> partitions;  // by tenant and queue
   for (const Pending& pending : batch)
-    if (const machine::PushCommand* push = push_of(pending.command))
+    if (const machine::PushCommand* push = machine::client_push_of(pending.command))
       for (const machine::PushBatch& pushed : push->batches)
         ++partitions[{pending.command.tenant, pushed.queue}];
   bool submitted = false;

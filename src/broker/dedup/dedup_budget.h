@@ -12,10 +12,10 @@ struct DedupBudget {
   // The buffer in which a run is sorted.
   std::uint64_t sort_bytes() const { return total / 16; }
   std::uint64_t filter_bytes_max() const { return total / 2; }
-  // Append rows get a third of what is left after the filter has doubled once more. The planner's index of
-  // them needs about as much again, and so does the heap that both have freed and not yet reused.
+  // Append rows get a quarter of what is left after the filter has doubled once more. The planner's index of
+  // them needs about as much again, and so do a checkpoint of them and the heap that is freed but not reused.
   std::uint64_t row_bytes(std::uint64_t filter_bytes) const {
-    return (total - sort_bytes() - std::min(2 * filter_bytes, filter_bytes_max())) / 3;
+    return (total - sort_bytes() - std::min(2 * filter_bytes, filter_bytes_max())) / 4;
   }
 };
 

@@ -98,9 +98,10 @@ std::uint64_t RowEvictor::counted_bytes() {
   return bytes - held_bytes_;
 }
 
-// Small steps keep the latency of other commands low. Large ones are for when those do not keep up.
+// Small steps keep the latency of other commands low. Large ones are for when those do not keep up with
+// pushes, but each can take tens of megabytes.
 void RowEvictor::evict(machine::EvictRowsCommand step, bool held) {
-  const bool behind = counted_bytes() > budget() + budget() / 8;
+  const bool behind = !host_.memory_pressure() && counted_bytes() > budget() + budget() / 8;
   step.rows_max = behind ? machine::EvictRowsCommand::kRowsMax : kEvictedRowsPerStep;
   host_.submit(internal_command(step, node_.clock, node_.random),
                [this, step, held](RequestResult<machine::Outcome> result) {

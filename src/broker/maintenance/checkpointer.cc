@@ -11,6 +11,7 @@ using store::Keyspace;
 
 namespace {
 constexpr std::uint64_t kFailuresPerLine = 60;
+constexpr std::uint64_t kPageBytes = 4096;  // of LMDB
 }  // namespace
 
 Checkpointer::Checkpointer(store::Store& store, store::CheckpointFile& file, qlog::QueueLogs& logs,
@@ -34,6 +35,16 @@ void Checkpointer::applied(EntryIndex index, const std::vector<LogId>& logs, std
   applied_ = index.value;
   bytes_since_ += bytes;
   for (const LogId log : logs) changed_tails_[log] = index.value;
+}
+
+// The changed rows exist up to four times: as dirty keys, in the delta, and in LMDB's new pages, which are
+// half full. LMDB also copies each existing page that it changes to the heap, which for scattered rows is the
+// largest part.
+bool Checkpointer::over_budget() const {
+  if (!memory_budget_ || last_failed_) return false;
+  const store::Store::Changes changes = store_.changes();
+  const std::uint64_t rows = 4 * changes.bytes + changes.rows * sizeof(store::DeltaRow);
+  return rows + std::min(changes.rows * kPageBytes, file_.usage().used_bytes) >= memory_budget_();
 }
 
 // A delta that failed to be written counts as a change, because its rows are in no checkpoint.
@@ -87,7 +98,10 @@ void Checkpointer::begin() {
   writer_.post([this, running = running_, started] {
     running->delta = store_.collect_delta();
     running->status = write(running->delta);
-    apply_.post([this, running, started] { done(*running, *running->status, started); });
+    apply_.post([this, running, started] {
+      done(*running, *running->status, started);
+      if (ended_) ended_();
+    });
   });
 }
 
@@ -99,6 +113,7 @@ void Checkpointer::begin_periodic(std::int64_t interval_us) {
 void Checkpointer::done(const Running& running, const Status& status, std::int64_t started_us) {
   const auto held = std::move(running_);  // keeps `running` alive
   busy_ = false;
+  last_failed_ = !status;
   if (status) {
     durable_.store(running.index, std::memory_order_release);
     checkpoints_durable_.store(running.number, std::memory_order_release);

@@ -27,12 +27,21 @@ class Checkpointer {
   // `full` runs on the apply executor when the volume has no space for a checkpoint. Nothing is lost, because
   // the logs have every entry; the next tick retries.
   void on_volume_full(std::function<void()> full) { volume_full_ = std::move(full); }
+  // `ended` runs on the apply executor after each checkpoint that begin() started, written or not.
+  void on_ended(std::function<void()> ended) { ended_ = std::move(ended); }
+  // `budget` returns the bytes of memory that one checkpoint may take. See over_budget().
+  void limit_memory(std::function<std::uint64_t()> budget) { memory_budget_ = std::move(budget); }
 
   // `durable` is the index of the checkpoint that was loaded at boot.
   void start(EntryIndex durable);
   // Records an applied entry and the logs that it touched.
   void applied(EntryIndex index, const std::vector<LogId>& logs, std::uint64_t bytes);
   std::uint64_t bytes_since() const { return bytes_since_; }
+  // Returns true if a checkpoint of the current changes would use up the memory budget. The caller should
+  // then begin one or, if one is running, stop making changes. False after a failed checkpoint, because
+  // waiting would block the deletions that free space.
+  bool over_budget() const;
+  bool running() const { return busy_; }
   // Starts a checkpoint, unless one is running or neither the store nor any log's file list has changed.
   void begin();
   // Like begin(), but first lets four times the duration of the last checkpoint pass, up to ten intervals.
@@ -69,13 +78,14 @@ class Checkpointer {
   Executor& apply_;
   Executor& writer_;
   std::function<void(Error)> failed_;
-  std::function<void()> volume_full_;
+  std::function<void()> volume_full_, ended_;
+  std::function<std::uint64_t()> memory_budget_;
   Logger log_;
   CrashPoints* const crash_points_;
   std::atomic<std::uint64_t> durable_{0}, checkpoints_begun_{0}, checkpoints_durable_{0};
   std::uint64_t applied_ = 0;
   std::uint64_t bytes_since_ = 0;
-  bool busy_ = false;
+  bool busy_ = false, last_failed_ = false;
   std::int64_t last_ended_us_ = 0, last_took_us_ = 0;  // of the last checkpoint that was written
   std::shared_ptr<Running> running_;
   std::uint64_t failures_ = 0;

@@ -45,10 +45,6 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
   return decoded;
 }
 
-void Applier::checkpoint_if_due() {
-  if (checkpointer_.bytes_since() >= node_.settings.durable_every_bytes) checkpointer_.begin();
-}
-
 std::optional<Health::ApplyFailure> Applier::failure() const {
   const std::lock_guard lock(mutex_);
   return failure_;

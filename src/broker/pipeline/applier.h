@@ -1,4 +1,4 @@
-// Applies committed entries to the store, and schedules the checkpoints that follow them.
+// Applies committed entries to the store.
 #pragma once
 
 #include <functional>
@@ -29,9 +29,6 @@ class Applier {
   // `planned` may be null; see machine::apply_entry().
   Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry,
                                                       const store::WriteSet* planned);
-  // Starts the periodic checkpoint, or one only if enough has been applied since the last.
-  void checkpoint() { checkpointer_.begin_periodic(node_.settings.durable_every_us); }
-  void checkpoint_if_due();
 
   // The entry that could not be applied, if any.
   std::optional<Health::ApplyFailure> failure() const;

@@ -28,6 +28,7 @@ Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& w
            Hooks hooks)
     : store_(node.store),
       logs_(node.logs),
+      checkpointer_(checkpointer),
       watermark_(watermark),
       ids_(ids),
       threads_(node.threads),
@@ -47,6 +48,7 @@ void Core::start(EntryIndex next, const replica::Factory& make_replicator) {
   clock_.raise(machine::safe_time_us(store_));
   replicator_ = make_replicator({logs_, next, *threads_.writer, *threads_.syncer, replicator_events(), log_});
   if (cluster() == nullptr) epoch_ = replica::Epoch{};
+  checkpointer_.on_ended([this] { checkpoint_if_due(); });
   replicator_->start();
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
@@ -217,7 +219,7 @@ void Core::fail(std::vector<Waiter> waiters, const RequestError& error) {
 void Core::wake_planner() {
   if (planning_ || !cause_.empty() || !epoch_) return;
   const bool ready = lost_from_ ? applied_.load() + 1 >= lost_from_->value
-                                : !queue_.empty() && in_flight_.size() < settings_.pipeline;
+                                : !stalled_ && !queue_.empty() && in_flight_.size() < settings_.pipeline;
   if (!ready) return;
   planning_ = true;
   threads_.apply->post([this] { run_planner(); });
@@ -232,7 +234,7 @@ void Core::run_planner() {
     std::lock_guard lock(mutex_);
     // After a loss, wait until all entries before the lost ones have been applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
-    if (cause_.empty() && !lost_from_ && epoch_) batch = take_batch();
+    if (cause_.empty() && !lost_from_ && !stalled_ && epoch_) batch = take_batch();
     epoch = epoch_.value_or(epoch);
   }
   if (hooks_.planning(batch)) {
@@ -446,7 +448,7 @@ void Core::on_committed(const std::vector<replica::EntryPtr>& entries) {
   }
   planner_.applied(entries.back()->index);
   replicator_->applied(entries.back()->index);
-  if (stopped_cause().empty()) applier_.checkpoint_if_due();
+  checkpoint_if_due();
 }
 
 // Returns null unless this node planned the entry. An index and a term identify it and all before it.
@@ -483,10 +485,22 @@ bool Core::apply_one(const replica::LogEntry& entry) {
   return true;
 }
 
+// Changes that are still over the budget could not be given to a checkpoint, because the previous one is
+// running. This is a write stall, as in LevelDB.
+void Core::checkpoint_if_due() {
+  if (!stopped_cause().empty()) return;
+  if (checkpointer_.bytes_since() >= settings_.durable_every_bytes || checkpointer_.over_budget())
+    checkpointer_.begin();
+  const bool stalled = checkpointer_.running() && checkpointer_.over_budget();
+  const std::lock_guard lock(mutex_);
+  stalled_ = stalled;
+  wake_planner();
+}
+
 void Core::tick_checkpoint() {
   // Never checkpoint after a failure: an entry may be partly applied, or a sync may have failed.
   if (!stopped_cause().empty()) return;
-  applier_.checkpoint();
+  checkpointer_.begin_periodic(settings_.durable_every_us);
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
 

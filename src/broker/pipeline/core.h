@@ -101,6 +101,7 @@ class Core {
   void on_committed(const std::vector<replica::EntryPtr>& entries);
   std::shared_ptr<const store::WriteSet> planned_writes(const replica::LogEntry& entry) const;
   bool apply_one(const replica::LogEntry& entry);
+  void checkpoint_if_due();
   void tick_checkpoint();
   void fail_all(const RequestError& error);
   void respond(std::vector<Waiter> waiters, std::uint64_t term);
@@ -108,6 +109,7 @@ class Core {
 
   store::Store& store_;
   qlog::QueueLogs& logs_;
+  Checkpointer& checkpointer_;
   DiskWatermark& watermark_;
   IdIndex& ids_;
   const NodeThreads& threads_;
@@ -129,6 +131,7 @@ class Core {
   Errc lost_cause_ = Errc::full;
   bool stopping_ = false;
   bool planning_ = false;  // a planner step is running or scheduled
+  bool stalled_ = false;   // planning waits for the running checkpoint
   bool sweep_scheduled_ = false;
   std::string cause_;
 

@@ -46,4 +46,9 @@ inline bool grows(const machine::Command& command) {
          (!transaction->push.batches.empty() || grows(transaction->kv) || grows(transaction->timers));
 }
 
+// Like grows(), for the memory watermark. Firing a timer frees memory, because its payload moves to the log.
+inline bool grows_memory(const machine::Command& command) {
+  return grows(command) && !std::holds_alternative<machine::TimerFireCommand>(command.body);
+}
+
 }  // namespace queen::broker

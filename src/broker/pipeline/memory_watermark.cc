@@ -2,7 +2,14 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <limits>
+
 namespace queen::broker {
+namespace {
+// Below this, nearly every entry would wait for a checkpoint of its own.
+constexpr std::uint64_t kCheckpointBudgetMin = 4 << 20;
+}  // namespace
 
 void MemoryWatermark::check() {
   if (settings_.limit_bytes == 0) return;
@@ -12,6 +19,13 @@ void MemoryWatermark::check() {
   if (closed_.exchange(close) == close) return;
   log_.warn("memory_watermark",
             {{"pressure", close}, {"used_bytes", used_bytes()}, {"limit_bytes", settings_.limit_bytes}});
+}
+
+std::uint64_t MemoryWatermark::checkpoint_budget_bytes() const {
+  if (settings_.limit_bytes == 0) return std::numeric_limits<std::uint64_t>::max();
+  const auto high =
+      static_cast<std::uint64_t>(static_cast<double>(settings_.limit_bytes) * settings_.high_pct / 100);
+  return std::max((settings_.limit_bytes - std::min(used_bytes(), high)) / 2, kCheckpointBudgetMin);
 }
 
 std::string MemoryWatermark::error_text() const {

@@ -20,6 +20,8 @@ class MemoryWatermark {
   bool closed() const { return closed_.load(std::memory_order_relaxed); }
   // As of the last check().
   std::uint64_t used_bytes() const { return used_bytes_; }
+  // The memory that one checkpoint may take: half of what is free, or of what the high watermark keeps free.
+  std::uint64_t checkpoint_budget_bytes() const;
   // Names the usage, the limit and the remedy.
   std::string error_text() const;
   // Measures the process and updates closed(). Does nothing if there is no limit.

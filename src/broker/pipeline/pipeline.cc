@@ -40,6 +40,7 @@ Core::Hooks Pipeline::core_hooks(Hooks hooks) {
 void Pipeline::start(const OpenedStorage& recovered, Executors& executors) {
   ids_.open();
   checkpointer_.on_volume_full([this] { watermark_.volume_full(); });
+  checkpointer_.limit_memory([this] { return memory_.checkpoint_budget_bytes(); });
   checkpointer_.start(EntryIndex{recovered.durable.durable_index});
   const EntryIndex next{recovered.last.value + 1};
   if (cluster_) return core_.start(next, cluster_->replicator_factory(*recovered.raft, executors));
@@ -61,8 +62,7 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
     return pending.done(tl::unexpected(
         RequestError{"storage_full",
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
-  // Firing a timer frees memory, because its payload moves to the log.
-  if (memory_.closed() && !std::holds_alternative<machine::TimerFireCommand>(pending.command.body))
+  if (memory_.closed() && grows_memory(pending.command))
     return pending.done(tl::unexpected(RequestError{"memory_pressure", memory_.error_text()}));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {

@@ -13,6 +13,7 @@ void delete_queue(Submit submit, machine::Command first, Clock& clock, Random& r
                               : nullptr;
     if (outcome == nullptr || outcome->done) return done(std::move(response));
     std::get<machine::QueueDeleteCommand>(first.body).pid_end = outcome->pid_end;
+    first.deadline_mono_us = 0;  // a deletion that has begun is completed
     delete_queue(std::move(submit), std::move(first), clock, random, std::move(done));
   });
 }

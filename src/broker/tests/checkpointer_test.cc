@@ -164,6 +164,33 @@ TEST_F(CheckpointerTest, RetriesDeltaAfterDiskFull) {
   EXPECT_EQ(checkpointer_->durable().value, 3U);
 }
 
+TEST_F(CheckpointerTest, CountsChangesSinceTheLastDeltaAgainstTheMemoryBudget) {
+  checkpointer_->limit_memory([] { return 10'000; });
+  entry(1, "a", std::string(1000, 'x'));
+  entry(2, "a", std::string(1000, 'y'));
+  entry(3, "a", std::string(1000, 'z'));
+  EXPECT_FALSE(checkpointer_->over_budget());
+  entry(4, "a", std::string(3000, 'x'));
+  EXPECT_TRUE(checkpointer_->over_budget());
+  checkpointer_->begin();
+  EXPECT_FALSE(checkpointer_->over_budget());
+}
+
+// Otherwise a full volume would stall the deletions that free it.
+TEST_F(CheckpointerTest, IsNotOverBudgetWhileCheckpointsFail) {
+  int ended = 0;
+  checkpointer_->on_ended([&] { ++ended; });
+  checkpointer_->limit_memory([] { return 10'000; });
+  entry(1, "a", std::string(3000, 'x'));
+  file_.fails_with = Errc::full;
+  checkpointer_->begin();
+  entry(2, "b", std::string(3000, 'x'));
+  EXPECT_TRUE(checkpointer_->over_budget());
+  run_both();
+  EXPECT_EQ(ended, 1);
+  EXPECT_FALSE(checkpointer_->over_budget());
+}
+
 // A lack of file descriptors is transient.
 TEST_F(CheckpointerTest, RetriesDeltaAfterDescriptorExhaustion) {
   entry(1, "a", "1");

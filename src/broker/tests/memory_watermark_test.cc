@@ -22,5 +22,19 @@ TEST(MemoryWatermark, ClosesAtTheHighMarkAndOpensBelowTheLowOne) {
   EXPECT_FALSE(closed_at(84));
 }
 
+TEST(MemoryWatermark, ACheckpointMayTakeHalfOfTheFreeMemory) {
+  std::uint64_t used_mb = 0;
+  MemoryWatermark watermark({100ULL << 20, 80, 70, [&] { return used_mb << 20; }},
+                            Logger(null_log(), "test"));
+  const auto budget_mb_at = [&](std::uint64_t mb) {
+    used_mb = mb;
+    watermark.check();
+    return watermark.checkpoint_budget_bytes() >> 20;
+  };
+  EXPECT_EQ(budget_mb_at(20), 40U);
+  EXPECT_EQ(budget_mb_at(80), 10U);
+  EXPECT_EQ(budget_mb_at(120), 10U);
+}
+
 }  // namespace
 }  // namespace queen::broker::memory_watermark_test

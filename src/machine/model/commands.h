@@ -349,6 +349,13 @@ struct Command {
   IdAnswers evicted_ids = {};  // answers to Outcome::id_lookups; never sent to another node
 };
 
+// Returns the messages that a client pushes with this command, or null if its kind has none.
+inline const PushCommand* client_push_of(const Command& command) {
+  if (const auto* transaction = std::get_if<TransactionCommand>(&command.body)) return &transaction->push;
+  if (const auto* streams = std::get_if<StreamsCycleCommand>(&command.body)) return &streams->push;
+  return std::get_if<PushCommand>(&command.body);
+}
+
 // The result of a command. If it was rejected, `code` is the API error code and `error` is the message.
 struct Outcome {
   std::string code, error;

@@ -111,12 +111,6 @@ std::size_t encoded_bytes(std::span<const Effect> effects) {
   return bytes;
 }
 
-const PushCommand* client_push_of(const Command& command) {
-  if (const auto* transaction = std::get_if<TransactionCommand>(&command.body)) return &transaction->push;
-  if (const auto* streams = std::get_if<StreamsCycleCommand>(&command.body)) return &streams->push;
-  return std::get_if<PushCommand>(&command.body);
-}
-
 // Limits one command, because all other clients wait while it is planned and applied.
 constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 

@@ -45,8 +45,13 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum, Dirty di
   auto position = block->find(key);
   value_bytes_ += value.size();
   if (position.exact) {
-    value_bytes_ -= block->value_at(position.index).size();
-    if (dirty == Dirty::yes) record_change(*block, position.index, key);
+    const std::size_t old_bytes = block->value_at(position.index).size();
+    value_bytes_ -= old_bytes;
+    if (dirty == Dirty::yes) {
+      const bool counted = block->mark_at(position.index) == generation_;
+      dirty_value_bytes_ += value.size() - (counted ? std::min(old_bytes, value.size()) : 0);
+      record_change(*block, position.index, key);
+    }
     block->replace(position.index, value, checksum);
     if (block->overfull()) split(at, block->count() / 2);
     return;
@@ -57,8 +62,10 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum, Dirty di
     position = block->find(key);
   }
   block->insert(position.index, key, value, checksum, dirty == Dirty::yes ? generation_ : Mark::clean);
-  if (dirty == Dirty::yes) dirty_.add(key);
   ++rows_;
+  if (dirty == Dirty::no) return;
+  dirty_.add(key);
+  dirty_value_bytes_ += value.size();
 }
 
 // For sequential inserts, splits at the insertion point instead of the middle, so that blocks stay full.
@@ -194,6 +201,7 @@ std::optional<View::Row> Table::last_at_or_below(BytesView prefix, BytesView to)
 KeyList Table::end_generation() {
   INVARIANT(saved_.empty(), "{} rows of the previous generation were not collected", saved_.size());
   generation_ = generation_ == Mark::odd ? Mark::even : Mark::odd;
+  dirty_value_bytes_ = 0;
   return std::exchange(dirty_, {});
 }
 

@@ -22,6 +22,7 @@ class KeyList {
   // Returns the sorted, distinct keys as views into the list.
   std::vector<BytesView> sorted() const;
   std::size_t size() const { return ends_.size(); }
+  std::size_t bytes() const { return bytes_.size(); }
 
  private:
   Bytes bytes_;
@@ -65,6 +66,8 @@ class Table {
   std::optional<RowRef> take_changed(BytesView key);
   // Returns an upper bound on the keys changed in this generation.
   std::size_t dirty() const { return dirty_.size(); }
+  // Estimates the size of those keys and their values.
+  std::size_t dirty_bytes() const { return dirty_.bytes() + dirty_value_bytes_; }
   // Marks `key` as changed in this generation, even if it has no row.
   void mark_dirty(BytesView key);
 
@@ -88,7 +91,7 @@ class Table {
   void shrink(Location at);
 
   BlockIndex blocks_;
-  std::size_t rows_ = 0, value_bytes_ = 0;
+  std::size_t rows_ = 0, value_bytes_ = 0, dirty_value_bytes_ = 0;
   Mark generation_ = Mark::odd;
   KeyList dirty_;                                 // keys changed in this generation
   std::map<Bytes, SavedRow, std::less<>> saved_;  // old values of uncollected rows

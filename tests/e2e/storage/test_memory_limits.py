@@ -1,8 +1,14 @@
 """The deduplication budget and the memory watermark of one node."""
 
 import base64
+import concurrent.futures
 import itertools
+import pathlib
+import re
 import shutil
+import uuid
+
+import pytest
 
 from eviction import IDS, TINY_BUDGET, check_duplicates, item, metric, push_until_evicted
 from waiting import wait_until
@@ -57,6 +63,29 @@ def test_writes_resume_once_the_data_is_deleted(make_broker):
         assert status == 200
     assert {change(batch, op="delete") for batch in range(next(batches))} == {200}
     wait_until(lambda: broker.post("/api/v1/push", {"items": [item(0)]}).status_code == 201)
+
+
+@pytest.mark.long
+def test_deleting_a_large_queue_under_pressure_stays_within_the_limit(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="100", QUEEN_MEMORY_HIGH_PCT="78").start()
+
+    def push_to_new_partitions() -> int:
+        items = [{"queue": "q", "partition": uuid.uuid4().hex * 3, "payload": 1} for _ in range(1000)]
+        return broker.post("/api/v1/push", {"items": items}).status_code
+
+    def fill_and_delete():
+        while (status := push_to_new_partitions()) != 503:
+            assert status == 201
+        assert broker.session.delete(broker.url("/api/v1/resources/queues/q")).status_code == 200
+        wait_until(lambda: push_to_new_partitions() == 201)
+
+    peak_kib, status_file = 0, pathlib.Path(f"/proc/{broker.process.pid}/status")
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        work = pool.submit(fill_and_delete)
+        while concurrent.futures.wait([work], timeout=0.01).not_done:
+            peak_kib = max(peak_kib, int(re.search(r"RssAnon:\s+(\d+)", status_file.read_text())[1]))
+        work.result()
+    assert 75 < peak_kib / 1024 < 100
 
 
 def test_timers_fire_under_memory_pressure(make_broker):
