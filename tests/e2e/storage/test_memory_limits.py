@@ -67,7 +67,7 @@ def test_writes_resume_once_the_data_is_deleted(make_broker):
 
 @pytest.mark.long
 def test_deleting_a_large_queue_under_pressure_stays_within_the_limit(make_broker):
-    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="100", QUEEN_MEMORY_HIGH_PCT="78").start()
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="100", QUEEN_MEMORY_HIGH_PCT="78", DEFAULT_TIMEOUT="300000").start()
 
     def push_to_new_partitions() -> int:
         items = [{"queue": "q", "partition": uuid.uuid4().hex * 3, "payload": 1} for _ in range(1000)]
