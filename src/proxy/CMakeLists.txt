@@ -44,12 +44,14 @@ target_link_libraries(queen_proxy
   PUBLIC queen_api queen_auth queen_sink Boost::json
   PRIVATE Boost::url PkgConfig::sodium jwt-cpp::jwt-cpp OpenSSL::Crypto)
 
-queen_add_unit_tests(proxy
-  tests/directory_store_test.cc
-  tests/gateway_limits_test.cc
-  tests/gateway_routes_test.cc
-  tests/usage_meter_test.cc
-  tests/users_browser_test.cc
-  tests/users_passwords_test.cc
-  tests/users_sessions_test.cc
-  tests/users_throttle_test.cc)
+if(BUILD_TESTING)
+  queen_add_unit_tests(proxy
+    tests/directory_store_test.cc
+    tests/gateway_limits_test.cc
+    tests/gateway_routes_test.cc
+    tests/usage_meter_test.cc
+    tests/users_browser_test.cc
+    tests/users_passwords_test.cc
+    tests/users_sessions_test.cc
+    tests/users_throttle_test.cc)
+endif()
