@@ -124,13 +124,16 @@ Group dlq_commands() {
                .options = {kDeadLetterArgument,
                            {"--queue", Type::text, "Push it to this queue instead", "queue"},
                            {"-p,--partition", Type::text, "Push it to this partition instead", "partition"}},
-               .examples =
-                   {"queenctl dlq retry $id",
-                    "queenctl dlq list --queue orders -o ndjson | jq -r .id | xargs -n1 queenctl dlq retry"},
+               .examples = {"queenctl dlq retry $id",
+                            "queenctl dlq list --queue orders -n 1000 -o ndjson | jq -r .id | tac | xargs "
+                            "-n1 queenctl dlq retry"},
                .run = calls({.method = "POST",
                              .path = "/api/v1/dlq/{ID}/replay",
                              .done = "Replayed {ID} to partition {.partition} of {.queue}"}),
-               .details = "Every consumer group of the queue receives the new message."},
+               .details = "Every consumer group of the queue receives the new message. dlq list shows at "
+                          "most 1000, the\n"
+                          "newest first. To keep their order, replay from the end, and begin with the "
+                          "highest --offset."},
               {.name = "drain",
                .summary = "Delete a queue's dead letters",
                .options = {{"QUEUE", Type::text, "The queue", "?queue"}, kGroupFilter, kYesOption},

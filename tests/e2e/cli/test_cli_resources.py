@@ -147,6 +147,12 @@ def test_dead_letters_are_listed_replayed_and_deleted(ctl, node, queue):
     ctl("dlq", "list", "--queue", queue, status=4)
 
 
+def test_dead_letters_of_one_ack_are_listed_by_offset(ctl, queue):
+    ctl("push", queue, stdin="\n".join(map(str, range(20))))
+    ctl("ack", "--batch", "-", "--dlq", stdin=ctl("pop", queue, "-n", 20).stdout)
+    assert [row["data"] for row in ctl.json("dlq", "list", "--queue", queue)["messages"]] == list(range(19, -1, -1))
+
+
 def test_keys(ctl, queue):
     version = ctl.json("kv", "put", queue, "a/b", '{"n":1.50}')["version"]
     ctl("kv", "put", queue, "c", "-1", "--ttl", "1h", "--expect", 0)

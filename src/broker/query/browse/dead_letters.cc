@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <tuple>
 
 #include "base/invariant.h"
 #include "broker/query/dead_letter_payload.h"
@@ -28,15 +29,14 @@ class Newest {
  public:
   explicit Newest(std::size_t max_count) : max_count_(max_count) {}
 
-  void add(std::int64_t failed_at, BytesView key) {
-    if (max_count_ == 0 ||
-        (locations_.size() == max_count_ && !newer({failed_at, Bytes(key)}, locations_.front())))
-      return;
+  void add(const store::DeadLetterHead& head, BytesView key) {
+    Location location{head.failed_at, head.pid, head.offset, Bytes(key)};
+    if (max_count_ == 0 || (locations_.size() == max_count_ && !newer(location, locations_.front()))) return;
     if (locations_.size() == max_count_) {
       std::pop_heap(locations_.begin(), locations_.end(), newer);
       locations_.pop_back();
     }
-    locations_.push_back({failed_at, Bytes(key)});
+    locations_.push_back(std::move(location));
     std::push_heap(locations_.begin(), locations_.end(), newer);
   }
   // Returns the keys, newest first, skipping the first `from`.
@@ -50,12 +50,14 @@ class Newest {
  private:
   struct Location {
     std::int64_t failed_at = 0;
+    Pid pid;
+    std::int64_t offset = 0;
     Bytes key;
   };
-  // Dead letters of one entry have the same time, so the id breaks ties.
+  // Dead letters of one entry have the same time. Their offsets order them, so that a client that replays a
+  // page from its end keeps the order of each partition.
   static bool newer(const Location& a, const Location& b) {
-    if (a.failed_at != b.failed_at) return a.failed_at > b.failed_at;
-    return id_of(a.key) > id_of(b.key);
+    return std::tie(a.failed_at, a.pid, a.offset, a.key) > std::tie(b.failed_at, b.pid, b.offset, b.key);
   }
 
   const std::size_t max_count_;
@@ -131,7 +133,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
     }
     if (filter.error && !filter.error(decode_row<store::DeadLetterRow>(value).error)) return true;
     ++out.total;
-    newest.add(head.failed_at, key);
+    newest.add(head, key);
     return true;
   });
   std::size_t bytes = 0;
