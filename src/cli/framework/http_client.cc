@@ -238,6 +238,8 @@ Expected<Response> HttpClient::perform_with_retries(const Request& request, cons
     if (!transfer_->may_retry(request, response)) return response;
     // A node without a leader waits for one before it responds. For a brief request, that time counts.
     if (!first_failure_us) first_failure_us = response && is_brief(request) ? start_us : clock.mono_us();
+    const bool throttled = response && response->status == 429;
+    if (!throttled && request.may_repeat && !request.may_repeat()) return response;
     const std::int64_t wait_ms = std::max(backoff_ms, transfer_->retry_after_ms());
     if (clock.mono_us() + wait_ms * kMsUs > *first_failure_us + retry_for_us(request, response))
       return response;

@@ -37,6 +37,8 @@ struct Request {
   std::int64_t timeout_ms = 60'000;  // per attempt; for download(), the longest time without any data
   std::string_view content_type = "application/json";
   bool interruptible = true;  // false for a request that cleans up after Ctrl-C
+  // If set, it can forbid repeating a request that may have taken effect.
+  std::function<bool()> may_repeat = {};
 };
 
 struct Response {

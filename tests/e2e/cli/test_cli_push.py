@@ -47,7 +47,8 @@ def test_a_stream_keeps_the_order_of_each_partition_and_can_be_repeated(ctl, nod
 
 @pytest.mark.parametrize("line,options,reason", [
     (b"{oops", [], "not one JSON value"), (b'"\xff"', [], "not UTF-8"), (b'{"k":[]}', ["--partition-key", "k"], "the field k"),
-    (b'{"k":1}', ["--wrapped"], "--wrapped needs"), (b'{"data":1,"traceId":"x"}', ["--wrapped"], "the trace id")])
+    (b'{"k":1}', ["--wrapped"], "--wrapped needs"), (b'{"data":1,"traceId":"x"}', ["--wrapped"], "the trace id"),
+    (b'{"data":1,"partition":"%s"}' % (b"p" * 411), ["--wrapped"], "the names of the queue and the partition exceed 411 bytes")])
 def test_a_bad_line_is_named_and_those_before_it_are_pushed(ctl, queue, line, options, reason):
     good = b'{"k":1,"data":1}'
     error = ctl.error("push", queue, *options, stdin=good + b"\r\n\n" + good + b"\n" + line + b"\n" + good)
@@ -64,7 +65,8 @@ def test_dry_run_and_empty_input_push_nothing(ctl, node, queue):
 
 
 def test_a_rejected_request_names_its_lines(ctl, queue):
-    error = ctl.error("push", queue, "-p", "p" * 1000, stdin="1\n2\n")
+    """A NUL counts as two bytes of a name, which only the broker checks."""
+    error = ctl.error("push", queue, "--partition-key", "k", stdin=ndjson([{"k": "\0" * 250}] * 2))
     assert "lines 1 to 2" in error and "name_too_long" in error and "0 messages were acknowledged" in error
 
 
@@ -72,7 +74,9 @@ def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
     calls = []
 
     def forward(request, body):
-        response = requests.post(node.url(request.path), data=body, timeout=60)
+        response = requests.request(request.command, node.url(request.path), data=body, timeout=60)
+        if request.command == "GET":
+            return response.status_code, {}, response.content
         calls.append(body)
         return {2: None, 4: (503, {}, b"{}"), 6: (429, {"Retry-After": "0"}, b"{}")}.get(len(calls), (201, {}, response.content))
 
@@ -80,6 +84,17 @@ def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
         counts = Ctl(url).json("push", queue, "--batch", 10, stdin=ndjson(range(50)))
     assert counts["queued"] + counts["duplicate"] == 50 and counts["duplicate"] > 0
     assert stored(node, queue) == list(range(50))
+
+
+def test_a_push_to_a_queue_without_deduplication_is_not_repeated(ctl, node, queue):
+    def lose_responses_to_pushes(request, body):
+        response = requests.request(request.command, node.url(request.path), data=body, timeout=60)
+        return (response.status_code, {}, response.content) if request.command == "GET" else None
+
+    ctl("queue", "configure", queue, "--dedup-window", 0)
+    with scripted_server(lose_responses_to_pushes) as url:
+        assert "does not deduplicate" in Ctl(url).error("push", queue, stdin=ndjson(range(3)), status=2)
+    assert stored(node, queue) == [0, 1, 2]
 
 
 @pytest.mark.parametrize("options", [[], ["--trace-id", "6f1d3c54-8a57-4a0e-9a53-2f0a4c1b7e11"]], ids=["binary", "json"])

@@ -3,6 +3,9 @@
 #include <functional>
 
 #include "base/bytes.h"
+#include "base/clock.h"
+#include "base/text.h"
+#include "base/time_units.h"
 #include "cli/framework/json_view.h"
 #include "json/writer.h"
 
@@ -38,6 +41,14 @@ PushCounts counts_of(JsonView response) {
 }
 
 }  // namespace
+
+std::optional<std::int64_t> dedup_window_of(const Endpoint& endpoint, std::string_view queue, Retry retry) {
+  const auto body = HttpClient(endpoint).call(
+      {.path = "/api/v1/resources/queues/" + percent_encode_name(queue), .retry = retry});
+  if (!body) return std::nullopt;
+  const JsonView window = JsonView(*body)["options.dedupWindowSeconds"];
+  return window.is_null() ? std::nullopt : std::optional(window.integer());
+}
 
 void PushBatch::add(const PushMessage& message) {
   encoding_ == PushEncoding::binary ? add_binary(message) : add_json(message);
@@ -78,13 +89,21 @@ std::string PushBatch::body_of(std::span<const PushBatch> batches) {
   return body;
 }
 
-Expected<PushCounts> PushBatch::send(HttpClient& client, std::span<const PushBatch> batches) {
+Expected<PushCounts> PushBatch::send(HttpClient& client, const Endpoint& endpoint,
+                                     std::span<const PushBatch> batches) {
   const bool binary = batches.front().encoding_ == PushEncoding::binary;
+  SystemClock clock;
+  // Half of the window is left for the next attempt.
+  const auto may_repeat = [&, started_us = clock.mono_us()] {
+    const auto window = dedup_window_of(endpoint, batches.front().queue_, Retry::idempotent);
+    return !window || clock.mono_us() - started_us < *window * kSecondUs / 2;
+  };
   const auto body = client.call({.method = "POST",
                                  .path = "/api/v1/push",
                                  .body = body_of(batches),
                                  .retry = Retry::idempotent,
-                                 .content_type = binary ? "application/x-queen-push" : "application/json"});
+                                 .content_type = binary ? "application/x-queen-push" : "application/json",
+                                 .may_repeat = may_repeat});
   const PushCounts counts = body ? counts_of(JsonView(*body)) : PushCounts();
   if (counts.queued + counts.duplicate == sum_of(batches, &PushBatch::count)) return counts;
   Outcome failure = body ? Outcome(Exit::server, "the server did not store every message") : body.error();

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -24,6 +25,9 @@ struct PushCounts {
   std::uint64_t queued = 0, duplicate = 0;
 };
 
+// Returns the queue's dedupWindowSeconds, or nullopt if it does not exist or the token may not read it.
+std::optional<std::int64_t> dedup_window_of(const Endpoint& endpoint, std::string_view queue, Retry retry);
+
 class PushBatch {
  public:
   PushBatch(std::string queue, PushEncoding encoding) : queue_(std::move(queue)), encoding_(encoding) {}
@@ -32,9 +36,11 @@ class PushBatch {
   std::size_t count() const { return count_; }
   std::size_t bytes() const { return items_.size(); }
 
-  // Sends the batches as one request, which is repeated if its outcome is unknown. Requires at least one
-  // batch, no empty one, and a single encoding. Errors: those of the client, naming the lines.
-  static Expected<PushCounts> send(HttpClient& client, std::span<const PushBatch> batches);
+  // Sends the batches as one request, which is repeated if its outcome is unknown and the queue still
+  // remembers its ids. Requires at least one batch, no empty one, and a single encoding. Errors: those of the
+  // client, naming the lines.
+  static Expected<PushCounts> send(HttpClient& client, const Endpoint& endpoint,
+                                   std::span<const PushBatch> batches);
 
  private:
   void add_binary(const PushMessage& message);

@@ -15,7 +15,8 @@ namespace {
 constexpr std::int64_t kLingerUs = 200 * kMsUs;  // how long a message from a slow producer waits for others
 
 RecordOptions record_options(const Invocation& in) {
-  return {.partition = in.text("partition").value_or(""),
+  return {.queue = in.text("QUEUE").value_or(""),
+          .partition = in.text("partition").value_or(""),
           .trace_id = in.text("trace-id").value_or(""),
           .partition_key = in.text("partition-key").value_or(""),
           .transaction_id = in.text("transaction-id").value_or(fmt::format("{:016x}", SystemRandom().next())),
@@ -78,6 +79,14 @@ class PushRun {
   std::int64_t flush_at_us_ = clock_.mono_us() + kLingerUs;
 };
 
+std::string how_to_continue(const PushSettings& settings, const RecordOptions& options) {
+  if (dedup_window_of(settings.endpoint, settings.queue, Retry::never) == 0)
+    return "The queue does not deduplicate, so check what it has stored before you push more";
+  return "To continue without duplicates, repeat the command within the queue's dedupWindowSeconds with "
+         "--transaction-id " +
+         options.transaction_id;
+}
+
 Outcome run_push(Invocation& in) {
   if (in.has("data") && in.has("file")) return {Exit::user, "give --data or --file, not both"};
   if (in.has("partition") && in.has("partition-key"))
@@ -89,7 +98,7 @@ Outcome run_push(Invocation& in) {
   const RecordOptions options = record_options(in);
   if (options.wrapped || !options.trace_id.empty()) settings->encoding = PushEncoding::json;
   catch_interrupts();
-  PushRun push(in, *std::move(settings), options);
+  PushRun push(in, *settings, options);
   const Outcome outcome = push.run();
   if (in.flag("dry-run")) {
     if (outcome.ok())
@@ -99,11 +108,9 @@ Outcome run_push(Invocation& in) {
   }
   const auto [queued, duplicate] = push.counts();
   if (!outcome.ok())
-    return {outcome.exit,
-            fmt::format("{}. {} messages were acknowledged. To continue without duplicates, repeat the "
-                        "command with --transaction-id {}",
-                        outcome.message.empty() ? "interrupted" : outcome.message, queued + duplicate,
-                        options.transaction_id)};
+    return {outcome.exit, fmt::format("{}. {} messages were acknowledged. {}",
+                                      outcome.message.empty() ? "interrupted" : outcome.message,
+                                      queued + duplicate, how_to_continue(*settings, options))};
   JsonObject json;
   json.text("queue", queue).add("queued", queued).add("duplicate", duplicate);
   in.out().result(json.text("transactionId", options.transaction_id).str(),

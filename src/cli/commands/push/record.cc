@@ -2,6 +2,7 @@
 
 #include <fmt/compile.h>
 
+#include "api/common/names.h"
 #include "base/ids.h"
 #include "base/text.h"
 #include "cli/framework/json_view.h"
@@ -31,8 +32,13 @@ Status RecordParser::fill(std::string_view text, PushMessage& message) {
                    fmt::format("the field {} is not a string or a number", options_.partition_key)};
     message.partition = partition_ = key.text();
   }
-  if (std::max(message.partition.size(), message.transaction_id.size()) > UINT16_MAX)
-    return Error{Errc::invalid, "the partition or the transaction id exceeds 65535 bytes"};
+  constexpr std::size_t kNamesBytesMax = api::kNameBudgetBytes - kDefaultTenant.size();
+  if (options_.queue.size() + message.partition.size() > kNamesBytesMax)
+    return Error{
+        Errc::invalid,
+        fmt::format("the names of the queue and the partition exceed {} bytes together", kNamesBytesMax)};
+  if (message.transaction_id.size() > UINT16_MAX)
+    return Error{Errc::invalid, "the transaction id exceeds 65535 bytes"};
   if (!message.trace_id.empty() && !Uuid::parse(message.trace_id))
     return Error{Errc::invalid, "the trace id is not a UUID"};
   return {};

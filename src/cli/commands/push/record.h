@@ -10,7 +10,7 @@
 namespace queen::cli {
 
 struct RecordOptions {
-  std::string partition = {}, trace_id = {};
+  std::string queue = {}, partition = {}, trace_id = {};
   std::string partition_key = {};  // the path of the payload's field that names the partition
   std::string transaction_id = {};
   bool numbered = true;  // append `-<line>` to the transaction id
