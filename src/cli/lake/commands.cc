@@ -94,6 +94,7 @@ Outcome run_lake_restore(Invocation& in) {
   const auto settings = read_lake_settings(in);
   if (!settings) return lake_failure(settings.error());
   const LakeRestoreOptions options{
+      .bucket_name = settings->client.bucket,
       .into = in.text("into").value_or(settings->path.queue),
       .range = *range,
       .on_duplicate = in.flag("skip-duplicates") ? OnDuplicate::skip : OnDuplicate::stop,

@@ -65,7 +65,11 @@ void LakeObjectChecker::check_list(const sink::Manifest& manifest, lake::Kind ki
     records += object.records;
     bytes += object.bytes;
     if (object.run.has_value() == merged || !key_matches(manifest, object, kind))
-      add_finding("key", manifest, object.key, "key does not match the window");
+      add_finding(
+          "key", manifest, object.key,
+          align_
+              ? "key does not match the window; if QUEEN_S3_ALIGN has ever changed, unset it and omit --align"
+              : "key does not match the window");
   }
   if (records != manifest.records || bytes != manifest.bytes)
     add_finding("sums", manifest, "",

@@ -36,15 +36,17 @@ Result<LakeWindows> LakeWindows::find(LakeBucket& bucket) {
     return Error{Errc::not_found,
                  fmt::format("no windows found for queue {} under {}", bucket.path().queue, folder)};
   windows.last_ = run->last;
-  do {
+  windows.complete_from_ = run->last + 1;
+  while (run->last > 0) {
     windows.folders_[run->first] = folder;
+    if (run->last + 1 == windows.complete_from_) windows.complete_from_ = run->first;
     const auto oldest = windows.read(run->first);
-    if (!oldest) return oldest.error();
-    if (run->first == 1 || oldest->previous.empty()) break;
-    folder = folder_of(oldest->previous);
+    if (!oldest && oldest.error().code != Errc::corrupt) return oldest.error();
+    if (run->first == 1) break;
+    if (oldest && !oldest->previous.empty()) folder = folder_of(oldest->previous);
     run = last_run(bucket, folder, run->first - 1);
     if (!run) return run.error();
-  } while (run->last == windows.first() - 1);
+  }
   return windows;
 }
 
@@ -55,7 +57,8 @@ std::map<std::uint64_t, std::string> LakeWindows::prefixes() const {
 }
 
 Result<sink::Manifest> LakeWindows::read(std::uint64_t k) const {
-  if (k < first() || k > last_) return Error{Errc::corrupt, fmt::format("window {} is missing", k)};
+  if (k < first() || k > last_)
+    return Error{Errc::corrupt, fmt::format("the manifest of window {} is missing", k)};
   const std::string key = fmt::format("{}{:010}.json", std::prev(folders_.upper_bound(k))->second, k);
   auto manifest = bucket_->manifest_at(key);
   if (!manifest) return Error{manifest.error().code, key + ": " + manifest.error().what};
@@ -65,16 +68,25 @@ Result<sink::Manifest> LakeWindows::read(std::uint64_t k) const {
   return **std::move(manifest);
 }
 
+Result<std::optional<sink::Manifest>> LakeWindows::next_readable(std::uint64_t k) const {
+  for (k = std::max(k, first()); k <= last_; ++k) {
+    auto manifest = read(k);
+    if (manifest) return std::optional(*std::move(manifest));
+    if (manifest.error().code != Errc::corrupt) return manifest.error();
+  }
+  return std::optional<sink::Manifest>();
+}
+
 Result<std::uint64_t> LakeWindows::first_ending_after(std::int64_t us) const {
-  std::uint64_t low = first(), high = last_ + 1;
+  std::uint64_t low = 1, high = last_ + 1;
   while (low < high) {
     const std::uint64_t middle = low + (high - low) / 2;
-    const auto manifest = read(middle);
+    const auto manifest = next_readable(middle);
     if (!manifest) return manifest.error();
-    if (manifest->bounds.t_end > us)
+    if (!*manifest || (*manifest)->bounds.t_end > us)
       high = middle;
     else
-      low = middle + 1;
+      low = (*manifest)->bounds.k + 1;
   }
   return low;
 }

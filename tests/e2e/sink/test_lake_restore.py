@@ -169,6 +169,35 @@ def test_ranges_losses_and_changed_lakes(broker, bucket):
     assert "no windows found" in refusal(bucket, broker, "--prefix", "nothing", status=2)
 
 
+@pytest.mark.parametrize("damage", ["missing", "corrupt"])
+@pytest.mark.parametrize("k", range(1, 6))
+def test_the_windows_around_a_damaged_manifest_can_be_restored(broker, bucket, k, damage):
+    windows = [numbered(10 * n, 3) for n in range(5)]
+    for n, records in enumerate(windows, 1):
+        put_records(bucket, n, records)
+    hint = f"{PLACE.manifest_key(1).rsplit('/', 2)[0]}/iceberg/metadata/version-hint.text"
+    bucket.client.put_object(Bucket=bucket.name, Key=hint, Body=f"{5:010}-{'0' * 32}")
+    if damage == "missing":
+        bucket.client.delete_object(Bucket=bucket.name, Key=PLACE.manifest_key(k))
+    else:
+        bucket.client.put_object(Bucket=bucket.name, Key=PLACE.manifest_key(k), Body=b"{")
+    error = refusal(bucket, broker)
+    for option, second, possible in (("--to", k, k > 1), ("--from", k + 1, k < 5)):
+        assert (f"{option} {iso(START + second * 10**6)}" in error) == possible
+        if possible:
+            restore(bucket, broker, option, iso(START + second * 10**6))
+    assert stored(broker) == by_partition(sum(windows[:k - 1] + windows[k:], []))
+
+
+def test_the_deepest_payload_is_restored_and_a_rejected_record_is_named(broker, bucket):
+    records = [("p", "t0", "1"), ("p", "t1", "[" * 1024 + "]" * 1024), ("p", "t2", "2"), ("q" * 390, "t3", "3")]
+    put_records(bucket, 1, records)
+    assert restore(bucket, broker)["restored"] == 4
+    assert stored(broker) == records
+    error = refusal(bucket, broker, "--into", "n" * 30)
+    assert "offset 3" in error and "name_too_long" in error
+
+
 def test_a_manifest_with_a_wrong_object_list_stops_the_restore_before_it_begins(broker, bucket):
     put_records(bucket, 1, numbered(0, 2))
     put_records(bucket, 2, numbered(2, 2))

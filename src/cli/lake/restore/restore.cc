@@ -7,7 +7,9 @@
 #include "base/text.h"
 #include "cli/framework/progress.h"
 #include "cli/lake/connection.h"
+#include "cli/lake/table/files.h"
 #include "cli/lake/windows.h"
+#include "iceberg/file_names.h"
 #include "json/writer.h"
 
 namespace queen::cli {
@@ -64,44 +66,79 @@ class LakeRestore {
   Status plan() {
     const auto first = first_window();
     if (!first) return first.error();
-    if (auto chosen = choose_start(*first); !chosen) return chosen;
-    for (end_ = *first; end_ <= start_.last_window; ++end_) {
+    if (resumes())
+      if (auto same = check_same_lake(); !same) return same;
+    start_ = resumes() ? *target_.cursor() : RestoreCursor{{*first, 0}};
+    const std::uint64_t last = resumes() ? start_.last_window : windows_.last();
+    std::optional<std::int64_t> end_us;  // of the window before end_
+    for (end_ = *first; end_ <= last && end_us < options_.range.to; ++end_) {
       const auto manifest = windows_.read(end_);
-      if (!manifest) return manifest.error();
+      if (!manifest) return unreadable(end_, manifest.error());
+      if (!resumes()) end_with(*manifest);
       if (manifest->bounds.t_start >= options_.range.to) break;
-      if (auto checked = check_object_list(*manifest); !checked) return checked;
-      ++report_.windows;
-      if (end_ >= start_.next.window) records_to_read_ += manifest->records;
-      report_.lost += sink::count_of(manifest->lost);
-      for (const sink::LostRange& range : manifest->lost)
-        if (report_.lost_ranges.size() < LakeRestoreReport::kLostRangesMax)
-          report_.lost_ranges.push_back(range);
+      if (auto counted = count_window(*manifest); !counted) return counted;
+      end_us = manifest->bounds.t_end;
     }
+    if (start_.last_window == 0) {  // the range begins after the last window
+      const auto manifest = windows_.read(last);
+      if (!manifest) return manifest.error();
+      end_with(*manifest);
+    }
+    if (last < windows_.last() && start_.last_end < options_.range.to)
+      out_.note(
+          fmt::format("The lake has grown since this restore began; --from {} restores the newer windows",
+                      iso_micros(start_.last_end)));
     return {};
   }
 
-  Result<std::uint64_t> first_window() const {
-    const auto oldest = windows_.read(windows_.first());
-    if (!oldest) return oldest.error();
-    if (windows_.first() > 1 && options_.range.from < oldest->bounds.t_start)
-      return Error{
-          Errc::corrupt,
-          fmt::format("the manifest of window {} is missing; --from {} restores the windows after it",
-                      windows_.first() - 1, iso_micros(oldest->bounds.t_start))};
-    return windows_.first_ending_after(options_.range.from);
+  void end_with(const sink::Manifest& manifest) {
+    start_.last_window = manifest.bounds.k;
+    start_.last_end = manifest.bounds.t_end;
+    start_.last_records = manifest.records;
   }
 
-  Status choose_start(std::uint64_t first) {
-    const std::uint64_t k = resumes() ? target_.cursor()->last_window : windows_.last();
+  Status count_window(const sink::Manifest& manifest) {
+    if (auto checked = check_object_list(manifest); !checked) return checked;
+    ++report_.windows;
+    if (manifest.bounds.k >= start_.next.window) records_to_read_ += manifest.records;
+    report_.lost += sink::count_of(manifest.lost);
+    for (const sink::LostRange& range : manifest.lost)
+      if (report_.lost_ranges.size() < LakeRestoreReport::kLostRangesMax)
+        report_.lost_ranges.push_back(range);
+    return {};
+  }
+
+  // Skips unreadable windows that must have ended before the range.
+  Result<std::uint64_t> first_window() const {
+    const auto first = windows_.first_ending_after(options_.range.from);
+    if (!first) return first;
+    const auto readable = windows_.next_readable(*first);
+    if (!readable) return readable.error();
+    return *readable && (*readable)->bounds.t_start <= options_.range.from ? (*readable)->bounds.k : *first;
+  }
+
+  // Adds the ranges around window `k` that can be restored.
+  Error unreadable(std::uint64_t k, Error error) const {
+    if (error.code != Errc::corrupt) return error;
+    if (const auto next = windows_.next_readable(k); next && *next)
+      error.what +=
+          fmt::format("; --from {} restores the windows after it", iso_micros((*next)->bounds.t_start));
+    if (const auto previous = windows_.read(k - 1))
+      error.what +=
+          fmt::format("; --to {} restores the windows before it", iso_micros(previous->bounds.t_end));
+    return error;
+  }
+
+  Status check_same_lake() const {
+    const RestoreCursor& cursor = *target_.cursor();
     const Error other_lake{Errc::invalid,
                            fmt::format("an earlier restore into queue {} read another lake of this queue; "
                                        "--restart restores this one from its beginning",
                                        options_.into)};
-    if (k < windows_.first() || k > windows_.last()) return other_lake;
-    const auto last = windows_.read(k);
+    if (cursor.last_window > windows_.last()) return other_lake;
+    const auto last = windows_.read(cursor.last_window);
     if (!last) return last.error();
-    start_ = resumes() ? *target_.cursor() : RestoreCursor{{first, 0}, k, last->bounds.t_end, last->records};
-    if (start_.last_end != last->bounds.t_end || start_.last_records != last->records) return other_lake;
+    if (cursor.last_end != last->bounds.t_end || cursor.last_records != last->records) return other_lake;
     return {};
   }
 
@@ -173,8 +210,12 @@ class LakeRestore {
 
 Expected<LakeRestoreReport> restore_lake(LakeBucket& bucket, HttpClient& client,
                                          const LakeRestoreOptions& options, const Output& out) {
-  const auto windows = LakeWindows::find(bucket);
+  // A version hint is written after its window's manifest, so it is read before the manifests are listed.
+  const auto hinted = TableFiles(bucket, options.bucket_name).hinted_metadata();
+  if (!hinted && hinted.error().code == Errc::unavailable) return lake_failure(hinted.error());
+  auto windows = LakeWindows::find(bucket);
   if (!windows) return lake_failure(windows.error());
+  if (hinted && *hinted) windows->expect(iceberg::snapshot_of(**hinted).value_or(0));
   return LakeRestore(bucket, *windows, client, options, out).run();
 }
 

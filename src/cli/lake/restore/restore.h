@@ -14,6 +14,7 @@
 namespace queen::cli {
 
 struct LakeRestoreOptions {
+  std::string bucket_name;
   std::string into;  // the target queue
   LakeTimeRange range;
   OnDuplicate on_duplicate = OnDuplicate::stop;

@@ -1,6 +1,7 @@
 #include "cli/lake/restore/target.h"
 
 #include <fmt/format.h>
+#include <zstd.h>
 
 #include <algorithm>
 
@@ -51,6 +52,32 @@ std::string describe_record(std::uint64_t window, std::string_view partition, st
   return fmt::format("offset {} of partition {} in window {}", offset, json_string(partition), window);
 }
 
+// Returns `head` and one push operation as a binary transaction (docs/formats/wire.md).
+std::string binary_transaction(std::string_view head, const JsonView& push) {
+  const auto append_text = [](Bytes& out, std::string_view text) {
+    append_le(out, static_cast<std::uint16_t>(text.size()));
+    out += text;
+  };
+  SystemRandom random;
+  Bytes frame(1, '\0');
+  frame += make_uuid_v7(SystemClock().wall_us(), random).view();
+  append_text(frame, push["transactionId"].text());
+  frame += push["payload"].json();
+  Bytes frames;
+  append_sized32(frames, frame);
+  Bytes compressed(ZSTD_compressBound(frames.size()), '\0');
+  compressed.resize(ZSTD_compress(compressed.data(), compressed.size(), frames.data(), frames.size(), 1));
+
+  Bytes body("QTB1\0", 5);
+  append_sized32(body, head);
+  append_le<std::uint32_t>(body, 1);  // groups
+  append_text(body, push["queue"].text());
+  append_text(body, push["partition"].text());
+  append_le<std::uint32_t>(body, 1);  // messages
+  append_sized32(body, compressed);
+  return body;
+}
+
 Outcome taken_over() {
   return {Exit::user, "another queenctl is running the same restore, so this one has stopped"};
 }
@@ -91,19 +118,36 @@ Outcome TargetQueue::adopt(std::string_view row) {
                                   kCursorNamespace)};
 }
 
-Expected<TargetQueue::Commit> TargetQueue::commit(std::size_t records, const RestoreCursor& next) {
-  Request request{.method = "POST", .path = "/api/v1/transaction", .retry = Retry::idempotent};
-  JsonWriter out(request.body);
+std::string TargetQueue::body_of(std::size_t records, const RestoreCursor& next) const {
+  std::string body;
+  JsonWriter out(body);
   out.open('{').name("operations").open('[');
   for (std::size_t i = 0; i < records; ++i) out.raw(pending_[i].operation);
   out.close(']').name("kv").open('[').open('{').name("op").text("put");
   out.name("ns").text(kCursorNamespace).name("key").text(key_);
   out.name("value").raw(encode_cursor(next, queue_, run_)).name("forever").boolean(true);
   out.name("expect").number(version_).name("required").boolean(true).close('}').close(']').close('}');
+  return body;
+}
 
+Expected<TargetQueue::Commit> TargetQueue::commit(std::size_t records, const RestoreCursor& next) {
+  Request request{.method = "POST",
+                  .path = "/api/v1/transaction",
+                  .body = body_of(records, next),
+                  .retry = Retry::idempotent};
+  // A JSON transaction adds three levels of its own, so it cannot hold the deepest payloads that a push can.
+  if (records == 1 && !is_json(request.body)) {
+    request.body = binary_transaction(body_of(0, next), JsonView(pending_.front().operation));
+    request.content_type = "application/x-queen-push";
+  }
   const auto response = client_.send(request);
   if (!response) return response.error();
-  if (response->status == 413 && records > 0) return Commit::too_large;
+  if (records > 0 && (response->status == 400 || response->status == 413)) {
+    rejection_ = failure_of(*response).message;
+    if (response->status == 413 && JsonView(response->body)["code"].text() != "name_too_long")
+      rejection_ += "; the limit is QUEEN_MAX_BODY_BYTES, or that of the proxy";
+    return Commit::rejected;
+  }
   if (!response->ok()) return failure_of(*response);
   const JsonView body(response->body);
   if (const auto results = body["results"].elements(); body["success"].is_true() && !results.empty()) {
@@ -113,8 +157,11 @@ Expected<TargetQueue::Commit> TargetQueue::commit(std::size_t records, const Res
   }
   const std::string reason = body["reason"].text();
   if (reason == "duplicate" && records > 0) return Commit::duplicate;
-  if (reason == "too_large" && records > 0) return Commit::too_large;
-  if (reason != "kv_precondition") return Outcome(Exit::user, failure_of(*response).message);
+  if (reason != "kv_precondition") {
+    rejection_ = failure_of(*response).message;
+    if (records > 0) return Commit::rejected;
+    return Outcome(Exit::user, rejection_);
+  }
   if (const Outcome adopted = adopt(response->body); !adopted.ok()) return adopted;
   if (!cursor_) return Outcome(Exit::user, "the cursor of the restore was deleted while it ran");
   return body["value.run"].text() == run_ ? Commit::stored : Commit::taken_over;
@@ -191,10 +238,10 @@ Outcome TargetQueue::write_batch() {
   if (*committed == Commit::duplicate) return handle_duplicate(record);
   return {
       Exit::user,
-      fmt::format("the record at {} ({} bytes) is too large for the server. Raise QUEEN_MAX_BODY_BYTES, or "
-                  "the limits of the proxy, and run this command again",
-                  describe_record(record.position.window, record.partition, record.offset),
-                  record.operation.size())};
+      fmt::format(
+          "the server rejected the record at {} ({} bytes): {}. Remove the cause and run this command again",
+          describe_record(record.position.window, record.partition, record.offset), record.operation.size(),
+          rejection_)};
 }
 
 // The broker checks for duplicates before it checks the cursor, so this may be a record that this or another

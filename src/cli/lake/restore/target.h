@@ -24,8 +24,8 @@ struct LakePosition {
 // The stored form is in docs/operations/restore-from-the-lake.md.
 struct RestoreCursor {
   LakePosition next;  // everything before it is done
-  // The newest window when the restore began. A restore never goes beyond it, because later windows may hold
-  // the restored records themselves. Its end (µs) and its record count identify the lake.
+  // The last window of the range when the restore began. A restore never goes beyond it, because later
+  // windows may hold the restored records themselves. Its end (µs) and its record count identify the lake.
   std::uint64_t last_window = 0;
   std::int64_t last_end = 0;
   std::uint64_t last_records = 0;
@@ -51,7 +51,7 @@ class TargetQueue {
   // cursor unless `fresh` is given. Requires load() to have returned true.
   Outcome claim(const std::optional<RestoreCursor>& fresh);
   // Buffers a record, and first writes the buffer if it is full. Positions must increase. Errors: another run
-  // has taken over, a record is a duplicate or too large, or its payload is not JSON.
+  // has taken over, a record is a duplicate or is rejected, or its payload is not JSON.
   Outcome add(LakePosition position, const lake::ReadRecord& record);
   // Writes the buffer and marks the restore as complete. Errors: as add().
   Outcome finish();
@@ -68,9 +68,10 @@ class TargetQueue {
     LakePosition after() const { return {position.window, position.record + 1}; }
   };
   // After `stored`, cursor_ is the one that this run wrote last, possibly by a request whose response was
-  // lost. After `taken_over`, it is that of the other run.
-  enum class Commit : std::uint8_t { stored, taken_over, duplicate, too_large };
+  // lost. After `taken_over`, it is that of the other run. After `rejected`, rejection_ says why.
+  enum class Commit : std::uint8_t { stored, taken_over, duplicate, rejected };
 
+  std::string body_of(std::size_t records, const RestoreCursor& next) const;
   Expected<Commit> commit(std::size_t records, const RestoreCursor& next);
   Outcome adopt(std::string_view row);
   Outcome save(const RestoreCursor& next);
@@ -85,6 +86,7 @@ class TargetQueue {
   std::string key_;
   std::int64_t version_ = 0;  // of the cursor's row; 0 if there is none
   std::optional<RestoreCursor> cursor_;
+  std::string rejection_;
   std::deque<Pending> pending_;
   std::set<std::pair<std::string, std::string>> pending_ids_;  // partition and transaction id
   std::size_t pending_bytes_ = 0;

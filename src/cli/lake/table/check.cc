@@ -126,12 +126,16 @@ class TableCheck {
   }
 
   Status compare_windows(const iceberg::TableMetadata& table) {
-    if (!is_under_prefix(table.snapshots.back().manifest_list)) return {};  // nor is the newest window
+    const auto moved = [&](const auto& entry) {
+      return window_of_key(entry.first) == table.snapshots.back().id &&
+             !entry.first.starts_with(files_.location_of(files_.bucket().data_prefix()));
+    };
+    if (std::ranges::any_of(entries_, moved)) return {};  // the newest window is under an earlier prefix
     const auto windows = LakeWindows::find(files_.bucket());
     if (!windows && windows.error().code == Errc::not_found) return {};  // the prefix has just changed
     if (!windows) return windows.error();
     std::uint64_t omitted = 0, last_omitted = 0;
-    for (std::uint64_t k = windows->first(); k <= table.snapshots.back().id; ++k) {
+    for (std::uint64_t k = windows->complete_from(); k <= table.snapshots.back().id; ++k) {
       const auto manifest = windows->read(k);
       if (!manifest) return manifest.error();
       if (compare_window(*manifest, table)) continue;
@@ -143,7 +147,7 @@ class TableCheck {
                   fmt::format("the table lacks {} windows up to this one, but declares {} omitted", omitted,
                               table.windows_omitted));
     for (const auto& [location, entry] : entries_)
-      if (window_of_key(location).value_or(UINT64_MAX) >= windows->first())
+      if (window_of_key(location).value_or(UINT64_MAX) >= windows->complete_from())
         add_finding("table", 0, location, "the table has this file, but none of its windows does");
     return {};
   }
