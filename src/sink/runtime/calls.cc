@@ -146,6 +146,10 @@ std::string format_error(std::string_view what, const CallError& error) {
 }
 
 std::string format_error(std::string_view what, const s3::S3Error& error) {
+  // The message of a request already begins with "<operation> of <key>".
+  const std::string_view key = what.substr(std::min(what.find(' '), what.size()));
+  if (!key.empty() && error.message.find(fmt::format(" of{} in bucket ", key)) != std::string::npos)
+    return error.message;
   return fmt::format("{}: {}", what, error.message);
 }
 

@@ -99,11 +99,29 @@ Task<TableResult<StoredTable>> TableStore::write_snapshot(iceberg::SnapshotBuild
 }
 
 Task<TableResult<StoredTable>> TableStore::write_moved(iceberg::Table table, std::string location) {
+  using enum iceberg::FileKind;
+  const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   table.metadata.location = location;
-  iceberg::File file = iceberg::make_file(location, table.snapshot_id(), iceberg::FileKind::metadata,
-                                          iceberg::encode(table.metadata));
+  for (iceberg::ManifestFile& listed : table.manifests) {
+    auto content = co_await download(listed.location);
+    if (!content) co_return tl::unexpected(std::move(content.error()));
+    iceberg::File copy = iceberg::make_file(location, table.snapshot_id(), manifest, *std::move(content));
+    listed.location = copy.location;
+    auto copied = co_await upload(std::move(copy), kAvroContentType);
+    if (!copied) co_return tl::unexpected(std::move(copied.error()));
+  }
+  iceberg::Snapshot& current = table.metadata.snapshots.back();
+  const auto encode_list = [&] {
+    return iceberg::encode_manifest_list(table.metadata, current, table.manifests);
+  };
+  auto content = co_await on_builder(context_.sink, encode_list);
+  if (!content) co_return table_failed(content.error());
+  iceberg::File list = iceberg::make_file(location, current.id, manifest_list, *std::move(content));
+  current.manifest_list = list.location;
+  iceberg::File file = iceberg::make_file(location, current.id, metadata, iceberg::encode(table.metadata));
   StoredTable stored{std::move(table), file.location};
-  auto written = co_await upload(std::move(file), "application/json");
+  auto written = co_await upload(std::move(list), kAvroContentType);
+  if (written) written = co_await upload(std::move(file), "application/json");
   if (!written) co_return tl::unexpected(std::move(written.error()));
   co_return stored;
 }

@@ -37,7 +37,8 @@ class TableStore {
   Task<TableResult<void>> write_manifests(iceberg::SnapshotBuilder& builder);
   // Uploads the rest of the snapshot, the metadata file last.
   Task<TableResult<StoredTable>> write_snapshot(iceberg::SnapshotBuilder& builder);
-  // Uploads the table's metadata again, below `location`. The snapshots keep their files.
+  // Uploads the table's metadata again below `location`, with copies of the current snapshot's manifests. The
+  // table at the old location may have gone on without this one, and its `lake gc` then deletes them.
   Task<TableResult<StoredTable>> write_moved(iceberg::Table table, std::string location);
   // Makes one attempt to point the version hint at this metadata file. Returns whether it succeeded.
   Task<bool> write_hint(std::string location);

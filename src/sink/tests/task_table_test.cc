@@ -184,7 +184,11 @@ TEST(QueueTable, IdleQueueMovesItsTableToAnotherPrefixAndWritesNothingElsewhere)
   const Node node(env, quick_node(), unit);
   ASSERT_TRUE(env.run_until([&] { return env.pointer().table.starts_with("s3://lake/moved/"); }));
   env.run_for(quick_node().redo_wait_us + kSecond);
-  EXPECT_EQ(env.check_table().metadata.snapshots, before.metadata.snapshots);
+  const auto moved = env.check_table();
+  auto expected = before.metadata.snapshots;
+  expected.back().manifest_list = moved.metadata.snapshots.back().manifest_list;
+  EXPECT_EQ(moved.metadata.snapshots, expected);
+  EXPECT_THAT(expected.back().manifest_list, HasSubstr("s3://lake/moved/"));
   const iceberg::File hint = iceberg::make_version_hint(env.pointer().table);
   EXPECT_EQ(env.store.object(key_of(hint.location)), hint.content);
   const auto puts = env.store.puts();

@@ -4,6 +4,7 @@ import concurrent.futures
 import hashlib
 import json
 import re
+import shutil
 import subprocess
 
 import pytest
@@ -39,6 +40,12 @@ def put(bucket, key: str, body: bytes | str | None) -> None:
         bucket.client.delete_object(Bucket=bucket.name, Key=key)
     else:
         bucket.client.put_object(Bucket=bucket.name, Key=key, Body=body)
+
+
+def table_at(bucket, key: str) -> StaticTable:
+    settings = bucket.settings("")
+    return StaticTable.from_metadata(f"s3://{bucket.name}/{key}",
+                                     {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"})
 
 
 def file_of(bucket, k: int, extension: str) -> str:
@@ -81,7 +88,7 @@ def test_verify_finds_each_kind_of_damage_to_the_table(make_broker, bucket):
     moved = findings(window(lambda item: item.update(key=item["key"] + ".parquet")))
     assert "the table lacks 1 windows" in moved and "none of its windows does" in moved
     assert "lacks typed columns" in findings(window(lambda item: None, columns=[{"name": "m", "pointer": "/n", "type": "long"}]))
-    assert "table: window 3 is missing" in findings({LOCATION.manifest_key(3): None})
+    assert "table: the manifest of window 3 is missing" in findings({LOCATION.manifest_key(3): None})
 
     data_key = json.loads(bucket.get(LOCATION.manifest_key(2)))["objects"][0]["key"]
     other_pointer = bucket.get(data_key).replace(b'"/n"', b'"/m"')
@@ -113,6 +120,24 @@ class OldUpToSnapshot3(Fault):
     def apply(self, handler, body_length: int) -> None:
         status, headers, body = handler.forward(b"")
         handler.respond(status, headers, re.sub(rb"(000000000[123]-[^<]*</Key><LastModified>)\d{4}", rb"\g<1>2000", body))
+
+
+def test_a_restored_backup_under_a_new_prefix_needs_no_metadata_that_gc_of_the_old_one_can_delete(make_broker, bucket, work):
+    broker = make_broker(**bucket.settings("*", **TABLE)).start()
+    commit(broker, bucket, range(1, 3))
+    broker.terminate()
+    shutil.copytree(broker.directory, work / "backup")
+    commit(broker.start(), bucket, range(3, 5))
+    broker.terminate()
+    shutil.rmtree(broker.directory)
+    shutil.copytree(work / "backup", broker.directory)
+
+    broker.start(QUEEN_S3_PREFIX="moved")
+    moved = "moved/" + FOLDER.split("/", 1)[1]
+    wait_until(lambda: bucket.keys(moved + "version-hint.text"), explain=broker.log_tail)
+    for key in bucket.keys(FOLDER):
+        put(bucket, key, None)
+    assert table_at(bucket, moved.removesuffix("/metadata/")).scan().to_arrow().num_rows == 2
 
 
 def test_gc_counts_from_when_a_file_was_superseded_and_deletes_only_metadata(make_broker, bucket):
@@ -165,9 +190,7 @@ def test_gc_during_commits_keeps_every_snapshot_readable(make_broker, bucket, wi
     assert sum(key.endswith(".list.avro") for key in keys) == min(windows, 101)
     assert verify(bucket, "--url", broker.url(""))["right"]
 
-    settings = bucket.settings(QUEUE)
-    table = StaticTable.from_metadata(f"s3://{bucket.name}/{LOCATION.side}iceberg",
-                                      {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"})
+    table = table_at(bucket, f"{LOCATION.side}iceberg")
     assert len(table.snapshots()) == min(windows, 100)
     for snapshot in table.snapshots():
         scan = table.scan(snapshot_id=snapshot.snapshot_id, selected_fields=("offset",))
