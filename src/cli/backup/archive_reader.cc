@@ -18,6 +18,7 @@ namespace {
 constexpr std::uint64_t kManifestBytesMax = 256ULL << 20;  // about three million files
 constexpr std::size_t kArchiveReadBytes = 256 << 10;
 constexpr std::uint64_t kTarBlockBytes = 512;
+constexpr BytesView kGzipMagic = "\x1F\x8B", kZstdMagic = "\x28\xB5\x2F\xFD";
 
 Error damaged_archive(std::string_view problem) {
   return {Errc::corrupt, fmt::format("the archive is damaged or is not a backup: {}", problem)};
@@ -63,6 +64,11 @@ class ArchiveReader {
     auto got = source_(buffer_);
     if (!got) {
       source_error_ = std::move(got).error();
+      return -1;
+    }
+    if (const BytesView start(buffer_.data(), *got);
+        read_bytes_ == 0 && (start.starts_with(kGzipMagic) || start.starts_with(kZstdMagic))) {
+      source_error_ = damaged_archive("it is compressed; decompress it first");
       return -1;
     }
     const std::size_t last = BytesView(buffer_.data(), *got).find_last_not_of('\0');

@@ -51,6 +51,9 @@ Status check_manifest(JsonView manifest) {
   const std::string kind = manifest["kind"].text(), from = manifest["from"].text();
   if (kind != "Queue" && kind != "ConsumerGroup")
     return Error{Errc::invalid, "kind must be Queue or ConsumerGroup"};
+  for (const std::string_view field : {"name", "queue"})
+    if (manifest[field].kind() == JsonKind::array || manifest[field].kind() == JsonKind::object)
+      return Error{Errc::invalid, fmt::format("{} must be a string", field)};
   if (manifest["name"].text().empty()) return Error{Errc::invalid, "name is missing"};
   if (kind == "Queue") {
     Status known = check_field_names(manifest, {"kind", "name", "options"});

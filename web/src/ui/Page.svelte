@@ -30,5 +30,6 @@
     align-items: end;
     justify-content: space-between;
     gap: 8px var(--gap);
+    overflow-wrap: anywhere;
   }
 </style>

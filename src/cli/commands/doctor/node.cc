@@ -179,7 +179,9 @@ void check_sink(HttpClient& client, Report& report) {
       report.push_back({Level::failure, check,
                         fmt::format("{} behind. {}", human_duration(queue["lagSeconds"].number()),
                                     queue["lastError.message"].text()),
-                        "Check the bucket and the log of node " + queue["ownerNode"].text() + "."});
+                        queue["ownerNode"].text().empty()
+                            ? "No node owns the queue. Check the bucket and the logs of all nodes."
+                            : "Check the bucket and the log of node " + queue["ownerNode"].text() + "."});
     if (queue["recordsLost"].integer() > 0)
       report.push_back(
           {Level::warning, check,

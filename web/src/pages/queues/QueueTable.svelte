@@ -1,4 +1,5 @@
 <script lang="ts">
+  import { credentials } from '../../api/http';
   import type { Queue } from '../../api/queues';
   import { bytes, count, rate } from '../../lib/format';
   import { href } from '../../lib/route.svelte';
@@ -21,7 +22,8 @@
     { title: 'Groups', numeric: true, sortBy: (queue) => queue.counts?.groups.length },
     { title: 'Retained', numeric: true, sortBy: (queue) => queue.retainedBytes },
   ];
-  const FIRST_PUSH = `curl ${new URL('api/v1/push', location.href)} -d '{"items":[{"queue":"orders","payload":{"id":1}}]}'`;
+  const AUTHORIZATION = credentials.token || credentials.cluster ? ' -H "Authorization: Bearer $TOKEN"' : '';
+  const FIRST_PUSH = `curl ${new URL('api/v1/push', location.href)}${AUTHORIZATION} -d '{"items":[{"queue":"orders","payload":{"id":1}}]}'`;
 </script>
 
 <Table rows={queues} columns={COLUMNS} key={(queue) => queue.name} {sort}>
