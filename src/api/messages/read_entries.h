@@ -14,15 +14,6 @@ namespace queen::api {
 
 inline constexpr std::size_t kReadEntriesMax = 1024;
 
-// Parses the body as a JSON object. Errors: bad_body.
-inline broker::RequestResult<JsonFields> body_fields(std::string_view body) {
-  const auto value = body_value(body);
-  if (!value) return tl::unexpected(value.error());
-  auto top = JsonFields::of(*value);
-  if (!top) return tl::unexpected(bad_body("the body must be an object"));
-  return *std::move(top);
-}
-
 // Parses each entry's queue, then calls `read(fields, entry)`, which returns an error or nullopt. An absent
 // `entries` is treated as empty. Errors: bad_body.
 template <class Entry, class Read>
