@@ -13,7 +13,7 @@
 namespace queen::cli {
 namespace {
 
-constexpr std::uint64_t kManifestBytesMax = 512ULL << 20;
+constexpr std::uint64_t kWindowManifestBytesMax = 512ULL << 20;
 constexpr int kPage = 1000;
 
 Error unavailable(const s3::S3Error& error) {
@@ -51,7 +51,7 @@ Result<std::optional<sink::Manifest>> LakeBucket::manifest(std::uint64_t k) {
 }
 
 Result<std::optional<sink::Manifest>> LakeBucket::manifest_at(const std::string& key) {
-  auto bytes = get(key, kManifestBytesMax);
+  auto bytes = get(key, kWindowManifestBytesMax);
   if (!bytes) return std::move(bytes).error();
   if (!*bytes) return std::optional<sink::Manifest>();
   auto manifest = sink::parse_manifest(**bytes);
