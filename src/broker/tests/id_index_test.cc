@@ -18,7 +18,7 @@ class EvictedIds : public testing::NodeContextFixture {
  protected:
   EvictedIds() {
     settings_.directory = "/data";
-    settings_.dedup.bytes_max = 16 << 10;
+    settings_.dedup.bytes_max = 22 << 10;
     reopen();
   }
   void reopen() {
