@@ -54,6 +54,7 @@ queen_add_module(broker
   pipeline/applier.cc
   pipeline/command_queue.cc
   pipeline/core.cc
+  pipeline/core_lost_entries.cc
   pipeline/disk_reserve.cc
   pipeline/disk_watermark.cc
   pipeline/memory_watermark.cc
