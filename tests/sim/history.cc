@@ -44,6 +44,7 @@ class History {
   void make_workloads();
   void run_with_faults();
   void settle();
+  void adopt_windows();
   void step_until(const std::function<bool()>& done, std::int64_t until_us);
   void supervise_node();
   void kill(PowerLoss loss);
@@ -309,6 +310,20 @@ void History::settle() {
   }
 }
 
+// Turns the table of a Parquet lake on. Few of the restarts before this have enough windows to adopt.
+void History::adopt_windows() {
+  if (!plan_.node.sink || !plan_.node.sink->environment) return;
+  sink::UnitSettings& unit = *plan_.node.sink->environment;
+  if (unit.kind.format != lake::Format::parquet || unit.table != sink::TableFormat::none) return;
+  unit.table = sink::TableFormat::iceberg;
+  node_.stop();
+  if (!node_.boot(plan_.node)) return trace_.violate("a node restarts", "with a table");
+  Workload& lake = **std::ranges::find(workloads_, std::string_view("lake"), &Workload::name);
+  lake.drain();
+  step_until([&] { return lake.ended(); }, scheduler_.now_us() + kDrainUsMax);
+  if (!trace_.failed() && !lake.ended()) trace_.violate("progress", "the table does not adopt the windows");
+}
+
 void History::check() {
   checked_ = true;
   messages_.check(node_);
@@ -322,6 +337,7 @@ Verdict History::run(std::size_t trace_lines) {
   make_workloads();
   run_with_faults();
   if (!trace_.failed()) settle();
+  if (!trace_.failed()) adopt_windows();
   if (!trace_.failed()) check();
   if (!trace_.failed()) {
     node_.stop();
