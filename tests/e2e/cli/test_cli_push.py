@@ -86,6 +86,17 @@ def test_lost_responses_cause_neither_duplicates_nor_reordering(node, queue):
     assert stored(node, queue) == list(range(50))
 
 
+def test_a_push_is_not_repeated_if_the_token_cannot_read_the_window():
+    pushes = []
+
+    def respond(request, body):
+        return (403, {}, b"{}") if request.command == "GET" else pushes.append(body)
+
+    with scripted_server(respond) as url:
+        Ctl(url).error("push", "q", stdin="1", status=2)
+    assert len(pushes) == 1
+
+
 def test_a_push_to_a_queue_without_deduplication_is_not_repeated(ctl, node, queue):
     def lose_responses_to_pushes(request, body):
         response = requests.request(request.command, node.url(request.path), data=body, timeout=60)

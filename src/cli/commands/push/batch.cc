@@ -42,12 +42,11 @@ PushCounts counts_of(JsonView response) {
 
 }  // namespace
 
-std::optional<std::int64_t> dedup_window_of(const Endpoint& endpoint, std::string_view queue, Retry retry) {
+Expected<std::int64_t> dedup_window_of(const Endpoint& endpoint, std::string_view queue, Retry retry) {
   const auto body = HttpClient(endpoint).call(
       {.path = "/api/v1/resources/queues/" + percent_encode_name(queue), .retry = retry});
-  if (!body) return std::nullopt;
-  const JsonView window = JsonView(*body)["options.dedupWindowSeconds"];
-  return window.is_null() ? std::nullopt : std::optional(window.integer());
+  if (!body) return body.error();
+  return JsonView(*body)["options.dedupWindowSeconds"].integer();
 }
 
 void PushBatch::add(const PushMessage& message) {
@@ -96,7 +95,9 @@ Expected<PushCounts> PushBatch::send(HttpClient& client, const Endpoint& endpoin
   // Half of the window is left for the next attempt.
   const auto may_repeat = [&, started_us = clock.mono_us()] {
     const auto window = dedup_window_of(endpoint, batches.front().queue_, Retry::idempotent);
-    return !window || clock.mono_us() - started_us < *window * kSecondUs / 2;
+    // A new queue deduplicates, but a token that may not read the window cannot know.
+    if (!window) return window.error().exit != Exit::auth;
+    return clock.mono_us() - started_us < *window * kSecondUs / 2;
   };
   const auto body = client.call({.method = "POST",
                                  .path = "/api/v1/push",

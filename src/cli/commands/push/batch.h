@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -25,8 +24,8 @@ struct PushCounts {
   std::uint64_t queued = 0, duplicate = 0;
 };
 
-// Returns the queue's dedupWindowSeconds, or nullopt if it does not exist or the token may not read it.
-std::optional<std::int64_t> dedup_window_of(const Endpoint& endpoint, std::string_view queue, Retry retry);
+// Returns the queue's dedupWindowSeconds. Errors: those of the client, also if the queue does not exist.
+Expected<std::int64_t> dedup_window_of(const Endpoint& endpoint, std::string_view queue, Retry retry);
 
 class PushBatch {
  public:

@@ -80,7 +80,8 @@ class PushRun {
 };
 
 std::string how_to_continue(const PushSettings& settings, const RecordOptions& options) {
-  if (dedup_window_of(settings.endpoint, settings.queue, Retry::never) == 0)
+  if (const auto window = dedup_window_of(settings.endpoint, settings.queue, Retry::never);
+      window && *window == 0)
     return "The queue does not deduplicate, so check what it has stored before you push more";
   return "To continue without duplicates, repeat the command within the queue's dedupWindowSeconds with "
          "--transaction-id " +
