@@ -1,8 +1,22 @@
+if(QUEEN_PRECOMPILE_HEADERS)
+  # A target of its own, because GCC ignores a precompiled header that was built with a macro its user lacks.
+  file(CONFIGURE OUTPUT common_headers.cc CONTENT "")
+  add_library(common_headers OBJECT ${PROJECT_BINARY_DIR}/common_headers.cc)
+  target_link_libraries(common_headers PRIVATE fmt::fmt tl::expected Threads::Threads)
+  target_precompile_headers(common_headers PRIVATE
+    <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <deque> <functional> <map> <memory> <mutex>
+    <optional> <set> <shared_mutex> <span> <string> <thread> <unordered_map> <variant> <vector>
+    <fmt/format.h> <fmt/ranges.h> <tl/expected.hpp>)
+endif()
+
 # queen_add_module(<name> <source>...)
 # Adds the static library queen_<name>. Its headers are included as "<name>/...".
 function(queen_add_module name)
   add_library(queen_${name} STATIC ${ARGN})
   target_include_directories(queen_${name} PUBLIC ${QUEEN_MODULES_DIR})
+  if(QUEEN_PRECOMPILE_HEADERS)
+    target_precompile_headers(queen_${name} REUSE_FROM common_headers)
+  endif()
   if(QUEEN_FUZZ)
     target_compile_options(queen_${name} PRIVATE -fsanitize=fuzzer-no-link)
   endif()

@@ -7,6 +7,12 @@
 
 namespace queen {
 
+// The base of every stored function. Owning them all through one std::unique_ptr type, instead of one per
+// lambda or signature, shortens the build.
+struct StoredFunction {
+  virtual ~StoredFunction() = default;
+};
+
 template <class Signature>
 class UniqueFunction;
 
@@ -16,14 +22,13 @@ class UniqueFunction<R(Args...)> {
   UniqueFunction() = default;
   UniqueFunction(std::nullptr_t) {}  // NOLINT: like std::function
   template <class F, class = std::enable_if_t<!std::is_same_v<std::decay_t<F>, UniqueFunction>>>
-  UniqueFunction(F&& f) : held_(std::make_unique<Held<std::decay_t<F>>>(std::forward<F>(f))) {}  // NOLINT
+  UniqueFunction(F&& f) : held_(new Held<std::decay_t<F>>(std::forward<F>(f))) {}  // NOLINT
 
-  R operator()(Args... args) { return held_->call(std::forward<Args>(args)...); }
+  R operator()(Args... args) { return static_cast<Base&>(*held_).call(std::forward<Args>(args)...); }
   explicit operator bool() const { return held_ != nullptr; }
 
  private:
-  struct Base {
-    virtual ~Base() = default;
+  struct Base : StoredFunction {
     virtual R call(Args... args) = 0;
   };
   template <class F>
@@ -32,7 +37,7 @@ class UniqueFunction<R(Args...)> {
     R call(Args... args) override { return function(std::forward<Args>(args)...); }
     F function;
   };
-  std::unique_ptr<Base> held_;
+  std::unique_ptr<StoredFunction> held_;
 };
 
 }  // namespace queen
