@@ -84,6 +84,7 @@ Status Brokers::open(disk::Disk& disk, Clock& clock, Random& random,
 
 std::vector<broker::Broker*> Brokers::all() const {
   std::vector<broker::Broker*> brokers;
+  brokers.reserve(groups_.size());
   for (const auto& group : groups_) brokers.push_back(group->broker.get());
   return brokers;
 }

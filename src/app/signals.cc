@@ -28,6 +28,7 @@ int wait_for_stop(const sigset_t& signals) {
 std::function<void()> stop_trigger() {
   // NOLINTNEXTLINE(bugprone-bad-signal-to-kill-thread): the thread has blocked it and receives it with
   // sigwait()
+  // NOLINTNEXTLINE(bugprone-bad-signal-to-kill-thread): the signal is blocked, and the thread waits for it
   return [waiter = pthread_self()] { pthread_kill(waiter, SIGTERM); };
 }
 

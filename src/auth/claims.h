@@ -10,7 +10,7 @@
 #include "http/server.h"
 
 namespace boost::json {
-class object;
+class object;  // NOLINT(readability-identifier-naming): declared by Boost
 }
 
 namespace queen::auth {

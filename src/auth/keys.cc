@@ -63,6 +63,7 @@ Result<Key> rsa_key(const jwt::helper::evp_pkey_handle& key) {
   }
   if (!has_valid_exponent(key.get()))
     return Error{Errc::invalid, "the exponent of the RSA key must be odd and at least 3"};
+  // NOLINTNEXTLINE(bugprone-exception-escape): moving the handle throws only if OpenSSL cannot count it
   return Key{KeyType::rsa, [key](const Algorithm& algorithm, const auto& data, const auto& signature) {
                return signature_is_valid(jwt::algorithm::rsa(key, hash_function(algorithm), ""), data,
                                          signature);

@@ -7,6 +7,7 @@
 
 #include <prometheus/metric_family.h>
 
+#include <concepts>
 #include <span>
 #include <string_view>
 
@@ -20,6 +21,9 @@ class MetricsPage {
   // Starts a family. The samples that follow belong to it.
   void family(std::string_view name, Type type, std::string_view help);
   void sample(Labels labels, double value);
+  void sample(Labels labels, std::integral auto value) {
+    sample(std::move(labels), static_cast<double>(value));
+  }
   // `counts[i]` observations are in (bounds[i - 1], bounds[i]]; one more count holds those above all bounds.
   void histogram(Labels labels, std::span<const std::uint64_t> bounds, std::span<const std::uint64_t> counts,
                  std::uint64_t sum);

@@ -9,7 +9,7 @@ namespace queen::cli {
 
 const std::vector<Group>& command_tree() {
   // clang-format off
-  static const std::vector<Group> kTree = {
+  static const std::vector<Group> tree = {
       push_commands(),
       tail_commands(),
       consume_commands(),
@@ -36,7 +36,7 @@ const std::vector<Group>& command_tree() {
       docs_commands(),
   };
   // clang-format on
-  return kTree;
+  return tree;
 }
 
 }  // namespace queen::cli

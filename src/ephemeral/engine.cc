@@ -66,9 +66,8 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
   std::optional<CapacityError> rejection;
   if (largest > options.max_bytes || (options.policy == Policy::reject && !fits))
     rejection = CapacityError::queue_full;
-  else if (max.bytes > 0 && state.tenants.at(name.tenant).bytes + bytes > max.bytes)
-    rejection = CapacityError::tenant_full;
-  else if (max.memory_bytes > 0 && *queue.tenant_memory_bytes + bytes > max.memory_bytes)
+  else if ((max.bytes > 0 && state.tenants.at(name.tenant).bytes + bytes > max.bytes) ||
+           (max.memory_bytes > 0 && *queue.tenant_memory_bytes + bytes > max.memory_bytes))
     rejection = CapacityError::tenant_full;
   else if (state.memory_bytes + bytes > state.settings.node_bytes_max)
     rejection = CapacityError::node_full;

@@ -14,7 +14,7 @@ queen_add_module(lake
   typed/extractor.cc
   typed/json_pointer.cc
   parquet/bounds.cc
-  parquet/file_writer.cc
+  parquet/file_encoder.cc
   parquet/footer.cc
   parquet/reader.cc
   parquet/schema.cc

@@ -230,6 +230,7 @@ void add_routes(http::Routes& routes, const std::vector<broker::Broker*>& broker
   });
   add("/metrics", [brokers](const http::Request&, http::Responder responder) {
     std::vector<const broker::Metrics*> metrics;
+    metrics.reserve(brokers.size());
     for (broker::Broker* broker : brokers) metrics.push_back(&broker->admin().metrics());
     responder.send(metrics_response(metrics, health_of(brokers)));
   });

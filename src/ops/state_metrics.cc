@@ -38,7 +38,7 @@ void write_series(MetricsPage& out, const broker::TopSeries& top, const SeriesFa
   if (top.overflow()) out.sample({{"overflow", "true"}}, family.value(*top.overflow()));
 }
 
-void write_gauge(MetricsPage& out, std::string_view name, std::string_view help, double value) {
+void write_gauge(MetricsPage& out, std::string_view name, std::string_view help, auto value) {
   out.family(name, MetricsPage::Type::Gauge, help);
   out.sample({}, value);
 }

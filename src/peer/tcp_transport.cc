@@ -96,7 +96,7 @@ class TcpTransport final : public Transport {
 
 }  // namespace
 
-Result<std::unique_ptr<Transport>> listen_tcp(TcpSettings settings, Logger log) {
+Result<std::unique_ptr<Transport>> listen_tcp(TcpSettings settings, const Logger& log) {
   std::optional<detail::TlsContext> tls;
   if (settings.tls) {
     auto loaded = detail::TlsContext::load(*settings.tls);

@@ -29,6 +29,6 @@ struct TcpSettings {
 };
 
 // Binds the port. Errors: invalid (address or TLS files), unavailable (cannot bind); both name the setting.
-Result<std::unique_ptr<Transport>> listen_tcp(TcpSettings settings, Logger log);
+Result<std::unique_ptr<Transport>> listen_tcp(TcpSettings settings, const Logger& log);
 
 }  // namespace queen::peer

@@ -121,6 +121,7 @@ class Client final : public DeletingObjectStore {
   }
 
   template <class T, class Work>
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): owns `work`, to free its body on return
   CallResult<T> run(Work work, std::stop_token stop) {
     if (stop.stop_requested()) return tl::unexpected(cancelled_error());
     std::unique_ptr<Connection> connection = take_idle_connection();

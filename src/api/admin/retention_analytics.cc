@@ -46,6 +46,7 @@ void write_removal_rows(JsonWriter& out, GroupBy group_by, const std::vector<bro
     row.ops += found->second;
   }
   std::vector<const RemovalRow*> rows;
+  rows.reserve(by_key.size());
   for (const auto& [key, row] : by_key) rows.push_back(&row);
   std::ranges::stable_sort(rows, std::greater<>(),
                            [](const auto* row) { return removed_messages(row->ops); });

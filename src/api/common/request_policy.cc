@@ -100,8 +100,9 @@ std::size_t stored_messages(const machine::PushOutcome& outcome) {
 bool passes_policy(Inbound& inbound, const RequestSummary& summary) {
   const RequestPolicy* policy = policy_of(inbound.request);
   auto rejection = policy != nullptr ? policy->check(summary) : std::nullopt;
-  if (rejection) inbound.reply->send(*std::move(rejection));
-  return !rejection;
+  if (!rejection) return true;
+  inbound.reply->send(*std::move(rejection));
+  return false;
 }
 
 }  // namespace queen::api

@@ -54,8 +54,9 @@ class SharedThreads::Scheduler {
     if (lane.stopped) return false;
     lane.waiting.push_back(std::move(work));
     if (!give_turn(lane)) return true;
-    if (start == Start::after_caller && current_ && current_->scheduler == this && !current_->deferred)
-      current_->deferred = &lane;
+    if (start == Start::after_caller && current_worker && current_worker->scheduler == this &&
+        !current_worker->deferred)
+      current_worker->deferred = &lane;
     else
       offer(lane, lock);
     return true;
@@ -144,7 +145,7 @@ class SharedThreads::Scheduler {
   // A thread stays with its lane while that has tasks, and otherwise continues with the deferred turn.
   void run(Worker& worker, const std::string& name) {
     pthread_setname_np(pthread_self(), name.substr(0, 15).c_str());
-    current_ = &worker;
+    current_worker = &worker;
     std::unique_lock lock(mutex_);
     for (Lane* lane = nullptr; lane != nullptr || (lane = take_offered(worker, lock)) != nullptr;) {
       run_turn(*lane, lock);
@@ -158,7 +159,7 @@ class SharedThreads::Scheduler {
     }
   }
 
-  static inline thread_local Worker* current_ = nullptr;
+  static inline thread_local Worker* current_worker = nullptr;
 
   const std::string name_;
   std::mutex mutex_;  // guards the lanes, the workers and everything down to stopping_

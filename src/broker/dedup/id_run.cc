@@ -160,7 +160,7 @@ void RunCursor::seek(std::uint64_t key) {
       static_cast<std::size_t>(std::ranges::lower_bound(entries_, key, {}, &IdEntry::key) - entries_.begin());
 }
 
-RunWriter::RunWriter(disk::Disk& disk, std::string path, RunInfo info)
+RunWriter::RunWriter(disk::Disk& disk, const std::string& path, RunInfo info)
     : info_(std::move(info)), file_(disk.open(path, disk::Open::create_new)) {}
 
 void RunWriter::add(const IdEntry& entry) {

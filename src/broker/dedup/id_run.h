@@ -85,7 +85,7 @@ class RunCursor {
 // Writes a run. Blocks. Errors: full, unavailable; the file is then left for the caller to remove.
 class RunWriter {
  public:
-  RunWriter(disk::Disk& disk, std::string path, RunInfo info);
+  RunWriter(disk::Disk& disk, const std::string& path, RunInfo info);
 
   // Keys must not decrease. An error is kept for finish().
   void add(const IdEntry& entry);

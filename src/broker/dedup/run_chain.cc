@@ -42,7 +42,8 @@ std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutof
   }
   std::size_t first = runs.size();
   std::uint64_t newer = 0;
-  for (std::size_t i = runs.size(); i-- > 0 && newer + runs[i]->entries() <= kMergedEntriesMax;) {
+  for (std::size_t i = runs.size(); i-- > 0;) {
+    if (newer + runs[i]->entries() > kMergedEntriesMax) break;
     if (runs[i]->entries() > 0 && runs[i]->entries() * kMergeRatio <= newer) first = i;
     newer += runs[i]->entries();
   }

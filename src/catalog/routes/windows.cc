@@ -16,6 +16,7 @@ constexpr std::size_t kLostRangesShownMax = 100;
 // A request holds the summaries of all its windows, and the owner of the bucket chooses their text.
 constexpr std::size_t kSummaryBytesMax = 8 << 10;
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the signature of ObjectReader::Read::convert
 Result<std::string> summarize_manifest(const std::string& /*key*/, Bytes object) {
   const auto manifest = sink::parse_manifest(object);
   if (!manifest) return manifest.error();

@@ -53,7 +53,7 @@ Outcome describe_partition(Invocation& in) {
 }  // namespace
 
 const std::vector<Option>& queue_options() {
-  static const std::vector<Option> kOptions = {
+  static const std::vector<Option> options = {
       {"--namespace", Type::text, "A label by which a pop can select queues", "options.namespace"},
       {"--task", Type::text, "A second such label", "options.task"},
       {"--lease-time", Type::seconds, "How long a consumer has to acknowledge", "options.leaseTime"},
@@ -83,7 +83,7 @@ const std::vector<Option>& queue_options() {
        "options.maxWaitTimeSeconds"},
       {"--encryption", Type::flag, "Encrypt new payloads", "options.encryptionEnabled"},
   };
-  return kOptions;
+  return options;
 }
 
 Group queue_commands() {

@@ -98,7 +98,7 @@ class Tail {
   Outcome skip_to_time(std::span<Range> ranges) {
     const std::string timestamp = R"("timestamp":)" + json_string(in_.text("from").value_or(""));
     return for_entries(
-        "/api/v1/fetch/offsets", ranges, [&](const Range&) { return timestamp; },
+        "/api/v1/fetch/offsets", ranges, [&](const Range&) { return std::string(timestamp); },
         [](Range& range, JsonView result) {
           *range.next = result[result["offset"].is_null() ? "highWatermark" : "offset"].integer();
         });

@@ -236,7 +236,7 @@ class DataVerification {
 }  // namespace
 
 Result<VerifyReport> verify_directory(disk::Disk& disk, const std::string& directory, Clock& clock,
-                                      Logger log) {
+                                      const Logger& log) {
   const auto lock = lock_directory_shared(directory);
   if (!lock) return lock.error();
   DataVerification first(disk, directory, clock, log);

@@ -33,6 +33,6 @@ struct VerifyReport {
 
 // Logs progress every 5 s. Errors: not_found, busy (a node is running), unavailable (I/O error).
 Result<VerifyReport> verify_directory(disk::Disk& disk, const std::string& directory, Clock& clock,
-                                      Logger log);
+                                      const Logger& log);
 
 }  // namespace queen::cli

@@ -12,7 +12,7 @@ std::string_view Option::key() const {
 }
 
 const std::vector<Option>& global_options() {
-  static const std::vector<Option> kOptions = {
+  static const std::vector<Option> options = {
       {"-s,--server", Type::text, "http(s)://host[:port] (QUEEN_SERVER, else http://localhost:6632)"},
       {"--token", Type::text, "A JWT or an API key (QUEEN_TOKEN or QUEEN_TOKEN_FILE)"},
       {"--cp-token", Type::text,
@@ -29,7 +29,7 @@ const std::vector<Option>& global_options() {
       {"--no-headers", Type::flag, "Omit the first line of a table"},
       {"--no-color", Type::flag, "Do not use colour (NO_COLOR)"},
   };
-  return kOptions;
+  return options;
 }
 
 std::string_view placeholder_of(Type type) {

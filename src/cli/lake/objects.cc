@@ -124,7 +124,7 @@ Status LakeObjectChecker::check_columns(const sink::Manifest& manifest, const si
     add_finding("statistics", manifest, object.key,
                 "the manifest's column statistics differ from the object's");
   if (manifest.columns.empty()) return {};
-  const Status typed = lake::verify_typed_values(bytes);
+  Status typed = lake::verify_typed_values(bytes);
   if (typed || typed.error().code != Errc::corrupt) return typed;
   add_finding("typed", manifest, object.key, typed.error().what);
   return {};

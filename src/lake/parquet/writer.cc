@@ -10,7 +10,7 @@
 #include "lake/detail/record_rules.h"
 #include "lake/detail/writers.h"
 #include "lake/parquet/exceptions.h"
-#include "lake/parquet/file_writer.h"
+#include "lake/parquet/file_encoder.h"
 #include "lake/typed/extractor.h"
 
 namespace queen::lake {
@@ -70,7 +70,7 @@ class Batcher {
   }
 
   const RowGroupLimits limits_;
-  FileWriter file_;
+  FileEncoder file_;
   std::uint64_t group_rows_ = 0, group_bytes_ = 0, batch_bytes_ = 0;
   std::vector<Cell> cells_;
   const std::unique_ptr<char[]> strings_ = std::make_unique_for_overwrite<char[]>(kBatchBytesMax);

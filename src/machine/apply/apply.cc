@@ -167,7 +167,8 @@ void write_planned(View& rows, PendingWatch& watch, const store::WriteSet& plann
                    CrashPoints* crash_points) {
   std::size_t done = 0;
   for (const auto& [keyspace, key, value] : planned.all()) {
-    if (done++ > 0 && done <= entry.effects.size()) reach_point(crash_points, CrashPoint::apply_mid_entry);
+    if (done > 0 && done < entry.effects.size()) reach_point(crash_points, CrashPoint::apply_mid_entry);
+    ++done;
     if (!value) {
       rows.erase(keyspace, key);
       continue;

@@ -48,8 +48,8 @@ http::Response no_control_route() {
 
 // Reads are audited only when they fail, because monitoring repeats them.
 http::ResponseFilter audit_control_call(const Context& context, const http::Request& head,
-                                        std::string actor) {
-  http::ResponseFilter audit = context.audit.call(head, std::move(actor));
+                                        const std::string& actor) {
+  http::ResponseFilter audit = context.audit.call(head, actor);
   if (head.method != http::Method::get && head.route != kActivityRoute) return audit;
   return [audit = std::move(audit)](http::Response& response) mutable {
     if (response.status >= 400) audit(response);

@@ -3,16 +3,16 @@
 namespace queen::proxy {
 
 std::vector<Plan> initial_plans() {
-  constexpr std::int64_t kib = 1 << 10, mib = 1 << 20, gib = 1 << 30, day = 86'400;
+  constexpr std::int64_t kKiB = 1 << 10, kMiB = 1 << 20, kGiB = 1 << 30, kDay = 86'400;
   const std::vector basic{Feature::kv, Feature::timers, Feature::ephemeral};
   const std::vector all{Feature::kv, Feature::timers, Feature::ephemeral, Feature::streams, Feature::traces};
   // The columns are the members of Limits, in order.
   // clang-format off
   return {
-      {"free",        {  5,  25,  20,  100,   20,  8,   50, 256 * kib,  1000,   1 * gib,  7 * day, {}}, basic},
-      {"dev",         { 10,  50,  40,  200,   50, 16,  150, 512 * kib,  2000,   3 * gib, 14 * day, {}}, basic},
-      {"pro",         { 50, 200, 200,  800,  200, 32, 1000,   1 * mib,  5000,  20 * gib, 30 * day, {}}, all},
-      {"dedicated-s", {200, 800, 600, 2000, 1000, 64, 5000,   4 * mib, 10000, 200 * gib, 90 * day, {}}, all},
+      {"free",        {  5,  25,  20,  100,   20,  8,   50, 256 * kKiB,  1000,   1 * kGiB,  7 * kDay, {}}, basic},
+      {"dev",         { 10,  50,  40,  200,   50, 16,  150, 512 * kKiB,  2000,   3 * kGiB, 14 * kDay, {}}, basic},
+      {"pro",         { 50, 200, 200,  800,  200, 32, 1000,   1 * kMiB,  5000,  20 * kGiB, 30 * kDay, {}}, all},
+      {"dedicated-s", {200, 800, 600, 2000, 1000, 64, 5000,   4 * kMiB, 10000, 200 * kGiB, 90 * kDay, {}}, all},
   };
   // clang-format on
 }

@@ -88,6 +88,7 @@ Task<Result<std::vector<MinuteUsage>>> StoredMeter::minutes(std::string cluster_
   for (const auto& [key, row] : rows_since(cluster_id, {Period::minute, start_of(Period::minute, since_us)}))
     for (const auto& [operation, counts] : row.counts) add_counts(sums[{row.start_us, operation}], counts);
   std::vector<MinuteUsage> out;
+  out.reserve(sums.size());
   for (const auto& [id, counts] : sums) out.push_back({id.first, id.second, counts});
   co_return out;
 }

@@ -67,6 +67,7 @@ std::string_view cluster_of_usage_key(std::string_view key) {
 
 std::string encode_usage_row(const UsageRow& row) {
   std::vector<StoredCounts> counts;
+  counts.reserve(row.counts.size());
   for (const auto& [operation, one] : row.counts)
     counts.emplace_back(static_cast<int>(operation), one.reqs, one.msgs, one.bytes_in, one.bytes_out);
   return boost::json::serialize(boost::json::value_from(

@@ -68,8 +68,8 @@ Task<http::Response> log_in(UserRoutes& routes, http::Request request) {
 }
 
 Task<http::Response> log_out(UserRoutes& routes, http::Request request) {
-  const http::Response without_cookie = ok_with_cookie(routes, request, {});
-  if (session_credential(request, routes.context.settings.users).empty()) co_return without_cookie;
+  if (session_credential(request, routes.context.settings.users).empty())
+    co_return ok_with_cookie(routes, request, {});
   std::string actor;
   http::Response response = co_await routes.context.store->update([&](const Directory&, Changes& changes) {
     if (const auto session = routes.sessions.of_request(request)) {
@@ -78,7 +78,7 @@ Task<http::Response> log_out(UserRoutes& routes, http::Request request) {
       record_logout(user, *session, routes.context.clock.wall_us());
       changes.put.emplace_back(std::move(user));
     }
-    return without_cookie;
+    return ok_with_cookie(routes, request, {});
   });
   if (!actor.empty()) routes.context.audit.call(request, actor)(response);
   co_return response;

@@ -76,7 +76,8 @@ class LocalReplicator final : public Replicator {
       lost_from_ = first;
       writer_.discard();
     }
-    if (++losses_ == 1 || losses_ % kLossesPerLine == 0)
+    ++losses_;
+    if (losses_ == 1 || losses_ % kLossesPerLine == 0)
       log_.warn("log_write_failed",
                 {{"first_lost", first.value}, {"times", losses_}, {"reason", cause.what}});
     events_.on_lost(first, cause);

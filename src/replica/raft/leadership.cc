@@ -34,7 +34,7 @@ void Leadership::submit() {
   }
   proposals_ += entries.size();
   // They are refused only if this node has just lost its role. Then they never commit, as the owner learns.
-  if (!entries.empty()) context_.consensus->propose(std::move(entries));
+  if (!entries.empty()) context_.consensus->propose(entries);
   if (!reads_waiting()) return;
   reads_.in_round.swap(reads_.waiting);
   context_.consensus->read_round(++reads_.round);

@@ -66,12 +66,12 @@ RaftContext RaftNode::make_context() {
           make_consensus(parts_.raft.recovered.log)};
 }
 
-std::unique_ptr<Consensus> RaftNode::make_consensus(RecoveredLog log) {
+std::unique_ptr<Consensus> RaftNode::make_consensus(const RecoveredLog& log) {
   const RaftSettings& settings = parts_.raft.settings;
   const std::uint32_t heartbeat_ticks = ticks_of(settings.heartbeat_us);
   const Consensus::Config config{settings.self, std::max(ticks_of(settings.election_us), 2 * heartbeat_ticks),
                                  heartbeat_ticks, parts_.raft.random.next() | 1};
-  return std::make_unique<Consensus>(config, std::move(log), static_cast<ConsensusHost&>(*this));
+  return std::make_unique<Consensus>(config, log, static_cast<ConsensusHost&>(*this));
 }
 
 RaftLog::Events RaftNode::log_events() {
@@ -152,7 +152,7 @@ void RaftNode::dispatch(NodeId from, PeerMessage& message) {
   } else if (discovery_.founding()) {
     return;  // the others may have elected a leader already, which repeats its messages
   } else if (auto* raft = std::get_if<RaftMessage>(&body)) {
-    receive_raft(std::move(*raft));
+    receive_raft(*raft);
   } else if (const auto* offer = std::get_if<SnapshotOffer>(&body)) {
     offers_.on_offer(from, *offer);
   } else if (const auto* failed = std::get_if<SnapshotFailed>(&body)) {
@@ -164,14 +164,14 @@ void RaftNode::dispatch(NodeId from, PeerMessage& message) {
   }
 }
 
-void RaftNode::receive_raft(RaftMessage message) {
+void RaftNode::receive_raft(const RaftMessage& message) {
   const Member* self = context_.membership().find(context_.self());
   if (self != nullptr && self->directory_id != state_.directory_id) return;
   if (message.kind == RaftMessage::Kind::heartbeat) discovery_.on_leader_heard();
   if (message.kind == RaftMessage::Kind::timeout_now)
     preferred_.on_handed_over(message.from, context_.now_us());
   if (message.kind == RaftMessage::Kind::append_response) log_.on_append_response(message);
-  if (context_.consensus->receive(std::move(message)) == Consensus::Received::lost_entries) on_entries_lost();
+  if (context_.consensus->receive(message) == Consensus::Received::lost_entries) on_entries_lost();
 }
 
 // The directory is an old copy. With a new id, no later leader takes it for the member that it was.

@@ -70,11 +70,11 @@ class RaftNode final : private ConsensusHost {
   void on_read_confirmed(std::uint64_t round) override { leadership_.on_read_confirmed(round); }
 
   RaftContext make_context();
-  std::unique_ptr<Consensus> make_consensus(RecoveredLog log);
+  std::unique_ptr<Consensus> make_consensus(const RecoveredLog& log);
   RaftLog::Events log_events();
   void schedule_flush();
   void dispatch(NodeId from, PeerMessage& message);
-  void receive_raft(RaftMessage message);
+  void receive_raft(const RaftMessage& message);
   void on_durable(std::uint64_t number);
   void found_cluster();
   void on_founded();

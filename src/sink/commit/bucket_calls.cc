@@ -71,13 +71,14 @@ Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& co
 }
 
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,
-                                                             std::string key, std::uint64_t bytes_max) {
+                                                             const std::string& key,
+                                                             std::uint64_t bytes_max) {
   const auto request = [&context, key, bytes_max] { return context.sink.store.get(key, bytes_max); };
   return read_with_retries<std::optional<Bytes>>(context, lease, "get " + key, request);
 }
 
 Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(QueueContext& context, Lease& lease,
-                                                                      std::string key) {
+                                                                      const std::string& key) {
   const auto request = [&context, key] { return context.sink.store.head(key); };
   return read_with_retries<std::optional<std::uint64_t>>(context, lease, "head " + key, request);
 }

@@ -31,9 +31,9 @@ Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& co
                                                                 std::string prefix);
 // The object, or its size in bytes; nullopt if the key is absent.
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,
-                                                             std::string key, std::uint64_t bytes_max);
+                                                             const std::string& key, std::uint64_t bytes_max);
 Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(QueueContext& context, Lease& lease,
-                                                                      std::string key);
+                                                                      const std::string& key);
 // Sends requests only while the lease is valid.
 Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
                                         std::shared_ptr<const Bytes> body, std::string content_type);

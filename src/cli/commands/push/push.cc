@@ -100,7 +100,7 @@ Outcome run_push(Invocation& in) {
   if (options.wrapped || !options.trace_id.empty()) settings->encoding = PushEncoding::json;
   catch_interrupts();
   PushRun push(in, *settings, options);
-  const Outcome outcome = push.run();
+  Outcome outcome = push.run();
   if (in.flag("dry-run")) {
     if (outcome.ok())
       in.out().result(JsonObject().add("valid", push.valid()).str(),

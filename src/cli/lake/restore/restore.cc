@@ -110,7 +110,7 @@ class LakeRestore {
 
   // Skips unreadable windows that must have ended before the range.
   Result<std::uint64_t> first_window() const {
-    const auto first = windows_.first_ending_after(options_.range.from);
+    auto first = windows_.first_ending_after(options_.range.from);
     if (!first) return first;
     const auto readable = windows_.next_readable(*first);
     if (!readable) return readable.error();

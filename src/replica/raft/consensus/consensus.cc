@@ -150,7 +150,7 @@ void Consensus::State::end_snapshot_offers() {
   });
 }
 
-Consensus::Consensus(Config config, RecoveredLog log, ConsensusHost& host) {
+Consensus::Consensus(Config config, const RecoveredLog& log, ConsensusHost& host) {
   const auto checked = check_recovered_log(log);
   INVARIANT(checked.has_value(), "{}", checked.error().what);
   state_ = std::make_unique<State>(config, log, host);
@@ -165,7 +165,7 @@ void Consensus::tick() {
   state_->core.tick(RaftCore::MayCampaign{state_->may_campaign()});
 }
 
-Consensus::Received Consensus::receive(RaftMessage message) {
+Consensus::Received Consensus::receive(const RaftMessage& message) {
   State& state = *state_;
   if (state.failed || !is_well_formed(message, state.config.self) || !state.accepts(message))
     return Received::ok;
@@ -179,7 +179,7 @@ Consensus::Received Consensus::receive(RaftMessage message) {
   return Received::ok;
 }
 
-bool Consensus::propose(std::vector<EntryPtr> entries) {
+bool Consensus::propose(const std::vector<EntryPtr>& entries) {
   RaftCore& core = state_->core;
   return !state_->failed && is_valid_proposal(entries, core.log(), core.status().term) &&
          core.propose(entries);

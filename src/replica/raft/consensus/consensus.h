@@ -80,7 +80,7 @@ class Consensus {
   };
   // `log` must pass check_recovered_log(), and its entries must be durable. `host` must outlive it. The only
   // voter of a cluster campaigns at the first flush().
-  Consensus(Config config, RecoveredLog log, ConsensusHost& host);
+  Consensus(Config config, const RecoveredLog& log, ConsensusHost& host);
   ~Consensus();
 
   // Call every kTickUs. Missed ticks must not be made up for.
@@ -89,11 +89,11 @@ class Consensus {
     ok,            // processed, or ignored as the protocol requires
     lost_entries,  // the leader knows that this node had entries that it no longer has
   };
-  Received receive(RaftMessage message);
+  Received receive(const RaftMessage& message);
   // Appends entries that have the current term and the next indexes. Returns false, and appends nothing,
   // unless this node leads and is not transferring leadership. A membership entry must be alone and change at
   // most one member; it is refused while another is uncommitted or no entry of this term is committed.
-  bool propose(std::vector<EntryPtr> entries);
+  bool propose(const std::vector<EntryPtr>& entries);
   // The writes up to `number` are durable.
   void persisted(std::uint64_t number);
   // Starts a round of heartbeats for on_read_confirmed(). Rounds must ascend from 1. Nothing is reported if

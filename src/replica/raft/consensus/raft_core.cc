@@ -73,15 +73,15 @@ RaftCore::RaftCore(const Consensus::Config& config, const RecoveredLog& log, Con
 }
 
 BridgeStorage RaftCore::storage() {
-  static constexpr auto self = [](void* context) { return static_cast<RaftCore*>(context); };
+  static constexpr auto kSelf = [](void* context) { return static_cast<RaftCore*>(context); };
   return {
       .context = this,
-      .purged = [](void* core) { return self(core)->log_.purged().value; },
-      .last = [](void* core) { return self(core)->log_.last().value; },
-      .term = [](void* core, std::uint64_t index) { return self(core)->log_.term_at({index}); },
+      .purged = [](void* core) { return kSelf(core)->log_.purged().value; },
+      .last = [](void* core) { return kSelf(core)->log_.last().value; },
+      .term = [](void* core, std::uint64_t index) { return kSelf(core)->log_.term_at({index}); },
       .is_membership = [](void* core,
-                          std::uint64_t index) { return self(core)->log_.is_unapplied_membership({index}); },
-      .snapshot = [](void* core, std::uint64_t to) { return self(core)->host_.snapshot_for({to}).value; },
+                          std::uint64_t index) { return kSelf(core)->log_.is_unapplied_membership({index}); },
+      .snapshot = [](void* core, std::uint64_t to) { return kSelf(core)->host_.snapshot_for({to}).value; },
   };
 }
 

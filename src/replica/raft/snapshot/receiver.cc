@@ -72,7 +72,7 @@ void SnapshotReceiver::on_response(NodeId from, SnapshotMessage message) {
         fmt::format("node {} cannot send the snapshot: {}", from.value, to_valid_utf8(failure.text))});
 }
 
-void SnapshotReceiver::on_chunk(std::uint64_t number, Chunk chunk) {
+void SnapshotReceiver::on_chunk(std::uint64_t number, Chunk&& chunk) {
   Fetch& fetch = *fetch_;
   // A duplicate postpones the next repeated request too, because the link is still busy.
   const bool prompt = std::exchange(fetch.waited_ticks, 0) == 0;

@@ -46,7 +46,7 @@ class SnapshotReceiver {
   void request(std::uint64_t chunk_number);
   void schedule_tick();
   void tick();
-  void on_chunk(std::uint64_t number, Chunk chunk);
+  void on_chunk(std::uint64_t number, Chunk&& chunk);
   Status write_chunk(const Chunk& chunk);
   void verify();
   Status sync_and_count(const TreeEntry& entry);

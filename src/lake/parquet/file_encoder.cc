@@ -1,4 +1,4 @@
-#include "lake/parquet/file_writer.h"
+#include "lake/parquet/file_encoder.h"
 
 #include <arrow/io/interfaces.h>
 #include <arrow/memory_pool.h>
@@ -211,7 +211,7 @@ class ChunkWriter {
 
 }  // namespace
 
-struct FileWriter::State {
+struct FileEncoder::State {
   Origin origin;
   Columns columns;
   parquet::SchemaDescriptor schema;
@@ -224,7 +224,7 @@ struct FileWriter::State {
   std::int16_t closed_groups = 0;
 };
 
-FileWriter::FileWriter(Codec codec, Origin origin, const Columns& columns)
+FileEncoder::FileEncoder(Codec codec, Origin origin, const Columns& columns)
     : state_(std::make_unique<State>()) {
   state_->origin = std::move(origin);
   state_->columns = columns;
@@ -233,9 +233,9 @@ FileWriter::FileWriter(Codec codec, Origin origin, const Columns& columns)
   state_->metadata = parquet::FileMetaDataBuilder::Make(&state_->schema, state_->properties);
 }
 
-FileWriter::~FileWriter() = default;
+FileEncoder::~FileEncoder() = default;
 
-void FileWriter::write_batch(std::span<const Cell> cells) {
+void FileEncoder::write_batch(std::span<const Cell> cells) {
   State& state = *state_;
   const auto columns = static_cast<std::size_t>(state.schema.num_columns());
   if (state.group == nullptr) {
@@ -249,7 +249,7 @@ void FileWriter::write_batch(std::span<const Cell> cells) {
   state.group_rows += static_cast<std::int64_t>(cells.size() / columns);
 }
 
-void FileWriter::close_row_group() {
+void FileEncoder::close_row_group() {
   State& state = *state_;
   if (state.group == nullptr) return;
   std::int64_t bytes = 0;
@@ -259,7 +259,7 @@ void FileWriter::close_row_group() {
   std::exchange(state.group, nullptr)->Finish(bytes, state.closed_groups++);
 }
 
-Bytes FileWriter::finish() {
+Bytes FileEncoder::finish() {
   close_row_group();
   State& state = *state_;
   const auto keys = std::make_shared<arrow::KeyValueMetadata>();

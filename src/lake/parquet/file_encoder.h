@@ -12,10 +12,10 @@ namespace queen::lake {
 
 // The output depends on where batches and row groups end. Every method may throw (see exceptions.h), after
 // which the object must be discarded. Not thread-safe.
-class FileWriter {
+class FileEncoder {
  public:
-  FileWriter(Codec codec, Origin origin, const Columns& columns);
-  ~FileWriter();
+  FileEncoder(Codec codec, Origin origin, const Columns& columns);
+  ~FileEncoder();
 
   // Appends rows to the open row group, or to a new one. `cells` holds at least one row, row after row, and
   // is borrowed until return.
