@@ -38,12 +38,12 @@ groups:
 
       - alert: QueenWritesStalled
         expr: |-
-          queen_raft_inflight > 0
+          (queen_raft_inflight > 0 or queen_write_stall_seconds > 0)
           and ignoring (kind) changes(queen_raft_index{kind="applied"}[2m]) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} has writes in flight and applies none.'
+          summary: '{{ $labels.instance }} has writes waiting and applies none.'
           runbook: docs/operations/runbook.md#queenwritesstalled
 
       - alert: QueenErrorRate

@@ -62,6 +62,10 @@ tests:
       - {series: 'queen_raft_inflight{cluster="a", instance="n1"}', values: 3x20}
       - {series: 'queen_raft_inflight{cluster="a", instance="n2"}', values: 3x20}
       - {series: 'queen_raft_inflight{cluster="a", instance="n3"}', values: 0x20}
+      - {series: 'queen_raft_inflight{cluster="a", instance="n4"}', values: 0x20}
+      - {series: 'queen_write_stall_seconds{cluster="a", instance="n3"}', values: 0x20}
+      - {series: 'queen_write_stall_seconds{cluster="a", instance="n4"}', values: 0x5 60+60x15}
+      - {series: 'queen_raft_index{cluster="a", instance="n4", kind="applied"}', values: 1+1x5 6x15}
       - {series: 'queen_raft_index{cluster="a", instance="n1", kind="applied"}', values: 1+1x5 6x15}
       - {series: 'queen_raft_index{cluster="a", instance="n2", kind="applied"}', values: 1+1x20}
       - {series: 'queen_raft_index{cluster="a", instance="n3", kind="applied"}', values: 6x20}
@@ -72,6 +76,7 @@ tests:
         eval_time: 12m
         exp_samples:
           - {labels: '{cluster="a", instance="n1"}', value: 1}
+          - {labels: '{cluster="a", instance="n4"}', value: 1}
 
   - name: QueenErrorRate
     interval: 1m

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/log.h"
+#include "base/response_budget.h"
 #include "broker/broker.h"
 #include "broker/quota/settings.h"
 #include "ephemeral/options.h"
@@ -38,10 +39,11 @@ struct ApiSettings {
   std::int64_t stmt_timeout_ms = 30'000;     // QUEEN_STMT_TIMEOUT_MS; clamped to 1..60,000
   // DEFAULT_SUBSCRIPTION_MODE: `all` or `fresh`.
   machine::Subscription::Mode default_subscription = machine::Subscription::Mode::fresh;
-  bool tenancy_header = false;               // QUEEN_TENANCY_HEADER
-  std::int64_t kv_value_bytes_max = 65'536;  // compact JSON bytes
-  std::uint32_t kv_ops_max = 256;            // per call, 1..256
-  std::uint32_t kv_keys_max = 1024;          // per call, 1..4096
+  std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for fetches; never null
+  bool tenancy_header = false;                                                     // QUEEN_TENANCY_HEADER
+  std::int64_t kv_value_bytes_max = 65'536;                                        // compact JSON bytes
+  std::uint32_t kv_ops_max = 256;                                                  // per call, 1..256
+  std::uint32_t kv_keys_max = 1024;                                                // per call, 1..4096
   broker::QuotaSettings quota;
   ephemeral::Settings ephemeral;
   std::int64_t ephemeral_member_ttl_ms = 4000;
@@ -84,6 +86,6 @@ struct ApiHandle {
 // requests on `parsers`. All references must outlive the last response. Handlers block only for short disk
 // reads.
 ApiHandle add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
-                     Executor& timers, Pool& parsers, ApiSettings settings, Logger log);
+                     Executor& timers, Pool& parsers, const ApiSettings& settings, const Logger& log);
 
 }  // namespace queen::api

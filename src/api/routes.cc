@@ -376,8 +376,9 @@ void serve(const SharedContext& context, RouteHandler handler, http::Request req
 }
 
 ApiHandle add_routes(http::Routes& routes, const RaftGroups& groups, Clock& clock, Random& random,
-                     Executor& timers, Pool& parsers, ApiSettings settings, Logger log) {
+                     Executor& timers, Pool& parsers, const ApiSettings& settings, const Logger& log) {
   std::vector<SharedContext> contexts;
+  contexts.reserve(groups.brokers.size());
   for (broker::Broker* broker : groups.brokers)
     contexts.emplace_back(new Context{*broker, clock, random, timers, settings, log});
   const WeakContexts weak(contexts.begin(), contexts.end());

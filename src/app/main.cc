@@ -156,10 +156,14 @@ int run(const Overrides& overrides) {
   settings->http.connections_max = limit.now > for_files + 16 ? limit.now - for_files : 16;
   settings->descriptors_max = limit.now;
 
-  fit_to_memory(settings->broker, memory_limit("", machine_memory_bytes()));
+  fit_to_memory(*settings, lookup, memory_limit("", machine_memory_bytes()));
   settings->broker.memory.used_bytes = resident_anonymous_bytes;
   boot.info("memory", {{"limit_bytes", settings->broker.memory.limit_bytes},
-                       {"dedup_bytes", settings->broker.dedup.bytes_max}});
+                       {"dedup_bytes", settings->broker.dedup.bytes_max},
+                       {"admission_bytes", settings->broker.admit_bytes_max},
+                       {"body_bytes", settings->http.body_budget_bytes},
+                       {"response_bytes", settings->broker.responses->bytes_max()},
+                       {"ephemeral_bytes", settings->api.ephemeral.node_bytes_max}});
 
   settings->broker.logs.maps_limit = map_limit();
   settings->broker.logs.pause = [](std::int64_t us) {

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "broker/settings.h"
+#include "app/settings.h"
 
 namespace queen::app {
 
@@ -13,7 +13,8 @@ namespace queen::app {
 std::uint64_t memory_limit(const std::string& root, std::uint64_t machine_bytes);
 std::uint64_t machine_memory_bytes();
 
-// Fills in the memory limit and the deduplication budget where they are 0.
-void fit_to_memory(broker::Settings& settings, std::uint64_t limit_bytes);
+// Sets the memory limit, if it is 0, to `limit_bytes`. Then lowers each memory budget that `environment` does
+// not set to a share of the limit (docs/operations/sizing.md).
+void fit_to_memory(NodeSettings& settings, const config::Lookup& environment, std::uint64_t limit_bytes);
 
 }  // namespace queen::app

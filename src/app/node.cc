@@ -184,7 +184,7 @@ void Node::serve() {
       brokers_.all(), [this](std::string_view tenant) { return settings_.groups.tenants.group_of(tenant); }};
   lake_handlers_ = catalog::make_handlers(groups, sink_.get());
   api.lake = lake_handlers_.get();
-  api_ = api::add_routes(*routes, groups, clock_, random_, *api_timers_, *parsers_, std::move(api),
+  api_ = api::add_routes(*routes, groups, clock_, random_, *api_timers_, *parsers_, api,
                          Logger(log_sink_, "api"));
   ops::Extensions extensions;
   extensions.s3_status = [this] { return sink_ ? sink_->status_json() : std::string(); };

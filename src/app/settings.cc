@@ -164,6 +164,8 @@ broker::Settings broker_settings(const Values& values) {
   out.kv_sweep_us = values.integer("QUEEN_RAFT_KV_SWEEP_MS") * 1000;
   out.kv_sweep_limit = static_cast<std::uint32_t>(values.integer("QUEEN_RAFT_KV_SWEEP_LIMIT"));
   out.retention = retention_settings(values);
+  out.responses = std::make_shared<ResponseBudget>(
+      static_cast<std::uint64_t>(values.integer("QUEEN_RESPONSE_BUDGET_MB")) << 20);
   out.dedup.bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_DEDUP_MEMORY_MB")) << 20;
   out.memory = memory_settings(values);
   out.metrics = metrics_settings(values);

@@ -24,6 +24,7 @@ if(BUILD_TESTING)
     tests/core_scrub_test.cc
     tests/crash_points_test.cc
     tests/metrics_page_test.cc
+    tests/response_budget_test.cc
     tests/shared_threads_test.cc
     tests/text_test.cc)
 endif()

@@ -55,8 +55,10 @@ queen_add_module(broker
   pipeline/command_queue.cc
   pipeline/core.cc
   pipeline/core_lost_entries.cc
+  pipeline/core_memory.cc
   pipeline/disk_reserve.cc
   pipeline/disk_watermark.cc
+  pipeline/growth.cc
   pipeline/memory_watermark.cc
   pipeline/payload_encryptor.cc
   pipeline/pipeline.cc
@@ -134,5 +136,6 @@ if(BUILD_TESTING)
     tests/summary_cache_test.cc
     tests/tenant_limiter_test.cc
     tests/timer_firing_test.cc
-    tests/traces_test.cc)
+    tests/traces_test.cc
+    tests/write_stall_test.cc)
 endif()

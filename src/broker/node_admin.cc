@@ -48,6 +48,11 @@ void NodeAdmin::add_warnings(Health& out) const {
     out.warnings.emplace_back("disk", "disk usage of the data directory is above the high watermark");
   if (const MemoryWatermark& memory = sources_.pipeline.memory(); memory.closed())
     out.warnings.emplace_back("memory", memory.error_text());
+  if (const std::int64_t stall_us = sources_.pipeline.core().stall_us(); stall_us >= Core::kLongStallUs)
+    out.warnings.emplace_back(
+        "write_stall", fmt::format("writes have waited {} s for a checkpoint to free memory; check the "
+                                   "disk, or raise the memory limit",
+                                   stall_us / 1'000'000));
   if (const auto usage = node_.checkpoint.usage(); usage.nearly_full())
     out.warnings.emplace_back("map", fmt::format("the store's file uses {} of the {} bytes of its map",
                                                  usage.used_bytes, usage.map_bytes));

@@ -19,7 +19,7 @@ NodeWrites::NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads
       acks_([&pipeline](Pending pending) { pipeline.admit(std::move(pending)); }, reads,
             *node.threads.readers, node.settings.entry_bytes_max),
       pops_({pipeline.direct(), [&pipeline] { return pipeline.log_time_offset_us(); }, acks_, reads,
-             *node.threads.readers, *node.threads.timers, node.clock, node.random},
+             *node.settings.responses, *node.threads.readers, *node.threads.timers, node.clock, node.random},
             node.log) {}
 
 void NodeWrites::submit(machine::Command command, Callback<machine::Outcome> done) {

@@ -43,6 +43,13 @@ struct Messages {
   std::vector<Message> messages;
   std::vector<std::shared_ptr<const Bytes>> buffers;
   std::optional<RequestError> key_error{};  // the read ended before a message whose key this node lacks
+
+  // The size of the payloads and transaction ids.
+  std::uint64_t bytes() const {
+    std::uint64_t sum = 0;
+    for (const Message& message : messages) sum += message.payload.size() + message.transaction_id.size();
+    return sum;
+  }
 };
 
 }  // namespace queen::broker

@@ -6,6 +6,7 @@
 
 #include "base/async/executor.h"
 #include "base/crash_points.h"
+#include "base/response_budget.h"
 #include "broker/metrics/metrics.h"
 #include "qlog/compaction/compaction.h"
 #include "qlog/queue_logs.h"
@@ -85,6 +86,7 @@ struct Settings {
   RetentionSettings retention;
   DedupSettings dedup;
   MemorySettings memory;
+  std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for pops; never null
   TraceSettings traces;
   TimerSettings timers;
   const crypto::PayloadCipher* cipher = nullptr;      // outlives the broker; null = no encryption key

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "base/response_budget.h"
 #include "broker/response.h"
 #include "machine/model/commands.h"
 
@@ -14,11 +15,13 @@ namespace queen::broker {
 struct PopPart {
   machine::PopClaim claim;
   Messages messages;
+  bool over_budget = false;  // was not read, because the earlier parts fill the response
 };
 struct PopResponse {
   std::vector<PopPart> parts;
   bool conflation = false, conflation_conflict = false;
   std::uint32_t batch = 0, partitions_max = 0;
+  ResponseBudget::Charge charge;  // keep it until the client has received the messages
 };
 
 struct PushItemResponse {
@@ -60,7 +63,8 @@ class WriteService {
   virtual void ack(machine::Command command, Callback<machine::Outcome> done) = 0;
 
   // Leases messages and reads them. With `wait`, it waits for messages until shortly before the deadline. A
-  // response without parts means that there were none. A lease ends before a message that cannot be read.
+  // response without parts means that there were none. A lease ends before a message that cannot be read
+  // or does not fit the response budget.
   using PopId = std::uint64_t;
   virtual PopId pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
                     Callback<PopResponse> done) = 0;

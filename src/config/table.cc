@@ -30,6 +30,9 @@ constexpr std::array kRows = {
     Row{"QUEEN_HTTP_BODY_BUDGET_MB", Kind::integer, "256", 1, 1 << 20, "MiB", kServer,
         "Memory for all request bodies over 64 KiB; one body at a time may exceed it. Others wait up to 15 "
         "s, then get 429."},
+    Row{"QUEEN_RESPONSE_BUDGET_MB", Kind::integer, "256", 1, 1 << 20, "MiB", kServer,
+        "Memory for pop and fetch responses that clients have not received yet. As it fills, responses get "
+        "fewer messages."},
     Row{"QUEEN_HTTP_BODY_MIN_RATE", Kind::integer, "4096", 1, 1 << 30, "bytes/s", kServer,
         "A request body that falls 30 s behind this rate gets 408. While bodies wait for memory, the limit "
         "is 2 s behind 1 MiB/s."},
@@ -165,7 +168,8 @@ constexpr std::array kRows = {
     Row{"QUEEN_RAFT_DISK_LOW_PCT", Kind::percent, "80", 0, 0, "%", kStore,
         "Disk usage below which writes are accepted again."},
     Row{"QUEEN_MEMORY_LIMIT_MB", Kind::integer, "0", 0, 1LL << 30, "MiB", kStore,
-        "Memory that the process may use. 0 = the limit of its cgroup, or else the machine's memory."},
+        "Memory that the process may use. 0 = the limit of its cgroup, or else the machine's memory. Under a "
+        "small limit, the memory budgets that are not set shrink to fit it."},
     Row{"QUEEN_MEMORY_HIGH_PCT", Kind::percent, "85", 0, 0, "%", kStore,
         "Anonymous memory, as a share of the limit, at which writes that add data are rejected with 503."},
     Row{"QUEEN_MEMORY_LOW_PCT", Kind::percent, "75", 0, 0, "%", kStore,

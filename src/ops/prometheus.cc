@@ -83,6 +83,9 @@ void write_log(MetricsPage& out, const broker::NodeGauges& now, const broker::He
 void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
   out.family("queen_memory_pressure", Type::Gauge, "1 while writes are rejected for lack of memory.");
   out.sample({}, std::uint64_t{now.memory_pressure ? 1U : 0U});
+  out.family("queen_write_stall_seconds", Type::Gauge,
+             "How long writes have been waiting for a checkpoint to free memory.");
+  out.sample({}, static_cast<double>(now.stall_us) / 1e6);
   out.family("queen_memory_bytes", Type::Gauge, "Anonymous memory of the process, and its limit.");
   out.sample({{"kind", "used"}}, now.memory_used_bytes);
   out.sample({{"kind", "limit"}}, now.memory_limit_bytes);
@@ -96,7 +99,7 @@ void write_memory(MetricsPage& out, const broker::NodeGauges& now) {
 }
 
 void write_storage(MetricsPage& out, const broker::NodeGauges& now, const broker::Health& health) {
-  const auto single = [&out](std::string_view name, Type type, std::string_view help, double value) {
+  const auto single = [&out](std::string_view name, Type type, std::string_view help, auto value) {
     out.family(name, type, help);
     out.sample({}, value);
   };
@@ -124,7 +127,7 @@ void write_warnings(MetricsPage& out, const Warnings& warnings) {
 }
 
 void write_consensus(MetricsPage& out, const replica::ClusterStatus& cluster, std::int64_t apply_lag_us) {
-  const auto single = [&out](std::string_view name, Type type, std::string_view help, double value) {
+  const auto single = [&out](std::string_view name, Type type, std::string_view help, auto value) {
     out.family(name, type, help);
     out.sample({}, value);
   };

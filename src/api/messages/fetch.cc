@@ -95,7 +95,9 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
   void read(Last last) {
     // Register the wait before reading, so that no append is missed.
     if (last == Last::no) begin_wait();
-    auto results = read_entries(context_->broker, tenant_, request_, context_->settings.fetch_bytes_max);
+    ResponseBudget& budget = *context_->settings.responses;
+    auto results = read_entries(context_->broker, tenant_, request_,
+                                std::min(context_->settings.fetch_bytes_max, budget.allowance()));
     // Check for a drain after registering: a concurrent drain either wakes the wait or is seen here.
     const bool waits = last == Last::no && !context_->broker.draining();
     if (results && waits && !fetch_satisfied(request_, *results)) return;
@@ -104,7 +106,10 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     if (!results) return pending_.send(request_error_response(results.error()));
     std::size_t records = 0;
     for (const auto& result : *results) records += result.messages.messages.size();
-    pending_.send(with_items(json_response(200, render_fetch(request_, *results)), records));
+    http::Response response = with_items(json_response(200, render_fetch(request_, *results)), records);
+    response.undelivered =
+        std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});
+    pending_.send(std::move(response));
   }
 
   void begin_wait() {

@@ -210,10 +210,12 @@ void release_lease(const SharedContext& context, const PopJob& job, const broker
   context->broker.writes().release(job.tenant, job.echo.group, job.echo.lease_id, result);
 }
 
-// Returns a callback that releases the lease if the response is not delivered. It retains no payloads.
+// Returns a callback that releases the lease if the response is not delivered. It retains no payloads, but
+// their charge, because it lives until the response has been sent.
 UniqueFunction<void()> release_callback(const SharedContext& context, const PopJob& job,
                                         const broker::PopResponse& result) {
   broker::PopResponse claims;
+  claims.charge = result.charge;
   for (const broker::PopPart& part : result.parts) claims.parts.push_back({part.claim, {}});
   return [context, tenant = job.tenant, group = job.echo.group, lease = job.echo.lease_id,
           commit = job.echo.commit_on_delivery, claims = std::move(claims)] {

@@ -61,7 +61,7 @@ std::string render_pop_frames(const PopEcho& echo, const broker::PopResponse& re
   append_sized16(out, echo.commit_on_delivery ? std::string() : echo.lease_id.str());
   append_sized16(out, echo.group);
   append_le(out, static_cast<std::uint32_t>(result.parts.size()));
-  for (const auto& [claim, read] : result.parts) {
+  for (const auto& [claim, read, over_budget] : result.parts) {
     append_le<std::uint64_t>(out, claim.pid.value);
     append_sized16(out, claim.partition);
     append_le<std::uint64_t>(out, claim.deliver_from);

@@ -152,13 +152,26 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   });
 }
 
-void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
+// What is claimed but not read is released by trim_claims().
+PopResponse PopFlow::read_claims(const std::string& tenant, PopOutcome outcome) {
   PopResponse response = empty_response(outcome);
-  for (auto& claim : outcome.claims) {
-    auto messages = reads_.range(claim.pid, claim.queue_id, claim.deliver_from, claim.last);
-    reads_.decryptor().decrypt(pop->command.tenant, messages);
-    response.parts.push_back({std::move(claim), std::move(messages)});
+  const std::uint64_t allowance = responses_.allowance();
+  std::uint64_t bytes = 0;
+  for (auto& claimed : outcome.claims) {
+    PopPart& part = response.parts.emplace_back(PopPart{std::move(claimed), {}, bytes >= allowance});
+    if (part.over_budget) continue;
+    const machine::PopClaim& claim = part.claim;
+    part.messages =
+        reads_.range(claim.pid, claim.queue_id, claim.deliver_from, claim.last, allowance - bytes);
+    bytes += part.messages.bytes();
+    reads_.decryptor().decrypt(tenant, part.messages);
   }
+  response.charge = responses_.charge(bytes);
+  return response;
+}
+
+void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
+  PopResponse response = read_claims(pop->command.tenant, std::move(outcome));
   machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), response);
   if (exhausted.items.empty()) return complete(pop, std::move(response));
   // One ack per message, because several dead letters together may exceed the entry limit.
@@ -250,8 +263,8 @@ void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
   std::optional<RequestError> unreadable;
-  for (const auto& [claim, read] : response.parts) {
-    if (!read.messages.empty()) continue;
+  for (const auto& [claim, read, over_budget] : response.parts) {
+    if (!read.messages.empty() || over_budget) continue;
     unreadable = read.key_error.value_or(RequestError{
         "internal",
         fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",

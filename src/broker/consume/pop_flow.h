@@ -27,6 +27,7 @@ class PopFlow {
     std::function<std::int64_t()> log_time_offset_us;  // log time minus wall time
     AckFlow& acks;
     Reads& reads;
+    ResponseBudget& responses;
     Pool& readers;
     Executor& timers;
     Clock& clock;
@@ -37,6 +38,7 @@ class PopFlow {
         log_time_offset_us_(parts.log_time_offset_us),
         acks_(parts.acks),
         reads_(parts.reads),
+        responses_(parts.responses),
         readers_(parts.readers),
         timers_(parts.timers),
         clock_(parts.clock),
@@ -68,6 +70,7 @@ class PopFlow {
   void on_outcome(const PopPtr& pop, std::uint64_t wakes_before, RequestResult<machine::Outcome> outcome);
   void park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const machine::PopOutcome& outcome);
   void load_evicted_rows(const PopPtr& pop, machine::PopOutcome outcome);
+  PopResponse read_claims(const std::string& tenant, machine::PopOutcome outcome);
   void deliver(const PopPtr& pop, machine::PopOutcome outcome);
   machine::AckCommand take_exhausted(const machine::PopCommand& pop, PopResponse& response);
   void complete(const PopPtr& pop, PopResponse response);
@@ -87,6 +90,7 @@ class PopFlow {
   const std::function<std::int64_t()> log_time_offset_us_;
   AckFlow& acks_;
   Reads& reads_;
+  ResponseBudget& responses_;
   Pool& readers_;
   Executor& timers_;
   Clock& clock_;

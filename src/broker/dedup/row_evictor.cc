@@ -15,6 +15,7 @@ constexpr std::uint64_t kRowOverheadBytes = 24;  // the key, the checksum and un
 constexpr std::uint64_t kPressureDivisor = 8;    // of the budget, under memory pressure
 constexpr std::uint32_t kEvictedRowsPerStep = 2'048;
 constexpr std::int64_t kMaintainEveryUs = 10 * kSecondUs;
+constexpr std::int64_t kHeldRetryUs = 5 * kSecondUs;
 constexpr std::int64_t kIndexRetryUs = kSecondUs;
 
 }  // namespace
@@ -35,6 +36,8 @@ void RowEvictor::check_later(std::int64_t delay_us) {
 void RowEvictor::check() {
   // The space that is left is for acks and deletions, and no push needs the index now.
   if (host_.storage_full()) return check_later(kIndexRetryUs);
+  // New rows would cause another attempt to evict the held ones, but under pressure none are added.
+  if (host_.memory_pressure() && node_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
   advance_marks();
   const auto over_budget = update_index();
   if (!over_budget) {
@@ -117,6 +120,7 @@ void RowEvictor::evict(machine::EvictRowsCommand step, bool held) {
 void RowEvictor::end_eviction(bool held) {
   const std::uint64_t bytes = append_row_bytes(node_.store);
   held_bytes_ = held ? bytes - std::min(bytes, budget() / 2) : 0;
+  held_at_us_ = node_.clock.mono_us();
   older_half_us_ = 0;
   check_later(node_.settings.dedup.check_us);
 }

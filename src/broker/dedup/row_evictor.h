@@ -53,6 +53,7 @@ class RowEvictor {
   std::int64_t older_half_us_ = 0;   // the rows created before this time are evicted next; 0 = now
   bool was_due_ = false;             // the rows were near their budget at the last check
   std::uint64_t held_bytes_ = 0;     // rows that could not be evicted, which the budget does not count
+  std::int64_t held_at_us_ = 0;      // monotonic; when they were found
   std::int64_t maintain_at_us_ = 0;  // monotonic
 };
 

@@ -126,6 +126,7 @@ struct NodeGauges {
   std::uint64_t disk_free_bytes = 0;
   std::optional<std::int64_t> sample_age_us;  // since the pass of Metrics::state() began
   std::uint64_t syncs = 0, sync_us = 0;       // of the logs, since startup
+  std::int64_t stall_us = 0;                  // how long writes have been waiting for a checkpoint
   bool memory_pressure = false;
   std::uint64_t memory_used_bytes = 0, memory_limit_bytes = 0;  // of the process, as last measured
   // Deduplication: the memory of append rows and of the filter, and the ids in the index on disk.

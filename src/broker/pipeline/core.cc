@@ -24,12 +24,13 @@ RequestError not_leader_error() {
 
 }  // namespace
 
-Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, IdIndex& ids,
-           Hooks hooks)
+Core::Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark,
+           MemoryWatermark& memory, IdIndex& ids, Hooks hooks)
     : store_(node.store),
       logs_(node.logs),
       checkpointer_(checkpointer),
       watermark_(watermark),
+      memory_(memory),
       ids_(ids),
       threads_(node.threads),
       settings_(node.settings),
@@ -48,7 +49,10 @@ void Core::start(EntryIndex next, const replica::Factory& make_replicator) {
   clock_.raise(machine::safe_time_us(store_));
   replicator_ = make_replicator({logs_, next, *threads_.writer, *threads_.syncer, replicator_events(), log_});
   if (cluster() == nullptr) epoch_ = replica::Epoch{};
-  checkpointer_.on_ended([this] { checkpoint_if_due(); });
+  checkpointer_.on_ended([this] {
+    checkpoint_if_due();
+    apply_committed();
+  });
   replicator_->start();
   threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
@@ -218,8 +222,9 @@ void Core::fail(std::vector<Waiter> waiters, const RequestError& error) {
 // Requires the mutex.
 void Core::wake_planner() {
   if (planning_ || !cause_.empty() || !epoch_) return;
-  const bool ready = lost_from_ ? applied_.load() + 1 >= lost_from_->value
-                                : !stalled_ && !queue_.empty() && in_flight_.size() < settings_.pipeline;
+  const bool ready = lost_from_
+                         ? applied_.load() + 1 >= lost_from_->value
+                         : !stalled_since_us_ && !queue_.empty() && in_flight_.size() < settings_.pipeline;
   if (!ready) return;
   planning_ = true;
   threads_.apply->post([this] { run_planner(); });
@@ -234,7 +239,7 @@ void Core::run_planner() {
     std::lock_guard lock(mutex_);
     // After a loss, wait until all entries before the lost ones have been applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
-    if (cause_.empty() && !lost_from_ && !stalled_ && epoch_) batch = take_batch();
+    if (cause_.empty() && !lost_from_ && !stalled_since_us_ && epoch_) batch = take_batch();
     epoch = epoch_.value_or(epoch);
   }
   if (hooks_.planning(batch)) {
@@ -242,6 +247,7 @@ void Core::run_planner() {
     queue_.requeue(std::move(batch));
     batch = take_batch();
   }
+  reject_large_registrations(batch);
   if (lost) {
     discard_lost_entries();
   } else if (!batch.empty()) {
@@ -374,13 +380,21 @@ void Core::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64_t te
 }
 
 void Core::on_committed(const std::vector<replica::EntryPtr>& entries) {
-  if (applier_.failure()) return;
-  for (const auto& entry : entries) {
+  committed_.insert(committed_.end(), entries.begin(), entries.end());
+  apply_committed();
+}
+
+void Core::apply_committed() {
+  if (applier_.failure()) return committed_.clear();
+  if (committed_.empty() || apply_is_stalled()) return;
+  do {
+    const replica::EntryPtr entry = std::move(committed_.front());
+    committed_.pop_front();
     if (!apply_one(*entry)) return;
-  }
-  planner_.applied(entries.back()->index);
-  replicator_->applied(entries.back()->index);
-  checkpoint_if_due();
+    checkpoint_if_due();
+  } while (!committed_.empty() && !apply_is_stalled());
+  planner_.applied(applied());
+  replicator_->applied(applied());
 }
 
 // Returns null unless this node planned the entry. An index and a term identify it and all before it.
@@ -415,25 +429,6 @@ bool Core::apply_one(const replica::LogEntry& entry) {
   for (InFlight& lost : overwritten) fail(std::move(lost.waiters), not_leader_error());
   if (hooks_.applied) hooks_.applied(entry, **decoded);
   return true;
-}
-
-// Changes that are still over the budget could not be given to a checkpoint, because the previous one is
-// running. This is a write stall, as in LevelDB.
-void Core::checkpoint_if_due() {
-  if (!stopped_cause().empty()) return;
-  if (checkpointer_.bytes_since() >= settings_.durable_every_bytes || checkpointer_.over_budget())
-    checkpointer_.begin();
-  const bool stalled = checkpointer_.running() && checkpointer_.over_budget();
-  const std::lock_guard lock(mutex_);
-  stalled_ = stalled;
-  wake_planner();
-}
-
-void Core::tick_checkpoint() {
-  // Never checkpoint after a failure: an entry may be partly applied, or a sync may have failed.
-  if (!stopped_cause().empty()) return;
-  checkpointer_.begin_periodic(settings_.durable_every_us);
-  threads_.apply->post_after(settings_.durable_every_us, [this] { tick_checkpoint(); });
 }
 
 }  // namespace queen::broker

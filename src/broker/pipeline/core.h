@@ -18,6 +18,7 @@
 #include "broker/pipeline/command_queue.h"
 #include "broker/pipeline/disk_watermark.h"
 #include "broker/pipeline/log_clock.h"
+#include "broker/pipeline/memory_watermark.h"
 #include "machine/plan/planner.h"
 #include "qlog/format/compressor_pool.h"
 #include "replica/replicator.h"
@@ -37,8 +38,8 @@ class Core {
     // Only in a cluster. This node begins or ceases to accept commands.
     std::function<void(bool leading)> leadership;
   };
-  Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, IdIndex& ids,
-       Hooks hooks);
+  Core(const NodeContext& node, Checkpointer& checkpointer, DiskWatermark& watermark, MemoryWatermark& memory,
+       IdIndex& ids, Hooks hooks);
   ~Core();
 
   // Starts after recovery. `next` is the index after the end of the log.
@@ -64,6 +65,9 @@ class Core {
   replica::Cluster* cluster() { return replicator_->cluster(); }
   // Entries proposed and not yet applied.
   std::size_t in_flight() const;
+  // How long the running checkpoint has kept this node from planning or, on a follower, from applying.
+  std::int64_t stall_us() const;
+  static constexpr std::int64_t kLongStallUs = 5'000'000;  // is reported to the operator
 
  private:
   struct Waiter {
@@ -99,10 +103,13 @@ class Core {
   replica::Events replicator_events();
   void on_epoch(std::optional<replica::Epoch> epoch);
   void on_committed(const std::vector<replica::EntryPtr>& entries);
+  void apply_committed();
   std::shared_ptr<const store::WriteSet> planned_writes(const replica::LogEntry& entry) const;
   bool apply_one(const replica::LogEntry& entry);
   void checkpoint_if_due();
   void tick_checkpoint();
+  bool apply_is_stalled() const;
+  void reject_large_registrations(std::vector<Pending>& batch);
   void fail_all(const RequestError& error);
   void respond(std::vector<Waiter> waiters, std::uint64_t term);
   static void fail(std::vector<Waiter> waiters, const RequestError& error);
@@ -111,6 +118,7 @@ class Core {
   qlog::QueueLogs& logs_;
   Checkpointer& checkpointer_;
   DiskWatermark& watermark_;
+  MemoryWatermark& memory_;
   IdIndex& ids_;
   const NodeThreads& threads_;
   const Settings& settings_;
@@ -118,9 +126,11 @@ class Core {
   Applier applier_;
   Logger log_;
   qlog::CompressorPool compressors_;
-  LogClock clock_;                   // apply thread
-  machine::Planner planner_;         // apply thread
-  std::uint64_t planned_epoch_ = 0;  // apply thread
+  LogClock clock_;                           // apply thread
+  machine::Planner planner_;                 // apply thread
+  std::uint64_t planned_epoch_ = 0;          // apply thread
+  std::deque<replica::EntryPtr> committed_;  // apply thread; not applied yet, because of a stall
+  bool long_stall_logged_ = false;           // apply thread
   std::unique_ptr<replica::Replicator> replicator_;
 
   mutable std::mutex mutex_;  // guards everything down to cause_
@@ -130,8 +140,8 @@ class Core {
   std::optional<EntryIndex> lost_from_;
   Errc lost_cause_ = Errc::full;
   bool stopping_ = false;
-  bool planning_ = false;  // a planner step is running or scheduled
-  bool stalled_ = false;   // planning waits for the running checkpoint
+  bool planning_ = false;                         // a planner step is running or scheduled
+  std::optional<std::int64_t> stalled_since_us_;  // planning waits for the running checkpoint
   bool sweep_scheduled_ = false;
   std::string cause_;
 

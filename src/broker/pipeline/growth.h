@@ -1,4 +1,4 @@
-// Identifies the commands that are subject to the disk watermark and admission control.
+// Identifies the commands that are subject to the watermarks and admission control.
 #pragma once
 
 #include <algorithm>
@@ -6,14 +6,16 @@
 
 #include "broker/proxy_tenant.h"
 #include "machine/model/commands.h"
+#include "store/store.h"
 
 namespace queen::broker {
 
+inline bool grows(const machine::KvOp& op) {
+  return op.kind == machine::KvKind::put || op.kind == machine::KvKind::put_if_absent ||
+         op.kind == machine::KvKind::incr;
+}
 inline bool grows(const machine::KvCommand& kv) {
-  return std::any_of(kv.ops.begin(), kv.ops.end(), [](const machine::KvOp& op) {
-    return op.kind == machine::KvKind::put || op.kind == machine::KvKind::put_if_absent ||
-           op.kind == machine::KvKind::incr;
-  });
+  return std::any_of(kv.ops.begin(), kv.ops.end(), [](const machine::KvOp& op) { return grows(op); });
 }
 inline bool grows(const machine::TimersCommand& timers) {
   return std::any_of(timers.ops.begin(), timers.ops.end(),
@@ -28,7 +30,7 @@ inline bool grows(const machine::StreamsCycleCommand& cycle) {
 
 // Returns true if the command adds data: pushes, KV puts and timer schedules (also in a transaction), timer
 // firing, dead-letter replays, traces, and stream writes. Returns false for acks, positions, pops, deletions,
-// renewals and maintenance, so that a full node can always be drained.
+// lease renewals and maintenance, so that a full node can always be drained.
 inline bool grows(const machine::Command& command) {
   // An operator must be able to revoke the keys of a tenant that has filled the disk, and to remove it.
   if (command.tenant == kProxyTenant) return false;
@@ -46,9 +48,12 @@ inline bool grows(const machine::Command& command) {
          (!transaction->push.batches.empty() || grows(transaction->kv) || grows(transaction->timers));
 }
 
-// Like grows(), for the memory watermark. Firing a timer frees memory, because its payload moves to the log.
-inline bool grows_memory(const machine::Command& command) {
-  return grows(command) && !std::holds_alternative<machine::TimerFireCommand>(command.body);
-}
+// Like grows(), for the memory watermark. Timers and dead letters hold their payloads in memory, so firing or
+// replaying one frees memory, and an ack that creates a dead letter takes it.
+bool grows_memory(const machine::Command& command);
+
+// Returns the partitions of the queues on which the command would register a consumer group. Each may get a
+// row, all in one entry. Takes the store's read lock.
+std::uint64_t partitions_to_register(const store::Store& store, const machine::Command& command);
 
 }  // namespace queen::broker

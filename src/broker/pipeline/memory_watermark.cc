@@ -28,10 +28,22 @@ std::uint64_t MemoryWatermark::checkpoint_budget_bytes() const {
   return std::max((settings_.limit_bytes - std::min(used_bytes(), high)) / 2, kCheckpointBudgetMin);
 }
 
+Status MemoryWatermark::reserve(std::uint64_t bytes) {
+  if (settings_.limit_bytes == 0) return {};
+  if (used_bytes() + bytes > settings_.limit_bytes)
+    return Error{
+        Errc::full,
+        fmt::format("needs {} MiB, and this node uses {} MiB of its memory limit of {} MiB; delete unused "
+                    "groups or queues, or raise the limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
+                    bytes >> 20, used_bytes() >> 20, settings_.limit_bytes >> 20)};
+  used_bytes_ += bytes;
+  return {};
+}
+
 std::string MemoryWatermark::error_text() const {
   return fmt::format(
       "this node uses {} MiB of its memory limit of {} MiB, and accepts new data again below {}%; retry "
-      "later, delete unused queues, keys or timers, or raise the limit (the cgroup's, or "
+      "later, delete unused queues, keys, timers or dead letters, or raise the limit (the cgroup's, or "
       "QUEEN_MEMORY_LIMIT_MB)",
       used_bytes() >> 20, settings_.limit_bytes >> 20, settings_.low_pct);
 }

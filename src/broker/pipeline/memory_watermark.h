@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/log.h"
+#include "base/result.h"
 #include "broker/settings.h"
 
 namespace queen::broker {
@@ -22,6 +23,9 @@ class MemoryWatermark {
   std::uint64_t used_bytes() const { return used_bytes_; }
   // The memory that one checkpoint may take: half of what is free, or of what the high watermark keeps free.
   std::uint64_t checkpoint_budget_bytes() const;
+  // Counts `bytes` that are about to be allocated as used, until the next check(). Errors: full, if they do
+  // not fit below the limit. Its text begins with "needs".
+  Status reserve(std::uint64_t bytes);
   // Names the usage, the limit and the remedy.
   std::string error_text() const;
   // Measures the process and updates closed(). Does nothing if there is no limit.

@@ -18,7 +18,7 @@ Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
       checkpointer_(
           node.store, node.checkpoint, node.logs, *node.threads.apply, *node.threads.checkpoint,
           [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
-      core_(node, checkpointer_, watermark_, ids_, core_hooks(std::move(hooks))) {
+      core_(node, checkpointer_, watermark_, memory_, ids_, core_hooks(std::move(hooks))) {
   if (!node.settings.raft) return;
   cluster_ = std::make_unique<ClusterNode>(node, core_, checkpointer_, [this](Pending pending) {
     admit_to(std::move(pending), &Pipeline::submit_here);
@@ -57,13 +57,14 @@ void Pipeline::submit(Pending pending) {
 }
 
 void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
-  if (!grows(pending.command)) return (this->*next)(std::move(pending));
-  if (watermark_.closed())
+  const bool growing = grows(pending.command);
+  if (growing && watermark_.closed())
     return pending.done(tl::unexpected(
         RequestError{"storage_full",
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
   if (memory_.closed() && grows_memory(pending.command))
     return pending.done(tl::unexpected(RequestError{"memory_pressure", memory_.error_text()}));
+  if (!growing) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
     if (permit) {
@@ -139,6 +140,7 @@ NodeGauges Pipeline::gauges() const {
   out.disk_free_bytes = watermark_.free_bytes();
   out.syncs = logs.syncs;
   out.sync_us = logs.sync_us;
+  out.stall_us = core_.stall_us();
   out.memory_pressure = memory_.closed();
   out.memory_used_bytes = memory_.used_bytes();
   out.memory_limit_bytes = node_.settings.memory.limit_bytes;

@@ -42,13 +42,14 @@ void append_messages(Messages& to, qlog::ReadBatch batch) {
 
 }  // namespace
 
-Messages Reads::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last) {
+Messages Reads::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last,
+                      std::uint64_t bytes_max) {
   Messages out;
   const LogId log = logs_.layout().of_partition(LogId{queue_id}, pid);
   std::uint64_t next = first;
-  while (next <= last) {
+  for (std::uint64_t bytes = 0; next <= last && bytes < bytes_max; bytes = out.bytes()) {
     const auto left = static_cast<std::uint32_t>(std::min<std::uint64_t>(last - next + 1, kFetchRecordsMax));
-    auto batch = logs_.read(log, pid, next, {last + 1, left, UINT64_MAX});
+    auto batch = logs_.read(log, pid, next, {last + 1, left, bytes_max - bytes});
     if (!batch || batch->messages.empty() || batch->messages.front().offset != next) break;
     next = batch->messages.back().offset + 1;
     append_messages(out, std::move(*batch));

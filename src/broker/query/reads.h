@@ -27,8 +27,9 @@ class Reads {
   const PayloadDecryptor& decryptor() const { return decryptor_; }
 
   // Returns the messages `first`..`last` of a partition without decrypting them, stopping before a corrupt or
-  // missing record.
-  Messages range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last);
+  // missing record, or at about `bytes_max`. The first message may have any size.
+  Messages range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last,
+                 std::uint64_t bytes_max);
   // Returns the id of the message at `offset`, or nullopt if it was removed, or is past retention and
   // unreadable. Errors: corrupt, unavailable.
   Result<std::optional<Uuid>> id_of(Pid pid, std::uint64_t queue_id, std::uint64_t offset);

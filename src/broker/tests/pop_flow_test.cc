@@ -25,7 +25,8 @@ class PopFlowTest : public testing::NodeContextFixture {
   const QueueName name_{std::string(kDefaultTenant), "orders"};
   Reads reads_{store_, *logs_, clock_};
   AckFlow acks_{nullptr, reads_, *threads_.readers, 0};
-  PopFlow flow_{{submit_, [] { return 0; }, acks_, reads_, *threads_.readers, timers(), clock_, random_},
+  PopFlow flow_{{submit_, [] { return 0; }, acks_, reads_, *node_.settings.responses, *threads_.readers,
+                 timers(), clock_, random_},
                 node_.log};
 };
 

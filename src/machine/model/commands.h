@@ -31,6 +31,10 @@ struct Subscription {
 // Selects the queues of a discovery pop. A queue must match every label that is set.
 struct PopLabels {
   std::optional<std::string> namespace_name, task;
+
+  bool match(const store::QueueRow& queue) const {
+    return (!namespace_name || namespace_name == queue.namespace_name) && (!task || task == queue.task);
+  }
 };
 struct PopCommand {
   std::string queue;                     // empty for a discovery pop

@@ -2,16 +2,23 @@
 
 import base64
 import concurrent.futures
+import contextlib
 import itertools
 import pathlib
 import re
 import shutil
+import socket
 import uuid
 
 import pytest
 
 from eviction import IDS, TINY_BUDGET, check_duplicates, item, metric, push_until_evicted
+from sink_settings import FAST
 from waiting import wait_until
+
+
+def anonymous_mib(broker) -> float:
+    return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
 
 
 def test_evicted_ids_are_duplicates_after_a_crash_and_without_their_index(make_broker):
@@ -79,13 +86,13 @@ def test_deleting_a_large_queue_under_pressure_stays_within_the_limit(make_broke
         assert broker.session.delete(broker.url("/api/v1/resources/queues/q")).status_code == 200
         wait_until(lambda: push_to_new_partitions() == 201)
 
-    peak_kib, status_file = 0, pathlib.Path(f"/proc/{broker.process.pid}/status")
+    peak_mib = 0
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         work = pool.submit(fill_and_delete)
         while concurrent.futures.wait([work], timeout=0.01).not_done:
-            peak_kib = max(peak_kib, int(re.search(r"RssAnon:\s+(\d+)", status_file.read_text())[1]))
+            peak_mib = max(peak_mib, anonymous_mib(broker))
         work.result()
-    assert 75 < peak_kib / 1024 < 100
+    assert 75 < peak_mib < 100
 
 
 def test_timers_fire_under_memory_pressure(make_broker):
@@ -96,3 +103,97 @@ def test_timers_fire_under_memory_pressure(make_broker):
     broker.start(QUEEN_MEMORY_LIMIT_MB="1")
     wait_until(lambda: metric(broker, "queen_memory_pressure") == 1)
     assert wait_until(lambda: (broker.pop("q") or {}).get("messages"))[0]["data"] == 7
+
+
+def restart_under_pressure(broker, **settings):
+    assert broker.terminate() == 0
+    broker.start(QUEEN_MEMORY_LIMIT_MB="1", **settings)
+    wait_until(lambda: metric(broker, "queen_memory_pressure") == 1)
+
+
+def test_the_sink_commits_under_memory_pressure(make_broker, bucket):
+    broker = make_broker().start()
+    broker.push([item(number) for number in range(10)])
+    restart_under_pressure(broker, **{**bucket.settings("q"), **FAST, "QUEEN_S3_START": "earliest"})
+    broker.wait_sink("q", lambda row: row["records"] == 10 and row["state"] == "filling")
+
+
+def test_a_lock_can_be_renewed_but_not_acquired_under_memory_pressure(make_broker):
+    def lock(**operation):
+        return broker.post("/api/v1/locks", {"operations": [{"ttlSeconds": 600, **operation}]})
+
+    broker = make_broker().start()
+    token = lock(op="acquire", name="held").json()["results"][0]["token"]
+    restart_under_pressure(broker)
+    assert lock(op="renew", name="held", token=token).json()["results"][0]["renewed"]
+    assert lock(op="acquire", name="new").status_code == 503
+
+
+def test_dead_letters_can_be_replayed_but_not_created_under_memory_pressure(make_broker):
+    broker = make_broker().start()
+    broker.push([item(0), item(1)])
+    broker.ack_all(broker.pop("q", "p0"), status="dlq")
+    restart_under_pressure(broker)
+
+    popped = broker.pop("q", "p1")
+    ack = {name: popped["messages"][0][name] for name in ("transactionId", "partitionId", "leaseId")}
+    for path, body in (("ack", {**ack, "status": "dlq"}), ("transaction", {"operations": [{"type": "ack", **ack, "status": "dlq"}]})):
+        response = broker.post(f"/api/v1/{path}", body)
+        assert response.status_code == 503 and "memory_pressure" in response.text
+    assert broker.ack_all(popped, status="failed")[0]["success"]  # it has retries left
+
+    (dead_letter,) = broker.get("/api/v1/dlq").json()["messages"]
+    assert broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").json()["result"] == "moved"
+
+
+def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
+    broker = make_broker().start()
+    assert broker.post("/api/v1/configure", {"queue": "q", "namespace": "shop"}).status_code == 200
+    broker.push([{"queue": "q", "partition": str(number), "payload": 1} for number in range(5000)])
+    assert broker.pop("q", consumerGroup="old", subscriptionMode="all")
+    restart_under_pressure(broker)
+
+    for path, query in (("pop/queue/q", {}), ("pop", {"namespace": "shop"}), ("pop/queue/q/partition/1", {"conflation": "true"})):
+        response = broker.get(f"/api/v1/{path}", consumerGroup="new", subscriptionMode="all", **query)
+        assert (response.status_code, response.json()["code"]) == (503, "memory_pressure")
+        assert "a new consumer group needs 1 MiB" in response.json()["error"]
+    assert broker.pop("q", consumerGroup="old")
+    assert broker.pop("q", "1", consumerGroup="new", subscriptionMode="all")
+
+
+@pytest.mark.long
+def test_delayed_rows_are_evicted_under_pressure_without_further_pushes(make_broker):
+    broker = make_broker(**TINY_BUDGET).start()
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"delayedProcessing": 15}}).status_code == 200
+    for first in range(0, IDS, 4000):
+        broker.push([item(number) for number in range(first, first + 4000)])
+    restart_under_pressure(broker)
+    wait_until(lambda: metric(broker, 'queen_dedup_memory_bytes{kind="rows"}') < IDS, seconds=60, interval=0.2)
+
+
+@pytest.mark.parametrize("mode", [{}, {"autoAck": "true"}])
+def test_pops_that_the_response_budget_shortens_deliver_every_message_once(make_broker, mode):
+    broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
+    broker.push([{**item(number), "payload": [number, "x" * 10_000]} for number in range(200)])
+    delivered = []
+    while popped := broker.pop("q", batch=200, partitions=2, **mode):
+        assert 20 < len(popped["messages"]) < 30 or len(delivered) > 70
+        assert {message["deliveryAttempt"] for message in popped["messages"]} == {1}
+        delivered += [message["data"][0] for message in popped["messages"]]
+        assert mode or all(result["success"] for result in broker.ack_all(popped))
+    assert sorted(delivered, key=lambda number: number % 2) == [*range(0, 200, 2), *range(1, 200, 2)]
+
+
+@pytest.mark.parametrize("request_line", ["GET /api/v1/pop/queue/q?batch=1000&subscriptionMode=all&consumerGroup=g{n}", "POST /api/v1/fetch"])
+def test_clients_that_do_not_read_their_responses_stay_within_the_limit(make_broker, request_line):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
+    for _ in range(10):
+        broker.push([{"queue": "q", "partition": "p", "payload": "x" * 10_000}] * 100)
+    body = '{"entries":[{"queue":"q","partition":"p","offset":0,"maxBytes":8388608}]}' * request_line.startswith("POST")
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in range(32)]
+        for number, client in enumerate(clients):
+            client.sendall(f"{request_line.format(n=number)} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
+                           f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        assert {client.recv(12, socket.MSG_WAITALL) for client in clients} == {b"HTTP/1.1 200"}
+        assert anonymous_mib(broker) < 128

@@ -146,17 +146,12 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
   out.partitions_max = std::clamp<std::uint32_t>(static_cast<std::uint32_t>(share), 1, kPartitionsMax);
 }
 
-bool matches(const std::optional<std::string>& wanted, const std::optional<std::string>& label) {
-  return !wanted || wanted == label;
-}
-
 // Returns the names of the tenant's queues that match `labels`, sorted and rotated to start at `from`.
 std::vector<std::string> labelled_queues(const Cycle& cycle, std::string_view tenant, const PopLabels& labels,
                                          const std::string& from) {
   std::vector<std::string> names;
   cycle.view.scan(Keyspace::queues, store::queues_prefix(tenant), {}, [&](BytesView key, BytesView value) {
-    const auto row = must(store::QueueRow::decode(value));
-    if (!matches(labels.namespace_name, row.namespace_name) || !matches(labels.task, row.task)) return true;
+    if (!labels.match(must(store::QueueRow::decode(value)))) return true;
     auto parsed = store::parse_queue_key(key);
     INVARIANT(parsed.has_value(), "a queue of tenant {} has a malformed key", tenant);
     names.push_back(std::move(parsed->queue));

@@ -1,0 +1,38 @@
+// Bounds the memory of responses with messages, from when they are read until the client has received them.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <memory>
+
+namespace queen {
+
+// A response is never rejected or delayed; it is made smaller. Thread-safe. Must be owned by a shared_ptr.
+class ResponseBudget : public std::enable_shared_from_this<ResponseBudget> {
+ public:
+  static constexpr std::uint64_t kBytesDefault = 256ULL << 20;
+  // Clients that do not read their responses must not reduce all others to one message at a time.
+  static constexpr std::uint64_t kAllowanceMin = 256 << 10;
+  using Charge = std::shared_ptr<const void>;
+
+  explicit ResponseBudget(std::uint64_t bytes_max = kBytesDefault) : bytes_max_(bytes_max) {}
+
+  std::uint64_t bytes_max() const { return bytes_max_; }
+  // Returns the bytes that the next response may have: a quarter of what is free, because several threads
+  // read at a time and charge only afterwards.
+  std::uint64_t allowance() const {
+    return std::max((bytes_max_ - std::min(used_.load(), bytes_max_)) / 4, kAllowanceMin);
+  }
+  // Counts `bytes` as used until the last copy of the result is destroyed.
+  Charge charge(std::uint64_t bytes) {
+    used_ += bytes;
+    return {this, [self = shared_from_this(), bytes](const void*) { self->used_ -= bytes; }};
+  }
+
+ private:
+  const std::uint64_t bytes_max_;
+  std::atomic<std::uint64_t> used_{0};
+};
+
+}  // namespace queen

@@ -1,0 +1,24 @@
+#include "base/response_budget.h"
+
+#include <gtest/gtest.h>
+
+namespace queen::response_budget_test {
+namespace {
+
+TEST(ResponseBudget, TheAllowanceFallsToAMinimumAndReturnsWithTheLastCopyOfACharge) {
+  const auto budget = std::make_shared<ResponseBudget>(16 << 20);
+  EXPECT_EQ(budget->allowance(), 4U << 20);
+  ResponseBudget::Charge first = budget->charge(8 << 20);
+  EXPECT_EQ(budget->allowance(), 2U << 20);
+  ResponseBudget::Charge second = budget->charge(100 << 20);
+  EXPECT_EQ(budget->allowance(), ResponseBudget::kAllowanceMin);
+
+  second = first;
+  first.reset();
+  EXPECT_EQ(budget->allowance(), 2U << 20);
+  second.reset();
+  EXPECT_EQ(budget->allowance(), 4U << 20);
+}
+
+}  // namespace
+}  // namespace queen::response_budget_test
