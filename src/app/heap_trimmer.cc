@@ -33,4 +33,10 @@ void trim_heap() {
   ::malloc_trim(0);
 }
 
+void fit_heap_to_limit(std::uint64_t limit_bytes) {
+  if (limit_bytes >= 1ULL << 30) return;
+  ::mallopt(M_MMAP_THRESHOLD, 1 << 20);  // NOLINT(concurrency-mt-unsafe)
+  ::mallopt(M_TRIM_THRESHOLD, 2 << 20);  // NOLINT(concurrency-mt-unsafe)
+}
+
 }  // namespace queen::app

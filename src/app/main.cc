@@ -157,6 +157,7 @@ int run(const Overrides& overrides) {
   settings->descriptors_max = limit.now;
 
   fit_to_memory(*settings, lookup, memory_limit("", machine_memory_bytes()));
+  fit_heap_to_limit(settings->broker.memory.limit_bytes);
   settings->broker.memory.used_bytes = resident_anonymous_bytes;
   boot.info("memory", {{"limit_bytes", settings->broker.memory.limit_bytes},
                        {"dedup_bytes", settings->broker.dedup.bytes_max},

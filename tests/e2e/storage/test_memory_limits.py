@@ -111,6 +111,12 @@ def restart_under_pressure(broker, **settings):
     wait_until(lambda: metric(broker, "queen_memory_pressure") == 1)
 
 
+def test_a_large_push_is_rejected_under_memory_pressure_before_it_is_parsed(broker):
+    restart_under_pressure(broker)
+    without_queue = {"items": [{"payload": "x" * (1 << 20)}]}
+    assert broker.post("/api/v1/push", without_queue).json()["code"] == "memory_pressure"
+
+
 def test_the_sink_commits_under_memory_pressure(make_broker, bucket):
     broker = make_broker().start()
     broker.push([item(number) for number in range(10)])
