@@ -96,11 +96,15 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     // Register the wait before reading, so that no append is missed.
     if (last == Last::no) begin_wait();
     ResponseBudget& budget = *context_->settings.responses;
-    auto results = read_entries(context_->broker, tenant_, request_,
-                                std::min(context_->settings.fetch_bytes_max, budget.allowance()));
+    const std::uint64_t allowance = std::min(context_->settings.fetch_bytes_max, budget.allowance());
+    FetchRequest request = request_;
+    // Beyond the allowance there is room for metadata, and for the first records of the remaining entries.
+    request.response_bytes_max = std::min(request.response_bytes_max, 2 * budget.allowance());
+    request.bytes_min = std::min(request.bytes_min, static_cast<std::int64_t>(allowance / 2));
+    auto results = read_entries(context_->broker, tenant_, request, allowance);
     // Check for a drain after registering: a concurrent drain either wakes the wait or is seen here.
     const bool waits = last == Last::no && !context_->broker.draining();
-    if (results && waits && !fetch_satisfied(request_, *results)) return;
+    if (results && waits && !fetch_satisfied(request, *results)) return;
     if (!pending_.claim()) return;
     end_wait();
     if (!results) return pending_.send(request_error_response(results.error()));

@@ -18,7 +18,7 @@ struct FetchRequest {
   std::int64_t bytes_min = 1;              // 0 = never wait
   std::optional<std::uint64_t> bytes_max;  // request total; entries past it return no records
   // Likewise, but for the size of the response. A request's policy may lower it.
-  std::uint64_t response_bytes_max = 256ULL << 20;
+  std::uint64_t response_bytes_max = 128ULL << 20;
 };
 // Errors: bad_body.
 broker::RequestResult<FetchRequest> parse_fetch(std::string_view body);

@@ -43,7 +43,8 @@ constexpr std::array kDocs = {
              "/api/v1/fetch",
              "fetch",
              "reads",
-             "Read records by offset. Once the response has 256 MiB, the remaining entries have no records",
+             "Read records by offset. Once the response has 128 MiB, or less on a node that is short of "
+             "memory, the remaining entries have no records",
              {},
              R"({"$ref":"#/components/schemas/FetchRequest"})",
              true,

@@ -18,6 +18,8 @@ constexpr std::int64_t kWakeStepUs = 100'000;
 constexpr std::size_t kWokenMax = 8;
 // During a log lookup, more rows may be evicted and other pops may claim, which requires another lookup.
 constexpr int kColdRoundsMax = 16;
+// What a response has for each message besides its payload, transaction id, partition and group.
+constexpr std::uint64_t kMessageMetadataBytes = 300;
 
 // Submits each command, of at least one, after the previous one. Reports the first error or the last outcome.
 void ack_in_turn(AckFlow& acks, std::vector<machine::Command> commands, Callback<machine::Outcome> done) {
@@ -152,26 +154,33 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   });
 }
 
-// What is claimed but not read is released by trim_claims().
-PopResponse PopFlow::read_claims(const std::string& tenant, PopOutcome outcome) {
+// What is claimed but not read is released by trim_claims(). Reading starts at a random claim, because the
+// planner returns the same ones in the same order, and a busy partition would starve those behind it.
+PopResponse PopFlow::read_claims(const PopCall& pop, PopOutcome outcome) {
   PopResponse response = empty_response(outcome);
+  for (auto& claim : outcome.claims) response.parts.push_back({std::move(claim), {}});
   const std::uint64_t allowance = responses_.allowance();
+  const std::uint64_t start = xxh3_64(std::get<PopCommand>(pop.command.body).lease_id.view());
   std::uint64_t bytes = 0;
-  for (auto& claimed : outcome.claims) {
-    PopPart& part = response.parts.emplace_back(PopPart{std::move(claimed), {}, bytes >= allowance});
-    if (part.over_budget) continue;
-    const machine::PopClaim& claim = part.claim;
-    part.messages =
-        reads_.range(claim.pid, claim.queue_id, claim.deliver_from, claim.last, allowance - bytes);
-    bytes += part.messages.bytes();
-    reads_.decryptor().decrypt(tenant, part.messages);
+  for (std::size_t i = 0; i < response.parts.size(); ++i) {
+    auto& [claim, read, over_budget] =
+        response.parts[(start % response.parts.size() + i) % response.parts.size()];
+    // An exhausted claim has one message, which is dead-lettered instead of sent.
+    over_budget = bytes >= allowance && !claim.exhausted;
+    if (over_budget) continue;
+    const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
+    const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
+    read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from,
+                        std::min(claim.last, claim.deliver_from + left / metadata), left);
+    if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
+    reads_.decryptor().decrypt(pop.command.tenant, read);
   }
   response.charge = responses_.charge(bytes);
   return response;
 }
 
 void PopFlow::deliver(const PopPtr& pop, PopOutcome outcome) {
-  PopResponse response = read_claims(pop->command.tenant, std::move(outcome));
+  PopResponse response = read_claims(*pop, std::move(outcome));
   machine::AckCommand exhausted = take_exhausted(std::get<PopCommand>(pop->command.body), response);
   if (exhausted.items.empty()) return complete(pop, std::move(response));
   // One ack per message, because several dead letters together may exceed the entry limit.

@@ -70,7 +70,7 @@ class PopFlow {
   void on_outcome(const PopPtr& pop, std::uint64_t wakes_before, RequestResult<machine::Outcome> outcome);
   void park_or_end(const PopPtr& pop, std::uint64_t wakes_before, const machine::PopOutcome& outcome);
   void load_evicted_rows(const PopPtr& pop, machine::PopOutcome outcome);
-  PopResponse read_claims(const std::string& tenant, machine::PopOutcome outcome);
+  PopResponse read_claims(const PopCall& pop, machine::PopOutcome outcome);
   void deliver(const PopPtr& pop, machine::PopOutcome outcome);
   machine::AckCommand take_exhausted(const machine::PopCommand& pop, PopResponse& response);
   void complete(const PopPtr& pop, PopResponse response);

@@ -3,6 +3,7 @@
 
 #include "broker/pipeline/core.h"
 #include "broker/pipeline/growth.h"
+#include "store/schema/keys.h"
 
 namespace queen::broker {
 namespace {
@@ -11,6 +12,17 @@ namespace {
 constexpr std::uint64_t kRegistrationBytesPerPartition = 300;
 // Smaller groups are always registered, so that a queue can get its first consumer under memory pressure.
 constexpr std::uint64_t kSmallRegistrationBytes = 1 << 20;
+
+std::uint64_t count_partitions(const store::Store& store, std::string_view tenant, std::string_view queue) {
+  const auto store_lock = store.read_lock();
+  std::uint64_t count = 0;
+  store.scan(store::Keyspace::queue_partitions, store::queue_partitions_prefix(tenant, queue), {},
+             [&count](BytesView, BytesView) {
+               ++count;
+               return true;
+             });
+  return count;
+}
 
 }  // namespace
 
@@ -42,17 +54,31 @@ std::int64_t Core::stall_us() const {
   return stalled_since_us_ ? threads_.apply->clock().mono_us() - *stalled_since_us_ : 0;
 }
 
-// A leader stalls by planning nothing. A follower can only stop applying, which leaves the entries on disk.
+// A leader stalls by planning nothing. A follower can only stop applying, and Raft then stops reading entries
+// for it.
 bool Core::apply_is_stalled() const {
   const std::lock_guard lock(mutex_);
   return stalled_since_us_ && !epoch_;
 }
 
-void Core::reject_large_registrations(std::vector<Pending>& batch) {
-  for (auto pending = batch.begin(); pending != batch.end();) {
+// The workers of a new group often start together, so each group is counted once while it is in flight.
+Status Core::reserve_for_new_groups(const machine::Command& command) {
+  for (const auto& [queue, group] : groups_to_register(store_, command)) {
+    Bytes key = store::group_key(command.tenant, queue, group);
+    if (registering_.contains(key)) continue;
     const std::uint64_t bytes =
-        partitions_to_register(store_, pending->command) * kRegistrationBytesPerPartition;
-    const Status reserved = bytes > kSmallRegistrationBytes ? memory_.reserve(bytes) : Status();
+        count_partitions(store_, command.tenant, queue) * kRegistrationBytesPerPartition;
+    if (bytes > kSmallRegistrationBytes)
+      if (Status reserved = memory_.reserve(bytes); !reserved) return reserved;
+    registering_.emplace(std::move(key), replicator_->next_index());
+  }
+  return {};
+}
+
+void Core::reject_large_registrations(std::vector<Pending>& batch) {
+  std::erase_if(registering_, [this](const auto& group) { return group.second <= applied(); });
+  for (auto pending = batch.begin(); pending != batch.end();) {
+    const Status reserved = reserve_for_new_groups(pending->command);
     if (reserved) {
       ++pending;
       continue;

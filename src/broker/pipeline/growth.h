@@ -50,10 +50,14 @@ inline bool grows(const machine::Command& command) {
 
 // Like grows(), for the memory watermark. Timers and dead letters hold their payloads in memory, so firing or
 // replaying one frees memory, and an ack that creates a dead letter takes it.
-bool grows_memory(const machine::Command& command);
+// Takes the store's read lock.
+bool grows_memory(const store::Store& store, const machine::Command& command);
 
-// Returns the partitions of the queues on which the command would register a consumer group. Each may get a
-// row, all in one entry. Takes the store's read lock.
-std::uint64_t partitions_to_register(const store::Store& store, const machine::Command& command);
+struct NewGroup {
+  std::string queue, group;
+};
+// Returns the consumer groups that the command would register. Each may get a row for every partition of its
+// queue, all in one entry. Takes the store's read lock.
+std::vector<NewGroup> groups_to_register(const store::Store& store, const machine::Command& command);
 
 }  // namespace queen::broker

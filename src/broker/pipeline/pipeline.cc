@@ -62,7 +62,7 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
     return pending.done(tl::unexpected(
         RequestError{"storage_full",
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
-  if (memory_.closed() && grows_memory(pending.command))
+  if (memory_.closed() && grows_memory(node_.store, pending.command))
     return pending.done(tl::unexpected(RequestError{"memory_pressure", memory_.error_text()}));
   if (!growing) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);

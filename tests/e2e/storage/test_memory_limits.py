@@ -4,6 +4,7 @@ import base64
 import concurrent.futures
 import contextlib
 import itertools
+import json
 import pathlib
 import re
 import shutil
@@ -19,6 +20,17 @@ from waiting import wait_until
 
 def anonymous_mib(broker) -> float:
     return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
+
+
+@contextlib.contextmanager
+def stalled_clients(broker, request_lines: list[str], body: str = ""):
+    """Sends the requests together and reads only the start of each response. Yields the set of their status codes."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in request_lines]
+        for client, line in zip(clients, request_lines):
+            client.sendall(f"{line} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
+                           f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        yield {int(client.recv(12, socket.MSG_WAITALL)[9:]) for client in clients}
 
 
 def test_evicted_ids_are_duplicates_after_a_crash_and_without_their_index(make_broker):
@@ -137,16 +149,20 @@ def test_a_lock_can_be_renewed_but_not_acquired_under_memory_pressure(make_broke
 
 def test_dead_letters_can_be_replayed_but_not_created_under_memory_pressure(make_broker):
     broker = make_broker().start()
-    broker.push([item(0), item(1)])
+    for queue, options in (("q", {"retryLimit": 1}), ("drops", {"retryLimit": 0, "deadLetterQueue": False, "dlqAfterMaxRetries": False})):
+        assert broker.post("/api/v1/configure", {"queue": queue, "options": options}).status_code == 200
+    broker.push([item(0), item(1), item(0, "drops")])
     broker.ack_all(broker.pop("q", "p0"), status="dlq")
     restart_under_pressure(broker)
 
-    popped = broker.pop("q", "p1")
-    ack = {name: popped["messages"][0][name] for name in ("transactionId", "partitionId", "leaseId")}
-    for path, body in (("ack", {**ack, "status": "dlq"}), ("transaction", {"operations": [{"type": "ack", **ack, "status": "dlq"}]})):
-        response = broker.post(f"/api/v1/{path}", body)
-        assert response.status_code == 503 and "memory_pressure" in response.text
-    assert broker.ack_all(popped, status="failed")[0]["success"]  # it has retries left
+    assert broker.ack_all(broker.pop("drops"), status="failed")[0]["success"]
+    assert broker.ack_all(broker.pop("q", "p1"), status="failed")[0]["success"]  # uses the only retry
+    (message,) = wait_until(lambda: broker.pop("q", "p1"))["messages"]
+    for status in ("failed", "dlq"):
+        ack = {"status": status, **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
+        for path, body in (("ack", ack), ("transaction", {"operations": [{"type": "ack", **ack}]})):
+            response = broker.post(f"/api/v1/{path}", body)
+            assert response.status_code == 503 and "memory_pressure" in response.text
 
     (dead_letter,) = broker.get("/api/v1/dlq").json()["messages"]
     assert broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "").json()["result"] == "moved"
@@ -165,6 +181,15 @@ def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
         assert "a new consumer group needs 1 MiB" in response.json()["error"]
     assert broker.pop("q", consumerGroup="old")
     assert broker.pop("q", "1", consumerGroup="new", subscriptionMode="all")
+    assert broker.pop("q", "1", consumerGroup="new", conflation="true")["success"]  # has a cursor, so it registers nothing
+
+
+def test_the_workers_of_a_new_group_can_start_together(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
+    for first in range(0, 40_000, 5000):
+        broker.push([{"queue": "q", "partition": str(number), "payload": 1} for number in range(first, first + 5000)])
+    with stalled_clients(broker, ["GET /api/v1/pop/queue/q"] * 40) as statuses:
+        assert statuses == {200}
 
 
 @pytest.mark.long
@@ -183,23 +208,43 @@ def test_pops_that_the_response_budget_shortens_deliver_every_message_once(make_
     broker.push([{**item(number), "payload": [number, "x" * 10_000]} for number in range(200)])
     delivered = []
     while popped := broker.pop("q", batch=200, partitions=2, **mode):
-        assert 20 < len(popped["messages"]) < 30 or len(delivered) > 70
+        assert len(popped["messages"]) < 30
         assert {message["deliveryAttempt"] for message in popped["messages"]} == {1}
         delivered += [message["data"][0] for message in popped["messages"]]
         assert mode or all(result["success"] for result in broker.ack_all(popped))
     assert sorted(delivered, key=lambda number: number % 2) == [*range(0, 200, 2), *range(1, 200, 2)]
 
 
-@pytest.mark.parametrize("request_line", ["GET /api/v1/pop/queue/q?batch=1000&subscriptionMode=all&consumerGroup=g{n}", "POST /api/v1/fetch"])
-def test_clients_that_do_not_read_their_responses_stay_within_the_limit(make_broker, request_line):
+def test_shortened_pops_do_not_starve_a_partition(make_broker):
+    broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
+    busy = {"queue": "q", "partition": "busy", "payload": "x" * 100_000}
+    broker.push([busy] * 10)
+    broker.push([{"queue": "q", "partition": "quiet", "payload": 1}])
+    for _ in range(40):
+        popped = broker.pop("q", batch=100, partitions=4)
+        if any(message["partition"] == "quiet" for message in popped["messages"]):
+            return
+        broker.ack_all(popped)
+        broker.push([busy] * len(popped["messages"]))
+    pytest.fail("the quiet partition was never delivered")
+
+
+def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_broker):
+    broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
+    broker.push([{"queue": "q", "payload": "x" * 10_000}] * 100)
+    body = {"entries": [{"queue": "q", "offset": 0}], "minBytes": 500_000, "maxWaitMs": 30_000}
+    response = broker.post("/api/v1/fetch", body)
+    assert response.json()["entries"][0]["records"] and response.elapsed.total_seconds() < 25
+
+
+@pytest.mark.parametrize("partitions, messages, payload_bytes", [(1, 1000, 10_000), (1, 40_000, 1), (20, 1, 500_000)])
+@pytest.mark.parametrize("read", ["pop", "fetch"])
+def test_clients_that_do_not_read_their_responses_stay_within_the_limit(make_broker, read, partitions, messages, payload_bytes):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
-    for _ in range(10):
-        broker.push([{"queue": "q", "partition": "p", "payload": "x" * 10_000}] * 100)
-    body = '{"entries":[{"queue":"q","partition":"p","offset":0,"maxBytes":8388608}]}' * request_line.startswith("POST")
-    with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in range(32)]
-        for number, client in enumerate(clients):
-            client.sendall(f"{request_line.format(n=number)} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
-                           f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
-        assert {client.recv(12, socket.MSG_WAITALL) for client in clients} == {b"HTTP/1.1 200"}
-        assert anonymous_mib(broker) < 128
+    for partition, _ in itertools.product(range(partitions), range(min(messages, 10))):
+        broker.push([{"queue": "q", "partition": str(partition), "payload": "x" * payload_bytes}] * max(messages // 10, 1))
+    pops = [f"GET /api/v1/pop/queue/q?batch=100000&partitions=64&subscriptionMode=all&consumerGroup=g{n}" for n in range(32)]
+    entries = [{"queue": "q", "partition": str(partition), "offset": 0, "maxBytes": 8 << 20} for partition in range(partitions)]
+    requests = (pops,) if read == "pop" else (["POST /api/v1/fetch"] * 32, json.dumps({"entries": entries}))
+    with stalled_clients(broker, *requests) as statuses:
+        assert statuses == {200} and anonymous_mib(broker) < 128

@@ -9,7 +9,8 @@
 namespace queen::replica {
 namespace {
 
-// Committed entries beyond this stay on the disk until apply has caught up.
+// Committed entries beyond this, or beyond half of a smaller cache, stay on the disk until apply has caught
+// up.
 constexpr std::uint64_t kUnappliedBytesMax = 32ULL << 20;
 constexpr std::uint64_t kDeliveryBytes = 4ULL << 20;
 // Kept on every node, so that a new leader rarely has to read the disk.
@@ -97,7 +98,9 @@ void RaftLog::deliver(EntryIndex commit) {
   for (const EntryIndex done = applied(); !unapplied_.empty() && unapplied_.front().last <= done;
        unapplied_.pop_front())
     unapplied_bytes_ -= unapplied_.front().bytes;
-  while (delivered_ < commit && unapplied_bytes_ < kUnappliedBytesMax) {
+  const std::uint64_t bytes_max =
+      std::clamp(context_.settings.cache_bytes_max / 2, kDeliveryBytes, kUnappliedBytesMax);
+  while (delivered_ < commit && unapplied_bytes_ < bytes_max) {
     auto entries = delivery_reader_.read(EntryIndex{delivered_.value + 1}, commit, kDeliveryBytes);
     if (entries.empty()) return;
     delivered_ = entries.back()->index;
