@@ -48,25 +48,19 @@ void ThreadExecutor::stop() {
   if (thread_.joinable()) thread_.join();
 }
 
+// Notifies while holding the mutex: once the work has run, the owner may destroy this executor.
 void ThreadExecutor::post(Work work) {
-  bool wake = false;
-  {
-    std::lock_guard lock(mutex_);
-    if (stopping_) return;
-    wake = ready_.empty();
-    ready_.push_back(std::move(work));
-  }
-  if (wake) wake_.notify_one();
+  const std::lock_guard lock(mutex_);
+  if (stopping_) return;
+  if (ready_.empty()) wake_.notify_one();
+  ready_.push_back(std::move(work));
 }
 
 void ThreadExecutor::post_at(std::int64_t mono_us, Work work) {
-  {
-    std::lock_guard lock(mutex_);
-    if (stopping_) return;
-    const auto timer = timers_.emplace(mono_us, std::move(work));
-    if (timer != timers_.begin()) return;  // the thread wakes earlier anyway
-  }
-  wake_.notify_one();
+  const std::lock_guard lock(mutex_);
+  if (stopping_) return;
+  const auto timer = timers_.emplace(mono_us, std::move(work));
+  if (timer == timers_.begin()) wake_.notify_one();  // otherwise the thread wakes earlier anyway
 }
 
 // Appends due timers to the ready queue and returns whether it has work. Requires the lock.

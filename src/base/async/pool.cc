@@ -30,17 +30,16 @@ ThreadPool::~ThreadPool() {
   stop();
 }
 
+// Notifies while holding the mutex: once the work has run, the owner may destroy this pool.
 void ThreadPool::post(UniqueFunction<void()> work) {
-  {
-    std::unique_lock lock(mutex_);
-    if (stopping_) {
-      lock.unlock();
-      return work();
-    }
-    queue_.push_back(std::move(work));
-    if (idle_ < queue_.size() && threads_.size() < threads_max_) {
-      threads_.emplace_back([this, number = threads_.size()] { run(number); });
-    }
+  std::unique_lock lock(mutex_);
+  if (stopping_) {
+    lock.unlock();
+    return work();
+  }
+  queue_.push_back(std::move(work));
+  if (idle_ < queue_.size() && threads_.size() < threads_max_) {
+    threads_.emplace_back([this, number = threads_.size()] { run(number); });
   }
   wake_.notify_one();
 }
