@@ -66,7 +66,8 @@ Task<void> TimersWorkload::run() {
     machine::ConfigureCommand body;
     body.queue = queue.name;
     body.queue_uuid = admin.uuid();
-    body.integers = {{"encryptionEnabled", queue.encrypted}};
+    // Deduplication would hide a timer that fires twice. Queues that are not configured keep it.
+    body.integers = {{"encryptionEnabled", queue.encrypted}, {"dedupWindowSeconds", 0}};
     co_await configure(admin, body);
   }
   for (std::int64_t i = 0; i < plan_.clients; ++i) {
