@@ -105,6 +105,51 @@ void erase_keys_from_environment() {
   }
 }
 
+void log_settings(const NodeSettings& settings, Logger& boot) {
+  boot.info("queen", {{"version", kVersion}, {"pid", getpid()}});
+  for (const auto& warning : settings.warnings) {
+    boot.warn("setting", {{"name", warning.name}, {"value", warning.value}, {"reason", warning.text}});
+  }
+  for (const auto& [heading, line] : settings.summary)
+    boot.info("settings", {{"section", heading}, {"values", line}});
+  boot.info("config: security", {{"encryption_key", settings.masked_encryption_key},
+                                 {"jwt", settings.security.jwt.has_value()},
+                                 {"tls", settings.http.tls.has_value()},
+                                 {"tenancy_header", settings.api.tenancy_header}});
+  if (settings.cipher) {
+    boot.with_target("encryption")
+        .info("encryption service initialized", {{"key_id", settings.cipher->current_key_id()},
+                                                 {"old_keys", settings.cipher->key_ids().size() - 1}});
+  }
+}
+
+// Divides the descriptor limit between log files and connections.
+void set_up_descriptors(NodeSettings& settings, Logger& boot) {
+  const DescriptorLimit limit = raise_descriptor_limit();
+  boot.info("descriptors", {{"soft", limit.before}, {"raised_to", limit.now}});
+  // Shrink the cache under a low limit. Budget twice its size: files awaiting fsync also stay open.
+  auto& fd_cache = settings.broker.logs.fd_cache;
+  const std::uint64_t groups = settings.groups.tenants.count();
+  fd_cache =
+      std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit.now / 8 / groups, 8)));
+  const std::uint64_t for_files =
+      groups * 2 * fd_cache + kReservedDescriptors + (groups - 1) * kGroupDescriptors;
+  settings.http.connections_max = limit.now > for_files + 16 ? limit.now - for_files : 16;
+  settings.descriptors_max = limit.now;
+}
+
+void set_up_memory(NodeSettings& settings, const config::Lookup& lookup, Logger& boot) {
+  fit_to_memory(settings, lookup, memory_limit("", machine_memory_bytes()));
+  fit_heap_to_limit(settings.broker.memory.limit_bytes);
+  settings.broker.memory.used_bytes = resident_anonymous_bytes;
+  boot.info("memory", {{"limit_bytes", settings.broker.memory.limit_bytes},
+                       {"dedup_bytes", settings.broker.dedup.bytes_max},
+                       {"admission_bytes", settings.broker.admit_bytes_max},
+                       {"body_bytes", settings.http.body_budget_bytes},
+                       {"response_bytes", settings.broker.responses->bytes_max()},
+                       {"ephemeral_bytes", settings.api.ephemeral.node_bytes_max}});
+}
+
 int run(const Overrides& overrides) {
   const auto lookup = [&overrides](std::string_view name) -> std::optional<std::string> {
     if (const auto given = overrides.find(name); given != overrides.end()) return given->second;
@@ -122,50 +167,15 @@ int run(const Overrides& overrides) {
 
   const auto log_sink = make_stdout_log(settings->log_level, settings->log_json);
   Logger boot(*log_sink, "boot");
-  boot.info("queen", {{"version", kVersion}, {"pid", getpid()}});
-  for (const auto& warning : settings->warnings) {
-    boot.warn("setting", {{"name", warning.name}, {"value", warning.value}, {"reason", warning.text}});
-  }
-  for (const auto& [heading, line] : settings->summary)
-    boot.info("settings", {{"section", heading}, {"values", line}});
-  boot.info("config: security", {{"encryption_key", settings->masked_encryption_key},
-                                 {"jwt", settings->security.jwt.has_value()},
-                                 {"tls", settings->http.tls.has_value()},
-                                 {"tenancy_header", settings->api.tenancy_header}});
-  if (settings->cipher) {
-    boot.with_target("encryption")
-        .info("encryption service initialized", {{"key_id", settings->cipher->current_key_id()},
-                                                 {"old_keys", settings->cipher->key_ids().size() - 1}});
-  }
+  log_settings(*settings, boot);
   CrashPoints crash_points(kill_this_process);
   if (!settings->test_faults.empty()) {
     if (auto armed = crash_points.arm(settings->test_faults); !armed)
       return fatal(boot, "QUEEN_TEST_FAULTS: " + armed.error().what, kExitUnknownCrashPoint);
     settings->broker.crash_points = &crash_points;
   }
-  // Every queue log and every connection needs a descriptor.
-  const DescriptorLimit limit = raise_descriptor_limit();
-  boot.info("descriptors", {{"soft", limit.before}, {"raised_to", limit.now}});
-  // Shrink the cache under a low limit. Budget twice its size: files awaiting fsync also stay open.
-  auto& fd_cache = settings->broker.logs.fd_cache;
-  const std::uint64_t groups = settings->groups.tenants.count();
-  fd_cache =
-      std::min(fd_cache, static_cast<std::uint32_t>(std::max<std::uint64_t>(limit.now / 8 / groups, 8)));
-  const std::uint64_t for_files =
-      groups * 2 * fd_cache + kReservedDescriptors + (groups - 1) * kGroupDescriptors;
-  settings->http.connections_max = limit.now > for_files + 16 ? limit.now - for_files : 16;
-  settings->descriptors_max = limit.now;
-
-  fit_to_memory(*settings, lookup, memory_limit("", machine_memory_bytes()));
-  fit_heap_to_limit(settings->broker.memory.limit_bytes);
-  settings->broker.memory.used_bytes = resident_anonymous_bytes;
-  boot.info("memory", {{"limit_bytes", settings->broker.memory.limit_bytes},
-                       {"dedup_bytes", settings->broker.dedup.bytes_max},
-                       {"admission_bytes", settings->broker.admit_bytes_max},
-                       {"body_bytes", settings->http.body_budget_bytes},
-                       {"response_bytes", settings->broker.responses->bytes_max()},
-                       {"ephemeral_bytes", settings->api.ephemeral.node_bytes_max}});
-
+  set_up_descriptors(*settings, boot);
+  set_up_memory(*settings, lookup, boot);
   settings->broker.logs.maps_limit = map_limit();
   settings->broker.logs.pause = [](std::int64_t us) {
     std::this_thread::sleep_for(std::chrono::microseconds(us));
