@@ -1,6 +1,7 @@
 #include "broker/pipeline/growth.h"
 
 #include "broker/locks/lock_protocol.h"
+#include "machine/model/retry_policy.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/sink_keys.h"
 #include "store/schema/keys.h"
@@ -22,8 +23,8 @@ bool creates_dead_letters(const store::Store& store, std::string_view tenant,
     const auto partition = must(partition_row(store, pid));
     const auto queue = partition ? must(queue_row(store, tenant, partition->queue)) : std::nullopt;
     const auto cursor = must(cursor_row(store, pid, ack.group));
-    return queue && cursor && (queue->dead_letter_queue || queue->dlq_after_max_retries) &&
-           std::int64_t{cursor->batch_retry_count} >= queue->retry_limit;
+    return queue && cursor && machine::keeps_dead_letters(*queue) &&
+           machine::retries_left(*queue, *cursor) == 0;
   });
 }
 

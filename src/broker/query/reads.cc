@@ -9,6 +9,7 @@
 #include "broker/pipeline/placement.h"
 #include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
+#include "machine/model/retry_policy.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -144,9 +145,8 @@ Reads::Span Reads::ack_span(const std::string& tenant, const store::PartitionRow
   if (!bytes) return {0, kSearchMessages};
   const auto cursor = decode_row<store::CursorRow>(*bytes);
   const auto queue = store_.get(Keyspace::queues, store::queue_key(tenant, partition.queue));
-  // Add one, because an ack in flight may still use a retry.
-  resolved.has_retries_left =
-      queue && std::int64_t{cursor.batch_retry_count} + 1 < decode_row<store::QueueRow>(*queue).retry_limit;
+  // An ack in flight may still use one.
+  resolved.has_retries_left = queue && machine::retries_left(decode_row<store::QueueRow>(*queue), cursor) > 1;
   Span span{cursor.committed + 1, 0};
   span.to = cursor.batch_end.value_or(span.from + kSearchMessages);
   if (cursor.lease_conflated && cursor.batch_end) span.from = *cursor.batch_end;

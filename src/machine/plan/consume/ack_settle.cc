@@ -1,6 +1,7 @@
 // Computes the cursor and dead letters that result from an ack. These functions write nothing.
 #include <algorithm>
 
+#include "machine/model/retry_policy.h"
 #include "machine/plan/consume/ack.h"
 #include "machine/plan/consume/pop.h"
 
@@ -9,10 +10,6 @@ namespace {
 
 bool is_nack(const ResolvedAck& resolved) {
   return resolved.status != AckStatus::completed;
-}
-
-bool keeps_dead_letters(const store::QueueRow& queue) {
-  return queue.dead_letter_queue || queue.dlq_after_max_retries;
 }
 
 // Advances the cursor and moves the attempt marker to the first uncommitted message.
@@ -75,8 +72,7 @@ Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>
                          std::int64_t now_us) {
   Settlement out{target.cursor, {}, false, true, 0};
   const std::int64_t first = target.cursor.committed + 1;
-  const std::int64_t limit = std::max(target.queue.retry_limit, 0);
-  const BatchSettler settler{target, resolved, target.cursor.batch_retry_count >= limit};
+  const BatchSettler settler{target, resolved, retries_left(target.queue, target.cursor) == 0};
   for (const ResolvedAck& message : resolved) out.failed += message.status == AckStatus::failed ? 1 : 0;
   const auto head = std::find_if(resolved.begin(), resolved.end(), is_nack);
   if (head != resolved.begin()) advance(out.cursor, std::prev(head)->offset);
