@@ -5,12 +5,11 @@
 
 #include <algorithm>
 
-#include "api/common/large_requests.h"
+#include "api/common/memory_pressure.h"
 #include "api/common/names.h"
 #include "api/common/request_policy.h"
 #include "api/messages/binary_body.h"
 #include "base/text.h"
-#include "broker/metrics/metrics.h"
 #include "json/reader.h"
 #include "json/writer.h"
 
@@ -194,18 +193,6 @@ machine::Command push_command(Context& context, PushJob& job, const std::string&
   return {tenant, make_uuid_v7(options.wall_us, options.random), std::move(prepared.command), deadline};
 }
 
-// The broker would reject the push too, but only after it has been copied several times.
-std::optional<broker::RequestError> check_memory_for(const Context& context, std::string_view body) {
-  if (body.size() < LargeRequests::kBytesMin) return std::nullopt;
-  const broker::NodeGauges node = context.broker.admin().metrics().gauges();
-  if (!node.memory_pressure) return std::nullopt;
-  return broker::RequestError{
-      "memory_pressure",
-      fmt::format("this node uses {} MiB of its memory limit of {} MiB; retry later, or raise the "
-                  "limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
-                  node.memory_used_bytes >> 20, node.memory_limit_bytes >> 20)};
-}
-
 }  // namespace
 
 broker::RequestResult<PushBody> parse_push(std::string_view body) {
@@ -236,7 +223,7 @@ std::string render_push(const PushBody& body, const std::vector<broker::PushItem
 }
 
 void handle_push(const SharedContext& context, Inbound inbound) {
-  if (auto error = check_memory_for(*context, inbound.request.body))
+  if (auto error = check_memory_for(*context, inbound.request.body.size()))
     return inbound.reply->send(request_error_response(*error));
   auto job = std::make_shared<PushJob>();
   job->body = std::move(inbound.request.body);

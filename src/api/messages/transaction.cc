@@ -1,6 +1,7 @@
 // The transaction handler and its response.
 #include "api/messages/transaction.h"
 
+#include "api/common/memory_pressure.h"
 #include "api/common/names.h"
 #include "api/common/request_policy.h"
 #include "api/common/submit.h"
@@ -267,6 +268,9 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
   auto parsed =
       parse_transaction(json_part(job->body), job->tenant, context->settings, timers, job->attached);
   if (!parsed) return reject(*inbound.reply, id, parsed.error());
+  // Checked after parsing, because a transaction that only acks must be accepted.
+  if (!parsed->push.items.empty())
+    if (auto error = check_memory_for(*context, job->body.size())) return reject(*inbound.reply, id, *error);
   report_ignored(*context, inbound.request, inbound.reply, parsed->push.ignored);
   if (!content_passes_policy(inbound, parsed->push.items, parsed->command)) return;
   auto charge = charge_timers(context->limiter, job->tenant, parsed->command.timers, Within::transaction);

@@ -129,6 +129,21 @@ def test_a_large_push_is_rejected_under_memory_pressure_before_it_is_parsed(brok
     assert broker.post("/api/v1/push", without_queue).json()["code"] == "memory_pressure"
 
 
+def test_a_large_transaction_is_rejected_under_memory_pressure_only_if_it_pushes(make_broker):
+    def transaction(*operations):
+        return broker.post("/api/v1/transaction", {"operations": operations, "padding": "x" * (1 << 20)})
+
+    broker = make_broker().start()
+    broker.push([item(0)])
+    restart_under_pressure(broker)
+    rejected = transaction({"type": "push", "items": [item(1)]})
+    assert rejected.status_code == 503 and rejected.headers["Retry-After"]
+    assert "retry later, or raise the limit" in rejected.text  # the broker's later check has a longer message
+    (message,) = broker.get("/api/v1/pop/queue/q").json()["messages"]
+    ids = {name: message[name] for name in ("transactionId", "partitionId", "leaseId")}
+    assert transaction({"type": "ack", "status": "completed", **ids}).json()["success"]
+
+
 def test_the_sink_commits_under_memory_pressure(make_broker, bucket):
     broker = make_broker().start()
     broker.push([item(number) for number in range(10)])
