@@ -2,6 +2,7 @@
 find_program(QUEEN_CARGO cargo REQUIRED)
 set(QUEEN_CARGO_HOME "" CACHE PATH "Where Cargo has downloaded the crates; empty for Cargo's default")
 set(QUEEN_CARGO_TARGET_DIR ${PROJECT_BINARY_DIR}/cargo CACHE PATH "Where Cargo builds; build trees may share it")
+set(QUEEN_CARGO_PROFILE release CACHE STRING "A profile of src/Cargo.toml")
 
 # queen_add_rust_library(<name> <directory>)
 # Adds the target <name> for the staticlib crate of that name in <directory>, and the crates below it.
@@ -18,8 +19,9 @@ function(queen_add_rust_library name directory)
   add_custom_command(
     OUTPUT ${archive}
     COMMAND ${CMAKE_COMMAND} -E env ${environment}
-            ${QUEEN_CARGO} build --release --locked --offline --quiet --target-dir ${QUEEN_CARGO_TARGET_DIR}
-    COMMAND ${CMAKE_COMMAND} -E copy ${QUEEN_CARGO_TARGET_DIR}/release/lib${name}.a ${archive}
+            ${QUEEN_CARGO} build --profile ${QUEEN_CARGO_PROFILE} --locked --offline --quiet
+            --target-dir ${QUEEN_CARGO_TARGET_DIR}
+    COMMAND ${CMAKE_COMMAND} -E copy ${QUEEN_CARGO_TARGET_DIR}/${QUEEN_CARGO_PROFILE}/lib${name}.a ${archive}
     DEPENDS ${directory}/Cargo.lock ${sources}
     WORKING_DIRECTORY ${directory}
     COMMENT "Building Rust library ${name}"
