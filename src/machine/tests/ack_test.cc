@@ -170,6 +170,28 @@ TEST_F(Ack, NackWithoutAnyLeaseDoesNothing) {
   EXPECT_EQ(node.dead_letters(), 0U);
 }
 
+TEST_F(Ack, RedeliversAMessageInsteadOfStoringADeadLetterWithoutItsPayload) {
+  node.configure({{"retryLimit", 0}});
+  const Pid pid = node.push("p", {"a", "b"}).pid;
+  node.pop();
+  AckCommand command;
+  for (const char* id : {"a", "b"}) command.items.push_back(node.ack_item(pid, id, kFailed, node.last_lease));
+  command.items[1].payload.reset();
+  const auto out = node.one<AckOutcome>(std::move(command));
+  EXPECT_TRUE(out.items[0].dlq);
+  EXPECT_FALSE(out.items[1].dlq);
+  EXPECT_EQ(node.dead_letters(), 1U);
+
+  ASSERT_EQ(node.pop().claims.at(0).first, 1U);
+  AckCommand alone;
+  alone.items.push_back(node.ack_item(pid, "b", AckStatus::dlq, node.last_lease));
+  alone.items[0].payload.reset();
+  EXPECT_FALSE(node.one<AckOutcome>(std::move(alone)).items[0].dlq);
+
+  ASSERT_EQ(node.pop().claims.at(0).first, 1U);
+  EXPECT_TRUE(ack(pid, "b", kFailed, node.last_lease).dlq);
+}
+
 TEST_F(Ack, GroupWithoutCursorIsUnresolvable) {
   const Pid pid = node.push("p", {"a"}).pid;
   EXPECT_THAT(ack(pid, "a", kOk, "").error, HasSubstr("unresolvable"));

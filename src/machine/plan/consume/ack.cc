@@ -110,7 +110,7 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   effect.row.offset = message.offset;
   effect.row.message_id = message.item->message_id;
   effect.row.transaction_id = message.item->transaction_id;
-  effect.row.payload = message.item->payload.value_or(Bytes());
+  effect.row.payload = *message.item->payload;
   const auto& own = message.item->error;
   effect.row.error = own && !own->empty() ? std::string_view(*own) : context.default_error;
   effect.row.retry_count = target.cursor.batch_retry_count;
