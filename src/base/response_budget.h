@@ -8,7 +8,8 @@
 
 namespace queen {
 
-// A response is never rejected or delayed; it is made smaller. Thread-safe. Must be owned by a shared_ptr.
+// A response is made smaller rather than delayed. It is rejected only if its one message is too large; see
+// admits(). Thread-safe. Must be owned by a shared_ptr.
 class ResponseBudget : public std::enable_shared_from_this<ResponseBudget> {
  public:
   static constexpr std::uint64_t kBytesDefault = 256ULL << 20;
@@ -24,6 +25,15 @@ class ResponseBudget : public std::enable_shared_from_this<ResponseBudget> {
   std::uint64_t allowance() const {
     return std::max((bytes_max_ - std::min(used_.load(), bytes_max_)) / 4, kAllowanceMin);
   }
+  // Returns whether a response may exceed its allowance, as a large message forces it to. Such responses may
+  // take twice the budget, and at least 32 MiB. Those of up to 1 MiB are always admitted.
+  bool admits(std::uint64_t bytes) const {
+    return bytes <= 4 * kAllowanceMin || used_ < std::max<std::uint64_t>(2 * bytes_max_, 32 << 20);
+  }
+  // The error text for a response that is not admitted.
+  static constexpr const char* kExhausted =
+      "clients have not yet received earlier large responses; retry later, or raise QUEEN_RESPONSE_BUDGET_MB";
+
   // Counts `bytes` as used until the last copy of the result is destroyed.
   Charge charge(std::uint64_t bytes) {
     used_ += bytes;

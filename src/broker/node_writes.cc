@@ -17,7 +17,7 @@ NodeWrites::NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads
                                   *node.threads.admin_readers, node.clock, node.random}),
       pushes_(pipeline.admitted(), reads, *node.threads.readers, node.clock, node.random),
       acks_([&pipeline](Pending pending) { pipeline.admit(std::move(pending)); }, reads,
-            *node.threads.readers, node.settings.entry_bytes_max),
+            *node.threads.readers, node.settings.entry_bytes_max, node.settings.memory.limit_bytes),
       pops_({pipeline.direct(), [&pipeline] { return pipeline.log_time_offset_us(); }, acks_, reads,
              *node.settings.responses, *node.threads.readers, *node.threads.timers, node.clock, node.random},
             node.log) {}

@@ -15,7 +15,7 @@ namespace queen::broker {
 struct PopPart {
   machine::PopClaim claim;
   Messages messages;
-  bool over_budget = false;  // was not read, because the earlier parts fill the response
+  bool over_budget = false;  // has no messages, because they do not fit the response budget
 };
 struct PopResponse {
   std::vector<PopPart> parts;

@@ -8,6 +8,7 @@
 #include "api/common/names.h"
 #include "api/common/request_policy.h"
 #include "api/messages/read_entries.h"
+#include "base/hash.h"
 #include "json/reader.h"
 #include "json/writer.h"
 
@@ -72,6 +73,15 @@ void write_entry(std::string& text, JsonWriter& out, const broker::FetchEntry& e
 
 // A fetch in flight. If a read returns too little, it waits for an append and reads again. The append and
 // deadline callbacks run on threads that must not block, so they post the read to a query thread.
+// A client that sets maxBytes decides the order. Otherwise the start varies as the offsets advance, so that a
+// partition with a backlog cannot starve those behind it.
+std::size_t first_entry_to_read(const FetchRequest& request) {
+  if (request.bytes_max || request.entries.size() < 2) return 0;
+  std::uint64_t offsets = 0;
+  for (const broker::FetchEntry& entry : request.entries) offsets += entry.offset;
+  return offsets == 0 ? 0 : xxh3_64(std::to_string(offsets)) % request.entries.size();
+}
+
 class FetchJob : public std::enable_shared_from_this<FetchJob> {
  public:
   FetchJob(SharedContext context, std::string tenant, std::unique_ptr<Reply> reply, FetchRequest request)
@@ -108,8 +118,13 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     if (!pending_.claim()) return;
     end_wait();
     if (!results) return pending_.send(request_error_response(results.error()));
-    std::size_t records = 0;
-    for (const auto& result : *results) records += result.messages.messages.size();
+    std::size_t records = 0, bytes = 0;
+    for (const auto& result : *results) {
+      records += result.messages.messages.size();
+      bytes += result.messages.bytes();
+    }
+    if (!budget.admits(bytes))
+      return pending_.send(request_error_response({"memory_pressure", ResponseBudget::kExhausted}));
     http::Response response = with_items(json_response(200, render_fetch(request_, *results)), records);
     response.undelivered =
         std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});
@@ -246,7 +261,9 @@ broker::RequestResult<std::vector<broker::FetchEntryResponse>> read_entries(brok
   // a shared budget. Once it is spent, each returns only its first record, or none if the client set it.
   std::uint64_t left = std::min(bytes_max, request.bytes_max.value_or(bytes_max));
   std::uint64_t response_left = request.response_bytes_max;
-  for (std::size_t i = 0; i < out->size() && response_left > 0 && (left > 0 || !request.bytes_max); ++i) {
+  const std::size_t first = first_entry_to_read(request);
+  for (std::size_t n = 0; n < out->size() && response_left > 0 && (left > 0 || !request.bytes_max); ++n) {
+    const std::size_t i = (first + n) % out->size();
     broker::FetchEntryResponse& result = (*out)[i];
     broker::FetchEntry entry = request.entries[i];
     const std::uint64_t end = result.high_watermark;

@@ -65,7 +65,8 @@ std::string render_pop_frames(const PopEcho& echo, const broker::PopResponse& re
     append_le<std::uint64_t>(out, claim.pid.value);
     append_sized16(out, claim.partition);
     append_le<std::uint64_t>(out, claim.deliver_from);
-    append_le<std::uint64_t>(out, claim.last);
+    // The claim has been shortened if not all of its messages were read.
+    append_le<std::uint64_t>(out, read.messages.empty() ? claim.last : read.messages.back().offset);
     append_le<std::uint32_t>(out, claim.delivery_attempt);
     const auto records = split_into_records(read.messages);
     append_le(out, static_cast<std::uint32_t>(records.size()));

@@ -44,7 +44,7 @@ constexpr std::array kDocs = {
              "fetch",
              "reads",
              "Read records by offset. Once the response has 128 MiB, or less on a node that is short of "
-             "memory, the remaining entries have no records",
+             "memory, the entries that were not read yet have no records",
              {},
              R"({"$ref":"#/components/schemas/FetchRequest"})",
              true,

@@ -20,5 +20,14 @@ TEST(ResponseBudget, TheAllowanceFallsToAMinimumAndReturnsWithTheLastCopyOfAChar
   EXPECT_EQ(budget->allowance(), 4U << 20);
 }
 
+TEST(ResponseBudget, LargeResponsesAreAdmittedUpToTwiceTheBudget) {
+  const auto budget = std::make_shared<ResponseBudget>(64 << 20);
+  const ResponseBudget::Charge first = budget->charge((128 << 20) - 1);
+  EXPECT_TRUE(budget->admits(60 << 20));
+  const ResponseBudget::Charge second = budget->charge(1);
+  EXPECT_FALSE(budget->admits((1 << 20) + 1));
+  EXPECT_TRUE(budget->admits(1 << 20));
+}
+
 }  // namespace
 }  // namespace queen::response_budget_test

@@ -53,7 +53,23 @@ std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
   return bytes;
 }
 
+// A twelfth of the memory limit covers the messages of any one pop, if the settings follow
+// docs/operations/sizing.md.
+std::uint64_t payload_limit(std::uint64_t entry_bytes_max, std::uint64_t memory_limit_bytes) {
+  constexpr std::uint64_t kBytesMin = 8 << 20;
+  if (memory_limit_bytes == 0) return entry_bytes_max;
+  return std::min(entry_bytes_max, std::max(memory_limit_bytes / 12, kBytesMin));
+}
+
 }  // namespace
+
+AckFlow::AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers,
+                 std::uint64_t entry_bytes_max, std::uint64_t memory_limit_bytes)
+    : admit_(std::move(admit)),
+      reads_(reads),
+      readers_(readers),
+      entry_bytes_max_(entry_bytes_max),
+      payload_bytes_max_(payload_limit(entry_bytes_max, memory_limit_bytes)) {}
 
 struct AckFlow::Call {
   machine::Command command;
@@ -92,7 +108,8 @@ void AckFlow::ack(machine::Command command, Done done) {
 }
 
 void AckFlow::fill_and_submit(const CallPtr& call) {
-  const Status status = fill_payloads(reads_, call->command.tenant, acks_of(call->command), entry_bytes_max_);
+  const Status status =
+      fill_payloads(reads_, call->command.tenant, acks_of(call->command), payload_bytes_max_);
   if (!status) return call->fail_read(status.error());
   submit(call);
 }

@@ -17,8 +17,9 @@ class AckFlow {
  public:
   using Done = Callback<machine::Outcome>;
   // `admit` submits a command through the disk watermark and admission control.
-  AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers, std::uint64_t entry_bytes_max)
-      : admit_(std::move(admit)), reads_(reads), readers_(readers), entry_bytes_max_(entry_bytes_max) {}
+  // `memory_limit_bytes` is 0 if there is no limit.
+  AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers, std::uint64_t entry_bytes_max,
+          std::uint64_t memory_limit_bytes);
 
   // `command` must hold an AckCommand or a TransactionCommand.
   void ack(machine::Command command, Done done);
@@ -37,6 +38,7 @@ class AckFlow {
   Reads& reads_;
   Pool& readers_;
   const std::uint64_t entry_bytes_max_;
+  const std::uint64_t payload_bytes_max_;  // of the dead letters of one request
 };
 
 }  // namespace queen::broker

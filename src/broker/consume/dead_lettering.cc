@@ -28,14 +28,16 @@ Error unreadable_message() {
 }
 
 Error dead_letters_too_large(const Budget& budget) {
-  return Error{Errc::full, fmt::format("dead-letter payloads (at least {} bytes) exceed "
-                                       "QUEEN_RAFT_ENTRY_MAX_BYTES ({}); acknowledge fewer at a time",
-                                       budget.payload_bytes, budget.payload_bytes_max)};
+  return Error{
+      Errc::full,
+      fmt::format("dead-letter payloads (at least {} bytes) exceed the limit of {}, which is "
+                  "QUEEN_RAFT_ENTRY_MAX_BYTES or a twelfth of the memory limit; acknowledge fewer at a time",
+                  budget.payload_bytes, budget.payload_bytes_max)};
 }
 
-bool may_dead_letter(const machine::AckItem& item, bool has_retries_left) {
+bool may_dead_letter(const machine::AckItem& item, bool keeps_failed) {
   if (item.status == machine::AckStatus::dlq) return true;
-  return item.status == machine::AckStatus::failed && !has_retries_left;
+  return item.status == machine::AckStatus::failed && keeps_failed;
 }
 
 // `items` are the indexes in `ack.items` that refer to one partition.
@@ -43,7 +45,7 @@ Status fill_partition(Reads& reads, const Reads::ResolvedAcks& resolved, machine
                       const std::vector<std::size_t>& items, Budget& budget) {
   std::multimap<std::uint64_t, std::size_t> wanted;
   for (std::size_t i = 0; i < items.size(); ++i) {
-    if (resolved.offsets[i] && may_dead_letter(ack.items[items[i]], resolved.has_retries_left))
+    if (resolved.offsets[i] && may_dead_letter(ack.items[items[i]], resolved.keeps_failed))
       wanted.emplace(*resolved.offsets[i], items[i]);
   }
   auto next = wanted.begin();
@@ -77,7 +79,7 @@ Status fill_group(Reads& reads, const std::string& tenant, machine::AckCommand& 
   }
   for (const auto& [target, items] : by_target) {
     const bool needs_payloads = std::any_of(
-        items.begin(), items.end(), [&](std::size_t i) { return may_dead_letter(ack.items[i], false); });
+        items.begin(), items.end(), [&](std::size_t i) { return may_dead_letter(ack.items[i], true); });
     if (!needs_payloads) continue;
     std::vector<Hash128> hashes;
     hashes.reserve(items.size());

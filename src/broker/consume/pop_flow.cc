@@ -172,6 +172,8 @@ PopResponse PopFlow::read_claims(const PopCall& pop, PopOutcome outcome) {
     const std::uint64_t metadata = kMessageMetadataBytes + claim.partition.size() + pop.group.size();
     read = reads_.range(claim.pid, claim.queue_id, claim.deliver_from,
                         std::min(claim.last, claim.deliver_from + left / metadata), left);
+    over_budget = !claim.exhausted && !responses_.admits(read.bytes());
+    if (over_budget) read = {};
     if (!claim.exhausted) bytes += read.bytes() + read.messages.size() * metadata;
     reads_.decryptor().decrypt(pop.command.tenant, read);
   }
@@ -271,17 +273,18 @@ void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
     for (const Pid lost : trim->lost)
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
-  std::optional<RequestError> unreadable;
+  std::optional<RequestError> error;  // reported only if no message is left
   for (const auto& [claim, read, over_budget] : response.parts) {
+    if (over_budget && !error) error = RequestError{"memory_pressure", ResponseBudget::kExhausted};
     if (!read.messages.empty() || over_budget) continue;
-    unreadable = read.key_error.value_or(RequestError{
+    error = read.key_error.value_or(RequestError{
         "internal",
         fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",
                     claim.partition, claim.first)});
   }
   std::erase_if(response.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
-  if (!response.parts.empty() || !unreadable) return finish(pop, std::move(response));
-  finish(pop, tl::unexpected(*std::move(unreadable)));
+  if (!response.parts.empty() || !error) return finish(pop, std::move(response));
+  finish(pop, tl::unexpected(*std::move(error)));
 }
 
 void PopFlow::finish(const PopPtr& pop, RequestResult<PopResponse> response) {

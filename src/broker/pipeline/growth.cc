@@ -48,10 +48,18 @@ bool grows_memory(const store::Store& store, const machine::Command& command) {
     return false;
   if (const auto* kv = std::get_if<machine::KvCommand>(&command.body))
     return !std::ranges::all_of(kv->ops, is_needed_under_pressure);
-  const auto dead_letters = [&](const auto& ack) { return creates_dead_letters(store, command.tenant, ack); };
-  if (const auto* ack = std::get_if<machine::AckCommand>(&command.body)) return dead_letters(*ack);
-  const auto* transaction = std::get_if<machine::TransactionCommand>(&command.body);
-  return grows(command) || (transaction != nullptr && std::ranges::any_of(transaction->acks, dead_letters));
+  return grows(command) || dead_letter_bytes(store, command) > 0;
+}
+
+std::uint64_t dead_letter_bytes(const store::Store& store, const machine::Command& command) {
+  const auto bytes_of = [&](const machine::AckCommand& ack) -> std::uint64_t {
+    return creates_dead_letters(store, command.tenant, ack) ? machine::estimated_bytes(ack) : 0;
+  };
+  if (const auto* ack = std::get_if<machine::AckCommand>(&command.body)) return bytes_of(*ack);
+  std::uint64_t bytes = 0;
+  if (const auto* transaction = std::get_if<machine::TransactionCommand>(&command.body))
+    for (const machine::AckCommand& ack : transaction->acks) bytes += bytes_of(ack);
+  return bytes;
 }
 
 std::vector<NewGroup> groups_to_register(const store::Store& store, const machine::Command& command) {

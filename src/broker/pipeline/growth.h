@@ -53,6 +53,10 @@ inline bool grows(const machine::Command& command) {
 // Takes the store's read lock.
 bool grows_memory(const store::Store& store, const machine::Command& command);
 
+// Returns about the size of the dead letters that the command's acks would create. Takes the store's read
+// lock.
+std::uint64_t dead_letter_bytes(const store::Store& store, const machine::Command& command);
+
 struct NewGroup {
   std::string queue, group;
 };

@@ -6,6 +6,21 @@
 
 namespace queen::broker {
 
+namespace {
+
+// Admission control does not limit acks, and a dead letter is copied several times until it is checkpointed.
+// At most half the limit is reserved, so that an idle node can dead-letter any message.
+Status reserve_for_dead_letters(const NodeContext& node, MemoryWatermark& memory,
+                                const machine::Command& command) {
+  constexpr std::uint64_t kCopies = 5;  // measured
+  constexpr std::uint64_t kUnreservedBytesMax = 256 << 10;
+  const std::uint64_t bytes = dead_letter_bytes(node.store, command);
+  if (bytes <= kUnreservedBytesMax) return {};
+  return memory.reserve(std::min(kCopies * bytes, node.settings.memory.limit_bytes / 2));
+}
+
+}  // namespace
+
 Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
     : node_(node),
       watermark_(node.disk, node.settings.directory,
@@ -64,6 +79,9 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
   if (memory_.closed() && grows_memory(node_.store, pending.command))
     return pending.done(tl::unexpected(RequestError{"memory_pressure", memory_.error_text()}));
+  if (const Status reserved = reserve_for_dead_letters(node_, memory_, pending.command); !reserved)
+    return pending.done(
+        tl::unexpected(RequestError{"memory_pressure", "storing the dead letters " + reserved.error().what}));
   if (!growing) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {

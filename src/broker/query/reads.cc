@@ -22,7 +22,32 @@ constexpr std::uint32_t kFetchRecordsMax = 10'000;
 constexpr std::size_t kRowsPerLock = 1024;  // limits how long apply can be blocked
 
 // Appends `batch` to `to`, decompressing payloads as needed.
+// A record is decoded whole, so a few messages of a large push would keep all of it in memory. If they need
+// less than half of their buffers, they are copied into one of their own.
+void shrink_buffers(qlog::ReadBatch& batch) {
+  constexpr std::uint64_t kUnusedBytesMin = 64 << 10;
+  std::uint64_t held = 0, needed = 0;
+  for (const auto& buffer : batch.buffers) held += buffer->size();
+  if (held < kUnusedBytesMin) return;
+  for (const auto& [offset, created_at, frame] : batch.messages)
+    needed += frame.transaction_id.size() + frame.producer_sub.value_or("").size() + frame.payload.size();
+  if (held < 2 * needed + kUnusedBytesMin) return;
+  auto own = std::make_shared<Bytes>();
+  own->reserve(needed);  // so that appending does not move it
+  const auto copy = [&own](std::string_view& view) {
+    own->append(view);
+    view = std::string_view(*own).substr(own->size() - view.size());
+  };
+  for (auto& [offset, created_at, frame] : batch.messages) {
+    copy(frame.transaction_id);
+    if (frame.producer_sub) copy(*frame.producer_sub);
+    copy(frame.payload);
+  }
+  batch.buffers = {std::move(own)};
+}
+
 void append_messages(Messages& to, qlog::ReadBatch batch) {
+  shrink_buffers(batch);
   to.messages.reserve(to.messages.size() + batch.messages.size());
   for (const auto& read : batch.messages) {
     Message message{
@@ -51,9 +76,13 @@ Messages Reads::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std:
   for (std::uint64_t bytes = 0; next <= last && bytes < bytes_max; bytes = out.bytes()) {
     const auto left = static_cast<std::uint32_t>(std::min<std::uint64_t>(last - next + 1, kFetchRecordsMax));
     auto batch = logs_.read(log, pid, next, {last + 1, left, bytes_max - bytes});
-    if (!batch || batch->messages.empty() || batch->messages.front().offset != next) break;
-    next = batch->messages.back().offset + 1;
+    if (!batch) break;
+    auto end = batch->messages.begin();
+    for (; end != batch->messages.end() && end->offset == next; ++end) ++next;
+    batch->messages.erase(end, batch->messages.end());
+    const bool cut_short = batch->messages.size() < left;
     append_messages(out, std::move(*batch));
+    if (cut_short) break;
   }
   return out;
 }
@@ -145,8 +174,12 @@ Reads::Span Reads::ack_span(const std::string& tenant, const store::PartitionRow
   if (!bytes) return {0, kSearchMessages};
   const auto cursor = decode_row<store::CursorRow>(*bytes);
   const auto queue = store_.get(Keyspace::queues, store::queue_key(tenant, partition.queue));
-  // An ack in flight may still use one.
-  resolved.has_retries_left = queue && machine::retries_left(decode_row<store::QueueRow>(*queue), cursor) > 1;
+  if (queue) {
+    const auto options = decode_row<store::QueueRow>(*queue);
+    // An ack in flight may use the last retry.
+    resolved.keeps_failed =
+        machine::keeps_dead_letters(options) && machine::retries_left(options, cursor) <= 1;
+  }
   Span span{cursor.committed + 1, 0};
   span.to = cursor.batch_end.value_or(span.from + kSearchMessages);
   if (cursor.lease_conflated && cursor.batch_end) span.from = *cursor.batch_end;

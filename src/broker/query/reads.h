@@ -41,7 +41,7 @@ class Reads {
   struct ResolvedAcks {
     Pid pid;
     std::uint64_t queue_id = 0;
-    bool has_retries_left = false;  // a `failed` ack is certain to cause a retry, not a dead letter
+    bool keeps_failed = true;  // a `failed` ack may create a dead letter
     std::vector<std::optional<std::uint64_t>> offsets;
     machine::ColdData cold;  // the evicted rows that were used, for the planner
   };

@@ -24,7 +24,7 @@ class PopFlowTest : public testing::NodeContextFixture {
   const machine::Outcome empty_{{}, {}, machine::PopOutcome{}};
   const QueueName name_{std::string(kDefaultTenant), "orders"};
   Reads reads_{store_, *logs_, clock_};
-  AckFlow acks_{nullptr, reads_, *threads_.readers, 0};
+  AckFlow acks_{nullptr, reads_, *threads_.readers, 0, 0};
   PopFlow flow_{{submit_, [] { return 0; }, acks_, reads_, *node_.settings.responses, *threads_.readers,
                  timers(), clock_, random_},
                 node_.log};

@@ -9,6 +9,7 @@ import pathlib
 import re
 import shutil
 import socket
+import struct
 import uuid
 
 import pytest
@@ -20,6 +21,10 @@ from waiting import wait_until
 
 def anonymous_mib(broker) -> float:
     return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
+
+
+def peak_resident_mib(broker) -> float:
+    return int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
 
 
 @contextlib.contextmanager
@@ -242,6 +247,69 @@ def test_shortened_pops_do_not_starve_a_partition(make_broker):
         broker.ack_all(popped)
         broker.push([busy] * len(popped["messages"]))
     pytest.fail("the quiet partition was never delivered")
+
+
+def test_shortened_fetches_do_not_starve_a_partition(make_broker):
+    broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
+    broker.push([{"queue": "q", "partition": "busy", "payload": "x" * 600_000}] * 10)
+    broker.push([{"queue": "q", "partition": "quiet", "payload": 1}])
+
+    def quiet_records(busy_offset):
+        entries = [{"queue": "q", "partition": "busy", "offset": busy_offset}, {"queue": "q", "partition": "quiet", "offset": 0}]
+        return broker.post("/api/v1/fetch", {"entries": entries}).json()["entries"][1]["records"]
+
+    assert any(quiet_records(offset) for offset in range(10))
+
+
+def test_a_shortened_binary_pop_reports_the_last_offset_that_it_delivers(make_broker):
+    broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
+    broker.push([{"queue": "q", "partition": "only", "payload": "x" * 200_000}] * 10)
+    body = broker.get("/api/v1/pop/queue/q", batch=10, frames="true").content
+    assert struct.unpack_from("<QQ", body, body.index(b"only") + 4) == (0, 0)
+
+
+def test_a_read_does_not_hold_the_whole_push_of_each_message(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
+    for partition in range(40):
+        broker.push([{"queue": "q", "partition": str(partition), "payload": payload} for payload in (1, "x" * 5_000_000)])
+    assert broker.terminate() == 0
+    broker.start()
+    entries = [{"queue": "q", "partition": str(partition), "offset": 0, "maxBytes": 1} for partition in range(40)]
+    response = broker.post("/api/v1/fetch", {"entries": entries})
+    assert [len(entry["records"]) for entry in response.json()["entries"]] == [1] * 40
+    assert peak_resident_mib(broker) < 160
+
+
+def test_an_ack_loads_only_the_dead_letters_that_fit_the_memory_limit(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
+
+    def fail_40_mb(queue, **options):
+        assert broker.post("/api/v1/configure", {"queue": queue, "options": {"retryLimit": 0, **options}}).status_code == 200
+        acks = []
+        for partition in range(40):
+            broker.push([{"queue": queue, "partition": str(partition), "payload": "x" * 1_000_000}])
+            (message,) = broker.pop(queue)["messages"]
+            acks.append({"status": "failed", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}})
+        return acks, broker.post("/api/v1/ack/batch", {"acknowledgments": acks})
+
+    assert fail_40_mb("drops", deadLetterQueue=False, dlqAfterMaxRetries=False)[1].status_code == 200
+    acks, response = fail_40_mb("keeps")
+    assert response.status_code == 400 and "acknowledge fewer at a time" in response.text
+    assert all(result["dlq"] for result in broker.post("/api/v1/ack/batch", {"acknowledgments": acks[:8]}).json())
+
+
+@pytest.mark.parametrize("read", ["pop", "fetch"])
+def test_large_messages_are_withheld_while_earlier_responses_are_unread(make_broker, read):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    broker.push([{"queue": "q", "payload": "x" * 16_000_000}])
+    broker.push([{"queue": "small", "payload": 1}])
+    pops = [f"GET /api/v1/pop/queue/q?subscriptionMode=all&consumerGroup=g{n}" for n in range(24)]
+    requests = (pops,) if read == "pop" else (["POST /api/v1/fetch"] * 24, json.dumps({"entries": [{"queue": "q", "offset": 0}]}))
+    with stalled_clients(broker, *requests) as statuses:
+        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+        assert len(broker.pop("small")["messages"]) == 1
+    for group in range(24):
+        wait_until(lambda: broker.get("/api/v1/pop/queue/q", subscriptionMode="all", consumerGroup=f"g{group}").status_code == 200)
 
 
 def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_broker):
