@@ -52,7 +52,16 @@ void NodeWrites::push(machine::Command command, Callback<PushResponse> done) {
 
 void NodeWrites::ack(machine::Command command, Callback<machine::Outcome> done) {
   auto counted = counts_.ack(command, std::move(done));
-  acks_.ack(std::move(command), std::move(counted));
+  if (!node_.settings.raft || !AckFlow::reads_payloads(command))
+    return acks_.ack(std::move(command), std::move(counted));
+  // The message may have been popped through another node, and this one must know the lease to find it.
+  machine::Command barrier = internal_command(machine::BarrierCommand{}, node_.clock, node_.random);
+  barrier.deadline_mono_us = command.deadline_mono_us;
+  pipeline_.submit({std::move(barrier), [this, command = std::move(command), done = std::move(counted)](
+                                            const RequestResult<machine::Outcome>& caught_up) mutable {
+                      if (!caught_up) return done(tl::unexpected(caught_up.error()));
+                      acks_.ack(std::move(command), std::move(done));
+                    }});
 }
 
 WriteService::PopId NodeWrites::pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,

@@ -71,8 +71,6 @@ void write_entry(std::string& text, JsonWriter& out, const broker::FetchEntry& e
   out.name("logStartOffset").number(result.log_start).close('}');
 }
 
-// A fetch in flight. If a read returns too little, it waits for an append and reads again. The append and
-// deadline callbacks run on threads that must not block, so they post the read to a query thread.
 // A client that sets maxBytes decides the order. Otherwise the start varies as the offsets advance, so that a
 // partition with a backlog cannot starve those behind it.
 std::size_t first_entry_to_read(const FetchRequest& request) {
@@ -82,6 +80,21 @@ std::size_t first_entry_to_read(const FetchRequest& request) {
   return offsets == 0 ? 0 : xxh3_64(std::to_string(offsets)) % request.entries.size();
 }
 
+// Empties the entries that the budget does not admit. Returns false if that leaves no records.
+bool withhold_large_records(const ResponseBudget& budget, std::vector<broker::FetchEntryResponse>& results) {
+  bool withheld = false, kept = false;
+  for (broker::FetchEntryResponse& result : results) {
+    if (!budget.admits(result.messages.bytes())) {
+      result.messages = {};
+      withheld = true;
+    }
+    kept = kept || !result.messages.messages.empty();
+  }
+  return kept || !withheld;
+}
+
+// A fetch in flight. If a read returns too little, it waits for an append and reads again. The append and
+// deadline callbacks run on threads that must not block, so they post the read to a query thread.
 class FetchJob : public std::enable_shared_from_this<FetchJob> {
  public:
   FetchJob(SharedContext context, std::string tenant, std::unique_ptr<Reply> reply, FetchRequest request)
@@ -118,13 +131,10 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     if (!pending_.claim()) return;
     end_wait();
     if (!results) return pending_.send(request_error_response(results.error()));
-    std::size_t records = 0, bytes = 0;
-    for (const auto& result : *results) {
-      records += result.messages.messages.size();
-      bytes += result.messages.bytes();
-    }
-    if (!budget.admits(bytes))
+    if (!withhold_large_records(budget, *results))
       return pending_.send(request_error_response({"memory_pressure", ResponseBudget::kExhausted}));
+    std::size_t records = 0;
+    for (const auto& result : *results) records += result.messages.messages.size();
     http::Response response = with_items(json_response(200, render_fetch(request_, *results)), records);
     response.undelivered =
         std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});

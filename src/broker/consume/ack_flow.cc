@@ -96,13 +96,16 @@ struct AckFlow::Call {
   }
 };
 
+bool AckFlow::reads_payloads(machine::Command& command) {
+  return std::ranges::any_of(acks_of(command), may_dead_letter);
+}
+
 void AckFlow::ack(machine::Command command, Done done) {
   auto call = std::make_shared<Call>();
   call->transaction = std::holds_alternative<TransactionCommand>(command.body);
   call->command = std::move(command);
   call->done = std::move(done);
-  const auto acks = acks_of(call->command);
-  if (std::none_of(acks.begin(), acks.end(), may_dead_letter)) return submit(call);
+  if (!reads_payloads(call->command)) return submit(call);
   // A dead letter carries its payload, which only the log has.
   readers_.post([this, call] { fill_and_submit(call); });
 }

@@ -21,6 +21,9 @@ class AckFlow {
   AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers, std::uint64_t entry_bytes_max,
           std::uint64_t memory_limit_bytes);
 
+  // Returns whether ack() reads the store and the log for `command` before it submits it.
+  static bool reads_payloads(machine::Command& command);
+
   // `command` must hold an AckCommand or a TransactionCommand.
   void ack(machine::Command command, Done done);
 

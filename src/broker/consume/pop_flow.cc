@@ -268,6 +268,8 @@ machine::ReleaseCommand PopFlow::trim_claims(const PopCommand& pop, const PopRes
 void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
                          const RequestResult<machine::Outcome>& outcome) {
   if (!outcome) return finish(pop, tl::unexpected(outcome.error()));
+  if (!response.parts.empty() && std::ranges::all_of(response.parts, &PopPart::over_budget))
+    return finish(pop, tl::unexpected(RequestError{"memory_pressure", ResponseBudget::kExhausted}));
   if (const auto* trim = std::get_if<machine::ReleaseOutcome>(&outcome->body)) {
     // These leases expired during the read, and another consumer may hold the messages now.
     for (const Pid lost : trim->lost)
@@ -275,7 +277,6 @@ void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
   }
   std::optional<RequestError> error;  // reported only if no message is left
   for (const auto& [claim, read, over_budget] : response.parts) {
-    if (over_budget && !error) error = RequestError{"memory_pressure", ResponseBudget::kExhausted};
     if (!read.messages.empty() || over_budget) continue;
     error = read.key_error.value_or(RequestError{
         "internal",

@@ -14,6 +14,7 @@ Status reserve_for_dead_letters(const NodeContext& node, MemoryWatermark& memory
                                 const machine::Command& command) {
   constexpr std::uint64_t kCopies = 5;  // measured
   constexpr std::uint64_t kUnreservedBytesMax = 256 << 10;
+  if (node.settings.memory.limit_bytes == 0) return {};
   const std::uint64_t bytes = dead_letter_bytes(node.store, command);
   if (bytes <= kUnreservedBytesMax) return {};
   return memory.reserve(std::min(kCopies * bytes, node.settings.memory.limit_bytes / 2));

@@ -19,6 +19,7 @@ Bytes DeadLetterPayload::encode() const {
 }
 
 DeadLetterPayload DeadLetterPayload::decode(BytesView field) {
+  if (field.empty()) return {"null", false};  // older builds could store a dead letter without its payload
   if (field.starts_with(kEncryptedFlag)) return {field.substr(1), true};
   return {field, crypto::read_legacy_envelope(field).has_value()};
 }

@@ -21,7 +21,6 @@ using store::Keyspace;
 constexpr std::uint32_t kFetchRecordsMax = 10'000;
 constexpr std::size_t kRowsPerLock = 1024;  // limits how long apply can be blocked
 
-// Appends `batch` to `to`, decompressing payloads as needed.
 // A record is decoded whole, so a few messages of a large push would keep all of it in memory. If they need
 // less than half of their buffers, they are copied into one of their own.
 void shrink_buffers(qlog::ReadBatch& batch) {
@@ -46,6 +45,7 @@ void shrink_buffers(qlog::ReadBatch& batch) {
   batch.buffers = {std::move(own)};
 }
 
+// Appends `batch` to `to`, decompressing payloads as needed.
 void append_messages(Messages& to, qlog::ReadBatch batch) {
   shrink_buffers(batch);
   to.messages.reserve(to.messages.size() + batch.messages.size());

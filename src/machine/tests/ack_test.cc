@@ -170,26 +170,25 @@ TEST_F(Ack, NackWithoutAnyLeaseDoesNothing) {
   EXPECT_EQ(node.dead_letters(), 0U);
 }
 
-TEST_F(Ack, RedeliversAMessageInsteadOfStoringADeadLetterWithoutItsPayload) {
+TEST_F(Ack, ChangesNothingIfADeadLetterLacksItsPayload) {
   node.configure({{"retryLimit", 0}});
   const Pid pid = node.push("p", {"a", "b"}).pid;
   node.pop();
-  AckCommand command;
-  for (const char* id : {"a", "b"}) command.items.push_back(node.ack_item(pid, id, kFailed, node.last_lease));
-  command.items[1].payload.reset();
-  const auto out = node.one<AckOutcome>(std::move(command));
-  EXPECT_TRUE(out.items[0].dlq);
-  EXPECT_FALSE(out.items[1].dlq);
-  EXPECT_EQ(node.dead_letters(), 1U);
+  AckCommand whole;
+  for (const char* id : {"a", "b"}) whole.items.push_back(node.ack_item(pid, id, kFailed, node.last_lease));
+  AckCommand lacking = whole;
+  lacking.items[1].payload.reset();
 
-  ASSERT_EQ(node.pop().claims.at(0).first, 1U);
-  AckCommand alone;
-  alone.items.push_back(node.ack_item(pid, "b", AckStatus::dlq, node.last_lease));
-  alone.items[0].payload.reset();
-  EXPECT_FALSE(node.one<AckOutcome>(std::move(alone)).items[0].dlq);
+  const auto rejected = node.one<AckOutcome>(lacking);
+  EXPECT_FALSE(rejected.items[0].success);
+  EXPECT_THAT(rejected.items[1].error, HasSubstr("repeat the acknowledgment"));
+  TransactionCommand transaction;
+  transaction.acks.push_back(lacking);
+  EXPECT_EQ(node.one<TransactionOutcome>(std::move(transaction)).reason, "rejected_ack");
+  EXPECT_EQ(node.dead_letters(), 0U);
 
-  ASSERT_EQ(node.pop().claims.at(0).first, 1U);
-  EXPECT_TRUE(ack(pid, "b", kFailed, node.last_lease).dlq);
+  EXPECT_TRUE(node.one<AckOutcome>(whole).items[1].dlq);
+  EXPECT_EQ(node.dead_letters(), 2U);
 }
 
 TEST_F(Ack, GroupWithoutCursorIsUnresolvable) {

@@ -115,6 +115,23 @@ def test_a_lagging_follower_never_responds_with_stale_data(make_cluster):
     assert follower.post("/api/v1/ephemeral/push", {"queue": "q", "messages": []}).json()["code"] == "ephemeral_disabled"
 
 
+def test_a_follower_that_has_not_seen_the_pop_stores_the_payload_of_a_dead_letter(make_cluster):
+    cluster = make_cluster(proxied=True).start()
+    leader, follower, _ = cluster.roles()
+    cluster.isolate(follower)
+    leader.push([{"queue": "orders", "payload": "the payload"}])
+    (message,) = leader.pop("orders")["messages"]
+    ack = {"status": "dlq", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}}
+
+    def heal_once_received():
+        wait_until(lambda: not follower.raft()["leader"])
+        cluster.heal()
+
+    (response,) = in_parallel(follower, [("POST", "/api/v1/ack", ack)], heal_once_received)
+    assert response.json()[0]["dlq"], response.text
+    assert [letter["data"] for letter in leader.get("/api/v1/dlq").json()["messages"]] == ["the payload"]
+
+
 def test_a_restarted_follower_purges_dead_letters_that_it_missed(cluster):
     leader, follower, _ = cluster.roles()
     follower.kill9()

@@ -13,6 +13,8 @@ namespace {
 constexpr std::string_view kBadLease = "invalid or expired lease";
 constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
+constexpr std::string_view kNoPayload =
+    "the queue's options or the lease changed while the dead letter was prepared; repeat the acknowledgment";
 constexpr std::string_view kNoError = "Retries exhausted";
 // Leases held longer than this are excluded from the autopilot's throughput estimate.
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
@@ -197,6 +199,10 @@ void ack_target(const AckContext& context, AckTarget& target) {
   if (!resolved.empty())
     settlement =
         live ? settle_leased(target, resolved, context.cycle.now) : settle_unleased(target, resolved);
+  // The broker attaches payloads before planning, and only where it expects a dead letter.
+  const auto has_payload = [](const ResolvedAck* message) { return message->item->payload.has_value(); };
+  if (!std::ranges::all_of(settlement.dead_lettered, has_payload))
+    return context.fail(target.items, kNoPayload);
   set_item_outcomes(context, target, offsets, settlement);
   if (live) sample_drain(context, target, settlement);
   write(context, target, settlement);

@@ -41,21 +41,9 @@ struct BatchSettler {
   const std::vector<ResolvedAck>& resolved;
   bool retries_exhausted = false;  // evaluated before this ack
 
-  bool keeps(const ResolvedAck& nack) const {
-    return nack.status == AckStatus::dlq || keeps_dead_letters(target.queue);
-  }
-
-  // The broker attaches payloads only where it expects a dead letter, and the queue's options or the cursor
-  // may have changed since. A message without its payload is delivered again instead of being lost.
-  bool redelivers(const ResolvedAck& message) const {
-    if (!is_nack(message)) return false;
-    if (message.status == AckStatus::retry) return true;
-    if (message.status == AckStatus::failed && !retries_exhausted) return true;
-    return keeps(message) && !message.item->payload;
-  }
-
   void add_dead_letter(Settlement& out, const ResolvedAck& message) const {
-    if (keeps(message)) out.dead_lettered.push_back(&message);
+    if (message.status == AckStatus::dlq || keeps_dead_letters(target.queue))
+      out.dead_lettered.push_back(&message);
   }
 
   // Settles consecutive messages after the one at index `head`, and returns the last settled offset.
@@ -69,7 +57,8 @@ struct BatchSettler {
       // Messages in a gap are implicitly acked only if a later one is `completed`.
       if (message.offset > settled + 1 && last_completed < message.offset) return settled;
       settled = message.offset - 1;
-      if (redelivers(message)) return settled;
+      if (message.status == AckStatus::retry) return settled;
+      if (message.status == AckStatus::failed && !retries_exhausted) return settled;
       if (is_nack(message)) add_dead_letter(out, message);
       settled = message.offset;
     }
@@ -96,7 +85,9 @@ Settlement settle_leased(const AckTarget& target, const std::vector<ResolvedAck>
     reset_retry_state(out.cursor);
     return out;
   }
-  if (settler.redelivers(*head)) {
+  const bool redeliver =
+      head->status == AckStatus::retry || (head->status == AckStatus::failed && !settler.retries_exhausted);
+  if (redeliver) {
     if (head->status == AckStatus::failed) ++out.cursor.batch_retry_count;
     if (head->status == AckStatus::failed && target.queue.retry_delay > 0)
       out.cursor.retry_at = now_us + target.queue.retry_delay * kMsUs;
