@@ -152,6 +152,7 @@ std::string History::ack(const Step& step) {
       item.hash = xxh3_128(item.transaction_id);
       item.status = status_of(number);
       item.dlq_id = uuid();
+      item.payload = crash::message_text(ids.back());
       body.items.push_back(std::move(item));
     }
   }

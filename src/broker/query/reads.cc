@@ -76,13 +76,12 @@ Messages Reads::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std:
   for (std::uint64_t bytes = 0; next <= last && bytes < bytes_max; bytes = out.bytes()) {
     const auto left = static_cast<std::uint32_t>(std::min<std::uint64_t>(last - next + 1, kFetchRecordsMax));
     auto batch = logs_.read(log, pid, next, {last + 1, left, bytes_max - bytes});
-    if (!batch) break;
-    auto end = batch->messages.begin();
-    for (; end != batch->messages.end() && end->offset == next; ++end) ++next;
-    batch->messages.erase(end, batch->messages.end());
-    const bool cut_short = batch->messages.size() < left;
+    if (!batch || batch->messages.empty() || batch->messages.front().offset != next) break;
+    if (next != first && batch->messages.front().frame.payload.size() > bytes_max - bytes) break;
+    auto gap = batch->messages.begin();
+    for (; gap != batch->messages.end() && gap->offset == next; ++gap) ++next;
+    batch->messages.erase(gap, batch->messages.end());
     append_messages(out, std::move(*batch));
-    if (cut_short) break;
   }
   return out;
 }
