@@ -99,6 +99,11 @@ def test_a_message_survives_a_consumer_that_disconnects(cluster):
     with socket.create_connection(("127.0.0.1", cluster[1].port)) as client:
         client.sendall(f"GET {E}/pop?queue=q&partition={partition}&group=g&wait=true HTTP/1.1\r\nHost: t\r\n\r\n".encode())
         wait_until(lambda: "g" in groups_on(cluster[3]))
+        # Until the node has seen the disconnect, it may send the message, which then waits for its lease to expire.
+        client.shutdown(socket.SHUT_WR)
+        client.settimeout(30)
+        while client.recv(4096):
+            pass
     push(cluster[2], partition, "hello")
     assert payloads(pop(cluster[2], partition, group="g", wait="true", timeout=10_000)) == ["hello"]
 

@@ -169,6 +169,7 @@ def test_the_people_of_a_suspended_tenant_can_only_look_and_revoke(proxy):
     assert admin.request("DELETE", f"{KEYS}/{tenant.ids['key_id']}").ok
 
 
+@pytest.mark.serial  # on a busy machine, password hashing is too slow to exceed the rate
 def test_the_requests_and_logins_of_a_tenant_have_a_rate(proxy):
     tenant = new_tenant(proxy, PASSWORD)
     admin, neighbour = log_in(tenant), new_tenant(proxy, PASSWORD)
