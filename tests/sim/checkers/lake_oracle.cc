@@ -1,6 +1,7 @@
 #include "sim/checkers/lake_oracle.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <openssl/sha.h>
 
 #include <algorithm>
@@ -250,7 +251,13 @@ class Oracle {
     const auto at = std::find_if(incarnations.first, incarnations.second, [&](const auto& one) {
       return one.second.incarnation->created_at == range.ts_min;
     });
-    if (at == incarnations.second) return report("lost_unknown", k, what);
+    if (at == incarnations.second) {
+      std::vector<std::int64_t> created;
+      for (auto one = incarnations.first; one != incarnations.second; ++one)
+        created.push_back(one->second.incarnation->created_at);
+      return report("lost_unknown", k,
+                    fmt::format("{} created at {}, not {}", what, range.ts_min, fmt::join(created, " or ")));
+    }
     Known& known = at->second;
     if (std::exchange(known.declared_lost, true)) report("lost_twice", k, what);
     if (known.shipped > 0) return report("lost_shipped", k, what);
