@@ -275,17 +275,17 @@ void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
     for (const Pid lost : trim->lost)
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
-  std::optional<RequestError> error;  // reported only if no message is left
+  std::optional<RequestError> unreadable;
   for (const auto& [claim, read, over_budget] : response.parts) {
     if (!read.messages.empty() || over_budget) continue;
-    error = read.key_error.value_or(RequestError{
+    unreadable = read.key_error.value_or(RequestError{
         "internal",
         fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",
                     claim.partition, claim.first)});
   }
   std::erase_if(response.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
-  if (!response.parts.empty() || !error) return finish(pop, std::move(response));
-  finish(pop, tl::unexpected(*std::move(error)));
+  if (!response.parts.empty() || !unreadable) return finish(pop, std::move(response));
+  finish(pop, tl::unexpected(*std::move(unreadable)));
 }
 
 void PopFlow::finish(const PopPtr& pop, RequestResult<PopResponse> response) {

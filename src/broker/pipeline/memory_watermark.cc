@@ -35,8 +35,8 @@ Status MemoryWatermark::reserve(std::uint64_t bytes) {
         Errc::full,
         fmt::format(
             "needs {} MiB, and this node uses {} MiB of its memory limit of {} MiB; retry later, delete "
-            "unused "
-            "groups, queues or dead letters, or raise the limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
+            "unused groups, queues or dead letters, or raise the limit (the cgroup's, or "
+            "QUEEN_MEMORY_LIMIT_MB)",
             bytes >> 20, used_bytes() >> 20, settings_.limit_bytes >> 20)};
   used_bytes_ += bytes;
   return {};
