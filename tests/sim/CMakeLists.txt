@@ -73,7 +73,7 @@ add_test(NAME sim COMMAND sim)
 add_test(NAME sim_cluster COMMAND sim --cluster)
 set_tests_properties(sim sim_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
 # Seeds that once failed. They reproduce those histories as long as plan.cc draws the same random numbers.
-foreach(seed 357811 371136 675520)
+foreach(seed 101814 357811 371136 675520)
   add_test(NAME sim_seed_${seed} COMMAND sim --replay ${seed})
   set_tests_properties(sim_seed_${seed} PROPERTIES LABELS sim)
 endforeach()

@@ -164,7 +164,8 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
                                  .prefix = context_.path.prefix,
                                  .align = std::string(name_of(context_.sink.unit.align)),
                                  .records = action.records,
-                                 .offsets = std::move(action.offsets)};
+                                 .offsets = std::move(action.offsets),
+                                 .lost_ranges = action.lost_ranges};
   auto stop = co_await store_intent(intent);
   if (stop) co_return stop;
   format_ = std::move(format);

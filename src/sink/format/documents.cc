@@ -20,10 +20,12 @@ std::int64_t committed_end(FieldReader& fields) {
 std::string encode_details(const IntentDetails& details) {
   constexpr std::size_t kOffsetsBytesMax = 16 << 10;
   std::string offsets;
-  for (const OffsetRange& range : details.offsets) {
+  for (std::size_t i = 0; i < details.offsets.size(); ++i) {
+    const OffsetRange& range = details.offsets[i];
     const std::string item =
-        fmt::format(R"({}{{"partition": {}, "from": {}, "to": {}}})", offsets.empty() ? "" : ", ",
-                    json_string(range.partition), range.from, range.to);
+        fmt::format(R"({}{{"partition": {}, "from": {}, "to": {}{}}})", i == 0 ? "" : ", ",
+                    json_string(range.partition), range.from, range.to,
+                    i < details.lost_ranges ? fmt::format(R"(, "createdAt": {})", range.ts_min) : "");
     if (offsets.size() + item.size() > kOffsetsBytesMax) break;
     offsets += item;
   }
@@ -41,6 +43,10 @@ IntentDetails parse_details(FieldReader& fields) {
   for (const simdjson::dom::element element : *offsets) {
     FieldReader item("an offset range", element);
     OffsetRange range{item.text("partition"), item.count("from"), item.count("to")};
+    if (item.has("createdAt")) {
+      range.ts_min = item.integer("createdAt");
+      details.lost_ranges = details.offsets.size() + 1;
+    }
     if (!item.ok() || range.to < range.from) fields.fail("has an invalid offset range");
     details.offsets.push_back(std::move(range));
   }

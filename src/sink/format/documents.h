@@ -34,6 +34,8 @@ struct IntentDetails {
   OffsetRanges offsets;
   // A build other than the intent's `writer` has begun a redo, so attempts may differ in their bytes.
   bool other_writer = false;
+  // How many of `offsets` are lost ranges. Their ts_min, the creation time of the partition, is stored too.
+  std::size_t lost_ranges = 0;
   bool operator==(const IntentDetails&) const = default;
 };
 

@@ -178,6 +178,18 @@ TEST(Intent, RecordsItsTargetAndAsManyOffsetsAsFit) {
   EXPECT_FALSE(format_of(intent));
 }
 
+TEST(Intent, KeepsTheCreationTimeOfLostRanges) {
+  Intent intent = sample_intent();
+  intent.details =
+      IntentDetails{"lake", "queen", "hour", 2, {{"lost", 0, 9, 500, 600}, {"read", 3, 4, 700, 800}}};
+  intent.details->lost_ranges = 1;
+  const Intent parsed = parse_intent(encode(intent)).value();
+  EXPECT_EQ(parsed, intent);
+  EXPECT_EQ(parsed.details->offsets[0].ts_min, 500);
+  EXPECT_EQ(parsed.details->offsets[1].ts_min, 0);
+  EXPECT_EQ(encode(parsed), encode(intent));  // a redo by another build writes the intent again
+}
+
 TEST(StartDocument, EncodesAsGoldenAndIsReadBack) {
   EXPECT_EQ(encode_start(kWindow.t_start), golden("start-v1.json"));
   EXPECT_EQ(parse_start(golden("start-v1.json")).value(), kWindow.t_start);

@@ -139,7 +139,7 @@ std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBound
 Action WindowEngine::State::commit_step() {
   awaiting_completion = true;
   if (phase == EngineState::intent) {
-    IntentAction intent{closing, plan->records, plan->lost};
+    IntentAction intent{closing, plan->records, plan->lost, plan->lost.size()};
     append_ranges(intent.offsets, offsets_of(*plan));
     return intent;
   }

@@ -73,6 +73,7 @@ struct IntentAction {  // on_intent_written; never for a redo
   WindowBounds bounds;
   std::uint64_t records = 0;
   OffsetRanges offsets = {};  // lost ranges, then those of the records
+  std::size_t lost_ranges = 0;
 };
 struct UploadAction {                      // on_uploaded, or adopt_finished if a redo finds its manifest
   std::shared_ptr<const WindowPlan> plan;  // the engine keeps no reference
