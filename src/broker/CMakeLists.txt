@@ -127,6 +127,7 @@ if(BUILD_TESTING)
     tests/pop_flow_test.cc
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
+    tests/reads_test.cc
     tests/request_metrics_test.cc
     tests/state_sampler_test.cc
     tests/retention_scanner_test.cc

@@ -2,6 +2,8 @@
 
 #include <gmock/gmock.h>
 
+#include "broker/tests/test_broker.h"
+
 namespace queen::broker::memory_watermark_test {
 namespace {
 
@@ -34,6 +36,21 @@ TEST(MemoryWatermark, ACheckpointMayTakeHalfOfTheFreeMemory) {
   EXPECT_EQ(budget_mb_at(20), 40U);
   EXPECT_EQ(budget_mb_at(80), 10U);
   EXPECT_EQ(budget_mb_at(120), 10U);
+}
+
+TEST(MemoryWatermark, LargeDeadLettersNeedFreeMemoryEvenBelowTheHighMark) {
+  const auto dead_letter_600_kb = [](std::uint64_t used_mb) {
+    testing::TestBroker node(true, {10ULL << 20, 85, 75, [used_mb] { return used_mb << 20; }});
+    for (int partition = 0; partition < 10; ++partition)
+      node.push("q", std::to_string(partition), {std::string(30'000, 'x')});  // as its id and in its payload
+    const PopResponse popped = node.pop("q", "g");
+    return node.try_ack("g", popped, machine::AckStatus::dlq);
+  };
+  EXPECT_TRUE(dead_letter_600_kb(6));
+  const auto rejected = dead_letter_600_kb(8);
+  ASSERT_FALSE(rejected);
+  EXPECT_EQ(rejected.error().code, "memory_pressure");
+  EXPECT_THAT(rejected.error().error, ::testing::HasSubstr("storing the dead letters needs 2 MiB"));
 }
 
 }  // namespace

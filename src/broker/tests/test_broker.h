@@ -31,7 +31,7 @@ class ShiftedClock final : public Clock {
 
 class TestBroker {
  public:
-  explicit TestBroker(bool rows_window = true) {
+  explicit TestBroker(bool rows_window = true, MemorySettings memory = {}) {
     char name[] = "/tmp/queen-resources-XXXXXX";
     directory_ = mkdtemp(name);
     settings_.directory = directory_;
@@ -40,6 +40,7 @@ class TestBroker {
     settings_.wall_clock = true;
     settings_.retention.interval_us = 5'000;
     settings_.retention.rows_window = rows_window;
+    settings_.memory = std::move(memory);
     auto opened = Broker::open(settings_, *disk_, clock_, random_, Logger(null_log(), "rsm"), nullptr);
     EXPECT_TRUE(opened) << opened.error().what;
     broker_ = std::move(*opened);
@@ -120,6 +121,10 @@ class TestBroker {
   }
   void ack(const std::string& group, const PopResponse& response,
            machine::AckStatus status = machine::AckStatus::completed) {
+    EXPECT_TRUE(try_ack(group, response, status));
+  }
+  RequestResult<machine::Outcome> try_ack(const std::string& group, const PopResponse& response,
+                                          machine::AckStatus status) {
     machine::AckCommand body;
     body.group = group;
     for (const auto& part : response.parts) {
@@ -136,7 +141,7 @@ class TestBroker {
     }
     ResultWaiter<RequestResult<machine::Outcome>> waiting;
     broker_->writes().ack(command(std::move(body)), waiting.callback());
-    EXPECT_TRUE(waiting.get());
+    return waiting.get();
   }
 
   // Returns a query that matches all messages.
