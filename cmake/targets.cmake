@@ -22,13 +22,23 @@ function(queen_add_module name)
   endif()
 endfunction()
 
+# queen_compile_quickly(<target>)
+# For test code, where full optimisation takes longer than it saves. GCC is faster with -Og than with -O0, because it
+# emits fewer functions, but then reports initialised variables in libraries as uninitialised.
+function(queen_compile_quickly target)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    target_compile_options(${target} PRIVATE -Og -Wno-maybe-uninitialized)
+  else()
+    target_compile_options(${target} PRIVATE -O0)
+  endif()
+endfunction()
+
 # queen_add_unit_tests(<name> <source>...)
 # Adds the GoogleTest program <name>_tests for the library queen_<name>, and registers it with CTest.
 function(queen_add_unit_tests name)
   add_executable(${name}_tests ${ARGN})
   target_link_libraries(${name}_tests PRIVATE queen_${name} test_support GTest::gmock_main rapidcheck)
-  # Optimising test code takes longer than it saves when the tests run.
-  target_compile_options(${name}_tests PRIVATE -O0)
+  queen_compile_quickly(${name}_tests)
   add_test(NAME ${name}_tests COMMAND ${name}_tests)
   set_tests_properties(${name}_tests PROPERTIES
     LABELS unit

@@ -14,6 +14,6 @@ add_executable(crash_tests
   workload_cold.cc
   workload_timers.cc
   workload_transact.cc)
-target_link_libraries(crash_tests PRIVATE crash_support)
+target_link_libraries(crash_tests PRIVATE crash_support fast_allocator)
 add_test(NAME crash_tests COMMAND crash_tests)
 set_tests_properties(crash_tests PROPERTIES LABELS crash)

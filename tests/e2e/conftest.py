@@ -1,3 +1,4 @@
+import gc
 import os
 import pathlib
 import tempfile
@@ -29,6 +30,11 @@ def pytest_collection_modifyitems(config, items):
     """With pytest-xdist, long tests and groups start first, so that no worker is left with one at the end."""
     if hasattr(config, "workerinput"):
         items.sort(key=lambda item: (not item.get_closest_marker("xdist_group"), not item.get_closest_marker("long")))
+
+
+def pytest_collection_finish():
+    """The imported modules and collected tests live until the end, so the garbage collector need not examine them again."""
+    gc.freeze()
 
 
 @pytest.fixture

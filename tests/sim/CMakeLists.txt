@@ -60,13 +60,7 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE crash_support sim_checkers sim_cluster sim_scheduler queen_cli CLI11::CLI11)
-if(NOT QUEEN_SANITIZE)
-  # A history creates and destroys several nodes; glibc's allocator would take a fifth of its time.
-  target_sources(sim PRIVATE allocator.cc)
-  set_source_files_properties(allocator.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-  target_link_libraries(sim PRIVATE mimalloc)
-endif()
+target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_scheduler queen_cli CLI11::CLI11)
 set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS $<$<BOOL:${QUEEN_COVERAGE}>:QUEEN_COVERAGE>)
 
 add_test(NAME sim COMMAND sim)

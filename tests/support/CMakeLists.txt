@@ -10,3 +10,11 @@ add_library(test_support STATIC
 set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/source_dir.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_include_directories(test_support PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(test_support PUBLIC queen_disk queen_s3 queen_store)
+
+# For programs that create and destroy thousands of nodes, where glibc's allocator would take a fifth of the time.
+if(QUEEN_SANITIZE)
+  add_library(fast_allocator INTERFACE)  # the sanitizers need their own allocator
+else()
+  add_library(fast_allocator OBJECT allocator.cc)
+  target_link_libraries(fast_allocator PUBLIC mimalloc)
+endif()

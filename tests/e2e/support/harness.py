@@ -67,7 +67,7 @@ class Broker:
 
     def start(self, timeout: float = 60, **extra: str) -> "Broker":
         self.spawn(**extra)
-        wait_until(self.is_ready, seconds=timeout, interval=0.01, explain=self.log_tail)
+        wait_until(self.is_ready, seconds=timeout, interval=0.05, explain=self.log_tail)
         return self
 
     def is_ready(self) -> bool:

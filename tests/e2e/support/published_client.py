@@ -4,10 +4,13 @@ import asyncio
 import functools
 import inspect
 import logging
+import sys
 
 from queen import Queen
 
 logging.getLogger("queen").setLevel(logging.CRITICAL)
+# httpcore tries to import this optional package several times per request. Marking it absent avoids a search each time.
+sys.modules.setdefault("sniffio", None)
 
 
 def with_client(seconds: float = 60, **options):
