@@ -39,7 +39,7 @@ struct ApiSettings {
   std::int64_t stmt_timeout_ms = 30'000;     // QUEEN_STMT_TIMEOUT_MS; clamped to 1..60,000
   // DEFAULT_SUBSCRIPTION_MODE: `all` or `fresh`.
   machine::Subscription::Mode default_subscription = machine::Subscription::Mode::fresh;
-  std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for fetches; never null
+  std::shared_ptr<ResponseBudget> responses = std::make_shared<ResponseBudget>();  // for reads; never null
   bool tenancy_header = false;                                                     // QUEEN_TENANCY_HEADER
   std::int64_t kv_value_bytes_max = 65'536;                                        // compact JSON bytes
   std::uint32_t kv_ops_max = 256;                                                  // per call, 1..256

@@ -91,7 +91,7 @@ std::string render_dlq_page(const broker::DeadLetterPage& page, const broker::Pa
 
 void handle_dlq_list(const SharedContext& context, Inbound inbound) {
   Query query = query_of(inbound.request);
-  const broker::PageRange range = page_of(query, 100);
+  const broker::PageRange range = page_of(query, 100, *context->settings.responses);
   broker::DeadLetterFilter filter{query.non_empty("queue"), query.non_empty("consumerGroup"),
                                   query.non_empty("partition"), query.instant("from"), query.instant("to")};
   if (filter.to_us) *filter.to_us += kMsUs - 1;  // includes that whole millisecond

@@ -191,6 +191,7 @@ void handle_messages(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_browse(query, context->clock.wall_us());
   if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
+  parsed->payload_bytes_max = std::min(parsed->payload_bytes_max, context->settings.responses->allowance());
   respond_on_admin_thread(context, std::move(inbound.reply),
                           [context, tenant = std::move(inbound.tenant), query = *std::move(parsed)] {
                             const auto view = context->broker.admin().resources().messages(tenant, query);

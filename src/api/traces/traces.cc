@@ -82,7 +82,7 @@ void submit_trace(const SharedContext& context, Inbound inbound, TraceRequest re
 template <class Read>
 void respond_with_page(const SharedContext& context, Inbound inbound, std::int64_t limit_default, Read read) {
   Query query = query_of(inbound.request);
-  const broker::PageRange range = page_of(query, limit_default);
+  const broker::PageRange range = page_of(query, limit_default, *context->settings.responses);
   if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
   respond_on_admin_thread(context, std::move(inbound.reply),
                           [tenant = std::move(inbound.tenant), range, read = std::move(read)] {

@@ -8,8 +8,8 @@ namespace queen::broker {
 struct PageRange {
   std::size_t limit = 100;
   std::size_t offset = 0;
+  // Bounds the memory of a response: a page ends with the row that takes it above this size.
+  std::size_t bytes_max = 64ULL << 20;
 };
-// Bounds the memory of a response: a page ends with the row that takes it above this size.
-inline constexpr std::size_t kPageBytesMax = 64ULL << 20;
 
 }  // namespace queen::broker

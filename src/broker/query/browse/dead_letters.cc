@@ -138,7 +138,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
   });
   std::size_t bytes = 0;
   for (const Bytes& key : newest.take(range.offset)) {
-    if (bytes > kPageBytesMax) break;
+    if (bytes > range.bytes_max) break;
     auto dead_letter = read(key);
     if (!dead_letter) continue;  // deleted meanwhile
     bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +

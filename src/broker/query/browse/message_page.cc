@@ -74,7 +74,7 @@ void MessageReads::fill_page(const std::string& tenant, const Queues& queues, co
   page.resize(locations.size());
   std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // newest first
   for (std::size_t i = 0; i < locations.size(); ++i) by_partition[locations[i].pid.value].push_back(i);
-  std::uint64_t payload_left = Resources::kBrowsePayloadBytesMax;
+  std::uint64_t payload_left = query.payload_bytes_max;
   for (auto& [number, newest_first] : by_partition) {
     const auto partition = partition_of(tenant, Pid{number});
     const auto queue = partition ? queues.find(partition->row.queue) : queues.end();

@@ -72,12 +72,12 @@ std::optional<TraceEvent> Traces::read(BytesView key) const {
   return event;
 }
 
-TracePage Traces::page(const std::vector<Bytes>& keys, std::uint64_t total) const {
+TracePage Traces::page(const std::vector<Bytes>& keys, std::uint64_t total, std::size_t bytes_max) const {
   TracePage out;
   out.total = total;
   std::size_t bytes = 0;
   for (const Bytes& key : keys) {
-    if (bytes > kPageBytesMax) break;
+    if (bytes > bytes_max) break;
     auto event = read(key);
     if (!event) continue;  // deleted meanwhile
     bytes += event->row.data.size();
@@ -93,7 +93,7 @@ TracePage Traces::of_message(const std::string& tenant, Pid pid, const std::stri
   std::vector<Bytes> keys;
   keys.reserve(found.rows.size());
   for (auto& row : found.rows) keys.push_back(std::move(row.key));
-  return page(keys, found.total);
+  return page(keys, found.total, range.bytes_max);
 }
 
 TracePage Traces::by_name(const std::string& tenant, const std::string& name, const PageRange& range) const {
@@ -102,7 +102,7 @@ TracePage Traces::by_name(const std::string& tenant, const std::string& name, co
   std::vector<Bytes> keys;
   keys.reserve(found.rows.size());
   for (const auto& row : found.rows) keys.push_back(named_key(row.value));
-  return page(keys, found.total);
+  return page(keys, found.total, range.bytes_max);
 }
 
 TraceName Traces::name_summary(const std::string& tenant, const std::string& name) const {

@@ -47,7 +47,7 @@ class Traces {
 
  private:
   std::optional<TraceEvent> read(BytesView key) const;
-  TracePage page(const std::vector<Bytes>& keys, std::uint64_t total) const;
+  TracePage page(const std::vector<Bytes>& keys, std::uint64_t total, std::size_t bytes_max) const;
   TraceName name_summary(const std::string& tenant, const std::string& name) const;
 
   const store::Store& store_;

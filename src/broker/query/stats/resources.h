@@ -123,6 +123,7 @@ struct MessageQuery {
   std::optional<MessageStatus> status;
   std::int64_t from_us = 0, to_us = 0;  // `to_us` is exclusive
   std::uint64_t limit = 200, offset = 0;
+  std::uint64_t payload_bytes_max = 32ULL << 20;  // of the whole page
 };
 
 struct QueueInfo {
@@ -205,10 +206,9 @@ class Resources {
   virtual std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter) = 0;
 
   // Returns a page of messages. Uses 32 bytes for each of offset + limit messages, plus at most
-  // kBrowsePayloadBytesMax of payloads; a payload that does not fit is not `payload_available`.
+  // `query.payload_bytes_max` of payloads; a payload that does not fit is not `payload_available`.
   virtual RequestResult<MessagesView> messages(const std::string& tenant, const MessageQuery& query) = 0;
   static constexpr std::uint64_t kBrowseOffsetMax = 1'000'000;
-  static constexpr std::uint64_t kBrowsePayloadBytesMax = 32ULL << 20;
 
   // Returns the first message with `transaction_id`, searching the rows in RAM and then the log. `partition`
   // is a number or a UUID. Errors: timeout (`deadline_mono_us` passed during the search), internal.
