@@ -107,7 +107,29 @@ void AckFlow::ack(machine::Command command, Done done) {
   call->done = std::move(done);
   if (!reads_payloads(call->command)) return submit(call);
   // A dead letter carries its payload, which only the log has.
-  readers_.post([this, call] { fill_and_submit(call); });
+  fill_in_turn(std::move(call));
+}
+
+// Memory is reserved for payloads only once their size is known, so one request at a time loads them.
+void AckFlow::fill_in_turn(CallPtr call) {
+  {
+    const std::lock_guard lock(mutex_);
+    filling_.push_back(std::move(call));
+    if (filling_.size() > 1) return;
+  }
+  readers_.post([this] { fill_next(); });
+}
+
+void AckFlow::fill_next() {
+  std::unique_lock lock(mutex_);
+  const CallPtr call = filling_.front();
+  lock.unlock();
+  fill_and_submit(call);
+  lock.lock();
+  filling_.pop_front();
+  const bool more = !filling_.empty();
+  lock.unlock();
+  if (more) readers_.post([this] { fill_next(); });
 }
 
 void AckFlow::fill_and_submit(const CallPtr& call) {

@@ -3,8 +3,10 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
+#include <mutex>
 
 #include "base/async/pool.h"
 #include "broker/pipeline/core.h"
@@ -31,6 +33,8 @@ class AckFlow {
   struct Call;
   using CallPtr = std::shared_ptr<Call>;  // owned by the pending step
 
+  void fill_in_turn(CallPtr call);
+  void fill_next();
   void fill_and_submit(const CallPtr& call);
   void submit(const CallPtr& call);
   void on_outcome(const CallPtr& call, RequestResult<machine::Outcome> outcome);
@@ -42,6 +46,8 @@ class AckFlow {
   Pool& readers_;
   const std::uint64_t entry_bytes_max_;
   const std::uint64_t payload_bytes_max_;  // of the dead letters of one request
+  std::mutex mutex_;                       // guards filling_
+  std::deque<CallPtr> filling_;            // the first is loading its payloads, and the others wait
 };
 
 }  // namespace queen::broker

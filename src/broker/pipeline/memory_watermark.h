@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <memory>
 #include <string>
 #include <utility>
 
@@ -26,6 +27,10 @@ class MemoryWatermark {
   // Counts `bytes` that are about to be allocated as used, until the next check(). Errors: full, if they do
   // not fit below the limit. Its text begins with "needs".
   Status reserve(std::uint64_t bytes);
+  // Like reserve(), but later reservations also count `bytes` until the result is destroyed, for memory that
+  // may be allocated only after the next check(). The result may outlive this.
+  using Reservation = std::shared_ptr<const void>;
+  Result<Reservation> reserve_until_released(std::uint64_t bytes);
   // Names the usage, the limit and the remedy.
   std::string error_text() const;
   // Measures the process and updates closed(). Does nothing if there is no limit.
@@ -36,6 +41,8 @@ class MemoryWatermark {
   Logger log_;
   std::atomic<bool> closed_{false};
   std::atomic<std::uint64_t> used_bytes_{0};
+  const std::shared_ptr<std::atomic<std::uint64_t>> held_bytes_ =
+      std::make_shared<std::atomic<std::uint64_t>>(0);
 };
 
 }  // namespace queen::broker

@@ -38,6 +38,16 @@ TEST(MemoryWatermark, ACheckpointMayTakeHalfOfTheFreeMemory) {
   EXPECT_EQ(budget_mb_at(120), 10U);
 }
 
+TEST(MemoryWatermark, AHeldReservationOutlastsACheck) {
+  MemoryWatermark memory({100ULL << 20, 85, 75, [] { return 10ULL << 20; }}, Logger(null_log(), "test"));
+  auto held = memory.reserve_until_released(50 << 20);
+  ASSERT_TRUE(held);
+  memory.check();
+  EXPECT_FALSE(memory.reserve(50 << 20));
+  held->reset();
+  EXPECT_TRUE(memory.reserve(50 << 20));
+}
+
 TEST(MemoryWatermark, LargeDeadLettersNeedFreeMemoryEvenBelowTheHighMark) {
   const auto dead_letter_600_kb = [](std::uint64_t used_mb) {
     testing::TestBroker node(true, {10ULL << 20, 85, 75, [used_mb] { return used_mb << 20; }});
@@ -46,11 +56,11 @@ TEST(MemoryWatermark, LargeDeadLettersNeedFreeMemoryEvenBelowTheHighMark) {
     const PopResponse popped = node.pop("q", "g");
     return node.try_ack("g", popped, machine::AckStatus::dlq);
   };
-  EXPECT_TRUE(dead_letter_600_kb(6));
+  EXPECT_TRUE(dead_letter_600_kb(5));
   const auto rejected = dead_letter_600_kb(8);
   ASSERT_FALSE(rejected);
   EXPECT_EQ(rejected.error().code, "memory_pressure");
-  EXPECT_THAT(rejected.error().error, ::testing::HasSubstr("storing the dead letters needs 2 MiB"));
+  EXPECT_THAT(rejected.error().error, ::testing::HasSubstr("storing the dead letters needs 4 MiB"));
 }
 
 }  // namespace

@@ -15,6 +15,7 @@ import uuid
 import pytest
 
 from eviction import IDS, TINY_BUDGET, check_duplicates, item, metric, push_until_evicted
+from harness import new_session
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -310,6 +311,55 @@ def test_large_messages_are_withheld_while_earlier_responses_are_unread(make_bro
         assert len(broker.pop("small")["messages"]) == 1
     for group in range(24):
         wait_until(lambda: broker.get("/api/v1/pop/queue/q", subscriptionMode="all", consumerGroup=f"g{group}").status_code == 200)
+
+
+def lease_large_messages(broker, count: int, size: int) -> list[dict]:
+    """Returns an ack that dead-letters each message."""
+    acks = []
+    for partition in range(count):
+        broker.push([{"queue": "q", "partition": str(partition), "payload": "x" * size}])
+        (message,) = broker.pop("q", leaseSeconds=600)["messages"]
+        acks.append({"status": "dlq", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}})
+    return acks
+
+
+@pytest.mark.parametrize("path, rows", [("/api/v1/dlq?queue=q", "messages"), ("/api/v1/messages?queue=q", "messages"),
+                                        ("/api/v1/traces/by-name/large?limit=100", "traces")])
+def test_unread_pages_stay_within_the_memory_limit(make_broker, path, rows):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    for ack in lease_large_messages(broker, 40, 500_000):
+        assert broker.post("/api/v1/ack/batch", {"acknowledgments": [ack]}).json()[0]["dlq"]
+        trace = {"transactionId": ack["transactionId"], "partitionId": ack["partitionId"], "traceNames": ["large"], "data": "x" * 500_000}
+        assert broker.post("/api/v1/traces", trace).status_code == 201
+    page = broker.get(path)
+    assert page.json()[rows] and len(page.content) < 12 << 20
+    with stalled_clients(broker, [f"GET {path}"] * 24) as statuses:
+        assert 200 in statuses and statuses <= {200, 503} and anonymous_mib(broker) < 256
+
+
+def test_unread_responses_with_one_large_dead_letter_are_limited(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    assert broker.post("/api/v1/ack/batch", {"acknowledgments": lease_large_messages(broker, 1, 8_000_000)}).json()[0]["dlq"]
+    with stalled_clients(broker, ["GET /api/v1/dlq"] * 24) as statuses:
+        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+    wait_until(lambda: broker.get("/api/v1/dlq").status_code == 200)
+
+
+def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    acks = lease_large_messages(broker, 16, 15_000_000)
+    assert broker.terminate() == 0
+    broker.start()
+    mapped_files_mib = peak_resident_mib(broker) - anonymous_mib(broker)
+
+    def send(ack):
+        with new_session() as session:
+            return session.post(broker.url("/api/v1/ack/batch"), json={"acknowledgments": [ack]}, timeout=60).status_code
+
+    with concurrent.futures.ThreadPoolExecutor(len(acks)) as pool:
+        statuses = list(pool.map(send, acks))
+    assert set(statuses) == {200, 503} and peak_resident_mib(broker) - mapped_files_mib < 256
+    assert broker.get("/api/v1/dlq", limit=1).json()["total"] == statuses.count(200)
 
 
 def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_broker):
