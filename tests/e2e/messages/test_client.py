@@ -419,7 +419,7 @@ async def test_the_list_of_queues_counts(client):
 
 
 def test_producing_and_consuming_through_restarts_ends_with_all_received_once(make_broker):
-    """The client's own retries cover both kill -9 and a clean stop."""
+    """Retrying pushes and acks covers both kill -9 and a clean stop."""
     broker = make_broker().start()
     sent, received = list(range(120)), []
 
@@ -433,10 +433,16 @@ def test_producing_and_consuming_through_restarts_ends_with_all_received_once(ma
                     await asyncio.sleep(0.05)
             await asyncio.sleep(0.01)
 
+    async def acknowledge(client, messages):
+        # An ack without a response may have been stored. Repeating it returns the result.
+        while "results" not in (response := await client.ack(messages)):
+            await asyncio.sleep(0.05)
+        return response["success"]
+
     async def consume(client):
         while len(received) < len(sent):
             messages = await client.queue("q").batch(10).timeout_millis(500).pop()
-            if messages and (await client.ack(messages))["success"]:
+            if messages and await acknowledge(client, messages):
                 received.extend(m["data"] for m in messages)
             elif not messages:
                 await asyncio.sleep(0.05)
@@ -453,5 +459,5 @@ def test_producing_and_consuming_through_restarts_ends_with_all_received_once(ma
             await asyncio.wait_for(asyncio.gather(produce(client), consume(client), restart()), 60)
 
     asyncio.run(body())
-    assert sorted(set(received)) == sent
+    assert received == sent
     assert [record["payload"] for record in broker.fetch_all("q", "p")] == sent
