@@ -258,16 +258,18 @@ void add_scan(ScanQueue& scans, const SharedContext& context, RouteHandler handl
             });
 }
 
-// Counts the response to a read against the budget until the client has it, or replaces it with an error. A
-// write is never treated so, because its client must learn the result.
-void charge_response(ResponseBudget& budget, http::Response& response) {
-  if (response.undelivered) return;  // a fetch has charged for itself
-  if (!budget.admits(response.body.size())) {
-    response = request_error_response({"memory_pressure", ResponseBudget::kExhausted});
+// Counts a response against the budget until the client has it, or replaces it with an error.
+void charge_response(ResponseBudget& budget, Access access, http::Response& response) {
+  if (response.undelivered) return;  // pops and fetches charge for themselves
+  const bool read_only = access == Access::read_only;
+  const std::size_t bytes = response.body.size();
+  if (bytes < ResponseBudget::kChargedBytesMin) return;
+  if (read_only ? !budget.admits(bytes) : !budget.admits_write_result(bytes)) {
+    response = request_error_response(
+        {read_only ? "memory_pressure" : "outcome_unknown", ResponseBudget::kExhausted});
     return;
   }
-  response.undelivered =
-      std::make_shared<http::Undelivered>([charge = budget.charge(response.body.size())] {});
+  response.undelivered = std::make_shared<http::Undelivered>([charge = budget.charge(bytes)] {});
 }
 
 // Shared by the route table and by the large requests that are waiting.
@@ -275,7 +277,7 @@ struct Endpoint {
   std::vector<SharedContext> contexts;  // by Raft group
   RouteHandler handler;
   KnownInput known;
-  bool read_only;
+  Access access;
   ScanKind scan_kind;
   std::shared_ptr<ScanQueue> scans;  // shared by all routes
 
@@ -285,9 +287,10 @@ struct Endpoint {
     IgnoredInput ignored = known.unknown_in(request);
     if (!context->settings.tenancy_header && !request.tenant_header.empty())
       ignored.add("header", "x-queen-tenant");
-    if (read_only)
-      responder.add_filter([budget = context->settings.responses](http::Response& response) {
-        charge_response(*budget, response);
+    // Responses to pushes are bounded otherwise: pushes are rejected under memory pressure.
+    if (access != Access::write_only)
+      responder.add_filter([budget = context->settings.responses, kind = access](http::Response& response) {
+        charge_response(*budget, kind, response);
       });
     auto reply = reply_to(std::move(responder));
     report_ignored(*context, request, reply, ignored);
@@ -410,9 +413,9 @@ ApiHandle add_routes(http::Routes& routes, const RaftGroups& groups, Clock& cloc
   const auto scans = std::make_shared<ScanQueue>();
   std::vector<KnownInput> inputs = KnownInput::of_all_routes();
   for (std::size_t i = 0; i < kRoutes.size(); ++i) {
-    const auto endpoint = std::make_shared<const Endpoint>(
-        Endpoint{contexts, kRoutes[i].handler, std::move(inputs[i]), kRoutes[i].access == Access::read_only,
-                 scan_kind_of(kRoutes[i]), scans});
+    const auto endpoint =
+        std::make_shared<const Endpoint>(Endpoint{contexts, kRoutes[i].handler, std::move(inputs[i]),
+                                                  kRoutes[i].access, scan_kind_of(kRoutes[i]), scans});
     routes.add(kRoutes[i].method, kRoutes[i].pattern,
                [endpoint, large](http::Request request, http::Responder responder) {
                  const std::uint64_t bytes = decoded_size(request.body);

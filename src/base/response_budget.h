@@ -1,4 +1,4 @@
-// Bounds the memory of responses with messages, from when they are read until the client has received them.
+// Bounds the memory of responses, from when their data is read until the client has received them.
 #pragma once
 
 #include <algorithm>
@@ -15,6 +15,10 @@ class ResponseBudget : public std::enable_shared_from_this<ResponseBudget> {
   static constexpr std::uint64_t kBytesDefault = 256ULL << 20;
   // Clients that do not read their responses must not reduce all others to one message at a time.
   static constexpr std::uint64_t kAllowanceMin = 256 << 10;
+  // Responses of up to this size are always admitted.
+  static constexpr std::uint64_t kSmallBytesMax = 4 * kAllowanceMin;
+  // Smaller results fit in a socket buffer, so callers need not spend an allocation on charging them.
+  static constexpr std::uint64_t kChargedBytesMin = 16 << 10;
   using Charge = std::shared_ptr<const void>;
 
   explicit ResponseBudget(std::uint64_t bytes_max = kBytesDefault) : bytes_max_(bytes_max) {}
@@ -25,10 +29,16 @@ class ResponseBudget : public std::enable_shared_from_this<ResponseBudget> {
   std::uint64_t allowance() const {
     return std::max((bytes_max_ - std::min(used_.load(), bytes_max_)) / 4, kAllowanceMin);
   }
-  // Returns whether a response may exceed its allowance, as a large message forces it to. Such responses may
-  // take twice the budget, and at least 32 MiB. Those of up to 1 MiB are always admitted.
-  bool admits(std::uint64_t bytes) const {
-    return bytes <= 4 * kAllowanceMin || used_ < std::max<std::uint64_t>(2 * bytes_max_, 32 << 20);
+  // Returns whether a response may exceed its allowance, as a large message forces it to.
+  bool admits(std::uint64_t bytes) const { return bytes <= kSmallBytesMax || large_bytes_left() > 0; }
+  // Returns the bytes that are left for such responses. They may take twice the budget, and at least 32 MiB.
+  std::uint64_t large_bytes_left() const {
+    return large_bytes_max() - std::min(used_.load(), large_bytes_max());
+  }
+  // Like admits(), for a write that has been made. Its client needs the result, so the limit is twice as
+  // high.
+  bool admits_write_result(std::uint64_t bytes) const {
+    return bytes <= kSmallBytesMax || used_ < 2 * large_bytes_max();
   }
   // The error text for a response that is not admitted.
   static constexpr const char* kExhausted =
@@ -41,6 +51,8 @@ class ResponseBudget : public std::enable_shared_from_this<ResponseBudget> {
   }
 
  private:
+  std::uint64_t large_bytes_max() const { return std::max<std::uint64_t>(2 * bytes_max_, 32 << 20); }
+
   const std::uint64_t bytes_max_;
   std::atomic<std::uint64_t> used_{0};
 };

@@ -31,7 +31,7 @@ constexpr std::array kRows = {
         "Memory for all request bodies over 64 KiB; one body at a time may exceed it. Others wait up to 15 "
         "s, then get 429."},
     Row{"QUEEN_RESPONSE_BUDGET_MB", Kind::integer, "256", 1, 1 << 20, "MiB", kServer,
-        "Memory for responses to pops and reads that clients have not received yet. As it fills, responses "
+        "Memory for responses that clients have not received yet. As it fills, responses "
         "get fewer messages."},
     Row{"QUEEN_HTTP_BODY_MIN_RATE", Kind::integer, "4096", 1, 1 << 30, "bytes/s", kServer,
         "A request body that falls 30 s behind this rate gets 408. While bodies wait for memory, the limit "

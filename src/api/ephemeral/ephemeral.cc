@@ -3,6 +3,7 @@
 
 #include <atomic>
 
+#include "api/common/memory_pressure.h"
 #include "api/common/request_policy.h"
 #include "broker/cluster_service.h"
 #include "ephemeral/cluster/router.h"
@@ -78,31 +79,57 @@ std::vector<std::string> ids_of(const std::vector<Message>& messages) {
   return out;
 }
 
+// An upper estimate, unless names need escaping.
+std::size_t rendered_bytes(std::string_view queue, const std::vector<Message>& messages) {
+  constexpr std::size_t kMessageBytes = 96;
+  std::size_t bytes = 64 + queue.size();
+  for (const Message& message : messages)
+    bytes += kMessageBytes + message.payload->size() + 2 * message.partition.size();
+  return bytes;
+}
+
+http::Response response_budget_error() {
+  return request_error_response({"memory_pressure", ResponseBudget::kExhausted});
+}
+
 void finish_pop(const SharedContext& context, const std::shared_ptr<Job>& job, CallResult result) {
+  constexpr std::int64_t kBudgetPollUs = 20'000;
   if (auto failure = ephemeral_failure(result)) return job->reply->send(*std::move(failure));
   std::vector<Message>& messages = result.messages;
   const bool gone = job->gone || job->reply->client_gone();
-  if (gone && !job->commit)
-    release_messages(context, job->name, job->group, ids_of(std::exchange(messages, {})));
+  ResponseBudget& budget = *context->settings.responses;
+  const std::size_t bytes = rendered_bytes(job->name.queue, messages);
+  const bool admitted = budget.admits(bytes);
+  // Committed messages cannot be released, so they wait, unless the node is about to run out of memory.
+  if (job->commit && !admitted && !gone) {
+    if (const auto pressure = check_memory_for(*context, bytes))
+      return job->reply->send(
+          request_error_response({"outcome_unknown", "the messages were dropped: " + pressure->error}));
+    context->timers.post_after(kBudgetPollUs, [context, job, held = std::move(result)]() mutable {
+      finish_pop(context, job, std::move(held));
+    });
+    return;
+  }
+  std::vector<std::string> leased = job->commit ? std::vector<std::string>() : ids_of(messages);
+  if (!admitted || (gone && !job->commit)) {
+    release_messages(context, job->name, job->group, leased);
+    return job->reply->send(gone ? json_response(200, render_ephemeral_messages(job->name.queue, {}))
+                                 : response_budget_error());
+  }
+  auto undelivered = std::make_shared<http::Undelivered>(
+      [context, name = job->name, group = job->group, ids = std::move(leased),
+       charge = budget.charge(bytes)] { release_messages(context, name, group, ids); });
   http::Response response = json_response(200, render_ephemeral_messages(job->name.queue, messages));
   response.items = messages.size();
-  if (!job->commit && !messages.empty())
-    response.undelivered = std::make_shared<http::Undelivered>(
-        [context, name = job->name, group = job->group, ids = ids_of(messages)] {
-          release_messages(context, name, group, ids);
-        });
+  response.undelivered = std::move(undelivered);
   job->reply->send(std::move(response));
 }
 
 }  // namespace
 
 std::string render_ephemeral_messages(std::string_view queue, const std::vector<Message>& messages) {
-  constexpr std::size_t kMessageBytes = 96;
-  std::size_t bytes = 64 + queue.size();
-  for (const Message& message : messages)
-    bytes += kMessageBytes + message.payload->size() + 2 * message.partition.size();
   std::string text;
-  text.reserve(bytes);
+  text.reserve(rendered_bytes(queue, messages));
   JsonWriter out(text);
   out.open('{').name("queue").text(queue).name("messages").open('[');
   for (const Message& message : messages) {
@@ -204,6 +231,9 @@ void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
   if (!passes_policy(inbound, {.waits = parsed->wait})) return;
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
+  // Bounds the committed messages that wait in finish_pop().
+  if (parsed->request.commit && context->settings.responses->large_bytes_left() == 0)
+    return inbound.reply->send(response_budget_error());
   const auto max = ephemeral_max(context, inbound);
   ephemeral::PopRequest request = std::move(parsed->request);
   request.name.tenant = std::move(inbound.tenant);

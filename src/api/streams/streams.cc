@@ -245,11 +245,21 @@ void handle_streams_state(const SharedContext& context, Inbound inbound) {
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   read_streams(
       context, std::move(inbound.reply),
-      [tenant = std::move(inbound.tenant), request = *std::move(parsed)](const broker::StreamsReads& reads) {
+      [context, tenant = std::move(inbound.tenant),
+       request = *std::move(parsed)](const broker::StreamsReads& reads) {
         const auto pid = reads.resolve_partition(tenant, request.query_id, request.partition);
-        const auto rows = pid ? reads.state(tenant, request.query_id, *pid, request.filter) : std::nullopt;
-        return rows ? json_response(200, render_streams_state(request, *rows))
-                    : json_response(404, kNotFound);
+        if (!pid) return json_response(404, kNotFound);
+        broker::StreamsStateFilter filter = request.filter;
+        filter.bytes_max =
+            std::max(context->settings.responses->large_bytes_left(), ResponseBudget::kSmallBytesMax);
+        const auto rows = reads.state(tenant, request.query_id, *pid, filter);
+        if (rows) return json_response(200, render_streams_state(request, *rows));
+        if (rows.error() == broker::StreamsStateError::not_found) return json_response(404, kNotFound);
+        return request_error_response(
+            {"memory_pressure",
+             fmt::format("the state exceeds the {} bytes that are left for responses; retry later, select "
+                         "fewer rows with keys or key_prefix, or raise QUEEN_RESPONSE_BUDGET_MB",
+                         filter.bytes_max)});
       });
 }
 

@@ -29,5 +29,16 @@ TEST(ResponseBudget, LargeResponsesAreAdmittedUpToTwiceTheBudget) {
   EXPECT_TRUE(budget->admits(1 << 20));
 }
 
+TEST(ResponseBudget, TheResultsOfWritesAreAdmittedUpToFourTimesTheBudget) {
+  const auto budget = std::make_shared<ResponseBudget>(64 << 20);
+  EXPECT_EQ(budget->large_bytes_left(), 128U << 20);
+  const ResponseBudget::Charge first = budget->charge((256 << 20) - 1);
+  EXPECT_EQ(budget->large_bytes_left(), 0U);
+  EXPECT_TRUE(budget->admits_write_result(60 << 20));
+  const ResponseBudget::Charge second = budget->charge(1);
+  EXPECT_FALSE(budget->admits_write_result((1 << 20) + 1));
+  EXPECT_TRUE(budget->admits_write_result(1 << 20));
+}
+
 }  // namespace
 }  // namespace queen::response_budget_test

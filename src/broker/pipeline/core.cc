@@ -203,6 +203,7 @@ void Core::respond(std::vector<Waiter> waiters, std::uint64_t term) {
       unconfirmed.push_back(std::move(waiter));
     } else {
       waiter.done(std::move(waiter.outcome));
+      waiter.charge.reset();  // the response is charged in its place
     }
   }
   if (unconfirmed.empty()) return;
@@ -282,7 +283,8 @@ void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
   commands.reserve(batch.size());
   for (const auto& pending : batch) commands.push_back(&pending.command);
   auto cycle =
-      planner_.plan(commands, replicator_->next_index(), clock_.now_us(replicator_->clock_limit_us()));
+      planner_.plan(commands, replicator_->next_index(), clock_.now_us(replicator_->clock_limit_us()),
+                    settings_.responses->large_bytes_left());
   INVARIANT(cycle.outcomes.size() == batch.size(), "{} outcomes for {} commands", cycle.outcomes.size(),
             batch.size());
   std::vector<Waiter> waiters;
@@ -295,6 +297,9 @@ void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
     }
     waiters.push_back({std::move(call.done), std::move(cycle.outcomes[i]), {}, nullptr});
     waiters.back().unconfirmed = !cycle.entry && cluster() != nullptr;
+    const std::uint64_t result_bytes = machine::result_bytes(waiters.back().outcome);
+    if (result_bytes >= ResponseBudget::kChargedBytesMin)
+      waiters.back().charge = settings_.responses->charge(result_bytes);
     const bool may_retry = !call.retried && !grows(call.command);
     if (call.keep) *call.keep = std::move(call.command);
     if (!may_retry) continue;

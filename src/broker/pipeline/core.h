@@ -78,6 +78,7 @@ class Core {
     std::optional<machine::Command> command;
     std::shared_ptr<machine::Command> keep;
     bool unconfirmed = false;  // no entry proves that this node led when the command was planned
+    ResponseBudget::Charge charge = nullptr;  // for the KV values in `outcome`
   };
   struct InFlight {
     EntryIndex index;

@@ -377,5 +377,7 @@ struct Outcome {
 // Estimates the bytes that a command adds to an entry, for batching and admission control.
 std::uint64_t estimated_bytes(const Command& command);
 std::uint64_t estimated_bytes(const AckCommand& ack);
+// Returns the bytes of the KV keys and values in an outcome, which can far exceed the size of its command.
+std::uint64_t result_bytes(const Outcome& outcome);
 
 }  // namespace queen::machine

@@ -4,6 +4,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "base/response_budget.h"
 #include "machine/apply/run_effect.h"
 #include "machine/model/command_codec.h"
 #include "machine/model/effect_codec.h"
@@ -279,7 +280,17 @@ struct Planner::State {
   DedupIndex dedup;
   GroupHints hints;
   PushScratch push;
-  std::int64_t last_now_us = 0;  // includes cycles that produced no entry
+  std::int64_t last_now_us = 0;         // includes cycles that produced no entry
+  std::uint64_t result_bytes_left = 0;  // in the current cycle
+
+  // Returns why an outcome cannot be kept in memory until its client has received it.
+  std::optional<Rejection> charge_result(const Outcome& outcome) {
+    const std::uint64_t bytes = result_bytes(outcome);
+    if (bytes > ResponseBudget::kSmallBytesMax && result_bytes_left == 0)
+      return Rejection{"memory_pressure", ResponseBudget::kExhausted};
+    result_bytes_left -= std::min(bytes, result_bytes_left);
+    return std::nullopt;
+  }
 
   // Returns the next entry's timestamp, which increases even if the wall clock goes back.
   std::int64_t next_now(const LogState& log, std::int64_t wall_us) const {
@@ -298,7 +309,12 @@ struct Planner::State {
     Outcome outcome = std::visit(CommandDispatcher{cycle, command}, command.body);
     auto lookups = push.evicted.take_lookups();
     if (!lookups.empty()) cycle.rejection = Rejection{"retry", "evicted transaction ids must be looked up"};
-    if (effects.size() == first && lookups.empty()) return outcome;
+    if (!cycle.rejection) cycle.rejection = charge_result(outcome);
+    if (effects.size() == first && lookups.empty()) {
+      auto rejection = std::exchange(cycle.rejection, std::nullopt);
+      if (!rejection) return outcome;
+      return {std::move(rejection->code), std::move(rejection->error), {}};
+    }
     EntryCommand logged{command.request_id, static_cast<std::uint32_t>(first),
                         static_cast<std::uint32_t>(effects.size() - first), record_outcome(command, outcome)};
     auto rejection = std::exchange(cycle.rejection, std::nullopt);
@@ -323,8 +339,10 @@ Planner::Planner(const store::Store& store, std::size_t effect_bytes_max, const 
     : state_(std::make_unique<State>(store, effect_bytes_max, filter)) {}
 Planner::~Planner() = default;
 
-PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us) {
+PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
+                           std::uint64_t result_bytes_max) {
   const auto store_lock = state_->store.read_lock();
+  state_->result_bytes_left = result_bytes_max;
   state_->overlay.set_epoch(index.value);
   CoalescingView view(state_->overlay, &state_->hints);
   LogState log = must(LogState::load(view));

@@ -45,7 +45,10 @@ class Planner {
   // A command that apply or the log would reject leaves no effect; its outcome has the code name_too_long,
   // too_large, retry or internal. So does one that needs a data version above the cluster's (retry), and one
   // whose outcome has `id_lookups`.
-  PlannedCycle plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us);
+  // Once the outcomes total `result_bytes_max` (see result_bytes()), a command with a large one leaves no
+  // effect either, and has the code memory_pressure.
+  PlannedCycle plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
+                    std::uint64_t result_bytes_max = UINT64_MAX);
 
   // Drops the overlay rows of entries up to `index`, which must have been applied.
   void applied(EntryIndex index);

@@ -1,4 +1,4 @@
-// Estimates the bytes that a command adds to an entry, before it is planned.
+// Estimates the bytes that a command adds to an entry, before it is planned, and the bytes of its result.
 #include "machine/plan/cycle.h"
 
 namespace queen::machine {
@@ -117,6 +117,15 @@ struct SizeEstimator {
   }
 };
 
+std::uint64_t kv_result_bytes(const KvOutcome& kv) {
+  std::uint64_t bytes = 0;
+  for (const KvOpOutcome& op : kv.ops) {
+    if (op.row) bytes += op.row->key.size() + op.row->value.size();
+    for (const KvFound& row : op.rows) bytes += sizeof(row) + row.key.size() + row.value.size();
+  }
+  return bytes;
+}
+
 }  // namespace
 
 std::uint64_t estimated_bytes(const AckCommand& ack) {
@@ -125,6 +134,12 @@ std::uint64_t estimated_bytes(const AckCommand& ack) {
 
 std::uint64_t estimated_bytes(const Command& command) {
   return std::visit(SizeEstimator{}, command.body);
+}
+
+std::uint64_t result_bytes(const Outcome& outcome) {
+  if (const auto* kv = std::get_if<KvOutcome>(&outcome.body)) return kv_result_bytes(*kv);
+  const auto* transaction = std::get_if<TransactionOutcome>(&outcome.body);
+  return transaction != nullptr ? kv_result_bytes(transaction->kv) : 0;
 }
 
 }  // namespace queen::machine

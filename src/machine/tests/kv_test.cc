@@ -47,6 +47,32 @@ TEST_F(Kv, PutGetDeleteRoundTrip) {
   EXPECT_EQ(again.reason, "absent");
 }
 
+TEST_F(Kv, ALargeResultBeyondTheLimitIsRejectedAndWritesNothing) {
+  std::vector<KvOp> reads;
+  for (int i = 0; i < 20; ++i) {
+    run(op(KvKind::put, std::to_string(i), std::string(60'000, '1')));
+    reads.push_back(op(KvKind::get, std::to_string(i)));
+  }
+  const auto reads_and_put = [&](const std::string& key) {
+    KvCommand kv{reads};
+    kv.ops.push_back(op(KvKind::put, key, "1"));
+    return kv;
+  };
+  TransactionCommand transaction;
+  transaction.kv = reads_and_put("in transaction");
+  node.result_bytes_max = 1;
+  const auto outcomes = node.run({node.command(reads_and_put("first")), node.command(reads_and_put("second")),
+                                  node.command(KvCommand{reads}), node.command(transaction),
+                                  node.command(KvCommand{{reads[0], op(KvKind::put, "small", "1")}})});
+  std::vector<std::string> codes;
+  for (const Outcome& outcome : outcomes) codes.push_back(outcome.code);
+  EXPECT_EQ(codes,
+            (std::vector<std::string>{"", "memory_pressure", "memory_pressure", "memory_pressure", ""}));
+  EXPECT_TRUE(run(op(KvKind::get, "first")).row);
+  EXPECT_TRUE(run(op(KvKind::get, "small")).row);
+  EXPECT_EQ(node.store.rows(store::Keyspace::kv), 22U);
+}
+
 TEST_F(Kv, EnforcesExpectedVersions) {
   EXPECT_EQ(run(expecting(op(KvKind::put, "a", "1"), 90'101)).reason, "absent");
   const auto first = run(expecting(op(KvKind::put, "a", "1"), 0));

@@ -157,6 +157,20 @@ def test_state_is_filtered_and_sorted_by_bytes(broker):
     assert '"value":' + text in broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition, "keys": ["raw"]}).text
 
 
+def test_state_beyond_the_response_budget_must_be_read_in_parts(make_broker):
+    broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
+    query = query_of(broker)
+    push(broker, 1)
+    partition, _, _ = take(broker)
+    keys = [f"{prefix}{n}" for prefix in "ab" for n in range(20)]
+    for key in keys:
+        committed(broker, query, partition, state_ops=[upsert(key, "x" * 900_000)])
+    for selection in ({}, {"keys": keys}):
+        response = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition, **selection})
+        assert (response.status_code, response.json()["code"]) == (503, "memory_pressure") and "key_prefix" in response.json()["error"]
+    assert len(state(broker, query, partition, key_prefix="a")) == 20
+
+
 def test_the_uuid_of_a_partition_names_it_too(broker):
     query = query_of(broker)
     push(broker, 1)

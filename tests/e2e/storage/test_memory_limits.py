@@ -345,6 +345,72 @@ def test_unread_responses_with_one_large_dead_letter_are_limited(make_broker):
     wait_until(lambda: broker.get("/api/v1/dlq").status_code == 200)
 
 
+def large_kv_reads(broker) -> list[dict]:
+    """Stores 60 values and returns the operations that read them, 9 MB in all, which is more than a socket buffer holds."""
+    keys = [{"ns": "n", "key": f"k{n}"} for n in range(60)]
+    puts = [{"op": "put", **key, "value": "x" * 150_000, "forever": True} for key in keys]
+    assert broker.post("/api/v1/kv", {"operations": puts}).status_code == 200
+    return [{"op": "get", **key} for key in keys]
+
+
+@pytest.mark.parametrize("path, field", [("/api/v1/kv", "operations"), ("/api/v1/transaction", "kv")])
+def test_unread_kv_results_are_limited_and_rejected_calls_write_nothing(make_broker, path, field):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256", QUEEN_KV_MAX_VALUE_BYTES="200000").start()
+    increment = {"op": "incr", "ns": "n", "key": "count", "delta": 1, "forever": True}
+    body = {field: [*large_kv_reads(broker), increment]}
+
+    def count() -> int:
+        return broker.post("/api/v1/kv", {"operations": [increment]}).json()["results"][0]["value"]
+
+    with stalled_clients(broker, [f"POST {path}"] * 100, json.dumps(body)) as statuses:
+        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+        before = count()
+        assert broker.post(path, body).json()["code"] == "memory_pressure"
+        assert count() == before + 1
+    wait_until(lambda: broker.post(path, body).status_code == 200)
+
+
+def test_unread_ephemeral_pops_are_limited_and_lose_nothing(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    assert broker.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
+    pops = [f"/api/v1/ephemeral/pop?queue=q&batch=100&group=g{n}" for n in range(50)]
+    with stalled_clients(broker, [f"GET {pop}" for pop in pops]) as statuses:
+        assert statuses == {200, 503} and anonymous_mib(broker) < 256
+        assert broker.get(pops[0] + "&autoAck=true").json()["code"] == "memory_pressure"
+    for pop in pops:
+        wait_until(lambda: len(broker.get(pop).json().get("messages", [])) == 8)
+
+
+def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    mapped_files_mib = peak_resident_mib(broker) - anonymous_mib(broker)
+
+    def pop(group: int) -> int:
+        with new_session() as session:
+            parameters = {"queue": "q", "group": group, "batch": 100, "autoAck": "true", "wait": "true", "timeout": 60_000}
+            return session.get(broker.url("/api/v1/ephemeral/pop"), params=parameters, timeout=90).content.count(b'"attempts"')
+
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:
+        counts = pool.map(pop, range(50))
+        wait_until(lambda: len(broker.get("/api/v1/ephemeral/queues/q/depth").json().get("groups", [])) == 50)
+        assert broker.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
+        assert list(counts) == [8] * 50
+    assert peak_resident_mib(broker) - mapped_files_mib < 256
+
+
+def test_ephemeral_pops_that_wait_for_the_response_budget_stay_within_the_limit(make_broker):
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    queues = [f"q{n}" for n in range(50)]
+    with contextlib.ExitStack() as stack:
+        for queue in queues:
+            client = stack.enter_context(socket.create_connection(("127.0.0.1", broker.port)))
+            client.sendall(f"GET /api/v1/ephemeral/pop?queue={queue}&autoAck=true&wait=true&timeout=60000&batch=8 HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
+        wait_until(lambda: broker.get("/api/v1/ephemeral/queues").json()["count"] == len(queues))
+        for queue in queues:
+            assert broker.post("/api/v1/ephemeral/push", {"queue": queue, "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
+            assert anonymous_mib(broker) < 256
+
+
 def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
     acks = lease_large_messages(broker, 16, 15_000_000)

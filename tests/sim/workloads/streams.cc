@@ -175,7 +175,9 @@ Task<void> StreamsWorkload::work(Client& client, bool drains) {
 Task<std::optional<std::int64_t>> StreamsWorkload::sum(Client& client, Pid pid) {
   Client::Start<Rows> start = [query = *query_, pid](SimNode& node, UniqueFunction<void(Rows)> done) {
     const broker::StreamsReads reads(node.broker().queries().state());
-    done(reads.state(std::string(kDefaultTenant), query, pid, {.keys = {kSum}, .key_prefix = {}}));
+    const auto rows =
+        reads.state(std::string(kDefaultTenant), query, pid, {.keys = {kSum}, .key_prefix = {}});
+    done(rows ? std::optional(*rows) : std::nullopt);
   };
   const auto reply = co_await client.call<Rows>(std::move(start), kCallTimeoutUs);
   if (!reply) co_return std::nullopt;

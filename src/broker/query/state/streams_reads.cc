@@ -27,32 +27,41 @@ std::optional<Pid> StreamsReads::resolve_partition(const std::string& tenant, co
   return tenant_owns(tenant, query, *pid) ? pid : std::nullopt;
 }
 
-std::optional<std::vector<StreamsState>> StreamsReads::state(const std::string& tenant, const Uuid& query,
-                                                             Pid pid,
-                                                             const StreamsStateFilter& filter) const {
+tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
+    const std::string& tenant, const Uuid& query, Pid pid, const StreamsStateFilter& filter) const {
   std::vector<std::string> keys = filter.keys;
   std::erase_if(keys, [&](const std::string& key) { return !key.starts_with(filter.key_prefix); });
   std::ranges::sort(keys);
   keys.erase(std::unique(keys.begin(), keys.end()), keys.end());
 
   std::vector<StreamsState> out;
+  std::uint64_t bytes = 0;
+  const auto add = [&](std::string key, BytesView row) {
+    bytes += sizeof(StreamsState) + key.size() + row.size();
+    if (bytes > filter.bytes_max && !out.empty()) return false;
+    out.push_back({std::move(key), decode_row<store::StreamsStateRow>(row)});
+    return true;
+  };
   const auto store_lock = store_.read_lock();
-  if (!tenant_owns(tenant, query, pid)) return std::nullopt;
+  if (!tenant_owns(tenant, query, pid)) return tl::unexpected(StreamsStateError::not_found);
   if (!filter.keys.empty()) {
-    for (std::string& key : keys)
-      if (const auto row = store_.get(Keyspace::streams_state, store::streams_state_key(query, pid, key)))
-        out.push_back({std::move(key), decode_row<store::StreamsStateRow>(*row)});
+    for (std::string& key : keys) {
+      const auto row = store_.get(Keyspace::streams_state, store::streams_state_key(query, pid, key));
+      if (row && !add(std::move(key), *row)) return tl::unexpected(StreamsStateError::too_large);
+    }
     return out;
   }
   // Remove the name's two-byte terminator to get a key prefix.
   Bytes start = store::streams_state_key(query, pid, filter.key_prefix);
   start.resize(start.size() - 2);
+  bool fits = true;
   store_.scan(Keyspace::streams_state, start, {}, [&](BytesView key, BytesView value) {
     auto name = store::parse_streams_state_key(key);
     INVARIANT(name.has_value(), "a key of streams_state is damaged");
-    out.push_back({std::move(name->key), decode_row<store::StreamsStateRow>(value)});
-    return true;
+    fits = add(std::move(name->key), value);
+    return fits;
   });
+  if (!fits) return tl::unexpected(StreamsStateError::too_large);
   return out;
 }
 

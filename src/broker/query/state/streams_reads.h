@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <tl/expected.hpp>
 #include <utility>
 #include <vector>
 
@@ -19,7 +20,9 @@ struct StreamsState {
 struct StreamsStateFilter {
   std::vector<std::string> keys;  // empty: all
   std::string key_prefix;
+  std::uint64_t bytes_max = UINT64_MAX;  // of the matching rows; a single row may have any size
 };
+enum class StreamsStateError : std::uint8_t { not_found, too_large };
 struct StreamsPartitionFilter {
   std::optional<Pid> after;
   std::optional<std::int64_t> untouched_since_us;  // leaves out partitions with a newer state row
@@ -44,9 +47,10 @@ class StreamsReads {
   // Resolves a partition number or UUID. Returns nullopt unless the tenant owns both it and the query.
   std::optional<Pid> resolve_partition(const std::string& tenant, const Uuid& query,
                                        std::string_view text) const;
-  // Returns the rows in key order, or nullopt unless the tenant owns both the query and the partition.
-  std::optional<std::vector<StreamsState>> state(const std::string& tenant, const Uuid& query, Pid pid,
-                                                 const StreamsStateFilter& filter) const;
+  // Returns the rows in key order, or not_found unless the tenant owns both the query and the partition.
+  tl::expected<std::vector<StreamsState>, StreamsStateError> state(const std::string& tenant,
+                                                                   const Uuid& query, Pid pid,
+                                                                   const StreamsStateFilter& filter) const;
   // Lists the partitions in which the query has state; not a snapshot. Returns nullopt for an unknown query.
   std::optional<StreamsPartitionPage> partitions(const std::string& tenant, const Uuid& query,
                                                  const StreamsPartitionFilter& filter) const;
