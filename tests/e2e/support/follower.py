@@ -32,6 +32,9 @@ class Follower(Broker):
     def start(self, timeout: float = 60, **extra: str) -> "Follower":
         super().start(timeout, **extra)
         wait_until(lambda: self.get("/health").json()["raft"]["role"] == "follower", explain=self.log_tail)
+        # A new leader may commit entries after this node is ready, and a fetch reads only what the node has applied.
+        # This read waits for them.
+        self.get("/api/v1/resources/tasks")
         return self
 
     def kill9(self) -> None:
