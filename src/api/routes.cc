@@ -14,6 +14,7 @@
 #include "api/common/barrier.h"
 #include "api/common/context.h"
 #include "api/common/large_requests.h"
+#include "api/common/memory_pressure.h"
 #include "api/common/names.h"
 #include "api/common/raft_groups.h"
 #include "api/common/scan_queue.h"
@@ -265,8 +266,8 @@ void charge_response(ResponseBudget& budget, Access access, http::Response& resp
   const std::size_t bytes = response.body.size();
   if (bytes < ResponseBudget::kChargedBytesMin) return;
   if (read_only ? !budget.admits(bytes) : !budget.admits_write_result(bytes)) {
-    response = request_error_response(
-        {read_only ? "memory_pressure" : "outcome_unknown", ResponseBudget::kExhausted});
+    response = read_only ? response_budget_error()
+                         : request_error_response({"outcome_unknown", ResponseBudget::kExhausted});
     return;
   }
   response.undelivered = std::make_shared<http::Undelivered>([charge = budget.charge(bytes)] {});
@@ -338,6 +339,7 @@ void hand_over_ephemeral(const WeakContexts& contexts, UniqueFunction<void()> do
 void release_ephemeral_pops(const std::weak_ptr<Context>& weak) {
   const auto context = weak.lock();
   if (!context) return;
+  context->stopping = true;
   if (context->ephemeral_router) return context->ephemeral_router->release_pops();
   context->ephemeral.release_parked();
 }

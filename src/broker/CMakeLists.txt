@@ -123,6 +123,7 @@ if(BUILD_TESTING)
     tests/message_reads_test.cc
     tests/node_metrics_test.cc
     tests/payload_decryptor_test.cc
+    tests/peer_calls_test.cc
     tests/placement_test.cc
     tests/pop_flow_test.cc
     tests/push_flow_test.cc

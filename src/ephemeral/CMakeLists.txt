@@ -19,5 +19,6 @@ if(BUILD_TESTING)
     tests/calls_test.cc
     tests/cluster_test.cc
     tests/engine_random_test.cc
-    tests/engine_test.cc)
+    tests/engine_test.cc
+    tests/reservation_test.cc)
 endif()

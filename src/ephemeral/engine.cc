@@ -117,9 +117,10 @@ Engine::PopId Engine::pop(PopRequest request, const TenantQuota& max, PopDone do
                      std::max(*request.wait_until_us, request.window_limit_us.value_or(0)) > now;
   const std::uint64_t ticket = ++state.tickets;
   if (!waits) {
-    auto messages = state.take(queue, request, now, nullptr);
+    Batch batch = state.take(queue, request, now, nullptr);
     state.ready.emplace_back(
-        [done = std::move(done), messages = std::move(messages)]() mutable { done(std::move(messages)); });
+        [done = std::move(done), batch = std::move(batch)]() mutable { done(std::move(batch)); });
+    if (request.reserved_bytes > 0) state.resume_group(queue, request.group, now);
   } else {
     state.park(queue, std::move(request), std::move(done), ticket);
     const State::WaiterRef ref = state.parked_pops.at(ticket);
@@ -332,8 +333,7 @@ void Engine::release_parked() {
     State::Queue& queue = *ref.queue;
     const bool first = ref.at == ref.list->begin();
     // Deliver the messages buffered by the window, as on a timeout.
-    auto messages = first ? state.take(queue, ref.at->request, state.now(), nullptr) : std::vector<Message>();
-    state.complete(ref, std::move(messages));
+    state.complete(ref, first ? state.take(queue, ref.at->request, state.now(), nullptr) : Batch());
     state.prune(queue);
     state.reschedule(queue);
   }

@@ -45,13 +45,30 @@ struct PopRequest {
   std::optional<std::int64_t> wait_until_us;  // on the executor's clock; nullopt: do not wait
   // If set, a batching window that is open at `wait_until_us` may continue until this time.
   std::optional<std::int64_t> window_limit_us;
+  std::uint64_t reserved_bytes = 0;  // memory that the caller holds for the messages; see Batch
 };
 struct Message {
   std::string id, partition;
   std::uint32_t attempts = 1;
   std::shared_ptr<const std::string> payload;
 };
-using PopResult = tl::expected<std::vector<Message>, CapacityError>;
+// The size of a message in a response. An upper estimate, unless the partition's name needs escaping.
+inline std::uint64_t message_bytes(std::string_view partition, std::string_view payload) {
+  return 96 + 2 * partition.size() + payload.size();
+}
+
+// A pop with `commit` cannot return its messages, so the caller must have memory for them before they are
+// taken. A pop without a reservation therefore takes nothing from a batch above kUnreservedBytesMax, and
+// reports its size. A pop with one takes the messages that fit, or reports the size if the first does not.
+struct Batch {
+  static constexpr std::uint64_t kUnreservedBytesMax = 64 << 10;
+  static constexpr std::uint64_t kBytesMax = 32 << 20;  // a single message may exceed this
+
+  std::vector<Message> messages;
+  std::uint64_t bytes_to_reserve = 0;  // a sum of message_bytes(); if not 0, `messages` is empty
+  bool nothing_available() const { return messages.empty() && bytes_to_reserve == 0; }
+};
+using PopResult = tl::expected<Batch, CapacityError>;
 using PopDone = UniqueFunction<void(PopResult)>;
 
 enum class Status : std::uint8_t { done, retry, failed };

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <span>
@@ -9,6 +10,7 @@
 #include <string_view>
 
 #include "api/api.h"
+#include "api/common/byte_semaphore.h"
 #include "api/common/ignored_input.h"
 #include "api/common/reply.h"
 #include "api/errors.h"
@@ -29,6 +31,9 @@ ephemeral::Engine::Lookup declared_in(broker::Broker& broker);
 // (`no_leader`). The API's own timeout, which cannot tell, must come later.
 inline constexpr std::int64_t kClusterDeadlineGraceUs = 200'000;
 
+// Half of what a node queues for another, so that large batches leave room for other calls.
+inline constexpr std::uint64_t kEphemeralBatchBytesMax = 16 << 20;
+
 struct Context {
   broker::Broker& broker;
   Clock& clock;
@@ -40,6 +45,9 @@ struct Context {
                                 settings.quota};
   ephemeral::Engine ephemeral{settings.ephemeral, timers, random, declared_in(broker)};
   std::shared_ptr<ephemeral::Router> ephemeral_router{};  // set on a cluster node
+  // Limits the large ephemeral batches that are being fetched and rendered.
+  ByteSemaphore ephemeral_batches{kEphemeralBatchBytesMax, timers};
+  std::atomic<bool> stopping{false};  // set when the waits of ephemeral pops are ended for a shutdown
   Deadlines deadlines{timers, broker.cluster() != nullptr ? kClusterDeadlineGraceUs : 0};
   qlog::CompressorPool compressors{};
   WarningLimiter ignored_warnings{};

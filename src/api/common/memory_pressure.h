@@ -1,4 +1,4 @@
-// Rejects large writes early while the node is short of memory.
+// The errors for large requests and responses while the node is short of memory.
 #pragma once
 
 #include <fmt/format.h>
@@ -22,6 +22,12 @@ inline std::optional<broker::RequestError> check_memory_for(const Context& conte
       fmt::format("this node uses {} MiB of its memory limit of {} MiB; retry later, or raise the "
                   "limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
                   node.memory_used_bytes >> 20, node.memory_limit_bytes >> 20)};
+}
+
+// Returns the 503 for a request that has changed nothing and whose response the ResponseBudget does not
+// admit.
+inline http::Response response_budget_error() {
+  return request_error_response({"memory_pressure", ResponseBudget::kExhausted});
 }
 
 }  // namespace queen::api

@@ -1,9 +1,6 @@
-// Ephemeral queues: push, pop and ack.
+// Ephemeral queues: push, ack and the errors that all routes share.
 #include "api/ephemeral/ephemeral.h"
 
-#include <atomic>
-
-#include "api/common/memory_pressure.h"
 #include "api/common/request_policy.h"
 #include "broker/cluster_service.h"
 #include "ephemeral/cluster/router.h"
@@ -22,122 +19,18 @@ std::optional<broker::RequestError> check_member(broker::Broker& broker) {
 }
 
 using ephemeral::CallResult;
-using ephemeral::Message;
 
-// The state of a pop in flight.
-struct Job {
-  std::unique_ptr<Reply> reply;
-  ephemeral::QueueName name;
-  std::string group;
-  bool commit = false;
-  std::atomic<ephemeral::Engine::PopId> id = 0;  // 0 until start_pop() returns
-  std::atomic<bool> gone = false;
-};
-
-// The next four functions use the router on a cluster node, and otherwise call the engine on this thread.
+// Uses the router on a cluster node, and otherwise calls the engine on this thread.
 void start_push(Context& context, ephemeral::PushCall call, ephemeral::CallDone done) {
   if (context.ephemeral_router) return context.ephemeral_router->push(std::move(call), std::move(done));
   done(result_of(context.ephemeral.push(call.name, call.partition, std::move(call.payloads), call.max)));
 }
 
-std::uint64_t start_pop(Context& context, ephemeral::PopRequest request, const ephemeral::TenantQuota& max,
-                        ephemeral::CallDone done) {
-  if (!context.ephemeral_router) {
-    return context.ephemeral.pop(std::move(request), max,
-                                 [done = std::move(done)](ephemeral::PopResult result) mutable {
-                                   done(result_of(std::move(result)));
-                                 });
-  }
-  const auto declared = request.wait_until_us ? declared_in(context.broker)(request.name) : std::nullopt;
-  const std::int64_t window_us = effective(declared, context.settings.ephemeral).window_ms * 1000;
-  return context.ephemeral_router->pop(std::move(request), window_us, max, std::move(done));
-}
-
-void cancel_pop(Context& context, std::uint64_t id) {
-  if (context.ephemeral_router) return context.ephemeral_router->cancel_pop(id);
-  context.ephemeral.cancel_pop(id);
-}
-
-void start_ack(Context& context, const ephemeral::AckCall& call, ephemeral::CallDone done) {
-  if (context.ephemeral_router) return context.ephemeral_router->ack(call, std::move(done));
-  done(execute_ack(context.ephemeral, call));
-}
-
-// Makes undelivered messages available again without counting a delivery attempt.
-void release_messages(const SharedContext& context, const ephemeral::QueueName& name,
-                      const std::string& group, const std::vector<std::string>& ids) {
-  if (ids.empty()) return;
-  ephemeral::AckCall call{name, group, {}};
-  for (const std::string& id : ids) call.acks.push_back({id, ephemeral::Status::retry});
-  start_ack(*context, call, [](const CallResult&) {});
-}
-
-std::vector<std::string> ids_of(const std::vector<Message>& messages) {
-  std::vector<std::string> out;
-  out.reserve(messages.size());
-  for (const Message& message : messages) out.push_back(message.id);
-  return out;
-}
-
-// An upper estimate, unless names need escaping.
-std::size_t rendered_bytes(std::string_view queue, const std::vector<Message>& messages) {
-  constexpr std::size_t kMessageBytes = 96;
-  std::size_t bytes = 64 + queue.size();
-  for (const Message& message : messages)
-    bytes += kMessageBytes + message.payload->size() + 2 * message.partition.size();
-  return bytes;
-}
-
-http::Response response_budget_error() {
-  return request_error_response({"memory_pressure", ResponseBudget::kExhausted});
-}
-
-void finish_pop(const SharedContext& context, const std::shared_ptr<Job>& job, CallResult result) {
-  constexpr std::int64_t kBudgetPollUs = 20'000;
-  if (auto failure = ephemeral_failure(result)) return job->reply->send(*std::move(failure));
-  std::vector<Message>& messages = result.messages;
-  const bool gone = job->gone || job->reply->client_gone();
-  ResponseBudget& budget = *context->settings.responses;
-  const std::size_t bytes = rendered_bytes(job->name.queue, messages);
-  const bool admitted = budget.admits(bytes);
-  // Committed messages cannot be released, so they wait, unless the node is about to run out of memory.
-  if (job->commit && !admitted && !gone) {
-    if (const auto pressure = check_memory_for(*context, bytes))
-      return job->reply->send(
-          request_error_response({"outcome_unknown", "the messages were dropped: " + pressure->error}));
-    context->timers.post_after(kBudgetPollUs, [context, job, held = std::move(result)]() mutable {
-      finish_pop(context, job, std::move(held));
-    });
-    return;
-  }
-  std::vector<std::string> leased = job->commit ? std::vector<std::string>() : ids_of(messages);
-  if (!admitted || (gone && !job->commit)) {
-    release_messages(context, job->name, job->group, leased);
-    return job->reply->send(gone ? json_response(200, render_ephemeral_messages(job->name.queue, {}))
-                                 : response_budget_error());
-  }
-  auto undelivered = std::make_shared<http::Undelivered>(
-      [context, name = job->name, group = job->group, ids = std::move(leased),
-       charge = budget.charge(bytes)] { release_messages(context, name, group, ids); });
-  http::Response response = json_response(200, render_ephemeral_messages(job->name.queue, messages));
-  response.items = messages.size();
-  response.undelivered = std::move(undelivered);
-  job->reply->send(std::move(response));
-}
-
 }  // namespace
 
-std::string render_ephemeral_messages(std::string_view queue, const std::vector<Message>& messages) {
-  std::string text;
-  text.reserve(rendered_bytes(queue, messages));
-  JsonWriter out(text);
-  out.open('{').name("queue").text(queue).name("messages").open('[');
-  for (const Message& message : messages) {
-    out.open('{').name("id").text(message.id).name("partition").text(message.partition);
-    out.name("attempts").number(message.attempts).name("payload").raw(*message.payload).close('}');
-  }
-  out.close(']').close('}');
-  return text;
+void start_ephemeral_ack(Context& context, const ephemeral::AckCall& call, ephemeral::CallDone done) {
+  if (context.ephemeral_router) return context.ephemeral_router->ack(call, std::move(done));
+  done(execute_ack(context.ephemeral, call));
 }
 
 std::string render_ephemeral_acks(const EphemeralAcks& acks,
@@ -223,49 +116,18 @@ void handle_ephemeral_push(const SharedContext& context, Inbound inbound) {
              });
 }
 
-void handle_ephemeral_pop(const SharedContext& context, Inbound inbound) {
-  auto parsed = parse_ephemeral_pop(
-      Query([&request = inbound.request](std::string_view name) { return request.query_value(name); }),
-      context->settings);
-  if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
-  if (!passes_policy(inbound, {.waits = parsed->wait})) return;
-  if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
-    return inbound.reply->send(ephemeral_denied(*denied));
-  // Bounds the committed messages that wait in finish_pop().
-  if (parsed->request.commit && context->settings.responses->large_bytes_left() == 0)
-    return inbound.reply->send(response_budget_error());
-  const auto max = ephemeral_max(context, inbound);
-  ephemeral::PopRequest request = std::move(parsed->request);
-  request.name.tenant = std::move(inbound.tenant);
-  if (parsed->wait) request.wait_until_us = context->timers.clock().mono_us() + parsed->timeout_ms * 1000;
-  auto job = std::make_shared<Job>();
-  job->reply = std::move(inbound.reply);
-  job->name = request.name;
-  job->group = request.group;
-  job->commit = request.commit;
-  // The client may disconnect before the pop has an id. The check after pop() covers that case.
-  job->reply->on_disconnect([context, weak = std::weak_ptr(job)] {
-    const auto left = weak.lock();
-    if (!left) return;
-    left->gone = true;
-    if (const auto id = left->id.load(); id != 0) cancel_pop(*context, id);
-  });
-  job->id = start_pop(*context, std::move(request), max,
-                      [context, job](CallResult result) { finish_pop(context, job, std::move(result)); });
-  if (job->gone && job->id != 0) cancel_pop(*context, job->id);
-}
-
 void handle_ephemeral_ack(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_ephemeral_acks(inbound.request.body);
   if (!parsed) return inbound.reply->send(ephemeral_bad_request(parsed.error()));
   if (const auto denied = context->limiter.ephemeral(inbound.tenant, 0))
     return inbound.reply->send(ephemeral_denied(*denied));
   const ephemeral::AckCall call{{inbound.tenant, parsed->queue}, parsed->group, parsed->acks};
-  start_ack(*context, call,
-            [reply = std::move(inbound.reply), acks = *std::move(parsed)](const CallResult& result) {
-              if (auto failure = ephemeral_failure(result)) return reply->send(*std::move(failure));
-              reply->send(json_response(200, render_ephemeral_acks(acks, result.outcomes)));
-            });
+  start_ephemeral_ack(
+      *context, call,
+      [reply = std::move(inbound.reply), acks = *std::move(parsed)](const CallResult& result) {
+        if (auto failure = ephemeral_failure(result)) return reply->send(*std::move(failure));
+        reply->send(json_response(200, render_ephemeral_acks(acks, result.outcomes)));
+      });
 }
 
 }  // namespace queen::api

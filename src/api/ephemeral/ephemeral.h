@@ -66,6 +66,8 @@ std::optional<http::Response> ephemeral_failure(const ephemeral::CallResult& res
 
 // Sets Context::ephemeral_router on a cluster node. Call it before the first request.
 void start_ephemeral_router(Context& context);
+// Applies acks at the nodes that hold their messages. On a single node, `done` runs before this returns.
+void start_ephemeral_ack(Context& context, const ephemeral::AckCall& call, ephemeral::CallDone done);
 // Makes a change on every node that serves ephemeral queues.
 void change_ephemeral_queue(Context& context, ephemeral::QueueCall call, ephemeral::CallDone done);
 

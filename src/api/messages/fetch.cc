@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "api/common/barrier.h"
+#include "api/common/memory_pressure.h"
 #include "api/common/message_json.h"
 #include "api/common/names.h"
 #include "api/common/request_policy.h"
@@ -131,8 +132,7 @@ class FetchJob : public std::enable_shared_from_this<FetchJob> {
     if (!pending_.claim()) return;
     end_wait();
     if (!results) return pending_.send(request_error_response(results.error()));
-    if (!withhold_large_records(budget, *results))
-      return pending_.send(request_error_response({"memory_pressure", ResponseBudget::kExhausted}));
+    if (!withhold_large_records(budget, *results)) return pending_.send(response_budget_error());
     std::size_t records = 0;
     for (const auto& result : *results) records += result.messages.messages.size();
     http::Response response = with_items(json_response(200, render_fetch(request_, *results)), records);

@@ -72,6 +72,57 @@ TEST(EphemeralRoutes, APopWaitsForItsTimeoutAndNoLonger) {
   EXPECT_EQ(response_of(parked), R"(200 {"queue":"q","messages":[]})");
 }
 
+class EphemeralPopWithoutBudget : public ::testing::Test {
+ protected:
+  EphemeralPopWithoutBudget() { push(harness, large); }
+  bool delivers_large(const std::shared_ptr<RecordedReply>& sent) const {
+    return payloads(sent) == large + ";";
+  }
+  static bool is_rejected(const std::shared_ptr<RecordedReply>& sent) {
+    return response_of(sent).starts_with("503") &&
+           response_of(sent).find("memory_pressure") != std::string::npos;
+  }
+
+  static constexpr const char* kWaiting = "queue=q&autoAck=true&wait=true&timeout=1000";
+  const std::string large = '"' + std::string(ResponseBudget::kSmallBytesMax, 'x') + '"';
+  ApiHarness harness;
+  ResponseBudget::Charge unread = harness.context->settings.responses->charge(1 << 30);
+};
+
+TEST_F(EphemeralPopWithoutBudget, IsRejectedAndTakesNothing) {
+  EXPECT_TRUE(is_rejected(pop(harness, "queue=q&autoAck=true")));
+  const auto waiting = pop(harness, kWaiting);
+  harness.timers.run_for(1'000'000);
+  EXPECT_TRUE(is_rejected(waiting));
+  unread = nullptr;
+  EXPECT_TRUE(delivers_large(pop(harness, "queue=q")));
+}
+
+TEST_F(EphemeralPopWithoutBudget, WaitsForItAndThenForMessagesThatAnotherPopTook) {
+  const auto first = pop(harness, kWaiting), second = pop(harness, kWaiting);
+  harness.timers.run_for(200'000);
+  unread = nullptr;
+  harness.timers.run_for(200'000);
+  EXPECT_TRUE(delivers_large(first));
+  EXPECT_TRUE(second->responses.empty());
+  push(harness, "1");
+  EXPECT_EQ(payloads(second), "1;");
+}
+
+TEST_F(EphemeralPopWithoutBudget, TakesNothingOnceItsClientHasLeft) {
+  pop(harness, kWaiting)->gone();
+  unread = nullptr;
+  harness.timers.run_for(200'000);
+  EXPECT_TRUE(delivers_large(pop(harness, "queue=q")));
+}
+
+TEST_F(EphemeralPopWithoutBudget, StopsWaitingAtShutdown) {
+  const auto waiting = pop(harness, kWaiting);
+  harness.context->stopping = true;
+  harness.timers.run_for(100'000);
+  EXPECT_TRUE(is_rejected(waiting));
+}
+
 TEST(EphemeralRoutes, DeclarationsGoThroughTheLogAndThenToTheEngine) {
   ApiHarness harness;
   const auto sent = harness.post(handle_ephemeral_configure,

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <set>
 #include <vector>
 
 namespace queen::broker {
@@ -9,6 +10,7 @@ namespace {
 
 constexpr std::size_t kPeerCallsMax = 65'536;
 constexpr std::int64_t kPeerCallExpiryUs = 50'000;
+constexpr std::int64_t kResendIntervalUs = 50'000, kResendUsMax = 10'000'000;
 
 }  // namespace
 
@@ -37,12 +39,37 @@ void PeerCalls::on_request(NodeId from, const CallRequest& request) {
   const std::shared_lock lock(handlers_mutex_);
   const auto found = handlers_.find(request.service);
   if (found == handlers_.end() || !found->second) {
-    send_(from, encode_broker_message(CallResponse{request.id, false, {}}));
+    respond(from, {request.id, false, {}});
     return;
   }
-  found->second(from, request.body, [this, from, id = request.id](const Bytes& body) {
-    send_(from, encode_broker_message(CallResponse{id, true, body}));
+  found->second(from, request.body,
+                [this, from, id = request.id](const Bytes& body) { respond(from, {id, true, body}); });
+}
+
+void PeerCalls::respond(NodeId to, const CallResponse& response) {
+  Bytes message = encode_broker_message(response);
+  if (send_(to, message)) return;
+  const std::lock_guard lock(mutex_);
+  if (stopped_ || unsent_.size() >= kPeerCallsMax) return;
+  unsent_.push_back({to, std::move(message), timers_.clock().mono_us() + kResendUsMax});
+  if (!std::exchange(resend_scheduled_, true)) timers_.post_after(kResendIntervalUs, [this] { resend(); });
+}
+
+void PeerCalls::resend() {
+  std::unique_lock lock(mutex_);
+  std::list<Unsent> unsent = std::exchange(unsent_, {});
+  lock.unlock();
+  const std::int64_t now_us = timers_.clock().mono_us();
+  std::set<NodeId> blocked;
+  std::erase_if(unsent, [&](const Unsent& one) {
+    if (now_us >= one.give_up_us || (!blocked.contains(one.to) && send_(one.to, one.message))) return true;
+    blocked.insert(one.to);
+    return false;
   });
+  lock.lock();
+  unsent_.splice(unsent_.begin(), unsent);
+  resend_scheduled_ = !unsent_.empty() && !stopped_;
+  if (resend_scheduled_) timers_.post_after(kResendIntervalUs, [this] { resend(); });
 }
 
 void PeerCalls::on_response(const CallResponse& response) {

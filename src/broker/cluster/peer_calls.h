@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -32,6 +33,14 @@ class PeerCalls {
     std::int64_t deadline_us = 0;
     Callback<Bytes> done;
   };
+  // A response that the transport did not accept. The call has been made, so its caller needs the result.
+  struct Unsent {
+    NodeId to;
+    Bytes message;
+    std::int64_t give_up_us = 0;
+  };
+  void respond(NodeId to, const CallResponse& response);
+  void resend();
   void finish(std::uint64_t id, RequestResult<Bytes> result);
   void expire();
   void fail_before(std::int64_t deadline_us);
@@ -42,8 +51,9 @@ class PeerCalls {
   std::map<PeerService, ClusterService::Handler> handlers_;
   std::mutex mutex_;  // guards everything below
   std::map<std::uint64_t, Waiting> calls_;
-  std::uint64_t last_id_;  // starts at random, so that a response from before a restart matches nothing
-  bool expiry_scheduled_ = false, stopped_ = false;
+  std::uint64_t last_id_;     // starts at random, so that a response from before a restart matches nothing
+  std::list<Unsent> unsent_;  // oldest first; callers limit the size of the responses that they request
+  bool expiry_scheduled_ = false, resend_scheduled_ = false, stopped_ = false;
 };
 
 }  // namespace queen::broker

@@ -76,7 +76,7 @@ MSGPACK_API_VERSION_NAMESPACE(MSGPACK_DEFAULT_API_NS) {
 namespace queen::ephemeral {
 namespace {
 
-constexpr std::uint8_t kVersion = 2;
+constexpr std::uint8_t kVersion = 3;
 constexpr std::size_t kDepthMax = 12;
 // Bounds that keep arithmetic on times from overflowing.
 constexpr std::int64_t kWaitUsMax = kHourUs, kAgeUsMax = INT64_MAX / 4;

@@ -68,7 +68,7 @@ struct CallResult {
   Delivery delivery = Delivery::done;
   std::optional<CapacityError> error{};
   std::uint64_t count = 0;             // messages pushed or dropped, or queues removed
-  std::vector<Message> messages{};     // of a pop
+  Batch batch{};                       // of a pop
   std::vector<AckOutcome> outcomes{};  // one per ack
 };
 using CallDone = UniqueFunction<void(CallResult)>;

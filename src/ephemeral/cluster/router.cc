@@ -147,7 +147,7 @@ void Router::pop_at_owner(const SharedPop& pop) {
 
 void Router::on_owner_result(const SharedPop& pop, CallResult result) {
   if (result.delivery == Delivery::done) {
-    if (result.error || !result.messages.empty()) return finish(pop, std::move(result));
+    if (result.error || !result.batch.nothing_available()) return finish(pop, std::move(result));
     pop->first_round = false;
     pop->give_up_us = now() + patience_us_;
     return pop_at_others(pop);
@@ -163,7 +163,7 @@ void Router::pop_at_others(const SharedPop& pop) {
   const NodeId next = pop->others.back();
   pop->others.pop_back();
   send_pop(pop, next, 0, [self = shared_from_this(), pop](CallResult result) {
-    if (result.messages.empty()) return self->pop_at_others(pop);
+    if (result.batch.nothing_available()) return self->pop_at_others(pop);
     self->finish(pop, std::move(result));
   });
 }

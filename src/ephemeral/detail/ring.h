@@ -87,6 +87,14 @@ class Ring {
     return cursor == nullptr ? length() : cursor->in_flight.size() + tail() - cursor->next;
   }
 
+  // Visits the payloads that take() would deliver, in order, until `visit` returns false.
+  template <class Visit>
+  void peek(const Cursor& cursor, const Visit& visit) const {
+    for (const std::uint64_t seq : cursor.to_redeliver)
+      if (!visit(*at(seq).payload)) return;
+    for (std::uint64_t seq = cursor.next; seq < tail(); ++seq)
+      if (!visit(*at(seq).payload)) return;
+  }
   // Delivers up to `count` messages, redeliveries first. A `lease_until` of 0 settles them immediately.
   void take(Cursor& cursor, std::uint64_t count, std::int64_t lease_until, std::vector<Delivered>& out);
   // Applies an ack. The group drops the message after `failures_max` failures.

@@ -219,6 +219,7 @@ void Engine::State::reschedule(Queue& queue) {
   };
   const std::int64_t idle_us = seconds(settings.idle_seconds);
   if (!queue.wakes.empty()) by(queue.wakes.begin()->first);
+  if (queue.serve_at) by(*queue.serve_at);
   if (!queue.leases.empty()) by(std::get<0>(*queue.leases.begin()));
   if (queue.options.ttl_seconds > 0 && !queue.heads.empty())
     by(queue.oldest_ring().front().at_us + seconds(queue.options.ttl_seconds));

@@ -50,6 +50,7 @@ struct Queue {
   Drops drops;
   std::map<std::string, GroupWaiters, std::less<>> waiting;  // by group
   std::set<std::pair<std::int64_t, std::uint64_t>> wakes;    // (time, ticket) of timeouts and windows
+  std::optional<std::int64_t> serve_at;  // when to serve waiters that were passed over; see try_serve()
   std::int64_t used_at = 0;
   std::optional<std::int64_t> due_at;
 
@@ -140,14 +141,18 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void run_due();
 
   // Defined in waiting.cc: delivery and parked pops.
-  std::vector<Message> take(Queue& queue, const PopRequest& request, std::int64_t now_us, Ring* only);
+  // Returns the cumulative message_bytes() of the pop's batch, one per message.
+  std::vector<std::uint64_t> measure(Queue& queue, const PopRequest& request, Ring* only);
+  Batch take(Queue& queue, const PopRequest& request, std::int64_t now_us, Ring* only);
   std::uint64_t available(Queue& queue, const PopRequest& request, Ring* only);
   void park(Queue& queue, PopRequest request, PopDone done, std::uint64_t ticket);
   // Serves pops that wait for `changed`, or for any partition when it is null.
   void serve(Queue& queue, Ring* changed, std::int64_t now_us);
   void serve_group(Queue& queue, detail::GroupWaiters& group, Ring* changed, std::int64_t now_us);
+  // Serves the waiters that were passed over for a pop that has now come back with a reservation.
+  void resume_group(Queue& queue, std::string_view group, std::int64_t now_us);
   bool try_serve(Queue& queue, detail::Waiter& waiter, Ring* changed, std::int64_t now_us);
-  void complete(const WaiterRef& ref, std::vector<Message> messages);
+  void complete(const WaiterRef& ref, Batch batch);
   void unpark(const WaiterRef& ref);
   void prune(Queue& queue);
   void wake(Queue& queue, std::int64_t now_us);

@@ -13,6 +13,8 @@ using detail::Waiters;
 
 namespace {
 
+constexpr std::int64_t kReservationWaitUs = 100'000;
+
 // Visits the partitions that match the request in name order, until `visit` returns false.
 template <class Visit>
 void each_ring(detail::Queue& queue, const PopRequest& request, detail::Ring* only, const Visit& visit) {
@@ -51,20 +53,39 @@ std::uint64_t Engine::State::available(Queue& queue, const PopRequest& request, 
   return out;
 }
 
-std::vector<Message> Engine::State::take(Queue& queue, const PopRequest& request, std::int64_t now_us,
-                                         Ring* only) {
+std::vector<std::uint64_t> Engine::State::measure(Queue& queue, const PopRequest& request, Ring* only) {
+  std::vector<std::uint64_t> totals;
+  std::uint64_t bytes = 0;
+  const auto has_room = [&] { return totals.size() < request.batch && bytes <= Batch::kBytesMax; };
+  each_ring(queue, request, only, [&](Ring& ring) {
+    ring.peek(cursor_of(queue, ring, request.group), [&](std::string_view payload) {
+      bytes += message_bytes(ring.name(), payload);
+      if (totals.empty() || bytes <= Batch::kBytesMax) totals.push_back(bytes);
+      return has_room();
+    });
+    return has_room();
+  });
+  return totals;
+}
+
+Batch Engine::State::take(Queue& queue, const PopRequest& request, std::int64_t now_us, Ring* only) {
+  const std::vector<std::uint64_t> totals = measure(queue, request, only);
+  if (totals.empty()) return {};
+  const std::uint64_t bytes_max = std::max(request.reserved_bytes, Batch::kUnreservedBytesMax);
+  const auto count = static_cast<std::size_t>(std::ranges::upper_bound(totals, bytes_max) - totals.begin());
+  if (count == 0 || (count < totals.size() && request.reserved_bytes == 0)) return {{}, totals.back()};
   std::vector<Message> out;
   const std::int64_t until = request.commit ? 0 : now_us + queue.options.lease_seconds * 1'000'000;
   each_ring(queue, request, only, [&](Ring& ring) {
     std::vector<Delivered> delivered;
-    ring.take(cursor_of(queue, ring, request.group), request.batch - out.size(), until, delivered);
+    ring.take(cursor_of(queue, ring, request.group), count - out.size(), until, delivered);
     for (Delivered& one : delivered)
       out.push_back(
           {to_text({ring.epoch(), ring.name(), one.seq}), ring.name(), one.attempts, std::move(one.payload)});
     if (request.commit && !delivered.empty()) free_settled(queue, ring);
-    return out.size() < request.batch;
+    return out.size() < count;
   });
-  return out;
+  return {std::move(out)};
 }
 
 void Engine::State::park(Queue& queue, PopRequest request, PopDone done, std::uint64_t ticket) {
@@ -85,11 +106,10 @@ void Engine::State::unpark(const WaiterRef& ref) {
   parked_pops.erase(ticket);
 }
 
-void Engine::State::complete(const WaiterRef& ref, std::vector<Message> messages) {
+void Engine::State::complete(const WaiterRef& ref, Batch batch) {
   ref.queue->used_at = now();
-  ready.emplace_back([done = std::move(ref.at->done), messages = std::move(messages)]() mutable {
-    done(std::move(messages));
-  });
+  ready.emplace_back(
+      [done = std::move(ref.at->done), batch = std::move(batch)]() mutable { done(std::move(batch)); });
   const WaiterRef copy = ref;  // `ref` may refer to the entry that unpark() erases
   unpark(copy);
 }
@@ -102,8 +122,8 @@ void Engine::State::prune(Queue& queue) {
   }
 }
 
-// Completes the pop if it can and returns whether it did. With a window, the pop waits until its batch size
-// or window_count is reached, or until window_ms after a message first became available.
+// Completes the pop if it can and returns whether it took messages. With a window, the pop waits until its
+// batch size or window_count is reached, or until window_ms after a message first became available.
 bool Engine::State::try_serve(Queue& queue, Waiter& waiter, Ring* changed, std::int64_t now_us) {
   const PopRequest& request = waiter.request;
   const std::int64_t window_us = queue.options.window_ms * 1000;
@@ -120,10 +140,14 @@ bool Engine::State::try_serve(Queue& queue, Waiter& waiter, Ring* changed, std::
     if (available_count < threshold && *waiter.window_until > now_us) return false;
     changed = nullptr;
   }
-  auto messages = take(queue, request, now_us, changed);
-  if (messages.empty()) return false;
-  complete(parked_pops.at(waiter.ticket), std::move(messages));
-  return true;
+  Batch batch = take(queue, request, now_us, changed);
+  if (batch.nothing_available()) return false;
+  const bool taken = !batch.messages.empty();
+  // The later waiters would all reserve memory for the same messages. They are passed over until this pop
+  // comes back, or for a short time if it does not.
+  if (!taken && !queue.serve_at) queue.serve_at = now_us + kReservationWaitUs;
+  complete(parked_pops.at(waiter.ticket), std::move(batch));
+  return taken;
 }
 
 void Engine::State::serve_group(Queue& queue, GroupWaiters& group, Ring* changed, std::int64_t now_us) {
@@ -151,9 +175,17 @@ void Engine::State::serve(Queue& queue, Ring* changed, std::int64_t now_us) {
   prune(queue);
 }
 
-// Handles expired pop timeouts and windows.
+void Engine::State::resume_group(Queue& queue, std::string_view group, std::int64_t now_us) {
+  const auto waiters = queue.waiting.find(group);
+  if (waiters == queue.waiting.end()) return;
+  serve_group(queue, waiters->second, nullptr, now_us);
+  prune(queue);
+}
+
+// Handles expired pop timeouts and windows, and Queue::serve_at.
 void Engine::State::wake(Queue& queue, std::int64_t now_us) {
-  bool served = false;
+  bool serve_others = queue.serve_at && *queue.serve_at <= now_us;
+  if (serve_others) queue.serve_at.reset();
   while (!queue.wakes.empty() && queue.wakes.begin()->first <= now_us) {
     const std::uint64_t ticket = queue.wakes.begin()->second;
     const WaiterRef ref = parked_pops.at(ticket);
@@ -167,17 +199,17 @@ void Engine::State::wake(Queue& queue, std::int64_t now_us) {
       waiter.window_until.reset();
       continue;
     }
-    auto messages = first ? take(queue, waiter.request, now_us, nullptr) : std::vector<Message>();
-    if (!timed_out && messages.empty()) {  // another pop took them; the next message starts a new window
+    Batch batch = first ? take(queue, waiter.request, now_us, nullptr) : Batch();
+    if (!timed_out && batch.nothing_available()) {  // another pop took them; the next one starts a new window
       queue.wakes.erase(queue.wakes.begin());
       waiter.window_until.reset();
       continue;
     }
-    complete(ref, std::move(messages));
-    served = true;
+    complete(ref, std::move(batch));
+    serve_others = true;
   }
   prune(queue);
-  if (served) serve(queue, nullptr, now_us);
+  if (serve_others) serve(queue, nullptr, now_us);
 }
 
 }  // namespace queen::ephemeral

@@ -19,7 +19,7 @@ PartitionData sample_partition() {
 std::vector<Call> sample_calls() {
   return {PingCall{},
           PushCall{{"t", "q"}, "p", {"1", "2"}, {3, 4}},
-          PopCall{5, {{"t", "q"}, "p", "g", 10, true, 1000, std::nullopt}, {3, 4}},
+          PopCall{5, {{"t", "q"}, "p", "g", 10, true, 1000, std::nullopt, 6}, {3, 4}},
           CancelCall{5},
           AckCall{{"t", "q"}, "g", {{"e:1:p:0", Status::failed}}},
           QueueCall{{"t", "q"}, QueueCall::Action::remove},
@@ -30,12 +30,12 @@ CallResult sample_result() {
   return {Delivery::moved,
           CapacityError::node_full,
           2,
-          {{"e:1:p:0", "p", 1, std::make_shared<const std::string>("1")}},
+          {{{"e:1:p:0", "p", 1, std::make_shared<const std::string>("1")}}, 6},
           {AckOutcome::stale}};
 }
 
-TEST(EphemeralCalls, EncodeExactlyAsGoldenV2) {
-  std::ifstream file(source_dir() + "/tests/golden/ephemeral/calls-v2.hex");
+TEST(EphemeralCalls, EncodeExactlyAsGoldenV3) {
+  std::ifstream file(source_dir() + "/tests/golden/ephemeral/calls-v3.hex");
   std::vector<std::string> golden, encoded;
   for (std::string line; std::getline(file, line);) golden.push_back(line);
   for (const Call& call : sample_calls()) encoded.push_back(hex_lower(encode_call(kSender, call)));

@@ -104,6 +104,7 @@ class EphemeralCluster : public testing::Test {
     PopRequest request = Harness::pop_request("q", group, batch);
     request.partition = std::move(partition);
     if (wait_us > 0) request.wait_until_us = network.clock.mono_us() + wait_us;
+    request.reserved_bytes = reserved_bytes;
     Response response = pending();
     last_pop = routers.at(node)->pop(request, declared ? declared->window_ms * 1000 : 0, {}, into(response));
     return response;
@@ -125,7 +126,7 @@ class EphemeralCluster : public testing::Test {
   }
   static std::string text(const CallResult& result) {
     EXPECT_EQ(result.delivery, Delivery::done);
-    return Harness::Pop{0, true, result.messages, ""}.text();
+    return Harness::Pop{0, true, result.batch.messages, ""}.text();
   }
 
   // Returns a partition that `node` owns while all three are serving.
@@ -146,7 +147,7 @@ class EphemeralCluster : public testing::Test {
   SeededRandom random{7};
   std::optional<Declaration> declared;
   std::string group = "g";
-  std::uint64_t last_pop = 0;
+  std::uint64_t reserved_bytes = 0, last_pop = 0;
   std::map<std::uint64_t, Engine> engines;
   std::map<std::uint64_t, std::shared_ptr<Router>> routers;
   const std::string on_3 = partition_of(3);
@@ -157,8 +158,20 @@ TEST_F(EphemeralCluster, KeepsAPartitionOnItsOwnerAndServesItThroughAnyNode) {
   EXPECT_EQ((std::array{depth(1), depth(2), depth(3)}), (std::array<std::uint64_t, 3>{0, 0, 3}));
   const CallResult popped = pop(1, on_3);
   EXPECT_EQ(text(popped), "1 2 3");
-  EXPECT_EQ(ack(2, popped.messages), std::vector(3, AckOutcome::acked));
+  EXPECT_EQ(ack(2, popped.batch.messages), std::vector(3, AckOutcome::acked));
   EXPECT_EQ(depth(3), 0U);
+}
+
+TEST_F(EphemeralCluster, ALargeBatchStaysOnAnyOwnerUntilItIsReserved) {
+  const std::string payload(100'000, 'x');
+  for (const std::uint64_t owner : {1, 2, 3}) {
+    push(1, partition_of(owner), {payload});
+    reserved_bytes = 0;
+    const CallResult reported = await(start_pop(2, std::nullopt, 1, kTtlUs));
+    EXPECT_TRUE(reported.batch.messages.empty());
+    reserved_bytes = reported.batch.bytes_to_reserve;
+    EXPECT_EQ(text(pop(2, std::nullopt)), payload) << owner;
+  }
 }
 
 TEST_F(EphemeralCluster, PopWithoutPartitionReachesEveryNodeAndOneAckSettlesAll) {
@@ -166,7 +179,7 @@ TEST_F(EphemeralCluster, PopWithoutPartitionReachesEveryNodeAndOneAckSettlesAll)
   std::vector<Message> messages;
   std::set<std::string> payloads;
   for (int i = 0; i < 3; ++i) {
-    messages.push_back(pop(2, std::nullopt).messages.at(0));
+    messages.push_back(pop(2, std::nullopt).batch.messages.at(0));
     payloads.insert(*messages.back().payload);
   }
   EXPECT_EQ(payloads, (std::set<std::string>{"1", "2", "3"}));
@@ -215,9 +228,9 @@ TEST_F(EphemeralCluster, StoppingOwnerHandsOverMessagesAndGroupPositions) {
   group = "g";
   push(1, on_3, {"a", "b", "c"});
   const CallResult leased = pop(1, on_3, 2);
-  ack(1, {leased.messages.at(0)});
+  ack(1, {leased.batch.messages.at(0)});
   stop(3);
-  EXPECT_EQ(ack(1, {leased.messages.at(1)}), std::vector{AckOutcome::stale});
+  EXPECT_EQ(ack(1, {leased.batch.messages.at(1)}), std::vector{AckOutcome::stale});
   EXPECT_EQ(text(pop(2, on_3)), "b#2 c");
   group = "idle";
   EXPECT_EQ(text(pop(2, on_3)), "a b c");

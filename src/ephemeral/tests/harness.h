@@ -53,10 +53,12 @@ struct Harness {
     bool completed = false;
     std::vector<Message> messages;
     std::string rejection;
+    std::uint64_t bytes_to_reserve = 0;
     // Returns the payloads, with "#<attempts>" appended to redeliveries.
     std::string text() const {
       if (!completed) return "parked";
       if (!rejection.empty()) return rejection;
+      if (bytes_to_reserve > 0) return "reserve";
       std::string out;
       for (const Message& message : messages) {
         out += (out.empty() ? "" : " ") + *message.payload;
@@ -71,7 +73,8 @@ struct Harness {
       EXPECT_FALSE(pop->completed);
       pop->completed = true;
       if (result) {
-        pop->messages = *std::move(result);
+        pop->messages = std::move(result->messages);
+        pop->bytes_to_reserve = result->bytes_to_reserve;
       } else {
         pop->rejection = text(result.error());
       }

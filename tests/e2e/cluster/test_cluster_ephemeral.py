@@ -5,6 +5,7 @@ import itertools
 import socket
 import threading
 
+import pytest
 import requests
 
 from waiting import wait_until
@@ -66,6 +67,22 @@ def test_any_node_serves_any_partition(cluster):
         messages += more
     assert sorted((one["partition"], one["payload"]) for one in messages) == sorted(itertools.product(PARTITIONS, (1, 2)))
     assert set(ack(cluster[3], messages)) == {"acked"}
+
+
+@pytest.mark.parametrize("groups, count, size", [(40, 8, 1_000_000), (150, 1, 900_000)])
+def test_simultaneous_pops_without_leases_lose_nothing_on_the_way_from_the_owner(cluster, groups, count, size):
+    """Together the responses exceed the send queue between the two nodes several times."""
+    partition = fill(cluster, 0)[cluster[3]][0]
+    ack(cluster[3], pop(cluster[3], partition))
+
+    def received(group: int) -> int:
+        return len(pop(cluster[1], partition, group=f"g{group}", autoAck="true", wait="true", timeout=50_000))
+
+    with concurrent.futures.ThreadPoolExecutor(groups) as pool:
+        counts = pool.map(received, range(groups))
+        wait_until(lambda: sum(name.startswith("g") for name in groups_on(cluster[3])) == groups)
+        push(cluster[3], partition, *["x" * size] * count)
+        assert list(counts) == [count] * groups
 
 
 def test_long_polls_on_two_nodes_are_woken_through_the_third(cluster):

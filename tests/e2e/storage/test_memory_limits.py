@@ -373,11 +373,11 @@ def test_unread_kv_results_are_limited_and_rejected_calls_write_nothing(make_bro
 def test_unread_ephemeral_pops_are_limited_and_lose_nothing(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
     assert broker.post("/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
-    pops = [f"/api/v1/ephemeral/pop?queue=q&batch=100&group=g{n}" for n in range(50)]
+    late, *pops = [f"/api/v1/ephemeral/pop?queue=q&batch=100&group=g{n}" for n in range(50)]
     with stalled_clients(broker, [f"GET {pop}" for pop in pops]) as statuses:
         assert statuses == {200, 503} and anonymous_mib(broker) < 256
-        assert broker.get(pops[0] + "&autoAck=true").json()["code"] == "memory_pressure"
-    for pop in pops:
+        assert broker.get(late + "&autoAck=true").json()["code"] == "memory_pressure"
+    for pop in [*pops, late]:
         wait_until(lambda: len(broker.get(pop).json().get("messages", [])) == 8)
 
 
@@ -398,17 +398,20 @@ def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_
     assert peak_resident_mib(broker) - mapped_files_mib < 256
 
 
-def test_ephemeral_pops_that_wait_for_the_response_budget_stay_within_the_limit(make_broker):
+def test_ephemeral_pops_that_wait_for_the_response_budget_leave_their_messages_in_the_queue(make_broker):
     broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
-    queues = [f"q{n}" for n in range(50)]
+    pops = {f"q{n}": f"/api/v1/ephemeral/pop?queue=q{n}&autoAck=true&wait=true&timeout=60000&batch=8" for n in range(50)}
     with contextlib.ExitStack() as stack:
-        for queue in queues:
-            client = stack.enter_context(socket.create_connection(("127.0.0.1", broker.port)))
-            client.sendall(f"GET /api/v1/ephemeral/pop?queue={queue}&autoAck=true&wait=true&timeout=60000&batch=8 HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n".encode())
-        wait_until(lambda: broker.get("/api/v1/ephemeral/queues").json()["count"] == len(queues))
-        for queue in queues:
-            assert broker.post("/api/v1/ephemeral/push", {"queue": queue, "messages": [{"payload": "x" * 1_000_000}] * 8}).status_code == 201
-            assert anonymous_mib(broker) < 256
+        clients = {queue: stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for queue in pops}
+        for queue, client in clients.items():
+            client.sendall(f"GET {pops[queue]} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n".encode())
+        wait_until(lambda: broker.get("/api/v1/ephemeral/queues").json()["count"] == len(pops))
+        messages = [{"payload": "x" * 1_000_000}] * 8
+        pushed = [queue for queue in pops if broker.post("/api/v1/ephemeral/push", {"queue": queue, "messages": messages}).ok]
+        assert 5 < len(pushed) < len(pops) and anonymous_mib(broker) < 256
+        with concurrent.futures.ThreadPoolExecutor(len(pushed)) as pool:
+            responses = pool.map(lambda queue: clients[queue].makefile("rb").read(), pushed)
+            assert [response.count(b'"attempts"') for response in responses] == [8] * len(pushed)
 
 
 def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker):
