@@ -7,6 +7,7 @@
 #include "base/invariant.h"
 #include "broker/pipeline/growth.h"
 #include "broker/pipeline/placement.h"
+#include "machine/plan/result_charge.h"
 
 namespace queen::broker {
 namespace {
@@ -297,7 +298,7 @@ void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
     }
     waiters.push_back({std::move(call.done), std::move(cycle.outcomes[i]), {}, nullptr});
     waiters.back().unconfirmed = !cycle.entry && cluster() != nullptr;
-    const std::uint64_t result_bytes = machine::result_bytes(waiters.back().outcome);
+    const std::uint64_t result_bytes = machine::result_charge(waiters.back().outcome);
     if (result_bytes >= ResponseBudget::kChargedBytesMin)
       waiters.back().charge = settings_.responses->charge(result_bytes);
     const bool may_retry = !call.retried && !grows(call.command);

@@ -9,6 +9,7 @@
 #include "machine/model/command_codec.h"
 #include "machine/model/effect_codec.h"
 #include "machine/plan/cycle.h"
+#include "machine/plan/result_charge.h"
 #include "store/overlay.h"
 
 namespace queen::machine {
@@ -285,10 +286,9 @@ struct Planner::State {
 
   // Returns why an outcome cannot be kept in memory until its client has received it.
   std::optional<Rejection> charge_result(const Outcome& outcome) {
-    const std::uint64_t bytes = result_bytes(outcome);
-    if (bytes > ResponseBudget::kSmallBytesMax && result_bytes_left == 0)
+    if (result_bytes_left == 0 && result_bytes(outcome) > ResponseBudget::kSmallBytesMax)
       return Rejection{"memory_pressure", ResponseBudget::kExhausted};
-    result_bytes_left -= std::min(bytes, result_bytes_left);
+    result_bytes_left -= std::min(result_charge(outcome), result_bytes_left);
     return std::nullopt;
   }
 
@@ -309,20 +309,22 @@ struct Planner::State {
     Outcome outcome = std::visit(CommandDispatcher{cycle, command}, command.body);
     auto lookups = push.evicted.take_lookups();
     if (!lookups.empty()) cycle.rejection = Rejection{"retry", "evicted transaction ids must be looked up"};
-    if (!cycle.rejection) cycle.rejection = charge_result(outcome);
+    outcome.recorded = command.origin && effects.size() > first;
+    auto rejection = std::exchange(cycle.rejection, std::nullopt);
+    if (!rejection) rejection = charge_result(outcome);
     if (effects.size() == first && lookups.empty()) {
-      auto rejection = std::exchange(cycle.rejection, std::nullopt);
       if (!rejection) return outcome;
       return {std::move(rejection->code), std::move(rejection->error), {}};
     }
-    EntryCommand logged{command.request_id, static_cast<std::uint32_t>(first),
-                        static_cast<std::uint32_t>(effects.size() - first), record_outcome(command, outcome)};
-    auto rejection = std::exchange(cycle.rejection, std::nullopt);
-    if (!rejection) rejection = limits.charge(std::span(effects).subspan(first), logged);
-    if (!rejection) {
-      outcome.recorded = logged.recorded.has_value();
-      cycle.entry.commands.push_back(std::move(logged));
-      return outcome;
+    if (!rejection) {  // recording a large outcome is slow
+      EntryCommand logged{command.request_id, static_cast<std::uint32_t>(first),
+                          static_cast<std::uint32_t>(effects.size() - first),
+                          record_outcome(command, outcome)};
+      rejection = limits.charge(std::span(effects).subspan(first), logged);
+      if (!rejection) {
+        cycle.entry.commands.push_back(std::move(logged));
+        return outcome;
+      }
     }
     for (; effects.size() > first; effects.pop_back())
       if (const auto* append = std::get_if<Append>(&effects.back()))

@@ -47,6 +47,19 @@ TEST_F(Kv, PutGetDeleteRoundTrip) {
   EXPECT_EQ(again.reason, "absent");
 }
 
+TEST_F(Kv, ALargeResultThatIsRecordedForAnotherNodeIsChargedForItsCopies) {
+  KvCommand kv{{op(KvKind::put, "written", "1")}};
+  for (int i = 0; i < 20; ++i) {
+    run(op(KvKind::put, std::to_string(i), std::string(60'000, '1')));
+    kv.ops.push_back(op(KvKind::get, std::to_string(i)));
+  }
+  node.result_bytes_max = 4'000'000;
+  EXPECT_EQ(node.run({node.command(kv), node.command(kv)}).at(1).code, "");
+  Command forwarded = node.command(kv);
+  forwarded.origin = Origin{77, 1, 3};
+  EXPECT_EQ(node.run({forwarded, node.command(kv)}).at(1).code, "memory_pressure");
+}
+
 TEST_F(Kv, ALargeResultBeyondTheLimitIsRejectedAndWritesNothing) {
   std::vector<KvOp> reads;
   for (int i = 0; i < 20; ++i) {
