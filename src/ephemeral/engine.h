@@ -62,7 +62,8 @@ inline std::uint64_t message_bytes(std::string_view partition, std::string_view 
 // reports its size. A pop with one takes the messages that fit, or reports the size if the first does not.
 struct Batch {
   static constexpr std::uint64_t kUnreservedBytesMax = 64 << 10;
-  static constexpr std::uint64_t kBytesMax = 32 << 20;  // a single message may exceed this
+  // Half of what a node queues for another. A single message may exceed this.
+  static constexpr std::uint64_t kBytesMax = 16 << 20;
 
   std::vector<Message> messages;
   std::uint64_t bytes_to_reserve = 0;  // a sum of message_bytes(); if not 0, `messages` is empty

@@ -10,12 +10,16 @@ bool ByteSemaphore::try_take(std::uint64_t bytes) {
   return true;
 }
 
-void ByteSemaphore::acquire(std::uint64_t bytes, UniqueFunction<void()> start) {
-  {
-    const std::lock_guard lock(mutex_);
-    if (!waiting_.empty() || !try_take(bytes)) return waiting_.push_back({bytes, std::move(start)});
+bool ByteSemaphore::acquire(std::uint64_t bytes, UniqueFunction<void()> start) {
+  std::unique_lock lock(mutex_);
+  if (waiting_.size() == kWaitersMax) return false;
+  if (waiting_.empty() && try_take(bytes)) {
+    lock.unlock();
+    start();
+  } else {
+    waiting_.push_back({bytes, std::move(start)});
   }
-  start();
+  return true;
 }
 
 void ByteSemaphore::release(std::uint64_t bytes) {

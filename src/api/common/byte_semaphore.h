@@ -10,16 +10,18 @@
 
 namespace queen::api {
 
-// Operations start in the order of their arrival. One that exceeds the capacity runs alone. The caller must
-// bound the number that wait. Thread-safe; no call blocks.
+// Operations start in the order of their arrival. One that exceeds the capacity runs alone.
+// Thread-safe; no call blocks.
 class ByteSemaphore {
  public:
+  static constexpr std::size_t kWaitersMax = 65'536;
+
   // `executor` must outlive it.
   ByteSemaphore(std::uint64_t capacity, Executor& executor) : capacity_(capacity), executor_(executor) {}
 
   // Runs `start` before it returns if the bytes are free, and otherwise later on the executor. The operation
-  // must call release() once, with the same size.
-  void acquire(std::uint64_t bytes, UniqueFunction<void()> start);
+  // must call release() once, with the same size. Returns false, and never runs `start`, if kWaitersMax wait.
+  [[nodiscard]] bool acquire(std::uint64_t bytes, UniqueFunction<void()> start);
   void release(std::uint64_t bytes);
 
  private:

@@ -31,9 +31,6 @@ ephemeral::Engine::Lookup declared_in(broker::Broker& broker);
 // (`no_leader`). The API's own timeout, which cannot tell, must come later.
 inline constexpr std::int64_t kClusterDeadlineGraceUs = 200'000;
 
-// Half of what a node queues for another, so that large batches leave room for other calls.
-inline constexpr std::uint64_t kEphemeralBatchBytesMax = 16 << 20;
-
 struct Context {
   broker::Broker& broker;
   Clock& clock;
@@ -46,7 +43,7 @@ struct Context {
   ephemeral::Engine ephemeral{settings.ephemeral, timers, random, declared_in(broker)};
   std::shared_ptr<ephemeral::Router> ephemeral_router{};  // set on a cluster node
   // Limits the large ephemeral batches that are being fetched and rendered.
-  ByteSemaphore ephemeral_batches{kEphemeralBatchBytesMax, timers};
+  ByteSemaphore ephemeral_batches{ephemeral::Batch::kBytesMax, timers};
   std::atomic<bool> stopping{false};  // set when the waits of ephemeral pops are ended for a shutdown
   Deadlines deadlines{timers, broker.cluster() != nullptr ? kClusterDeadlineGraceUs : 0};
   qlog::CompressorPool compressors{};

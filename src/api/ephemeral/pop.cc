@@ -14,7 +14,7 @@ namespace {
 using ephemeral::CallResult;
 using ephemeral::Message;
 
-constexpr std::int64_t kBudgetPollUs = 50'000;
+constexpr std::int64_t kBudgetPollUs = 100'000;
 
 // These two use the router on a cluster node, and otherwise call the engine on this thread.
 std::uint64_t start_pop(Context& context, ephemeral::PopRequest request, const ephemeral::TenantQuota& max,
@@ -96,17 +96,21 @@ class PendingPop : public std::enable_shared_from_this<PendingPop> {
   }
 
   void reserve(std::uint64_t bytes) {
-    context_->ephemeral_batches.acquire(bytes, [self = shared_from_this(), bytes] {
+    const bool accepted = context_->ephemeral_batches.acquire(bytes, [self = shared_from_this(), bytes] {
       if (!self->client_gone() && self->budget().admits(bytes)) return self->pop_reserved(bytes);
       self->context_->ephemeral_batches.release(bytes);
-      self->wait_for_budget(bytes);
+      self->wait_for_budget();
     });
+    if (!accepted) wait_for_budget();
   }
 
-  void wait_for_budget(std::uint64_t bytes) {
+  // Starts over, because the batch may have become smaller.
+  void wait_for_budget() {
     if (client_gone()) return respond({});
     if (!may_wait()) return reply_->send(response_budget_error());
-    context_->timers.post_after(kBudgetPollUs, [self = shared_from_this(), bytes] { self->reserve(bytes); });
+    context_->timers.post_after(kBudgetPollUs, [self = shared_from_this()] {
+      self->client_gone() ? self->respond({}) : self->pop_unreserved();
+    });
   }
 
   // Never waits for messages, because it holds the reservation.
@@ -127,7 +131,11 @@ class PendingPop : public std::enable_shared_from_this<PendingPop> {
 
   void on_result(const CallResult& result) {
     if (auto failure = ephemeral_failure(result)) return reply_->send(*std::move(failure));
-    if (result.batch.bytes_to_reserve > 0) return reserve(result.batch.bytes_to_reserve);
+    if (const std::uint64_t bytes = result.batch.bytes_to_reserve; bytes > 0) {
+      if (!request_.wait_until_us) return reserve(bytes);
+      // A reserved pop wakes the next waiter of its group, which would recurse if it continued on this stack.
+      return context_->timers.post([self = shared_from_this(), bytes] { self->reserve(bytes); });
+    }
     if (request_.commit || !client_gone()) return respond(result.batch.messages);
     release_messages(context_, request_.name, request_.group, ids_of(result.batch.messages));
     respond({});

@@ -109,6 +109,15 @@ TEST_F(EphemeralPopWithoutBudget, WaitsForItAndThenForMessagesThatAnotherPopTook
   EXPECT_EQ(payloads(second), "1;");
 }
 
+TEST_F(EphemeralPopWithoutBudget, TakesASmallMessageOnceTheLargeOneIsGone) {
+  const auto waiting = pop(harness, kWaiting);
+  harness.timers.run_for(200'000);
+  harness.context->ephemeral.reset({std::string(kDefaultTenant), "q"});
+  push(harness, "1");
+  harness.timers.run_for(200'000);
+  EXPECT_EQ(payloads(waiting), "1;");
+}
+
 TEST_F(EphemeralPopWithoutBudget, TakesNothingOnceItsClientHasLeft) {
   pop(harness, kWaiting)->gone();
   unread = nullptr;

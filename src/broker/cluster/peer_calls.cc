@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <set>
 #include <vector>
 
 namespace queen::broker {
@@ -11,6 +10,7 @@ namespace {
 constexpr std::size_t kPeerCallsMax = 65'536;
 constexpr std::int64_t kPeerCallExpiryUs = 50'000;
 constexpr std::int64_t kResendIntervalUs = 50'000, kResendUsMax = 10'000'000;
+constexpr std::size_t kCongestedBytes = 16 << 20;
 
 }  // namespace
 
@@ -38,7 +38,7 @@ void PeerCalls::serve(PeerService service, ClusterService::Handler handler) {
 void PeerCalls::on_request(NodeId from, const CallRequest& request) {
   const std::shared_lock lock(handlers_mutex_);
   const auto found = handlers_.find(request.service);
-  if (found == handlers_.end() || !found->second) {
+  if (found == handlers_.end() || !found->second || is_congested(from)) {
     respond(from, {request.id, false, {}});
     return;
   }
@@ -46,35 +46,52 @@ void PeerCalls::on_request(NodeId from, const CallRequest& request) {
                 [this, from, id = request.id](const Bytes& body) { respond(from, {id, true, body}); });
 }
 
+bool PeerCalls::is_congested(NodeId to) {
+  const std::lock_guard lock(mutex_);
+  const auto backlog = backlogs_.find(to);
+  return backlog != backlogs_.end() && backlog->second.bytes >= kCongestedBytes;
+}
+
 void PeerCalls::respond(NodeId to, const CallResponse& response) {
   Bytes message = encode_broker_message(response);
-  if (send_(to, message)) return;
-  const std::lock_guard lock(mutex_);
-  if (stopped_ || unsent_.size() >= kPeerCallsMax) return;
-  unsent_.push_back({to, std::move(message), timers_.clock().mono_us() + kResendUsMax});
+  std::unique_lock lock(mutex_);
+  if (!backlogs_.contains(to)) {  // new responses must not starve earlier ones
+    lock.unlock();
+    if (send_(to, message)) return;
+    lock.lock();
+  }
+  if (stopped_) return;
+  Backlog& backlog = backlogs_[to];
+  if (backlog.responses.size() == kPeerCallsMax) return;
+  backlog.bytes += message.size();
+  backlog.responses.push_back({std::move(message), timers_.clock().mono_us() + kResendUsMax});
   if (!std::exchange(resend_scheduled_, true)) timers_.post_after(kResendIntervalUs, [this] { resend(); });
 }
 
+// Only this function removes backlogs and responses, so its references stay valid while it sends unlocked.
 void PeerCalls::resend() {
-  std::unique_lock lock(mutex_);
-  std::list<Unsent> unsent = std::exchange(unsent_, {});
-  lock.unlock();
   const std::int64_t now_us = timers_.clock().mono_us();
-  std::set<NodeId> blocked;
-  std::erase_if(unsent, [&](const Unsent& one) {
-    if (now_us >= one.give_up_us || (!blocked.contains(one.to) && send_(one.to, one.message))) return true;
-    blocked.insert(one.to);
-    return false;
-  });
-  lock.lock();
-  unsent_.splice(unsent_.begin(), unsent);
-  resend_scheduled_ = !unsent_.empty() && !stopped_;
+  std::unique_lock lock(mutex_);
+  for (auto& [to, backlog] : backlogs_) {
+    while (!backlog.responses.empty()) {
+      const Backlog::Response& oldest = backlog.responses.front();
+      lock.unlock();
+      const bool finished = now_us >= oldest.give_up_us || send_(to, oldest.message);
+      lock.lock();
+      if (!finished) break;
+      backlog.bytes -= oldest.message.size();
+      backlog.responses.pop_front();
+    }
+  }
+  std::erase_if(backlogs_, [](const auto& one) { return one.second.responses.empty(); });
+  resend_scheduled_ = !backlogs_.empty() && !stopped_;
   if (resend_scheduled_) timers_.post_after(kResendIntervalUs, [this] { resend(); });
 }
 
 void PeerCalls::on_response(const CallResponse& response) {
   if (response.served) return finish(response.id, Bytes(response.body));
-  finish(response.id, tl::unexpected(RequestError{"retry", "the other node is starting or stopping"}));
+  finish(response.id,
+         tl::unexpected(RequestError{"retry", "the other node is starting, stopping or overloaded"}));
 }
 
 void PeerCalls::finish(std::uint64_t id, RequestResult<Bytes> result) {

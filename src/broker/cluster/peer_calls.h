@@ -1,8 +1,8 @@
 // Requests and responses between nodes, for the modules above the broker.
 #pragma once
 
+#include <deque>
 #include <functional>
-#include <list>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -33,12 +33,17 @@ class PeerCalls {
     std::int64_t deadline_us = 0;
     Callback<Bytes> done;
   };
-  // A response that the transport did not accept. The call has been made, so its caller needs the result.
-  struct Unsent {
-    NodeId to;
-    Bytes message;
-    std::int64_t give_up_us = 0;
+  // The responses to one node that the transport did not accept. Their calls have taken effect, so they are
+  // kept. The node's further calls are rejected while the backlog is large.
+  struct Backlog {
+    struct Response {
+      Bytes message;
+      std::int64_t give_up_us = 0;
+    };
+    std::deque<Response> responses;  // oldest first
+    std::size_t bytes = 0;
   };
+  bool is_congested(NodeId to);
   void respond(NodeId to, const CallResponse& response);
   void resend();
   void finish(std::uint64_t id, RequestResult<Bytes> result);
@@ -51,8 +56,8 @@ class PeerCalls {
   std::map<PeerService, ClusterService::Handler> handlers_;
   std::mutex mutex_;  // guards everything below
   std::map<std::uint64_t, Waiting> calls_;
-  std::uint64_t last_id_;     // starts at random, so that a response from before a restart matches nothing
-  std::list<Unsent> unsent_;  // oldest first; callers limit the size of the responses that they request
+  std::uint64_t last_id_;  // starts at random, so that a response from before a restart matches nothing
+  std::map<NodeId, Backlog> backlogs_;  // none is empty
   bool expiry_scheduled_ = false, resend_scheduled_ = false, stopped_ = false;
 };
 

@@ -48,6 +48,26 @@ TEST_F(PeerCallResponses, AreSentOnceWhenTheQueueOfTheirNodeHasRoom) {
   EXPECT_TRUE(timers.idle());
 }
 
+TEST_F(PeerCallResponses, AreNotOvertaken) {
+  receive(2, "a");
+  full.clear();
+  receive(2, "b");
+  receive(3, "c");
+  timers.run_for(1'000'000);
+  EXPECT_EQ(sent, "cab");
+}
+
+TEST_F(PeerCallResponses, StopFurtherCallsOfTheirNodeWhileTheyAreLarge) {
+  const Bytes large(16 << 20, 'x');
+  receive(2, large);
+  receive(2, "rejected");
+  full.clear();
+  timers.run_for(1'000'000);
+  EXPECT_EQ(sent.size(), large.size());
+  receive(2, "a");
+  EXPECT_EQ(sent.size(), large.size() + 1);
+}
+
 TEST_F(PeerCallResponses, AreDroppedAfterTenSeconds) {
   receive(2, "a");
   timers.run_for(10'000'000);
