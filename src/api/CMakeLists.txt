@@ -19,7 +19,6 @@ queen_add_module(api
   cluster/membership.cc
   cluster/node_status.cc
   common/barrier.cc
-  common/byte_semaphore.cc
   common/encryption.cc
   common/ignored_input.cc
   common/names.cc
@@ -103,7 +102,6 @@ if(BUILD_TESTING)
   queen_add_unit_tests(api
     tests/ack_configure_test.cc
     tests/analytics_test.cc
-    tests/byte_semaphore_test.cc
     tests/cluster_test.cc
     tests/deadlines_test.cc
     tests/dlq_traces_test.cc

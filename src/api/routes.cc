@@ -340,6 +340,7 @@ void release_ephemeral_pops(const std::weak_ptr<Context>& weak) {
   const auto context = weak.lock();
   if (!context) return;
   context->stopping = true;
+  context->ephemeral_batches.close();
   if (context->ephemeral_router) return context->ephemeral_router->release_pops();
   context->ephemeral.release_parked();
 }

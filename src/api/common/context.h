@@ -10,11 +10,11 @@
 #include <string_view>
 
 #include "api/api.h"
-#include "api/common/byte_semaphore.h"
 #include "api/common/ignored_input.h"
 #include "api/common/reply.h"
 #include "api/errors.h"
 #include "auth/access.h"
+#include "broker/pipeline/admission.h"
 #include "broker/pipeline/push_encoder.h"
 #include "broker/quota/tenant_limiter.h"
 #include "ephemeral/engine.h"
@@ -43,7 +43,8 @@ struct Context {
   ephemeral::Engine ephemeral{settings.ephemeral, timers, random, declared_in(broker)};
   std::shared_ptr<ephemeral::Router> ephemeral_router{};  // set on a cluster node
   // Limits the large ephemeral batches that are being fetched and rendered.
-  ByteSemaphore ephemeral_batches{ephemeral::Batch::kBytesMax, timers};
+  broker::Admission ephemeral_batches{
+      {.bytes_max = ephemeral::Batch::kBytesMax}, timers, random, log.with_target("ephemeral")};
   std::atomic<bool> stopping{false};  // set when the waits of ephemeral pops are ended for a shutdown
   Deadlines deadlines{timers, broker.cluster() != nullptr ? kClusterDeadlineGraceUs : 0};
   qlog::CompressorPool compressors{};

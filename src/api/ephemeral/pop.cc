@@ -13,8 +13,10 @@ namespace {
 
 using ephemeral::CallResult;
 using ephemeral::Message;
+using Permit = broker::Admission::Permit;
 
 constexpr std::int64_t kBudgetPollUs = 100'000;
+constexpr std::uint64_t kWaitersMax = 65'536;  // includes pops whose client has disconnected
 
 // These two use the router on a cluster node, and otherwise call the engine on this thread.
 std::uint64_t start_pop(Context& context, ephemeral::PopRequest request, const ephemeral::TenantQuota& max,
@@ -96,12 +98,19 @@ class PendingPop : public std::enable_shared_from_this<PendingPop> {
   }
 
   void reserve(std::uint64_t bytes) {
-    const bool accepted = context_->ephemeral_batches.acquire(bytes, [self = shared_from_this(), bytes] {
-      if (!self->client_gone() && self->budget().admits(bytes)) return self->pop_reserved(bytes);
-      self->context_->ephemeral_batches.release(bytes);
+    if (context_->ephemeral_batches.stats().waiting >= kWaitersMax) return wait_for_budget();
+    auto decided = [self = shared_from_this(), bytes](std::optional<Permit> permit) {
+      if (permit && !self->client_gone() && self->budget().admits(bytes))
+        return self->pop_reserved(bytes, *std::move(permit));
+      if (permit) self->release(*std::move(permit));
       self->wait_for_budget();
-    });
-    if (!accepted) wait_for_budget();
+    };
+    context_->ephemeral_batches.enter(bytes, std::move(decided));
+  }
+
+  // Releasing a permit starts the next pop, which would recurse if it ran on this stack.
+  void release(Permit permit) {
+    context_->timers.post([permit = std::move(permit)]() mutable { permit = {}; });
   }
 
   // Starts over, because the batch may have become smaller.
@@ -114,18 +123,19 @@ class PendingPop : public std::enable_shared_from_this<PendingPop> {
   }
 
   // Never waits for messages, because it holds the reservation.
-  void pop_reserved(std::uint64_t bytes) {
+  void pop_reserved(std::uint64_t bytes, Permit permit) {
     ephemeral::PopRequest request = request_;
     request.wait_until_us.reset();
     request.reserved_bytes = bytes;
     start_pop(*context_, std::move(request), max_,
-              [self = shared_from_this(), bytes, charge = budget().charge(bytes)](const CallResult& result) {
+              [self = shared_from_this(), permit = std::move(permit),
+               charge = budget().charge(bytes)](const CallResult& result) mutable {
                 // Another consumer may have taken the messages in the meantime.
                 if (!ephemeral_failure(result) && result.batch.nothing_available() && self->may_wait())
                   self->pop_unreserved();
                 else
                   self->on_result(result);
-                self->context_->ephemeral_batches.release(bytes);
+                self->release(std::move(permit));
               });
   }
 

@@ -132,6 +132,34 @@ TEST_F(EphemeralPopWithoutBudget, StopsWaitingAtShutdown) {
   EXPECT_TRUE(is_rejected(waiting));
 }
 
+class EphemeralPopBehindAnother : public EphemeralPopWithoutBudget {
+ protected:
+  EphemeralPopBehindAnother() {
+    unread = nullptr;
+    harness.context->ephemeral_batches.enter(ephemeral::Batch::kBytesMax,
+                                             [this](auto permit) { in_progress = std::move(permit); });
+  }
+  std::optional<broker::Admission::Permit> in_progress;
+};
+
+TEST_F(EphemeralPopBehindAnother, StartsWhenTheOtherEnds) {
+  const auto waiting = pop(harness, "queue=q&autoAck=true");
+  harness.timers.run_for(1'000'000);
+  EXPECT_TRUE(waiting->responses.empty());
+  in_progress.reset();
+  harness.timers.run_for(1000);
+  EXPECT_TRUE(delivers_large(waiting));
+  EXPECT_EQ(harness.context->ephemeral_batches.stats().held_bytes, 0U);
+}
+
+TEST_F(EphemeralPopBehindAnother, IsRejectedAfterTheHoldTimeAndTakesNothing) {
+  const auto waiting = pop(harness, "queue=q&autoAck=true");
+  harness.timers.run_for(20'000'000);
+  EXPECT_TRUE(is_rejected(waiting));
+  in_progress.reset();
+  EXPECT_TRUE(delivers_large(pop(harness, "queue=q")));
+}
+
 TEST(EphemeralRoutes, DeclarationsGoThroughTheLogAndThenToTheEngine) {
   ApiHarness harness;
   const auto sent = harness.post(handle_ephemeral_configure,

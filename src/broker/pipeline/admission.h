@@ -1,5 +1,5 @@
-// Admission control: limits the total bytes of data-growing commands that are not yet planned. A command that
-// does not fit is queued, without blocking a thread, and is rejected after the hold time.
+// Admission control: limits the total bytes of commands in progress, such as the writes that are not yet
+// planned. A command that does not fit waits without blocking a thread, and is rejected after the hold time.
 #pragma once
 
 #include <cstdint>

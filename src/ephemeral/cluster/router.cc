@@ -16,6 +16,11 @@ bool was_not_done(Delivery delivery) {
   return delivery == Delivery::moved || delivery == Delivery::undelivered;
 }
 
+// A committed pop removes its messages, so the client must learn that a response may have been lost.
+bool may_have_lost_messages(const PopRequest& request, Delivery delivery) {
+  return request.commit && delivery == Delivery::timeout;
+}
+
 void add_once(std::vector<NodeId>& nodes, NodeId id) {
   if (std::ranges::count(nodes, id) == 0) nodes.push_back(id);
 }
@@ -152,18 +157,22 @@ void Router::on_owner_result(const SharedPop& pop, CallResult result) {
     pop->give_up_us = now() + patience_us_;
     return pop_at_others(pop);
   }
-  if (wait_left_us(*pop) == 0 && now() >= pop->give_up_us) return finish(pop, std::move(result));
+  const bool gives_up = wait_left_us(*pop) == 0 && now() >= pop->give_up_us;
+  if (gives_up || may_have_lost_messages(pop->call.request, result.delivery))
+    return finish(pop, std::move(result));
   executor_.post_after(kRetryUs, [self = shared_from_this(), pop] { self->pop_at_owner(pop); });
 }
 
-// A node that fails is skipped, so that it does not affect pops of the other nodes' partitions.
+// A node that fails is skipped, so that it does not affect pops of the other nodes' partitions, unless the
+// failure may have lost messages.
 void Router::pop_at_others(const SharedPop& pop) {
   if (pop->others.empty() || pop->cancelled)
     return wait_left_us(*pop) > 0 ? pop_at_owner(pop) : finish(pop, {});
   const NodeId next = pop->others.back();
   pop->others.pop_back();
   send_pop(pop, next, 0, [self = shared_from_this(), pop](CallResult result) {
-    if (result.batch.nothing_available()) return self->pop_at_others(pop);
+    if (result.batch.nothing_available() && !may_have_lost_messages(pop->call.request, result.delivery))
+      return self->pop_at_others(pop);
     self->finish(pop, std::move(result));
   });
 }

@@ -17,6 +17,7 @@ struct Network {
   ManualClock clock;
   ManualExecutor executor{clock};
   std::map<NodeId, std::weak_ptr<Router>> routers;
+  bool drops_next_batch = false;  // loses the next response that carries messages
 };
 
 class FakePeers final : public Peers {
@@ -33,12 +34,15 @@ class FakePeers final : public Peers {
     };
     Executor& executor = network_.executor;
     executor.post_at(deadline_mono_us, [complete] { complete(tl::unexpected(Delivery::timeout)); });
-    executor.post_after(kLatencyUs, [&executor, complete, from = self_, target = network_.routers[to],
-                                     bytes = Bytes(request)] {
+    executor.post_after(kLatencyUs, [&network = network_, complete, from = self_,
+                                     target = network_.routers[to], bytes = Bytes(request)] {
       const auto router = target.lock();
       if (!router) return;
-      router->on_call(from, bytes, [&executor, complete](Bytes response) {
-        executor.post_after(kLatencyUs, [complete, response = std::move(response)] { complete(response); });
+      router->on_call(from, bytes, [&network, complete](Bytes response) {
+        const bool has_messages = !decode_result(response).value().body.batch.messages.empty();
+        if (has_messages && std::exchange(network.drops_next_batch, false)) return;
+        network.executor.post_after(kLatencyUs,
+                                    [complete, response = std::move(response)] { complete(response); });
       });
     });
   }
@@ -105,6 +109,7 @@ class EphemeralCluster : public testing::Test {
     request.partition = std::move(partition);
     if (wait_us > 0) request.wait_until_us = network.clock.mono_us() + wait_us;
     request.reserved_bytes = reserved_bytes;
+    request.commit = commit;
     Response response = pending();
     last_pop = routers.at(node)->pop(request, declared ? declared->window_ms * 1000 : 0, {}, into(response));
     return response;
@@ -147,6 +152,7 @@ class EphemeralCluster : public testing::Test {
   SeededRandom random{7};
   std::optional<Declaration> declared;
   std::string group = "g";
+  bool commit = false;
   std::uint64_t reserved_bytes = 0, last_pop = 0;
   std::map<std::uint64_t, Engine> engines;
   std::map<std::uint64_t, std::shared_ptr<Router>> routers;
@@ -185,6 +191,21 @@ TEST_F(EphemeralCluster, PopWithoutPartitionReachesEveryNodeAndOneAckSettlesAll)
   EXPECT_EQ(payloads, (std::set<std::string>{"1", "2", "3"}));
   EXPECT_EQ(text(pop(2, std::nullopt)), "");
   EXPECT_EQ(ack(3, messages), std::vector(3, AckOutcome::acked));
+}
+
+TEST_F(EphemeralCluster, CommittedPopReportsALostResponseInsteadOfReturningLaterMessages) {
+  commit = true;
+  // Without a partition, one of the three nodes is asked first and the others afterwards.
+  for (const std::uint64_t owner : {1, 2, 3}) {
+    const std::uint64_t caller = owner % 3 + 1;
+    for (const auto& partition : {std::optional(partition_of(owner)), std::optional<std::string>()}) {
+      push(caller, partition_of(owner), {"lost", "next"});
+      network.drops_next_batch = true;
+      EXPECT_EQ(await(start_pop(caller, partition, 1, 30'000'000)).delivery, Delivery::timeout) << owner;
+      run_for(kTtlUs);
+      EXPECT_EQ(text(pop(caller, partition)), "next") << owner;
+    }
+  }
 }
 
 TEST_F(EphemeralCluster, LongPollIsWokenByAPushThroughAnotherNode) {
