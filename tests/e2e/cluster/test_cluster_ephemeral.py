@@ -180,6 +180,14 @@ def test_a_crash_loses_only_that_nodes_messages_and_no_leader_is_needed(cluster)
     assert payloads(pop(cluster[1], held[cluster[1]][0])) == ["before"]
 
 
+def test_a_pop_without_leases_fails_if_its_owner_does_not_respond(cluster):
+    partition = fill(cluster, "before")[cluster[3]][0]
+    cluster[3].pause()
+    response = call(cluster[1], "GET", "/pop", queue="q", partition=partition, autoAck="true", wait="true", timeout=20_000)
+    cluster[3].resume()
+    assert (response.status_code, response.json().get("code")) == (503, "ephemeral_forward_failed")
+
+
 def test_the_sides_of_a_network_partition_are_merged(make_cluster):
     cluster = make_cluster(proxied=True, QUEEN_EPHEMERAL_MEMBER_TTL_MS="1500").start()
     partition = fill(cluster, "before")[cluster[3]][0]

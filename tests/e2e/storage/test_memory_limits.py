@@ -5,8 +5,6 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
-import pathlib
-import re
 import shutil
 import socket
 import struct
@@ -16,27 +14,9 @@ import pytest
 
 from eviction import IDS, TINY_BUDGET, check_duplicates, item, metric, push_until_evicted
 from harness import new_session
+from memory import anonymous_mib, large_kv_reads, peak_resident_mib, stalled_clients
 from sink_settings import FAST
 from waiting import wait_until
-
-
-def anonymous_mib(broker) -> float:
-    return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
-
-
-def peak_resident_mib(broker) -> float:
-    return int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
-
-
-@contextlib.contextmanager
-def stalled_clients(broker, request_lines: list[str], body: str = ""):
-    """Sends the requests together and reads only the start of each response. Yields the set of their status codes."""
-    with contextlib.ExitStack() as stack:
-        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in request_lines]
-        for client, line in zip(clients, request_lines):
-            client.sendall(f"{line} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
-                           f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
-        yield {int(client.recv(12, socket.MSG_WAITALL)[9:]) for client in clients}
 
 
 def test_evicted_ids_are_duplicates_after_a_crash_and_without_their_index(make_broker):
@@ -343,14 +323,6 @@ def test_unread_responses_with_one_large_dead_letter_are_limited(make_broker):
     with stalled_clients(broker, ["GET /api/v1/dlq"] * 24) as statuses:
         assert statuses == {200, 503} and anonymous_mib(broker) < 256
     wait_until(lambda: broker.get("/api/v1/dlq").status_code == 200)
-
-
-def large_kv_reads(broker) -> list[dict]:
-    """Stores 60 values and returns the operations that read them, 9 MB in all, which is more than a socket buffer holds."""
-    keys = [{"ns": "n", "key": f"k{n}"} for n in range(60)]
-    puts = [{"op": "put", **key, "value": "x" * 150_000, "forever": True} for key in keys]
-    assert broker.post("/api/v1/kv", {"operations": puts}).status_code == 200
-    return [{"op": "get", **key} for key in keys]
 
 
 @pytest.mark.parametrize("path, field", [("/api/v1/kv", "operations"), ("/api/v1/transaction", "kv")])

@@ -1,0 +1,33 @@
+"""Measures a broker's memory, and makes it hold responses."""
+
+import contextlib
+import pathlib
+import re
+import socket
+
+
+def anonymous_mib(broker) -> float:
+    return int(re.search(r"RssAnon:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
+
+
+def peak_resident_mib(broker) -> float:
+    return int(re.search(r"VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{broker.process.pid}/status").read_text())[1]) / 1024
+
+
+@contextlib.contextmanager
+def stalled_clients(broker, request_lines: list[str], body: str = ""):
+    """Sends the requests together and reads only the start of each response. Yields the set of their status codes."""
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for _ in request_lines]
+        for client, line in zip(clients, request_lines):
+            client.sendall(f"{line} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Type: application/json\r\n"
+                           f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        yield {int(client.recv(12, socket.MSG_WAITALL)[9:]) for client in clients}
+
+
+def large_kv_reads(broker) -> list[dict]:
+    """Stores 60 values and returns the operations that read them, 9 MB in all, which is more than a socket buffer holds."""
+    keys = [{"ns": "n", "key": f"k{n}"} for n in range(60)]
+    puts = [{"op": "put", **key, "value": "x" * 150_000, "forever": True} for key in keys]
+    assert broker.post("/api/v1/kv", {"operations": puts}).status_code == 200
+    return [{"op": "get", **key} for key in keys]
