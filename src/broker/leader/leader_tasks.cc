@@ -63,7 +63,7 @@ struct LeaderTasks::Term : TaskScope {
         }),
         state(node.store),
         retention(node.store, node.logs, retention_thread, node.settings.retention,
-                  retention_submit(submit, node), host.failed, node.log),
+                  retention_submit(submit, node), host.failed, host.clock_lead_us, node.log),
         sweeps(submit, node.store, node.settings, timer_thread, node.random),
         timers(submit, {state, timer_thread, node.clock, node.random, host.clock_lead_us, node.log},
                node.settings.timers, node.settings.entry_bytes_max) {}

@@ -73,13 +73,14 @@ struct RetentionScanner::Held {
 
 RetentionScanner::RetentionScanner(const store::Store& store, qlog::QueueLogs& logs, Executor& executor,
                                    RetentionSettings settings, Submit submit, std::function<bool()> stopped,
-                                   Logger log)
+                                   std::function<std::int64_t()> clock_lead_us, Logger log)
     : store_(store),
       logs_(logs),
       executor_(executor),
       settings_(settings),
       submit_(std::move(submit)),
       stopped_(std::move(stopped)),
+      clock_lead_us_(std::move(clock_lead_us)),
       log_(std::move(log)) {}
 
 void RetentionScanner::start() {
@@ -172,7 +173,7 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::Partiti
   const auto bytes = store_.get(Keyspace::queues, key);
   if (!bytes) return nullptr;
   const auto row = must(store::QueueRow::decode(*bytes));
-  const std::int64_t now = executor_.clock().wall_us();
+  const std::int64_t now = log_time_us();
   const auto end = sink_end_us(store_, partition.tenant, partition.queue, row, now);
   Policy policy{
       machine::cutoffs_of(row, now, end, settings_.txn_window_min_us), {}, row.retention_sink_hold, {}};
@@ -202,8 +203,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   out.last_offset = partition.last_offset;
   out.cutoffs = cutoffs;
   if (settings_.cleanup_us > 0)
-    out.remove = must(
-        machine::partition_dead(store_, pid, partition, executor_.clock().wall_us(), settings_.cleanup_us));
+    out.remove = must(machine::partition_dead(store_, pid, partition, log_time_us(), settings_.cleanup_us));
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
       *partition.oldest_live_at < cutoffs.furthest()) {
     if (cutoffs.completed != Cutoffs::kNever)

@@ -33,9 +33,10 @@ class RetentionScanner {
 
   // Submits a command. `done` runs once, on any thread, with true if the command was applied.
   using Submit = std::function<void(machine::RetentionCommand command, UniqueFunction<void(bool)> done)>;
-  // The scan ends once `stopped` returns true.
+  // The scan ends once `stopped` returns true. `clock_lead_us` returns log time minus wall time.
   RetentionScanner(const store::Store& store, qlog::QueueLogs& logs, Executor& executor,
-                   RetentionSettings settings, Submit submit, std::function<bool()> stopped, Logger log);
+                   RetentionSettings settings, Submit submit, std::function<bool()> stopped,
+                   std::function<std::int64_t()> clock_lead_us, Logger log);
 
   // Thread-safe.
   const RetentionHolds& holds() const { return holds_; }
@@ -66,6 +67,8 @@ class RetentionScanner {
   };
   using PolicyCache = std::unordered_map<Bytes, Policy>;
 
+  // Messages are stamped with log time, which stays ahead of a wall clock that was set back.
+  std::int64_t log_time_us() const { return executor_.clock().wall_us() + clock_lead_us_(); }
   void begin_round();
   void step();
   void catch_up();
@@ -89,6 +92,7 @@ class RetentionScanner {
   const RetentionSettings settings_;
   const Submit submit_;
   const std::function<bool()> stopped_;
+  const std::function<std::int64_t()> clock_lead_us_;
   Logger log_;
 
   RetentionHolds holds_;

@@ -1,6 +1,9 @@
 #include "broker/maintenance/compactor.h"
 
+#include <algorithm>
+
 #include "base/invariant.h"
+#include "machine/apply/apply.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -9,6 +12,12 @@ namespace {
 
 constexpr std::int64_t kIdlePassUs = 5'000'000;
 constexpr std::int64_t kReclaimPassUs = 1'000'000;
+
+// A lower bound of log time, which stays ahead of a wall clock that was set back.
+std::int64_t log_time_us(const store::Store& store, Clock& clock) {
+  const auto store_lock = store.read_lock();
+  return std::max(clock.wall_us(), machine::safe_time_us(store));
+}
 
 qlog::CompactionSettings with_clock(qlog::CompactionSettings settings, Executor& executor) {
   settings.clock = &executor.clock();
@@ -59,7 +68,7 @@ std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(s
 
 void Compactor::tick_idle() {
   if (!should_continue()) return;
-  const auto report = compaction_->idle_pass(executor_.clock().wall_us());
+  const auto report = compaction_->idle_pass(log_time_us(store_, executor_.clock()));
   if (!report) return failure_.stop_node(report.error());
   if (report->sealed + report->removed > 0)
     log_.debug("idle_pass", {{"sealed", report->sealed}, {"removed", report->removed}});

@@ -45,7 +45,7 @@ class RetentionScan : public ::testing::Test {
           if (accept_) run(std::move(command));
           done(accept_);
         },
-        [this] { return stopped_; }, Logger(null_log(), "rsm"));
+        [this] { return stopped_; }, [this] { return clock_lead_us_; }, Logger(null_log(), "rsm"));
     scanner_->start();
   }
 
@@ -53,7 +53,7 @@ class RetentionScan : public ::testing::Test {
     machine::Command command{std::string(kDefaultTenant), Uuid{}, std::move(body)};
     command.request_id.bytes[15] = static_cast<std::uint8_t>(++requests_);
     const machine::Command* pointer = &command;
-    auto cycle = planner_.plan({&pointer, 1}, EntryIndex{index_}, clock_.wall_us());
+    auto cycle = planner_.plan({&pointer, 1}, EntryIndex{index_}, clock_.wall_us() + clock_lead_us_);
     if (!cycle.entry) return;
     const auto applied = machine::apply_entry(store_, EntryIndex{index_}, 0, *cycle.entry);
     ASSERT_TRUE(applied) << applied.error().what;
@@ -113,9 +113,21 @@ class RetentionScan : public ::testing::Test {
   std::vector<machine::RetentionCommand> commands_;
   std::vector<std::pair<machine::RetentionCommand, UniqueFunction<void(bool)>>> held_;
   bool stopped_ = false, accept_ = true, defer_responses_ = false;
+  std::int64_t clock_lead_us_ = 0;
   std::uint64_t index_ = 1;
   int requests_ = 0, pushed_ = 0;
 };
+
+TEST_F(RetentionScan, UsesLogTimeAfterTheWallClockWasSetBack) {
+  clock_lead_us_ = 100'000 * kSecond;
+  configure({{"retentionEnabled", 1}, {"retentionSeconds", 100}});
+  push({"a"});
+  begin();
+  executor_.run_for(90 * kSecond);
+  EXPECT_EQ(partition(1).log_start, 0);
+  executor_.run_for(20 * kSecond);
+  EXPECT_EQ(partition(1).log_start, 1);
+}
 
 TEST_F(RetentionScan, RemovesWholeExpiredAppends) {
   configure({{"retentionEnabled", 1}, {"retentionSeconds", 100}});
