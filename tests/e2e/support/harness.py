@@ -86,6 +86,15 @@ class Broker:
     def log_tail(self) -> str:
         return self.log()[-3000:]
 
+    def files_with(self, directory: str, text: str) -> list[str]:
+        """The names of the files in a folder of the data directory that contain `text`."""
+        found = []
+        for path in (self.directory / directory).rglob("*"):
+            with contextlib.suppress(FileNotFoundError, IsADirectoryError):
+                if text.encode() in path.read_bytes():
+                    found.append(path.name)
+        return found
+
     def kill9(self) -> None:
         self.process.kill()
         self.process.wait()

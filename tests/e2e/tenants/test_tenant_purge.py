@@ -71,15 +71,6 @@ def contents(node, tenant: str) -> dict[str, int]:
     return {path: len(call(node, tenant, "GET", path)[field]) for path, field in lists.items()}
 
 
-def files_with(node, directory: str, text: str) -> list[str]:
-    found = []
-    for path in (node.directory / directory).rglob("*"):
-        with contextlib.suppress(FileNotFoundError, IsADirectoryError):
-            if text.encode() in path.read_bytes():
-                found.append(path.name)
-    return found
-
-
 def assert_healthy(node) -> None:
     result = subprocess.run([QUEENCTL, "data", "verify", node.directory], capture_output=True, text=True, timeout=120)
     assert result.returncode == 0, result.stdout + result.stderr
@@ -106,19 +97,19 @@ def test_only_a_named_tenant_that_is_not_the_default_or_reserved_is_purged(node)
 def test_a_purge_removes_data_log_files_and_metrics_and_survives_a_kill(node):
     for tenant in (PURGED, NEIGHBOUR):
         populate(node, tenant)
-        wait_until(lambda: files_with(node, "figures", tenant))
+        wait_until(lambda: node.files_with("figures", tenant))
     before = contents(node, NEIGHBOUR)
     assert all(before.values()), before
     assert request_purge(node, tenant=PURGED, dryRun="true").json()["found"] is True
     assert contents(node, PURGED) == before
-    assert files_with(node, "qlog", f"of-{PURGED}")
+    assert node.files_with("qlog", f"of-{PURGED}")
 
     assert purge(node) == PARTITIONS
 
     assert not any(contents(node, PURGED).values())
     assert contents(node, NEIGHBOUR) == before
-    wait_until(lambda: files_with(node, "figures", PURGED) + files_with(node, "qlog", f"of-{PURGED}"), lambda files: not files)
-    assert files_with(node, "figures", NEIGHBOUR) and files_with(node, "qlog", f"of-{NEIGHBOUR}")
+    wait_until(lambda: node.files_with("figures", PURGED) + node.files_with("qlog", f"of-{PURGED}"), lambda files: not files)
+    assert node.files_with("figures", NEIGHBOUR) and node.files_with("qlog", f"of-{NEIGHBOUR}")
     node.kill9()
     assert_healthy(node)
     node.start()
@@ -147,9 +138,9 @@ def test_a_follower_purges_every_node(work):
         follower = cluster.start().followers()[0]
         populate(follower, PURGED)
         wait_until(lambda: all(contents(one, PURGED)["/api/v1/ephemeral/queues"] == 2 for one in cluster))
-        wait_until(lambda: all(files_with(one, "figures", PURGED) for one in cluster))
+        wait_until(lambda: all(one.files_with("figures", PURGED) for one in cluster))
         purge(follower)
         cluster.wait_applied()
         for one in cluster:
             assert not any(contents(one, PURGED).values())
-            wait_until(lambda: not files_with(one, "figures", PURGED))
+            wait_until(lambda: not one.files_with("figures", PURGED))
