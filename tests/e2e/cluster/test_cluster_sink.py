@@ -8,6 +8,7 @@ import pytest
 
 from campaign.runner import wait_for_lake
 from harness import data_keys
+from campaign.host import Host, build_library
 from lake_check import check_lake
 from ledger import Ledger, elect, wait_log
 from s3_proxy import DelayRequest, Proxy
@@ -128,3 +129,15 @@ def test_an_owner_that_is_paused_during_an_upload_is_fenced(make_cluster, bucket
         sinks.check()
     finally:
         proxy.stop()
+
+
+def test_a_queue_is_new_although_the_sink_first_started_on_a_node_whose_clock_is_ahead(cluster, bucket):
+    node = cluster.followers()[0]
+    node.terminate()
+    host = Host(build_library(cluster.directory), node.directory)
+    host.control.clock_offset_us = 300_000_000  # less than the skew that S3 accepts
+    node.start(**host.environment, **bucket.settings("*", **FAST, QUEEN_S3_START="new"))
+    scan = [{"op": "getPrefix", "ns": "queen-s3", "prefix": "s3:default:"}]
+    wait_until(lambda: node.post("/api/v1/kv", scan).json()["results"][0]["rows"])
+    cluster.leader().push([{"queue": "late", "payload": n} for n in range(3)])
+    wait_for_lake(bucket, 3, cluster.log_tails)
