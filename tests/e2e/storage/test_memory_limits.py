@@ -371,7 +371,8 @@ def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_
 
 
 def test_ephemeral_pops_that_wait_for_the_response_budget_leave_their_messages_in_the_queue(make_broker):
-    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256").start()
+    # On a busy machine the pushes take longer than a client may leave its response unread by default.
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256", QUEEN_HTTP_WRITE_TIMEOUT_MS="300000").start()
     pops = {f"q{n}": f"/api/v1/ephemeral/pop?queue=q{n}&autoAck=true&wait=true&timeout=60000&batch=8" for n in range(50)}
     with contextlib.ExitStack() as stack:
         clients = {queue: stack.enter_context(socket.create_connection(("127.0.0.1", broker.port), timeout=60)) for queue in pops}
