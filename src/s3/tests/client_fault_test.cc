@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <chrono>
+#include <thread>
 
 #include "s3/tests/client_test_support.h"
 
@@ -197,11 +198,17 @@ TEST(ClientFaults, MissingBucketIsAnError) {
   EXPECT_THAT(done.error->message, HasSubstr("QUEEN_S3_BUCKET=bkt"));
 }
 
-// The server responds after the headers and closes without reading the body, so the client's writes fail.
+// The server responds after the headers and closes without reading the body, which resets the connection.
 TEST(ClientFaults, EarlyErrorResponseOverridesBrokenPipe) {
   for (const Then then : {Then::keep, Then::close}) {
     RecordingServer server(etag_reply, [then](const RecordedRequest&) {
-      return std::optional(ServerReply{403, {}, error_xml("AccessDenied"), then});
+      // Lets the client fill the socket buffers and wait. If a write fails before libcurl has looked for a
+      // response, it reads none, and the error is a retriable transport failure.
+      std::this_thread::sleep_for(std::chrono::milliseconds(100));
+      // One byte is missing, so libcurl always sees the connection fail after it has read the response.
+      const std::string body = error_xml("AccessDenied");
+      return std::optional(
+          ServerReply{403, {{"Content-Length", std::to_string(body.size() + 1)}}, body, then});
     });
     for (int i = 0; i < 5; ++i) {
       const auto done = TestClient(test_settings(server)).put("k", Bytes(24 << 20, 'x'));
