@@ -31,8 +31,10 @@ class KvControlPlane final : public ControlPlanePort {
     SinkRowPage out;
     for (machine::KvFound& row : found.rows) {
       const std::string cluster_id = row.key.substr(kSinkRowPrefix.size());
-      out.rows.push_back(
-          {.key = row.key, .value = std::move(row.value), .cluster_status = cluster_status_(cluster_id)});
+      out.rows.push_back({.key = row.key,
+                          .value = std::move(row.value),
+                          .stored_at_us = row.updated_at,
+                          .cluster_status = cluster_status_(cluster_id)});
     }
     if (found.truncated) out.next = found.next_after;
     co_return out;

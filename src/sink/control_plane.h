@@ -45,6 +45,7 @@ std::string encode_sink_row(const StoredSink& sink);
 struct SinkRow {
   std::string key;
   std::string value;
+  std::int64_t stored_at_us = 0;  // log time
   ClusterStatus cluster_status;
 };
 struct SinkRowPage {

@@ -48,7 +48,8 @@ class Manager final : public SinkManager {
       UnitOwner owner{.tenant = std::string(kDefaultTenant),
                       .source = "env",
                       .cluster = "",
-                      .registration = {executor.clock().wall_us(), std::move(parts.on_registered)}};
+                      .registration = {executor.clock().wall_us(), executor.clock().mono_us(),
+                                       std::move(parts.on_registered)}};
       environment_ = std::make_unique<SinkSupervisor>(parts_, std::move(owner), *settings_.environment);
     }
     if (parts.control_plane != nullptr)

@@ -118,7 +118,7 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
   if (unit.start == StartFrom::latest || out.point.start) co_return std::nullopt;
   std::optional<std::int64_t> first_start;
   if (auto stop = load_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
-  // The value is one node's wall clock. If that was ahead of log time, new queues would seem old.
+  // Earlier versions stored one node's wall clock. If that was ahead of log time, new queues would seem old.
   for (const machine::KvFound& row : rows)
     if (row.key == first_start_key(unit.sink)) first_start = std::min(first_start, {row.updated_at});
   ChangedRequest request;

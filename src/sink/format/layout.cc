@@ -180,6 +180,9 @@ std::string columns_key(std::string_view queue) {
 std::string first_start_key(std::string_view sink) {
   return fmt::format("s3:{}:first-start", sink);
 }
+std::string clock_key(std::string_view sink) {
+  return fmt::format("s3:{}:clock", sink);
+}
 std::string unknown_loss_prefix(std::string_view sink) {
   return fmt::format("loss-unknown:{}:", sink);
 }

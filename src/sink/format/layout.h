@@ -80,6 +80,7 @@ std::string baseline_key(std::string_view sink, std::string_view queue);
 // Shared by all sinks of the tenant.
 std::string columns_key(std::string_view queue);
 std::string first_start_key(std::string_view sink);
+std::string clock_key(std::string_view sink);
 std::string unknown_loss_prefix(std::string_view sink);
 std::string unknown_loss_key(std::string_view sink, std::string_view queue);
 std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`

@@ -82,6 +82,7 @@ void SinkUnit::add_queue(const std::string& queue) {
 Task<void> SinkUnit::register_sink(const Registration& registration) {
   constexpr std::size_t kRowsPerBatch = 64;
   const UnitSettings& unit = sink_.unit;
+  const std::int64_t started_at_us = co_await start_time(registration);
   std::vector<std::string> keys;
   std::vector<machine::KvOp> batch;
   if (unit.start == StartFrom::new_queues) keys.push_back(first_start_key(unit.sink));
@@ -92,18 +93,33 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
       co_await write_until_done(batch, registration);
       batch.clear();
     }
-    batch.push_back(kv_put(key, encode_start(registration.enabled_at_us), std::nullopt));
+    batch.push_back(kv_put(key, encode_start(started_at_us), std::nullopt));
     batch.back().kind = machine::KvKind::put_if_absent;
   }
   co_await write_until_done(std::move(batch), registration);
   if (registration.on_attempted) registration.on_attempted();
 }
 
-Task<void> SinkUnit::write_until_done(std::vector<machine::KvOp> batch, const Registration& registration) {
+// The first start is compared with the creation times of queues, which are log times. If it were later than
+// the real start, a new queue would seem old and its first records would be skipped. A write returns the
+// current log time; subtracting the time since the start gives a value that is early by at most its latency.
+Task<std::int64_t> SinkUnit::start_time(const Registration& registration) {
+  constexpr std::int64_t kClockRowSeconds = 1;
+  if (sink_.unit.start != StartFrom::new_queues || !registration.started_mono_us)
+    co_return registration.enabled_at_us;
+  std::vector<machine::KvOp> batch{kv_put(clock_key(sink_.unit.sink), "null", kClockRowSeconds)};
+  const auto written = co_await write_until_done(std::move(batch), registration);
+  if (!written || written->ops.empty() || !written->ops[0].row) co_return registration.enabled_at_us;
+  const std::int64_t elapsed_us = sink_.executor.clock().mono_us() - *registration.started_mono_us;
+  co_return std::min(registration.enabled_at_us, written->ops[0].row->updated_at - elapsed_us);
+}
+
+Task<std::optional<machine::KvOutcome>> SinkUnit::write_until_done(std::vector<machine::KvOp> batch,
+                                                                   const Registration& registration) {
   constexpr std::int64_t kRetryUs = 250'000;  // short, because no queue starts before this
   while (!interrupt_.stopping()) {
-    const auto written = co_await sink_.calls.kv(batch);
-    if (written) co_return;
+    auto written = co_await sink_.calls.kv(batch);
+    if (written) co_return std::move(*written);
     if (registration.on_attempted) registration.on_attempted();
     if (const auto suppressed =
             sink_.limit.allow("register", sink_.executor.clock().mono_us(), kLogIntervalUs))
@@ -111,6 +127,7 @@ Task<void> SinkUnit::write_until_done(std::vector<machine::KvOp> batch, const Re
                      {{"error", format_error("kv register", written.error())}, {"suppressed", *suppressed}});
     co_await interrupt_.pause(written.error().retry_after_us.value_or(kRetryUs));
   }
+  co_return std::nullopt;
 }
 
 // Returns true once the bucket responds, or false if stopped first. It uses a listing, which distinguishes a

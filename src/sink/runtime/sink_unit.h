@@ -18,7 +18,9 @@ std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& erro
 
 // How a sink stores its first start and the queues that it mirrors.
 struct Registration {
-  std::int64_t enabled_at_us = 0;      // wall clock; stored as the first start if there is none
+  std::int64_t enabled_at_us = 0;  // wall clock; stored as the first start if there is none
+  // Monotonic clock at `enabled_at_us`, if this process enabled the sink.
+  std::optional<std::int64_t> started_mono_us;
   std::function<void()> on_attempted;  // optional; called after each failure and when all rows are stored
 };
 
@@ -37,7 +39,10 @@ class SinkUnit {
  private:
   Task<void> stop_on_exception(Task<void> part);
   Task<void> register_sink(const Registration& registration);
-  Task<void> write_until_done(std::vector<machine::KvOp> batch, const Registration& registration);
+  Task<std::int64_t> start_time(const Registration& registration);
+  // Returns nullopt if the sink stops first.
+  Task<std::optional<machine::KvOutcome>> write_until_done(std::vector<machine::KvOp> batch,
+                                                           const Registration& registration);
   Task<bool> probe_bucket();
   Task<void> watch_queues();
   Task<void> watch_unknown_losses();

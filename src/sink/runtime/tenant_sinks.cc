@@ -108,9 +108,12 @@ void TenantSinks::add_row(const SinkRow& row, DesiredSinks& desired) {
   const bool reserved = sink->tenant == kDefaultTenant || sink->tenant == broker::kProxyTenant;
   if (reserved || !sink->enabled || !may_run(row.cluster_status)) return;
   const std::string tenant = sink->tenant;
+  // `updated_at_us` is the wall clock of the node that received the definition, which may be ahead.
+  const std::int64_t defined_at_us = std::min(sink->updated_at_us, row.stored_at_us);
   // A tenant has at most one sink. If several clusters define one, the lowest cluster id wins.
-  const auto [existing, fresh] =
-      desired.try_emplace(tenant, DesiredSink{.sink = std::move(*sink), .cluster = row.cluster_status.slug});
+  const auto [existing, fresh] = desired.try_emplace(tenant, DesiredSink{.sink = std::move(*sink),
+                                                                         .cluster = row.cluster_status.slug,
+                                                                         .defined_at_us = defined_at_us});
   if (!fresh) {
     if (const auto suppressed = limit_.allow("second", parts_.executor.clock().mono_us(), kWarnEveryUs))
       log_.warn("duplicate_tenant_sink", {{"key", row.key},
@@ -166,10 +169,12 @@ Task<void> TenantSinks::supervise(std::string tenant) {
 }
 
 std::unique_ptr<SinkSupervisor> TenantSinks::make_unit(const DesiredSink& desired) const {
-  UnitOwner owner{.tenant = desired.sink.tenant,
-                  .source = "cp",
-                  .cluster = desired.cluster,
-                  .registration = {.enabled_at_us = desired.sink.updated_at_us, .on_attempted = nullptr}};
+  UnitOwner owner{
+      .tenant = desired.sink.tenant,
+      .source = "cp",
+      .cluster = desired.cluster,
+      .registration = {
+          .enabled_at_us = desired.defined_at_us, .started_mono_us = std::nullopt, .on_attempted = nullptr}};
   return std::make_unique<SinkSupervisor>(parts_, std::move(owner), settings_of(desired.sink));
 }
 

@@ -37,6 +37,7 @@ class TenantSinks {
   struct DesiredSink {
     StoredSink sink;
     std::string cluster;
+    std::int64_t defined_at_us = 0;
   };
   // A tenant runs one sink at a time. A replacement starts after its predecessor has drained.
   struct Slot {

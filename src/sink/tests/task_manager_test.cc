@@ -93,6 +93,18 @@ TEST(SinkManager, FirstStartPrecedesEverythingThatHappensBeforeTheSinkRuns) {
   EXPECT_EQ(*parse_start(env.broker.live(first_start_key("default"))->value), made_at);
 }
 
+TEST(SinkManager, FirstStartIsInLogTimeIfTheWallClockIsAhead) {
+  TestEnv env;
+  UnitSettings unit = quick_unit();
+  unit.start = StartFrom::new_queues;
+  env.broker.log_time_lag_us = 3 * kSecond;
+  env.broker.fail_kv = 20;
+  const std::int64_t made_at = env.clock.wall_us() - env.broker.log_time_lag_us;
+  ManagerNode node(env, unit, "node-1@a");
+  ASSERT_TRUE(env.run_until([&] { return env.broker.live(first_start_key("default")).has_value(); }));
+  EXPECT_EQ(*parse_start(env.broker.live(first_start_key("default"))->value), made_at);
+}
+
 TEST(SinkManager, DrainTimeoutLeavesTheIntent) {
   TestEnv env;
   env.broker.push(kQueue, "p", "1");

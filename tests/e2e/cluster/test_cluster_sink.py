@@ -6,9 +6,9 @@ import re
 
 import pytest
 
+from campaign.host import Host, build_library
 from campaign.runner import wait_for_lake
 from harness import data_keys
-from campaign.host import Host, build_library
 from lake_check import check_lake
 from ledger import Ledger, elect, wait_log
 from s3_proxy import DelayRequest, Proxy

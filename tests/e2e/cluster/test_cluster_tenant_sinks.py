@@ -6,6 +6,7 @@ import secrets
 import pytest
 
 import s3_server
+from campaign.host import Host, build_library
 from campaign.runner import wait_for_lake
 from harness import Bucket
 from lake_check import check_lake
@@ -121,3 +122,17 @@ def test_each_record_reaches_the_bucket_of_its_tenant_once(make_cluster, bucket,
         globex.check(cluster)
         assert sink_of(survivor, "globex")["phase"] == "running"
         assert not any(own_bucket.server_info["secretKey"] in node.log() for node in cluster)
+
+
+def test_a_queue_is_new_although_the_sink_was_defined_on_a_node_whose_clock_is_ahead(make_cluster, bucket):
+    cluster = make_cluster(**NODE_SETTINGS)
+    proxies = dict(zip(cluster, start_proxies(cluster)))
+    node = cluster.followers()[0]
+    node.terminate()
+    host = Host(build_library(cluster.directory), node.directory)
+    host.control.clock_offset_us = 300_000_000  # less than the skew that S3 accepts
+    node.start(**host.environment)
+    client = proxies[node].wait_ready().provision("acme")
+    call(proxies[node], "PUT", "/clusters/acme/s3", sink_body(bucket, start="new"))
+    client.push([{"queue": "q", "payload": n} for n in range(3)])  # the nodes look for new sinks only every 2 s
+    wait_for_lake(bucket, 3, cluster.log_tails)

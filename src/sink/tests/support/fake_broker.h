@@ -30,6 +30,7 @@ class FakeBroker final : public BrokerPort {
   int reject_kv = 0;          // calls to fail with a non-retriable status
   int drop_kv_responses = 0;  // calls to apply, but report as failed
   std::int64_t latency_us = 0, kv_latency_us = 0;
+  std::int64_t log_time_lag_us = 0;  // how far the time that a KV write returns is behind the wall clock
   std::optional<std::int64_t> pinned_safe;
   std::uint64_t peak_fetch_bytes = 0;  // the largest total byte limit of a fetch
   std::uint64_t payload_bytes_read = 0;
@@ -190,6 +191,7 @@ class FakeBroker final : public BrokerPort {
     if (op.ttl_seconds) made.expires_at = executor_.clock().wall_us() + *op.ttl_seconds * 1'000'000;
     rows[op.key] = made;
     out.row = found_of(op.key, made);
+    out.row->updated_at = executor_.clock().wall_us() - log_time_lag_us;
     return out;
   }
 

@@ -89,6 +89,7 @@ struct Cluster {
     control_plane.rows["#" + cluster] = {
         .key = "#" + cluster,
         .value = value,
+        .stored_at_us = clock.wall_us(),
         .cluster_status = {
             .slug = "slug-" + cluster, .cluster = AccountStatus::active, .owner = AccountStatus::active}};
   }
