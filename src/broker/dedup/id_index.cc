@@ -161,10 +161,10 @@ void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
   for (std::size_t first = 0; first < total; first += keys.size()) {
     const std::size_t count = std::min(keys.size(), total - first);
     const std::lock_guard lock(mutex_);
-    for (std::size_t i = 0; i < count; ++i) {
+    for (std::size_t i = 0; i < count; ++i)
       keys[i] = id_key(chain_.seed(), pid, hashes.substr((first + i) * kHashBytes, kHashBytes));
-      filters_[keys[i] >> kShardShift].prefetch(keys[i]);
-    }
+    // In a loop of their own, the TLB misses of the prefetches overlap.
+    for (std::size_t i = 0; i < count; ++i) filters_[keys[i] >> kShardShift].prefetch(keys[i]);
     for (std::size_t i = 0; i < count; ++i)
       if (until_us_ < before_us || filters_[keys[i] >> kShardShift].may_contain(keys[i]))
         out.push_back(static_cast<std::uint32_t>(first + i));

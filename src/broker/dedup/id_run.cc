@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <bit>
 
 #include "base/hash.h"
 #include "base/invariant.h"
@@ -11,7 +12,7 @@ namespace queen::broker {
 namespace {
 
 constexpr std::string_view kRunMagic = "QDDX";
-constexpr std::uint32_t kRunVersion = 1;
+constexpr std::uint32_t kRunVersion = 2;  // 1 has no fences
 constexpr std::size_t kRunPageBytes = 4096, kRunEntryBytes = 16, kEntriesPerPage = 255;
 constexpr std::size_t kPageChecksumAt = kRunPageBytes - sizeof(std::uint64_t);
 constexpr std::size_t kRunTailBytes = 12;  // the footer's length and checksum
@@ -21,6 +22,13 @@ constexpr std::size_t kRunBufferBytes = 64 * kRunPageBytes;
 constexpr std::uint64_t kRunSyncBytes = 32 * kRunBufferBytes;
 // Interpolation fails if many entries have one key. Bisection then takes over.
 constexpr int kInterpolationsMax = 6;
+// 32 KiB of memory per run. In a run of 1 GiB, that is one fence per 64 pages.
+constexpr std::uint64_t kFencesMax = 4096;
+
+// Returns the number of pages from one fence to the next.
+std::uint64_t fence_stride(std::uint64_t pages) {
+  return std::bit_ceil((pages + kFencesMax - 1) / kFencesMax);
+}
 
 Error run_damage(const std::string& path, std::string_view what) {
   return {Errc::corrupt, fmt::format("{}: {}", path, what)};
@@ -40,6 +48,8 @@ Bytes encode_footer(const RunInfo& info) {
   append_le(out, info.seed);
   append_le(out, info.from_us);
   append_le(out, info.until_us);
+  append_le(out, static_cast<std::uint32_t>(info.fences.size()));
+  for (const std::uint64_t key : info.fences) append_le(out, key);
   for (const auto& [tag, count] : info.counts) {
     append_le(out, tag);
     append_le(out, count);
@@ -52,13 +62,19 @@ Bytes encode_footer(const RunInfo& info) {
 
 std::optional<RunInfo> decode_footer(BytesView bytes) {
   ByteReader reader(bytes);
-  if (reader.take(kRunMagic.size()) != kRunMagic || reader.le<std::uint32_t>() != kRunVersion) return {};
+  if (reader.take(kRunMagic.size()) != kRunMagic) return {};
+  const auto version = reader.le<std::uint32_t>();
+  if (version < 1 || version > kRunVersion) return {};
   RunInfo info{reader.le<std::uint64_t>(), reader.le<std::int64_t>(), reader.le<std::int64_t>()};
+  const auto fences = version == 1 ? 0 : reader.le<std::uint32_t>();
+  if (fences > kFencesMax) return {};
+  info.fences.resize(fences);
+  for (std::uint64_t& key : info.fences) key = reader.le<std::uint64_t>();
   while (reader.ok() && reader.left() > 0) {
     const auto tag = reader.le<QueueTag>();
     info.counts[tag] = reader.le<std::uint64_t>();
   }
-  if (!reader.ok() || info.from_us >= info.until_us) return {};
+  if (!reader.ok() || info.from_us >= info.until_us || !std::ranges::is_sorted(info.fences)) return {};
   return info;
 }
 
@@ -100,7 +116,26 @@ Result<std::shared_ptr<const IdRun>> IdRun::open(disk::Disk& disk, const std::st
   run.pages_ = (*size - kRunTailBytes - footer->size()) / kRunPageBytes;
   if (run.pages_ != (run.entries_ + kEntriesPerPage - 1) / kEntriesPerPage)
     return run_damage(path, "the size does not match the number of entries");
+  const std::uint64_t stride = fence_stride(run.pages_);
+  if (!run.info_.fences.empty() && run.info_.fences.size() != (run.pages_ + stride - 1) / stride)
+    return run_damage(path, "the size does not match the number of fences");
   return std::make_shared<const IdRun>(std::move(run));
+}
+
+IdRun::PageRange IdRun::range_of(std::uint64_t key) const {
+  const auto& fences = info_.fences;
+  const auto above = static_cast<std::size_t>(std::ranges::lower_bound(fences, key) - fences.begin());
+  const std::uint64_t stride = fence_stride(pages_);
+  PageRange range{0, pages_, 0, UINT64_MAX};
+  if (above > 0) {
+    range.low = (above - 1) * stride;
+    range.low_key = fences[above - 1];
+  }
+  if (above < fences.size()) {
+    range.high = above * stride;
+    range.high_key = fences[above];
+  }
+  return range;
 }
 
 Status IdRun::read_pages(std::uint64_t first, std::uint64_t count, std::vector<IdEntry>& out) const {
@@ -132,11 +167,9 @@ void RunCursor::load(std::uint64_t page, std::uint64_t count) {
   next_page_ = std::min(page + count, run_->pages_);
 }
 
-// Keys are uniform, so interpolation search needs no index in memory (Perl, Itai and Avni, 1978).
+// Keys are uniform, so interpolation finds the page between two fences (Perl, Itai and Avni, 1978).
 void RunCursor::seek(std::uint64_t key) {
-  // The first page that ends at or above `key` is in [low, high].
-  std::uint64_t low = 0, high = run_->pages_;
-  std::uint64_t low_key = 0, high_key = UINT64_MAX;
+  auto [low, high, low_key, high_key] = run_->range_of(key);
   for (int step = 0; low < high; ++step) {
     const double share = step < kInterpolationsMax ? static_cast<double>(key - low_key) /
                                                          (static_cast<double>(high_key - low_key) + 1)
@@ -166,9 +199,21 @@ RunWriter::RunWriter(disk::Disk& disk, const std::string& path, RunInfo info)
 void RunWriter::add(const IdEntry& entry) {
   if (entry.tag() >= counts_.size()) counts_.resize(entry.tag() + 1U);
   ++counts_[entry.tag()];
+  if (entries_ % kEntriesPerPage == 0) add_fence(entries_ / kEntriesPerPage, entry.key);
   append_le(buffer_, entry.key);
   append_le(buffer_, entry.place);
   if (++entries_ % kEntriesPerPage == 0) close_page();
+}
+
+// The size of the run is not known in advance, so every second fence is dropped when the stride doubles.
+void RunWriter::add_fence(std::uint64_t page, std::uint64_t key) {
+  if (page % fence_stride(page + 1) != 0) return;
+  auto& fences = info_.fences;
+  if (fences.size() == kFencesMax) {
+    for (std::size_t i = 0; i < kFencesMax / 2; ++i) fences[i] = fences[2 * i];
+    fences.resize(kFencesMax / 2);
+  }
+  fences.push_back(key);
 }
 
 void RunWriter::close_page() {

@@ -30,6 +30,8 @@ struct RunInfo {
   std::uint64_t seed = 0;                         // of the keys
   std::int64_t from_us = 0, until_us = 0;         // covers the appends created in [from_us, until_us)
   std::map<QueueTag, std::uint64_t> counts = {};  // of entries
+  // The first keys of evenly spaced pages, where searches start. Empty in a run of version 1.
+  std::vector<std::uint64_t> fences = {};
 };
 
 // Keeps its file open, so it can be read after the file was removed. Thread-safe. Reads block and verify
@@ -45,6 +47,11 @@ class IdRun {
  private:
   friend class RunCursor;
   IdRun() = default;
+  // The first page that ends at or above a key is in [low, high], and the key is in [low_key, high_key].
+  struct PageRange {
+    std::uint64_t low, high, low_key, high_key;
+  };
+  PageRange range_of(std::uint64_t key) const;
   // Replaces `out` with the entries of up to `count` pages.
   Status read_pages(std::uint64_t first, std::uint64_t count, std::vector<IdEntry>& out) const;
 
@@ -59,7 +66,7 @@ using IdRuns = std::vector<std::shared_ptr<const IdRun>>;
 // Reads a run in ascending order. `run` outlives it.
 class RunCursor {
  public:
-  // Starts at the first entry whose key is at least `key`. Usually reads two or three pages to find it.
+  // Starts at the first entry whose key is at least `key`. Usually reads one page to find it.
   explicit RunCursor(const IdRun& run, std::uint64_t key = 0);
 
   // False at the end and after an error.
@@ -93,6 +100,7 @@ class RunWriter {
   Status finish();
 
  private:
+  void add_fence(std::uint64_t page, std::uint64_t key);
   void close_page();
   void write_buffer();
 

@@ -17,11 +17,11 @@ class IdRunFile : public ::testing::Test {
   Bytes write(std::vector<std::uint64_t> keys) {
     EXPECT_TRUE(disk_.make_dirs("/d"));
     ignore(disk_.remove_file(path_), "the first call has none");
-    std::ranges::sort(keys);
+    if (!std::ranges::is_sorted(keys)) std::ranges::sort(keys);
     RunWriter writer(disk_, path_, {7, 1, 2});
     for (std::size_t i = 0; i < keys.size(); ++i) writer.add(IdEntry::of(keys[i], 3, i));
     EXPECT_TRUE(writer.finish());
-    return disk::read_file(disk_, path_, 1 << 20).value();
+    return disk::read_file(disk_, path_, 1 << 26).value();
   }
   bool reads_completely(BytesView bytes) {
     EXPECT_TRUE(disk::replace_file(disk_, path_, bytes));
@@ -43,8 +43,42 @@ TEST_F(IdRunFile, EncodesAsTheFormatPageShows) {
   EXPECT_EQ(bytes.substr(16, 4072), Bytes(4072, '\0'));
   EXPECT_EQ(hex_lower(bytes.substr(4088)),
             "fa9c60f01a30c303"
-            "5144445801000000070000000000000001000000000000000200000000000000"
-            "030001000000000000002a0000000a757fdff26b5514");
+            "5144445802000000070000000000000001000000000000000200000000000000"
+            "010000008877665544332211"
+            "030001000000000000003600000061ab3de8ee1c29af");
+}
+
+TEST_F(IdRunFile, ARunOfVersion1IsSearchedWithoutFences) {
+  const Bytes page = write({0x1122334455667788}).substr(0, 4096);
+  const auto footer = hex_decode(
+      "5144445801000000070000000000000001000000000000000200000000000000"
+      "030001000000000000002a0000000a757fdff26b5514");
+  ASSERT_TRUE(reads_completely(page + footer.value()));
+  const auto run = IdRun::open(disk_, path_).value();
+  EXPECT_TRUE(RunCursor(*run, 0x1122334455667788).valid());
+  EXPECT_FALSE(RunCursor(*run, 0x1122334455667789).valid());
+}
+
+// The stride of the fences doubles after 4,096 pages, and again after 8,192.
+TEST_F(IdRunFile, ASearchReadsAboutOnePage) {
+  int reads = 0;
+  disk_.on_call([&](disk::RamOp op) { reads += op == disk::RamOp::pread; });
+  for (const std::size_t pages : {4'096, 4'097, 8'193}) {
+    std::vector<std::uint64_t> keys(pages * 255);
+    std::uint64_t last = 0;
+    for (auto& key : keys) key = last += 1 + random_.next() % (UINT64_MAX / keys.size());
+    write(keys);
+    const auto run = IdRun::open(disk_, path_).value();
+    EXPECT_LE(run->info().fences.size(), 4'096U);
+    reads = 0;
+    for (int search = 0; search < 1'000; ++search) {
+      const std::size_t wanted = search == 0 ? keys.size() - 1 : random_.next() % keys.size();
+      const RunCursor cursor(*run, keys[wanted]);
+      ASSERT_TRUE(cursor.valid());
+      ASSERT_EQ(cursor.entry().offset(), wanted) << pages;
+    }
+    EXPECT_LT(reads, 1'200) << pages;
+  }
 }
 
 // Sizes around a page of 255 entries, uniform keys and keys that are mostly equal.
