@@ -63,13 +63,14 @@ def save_plot(name: str, draw, results: dict) -> None:
 
 def machine_row(name: str, results: dict) -> list[str]:
     machine = results["machine"]
-    return [f"`{name}`", machine["date"], f"{machine['cores']} × {machine['cpu']}", report.number(machine["fdatasync_per_s"]), machine["redis"]]
+    return [f"`{name}`", machine["date"], f"{machine['cores']} × {machine['cpu']}", report.number(machine["fdatasync_per_s"]),
+            f"{machine['steal']:.0%}" if "steal" in machine else "not recorded", machine["redis"]]
 
 
 def main() -> None:
     argparse.ArgumentParser(description=__doc__).parse_args()
     results = {name: json.loads((ROOT / f"bench/results/{name}.json").read_text()) for name in BENCHMARKS}
-    tables = {"machine": report.table(["Benchmark", "Date", "Cores", "4 KiB appends with fdatasync, per second", "Redis"],
+    tables = {"machine": report.table(["Benchmark", "Date", "Cores", "4 KiB appends with fdatasync, per second", "CPU steal time", "Redis"],
                                       [machine_row(name, results[name]) for name in BENCHMARKS])}
     for name, module in BENCHMARKS.items():
         tables |= module.tables(results[name])

@@ -10,12 +10,14 @@ import re
 import statistics
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable
 
 import servers
 
 NAMES = {"queen": "Queen", "cluster": "Queen, three nodes", "redis": "Redis", "kafka-flush": "Kafka, flush.messages=1",
          "kafka": "Kafka, no flush"}
+STEAL_MAX = 0.05  # the share of CPU time lost to the hypervisor above which a run gets a warning
 
 
 @dataclasses.dataclass
@@ -82,15 +84,25 @@ def describe_machine(work: pathlib.Path) -> dict:
             "redis": re.search(r"v=(\S+)", redis)[1], **servers.run_program("disk_probe", work, 0.5)}
 
 
+def stolen_seconds() -> float:
+    """Time that the hypervisor has withheld from a core, averaged over the cores: `steal` in proc_stat(5)."""
+    ticks = int(pathlib.Path("/proc/stat").read_text().split()[8])
+    return ticks / os.sysconf("SC_CLK_TCK") / os.cpu_count()
+
+
 def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals: Callable) -> int:
     """Calls measure(options, work directory), prints tables(results) and returns the exit status."""
     servers.queen_binary = options.queen.resolve()
     settings = {name: value for name, value in vars(options).items() if name not in ("queen", "json", "check")}
+    started, stolen = time.monotonic(), stolen_seconds()
     with tempfile.TemporaryDirectory(prefix="queen-bench-", dir=servers.BUILD) as directory:
         work = pathlib.Path(directory)
         results = {"machine": describe_machine(work), "options": settings, **measure(options, work)}
+    steal = results["machine"]["steal"] = round((stolen_seconds() - stolen) / (time.monotonic() - started), 3)
     if options.json:
         options.json.write_text(json.dumps(results, indent=1) + "\n")
     for text in tables(results).values():
         print(f"\n{text}")
+    if steal > STEAL_MAX:
+        print(f"\nThe hypervisor withheld {steal:.0%} of the CPU time, so these results are unreliable. Repeat the run when the host is less busy.")
     return 1 if options.check and not all(goal.met for goal in goals(results)) else 0

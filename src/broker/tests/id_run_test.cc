@@ -81,9 +81,10 @@ TEST_F(IdRunFile, ASearchReadsAboutOnePage) {
   }
 }
 
-// Sizes around a page of 255 entries, uniform keys and keys that are mostly equal.
+// Sizes around a page of 255 entries and with two pages per fence; uniform keys and keys that are mostly
+// equal.
 TEST_F(IdRunFile, ACursorStartsAtTheFirstEntryOfItsKey) {
-  for (const std::size_t size : {0, 1, 255, 256, 510, 20'000}) {
+  for (const std::size_t size : {0, 1, 255, 256, 510, 20'000, 4'100 * 255}) {
     for (const bool uniform : {true, false}) {
       std::vector<std::uint64_t> keys(size);
       for (auto& key : keys) key = uniform || random_.next() % 50 == 0 ? random_.next() : random_.next() % 3;
