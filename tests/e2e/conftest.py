@@ -83,6 +83,12 @@ def bucket_servers():
 @pytest.fixture
 def bucket(bucket_servers, request):
     """An empty bucket. The server is MinIO unless the test is parametrized with another, as by `s3_servers.on_both`."""
-    server = bucket_servers(getattr(request, "param", "minio"))
-    server.clear()
-    return server
+    with bucket_servers(getattr(request, "param", "minio")).new_bucket() as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def module_bucket(bucket_servers):
+    """A bucket on MinIO that the tests of one file share."""
+    with bucket_servers("minio").new_bucket() as made:
+        yield made

@@ -21,9 +21,8 @@ EXACT = '{"id":9007199254740993,"price":42.00,"2":1E3,"payload":{"data":"\\u00e9
 
 
 @pytest.fixture(scope="module")
-def s3(bucket_servers):
-    bucket = bucket_servers("minio")
-    bucket.clear()
+def s3(module_bucket):
+    bucket = module_bucket
     proxy = Proxy(bucket.server_info["endpoint"]).start()
     proxy.settings = bucket.settings("orders,payments", **FAST, QUEEN_S3_ENDPOINT=proxy.endpoint, QUEEN_S3_FORMAT="parquet",
                                      QUEEN_S3_TABLE="iceberg")

@@ -98,10 +98,9 @@ def assert_same_rows(found: list, expected: list) -> None:
 
 
 @pytest.fixture(scope="module")
-def corpora(bucket_servers, tmp_path_factory) -> dict[tuple[str, str], Corpus]:
+def corpora(module_bucket, tmp_path_factory) -> dict[tuple[str, str], Corpus]:
     """All corpora by name and format. The last window of each holds one ordinary record, so its files differ in shape."""
-    bucket = bucket_servers("minio")
-    bucket.clear()
+    bucket = module_bucket
     shipped = {}
     for form in ("jsonl", "parquet"):
         settings = {**bucket.settings(",".join(CORPORA), form), **FAST, "QUEEN_S3_ALIGN": "hour", "QUEEN_S3_FORMAT": form}

@@ -21,6 +21,7 @@ def test_iceberg_guide_examples(make_broker, bucket, work):
     def blocks(language: str) -> list[str]:
         text = GUIDE.replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"]).replace("<token>", "unchecked")
         text = text.replace("127.0.0.1:9000", server["endpoint"].removeprefix("http://")).replace("localhost:6632", f"127.0.0.1:{broker.port}")
+        text = text.replace("s3://lake/", f"s3://{bucket.name}/")
         return re.findall(rf"^```{language}\n(.*?)^```$", text, re.M | re.S)
 
     server, broker = bucket.server_info, make_broker(**bucket.settings("orders", **{**FAST, "QUEEN_S3_ALIGN": "hour"}))

@@ -14,7 +14,7 @@ def blocks(page: str) -> list[tuple[str, str]]:
 
 
 class LakeShell(Shell):
-    """Substitutes the test server's address and key, and the binaries under test."""
+    """Substitutes the test server's address, key and bucket, and the binaries under test."""
 
     def __init__(self, port: int, directory, bucket):
         self.bucket = bucket
@@ -25,6 +25,7 @@ class LakeShell(Shell):
         out = super().substitute(commands).replace("http://127.0.0.1:9000", server_info["endpoint"])
         out = out.replace("QUEEN_S3_ACCESS_KEY=...", f"QUEEN_S3_ACCESS_KEY={server_info['accessKey']}")
         out = out.replace("QUEEN_S3_SECRET_KEY=...", f"QUEEN_S3_SECRET_KEY={server_info['secretKey']}")
+        out = out.replace("QUEEN_S3_BUCKET=lake", f"QUEEN_S3_BUCKET={self.bucket.name}")
         return out.replace("build/release/queenctl", str(QUEENCTL))
 
 

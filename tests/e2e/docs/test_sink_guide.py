@@ -23,11 +23,10 @@ def blocks(language: str) -> list[str]:
 
 
 def guide_settings(bucket: Bucket) -> dict[str, str]:
-    """Returns the guide's settings with the test server's address and key."""
+    """Returns the guide's settings with the test server's address, key and bucket."""
     settings = dict(line.split("=", 1) for line in blocks("ini")[0].splitlines())
-    assert settings["QUEEN_S3_BUCKET"] == bucket.name
     return {**settings, "QUEEN_S3_ENDPOINT": bucket.server_info["endpoint"], "QUEEN_S3_ACCESS_KEY": bucket.server_info["accessKey"],
-            "QUEEN_S3_SECRET_KEY": bucket.server_info["secretKey"]}
+            "QUEEN_S3_SECRET_KEY": bucket.server_info["secretKey"], "QUEEN_S3_BUCKET": bucket.name}
 
 
 def shell(block: str, broker, directory: pathlib.Path) -> str:

@@ -20,9 +20,8 @@ TOTAL = {"name": "total", "pointer": "/total", "type": "long"}
 
 
 @pytest.fixture(scope="module")
-def store(bucket_servers):
-    bucket_servers("minio").clear()
-    return bucket_servers("minio")
+def store(module_bucket):
+    return module_bucket
 
 
 @pytest.fixture(scope="module")

@@ -32,9 +32,8 @@ class Lake:
 
 
 @pytest.fixture(scope="module")
-def lake(tmp_path_factory, bucket_servers):
-    bucket = bucket_servers("minio")
-    bucket.clear()
+def lake(tmp_path_factory, module_bucket):
+    bucket = module_bucket
     s3 = Proxy(bucket.server_info["endpoint"]).start()
     settings = {**bucket.settings(",".join(["orders", *ODD_NAMES])), **ICEBERG, "QUEEN_S3_ALIGN": "hour", "QUEEN_S3_ENDPOINT": s3.endpoint}
     with contextlib.closing(Broker(tmp_path_factory.mktemp("catalog") / "data", **settings, **HMAC_SETTINGS)) as broker:

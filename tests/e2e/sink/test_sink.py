@@ -119,7 +119,7 @@ def check_demo_status(broker, bucket, manifest) -> None:
                                               "jsonl", "zstd", "merged", "hour"]
     assert sink["instance"].startswith("node-1@") and sink["uptimeMs"] > 0
     assert list(sink["bucket"]) == BUCKET_FIELDS
-    assert {**sink["bucket"], "checkedAt": 0} == {"reachable": True, "error": None, "checkedAt": 0, "name": "lake",
+    assert {**sink["bucket"], "checkedAt": 0} == {"reachable": True, "error": None, "checkedAt": 0, "name": bucket.name,
                                                   "endpoint": bucket.server_info["endpoint"], "region": "us-east-1", "prefix": "queen"}
     assert ISO.fullmatch(sink["bucket"]["checkedAt"])
     assert sink["health"] == {"ok": True, "queues": 1}

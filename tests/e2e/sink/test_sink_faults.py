@@ -54,7 +54,7 @@ def test_an_unreachable_then_slow_then_failing_bucket_loses_nothing(make_broker,
     pushed.push_generated(broker, 20)
     down = wait_bucket(broker, False)
     assert down["ok"] is False and not any(row["ownedHere"] for row in down["queues"])
-    for part in ("lake", proxy.endpoint, "s3:PutObject", "s3:GetObject", "s3:ListBucket", "queen/*", "QUEEN_S3_PATH_STYLE=true"):
+    for part in (bucket.name, proxy.endpoint, "s3:PutObject", "s3:GetObject", "s3:ListBucket", "queen/*", "QUEEN_S3_PATH_STYLE=true"):
         assert part in down["bucket"]["error"]
     assert kv_rows(broker) == [], "no lease and no presence before the bucket responds"
 

@@ -1,10 +1,12 @@
 """Runs real broker processes and S3 servers for the tests."""
 
 import contextlib
+import copy
 import json
 import os
 import pathlib
 import re
+import secrets
 import signal
 import socket
 import subprocess
@@ -213,6 +215,17 @@ class Bucket:
 
     def close(self) -> None:
         self.server.close()
+
+    @contextlib.contextmanager
+    def new_bucket(self):
+        """Yields another bucket on the same server, and empties it afterwards.
+
+        Names are not reused, because the server can complete the PUT of a killed broker after its test has ended."""
+        bucket = copy.copy(self)
+        bucket.name = f"lake-{secrets.token_hex(6)}"
+        self.client.create_bucket(Bucket=bucket.name)
+        yield bucket
+        bucket.clear()
 
     def clear(self) -> None:
         """Removes all objects and unfinished uploads."""
