@@ -186,7 +186,12 @@ Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdA
   for (const machine::IdLookup& lookup : lookups) {
     const auto offsets =
         offsets_of(runs, id_key(chain_.seed(), lookup.pid, lookup.hash.view()), lookup.since_us);
-    if (!offsets) return checked(offsets.error());
+    if (!offsets) {
+      Status status = checked(offsets.error());
+      if (status.error().code != Errc::corrupt) return status;
+      return Error{Errc::corrupt,
+                   "the deduplication index is damaged and will be rebuilt; nothing was changed"};
+    }
     machine::IdAnswer answer{lookup.since_us, until, std::nullopt, 0};
     if (Status status = confirm_in_log(node_.logs, lookup, *offsets, answer); !status) return status;
     answers.insert_or_assign({lookup.pid, lookup.hash}, answer);

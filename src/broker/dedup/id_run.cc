@@ -12,7 +12,7 @@ namespace queen::broker {
 namespace {
 
 constexpr std::string_view kRunMagic = "QDDX";
-constexpr std::uint32_t kRunVersion = 2;  // 1 has no fences
+constexpr std::uint32_t kRunVersion = 2;  // 1 has no salt and no fences
 constexpr std::size_t kRunPageBytes = 4096, kRunEntryBytes = 16, kEntriesPerPage = 255;
 constexpr std::size_t kPageChecksumAt = kRunPageBytes - sizeof(std::uint64_t);
 constexpr std::size_t kRunTailBytes = 12;  // the footer's length and checksum
@@ -28,6 +28,11 @@ constexpr std::uint64_t kFencesMax = 4096;
 // Returns the number of pages from one fence to the next.
 std::uint64_t fence_stride(std::uint64_t pages) {
   return std::bit_ceil((pages + kFencesMax - 1) / kFencesMax);
+}
+
+// The salt exposes a page of another run, as a lost or misdirected write leaves it.
+std::uint64_t page_checksum(const RunInfo& info, std::uint64_t page, const char* bytes) {
+  return xxh3_64({bytes, kPageChecksumAt}, info.salt + page);
 }
 
 Error run_damage(const std::string& path, std::string_view what) {
@@ -48,6 +53,7 @@ Bytes encode_footer(const RunInfo& info) {
   append_le(out, info.seed);
   append_le(out, info.from_us);
   append_le(out, info.until_us);
+  append_le(out, info.salt);
   append_le(out, static_cast<std::uint32_t>(info.fences.size()));
   for (const std::uint64_t key : info.fences) append_le(out, key);
   for (const auto& [tag, count] : info.counts) {
@@ -66,6 +72,7 @@ std::optional<RunInfo> decode_footer(BytesView bytes) {
   const auto version = reader.le<std::uint32_t>();
   if (version < 1 || version > kRunVersion) return {};
   RunInfo info{reader.le<std::uint64_t>(), reader.le<std::int64_t>(), reader.le<std::int64_t>()};
+  info.salt = version == 1 ? 0 : reader.le<std::uint64_t>();
   const auto fences = version == 1 ? 0 : reader.le<std::uint32_t>();
   if (fences > kFencesMax) return {};
   info.fences.resize(fences);
@@ -145,10 +152,14 @@ Status IdRun::read_pages(std::uint64_t first, std::uint64_t count, std::vector<I
   const auto bytes = read_exactly(*file_, path_, first * kRunPageBytes, count * kRunPageBytes);
   if (!bytes) return bytes.error();
   out.reserve(count * kEntriesPerPage);
+  const std::uint64_t stride = fence_stride(pages_);
   for (std::uint64_t page = first; page < first + count; ++page) {
     const char* at = bytes->data() + (page - first) * kRunPageBytes;
-    if (xxh3_64({at, kPageChecksumAt}, page) != load_le<std::uint64_t>(at + kPageChecksumAt))
+    if (page_checksum(info_, page, at) != load_le<std::uint64_t>(at + kPageChecksumAt))
       return run_damage(path_, fmt::format("page {} has a wrong checksum", page));
+    if (!info_.fences.empty() && page % stride == 0 &&
+        info_.fences[page / stride] != load_le<std::uint64_t>(at))
+      return run_damage(path_, fmt::format("page {} does not start with its fence key", page));
     const auto entries = std::min<std::uint64_t>(kEntriesPerPage, entries_ - page * kEntriesPerPage);
     for (std::uint64_t i = 0; i < entries; ++i, at += kRunEntryBytes)
       out.push_back({load_le<std::uint64_t>(at), load_le<std::uint64_t>(at + sizeof(std::uint64_t))});
@@ -219,7 +230,7 @@ void RunWriter::add_fence(std::uint64_t page, std::uint64_t key) {
 void RunWriter::close_page() {
   const std::size_t start = buffer_.size() / kRunPageBytes * kRunPageBytes;
   buffer_.resize(start + kPageChecksumAt, '\0');
-  append_le(buffer_, xxh3_64(BytesView(buffer_).substr(start), (entries_ - 1) / kEntriesPerPage));
+  append_le(buffer_, page_checksum(info_, (entries_ - 1) / kEntriesPerPage, buffer_.data() + start));
   if (buffer_.size() == kRunBufferBytes) write_buffer();
 }
 

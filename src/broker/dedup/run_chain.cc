@@ -181,9 +181,11 @@ RunChain::RunResult RunChain::merge(Inputs inputs, const IdCutoffs* cutoffs) {
 }
 
 // Writes a temporary file.
-RunChain::RunResult RunChain::write(const RunInfo& info, const std::function<Status(RunWriter&)>& fill) {
+RunChain::RunResult RunChain::write(RunInfo info, const std::function<Status(RunWriter&)>& fill) {
   const std::string path = fmt::format("{}/{}.tmp", directory_, temporaries_++);
-  RunWriter writer(node_.disk, path, info);
+  // The names repeat after a restart, so the salt also depends on the time.
+  info.salt = xxh3_64(path, seed_ + static_cast<std::uint64_t>(node_.clock.wall_us()));
+  RunWriter writer(node_.disk, path, std::move(info));
   Status status = fill(writer);
   if (status) status = writer.finish();
   if (!status) return status.error();

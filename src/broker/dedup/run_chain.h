@@ -37,7 +37,7 @@ class RunChain {
   using RunResult = Result<std::shared_ptr<const IdRun>>;
   using Inputs = std::span<const std::shared_ptr<const IdRun>>;
 
-  RunResult write(const RunInfo& info, const std::function<Status(RunWriter&)>& fill);
+  RunResult write(RunInfo info, const std::function<Status(RunWriter&)>& fill);
   RunResult merge(Inputs inputs, const IdCutoffs* cutoffs);
   Status spill(std::vector<IdEntry>& entries, const RunInfo& info, IdRuns& parts);
   RunResult publish(const IdRun& temporary);

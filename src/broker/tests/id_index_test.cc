@@ -116,10 +116,22 @@ TEST_F(EvictedIds, SurviveADamagedRun) {
   ASSERT_TRUE(
       disk_.open("/data/dedup/" + files().at(0).name, disk::Open::read_write).value()->pwrite(0, "xy"));
   EXPECT_EQ(offset_of(0).error().code, Errc::corrupt);
+  EXPECT_THAT(offset_of(0).error().what, ::testing::Not(::testing::HasSubstr("/data")));
   ASSERT_TRUE(index_->maintain());
   EXPECT_EQ(offset_of(0).error().code, Errc::busy);
   ASSERT_TRUE(index_->extend(applied_us()));
   expect_ids_below(100);
+}
+
+TEST_F(EvictedIds, AreWrittenWithAnotherSaltForEachRun) {
+  for (const int first : {0, 100}) {
+    push(first, 100);
+    ASSERT_TRUE(index_->extend(applied_us()));
+  }
+  const auto salt_of = [&](std::size_t run) {
+    return IdRun::open(disk_, "/data/dedup/" + files().at(run).name).value()->info().salt;
+  };
+  EXPECT_NE(salt_of(0), salt_of(1));
 }
 
 TEST_F(EvictedIds, OfAHistoryThatWasLostAreDiscarded) {

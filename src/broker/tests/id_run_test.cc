@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/hash.h"
 #include "base/ids.h"
 #include "base/text.h"
 #include "broker/dedup/id_filter.h"
@@ -14,11 +15,11 @@ namespace {
 
 class IdRunFile : public ::testing::Test {
  protected:
-  Bytes write(std::vector<std::uint64_t> keys) {
+  Bytes write(std::vector<std::uint64_t> keys, std::uint64_t salt = 9) {
     EXPECT_TRUE(disk_.make_dirs("/d"));
     ignore(disk_.remove_file(path_), "the first call has none");
     if (!std::ranges::is_sorted(keys)) std::ranges::sort(keys);
-    RunWriter writer(disk_, path_, {7, 1, 2});
+    RunWriter writer(disk_, path_, {7, 1, 2, salt});
     for (std::size_t i = 0; i < keys.size(); ++i) writer.add(IdEntry::of(keys[i], 3, i));
     EXPECT_TRUE(writer.finish());
     return disk::read_file(disk_, path_, 1 << 26).value();
@@ -42,14 +43,14 @@ TEST_F(IdRunFile, EncodesAsTheFormatPageShows) {
   EXPECT_EQ(hex_lower(bytes.substr(0, 16)), "88776655443322110000000000000300");
   EXPECT_EQ(bytes.substr(16, 4072), Bytes(4072, '\0'));
   EXPECT_EQ(hex_lower(bytes.substr(4088)),
-            "fa9c60f01a30c303"
+            "94e5c3be93772921"
             "5144445802000000070000000000000001000000000000000200000000000000"
-            "010000008877665544332211"
-            "030001000000000000003600000061ab3de8ee1c29af");
+            "0900000000000000010000008877665544332211"
+            "030001000000000000003e00000052ecf2eccf335c22");
 }
 
 TEST_F(IdRunFile, ARunOfVersion1IsSearchedWithoutFences) {
-  const Bytes page = write({0x1122334455667788}).substr(0, 4096);
+  const Bytes page = write({0x1122334455667788}, 0).substr(0, 4096);
   const auto footer = hex_decode(
       "5144445801000000070000000000000001000000000000000200000000000000"
       "030001000000000000002a0000000a757fdff26b5514");
@@ -57,6 +58,25 @@ TEST_F(IdRunFile, ARunOfVersion1IsSearchedWithoutFences) {
   const auto run = IdRun::open(disk_, path_).value();
   EXPECT_TRUE(RunCursor(*run, 0x1122334455667788).valid());
   EXPECT_FALSE(RunCursor(*run, 0x1122334455667789).valid());
+}
+
+TEST_F(IdRunFile, EveryPageOfARunOfVersion1IsFound) {
+  constexpr std::size_t kPages = 50;
+  std::vector<std::uint64_t> keys(kPages * 255);
+  for (auto& key : keys) key = random_.next();
+  std::ranges::sort(keys);
+  Bytes footer = hex_decode("51444458010000000700000000000000010000000000000002000000000000000300").value();
+  append_le(footer, std::uint64_t{keys.size()});
+  Bytes file = write(keys, 0).substr(0, kPages * 4096) + footer;
+  append_le(file, static_cast<std::uint32_t>(footer.size()));
+  append_le(file, xxh3_64(footer));
+  ASSERT_TRUE(reads_completely(file));
+  const auto run = IdRun::open(disk_, path_).value();
+  for (std::size_t i = 0; i < keys.size(); ++i) {
+    const RunCursor cursor(*run, keys[i]);
+    ASSERT_TRUE(cursor.valid());
+    ASSERT_EQ(cursor.entry().offset(), i);
+  }
 }
 
 // The stride of the fences doubles after 4,096 pages, and again after 8,192.
@@ -111,6 +131,13 @@ TEST_F(IdRunFile, EveryChangedByteAndEveryTruncationIsDetected) {
     EXPECT_FALSE(reads_completely(changed)) << at;
     EXPECT_FALSE(reads_completely(bytes.substr(0, at))) << at;
   }
+}
+
+TEST_F(IdRunFile, APageWithAnotherSaltOrFirstKeyIsDetected) {
+  const Bytes footer = write({1, 2, 3}).substr(4096);
+  EXPECT_TRUE(reads_completely(write({1, 2, 3}).substr(0, 4096) + footer));
+  EXPECT_FALSE(reads_completely(write({1, 2, 4}, 10).substr(0, 4096) + footer));
+  EXPECT_FALSE(reads_completely(write({0, 2, 3}).substr(0, 4096) + footer));
 }
 
 TEST(IdFilter, HasEveryKeyAndFewOthersAtTwoBytesPerKey) {
