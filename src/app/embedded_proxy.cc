@@ -36,8 +36,8 @@ Status EmbeddedProxy::start(const Brokers& brokers, disk::Disk& disk, Random& ra
 
 void EmbeddedProxy::connect_sink(sink::SinkParts& parts, Executor& executor) {
   sink_rows_port_ = parts.broker(std::string(broker::kProxyTenant));
-  sink_rows_ = sink::make_kv_control_plane(*sink_rows_port_, executor,
-                                           proxy::cluster_status_lookup(proxy_->directory()));
+  sink_rows_ = sink::make_kv_control_plane(
+      *sink_rows_port_, executor, [this](const std::string& id) { return proxy_->cluster_status(id); });
   parts.control_plane = sink_rows_.get();
   parts.cipher = settings_.cipher.get();
 }

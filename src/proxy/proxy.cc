@@ -41,7 +41,7 @@ class RunningProxy final : public Proxy {
   ~RunningProxy() override { stop(); }
 
   Status start_tasks() {
-    auto sessions = make_sessions(context_.settings.users, directory(), context_.clock);
+    auto sessions = make_sessions(context_.settings.users, context_.directory(), context_.clock);
     if (!sessions) return std::move(sessions).error();
     sessions_ = std::move(*sessions);
     gateway_.emplace(GatewayServices{context_, *sessions_, limiter_, metering_.meter});
@@ -54,7 +54,9 @@ class RunningProxy final : public Proxy {
     return {};
   }
 
-  const Directory& directory() const override { return context_.directory(); }
+  sink::ClusterStatus cluster_status(std::string_view cluster_id) const override {
+    return sink_cluster_status(context_, cluster_id);
+  }
 
   std::shared_ptr<const http::Routes> make_routes(std::shared_ptr<const http::Routes> broker_routes,
                                                   auth::BrowserSettings browser) override {

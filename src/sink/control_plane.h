@@ -27,6 +27,7 @@ struct ClusterStatus {
   std::string slug;  // empty when unknown
   AccountStatus cluster = AccountStatus::unknown;
   AccountStatus owner = AccountStatus::unknown;
+  bool provisional = false;  // the proxy is still starting, and may know an older status or none
 };
 
 // The stored definition of a tenant's sink.

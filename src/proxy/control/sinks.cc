@@ -287,13 +287,13 @@ machine::KvOp remove_sink(std::string_view cluster_id) {
   return sink_row_op(machine::KvKind::del, cluster_id);
 }
 
-sink::ClusterStatusLookup cluster_status_lookup(const Directory& directory) {
-  return [&directory](const std::string& cluster_id) -> sink::ClusterStatus {
-    const Ref<Account> account = directory.account(cluster_id);
-    if (!account) return {};
-    return {account->cluster->slug, sink_status_of(account->cluster->status),
-            sink_status_of(account->tenant->status)};
-  };
+sink::ClusterStatus sink_cluster_status(const Context& context, std::string_view cluster_id) {
+  // Read first: seeding ends only after the directory has caught up with the leader.
+  const bool provisional = !context.seeded;
+  const Ref<Account> account = context.directory().account(cluster_id);
+  if (!account) return {.slug = "", .provisional = provisional};
+  return {account->cluster->slug, sink_status_of(account->cluster->status),
+          sink_status_of(account->tenant->status), provisional};
 }
 
 }  // namespace queen::proxy

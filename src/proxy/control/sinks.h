@@ -26,7 +26,7 @@ void add_sink_routes(http::Routes& routes, Context& context, SinkSupport support
 // Returns the operation for Changes::other that removes the cluster's sink. It succeeds if there is none.
 machine::KvOp remove_sink(std::string_view cluster_id);
 
-// Returns a thread-safe lookup in `directory`, which must outlive it.
-sink::ClusterStatusLookup cluster_status_lookup(const Directory& directory);
+// Returns the status that decides whether the cluster's sink runs. Thread-safe; does not block.
+sink::ClusterStatus sink_cluster_status(const Context& context, std::string_view cluster_id);
 
 }  // namespace queen::proxy

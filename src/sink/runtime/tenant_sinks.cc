@@ -71,28 +71,31 @@ Task<void> TenantSinks::run() {
 
 // If the read fails, the sinks keep their current configuration.
 Task<void> TenantSinks::reconcile() {
-  auto desired = co_await read();
+  auto definitions = co_await read();
   if (interrupt_.stopping()) co_return;
-  if (desired) {
+  if (definitions) {
     set_error("");
-    apply(std::move(*desired));
-    loaded_ = true;
+    apply(std::move(definitions->desired));
+    if (!definitions->provisional) loaded_ = true;
     co_return;
   }
-  const std::string why = format_error("read tenant sinks", desired.error());
+  const std::string why = format_error("read tenant sinks", definitions.error());
   set_error(why);
   if (const auto suppressed = limit_.allow("rows", parts_.executor.clock().mono_us(), kWarnEveryUs))
     log_.warn("control_plane_unreadable", {{"error", why}, {"suppressed", *suppressed}});
 }
 
-Task<CallOutcome<TenantSinks::DesiredSinks>> TenantSinks::read() {
-  DesiredSinks desired;
+Task<CallOutcome<TenantSinks::Definitions>> TenantSinks::read() {
+  Definitions out;
   std::string after;
   while (true) {
     auto page = co_await rows_.page(after);
     if (!page) co_return tl::unexpected(page.error());
-    for (const SinkRow& row : page->rows) add_row(row, desired);
-    if (!page->next || *page->next <= after) co_return desired;
+    for (const SinkRow& row : page->rows) {
+      add_row(row, out.desired);
+      out.provisional = out.provisional || row.cluster_status.provisional;
+    }
+    if (!page->next || *page->next <= after) co_return out;
     after = std::move(*page->next);
   }
 }

@@ -46,9 +46,13 @@ class TenantSinks {
     std::int64_t built_from_us = 0;  // updated_at_us of the row that `unit` was built from
   };
   using DesiredSinks = std::map<std::string, DesiredSink>;
+  struct Definitions {
+    DesiredSinks desired;
+    bool provisional = false;  // a sink may be missing, because the status of its cluster is provisional
+  };
 
   Task<void> reconcile();
-  Task<CallOutcome<DesiredSinks>> read();
+  Task<CallOutcome<Definitions>> read();
   void add_row(const SinkRow& row, DesiredSinks& desired);
   void apply(DesiredSinks desired);
   Task<void> supervise(std::string tenant);
@@ -63,7 +67,7 @@ class TenantSinks {
   LogRateLimiter limit_;
   Interrupt interrupt_;
   TaskGroup supervisors_;
-  std::atomic<bool> loaded_ = false;  // a read has succeeded and has been applied
+  std::atomic<bool> loaded_ = false;  // definitions that are not provisional have been applied
   mutable std::mutex mutex_;          // guards error_, the keys of slots_ and each slot's unit pointer
   std::string error_;
   std::map<std::string, Slot> slots_;  // by tenant; changed on the executor only

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <stdexcept>
+#include <utility>
 
 #include "sink/tests/support/tenants_fixture.h"
 
@@ -186,6 +187,18 @@ TEST(TenantSinks, AreLoadingUntilTheFirstReadHasSucceeded) {
   ASSERT_TRUE(cluster.run_until([&] { return !node.loading(kTenantA); }, kSecond));
   EXPECT_TRUE(node.has_lake(kTenantA));
   EXPECT_FALSE(node.loading(kTenantB) || node.has_lake(kTenantB));
+}
+
+TEST(TenantSinks, AreLoadingUntilTheProxyKnowsTheirClusters) {
+  Cluster cluster;
+  cluster.set_row("1", kTenantA, 7, "lake-a");
+  const ClusterStatus known = std::exchange(cluster.cluster_status("1"), {.slug = "", .provisional = true});
+  TenantNode node(cluster, std::nullopt);
+  cluster.executor.run_for(5 * kSecond);
+  EXPECT_TRUE(node.loading(kTenantA));
+  cluster.cluster_status("1") = known;
+  ASSERT_TRUE(cluster.run_until([&] { return !node.loading(kTenantA); }, kSecond));
+  EXPECT_TRUE(node.has_lake(kTenantA));
 }
 
 TEST(TenantSinks, FailedReadIsReportedAndChangesNothing) {
