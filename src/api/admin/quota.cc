@@ -55,6 +55,24 @@ std::optional<std::string> tenant_of(const JsonFields& fields) {
   return choice.verdict == TenantChoice::Verdict::served ? choice.tenant : "";
 }
 
+// Skips `work` if the context has been destroyed by then.
+void on_admin_thread(const SharedContext& context, void (*work)(const SharedContext&)) {
+  context->broker.admin().post([weak = std::weak_ptr(context), work] {
+    if (const auto held = weak.lock()) work(held);
+  });
+}
+
+void refresh_usage_later(const SharedContext& context) {
+  context->timers.post_after(broker::TenantLimiter::kTickUs, [weak = std::weak_ptr(context)] {
+    if (const auto held = weak.lock()) start_usage_refresh(held);
+  });
+}
+
+void refresh_usage(const SharedContext& context) {
+  context->limiter.count_due();
+  refresh_usage_later(context);
+}
+
 }  // namespace
 
 tl::expected<QuotaRequest, std::string> parse_quota(std::string_view body, std::string_view tenant) {
@@ -132,13 +150,15 @@ void handle_quota(const SharedContext& callers_context, Inbound inbound) {
 }
 
 void start_usage_refresh(const SharedContext& context) {
-  context->broker.admin().post([weak = std::weak_ptr(context)] {
-    const auto held = weak.lock();
-    if (!held) return;
-    held->limiter.count_due();
-    held->timers.post_after(broker::TenantLimiter::kTickUs, [weak] {
-      if (const auto again = weak.lock()) start_usage_refresh(again);
-    });
+  on_admin_thread(context, [](const SharedContext& held) {
+    if (!held->limiter.has_usage_limits()) return refresh_usage_later(held);
+    if (held->broker.cluster() == nullptr) return refresh_usage(held);
+    // A node that is behind, as after a restart, would count too little and accept writes beyond the quota.
+    held->broker.queries().barrier(
+        [weak = std::weak_ptr(held)](const broker::RequestResult<void>& caught_up) {
+          if (const auto again = weak.lock())
+            on_admin_thread(again, caught_up ? refresh_usage : refresh_usage_later);
+        });
   });
 }
 

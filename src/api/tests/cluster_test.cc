@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "api/admin/switches.h"
 #include "api/common/barrier.h"
 #include "api/messages/fetch.h"
 #include "api/queues/queues.h"
@@ -79,6 +80,27 @@ TEST_F(ClusterRoutes, MembershipAddsTheAgeOfTheViewToTheLeadersNumbers) {
       R"({"nodeId":2,"voter":true,"raft":"b:1","http":"b:2","matched":90,"lag":0,"lastAckMs":20,"live":true},)"
       R"({"nodeId":3,"voter":false,"raft":"c:1","http":"c:2","matched":0,"lag":90,"lastAckMs":null,"live":false,)"
       R"("state":"other_directory"}]}})");
+}
+
+TEST_F(ClusterRoutes, QuotaUsageIsCountedOnlyAfterABarrier) {
+  auto& barriers = harness.broker.barriers;
+  start_usage_refresh(harness.context);
+  EXPECT_TRUE(barriers.empty()) << "no tenant has a limit";
+  {
+    store::QuotaRow row;
+    row.max_rows = 5;
+    const auto store_lock = harness.broker.store.write_lock();
+    harness.broker.store.put(store::Keyspace::quotas, store::quota_key(store::QuotaKind::kv, kDefaultTenant),
+                             row.encode());
+  }
+  harness.timers.run_for(broker::TenantLimiter::kTickUs);
+  ASSERT_EQ(barriers.size(), 1U);
+  barriers[0](tl::unexpected(broker::RequestError{"no_leader", ""}));
+  harness.timers.run_for(broker::TenantLimiter::kTickUs);
+  EXPECT_EQ(harness.context->limiter.snapshot().quota_tenants, 0U);
+  ASSERT_EQ(barriers.size(), 2U);
+  barriers[1]({});
+  EXPECT_EQ(harness.context->limiter.snapshot().quota_tenants, 1U);
 }
 
 TEST_F(ClusterRoutes, MembersWaitsForEveryNodeAndReportsFailures) {

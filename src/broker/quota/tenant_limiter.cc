@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <mutex>
 #include <unordered_map>
 
@@ -344,6 +345,11 @@ void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, b
   tenant.counting = false;
   tenant.counted_at = now;
   tenant.count_at = now + std::max(every, kCountShare * (now - began));
+}
+
+bool TenantLimiter::has_usage_limits() const {
+  return std::ranges::any_of(sources_.kv_quotas(),
+                             [](const auto& quota) { return has_usage_limit(quota.second); });
 }
 
 void TenantLimiter::count_due() {

@@ -106,6 +106,8 @@ class TenantLimiter {
 
   // The interval at which to call count_due().
   static constexpr std::int64_t kTickUs = 1'000'000;
+  // Returns whether any tenant has a limit that needs counting. Scans the quotas.
+  bool has_usage_limits() const;
   // Recount the usage of all tenants that are due, or of one. They scan the store: use AdminService::post().
   void count_due();
   void count_now(const std::string& tenant);
