@@ -15,6 +15,7 @@ using machine::kHashBytes;
 constexpr std::uint64_t kBytesPerKeyBuilt = 6, kBytesPerKeyMin = 3, kBytesPerKeyMax = 24;
 // Keys handled per acquisition of the mutex, which the planner also takes.
 constexpr std::size_t kKeysPerLock = 256;
+constexpr std::int64_t kLookupWarnEveryUs = 10 * kSecondUs;
 
 std::uint64_t entries_of(const IdRuns& runs) {
   std::uint64_t entries = 0;
@@ -186,17 +187,22 @@ Status IdIndex::look_up(std::span<const machine::IdLookup> lookups, machine::IdA
   for (const machine::IdLookup& lookup : lookups) {
     const auto offsets =
         offsets_of(runs, id_key(chain_.seed(), lookup.pid, lookup.hash.view()), lookup.since_us);
-    if (!offsets) {
-      Status status = checked(offsets.error());
-      if (status.error().code != Errc::corrupt) return status;
-      return Error{Errc::corrupt,
-                   "the deduplication index is damaged and will be rebuilt; nothing was changed"};
-    }
+    if (!offsets) return lookup_error(checked(offsets.error()).error());
     machine::IdAnswer answer{lookup.since_us, until, std::nullopt, 0};
-    if (Status status = confirm_in_log(node_.logs, lookup, *offsets, answer); !status) return status;
+    if (Status status = confirm_in_log(node_.logs, lookup, *offsets, answer); !status)
+      return lookup_error(status.error());
     answers.insert_or_assign({lookup.pid, lookup.hash}, answer);
   }
   return {};
+}
+
+// The cause names files of this node, which a client must not see.
+Error IdIndex::lookup_error(const Error& cause) {
+  if (const std::int64_t now_us = node_.clock.mono_us(); now_us >= warn_at_us_) {
+    warn_at_us_ = now_us + kLookupWarnEveryUs;
+    Logger(node_.log).warn("dedup_lookup_failed", {{"reason", cause.what}});
+  }
+  return {cause.code, "earlier transaction ids could not be read from disk; nothing was changed"};
 }
 
 IdIndex::Stats IdIndex::stats() const {

@@ -38,7 +38,7 @@ class IdIndex final : public machine::EvictedIdFilter {
   void select(Pid pid, BytesView hashes, std::int64_t before_us,
               std::vector<std::uint32_t>& out) const override;
   // Adds an exact answer for each lookup. Blocks on the disk. Errors: busy (the index does not cover the
-  // evicted rows yet), corrupt, unavailable.
+  // evicted rows yet), corrupt, unavailable. Their text is for clients; the cause is logged.
   Status look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers);
 
   struct Stats {
@@ -56,10 +56,12 @@ class IdIndex final : public machine::EvictedIdFilter {
   Status rebuild_filter(std::uint64_t bytes);
   void publish_runs();
   Status checked(Status status);
+  Error lookup_error(const Error& cause);
 
   const NodeContext node_;
   std::atomic<bool> cancelled_{false}, damaged_{false};
   std::atomic<std::uint64_t> lookups_{0};
+  std::atomic<std::int64_t> warn_at_us_{INT64_MIN};  // when the next failed lookup is logged
   RunChain chain_;
   std::uint64_t filter_keys_ = 0;              // added since the filter was built, including expired ones
   std::optional<std::uint64_t> filter_bytes_;  // as requested when it was built

@@ -12,7 +12,7 @@ namespace queen::broker {
 namespace {
 
 constexpr std::string_view kRunMagic = "QDDX";
-constexpr std::uint32_t kRunVersion = 2;  // 1 has no salt and no fences
+constexpr std::uint32_t kRunVersion = 2;
 constexpr std::size_t kRunPageBytes = 4096, kRunEntryBytes = 16, kEntriesPerPage = 255;
 constexpr std::size_t kPageChecksumAt = kRunPageBytes - sizeof(std::uint64_t);
 constexpr std::size_t kRunTailBytes = 12;  // the footer's length and checksum
@@ -69,11 +69,10 @@ Bytes encode_footer(const RunInfo& info) {
 std::optional<RunInfo> decode_footer(BytesView bytes) {
   ByteReader reader(bytes);
   if (reader.take(kRunMagic.size()) != kRunMagic) return {};
-  const auto version = reader.le<std::uint32_t>();
-  if (version < 1 || version > kRunVersion) return {};
+  if (reader.le<std::uint32_t>() != kRunVersion) return {};
   RunInfo info{reader.le<std::uint64_t>(), reader.le<std::int64_t>(), reader.le<std::int64_t>()};
-  info.salt = version == 1 ? 0 : reader.le<std::uint64_t>();
-  const auto fences = version == 1 ? 0 : reader.le<std::uint32_t>();
+  info.salt = reader.le<std::uint64_t>();
+  const auto fences = reader.le<std::uint32_t>();
   if (fences > kFencesMax) return {};
   info.fences.resize(fences);
   for (std::uint64_t& key : info.fences) key = reader.le<std::uint64_t>();
@@ -114,7 +113,7 @@ Result<std::shared_ptr<const IdRun>> IdRun::open(disk::Disk& disk, const std::st
   const auto footer = read_footer(**file, path, *size);
   if (!footer) return footer.error();
   auto info = decode_footer(*footer);
-  if (!info) return run_damage(path, "the footer is invalid or of an unknown version");
+  if (!info) return run_damage(path, "the footer is invalid or of another version");
   IdRun run;
   run.path_ = path;
   run.file_ = std::move(*file);
@@ -124,7 +123,7 @@ Result<std::shared_ptr<const IdRun>> IdRun::open(disk::Disk& disk, const std::st
   if (run.pages_ != (run.entries_ + kEntriesPerPage - 1) / kEntriesPerPage)
     return run_damage(path, "the size does not match the number of entries");
   const std::uint64_t stride = fence_stride(run.pages_);
-  if (!run.info_.fences.empty() && run.info_.fences.size() != (run.pages_ + stride - 1) / stride)
+  if (run.info_.fences.size() != (run.pages_ + stride - 1) / stride)
     return run_damage(path, "the size does not match the number of fences");
   return std::make_shared<const IdRun>(std::move(run));
 }
@@ -157,8 +156,7 @@ Status IdRun::read_pages(std::uint64_t first, std::uint64_t count, std::vector<I
     const char* at = bytes->data() + (page - first) * kRunPageBytes;
     if (page_checksum(info_, page, at) != load_le<std::uint64_t>(at + kPageChecksumAt))
       return run_damage(path_, fmt::format("page {} has a wrong checksum", page));
-    if (!info_.fences.empty() && page % stride == 0 &&
-        info_.fences[page / stride] != load_le<std::uint64_t>(at))
+    if (page % stride == 0 && info_.fences[page / stride] != load_le<std::uint64_t>(at))
       return run_damage(path_, fmt::format("page {} does not start with its fence key", page));
     const auto entries = std::min<std::uint64_t>(kEntriesPerPage, entries_ - page * kEntriesPerPage);
     for (std::uint64_t i = 0; i < entries; ++i, at += kRunEntryBytes)

@@ -27,11 +27,11 @@ struct IdEntry {
 };
 
 struct RunInfo {
-  std::uint64_t seed = 0;                  // of the keys
-  std::int64_t from_us = 0, until_us = 0;  // covers the appends created in [from_us, until_us)
-  std::uint64_t salt = 0;  // of the page checksums; differs between files, and is 0 in version 1
+  std::uint64_t seed = 0;                         // of the keys
+  std::int64_t from_us = 0, until_us = 0;         // covers the appends created in [from_us, until_us)
+  std::uint64_t salt = 0;                         // of the page checksums; differs between files
   std::map<QueueTag, std::uint64_t> counts = {};  // of entries
-  // The first keys of evenly spaced pages, where searches start. Empty in a run of version 1.
+  // The first keys of evenly spaced pages, where searches start.
   std::vector<std::uint64_t> fences = {};
 };
 

@@ -123,6 +123,17 @@ TEST_F(EvictedIds, SurviveADamagedRun) {
   expect_ids_below(100);
 }
 
+TEST_F(EvictedIds, SurviveAReadErrorAndDoNotRevealItsPath) {
+  push(0, 100);
+  ASSERT_TRUE(index_->extend(applied_us()));
+  evict_all();
+  disk_.fail(disk::RamOp::pread, 1, Errc::unavailable);
+  const auto failed = offset_of(0);
+  ASSERT_FALSE(failed);
+  EXPECT_THAT(failed.error().what, ::testing::Not(::testing::HasSubstr("/data")));
+  expect_ids_below(100);
+}
+
 TEST_F(EvictedIds, AreWrittenWithAnotherSaltForEachRun) {
   for (const int first : {0, 100}) {
     push(first, 100);

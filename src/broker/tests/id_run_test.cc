@@ -49,34 +49,12 @@ TEST_F(IdRunFile, EncodesAsTheFormatPageShows) {
             "030001000000000000003e00000052ecf2eccf335c22");
 }
 
-TEST_F(IdRunFile, ARunOfVersion1IsSearchedWithoutFences) {
+TEST_F(IdRunFile, ARunOfVersion1IsRejected) {
   const Bytes page = write({0x1122334455667788}, 0).substr(0, 4096);
   const auto footer = hex_decode(
       "5144445801000000070000000000000001000000000000000200000000000000"
       "030001000000000000002a0000000a757fdff26b5514");
-  ASSERT_TRUE(reads_completely(page + footer.value()));
-  const auto run = IdRun::open(disk_, path_).value();
-  EXPECT_TRUE(RunCursor(*run, 0x1122334455667788).valid());
-  EXPECT_FALSE(RunCursor(*run, 0x1122334455667789).valid());
-}
-
-TEST_F(IdRunFile, EveryPageOfARunOfVersion1IsFound) {
-  constexpr std::size_t kPages = 50;
-  std::vector<std::uint64_t> keys(kPages * 255);
-  for (auto& key : keys) key = random_.next();
-  std::ranges::sort(keys);
-  Bytes footer = hex_decode("51444458010000000700000000000000010000000000000002000000000000000300").value();
-  append_le(footer, std::uint64_t{keys.size()});
-  Bytes file = write(keys, 0).substr(0, kPages * 4096) + footer;
-  append_le(file, static_cast<std::uint32_t>(footer.size()));
-  append_le(file, xxh3_64(footer));
-  ASSERT_TRUE(reads_completely(file));
-  const auto run = IdRun::open(disk_, path_).value();
-  for (std::size_t i = 0; i < keys.size(); ++i) {
-    const RunCursor cursor(*run, keys[i]);
-    ASSERT_TRUE(cursor.valid());
-    ASSERT_EQ(cursor.entry().offset(), i);
-  }
+  EXPECT_FALSE(reads_completely(page + footer.value()));
 }
 
 // The stride of the fences doubles after 4,096 pages, and again after 8,192.

@@ -104,11 +104,12 @@ void DedupIndex::load(const IdQuery& query) {
 // Prefetches the slots. Otherwise a large table costs one cache miss after another.
 void DedupIndex::prepare(Pid pid, BytesView hashes) {
   fingerprints_.clear();
-  for (std::size_t at = 0; at < hashes.size(); at += kHashBytes) {
-    const std::uint32_t fingerprint = fingerprint_of(pid, hashes.substr(at, kHashBytes));
+  for (std::size_t at = 0; at < hashes.size(); at += kHashBytes)
+    fingerprints_.push_back(fingerprint_of(pid, hashes.substr(at, kHashBytes)));
+  // In a loop of their own, the TLB misses of the prefetches overlap.
+  for (const std::uint32_t fingerprint : fingerprints_) {
     const Shard& shard = shard_of(fingerprint);
     __builtin_prefetch(shard.slots.data() + shard.home_of(fingerprint));
-    fingerprints_.push_back(fingerprint);
   }
 }
 
