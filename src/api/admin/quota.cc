@@ -69,6 +69,7 @@ void refresh_usage_later(const SharedContext& context) {
 }
 
 void refresh_usage(const SharedContext& context) {
+  context->set_limits_loaded();
   context->limiter.count_due();
   refresh_usage_later(context);
 }
@@ -151,7 +152,7 @@ void handle_quota(const SharedContext& callers_context, Inbound inbound) {
 
 void start_usage_refresh(const SharedContext& context) {
   on_admin_thread(context, [](const SharedContext& held) {
-    if (!held->limiter.has_usage_limits()) return refresh_usage_later(held);
+    if (held->limits_loaded && !held->limiter.has_usage_limits()) return refresh_usage_later(held);
     if (held->broker.cluster() == nullptr) return refresh_usage(held);
     // A node that is behind, as after a restart, would count too little and accept writes beyond the quota.
     held->broker.queries().barrier(

@@ -29,4 +29,18 @@ void caught_up(const SharedContext& context, Inbound inbound) {
            });
 }
 
+// A route handler for a `handler` that checks quotas or grants. It waits for catch_up() only while
+// Context::limits_loaded is false.
+template <RouteHandler handler>
+void with_limits(const SharedContext& context, Inbound inbound) {
+  if (context->limits_loaded) return handler(context, std::move(inbound));
+  auto reply = std::move(inbound.reply);
+  catch_up(context, std::move(reply),
+           [context, inbound = std::move(inbound)](std::unique_ptr<Reply> back) mutable {
+             context->set_limits_loaded();
+             inbound.reply = std::move(back);
+             handler(context, std::move(inbound));
+           });
+}
+
 }  // namespace queen::api

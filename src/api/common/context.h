@@ -40,6 +40,9 @@ struct Context {
   Logger log;
   broker::TenantLimiter limiter{broker::TenantLimiter::sources_of(broker.queries().state()), clock,
                                 settings.quota};
+  // False from the start of a cluster node until its first read barrier. Its store may then lack a quota, a
+  // grant or a switch of any age.
+  std::atomic<bool> limits_loaded{broker.cluster() == nullptr};
   ephemeral::Engine ephemeral{settings.ephemeral, timers, random, declared_in(broker)};
   std::shared_ptr<ephemeral::Router> ephemeral_router{};  // set on a cluster node
   // Limits the large ephemeral batches that are being fetched and rendered.
@@ -55,6 +58,13 @@ struct Context {
     std::vector<std::weak_ptr<Context>> all;  // by number; empty if there is only one group
     decltype(RaftGroups::group_of) group_of;
   } group{};
+
+  // Call it after a read barrier.
+  void set_limits_loaded() {
+    if (limits_loaded) return;
+    limiter.invalidate_cache();
+    limits_loaded = true;
+  }
 
   // `tenant` must outlive the encryptor, and the encryptor must outlive the EncodeOptions made from it.
   broker::PayloadEncryptor encryptor_for(std::string_view tenant) const {
