@@ -34,9 +34,9 @@ void trim_heap() {
 }
 
 void fit_heap_to_limit(std::uint64_t limit_bytes) {
-  const int mapped_bytes_min = limit_bytes < 1ULL << 30 ? 1 << 20 : 4 << 20;
-  ::mallopt(M_MMAP_THRESHOLD, mapped_bytes_min);      // NOLINT(concurrency-mt-unsafe)
-  ::mallopt(M_TRIM_THRESHOLD, 2 * mapped_bytes_min);  // NOLINT(concurrency-mt-unsafe)
+  if (limit_bytes >= 1ULL << 30) return;
+  ::mallopt(M_MMAP_THRESHOLD, 1 << 20);  // NOLINT(concurrency-mt-unsafe)
+  ::mallopt(M_TRIM_THRESHOLD, 2 << 20);  // NOLINT(concurrency-mt-unsafe)
 }
 
 }  // namespace queen::app

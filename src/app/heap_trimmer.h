@@ -31,9 +31,9 @@ class HeapTrimmer {
 std::uint64_t resident_anonymous_bytes();
 // Releases free heap pages to the OS.
 void trim_heap();
-// Makes the allocator return freed buffers of 4 MiB or more to the OS, or of 1 MiB under a limit below 1 GiB.
-// This costs page faults, but glibc otherwise keeps up to 64 MiB for each thread, which trim_heap() does not
-// release. See mallopt(3). Call before threads start.
+// Under a limit below 1 GiB, makes the allocator return each large buffer to the OS when it is freed. This
+// costs page faults, but glibc otherwise keeps up to 64 MiB of them for each thread. Call before threads
+// start.
 void fit_heap_to_limit(std::uint64_t limit_bytes);
 
 }  // namespace queen::app

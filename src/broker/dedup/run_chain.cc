@@ -109,14 +109,15 @@ void RunChain::open() {
 // An external merge sort: the ids are sorted in parts that fit in memory.
 Status RunChain::extend(std::int64_t until) {
   const RunInfo info{seed_, until_us(), until};
-  std::vector<IdEntry> entries;
-  entries.reserve(DedupBudget{node_.settings.dedup.bytes_max}.sort_bytes() / sizeof(IdEntry) + 1);
+  SortBuffer entries;
+  const std::size_t entries_max =
+      DedupBudget{node_.settings.dedup.bytes_max}.sort_bytes() / sizeof(IdEntry) + 1;
   IdRuns parts;
   Status status = node_.disk.make_dirs(directory_);
   const VisitIds add = [&](const AppendIds& append) -> Status {
     if (cancelled_) return indexing_cancelled();
     for (std::size_t i = 0; i * machine::kHashBytes < append.hashes.size(); ++i) {
-      if (entries.size() == entries.capacity())
+      if (entries.size() == entries_max)
         if (Status spilled = spill(entries, info, parts); !spilled) return spilled;
       const auto hash = BytesView(append.hashes).substr(i * machine::kHashBytes, machine::kHashBytes);
       entries.push_back(IdEntry::of(id_key(seed_, append.pid, hash), append.tag, append.base_offset + i));
@@ -132,7 +133,7 @@ Status RunChain::extend(std::int64_t until) {
   return run ? Status() : run.error();
 }
 
-Status RunChain::spill(std::vector<IdEntry>& entries, const RunInfo& info, IdRuns& parts) {
+Status RunChain::spill(SortBuffer& entries, const RunInfo& info, IdRuns& parts) {
   if (parts.size() == kPartsMax) {
     const auto merged = merge(parts, nullptr);
     if (!merged) return merged.error();

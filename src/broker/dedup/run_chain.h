@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <deque>
 #include <span>
 #include <string>
 
@@ -36,10 +37,12 @@ class RunChain {
  private:
   using RunResult = Result<std::shared_ptr<const IdRun>>;
   using Inputs = std::span<const std::shared_ptr<const IdRun>>;
+  // Not one allocation: after freeing a buffer, glibc lets every thread keep twice its size (mallopt(3)).
+  using SortBuffer = std::deque<IdEntry>;
 
   RunResult write(RunInfo info, const std::function<Status(RunWriter&)>& fill);
   RunResult merge(Inputs inputs, const IdCutoffs* cutoffs);
-  Status spill(std::vector<IdEntry>& entries, const RunInfo& info, IdRuns& parts);
+  Status spill(SortBuffer& entries, const RunInfo& info, IdRuns& parts);
   RunResult publish(const IdRun& temporary);
   void remove_unused_files();
 
