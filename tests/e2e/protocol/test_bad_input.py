@@ -226,6 +226,7 @@ def test_a_client_that_never_reads_is_closed_and_its_messages_are_redelivered(ma
     greedy = connect(broker, receive_buffer=4096)
     started = time.monotonic()
     greedy.sendall(b"GET /api/v1/pop/queue/big?batch=100 HTTP/1.1\r\nHost: broker\r\n\r\n")
+    assert greedy.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"  # this pop has the lease before the next one is sent
     name = "{}:{}".format(*greedy.getsockname())
     slowest, again = 0.0, None
     while again is None and time.monotonic() - started < 10:
