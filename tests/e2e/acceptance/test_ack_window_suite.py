@@ -38,9 +38,10 @@ def test_a_retained_message_can_be_acked_after_its_dedup_data_expires(broker, qu
 @pytest.mark.parametrize("status", ["completed", "failed"])
 def test_no_ack_is_silently_successful_once_message_and_id_are_gone(broker, queue, status):
     """Retention removed the leased message and its id. The ack must either fail or move the cursor."""
-    wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1, dedupWindowSeconds=1, retryLimit=3)
+    wire.configure(broker, queue, dedupWindowSeconds=1, retryLimit=3)
     wire.push(broker, queue, 1, 2, 3)
     messages = broker.pop(queue, batch=10)["messages"]
+    wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1)  # only once the messages are leased
     wait_until(lambda: wire.bounds(broker, queue) == (3, 3))
     time.sleep(1.5)
     result = wire.ack(broker, messages[2:], status)[0]
@@ -52,9 +53,10 @@ def test_no_ack_is_silently_successful_once_message_and_id_are_gone(broker, queu
 
 
 def test_a_pop_skips_messages_removed_by_retention(broker, queue):
-    wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, queue, *range(6))
     assert wire.acked(wire.ack(broker, broker.pop(queue, batch=2)["messages"]))
+    # Set last, so that no message expires during the steps above.
+    wire.configure(broker, queue, retentionEnabled=True, retentionSeconds=1)
     wait_until(lambda: wire.bounds(broker, queue) == (6, 6))
     assert broker.pop(queue, "p", batch=10) is None
     assert wire.next_offset(broker, queue) == 6 and wire.depth(broker, queue)["pending"] == 0

@@ -141,9 +141,10 @@ def test_an_ack_immediately_after_the_pop_finds_the_partition(broker, queue):
 def test_a_dead_letter_carries_its_payload(make_broker, payload):
     """The payload survives both the removal of the message and a crash."""
     broker = make_broker(RETENTION_INTERVAL="50").start()
-    wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, "q", payload, ids=["t"])
     wire.ack(broker, broker.pop("q")["messages"], "dlq")
+    # Set last, so that no message expires during the steps above.
+    wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wait_until(lambda: wire.bounds(broker, "q") == (1, 1))
     broker.kill9()
     broker.start()

@@ -55,6 +55,7 @@ def test_a_seek_never_goes_below_the_log_start(make_broker):
     wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, "q", 0, 1)
     wait_until(lambda: wire.bounds(broker, "q") == (2, 2))
+    wire.configure(broker, "q", retentionSeconds=3600)  # the next message must stay
     wire.push(broker, "q", 2)
     wire.seek(broker, "g", "q", timestamp="1970-01-01T00:00:00Z")
     assert wire.next_offset(broker, "q", group="g") == 2
@@ -216,9 +217,10 @@ def test_a_replay_sent_again_stores_nothing_twice(broker, queue, other):
 
 def test_dead_letters_outlive_retention_until_purged(make_broker):
     broker = make_broker(RETENTION_INTERVAL="50").start()
-    wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wire.push(broker, "q", 1, 2)
     wire.ack(broker, broker.pop("q")["messages"], "dlq")
+    # Set last, so that no message expires during the steps above.
+    wire.configure(broker, "q", retentionEnabled=True, retentionSeconds=1)
     wait_until(lambda: wire.bounds(broker, "q") == (2, 2))
     assert sorted(dead_letter["data"] for dead_letter in wire.dead_letters(broker, "q")) == [1, 2]
     assert broker.session.delete(broker.url("/api/v1/dlq")).status_code == 400

@@ -62,7 +62,7 @@ def test_lease_expiry_does_not_use_the_retry_budget(broker, queue):
         assert redelivered(broker, queue) == ["m"]
     assert wire.dead_letters(broker, queue) == []
     for failure in range(3):
-        got = broker.pop(queue, wait="true", timeout=3000)
+        got = broker.pop(queue, wait="true", timeout=3000, leaseSeconds=60)
         assert got is not None, f"dead-lettered before failure {failure}"
         wire.ack(broker, got["messages"], "failed")
     assert wire.nothing_deliverable(broker, queue)

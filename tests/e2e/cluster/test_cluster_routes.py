@@ -37,7 +37,8 @@ def test_every_node_describes_the_same_cluster(cluster):
         cluster_ids.add(status["clusterId"])
         assert (status["nodeId"], status["leaderId"], status["voters"], status["raftAddr"]) == (node.id, leader.id, [1, 2, 3], node.raft_address)
         assert (status["replication"] is not None) == (node is leader)
-        members = node.get("/api/v1/raft/members").json()["members"]
+        # On a loaded machine, a member can miss the route's deadline.
+        members = wait_until(lambda: node.get("/api/v1/raft/members").json()["members"], lambda found: all(one["reachable"] for one in found))
         assert [(one["nodeId"], one["local"], one["state"]) for one in members] == \
             [(other.id, other is node, "leader" if other is leader else "follower") for other in cluster]
         wait_until(lambda: [one["state"] for one in node.get("/api/v1/raft/liveness").json()["members"]],

@@ -169,6 +169,7 @@ async def test_an_unacked_message_is_redelivered_after_its_lease(client):
     await push(client, "q", {"data": "again"})
     first = await pinned(client, "q").pop()
     assert await pinned(client, "q").pop() == []
+    await make(client, "q", lease_time=60)  # the second lease must last until its ack
     second = await client.queue("q").timeout_millis(5000).pop()
     assert second[0]["id"] == first[0]["id"] and second[0]["deliveryAttempt"] == 2
     assert (await client.ack(first[0]))["success"] is False

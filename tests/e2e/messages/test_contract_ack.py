@@ -360,8 +360,8 @@ def test_delivery_attempt(broker):
 def test_expiry_spends_no_budget(broker):
     options(broker, retryDelay=0, retryLimit=2)
     leased(broker, "a", leaseSeconds=1)
-    for _ in range(3):
-        got = broker.pop("q", "p", leaseSeconds=1, wait="true", timeout=5000)
+    for seconds in (1, 1, 60):  # the last lease must last until its ack
+        got = broker.pop("q", "p", leaseSeconds=seconds, wait="true", timeout=5000)
     dead_lettered = []
     for _ in range(3):
         dead_lettered.append(ack(broker, got, [("a", "failed")])[0]["dlq"])

@@ -119,7 +119,7 @@ def test_numbers_below_the_minimum_are_clamped(broker):
     broker.pop("q", batch=1)
     assert broker.pop("q") is None
     began = time.monotonic()
-    popped = broker.pop("q", batch=1, wait="true", timeout=8000)
+    popped = broker.pop("q", batch=1, wait="true", timeout=8000, leaseSeconds=60)
     assert popped["messages"][0]["deliveryAttempt"] == 2 and time.monotonic() - began < 4
     assert broker.ack_all(popped, status="failed")[0]["dlq"] is True
 

@@ -224,9 +224,10 @@ def test_a_position_beyond_the_end_leaves_nothing(broker):
 def test_retention_leaves_a_depth_of_zero(make_broker):
     """Messages removed by retention are not pending."""
     broker = make_broker(RETENTION_INTERVAL="100").start()
-    broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}})
     broker.push([item(payload=n) for n in range(6)])
     broker.ack_all(broker.pop("q", batch=2))
+    # Set last, so that no message expires during the steps above.
+    broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": True, "retentionSeconds": 1}})
     wait_until(lambda: depth(broker) == (0, 0, 0), explain=lambda: read(broker, "queues/q"))
     detail = read(broker, "queues/q")
     assert detail["totals"]["total"] == detail["retainedBytes"] == 0

@@ -218,7 +218,7 @@ def test_the_secret_is_in_no_log_status_metric_object_or_core_file(make_broker, 
     broker.wait_sink("hush", lambda row: row["state"] == "failed")
     outputs.append(all_output(broker))
     broker.kill9()
-    broker.start(QUEEN_S3_CRASH_AT="after_upload")
+    broker.spawn(QUEEN_S3_CRASH_AT="after_upload")  # the redo can abort before /health is polled
     assert broker.wait_exit() == -signal.SIGABRT
     aborted = cores()
     broker.start()

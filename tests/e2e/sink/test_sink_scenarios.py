@@ -152,9 +152,10 @@ def test_retention_that_overtakes_the_sink_is_recorded_as_a_loss(make_broker, bu
     configure(broker, "late", retentionEnabled=True, retentionSeconds=1)
     wait_until(lambda: all(log_start(broker, "late", f"p {at}") == 5 for at in range(partitions)))
     configure(broker, "late", retentionEnabled=False)
+    # Pushed before the sink runs, which could otherwise close a window with only the loss.
+    shipped.push_generated(broker, partitions, partitions)
     assert broker.terminate() == 0
     broker.start()
-    shipped.push_generated(broker, partitions, partitions)
     row = broker.wait_sink("late", lambda row: row["k"] == 2 and row["state"] == "filling")
     assert row["recordsLost"] == 2 * partitions
     objects = bucket.objects()

@@ -283,7 +283,10 @@ def test_acknowledged_increments_survive_a_kill_under_load(make_broker):
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
         workers = [pool.submit(count, w) for w in range(4)]
         time.sleep(1)
-        broker.kill9()
+        try:
+            wait_until(lambda: all(acknowledged))
+        finally:
+            broker.kill9()  # also ends the workers
         [w.result() for w in workers]
     broker.start()
     for worker in range(4):

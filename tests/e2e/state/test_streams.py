@@ -249,7 +249,7 @@ def test_a_lease_that_is_not_live_rejects_the_whole_cycle(broker):
     time.sleep(1.2)
     assert_rejected(broker, query, partition, "bad_lease", ack=ack(lease), **more)
     assert state(broker, query, partition) == {} and broker.pop("out") is None
-    partition, lease, again = take(broker)
+    partition, lease, again = take(broker, leaseSeconds=60)
     assert again == [0, 1]
     committed(broker, query, partition, ack=ack(lease), **more)
     assert_rejected(broker, query, partition, "bad_lease", ack=ack(lease), **more)

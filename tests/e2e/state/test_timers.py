@@ -331,7 +331,7 @@ def test_enabling_encryption_leaves_pending_timers_unchanged(broker):
 @pytest.mark.on_disk  # the volume must be at least 1% full
 def test_a_full_disk_rejects_schedules_and_allows_cancels(make_broker):
     """Scheduling returns 507, with a hint for mixed batches. Due timers wait and are not lost."""
-    broker = make_broker().start()
+    broker = make_broker().start(QUEEN_RAFT_TIMER_TICK_MS="0")  # nothing fires before the disk is full
     call(broker, schedule_op("a"), schedule_op("due", 1500))
     broker.terminate()
     broker.start(QUEEN_RAFT_DISK_HIGH_PCT="1", QUEEN_RAFT_DISK_LOW_PCT="1")
