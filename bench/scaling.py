@@ -106,7 +106,7 @@ def goals(results: dict) -> list[Goal]:
     largest, count = results["largest"], results["options"]["max_partitions"]
     rates = (report.median(largest[name], "messages_per_s") for name in ("rounds", "reference_rounds"))
     return [Goal.ratio(f"d over {count:,} partitions against {REFERENCE_PARTITIONS:,}, messages/s", *rates, ">=", 0.7),
-            Goal("Anonymous memory per consumed partition, bytes", largest["bytes_per_partition"], "<=", 420)]
+            Goal("Anonymous memory per consumed partition, idle, bytes", largest["bytes_per_partition"], "<=", 420)]
 
 
 def curve_table(title: str, curves: dict[str, list[dict]], x: str, cell) -> str:
@@ -136,7 +136,7 @@ def main() -> int:
     arguments.add_argument("--rounds", type=int, default=3, help="for the goal")
     arguments.add_argument("--seconds", type=float, default=2, help="of each measurement")
     arguments.add_argument("--warm-up", type=float, default=0.5, help="seconds before each measurement")
-    arguments.add_argument("--settle", type=float, default=10, help="idle seconds before memory is read, for a checkpoint and a heap trim")
+    arguments.add_argument("--settle", type=float, default=30, help="idle seconds before memory is read; the last checkpoint can start 10 s late")
     return report.run(arguments.parse_args(), measure, tables, goals)
 
 
