@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import pathlib
-import re
 import resource
 import shutil
 import socket
@@ -398,15 +397,11 @@ def test_two_thousand_parked_pops_each_get_their_message_and_leave_at_a_stop(mak
         length = next(int(line.split(b":")[1]) for line in head.split(b"\r\n") if line.lower().startswith(b"content-length:"))
         return json.loads(await asyncio.wait_for(reader.readexactly(length), 60))["messages"]
 
-    def all_requests_read():
-        unread = re.findall(rf":{broker.port:04X} \w+:\w+ 01 \w+:(\w+)", pathlib.Path("/proc/net/tcp").read_text())
-        return not any(int(count, 16) for count in unread)
-
     async def run():
         waiting = []
         for start in range(0, PARKED, 100):
-            if start == PARKED // 2:  # the first half gets the shared messages, so it must be first in line
-                await async_wait_until(all_requests_read, interval=0.1)
+            if start == PARKED // 2:  # the first half gets the shared messages, so it must wait first
+                await async_wait_until(lambda: not any(broker.unread_bytes_by_port().values()), interval=0.1)
             waiting += await asyncio.gather(*(send_pop(n) for n in range(start, start + 100)))
         await async_wait_until(lambda: broker.get(f"{E}/queues").json()["count"] == PARKED // 2 + 1, interval=0.2)
         before = ticks(broker.process.pid)

@@ -193,15 +193,14 @@ class Broker:
                 names[int(task.name)] = (task / "comm").read_text().strip()
         return names
 
-    def unread_bytes(self, client_port: int) -> int | None:
-        """What a client has sent and the broker has not read; None when the broker has closed the connection."""
+    def unread_bytes_by_port(self) -> dict[int, int]:
+        """What each client has sent and the broker has not read, by the client's port."""
         established_or_close_wait = "(?:01|08)"
-        row = re.search(rf":{self.port:04X} \w+:{client_port:04X} {established_or_close_wait} \w+:(\w+)",
-                        pathlib.Path("/proc/net/tcp").read_text())
-        return int(row[1], 16) if row else None
+        rows = re.findall(rf":{self.port:04X} \w+:(\w+) {established_or_close_wait} \w+:(\w+)", pathlib.Path("/proc/net/tcp").read_text())
+        return {int(port, 16): int(unread, 16) for port, unread in rows}
 
     def wait_read(self, client: socket.socket) -> None:
-        wait_until(lambda: self.unread_bytes(client.getsockname()[1]), lambda unread: unread == 0, interval=0.1)
+        wait_until(lambda: self.unread_bytes_by_port().get(client.getsockname()[1]), lambda unread: unread == 0, interval=0.1)
 
 
 class Bucket:
