@@ -27,12 +27,16 @@ queen_add_module(qlog
   read/lookup.cc
   read/read.cc
   read/record_read.cc
+  recovery/cut_bytes.cc
   recovery/inspect.cc
   recovery/link_logs.cc
   recovery/merge.cc
   recovery/recovery.cc
   recovery/truncate.cc
   recovery/truncation_marker.cc
+  repair/fill_hole.cc
+  repair/find_hole.cc
+  repair/record_range.cc
   verify/directory_check.cc
   verify/log_scrub.cc
   verify/part_table.cc
@@ -51,6 +55,7 @@ if(BUILD_TESTING)
     tests/compaction_crash_test.cc
     tests/corruption_test.cc
     tests/crash_test.cc
+    tests/cut_test.cc
     tests/directory_test.cc
     tests/directory_verify_test.cc
     tests/entry_read_test.cc
@@ -64,6 +69,7 @@ if(BUILD_TESTING)
     tests/reclaim_test.cc
     tests/record_test.cc
     tests/recovery_test.cc
+    tests/repair_test.cc
     tests/rewrite_test.cc
     tests/scrub_test.cc
     tests/truncate_crash_test.cc

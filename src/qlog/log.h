@@ -34,7 +34,8 @@ struct SharedState {
 
   disk::Disk& disk;
   const Options options;
-  const disk::Open open_mode;  // the mode for opening existing record files
+  const disk::Open open_mode;             // the mode for opening existing record files
+  std::atomic<FileVersion> file_version;  // of new files
   LruCache<disk::File> files;
   Logger log;
   IndexCache indexes;
@@ -96,6 +97,7 @@ struct LogState {
     std::int64_t oldest_us = 0;     // timestamp of its oldest message; 0 = none
     ActiveIndex index;
     SeqPoints points;
+    FileVersion version = FileVersion::v1;
 
     bool empty() const { return length <= kFileHeaderBytes; }
   } active;
@@ -142,6 +144,7 @@ class Log {
   // Durably creates the directory and the first file. Errors: full, busy, unavailable.
   Status create(std::uint64_t first_seq, std::int64_t now_us);
   bool must_roll() const;
+  FileVersion active_version() const { return active_.version; }
   // Seals the active file and starts the next. Its entries must be synced in every log they touch. Errors:
   // full or busy (the active file remains usable), unavailable.
   Status roll(std::uint64_t first_seq, std::int64_t now_us);
@@ -181,6 +184,8 @@ class Log {
   // Scans the whole file once if its SeqPoints are not in memory. Errors: corrupt, busy, unavailable.
   Result<std::uint64_t> seek(const SealedFile& file, std::uint64_t seq);
   std::uint64_t bytes_on_disk() const;
+  // Returns the file with this id, which can be the active file, and whether it is sealed.
+  std::optional<std::pair<SealedFile, bool>> file(std::uint32_t file_id) const;
   // Returns false if `file` has been removed or replaced.
   bool has(const FileKey& file) const;
   // Increases whenever a file is replaced, truncated or removed. A failed read must be retried if this
@@ -219,8 +224,9 @@ class Log {
   bool removed() const { return removed_; }
 
  private:
-  Result<std::shared_ptr<disk::File>> make_file(std::uint32_t file_id, std::uint64_t first_seq);
-  Status take_next_file(std::uint64_t first_seq);
+  Result<std::shared_ptr<disk::File>> make_file(const FileHeader& header);
+  Status take_next_file(const FileHeader& header);
+  Status write_seal();
   void drop_behind();
   void preallocate();
   std::uint64_t zeros_due() const;

@@ -40,6 +40,12 @@ struct Layout {
   static LogId queue_id(std::string_view tenant, std::string_view queue);
 };
 
+// The end of the logs that recovery is about to remove.
+struct TailCut {
+  EntryIndex first;
+  EntryIndex synced;  // the logs prove that the entries up to here had been synced; may be below `first`
+};
+
 struct Options {
   std::string directory;                      // .../qlog
   std::uint64_t segment_bytes = 64ULL << 20;  // roll a file at this size; at least 33
@@ -54,9 +60,17 @@ struct Options {
       0;  // synced bytes this far behind a log's tail leave the page cache; 0 = never
   // Sleeps for the given µs while waiting for a file descriptor. If unset, the call fails without waiting.
   std::function<void(std::int64_t)> pause;
-  std::uint64_t maps_limit = 65530;     // vm.max_map_count of this machine
-  Clock* clock = nullptr;               // optional; enables recovery progress logging and read-ahead
-  CrashPoints* crash_points = nullptr;  // outlives the logs; null = none
+  std::uint64_t maps_limit = 65530;            // vm.max_map_count of this machine
+  Clock* clock = nullptr;                      // optional; enables recovery progress logging and read-ahead
+  CrashPoints* crash_points = nullptr;         // outlives the logs; null = none
+  FileVersion file_version = FileVersion::v2;  // of new files; see QueueLogs::upgrade_files()
+
+  std::string cut_directory = {};  // receives the bytes that recovery removes; empty = they are not kept
+  // Runs before recovery removes anything but zeros, and may run twice. An error ends the recovery.
+  std::function<Status(const TailCut&)> before_cut = nullptr;
+  // Lets recovery remove entries above the checkpoint that had been synced, instead of reporting the damage.
+  // Set it only if other nodes have them.
+  bool may_cut_synced = false;
 };
 
 // The state of the logs as recorded by the last store checkpoint.
@@ -185,6 +199,7 @@ struct LogFiles {
   std::optional<std::vector<std::uint32_t>> ids;
 };
 
+struct Hole;
 class LogCompaction;
 class CompactionHost;
 struct CompactionSettings;
@@ -196,8 +211,9 @@ class QueueLogs {
   virtual ~QueueLogs() = default;
 
   // Recovers the logs: scans them, merges the entry parts, and truncates everything from the first incomplete
-  // entry. Creates the directory and its LANES and SHARDS files if absent. Errors: corrupt (the message names
-  // the damage and the remedy; nothing was modified), invalid, full, unavailable.
+  // entry, unless the logs prove that it had been synced. Creates the directory and its LANES and SHARDS
+  // files if absent. Errors: corrupt (the message names the damage and the remedy; nothing was modified),
+  // invalid, full, unavailable.
   static Result<std::unique_ptr<QueueLogs>> open(disk::Disk& disk, ParallelRunner& runner, Options options,
                                                  const DurableState& durable, const AppendsOf& appends_of,
                                                  Logger log);
@@ -207,6 +223,8 @@ class QueueLogs {
   virtual Status replay(const std::function<Status(const RecoveredEntry&)>& apply) = 0;
 
   virtual const Layout& layout() const = 0;
+  // Creates files of version 2 from now on. Thread-safe.
+  virtual void upgrade_files() = 0;
 
   // Writes a group with one contiguous write per touched log; message records precede their entry's part. On
   // return the group is readable, but not durable until sync(). Full files are rolled first, which syncs all
@@ -262,6 +280,10 @@ class QueueLogs {
   virtual std::unique_ptr<LogScrub> make_scrub() = 0;
   // Returns the existing files in which a read or the scrub found damage.
   virtual std::vector<DamagedFile> damaged_files() const = 0;
+  // Reads a file and returns its first hole (see qlog/repair/hole.h). Adds the file to damaged_files() if it
+  // has one, and otherwise removes it from there. `committed` must be durable on this node. Thread-safe.
+  // Errors: as qlog::find_hole().
+  virtual Result<std::optional<Hole>> find_hole(LogId log, std::uint32_t file_id, EntryIndex committed) = 0;
 
   virtual std::uint64_t bytes_on_disk() const = 0;
   virtual LogStats stats() const = 0;

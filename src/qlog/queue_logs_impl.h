@@ -38,6 +38,7 @@ class QueueLogsImpl final : public QueueLogs {
   const RecoveryReport& recovery() const override { return recovered_.report; }
   Status replay(const std::function<Status(const RecoveredEntry&)>& apply) override;
   const Layout& layout() const override { return recovered_.layout; }
+  void upgrade_files() override { shared_->file_version = FileVersion::v2; }
   Result<WrittenGroup> write_group(std::span<const EntryToWrite> group) override;
   Status sync(const WrittenGroup& group) override;
   Status truncate(EntryIndex first) override;
@@ -56,6 +57,7 @@ class QueueLogsImpl final : public QueueLogs {
   std::unique_ptr<LogCompaction> make_compaction(CompactionHost& host, CompactionSettings settings) override;
   std::unique_ptr<LogScrub> make_scrub() override;
   std::vector<DamagedFile> damaged_files() const override;
+  Result<std::optional<Hole>> find_hole(LogId log, std::uint32_t file_id, EntryIndex committed) override;
   std::uint64_t bytes_on_disk() const override;
   LogStats stats() const override;
   void stop_waiting() override { shared_->stop_waiting(); }
@@ -95,6 +97,7 @@ class QueueLogsImpl final : public QueueLogs {
   Result<WrittenGroup> lock_and_write(std::span<const EntryToWrite> group);
   LogBatch& batch_for(LogId log);
   void encode(const EntryToWrite& entry);
+  void encode_part(LogId log, Record record, BytesView body);
   void encode_message(const EntryToWrite& entry, const MessageToWrite& message);
   Status write_batches();
   Status write_slice(std::span<LogBatch> batches);

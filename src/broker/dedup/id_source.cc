@@ -71,6 +71,8 @@ class PartitionIds {
       if (done_) break;
       auto read = node.logs.hashes_at(log, pid_, append.base_offset);
       if (!read && read.error().code != Errc::corrupt) return read.error();
+      if (!read && node.settings.raft && node.settings.raft->peers.size() > 1)
+        return Error{Errc::unavailable, read.error().what + "; waiting for its repair"};
       if (!read)
         Logger(node.log).error("dedup_ids_lost", {{"partition", pid_.value}, {"reason", read.error().what}});
       if (read && *read) out.push_back(ids(append.base_offset, std::move((*read)->hashes)));

@@ -7,9 +7,11 @@
 #include <charconv>
 #include <csignal>
 
+#include "cli/data/directory.h"
 #include "cli/data/dump.h"
 #include "cli/data/verify.h"
 #include "cli/framework/invocation.h"
+#include "qlog/recovery/truncation_marker.h"
 
 namespace queen::cli {
 namespace {
@@ -37,6 +39,27 @@ Outcome run_data_verify(Invocation& in) {
   if (!report) return {Exit::unusable, report.error().what};
   in.out().lines(in.wants_json() ? report->as_json() : report->as_text());
   return report->damaged ? Exit::damaged : Exit::ok;
+}
+
+// The boot does the work, so that it logs the bytes and keeps them.
+Outcome run_data_truncate(Invocation& in) {
+  const auto disk = disk::make_posix_disk();
+  const std::string directory = in.text("DIR").value_or("");
+  const auto lock = lock_directory_shared(directory);
+  if (!lock) return {Exit::unusable, lock.error().what};
+  SystemClock clock;
+  const auto report = verify_directory(*disk, directory, clock, Logger(null_log(), "verify"));
+  if (!report) return {Exit::unusable, report.error().what};
+  const EntryIndex first{report->logs.last_index + 1};
+  if (in.integer("from") != static_cast<std::int64_t>(first.value))
+    return {Exit::unusable,
+            fmt::format("--from must be {}, the first entry that is missing or incomplete", first.value)};
+  if (auto requested = qlog::request_truncation(*disk, directory + "/qlog", first); !requested)
+    return {Exit::unusable, requested.error().what};
+  in.out().line(
+      fmt::format("The next start removes entry {} and all later ones, and keeps their bytes in {}/cut.",
+                  first.value, directory));
+  return Exit::ok;
 }
 
 Result<DumpOptions> dump_options(const Invocation& in, disk::Disk& disk) {
@@ -94,7 +117,7 @@ Group data_commands() {
       "Exit status: 0 success, 1 damage found, 2 usage error or unreadable input.";
   return {
       .name = "data",
-      .summary = "Inspect the data directory of a stopped node (read-only)",
+      .summary = "Inspect the data directory of a stopped node",
       .commands = {{.name = "verify",
                     .summary = "Run all startup and scrub integrity checks",
                     .options = {kDirectory, {"--json", Type::flag, "One JSON document instead of text"}},
@@ -113,7 +136,14 @@ Group data_commands() {
                                 {"--payloads", Type::flag, "Include message payloads and stored values"}},
                     .examples = {"queenctl data dump /var/lib/queen/raft --queue orders --payloads"},
                     .run = run_data_dump,
-                    .details = kStatuses}},
+                    .details = kStatuses},
+                   {.name = "truncate",
+                    .summary = "Give up a damaged entry after the last checkpoint, and all later ones",
+                    .options = {kDirectory,
+                                {"--from!", Type::integer, "The entry that the refused start names"}},
+                    .examples = {"queenctl data truncate /var/lib/queen/raft --from 5121"},
+                    .run = run_data_truncate,
+                    .details = "This loses acknowledged writes. A member of a cluster does not need it."}},
       .usage_error = Exit::unusable};
 }
 

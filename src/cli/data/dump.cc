@@ -58,6 +58,7 @@ class DumpRecords final : public qlog::RecordWalker {
     JsonObject out = at(place);
     out.add("bytes", bytes).add("seq", record.seq);
     if (record.kind == qlog::RecordKind::message) return message(out, record);
+    if (!record.is_part()) return lines_.write("padding", out);
     out.add("copies", record.copies()).add("term", record.term()).add("nowUs", record.created_at);
     if (record.kind == qlog::RecordKind::entry) return entry(out, record);
     const auto stub = qlog::decode_stub_body(record.body);

@@ -28,7 +28,7 @@ constexpr std::uint64_t kUnknownDurable = 1ULL << 40;
 
 constexpr auto kRootNames = std::to_array<std::string_view>(
     {"LOCK", "store", "qlog", "raft", "snapshots", "local.db", "dash.db", "reserve.bin", "groups", "figures",
-     "groups.json", "snapshot.pending", "dedup"});
+     "groups.json", "snapshot.pending", "dedup", "cut"});
 
 class ReportFindings final : public Findings {
  public:

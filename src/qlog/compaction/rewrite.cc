@@ -47,7 +47,7 @@ Status copy_records(SharedState& shared, const FileKey& from, const std::vector<
   for (const auto& at : live) {
     if (!should_continue()) return Error{Errc::unavailable, "cancelled because the node is stopping"};
     const auto read = read_record(shared, from, at);
-    if (!read) return read.error();
+    if (!read) return report_if_corrupt(shared, from, at, read.error());
     if (auto done = copier.put_record(at, *read->buffer); !done) return done;
   }
   return copier.flush();
@@ -64,8 +64,10 @@ Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file
   IndexFile index{.file_id = file.id, .file_bytes = 0, .records = {}};
   index.records.reserve(live.size());
   Copier copier(**opened, index);
+  FileHeader header{file.id, file.first_seq, shared.file_version, kFileHeaderBytes};
+  for (const IndexRecord& record : live) header.sealed_bytes += record.length;
   auto done = (*opened)->truncate(0);
-  if (done) done = copier.put(encode_file_header({.file_id = file.id, .first_seq = file.first_seq}));
+  if (done) done = copier.put(encode_file_header(header));
   if (done) done = copy_records(shared, {log, file.id, file.generation}, live, should_continue, copier);
   if (!done) {
     ignore(shared.disk.remove_file(path), "a leftover is removed at the next open");

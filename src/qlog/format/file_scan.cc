@@ -80,6 +80,24 @@ Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint6
   return std::optional<std::uint64_t>{};
 }
 
+Result<std::uint64_t> end_of_non_zero(disk::File& file, std::uint64_t size, std::uint64_t from) {
+  Bytes chunk;
+  for (std::uint64_t end = size; end > from; end -= chunk.size()) {
+    chunk.assign(std::min(kChunkBytes, end - from), '\0');
+    if (const auto got = file.pread(end - chunk.size(), chunk); !got) return got.error();
+    if (const auto found = chunk.find_last_not_of('\0'); found != Bytes::npos)
+      return end - chunk.size() + found + 1;
+  }
+  return from;
+}
+
+Result<FileHeader> read_file_header(disk::File& file) {
+  Bytes bytes(kFileHeaderBytes, '\0');
+  const auto got = file.pread(0, bytes);
+  if (!got) return got.error();
+  return decode_file_header(BytesView(bytes).substr(0, *got));
+}
+
 Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
                                                      std::uint64_t seq_max) {
   Bytes chunk;
@@ -97,6 +115,42 @@ Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint
     from += starts;
   }
   return std::optional<ValidRecord>{};
+}
+
+Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t position) {
+  Bytes bytes(kRecordFixedBytes, '\0');
+  if (const auto got = file.pread(position, bytes); !got) return got.error();
+  if (!may_be_record(bytes.data(), UINT64_MAX, kAnySeq)) return false;
+  const auto data_after = first_non_zero(file, size, position + peek_record(bytes).bytes);
+  if (!data_after) return data_after.error();
+  if (*data_after) return false;
+  const auto inside = find_valid_record(file, size, position + kRecordFixedBytes, kAnySeq);
+  if (!inside) return inside.error();
+  if (!*inside) return true;
+  bytes.resize((*inside)->position - position);
+  if (const auto got = file.pread(position, bytes); !got) return got.error();
+  store_le(bytes.data(), static_cast<std::uint32_t>(bytes.size() - sizeof(std::uint32_t)));
+  return scan_record(bytes).outcome != Scan::record;
+}
+
+Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
+                       const std::function<bool(std::uint64_t, const ScanResult&)>& record,
+                       const std::function<void(std::uint64_t, std::uint64_t)>& unreadable) {
+  FileScanner scanner(file, size, from);
+  while (scanner.position() < size) {
+    const std::uint64_t position = scanner.position();
+    const auto found = scanner.next();
+    if (!found) return found.error();
+    if (found->outcome == Scan::record) {
+      if (!record(position, *found)) break;
+      continue;
+    }
+    const auto good = find_valid_record(file, size, position + 1, kAnySeq);
+    if (!good) return good.error();
+    scanner.seek(*good ? (*good)->position : size);
+    unreadable(position, scanner.position());
+  }
+  return {};
 }
 
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes) {

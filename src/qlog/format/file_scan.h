@@ -47,6 +47,15 @@ RecordPeek peek_record(BytesView fixed);
 // Returns the position of the first non-zero byte at or after `from`.
 Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint64_t size, std::uint64_t from);
 
+// Returns the position after the last non-zero byte at or after `from`, or `from` if there is none.
+Result<std::uint64_t> end_of_non_zero(disk::File& file, std::uint64_t size, std::uint64_t from);
+
+// Errors: those of decode_file_header(), unavailable.
+Result<FileHeader> read_file_header(disk::File& file);
+
+// Larger than any real seq, but small enough to reject most random bytes without computing a checksum.
+inline constexpr std::uint64_t kAnySeq = 1ULL << 40;
+
 struct ValidRecord {
   std::uint64_t position = 0;
   std::uint64_t seq = 0;
@@ -54,6 +63,17 @@ struct ValidRecord {
 // Searches byte by byte from `from` for the first valid record whose seq is in [1, seq_max].
 Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
                                                      std::uint64_t seq_max);
+
+// Returns whether the invalid record at `position` is the last one: only zeros follow its length, and that
+// length is not what is wrong with it. Anything inside it that looks like a record is then part of a payload.
+Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t position);
+
+// Visits the valid records from `from` on until `record` returns false, and passes the start and the end of
+// each range without a valid record to `unreadable`. Zeros at the end are such a range too. Errors:
+// unavailable.
+Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
+                       const std::function<bool(std::uint64_t position, const ScanResult&)>& record,
+                       const std::function<void(std::uint64_t begin, std::uint64_t end)>& unreadable);
 
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes);
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 
 namespace queen::qlog::detail {
@@ -77,6 +78,26 @@ std::string parent_directory(const std::string& path) {
   const auto slash = path.rfind('/');
   if (slash == std::string::npos) return ".";
   return slash == 0 ? "/" : path.substr(0, slash);
+}
+
+Result<std::vector<LogId>> list_logs(disk::Disk& disk, const std::string& root) {
+  const auto names = disk.list(root);
+  if (!names) return names.error();
+  std::vector<LogId> logs;
+  for (const auto& [name, is_directory] : *names)
+    if (const auto log = is_directory ? parse_log_directory(name) : std::nullopt) logs.push_back(*log);
+  std::ranges::sort(logs);
+  return logs;
+}
+
+Result<std::vector<std::uint32_t>> list_record_files(disk::Disk& disk, const std::string& root, LogId log) {
+  const auto names = disk.list(log_directory(root, log));
+  if (!names) return names.error();
+  std::vector<std::uint32_t> files;
+  for (const auto& [name, is_directory] : *names)
+    if (const auto id = is_directory ? std::nullopt : parse_file_name(name, ".qlog")) files.push_back(*id);
+  std::ranges::sort(files);
+  return files;
 }
 
 }  // namespace queen::qlog::detail

@@ -6,8 +6,10 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "base/ids.h"
+#include "disk/disk.h"
 
 namespace queen::qlog::detail {
 
@@ -29,5 +31,9 @@ std::optional<std::uint32_t> parse_file_name(std::string_view name, std::string_
 std::optional<std::pair<std::uint32_t, std::uint32_t>> parse_directory_name(std::string_view name);
 
 std::string parent_directory(const std::string& path);
+
+// Both return ascending ids. Errors: not_found, unavailable.
+Result<std::vector<LogId>> list_logs(disk::Disk& disk, const std::string& root);
+Result<std::vector<std::uint32_t>> list_record_files(disk::Disk& disk, const std::string& root, LogId log);
 
 }  // namespace queen::qlog::detail

@@ -6,7 +6,8 @@
 namespace queen::qlog {
 namespace {
 
-constexpr std::string_view kMagic{"QNQLOG1\0", 8};
+constexpr std::string_view kMagicV1{"QNQLOG1\0", 8}, kMagicV2{"QNQLOG2\0", 8};
+constexpr int kSealedLengthBits = 40;
 constexpr std::size_t kCheckAt = 4;
 constexpr std::size_t kCheckedFrom = 12;
 constexpr std::size_t kStubBodyBytes = 12;
@@ -21,9 +22,12 @@ bool valid_for_kind(std::uint8_t kind_byte, const Record& record) {
     case static_cast<std::uint8_t>(RecordKind::message):
       return record.body.size() / kHashBytes >= record.count;
     case static_cast<std::uint8_t>(RecordKind::entry):
-      return !record.compressed && record.count == 0;
+      return !record.compressed && record.count <= record.seq;
     case static_cast<std::uint8_t>(RecordKind::entry_stub):
-      return !record.compressed && record.count == 0 && record.body.size() == kStubBodyBytes;
+      return !record.compressed && record.count <= record.seq && record.body.size() == kStubBodyBytes;
+    case static_cast<std::uint8_t>(RecordKind::padding):
+      return !record.compressed && record.count == 0 && record.pid == 0 && record.base_offset == 0 &&
+             record.created_at == 0;
     default:
       return false;
   }
@@ -33,25 +37,50 @@ bool all_zero(BytesView bytes) {
   return std::ranges::all_of(bytes, [](char byte) { return byte == 0; });
 }
 
+std::uint64_t header_check(std::uint64_t file_id, std::uint64_t value) {
+  char bytes[16];
+  store_le(bytes, file_id);
+  store_le(bytes + 8, value);
+  return xxh3_64({bytes, sizeof bytes});
+}
+
+std::uint64_t seal_of(std::uint64_t file_id, std::uint64_t bytes) {
+  return bytes == 0 ? 0 : bytes | header_check(file_id, bytes) << kSealedLengthBits;
+}
+
+FileHeader decode_header_v2(ByteReader& reader) {
+  FileHeader header{.file_id = reader.le<std::uint32_t>(), .version = FileVersion::v2};
+  const auto check = reader.le<std::uint32_t>();
+  const auto first_seq = reader.le<std::uint64_t>();
+  const bool intact = check == static_cast<std::uint32_t>(header_check(header.file_id, first_seq));
+  header.first_seq = intact ? first_seq : kUnusedFirstSeq;
+  const auto seal = reader.le<std::uint64_t>();
+  const std::uint64_t bytes = seal & ((1ULL << kSealedLengthBits) - 1);
+  if (seal == seal_of(header.file_id, bytes)) header.sealed_bytes = bytes;
+  return header;
+}
+
 }  // namespace
 
 Bytes encode_file_header(const FileHeader& header) {
-  Bytes bytes(kMagic);
-  append_le(bytes, header.file_id);
+  const bool v2 = header.version == FileVersion::v2;
+  Bytes bytes(v2 ? kMagicV2 : kMagicV1);
+  append_le(bytes, header.file_id | (v2 ? header_check(header.file_id, header.first_seq) << 32 : 0));
   append_le(bytes, header.first_seq);
-  append_le(bytes, std::uint64_t{0});
+  append_le(bytes, v2 ? seal_of(header.file_id, header.sealed_bytes) : std::uint64_t{0});
   return bytes;
 }
 
 Result<FileHeader> decode_file_header(BytesView bytes) {
   if (bytes.size() < kFileHeaderBytes) return Error{Errc::corrupt, "magic: shorter than a file header"};
   ByteReader reader(bytes.substr(0, kFileHeaderBytes));
-  if (reader.take(kMagic.size()) != kMagic) return Error{Errc::corrupt, "magic"};
-  FileHeader header;
-  header.file_id = reader.le<std::uint64_t>();
-  header.first_seq = reader.le<std::uint64_t>();
+  const BytesView magic = reader.take(kMagicV1.size());
+  if (magic != kMagicV1 && magic != kMagicV2) return Error{Errc::corrupt, "magic"};
+  const FileHeader header = magic == kMagicV2
+                                ? decode_header_v2(reader)
+                                : FileHeader{reader.le<std::uint64_t>(), reader.le<std::uint64_t>()};
   if (header.file_id == 0) return Error{Errc::corrupt, "file id"};
-  if (reader.le<std::uint64_t>() != 0) return Error{Errc::corrupt, "reserved"};
+  if (magic == kMagicV1 && reader.le<std::uint64_t>() != 0) return Error{Errc::corrupt, "reserved"};
   return header;
 }
 
@@ -71,6 +100,11 @@ void append_record(Bytes& to, const Record& record, BytesView body_front, BytesV
   to.append(body_front);
   to.append(body_back);
   store_le(to.data() + at + kCheckAt, xxh3_64(BytesView(to).substr(at + kCheckedFrom)));
+}
+
+void append_padding(Bytes& to, std::uint64_t seq, std::size_t bytes) {
+  append_record(to, {.kind = RecordKind::padding, .seq = seq, .body = {}},
+                Bytes(bytes - kRecordFixedBytes, '\0'));
 }
 
 Bytes encode_stub_body(BytesView entry) {

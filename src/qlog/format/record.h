@@ -20,14 +20,21 @@ inline constexpr std::uint64_t kRecordBytesMax = 256ULL << 20;
 inline constexpr std::uint64_t kUnusedFirstSeq = 0xFFFF'FFFF'FFFF'FFFFULL;  // a pre-created file
 inline constexpr std::size_t kCompressFromBytes = 512;  // smaller payload sections are not compressed
 
-enum class RecordKind : std::uint8_t { message = 0, entry = 2, entry_stub = 3 };
+enum class RecordKind : std::uint8_t { message = 0, entry = 2, entry_stub = 3, padding = 4 };
+
+// Version 2 records what recovery needs to tell a torn write from damage.
+enum class FileVersion : std::uint8_t { v1 = 1, v2 = 2 };
 
 struct FileHeader {
   std::uint64_t file_id = 0;
   std::uint64_t first_seq = 0;
+  FileVersion version = FileVersion::v1;
+  std::uint64_t sealed_bytes = 0;  // version 2: the file had this length when it was sealed; 0 = unknown
 };
 Bytes encode_file_header(const FileHeader& header);
-// Errors: corrupt, naming the field (`magic`, `file id`, `reserved`).
+// A header is overwritten in place, so two fields of version 2 may be torn: a `first_seq` that fails its
+// check is returned as kUnusedFirstSeq, and such a `sealed_bytes` as 0. Errors: corrupt, naming the field
+// (`magic`, `file id`, `reserved`).
 Result<FileHeader> decode_file_header(BytesView bytes);
 
 // A decoded record; `body` borrows from the input. An entry has one "part" in every log it touches: either
@@ -38,7 +45,7 @@ struct Record {
   std::uint64_t seq = 0;          // index of the entry it belongs to
   std::uint64_t pid = 0;          // message: partition; entry parts: copies
   std::uint64_t base_offset = 0;  // message: first offset; entry parts: term
-  std::uint32_t count = 0;        // message: messages
+  std::uint32_t count = 0;        // message: messages; entry parts: see synced_seq()
   std::int64_t created_at = 0;    // message: timestamp in µs; entry parts: now_us
   BytesView body;                 // message: hashes then payload section; entry: its bytes; stub: 12 bytes
 
@@ -46,10 +53,15 @@ struct Record {
   BytesView payload() const { return body.substr(std::size_t{16} * count); }
   std::uint64_t copies() const { return pid == 0 ? 1 : pid; }
   std::uint64_t term() const { return base_offset; }
+  bool is_part() const { return kind == RecordKind::entry || kind == RecordKind::entry_stub; }
+  // Returns an entry that was durable in all of its logs before this record was written, or 0 if unknown.
+  std::uint64_t synced_seq() const { return is_part() && count > 0 ? seq - count : 0; }
 };
 
 // Appends the encoded record to `to`. The body is `body_front` followed by `body_back`, not `record.body`.
 void append_record(Bytes& to, const Record& record, BytesView body_front, BytesView body_back = {});
+// Appends a record of exactly `bytes` bytes, at least kRecordFixedBytes, that has no contents.
+void append_padding(Bytes& to, std::uint64_t seq, std::size_t bytes);
 // The checksum and length of the encoded entry that a stub refers to.
 struct StubBody {
   std::uint64_t xxh3 = 0;

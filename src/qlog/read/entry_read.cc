@@ -19,6 +19,7 @@ class EntryAssembler {
   void add(const LogPosition& at, const ScanResult& found) {
     const Record& record = found.record;
     if (record.kind == RecordKind::message) return add_message(at.file.log, record);
+    if (!record.is_part()) return;
     parts_.push_back(part_of(found, at.file.log, at.file.file_id, at.position));
     entry_.touched.push_back(at.file.log);
     if (record.kind != RecordKind::entry) return;

@@ -95,11 +95,21 @@ Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& fil
   const std::string path = index_path(shared_.options.directory, id_, file.id);
   const auto records = [&] { return shared_.open_file(key); };
   auto index = shared_.indexes.get(key, path, file.bytes, records);
+  if (!index && index.error().code == Errc::corrupt && has(key))
+    shared_.damage.record(key, kFileHeaderBytes, index.error().what);
   if (index || !out_of_descriptors(index.error())) return index;
   // open() waits for a free descriptor. Close it again and retry.
   if (const auto waited = shared_.open(path, disk::Open::read); !waited && out_of_descriptors(waited.error()))
     return index;
   return shared_.indexes.get(key, path, file.bytes, records);
+}
+
+std::optional<std::pair<SealedFile, bool>> Log::file(std::uint32_t file_id) const {
+  const std::lock_guard guard(mutex_);
+  if (file_id == active_.id) return std::pair(active_extent(), false);
+  const auto found = std::ranges::find(*sealed_, file_id, &SealedFile::id);
+  if (found == sealed_->end()) return std::nullopt;
+  return std::pair(*found, true);
 }
 
 bool Log::has(const FileKey& file) const {

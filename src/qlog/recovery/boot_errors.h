@@ -12,8 +12,8 @@
 namespace queen::qlog::detail {
 
 inline constexpr std::string_view kRepair =
-    "restore a backup of the data directory, or, in a cluster, remove this node, empty its directory and add "
-    "it again";
+    "restore a backup of the data directory, or, in a cluster, empty this node's directory and start it "
+    "again";
 
 template <class... Values>
 Error boot_error(fmt::format_string<Values...> format, Values&&... values) {

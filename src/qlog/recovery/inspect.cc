@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <ranges>
 
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
@@ -77,7 +78,7 @@ class Inspection {
         continue;
       }
       if (!used) return std::move(used).error();
-      before = std::max(before, file.first_seq);
+      if (file.first_seq != kUnusedFirstSeq) before = std::max(before, file.first_seq);
       if (*used) continue;
       image_.leftovers.push_back(fmt::format("r{:08}.qlog", file.id));
       if (context_.disk.exists(index_path(context_.options.directory, image_.id, file.id)).value_or(false))
@@ -85,6 +86,10 @@ class Inspection {
       image_.files.pop_back();
       break;
     }
+    // The header of an empty file may be torn. Any seq up to the first of the next file is true of it.
+    std::uint64_t next = kUnusedFirstSeq - 1;
+    for (auto& file : std::views::reverse(image_.files))
+      next = file.first_seq = file.first_seq == kUnusedFirstSeq ? next : file.first_seq;
     return {};
   }
 
@@ -99,30 +104,35 @@ class Inspection {
   }
 
   // Returns false if this is the newest file and it was never used.
-  Result<bool> read_header(FoundFile& file, bool newest) const {
+  Result<bool> read_header(FoundFile& file, bool newest) {
     const auto opened = open(file.id);
     if (!opened) return opened.error();
     const auto size = (*opened)->size();
     if (!size) return size.error();
     file.bytes = *size;
     const bool may_be_unused = newest && !listed(file.id);
-    if (*size < kFileHeaderBytes && may_be_unused) return false;
-    Bytes bytes(std::min<std::uint64_t>(*size, kFileHeaderBytes), '\0');
-    if (const auto got = (*opened)->pread(0, bytes); !got) return got.error();
-    if (may_be_unused && BytesView(bytes).find_first_not_of('\0') == BytesView::npos) {
-      // Records are written only after the header is synced, so a zeroed header followed by data is damage.
-      const auto data_at = first_non_zero(**opened, *size, kFileHeaderBytes);
-      if (!data_at) return data_at.error();
-      if (!*data_at) return false;
+    if (*size < kFileHeaderBytes && may_be_unused) {
+      image_.evidence.torn_header = *size > 0;
+      return false;
     }
-    const auto header = decode_file_header(bytes);
-    if (!header) return header_damaged(file.id, header.error().what);
+    const auto header = read_file_header(**opened);
+    if (!header && header.error().code != Errc::corrupt) return header.error();
+    if (!header) {
+      // Records are written only after the header is synced, so a zeroed header followed by data is damage.
+      const auto data_at = first_non_zero(**opened, *size, 0);
+      if (!data_at) return data_at.error();
+      if (may_be_unused && !*data_at) return false;
+      return header_damaged(file.id, header.error().what);
+    }
     if (header->file_id != file.id)
       return header_damaged(file.id, fmt::format("file id {}, expected {}", header->file_id, file.id));
-    if (header->first_seq == kUnusedFirstSeq && may_be_unused) return false;
-    if (header->first_seq == kUnusedFirstSeq || header->first_seq == 0)
-      return header_damaged(file.id, fmt::format("first seq {}", header->first_seq));
+    const bool v2 = header->version == FileVersion::v2, empty = *size == kFileHeaderBytes;
+    if (header->first_seq == kUnusedFirstSeq && may_be_unused && (empty || !v2)) return false;
+    if ((header->first_seq == kUnusedFirstSeq && !(v2 && empty)) || header->first_seq == 0)
+      return header_damaged(file.id, v2 ? "first seq" : fmt::format("first seq {}", header->first_seq));
     file.first_seq = header->first_seq;
+    file.version = header->version;
+    file.sealed_bytes = header->sealed_bytes;
     return true;
   }
 
@@ -154,7 +164,8 @@ class Inspection {
   // Processes one valid record. Seqs must not decrease, and an entry part must be the last record of its seq.
   Status process_record(FoundFile& file, const ScanResult& found, std::uint64_t position) {
     const Record& record = found.record;
-    const bool after_part = last_is_part_ && record.seq == last_seq_;
+    const bool padding = record.kind == RecordKind::padding;
+    const bool after_part = last_is_part_ && record.seq == last_seq_ && !padding;
     if (record.seq < last_seq_ || after_part || record.seq < file.first_seq) {
       auto done =
           report_seq_order(file, position, record.seq, last_position_, std::max(last_seq_, file.first_seq));
@@ -165,17 +176,34 @@ class Inspection {
     if (record.seq >= context_.drop_from && !file.cut_at) file.cut_at = position;
     last_seq_ = file.highest_seq = record.seq;
     last_position_ = position;
-    last_is_part_ = record.kind != RecordKind::message;
+    last_is_part_ = record.is_part();
+    image_.complete_seq = record.seq - (record.kind == RecordKind::message ? 1 : 0);
+    note_evidence(record);
     if (record.seq <= context_.durable.durable_index) {
       starts_.clear();
       return {};
     }
     if (last_is_part_) {
       image_.parts.push_back(part_of(found, image_.id, file.id, position));
-    } else {
+    } else if (!padding) {
       image_.messages.push_back({record.seq, record.pid, record.base_offset});
     }
     return {};
+  }
+
+  void note_evidence(const Record& record) {
+    LogImage::Evidence& evidence = image_.evidence;
+    if (record.is_part()) evidence.last_part_seq = std::max(evidence.last_part_seq, record.seq);
+    evidence.synced_seq = std::max(evidence.synced_seq, record.synced_seq());
+  }
+
+  // Reads the records that follow unreadable bytes. They cannot be kept, but may show what was lost.
+  Status salvage_evidence(const FoundFile& file, disk::File& opened, std::uint64_t position) {
+    const auto note = [this](std::uint64_t, const ScanResult& found) {
+      note_evidence(found.record);
+      return true;
+    };
+    return salvage_records(opened, file.bytes, position, note, [](std::uint64_t, std::uint64_t) {});
   }
 
   void count(std::uint64_t position, std::uint64_t& counted) const {
@@ -196,7 +224,8 @@ class Inspection {
         context_.disk, index_path(context_.options.directory, image_.id, file.id), file.id, file.bytes);
     if (!index && index.error().code == Errc::unavailable) return index.error();
     file.index_missing = !index;
-    boot_scans_ = !index || next.first_seq - 1 > context_.durable.durable_index;
+    boot_scans_ =
+        !index || file.bytes < file.sealed_bytes || next.first_seq - 1 > context_.durable.durable_index;
     if (!boot_scans_ && !context_.policy.scans_all_files()) return {};
     return scan_sealed(file, next);
   }
@@ -207,7 +236,7 @@ class Inspection {
     FileScanner scanner(**opened, file.bytes);
     std::uint64_t counted = 0;
     bool damaged = file.header_damaged;
-    while (scanner.position() < file.bytes) {
+    while (scanner.position() < std::max(file.bytes, file.sealed_bytes)) {
       const std::uint64_t position = scanner.position();
       const auto found = scanner.next();
       if (!found) return found.error();
@@ -217,7 +246,7 @@ class Inspection {
         continue;
       }
       damaged = true;
-      const auto cut = accept_interrupted_cut(file, next, **opened, position);
+      const auto cut = accept_unreadable_end(file, next, **opened, position);
       if (!cut) return cut.error();
       if (*cut) break;
       const auto good = skip_damage(file, **opened, position, next.first_seq - 1);
@@ -232,22 +261,37 @@ class Inspection {
     return report_seq_order(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
   }
 
-  // A crash while a sealed file is being cut can leave unreadable bytes from the cut on. They are accepted
-  // only if nothing that the truncation keeps can be among them: this checks the checkpointed entries, and
-  // highest_seq makes merge() require the later ones.
-  Result<bool> accept_interrupted_cut(FoundFile& file, const FoundFile& next, disk::File& opened,
-                                      std::uint64_t position) const {
-    if (next.first_seq <= context_.drop_from) return false;
+  // Returns whether unreadable bytes from `position` on cannot hold a record with a seq of `seq` or below,
+  // which must not be below the checkpoint. merge() finds out about the entries above the checkpoint.
+  Result<bool> only_later_records(const FoundFile& file, disk::File& opened, std::uint64_t position,
+                                  std::uint64_t seq) const {
     const auto tail = context_.durable.tails.find(image_.id);
-    if (tail != context_.durable.tails.end() && tail->second >= file.first_seq) {
-      const bool has_tail = last_seq_ > tail->second || (last_seq_ == tail->second && last_is_part_);
-      if (!has_tail) return false;
+    if (tail != context_.durable.tails.end() && tail->second >= file.first_seq &&
+        image_.complete_seq < tail->second)
+      return false;
+    const auto earlier = find_valid_record(opened, file.bytes, position + 1, seq);
+    if (!earlier) return earlier.error();
+    return !earlier->has_value();
+  }
+
+  // The end of a sealed file may be unreadable if it is to be removed: after a crash during a truncation, or
+  // if synced entries may be cut. In the first case highest_seq makes merge() require the entries before it.
+  Result<bool> accept_unreadable_end(FoundFile& file, const FoundFile& next, disk::File& opened,
+                                     std::uint64_t position) {
+    if (next.first_seq > context_.drop_from) {
+      const auto dropped = only_later_records(file, opened, position, context_.drop_from - 1);
+      if (dropped && *dropped) {
+        file.cut_at = file.cut_at.value_or(position);
+        file.highest_seq = std::max(file.highest_seq, context_.drop_from);
+      }
+      if (!dropped || *dropped) return dropped;
     }
-    const auto kept = find_valid_record(opened, file.bytes, position + 1, context_.drop_from - 1);
-    if (!kept) return kept.error();
-    if (*kept) return false;
-    file.cut_at = file.cut_at.value_or(position);
-    file.highest_seq = std::max(file.highest_seq, context_.drop_from);
+    const std::uint64_t durable = context_.durable.durable_index;
+    if (!context_.may_cut_synced || next.first_seq - 1 <= durable) return false;
+    const auto later = only_later_records(file, opened, position, durable);
+    if (!later || !*later) return later;
+    image_.evidence.lost_synced = true;
+    if (auto done = salvage_evidence(file, opened, position); !done) return std::move(done).error();
     return true;
   }
 
@@ -255,9 +299,9 @@ class Inspection {
   Result<std::optional<ValidRecord>> skip_damage(const FoundFile& file, disk::File& opened,
                                                  std::uint64_t position, std::uint64_t seq_max) const {
     Error error = boot_error(
-        "log q{} file {} byte {}: damaged record in a sealed file; the file was synced before it was sealed, "
+        "log q{} file {} byte {}: {} record in a sealed file; the file was synced before it was sealed, "
         "so this is not a torn write",
-        image_.id.value, path_of(file.id), position);
+        image_.id.value, path_of(file.id), position, position < file.bytes ? "damaged" : "missing");
     if (boot_scans_) {
       if (auto done = context_.policy.damage(at("BR-1", file, position), std::move(error)); !done)
         return std::move(done).error();
@@ -295,6 +339,8 @@ class Inspection {
     }
     context_.progress.scanned(scanner.position() - counted);
     image_.active_starts = std::move(starts_);
+    image_.complete_seq = std::max(image_.complete_seq, file.first_seq - 1);
+    if (scanner.position() < file.sealed_bytes) image_.evidence.lost_synced = true;
     image_.highest_seq = std::max(file.highest_seq, file.first_seq - 1);
     return {};
   }
@@ -302,19 +348,23 @@ class Inspection {
   // A torn tail may be truncated only if it contains no valid record at or below the durable index. If it
   // does, reports damage and, if the policy continues, returns that record.
   Result<std::optional<ValidRecord>> check_tail(const FoundFile& file, disk::File& opened,
-                                                std::uint64_t end) const {
+                                                std::uint64_t end) {
     const std::uint64_t durable = context_.durable.durable_index;
-    if (durable == 0 && !context_.policy.scans_all_files()) return std::optional<ValidRecord>{};
     const auto garbage = first_non_zero(opened, file.bytes, end);
     if (!garbage) return garbage.error();
     if (!*garbage) return std::optional<ValidRecord>{};
-    const auto good = find_valid_record(opened, file.bytes, end + 1, durable);
+    const auto last = is_last_record(opened, file.bytes, end);
+    if (!last) return last.error();
+    const auto good = find_valid_record(opened, file.bytes, *last ? file.bytes : end + 1, durable);
     if (!good) return good.error();
     if (!*good) {
       context_.policy.report(
           Severity::note, at("QL-4", file, end),
           fmt::format("torn tail: the next boot will truncate {} bytes, which contain no checkpointed record",
                       file.bytes - end));
+      image_.evidence.unreadable = fmt::format("{} is unreadable at byte {}", path_of(file.id), end);
+      if (auto done = *last ? Status() : salvage_evidence(file, opened, end); !done)
+        return std::move(done).error();
       return *good;
     }
     auto done = context_.policy.damage(

@@ -43,6 +43,8 @@ struct FoundFile {
   bool index_missing = false;                          // a sealed file whose index must be rebuilt
   bool header_damaged = false;                         // first_seq is a guess; only set during verification
   std::optional<std::uint64_t> cut_at = std::nullopt;  // where the pending truncation cuts it
+  FileVersion version = FileVersion::v1;
+  std::uint64_t sealed_bytes = 0;  // see FileHeader
 };
 
 struct SeqStart {
@@ -63,6 +65,15 @@ struct LogImage {
   std::vector<EntryPart> parts;         // above the durable index, ascending
   std::vector<MessageKey> messages;     // above the durable index
   std::uint64_t highest_seq = 0;
+  std::uint64_t complete_seq = 0;  // no record up to this seq is missing from the end of the log
+  // What the log tells about lost records. Valid records that follow unreadable bytes count too.
+  struct Evidence {
+    std::uint64_t last_part_seq = 0;
+    std::uint64_t synced_seq = 0;  // the entries up to here had been synced
+    bool lost_synced = false;      // bytes that had been synced are unreadable or missing
+    bool torn_header = false;      // an unused newest file is not merely empty or precreated
+    std::string unreadable;        // says where the active file is; empty if only zeros follow its records
+  } evidence;
 };
 
 // Counts and reports progress, one line every 5 s. Thread-safe.
@@ -105,6 +116,7 @@ struct InspectContext {
   Progress& progress;
   DamagePolicy& policy;
   std::uint64_t drop_from = kNoTruncation;  // from read_truncation()
+  bool may_cut_synced = false;              // see Options
 };
 
 // Converts a valid entry record or stub to an EntryPart.

@@ -96,35 +96,40 @@ Result<bool> complete(const Collected& all, Parts parts, const Readers& readers)
   return true;
 }
 
-std::uint64_t distinct_seqs_from(const std::vector<EntryPart>& parts, std::uint64_t truncate_from) {
-  std::uint64_t count = 0, last = 0;
-  for (const auto& part : parts) {
-    if (part.seq < truncate_from || part.seq == last) continue;
-    last = part.seq;
-    ++count;
+void weigh_evidence(const std::vector<LogImage>& images, Merged& merged) {
+  std::uint64_t last = 0;
+  for (const LogImage& image : images) {
+    last = std::max(last, image.evidence.last_part_seq);
+    merged.synced = std::max(merged.synced, image.evidence.synced_seq);
+    if (image.evidence.lost_synced) merged.synced = std::max(merged.synced, merged.truncate_from);
+    for (std::size_t i = 0; i + 1 < image.files.size(); ++i)
+      merged.synced = std::max(merged.synced, image.files[i].highest_seq);
   }
-  return count;
+  merged.entries_truncated = last < merged.truncate_from ? 0 : last - merged.truncate_from + 1;
 }
 
-// An incomplete entry must affect only active files, because a file is sealed only after its entries are
-// durable.
-Status check_sealed(const LogImage& image, std::uint64_t truncate_from, DamagePolicy& policy) {
-  for (std::size_t i = 0; i + 1 < image.files.size(); ++i) {
-    const FoundFile& file = image.files[i];
-    if (file.highest_seq < truncate_from) continue;
-    const auto part = std::ranges::find_if(image.parts, [&](const EntryPart& each) {
-      return each.file_id == file.id && each.seq >= truncate_from;
-    });
-    const std::uint64_t position = part == image.parts.end() ? 0 : part->position;
-    return policy.damage(
-        {"BR-2", {}, position},
-        boot_error(
-            "log q{}: entry {} is missing or incomplete, but the sealed file {} holds seq {} (from byte {}); "
-            "truncation at seq {} would begin at byte {} of a sealed file: refusing to truncate acknowledged "
-            "data",
-            image.id.value, truncate_from, file.id, file.highest_seq, position, truncate_from, position));
+// Reports an incomplete entry that had been synced. A file is sealed only after its entries are durable.
+Status report_synced_loss(const std::vector<LogImage>& images, const Merged& merged, DamagePolicy& policy) {
+  const std::uint64_t first = merged.truncate_from;
+  std::string proof = fmt::format("the logs show that the entries up to {} had been synced", merged.synced);
+  std::optional<std::uint64_t> position;
+  std::string places;
+  for (const LogImage& image : images) {
+    if (!image.evidence.unreadable.empty()) places += fmt::format(" ({})", image.evidence.unreadable);
+    const auto file =
+        std::ranges::find_if(image.files, [&](const auto& each) { return each.highest_seq >= first; });
+    if (file == image.files.end() || &*file == &image.files.back()) continue;
+    const auto part = std::ranges::lower_bound(image.parts, first, {}, &EntryPart::seq);
+    position = part != image.parts.end() && part->file_id == file->id ? part->position : 0;
+    proof = fmt::format("the sealed file {} of log q{} holds seq {} (from byte {})", file->id, image.id.value,
+                        file->highest_seq, *position);
   }
-  return {};
+  return policy.damage(
+      {"BR-2", {}, position},
+      boot_error("entry {0} is missing or incomplete{2}, but {1}, so this is not a torn write; "
+                 "refusing to truncate acknowledged data (`queenctl data truncate --from {0}` "
+                 "gives up that entry and all later ones)",
+                 first, proof, places));
 }
 
 // Returns the lowest file id that is missing below the newest file, if any.
@@ -206,7 +211,7 @@ Status check_durable_tails(const std::vector<LogImage>& images, const DurableSta
   }
   for (const auto& [log, tail] : durable.tails) {
     const LogImage* image = image_of(log);
-    const std::uint64_t end = image == nullptr ? 0 : image->highest_seq;
+    const std::uint64_t end = image == nullptr ? 0 : image->complete_seq;
     if (end >= tail) continue;
     auto done = policy.damage(
         {"BR-3", log_directory(directory, log), {}},
@@ -248,11 +253,13 @@ Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>&
     context.progress.entries(merged.replay.size());
     at += parts.size();
   }
-  merged.entries_truncated = distinct_seqs_from(all.parts, merged.truncate_from);
+  weigh_evidence(images, merged);
   if (auto done = check_first_files(images, durable, merged, policy); !done) return std::move(done).error();
-  if (merged.truncate_from == context.drop_from) return merged;  // a requested truncation may cut any file
-  for (const auto& image : images)
-    if (auto done = check_sealed(image, merged.truncate_from, policy); !done) return std::move(done).error();
+  // A requested truncation may cut any file.
+  if (merged.synced < merged.truncate_from || merged.truncate_from == context.drop_from ||
+      context.may_cut_synced)
+    return merged;
+  if (auto done = report_synced_loss(images, merged, policy); !done) return std::move(done).error();
   return merged;
 }
 

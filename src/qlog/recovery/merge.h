@@ -23,6 +23,7 @@ struct ReplayEntry {
 struct Merged {
   std::uint64_t truncate_from = 0;  // the first index to discard
   std::uint64_t entries_truncated = 0;
+  std::uint64_t synced = 0;  // the logs prove that the entries up to here had been synced
   std::vector<ReplayEntry> replay;
   std::map<LogId, std::uint64_t> tails;  // last entry to replay that has a part in the log
 };

@@ -7,6 +7,7 @@
 #include "qlog/format/layout_files.h"
 #include "qlog/format/paths.h"
 #include "qlog/queue_logs_impl.h"
+#include "qlog/recovery/cut_bytes.h"
 #include "qlog/recovery/truncate.h"
 #include "qlog/recovery/truncation_marker.h"
 
@@ -18,6 +19,16 @@ struct Directory {
   std::vector<LogId> logs;        // ascending
   std::vector<std::string> dead;  // paths
   std::vector<std::string> leftovers;
+};
+
+struct Analysis {
+  std::uint64_t drop_from = kNoTruncation;
+  std::vector<LogImage> images;
+  Merged merged;
+
+  bool cuts_synced() const {
+    return merged.synced >= merged.truncate_from && merged.truncate_from != drop_from;
+  }
 };
 
 class Recovery {
@@ -35,24 +46,18 @@ class Recovery {
     if (!directory) return std::move(directory).error();
     if (auto done = resolve_layout(*directory); !done) return std::move(done).error();
     if (auto done = check_removals(disk(), root(), durable_); !done) return std::move(done).error();
-    const auto drop_from = read_truncation(disk(), root(), durable_);
-    if (!drop_from) return drop_from.error();
-    const InspectContext context{disk(), shared_->options, durable_, progress_, policy_, *drop_from};
-    auto images = inspect_all(context, directory->logs);
-    if (!images) return std::move(images).error();
-    if (auto done = check_durable_tails(*images, durable_, root(), policy_); !done)
-      return std::move(done).error();
-    auto merged = merge(context, *images, appends_of_,
-                        [this](const ReplayEntry& at) { return read_entry_record(*shared_, at); });
-    if (!merged) return std::move(merged).error();
+    auto found = analyse(directory->logs, shared_->options.may_cut_synced && !durable_.store_missing);
+    if (found && found->cuts_synced()) found = request_cut(directory->logs, found->merged);
+    if (!found) return std::move(found).error();
 
+    if (auto done = record_cut(*found); !done) return std::move(done).error();
     if (auto done = prepare_root(*directory); !done) return std::move(done).error();
-    report(*images, *merged);
-    if (auto done = repair_logs(std::move(*images), merged->truncate_from); !done)
+    report(found->images, found->merged);
+    if (auto done = repair_logs(std::move(found->images), found->merged.truncate_from); !done)
       return std::move(done).error();
-    if (*drop_from != kNoTruncation)
+    if (found->drop_from != kNoTruncation)
       if (auto done = clear_truncation(disk(), root()); !done) return std::move(done).error();
-    recovered_.replay = std::move(merged->replay);
+    recovered_.replay = std::move(found->merged.replay);
     recovered_.durable_index = durable_.durable_index;
     recovered_.appends_of = appends_of_;
     return std::unique_ptr<QueueLogs>(
@@ -62,6 +67,44 @@ class Recovery {
  private:
   const std::string& root() const { return shared_->options.directory; }
   disk::Disk& disk() { return shared_->disk; }
+
+  Result<Analysis> analyse(const std::vector<LogId>& logs, bool may_cut_synced) {
+    const auto drop_from = read_truncation(disk(), root(), durable_);
+    if (!drop_from) return drop_from.error();
+    const InspectContext context{disk(),  shared_->options, durable_,      progress_,
+                                 policy_, *drop_from,       may_cut_synced};
+    auto images = inspect_all(context, logs);
+    if (!images) return std::move(images).error();
+    if (auto done = check_durable_tails(*images, durable_, root(), policy_); !done)
+      return std::move(done).error();
+    auto merged = merge(context, *images, appends_of_,
+                        [this](const ReplayEntry& at) { return read_entry_record(*shared_, at); });
+    if (!merged) return std::move(merged).error();
+    return Analysis{*drop_from, std::move(*images), std::move(*merged)};
+  }
+
+  Status announce_cut(const Merged& merged) {
+    const auto& before_cut = shared_->options.before_cut;
+    return before_cut ? before_cut({{merged.truncate_from}, {merged.synced}}) : Status();
+  }
+
+  // Synced entries can be in sealed files, which only a requested truncation cuts.
+  Result<Analysis> request_cut(const std::vector<LogId>& logs, const Merged& merged) {
+    Status done = announce_cut(merged);
+    if (done) done = request_truncation(disk(), root(), EntryIndex{merged.truncate_from});
+    if (!done) return std::move(done).error();
+    return analyse(logs, false);
+  }
+
+  Status record_cut(const Analysis& found) {
+    const auto cuts = find_cut_bytes(disk(), root(), found.images, found.merged.truncate_from);
+    if (!cuts) return cuts.error();
+    const auto has_torn_header = [](const LogImage& image) { return image.evidence.torn_header; };
+    if (cuts->empty() && std::ranges::none_of(found.images, has_torn_header)) return {};
+    if (auto done = announce_cut(found.merged); !done) return done;
+    keep_cut_bytes(disk(), shared_->options, *cuts, found.merged, shared_->log);
+    return {};
+  }
 
   Result<Directory> list_directory() {
     Directory found;

@@ -8,11 +8,6 @@
 namespace queen::qlog::detail {
 namespace {
 
-std::uint64_t end_below(const LogImage& image, std::uint64_t truncate_from) {
-  const auto start = std::ranges::lower_bound(image.active_starts, truncate_from, {}, &SeqStart::seq);
-  return start == image.active_starts.end() ? image.active_end : start->position;
-}
-
 Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& found, std::uint64_t end,
                     std::uint64_t truncate_from) {
   const auto file = disk.open(path, disk::Open::read_write);
@@ -72,6 +67,11 @@ SealedDirectories load_directories(disk::Disk& disk, const std::string& root, co
 
 }  // namespace
 
+std::uint64_t active_end_below(const LogImage& image, std::uint64_t truncate_from) {
+  const auto start = std::ranges::lower_bound(image.active_starts, truncate_from, {}, &SeqStart::seq);
+  return start == image.active_starts.end() ? image.active_end : start->position;
+}
+
 Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage image,
                             std::uint64_t truncate_from) {
   const std::string directory = log_directory(root, image.id);
@@ -84,7 +84,8 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   if (!image.files.empty()) {
     const FoundFile& active = image.files.back();
     state.active.id = active.id;
-    state.active.length = end_below(image, truncate_from);
+    state.active.version = active.version;
+    state.active.length = active_end_below(image, truncate_from);
     state.active.first_seq = std::min(active.first_seq, truncate_from);
     state.active.highest_seq = std::min(image.highest_seq, truncate_from - 1);
     auto done = open_and_cut(disk, record_file(root, image.id, active.id), active, state.active.length,
@@ -123,12 +124,18 @@ Status cut_file(disk::File& file, const FoundFile& found, std::uint64_t end, std
   if (found.bytes != end) {
     if (auto done = file.truncate(end); !done) return done;
   }
+  // Sync even if nothing changed: what recovery found may exist only in the page cache. The header follows,
+  // because recovery accepts a torn first seq only in an empty file.
+  if (auto done = file.sync(); !done) return done;
+  const auto before = read_file_header(file);
+  if (!before && before.error().code != Errc::corrupt) return before.error();
+  FileHeader header = before.value_or(FileHeader{.file_id = found.id});
+  if (header.first_seq == found.first_seq && header.first_seq <= truncate_from && header.sealed_bytes <= end)
+    return {};
   // Truncated indexes are reused, so the header's first seq must not exceed the next index.
-  if (found.first_seq > truncate_from) {
-    const Bytes header = encode_file_header({.file_id = found.id, .first_seq = truncate_from});
-    if (auto done = file.pwrite(0, header); !done) return done;
-  }
-  // Sync even if nothing changed: what recovery found may exist only in the page cache.
+  header.first_seq = std::min(found.first_seq, truncate_from);
+  header.sealed_bytes = std::min(header.sealed_bytes, end);
+  if (auto done = file.pwrite(0, encode_file_header(header)); !done) return done;
   return file.sync();
 }
 

@@ -11,6 +11,9 @@ namespace queen::qlog::detail {
 Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage image,
                             std::uint64_t truncate_from);
 
+// Returns where the records of the active file with a seq of `truncate_from` or above begin.
+std::uint64_t active_end_below(const LogImage& image, std::uint64_t truncate_from);
+
 // Cuts `file` to `end` bytes, lowers the first seq in its header to `truncate_from`, and syncs it. `found` is
 // its state before. Errors: unavailable, full.
 Status cut_file(disk::File& file, const FoundFile& found, std::uint64_t end, std::uint64_t truncate_from);

@@ -78,6 +78,7 @@ struct CompactionNode : Node {
   Status touch(std::uint64_t to) {
     return put({{.index = written + 1, .messages = {}, .touched = {{to}}, .note = "note"}});
   }
+  using Node::put;
   Status put(const std::vector<TestEntry>& group) {
     if (auto done = write(group); !done) return done;
     written = group.back().index;

@@ -124,7 +124,7 @@ TEST_F(LogCorruption, MissingLog) {
 
 TEST_F(LogCorruption, DamagedFileHeader) {
   for (const auto& [at, field] : std::map<std::size_t, std::string>{
-           {0, "magic"}, {8, "file id"}, {15, "file id"}, {24, "reserved"}, {31, "reserved"}}) {
+           {0, "magic"}, {8, "file id"}, {15, "first seq"}, {16, "first seq"}, {23, "first seq"}}) {
     for (const std::uint32_t id : {1U, 3U}) {
       node_.logs.reset();
       const Bytes good = node_.bytes_of(node_.file(3, id));

@@ -138,7 +138,7 @@ TEST(RecordCodec, UnknownKindsAreDamageThoughTheChecksumIsRight) {
   for (const std::uint8_t kind : {1, 4, 0x7F, 0x81, 0x82, 0x83})
     EXPECT_EQ(scan_record(with_kind(entry_record("twelve bytes"), kind)).outcome, Scan::torn) << int{kind};
   EXPECT_EQ(scan_record(with_kind(entry_record("short"), 3)).outcome, Scan::torn);
-  EXPECT_EQ(scan_record(with_kind(message_record("payload"), 2)).outcome, Scan::torn);
+  EXPECT_EQ(scan_record(with_kind(message_record("payload", false, 6), 2)).outcome, Scan::torn);
 }
 
 TEST(RecordCodec, MoreHashesThanBytesAreDamage) {

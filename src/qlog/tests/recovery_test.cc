@@ -112,8 +112,8 @@ TEST(Recovery, GapTruncatesLaterEntries) {
   node.must_open();
   node.must_write({touching(1, {3})});
   const auto kept = node.bytes_of(node.file(3, 1));
-  node.must_write({touching(2, {3})});
-  node.must_write({touching(3, {9})});
+  for (const TestEntry& unsynced : {touching(2, {3}), touching(3, {9})})
+    ASSERT_TRUE(node.logs->write_group(TestGroup({unsynced}).entries()));
   truncate_file(node, node.file(3, 1), kept.size());
   node.must_open();
   EXPECT_EQ(node.replayed(), (Indexes{1}));
@@ -156,13 +156,12 @@ TEST(Recovery, TruncatesTornTailAtEveryByte) {
   }
 }
 
-TEST(Recovery, TruncatesAtBitFlipAboveDurableIndex) {
+TEST(Recovery, TruncatesAtBitFlipInTheLastGroup) {
   Node node;
   node.must_open();
   node.must_write({push(1, 3, 1, 0, {"a"})});
   const auto kept = node.bytes_of(node.file(3, 1)).size();
-  node.must_write({push(2, 3, 1, 1, {"b"})});
-  node.must_write({push(3, 3, 1, 2, {"c"})});
+  node.must_write({push(2, 3, 1, 1, {"b"}), push(3, 3, 1, 2, {"c"})});
   node.durable = {.durable_index = 1, .qlog_durable_index = 1, .tails = {{{3}, 1}}, .files = {{{3}, {1}}}};
   node.flip(node.file(3, 1), kept + 30);
   node.must_open();

@@ -39,7 +39,9 @@ TEST(Rewrite, RecoveryAcceptsRewrittenFile) {
     node.dead_below(1, 1);
     rewrite_file_one(node);
     const Bytes fresh = node.bytes_of(node.file(5, 1));
-    EXPECT_EQ(fresh.substr(0, kFileHeaderBytes), old.substr(0, kFileHeaderBytes));
+    FileHeader header = decode_file_header(old).value();
+    header.sealed_bytes = fresh.size();
+    EXPECT_EQ(fresh.substr(0, kFileHeaderBytes), encode_file_header(header));
     for (std::size_t at = kFileHeaderBytes; at < fresh.size();) {
       const auto found = scan_record(BytesView(fresh).substr(at));
       ASSERT_EQ(found.outcome, Scan::record);

@@ -21,8 +21,19 @@ TEST(WriteGroup, IsReadableAtOnceAndAfterReopening) {
   EXPECT_EQ(node.logs->recovery().last_index, 3u);
 }
 
-TEST(WriteGroup, WritesAFileExactlyAsGolden) {
+TEST(WriteGroup, WritesAFileOfVersion2ExactlyAsGolden) {
   Node node;
+  node.options.segment_bytes = 100;
+  node.must_open();
+  node.must_write({{.index = 1, .messages = {}, .touched = {{5}}, .note = "note"},
+                   {.index = 2, .messages = {}, .touched = {{4}, {5}}, .note = "note"}});
+  node.must_write({push(3, 5, 1, 0, {"seals the file"})});
+  EXPECT_EQ(hex_lower(node.bytes_of(node.file(5, 1))), hex_lower(golden("qlog/file_v2.hex")));
+}
+
+TEST(WriteGroup, WritesAFileOfVersion1ExactlyAsGolden) {
+  Node node;
+  node.options.file_version = FileVersion::v1;
   node.must_open();
   node.must_write({push(1, 5, 1, 0, {"a", "b"}),
                    {.index = 2, .messages = {{{5}, {1}, 2, {"c"}}}, .touched = {{4}}, .note = "note"}});

@@ -63,6 +63,10 @@ class CollectFindings final : public DamagePolicy {
       reader_.message(location, found.record);
       return;
     }
+    if (!found.record.is_part()) {
+      has_padding_ = true;
+      return;
+    }
     has_part_ = true;
     if (found.record.seq <= input_.durable.durable_index) parts_.add(part_of(found, log, file.id, position));
     if (found.record.kind != RecordKind::entry) return;
@@ -75,8 +79,8 @@ class CollectFindings final : public DamagePolicy {
   void sealed_file(LogId log, const FoundFile& file, bool damaged) override {
     sort_records(index_);
     check_index(log, file, damaged);
-    // Only a rewritten file has no entry parts.
-    directories_.file({.file_id = file.id, .records = index_, .all = !damaged && has_part_});
+    // Only a rewritten file has no entry parts. Padding replaces records too.
+    directories_.file({.file_id = file.id, .records = index_, .all = !damaged && has_part_ && !has_padding_});
     reset_file_state();
   }
 
@@ -100,7 +104,7 @@ class CollectFindings final : public DamagePolicy {
  private:
   void reset_file_state() {
     index_.clear();
-    has_part_ = false;
+    has_part_ = has_padding_ = false;
   }
 
   void report_record(const char* rule, const RecordLocation& location, Boot boot, std::string_view what) {
@@ -148,7 +152,7 @@ class CollectFindings final : public DamagePolicy {
         scanner.seek((*good)->position);
         continue;
       }
-      if (found->record.kind != RecordKind::message && found->record.seq <= input_.durable.durable_index)
+      if (found->record.is_part() && found->record.seq <= input_.durable.durable_index)
         parts_.add(part_of(*found, log, file.id, position));
     }
   }
@@ -162,6 +166,7 @@ class CollectFindings final : public DamagePolicy {
   bool below_durable_ = false;      // checking entries that a boot does not read
   std::vector<IndexRecord> index_;  // the message records of the current file
   bool has_part_ = false;           // the current file has an entry part
+  bool has_padding_ = false;
 };
 
 class Verification {
@@ -294,7 +299,7 @@ class Verification {
     if (merged.entries_truncated == 0 || merged.truncate_from == drop_from_) return;
     policy_.report(Severity::note, {"RC-3", input_.directory, {}},
                    fmt::format("entry {} is missing or incomplete: the next boot truncates the logs there, "
-                               "discarding {} unacknowledged entries",
+                               "removing {} entries",
                                merged.truncate_from, merged.entries_truncated));
   }
 

@@ -172,6 +172,16 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
   append_record(batch.bytes, record, message.hashes, message.payload);
 }
 
+// The distance to the last synced entry proves to recovery that a write was not torn, and costs no sync.
+void QueueLogsImpl::encode_part(LogId log, Record record, BytesView body) {
+  LogBatch& batch = batch_for(log);
+  const std::uint64_t distance = record.seq - synced_index();
+  if (batch.log->active_version() == FileVersion::v2 && distance <= UINT32_MAX)
+    record.count = static_cast<std::uint32_t>(distance);
+  append_record(batch.bytes, record, body);
+  batch.last_seq = record.seq;
+}
+
 void QueueLogsImpl::encode(const EntryToWrite& entry) {
   for (const auto& message : entry.messages) encode_message(entry, message);
   Record record{.kind = RecordKind::entry,
@@ -182,18 +192,13 @@ void QueueLogsImpl::encode(const EntryToWrite& entry) {
                 .count = 0,
                 .created_at = entry.now_us,
                 .body = {}};
-  LogBatch& front = batch_for(entry.touched.front());
-  append_record(front.bytes, record, entry.entry);
-  front.last_seq = record.seq;
+  encode_part(entry.touched.front(), record, entry.entry);
   if (entry.touched.size() == 1) return;
   const bool copies = shared_->options.entry_copies;
   if (!copies) record.kind = RecordKind::entry_stub;
   const Bytes stub = copies ? Bytes() : encode_stub_body(entry.entry);
-  for (const LogId log : std::span(entry.touched).subspan(1)) {
-    LogBatch& batch = batch_for(log);
-    append_record(batch.bytes, record, copies ? entry.entry : BytesView(stub));
-    batch.last_seq = record.seq;
-  }
+  for (const LogId log : std::span(entry.touched).subspan(1))
+    encode_part(log, record, copies ? entry.entry : BytesView(stub));
 }
 
 // A file stays open from its write to its sync, so that no writeback error is lost. A group that touches too

@@ -36,6 +36,7 @@ SharedState::SharedState(disk::Disk& disk_in, Options options_in, Logger log_in,
     : disk(disk_in),
       options(std::move(options_in)),
       open_mode(open_mode_in),
+      file_version(options.file_version),
       files(options.fd_cache),
       log(std::move(log_in)),
       indexes(disk, log, options.maps_limit),
@@ -118,12 +119,13 @@ Log::~Log() {
   shared_.indexes.count_maps(-static_cast<std::int64_t>(directories_->size()));
 }
 
-Result<std::shared_ptr<disk::File>> Log::make_file(std::uint32_t file_id, std::uint64_t first_seq) {
-  const std::string path = record_file(shared_.options.directory, id_, file_id);
+Result<std::shared_ptr<disk::File>> Log::make_file(const FileHeader& header) {
+  const std::string path =
+      record_file(shared_.options.directory, id_, static_cast<std::uint32_t>(header.file_id));
   auto file = shared_.open(path, disk::Open::create);
   if (!file) return std::move(file).error();
   auto done = (*file)->truncate(0);
-  if (done) done = (*file)->pwrite(0, encode_file_header({.file_id = file_id, .first_seq = first_seq}));
+  if (done) done = (*file)->pwrite(0, encode_file_header(header));
   if (done) done = (*file)->sync();
   if (done) done = shared_.sync_dir(parent_directory(path));
   if (done) return std::shared_ptr<disk::File>(std::move(*file));
@@ -135,7 +137,8 @@ Result<std::shared_ptr<disk::File>> Log::make_file(std::uint32_t file_id, std::u
 Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
   const std::string& root = shared_.options.directory;
   if (auto done = shared_.disk.make_dirs(log_directory(root, id_)); !done) return done;
-  auto file = make_file(1, first_seq);
+  const FileVersion version = shared_.file_version;
+  auto file = make_file({1, first_seq, version});
   if (!file) return std::move(file).error();
   if (auto done = shared_.sync_dir(root); !done) return done;
   shared_.files.insert(first_key(1), std::move(*file), 1);
@@ -147,7 +150,8 @@ Status Log::create(std::uint64_t first_seq, std::int64_t now_us) {
              .opened_us = now_us,
              .oldest_us = 0,
              .index = {},
-             .points = {}};
+             .points = {},
+             .version = version};
   disk_bytes_ = kFileHeaderBytes;
   return {};
 }
@@ -172,35 +176,41 @@ Status Log::trim() {
   return {};
 }
 
-Status Log::take_next_file(std::uint64_t first_seq) {
+Status Log::take_next_file(const FileHeader& header) {
   if (!next_id_) {
-    auto made = make_file(active_.id + 1, first_seq);
+    auto made = make_file(header);
     if (!made) return std::move(made).error();
     writing_ = std::move(*made);
     return {};
   }
   auto file = shared_.open_file(first_key(*next_id_));
   if (!file) return std::move(file).error();
-  const Bytes header = encode_file_header({.file_id = *next_id_, .first_seq = first_seq});
-  if (auto done = (*file)->pwrite(0, header); !done) return done;
+  if (auto done = (*file)->pwrite(0, encode_file_header(header)); !done) return done;
   if (auto done = (*file)->sync(); !done) return done;
   writing_ = std::move(*file);
   return {};
 }
 
+// The records are already synced, so the length is true as soon as it reaches the disk.
+Status Log::write_seal() {
+  if (auto done = open_to_write(); !done) return done;
+  const Bytes header = encode_file_header({active_.id, active_.first_seq, active_.version, active_.length});
+  if (auto done = writing_->pwrite(0, header); !done) return done;
+  return writing_->sync();
+}
+
 Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
   INVARIANT(!has_unsynced(), "log {} rolls with unsynced records", id_.value);
   if (auto done = trim(); !done) return done;
-  if (auto done = open_to_write(); !done) return done;
-  // The file is already synced. Sync again as a precaution, because recovery does not repair sealed files.
-  if (auto done = writing_->sync(); !done) return done;
+  if (auto done = write_seal(); !done) return done;
   reach_point(shared_.options.crash_points, CrashPoint::seg_rolled);
   shared_.indexes.put(first_key(active_.id), index_path(shared_.options.directory, id_, active_.id),
                       active_.length, active_.index.encode(active_.id, active_.length));
   reach_point(shared_.options.crash_points, CrashPoint::seg_qidx_written);
-  if (auto done = take_next_file(first_seq); !done) return done;
-
   const std::uint32_t next = active_.id + 1;
+  const FileVersion version = shared_.file_version;
+  if (auto done = take_next_file({next, first_seq, version}); !done) return done;
+
   shared_.files.insert(first_key(next), std::move(writing_), 1);
   writing_.reset();
   auto sealed = std::make_shared<SealedFiles>(*sealed_);
@@ -214,7 +224,8 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
                             .opened_us = now_us,
                             .oldest_us = 0,
                             .index = {},
-                            .points = {}};
+                            .points = {},
+                            .version = version};
   const std::lock_guard guard(mutex_);
   std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
   sealed_ = std::move(sealed);
@@ -224,7 +235,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
 
 void Log::precreate() {
   if (!shared_.options.precreate || next_id_ || active_.length < shared_.options.segment_bytes / 2) return;
-  auto made = make_file(active_.id + 1, kUnusedFirstSeq);
+  auto made = make_file({active_.id + 1, kUnusedFirstSeq, shared_.file_version});
   if (!made) return;
   next_id_ = active_.id + 1;
   shared_.files.insert(first_key(*next_id_), std::move(*made), 1);

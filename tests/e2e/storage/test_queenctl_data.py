@@ -219,7 +219,7 @@ def test_inconsistent_contents_with_a_valid_checksum_are_found(copy, change, nam
 
 
 @pytest.mark.parametrize("at,data,field", [(3, b"X", "magic"), (8, struct.pack("<Q", 77), "file id"), (16, bytes(8), "first seq"),
-                                           (24, b"\1", "reserved")])
+                                           (12, bytes(4), "first seq")])
 @pytest.mark.parametrize("which", ["sealed", "active"])
 def test_a_damaged_file_header_is_found(copy, which, at, data, field):
     directory = copy("clean")

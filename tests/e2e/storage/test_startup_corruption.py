@@ -176,6 +176,7 @@ def stub_for_the_whole_entry(directory: pathlib.Path) -> list[str]:
     data = path.read_bytes()
     rest = data[whole.position + whole.length:]
     path.write_bytes(data[:whole.position] + whole.stub_of().encode() + rest)
+    write_over(path, 24, bytes(8))  # the sealed length, which would reveal the change first
     return [f"entry {whole.seq}", path.parent.name, stubs[0][0].parent.name, str(len(stubs) + 1)]
 
 
@@ -245,10 +246,11 @@ FATAL_DAMAGE = [
     ("clean", layout_file("LANES", b"65\n", "65")), ("clean", layout_file("LANES", b"0\n", '"0"')),
     ("clean", layout_file("SHARDS", b"4097\n", "4097")), ("clean", layout_file("SHARDS", b"", "")),
     ("clean", missing_file),
-    ("clean", header_field("sealed", "magic", b"QNQLOG2\0", 0)), ("clean", header_field("active", "magic", b"X", 3)),
+    ("clean", header_field("sealed", "magic", b"QNQLOG3\0", 0)), ("clean", header_field("active", "magic", b"X", 3)),
     ("clean", header_field("sealed", "file id", struct.pack("<Q", 77), 8)),
     ("clean", header_field("active", "file id", struct.pack("<Q", 0), 8)),
-    ("clean", header_field("sealed", "reserved", b"\1", 24)), ("clean", header_field("active", "reserved", b"\1", 31)),
+    ("clean", header_field("sealed", "first seq", bytes(4), 12)),
+    ("clean", header_field("sealed", "first seq", b"\1", 23)),
 ]
 
 

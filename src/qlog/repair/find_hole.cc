@@ -1,0 +1,202 @@
+// Finds the holes of a file, in open logs and in those that recovery has refused.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "qlog/format/file_scan.h"
+#include "qlog/format/paths.h"
+#include "qlog/queue_logs_impl.h"
+#include "qlog/repair/record_key.h"
+#include "qlog/verify/verify.h"
+
+namespace queen::qlog {
+namespace detail {
+namespace {
+
+class HoleSearch {
+ public:
+  HoleSearch(disk::Disk& disk, const std::string& root, const FileExtent& extent)
+      : disk_(disk), root_(root), extent_(extent) {
+    hole_.log = extent.log;
+    hole_.path = record_file(root, extent.log, extent.file_id);
+    // The index of an active file that is open cannot follow records that move.
+    hole_.may_pad = extent.sealed || extent.bytes == 0;
+  }
+
+  Result<std::optional<Hole>> run() {
+    Status done = open();
+    if (done) done = skip_valid_records();
+    if (!done) return std::move(done).error();
+    const bool length_known = extent_.sealed || extent_.bytes > 0;
+    if (length_known && hole_.begin >= end_) return std::optional<Hole>();
+    const auto bounded = find_end();
+    if (!bounded) return bounded.error();
+    if (!*bounded && extent_.bytes == 0) return std::optional<Hole>();  // left to recovery
+    if (!*bounded)
+      return Error{Errc::busy, fmt::format("{} byte {}: the damaged records may not be committed yet",
+                                           hole_.path, hole_.begin)};
+    if (extent_.sealed) read_index();
+    return std::optional(std::move(hole_));
+  }
+
+ private:
+  Status open() {
+    auto file = disk_.open(hole_.path, disk::Open::read_write);
+    if (!file) return std::move(file).error();
+    hole_.file = std::move(*file);
+    const auto size = hole_.file->size();
+    if (!size) return size.error();
+    const auto header = read_file_header(*hole_.file);
+    if (!header && header.error().code != Errc::corrupt) return header.error();
+    const bool torn = header && header->first_seq == kUnusedFirstSeq;
+    if (!header || header->file_id != extent_.file_id || (torn && *size > kFileHeaderBytes))
+      return Error{Errc::corrupt, hole_.path + ": the file header is damaged"};
+    end_ = extent_.sealed ? std::max({*size, header->sealed_bytes, extent_.bytes})
+                          : (extent_.bytes == 0 ? *size : extent_.bytes);
+    readable_ = std::min(end_, *size);
+    hole_.first_seq = hole_.seq_before = header->first_seq;
+    complete_seq_ = header->first_seq - 1;
+    return {};
+  }
+
+  Status skip_valid_records() {
+    FileScanner scanner(*hole_.file, readable_);
+    for (;;) {
+      hole_.begin = scanner.position();
+      const auto found = scanner.next();
+      if (!found) return found.error();
+      if (found->outcome != Scan::record) return {};
+      const Record& record = found->record;
+      if (const auto good = record.kind == RecordKind::message ? check_content(record) : Status(); !good)
+        return Error{Errc::corrupt,
+                     fmt::format("{} byte {}: {}", hole_.path, hole_.begin, good.error().what)};
+      if (record.seq != hole_.seq_before) hole_.before.clear();
+      if (record.kind != RecordKind::padding) hole_.before.push_back(key_of(record));
+      hole_.seq_before = record.seq;
+      hole_.first_seq = record.seq + (record.is_part() ? 1 : 0);
+      complete_seq_ = record.seq - (record.kind == RecordKind::message ? 1 : 0);
+    }
+  }
+
+  // Returns false if nothing shows that committed records are missing.
+  Result<bool> find_end() {
+    const auto next = find_valid_record(*hole_.file, readable_, hole_.begin + 1, extent_.committed.value);
+    if (!next) return next.error();
+    if (*next) {
+      hole_.end = (*next)->position;
+      hole_.last_seq = (*next)->seq;
+      if (auto done = collect_records_after(); !done) return std::move(done).error();
+    } else if (extent_.last_seq <= extent_.committed.value) {
+      hole_.end = end_;
+      hole_.last_seq = extent_.tail == 0 ? extent_.last_seq : std::min(extent_.last_seq, extent_.tail);
+    } else {
+      hole_.last_seq = extent_.tail;
+      return complete_seq_ < extent_.tail;
+    }
+    return true;
+  }
+
+  Status collect_records_after() {
+    const auto collect = [this](std::uint64_t, const ScanResult& found) {
+      if (found.record.seq > hole_.last_seq) return false;
+      if (found.record.kind != RecordKind::padding) hole_.after.push_back(key_of(found.record));
+      return true;
+    };
+    return salvage_records(*hole_.file, readable_, *hole_.end, collect, [](std::uint64_t, std::uint64_t) {});
+  }
+
+  void read_index() {
+    auto index =
+        read_index_file(disk_, index_path(root_, extent_.log, extent_.file_id), extent_.file_id, end_);
+    if (!index) return;
+    std::erase_if(index->records, [this](const IndexRecord& record) {
+      return record.position < hole_.begin || record.position >= hole_.end.value_or(end_);
+    });
+    std::ranges::sort(index->records, {}, &IndexRecord::position);
+    hole_.indexed = std::move(index->records);
+  }
+
+  disk::Disk& disk_;
+  const std::string& root_;
+  const FileExtent& extent_;
+  Hole hole_;
+  std::uint64_t end_ = 0, readable_ = 0;  // where the records should end, and how much of that exists
+  std::uint64_t complete_seq_ = 0;        // as in LogImage, for the records before the hole
+};
+
+// Lets the inspection go on after damaged records.
+class CollectSuspects final : public DamagePolicy {
+ public:
+  Status damage(const DamageLocation& location, Error error) override {
+    const std::string_view rule = location.rule;
+    if (rule != "BR-1" && rule != "BR-2" && rule != "BR-3") return error;
+    paths.insert(location.path);
+    return {};
+  }
+  std::set<std::string> paths;
+};
+
+}  // namespace
+
+Result<std::optional<Hole>> QueueLogsImpl::find_hole(LogId id, std::uint32_t file_id, EntryIndex committed) {
+  const auto log = find(id);
+  const auto found = log ? log->file(file_id) : std::nullopt;
+  if (!found) return std::optional<Hole>();
+  const auto& [file, sealed] = *found;
+  const FileKey key = log->key_of(file);
+  const FileExtent extent{id, file_id, sealed, file.bytes, file.highest_seq, committed};
+  const std::uint64_t swaps = log->swaps();
+  auto hole = qlog::find_hole(shared_->disk, shared_->options.directory, extent);
+  if (log->swaps() != swaps || !log->has(key)) return Error{Errc::busy, "the file changed while it was read"};
+  if (!hole) return hole;
+  const bool reported = std::ranges::count(shared_->damage.files(), key, &DamageReports::Damaged::file) > 0;
+  if (*hole && !reported) shared_->damage.scrubbed(key, (*hole)->begin, "damaged record");
+  if (*hole || !reported) return hole;
+  if (sealed) remove_index(shared_->disk, shared_->options.directory, extent);
+  shared_->drop(key);
+  return hole;
+}
+
+}  // namespace detail
+
+Result<std::optional<Hole>> find_hole(disk::Disk& disk, const std::string& root, const FileExtent& extent) {
+  return detail::HoleSearch(disk, root, extent).run();
+}
+
+Result<std::vector<FileExtent>> suspect_files(disk::Disk& disk, const Options& options,
+                                              const DurableState& durable) {
+  const auto logs = detail::list_logs(disk, options.directory);
+  if (!logs) return logs.error();
+  const auto drop_from = detail::read_truncation(disk, options.directory, durable);
+  if (!drop_from) return drop_from.error();
+  detail::Progress progress(nullptr, Logger(null_log(), ""));
+  detail::CollectSuspects suspects;
+  std::vector<detail::LogImage> images;
+  for (const LogId log : *logs) {
+    auto image = detail::inspect_log({disk, options, durable, progress, suspects, *drop_from, true}, log);
+    if (!image) return std::move(image).error();
+    images.push_back(std::move(*image));
+  }
+  if (auto done = detail::check_durable_tails(images, durable, options.directory, suspects); !done)
+    return std::move(done).error();
+  std::vector<FileExtent> extents;
+  for (const detail::LogImage& image : images) {
+    const auto tail = durable.tails.find(image.id);
+    for (std::size_t i = 0; i < image.files.size(); ++i) {
+      const std::uint32_t id = image.files[i].id;
+      const bool sealed = i + 1 < image.files.size();
+      if (sealed && !suspects.paths.contains(detail::record_file(options.directory, image.id, id))) continue;
+      extents.push_back({image.id, id, sealed, 0, sealed ? image.files[i + 1].first_seq - 1 : UINT64_MAX,
+                         EntryIndex{durable.durable_index}, tail == durable.tails.end() ? 0 : tail->second});
+    }
+  }
+  return extents;
+}
+
+void remove_index(disk::Disk& disk, const std::string& root, const FileExtent& extent) {
+  ignore(disk.remove_file(detail::index_path(root, extent.log, extent.file_id)),
+         "an outdated index is noticed by the next read or scrub");
+}
+
+}  // namespace queen::qlog

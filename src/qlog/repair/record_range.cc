@@ -1,0 +1,112 @@
+// Reads the records that another node needs for a repair.
+#include <algorithm>
+
+#include "qlog/format/file_scan.h"
+#include "qlog/format/paths.h"
+#include "qlog/repair/hole.h"
+
+namespace queen::qlog {
+namespace detail {
+namespace {
+
+constexpr std::size_t kRangePageBytes = 4ULL << 20;
+
+// The other node replaces what an intact range lacks by padding, so every doubt must clear `intact`.
+class RangeReader {
+ public:
+  RangeReader(std::uint64_t first_seq, std::uint64_t last_seq) : first_seq_(first_seq), last_seq_(last_seq) {}
+
+  // `next_first_seq` is that of the following file, or nullopt for the active file.
+  Status read(disk::File& file, const FileHeader& header, std::optional<std::uint64_t> next_first_seq) {
+    const auto size = file.size();
+    if (!size) return size.error();
+    seq_ = header.first_seq;
+    auto done = salvage_records(
+        file, *size, kFileHeaderBytes, [this](std::uint64_t, const ScanResult& found) { return add(found); },
+        [this](std::uint64_t, std::uint64_t) { lost_ = true; });
+    if (!done || finished_) return done;
+    // An active file has no recorded length, so its end proves nothing.
+    lost_ = lost_ || *size < header.sealed_bytes || (!next_first_seq && *size > kFileHeaderBytes);
+    end_loss(next_first_seq ? *next_first_seq - 1 : UINT64_MAX);
+    return {};
+  }
+
+  bool finished() const { return finished_; }
+  RecordRange take() { return std::move(range_); }
+
+ private:
+  void end_loss(std::uint64_t seq_after) {
+    if (std::exchange(lost_, false) && seq_ <= last_seq_ && seq_after >= first_seq_) range_.intact = false;
+  }
+
+  bool add(const ScanResult& found) {
+    const Record& record = found.record;
+    end_loss(record.seq);
+    const bool page_full = range_.records.size() >= kRangePageBytes && record.seq != added_seq_;
+    if (page_full && record.seq <= last_seq_) range_.next_seq = added_seq_ + 1;
+    finished_ = page_full || record.seq > last_seq_;
+    if (finished_) return false;
+    seq_ = record.seq + (record.is_part() ? 1 : 0);
+    if (record.seq < first_seq_ || record.kind == RecordKind::padding) return true;
+    append_record(range_.records, record, record.body);
+    added_seq_ = record.seq;
+    return true;
+  }
+
+  const std::uint64_t first_seq_, last_seq_;
+  RecordRange range_;
+  std::uint64_t seq_ = 0;  // the lowest that the next record can have
+  std::uint64_t added_seq_ = 0;
+  bool lost_ = false;  // unreadable bytes follow the last record
+  bool finished_ = false;
+};
+
+struct RangeFile {
+  std::uint32_t id = 0;
+  std::uint64_t first_seq = 0;
+};
+
+// Leaves out the files without records that have no first seq, and those that compaction has just removed.
+Result<std::vector<RangeFile>> list_range_files(disk::Disk& disk, const std::string& root, LogId log) {
+  const auto ids = list_record_files(disk, root, log);
+  if (!ids && ids.error().code != Errc::not_found) return ids.error();
+  std::vector<RangeFile> files;
+  for (const std::uint32_t id : ids.value_or(std::vector<std::uint32_t>())) {
+    const auto file = disk.open(record_file(root, log, id), disk::Open::read);
+    if (!file && file.error().code == Errc::not_found) continue;
+    if (!file) return file.error();
+    const auto size = (*file)->size();
+    if (!size) return size.error();
+    const auto header = read_file_header(**file);
+    if (header && header->first_seq != kUnusedFirstSeq) {
+      files.push_back({id, header->first_seq});
+    } else if (*size > kFileHeaderBytes) {
+      return Error{Errc::unavailable, record_file(root, log, id) + ": the file header is unreadable"};
+    }
+  }
+  return files;
+}
+
+}  // namespace
+}  // namespace detail
+
+Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root, LogId log,
+                                      std::uint64_t first_seq, std::uint64_t last_seq) {
+  const auto files = detail::list_range_files(disk, root, log);
+  if (!files) return files.error();
+  detail::RangeReader reader(first_seq, last_seq);
+  for (std::size_t i = 0; i < files->size() && (*files)[i].first_seq <= last_seq && !reader.finished(); ++i) {
+    const auto next_first_seq =
+        i + 1 < files->size() ? std::optional((*files)[i + 1].first_seq) : std::nullopt;
+    if (next_first_seq && *next_first_seq <= first_seq) continue;
+    const auto file = disk.open(detail::record_file(root, log, (*files)[i].id), disk::Open::read);
+    if (!file && file.error().code == Errc::not_found) continue;
+    if (!file) return file.error();
+    const auto header = detail::read_file_header(**file);
+    if (!header) return Error{Errc::unavailable, header.error().what};
+    if (auto done = reader.read(**file, *header, next_first_seq); !done) return std::move(done).error();
+  }
+  return reader.take();
+}
+
+}  // namespace queen::qlog
