@@ -2,6 +2,7 @@
 
 #include <atomic>
 
+#include "broker/cluster/directory_repair.h"
 #include "broker/cluster_service.h"
 
 namespace queen::app {
@@ -50,14 +51,34 @@ Logger Brokers::logger(const Group& group, std::string target) const {
 }
 
 Status Brokers::listen() {
-  if (!settings_.transport) return {};
-  for (std::size_t number = 0; number < groups_.size(); ++number) {
-    auto transport = peer::listen_tcp(transport_of_group(*settings_.transport, settings_.groups, number),
-                                      logger(*groups_[number], "peer"));
-    if (!transport) return std::move(transport).error();
-    groups_[number]->transport = std::move(*transport);
-  }
+  for (std::size_t number = 0; number < groups_.size(); ++number)
+    if (auto done = listen(number); !done) return done;
   return {};
+}
+
+Status Brokers::listen(std::size_t number) {
+  if (!settings_.transport) return {};
+  Group& group = *groups_[number];
+  group.transport.reset();
+  auto transport = peer::listen_tcp(transport_of_group(*settings_.transport, settings_.groups, number),
+                                    logger(group, "peer"));
+  if (!transport) return std::move(transport).error();
+  group.transport = std::move(*transport);
+  return {};
+}
+
+// Returns `refusal` unless the other members have repaired the directory.
+Status Brokers::repair(std::size_t number, const broker::Settings& settings, Error refusal,
+                       const Environment& world) {
+  ThreadExecutor executor("queen-repair", world.clock);
+  auto repair = broker::DirectoryRepair::start(settings, world.disk, executor, world.random,
+                                               logger(*groups_[number], "rsm"));
+  if (!repair) return refusal;
+  std::optional<Status> result;
+  executor.run_until([&] { return (result = (*repair)->result()).has_value(); });
+  repair->reset();
+  if (*result) return listen(number);
+  return Error{result->error().code, refusal.what + " (the repair failed: " + result->error().what + ")"};
 }
 
 // New pins are recorded once every group has found that no tenant with data leaves it.
@@ -70,11 +91,18 @@ Status Brokers::open(disk::Disk& disk, Clock& clock, Random& random,
     Group& group = *groups_[number];
     broker::Settings settings = broker_of_group(settings_.broker, settings_.groups, number);
     settings.moved_tenants = broker::tenants_leaving(number, *before, tenants);
-    if (settings.raft) settings.raft->transport = group.transport.get();
-    auto opened = broker::Broker::open(
-        std::move(settings), disk, clock, random, logger(group, "rsm"), [&](double share) {
-          progress((static_cast<double>(number) + share) / static_cast<double>(groups_.size()));
-        });
+    const auto open = [&] {
+      if (settings.raft) settings.raft->transport = group.transport.get();
+      return broker::Broker::open(settings, disk, clock, random, logger(group, "rsm"), [&](double share) {
+        progress((static_cast<double>(number) + share) / static_cast<double>(groups_.size()));
+      });
+    };
+    auto opened = open();
+    if (!opened && opened.error().code == Errc::corrupt) {
+      if (auto repaired = repair(number, settings, opened.error(), {disk, clock, random}); !repaired)
+        return repaired;
+      opened = open();
+    }
     if (!opened) return std::move(opened).error();
     group.broker = std::move(*opened);
   }

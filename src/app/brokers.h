@@ -33,6 +33,14 @@ class Brokers {
 
  private:
   struct Group;
+  struct Environment {
+    disk::Disk& disk;
+    Clock& clock;
+    Random& random;
+  };
+  Status listen(std::size_t number);
+  Status repair(std::size_t number, const broker::Settings& settings, Error refusal,
+                const Environment& world);
   Logger logger(const Group& group, std::string target) const;
 
   const NodeSettings& settings_;

@@ -184,7 +184,9 @@ int run(const Overrides& overrides) {
   scrub_secrets_on_fatal_signals();
 
   Node node(std::move(*settings), clock, random, *log_sink);
-  if (auto started = node.start(stop_trigger()); !started) return fatal(boot, started.error().what);
+  if (auto started = node.start(stop_trigger()); !started)
+    return fatal(boot, started.error().what,
+                 started.error().code == Errc::busy ? kExitRestart : kExitStartupError);
   wait_for_stop(signals);
   exit_on_next_signal(signals);
   const bool restart = node.needs_restart();

@@ -9,6 +9,7 @@ queen_add_module(broker
   cluster/cluster_node.cc
   cluster/command_intake.cc
   cluster/command_router.cc
+  cluster/directory_repair.cc
   cluster/peer_calls.cc
   cluster/snapshot_storage.cc
   consume/ack_flow.cc

@@ -11,6 +11,7 @@
 #include "broker/pipeline/placement.h"
 #include "machine/apply/apply.h"
 #include "replica/raft/apply_skip.h"
+#include "replica/raft/discard.h"
 #include "replica/raft/snapshot/snapshots.h"
 #include "store/schema/keys.h"
 #include "store/schema/row_versions.h"
@@ -247,12 +248,8 @@ Status create_store(const Settings& settings, OpenedStorage& opened, const Logge
 }
 
 // Creates the checkpoint file only after the logs have been found complete, so that a failed boot does not.
-Status open_logs(const Settings& settings, OpenedStorage& opened, disk::Disk& disk,
-                 qlog::ParallelRunner& runner, Clock& clock, const Logger& log) {
-  auto options = settings.logs;
-  options.directory = settings.directory + "/qlog";
-  options.clock = &clock;
-  options.crash_points = settings.crash_points;
+Status open_logs(const Settings& settings, const qlog::Options& options, OpenedStorage& opened,
+                 disk::Disk& disk, qlog::ParallelRunner& runner, const Logger& log) {
   auto logs = qlog::QueueLogs::open(disk, runner, options, opened.durable, appends_of_entry(), log);
   if (!logs) return std::move(logs).error();
   opened.logs = std::move(*logs);
@@ -311,6 +308,25 @@ void log_recovery(const OpenedStorage& opened, std::int64_t took_us, Logger& log
 
 }  // namespace
 
+qlog::Options log_options(const Settings& settings, Clock& clock) {
+  qlog::Options options = settings.logs;
+  options.directory = settings.directory + "/qlog";
+  options.cut_directory = settings.directory + "/cut";
+  options.clock = &clock;
+  options.crash_points = settings.crash_points;
+  return options;
+}
+
+Result<OpenedStorage> open_store_only(const Settings& settings, disk::Disk& disk, Clock& clock,
+                                      const Logger& log) {
+  OpenedStorage opened;
+  auto lock = lock_directory(settings.directory, disk);
+  if (!lock) return std::move(lock).error();
+  opened.lock = std::move(*lock);
+  if (auto done = open_store(settings, opened, clock, log); !done) return std::move(done).error();
+  return opened;
+}
+
 Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
                                      Clock& clock, const std::function<void(double)>& progress, Logger log,
                                      Random* random) {
@@ -320,9 +336,11 @@ Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk,
   release_reserve_if_full(settings, disk, log);
   warn_of_file_system(settings.directory, disk, log);
   opened.lock = std::move(*lock);
-  const Status prepared =
-      settings.raft ? replica::install_snapshot(disk, settings.directory, log, settings.crash_points)
-                    : check_owner(settings.directory, disk);
+  Status prepared = settings.raft
+                        ? replica::install_snapshot(disk, settings.directory, log, settings.crash_points)
+                        : check_owner(settings.directory, disk);
+  if (prepared && settings.raft)
+    prepared = replica::discard_if_requested({disk, settings.directory, *settings.raft, log}, *random);
   if (!prepared) return prepared.error();
   if (!settings.raft) replica::remove_snapshots(disk, settings.directory, log);  // those of backups
 
@@ -330,16 +348,18 @@ Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk,
   if (auto done = open_store(settings, opened, clock, log); !done) return std::move(done).error();
   if (settings.raft) {
     const replica::RaftDirectory directory{disk, settings.directory, *settings.raft, log.with_target("raft")};
-    const auto state = claim_for_raft(directory, opened, *random);
+    auto state = claim_for_raft(directory, opened, *random);
     if (!state) return state.error();
-    const auto open = [&] { return open_logs(settings, opened, disk, runner, clock, log); };
+    const auto options =
+        replica::member_log_options(directory, *state, *opened.store, log_options(settings, clock));
+    const auto open = [&] { return open_logs(settings, options, opened, disk, runner, log); };
     if (auto done = open_and_skip(directory, opened, open); !done) return std::move(done).error();
     auto raft = replica::recover_raft(directory, *state, *opened.store, *opened.logs, clock);
     if (!raft) return std::move(raft).error();
     opened.last = raft->log.last;
     opened.raft = std::move(*raft);
   } else {
-    if (auto done = open_logs(settings, opened, disk, runner, clock, log); !done)
+    if (auto done = open_logs(settings, log_options(settings, clock), opened, disk, runner, log); !done)
       return std::move(done).error();
     if (auto done = replay(opened, settings.crash_points, clock, progress, log); !done)
       return std::move(done).error();

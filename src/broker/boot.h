@@ -35,6 +35,12 @@ Result<qlog::DurableState> durable_state(const store::Store& store);
 // Checks that the store was not written by a newer build. Errors: corrupt.
 Status check_version(const store::Store& store);
 
+// Locks the directory and loads its checkpoint. The logs stay closed.
+Result<OpenedStorage> open_store_only(const Settings& settings, disk::Disk& disk, Clock& clock,
+                                      const Logger& log);
+// Returns the options of the logs in the directory of `settings`.
+qlog::Options log_options(const Settings& settings, Clock& clock);
+
 // `random` is needed only on a cluster node.
 Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
                                      Clock& clock, const std::function<void(double)>& progress, Logger log,

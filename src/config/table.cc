@@ -103,7 +103,7 @@ constexpr std::array kRows = {
     Row{"QUEEN_RAFT_HEARTBEAT_MS", Kind::integer, "100", 10, 60'000, "ms", kClusterSection,
         "Interval between the leader's heartbeats."},
     Row{"QUEEN_RAFT_PURGE_HOLD_S", Kind::integer, "600", 1, 31'536'000, "s", kClusterSection,
-        "How long the log is kept for a member that does not respond. One that is away longer may need a "
+        "How long the log is kept for a member that makes no progress. One that is away longer may need a "
         "snapshot."},
     Row{"QUEEN_RAFT_LOG_KEEP", Kind::integer, "4096", 1, 1'000'000'000, "entries", kClusterSection,
         "Log entries that are kept for other members even after QUEEN_RAFT_PURGE_HOLD_S."},

@@ -5,10 +5,13 @@ queen_add_module(replica
   membership.cc
   raft/apply_skip.cc
   raft/consensus/consensus.cc
+  raft/consensus/doubt.cc
   raft/consensus/input_checks.cc
   raft/consensus/log_index.cc
   raft/consensus/pending_writes.cc
   raft/consensus/raft_core.cc
+  raft/discard.cc
+  raft/fitness.cc
   raft/leadership.cc
   raft/log/append_stream.cc
   raft/log/entries.cc
@@ -25,6 +28,8 @@ queen_add_module(replica
   raft/raft_node.cc
   raft/raft_replicator.cc
   raft/recovery.cc
+  raft/repair/boot_repair.cc
+  raft/repair/log_repair.cc
   raft/snapshot/chunked_files.cc
   raft/snapshot/file_tree.cc
   raft/snapshot/install.cc

@@ -32,6 +32,18 @@ std::string_view name_of(Problem problem) {
       return "other_cluster";
     case Problem::unreachable:
       return "unreachable";
+    case Problem::log_in_doubt:
+      return "log_in_doubt";
+    case Problem::disk_stalled:
+      return "disk_stalled";
+    case Problem::disk_full:
+      return "disk_full";
+    case Problem::no_leader:
+      return "no_leader";
+    case Problem::behind:
+      return "behind";
+    case Problem::stopped:
+      return "stopped";
     case Problem::none:
       break;
   }

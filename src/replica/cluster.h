@@ -30,6 +30,12 @@ enum class Problem : std::uint8_t {
   removed,          // is no longer a member
   other_cluster,    // the nodes of its peer list were started with other settings, or recovered by force
   unreachable,      // has received nothing from the other members since it started
+  log_in_doubt,     // there is no leader, and a voter may have lost the end of its log
+  disk_stalled,     // its disk does not complete writes
+  disk_full,        // has no space for the snapshot that it needs
+  no_leader,        // has not heard from a leader with a majority for too long
+  behind,           // has not applied what the leader committed
+  stopped,          // has stopped after a failure
 };
 std::string_view name_of(Problem problem);
 

@@ -6,10 +6,11 @@
 namespace queen::broker {
 
 ClusterNode::ClusterNode(const NodeContext& node, Core& core, Checkpointer& checkpointer,
-                         std::function<void(Pending)> admit_here)
+                         const DiskWatermark& watermark, std::function<void(Pending)> admit_here)
     : node_(node),
       core_(core),
       checkpointer_(checkpointer),
+      watermark_(watermark),
       snapshot_storage_(make_snapshot_storage(node_, checkpointer)),
       router_(node, core),
       intake_(node, core, std::move(admit_here)),
@@ -21,10 +22,18 @@ replica::Factory ClusterNode::replicator_factory(const replica::RecoveredRaft& r
   return [this, &recovered, &executors](replica::Host host) {
     host.events.on_leader = [this] { router_.on_leader(); };
     host.events.on_message = [this](NodeId from, BytesView bytes) { return on_message(from, bytes); };
+    const auto term_at = [this](EntryIndex index) {
+      const auto store_lock = node_.store.read_lock();
+      return replica::applied_term_at(node_.store, index);
+    };
+    const auto trouble = [this] {
+      return replica::Trouble{core_.stall_us() >= Core::kLongStallUs, watermark_.closed()};
+    };
     return replica::make_raft_replicator(
-        std::move(host), {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors,
-                          node_.random, *snapshot_storage_, core_.applied(),
-                          [this] { return checkpointer_.durable(); }, node_.settings.crash_points});
+        std::move(host),
+        {*node_.settings.raft, recovered, node_.disk, node_.settings.directory, executors, node_.random,
+         *snapshot_storage_, core_.applied(), [this] { return checkpointer_.durable(); }, term_at, trouble,
+         node_.settings.crash_points});
   };
 }
 
@@ -43,7 +52,7 @@ Status ClusterNode::on_message(NodeId from, BytesView bytes) {
 
 // A short election does not make a node unready: its clients only wait a little longer.
 void ClusterNode::describe(Health& health) const {
-  const replica::ClusterStatus& status = health.cluster.emplace(core_.cluster()->status());
+  replica::ClusterStatus& status = health.cluster.emplace(core_.cluster()->status());
   const Settings& settings = node_.settings;
   const std::uint64_t commit = std::max(status.committed, status.leader_committed).value;
   const std::uint64_t behind = commit - std::min(commit, health.applied);
@@ -60,9 +69,19 @@ void ClusterNode::describe(Health& health) const {
   if (ready_at_ == 0) ready_at_ = status.leader_committed.value;
   const bool restarting = ready_at_ == 0 || health.applied < ready_at_;
   const bool taking_over = status.leader == status.self && status.role != replica::Role::leader;
+  const auto report = [&status](bool holds, replica::Problem problem, std::string_view text) {
+    if (!holds || status.problem != replica::Problem::none) return;
+    status.problem = problem;
+    status.problem_text = text;
+  };
+  report(!health.stopped_cause.empty(), replica::Problem::stopped, health.stopped_cause);
+  report(!has_quorum, replica::Problem::no_leader,
+         "this node knows no leader that a majority of the voters follows: start them, or check the network");
+  report(lags, replica::Problem::behind,
+         "this node has not applied what the leader committed: if it does not catch up, check its disk");
   health.ready = health.ready && status.problem == replica::Problem::none &&
-                 status.role != replica::Role::stopped && !status.loading_snapshot && has_quorum && !lags &&
-                 !taking_over && !restarting;
+                 status.role != replica::Role::stopped && !status.loading_snapshot && !taking_over &&
+                 !restarting;
 }
 
 void ClusterNode::stop() {

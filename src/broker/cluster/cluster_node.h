@@ -15,7 +15,7 @@ namespace queen::broker {
 class ClusterNode final : public ClusterService {
  public:
   // `admit_here` submits to `core` under admission control. The references outlive it.
-  ClusterNode(const NodeContext& node, Core& core, Checkpointer& checkpointer,
+  ClusterNode(const NodeContext& node, Core& core, Checkpointer& checkpointer, const DiskWatermark& watermark,
               std::function<void(Pending)> admit_here);
 
   // The arguments must stay valid until the factory has been called.
@@ -39,6 +39,7 @@ class ClusterNode final : public ClusterService {
   const NodeContext node_;
   Core& core_;
   Checkpointer& checkpointer_;
+  const DiskWatermark& watermark_;
   const std::unique_ptr<replica::SnapshotStorage> snapshot_storage_;
   CommandRouter router_;
   CommandIntake intake_;

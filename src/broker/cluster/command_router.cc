@@ -206,8 +206,9 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
   if (core_.cluster()->leader().id.value != 0) return std::nullopt;
   const auto status = core_.cluster()->status();
   using enum replica::Problem;
-  // These two end when the other nodes start.
-  if (status.problem != none && status.problem != founding && status.problem != unreachable)
+  // The other problems can end at any moment, such as when a node starts.
+  if (status.problem == joining || status.problem == other_directory || status.problem == removed ||
+      status.problem == other_cluster || status.problem == disk_full)
     return RequestError{"no_leader", status.problem_text};
   if (status.role == replica::Role::stopped) return RequestError{"no_leader", "this node is restarting"};
   const std::lock_guard lock(mutex_);

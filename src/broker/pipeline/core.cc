@@ -116,6 +116,8 @@ std::optional<RequestError> Core::check_accepting(const machine::Command& comman
   if (watermark_.closed() && grows(command))
     return RequestError{"storage_full", watermark_.error_text(
                                             "disk usage of the data directory is above the high watermark")};
+  if (replicator_->majority_lacks_space() && grows(command))
+    return RequestError{"storage_full", "disk usage is above the high watermark on a majority of the voters"};
   // Up to twice the depth may be queued. Internal commands, which have no deadline, are exempt: they are few
   // and must not fail.
   if (command.deadline_mono_us != 0 && queue_.size() >= 2 * settings_.command_queue_depth)

@@ -45,7 +45,7 @@ Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
           [this](const Error& cause) { on_checkpoint_error(cause); }, node.log, node.settings.crash_points),
       core_(node, checkpointer_, watermark_, memory_, ids_, core_hooks(std::move(hooks))) {
   if (!node.settings.raft) return;
-  cluster_ = std::make_unique<ClusterNode>(node, core_, checkpointer_, [this](Pending pending) {
+  cluster_ = std::make_unique<ClusterNode>(node, core_, checkpointer_, watermark_, [this](Pending pending) {
     admit_to(std::move(pending), &Pipeline::submit_here);
   });
 }
@@ -83,7 +83,8 @@ void Pipeline::submit(Pending pending) {
 
 void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
   const bool growing = grows(pending.command);
-  if (growing && watermark_.closed())
+  // In a cluster the leader decides, because every member stores what it accepts.
+  if (growing && !cluster_ && watermark_.closed())
     return pending.done(tl::unexpected(
         RequestError{"storage_full",
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));

@@ -208,7 +208,7 @@ using Effect =
 
 // The highest catalogue version that this build supports. A catalogue is a set of effect kinds and versions
 // (docs/formats/entry.md). Each entry records the lowest catalogue that includes all of its contents.
-inline constexpr std::uint32_t kKindsVersion = 9;
+inline constexpr std::uint32_t kKindsVersion = 10;
 
 // The outcome of a forwarded command. The forwarding node reads it when it applies the entry.
 struct RecordedOutcome {

@@ -92,11 +92,26 @@ void Leadership::on_read_confirmed(std::uint64_t round) {
 }
 
 bool Leadership::transfer(std::string_view reason) {
+  return transfer_among([](const MemberProgress&) { return true; }, reason);
+}
+
+void Leadership::transfer_to_fitter(Trouble trouble, std::string_view reason) {
+  const auto status = context_.consensus->status();
+  transfer_among(
+      [&](const MemberProgress& member) {
+        return peers_.trouble_of(member.id) < trouble && member.matched >= status.purged &&
+               member.matched.value + context_.settings.promote_lag_max >= status.commit.value;
+      },
+      reason);
+}
+
+bool Leadership::transfer_among(const std::function<bool(const MemberProgress&)>& eligible,
+                                std::string_view reason) {
   if (term_ == 0) return false;
   std::vector<MemberProgress> voters = peers_.own_view().progress;
-  std::erase_if(voters, [this](const MemberProgress& member) {
+  std::erase_if(voters, [&](const MemberProgress& member) {
     return member.id == context_.self() || !member.live || !context_.membership().is_voter(member.id) ||
-           peers_.is_stopping(member.id);
+           peers_.is_stopping(member.id) || !eligible(member);
   });
   if (voters.empty()) return false;
   if (context_.now_us() < transfer_.next_try_us) return true;
@@ -104,7 +119,8 @@ bool Leadership::transfer(std::string_view reason) {
   // row.
   const auto merit = [this](const MemberProgress& member) {
     const bool responsive = *member.last_ack_us <= 2 * context_.settings.heartbeat_us;
-    return std::tuple(responsive, member.id != transfer_.target, member.matched);
+    return std::tuple(responsive, member.id != transfer_.target, peers_.trouble_of(member.id) == Trouble{},
+                      member.matched);
   };
   transfer_to(std::ranges::max(voters, {}, merit).id, reason);
   return true;

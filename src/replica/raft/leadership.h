@@ -49,6 +49,8 @@ class Leadership {
   // transfer or shortly after a failed one, so that writes go on in between. Returns false if there is no
   // such voter.
   bool transfer(std::string_view reason);
+  // The same, but only to a voter that is up to date and has less than `trouble`.
+  void transfer_to_fitter(Trouble trouble, std::string_view reason);
   // Starts a transfer to `target`, which is another voter.
   void transfer_to(NodeId target, std::string_view reason);
   // Ends the epoch and fails all reads, permanently.
@@ -56,6 +58,7 @@ class Leadership {
 
  private:
   void step_down();
+  bool transfer_among(const std::function<bool(const MemberProgress&)>& eligible, std::string_view reason);
 
   RaftContext& context_;
   const PeerTracker& peers_;

@@ -1,16 +1,17 @@
 #include "replica/raft/raft_node.h"
 
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
 #include <algorithm>
 
+#include "replica/raft/discard.h"
 #include "replica/raft/log/entries.h"
 
 namespace queen::replica {
 namespace {
 
 constexpr std::int64_t kResignationUs = 3'000'000;
-// A leader whose own disk takes this long transfers its role to a follower that is ahead of it.
-constexpr std::int64_t kStalledWriteUs = 3'000'000;
-constexpr std::int64_t kDamageCheckUs = 1'000'000;
 
 std::uint32_t ticks_of(std::int64_t us) {
   return static_cast<std::uint32_t>(std::clamp<std::int64_t>(us / kTickUs, 1, 1'000'000));
@@ -41,7 +42,10 @@ RaftNode::RaftNode(const Parts& parts)
             parts.raft.applied,
             parts.raft.recovered.log.purged},
            log_events()),
-      offers_(context_, parts.snapshots, [this](const SnapshotOffer& offer) { install(offer); }),
+      fitness_({context_, peers_, leadership_, log_, parts.host.logs, parts.raft.trouble}),
+      offers_(context_, parts.snapshots,
+              {[this](const SnapshotOffer& offer) { install(offer); },
+               [this](const SnapshotOffer& offer) { make_space_for(offer); }}),
       change_runner_(context_, peers_, leadership_,
                      [this](NodeId to, const ChangeResponse& response) {
                        if (to == context_.self()) return change_requests_.on_response(response);
@@ -53,6 +57,7 @@ RaftNode::RaftNode(const Parts& parts)
       }) {
   context_.links.set_membership(context_.membership());
   peers_.on_membership();
+  use_data_version(context_.membership());
   status_.term = context_.consensus->status().term;  // no event may be delivered yet
   publish_status();
 }
@@ -93,6 +98,7 @@ void RaftNode::flush() {
   leadership_.submit();
   context_.consensus->flush();
   if (save_error_) return fail(*save_error_);
+  context_.consensus->set_abstains(has_other_directory());
   if (leadership_.update(log_.applied())) peers_.on_elected();
   log_.pump();
   publish_leader();
@@ -114,10 +120,11 @@ void RaftNode::tick_parts() {
   const bool leads = context_.consensus->status().leads;
   discovery_.tick(leads ? 0 : peers_.leader_silence_us());
   found_cluster();
+  if (leads) peers_.track_progress();
   if (leads) send_view();
   offers_.tick();
   log_.purge(std::min(parts_.raft.checkpoint(), offers_.purge_limit()));
-  check_fitness();
+  fitness_.tick();
   check_preferred_leader();
   check_resignation();
   change_runner_.tick();
@@ -127,18 +134,32 @@ void RaftNode::tick_parts() {
 
 void RaftNode::receive(NodeId from, PeerMessage message) {
   if (halted_) return;
-  if (message.to_directory != 0 && message.to_directory != state_.directory_id) {
-    const auto* raft = std::get_if<RaftMessage>(&message.body);
-    if (raft == nullptr) return;
-    discovery_.on_other_directory();
-    if (raft->kind != RaftMessage::Kind::heartbeat) return;
-    context_.links.send(from, NodeInfo{state_.directory_id, {}, message.to_directory});
-    return;
-  }
+  if (message.to_directory != 0 && message.to_directory != state_.directory_id)
+    return receive_for_other_directory(from, message);
   if (peers_.is_from_predecessor(from, message)) return;
   peers_.heard(from, message);
   discovery_.on_heard(from);
   dispatch(from, message);
+  schedule_flush();
+}
+
+bool RaftNode::has_other_directory() const {
+  const Member* self = context_.membership().find(context_.self());
+  return self != nullptr && self->directory_id != state_.directory_id;
+}
+
+// The leader learns the new id and readmits this node. A candidate may need to know that it has lost its
+// data.
+void RaftNode::receive_for_other_directory(NodeId from, PeerMessage& message) {
+  using enum RaftMessage::Kind;
+  auto* raft = std::get_if<RaftMessage>(&message.body);
+  if (raft == nullptr) return;
+  discovery_.on_other_directory();
+  if (raft->kind == heartbeat)
+    context_.links.send(from, NodeInfo{state_.directory_id, {}, message.to_directory});
+  const bool abstains = has_other_directory() || context_.membership().members.empty();
+  if ((raft->kind != vote && raft->kind != pre_vote) || !abstains || discovery_.founding()) return;
+  receive_raft(*raft);
   schedule_flush();
 }
 
@@ -156,7 +177,7 @@ void RaftNode::dispatch(NodeId from, PeerMessage& message) {
   } else if (const auto* offer = std::get_if<SnapshotOffer>(&body)) {
     offers_.on_offer(from, *offer);
   } else if (const auto* failed = std::get_if<SnapshotFailed>(&body)) {
-    offers_.on_failed(from, *failed);
+    if (offers_.on_failed(from, *failed)) parts_.on_snapshot_failed();
   } else if (const auto* request = std::get_if<ChangeRequest>(&body)) {
     change_runner_.on_request(from, *request);
   } else if (const auto* response = std::get_if<ChangeResponse>(&body)) {
@@ -164,14 +185,25 @@ void RaftNode::dispatch(NodeId from, PeerMessage& message) {
   }
 }
 
-void RaftNode::receive_raft(const RaftMessage& message) {
-  const Member* self = context_.membership().find(context_.self());
-  if (self != nullptr && self->directory_id != state_.directory_id) return;
+void RaftNode::receive_raft(RaftMessage& message) {
+  context_.consensus->set_abstains(has_other_directory());
+  // A readmitted member may have an old log. Its acknowledgments of that would be taken for its
+  // predecessor's.
+  if (message.kind == RaftMessage::Kind::append_response && message.reject &&
+      message.reject_hint < peers_.added(message.from).value)
+    message.reject_hint = message.log_term = 0;
   if (message.kind == RaftMessage::Kind::heartbeat) discovery_.on_leader_heard();
   if (message.kind == RaftMessage::Kind::timeout_now)
     preferred_.on_handed_over(message.from, context_.now_us());
   if (message.kind == RaftMessage::Kind::append_response) log_.on_append_response(message);
-  if (context_.consensus->receive(message) == Consensus::Received::lost_entries) on_entries_lost();
+  const Consensus::Received received = context_.consensus->receive(message);
+  if (received == Consensus::Received::lost_entries) on_entries_lost();
+  if (received == Consensus::Received::contradicted)
+    fail(
+        {Errc::corrupt,
+         fmt::format("node {} leads in term {} and contradicts an entry that was committed here (up to entry "
+                     "{}), so acknowledged writes exist only on this node; copy its directory, then {}",
+                     message.from.value, message.term, context_.consensus->status().commit.value, kRejoin)});
 }
 
 // The directory is an old copy. With a new id, no later leader takes it for the member that it was.
@@ -218,7 +250,12 @@ void RaftNode::send(const RaftMessage& message) {
   context_.links.send(message.to, message, member == nullptr ? 0 : member->directory_id);
 }
 
+void RaftNode::use_data_version(const Membership& membership) {
+  if (membership.data_version >= kRepairDataVersion) parts_.host.logs.upgrade_files();
+}
+
 void RaftNode::on_membership(const Membership& membership) {
+  use_data_version(membership);
   context_.links.set_membership(membership);
   peers_.on_membership();
   context_.log.info("membership", {{"index", membership.index.value},
@@ -237,6 +274,7 @@ void RaftNode::on_durable(std::uint64_t number) {
 void RaftNode::found_cluster() {
   auto membership = discovery_.take_founding_membership();
   if (!membership || !save({std::max<std::uint64_t>(state_.hard.term, 1), state_.hard.vote, {}})) return;
+  use_data_version(*membership);
   founding_ = std::move(membership);
   log_.write(0, {make_membership_entry(*founding_, 1, context_.thread.clock().wall_us())});
 }
@@ -255,9 +293,41 @@ void RaftNode::on_founded() {
 void RaftNode::install(const SnapshotOffer& offer) {
   if (halted_) return;
   halt();
-  if (offer.term > state_.hard.term && !save({offer.term, {}, state_.hard.membership_commit}))
+  if (offer.term > state_.hard.term &&
+      !save({offer.term, {}, state_.hard.membership_commit, state_.hard.doubt}))
     return events_.on_stopped(*save_error_);
   if (auto activated = parts_.snapshots.activate(); !activated) return events_.on_stopped(activated.error());
+  context_.settings.on_snapshot_staged();
+}
+
+// The others have every committed entry of a node that needs a snapshot. But only a majority without this
+// node can readmit it.
+void RaftNode::make_space_for(const SnapshotOffer& offer) {
+  if (halted_) return;
+  const RaftParts& raft = parts_.raft;
+  const auto volume = raft.disk.volume(raft.directory);
+  const auto own_bytes = discardable_bytes(raft.disk, raft.directory);
+  const auto view = peers_.view();
+  if (!volume || !own_bytes) return;
+  const auto can_readmit = [&](const MemberProgress& member) {
+    return member.id != context_.self() && member.live && member.matched >= offer.index &&
+           context_.membership().is_voter(member.id);
+  };
+  const auto others = view ? std::ranges::count_if(view->view.progress, can_readmit) : 0;
+  const bool would_fit = volume->free_bytes + *own_bytes > offer.bytes;
+  if (!would_fit || static_cast<std::size_t>(others) <= context_.membership().voters() / 2) {
+    no_space_ = {
+        context_.consensus->status().commit,
+        fmt::format("this node needs a snapshot of {} bytes, and the volume of {} has {} free: grow it{}",
+                    offer.bytes, raft.directory, volume->free_bytes,
+                    would_fit && others > 0 ? ", or start the other voters" : "")};
+    return;
+  }
+  context_.log.warn("data_discard", {{"snapshot_bytes", offer.bytes}, {"free_bytes", volume->free_bytes}});
+  halt();
+  events_.on_volume_full();  // releases the reserve
+  if (auto requested = request_discard(raft.disk, raft.directory); !requested)
+    return events_.on_stopped(requested.error());
   context_.settings.on_snapshot_staged();
 }
 
@@ -317,31 +387,14 @@ void RaftNode::check_resignation() {
   for (auto& done : std::exchange(resignation_->waiting, {})) done();
 }
 
-// A node that is damaged or stalled leaves leading to the others.
-void RaftNode::check_fitness() {
-  if (context_.now_us() >= next_damage_check_us_) {
-    next_damage_check_us_ = context_.now_us() + kDamageCheckUs;
-    damaged_ = log_.unreadable() || !parts_.host.logs.damaged_files().empty();
-  }
-  const Member* self = context_.membership().find(context_.self());
-  const bool other_directory = self != nullptr && self->directory_id != state_.directory_id;
-  context_.consensus->set_ineligible(damaged_ || other_directory);
-  const auto status = context_.consensus->status();
-  if (!status.leads) return;
-  if (damaged_) {
-    leadership_.transfer("this node has damaged log files");
-  } else if (log_.write_delay_us() > kStalledWriteUs && status.commit > status.durable) {
-    leadership_.transfer("writes to this node's disk are stalled");
-  }
-}
-
 // Within an epoch, no other transfer is running and the membership is not changing.
 void RaftNode::check_preferred_leader() {
   if (context_.settings.groups == 1 || resignation_ || !leadership_.proposing()) return;
   const LeaderView view = peers_.own_view();
   const auto target = preferred_.next_transfer(
       {context_.self(), view.term, view.last, context_.membership(), view.progress}, context_.now_us());
-  if (target) leadership_.transfer_to(*target, "that node is the preferred leader of this group");
+  if (target && peers_.trouble_of(*target) == Trouble{})
+    leadership_.transfer_to(*target, "that node is the preferred leader of this group");
 }
 
 void RaftNode::send_view() {
@@ -351,6 +404,35 @@ void RaftNode::send_view() {
   peers_.remember(view);
   for (const Member& member : context_.membership().members)
     if (member.id != context_.self()) context_.links.send(member.id, view, member.directory_id);
+}
+
+std::pair<Problem, std::string> RaftNode::problem() const {
+  if (no_space_ && no_space_->commit == context_.consensus->status().commit)
+    return {Problem::disk_full, no_space_->text};
+  auto found = discovery_.problem(state_.directory_id);
+  if (found.first != Problem::none) return found;
+  if (fitness_.left_behind())
+    return {Problem::disk_stalled, fmt::format("a write to the log has taken {} s so far: check the disk",
+                                               log_.write_delay_us() / 1'000'000)};
+  if (auto doubts = describe_doubts()) return {Problem::log_in_doubt, std::move(*doubts)};
+  return found;
+}
+
+// Returns nullopt unless doubts may be the reason that there is no leader.
+std::optional<std::string> RaftNode::describe_doubts() const {
+  const auto status = context_.consensus->status();
+  if (status.leads || peers_.leader_silence_us() < 3 * context_.settings.election_us) return std::nullopt;
+  auto [in_doubt, silent] = peers_.electorate();
+  if (status.in_doubt) in_doubt.push_back(context_.self().value);
+  if (in_doubt.empty()) return std::nullopt;
+  std::ranges::sort(in_doubt);
+  return fmt::format(
+      "recovery removed the end of the log of node {}, which may have held acknowledged writes, so an "
+      "election "
+      "needs every voter; {}",
+      fmt::join(in_doubt, ", "),
+      silent.empty() ? "if this lasts, a majority has lost such writes: see QUEEN_RAFT_FORCE_RECOVER"
+                     : fmt::format("waiting for node {}", fmt::join(silent, ", ")));
 }
 
 Role RaftNode::role_of(const Consensus::Status& status, Problem problem) const {
@@ -384,12 +466,13 @@ void RaftNode::publish_status() {
   publish_leader();
   const auto status = context_.consensus->status();
   auto view = peers_.view();
-  auto [problem, problem_text] = discovery_.problem(state_.directory_id);
+  auto [found, problem_text] = problem();
   const auto clock_offset_us = peers_.majority_clock_offset_us();
   const std::lock_guard lock(mutex_);
   clock_offset_us_ = clock_offset_us;
   status_.self = context_.self();
-  status_.role = role_of(status, problem);
+  published_us_ = context_.now_us();
+  status_.role = role_of(status, found);
   status_.purged = status.purged;
   if (const Membership& newest = discovery_.newest_membership(); status_.membership.index != newest.index)
     status_.membership = newest;
@@ -400,7 +483,7 @@ void RaftNode::publish_status() {
     status_.view_age_us = view->age_us;
     status_.quorum_age_us = view->view.quorum_age_us + view->age_us;
   }
-  status_.problem = problem;
+  status_.problem = found;
   status_.problem_text = std::move(problem_text);
   status_.loading_snapshot = offers_.loading();
   status_.cache_bytes = log_.cache_bytes();
@@ -409,9 +492,19 @@ void RaftNode::publish_status() {
   status_.counters.snapshots_offered = offers_.offered();
 }
 
+// The Raft thread waits for the disk when it saves a term or a vote. What it published before is then false.
 ClusterStatus RaftNode::status() const {
   const std::lock_guard lock(mutex_);
-  return status_;
+  const std::int64_t age_us = context_.now_us() - published_us_;
+  if (status_.role == Role::stopped || age_us <= kStalledDiskUs) return status_;
+  ClusterStatus stale = status_;
+  stale.role = Role::candidate;
+  stale.leader = {};
+  stale.problem = Problem::disk_stalled;
+  stale.problem_text =
+      fmt::format("this node has not taken part in the cluster for {} s: check whether its disk hangs",
+                  age_us / 1'000'000);
+  return stale;
 }
 
 Cluster::Leader RaftNode::leader() const {

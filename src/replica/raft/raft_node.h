@@ -5,6 +5,7 @@
 #include <functional>
 #include <mutex>
 
+#include "replica/raft/fitness.h"
 #include "replica/raft/leadership.h"
 #include "replica/raft/log/raft_log.h"
 #include "replica/raft/members/change_requests.h"
@@ -27,6 +28,8 @@ class RaftNode final : private ConsensusHost {
     Executor& loader;
     PeerLinks& links;
     Snapshots& snapshots;
+    // A member could not load a snapshot. The cause may be damage on this node that nothing has read yet.
+    std::function<void()> on_snapshot_failed;
   };
   explicit RaftNode(const Parts& parts);
 
@@ -34,6 +37,7 @@ class RaftNode final : private ConsensusHost {
   void tick();
   void receive(NodeId from, PeerMessage message);
   void on_unreachable(NodeId member);
+  void on_snapshot_progress(NodeId member) { offers_.on_progress(member); }
   // A message of another cluster was refused. `as_member`: that cluster lists this node as its member.
   void on_other_cluster(NodeId from, bool as_member);
   // Processes what has happened so far.
@@ -51,6 +55,7 @@ class RaftNode final : private ConsensusHost {
   // Thread-safe.
   Leadership& leadership() { return leadership_; }
   RaftLog& log() { return log_; }
+  const Fitness& fitness() const { return fitness_; }
   ClusterStatus status() const;
   Cluster::Leader leader() const;
   std::int64_t clock_limit_us() const;
@@ -73,20 +78,25 @@ class RaftNode final : private ConsensusHost {
   std::unique_ptr<Consensus> make_consensus(const RecoveredLog& log);
   RaftLog::Events log_events();
   void schedule_flush();
+  bool has_other_directory() const;
+  void receive_for_other_directory(NodeId from, PeerMessage& message);
   void dispatch(NodeId from, PeerMessage& message);
-  void receive_raft(const RaftMessage& message);
+  void receive_raft(RaftMessage& message);
   void on_durable(std::uint64_t number);
   void found_cluster();
   void on_founded();
   void on_entries_lost();
   void install(const SnapshotOffer& offer);
+  void make_space_for(const SnapshotOffer& offer);
+  void use_data_version(const Membership& membership);
   void fail(const Error& cause);
 
   void tick_parts();
-  void check_fitness();
   void check_preferred_leader();
   void check_resignation();
   void send_view();
+  std::pair<Problem, std::string> problem() const;
+  std::optional<std::string> describe_doubts() const;
   Role role_of(const Consensus::Status& status, Problem problem) const;
   void publish_leader();
   void publish_status();
@@ -99,6 +109,7 @@ class RaftNode final : private ConsensusHost {
   Discovery discovery_;
   Leadership leadership_;
   RaftLog log_;
+  Fitness fitness_;
   SnapshotOffers offers_;
   ChangeRunner change_runner_;
   ChangeRequests change_requests_;
@@ -106,8 +117,13 @@ class RaftNode final : private ConsensusHost {
 
   std::optional<Membership> founding_;  // the first entry, while it is being written
   std::optional<Error> save_error_;
-  bool flush_scheduled_ = false, halted_ = false, damaged_ = false;
-  std::int64_t next_view_us_ = 0, next_damage_check_us_ = 0;
+  bool flush_scheduled_ = false, halted_ = false;
+  std::int64_t next_view_us_ = 0;
+  struct NoSpace {
+    EntryIndex commit;  // it holds until this node gets further
+    std::string text;
+  };
+  std::optional<NoSpace> no_space_;
   struct Resignation {
     std::int64_t started_us = 0;
     std::vector<UniqueFunction<void()>> waiting;
@@ -117,6 +133,7 @@ class RaftNode final : private ConsensusHost {
 
   mutable std::mutex mutex_;  // guards everything below
   ClusterStatus status_;
+  std::int64_t published_us_ = 0;
   std::optional<std::int64_t> clock_offset_us_;
 };
 

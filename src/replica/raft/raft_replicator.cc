@@ -4,6 +4,7 @@
 #include <atomic>
 
 #include "replica/raft/raft_node.h"
+#include "replica/raft/repair/log_repair.h"
 
 namespace queen::replica {
 namespace {
@@ -23,12 +24,16 @@ class RaftReplicator final : public Replicator, private Cluster {
             {parts_.disk, parts_.directory, parts_.snapshot_storage, *snapshot_thread_, parts_.random,
              [this](NodeId to, BytesView bytes) { return links_.send(to, SnapshotData{bytes}); },
              host_.log.with_target("raft"), parts_.crash_points})),
-        node_({host_, parts_, *thread_, *loader_, links_, *snapshots_}) {}
+        repair_({parts_.settings, parts_.disk, parts_.directory + "/qlog", *snapshot_thread_, links_,
+                 parts_.random, host_.log.with_target("raft")},
+                repaired_node()),
+        node_({host_, parts_, *thread_, *loader_, links_, *snapshots_, [this] { examine_all_files(); }}) {}
   ~RaftReplicator() override { stop(); }
 
   void start() override {
     thread_->post([this] { node_.tick(); });
     if (parts_.settings.transport == nullptr) return;
+    snapshot_thread_->post([this] { repair_damaged_files(); });
     parts_.settings.transport->start(
         {[this](NodeId from, peer::Channel, Bytes bytes) { return on_message(from, std::move(bytes)); },
          [this](NodeId to, peer::Channel channel) {
@@ -54,6 +59,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   EntryIndex committed() const override { return status().committed; }
   EntryIndex purged() const override { return node_.log().purged(); }
   std::int64_t clock_limit_us() const override { return node_.clock_limit_us(); }
+  bool majority_lacks_space() const override { return node_.fitness().majority_lacks_space(); }
   Cluster* cluster() override { return this; }
 
   void wait_for_draining_peers() override {
@@ -96,6 +102,25 @@ class RaftReplicator final : public Replicator, private Cluster {
   }
   bool send(NodeId to, BytesView message) override { return links_.send(to, BrokerData{message}); }
 
+  LogRepair::Node repaired_node() {
+    return {[this](LogRepair::File file) {
+              return host_.logs.find_hole(file.log, file.id, node_.log().applied());
+            },
+            [this] { return node_.log().applied(); }, parts_.applied_term_at,
+            [this] { return status().membership; }};
+  }
+  void repair_damaged_files() {
+    for (const qlog::DamagedFile& file : host_.logs.damaged_files())
+      repair_.examine({file.log, file.file_id}, LogRepair::Urgent::yes);
+    snapshot_thread_->post_after(parts_.settings.election_us / 4, [this] { repair_damaged_files(); });
+  }
+  void examine_all_files() {
+    snapshot_thread_->post([this] {
+      for (const auto& [log, files] : host_.logs.files())
+        for (const std::uint32_t id : files) repair_.examine({log, id}, LogRepair::Urgent::no);
+    });
+  }
+
   void watch_draining_peers(std::int64_t until_us) {
     peers_drained_ = !node_.others_draining() || thread_->clock().mono_us() >= until_us;
     if (!peers_drained_) thread_->post_after(kTickUs, [this, until_us] { watch_draining_peers(until_us); });
@@ -125,8 +150,11 @@ class RaftReplicator final : public Replicator, private Cluster {
     }
     if (const auto* data = std::get_if<BrokerData>(&message->body))
       return host_.events.on_message(from, data->bytes);
-    if (const auto* data = std::get_if<SnapshotData>(&message->body))
+    if (const auto* data = std::get_if<SnapshotData>(&message->body)) {
+      thread_->post([this, from] { node_.on_snapshot_progress(from); });
       return snapshots_->on_message(from, data->bytes);
+    }
+    if (repair_.receive(from, *message)) return {};
     thread_->post(
         [this, from, message = std::move(*message)]() mutable { node_.receive(from, std::move(message)); });
     return {};
@@ -137,6 +165,7 @@ class RaftReplicator final : public Replicator, private Cluster {
   const std::unique_ptr<Executor> thread_, loader_, snapshot_thread_;
   PeerLinks links_;
   const std::unique_ptr<Snapshots> snapshots_;
+  LogRepair repair_;
   mutable RaftNode node_;
   std::mutex mutex_;  // guards stopped_
   bool stopped_ = false;

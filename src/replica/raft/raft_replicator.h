@@ -6,6 +6,7 @@
 #include <memory>
 #include <string>
 
+#include "replica/raft/peers/peer_message.h"
 #include "replica/raft/recovery.h"
 #include "replica/raft/snapshot/snapshots.h"
 #include "replica/replicator.h"
@@ -23,6 +24,9 @@ struct RaftParts {
   SnapshotStorage& snapshot_storage;
   EntryIndex applied;                      // at startup
   std::function<EntryIndex()> checkpoint;  // returns the index of the last durable checkpoint; thread-safe
+  // These two are thread-safe too.
+  std::function<std::uint64_t(EntryIndex)> applied_term_at;
+  std::function<Trouble()> trouble;  // as far as the owner sees it
   CrashPoints* crash_points = nullptr;
 };
 

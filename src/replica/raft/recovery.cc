@@ -11,9 +11,6 @@
 namespace queen::replica {
 namespace {
 
-constexpr std::string_view kRejoin =
-    "remove this node from the cluster, empty its directory and add it again";
-
 const Membership& latest_membership(const RecoveredLog& log) {
   return log.memberships.empty() ? log.membership : log.memberships.back();
 }
@@ -179,6 +176,40 @@ Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_da
   return state;
 }
 
+Status record_doubt(const RaftDirectory& directory, NodeState& state, EntryIndex synced) {
+  const Doubt doubt{state.hard.term, std::max(state.hard.doubt.synced, synced)};
+  if (doubt.term == 0 || doubt == state.hard.doubt) return {};
+  NodeState in_doubt = state;
+  in_doubt.hard.doubt = doubt;
+  if (auto saved = save_state(directory.disk, directory.path, in_doubt); !saved) return saved;
+  state = in_doubt;
+  return {};
+}
+
+qlog::Options member_log_options(const RaftDirectory& directory, NodeState& state, const store::View& store,
+                                 qlog::Options options) {
+  const Membership membership = checkpoint_membership(store);
+  const RaftSettings& settings = directory.settings;
+  const std::size_t voters = membership.members.empty() ? settings.peers.size() : membership.voters();
+  options.file_version = qlog::FileVersion::v1;  // until the cluster's data version is known
+  options.may_cut_synced = voters > 1 || settings.force_recover;
+  options.before_cut = [&directory, &state](const qlog::TailCut& cut) {
+    return record_doubt(directory, state, cut.synced < cut.first ? EntryIndex{} : cut.synced);
+  };
+  return options;
+}
+
+Membership checkpoint_membership(const store::View& store) {
+  return decode_membership(machine::applied_membership(store).value_or("")).value_or(Membership{});
+}
+
+std::uint64_t applied_term_at(const store::View& store, EntryIndex index) {
+  std::uint64_t found = 0;
+  for (const auto& [first, term] : machine::applied_terms(store).value_or(std::vector<machine::TermStart>()))
+    if (first <= index) found = term;
+  return found;
+}
+
 Result<RecoveredRaft> recover_raft(RaftDirectory directory, NodeState state, const store::View& store,
                                    qlog::QueueLogs& logs, Clock& clock) {
   auto log = read_log(directory, store, logs);
@@ -186,6 +217,12 @@ Result<RecoveredRaft> recover_raft(RaftDirectory directory, NodeState state, con
   RecoveredRaft raft{state, std::move(*log)};
   if (directory.settings.force_recover) {
     if (auto forced = force_recover(directory, raft, logs, clock); !forced) return std::move(forced).error();
+  }
+  // The cut may have removed a membership entry. Those before it are committed too.
+  if (HardState& hard = raft.state.hard; hard.doubt.term != 0 && hard.membership_commit > raft.log.last) {
+    hard.membership_commit = latest_membership(raft.log).index;
+    if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved)
+      return std::move(saved).error();
   }
   // Records that this directory has data, so that its loss is noticed.
   if (raft.state.hard.membership_commit < raft.log.membership.index) {

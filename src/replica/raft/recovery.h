@@ -24,6 +24,19 @@ struct RaftDirectory {
 enum class HasData : bool { no, yes };
 Result<NodeState> claim_directory(const RaftDirectory& directory, HasData has_data, Random& random);
 
+// Durably records that recovery is about to remove entries that this node may have acknowledged. `synced` is
+// as in qlog::TailCut. Errors: full, busy, unavailable.
+Status record_doubt(const RaftDirectory& directory, NodeState& state, EntryIndex synced);
+
+// Returns the options with which a member opens its logs. They refer to the first two arguments.
+qlog::Options member_log_options(const RaftDirectory& directory, NodeState& state, const store::View& store,
+                                 qlog::Options options);
+
+// Returns the membership of the checkpoint in `store`, which is empty if it has none.
+Membership checkpoint_membership(const store::View& store);
+// Returns the term of an entry that `store` has applied, or 0 if it is unknown.
+std::uint64_t applied_term_at(const store::View& store, EntryIndex index);
+
 struct RecoveredRaft {
   NodeState state;
   RecoveredLog log;

@@ -39,7 +39,7 @@ struct RaftSettings {
   std::int64_t version_check_us = 1'000'000;  // how often the leader may raise the data version; 0 = never
   std::uint32_t data_version_max = machine::kKindsVersion;  // the highest that this node can read
 
-  std::int64_t purge_hold_us = 600'000'000;  // how long the log is kept for a member that does not respond
+  std::int64_t purge_hold_us = 600'000'000;  // how long the log is kept for a member that makes no progress
   std::uint64_t log_keep = 4096;             // entries kept for it even after that
   std::uint64_t cache_bytes_max = 128ULL << 20;
   std::uint64_t promote_lag_max = 1000;  // entries

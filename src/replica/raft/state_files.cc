@@ -13,20 +13,25 @@
 namespace queen::replica {
 namespace {
 
-constexpr std::uint64_t kStateFileVersion = 1;
 constexpr std::uint64_t kStateFileBytesMax = 4096;
 
-constexpr auto kStateFields =
-    std::to_array<std::string_view>({"node", "directory", "term", "vote", "membershipCommit"});
-constexpr auto kPurgedFields = std::to_array<std::string_view>({"purged"});
+template <std::size_t N>
+struct StateFormat {
+  std::uint64_t version;
+  std::array<std::string_view, N> names;
+};
+constexpr StateFormat<5> kStateFormat{1, {"node", "directory", "term", "vote", "membershipCommit"}};
+// Only while the node is in doubt. An older build refuses the file, instead of voting.
+constexpr StateFormat<7> kDoubtFormat{
+    2, {"node", "directory", "term", "vote", "membershipCommit", "doubtTerm", "doubtSynced"}};
+constexpr StateFormat<1> kPurgedFormat{1, {"purged"}};
 
 template <std::size_t N>
-std::string encode_numbers(const std::array<std::string_view, N>& names,
-                           const std::array<std::uint64_t, N>& values) {
+std::string encode_numbers(const StateFormat<N>& format, const std::array<std::uint64_t, N>& values) {
   std::string text;
   JsonWriter out(text);
-  out.open('{').name("version").number(kStateFileVersion);
-  for (std::size_t i = 0; i < N; ++i) out.name(names[i]).number(values[i]);
+  out.open('{').name("version").number(format.version);
+  for (std::size_t i = 0; i < N; ++i) out.name(format.names[i]).number(values[i]);
   const std::string checksum = fmt::format("{:016x}", xxh3_64(text));
   out.name("checksum").text(checksum).close('}');
   return text + "\n";
@@ -34,7 +39,7 @@ std::string encode_numbers(const std::array<std::string_view, N>& names,
 
 // Encoding the values again verifies the version and the checksum.
 template <std::size_t N>
-std::optional<std::array<std::uint64_t, N>> decode_numbers(const std::array<std::string_view, N>& names,
+std::optional<std::array<std::uint64_t, N>> decode_numbers(const StateFormat<N>& format,
                                                            std::string_view text) {
   JsonValue document;
   if (!JsonScanner(text).value(document)) return std::nullopt;
@@ -42,50 +47,61 @@ std::optional<std::array<std::uint64_t, N>> decode_numbers(const std::array<std:
   if (!fields) return std::nullopt;
   std::array<std::uint64_t, N> values{};
   for (std::size_t i = 0; i < N; ++i)
-    if (const JsonValue* value = fields->find(names[i]))
+    if (const JsonValue* value = fields->find(format.names[i]))
       std::from_chars(value->text.data(), value->text.data() + value->text.size(), values[i]);
-  if (encode_numbers(names, values) != text) return std::nullopt;
+  if (encode_numbers(format, values) != text) return std::nullopt;
   return values;
 }
 
 template <std::size_t N>
-Result<std::optional<std::array<std::uint64_t, N>>> load_numbers(
-    disk::Disk& disk, const std::string& path, const std::array<std::string_view, N>& names) {
+Result<std::optional<std::array<std::uint64_t, N>>> load_numbers(disk::Disk& disk, const std::string& path,
+                                                                 const StateFormat<N>& format) {
   const auto text = disk::read_file(disk, path, kStateFileBytesMax);
   if (!text && text.error().code == Errc::not_found) return std::nullopt;
   if (!text && text.error().code != Errc::invalid) return text.error();
-  if (auto values = text ? decode_numbers(names, *text) : std::nullopt) return values;
-  return Error{Errc::corrupt, fmt::format("{} is damaged or was written by a newer build: remove this node "
-                                          "from the cluster, empty its directory and add it again",
-                                          path)};
+  if (auto values = text ? decode_numbers(format, *text) : std::nullopt) return values;
+  return Error{Errc::corrupt,
+               fmt::format("{} is damaged or was written by a newer build: {}", path, kRejoin)};
 }
 
 }  // namespace
 
 Result<std::optional<NodeState>> load_state(disk::Disk& disk, const std::string& directory) {
-  const auto loaded = load_numbers(disk, directory + "/raft/state.json", kStateFields);
+  const std::string path = directory + "/raft/state.json";
+  if (const auto loaded = load_numbers(disk, path, kStateFormat);
+      loaded || loaded.error().code != Errc::corrupt) {
+    if (!loaded) return loaded.error();
+    if (!*loaded) return std::nullopt;
+    const auto& [node, directory_id, term, vote, membership_commit] = **loaded;
+    return NodeState{{node}, directory_id, {term, {vote}, {membership_commit}}};
+  }
+  const auto loaded = load_numbers(disk, path, kDoubtFormat);
   if (!loaded) return loaded.error();
   if (!*loaded) return std::nullopt;
-  const auto& [node, directory_id, term, vote, membership_commit] = **loaded;
-  return NodeState{NodeId{node}, directory_id, {term, NodeId{vote}, EntryIndex{membership_commit}}};
+  const auto& [node, directory_id, term, vote, membership_commit, doubt_term, synced] = **loaded;
+  return NodeState{{node}, directory_id, {term, {vote}, {membership_commit}, {doubt_term, {synced}}}};
 }
 
 Status save_state(disk::Disk& disk, const std::string& directory, const NodeState& state) {
+  const auto& [term, vote, membership_commit, doubt] = state.hard;
   return disk::replace_file(
       disk, directory + "/raft/state.json",
-      encode_numbers(kStateFields, {state.node.value, state.directory_id, state.hard.term,
-                                    state.hard.vote.value, state.hard.membership_commit.value}));
+      doubt.term == 0
+          ? encode_numbers(kStateFormat,
+                           {state.node.value, state.directory_id, term, vote.value, membership_commit.value})
+          : encode_numbers(kDoubtFormat, {state.node.value, state.directory_id, term, vote.value,
+                                          membership_commit.value, doubt.term, doubt.synced.value}));
 }
 
 Result<EntryIndex> load_purged(disk::Disk& disk, const std::string& directory) {
-  const auto loaded = load_numbers(disk, directory + "/raft/purged.json", kPurgedFields);
+  const auto loaded = load_numbers(disk, directory + "/raft/purged.json", kPurgedFormat);
   if (!loaded) return loaded.error();
   return EntryIndex{*loaded ? (**loaded)[0] : 0};
 }
 
 Status save_purged(disk::Disk& disk, const std::string& directory, EntryIndex index) {
   return disk::replace_file(disk, directory + "/raft/purged.json",
-                            encode_numbers(kPurgedFields, {index.value}));
+                            encode_numbers(kPurgedFormat, {index.value}));
 }
 
 std::string force_recovered_path(const std::string& directory) {

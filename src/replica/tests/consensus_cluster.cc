@@ -282,8 +282,10 @@ void TestCluster::deliver(const Packet& packet) {
   if (!node.up()) return;
   if (packet.snapshot) {
     node.load(*packet.snapshot, packet.message.term);
-  } else if (node.raft().receive(packet.message) == Consensus::Received::lost_entries) {
-    ++node.lost_entries_reports;
+  } else {
+    const Consensus::Received received = node.raft().receive(packet.message);
+    EXPECT_NE(received, Consensus::Received::contradicted);
+    node.lost_entries_reports += received == Consensus::Received::lost_entries ? 1 : 0;
   }
   after_event(node);
 }

@@ -14,11 +14,11 @@ using Kind = RaftMessage::Kind;
 class ConsensusCluster : public ::testing::Test {
  protected:
   void SetUp() override {
-    cluster_[2].raft().set_ineligible(true);
-    cluster_[3].raft().set_ineligible(true);
+    cluster_.intercept = [](const RaftMessage& message, bool) {
+      return message.kind == Kind::pre_vote && message.from != NodeId{1};
+    };
     ASSERT_TRUE(cluster_.run_until([&] { return cluster_[1].leads(); }));
-    cluster_[2].raft().set_ineligible(false);
-    cluster_[3].raft().set_ineligible(false);
+    cluster_.intercept = nullptr;
     settle();
   }
 
@@ -36,6 +36,27 @@ class ConsensusCluster : public ::testing::Test {
     const std::uint64_t before = cluster_.history.commit();
     if (cluster_.leader() == nullptr || !cluster_.leader()->propose()) return false;
     return cluster_.run_until([&] { return cluster_.history.commit() > before; });
+  }
+
+  bool elects() {
+    return cluster_.run_until([&] { return cluster_.leader() != nullptr; });
+  }
+
+  // Restarts a node as recovery does after it has removed the last `entries` entries.
+  void restart_in_doubt(std::uint64_t id, std::size_t entries, EntryIndex synced = {}) {
+    TestNode& node = cluster_[id];
+    node.crash();
+    node.disk.log.entries.resize(node.disk.log.entries.size() - entries);
+    node.disk.state.doubt = {node.disk.state.term, synced};
+    node.start();
+  }
+
+  // Commits entries on nodes 1 and 2 only.
+  void commit_without_node_3(std::uint64_t entries) {
+    cluster_[3].crash();
+    ASSERT_TRUE(cluster_[1].propose(entries));
+    settle();
+    ASSERT_EQ(cluster_.history.commit(), cluster_[1].status().last.value);
   }
 
   TestCluster cluster_{3, 2};
@@ -167,17 +188,80 @@ TEST_F(ConsensusCluster, LateTimeoutNowCausesNoStaleRead) {
   EXPECT_EQ(cluster_[1].reads_confirmed, 1U);
 }
 
-TEST_F(ConsensusCluster, IneligibleNodeVotesButDoesNotCampaign) {
-  cluster_[2].raft().set_ineligible(true);
-  cluster_[3].raft().set_ineligible(true);
+TEST_F(ConsensusCluster, AbstainingNodeNeitherVotesNorCampaigns) {
+  cluster_[2].raft().set_abstains(true);
   cluster_[1].raft().transfer_to({2});
   cluster_.run(3);
   cluster_[1].crash();
-  EXPECT_FALSE(cluster_.run_until([&] { return cluster_.leader() != nullptr; }));
-  EXPECT_EQ(cluster_[2].status().leader, NodeId{});
+  EXPECT_FALSE(elects());
+  cluster_[2].raft().set_abstains(false);
+  EXPECT_TRUE(elects());
+}
 
-  cluster_[3].raft().set_ineligible(false);
-  EXPECT_TRUE(cluster_.run_until([&] { return cluster_[3].leads(); }));
+// The history reports a leader that lacks a committed entry.
+TEST_F(ConsensusCluster, NodeInDoubtAndALaggardWaitForTheNodeThatHasTheEntries) {
+  commit_without_node_3(8);
+  cluster_[1].crash();
+  restart_in_doubt(2, 6);
+  cluster_[3].start();
+  EXPECT_FALSE(elects());
+  cluster_[1].start();
+  EXPECT_TRUE(commits());
+  settle();
+  EXPECT_FALSE(cluster_[2].status().in_doubt);
+  EXPECT_EQ(cluster_[2].disk.state.doubt, Doubt{});
+}
+
+TEST_F(ConsensusCluster, LeaderSendsTheLostEntriesAgainWithoutAnElection) {
+  commit_without_node_3(8);
+  restart_in_doubt(2, 6);
+  EXPECT_TRUE(commits());
+  EXPECT_EQ(cluster_.history.elections(), 1U);
+  EXPECT_EQ(cluster_[2].lost_entries_reports, 0U);
+  EXPECT_FALSE(cluster_[2].status().in_doubt);
+}
+
+TEST_F(ConsensusCluster, DoubtLastsUntilTheLeadersEntriesAreDurable) {
+  commit_without_node_3(8);
+  restart_in_doubt(2, 6);
+  cluster_[2].disk_stalled = true;
+  settle();
+  EXPECT_TRUE(cluster_[2].status().in_doubt);
+}
+
+TEST_F(ConsensusCluster, ElectsALeaderWhenEveryNodeIsInDoubtAndAllAreBack) {
+  for (const std::uint64_t id : {1, 2, 3}) restart_in_doubt(id, 0);
+  cluster_[3].crash();
+  EXPECT_FALSE(elects());
+  cluster_[3].start();
+  EXPECT_TRUE(commits());
+}
+
+// A power cut that also destroys one disk.
+TEST_F(ConsensusCluster, WipedVoterCompletesTheResponsesThatNodesInDoubtNeed) {
+  for (const std::uint64_t id : {1, 2}) restart_in_doubt(id, 0);
+  cluster_[3].crash();
+  cluster_[3].disk = {};
+  cluster_[3].start();
+  EXPECT_TRUE(commits());
+}
+
+TEST_F(ConsensusCluster, NodeInDoubtVotesForALogOfALaterTerm) {
+  cluster_[3].crash();
+  cluster_[1].raft().transfer_to({2});
+  ASSERT_TRUE(commits());
+  cluster_[2].crash();
+  restart_in_doubt(3, 0);
+  settle();
+  EXPECT_TRUE(commits());
+}
+
+TEST_F(ConsensusCluster, ElectsNobodyIfAMajorityIsKnownToHaveLostEntries) {
+  commit_without_node_3(8);
+  const EntryIndex last = cluster_[1].status().last;
+  for (const std::uint64_t id : {1, 2}) restart_in_doubt(id, 6, last);
+  cluster_[3].start();
+  EXPECT_FALSE(elects());
 }
 
 TEST_F(ConsensusCluster, LeaderWithoutAMajorityStepsDown) {

@@ -69,7 +69,7 @@ void disturb(TestCluster& cluster) {
     if (cluster.chance(5)) node.start();
     if (!node.up()) continue;
     if (cluster.chance(node.disk_stalled ? 10 : 1)) node.disk_stalled = !node.disk_stalled;
-    if (cluster.chance(1)) node.raft().set_ineligible(cluster.chance(15));
+    if (cluster.chance(1)) node.raft().set_abstains(cluster.chance(15));
     if (cluster.chance(1)) node.checkpoint(cluster.random(0, 30));
     if (node.leads()) act_as_leader(cluster, node);
   }
@@ -81,7 +81,7 @@ void expect_recovery(TestCluster& cluster) {
   for (TestNode& node : cluster.nodes()) {
     node.disk_stalled = false;
     node.start();
-    node.raft().set_ineligible(false);
+    node.raft().set_abstains(false);
   }
   const std::uint64_t before = cluster.history.commit();
   EXPECT_TRUE(cluster.run_until([&] {

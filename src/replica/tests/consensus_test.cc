@@ -141,8 +141,31 @@ TEST_F(ConsensusNode, SavesThatTheSecondToLastMembershipIsCommitted) {
   EXPECT_EQ(host_.saved.membership_commit.value, 2U);
 }
 
+TEST_F(ConsensusNode, ReportsALeaderThatContradictsACommittedEntry) {
+  TestDisk disk = TestDisk::from({5, 2, founders(3)}, {2, {}, {1}});
+  disk.log.write({make_entry(6, 2)});
+  disk.checkpoint.index = 6;
+  start(disk);
+  for (const std::uint64_t index : {3, 6})  // purged, and not purged
+    EXPECT_EQ(node_->receive(from_node_2(Kind::append, 3, index, 3)), Consensus::Received::contradicted);
+  EXPECT_EQ(node_->receive(from_node_2(Kind::append, 3, 3, 1)), Consensus::Received::ok);
+  EXPECT_EQ(node_->receive(from_node_2(Kind::append, 3, 7, 3)), Consensus::Received::ok);
+}
+
+// The node had acknowledged the leader's entry 2, and was then restored from a copy that has an overruled
+// one.
+TEST_F(ConsensusNode, DoesNotCommitAnotherEntryThanTheHeartbeatMeans) {
+  TestDisk disk = founded(3);
+  disk.log.write({make_entry(2, 2)});
+  start(disk);
+  RaftMessage heartbeat = from_node_2(Kind::heartbeat, 3);
+  heartbeat.commit = 2;
+  heartbeat.commit_term = 3;
+  EXPECT_EQ(node_->receive(heartbeat), Consensus::Received::lost_entries);
+  EXPECT_EQ(node_->status().commit.value, 1U);
+}
+
 TEST_F(ConsensusNode, RestartedNodeIgnoresCandidatesForOneElectionTimeout) {
-  node_->set_ineligible(true);
   tick(kElectionTicks - 1);
   receive(from_node_2(Kind::pre_vote, 2, 1, 1));
   receive(from_node_2(Kind::vote, 2, 1, 1));
@@ -159,7 +182,8 @@ TEST_F(ConsensusNode, EmptyNodeRespondsToALeaderButNeverVotes) {
   RaftMessage request = from_node_2(Kind::vote, 2, 1, 1);
   request.transfer = true;
   receive(request);
-  EXPECT_TRUE(host_.sent.empty());
+  ASSERT_EQ(host_.sent.size(), 1U);
+  EXPECT_TRUE(std::exchange(host_.sent, {})[0].reject);
 
   receive(from_node_2(Kind::heartbeat, 2));
   receive(append_of(2, {make_entry(2, 2)}));

@@ -55,7 +55,10 @@ std::vector<PeerMessage::Body> samples() {
       ChangeRequest{0x1D, 30, {MemberChange::Kind::add_learner, {NodeId{3}}, "c:7400", "c:6632", true}},
       ChangeResponse{0x1D, {"no_quorum", "text"}, EntryIndex{9}},
       SnapshotData{"chunk"},
-      BrokerData{"command"}};
+      BrokerData{"command"},
+      Trouble{true, false},
+      RecordRequest{0x1D, LogId{4}, 7, 9},
+      RecordResponse{0x1D, 7, EntryIndex{12}, {"records", true, 8}}};
 }
 
 Bytes encode(PeerMessage::Body body) {

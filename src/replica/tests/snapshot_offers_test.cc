@@ -39,7 +39,7 @@ class SnapshotOffersTest : public RaftContextFixture {
 
   static constexpr EntryIndex kIndex{11};
   ScriptedSnapshots snapshots_;
-  SnapshotOffers offers_{context_, snapshots_, [](const SnapshotOffer&) {}};
+  SnapshotOffers offers_{context_, snapshots_, {}};
 };
 
 // Otherwise a member that restarts slowly would need another snapshot after each one.
@@ -51,6 +51,36 @@ TEST_F(SnapshotOffersTest, KeepsTheEntriesAfterAnOfferedSnapshotUntilItIsRelease
   lead_with_learner(0);
   offers_.tick();
   EXPECT_EQ(offers_.purge_limit().value, UINT64_MAX);
+}
+
+// The member answers heartbeats, so raft-rs keeps asking for its snapshot.
+TEST_F(SnapshotOffersTest, HoldsTheLogOnlyWhileTheMemberFetchesChunks) {
+  complete_snapshot();
+  const auto pass = [this](std::int64_t us) {
+    clock_.advance(us);
+    offers_.index_for(kLearner);
+    offers_.tick();
+  };
+  pass(settings_.purge_hold_us);
+  offers_.on_progress(kLearner);
+  pass(settings_.purge_hold_us);
+  EXPECT_EQ(offers_.purge_limit(), kIndex);
+  pass(1);
+  EXPECT_EQ(offers_.purge_limit().value, UINT64_MAX);
+}
+
+TEST_F(SnapshotOffersTest, WaitsTwiceAsLongAfterEachFailedTransfer) {
+  for (const std::int64_t pause_us : {2'000'000, 4'000'000, 8'000'000}) {
+    complete_snapshot();
+    snapshots_.prepared = nullptr;
+    ASSERT_TRUE(offers_.on_failed(kLearner, {1}));
+    clock_.advance(pause_us - 1);
+    offers_.tick();
+    EXPECT_FALSE(snapshots_.prepared);
+    clock_.advance(1);
+    offers_.tick();
+    ASSERT_TRUE(snapshots_.prepared);
+  }
 }
 
 // The snapshot may lack the entry that added the new directory.

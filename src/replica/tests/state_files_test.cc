@@ -31,6 +31,18 @@ TEST_F(StateFilesTest, SavedValuesSurviveAPowerLoss) {
   EXPECT_EQ(load_purged(disk_, "/data").value().value, 77U);
 }
 
+TEST_F(StateFilesTest, HasVersion2OnlyWhileTheNodeIsInDoubt) {
+  NodeState state = state_;
+  for (const Doubt doubt : {Doubt{14, EntryIndex{95}}, Doubt{}}) {
+    state.hard.doubt = doubt;
+    ASSERT_TRUE(save_state(disk_, "/data", state));
+    EXPECT_EQ(load_state(disk_, "/data").value().value().hard, state.hard);
+    EXPECT_TRUE(disk_.files()
+                    .at("/data/raft/state.json")
+                    .starts_with(doubt.term == 0 ? R"({"version":1,)" : R"({"version":2,)"));
+  }
+}
+
 TEST_F(StateFilesTest, EveryFlippedBitIsRefused) {
   ASSERT_TRUE(save_state(disk_, "/data", state_));
   const Bytes good = disk::read_file(disk_, "/data/raft/state.json", 4096).value();

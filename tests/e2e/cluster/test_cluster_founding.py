@@ -105,21 +105,3 @@ def test_a_directory_belongs_to_one_node_id(make_broker):
     broker = make_broker(QUEEN_RAFT_REPLICATOR="raft").start()
     assert broker.terminate() == 0
     assert_refuses_to_start(broker, "QUEEN_RAFT_NODE_ID", QUEEN_RAFT_NODE_ID="2")
-
-
-def test_an_empty_directory_under_a_voters_id_gets_no_entries_and_no_vote(make_cluster):
-    cluster = make_cluster(**SHORT_DEADLINES).start()
-    leader, intact, wiped = cluster.roles()
-    ledger = Ledger()
-    ledger.push(leader, 5)
-    wiped.wipe()
-    wiped.spawn()
-    wait_problem(wiped, "other_directory")
-    wait_until(lambda: cluster.leader().membership()["members"][wiped.id - 1], lambda member: member.get("state") == "other_directory")
-    ledger.push(leader, 5)
-    leader.kill9()
-    # The empty node would complete a majority. Three deadlines leave time for several elections.
-    assert [try_push(intact).status_code for _ in range(3)] == [503] * 3
-    assert (wiped.raft()["applied"], wiped.snapshots_loaded) == (0, 0)
-    leader.start()
-    ledger.check(cluster, [leader, intact])

@@ -24,10 +24,10 @@ def grown(make_cluster):
 
 def test_an_emptied_founder_does_not_serve_a_second_cluster(grown):
     founder = grown[1]
+    cluster_id = founder.get("/api/v1/raft/status").json()["clusterId"]
     founder.wipe()
-    founder.spawn(QUEEN_RAFT_ELECTION_MS="10000")  # it listens for two election timeouts before it founds
-    wait_problem(founder, "other_directory")
-    assert founder.post("/api/v1/push", ITEMS).status_code == 503
+    founder.start(QUEEN_RAFT_ELECTION_MS="10000")  # it listens for two election timeouts before it founds
+    assert (founder.get("/api/v1/raft/status").json()["clusterId"], founder.membership()["voters"]) == (cluster_id, [1, 2, 3])
 
 
 def test_a_founder_that_was_emptied_while_the_others_were_down_stops_when_they_return(grown):

@@ -64,7 +64,7 @@ function* nodeProblems(node: ClusterNode): Generator<Problem> {
   if (node.damagedFiles)
     yield bad(
       `${name} has ${plural(node.damagedFiles, 'damaged log file')}`,
-      'GET /health on that node lists them. Replace the node, or restore a backup.',
+      'GET /health on that node lists them. A member of a cluster repairs them itself; otherwise restore a backup.',
       link,
     );
   if ((node.lagEntries ?? 0) > FOLLOWER_LAG_ENTRIES_MAX)

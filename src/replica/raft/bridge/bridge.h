@@ -99,12 +99,14 @@ bool queen_raft_set_member(BridgeNode* node, const BridgeMember* member);
 void queen_raft_campaign(BridgeNode* node);
 void queen_raft_step_down(BridgeNode* node);
 
-// These four do nothing unless the node leads.
+// These five do nothing unless the node leads.
 void queen_raft_transfer(BridgeNode* node, std::uint64_t to);
 void queen_raft_read(BridgeNode* node, std::uint64_t round);
 void queen_raft_unreachable(BridgeNode* node, std::uint64_t member);
 // Makes the leader probe `member` again, and ask for another snapshot if it is still behind.
 void queen_raft_snapshot_sent(BridgeNode* node, std::uint64_t member);
+// Makes the leader forget what `member` has acknowledged, as it does when it is elected.
+void queen_raft_forget_progress(BridgeNode* node, std::uint64_t member);
 
 BridgeStatus queen_raft_status(const BridgeNode* node);
 // Includes entries that are not yet in the storage. Returns 0 outside the log.

@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <map>
 #include <span>
+#include <tuple>
 #include <utility>
 
 #include "base/invariant.h"
+#include "replica/raft/consensus/doubt.h"
 #include "replica/raft/consensus/input_checks.h"
 #include "replica/raft/consensus/pending_writes.h"
 #include "replica/raft/consensus/raft_core.h"
@@ -16,7 +18,11 @@ namespace queen::replica {
 
 struct Consensus::State {
   State(Config settings, const RecoveredLog& log, ConsensusHost& its_host)
-      : config(settings), host(its_host), core(settings, log, its_host), saved(log.state) {}
+      : config(settings),
+        host(its_host),
+        core(settings, log, its_host),
+        saved(log.state),
+        doubt(log.state.doubt) {}
 
   const Membership& membership() const { return core.log().membership(); }
   bool is_only_voter() const { return membership().voters() == 1 && membership().is_voter(config.self); }
@@ -24,6 +30,13 @@ struct Consensus::State {
   bool may_campaign() const;
   bool may_vote(const RaftMessage& request) const;
   bool accepts(const RaftMessage& message) const;
+  std::uint64_t doubt_mark() const { return doubt.term == 0 ? 0 : config.seed >> 2 | 1; }
+
+  Received receive_from_leader(const RaftMessage& message);
+  void receive_heartbeat_response(const RaftMessage& response);
+  void receive_vote_request(const RaftMessage& request);
+  void receive_vote_response(const RaftMessage& response);
+  RaftMessage with_doubts(RaftMessage message);
 
   bool save(EntryIndex membership_commit);
   void process(RaftCore::Ready ready);
@@ -36,23 +49,29 @@ struct Consensus::State {
   RaftCore core;
   PendingWrites writes;
   HardState saved;
+  Doubt doubt;
+  Tally tally;
+  // For the vote requests since the last flush, by candidate, term and kind of response.
+  std::map<std::tuple<NodeId, std::uint64_t, RaftMessage::Kind>, Ballot> ballots;
+  // On the leader: where its log ended when it first saw a member's mark, which is after that member's loss.
+  struct LogEnd {
+    std::uint64_t mark = 0, index = 0, term = 0;
+  };
+  std::map<NodeId, LogEnd> doubt_ends;
   std::uint64_t now = 0;           // in ticks since startup, as are the next two
   std::uint64_t leader_heard = 0;  // startup counts: this node may have heard one just before it
   std::map<NodeId, std::uint64_t> offer_ends;
   std::uint64_t last_read_round = 0;
-  bool started = false, ineligible = false, failed = false;
+  bool started = false, abstains = false, failed = false;
 };
 
 // The library panics if a node becomes leader with entries that are not durable. Vote requests wait for the
 // writes, which prevents that, except for the only voter: it wins without sending any.
 bool Consensus::State::may_campaign() const {
-  return is_only_voter() ? log_is_durable() : !ineligible;
+  return !abstains && (!is_only_voter() || log_is_durable());
 }
 
 bool Consensus::State::may_vote(const RaftMessage& request) const {
-  // A node without data may be a voter that has lost it. Its vote could elect a leader that lacks committed
-  // entries.
-  if (membership().members.empty()) return false;
   // The library also protects a live leader from candidates, but forgets that leader in a restart.
   return request.transfer || now - leader_heard >= config.election_ticks;
 }
@@ -61,10 +80,9 @@ bool Consensus::State::accepts(const RaftMessage& message) const {
   using Kind = RaftMessage::Kind;
   const BridgeStatus& own = core.status();
   switch (message.kind) {
-    case Kind::append:
-      return message.term < own.term || !contradicts_committed(message, core.log(), {own.commit});
     case Kind::append_response:
       return message.term != own.term || message.index <= own.last;
+    case Kind::append:
     case Kind::heartbeat:
       return true;
     case Kind::heartbeat_response:
@@ -75,17 +93,100 @@ bool Consensus::State::accepts(const RaftMessage& message) const {
     case Kind::vote_response:
     case Kind::pre_vote_response:
       // Requests leave only after the writes, so an earlier grant is not for this campaign.
-      return message.reject || log_is_durable();
+      return !vote_in(message) || log_is_durable();
     case Kind::timeout_now:
       return may_campaign();
   }
   return false;
 }
 
+Consensus::Received Consensus::State::receive_from_leader(const RaftMessage& message) {
+  const BridgeStatus own = core.status();
+  const bool heartbeat = message.kind == RaftMessage::Kind::heartbeat;
+  if (message.term < own.term) {
+    core.step(message);
+    return Received::ok;
+  }
+  if (contradicts_committed(message, core.log(), {own.commit})) return Received::contradicted;
+  if (!heartbeat) {
+    leader_heard = now;
+    core.step(message);
+    return Received::ok;
+  }
+  // A heartbeat commits only entries that this node has acknowledged, and the library takes that on trust. An
+  // old copy of a directory may lack them or have others, and a node in doubt may lack them.
+  const bool lacks_entries = message.commit > own.last;
+  const bool has_others = !lacks_entries && message.commit > own.commit && message.commit_term != 0 &&
+                          core.log().term_at({message.commit}) != message.commit_term;
+  if (has_others || (lacks_entries && doubt.term == 0)) return Received::lost_entries;
+  leader_heard = now;
+  const bool has_end =
+      message.index <= core.log().applied().value ||
+      (message.index <= own.durable && core.log().term_at({message.index}) == message.log_term);
+  if (doubt_mark_of(message) == doubt_mark() && has_end && !lacks_entries) doubt = {};
+  RaftMessage checked = message;
+  if (lacks_entries) checked.commit = 0;
+  core.step(checked);
+  return Received::ok;
+}
+
+// The library never lowers what a member has acknowledged, and would not send those entries again.
+void Consensus::State::receive_heartbeat_response(const RaftMessage& response) {
+  const BridgeStatus own = core.status();
+  const std::uint64_t mark = doubt_mark_of(response);
+  if (mark == 0) doubt_ends.erase(response.from);
+  if (mark != 0 && core.leads() && response.term == own.term && membership().find(response.from) != nullptr) {
+    LogEnd& end = doubt_ends[response.from];
+    if (end.mark != mark || end.term != own.term) end = {mark, own.last, own.term};
+    if (response.index < core.matched(response.from).value) core.forget_progress(response.from);
+  }
+  core.step(response);
+}
+
+// A node without data may be a voter that has lost it. Its vote could elect a leader that lacks committed
+// entries. It still adopts the term, so that it does not help an earlier leader after it has abstained.
+void Consensus::State::receive_vote_request(const RaftMessage& request) {
+  using enum RaftMessage::Kind;
+  ballots[{request.from, request.term, request.kind == vote ? vote_response : pre_vote_response}] =
+      abstains || membership().members.empty() ? Ballot::abstention
+                                               : ballot_for(doubt, {request.index}, request.log_term);
+  core.step(request);
+}
+
+void Consensus::State::receive_vote_response(const RaftMessage& response) {
+  const auto vote = vote_in(response);
+  if (!vote) return core.step(response);
+  for (const RaftMessage& grant : tally.add(*vote, membership())) core.step(grant);
+}
+
+// Adds what doubt.h describes to a message of the library.
+RaftMessage Consensus::State::with_doubts(RaftMessage message) {
+  using enum RaftMessage::Kind;
+  if (message.kind == append_response || message.kind == timeout_now) return message;
+  if (message.kind == heartbeat) {
+    if (const auto end = doubt_ends.find(message.to);
+        end != doubt_ends.end() && end->second.term == message.term)
+      std::tie(message.reject_hint, message.index, message.log_term) =
+          std::tie(end->second.mark, end->second.index, end->second.term);
+    return message;
+  }
+  message.reject_hint = doubt_mark();
+  if (message.kind == heartbeat_response) {
+    if (doubt.term != 0) message.index = core.status().last;
+  } else if (message.kind == vote || message.kind == pre_vote) {
+    tally.begin(message, ballot_for(doubt, {message.index}, message.log_term));
+  } else if (!message.reject) {
+    const Ballot ballot = ballots.at({message.to, message.term, message.kind});
+    return qualify_vote(std::move(message), ballot, core.status().term);
+  }
+  return message;
+}
+
 bool Consensus::State::save(EntryIndex membership_commit) {
   const HardState state{.term = core.status().term,
                         .vote = {core.status().vote},
-                        .membership_commit = std::max(saved.membership_commit, membership_commit)};
+                        .membership_commit = std::max(saved.membership_commit, membership_commit),
+                        .doubt = doubt};
   if (state != saved && !host.save(state)) failed = true;
   saved = state;
   return !failed;
@@ -119,6 +220,11 @@ void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
       host.replicate(outgoing, message.entry_count);
     return;
   }
+  if (outgoing.kind == RaftMessage::Kind::heartbeat) {
+    outgoing.commit_term = core.log().term_at({outgoing.commit});
+    if (outgoing.commit_term == 0) outgoing.commit = 0;  // purged, so the member could not check it
+  }
+  outgoing = with_doubts(std::move(outgoing));
   // A heartbeat response promises nothing about the log, and a slow disk must not look like a dead node.
   if (after_writes && !writes.empty() && outgoing.kind != RaftMessage::Kind::heartbeat_response) {
     writes.hold(std::move(outgoing));
@@ -169,13 +275,26 @@ Consensus::Received Consensus::receive(const RaftMessage& message) {
   State& state = *state_;
   if (state.failed || !is_well_formed(message, state.config.self) || !state.accepts(message))
     return Received::ok;
-  const bool heartbeat = message.kind == RaftMessage::Kind::heartbeat;
-  if ((heartbeat || message.kind == RaftMessage::Kind::append) && message.term >= state.core.status().term) {
-    // A heartbeat's commit index is at most what this node has acknowledged. The library would panic.
-    if (heartbeat && message.commit > state.core.status().last) return Received::lost_entries;
-    state.leader_heard = state.now;
+  using enum RaftMessage::Kind;
+  switch (message.kind) {
+    case append:
+    case heartbeat:
+      return state.receive_from_leader(message);
+    case heartbeat_response:
+      state.receive_heartbeat_response(message);
+      break;
+    case vote:
+    case pre_vote:
+      state.receive_vote_request(message);
+      break;
+    case vote_response:
+    case pre_vote_response:
+      state.receive_vote_response(message);
+      break;
+    case append_response:
+    case timeout_now:
+      state.core.step(message);
   }
-  state.core.step(message);
   return Received::ok;
 }
 
@@ -209,9 +328,9 @@ void Consensus::step_down() {
   if (!state_->failed && state_->core.leads()) state_->core.step_down();
 }
 
-void Consensus::set_ineligible(bool ineligible) {
-  state_->ineligible = ineligible;
-  if (ineligible && state_->core.status().role == BridgeRole::candidate) state_->core.step_down();
+void Consensus::set_abstains(bool abstains) {
+  state_->abstains = abstains;
+  if (abstains && state_->core.status().role == BridgeRole::candidate) state_->core.step_down();
 }
 
 void Consensus::unreachable(NodeId member) {
@@ -227,6 +346,8 @@ void Consensus::flush() {
   if (state.failed) return;
   if (!std::exchange(state.started, true) && state.is_only_voter() && state.may_campaign())
     state.core.campaign();
+  // An entry of a later term is newer than any that the node has lost.
+  if (state.doubt.term != 0 && term_at({state.core.status().durable}) > state.doubt.term) state.doubt = {};
   // Nothing below changes the term or the vote. The membership is the one that startup chose, or already
   // saved.
   if (!state.save(membership().index)) return;
@@ -236,6 +357,7 @@ void Consensus::flush() {
     if (!ready) break;
     state.process(std::move(*ready));
   }
+  state.ballots.clear();
 }
 
 Consensus::Status Consensus::status() const {
@@ -246,6 +368,7 @@ Consensus::Status Consensus::status() const {
           .leader = {running ? own.leader : 0},
           .leads = running && state_->core.leads(),
           .transferring = running && own.transferring,
+          .in_doubt = state_->doubt.term != 0,
           .last = log.last(),
           .commit = {own.commit},
           .purged = log.purged(),

@@ -14,11 +14,20 @@ namespace queen::replica {
 
 inline constexpr std::int64_t kTickUs = 10'000;
 
+// Set from when recovery removes the end of the log until the node has again all that it may have
+// acknowledged. See doubt.h.
+struct Doubt {
+  std::uint64_t term = 0;  // no removed entry had a later term; 0 = the node is not in doubt
+  EntryIndex synced;       // the entries up to here are known to have been synced
+  bool operator==(const Doubt&) const = default;
+};
+
 // What must be durable before the node acts on it.
 struct HardState {
   std::uint64_t term = 0;
   NodeId vote;
   EntryIndex membership_commit;  // the last membership entry that this node has acted on
+  Doubt doubt = {};
   bool operator==(const HardState&) const = default;
 };
 
@@ -76,7 +85,7 @@ class Consensus {
   struct Config {
     NodeId self;
     std::uint32_t election_ticks = 100, heartbeat_ticks = 10;  // election_ticks > heartbeat_ticks > 0
-    std::uint64_t seed = 1;                                    // of the election timeouts
+    std::uint64_t seed = 1;  // of the election timeouts; must differ in each process
   };
   // `log` must pass check_recovered_log(), and its entries must be durable. `host` must outlive it. The only
   // voter of a cluster campaigns at the first flush().
@@ -88,6 +97,7 @@ class Consensus {
   enum class Received : std::uint8_t {
     ok,            // processed, or ignored as the protocol requires
     lost_entries,  // the leader knows that this node had entries that it no longer has
+    contradicted,  // the leader has another entry in place of a committed one; the node must stop
   };
   Received receive(const RaftMessage& message);
   // Appends entries that have the current term and the next indexes. Returns false, and appends nothing,
@@ -102,8 +112,8 @@ class Consensus {
   // Transfers leadership to a voter once it has the whole log. It is abandoned after one election timeout.
   void transfer_to(NodeId voter);
   void step_down();
-  // While set, this node votes but does not campaign, unless it is the only voter.
-  void set_ineligible(bool ineligible);
+  // While set, this node neither campaigns nor votes, as if it had no data.
+  void set_abstains(bool abstains);
   // Messages to `member` were lost.
   void unreachable(NodeId member);
   // Entries up to `index`, which must not exceed status().durable_commit, can no longer be sent.
@@ -114,7 +124,7 @@ class Consensus {
   struct Status {
     std::uint64_t term = 0;
     NodeId leader;  // 0 = unknown
-    bool leads = false, transferring = false;
+    bool leads = false, transferring = false, in_doubt = false;
     EntryIndex last, commit, purged;
     EntryIndex durable;         // entries up to here are durable on this node
     EntryIndex durable_commit;  // entries up to here are also committed, and may be applied

@@ -79,12 +79,15 @@ bool is_well_formed(const RaftMessage& message, NodeId self) {
   return message.kind == RaftMessage::Kind::append ? is_well_formed_append(message) : message.entries.empty();
 }
 
-bool contradicts_committed(const RaftMessage& append, const LogIndex& log, EntryIndex commit) {
+bool contradicts_committed(const RaftMessage& message, const LogIndex& log, EntryIndex commit) {
   const auto contradicts = [&](EntryIndex index, std::uint64_t term) {
-    return index >= log.purged() && index <= commit && log.term_at(index) != term;
+    if (index < log.purged()) return term > log.term_at(log.purged());  // terms never decrease
+    return index <= commit && log.term_at(index) != term;
   };
-  return contradicts(EntryIndex{append.index}, append.log_term) ||
-         std::ranges::any_of(append.entries,
+  if (message.kind == RaftMessage::Kind::heartbeat)
+    return message.commit_term != 0 && contradicts(EntryIndex{message.commit}, message.commit_term);
+  return contradicts(EntryIndex{message.index}, message.log_term) ||
+         std::ranges::any_of(message.entries,
                              [&](const EntryPtr& entry) { return contradicts(entry->index, entry->term); });
 }
 

@@ -11,8 +11,8 @@ namespace queen::replica {
 // Returns false if no correct node sends `message` to `self`, whatever their states are.
 bool is_well_formed(const RaftMessage& message, NodeId self);
 
-// Returns whether `append` gives another term than `log` does to an entry up to `commit`.
-bool contradicts_committed(const RaftMessage& append, const LogIndex& log, EntryIndex commit);
+// Returns whether an append or a heartbeat gives another term than `log` does to an entry up to `commit`.
+bool contradicts_committed(const RaftMessage& message, const LogIndex& log, EntryIndex commit);
 
 // Returns whether a leader of `term` may append `entries` to `log`.
 bool is_valid_proposal(const std::vector<EntryPtr>& entries, const LogIndex& log, std::uint64_t term);

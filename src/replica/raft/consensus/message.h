@@ -8,7 +8,7 @@
 
 namespace queen::replica {
 
-// The fields are those of raft-rs (eraftpb.Message).
+// The fields are those of raft-rs (eraftpb.Message). doubt.h uses some that a kind leaves unused.
 struct RaftMessage {
   // The values are those of eraftpb.MessageType, and are sent to other nodes.
   enum class Kind : std::uint8_t {

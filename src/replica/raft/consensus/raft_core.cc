@@ -168,6 +168,10 @@ void RaftCore::apply(EntryIndex index) {
       const bool changed = queen_raft_set_member(node_.get(), &member);
       INVARIANT(changed, "raft-rs refused to change member {} at entry {}", id.value, index.value);
     }
+    for (const Member& old : before.members)
+      if (const Member* member = log_.membership().find(old.id);
+          member && member->directory_id != old.directory_id)
+        forget_progress(old.id);
   }
   call(queen_raft_applied, index.value);
 }

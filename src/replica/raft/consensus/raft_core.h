@@ -43,7 +43,8 @@ class RaftCore {
   void persisted(std::uint64_t number) { call(queen_raft_persisted, number); }
   // The entries of all Readys are durable.
   void all_persisted() { persisted(last_ready_); }
-  // Advances log().applied() and puts the membership as of `index` in force.
+  // Advances log().applied() and puts the membership as of `index` in force. What a member with a new
+  // data directory has acknowledged is forgotten.
   void apply(EntryIndex index);
   void purge(EntryIndex index) { log_.purge(index); }
 
@@ -53,6 +54,7 @@ class RaftCore {
   void read(std::uint64_t round) { call(queen_raft_read, round); }
   void unreachable(NodeId member) { call(queen_raft_unreachable, member.value); }
   void snapshot_sent(NodeId member) { call(queen_raft_snapshot_sent, member.value); }
+  void forget_progress(NodeId member) { call(queen_raft_forget_progress, member.value); }
 
  private:
   template <class... Arguments>

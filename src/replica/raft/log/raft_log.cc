@@ -16,6 +16,7 @@ constexpr std::uint64_t kDeliveryBytes = 4ULL << 20;
 // Kept on every node, so that a new leader rarely has to read the disk.
 constexpr std::uint64_t kCacheBytesMin = 4ULL << 20;
 constexpr std::int64_t kPurgeIntervalUs = 2'000'000;
+constexpr std::int64_t kUnreadableElections = 10;
 constexpr std::uint64_t kBlockedWritesPerLine = 500;
 
 }  // namespace
@@ -131,7 +132,8 @@ void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   const std::string what =
       fmt::format("entry {} cannot be read from the logs: {}", first.value, status.error().what);
   if (needed_here) return events_.on_failed({status.error().code, what});
-  if (!std::exchange(unreadable_, true)) context_.log.error("log_unreadable", {{"reason", what}});
+  if (!unreadable()) context_.log.error("log_unreadable", {{"reason", what}});
+  unreadable_until_us_ = context_.now_us() + kUnreadableElections * context_.settings.election_us;
 }
 
 // Compaction may remove entries only once the purge point is durable, or a restart would offer them again.

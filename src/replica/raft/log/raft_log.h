@@ -54,8 +54,8 @@ class RaftLog {
   std::uint64_t cache_bytes() const { return cache_.bytes(); }
   // Returns how long the oldest unfinished write has taken so far.
   std::int64_t write_delay_us() const;
-  // True once an entry that a follower needed could not be read.
-  bool unreadable() const { return unreadable_; }
+  // True for a while after an entry that a follower needed could not be read.
+  bool unreadable() const { return context_.now_us() < unreadable_until_us_; }
 
   // Blocks until the queued entries are durable, or cannot be written.
   void stop();
@@ -92,7 +92,7 @@ class RaftLog {
 
   std::map<NodeId, AppendStream> streams_;
   std::uint64_t streams_term_ = 0;
-  bool unreadable_ = false;
+  std::int64_t unreadable_until_us_ = 0;
 
   std::int64_t next_purge_us_ = 0;
   std::uint64_t blocked_writes_ = 0;  // writer thread

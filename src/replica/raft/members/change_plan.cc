@@ -83,14 +83,12 @@ ChangeStep reach_voters(const ChangeFacts& facts, const NodeIds& wanted, bool fo
   return next;
 }
 
-ChangeStep add_existing(const MemberChange& change, const Member& member, const ChangeFacts& facts) {
+ChangeStep add_existing(const MemberChange& change, const Member& member) {
   const std::uint64_t id = member.id.value;
   if (member.voter) return refused("already_voter", "node {} is already a voter", id);
   if (member.raft_address != change.raft_address || member.http_address != change.http_address)
     return refused("address_mismatch", "learner {} has the addresses {} and {}; remove it first", id,
                    member.raft_address, member.http_address);
-  if (progress_of(facts, member.id).other_directory)
-    return refused("address_mismatch", "learner {} had another data directory; remove it first", id);
   return MemberChangeResult{};
 }
 
@@ -99,7 +97,7 @@ ChangeStep plan_learner(const MemberChange& change, const ChangeFacts& facts) {
   for (const std::string* address : {&change.raft_address, &change.http_address})
     if (address->empty() || address->size() > kAddressBytesMax)
       return refused("bad_request", "raft and http must be addresses of 1 to {} bytes", kAddressBytesMax);
-  if (const Member* member = facts.membership.find(id)) return add_existing(change, *member, facts);
+  if (const Member* member = facts.membership.find(id)) return add_existing(change, *member);
   if (facts.membership.members.size() == kMembersMax)
     return refused("bad_request", "the cluster has {} members, which is the limit", kMembersMax);
   if (std::ranges::count(facts.membership.members, change.raft_address, &Member::raft_address) > 0)

@@ -38,6 +38,7 @@ void ChangeRunner::tick() {
   if (expired || !context_.consensus->status().leads) running_.reset();
   if (!ready()) return;
   if (running_) return advance();
+  if (const auto wiped = peers_.wiped_member()) return readmit(*wiped);
   raise_data_version();
 }
 
@@ -92,6 +93,16 @@ void ChangeRunner::finish(MemberChangeResult result) {
   if (finished_.size() == kFinishedChangesMax) finished_.pop_front();
   finished_.push_back({running_->request.id, std::move(result), context_.membership().index});
   respond_(std::exchange(running_, std::nullopt)->from, finished_.back());
+}
+
+// Until this entry is in force, messages go to the old directory, so a majority commits it without the
+// member. The member then starts from a snapshot that includes it, and with it all that it had acknowledged
+// before. It can neither vote nor acknowledge until then.
+void ChangeRunner::readmit(const Member& wiped) {
+  Membership next = context_.membership();
+  *std::ranges::find(next.members, wiped.id, &Member::id) = wiped;
+  context_.log.info("member_readmitted", {{"node", wiped.id.value}});
+  propose(std::move(next));
 }
 
 void ChangeRunner::raise_data_version() {

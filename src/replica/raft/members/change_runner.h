@@ -1,4 +1,5 @@
-// Carries out membership changes on the leader, one at a time, and raises the cluster's data version.
+// Carries out membership changes on the leader, one at a time. By itself, it readmits members that have
+// lost their data directory and raises the cluster's data version.
 #pragma once
 
 #include <deque>
@@ -37,6 +38,7 @@ class ChangeRunner {
   void probe_candidate();
   void propose(Membership next);
   void finish(MemberChangeResult result);
+  void readmit(const Member& wiped);
   void raise_data_version();
 
   RaftContext& context_;

@@ -32,7 +32,8 @@ std::uint64_t founding_hash_of(const RaftSettings& settings, const qlog::Layout&
 Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlog::Layout& layout)
     : context_(context) {
   if (!context.membership().members.empty()) return;
-  if (context.settings.join) {
+  // Founders are in term 1 until their first entry is durable. A later term was seen in an existing cluster.
+  if (context.settings.join || context.consensus->status().term > 1) {
     context.log.info("this fresh node joins an existing cluster");
     return;
   }
@@ -159,9 +160,10 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
   const bool empty = membership.members.empty();
   if (self != nullptr ? self->directory_id != directory_id
                       : empty && context_.now_us() < other_directory_until_us_)
-    return {Problem::other_directory,
-            "this node has lost data that it acknowledged: remove it from the "
-            "cluster, empty its directory and add it again"};
+    return {
+        Problem::other_directory,
+        "this node has lost data that it acknowledged; it copies the data from the leader once a majority "
+        "of the voters is running without it"};
   if (founding() && context_.now_us() < other_cluster_until_us_)
     return {Problem::other_cluster,
             "another node has a different QUEEN_RAFT_PEERS, QUEEN_QLOG_SHARDS or "
@@ -170,7 +172,10 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
   if (founding())
     return {Problem::founding, "a new cluster needs every node of QUEEN_RAFT_PEERS to be up; waiting for: " +
                                    missing_founders() + (contact_.any ? "" : "; " + address_advice())};
-  if (empty) return {Problem::joining, "this node has no data yet: add it to the cluster as a learner"};
+  if (empty)
+    return {Problem::joining,
+            "this node has no data yet; it receives a snapshot once the leader has it as a member, so add it "
+            "as a learner unless it already is"};
   if (newest_membership().find(context_.self()) == nullptr)
     return {Problem::removed, "removed from the cluster"};
   return contact_problem();

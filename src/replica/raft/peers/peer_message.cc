@@ -39,6 +39,13 @@ void visit_fields(Codec& codec, T& value) {
     codec(value.id, value.result.code, value.result.error, value.membership);
   } else if constexpr (std::is_same_v<Type, SnapshotData> || std::is_same_v<Type, BrokerData>) {
     codec(value.bytes);
+  } else if constexpr (std::is_same_v<Type, Trouble>) {
+    codec(value.faulty, value.volume_full);
+  } else if constexpr (std::is_same_v<Type, RecordRequest>) {
+    codec(value.id, value.log, value.first_seq, value.last_seq);
+  } else if constexpr (std::is_same_v<Type, RecordResponse>) {
+    codec(value.id, value.first_seq, value.committed, value.range.intact, value.range.next_seq,
+          value.range.records);
   } else {
     static_assert(std::is_same_v<Type, PeerMessage>);
     codec(value.cluster_id, value.to_directory, value.wall_us, value.data_version_max, value.phase,

@@ -4,6 +4,7 @@
 #include <memory>
 #include <variant>
 
+#include "qlog/repair/hole.h"
 #include "replica/cluster.h"
 #include "replica/raft/consensus/message.h"
 #include "replica/raft/snapshot/snapshots.h"
@@ -55,6 +56,28 @@ struct BrokerData {
   BytesView bytes;
 };
 
+// The data version from which nodes understand the messages below, and queue-log files of version 2.
+inline constexpr std::uint32_t kRepairDataVersion = 10;
+
+// What speaks against a member as the leader. It repeats this to the leader for as long as any field is set.
+struct Trouble {
+  bool faulty = false;       // its disk is stalled, or has damage that is not repaired yet
+  bool volume_full = false;  // above the high watermark
+  auto operator<=>(const Trouble&) const = default;
+};
+
+// Asks for the records of one log, for a repair. See qlog/repair/hole.h.
+struct RecordRequest {
+  std::uint64_t id = 0;
+  LogId log;
+  std::uint64_t first_seq = 0, last_seq = 0;
+};
+struct RecordResponse {
+  std::uint64_t id = 0, first_seq = 0;  // of the request
+  EntryIndex committed;                 // what the sender had applied before it read the records
+  qlog::RecordRange range;
+};
+
 // How far a node has got in shutting down.
 enum class Phase : std::uint8_t {
   running,
@@ -68,8 +91,9 @@ struct PeerMessage {
   std::int64_t wall_us = 0;        // the sender's clock
   std::uint32_t data_version_max = 0;
   // The index of the alternative is sent, so add new ones at the end.
-  using Body = std::variant<RaftMessage, Probe, NodeInfo, LeaderView, SnapshotOffer, SnapshotFailed,
-                            ChangeRequest, ChangeResponse, SnapshotData, BrokerData>;
+  using Body =
+      std::variant<RaftMessage, Probe, NodeInfo, LeaderView, SnapshotOffer, SnapshotFailed, ChangeRequest,
+                   ChangeResponse, SnapshotData, BrokerData, Trouble, RecordRequest, RecordResponse>;
   Body body;
   Phase phase = Phase::running;
 };

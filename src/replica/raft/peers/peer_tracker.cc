@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "replica/raft/consensus/doubt.h"
+
 namespace queen::replica {
 namespace {
 
@@ -27,6 +29,10 @@ void PeerTracker::heard(NodeId from, const PeerMessage& message) {
   if (const auto* raft = std::get_if<RaftMessage>(&message.body)) heard_raft(peer, *raft);
   if (peer == nullptr) return;
   if (const auto* info = std::get_if<NodeInfo>(&message.body)) heard_info(from, *peer, *info);
+  if (const auto* trouble = std::get_if<Trouble>(&message.body)) {
+    peer->reported.trouble = *trouble;
+    peer->reported.trouble_until_us = context_.now_us() + context_.settings.election_us;
+  }
   peer->clock_offset_us = message.wall_us - context_.now_us();
   peer->data_version_max = message.data_version_max;
   peer->phase = message.phase;
@@ -50,30 +56,42 @@ void PeerTracker::heard_raft(Tracked* peer, const RaftMessage& message) {
   const std::uint64_t term = context_.consensus->status().term;
   if ((message.kind == append || message.kind == heartbeat) && message.term >= term)
     leader_heard_us_ = context_.now_us();
+  if (peer != nullptr && message.kind != append_response)
+    peer->reported.in_doubt = message.kind != heartbeat && doubt_mark_of(message) != 0;
   const bool acknowledges = message.kind == append_response || message.kind == heartbeat_response;
   if (peer == nullptr || !acknowledges || message.term != term) return;
   peer->acknowledged_us = context_.now_us();
-  peer->other_directory = false;
+  peer->other_directory = 0;
 }
 
 // Only a node that lacks the directory responds to its id.
 void PeerTracker::heard_info(NodeId from, Tracked& peer, const NodeInfo& info) {
   if (info.responds_to != peer.directory_id) return;
-  peer.other_directory = true;
+  peer.other_directory = info.directory_id;
   if (!context_.consensus->status().leads) return;
   if (context_.now_us() < next_warning_us_) return;
   next_warning_us_ = context_.now_us() + kDirectoryWarningUs;
   Logger(context_.log)
-      .error("other_directory", {{"node", from.value},
-                                 {"reason",
-                                  "it has lost its data; remove the member, empty its "
-                                  "directory and add it again"}});
+      .warn("other_directory",
+            {{"node", from.value}, {"reason", "it has lost its data, and rejoins once the others agree"}});
 }
 
 void PeerTracker::on_elected() {
   for (auto& [id, peer] : peers_) {
     peer.since_us = context_.now_us();
     peer.acknowledged_us.reset();
+    peer.progress = {{}, context_.now_us()};
+  }
+}
+
+// A member whose disk hangs still answers heartbeats.
+void PeerTracker::track_progress() {
+  const EntryIndex commit = context_.consensus->status().commit;
+  for (auto& [id, peer] : peers_) {
+    const EntryIndex matched = context_.consensus->matched(id);
+    if (matched > std::exchange(peer.progress.matched, matched)) peer.progress.at_us = context_.now_us();
+    if (matched >= commit)
+      peer.progress.at_us = std::max(peer.progress.at_us, peer.acknowledged_us.value_or(0));
   }
 }
 
@@ -85,7 +103,7 @@ void PeerTracker::on_membership() {
     if (peer.directory_id == member.directory_id) continue;
     peer = {};
     peer.directory_id = member.directory_id;
-    peer.since_us = context_.now_us();
+    peer.since_us = peer.progress.at_us = context_.now_us();
     if (tracking_) peer.added = context_.membership().index;
   }
   peers_ = std::move(peers);
@@ -98,8 +116,46 @@ bool PeerTracker::is_from_predecessor(NodeId from, const PeerMessage& message) c
   if (raft == nullptr || raft->kind != RaftMessage::Kind::append_response || raft->reject) return false;
   // A node in a later term responds with index 0, so that the leader steps down.
   if (raft->term > context_.consensus->status().term) return false;
-  const auto peer = peers_.find(from);
-  return peer != peers_.end() && raft->index < peer->second.added.value;
+  return raft->index < added(from).value;
+}
+
+EntryIndex PeerTracker::added(NodeId member) const {
+  const auto peer = peers_.find(member);
+  return peer == peers_.end() ? EntryIndex{} : peer->second.added;
+}
+
+Trouble PeerTracker::trouble_of(NodeId member) const {
+  const auto peer = peers_.find(member);
+  const bool current = peer != peers_.end() && context_.now_us() < peer->second.reported.trouble_until_us;
+  return current ? peer->second.reported.trouble : Trouble{};
+}
+
+bool PeerTracker::reads_version(NodeId member, std::uint32_t version) const {
+  const auto peer = peers_.find(member);
+  return peer != peers_.end() && peer->second.data_version_max >= version;
+}
+
+std::optional<Member> PeerTracker::wiped_member() const {
+  for (const auto& [id, peer] : peers_) {
+    if (peer.other_directory == 0 || !reads_version(id, context_.membership().data_version)) continue;
+    Member member = *context_.membership().find(id);
+    member.directory_id = peer.other_directory;
+    return member;
+  }
+  return std::nullopt;
+}
+
+PeerTracker::Electorate PeerTracker::electorate() const {
+  Electorate out;
+  for (const auto& [id, peer] : peers_) {
+    if (!context_.membership().is_voter(id)) continue;
+    if (context_.now_us() - peer.heard_us > 2 * context_.settings.election_us) {
+      out.silent.push_back(id.value);
+    } else if (peer.reported.in_doubt) {
+      out.in_doubt.push_back(id.value);
+    }
+  }
+  return out;
 }
 
 NodeId PeerTracker::leader() const {
@@ -108,7 +164,7 @@ NodeId PeerTracker::leader() const {
 }
 
 bool PeerTracker::responded_within(const Tracked& peer, std::int64_t us) const {
-  return peer.acknowledged_us && !peer.other_directory && context_.now_us() - *peer.acknowledged_us < us;
+  return peer.acknowledged_us && peer.other_directory == 0 && context_.now_us() - *peer.acknowledged_us < us;
 }
 
 // A majority voted for this node just before `since_us`.
@@ -133,7 +189,7 @@ LeaderView PeerTracker::own_view() const {
     if (peer.acknowledged_us) last_ack_us = context_.now_us() - *peer.acknowledged_us;
     view.progress.push_back({member.id, context_.consensus->matched(member.id), last_ack_us,
                              responded_within(peer, kLiveElections * context_.settings.election_us),
-                             peer.other_directory});
+                             peer.other_directory != 0});
   }
   return view;
 }
@@ -151,10 +207,9 @@ EntryIndex PeerTracker::purge_floor() const {
   const EntryIndex keep_above{status.last.value - std::min(status.last.value, context_.settings.log_keep)};
   EntryIndex floor = status.commit;
   for (const auto& [id, peer] : peers_) {
-    const std::int64_t silence_us = context_.now_us() - peer.acknowledged_us.value_or(peer.since_us);
+    const bool held = context_.now_us() - peer.progress.at_us < context_.settings.purge_hold_us;
     const EntryIndex matched = context_.consensus->matched(id);
-    floor = std::min(floor,
-                     silence_us < context_.settings.purge_hold_us ? matched : std::max(matched, keep_above));
+    floor = std::min(floor, held ? matched : std::max(matched, keep_above));
   }
   return floor;
 }

@@ -16,10 +16,15 @@ class PeerTracker {
   void heard(NodeId from, const PeerMessage& message);
   // Returns true for a late acknowledgment from an earlier member that had the same id.
   bool is_from_predecessor(NodeId from, const PeerMessage& message) const;
+  // Returns the entry that added `member` or gave it its directory, or 0 if that was before startup. The
+  // member must start from a snapshot that includes it.
+  EntryIndex added(NodeId member) const;
   // Forgets acknowledgments, because they count only within one term of leadership.
   void on_elected();
   // Tracks exactly the members of the membership in force.
   void on_membership();
+  // On the leader, notes which members advance. Call it every tick.
+  void track_progress();
 
   // Returns the leader, unless it has been silent for two election timeouts. raft-rs remembers it forever on
   // a node that cannot campaign.
@@ -40,6 +45,17 @@ class PeerTracker {
   bool is_stopping(NodeId member) const { return peers_.at(member).phase != Phase::running; }
   // Returns true if a member that was heard within an election timeout is draining.
   bool any_draining() const;
+  // Returns what a member has recently reported.
+  Trouble trouble_of(NodeId member) const;
+  // Returns whether `member` understands the messages of data version `version`.
+  bool reads_version(NodeId member, std::uint32_t version) const;
+  // Returns a member that has responded from another data directory than its own, with the id of that one.
+  std::optional<Member> wiped_member() const;
+  // The other voters that have recently said that they are in doubt, and those that have said nothing.
+  struct Electorate {
+    std::vector<std::uint64_t> in_doubt, silent;
+  };
+  Electorate electorate() const;
   // Returns the highest index that no member needs from the log.
   EntryIndex purge_floor() const;
   // Returns the highest index that no member that is being replicated to needs in memory.
@@ -57,9 +73,18 @@ class PeerTracker {
     std::optional<std::int64_t> acknowledged_us;
     std::optional<std::int64_t> clock_offset_us;
     std::uint32_t data_version_max = 0;
-    bool other_directory = false;
+    std::uint64_t other_directory = 0;  // the id that it has shown in place of `directory_id`
     Phase phase = Phase::running;
-    std::int64_t heard_us = 0;
+    std::int64_t heard_us = INT64_MIN / 2;
+    struct {
+      EntryIndex matched;
+      std::int64_t at_us = 0;  // when it last advanced, or responded and lacked nothing
+    } progress;
+    struct {
+      Trouble trouble;
+      std::int64_t trouble_until_us = 0;
+      bool in_doubt = false;
+    } reported;
   };
   void heard_raft(Tracked* peer, const RaftMessage& message);
   void heard_info(NodeId from, Tracked& peer, const NodeInfo& info);

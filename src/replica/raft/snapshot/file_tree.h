@@ -1,6 +1,7 @@
 // Walks a directory tree, either at once or in short tasks on an executor.
 #pragma once
 
+#include <array>
 #include <functional>
 #include <string>
 
@@ -8,6 +9,9 @@
 #include "disk/disk.h"
 
 namespace queen::replica {
+
+// The parts of a data directory that a snapshot replaces.
+inline constexpr std::array kDataTrees = {"/store", "/qlog", "/dedup"};
 
 struct TreeEntry {
   // A directory is visited before and after its contents.

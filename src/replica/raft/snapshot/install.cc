@@ -14,9 +14,8 @@ namespace {
 constexpr std::uint64_t kPendingSnapshotBytesMax = 4096;
 
 Error cannot_install(const std::string& directory, std::string_view cause) {
-  return {Errc::corrupt, fmt::format("the snapshot in {} cannot be installed: {}; remove this node from the "
-                                     "cluster, empty {} and add the node again",
-                                     pending_snapshot_path(directory), cause, directory)};
+  return {Errc::corrupt, fmt::format("the snapshot in {} cannot be installed: {}; {}",
+                                     pending_snapshot_path(directory), cause, kRejoin)};
 }
 
 Result<std::optional<StagedSnapshot>> load_pending_snapshot(disk::Disk& disk, const std::string& directory) {
@@ -57,7 +56,7 @@ Status link_staged_files(disk::Disk& disk, const std::string& directory, const S
 Status replace_with_snapshot(disk::Disk& disk, const std::string& directory, const StagedSnapshot& staged,
                              CrashPoints* crash_points) {
   if (auto complete = check_staged_files(disk, directory, staged); !complete) return complete;
-  for (const char* name : {"/store", "/qlog", "/dedup"})
+  for (const char* name : kDataTrees)
     if (auto cleared = clear_tree(disk, directory + name); !cleared) return cleared;
   reach_point(crash_points, CrashPoint::snapshot_old_removed);
   if (auto made = disk.make_dirs(directory + "/raft"); !made) return made;

@@ -5,8 +5,9 @@
 namespace queen::replica {
 namespace {
 
-// The pause after a failure, since copying a whole node is expensive.
+// The pause after a failure, since copying a whole node is expensive. It doubles with each failed transfer.
 constexpr std::int64_t kSnapshotRetryUs = 2'000'000;
+constexpr int kSnapshotRetryDoublingsMax = 4;
 // A snapshot holds on to compacted files, so it is released if its member stays silent this long.
 constexpr std::int64_t kSnapshotIdleUs = 60'000'000;
 
@@ -25,18 +26,29 @@ void SnapshotOffers::offer(NodeId to) {
     context_.links.send(to, *target->second.offer, member->directory_id);
 }
 
-void SnapshotOffers::on_failed(NodeId from, const SnapshotFailed& failed) {
-  const auto target = targets_.find(from);
-  if (target == targets_.end() || !target->second.offer || target->second.offer->id != failed.id) return;
-  snapshots_.release(from);
-  target->second.offer.reset();
-  target->second.retry_us = context_.now_us() + kSnapshotRetryUs;
+void SnapshotOffers::on_progress(NodeId from) {
+  if (const auto target = targets_.find(from); target != targets_.end())
+    target->second.progress_us = context_.now_us();
 }
 
+bool SnapshotOffers::on_failed(NodeId from, const SnapshotFailed& failed) {
+  const auto found = targets_.find(from);
+  if (found == targets_.end() || !found->second.offer || found->second.offer->id != failed.id) return false;
+  Target& target = found->second;
+  snapshots_.release(from);
+  target.offer.reset();
+  target.retry_us = context_.now_us() + (kSnapshotRetryUs << target.failures);
+  target.failures = std::min(target.failures + 1, kSnapshotRetryDoublingsMax);
+  return true;
+}
+
+// A member whose disk hangs keeps asking for its snapshot without fetching it.
 bool SnapshotOffers::obsolete(NodeId to, const Target& target) const {
   const auto status = context_.consensus->status();
   const Member* member = context_.membership().find(to);
+  const std::int64_t hold_us = std::max(kSnapshotIdleUs, context_.settings.purge_hold_us);
   return !status.leads || member == nullptr ||
+         (target.offer && context_.now_us() - target.progress_us > hold_us) ||
          (target.directory_id != 0 && target.directory_id != member->directory_id) ||
          context_.consensus->matched(to) >= status.purged ||
          (target.offer && target.offer->index < status.purged) ||
@@ -84,6 +96,7 @@ void SnapshotOffers::on_prepared(NodeId to, const Result<SnapshotOffer>& offer) 
   }
   if (obsolete(to, target)) return;  // the next tick releases it
   target.offer = *offer;
+  target.progress_us = context_.now_us();
   ++offered_;
   context_.log.info(
       "snapshot_offered",
@@ -108,12 +121,13 @@ void SnapshotOffers::on_offer(NodeId from, const SnapshotOffer& offer) {
 }
 
 void SnapshotOffers::on_fetched(NodeId from, const SnapshotOffer& offer, const Status& status) {
-  if (status && needs(offer)) return on_staged_(offer);
+  if (status && needs(offer)) return events_.on_staged(offer);
   loading_ = false;
   if (status) return snapshots_.discard();
   context_.log.warn("snapshot_download_failed", {{"from", from.value}, {"reason", status.error().what}});
   next_fetch_us_ = context_.now_us() + kSnapshotRetryUs;
   context_.links.send(from, SnapshotFailed{offer.id});
+  if (status.error().code == Errc::full && needs(offer)) events_.on_no_space(offer);
 }
 
 }  // namespace queen::replica

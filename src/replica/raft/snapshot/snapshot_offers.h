@@ -11,16 +11,22 @@ namespace queen::replica {
 
 class SnapshotOffers {
  public:
-  // `on_staged` runs on the Raft thread when a snapshot has been fetched and this node still needs it. The
-  // references outlive it.
-  SnapshotOffers(RaftContext& context, Snapshots& snapshots,
-                 std::function<void(const SnapshotOffer&)> on_staged)
-      : context_(context), snapshots_(snapshots), on_staged_(std::move(on_staged)) {}
+  // Called on the Raft thread, with a snapshot that this node still needs.
+  struct Events {
+    std::function<void(const SnapshotOffer&)> on_staged;
+    std::function<void(const SnapshotOffer&)> on_no_space;
+  };
+  // The references outlive it.
+  SnapshotOffers(RaftContext& context, Snapshots& snapshots, Events events)
+      : context_(context), snapshots_(snapshots), events_(std::move(events)) {}
 
   // On the leader. See ConsensusHost::snapshot_for() and offer_snapshot().
   EntryIndex index_for(NodeId to);
   void offer(NodeId to);
-  void on_failed(NodeId from, const SnapshotFailed& failed);
+  // `from` has requested a chunk.
+  void on_progress(NodeId from);
+  // Returns false if the failure is that of an earlier snapshot.
+  bool on_failed(NodeId from, const SnapshotFailed& failed);
   // Prepares the snapshots that were asked for, and releases those that are no longer needed.
   void tick();
   // Returns the highest index that may be purged. A member is silent while it restarts to load its snapshot,
@@ -34,8 +40,10 @@ class SnapshotOffers {
 
  private:
   struct Target {
-    std::int64_t wanted_us = 0;  // when raft-rs last asked for it
+    std::int64_t wanted_us = 0;    // when raft-rs last asked for it
+    std::int64_t progress_us = 0;  // when the offer was made, or a chunk was last requested
     std::int64_t retry_us = 0;
+    int failures = 0;
     bool preparing = false;
     std::uint64_t directory_id = 0;  // of the member when its snapshot was begun; 0 = not begun
     std::optional<SnapshotOffer> offer;
@@ -48,7 +56,7 @@ class SnapshotOffers {
 
   RaftContext& context_;
   Snapshots& snapshots_;
-  const std::function<void(const SnapshotOffer&)> on_staged_;
+  const Events events_;
   std::map<NodeId, Target> targets_;
   std::uint64_t offered_ = 0;
   bool loading_ = false;

@@ -240,7 +240,8 @@ def stale_majority(nemesis: Nemesis, separate: Callable[[Nemesis, list[Node]], c
         for node in rest if separate is isolated else []:
             node.resume()
         crashed.spawn()
-        nemesis.cluster.leader([crashed, *stale])
+        # If recovery has removed a torn write, the node cannot know that it was torn, and the three must wait.
+        wait_until(lambda: nemesis.cluster.current_leader([crashed, *stale]) or crashed.raft().get("problem") == "log_in_doubt")
         yield
 
 
@@ -347,9 +348,9 @@ def damage(nemesis: Nemesis) -> Iterator:
         status = node.wait_exit()
         nemesis.note(f"{node} exited with {status}")
         assert status in (1, -signal.SIGABRT) and "INVARIANT" not in node.log_tail().upper(), node.log_tail()
-    node.close()
-    nemesis.cluster.remove(node)
-    nemesis.rejoin(node)
+    node.wipe()  # nothing may have read the damage yet, and the final checks would
+    nemesis.hosts[node].keep_unsynced_writes()
+    node.start()
     nemesis.damaged.remove(node)
 
 
@@ -388,9 +389,8 @@ def empty_voter(nemesis: Nemesis, wrong_peers: bool = False) -> Iterator:
     stranger = f"9=127.0.0.1:{free_port()}/127.0.0.1:{free_port()}"
     node.spawn(**{"QUEEN_RAFT_PEERS": f"{peer_list([node, nemesis.cluster.others(node)[0]])},{stranger}"} if wrong_peers else {})
     yield
-    assert not node.is_ready(), node.log_tail()
-    nemesis.cluster.remove(node)
-    nemesis.rejoin(node)
+    node.wait_ready()
+    node.restart()  # with the right peer list
 
 
 wrong_peer_list = functools.partial(empty_voter, wrong_peers=True)

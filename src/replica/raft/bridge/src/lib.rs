@@ -267,6 +267,18 @@ pub extern "C" fn queen_raft_snapshot_sent(node: &mut BridgeNode, member: u64) {
 }
 
 #[no_mangle]
+pub extern "C" fn queen_raft_forget_progress(node: &mut BridgeNode, member: u64) {
+    let leads = node.leads();
+    let raft = &mut node.raw.raft;
+    let next = raft.raft_log.last_index() + 1;
+    if let Some(progress) = raft.mut_prs().get_mut(member).filter(|_| leads) {
+        progress.matched = 0;
+        progress.become_probe();
+        progress.next_idx = next;
+    }
+}
+
+#[no_mangle]
 pub extern "C" fn queen_raft_status(node: &BridgeNode) -> BridgeStatus {
     let raft = &node.raw.raft;
     BridgeStatus {

@@ -1,0 +1,21 @@
+// Empties the data directory of a member that has no space for a snapshot beside its own data. It then
+// rejoins like a member that was wiped.
+#pragma once
+
+#include "replica/raft/recovery.h"
+
+namespace queen::replica {
+
+// Returns the bytes that discarding frees. Errors: unavailable.
+Result<std::uint64_t> discardable_bytes(disk::Disk& disk, const std::string& directory);
+
+// Makes the next start discard the data. Durable on return. After an error the next start may still do so,
+// and the node must stop.
+Status request_discard(disk::Disk& disk, const std::string& directory);
+
+// Call at startup, with the data directory locked and before the store is opened. If it was requested,
+// removes the store and the logs, and gives the directory a new id. After a crash the next call continues.
+// Errors: corrupt, full, unavailable.
+Status discard_if_requested(RaftDirectory directory, Random& random);
+
+}  // namespace queen::replica

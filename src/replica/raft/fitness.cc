@@ -1,0 +1,48 @@
+#include "replica/raft/fitness.h"
+
+#include <algorithm>
+
+namespace queen::replica {
+
+void Fitness::tick() {
+  RaftContext& context = parts_.context;
+  if (context.now_us() < next_check_us_) return;
+  next_check_us_ = context.now_us() + context.settings.heartbeat_us;
+  Trouble trouble = parts_.owner_trouble();
+  std::string_view reason =
+      trouble.faulty ? "this node waits for a checkpoint" : "this node's volume is full";
+  if (parts_.log.unreadable() || !parts_.logs.damaged_files().empty()) {
+    trouble.faulty = true;
+    reason = "this node has damaged log files";
+  } else if (left_behind()) {
+    trouble.faulty = true;
+    reason = "writes to this node's disk are stalled";
+  }
+  if (context.consensus->status().leads) return lead(trouble, reason);
+  majority_lacks_space_ = false;
+  const NodeId leader = parts_.peers.leader();
+  if (trouble != Trouble{} && parts_.peers.reads_version(leader, kRepairDataVersion))
+    context.links.send(leader, trouble);
+}
+
+bool Fitness::left_behind() const {
+  if (parts_.log.write_delay_us() <= kStalledDiskUs) return false;
+  const auto view = parts_.peers.view();
+  return view && view->view.commit > parts_.context.consensus->status().durable;
+}
+
+// The leader's own volume decides whether writes are accepted. Without the count of the others, a leader with
+// a larger volume would fill a majority to the last byte, and then not even deletions could commit.
+void Fitness::lead(Trouble trouble, std::string_view reason) {
+  const RaftContext& context = parts_.context;
+  const auto has_space = [this](const Member& member) {
+    return member.voter && !parts_.peers.trouble_of(member.id).volume_full;
+  };
+  const auto with_space = std::ranges::count_if(context.membership().members, has_space);
+  majority_lacks_space_ = static_cast<std::size_t>(with_space) <= context.membership().voters() / 2;
+  // A new leader has not heard of the others' trouble yet.
+  if (trouble != Trouble{} && parts_.leadership.led_for_us() >= context.settings.election_us)
+    parts_.leadership.transfer_to_fitter(trouble, reason);
+}
+
+}  // namespace queen::replica

@@ -1,0 +1,46 @@
+// Watches this node's disk. A follower reports trouble to the leader, and a leader leaves its role to a
+// member that has less.
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "replica/raft/leadership.h"
+#include "replica/raft/log/raft_log.h"
+
+namespace queen::replica {
+
+// A disk that takes this long for one write is stalled.
+inline constexpr std::int64_t kStalledDiskUs = 3'000'000;
+
+class Fitness {
+ public:
+  // The references outlive it.
+  struct Parts {
+    RaftContext& context;
+    const PeerTracker& peers;
+    Leadership& leadership;
+    const RaftLog& log;
+    const qlog::QueueLogs& logs;
+    const std::function<Trouble()>& owner_trouble;
+  };
+  explicit Fitness(const Parts& parts) : parts_(parts) {}
+
+  // Call it every tick.
+  void tick();
+  // Returns true while this node's log has stalled and the others commit without it.
+  bool left_behind() const;
+  // On the leader, returns true while the voters with space are no majority. Thread-safe.
+  bool majority_lacks_space() const { return majority_lacks_space_.load(std::memory_order_relaxed); }
+
+ private:
+  void lead(Trouble trouble, std::string_view reason);
+
+  const Parts parts_;
+  std::int64_t next_check_us_ = 0;
+  std::atomic<bool> majority_lacks_space_{false};
+};
+
+}  // namespace queen::replica

@@ -1,0 +1,97 @@
+// Fills the holes in this node's log files with records from the other members, and serves theirs. It needs
+// no leader, because only committed records are repaired. See qlog/repair/hole.h.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "base/async/executor.h"
+#include "base/log.h"
+#include "replica/raft/peers/peer_links.h"
+
+namespace queen::replica {
+
+// Use it on its executor, except where noted.
+class LogRepair {
+ public:
+  struct File {
+    LogId log;
+    std::uint32_t id = 0;
+    auto operator<=>(const File&) const = default;
+  };
+  // The node whose files are repaired. Called on the executor.
+  struct Node {
+    std::function<Result<std::optional<qlog::Hole>>(File)> find_hole;
+    std::function<EntryIndex()> applied;
+    std::function<std::uint64_t(EntryIndex)> term_at;  // of an applied entry
+    std::function<Membership()> membership;
+  };
+  // The references outlive it.
+  struct Parts {
+    const RaftSettings& settings;
+    disk::Disk& disk;
+    std::string directory;  // of the queue logs
+    Executor& executor;     // may block on the disk; stopped before this object is destroyed
+    PeerLinks& links;
+    Random& random;
+    Logger log;
+  };
+  LogRepair(Parts parts, Node node) : parts_(std::move(parts)), node_(std::move(node)) {}
+
+  // Reads the file, and keeps repairing it until it has no hole. `urgent` files go first.
+  enum class Urgent : bool { no, yes };
+  void examine(File file, Urgent urgent);
+  // Takes the message and returns true if it belongs to a repair. Thread-safe.
+  bool receive(NodeId from, PeerMessage& message);
+
+  // Returns the number of files that may still have a hole.
+  std::size_t files_left() const { return queued_.size(); }
+  // The attempts since the last repair that have failed although every other member responded.
+  struct Failures {
+    std::size_t refused = 0;
+    std::string reason;  // of the last failure of any kind
+  };
+  const Failures& failures() const { return failures_; }
+  std::uint64_t holes_filled() const { return holes_filled_; }
+
+ private:
+  // The pages that one member has sent so far.
+  struct Download {
+    std::uint64_t next_seq = 0;
+    EntryIndex committed{UINT64_MAX};
+    qlog::RecordRange range = {};
+  };
+  struct Attempt {
+    std::uint64_t id = 0;
+    File file;
+    qlog::Hole hole;
+    std::map<NodeId, Download> downloads;  // of the members that have not finished
+    int silent_rounds = 0;
+  };
+  void schedule_next(std::int64_t delay_us);
+  void begin_attempt();
+  void repeat_requests(std::uint64_t id);
+  void request(NodeId to, const Download& download);
+  void on_request(NodeId from, const RecordRequest& request);
+  void on_response(NodeId from, const RecordResponse& response);
+  void fill(NodeId from, const Download& download);
+  void postpone(File file, const std::string& reason);
+
+  Parts parts_;
+  const Node node_;
+  std::deque<File> waiting_;
+  std::set<File> queued_;  // those that wait, and that of the attempt
+  std::optional<Attempt> attempt_;
+  bool scheduled_ = false;
+  int pause_doublings_ = 0;
+  Failures failures_;
+  std::uint64_t holes_filled_ = 0;
+  std::atomic<std::size_t> queued_messages_{0};
+};
+
+}  // namespace queen::replica
