@@ -6,6 +6,7 @@ add_library(sim_scheduler STATIC runtime/scheduler.cc)
 target_link_libraries(sim_scheduler PUBLIC test_support queen_base)
 
 add_library(sim_cluster OBJECT
+  cluster/disk_damage.cc
   cluster/faults.cc
   cluster/history.cc
   cluster/machine.cc

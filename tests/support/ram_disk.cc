@@ -408,6 +408,23 @@ void RamDisk::end_process() {
   state_->end_process();
 }
 
+void RamDisk::damage(const std::string& path, const std::function<void(Bytes&)>& change) {
+  const std::lock_guard guard(state_->mutex);
+  Inode& file = *state_->find(path)->file;
+  change(file.now);
+  change(file.durable);
+}
+
+void RamDisk::lose_file(const std::string& path) {
+  const std::lock_guard guard(state_->mutex);
+  const auto parts = split(path);
+  Directory& directory = *state_->parent(parts);
+  directory.now.erase(parts.back());
+  directory.durable.erase(parts.back());
+  for (Directory::Change& change : directory.since_sync)
+    std::erase_if(change, [&](const auto& item) { return item.first == parts.back(); });
+}
+
 std::unique_ptr<RamDisk> RamDisk::copy() const {
   const std::lock_guard guard(state_->mutex);
   auto other = std::make_unique<RamDisk>();

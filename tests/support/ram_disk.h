@@ -60,6 +60,11 @@ class RamDisk final : public Disk {
   // the next crash().
   void end_process();
 
+  // Simulates a bad disk: applies `change` to both the current and the durable contents of an existing file.
+  void damage(const std::string& path, const std::function<void(Bytes&)>& change);
+  // Simulates a bad disk: an existing file is gone, also after a crash().
+  void lose_file(const std::string& path);
+
   // Returns a deep copy of the synced and unsynced state, without open files or injected failures.
   std::unique_ptr<RamDisk> copy() const;
   // Sets a hook that runs before each mutation or sync. It may call copy(). Set it before sharing the disk

@@ -19,6 +19,13 @@ enum class ClusterEvent : std::uint8_t {
   membership_change,
   lost_directory,
   upgrade,
+  damage,
+  damage_excused,
+  cut,
+  repair,
+  boot_repair,
+  refusal,
+  discard,
 };
 // In the order of ClusterEvent.
 inline constexpr std::array kClusterEventNames = {"histories of five nodes",
@@ -31,8 +38,15 @@ inline constexpr std::array kClusterEventNames = {"histories of five nodes",
                                                   "commands forwarded",
                                                   "commands forwarded again",
                                                   "membership changes",
-                                                  "wiped or rolled-back voters detected",
-                                                  "rolling upgrades"};
+                                                  "members readmitted after losing their data",
+                                                  "rolling upgrades",
+                                                  "files damaged",
+                                                  "damage left out because it leaves a valid shorter log",
+                                                  "files cut by recovery",
+                                                  "holes repaired",
+                                                  "repairs before a boot",
+                                                  "damaged nodes wiped after a refused boot",
+                                                  "nodes that discarded their data for a snapshot"};
 
 struct ClusterCounts {
   std::array<std::uint64_t, kClusterEventNames.size()> of{};

@@ -22,6 +22,10 @@ FaultInjector::FaultInjector(Machine::World& world, Machines& machines, Operator
 
 std::vector<Machine*> FaultInjector::choose(ClusterFault::Target target) {
   using enum ClusterFault::Target;
+  if (target == bad_disk) {
+    if (bad_disks_.empty()) bad_disks_ = choose(minority);
+    return {bad_disks_[rng_.below(bad_disks_.size())]};
+  }
   std::vector<Machine*> chosen;
   for (const auto& machine : machines_) {
     chosen.push_back(machine.get());
@@ -39,12 +43,17 @@ std::vector<Machine*> FaultInjector::choose(ClusterFault::Target target) {
 
 void FaultInjector::begin(const ClusterFault& fault) {
   using enum ClusterFault::Kind;
+  if (fault.kind == lost_tail) return lose_tail(fault);
   const std::vector<Machine*> targets = choose(fault.target);
   std::vector<std::uint64_t> ids;
   for (const Machine* machine : targets) ids.push_back(machine->id().value);
   if (world_.trace.keeps())
     world_.trace.note("fault", "{}: nodes {}", to_string(fault), fmt::join(ids, ", "));
   if (fault.kind == ambush) return ambushes_.push_back(fault);
+  if (fault.kind == small_volume) {
+    ambushes_.emplace_back(fault).name = "snapshot_download";
+    return;
+  }
   if (fault.kind == pause_all) return world_.scheduler.pass(fault.us);
   if (fault.kind >= rolling_restart) return operator_.submit(fault, targets);
   if (fault.kind >= isolate) return partition(fault, targets);
@@ -65,6 +74,41 @@ void FaultInjector::strike(const ClusterFault& fault, Machine& machine) {
   if (fault.kind == Kind::disk_error)
     machine.fail_disk(rng_.pick({disk::RamOp::pwrite, disk::RamOp::sync, disk::RamOp::sync_dir}),
                       fault.count);
+  if (fault.kind == Kind::disk_hang) machine.hang_disk(fault.us);
+  if (fault.kind == Kind::rot) damage(fault, machine);
+  if (fault.kind == Kind::damage)
+    machine.crash({fault.count, kCrashWithinUs, fault.loss, down_us,
+                   [this, fault, &machine] { damage(fault, machine); }});
+}
+
+void FaultInjector::damage(const ClusterFault& fault, Machine& machine) {
+  const auto done = damage_.damage(machine.disk(), fault.area, fault.damage);
+  if (done == DiskDamage::Done::excused) world_.counts.add(ClusterEvent::damage_excused);
+  if (done != DiskDamage::Done::damaged) return;
+  world_.counts.add(ClusterEvent::damage);
+  machine.expect_damage(Machine::Expendable{fault.target == ClusterFault::Target::bad_disk});
+}
+
+// The nodes that can reach each other in the end have a majority, but none has the last committed entries.
+void FaultInjector::lose_tail(const ClusterFault& fault) {
+  using Kind = ClusterFault::Kind;
+  Machine* leader = choose(ClusterFault::Target::leader).front();
+  std::vector<Machine*> victims, laggards;
+  for (Machine* machine : choose(ClusterFault::Target::all)) {
+    const bool bad = bad_disks_.empty() ? victims.size() < machines_.size() / 2
+                                        : std::ranges::count(bad_disks_, machine) > 0;
+    if (machine != leader) (bad ? victims : laggards).push_back(machine);
+  }
+  if (bad_disks_.empty()) bad_disks_ = victims;
+  world_.trace.note("fault", "{}: leader {}", to_string(fault), leader->id().value);
+  partition({.kind = Kind::isolate, .us = fault.us}, laggards);
+  world_.network_lane.post_after(fault.us, [this, crash = fault, leader, victims]() mutable {
+    if (healed_) return;
+    partition({.kind = Kind::isolate, .us = 600 * kMsUs}, {leader});
+    crash.kind = Kind::damage;
+    crash.us = kMsUs;
+    for (Machine* victim : victims) strike(crash, *victim);
+  });
 }
 
 bool FaultInjector::separates(const ClusterFault& fault, const std::vector<Machine*>& targets, Machine& from,
@@ -108,7 +152,13 @@ void FaultInjector::partition(const ClusterFault& fault, const std::vector<Machi
 void FaultInjector::on_log(Machine& machine, std::string_view event) {
   const auto ambush = std::ranges::find(ambushes_, event, &ClusterFault::name);
   if (ambush == ambushes_.end()) return;
-  machine.crash({ambush->count, kAmbushWithinUs, ambush->loss, ambush->us});
+  if (ambush->kind == ClusterFault::Kind::small_volume) {
+    std::uint64_t bytes = 0;
+    for (const auto& [path, contents] : machine.disk().files()) bytes += contents.size();
+    machine.fill_disk(bytes / 2, ambush->us);
+  } else {
+    machine.crash({ambush->count, kAmbushWithinUs, ambush->loss, ambush->us});
+  }
   ambushes_.erase(ambush);
 }
 
@@ -116,7 +166,11 @@ void FaultInjector::on_log(Machine& machine, std::string_view event) {
 void FaultInjector::heal() {
   std::erase_if(ambushes_, [](const ClusterFault& ambush) { return !ambush.name.starts_with("snapshot"); });
   world_.peers.heal();
-  for (const auto& machine : machines_) machine->heal();
+  healed_ = true;
+  for (const auto& machine : machines_) {
+    if (machine->damaged()) machine->crash({.loss = PowerLoss::none});
+    machine->heal();
+  }
 }
 
 }  // namespace queen::sim

@@ -13,12 +13,15 @@ class FaultInjector {
   FaultInjector(Machine::World& world, Machines& machines, Operator& the_operator);
 
   void begin(const ClusterFault& fault);
-  // Ends all faults, except for jumps of the clocks and the operator's work.
+  // Ends all faults, except for jumps of the clocks and the operator's work. Restarts the nodes that were
+  // damaged, because only a boot reads their active files.
   void heal();
 
  private:
   std::vector<Machine*> choose(ClusterFault::Target target);
   void strike(const ClusterFault& fault, Machine& machine);
+  void damage(const ClusterFault& fault, Machine& machine);
+  void lose_tail(const ClusterFault& fault);
   void partition(const ClusterFault& fault, const std::vector<Machine*>& targets);
   bool separates(const ClusterFault& fault, const std::vector<Machine*>& targets, Machine& from, Machine& to);
   void on_log(Machine& machine, std::string_view event);
@@ -27,6 +30,9 @@ class FaultInjector {
   Machines& machines_;
   Operator& operator_;
   Rng rng_;
+  DiskDamage damage_{rng_, world_.trace};
+  std::vector<Machine*> bad_disks_;  // chosen at the first use
+  bool healed_ = false;
   std::vector<ClusterFault> ambushes_;  // that wait for their event
 };
 

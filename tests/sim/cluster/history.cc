@@ -139,8 +139,12 @@ std::string ClusterHistory::obstacle_to_convergence() {
     const replica::ClusterStatus& status = *health->cluster;
     const bool level = health->applied == observer_.applied() && status.last.value == health->applied;
     if (health->ready && level && status.leader == observer_.leader() &&
-        status.membership.voters() == machines_.size())
-      continue;
+        status.membership.voters() == machines_.size()) {
+      const std::string file = machine->damaged() ? unreadable_log_file(machine->disk()) : "";
+      if (file.empty() && health->damaged.empty()) continue;
+      return fmt::format("node {} has not repaired {}", machine->id().value,
+                         file.empty() ? health->damaged.front().path : file);
+    }
     return fmt::format(
         "node {} is {} with leader {} and problem {}, and has applied {} of its {} entries; {} were applied",
         machine->id().value, name_of(status.role), status.leader.value, name_of(status.problem),

@@ -27,6 +27,10 @@ void Machine::supervise() {
   }
   if (crash_ && (now_us() >= crash_by_us_ || disk_.power_is_off()))
     return kill(crash_->loss, crash_->down_us);
+  if (repair_) {
+    if (repair_->running->result()) end_repair();
+    return;
+  }
   if (!node_.up()) {
     if (!held_ && now_us() >= boot_at_us_) boot();
     return;
@@ -42,19 +46,62 @@ void Machine::boot() {
   const Status booted = node_.boot(plan_);
   if (!booted) {
     world_.trace.note("sim", "boot failed: {}", booted.error().what);
-    if (!disk_faulty_ && !disk_.power_is_off())
+    if (damage_ && booted.error().code == Errc::corrupt && !disk_.power_is_off()) {
+      if (begin_repair()) return;
+      on_refusal();
+    } else if (!disk_faulty_ && !disk_.power_is_off()) {
       world_.trace.violate("an undamaged node boots", "node {}: {}", id_.value, booted.error().what);
+    }
     return on_exit(world_.scheduler.rng().between(kMsUs, kRestartUsMax));
   }
   installs_snapshot_ = false;
   world_.observer.watch(id_, node_);
 }
 
+// Follows app::Brokers::open().
+bool Machine::begin_repair() {
+  Repair& repair =
+      repair_.emplace(Repair{plan_.broker, std::make_unique<crash::DiskCheckpoints>(disk_),
+                             SeededRandom(world_.scheduler.rng().next()),
+                             std::make_unique<SimExecutor>(world_.scheduler, clock_, "queen-repair")});
+  repair.settings.directory = kDataDirectory;
+  repair.settings.checkpoint_home = repair.checkpoints.get();
+  auto started = broker::DirectoryRepair::start(repair.settings, disk_, *repair.executor, repair.random,
+                                                Logger(*this, "rsm"));
+  if (started) {
+    repair.running = std::move(*started);
+  } else {
+    world_.trace.note("sim", "no repair: {}", started.error().what);
+    repair_.reset();
+  }
+  return repair_.has_value();
+}
+
+void Machine::end_repair() {
+  const Status result = *repair_->running->result();
+  repair_.reset();
+  if (result) {
+    world_.counts.add(ClusterEvent::boot_repair);
+  } else if (result.error().code == Errc::corrupt) {
+    on_refusal();
+  }
+  on_exit(0);
+}
+
+// What the error tells the operator to do.
+void Machine::on_refusal() {
+  if (damage_ == Expendable::no || disk_faulty_ || crash_) return;
+  world_.trace.note("operator", "wipes node {}", id_.value);
+  world_.counts.add(ClusterEvent::refusal);
+  replace_disk(disk::RamDisk());
+}
+
 void Machine::kill(PowerLoss loss, std::int64_t down_us) {
   world_.trace.note("sim", "node {} dies", id_.value);
   if (process_.receives_snapshot || installs_snapshot_) world_.counts.add(ClusterEvent::snapshot_crash);
+  repair_.reset();
   node_.kill(loss);
-  crash_.reset();
+  if (const auto then = std::exchange(crash_, std::nullopt)->then) then();
   on_exit(down_us);
 }
 
@@ -113,6 +160,13 @@ void Machine::fail_disk(disk::RamOp op, std::uint64_t nth) {
   disk_faulty_ = true;
 }
 
+// The Raft thread blocks only once it saves its state, which a separate `stall` covers.
+void Machine::hang_disk(std::int64_t us) {
+  for (const char* thread : {"queen-writer", "queen-syncer", "queen-ckpt", "queen-raft-read",
+                             "queen-snapshot", "queen-compact", "queen-dedup", "queen-metrics"})
+    stall(thread, us);
+}
+
 void Machine::heal() {
   disk_.clear_failures();
   if (full_until_us_) full_until_us_ = now_us();
@@ -150,11 +204,17 @@ void Machine::note_event(std::string_view event, std::span<const LogField> field
   if (event == "snapshot_installed") world_.counts.add(ClusterEvent::snapshot);
   if (event == "snapshot_download") process_.receives_snapshot = true;
   if (event == "snapshot_download_failed") process_.receives_snapshot = false;
-  if (event == "log_unreadable" || event == "record_damaged" || event == "scrub_found_damage")
+  if (event == "member_readmitted") world_.counts.add(ClusterEvent::lost_directory);
+  if (event == "log_cut") world_.counts.add(ClusterEvent::cut);
+  if (event == "log_repaired") world_.counts.add(ClusterEvent::repair);
+  if (event == "data_discarded") world_.counts.add(ClusterEvent::discard);
+  if (!damage_ && (event == "log_unreadable" || event == "record_damaged" || event == "scrub_found_damage"))
     world_.trace.violate("logs can be read", "node {}: {}: {}", id_.value, event, reason());
   if (event != "node_stopped") return;
   process_.exits = true;
-  if (!disk_faulty_)
+  if (reason().find("contradicts") != std::string::npos)
+    world_.trace.violate("committed entries stay", "node {}: {}", id_.value, reason());
+  if (!disk_faulty_ && !damage_)
     world_.trace.violate("only a disk fault stops a node", "node {}: {}", id_.value, reason());
 }
 

@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 
+#include "broker/cluster/directory_repair.h"
 #include "sim/cluster/observer.h"
 #include "sim/cluster/peer_network.h"
 
@@ -35,6 +36,7 @@ class Machine final : private LogSink {
     std::int64_t within_us = 0;  // it happens by then in any case
     PowerLoss loss = PowerLoss::clean;
     std::int64_t down_us = 0;
+    std::function<void()> then = nullptr;  // runs while the node is down
   };
   void crash(const Crash& crash);
   // Stops the node gracefully, if it is running.
@@ -43,6 +45,11 @@ class Machine final : private LogSink {
   void stall(std::string_view thread, std::int64_t us);
   void fill_disk(std::uint64_t free_bytes, std::int64_t us);
   void fail_disk(disk::RamOp op, std::uint64_t nth);
+  void hang_disk(std::int64_t us);
+  // From now on the node may find damage. If `expendable`, it is wiped when it refuses to boot.
+  enum class Expendable : bool { no, yes };
+  void expect_damage(Expendable expendable) { damage_ = expendable; }
+  bool damaged() const { return damage_.has_value(); }
   // Ends the faults of the disk and the threads, and lets a node that is down boot now.
   void heal();
 
@@ -57,8 +64,8 @@ class Machine final : private LogSink {
   NodeId id() const { return id_; }
   SimNode& node() { return node_; }
   SimClock& clock() { return clock_; }
-  const disk::RamDisk& disk() const { return disk_; }
-  bool down() const { return !node_.up() && !crash_; }
+  disk::RamDisk& disk() { return disk_; }
+  bool down() const { return !node_.up() && !crash_ && !repair_; }
   // Returns nullopt unless the node is running, and is not about to stop or crash.
   std::optional<broker::Health> health();
 
@@ -68,6 +75,9 @@ class Machine final : private LogSink {
              std::span<const LogField> fields) override;
   void note_event(std::string_view event, std::span<const LogField> fields);
   void boot();
+  bool begin_repair();
+  void end_repair();
+  void on_refusal();
   void kill(PowerLoss loss, std::int64_t down_us);
   void finish_stop();
   void on_exit(std::int64_t down_us);
@@ -91,7 +101,17 @@ class Machine final : private LogSink {
   } process_;
   bool installs_snapshot_ = false;  // at the next boot
 
+  std::optional<Expendable> damage_;
+
   std::unique_ptr<SimTransport> transport_;
+  struct Repair {
+    broker::Settings settings;
+    std::unique_ptr<crash::DiskCheckpoints> checkpoints;
+    SeededRandom random;
+    std::unique_ptr<SimExecutor> executor;
+    std::unique_ptr<broker::DirectoryRepair> running = nullptr;
+  };
+  std::optional<Repair> repair_;
   SimNode node_;
 };
 

@@ -18,11 +18,6 @@ bool has_applied(Machine& machine, std::uint64_t index) {
   return health && health->applied >= index;
 }
 
-bool has_lost_its_directory(Machine& machine) {
-  const auto health = machine.health();
-  return health && health->cluster->problem == replica::Problem::other_directory;
-}
-
 MemberChange change_of(MemberChange::Kind kind, std::vector<NodeId> ids) {
   MemberChange change;
   change.kind = kind;
@@ -118,21 +113,17 @@ Task<void> Operator::replace(std::vector<Machine*> targets) {
   co_await change_members(promotion);
 }
 
-// The voter may have acknowledged entries that it no longer has, so it must not be repaired silently.
+// The voter may have acknowledged entries that it no longer has, so it must come back with all of them.
 Task<void> Operator::wipe(Machine& machine) {
   machine.crash({});
   co_await take_down(machine);
   machine.replace_disk(disk::RamDisk());
   machine.release();
-  auto noticed = wait_for("a wiped node to be noticed",
-                          [&machine] { return has_lost_its_directory(machine) || has_applied(machine, 1); });
-  co_await std::move(noticed);
-  co_await sleep_for(harness_.clients.lane, client_->rng().between(0, 300 * kMsUs));
-  if (has_applied(machine, 1))
-    harness_.trace.violate("a wiped voter is not replicated to", "node {}", machine.id().value);
-  world_.counts.add(ClusterEvent::lost_directory);
-  std::vector<Machine*> targets(1, &machine);
-  co_await replace(std::move(targets));
+  const std::uint64_t index = world_.observer.applied();
+  auto back = wait_for("a wiped node", [&machine] { return has_applied(machine, 1); });
+  co_await std::move(back);
+  if (!harness_.trace.failed() && !has_applied(machine, index + 1))
+    harness_.trace.violate("a wiped voter returns with all that it had", "node {}", machine.id().value);
 }
 
 // Only the leader that a voter acknowledged an entry to can notice its loss. Raft is therefore safe only if
@@ -146,14 +137,8 @@ Task<void> Operator::roll_back(Machine& machine, std::int64_t age_us) {
   machine.replace_disk(*copy);
   machine.release();
   const std::uint64_t index = world_.observer.applied();
-  auto back = wait_for("a rolled-back node", [&machine, index] {
-    return has_lost_its_directory(machine) || has_applied(machine, index);
-  });
+  auto back = wait_for("a rolled-back node", [&machine, index] { return has_applied(machine, index); });
   co_await std::move(back);
-  if (!has_lost_its_directory(machine)) co_return;
-  world_.counts.add(ClusterEvent::lost_directory);
-  std::vector<Machine*> targets(1, &machine);
-  co_await replace(std::move(targets));
 }
 
 // Commits a new entry, and waits until the nodes have applied it.

@@ -6,6 +6,7 @@
 namespace queen::sim {
 namespace {
 
+using Area = DiskDamage::Area;
 using Kind = ClusterFault::Kind;
 using Target = ClusterFault::Target;
 
@@ -129,6 +130,21 @@ ClusterFault draw_fault(Rng& rng, Kind kind, std::int64_t at_us) {
     case Kind::disk_error:
       out.count = 1 + rng.below(10);
       break;
+    case Kind::disk_hang:
+      if (rng.chance(15)) out.us = 3500 * kMsUs;
+      break;
+    case Kind::rot:
+    case Kind::damage:
+    case Kind::lost_tail:
+      out.target = Target::bad_disk;
+      out.area = rng.pick({Area::any_file, Area::log_file, Area::log_file, Area::new_record});
+      out.damage = draw_damage(rng).kind;
+      if (kind == Kind::lost_tail) out.area = Area::new_record;
+      if (kind != Kind::rot) break;
+      // A process does not notice that an open file is cut or removed, and it ends when its store is damaged.
+      out.area = rng.pick({Area::log_file, Area::new_record});
+      out.damage = rng.pick({DamagePlan::Kind::flip, DamagePlan::Kind::zeros});
+      break;
     case Kind::slow_channel:
       out.count = rng.pick<std::uint64_t>({0, 1, 2, 2});
       break;
@@ -143,11 +159,11 @@ void draw_faults(Rng& rng, HistoryPlan& plan, bool same_clocks) {
   std::int64_t at_us = 0;
   for (int left = rng.pick({1, 2, 3, 4, 6}); left > 0; --left) {
     Kind kind =
-        rng.pick({Kind::crash,     Kind::crash,       Kind::crash,      Kind::crash,   Kind::ambush,
-                  Kind::stop,      Kind::pause,       Kind::pause_all,  Kind::stall,   Kind::stall,
-                  Kind::clock,     Kind::disk_full,   Kind::disk_error, Kind::isolate, Kind::isolate,
-                  Kind::isolate,   Kind::deaf,        Kind::mute,       Kind::bridge,  Kind::random_links,
-                  Kind::all_links, Kind::slow_channel});
+        rng.pick({Kind::crash,     Kind::crash,        Kind::crash,      Kind::crash,   Kind::ambush,
+                  Kind::stop,      Kind::pause,        Kind::pause_all,  Kind::stall,   Kind::stall,
+                  Kind::clock,     Kind::disk_full,    Kind::disk_error, Kind::isolate, Kind::isolate,
+                  Kind::isolate,   Kind::deaf,         Kind::mute,       Kind::bridge,  Kind::random_links,
+                  Kind::all_links, Kind::slow_channel, Kind::disk_hang});
     if (kind == Kind::clock && same_clocks) kind = Kind::isolate;
     const std::int64_t anywhere = rng.between(rng.chance(10) ? 0 : kFoundedUs, plan.active_us - 200 * kMsUs);
     at_us = at_us > 0 && rng.chance(40) ? at_us + rng.between(0, 250 * kMsUs) : anywhere;
@@ -192,6 +208,8 @@ void draw_absence(Rng& rng, HistoryPlan& plan) {
   faults.push_back(away);
   plan.active_us = away.at_us + away.us + 500 * kMsUs;
   if (rng.chance(60)) draw_snapshot_crash(rng, plan);
+  if (rng.chance(40))
+    faults.push_back({.kind = Kind::small_volume, .us = rng.pick({kSecondUs, 5 * kSecondUs})});
 }
 
 // The scenarios below need calls at the right moment, of a kind that shows every anomaly.
@@ -237,6 +255,46 @@ void draw_late_commands(Rng& rng, HistoryPlan& plan) {
   plan.cluster->faults.push_back({.kind = Kind::slow_channel, .at_us = at_us, .us = 700 * kMsUs, .count = 2});
   plan.cluster->faults.push_back({.kind = Kind::all_links, .at_us = at_us + 100 * kMsUs, .us = 250 * kMsUs});
   add_busy_counters(plan);
+}
+
+// Damage is found by the scrub if nothing else reads it, and a refused node is wiped and needs a checkpoint.
+void expect_damage(Rng& rng, HistoryPlan& plan) {
+  plan.node.broker.scrub_bytes_per_second = 1ULL << 20;
+  plan.node.broker.durable_every_us = rng.pick({100 * kMsUs, 100 * kMsUs, 300 * kMsUs, kSecondUs});
+  if (plan.messages.queues.empty() && rng.chance(60)) draw_messages(rng, plan);
+  // A full volume can make a node discard its data, which only a minority may lose.
+  for (ClusterFault& fault : plan.cluster->faults)
+    if (fault.kind == Kind::disk_full) fault.target = Target::bad_disk;
+}
+
+void draw_bad_disks(Rng& rng, HistoryPlan& plan) {
+  expect_damage(rng, plan);
+  auto& faults = plan.cluster->faults;
+  if (rng.chance(30)) {
+    ClusterFault fault = draw_fault(rng, Kind::lost_tail, rng.between(kFoundedUs, 400 * kMsUs));
+    fault.us = rng.between(100 * kMsUs, 400 * kMsUs);
+    plan.active_us = std::max(plan.active_us, fault.at_us + fault.us + 700 * kMsUs);
+    faults.push_back(std::move(fault));
+    return add_busy_counters(plan);
+  }
+  for (int left = rng.pick({1, 1, 2, 4}); left > 0; --left) {
+    const std::int64_t at_us = rng.between(kFoundedUs, plan.active_us - 100 * kMsUs);
+    faults.push_back(draw_fault(rng, rng.pick({Kind::rot, Kind::damage, Kind::damage}), at_us));
+    if (!rng.chance(25)) continue;
+    faults.push_back(draw_fault(rng, Kind::crash, at_us + rng.between(0, 20 * kMsUs)));
+    faults.back().target = Target::all;
+  }
+}
+
+// Every node has damage, but each in another record.
+void draw_scattered_damage(Rng& rng, HistoryPlan& plan) {
+  expect_damage(rng, plan);
+  plan.node.broker.durable_every_us = 100 * kMsUs;
+  ClusterFault fault = draw_fault(rng, rng.pick({Kind::rot, Kind::damage, Kind::damage}),
+                                  rng.between(500 * kMsUs, plan.active_us));
+  fault.target = Target::all;
+  fault.area = Area::old_record;
+  plan.cluster->faults.push_back(std::move(fault));
 }
 
 void draw_operation(Rng& rng, HistoryPlan& plan) {
@@ -286,18 +344,23 @@ HistoryPlan make_cluster_plan(std::uint64_t seed) {
     draw_stale_leader(rng, out);
   } else if (scenario < 45) {
     draw_changing_leaders(rng, out);
+  } else if (scenario < 72) {
+    draw_bad_disks(rng, out);
+  } else if (scenario < 78) {
+    draw_scattered_damage(rng, out);
   }
   return out;
 }
 
 std::string to_string(const ClusterFault& fault) {
-  constexpr std::array kKinds = {"crash",           "ambush",       "stop",      "pause",
-                                 "pause_all",       "stall",        "clock",     "disk_full",
-                                 "disk_error",      "isolate",      "deaf",      "mute",
-                                 "bridge",          "random_links", "all_links", "slow_channel",
-                                 "rolling_restart", "upgrade",      "replace",   "wipe",
-                                 "roll_back"};
-  constexpr std::array kTargets = {"one", "leader", "follower", "minority", "majority", "all"};
+  constexpr std::array kKinds = {"crash",        "ambush",          "stop",         "pause",
+                                 "pause_all",    "stall",           "clock",        "disk_full",
+                                 "disk_error",   "disk_hang",       "small_volume", "rot",
+                                 "damage",       "lost_tail",       "isolate",      "deaf",
+                                 "mute",         "bridge",          "random_links", "all_links",
+                                 "slow_channel", "rolling_restart", "upgrade",      "replace",
+                                 "wipe",         "roll_back"};
+  constexpr std::array kTargets = {"one", "leader", "follower", "bad_disk", "minority", "majority", "all"};
   return fmt::format("{}{}{} at {} us ({}, {} us, count {}, loss {}{})",
                      kKinds.at(static_cast<std::size_t>(fault.kind)), fault.name.empty() ? "" : " ",
                      fault.name, fault.at_us, kTargets.at(static_cast<std::size_t>(fault.target)), fault.us,

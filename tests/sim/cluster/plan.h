@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "sim/cluster/disk_damage.h"
 #include "sim/cluster/peer_network.h"
 #include "sim/runtime/node.h"
 #include "sim/workloads/counters.h"
@@ -13,15 +14,22 @@ namespace queen::sim {
 
 struct ClusterFault {
   enum class Kind : std::uint8_t {
-    crash,       // after `count` more disk changes, with `loss`; the targets stay down for `us`
-    ambush,      // likewise, for the next node that logs the event `name`
-    stop,        // a graceful stop; the targets stay down for `us`
-    pause,       // the targets are suspended for `us`
-    pause_all,   // so are all nodes, the clients and the network, which costs no CPU time
-    stall,       // the targets' thread `name` is suspended for `us`
-    clock,       // their wall clocks jump by `us`
-    disk_full,   // only `count` bytes are free, for `us`
-    disk_error,  // the `count`th write or fsync fails
+    crash,         // after `count` more disk changes, with `loss`; the targets stay down for `us`
+    ambush,        // likewise, for the next node that logs the event `name`
+    stop,          // a graceful stop; the targets stay down for `us`
+    pause,         // the targets are suspended for `us`
+    pause_all,     // so are all nodes, the clients and the network, which costs no CPU time
+    stall,         // the targets' thread `name` is suspended for `us`
+    clock,         // their wall clocks jump by `us`
+    disk_full,     // only `count` bytes are free, for `us`
+    disk_error,    // the `count`th write or fsync fails
+    disk_hang,     // every thread that writes to the disk is suspended for `us`
+    small_volume,  // the next node that downloads a snapshot has half as much space as data, for `us`
+    // These damage `area` with `damage`.
+    rot,        // while the targets run
+    damage,     // after a crash; the targets stay down for `us`
+    lost_tail,  // likewise, after only the leader and the targets had a majority for `us`; the leader is cut
+                // off
     // These cut links for `us`. With `delays`, messages wait instead of being lost.
     isolate,       // between the targets and the others
     deaf,          // to the targets
@@ -34,10 +42,11 @@ struct ClusterFault {
     rolling_restart,
     upgrade,    // a rolling restart that raises the data version, which starts one lower
     replace,    // removes the targets, wipes them, adds them and promotes them
-    wipe,       // a target loses its disk and restarts; then it is replaced
-    roll_back,  // a target restarts from a copy that is `us` old; then it is replaced if necessary
+    wipe,       // a target loses its disk and restarts
+    roll_back,  // a target restarts from a copy that is `us` old
   };
-  enum class Target : std::uint8_t { one, leader, follower, minority, majority, all };
+  // `bad_disk` is one of a minority that stays the same throughout the history.
+  enum class Target : std::uint8_t { one, leader, follower, bad_disk, minority, majority, all };
 
   Kind kind = Kind::crash;
   Target target = Target::one;
@@ -46,6 +55,8 @@ struct ClusterFault {
   PowerLoss loss = PowerLoss::clean;
   bool delays = false;
   std::string name = {};
+  DiskDamage::Area area = DiskDamage::Area::any_file;
+  DamagePlan::Kind damage = DamagePlan::Kind::flip;
 };
 std::string to_string(const ClusterFault& fault);
 

@@ -113,6 +113,9 @@ std::optional<PartitionRead> MessageModel::read(SimNode& node, const PartitionNa
         {{where.queue, where.partition, next.value_or(0), kFetchBytes}}};
     auto response = node.broker().queries().fetch(std::string(tenant), request);
     if (!response) {
+      // A member fails the read until it has repaired the record. Machine checks that it was damaged.
+      if (node.broker().cluster() != nullptr && !node.broker().admin().health().damaged.empty())
+        return std::nullopt;
       trace_.violate("logs can be read", "{}/{}: {} {}", where.queue, where.partition, response.error().code,
                      response.error().error);
       return std::nullopt;
@@ -144,7 +147,7 @@ void MessageModel::check(SimNode& node) {
   const std::int64_t now = node.safe_time_us();
   for (const auto& [where, partition] : partitions_) {
     auto log = read(node, where);
-    if (!log) return;
+    if (!log) return trace_.violate("logs can be read", "{}/{} is damaged", where.queue, where.partition);
     check_partition(where, partition, *log, now);
     logs_[where] = std::move(*log);
   }
