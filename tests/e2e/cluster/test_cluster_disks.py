@@ -1,0 +1,360 @@
+"""One node's disk is damaged, lost, full or hung, and the cluster loses nothing and goes on."""
+
+import contextlib
+import json
+import os
+import pathlib
+import random
+import shutil
+import subprocess
+
+import pytest
+
+from campaign.host import Host, build_library
+from campaign.runner import wait_for_lake
+from cluster import Cluster, Node
+from harness import QUEENCTL
+from lake_check import check_lake
+from ledger import SHORT_DEADLINES, Ledger, elect, try_push, wait_log, wait_problem
+from mounts import mounted, require_root
+from replicas import SHORT_HOLD, check_replicas_equal, purged_index, write_entries, write_until_purged
+from sink_settings import FAST
+from test_lake_verify import ctl
+from waiting import wait_until
+
+NO_CHECKPOINTS = {"QUEEN_RAFT_DURABLE_EVERY_MS": "3600000"}
+
+
+def flip_message(node: Node, name: str) -> pathlib.Path:
+    """Flips one bit in the record of the ledger's message `name`, and returns its file."""
+    needle = json.dumps({"id": name}).encode()
+    [path] = [path for path in node.directory.glob("qlog/*/*.qlog") if needle in path.read_bytes()]
+    with path.open("r+b") as file:
+        file.seek(path.read_bytes().index(needle))
+        file.write(bytes([needle[0] ^ 1]))
+    return path
+
+
+def with_sink(make_cluster, bucket, **settings) -> Cluster:
+    return make_cluster(**{**bucket.settings("q", **FAST), **settings})
+
+
+def check_cluster_and_lake(cluster: Cluster, ledger: Ledger, bucket) -> None:
+    ledger.check(cluster)
+    wait_for_lake(bucket, len(ledger.names), cluster.log_tails)
+    check_lake(bucket, {("q", "p"): ledger.names})
+    wait_until(lambda: ctl(bucket, "verify", "q"), lambda done: done.returncode == 0)
+
+
+def wait_checkpoints(cluster: Cluster) -> None:
+    index = cluster.wait_applied()
+    for node in cluster:
+        wait_until(lambda: node.get("/api/v1/raft/status").json()["durableIndex"] >= index)
+
+
+def health(node: Node) -> dict:
+    return node.try_get("/health") or {}
+
+
+# ---- damage ----
+
+@pytest.mark.long
+def test_a_follower_that_lost_acknowledged_entries_waits_for_the_leader(make_cluster, bucket):
+    cluster = with_sink(make_cluster, bucket, proxied=True, **NO_CHECKPOINTS, **SHORT_DEADLINES).start()
+    leader, damaged, behind = cluster.roles()
+    ledger = Ledger()
+    ledger.push(leader, 2)
+    cluster.wait_applied()
+    behind.kill9()
+    ledger.push(leader, 8)
+    damaged.kill9()
+    path = flip_message(damaged, "q-4")
+    cluster.isolate(leader)
+    for node in (damaged, behind):
+        node.spawn()
+    for restarted in (False, True):
+        for node in (damaged, behind):
+            wait_until(node.raft, lambda state: f"waiting for node {leader.id}" in state.get("problemText", ""), explain=cluster.log_tails)
+            assert (node.raft()["problem"], f"log of node {damaged.id}" in node.raft()["problemText"]) == ("log_in_doubt", True)
+        assert try_push(damaged, "other", "q").status_code == 503
+        if not restarted:  # the log looks intact from now on
+            damaged.kill9()
+            damaged.spawn()
+    assert any(str(path) in line and "synced=true" in line for line in damaged.log().splitlines() if "log_cut" in line)
+    assert any(b'{"id": "q-9"}' in kept.read_bytes() for kept in damaged.directory.glob("cut/*/*"))
+
+    cluster.heal(drop=True)
+    cluster.start()
+    ledger.push(damaged, 2)
+    check_cluster_and_lake(cluster, ledger, bucket)
+    assert damaged.snapshots_loaded == 0
+
+
+def test_a_node_that_is_contradicted_on_a_committed_entry_stops(make_cluster):
+    """An old copy of a directory is a valid shorter log, which no node can detect."""
+    cluster = make_cluster(**SHORT_DEADLINES).start()
+    leader, restored, behind = cluster.roles()
+    cluster.wait_applied()
+    for node in (behind, restored):
+        assert node.terminate() == 0
+    copy = shutil.copytree(restored.directory, cluster.directory / "copy", ignore=shutil.ignore_patterns("reserve.bin"))
+    restored.start()
+    Ledger().push(leader, 8)
+    assert leader.terminate() == 0
+    restored.wipe()
+    copy.rename(restored.directory)
+    for node in (restored, behind):
+        node.spawn()
+    wait_until(lambda: cluster.current_leader())
+    leader.spawn()
+    wait_problem(leader, "stopped")
+    assert "contradicts an entry that was committed here" in leader.raft()["problemText"]
+
+
+def test_every_tail_is_in_doubt_after_a_power_cut_that_also_destroys_a_disk(cluster):
+    ledger = Ledger()
+    ledger.push(cluster.leader(), 5)
+    cluster.wait_applied()
+    for lost in ([], [cluster[3]]):
+        for node in cluster:
+            node.kill9()
+            with min(node.directory.glob("qlog/q0/*.qlog")).open("ab") as file:
+                file.write(b"a torn write")
+        for node in lost:
+            node.wipe()
+        cluster.start()
+        ledger.push(cluster[1])
+        ledger.check(cluster)
+    assert cluster[1].log().count("log_cut") >= 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("file", ["active", "sealed"])
+def test_each_node_repairs_another_old_record_from_its_peers(make_cluster, bucket, file):
+    """A boot reads the active file. Damage in a sealed one is found later, by the scrub."""
+    cluster = with_sink(make_cluster, bucket)
+    for node in cluster if file == "sealed" else []:
+        node.settings["QUEEN_QLOG_SEAL_AGE_S"] = "1"
+    cluster.start()
+    ledger = Ledger()
+    ledger.push(cluster.leader(), 12)
+    if file == "sealed":
+        wait_until(lambda: all(node.files_with("qlog", "q-11") and not any(
+            b"q-11" in max(log.glob("*.qlog")).read_bytes() for log in node.directory.glob("qlog/q*")) for node in cluster))
+    wait_checkpoints(cluster)
+    for node in cluster:
+        node.kill9()
+    for node in cluster:
+        flip_message(node, f"q-{4 + node.id}")
+        node.spawn()
+    for node in cluster:
+        wait_log(node, "log_repaired")
+        node.wait_ready()
+        wait_until(lambda: health(node)["storage"]["damaged"] == [])
+    ledger.push(cluster[1], 2)
+    check_cluster_and_lake(cluster, ledger, bucket)
+    assert [node.snapshots_loaded for node in cluster] == [0, 0, 0]
+    for node in cluster:
+        assert node.terminate() == 0
+        assert subprocess.run([QUEENCTL, "data", "verify", node.directory], capture_output=True).returncode == 0
+
+
+def test_a_running_node_repairs_a_record_that_a_read_finds_damaged(cluster):
+    ledger = Ledger()
+    leader = cluster.leader()
+    ledger.push(leader, 5)
+    flip_message(leader, "q-2")
+    leader.post("/api/v1/fetch", {"entries": [{"queue": "q", "partition": "p", "offset": 2}]})
+    wait_log(leader, "log_repaired")
+    ledger.check(cluster)
+
+
+def test_a_node_refuses_to_boot_if_no_peer_has_an_intact_copy(cluster):
+    Ledger().push(cluster.leader(), 5)
+    wait_checkpoints(cluster)
+    node = cluster.followers()[0]
+    node.kill9()
+    for each in cluster:
+        flip_message(each, "q-2")
+    assert node.spawn().wait_exit() == 1
+    [fatal] = [line for line in node.log().splitlines() if "FATAL" in line]
+    assert "refusing to truncate acknowledged data" in fatal and "no other member has an intact copy" in fatal
+
+
+@pytest.mark.parametrize("replicator", ["local", "raft"])
+def test_a_single_node_refuses_to_cut_synced_entries_until_the_operator_does(make_broker, replicator):
+    broker = make_broker(QUEEN_RAFT_REPLICATOR=replicator, **NO_CHECKPOINTS).start()
+    ledger = Ledger()
+    ledger.push(broker, 8)
+    broker.kill9()
+    flip_message(broker, "q-2")
+    assert broker.spawn().wait_exit() == 1
+    first = broker.log().split("queenctl data truncate --from ")[1].split("`")[0]
+    truncate = lambda index: subprocess.run([QUEENCTL, "data", "truncate", broker.directory, "--from", index], capture_output=True).returncode
+    assert (truncate("1"), truncate(first)) == (2, 0)
+    assert [record["transactionId"] for record in broker.start().fetch_all("q", "p")] == ledger.names[:2]
+    assert broker.files_with("cut", "q-7")
+
+
+# ---- a lost directory ----
+
+def test_a_wiped_member_rejoins_only_once_a_majority_without_it_agrees(make_cluster):
+    cluster = make_cluster(**SHORT_DEADLINES).start()
+    leader, intact, wiped = cluster.roles()
+    ledger = Ledger()
+    intact.kill9()
+    ledger.push(leader, 5)
+    wiped.wipe()
+    leader.kill9()
+    wiped.spawn()
+    intact.spawn()
+    wait_problem(wiped, "other_directory")
+    # The empty node would complete a majority. Three deadlines leave time for several elections.
+    assert [try_push(intact).status_code for _ in range(3)] == [503] * 3
+    assert (wiped.raft()["applied"], wiped.snapshots_loaded) == (0, 0)
+
+    cluster.start()
+    assert wiped.membership()["voters"] == [1, 2, 3]
+    ledger.check(cluster)
+    leader.kill9()
+    ledger.push(wiped, 2)
+    cluster.start()
+    check_replicas_equal(cluster)
+
+
+def test_a_member_rejoins_although_the_leader_has_damage_that_nothing_has_read(cluster):
+    leader, _, wiped = cluster.roles()
+    ledger = Ledger()
+    ledger.push(leader, 5)
+    flip_message(leader, "q-2")
+    wiped.wipe()
+    wiped.start()
+    ledger.check(cluster)
+
+
+# ---- a full volume ----
+
+def on_hosts(cluster: Cluster, work: pathlib.Path) -> dict[Node, Host]:
+    library = build_library(work)
+    hosts = {node: Host(library, node.directory) for node in cluster}
+    for node, host in hosts.items():
+        node.settings.update(host.environment)
+    cluster.start()
+    return hosts
+
+
+def test_a_leader_with_a_full_volume_hands_over_and_a_full_majority_rejects_pushes(make_cluster, work):
+    cluster = make_cluster()
+    hosts = on_hosts(cluster, work)
+    full = cluster.leader()
+    hosts[full].control.reports_full = 1
+    leader = wait_until(cluster.leader, lambda leader: leader is not full)
+    ledger = Ledger()
+    for node in cluster:
+        ledger.push(node)
+
+    [third] = cluster.others(full, leader)
+    hosts[third].control.reports_full = 1
+    refused = wait_until(lambda: try_push(leader), lambda response: response.status_code == 507)
+    assert "majority" in refused.text
+    assert leader.pop("q", autoAck="true")
+    hosts[third].control.reports_full = 0
+    wait_until(lambda: try_push(full).status_code == 201)
+
+
+def put_on(node: Node, volume: pathlib.Path) -> None:
+    """Call it before the node starts. Its log stays where it is."""
+    node.directory = volume / "data"
+
+
+def push_random(node: Node, megabytes: int) -> None:
+    for _ in range(4 * megabytes):
+        node.push([{"queue": "bulk", "payload": random.randbytes(128 << 10).hex()}])
+
+
+@pytest.mark.long
+def test_a_node_without_space_for_a_snapshot_discards_its_data_if_that_helps(make_cluster):
+    cluster = make_cluster(QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", **SHORT_HOLD)
+    small = cluster[3]
+    with mounted("-t", "tmpfs", "-o", "size=32m", "tmpfs") as volume, contextlib.closing(small):
+        put_on(small, volume)
+        cluster.start()
+        ledger = Ledger()
+
+        def fall_behind(megabytes: int) -> None:
+            small.kill9()
+            push_random(cluster.leader(), megabytes)
+            ledger.push(cluster.leader())
+            write_until_purged(cluster, cluster.leader().raft()["commit"] + 1)
+            small.spawn()
+
+        push_random(cluster.leader(), 20)
+        cluster.wait_applied()
+        fall_behind(1)
+        small.wait_ready()
+        assert "data_discarded" in small.log()
+        ledger.check(cluster)
+
+        fall_behind(16)
+        wait_problem(small, "disk_full")
+        assert small.log().count("data_discarded") == 1
+
+
+# ---- a hung disk ----
+
+@contextlib.contextmanager
+def freezable(node: Node, work: pathlib.Path):
+    """Puts the node on a file system of its own, and yields a context manager in which all writes to it block."""
+    require_root()
+    if not (shutil.which("mkfs.ext4") and shutil.which("fsfreeze")):
+        pytest.skip("needs mkfs.ext4 and fsfreeze")
+    image = work / "image"
+    image.touch()
+    os.truncate(image, 64 << 20)
+    subprocess.run(["mkfs.ext4", "-q", image], check=True)
+
+    @contextlib.contextmanager
+    def frozen():
+        subprocess.run(["fsfreeze", "--freeze", volume], check=True)
+        try:
+            yield
+        finally:
+            subprocess.run(["fsfreeze", "--unfreeze", volume], check=True)
+
+    with mounted("-o", "loop", image) as volume, contextlib.closing(node):
+        put_on(node, volume)
+        yield frozen
+
+
+@pytest.mark.long
+def test_a_follower_whose_disk_hangs_does_not_hold_the_log_of_the_others(make_cluster, work):
+    cluster = make_cluster(**SHORT_HOLD)
+    hung = cluster[3]
+    with freezable(hung, work) as frozen:
+        elect(cluster.start(), cluster[1])
+        index = cluster.wait_applied()
+        with frozen():
+            def write_some() -> int:
+                write_entries(cluster.leader(cluster.others(hung)), 10)
+                return min(map(purged_index, cluster.others(hung)))
+
+            wait_until(write_some, lambda purged: purged > index + 20, interval=0.1, explain=cluster.log_tails)
+            wait_problem(hung, "disk_stalled")
+        cluster.wait_applied()
+        hung.wait_ready()
+
+
+@pytest.mark.long
+def test_a_leader_whose_disk_hangs_hands_over_and_reports_it(make_cluster, work):
+    cluster = make_cluster()
+    hung = cluster[3]
+    with freezable(hung, work) as frozen:
+        elect(cluster.start(), hung)
+        ledger = Ledger()
+        with frozen():
+            ledger.push(cluster[1])
+            cluster.leader(cluster.others(hung))
+            wait_until(hung.raft, lambda state: (state.get("problem"), state["role"]) == ("disk_stalled", "candidate"))
+            assert hung.get("/health").status_code == 503
+        hung.wait_ready()
+        ledger.check(cluster)
