@@ -217,6 +217,7 @@ Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   if (auto loaded = opened.checkpoint->load(*opened.store); !loaded) return loaded;
   if (auto known = store::check_row_versions(*opened.store, settings.directory + "/store/data.mdb"); !known)
     return known;
+  opened.store->end_load();
   if (settings.store_verify) {
     if (auto verified = verify_store(*opened.store, *opened.checkpoint, clock, log); !verified)
       return verified;

@@ -1,5 +1,6 @@
 queen_add_module(store
   integrity.cc
+  memory_accounts.cc
   overlay.cc
   scrub.cc
   store.cc

@@ -7,6 +7,7 @@
 
 #include "base/invariant.h"
 #include "base/table_hash.h"
+#include "store/store.h"
 #include "store/table/key_order.h"
 
 namespace queen::store {
@@ -82,6 +83,7 @@ const Overlay::Index* Overlay::changes_in(Keyspace keyspace) const {
 }
 
 std::optional<BytesView> Overlay::find(Keyspace keyspace, BytesView key) const {
+  ++operations_;
   const Index* index = changes_in(keyspace);
   const Write* write = index != nullptr ? index->find(key) : nullptr;
   if (write == nullptr) return base_.find(keyspace, key);
@@ -89,6 +91,7 @@ std::optional<BytesView> Overlay::find(Keyspace keyspace, BytesView key) const {
 }
 
 void Overlay::put(Keyspace keyspace, BytesView key, BytesView value) {
+  put_bytes_ += charged_bytes(key.size() + value.size());
   add({keyspace, key, value});
 }
 
@@ -100,6 +103,7 @@ bool Overlay::erase(Keyspace keyspace, BytesView key) {
 }
 
 void Overlay::add(const Write& write) {
+  ++operations_;
   if (!current_.writes) {
     current_.writes = std::make_shared<WriteSet>();
     epochs_.push_back(current_);
@@ -112,7 +116,22 @@ void Overlay::add(const Write& write) {
 
 void Overlay::savepoint() {
   replaced_.clear();
+  put_bytes_ = 0;
   has_savepoint_ = true;
+}
+
+Overlay::Growth Overlay::growth() const {
+  INVARIANT(has_savepoint_, "growth without a savepoint");
+  Growth out;
+  for (std::size_t i = 0; i < replaced_.size(); ++i) {
+    const auto& writes = current_.writes->all();
+    const auto& [keyspace, key, value] = writes[writes.size() - replaced_.size() + i];
+    const auto old = replaced_[i] != nullptr ? replaced_[i]->value : base_.find(keyspace, key);
+    if (value) out.bytes += charged_bytes(key.size() + value->size());
+    if (old) out.bytes -= charged_bytes(key.size() + old->size());
+    if (value && !old) out.inserted.set(static_cast<std::size_t>(keyspace));
+  }
+  return out;
 }
 
 void Overlay::drop_savepoint() {
@@ -133,9 +152,13 @@ void Overlay::rollback() {
 }
 
 // Merges the changes with the base rows in key order. A change shadows the base row with the same key.
-void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const {
+void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit_row) const {
+  const auto visit = [&](BytesView key, BytesView value) {
+    ++operations_;
+    return visit_row(key, value);
+  };
   const Index* index = changes_in(keyspace);
-  if (index == nullptr) return base_.scan(keyspace, prefix, from, visit);
+  if (index == nullptr) return base_.scan(keyspace, prefix, from, std::cref(visit));
   const Index::Sorted& changes = index->sorted();
   auto next = changes.lower_bound(std::max(prefix, from));
   bool keep_going = true;

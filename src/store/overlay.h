@@ -3,6 +3,7 @@
 #pragma once
 
 #include <array>
+#include <bitset>
 #include <cstdint>
 #include <memory>
 #include <vector>
@@ -23,7 +24,7 @@ class Overlay final : public View {
   std::optional<BytesView> find(Keyspace keyspace, BytesView key) const override;
   void put(Keyspace keyspace, BytesView key, BytesView value) override;
   bool erase(Keyspace keyspace, BytesView key) override;
-  void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override;
+  void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit_row) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
 
   // Starts a write set for `epoch`, the index of the entry being planned. It must not decrease, except after
@@ -40,6 +41,17 @@ class Overlay final : public View {
   void savepoint();
   // Undoes every change made since the savepoint.
   void rollback();
+  // What the changes since the savepoint add to the store's accounts of memory.
+  struct Growth {
+    std::int64_t bytes = 0;                // negative if they free memory
+    std::bitset<kKeyspaceCount> inserted;  // the tables that have new rows
+  };
+  // Reads the base once for each changed row.
+  Growth growth() const;
+  // Returns an upper bound of growth().bytes, in constant time.
+  std::int64_t growth_bytes_max() const { return put_bytes_; }
+  // Returns how many rows have been read and written, which is a deterministic measure of work.
+  std::uint64_t operations() const { return operations_; }
   // Returns the number of rows that shadow the base.
   std::size_t changes() const;
 
@@ -61,6 +73,8 @@ class Overlay final : public View {
   Epoch current_;
   bool has_savepoint_ = false;
   std::vector<const Write*> replaced_;  // by each write since the savepoint; null if it was the row's first
+  std::int64_t put_bytes_ = 0;          // since the savepoint
+  mutable std::uint64_t operations_ = 0;
 };
 
 }  // namespace queen::store

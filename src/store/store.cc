@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "base/invariant.h"
+#include "store/memory_accounts.h"
 #include "store/schema/keys.h"
 #include "store/table/table.h"
 
@@ -64,12 +65,14 @@ std::size_t Delta::count() const {
 struct Store::State {
   std::array<detail::Table, kKeyspaceCount> tables;
   std::array<detail::KeyList, kKeyspaceCount> changed;  // keys of the pending delta
+  detail::MemoryAccounts accounts;
   std::atomic<bool> delta_pending{false};
   mutable RwLock mutex;
   const VerifyReads verify_reads;
 
   explicit State(VerifyReads verify) : verify_reads(verify) {}
   void verify_read(Keyspace keyspace, BytesView key, const detail::Table::RowRef& row) const;
+  detail::MemoryAccounts count_accounts() const;
   void take(std::size_t table, std::span<const BytesView> keys, std::vector<DeltaRow>& rows);
 
   detail::Table& table(Keyspace keyspace) { return tables[static_cast<std::size_t>(keyspace)]; }
@@ -118,11 +121,55 @@ void Store::put(Keyspace keyspace, BytesView key, BytesView value) {
 void Store::put(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
   INVARIANT(!key.empty() && key.size() <= kKeyBytesMax, "key of {} bytes in {}", key.size(),
             name_of(keyspace));
-  state_->table(keyspace).put(key, value, checksum, detail::Dirty::yes);
+  detail::Table& table = state_->table(keyspace);
+  const std::size_t rows = table.rows(), value_bytes = table.value_bytes();
+  table.put(key, value, checksum, detail::Dirty::yes);
+  const bool inserted = table.rows() > rows;
+  if (inserted && keyspace == Keyspace::partitions) state_->accounts.add_partition(key, value);
+  const std::int64_t bytes = inserted ? charged_bytes(key.size() + value.size())
+                                      : static_cast<std::int64_t>(table.value_bytes() - value_bytes);
+  if (bytes != 0) state_->accounts.charge(keyspace, key, value, bytes);
 }
 
 bool Store::erase(Keyspace keyspace, BytesView key) {
-  return state_->table(keyspace).erase(key);
+  detail::Table& table = state_->table(keyspace);
+  const auto value = detail::MemoryAccounts::needs_value(keyspace) ? get(keyspace, key) : std::nullopt;
+  const std::size_t value_bytes = table.value_bytes();
+  if (!table.erase(key)) return false;
+  state_->accounts.charge(keyspace, key, value ? BytesView(*value) : BytesView(),
+                          -charged_bytes(key.size() + value_bytes - table.value_bytes()));
+  return true;
+}
+
+detail::MemoryAccounts Store::State::count_accounts() const {
+  detail::MemoryAccounts out;
+  table(Keyspace::partitions).scan({}, {}, [&](BytesView key, BytesView value) {
+    out.add_partition(key, value);
+    return true;
+  });
+  for (std::size_t i = 0; i < kKeyspaceCount; ++i) {
+    tables[i].scan({}, {}, [&](BytesView key, BytesView value) {
+      out.charge(static_cast<Keyspace>(i), key, value, charged_bytes(key.size() + value.size()));
+      return true;
+    });
+  }
+  return out;
+}
+
+std::int64_t Store::memory_of(std::string_view tenant) const {
+  return state_->accounts.bytes_of(tenant);
+}
+
+MemoryByTenant Store::memory_by_tenant() const {
+  return state_->accounts.all();
+}
+
+MemoryByTenant Store::count_memory() const {
+  return state_->count_accounts().all();
+}
+
+void Store::end_load() {
+  state_->accounts = state_->count_accounts();
 }
 
 void Store::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const {

@@ -3,8 +3,10 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -25,6 +27,13 @@ struct Delta {
   std::array<std::vector<DeltaRow>, kKeyspaceCount> rows;
   std::size_t count() const;
 };
+
+// Returns the memory that a row is charged with, from the size of its key and value together.
+constexpr std::int64_t charged_bytes(std::size_t row_bytes) {
+  constexpr std::int64_t kOverheadBytes = 16;  // the checksum, and the row's slot in its block
+  return static_cast<std::int64_t>(row_bytes) + kOverheadBytes;
+}
+using MemoryByTenant = std::map<std::string, std::int64_t>;
 
 // The writer holds write_lock() while it applies an entry, so a holder of read_lock() never sees a partial
 // entry. Neither lock may be held across I/O. Writers have priority, so readers cannot starve apply.
@@ -58,6 +67,16 @@ class Store final : public View {
   std::size_t bytes(Keyspace keyspace) const;
   // Returns the total size of a table's values, in constant time.
   std::size_t value_bytes(Keyspace keyspace) const;
+
+  // Every row is charged to its tenant as it is written, with charged_bytes(). The default tenant also has
+  // the rows of the node. memory_of() takes constant time.
+  std::int64_t memory_of(std::string_view tenant) const;
+  MemoryByTenant memory_by_tenant() const;
+  // Like memory_by_tenant(), but visits every row, and charges what deleted partitions have left for garbage
+  // collection to the default tenant.
+  MemoryByTenant count_memory() const;
+  // Charges the rows of load(). Call it once they are all loaded.
+  void end_load();
 
   struct Changes {
     std::size_t rows = 0;

@@ -1,0 +1,53 @@
+// Attributes every row of the store to a tenant. The sums are derived from the rows and are not persisted.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+
+#include "base/table_hash.h"
+#include "store/store.h"
+
+namespace queen::store::detail {
+
+// The default tenant also has the rows that belong to the node. Not thread-safe.
+class MemoryAccounts {
+ public:
+  // Whether charge() needs the value of a row of this table.
+  static bool needs_value(Keyspace keyspace) {
+    return keyspace == Keyspace::kv_expiry || keyspace == Keyspace::trace_expiry;
+  }
+  // Call it with a new row of `partitions`, before that is charged.
+  void add_partition(BytesView key, BytesView value);
+  // Adds `bytes`, which may be negative, to the account of the row's tenant.
+  void charge(Keyspace keyspace, BytesView key, BytesView value, std::int64_t bytes);
+
+  std::int64_t bytes_of(std::string_view tenant) const;
+  MemoryByTenant all() const;
+
+ private:
+  struct Account {
+    std::int64_t bytes = 0;
+    std::size_t partitions = 0;  // that point to it
+  };
+  using Accounts = std::unordered_map<std::string, Account, TableHash, std::equal_to<>>;
+  struct Partition {
+    Accounts::value_type* owner = nullptr;
+    std::int64_t bytes = 0;
+  };
+
+  Accounts::value_type& account(std::string_view tenant);
+  void add(Accounts::value_type& owner, std::int64_t bytes);
+  // The argument is the rest of a key, from its tenant or its pid.
+  void charge_tenant(BytesView name, std::int64_t bytes);
+  void charge_partition(BytesView pid, std::int64_t bytes);
+
+  std::int64_t default_bytes_ = 0;
+  Accounts accounts_;  // of the other tenants
+  // The partitions of the other tenants, by pid. One stays until its last row has been collected as garbage.
+  boost::unordered_flat_map<std::uint64_t, Partition> partitions_;
+};
+
+}  // namespace queen::store::detail
