@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "base/clock.h"
 #include "base/ids.h"
@@ -16,13 +17,21 @@ class CompactionHost {
  public:
   virtual ~CompactionHost() = default;
 
-  // The applied state of a partition. Records that end at or below `txns_start` are dead.
+  // The applied state of a partition. Records that end at or below `txns_start` are dead, unless they
+  // contain a pinned offset.
   struct Partition {
     LogId log;  // the log that receives its appends
     std::uint64_t txns_start = 0;
+    bool has_pins = false;
   };
   // Returns a consistent snapshot in the order of `pids`, with nullopt for partitions that do not exist.
   virtual std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) = 0;
+  // Returns the pinned offsets in [from, end) of a partition that has pins, in ascending order. An offset
+  // cannot become pinned once it is below `txns_start`.
+  virtual std::vector<std::uint64_t> pinned_offsets(Pid /*pid*/, std::uint64_t /*from*/,
+                                                    std::uint64_t /*end*/) {
+    return {};
+  }
 
   // Returns the highest index that recovery no longer needs to replay. Never decreases.
   virtual EntryIndex recovery_floor() = 0;

@@ -20,8 +20,8 @@ LivenessScan::LivenessScan(LogId log, SealedFile file, std::shared_ptr<const Sea
       at_(dead_prefix),
       any_dead_(dead_prefix > 0) {}
 
-bool LivenessScan::dead(const IndexRecord& record,
-                        const std::optional<CompactionHost::Partition>& partition) const {
+bool LivenessScan::expired(const IndexRecord& record,
+                           const std::optional<CompactionHost::Partition>& partition) const {
   return !partition || partition->log != log_ || record.end <= partition->txns_start;
 }
 
@@ -39,8 +39,9 @@ double LivenessScan::sample_dead_pct(CompactionHost& host, ReclaimBudget& budget
   const auto partitions = host.look_up(pids);
   budget.lookups_left -= count;
   std::size_t dead_of_sample = 0;
+  // Pins are not looked up. An estimate that is too high only causes a complete scan.
   for (std::size_t i = 0; i < count; ++i)
-    if (dead(sample[i], partitions[i])) ++dead_of_sample;
+    if (expired(sample[i], partitions[i])) ++dead_of_sample;
   const double estimated = static_cast<double>(dead_of_sample * left) / static_cast<double>(count);
   return 100.0 * (static_cast<double>(dead_prefix_) + estimated) / static_cast<double>(index_->count());
 }
@@ -66,17 +67,36 @@ bool LivenessScan::advance(CompactionHost& host, ReclaimBudget& budget) {
     for (const auto& run : runs) pids.push_back(run.pid);
     const auto partitions = host.look_up(pids);
     budget.lookups_left -= pids.size();
-    for (std::size_t i = 0; i < runs.size(); ++i) classify(runs[i], partitions[i]);
+    for (std::size_t i = 0; i < runs.size(); ++i) classify(host, runs[i], partitions[i]);
     at_ = runs.back().to;
   }
   return true;
 }
 
-void LivenessScan::classify(Run run, const std::optional<CompactionHost::Partition>& partition) {
-  run.dead_to = index_->partition_point(run.from, run.to,
-                                        [&](const IndexRecord& record) { return dead(record, partition); });
-  any_dead_ = any_dead_ || run.dead_to > run.from;
-  if (dead_prefix_ == run.from) dead_prefix_ = run.dead_to;
+std::vector<LivenessScan::Run> LivenessScan::pinned(CompactionHost& host, const Run& run) const {
+  std::vector<Run> records;
+  std::size_t at = run.from;
+  for (const std::uint64_t offset :
+       host.pinned_offsets(run.pid, index_->at(run.from).base_offset, index_->at(run.dead_to - 1).end)) {
+    at = index_->partition_point(at, run.dead_to,
+                                 [&](const IndexRecord& record) { return record.end <= offset; });
+    if (at == run.dead_to || index_->at(at).base_offset > offset) continue;
+    records.push_back({.pid = run.pid, .from = at, .to = at + 1, .dead_to = at});
+    ++at;
+  }
+  return records;
+}
+
+void LivenessScan::classify(CompactionHost& host, Run run,
+                            const std::optional<CompactionHost::Partition>& partition) {
+  run.dead_to = index_->partition_point(
+      run.from, run.to, [&](const IndexRecord& record) { return expired(record, partition); });
+  const bool may_be_pinned =
+      run.dead_to > run.from && partition && partition->log == log_ && partition->has_pins;
+  const std::vector<Run> pins = may_be_pinned ? pinned(host, run) : std::vector<Run>();
+  any_dead_ = any_dead_ || run.dead_to - run.from > pins.size();
+  if (dead_prefix_ == run.from) dead_prefix_ = pins.empty() ? run.dead_to : pins.front().from;
+  alive_.insert(alive_.end(), pins.begin(), pins.end());
   if (run.dead_to < run.to) alive_.push_back(run);
 }
 

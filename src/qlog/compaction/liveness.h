@@ -53,8 +53,11 @@ class LivenessScan {
   };
 
   std::vector<Run> next_runs(std::size_t limit) const;
-  bool dead(const IndexRecord& record, const std::optional<CompactionHost::Partition>& partition) const;
-  void classify(Run run, const std::optional<CompactionHost::Partition>& partition);
+  // Whether the record is dead unless it is pinned.
+  bool expired(const IndexRecord& record, const std::optional<CompactionHost::Partition>& partition) const;
+  // Returns the pinned records among the expired ones of `run`, each as a run of its own.
+  std::vector<Run> pinned(CompactionHost& host, const Run& run) const;
+  void classify(CompactionHost& host, Run run, const std::optional<CompactionHost::Partition>& partition);
 
   const LogId log_;
   const SealedFile file_;
