@@ -42,8 +42,12 @@ void cursor_fields(Row& row, Codec& codec) {
 
 template <class Row, class Codec>
 void dead_letter_fields(Row& row, Codec& codec) {
-  codec.fields(row.pid, row.group, row.offset, row.message_id, row.transaction_id, row.payload, row.error,
-               row.retry_count, row.failed_at);
+  codec.fields(row.pid, row.group, row.offset);
+  if (row.in_log)
+    codec.fields(row.transaction_id);
+  else
+    codec.fields(row.message_id, row.transaction_id, row.payload);
+  codec.fields(row.error, row.retry_count, row.failed_at);
 }
 
 template <class Row, class Codec>
@@ -190,24 +194,32 @@ Result<CursorRow> CursorRow::decode(BytesView bytes) {
 }
 
 Bytes DeadLetterRow::encode() const {
-  return encode_v1(*this, [](auto& row, auto& codec) { dead_letter_fields(row, codec); });
+  RowWriter writer(version());
+  dead_letter_fields(*this, writer);
+  return writer.bytes();
 }
 Result<DeadLetterRow> DeadLetterRow::decode(BytesView bytes) {
-  return decode_v1<DeadLetterRow>(
-      bytes, [](auto& row, auto& codec) { dead_letter_fields(row, codec); }, "dead letter");
+  RowReader reader(bytes);
+  DeadLetterRow row;
+  row.in_log = reader.version() == 2;
+  dead_letter_fields(row, reader);
+  if (!reader.done() || row.version() != reader.version()) return detail::undecodable_row("dead letter");
+  return row;
 }
 
 Result<DeadLetterHead> DeadLetterHead::decode(BytesView bytes) {
   ByteReader reader(bytes);
-  if (reader.le<std::uint8_t>() != 1) return detail::undecodable_row("dead letter");
+  const auto version = reader.le<std::uint8_t>();
+  if (version != 1 && version != 2) return detail::undecodable_row("dead letter");
   DeadLetterHead head;
+  head.in_log = version == 2;
   head.pid = Pid{reader.le<std::uint64_t>()};
   head.group = reader.sized32();
   head.offset = reader.le<std::int64_t>();
-  if (reader.boolean()) reader.take(16);
+  if (!head.in_log && reader.boolean()) reader.take(16);
   head.transaction_id = reader.sized32();
-  reader.sized32();  // payload
-  reader.sized32();  // error
+  if (!head.in_log) reader.sized32();  // payload
+  reader.sized32();                    // error
   reader.le<std::uint32_t>();
   head.failed_at = reader.le<std::int64_t>();
   if (!reader.done()) return detail::undecodable_row("dead letter");

@@ -185,8 +185,11 @@ struct DeadLetterRow {
   std::string error;
   std::uint32_t retry_count = 0;
   std::int64_t failed_at = 0;
+  // Version 2. `message_id` and `payload` are empty: the log keeps the message at `offset` for this row.
+  bool in_log = false;
 
   bool operator==(const DeadLetterRow&) const = default;
+  std::uint8_t version() const { return in_log ? 2 : 1; }
   Bytes encode() const;
   static Result<DeadLetterRow> decode(BytesView bytes);
 };
@@ -198,6 +201,7 @@ struct DeadLetterHead {
   std::int64_t offset = -1;
   std::string_view transaction_id;
   std::int64_t failed_at = 0;
+  bool in_log = false;
 
   static Result<DeadLetterHead> decode(BytesView bytes);
 };

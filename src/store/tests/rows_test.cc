@@ -106,6 +106,9 @@ AppendRow sample_append() {
 DeadLetterRow sample_dead_letter() {
   return {Pid{7}, "g", 3, uuid_from(48), "tx", "{}", "Retries exhausted", 3, 2'000};
 }
+DeadLetterRow sample_dead_letter_v2() {
+  return {Pid{7}, "g", 3, std::nullopt, "tx", "", "Retries exhausted", 3, 2'000, true};
+}
 KvRow sample_kv() {
   return {"value", 9, 3'000, 1'000, 2'000};
 }
@@ -172,6 +175,7 @@ std::vector<Kind> kinds() {
           kind("row-cursor-v5", sample_cursor_v5()),
           kind("row-append", sample_append()),
           kind("row-dead-letter", sample_dead_letter()),
+          kind("row-dead-letter-v2", sample_dead_letter_v2()),
           kind("row-kv", sample_kv()),
           kind("row-timer", sample_timer()),
           kind("row-timer-usual", sample_timer_usual()),
@@ -249,9 +253,9 @@ TEST(Rows, AllRowTypesRoundTrip) {
 }
 
 TEST(Rows, DeadLetterHeadMatchesRow) {
-  for (const bool with_id : {true, false}) {
-    DeadLetterRow row = sample_dead_letter();
-    if (!with_id) row.message_id.reset();
+  DeadLetterRow without_id = sample_dead_letter();
+  without_id.message_id.reset();
+  for (const DeadLetterRow& row : {sample_dead_letter(), without_id, sample_dead_letter_v2()}) {
     const Bytes bytes = row.encode();
     const auto head = DeadLetterHead::decode(bytes);
     ASSERT_TRUE(head);
@@ -260,6 +264,7 @@ TEST(Rows, DeadLetterHeadMatchesRow) {
     EXPECT_EQ(head->offset, row.offset);
     EXPECT_EQ(head->transaction_id, row.transaction_id);
     EXPECT_EQ(head->failed_at, row.failed_at);
+    EXPECT_EQ(head->in_log, row.in_log);
     for (std::size_t n = 0; n < bytes.size(); ++n)
       EXPECT_FALSE(DeadLetterHead::decode(BytesView(bytes).substr(0, n))) << n;
     EXPECT_FALSE(DeadLetterHead::decode(bytes + '\0'));
