@@ -284,7 +284,7 @@ struct Endpoint {
   std::shared_ptr<ScanQueue> scans;  // shared by all routes
 
   void handle(http::Request request, http::Responder responder) const {
-    if (auto error = known.check_limits(request.body)) return responder.send(request_error_response(*error));
+    if (auto error = known.check_limits(request)) return responder.send(request_error_response(*error));
     const SharedContext& context = contexts.front();
     IgnoredInput ignored = known.unknown_in(request);
     if (!context->settings.tenancy_header && !request.tenant_header.empty())

@@ -7,6 +7,7 @@
 #include <cctype>
 
 #include "api/common/names.h"
+#include "api/common/request_policy.h"
 #include "api/messages/ack.h"
 #include "api/messages/binary_body.h"
 #include "api/openapi/components.h"
@@ -175,29 +176,34 @@ IgnoredInput KnownInput::unknown_in(const http::Request& request) const {
   return scanner.done() && is_utf8(body) ? with_body : out;
 }
 
-broker::RequestError too_many_elements(std::string_view path) {
+broker::RequestError too_many_elements(std::string_view path, std::size_t elements_max) {
   return {"body_too_large",
-          fmt::format("{} has more than {} elements; split the request", path, kListElementsMax)};
+          fmt::format("{} has more than {} elements; split the request", path, elements_max)};
 }
 
-std::optional<broker::RequestError> KnownInput::check_limits(std::string_view body) const {
-  if (fields_.empty() || body.size() < 2 * kListElementsMax) return std::nullopt;
-  const auto value = body_value(json_part(body));
+std::optional<broker::RequestError> KnownInput::check_limits(const http::Request& request) const {
+  const RequestPolicy* policy = policy_of(request);
+  const std::size_t elements_max = policy != nullptr
+                                       ? std::clamp(policy->list_elements_max, kAcksMax, kListElementsMax)
+                                       : kListElementsMax;
+  if (fields_.empty() || request.body.size() < 2 * elements_max) return std::nullopt;
+  const auto value = body_value(json_part(request.body));
   ElementCounts counts = lists_;
-  return value ? check_limits(*value, "body", counts) : std::nullopt;
+  return value ? check_limits(*value, "body", counts, elements_max) : std::nullopt;
 }
 
 // Lists with the same path, such as the items of all operations of a transaction, share one limit.
 std::optional<broker::RequestError> KnownInput::check_limits(const JsonValue& value, const std::string& path,
-                                                             ElementCounts& counts) const {
+                                                             ElementCounts& counts,
+                                                             std::size_t elements_max) const {
   constexpr std::size_t kFieldsMax = 256;
   JsonScanner scanner(value.text);
   JsonValue child;
   if (const auto list = counts.find(path); list != counts.end() && value.kind == JsonKind::array) {
     for (scanner.enter_array(); scanner.next_element() && scanner.value(child);) {
-      if (++list->second > kListElementsMax) return too_many_elements(path);
+      if (++list->second > elements_max) return too_many_elements(path, elements_max);
       if (child.kind != JsonKind::object) continue;
-      if (auto error = check_limits(child, path, counts)) return error;
+      if (auto error = check_limits(child, path, counts, elements_max)) return error;
     }
     return std::nullopt;
   }
@@ -209,7 +215,8 @@ std::optional<broker::RequestError> KnownInput::check_limits(const JsonValue& va
           "body_too_large",
           fmt::format("{} has more than {} fields; remove the unknown ones", path, kFieldsMax)};
     if (child.kind != JsonKind::object && child.kind != JsonKind::array) continue;
-    if (auto error = check_limits(child, path + '.' + string_of(key).value_or(""), counts)) return error;
+    if (auto error = check_limits(child, path + '.' + string_of(key).value_or(""), counts, elements_max))
+      return error;
   }
   return std::nullopt;
 }

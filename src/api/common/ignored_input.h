@@ -23,7 +23,9 @@ class Reply;
 // An element takes a few bytes in a request and up to a kilobyte to process, so the body limit alone is not
 // enough.
 inline constexpr std::size_t kListElementsMax = 100'000;
-broker::RequestError too_many_elements(std::string_view path);
+// Of one request, and therefore the most messages in a pop. Each ack may name another partition or lease.
+inline constexpr std::size_t kAcksMax = 10'000;
+broker::RequestError too_many_elements(std::string_view path, std::size_t elements_max = kListElementsMax);
 
 // Up to 16 distinct names, such as `query.bacth` or `body.items.partiton`.
 class IgnoredInput {
@@ -57,12 +59,12 @@ class KnownInput {
   IgnoredInput unknown_in(const http::Request& request) const;
   // Limits the elements of each list and the fields of each object before a handler allocates memory for
   // them. Payloads and values are exempt. Errors: body_too_large.
-  std::optional<broker::RequestError> check_limits(std::string_view body) const;
+  std::optional<broker::RequestError> check_limits(const http::Request& request) const;
 
  private:
   using ElementCounts = std::map<std::string, std::size_t>;
   std::optional<broker::RequestError> check_limits(const JsonValue& value, const std::string& path,
-                                                   ElementCounts& counts) const;
+                                                   ElementCounts& counts, std::size_t elements_max) const;
   void add_schema(const JsonFields& schemas, const JsonValue& schema, const std::string& path);
   void check_query(std::string_view query, IgnoredInput& out) const;
   void check_body(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;

@@ -55,6 +55,8 @@ struct RequestPolicy : http::Principal {
   virtual std::optional<http::Response> check(const RequestSummary& summary) const = 0;
 
   std::uint64_t decompressed_bytes_max = 0;
+  // Of any list in a body; it is checked before the body is parsed. A value below kAcksMax has no effect.
+  std::size_t list_elements_max = SIZE_MAX;
   // Limits streams queries and ephemeral queues, unless the tenant has a quota for them. Empty = unlimited.
   std::optional<std::uint64_t> queues_max;
 };

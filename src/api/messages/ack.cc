@@ -43,6 +43,7 @@ std::optional<broker::RequestError> add_items(const JsonValue& list, AckRequest&
   if (!scanner.enter_array()) return bad_body("acknowledgments must be an array");
   out.command.items.reserve(std::min(list.text.size() / kUsualItemBytes, std::size_t{1024}));
   for (JsonFields fields; scanner.next_element();) {
+    if (out.command.items.size() == kAcksMax) return too_many_elements("body.acknowledgments", kAcksMax);
     if (!fields.read(scanner)) return bad_body("an acknowledgment must be an object");
     if (auto error = add_item(fields, out)) return error;
     fields.each_name([&](std::string_view name) {

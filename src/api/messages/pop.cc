@@ -54,7 +54,7 @@ machine::Subscription subscription_of(Query& query, Mode fallback) {
 
 // A batch is limited to the number of messages that one request can acknowledge.
 std::uint32_t clamp_batch(std::int64_t batch) {
-  return static_cast<std::uint32_t>(std::clamp<std::int64_t>(batch, 1, kListElementsMax));
+  return static_cast<std::uint32_t>(std::clamp<std::int64_t>(batch, 1, kAcksMax));
 }
 
 enum class PopKind : std::uint8_t { queue, pinned, discovery };

@@ -140,6 +140,7 @@ class TransactionParser {
 
   // Builds one command per group, so that acks of the same partition and lease are planned together.
   TransactionParseError read_ack(const JsonFields& fields) {
+    if (++acks_ > kAcksMax) return too_many_elements("the list of acks in body.operations", kAcksMax);
     auto item = parse_ack_item(fields);
     if (!item) return malformed(item.error().error);
     std::string group(machine::kQueueMode);
@@ -254,6 +255,7 @@ class TransactionParser {
   TransactionParseError rolled_back_;
   std::map<std::string, std::size_t> groups_;
   std::set<std::string> leases_;
+  std::size_t acks_ = 0;
 };
 
 }  // namespace

@@ -44,7 +44,7 @@ TEST(PopParameters, HaveTheirDefaults) {
 TEST(PopParameters, AreClamped) {
   EXPECT_EQ(command({{"batch", "0"}}).batch, 1U);
   EXPECT_EQ(command({{"batch", "-5"}}).batch, 1U);
-  EXPECT_EQ(command({{"batch", "9000000000"}}).batch, 100'000U);
+  EXPECT_EQ(command({{"batch", "9000000000"}}).batch, 10'000U);
   EXPECT_EQ(command({{"partitions", "0"}}).partitions_max, 1U);
   EXPECT_EQ(command({{"partitions", "65"}}).partitions_max, 64U);
   EXPECT_EQ(command({{"partitions", "9"}}, "p").partitions_max, 1U);

@@ -34,6 +34,8 @@ TenantRequest::TenantRequest(const GatewayServices& services, const RouteRule& r
       entry_(services.limiter.entry_of(account())) {
   tenant = broker_tenant_of(services.context.settings, account());
   decompressed_bytes_max = services.context.settings.gateway.body_bytes_max;
+  list_elements_max = static_cast<std::size_t>(
+      account().limits.max_batch_items.value_or(services.context.settings.gateway.batch_items_max));
   if (const Limit queues = account().limits.max_queues) queues_max = static_cast<std::uint64_t>(*queues);
 }
 
