@@ -15,6 +15,8 @@ constexpr std::array kErrors = {
     ErrorRow{"bad_request", 400, 0},
     ErrorRow{"encryption_required", 400, 0},
     ErrorRow{"reserved_tenant", 403, 0},
+    ErrorRow{"memory_quota_exceeded", 403, 0},
+    ErrorRow{"too_many_groups", 403, 0},
     ErrorRow{"no_such_route", 404, 0},
     ErrorRow{"lake_not_configured", 404, 0},
     ErrorRow{"queue_not_mirrored", 404, 0},

@@ -49,6 +49,8 @@ void fit_to_memory(NodeSettings& settings, const config::Lookup& environment, st
   const std::uint64_t limit = broker.memory.limit_bytes;
   if (broker.dedup.bytes_max == 0)
     broker.dedup.bytes_max = std::min(broker::DedupSettings::kBytesDefault, limit / 4);
+  if (broker.memory.tenant_bytes_max == 0)
+    broker.memory.tenant_bytes_max = std::max(limit / 8, kBudgetBytesMin);
 
   const auto fit = [&]<class Number>(const char* name, Number& bytes, std::uint64_t divisor) {
     if (!trim(environment(name).value_or("")).empty()) return;

@@ -100,6 +100,7 @@ broker::MetricsSettings metrics_settings(const Values& values) {
 broker::MemorySettings memory_settings(const Values& values) {
   broker::MemorySettings out;
   out.limit_bytes = static_cast<std::uint64_t>(values.integer("QUEEN_MEMORY_LIMIT_MB")) << 20;
+  out.tenant_bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_TENANT_MEMORY_MB")) << 20;
   out.high_pct = values.percent("QUEEN_MEMORY_HIGH_PCT");
   out.low_pct = std::min(values.percent("QUEEN_MEMORY_LOW_PCT"), out.high_pct);
   return out;
@@ -168,6 +169,7 @@ broker::Settings broker_settings(const Values& values) {
       static_cast<std::uint64_t>(values.integer("QUEEN_RESPONSE_BUDGET_MB")) << 20);
   out.dedup.bytes_max = static_cast<std::uint64_t>(values.integer("QUEEN_DEDUP_MEMORY_MB")) << 20;
   out.memory = memory_settings(values);
+  out.groups_per_queue_max = static_cast<std::size_t>(values.integer("QUEEN_GROUPS_PER_QUEUE_MAX"));
   out.metrics = metrics_settings(values);
   out.traces.retention_us = values.integer("QUEEN_RAFT_TRACE_RETENTION_S") * 1'000'000;
   out.timers = timer_settings(values);

@@ -107,6 +107,7 @@ if(BUILD_TESTING)
     tests/broker_test.cc
     tests/checkpointer_test.cc
     tests/cold_log_test.cc
+    tests/command_queue_test.cc
     tests/compactor_test.cc
     tests/core_test.cc
     tests/dead_letters_test.cc

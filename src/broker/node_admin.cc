@@ -17,7 +17,7 @@ NodeAdmin::NodeAdmin(const NodeContext& node, Sources sources)
       sources_(sources),
       resources_(node.store, node.logs, node.clock, sources.reads),
       groups_(node.store, node.logs, node.clock),
-      dead_letters_(node.store, node.settings.cipher),
+      dead_letters_(node.store, node.settings.cipher, &sources.reads),
       traces_(node.store) {}
 
 Health NodeAdmin::health() {

@@ -7,6 +7,14 @@
 #include "broker/query/browse/dead_letters.h"
 
 namespace queen::broker {
+namespace {
+
+std::uint64_t payload_bytes_max(const Settings& settings) {
+  if (settings.admit_bytes_max == 0) return settings.entry_bytes_max;
+  return std::min(settings.entry_bytes_max, settings.admit_bytes_max);
+}
+
+}  // namespace
 
 NodeWrites::NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads, RequestMetrics& counts)
     : node_(node),
@@ -17,7 +25,7 @@ NodeWrites::NodeWrites(const NodeContext& node, Pipeline& pipeline, Reads& reads
                                   *node.threads.admin_readers, node.clock, node.random}),
       pushes_(pipeline.admitted(), reads, *node.threads.readers, node.clock, node.random),
       acks_([&pipeline](Pending pending) { pipeline.admit(std::move(pending)); }, reads,
-            *node.threads.readers, node.settings.entry_bytes_max, node.settings.memory.limit_bytes),
+            *node.threads.readers, node.settings.entry_bytes_max, payload_bytes_max(node.settings)),
       pops_({pipeline.direct(), [&pipeline] { return pipeline.log_time_offset_us(); }, acks_, reads,
              *node.settings.responses, *node.threads.readers, *node.threads.timers, node.clock, node.random},
             node.log) {}
@@ -52,7 +60,7 @@ void NodeWrites::push(machine::Command command, Callback<PushResponse> done) {
 
 void NodeWrites::ack(machine::Command command, Callback<machine::Outcome> done) {
   auto counted = counts_.ack(command, std::move(done));
-  if (!node_.settings.raft || !AckFlow::reads_payloads(command))
+  if (!node_.settings.raft || !acks_.reads_payloads(command))
     return acks_.ack(std::move(command), std::move(counted));
   // The message may have been popped through another node, and this one must know the lease to find it.
   machine::Command barrier = internal_command(machine::BarrierCommand{}, node_.clock, node_.random);

@@ -42,6 +42,7 @@ struct MemorySettings {
   std::uint64_t limit_bytes = 0;  // of the process; 0 = none
   double high_pct = 85, low_pct = 75;
   std::function<std::uint64_t()> used_bytes;  // measures the process; required if there is a limit
+  std::uint64_t tenant_bytes_max = 0;         // of each tenant but the default one and the proxy's; 0 = none
 };
 
 struct TraceSettings {
@@ -70,6 +71,8 @@ struct Settings {
   std::uint64_t durable_every_bytes = 256ULL << 20;
   std::size_t batch_commands_max = 4096;
   std::uint64_t batch_bytes_max = 4ULL << 20;
+  std::uint64_t batch_work_max = 32'768;  // rows read and written, after which a planning step ends
+  std::size_t groups_per_queue_max = 1'000;
   std::size_t pipeline = 8;  // entries in flight
   std::size_t command_queue_depth = 16384;
   std::uint64_t entry_bytes_max = 96ULL << 20;

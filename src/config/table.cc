@@ -131,6 +131,8 @@ constexpr std::array kRows = {
         "Maximum commands per planning cycle."},
     Row{"QUEEN_RAFT_BATCH_MAX_BYTES", Kind::integer, "4194304", 1, 1LL << 30, "bytes", kPlanner,
         "Maximum estimated bytes per planning cycle."},
+    Row{"QUEEN_GROUPS_PER_QUEUE_MAX", Kind::integer, "1000", 1, 1 << 20, "groups", kPlanner,
+        "Maximum consumer groups of a queue. Each push updates a row for every one of them."},
     Row{"QUEEN_RAFT_ENTRY_MAX_BYTES", Kind::integer, "100663296", 1, 100'663'296, "bytes", kPlanner,
         "Maximum bytes that one push may write to one partition."},
     Row{"QUEEN_RAFT_COMMAND_QUEUE_DEPTH", Kind::integer, "16384", 1, 1 << 24, "commands", kPlanner,
@@ -174,6 +176,9 @@ constexpr std::array kRows = {
         "Anonymous memory, as a share of the limit, at which writes that add data are rejected with 503."},
     Row{"QUEEN_MEMORY_LOW_PCT", Kind::percent, "75", 0, 0, "%", kStore,
         "Anonymous memory, as a share of the limit, below which writes are accepted again."},
+    Row{"QUEEN_TENANT_MEMORY_MB", Kind::integer, "0", 0, 1LL << 30, "MiB", kStore,
+        "Memory for the rows of each tenant but the default one, above which its new data is rejected with "
+        "403. 0 = an eighth of the memory limit, and at least 4."},
     Row{"QUEEN_DEDUP_MEMORY_MB", Kind::integer, "0", 0, 1LL << 30, "MiB", kStore,
         "Memory for deduplication. Older transaction ids are looked up on disk. 0 = 384, or a quarter of the "
         "memory limit if that is less."},

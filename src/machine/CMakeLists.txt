@@ -20,6 +20,7 @@ queen_add_module(machine
   model/tenant_rows.cc
   model/validate.cc
   plan/admin.cc
+  plan/command_budget.cc
   plan/configure.cc
   plan/dedup/dedup_index.cc
   plan/dedup/evict_rows.cc
@@ -62,6 +63,7 @@ if(BUILD_TESTING)
     tests/check_state_test.cc
     tests/cluster_planner_test.cc
     tests/cold_test.cc
+    tests/command_budget_test.cc
     tests/command_codec_test.cc
     tests/control_entry_test.cc
     tests/partial_delivery_test.cc

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "broker/metrics/state_sample.h"
+#include "broker/query/state/state_reads.h"
 #include "ephemeral/engine.h"
 
 namespace queen::ops {
@@ -77,6 +78,24 @@ void write_sample(MetricsPage& out, const StateSample& sample) {
                {"queen_stream_state_bytes", "Size of a stream query's state.", bytes_of, "query"});
 }
 
+void write_tenant_memory(MetricsPage& out, const std::vector<broker::Broker*>& brokers) {
+  constexpr std::size_t kTenantsMax = 100;
+  store::MemoryByTenant sum;
+  for (broker::Broker* broker : brokers) {
+    const store::Store& rows = broker->queries().state().rows();
+    const auto store_lock = rows.read_lock();
+    for (const auto& [tenant, bytes] : rows.memory_by_tenant()) sum[tenant] += bytes;
+  }
+  std::vector<std::pair<std::string, std::int64_t>> largest(sum.begin(), sum.end());
+  std::ranges::stable_sort(largest, std::greater(), [](const auto& tenant) { return tenant.second; });
+  largest.resize(std::min(largest.size(), kTenantsMax));
+  out.family("queen_tenant_memory_bytes", MetricsPage::Type::Gauge,
+             "Memory of a tenant's rows, for the 100 largest tenants.");
+  for (const auto& [tenant, bytes] : largest) out.sample(tenant_labels(tenant, {}), bytes);
+  write_gauge(out, "queen_tenant_memory_limit_bytes", "Memory that each tenant but the default one may use.",
+              brokers.front()->admin().metrics().gauges().tenant_limit_bytes);
+}
+
 MetricsPage engine_page(const ephemeral::Engine& engine, std::int64_t bytes_max) {
   MetricsPage out;
   write_gauge(out, "queen_ephemeral_bytes", "Memory used by ephemeral queues.", engine.bytes());
@@ -100,6 +119,7 @@ void write_state(MetricsPage& out, const std::vector<broker::Broker*>& brokers) 
     if (sample && !sum) sum = *sample;
   }
   if (sum) write_sample(out, *sum);
+  write_tenant_memory(out, brokers);
 }
 
 std::string ephemeral_metrics(std::span<const ephemeral::Engine* const> engines, std::int64_t bytes_max,

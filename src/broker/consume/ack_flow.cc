@@ -6,6 +6,7 @@
 #include <span>
 
 #include "broker/consume/dead_lettering.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 namespace {
@@ -53,23 +54,15 @@ std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
   return bytes;
 }
 
-// A twelfth of the memory limit covers the messages of any one pop, if the settings follow
-// docs/operations/sizing.md.
-std::uint64_t payload_limit(std::uint64_t entry_bytes_max, std::uint64_t memory_limit_bytes) {
-  constexpr std::uint64_t kBytesMin = 8 << 20;
-  if (memory_limit_bytes == 0) return entry_bytes_max;
-  return std::min(entry_bytes_max, std::max(memory_limit_bytes / 12, kBytesMin));
-}
-
 }  // namespace
 
 AckFlow::AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers,
-                 std::uint64_t entry_bytes_max, std::uint64_t memory_limit_bytes)
+                 std::uint64_t entry_bytes_max, std::uint64_t payload_bytes_max)
     : admit_(std::move(admit)),
       reads_(reads),
       readers_(readers),
       entry_bytes_max_(entry_bytes_max),
-      payload_bytes_max_(payload_limit(entry_bytes_max, memory_limit_bytes)) {}
+      payload_bytes_max_(payload_bytes_max) {}
 
 struct AckFlow::Call {
   machine::Command command;
@@ -96,8 +89,10 @@ struct AckFlow::Call {
   }
 };
 
-bool AckFlow::reads_payloads(machine::Command& command) {
-  return std::ranges::any_of(acks_of(command), may_dead_letter);
+bool AckFlow::reads_payloads(machine::Command& command) const {
+  if (!std::ranges::any_of(acks_of(command), may_dead_letter)) return false;
+  const auto store_lock = reads_.store().read_lock();
+  return machine::detail::data_version(reads_.store()) < machine::kDeadLetterInLogVersion;
 }
 
 void AckFlow::ack(machine::Command command, Done done) {
@@ -106,11 +101,10 @@ void AckFlow::ack(machine::Command command, Done done) {
   call->command = std::move(command);
   call->done = std::move(done);
   if (!reads_payloads(call->command)) return submit(call);
-  // A dead letter carries its payload, which only the log has.
   fill_in_turn(std::move(call));
 }
 
-// Memory is reserved for payloads only once their size is known, so one request at a time loads them.
+// The size of the payloads is not known beforehand, so one request at a time loads them.
 void AckFlow::fill_in_turn(CallPtr call) {
   {
     const std::lock_guard lock(mutex_);

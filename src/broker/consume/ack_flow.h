@@ -1,5 +1,5 @@
-// Runs an ack or a transaction: reads the messages that it may dead-letter, submits it, and resubmits it if
-// the planner needs append rows that were evicted from RAM.
+// Runs an ack or a transaction: submits it, and resubmits it if the planner needs append rows that were
+// evicted from RAM. Below kDeadLetterInLogVersion, it first reads the messages that it may dead-letter.
 #pragma once
 
 #include <cstdint>
@@ -19,12 +19,12 @@ class AckFlow {
  public:
   using Done = Callback<machine::Outcome>;
   // `admit` submits a command through the disk watermark and admission control.
-  // `memory_limit_bytes` is 0 if there is no limit.
+  // `payload_bytes_max` limits the messages that one request may read.
   AckFlow(std::function<void(Pending)> admit, Reads& reads, Pool& readers, std::uint64_t entry_bytes_max,
-          std::uint64_t memory_limit_bytes);
+          std::uint64_t payload_bytes_max);
 
   // Returns whether ack() reads the store and the log for `command` before it submits it.
-  static bool reads_payloads(machine::Command& command);
+  bool reads_payloads(machine::Command& command) const;
 
   // `command` must hold an AckCommand or a TransactionCommand.
   void ack(machine::Command command, Done done);

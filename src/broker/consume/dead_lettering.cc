@@ -31,7 +31,7 @@ Error dead_letters_too_large(const Budget& budget) {
   return Error{
       Errc::full,
       fmt::format("dead-letter payloads (at least {} bytes) exceed the limit of {}, which is "
-                  "QUEEN_RAFT_ENTRY_MAX_BYTES or a twelfth of the memory limit; acknowledge fewer at a time",
+                  "QUEEN_RAFT_ENTRY_MAX_BYTES or QUEEN_RAFT_ADMIT_MAX_MB; acknowledge fewer at a time",
                   budget.payload_bytes, budget.payload_bytes_max)};
 }
 

@@ -1,4 +1,5 @@
-// Reads the messages that an ack may dead-letter. This precedes planning, because the planner does no I/O.
+// Reads the messages that an ack may dead-letter, while the cluster is below kDeadLetterInLogVersion. This
+// precedes planning, because the planner does no I/O.
 #pragma once
 
 #include <cstdint>

@@ -27,6 +27,7 @@ void ack_in_turn(AckFlow& acks, std::vector<machine::Command> commands, Callback
   commands.erase(commands.begin());
   acks.ack(std::move(first), [&acks, rest = std::move(commands),
                               done = std::move(done)](RequestResult<machine::Outcome> acked) mutable {
+    if (acked && !acked->code.empty()) return done(tl::unexpected(RequestError{acked->code, acked->error}));
     if (!acked || rest.empty()) return done(std::move(acked));
     ack_in_turn(acks, std::move(rest), std::move(done));
   });

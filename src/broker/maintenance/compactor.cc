@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "broker/query/store_scan.h"
 #include "machine/apply/apply.h"
+#include "machine/model/row_lookup.h"
 #include "store/schema/keys.h"
 #include "store/schema/rows.h"
 
@@ -54,8 +56,33 @@ std::optional<qlog::CompactionHost::Partition> Compactor::partition_of(Pid pid) 
   INVARIANT(row.has_value(), "partition row {} does not decode", pid.value);
   INVARIANT(row->txns_start >= 0, "partition {}: txns_start {}", pid.value, row->txns_start);
   const LogId queue = qlog::Layout::queue_id(row->tenant, row->queue);
-  return Partition{.log = logs_.layout().of_partition(queue, pid),
-                   .txns_start = static_cast<std::uint64_t>(row->txns_start)};
+  return Partition{
+      .log = logs_.layout().of_partition(queue, pid),
+      .txns_start = static_cast<std::uint64_t>(row->txns_start),
+      .has_pins = row->txns_start > 0 && machine::detail::count_rows(store_, store::Keyspace::dlq_by_pos,
+                                                                     store::dlq_by_pos_prefix(pid), 1) > 0};
+}
+
+// The positions are ordered by group, so this visits the range in each group.
+std::vector<std::uint64_t> Compactor::pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) {
+  const auto first = static_cast<std::int64_t>(from), last = static_cast<std::int64_t>(end) - 1;
+  std::vector<std::uint64_t> offsets;
+  for (std::optional<Bytes> next = Bytes(); next;) {
+    RowScan scan(store_, store::Keyspace::dlq_by_pos, store::dlq_by_pos_prefix(pid), kRowsPerStep);
+    scan.start_at(*std::exchange(next, std::nullopt));
+    const auto visit = [&](BytesView key, BytesView) {
+      const auto at = store::parse_dlq_by_pos_key(key);
+      INVARIANT(at.has_value(), "a dlq_by_pos key of partition {} does not parse", pid.value);
+      if (at->offset < first) next = store::dlq_by_pos_key(pid, at->group, first);
+      if (at->offset > last) next = after_name(store::dlq_by_pos_prefix(pid, at->group));
+      if (!next) offsets.push_back(static_cast<std::uint64_t>(at->offset));
+      return !next;
+    };
+    while (scan.step(visit)) {
+    }
+  }
+  std::ranges::sort(offsets);
+  return offsets;
 }
 
 std::vector<std::optional<qlog::CompactionHost::Partition>> Compactor::look_up(std::span<const Pid> pids) {

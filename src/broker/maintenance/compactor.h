@@ -35,6 +35,8 @@ class Compactor final : public qlog::CompactionHost {
 
   // CompactionHost.
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override;
+  // A dead letter pins its message.
+  std::vector<std::uint64_t> pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) override;
   EntryIndex recovery_floor() override { return floor_(); }
   std::uint64_t checkpoints_begun() override { return checkpointer_.checkpoints_begun(); }
   std::uint64_t checkpoints_durable() override { return checkpointer_.checkpoints_durable(); }

@@ -129,6 +129,7 @@ struct NodeGauges {
   std::int64_t stall_us = 0;                  // how long writes have been waiting for a checkpoint
   bool memory_pressure = false;
   std::uint64_t memory_used_bytes = 0, memory_limit_bytes = 0;  // of the process, as last measured
+  std::uint64_t tenant_limit_bytes = 0;                         // see MemorySettings::tenant_bytes_max
   // Deduplication: the memory of append rows and of the filter, and the ids in the index on disk.
   std::uint64_t dedup_row_bytes = 0, dedup_filter_bytes = 0, dedup_indexed_ids = 0;
   std::uint64_t dedup_lookups = 0;  // ids searched on disk since startup

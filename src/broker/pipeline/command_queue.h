@@ -2,7 +2,9 @@
 #pragma once
 
 #include <deque>
+#include <map>
 #include <memory>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -28,12 +30,15 @@ struct Pending {
 // Completes `pending` with an error.
 void reject(Pending pending, RequestError error);
 
-// First in, first out. Not thread-safe.
+// Start-time fair queuing: the commands of a tenant keep their order, and the tenant that has had the least
+// work done for it goes first. Not thread-safe.
 class CommandQueue {
  public:
-  std::size_t size() const { return queue_.size(); }
-  bool empty() const { return queue_.empty(); }
-  void push(Pending pending) { queue_.push_back(std::move(pending)); }
+  std::size_t size() const { return size_; }
+  bool empty() const { return size_ == 0; }
+  void push(Pending pending);
+  // Records that a command of the last batch read and wrote `rows` rows.
+  void charge(const machine::Command& command, std::uint64_t rows);
   // Puts commands back at the front, in their order.
   void requeue(std::vector<Pending> commands);
 
@@ -48,10 +53,17 @@ class CommandQueue {
   std::vector<Pending> take_all();
 
  private:
+  struct Tenant {
+    std::deque<Pending> queue;
+    std::uint64_t work = 0;
+  };
+  std::deque<Pending>& queue_for(const Pending& pending);
   template <class Predicate>
   std::vector<Pending> take_if(const Predicate& predicate);
 
-  std::deque<Pending> queue_;
+  std::map<std::string, Tenant> tenants_;
+  std::size_t size_ = 0;
+  std::uint64_t work_min_ = 0;  // of the tenants in the last batch; one that was idle resumes here
 };
 
 }  // namespace queen::broker

@@ -251,7 +251,6 @@ void Core::run_planner() {
     queue_.requeue(std::move(batch));
     batch = take_batch();
   }
-  reject_large_registrations(batch);
   if (lost) {
     discard_lost_entries();
   } else if (!batch.empty()) {
@@ -280,16 +279,23 @@ void Core::enter_epoch(const replica::Epoch& epoch) {
   clock_.resume(machine::safe_time_us(store_));
 }
 
+// Charges the work of the planned commands to their tenants, and moves the others back to the queue.
+void Core::end_step(std::vector<Pending>& batch, std::span<const std::uint64_t> work) {
+  const auto unplanned = batch.begin() + std::ssize(work);
+  const std::lock_guard lock(mutex_);
+  for (std::size_t i = 0; i < work.size(); ++i) queue_.charge(batch[i].command, work[i]);
+  queue_.requeue({std::make_move_iterator(unplanned), std::make_move_iterator(batch.end())});
+  batch.erase(unplanned, batch.end());
+}
+
 void Core::plan(std::vector<Pending> batch, const replica::Epoch& epoch) {
   enter_epoch(epoch);
   std::vector<const machine::Command*> commands;
   commands.reserve(batch.size());
   for (const auto& pending : batch) commands.push_back(&pending.command);
-  auto cycle =
-      planner_.plan(commands, replicator_->next_index(), clock_.now_us(replicator_->clock_limit_us()),
-                    settings_.responses->large_bytes_left());
-  INVARIANT(cycle.outcomes.size() == batch.size(), "{} outcomes for {} commands", cycle.outcomes.size(),
-            batch.size());
+  auto cycle = planner_.plan(commands, replicator_->next_index(),
+                             clock_.now_us(replicator_->clock_limit_us()), step_limits());
+  end_step(batch, cycle.work);
   std::vector<Waiter> waiters;
   waiters.reserve(batch.size());
   for (std::size_t i = 0; i < batch.size(); ++i) {

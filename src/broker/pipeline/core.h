@@ -5,7 +5,6 @@
 #include <atomic>
 #include <deque>
 #include <functional>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -111,8 +110,8 @@ class Core {
   void checkpoint_if_due();
   void tick_checkpoint();
   bool apply_is_stalled() const;
-  Status reserve_for_new_groups(const machine::Command& command);
-  void reject_large_registrations(std::vector<Pending>& batch);
+  machine::StepLimits step_limits() const;
+  void end_step(std::vector<Pending>& batch, std::span<const std::uint64_t> work);
   void fail_all(const RequestError& error);
   void respond(std::vector<Waiter> waiters, std::uint64_t term);
   static void fail(std::vector<Waiter> waiters, const RequestError& error);
@@ -133,7 +132,6 @@ class Core {
   machine::Planner planner_;                 // apply thread
   std::uint64_t planned_epoch_ = 0;          // apply thread
   std::deque<replica::EntryPtr> committed_;  // apply thread; not applied yet, because of a stall
-  std::map<Bytes, EntryIndex> registering_;  // apply thread; the entries of new groups, by group key
   bool long_stall_logged_ = false;           // apply thread
   std::unique_ptr<replica::Replicator> replicator_;
 

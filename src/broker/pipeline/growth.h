@@ -6,7 +6,6 @@
 
 #include "broker/proxy_tenant.h"
 #include "machine/model/commands.h"
-#include "store/store.h"
 
 namespace queen::broker {
 
@@ -48,20 +47,7 @@ inline bool grows(const machine::Command& command) {
          (!transaction->push.batches.empty() || grows(transaction->kv) || grows(transaction->timers));
 }
 
-// Like grows(), for the memory watermark. Timers and dead letters hold their payloads in memory, so firing or
-// replaying one frees memory, and an ack that creates a dead letter takes it.
-// Takes the store's read lock.
-bool grows_memory(const store::Store& store, const machine::Command& command);
-
-// Returns about the size of the dead letters that the command's acks would create. Takes the store's read
-// lock.
-std::uint64_t dead_letter_bytes(const store::Store& store, const machine::Command& command);
-
-struct NewGroup {
-  std::string queue, group;
-};
-// Returns the consumer groups that the command would register. Each may get a row for every partition of its
-// queue, all in one entry. Takes the store's read lock.
-std::vector<NewGroup> groups_to_register(const store::Store& store, const machine::Command& command);
+// Like grows(), for the memory watermark. Firing a timer or replaying a dead letter frees its rows.
+bool grows_memory(const machine::Command& command);
 
 }  // namespace queen::broker

@@ -28,23 +28,10 @@ std::uint64_t MemoryWatermark::checkpoint_budget_bytes() const {
   return std::max((settings_.limit_bytes - std::min(used_bytes(), high)) / 2, kCheckpointBudgetMin);
 }
 
-Status MemoryWatermark::reserve(std::uint64_t bytes) {
-  if (settings_.limit_bytes == 0) return {};
-  const std::uint64_t used = used_bytes() + *held_bytes_;
-  if (used + bytes > settings_.limit_bytes)
-    return Error{Errc::full,
-                 fmt::format("needs {} MiB, and this node uses or has reserved {} MiB of its memory limit of "
-                             "{} MiB; retry later, delete unused groups, queues or dead letters, or raise "
-                             "the limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
-                             bytes >> 20, used >> 20, settings_.limit_bytes >> 20)};
-  used_bytes_ += bytes;
-  return {};
-}
-
-Result<MemoryWatermark::Reservation> MemoryWatermark::reserve_until_released(std::uint64_t bytes) {
-  if (const Status reserved = reserve(bytes); !reserved) return reserved.error();
-  *held_bytes_ += bytes;
-  return Reservation(nullptr, [held = held_bytes_, bytes](const void*) { *held -= bytes; });
+std::int64_t MemoryWatermark::free_bytes() const {
+  if (settings_.limit_bytes == 0) return std::numeric_limits<std::int64_t>::max();
+  if (closed()) return 0;
+  return static_cast<std::int64_t>(settings_.limit_bytes - std::min(used_bytes(), settings_.limit_bytes));
 }
 
 std::string MemoryWatermark::error_text() const {

@@ -3,12 +3,10 @@
 #pragma once
 
 #include <atomic>
-#include <memory>
 #include <string>
 #include <utility>
 
 #include "base/log.h"
-#include "base/result.h"
 #include "broker/settings.h"
 
 namespace queen::broker {
@@ -24,13 +22,8 @@ class MemoryWatermark {
   std::uint64_t used_bytes() const { return used_bytes_; }
   // The memory that one checkpoint may take: half of what is free, or of what the high watermark keeps free.
   std::uint64_t checkpoint_budget_bytes() const;
-  // Counts `bytes` that are about to be allocated as used, until the next check(). Errors: full, if they do
-  // not fit below the limit. Its text begins with "needs".
-  Status reserve(std::uint64_t bytes);
-  // Like reserve(), but later reservations also count `bytes` until the result is destroyed, for memory that
-  // may be allocated only after the next check(). The result may outlive this.
-  using Reservation = std::shared_ptr<const void>;
-  Result<Reservation> reserve_until_released(std::uint64_t bytes);
+  // The memory that new rows may take. There is none while the watermark is closed.
+  std::int64_t free_bytes() const;
   // Names the usage, the limit and the remedy.
   std::string error_text() const;
   // Measures the process and updates closed(). Does nothing if there is no limit.
@@ -41,8 +34,6 @@ class MemoryWatermark {
   Logger log_;
   std::atomic<bool> closed_{false};
   std::atomic<std::uint64_t> used_bytes_{0};
-  const std::shared_ptr<std::atomic<std::uint64_t>> held_bytes_ =
-      std::make_shared<std::atomic<std::uint64_t>>(0);
 };
 
 }  // namespace queen::broker

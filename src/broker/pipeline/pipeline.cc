@@ -6,31 +6,6 @@
 
 namespace queen::broker {
 
-namespace {
-
-// Admission control does not limit acks, and a dead letter is copied several times until it is checkpointed.
-// At most half the limit is reserved, so that an idle node can dead-letter any message. The reservation
-// lasts until the command has completed, because it may wait behind a checkpoint before the copies are made.
-Status reserve_for_dead_letters(const NodeContext& node, MemoryWatermark& memory, Pending& pending) {
-  // Measured: five, and two of the next request, which loads its payloads before it can be rejected.
-  constexpr std::uint64_t kCopies = 7;
-  constexpr std::uint64_t kUnreservedBytesMax = 256 << 10;
-  if (node.settings.memory.limit_bytes == 0) return {};
-  const std::uint64_t bytes = dead_letter_bytes(node.store, pending.command);
-  if (bytes <= kUnreservedBytesMax) return {};
-  auto reservation =
-      memory.reserve_until_released(std::min(kCopies * bytes, node.settings.memory.limit_bytes / 2));
-  if (!reservation) return reservation.error();
-  pending.done = [reservation = *std::move(reservation),
-                  done = std::move(pending.done)](RequestResult<machine::Outcome> outcome) mutable {
-    reservation.reset();  // before `done`, which may submit the next dead letter
-    done(std::move(outcome));
-  };
-  return {};
-}
-
-}  // namespace
-
 Pipeline::Pipeline(const NodeContext& node, Hooks hooks)
     : node_(node),
       watermark_(node.disk, node.settings.directory,
@@ -88,11 +63,8 @@ void Pipeline::admit_to(Pending pending, void (Pipeline::*next)(Pending)) {
     return pending.done(tl::unexpected(
         RequestError{"storage_full",
                      watermark_.error_text("disk usage of the data directory is above the high watermark")}));
-  if (memory_.closed() && grows_memory(node_.store, pending.command))
+  if (memory_.closed() && grows_memory(pending.command))
     return pending.done(tl::unexpected(RequestError{"memory_pressure", memory_.error_text()}));
-  if (const Status reserved = reserve_for_dead_letters(node_, memory_, pending); !reserved)
-    return pending.done(
-        tl::unexpected(RequestError{"memory_pressure", "storing the dead letters " + reserved.error().what}));
   if (!growing) return (this->*next)(std::move(pending));
   const std::uint64_t bytes = machine::estimated_bytes(pending.command);
   admission_.enter(bytes, [this, next, pending = std::move(pending)](auto permit) mutable {
@@ -173,6 +145,7 @@ NodeGauges Pipeline::gauges() const {
   out.memory_pressure = memory_.closed();
   out.memory_used_bytes = memory_.used_bytes();
   out.memory_limit_bytes = node_.settings.memory.limit_bytes;
+  out.tenant_limit_bytes = node_.settings.memory.tenant_bytes_max;
   const IdIndex::Stats ids = ids_.stats();
   out.dedup_row_bytes = append_row_bytes(node_.store);
   out.dedup_filter_bytes = ids.filter_bytes;

@@ -3,7 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <set>
+
+#include "machine/model/row_lookup.h"
 
 namespace queen::broker {
 namespace {
@@ -20,6 +23,26 @@ std::span<machine::PushBatch> first_slice(std::span<machine::PushBatch> batches)
     if (queues.size() > kMax.queues) break;
   }
   return batches.first(count);
+}
+
+// Returns the first batches whose queues have few enough groups in total, and at least one.
+std::span<machine::PushBatch> limit_fan_out(const store::Store& store, std::string_view tenant,
+                                            std::span<machine::PushBatch> batches) {
+  constexpr std::size_t kSliceFanOutMax = machine::kFanOutMax / 4;
+  if (batches.size() < 2) return batches;
+  const auto store_lock = store.read_lock();
+  if (store.rows(store::Keyspace::groups) * batches.size() <= kSliceFanOutMax) return batches;
+  std::map<std::string_view, std::size_t> groups;  // by queue
+  std::size_t fan_out = 0, count = 0;
+  for (; count < batches.size(); ++count) {
+    const auto [at, fresh] = groups.try_emplace(batches[count].queue);
+    if (fresh)
+      at->second = machine::detail::count_rows(store, store::Keyspace::groups,
+                                               store::groups_prefix(tenant, at->first));
+    fan_out += at->second;
+    if (fan_out > kSliceFanOutMax) break;
+  }
+  return batches.first(std::max<std::size_t>(count, 1));
 }
 
 bool has_duplicate(const machine::PushBatchOutcome& batch) {
@@ -39,7 +62,8 @@ void PushFlow::submit_slice(std::unique_ptr<Request> request) {
   const machine::Command& whole = request->command;
   auto& push = std::get<machine::PushCommand>(request->command.body);
   const std::size_t committed = request->outcome.batches.size();
-  const auto batches = first_slice(std::span(push.batches).subspan(committed));
+  const auto batches =
+      limit_fan_out(reads_.store(), whole.tenant, first_slice(std::span(push.batches).subspan(committed)));
   machine::PushCommand slice{
       {std::make_move_iterator(batches.begin()), std::make_move_iterator(batches.end())},
       push.batch_bytes_max};

@@ -109,6 +109,22 @@ Messages Reads::read_batch(Pid pid, std::uint64_t queue_id, std::uint64_t first,
   return out;
 }
 
+std::optional<qlog::AppendInfo> Reads::locate_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset) {
+  const auto found = logs_.locate(logs_.layout().of_partition(LogId{queue_id}, pid), pid, offset, 1);
+  if (!found || found->empty() || found->front().base_offset > offset) return std::nullopt;
+  return found->front();
+}
+
+Messages Reads::whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset) {
+  Messages out;
+  const auto append = locate_append(pid, queue_id, offset);
+  if (!append) return out;
+  const LogId log = logs_.layout().of_partition(LogId{queue_id}, pid);
+  auto batch = logs_.read(log, pid, append->base_offset, {append->end, append->count, UINT64_MAX});
+  if (batch) append_messages(out, std::move(*batch));
+  return out;
+}
+
 // Requires the store's read lock. Visits the span's hashes in offset order until `visit` returns false.
 // Evicted rows are taken from `cold`.
 void Reads::each_hash(Pid pid, Span span, const machine::ColdData& cold,

@@ -35,6 +35,10 @@ class Reads {
   Result<std::optional<Uuid>> id_of(Pid pid, std::uint64_t queue_id, std::uint64_t offset);
   // Like range(), but makes one bounded read. Returns at least one message if the log is readable.
   Messages read_batch(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last);
+  // Both concern the append that contains `offset`, which may be past retention, and return nothing if it is
+  // missing or unreadable. The messages are not decrypted.
+  std::optional<qlog::AppendInfo> locate_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset);
+  Messages whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset);
   // The result of resolve_acks(), which finds the offsets of `hashes` above the group's cursor. The k-th
   // occurrence of a hash is the k-th message with that hash. It returns nullopt if the tenant has no such
   // partition. Errors: as ColdLog::read().

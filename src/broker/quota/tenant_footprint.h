@@ -13,7 +13,7 @@ namespace queen::broker {
 using PartitionsByQueue = std::map<std::string, std::set<std::string, std::less<>>, std::less<>>;
 
 struct TenantFootprint {
-  std::int64_t bytes = 0;   // of retained messages before compression, and of the keys and values of its rows
+  std::int64_t bytes = 0;   // of retained messages before compression, and of its account of memory
   PartitionsByQueue names;  // includes those that pending timers will create
 };
 enum class NameDetail : std::uint8_t { none, queues, partitions };

@@ -170,6 +170,34 @@ class CompactorTest : public ::testing::Test {
   std::unique_ptr<Compactor> compaction_;
 };
 
+TEST_F(CompactorTest, KeepsOnlyTheRecordsOfDeadLettersBelowTheWatermark) {
+  const auto set_dead_letter = [this](const char* group, std::int64_t offset, bool exists) {
+    const auto store_lock = store_->write_lock();
+    const Bytes key = store::dlq_by_pos_key({7}, group, offset);
+    if (exists) return store_->put(store::Keyspace::dlq_by_pos, key, store::encode_uuids_row({Uuid{}}));
+    store_->erase(store::Keyspace::dlq_by_pos, key);
+  };
+  const auto kept = [this] {
+    std::vector<std::uint64_t> offsets;
+    const auto appends = logs_->locate(log_of({7}), {7}, 0, 1000).value();
+    for (const qlog::AppendInfo& append : appends) offsets.push_back(append.base_offset);
+    return offsets;
+  };
+  put_partition({7}, 0);
+  for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));
+  for (const std::int64_t offset : {-1, 0, 90, 199}) set_dead_letter("a", offset, true);
+  for (const std::int64_t offset : {3, 90, 91}) set_dead_letter("b", offset, true);
+  put_partition({7}, 200);
+  run(120);
+  EXPECT_EQ(kept(), (std::vector<std::uint64_t>{0, 3, 90, 91, 199}));
+  disk_.crash();
+  open();
+  EXPECT_EQ(messages({7}, 0), 5U);
+  for (const std::int64_t offset : {0, 90}) set_dead_letter("a", offset, false);
+  run(30);
+  EXPECT_EQ(kept(), (std::vector<std::uint64_t>{3, 90, 91, 199}));
+}
+
 TEST_F(CompactorTest, ReclaimsDataBelowWatermark) {
   put_partition({7}, 0);
   for (std::uint64_t i = 0; i < 200; ++i) ASSERT_TRUE(append({7}, i));

@@ -2,8 +2,6 @@
 
 #include <gmock/gmock.h>
 
-#include "broker/tests/test_broker.h"
-
 namespace queen::broker::memory_watermark_test {
 namespace {
 
@@ -38,29 +36,14 @@ TEST(MemoryWatermark, ACheckpointMayTakeHalfOfTheFreeMemory) {
   EXPECT_EQ(budget_mb_at(120), 10U);
 }
 
-TEST(MemoryWatermark, AHeldReservationOutlastsACheck) {
-  MemoryWatermark memory({100ULL << 20, 85, 75, [] { return 10ULL << 20; }}, Logger(null_log(), "test"));
-  auto held = memory.reserve_until_released(50 << 20);
-  ASSERT_TRUE(held);
+TEST(MemoryWatermark, NothingIsFreeWhileItIsClosed) {
+  std::uint64_t used_mb = 80;
+  MemoryWatermark memory({100ULL << 20, 85, 75, [&] { return used_mb << 20; }}, Logger(null_log(), "test"));
   memory.check();
-  EXPECT_FALSE(memory.reserve(50 << 20));
-  held->reset();
-  EXPECT_TRUE(memory.reserve(50 << 20));
-}
-
-TEST(MemoryWatermark, LargeDeadLettersNeedFreeMemoryEvenBelowTheHighMark) {
-  const auto dead_letter_600_kb = [](std::uint64_t used_mb) {
-    testing::TestBroker node(true, {10ULL << 20, 85, 75, [used_mb] { return used_mb << 20; }});
-    for (int partition = 0; partition < 10; ++partition)
-      node.push("q", std::to_string(partition), {std::string(30'000, 'x')});  // as its id and in its payload
-    const PopResponse popped = node.pop("q", "g");
-    return node.try_ack("g", popped, machine::AckStatus::dlq);
-  };
-  EXPECT_TRUE(dead_letter_600_kb(5));
-  const auto rejected = dead_letter_600_kb(8);
-  ASSERT_FALSE(rejected);
-  EXPECT_EQ(rejected.error().code, "memory_pressure");
-  EXPECT_THAT(rejected.error().error, ::testing::HasSubstr("storing the dead letters needs 4 MiB"));
+  EXPECT_EQ(memory.free_bytes(), 20 << 20);
+  used_mb = 85;
+  memory.check();
+  EXPECT_EQ(memory.free_bytes(), 0);
 }
 
 }  // namespace

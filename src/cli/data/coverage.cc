@@ -11,6 +11,14 @@ namespace queen::cli {
 
 using store::Keyspace;
 
+Coverage::Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {
+  input_.store.scan(Keyspace::dlq, {}, {}, [this](BytesView, BytesView value) {
+    const auto head = store::DeadLetterHead::decode(value);
+    if (head && head->in_log) pinned_.emplace(head->pid, head->offset);
+    return true;
+  });
+}
+
 Status Coverage::entry(const qlog::RecordLocation&, const qlog::Record& record) {
   const auto entry = machine::decode_entry(record.body);
   if (!entry) return entry.error();
@@ -60,6 +68,7 @@ void Coverage::message(const qlog::RecordLocation& place, const qlog::Record& re
   Partition& partition = partition_of(pid);
   const auto base = static_cast<std::int64_t>(record.base_offset);
   const std::int64_t end = base + record.count;  // exclusive
+  pinned_.erase(pinned_.lower_bound({pid, base}), pinned_.lower_bound({pid, end}));
   if (!partition.known || end <= partition.log_start) return;
   partition.log = place.log;
   if (end - 1 > partition.last_offset)
@@ -100,6 +109,20 @@ void Coverage::finish() {
       gap(*pid, partition, partition.next, partition.last_offset);
     return true;
   });
+  // The retained ones have been reported as gaps.
+  for (const auto& [pid, offset] : pinned_) {
+    const Partition& partition = partition_of(pid);
+    if (offset >= partition.log_start) continue;
+    Finding finding;
+    finding.rule = "RD-6";
+    finding.path = input_.directory;
+    finding.keyspace = "partitions";
+    finding.key = store::partition_key(pid);
+    finding.what =
+        fmt::format("offset {} of partition {} is missing from the logs, and a dead letter refers to it",
+                    offset, pid.value);
+    findings_.add(std::move(finding));
+  }
 }
 
 }  // namespace queen::cli

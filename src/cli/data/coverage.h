@@ -1,7 +1,8 @@
-// Cross-checks the logs and the store: each retained message must be in exactly one record, and each append
-// row must match its record.
+// Cross-checks the logs and the store: each retained message must be in exactly one record, each append row
+// must match its record, and the message of each dead letter must exist.
 #pragma once
 
+#include <set>
 #include <string>
 #include <unordered_map>
 
@@ -22,7 +23,7 @@ struct CoverageInput {
 
 class Coverage final : public qlog::RecordReader {
  public:
-  Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {}
+  Coverage(CoverageInput input, Findings& findings);
 
   void message(const qlog::RecordLocation& place, const qlog::Record& record) override;
   Status entry(const qlog::RecordLocation& place, const qlog::Record& record) override;
@@ -44,6 +45,7 @@ class Coverage final : public qlog::RecordReader {
   const CoverageInput input_;
   Findings& findings_;
   std::unordered_map<Pid, Partition> partitions_;
+  std::set<std::pair<Pid, std::int64_t>> pinned_;  // the offsets of dead letters, until their record is seen
 };
 
 }  // namespace queen::cli

@@ -130,6 +130,7 @@ std::string json_of(const store::DeadLetterRow& row, Payloads payloads) {
       .add("error", row.error)
       .add("retryCount", row.retry_count)
       .add("failedAt", row.failed_at);
+  if (row.in_log) return out.add("inLog", true).str();
   const auto [stored, encrypted] = broker::DeadLetterPayload::decode(row.payload);
   out.add("encrypted", encrypted);
   add_payload(out, "payload", "payloadBytes", Bytes(stored), payloads);

@@ -63,8 +63,12 @@ struct BodyWriter {
     append_le(out, effect.row.pid.value);
     names({effect.row.group});
     append_le(out, effect.row.offset);
-    append_optional(out, effect.row.message_id);
-    names({effect.row.transaction_id, effect.row.payload, effect.row.error});
+    if (effect.row.in_log) {
+      names({effect.row.transaction_id, effect.row.error});
+    } else {
+      append_optional(out, effect.row.message_id);
+      names({effect.row.transaction_id, effect.row.payload, effect.row.error});
+    }
     append_le(out, effect.row.retry_count);
     append_le(out, effect.row.failed_at);
   }
@@ -249,17 +253,18 @@ CursorSet take_cursor(ByteReader& reader, std::uint16_t version) {
   return effect;
 }
 
-DlqInsert take_dlq(ByteReader& reader) {
+DlqInsert take_dlq(ByteReader& reader, std::uint16_t version) {
   DlqInsert effect;
+  effect.row.in_log = version == 2;
   effect.dlq_id = take_uuid(reader);
   effect.tenant = take_name(reader);
   effect.queue = take_name(reader);
   effect.row.pid = take_pid(reader);
   effect.row.group = take_name(reader);
   effect.row.offset = reader.le<std::int64_t>();
-  if (reader.boolean()) effect.row.message_id = take_uuid(reader);
+  if (!effect.row.in_log && reader.boolean()) effect.row.message_id = take_uuid(reader);
   effect.row.transaction_id = take_name(reader);
-  effect.row.payload = take_name(reader);
+  if (!effect.row.in_log) effect.row.payload = take_name(reader);
   effect.row.error = take_name(reader);
   effect.row.retry_count = reader.le<std::uint32_t>();
   effect.row.failed_at = reader.le<std::int64_t>();
@@ -421,7 +426,7 @@ Effect take_effect(ByteReader& reader, std::uint16_t kind, std::uint16_t version
     case 8:
       return take_cursor(reader, version);
     case 10:
-      return take_dlq(reader);
+      return take_dlq(reader, version);
     case 13:
       return take_kv_put(reader);
     case 14:

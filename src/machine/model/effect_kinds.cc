@@ -8,7 +8,7 @@ namespace queen::machine::detail {
 namespace {
 
 // The on-disk id and supported versions of an effect. Ids never change. kKinds lists them in the order of the
-// alternatives of `Effect`. Cursor and queue effects take their version from their row.
+// alternatives of `Effect`. Cursor, queue and dead-letter effects take their version from their row.
 struct Kind {
   std::uint16_t kind = 0;
   std::uint16_t versions_from = 1, versions_to = 1;
@@ -27,7 +27,7 @@ constexpr std::array<Kind, 31> kKinds = {{{0},
                                           {kKindAppend},
                                           {8, 1, 5, 1, {0, 0, 0, 0, 3, 5}},
                                           {9, 1, 1, 2},
-                                          {10},
+                                          {10, 1, 2, 1, {0, 0, kDeadLetterInLogVersion}},
                                           {11, 1, 1, 2},
                                           {12, 2, 2, 2},
                                           {13},
@@ -55,6 +55,7 @@ static_assert(kKinds.size() == std::variant_size_v<Effect>);
 std::uint16_t version_of(const Effect& effect) {
   if (const auto* cursor = std::get_if<CursorSet>(&effect)) return cursor->row.version();
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) return queue->row.version();
+  if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
   return kKinds[effect.index()].versions_from;
 }
 

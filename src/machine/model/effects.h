@@ -209,6 +209,8 @@ using Effect =
 // The highest catalogue version that this build supports. A catalogue is a set of effect kinds and versions
 // (docs/formats/entry.md). Each entry records the lowest catalogue that includes all of its contents.
 inline constexpr std::uint32_t kKindsVersion = 10;
+// From this data version on, a dead letter refers to its message in the log instead of holding a copy.
+inline constexpr std::uint32_t kDeadLetterInLogVersion = 10;
 
 // The outcome of a forwarded command. The forwarding node reads it when it applies the entry.
 struct RecordedOutcome {

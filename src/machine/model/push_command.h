@@ -40,6 +40,9 @@ struct PushCommand {
 struct PushWidth {
   std::size_t partitions = 0, queues = 0;
 };
+// A write to a partition updates a row for each group of its queue. This limits the sum of those groups over
+// the partitions of one command, unless it has only one.
+inline constexpr std::size_t kFanOutMax = 50'000;
 // Returns an error text for the client if `push` exceeds `limit`.
 std::optional<std::string> check_width(const PushCommand& push, PushWidth limit);
 

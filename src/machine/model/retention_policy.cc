@@ -106,7 +106,7 @@ Result<Completion> completion_of(const View& view, Pid pid, const std::vector<Re
   });
   if (corrupt) return Error{Errc::corrupt, "a cursor row does not decode"};
   for (const RegisteredGroup& group : groups)
-    if (std::find(with_cursor.begin(), with_cursor.end(), group.group) == with_cursor.end())
+    if (!std::ranges::binary_search(with_cursor, group.group))
       out.wanted_us = std::min(out.wanted_us.value_or(group.wanted_us), group.wanted_us);
   return out;
 }

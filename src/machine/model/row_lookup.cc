@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "base/hash.h"
+#include "machine/model/effects.h"
 
 namespace queen::machine {
 
@@ -129,6 +130,16 @@ void LogState::save(View& view) const {
   view.put(Keyspace::meta, store::kMetaKvVersionNext, store::encode_meta_u64(kv_version_next));
   view.put(Keyspace::meta, store::kMetaLastNowUs, store::encode_meta_i64(last_now_us));
   view.put(Keyspace::meta, store::kMetaMaxCreatedAtUs, store::encode_meta_i64(max_created_at_us));
+}
+
+std::uint64_t data_version(const View& view) {
+  return must(meta_number(view, store::kMetaClusterVersion, kKindsVersion));
+}
+
+std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix, std::size_t count_max) {
+  std::size_t count = 0;
+  view.scan(keyspace, prefix, {}, [&](BytesView, BytesView) { return ++count < count_max; });
+  return count;
 }
 
 }  // namespace queen::machine::detail

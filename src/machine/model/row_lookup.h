@@ -84,5 +84,10 @@ struct LogState {
   void save(View& view) const;
 };
 Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::uint64_t otherwise);
+// Returns the highest catalogue that a new entry may use.
+std::uint64_t data_version(const View& view);
+// Returns the number of rows with `prefix`, counting no further than `count_max`.
+std::size_t count_rows(const View& view, Keyspace keyspace, BytesView prefix,
+                       std::size_t count_max = SIZE_MAX);
 
 }  // namespace queen::machine::detail

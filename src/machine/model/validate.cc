@@ -106,7 +106,8 @@ struct WellFormedCheck {
            (!leased || *row.batch_end >= row.committed);  // equal: the empty batch of a streams claim
   }
   bool operator()(const DlqInsert& effect) const {
-    return non_empty(effect.tenant, effect.queue) && !effect.row.group.empty() && effect.row.offset >= -1;
+    return non_empty(effect.tenant, effect.queue) && !effect.row.group.empty() &&
+           effect.row.offset >= (effect.row.in_log ? 0 : -1);
   }
   bool operator()(const KvPut& effect) const {
     return non_empty(effect.ns, effect.key) && effect.row.version > 0;

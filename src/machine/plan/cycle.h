@@ -13,6 +13,7 @@
 #include "machine/model/coalescing_view.h"
 #include "machine/model/commands.h"
 #include "machine/model/row_lookup.h"
+#include "machine/plan/command_budget.h"
 #include "machine/plan/consume/ready_runs.h"
 #include "machine/plan/dedup/dedup_index.h"
 #include "machine/plan/dedup/evicted_id_check.h"
@@ -95,9 +96,15 @@ struct Cycle {
   // Exceeds the timestamps of all mirrored partitions that this entry removed. A sink distinguishes
   // partitions with the same name by time, so a new partition must not be dated earlier.
   std::int64_t partition_created_min = 0;
+  CommandBudget* budget = nullptr;  // of the current command
 
   // Runs the effect on the view and adds it to the entry.
   void emit(Effect effect);
+  // Sets `rejection` unless it is set. Returns whether the command is rejected.
+  bool reject(std::optional<Rejection> why) {
+    if (!rejection) rejection = std::move(why);
+    return rejection.has_value();
+  }
   std::uint64_t allocate_kv_version() { return log.kv_version_next++; }
 };
 
@@ -109,6 +116,10 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 // Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
+// Returns the number of groups of a queue, which is how many rows a write to one of its partitions updates.
+std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue);
+// Emits the registration of a new group. Returns false, and rejects the command, if it exceeds a limit.
+bool register_group(Cycle& cycle, GroupUpsert group);
 // Returns the error message for `what`, whose size `bytes` exceeds the entry size limit `bytes_max`.
 std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max);
 

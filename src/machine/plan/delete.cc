@@ -57,8 +57,11 @@ QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const
   if (!row) return {body.pid_end != 0, true, body.pid_end};
   QueueDeleteOutcome out{true, true, body.pid_end == 0 ? cycle.log.next_pid : body.pid_end};
   const auto dead_letters = dead_letters_of(cycle.view, command.tenant, body.queue, kStep + 1);
-  auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, out.pid_end, kStep + 1);
-  if (dead_letters.size() + pids.size() <= kStep) {
+  // Each partition has a pending row for each group.
+  const std::size_t groups = std::max<std::size_t>(fan_out_of(cycle, command.tenant, body.queue), 1);
+  const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, kStep);
+  auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, out.pid_end, pids_max + 1);
+  if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= kStep) {
     prepare_removal(cycle, partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, ~std::size_t{0}));
     cycle.emit(QueueDelete{command.tenant, body.queue});
     cycle.hints.forget(command.tenant, body.queue);
@@ -68,7 +71,7 @@ QueueDeleteOutcome plan_queue_delete(Cycle& cycle, const Command& command, const
   const std::size_t dead_letter_count = std::min(dead_letters.size(), kStep);
   for (std::size_t i = 0; i < dead_letter_count; ++i)
     cycle.emit(DlqDelete{command.tenant, body.queue, dead_letters[i]});
-  pids.resize(std::min(pids.size(), kStep - dead_letter_count));
+  pids.resize(std::min({pids.size(), pids_max, kStep - dead_letter_count}));
   if (pids.empty()) return out;
   prepare_removal(cycle, pids);
   cycle.emit(GarbageAdd{row->uuid, cycle.now, std::move(pids)});

@@ -1,6 +1,7 @@
 #include "machine/plan/planner.h"
 
 #include <algorithm>
+#include <map>
 #include <unordered_set>
 #include <utility>
 
@@ -116,6 +117,21 @@ std::size_t encoded_bytes(std::span<const Effect> effects) {
 // Limits one command, because all other clients wait while it is planned and applied.
 constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 
+std::optional<std::string> check_push(Cycle& cycle, const Command& command, const PushCommand& push) {
+  if (auto error = check_width(push, kAtomicWidthMax)) return error;
+  if (push.batches.size() < 2) return std::nullopt;
+  std::size_t fan_out = 0;
+  for (const PushBatch& batch : push.batches) {
+    fan_out += fan_out_of(cycle, command.tenant, batch.queue);
+    if (fan_out > kFanOutMax)
+      return fmt::format(
+          "the partitions that the request pushes to have more than {} consumer groups in total; split it "
+          "into smaller requests",
+          kFanOutMax);
+  }
+  return std::nullopt;
+}
+
 // What the entry being planned may still contain.
 class EntryLimits {
  public:
@@ -227,7 +243,7 @@ void GroupHints::smooth(GroupHint& hint, double per_second) {
 void Cycle::emit(Effect effect) {
   const auto ordinal = static_cast<std::uint32_t>(entry.effects.size());
   const Status status = detail::run_effect(view, effect, index, ordinal, now);
-  if (auto found = check_effect(effect, status, view); found && !rejection) rejection = std::move(found);
+  reject(check_effect(effect, status, view));
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) {
     // The new settings may shorten a delay or window.
     for (const std::string& group : groups_of(view, queue->tenant, queue->queue))
@@ -238,6 +254,10 @@ void Cycle::emit(Effect effect) {
     if (mode == CycleMode::final) dedup.appended(append->pid, append->base_offset, append->hashes);
   }
   entry.effects.push_back(std::move(effect));
+}
+
+std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue) {
+  return must(must(cycle.view.queue(tenant, queue))->groups(cycle.view))->size();
 }
 
 std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::uint64_t bytes_max) {
@@ -281,14 +301,35 @@ struct Planner::State {
   DedupIndex dedup;
   GroupHints hints;
   PushScratch push;
-  std::int64_t last_now_us = 0;         // includes cycles that produced no entry
-  std::uint64_t result_bytes_left = 0;  // in the current cycle
+  std::int64_t last_now_us = 0;    // includes cycles that produced no entry
+  std::uint64_t searched_ids = 0;  // by all commands so far
+  StepLimits left;                 // in the current cycle
+  // What the entries in flight add to the accounts of their tenants.
+  std::map<EntryIndex, std::map<std::string, std::int64_t>> growth;
+
+  // Returns the work so far, in rows.
+  std::uint64_t work() const {
+    constexpr std::uint64_t kIdsPerRow = 32;
+    return overlay.operations() + searched_ids / kIdsPerRow;
+  }
+
+  std::int64_t memory_of(const std::string& tenant) const {
+    std::int64_t bytes = store.memory_of(tenant);
+    for (const auto& [index, by_tenant] : growth)
+      if (const auto found = by_tenant.find(tenant); found != by_tenant.end()) bytes += found->second;
+    return bytes;
+  }
+
+  void charge_growth(EntryIndex index, const std::string& tenant, std::int64_t bytes) {
+    if (bytes != 0) growth[index][tenant] += bytes;
+    if (bytes > 0) left.free_bytes -= bytes;
+  }
 
   // Returns why an outcome cannot be kept in memory until its client has received it.
   std::optional<Rejection> charge_result(const Outcome& outcome) {
-    if (result_bytes_left == 0 && result_bytes(outcome) > ResponseBudget::kSmallBytesMax)
+    if (left.result_bytes_max == 0 && result_bytes(outcome) > ResponseBudget::kSmallBytesMax)
       return Rejection{"memory_pressure", ResponseBudget::kExhausted};
-    result_bytes_left -= std::min(result_charge(outcome), result_bytes_left);
+    left.result_bytes_max -= std::min(result_charge(outcome), left.result_bytes_max);
     return std::nullopt;
   }
 
@@ -300,13 +341,17 @@ struct Planner::State {
   // Plans one command atomically and, if it has effects, adds it to the entry.
   Outcome plan_command(Cycle& cycle, const Command& command, EntryLimits& limits) {
     if (const PushCommand* pushed = client_push_of(command))
-      if (auto error = check_width(*pushed, kAtomicWidthMax)) return {"too_large", std::move(*error), {}};
+      if (auto error = check_push(cycle, command, *pushed)) return {"too_large", std::move(*error), {}};
+    CommandBudget budget(command, left, memory_of(command.tenant));
+    cycle.budget = &budget;
     std::vector<Effect>& effects = cycle.entry.effects;
     const std::size_t first = effects.size();
     const LogState log_before = cycle.log;
     overlay.savepoint();
     cycle.view.savepoint();
     Outcome outcome = std::visit(CommandDispatcher{cycle, command}, command.body);
+    cycle.budget = nullptr;
+    searched_ids += budget.searched_ids();
     auto lookups = push.evicted.take_lookups();
     if (!lookups.empty()) cycle.rejection = Rejection{"retry", "evicted transaction ids must be looked up"};
     outcome.recorded = command.origin && effects.size() > first;
@@ -316,6 +361,7 @@ struct Planner::State {
       if (!rejection) return outcome;
       return {std::move(rejection->code), std::move(rejection->error), {}};
     }
+    if (!rejection) rejection = budget.check(std::span(effects).subspan(first), overlay);
     if (!rejection) {  // recording a large outcome is slow
       EntryCommand logged{command.request_id, static_cast<std::uint32_t>(first),
                           static_cast<std::uint32_t>(effects.size() - first),
@@ -323,6 +369,7 @@ struct Planner::State {
       rejection = limits.charge(std::span(effects).subspan(first), logged);
       if (!rejection) {
         cycle.entry.commands.push_back(std::move(logged));
+        charge_growth(cycle.index, command.tenant, budget.growth_bytes());
         return outcome;
       }
     }
@@ -342,9 +389,9 @@ Planner::Planner(const store::Store& store, std::size_t effect_bytes_max, const 
 Planner::~Planner() = default;
 
 PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
-                           std::uint64_t result_bytes_max) {
+                           const StepLimits& limits) {
   const auto store_lock = state_->store.read_lock();
-  state_->result_bytes_left = result_bytes_max;
+  state_->left = limits;
   state_->overlay.set_epoch(index.value);
   CoalescingView view(state_->overlay, &state_->hints);
   LogState log = must(LogState::load(view));
@@ -358,15 +405,17 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   PlannedCycle out;
   out.outcomes.reserve(commands.size());
   std::unordered_set<Uuid, UuidHash> logged;
-  EntryLimits limits(state_->effect_bytes_max,
-                     must(meta_number(view, store::kMetaClusterVersion, kKindsVersion)));
+  out.work.reserve(commands.size());
+  EntryLimits entry_limits(state_->effect_bytes_max, data_version(view));
+  const std::uint64_t work_begin = state_->work();
   for (const Command* command : commands) {
+    const std::uint64_t work_before = state_->work();
+    if (work_before - work_begin >= limits.work_max) break;
     // Request ids must be unique within an entry, so a duplicate has to retry in a later one.
-    if (logged.contains(command->request_id)) {
-      out.outcomes.push_back({"retry", "the same request is being planned", {}});
-      continue;
-    }
-    out.outcomes.push_back(state_->plan_command(cycle, *command, limits));
+    out.outcomes.push_back(logged.contains(command->request_id)
+                               ? Outcome{"retry", "the same request is being planned", {}}
+                               : state_->plan_command(cycle, *command, entry_limits));
+    out.work.push_back(state_->work() - work_before);
     if (entry.commands.size() > logged.size()) logged.insert(command->request_id);
   }
   if (entry.effects.empty()) return out;
@@ -380,10 +429,12 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
 
 void Planner::applied(EntryIndex index) {
   state_->overlay.prune(index.value);
+  state_->growth.erase(state_->growth.begin(), state_->growth.upper_bound(index));
 }
 
 void Planner::reset() {
   state_->overlay.clear();
+  state_->growth.clear();
   state_->dedup.clear();
   state_->hints.invalidate_runs();
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -14,9 +15,24 @@
 
 namespace queen::machine {
 
+// What one call of Planner::plan() may use. The defaults limit nothing.
+struct StepLimits {
+  // Once the outcomes total this (see result_bytes()), a command with a large one gets memory_pressure.
+  std::uint64_t result_bytes_max = UINT64_MAX;
+  // No command is begun after this many rows have been read and written.
+  std::uint64_t work_max = UINT64_MAX;
+  std::size_t groups_max = SIZE_MAX;  // of a queue; a further one gets too_many_groups
+  // The memory that the node has left, and the limit of a tenant's account, or 0 if it has none. See
+  // machine/plan/command_budget.h.
+  std::int64_t free_bytes = INT64_MAX;
+  std::function<std::int64_t(std::string_view tenant)> tenant_bytes_max = nullptr;
+};
+
 struct PlannedCycle {
-  std::optional<Entry> entry;     // nullopt if no command had an effect
-  std::vector<Outcome> outcomes;  // in command order
+  std::optional<Entry> entry;  // nullopt if no command had an effect
+  // In command order. The commands after them were not planned, because of StepLimits::work_max.
+  std::vector<Outcome> outcomes;
+  std::vector<std::uint64_t> work;  // the rows that each of those commands read and wrote
   // The rows that the entry changes, for apply_entry(). Null without an entry.
   std::shared_ptr<const store::WriteSet> writes;
 };
@@ -44,11 +60,9 @@ class Planner {
   // earlier entries are, because the outcomes may depend on them.
   // A command that apply or the log would reject leaves no effect; its outcome has the code name_too_long,
   // too_large, retry or internal. So does one that needs a data version above the cluster's (retry), and one
-  // whose outcome has `id_lookups`.
-  // Once the outcomes total `result_bytes_max` (see result_bytes()), a command with a large one leaves no
-  // effect either, and has the code memory_pressure.
+  // whose outcome has `id_lookups`, and one that exceeds `limits`.
   PlannedCycle plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
-                    std::uint64_t result_bytes_max = UINT64_MAX);
+                    const StepLimits& limits = {});
 
   // Drops the overlay rows of entries up to `index`, which must have been applied.
   void applied(EntryIndex index);

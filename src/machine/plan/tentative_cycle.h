@@ -20,6 +20,7 @@ class TentativeCycle {
         cycle_{view_,       parent.now, parent.index, parent.commands,     log_, parent.dedup, hints_,
                parent.push, entry_,     {},           CycleMode::tentative} {
     cycle_.partition_created_min = parent.partition_created_min;
+    cycle_.budget = parent.budget;
   }
   TentativeCycle(const TentativeCycle&) = delete;
   TentativeCycle& operator=(const TentativeCycle&) = delete;
@@ -29,6 +30,7 @@ class TentativeCycle {
   // Emits the effects into the parent. Call at most once. The effects are executed again because some rows
   // record an effect's position in the entry.
   void commit() {
+    if (parent_.reject(std::move(cycle_.rejection))) return;
     for (Effect& effect : entry_.effects) parent_.emit(std::move(effect));
     parent_.log = log_;
     parent_.hints.merge_rates(hints_);

@@ -80,12 +80,16 @@ class TimerFirePlanner {
   void find_due() {
     std::vector<std::vector<bool>> selected(fire_.push.batches.size());
     for (std::size_t b = 0; b < selected.size(); ++b) selected[b].resize(fire_.push.batches[b].items());
+    std::size_t fan_out = 0;
     for (const TimerFireCommand::Timer& timer : fire_.timers) {
       auto row = timer_row(cycle_, command_, timer.queue, timer.key);
-      if (!row || row->message_id != timer.message_id || row->due() > cycle_.now) {
+      if (!row || row->message_id != timer.message_id || row->due() > cycle_.now || fan_out > kFanOutMax) {
         ++out_.skipped;
         continue;
       }
+      const std::size_t groups = fan_out_of(cycle_, command_.tenant, timer.queue);
+      fan_out += groups;
+      if (postpone_if_full(timer, *row, groups)) continue;
       selected[timer.batch][timer.item] = true;
       due_.push_back({&timer, *std::move(row), timer.batch, timer.item});
     }
@@ -100,6 +104,20 @@ class TimerFirePlanner {
       due.item = item_at[due.batch][due.item];
       due.batch = batch_at[due.batch];
     }
+  }
+
+  // A timer that fires frees its rows, but may add a pending row for each group. This is not an attempt.
+  bool postpone_if_full(const TimerFireCommand::Timer& timer, const store::TimerRow& row,
+                        std::size_t groups) {
+    constexpr std::int64_t kTimerRowsBytes = 200;  // at least, without the payload
+    if (!cycle_.budget->reserve_is_spent() ||
+        static_cast<std::int64_t>(groups) * kPendingRowBytes <= kTimerRowsBytes + std::ssize(row.payload))
+      return false;
+    cycle_.emit(TimerBackoff{command_.tenant, timer.queue, timer.key,
+                             saturating_add(cycle_.now, fire_.backoff_max_us), row.attempts,
+                             "the tenant's memory quota is exceeded", cycle_.now});
+    ++out_.failed;
+    return true;
   }
 
   // Copies the selected items of `from` into a new batch and returns their new indexes.

@@ -104,7 +104,8 @@ TEST_P(AckTable, ProducesExpectedCursorAndOutcomes) {
   std::vector<std::string> dead_lettered;
   node.store.scan(store::Keyspace::dlq, {}, {}, [&](BytesView, BytesView value) {
     const auto dead_letter = *store::DeadLetterRow::decode(value);
-    EXPECT_EQ(dead_letter.payload, "payload of " + dead_letter.transaction_id);
+    EXPECT_TRUE(dead_letter.in_log);
+    EXPECT_EQ(dead_letter.offset, dead_letter.transaction_id.at(0) - 'a');
     dead_lettered.push_back(dead_letter.transaction_id);
     return true;
   });
@@ -170,7 +171,25 @@ TEST_F(Ack, NackWithoutAnyLeaseDoesNothing) {
   EXPECT_EQ(node.dead_letters(), 0U);
 }
 
+TEST_F(Ack, ADeadLetterHoldsItsPayloadUntilTheClusterCanReadItFromTheLog) {
+  const Pid pid = node.push("p", {"a", "b"}).pid;
+  for (const std::uint32_t version : {kDeadLetterInLogVersion - 1, kDeadLetterInLogVersion}) {
+    node.store.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(version));
+    const bool in_log = version == kDeadLetterInLogVersion;
+    node.pop(1);
+    AckCommand command;
+    command.items.push_back(node.ack_item(pid, in_log ? "b" : "a", AckStatus::dlq, node.last_lease));
+    ASSERT_TRUE(node.one<AckOutcome>(command).items.at(0).dlq);
+    const auto row = *store::DeadLetterRow::decode(
+        *node.store.get(store::Keyspace::dlq, store::dlq_key(kTenant, "q", command.items[0].dlq_id)));
+    EXPECT_EQ(row.in_log, in_log);
+    EXPECT_EQ(row.payload, in_log ? "" : "payload of a");
+  }
+}
+
 TEST_F(Ack, ChangesNothingIfADeadLetterLacksItsPayload) {
+  node.store.put(store::Keyspace::meta, store::kMetaClusterVersion,
+                 store::encode_meta_u64(kDeadLetterInLogVersion - 1));
   node.configure({{"retryLimit", 0}});
   const Pid pid = node.push("p", {"a", "b"}).pid;
   node.pop();

@@ -47,6 +47,17 @@ TEST(EntryCodec, EncodesEveryEffectExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(Entry{})), golden("empty.hex"));
 }
 
+TEST(DeadLetterInLog, IsEncodedAsItsGoldenFile) {
+  Entry entry;
+  entry.commands.push_back({numbered_uuid(1), 0, 1});
+  entry.effects.emplace_back(DlqInsert{
+      numbered_uuid(7), kTenant, "meters", {Pid{41}, "g", 3, {}, "tx", {}, "failed", 2, 2'000, true}});
+  const Bytes bytes = encode_entry(entry);
+  EXPECT_EQ(hex_lower(bytes), golden("catalogue_10_dead_letter.hex"));
+  EXPECT_EQ(std::get<DlqInsert>(decode_entry(bytes).value().effects.at(0)).row,
+            std::get<DlqInsert>(entry.effects[0]).row);
+}
+
 Entry entry_with_recorded_outcome() {
   Entry entry = sample_entry_of_catalogue_1();
   entry.commands[0].recorded = RecordedOutcome{0x0102030405060708, 9, "outcome"};
@@ -80,9 +91,9 @@ TEST(EntryCodec, ChecksTheSlotOfARecordedOutcome) {
 }
 
 TEST(EntryCodec, DecodesTheGoldenToTheSameEntry) {
-  for (const char* name :
-       {"catalogue_1.hex", "catalogue_2.hex", "catalogue_3.hex", "catalogue_4.hex", "catalogue_7_outcome.hex",
-        "catalogue_7_membership.hex", "catalogue_8_purge.hex", "rows_3.hex", "empty.hex"}) {
+  for (const char* name : {"catalogue_1.hex", "catalogue_2.hex", "catalogue_3.hex", "catalogue_4.hex",
+                           "catalogue_7_outcome.hex", "catalogue_7_membership.hex", "catalogue_8_purge.hex",
+                           "catalogue_10_dead_letter.hex", "rows_3.hex", "empty.hex"}) {
     const auto bytes = hex_decode(golden(name));
     ASSERT_TRUE(bytes);
     const auto entry = decode_entry(*bytes);

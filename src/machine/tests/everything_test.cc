@@ -331,6 +331,9 @@ RC_GTEST_PROP(Everything, LeaderAndFollowerReachTheSameStateAndWakeTheSameQueues
     RC_ASSERT(planned.queues == decoded.queues);
     RC_ASSERT(planned.later == decoded.later);
     RC_ASSERT(leader.digest() == follower.store.digest());
+    RC_ASSERT(leader.memory_by_tenant() == follower.store.memory_by_tenant());
+    if (leader.rows(store::Keyspace::garbage) == 0)
+      RC_ASSERT(leader.memory_by_tenant() == leader.count_memory());
     RC_ASSERT(digest_chain(leader) == digest_chain(follower.store));
   }
 }

@@ -57,7 +57,7 @@ class Node {
   store::Store store;
   Planner planner{store};
   std::int64_t now = 1'700'000'000'000'000;
-  std::uint64_t result_bytes_max = UINT64_MAX;
+  StepLimits limits;
   std::uint64_t next_index = 1;
   std::uint64_t next_uuid = 1;
   std::vector<Entry> entries;  // all applied entries, after decoding
@@ -88,7 +88,7 @@ class Node {
       expect_forwardable(each);
       pointers.push_back(&each);
     }
-    return planner.plan(pointers, EntryIndex{next_index}, now, result_bytes_max);
+    return planner.plan(pointers, EntryIndex{next_index}, now, limits);
   }
   Applied apply(const Entry& planned) {
     const Bytes bytes = encode_entry(planned);

@@ -53,7 +53,7 @@ TEST_F(Kv, ALargeResultThatIsRecordedForAnotherNodeIsChargedForItsCopies) {
     run(op(KvKind::put, std::to_string(i), std::string(60'000, '1')));
     kv.ops.push_back(op(KvKind::get, std::to_string(i)));
   }
-  node.result_bytes_max = 4'000'000;
+  node.limits.result_bytes_max = 4'000'000;
   EXPECT_EQ(node.run({node.command(kv), node.command(kv)}).at(1).code, "");
   Command forwarded = node.command(kv);
   forwarded.origin = Origin{77, 1, 3};
@@ -73,7 +73,7 @@ TEST_F(Kv, ALargeResultBeyondTheLimitIsRejectedAndWritesNothing) {
   };
   TransactionCommand transaction;
   transaction.kv = reads_and_put("in transaction");
-  node.result_bytes_max = 1;
+  node.limits.result_bytes_max = 1;
   const auto outcomes = node.run({node.command(reads_and_put("first")), node.command(reads_and_put("second")),
                                   node.command(KvCommand{reads}), node.command(transaction),
                                   node.command(KvCommand{{reads[0], op(KvKind::put, "small", "1")}})});

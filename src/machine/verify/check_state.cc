@@ -234,7 +234,14 @@ class StateCheck {
   void dead_letter(BytesView key, BytesView value) {
     const auto name = store::parse_dlq_key(key);
     const auto row = store::DeadLetterRow::decode(value);
-    if (!name || !row || is_garbage(row->pid)) return;
+    if (!name || !row) return;
+    if (row->in_log) {
+      const auto partition = partition_of(row->pid);
+      expect(partition && partition->tenant == name->tenant && partition->queue == name->queue &&
+                 row->offset <= partition->last_offset,
+             key, "its message is not in a partition of its queue");
+    }
+    if (is_garbage(row->pid)) return;
     const auto ids =
         view_.get(Keyspace::dlq_by_pos, store::dlq_by_pos_key(row->pid, row->group, row->offset));
     const auto list = ids ? store::decode_uuids_row(*ids) : Result<std::vector<Uuid>>(std::vector<Uuid>{});

@@ -69,7 +69,8 @@ boost::json::object activity_json(const std::string& slug, bool exists, const Ac
           {"last_active_minute", json_time(activity.last_active_minute_us)},
           {"first_push_at", json_time(activity.first_push_us)},
           {"last_key_use_at", json_time(activity.last_key_use_us)},
-          {"retained_bytes", boost::json::value_from(quota.retained_bytes)}};
+          {"retained_bytes", boost::json::value_from(quota.retained_bytes)},
+          {"memory_bytes", exists ? boost::json::value(quota.memory_bytes) : boost::json::value()}};
 }
 
 std::vector<std::string> read_slugs(JsonBody& body) {

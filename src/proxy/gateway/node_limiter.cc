@@ -1,6 +1,9 @@
 #include "proxy/gateway/node_limiter.h"
 
 #include "broker/broker.h"
+#include "broker/metrics/metrics.h"
+#include "broker/query/browse/dead_letters.h"
+#include "broker/quota/tenant_memory.h"
 
 namespace queen::proxy {
 
@@ -19,8 +22,17 @@ std::shared_ptr<NodeLimiter::Entry> NodeLimiter::entry_of(const Account& account
 
 QuotaStatus NodeLimiter::status(const Account& account) const {
   const auto entry = entry_of(account);
-  return {entry->limiter.retained_bytes(), entry->limiter.is_over_storage(account.limits),
-          is_over_monthly(account)};
+  QuotaStatus out{entry->limiter.retained_bytes(), entry->limiter.is_over_storage(account.limits),
+                  is_over_monthly(account)};
+  const std::string tenant = broker_tenant_of(context_.settings, account);
+  broker::Broker& node = context_.broker_of(tenant);
+  const std::int64_t limit =
+      broker::tenant_memory_limit(tenant, node.admin().metrics().gauges().tenant_limit_bytes);
+  if (limit > 0) out.memory_bytes_max = limit;
+  const store::Store& rows = node.queries().state().rows();
+  const auto store_lock = rows.read_lock();
+  out.memory_bytes = rows.memory_of(tenant);
+  return out;
 }
 
 bool NodeLimiter::is_over_monthly(const Account& account) const {
@@ -31,8 +43,11 @@ bool NodeLimiter::is_over_monthly(const Account& account) const {
 void NodeLimiter::measure(const Account& account, Entry& entry) {
   const std::string tenant = broker_tenant_of(context_.settings, account);
   entry.limiter.measure(account.limits, context_.clock.mono_us(), [&] {
-    return broker::measure_footprint(context_.broker_of(tenant).queries().state(), tenant,
-                                     name_detail_for(account.limits));
+    broker::Broker& node = context_.broker_of(tenant);
+    auto footprint =
+        broker::measure_footprint(node.queries().state(), tenant, name_detail_for(account.limits));
+    footprint.bytes += static_cast<std::int64_t>(node.admin().dead_letters().pinned_bytes(tenant));
+    return footprint;
   });
 }
 

@@ -43,6 +43,7 @@ Task<http::Response> get_console_overview(UserRoutes& routes, http::Request requ
   body["storage"] = {{"max_retained_bytes", value_from(account.limits.max_retained_bytes)},
                      {"retained_bytes", value_from(quota.retained_bytes)},
                      {"over_quota", quota.over_storage}};
+  body["memory"] = {{"used_bytes", quota.memory_bytes}, {"limit_bytes", value_from(quota.memory_bytes_max)}};
   body["limits"] = value_from(account.limits);
   body["features"] = feature_flags(*account.plan);
   co_return json_response(200, body);

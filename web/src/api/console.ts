@@ -11,6 +11,7 @@ export interface Account {
   plan: { code: string; monthly_msgs_quota: number | null };
   usage: { month: string; msgs: number };
   push_block: 'storage' | 'monthly_quota' | null;
+  memory: { used_bytes: number; limit_bytes: number | null };
   storage: { max_retained_bytes: number | null; retained_bytes: number | null };
   limits: Record<'max_req_per_sec' | 'max_msgs_per_sec' | 'max_queues', number | null>;
 }

@@ -1,5 +1,7 @@
 #include "broker/query/browse/dead_letters.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <memory>
 #include <tuple>
@@ -7,6 +9,7 @@
 #include "base/invariant.h"
 #include "broker/query/dead_letter_payload.h"
 #include "broker/query/partition_lookup.h"
+#include "broker/query/reads.h"
 #include "broker/query/store_scan.h"
 #include "store/schema/keys.h"
 
@@ -94,8 +97,28 @@ void delete_next(const std::shared_ptr<Deletion>& job) {
 
 }  // namespace
 
+// Fills in the message's id and payload, as a row of version 1 has them. Returns false if it is unreadable.
+bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& row, LastAppend& last) const {
+  const auto offset = static_cast<std::uint64_t>(row.offset);
+  const auto& messages = last.messages.messages;
+  const auto has_message = [&] {
+    return last.pid == row.pid && !messages.empty() && offset - messages.front().offset < messages.size();
+  };
+  if (!has_message() && reads_ != nullptr) {
+    last = {row.pid, {}};  // frees the previous append first
+    last.messages =
+        reads_->whole_append(row.pid, qlog::Layout::queue_id(name.tenant, name.queue).value, offset);
+  }
+  if (!has_message()) return false;
+  const Message& message = messages[offset - messages.front().offset];
+  row.message_id = message.id;
+  row.payload =
+      DeadLetterPayload{message.null_payload ? "null" : message.payload, message.encrypted}.encode();
+  return true;
+}
+
 // A dead letter that was created while the node lacked the key still holds the envelope.
-std::optional<DeadLetter> DeadLetters::read(BytesView key) const {
+std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) const {
   const auto name = store::parse_dlq_key(key);
   INVARIANT(name.has_value(), "a dead letter has a malformed key");
   DeadLetter dead_letter{name->dlq_id, name->queue, std::nullopt, {}};
@@ -106,6 +129,16 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key) const {
     dead_letter.row = decode_row<store::DeadLetterRow>(*bytes);
     if (const auto at = store_.get(Keyspace::partitions, store::partition_key(dead_letter.row.pid)))
       dead_letter.partition = decode_row<store::PartitionRow>(*at).partition;
+  }
+  if (dead_letter.row.in_log && !read_message(*name, dead_letter.row, last)) {
+    const auto store_lock = store_.read_lock();
+    if (!store_.find(Keyspace::dlq, key)) return std::nullopt;  // deleted and compacted meanwhile
+    dead_letter.key_error = RequestError{
+        "internal",
+        fmt::format(
+            "the message of dead letter {} cannot be read from the log: offset {} of partition {} is damaged",
+            name->dlq_id.str(), dead_letter.row.offset, dead_letter.row.pid.value)};
+    return dead_letter;
   }
   const auto [stored, encrypted] = DeadLetterPayload::decode(dead_letter.row.payload);
   if (!encrypted) return dead_letter;
@@ -137,9 +170,10 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
     return true;
   });
   std::size_t bytes = 0;
+  LastAppend last;
   for (const Bytes& key : newest.take(range.offset)) {
     if (bytes > range.bytes_max) break;
-    auto dead_letter = read(key);
+    auto dead_letter = read(key, last);
     if (!dead_letter) continue;  // deleted meanwhile
     bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +
              dead_letter->row.transaction_id.size();
@@ -169,7 +203,33 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
       if (key && !store_.get(Keyspace::dlq, *key)) key.reset();
     }
   }
-  return key ? read(*key) : std::nullopt;
+  LastAppend last;
+  return key ? read(*key, last) : std::nullopt;
+}
+
+std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
+  std::vector<std::tuple<Pid, std::uint64_t, std::uint64_t>> pinned;  // with the offset and the queue id
+  each_row(store_, Keyspace::dlq, store::dlq_prefix(tenant), [&](BytesView, BytesView value) {
+    const auto head = head_of(value);
+    const auto row =
+        head.in_log ? store_.find(Keyspace::partitions, store::partition_key(head.pid)) : std::nullopt;
+    if (!row) return true;
+    const auto partition = decode_row<store::PartitionRow>(*row);
+    if (head.offset < partition.log_start)
+      pinned.emplace_back(head.pid, head.offset, qlog::Layout::queue_id(tenant, partition.queue).value);
+    return true;
+  });
+  std::ranges::sort(pinned);
+  std::uint64_t bytes = 0;
+  std::pair<Pid, std::uint64_t> counted_to;
+  for (const auto& [pid, offset, queue_id] : pinned) {
+    if (reads_ == nullptr || std::pair(pid, offset) < counted_to) continue;
+    const auto append = reads_->locate_append(pid, queue_id, offset);
+    if (!append) continue;
+    bytes += append->stored_bytes;
+    counted_to = {pid, append->end};
+  }
+  return bytes;
 }
 
 std::vector<Uuid> DeadLetters::of_queue(const std::string& tenant, const std::string& queue,

@@ -11,10 +11,14 @@
 #include "broker/pipeline/submit.h"
 #include "broker/query/page_range.h"
 #include "broker/query/payload_decryptor.h"
+#include "broker/response.h"
+#include "store/schema/keys.h"
 #include "store/schema/rows.h"
 #include "store/store.h"
 
 namespace queen::broker {
+
+class Reads;
 
 struct DeadLetter {
   Uuid id;
@@ -22,7 +26,7 @@ struct DeadLetter {
   std::optional<std::string> partition;  // its name; empty if it does not exist
   store::DeadLetterRow row;              // `payload` is JSON text, as a consumer would receive it
   bool stored_encrypted = false;
-  std::optional<RequestError> key_error{};  // this node lacks the key, and `payload` is empty
+  std::optional<RequestError> key_error{};  // the key is missing or the record damaged; `payload` is empty
 };
 struct DeadLetterFilter {
   std::optional<std::string> queue, group;  // empty = any
@@ -38,9 +42,11 @@ struct DeadLetterPage {
 // Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
 class DeadLetters {
  public:
-  // `cipher` must outlive this. It is null on a node without a key.
-  explicit DeadLetters(const store::Store& store, const crypto::PayloadCipher* cipher = nullptr)
-      : store_(store), decryptor_(cipher, store) {}
+  // The arguments must outlive this. `cipher` is null on a node without a key. Without `reads`, only dead
+  // letters that hold their payload can be read.
+  explicit DeadLetters(const store::Store& store, const crypto::PayloadCipher* cipher = nullptr,
+                       Reads* reads = nullptr)
+      : store_(store), decryptor_(cipher, store), reads_(reads) {}
 
   DeadLetterPage page(const std::string& tenant, const DeadLetterFilter& filter,
                       const PageRange& range) const;
@@ -56,12 +62,21 @@ class DeadLetters {
   };
   std::optional<OfMessage> of_message(const std::string& tenant, std::string_view partition,
                                       std::string_view transaction_id) const;
+  // Returns the bytes of the log records that only the tenant's dead letters keep from compaction.
+  std::uint64_t pinned_bytes(const std::string& tenant) const;
 
  private:
-  std::optional<DeadLetter> read(BytesView key) const;
+  // The append that was read last, since neighbouring dead letters often share one.
+  struct LastAppend {
+    Pid pid;
+    Messages messages;
+  };
+  std::optional<DeadLetter> read(BytesView key, LastAppend& last) const;
+  bool read_message(const store::DlqKey& name, store::DeadLetterRow& row, LastAppend& last) const;
 
   const store::Store& store_;
   PayloadDecryptor decryptor_;
+  Reads* reads_;
 };
 
 // Runs a DeadLetterDeleteCommand of any size in steps of one entry each, and reports the total removed or the

@@ -15,6 +15,8 @@ constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
 constexpr std::string_view kNoPayload =
     "the queue's options or the lease changed while the dead letter was prepared; repeat the acknowledgment";
+constexpr std::string_view kSearchTooLong =
+    "the request names too many messages that are far from their cursors; send this one in a smaller request";
 constexpr std::string_view kNoError = "Retries exhausted";
 // Leases held longer than this are excluded from the autopilot's throughput estimate.
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
@@ -103,6 +105,7 @@ std::vector<ResolvedAck> merge_by_offset(const AckContext& context, const AckTar
 }
 
 void add_dead_letter(const AckContext& context, const AckTarget& target, const ResolvedAck& message) {
+  if (context.cycle.rejection) return;
   DlqInsert effect;
   effect.dlq_id = message.item->dlq_id;
   effect.tenant = target.partition.tenant;
@@ -110,14 +113,20 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   effect.row.pid = target.pid;
   effect.row.group = context.ack.group;
   effect.row.offset = message.offset;
-  effect.row.message_id = message.item->message_id;
   effect.row.transaction_id = message.item->transaction_id;
-  effect.row.payload = *message.item->payload;
+  effect.row.in_log = data_version(context.cycle.view) >= kDeadLetterInLogVersion;
+  if (!effect.row.in_log) {
+    effect.row.message_id = message.item->message_id;
+    effect.row.payload = *message.item->payload;
+  }
   const auto& own = message.item->error;
   effect.row.error = own && !own->empty() ? std::string_view(*own) : context.default_error;
   effect.row.retry_count = target.cursor.batch_retry_count;
   effect.row.failed_at = context.cycle.now;
-  context.cycle.emit(std::move(effect));
+  const std::size_t bytes =
+      effect.row.transaction_id.size() + effect.row.payload.size() + effect.row.error.size();
+  if (!context.cycle.reject(context.cycle.budget->reserve_dead_letter(bytes)))
+    context.cycle.emit(std::move(effect));
 }
 
 // Records the group's throughput for autopilot pops.
@@ -186,7 +195,21 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   return true;
 }
 
+// Returns why the messages cannot become dead letters, or nothing.
+std::string_view check_dead_letters(const AckContext& context, const AckTarget& target,
+                                    const std::vector<const ResolvedAck*>& messages) {
+  if (messages.empty()) return {};
+  // Compaction may already have removed a record below txns_start.
+  if (data_version(context.cycle.view) >= kDeadLetterInLogVersion)
+    return messages.front()->offset < target.partition.txns_start ? kUnresolvable : std::string_view();
+  // The broker attaches payloads before planning, and only where it expects a dead letter.
+  const auto has_payload = [](const ResolvedAck* message) { return message->item->payload.has_value(); };
+  return std::ranges::all_of(messages, has_payload) ? std::string_view() : kNoPayload;
+}
+
 void ack_target(const AckContext& context, AckTarget& target) {
+  if (context.cycle.budget->searched_ids() > CommandBudget::kSearchedIdsMax)
+    return context.fail(target.items, kSearchTooLong);
   const bool live = lease_live(target.cursor, context.cycle.now);
   const bool fenced = !target.lease_id.empty();
   if (fenced && !(live && *target.cursor.worker == target.lease_id)) {
@@ -199,10 +222,9 @@ void ack_target(const AckContext& context, AckTarget& target) {
   if (!resolved.empty())
     settlement =
         live ? settle_leased(target, resolved, context.cycle.now) : settle_unleased(target, resolved);
-  // The broker attaches payloads before planning, and only where it expects a dead letter.
-  const auto has_payload = [](const ResolvedAck* message) { return message->item->payload.has_value(); };
-  if (!std::ranges::all_of(settlement.dead_lettered, has_payload))
-    return context.fail(target.items, kNoPayload);
+  if (const std::string_view error = check_dead_letters(context, target, settlement.dead_lettered);
+      !error.empty())
+    return context.fail(target.items, error);
   set_item_outcomes(context, target, offsets, settlement);
   if (live) sample_drain(context, target, settlement);
   write(context, target, settlement);

@@ -22,13 +22,15 @@ constexpr std::array<std::int64_t, 4> kSearchDepths = {1'024, 16'384, kDuplicate
 template <class Visit>
 void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to,
                    const Visit& visit) {
+  std::uint64_t searched = 0;
   for_each_append(cycle.view, target.command.cold, target.pid, from, to, [&](const AppendInfo& append) {
     const auto known = static_cast<std::int64_t>(append.hashes.size() / 16);
     const std::int64_t last = std::min({to, append.end, append.base + known - 1});
-    for (std::int64_t offset = std::max(from, append.base); offset <= last; ++offset)
+    for (std::int64_t offset = std::max(from, append.base); offset <= last; ++offset, ++searched)
       if (!visit(offset, append.hash(offset), append.created_at)) return false;
     return true;
   });
+  cycle.budget->add_searched_ids(searched);
 }
 
 }  // namespace

@@ -17,9 +17,9 @@ store::GroupRow registration(const Cycle& cycle, const PopTarget& target) {
   return row;
 }
 
-void register_group(Cycle& cycle, const PopTarget& target) {
-  cycle.emit(
-      GroupUpsert{std::string(target.tenant), std::string(target.name), target.pop.group, *target.group});
+bool register_target(Cycle& cycle, const PopTarget& target) {
+  return register_group(
+      cycle, {std::string(target.tenant), std::string(target.name), target.pop.group, *target.group});
 }
 
 // A conflating pinned pop registers its group and creates a cursor in every existing partition. It emits
@@ -46,7 +46,7 @@ void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
       out.cold_reads.push_back(cold_read);
   }
   if (!out.cold_reads.empty()) return target.group.reset();
-  register_group(cycle, target);
+  if (!register_target(cycle, target)) return;
   for (CursorSet& cursor : cursors) cycle.emit(std::move(cursor));
 }
 
@@ -82,6 +82,22 @@ store::GroupRow new_group(const Cycle& cycle, std::string_view group, const Uuid
   return row;
 }
 
+// The group may get a pending row for every partition at once, so their memory is checked beforehand.
+bool register_group(Cycle& cycle, GroupUpsert group) {
+  if (cycle.rejection) return false;
+  const std::size_t groups_max = cycle.budget->groups_max();
+  const Bytes queue = store::queue_key(group.tenant, group.queue);
+  if (count_rows(cycle.view, Keyspace::groups, queue, groups_max) >= groups_max)
+    return !cycle.reject(Rejection{
+        "too_many_groups", fmt::format("queue {} has reached QUEEN_GROUPS_PER_QUEUE_MAX ({}); use one of its "
+                                       "consumer groups, or delete one",
+                                       group.queue, groups_max)});
+  if (cycle.reject(cycle.budget->reserve_group(count_rows(cycle.view, Keyspace::queue_partitions, queue))))
+    return false;
+  cycle.emit(std::move(group));
+  return true;
+}
+
 void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   const PopCommand& pop = target.pop;
   target.queue = must(queue_row(cycle.view, target.tenant, target.name));
@@ -96,7 +112,7 @@ void prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
     }
     if (!target.group) {
       target.group = registration(cycle, target);
-      register_group(cycle, target);
+      register_target(cycle, target);
     }
   }
   decide_policy(target, out);

@@ -8,11 +8,11 @@ namespace {
 // The estimated size of a position, excluding its strings.
 constexpr std::uint64_t kPositionBytes = 256;
 
-void register_group(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {
-  if (must(group_row(cycle.view, command.tenant, position.queue, position.group))) return;
+bool ensure_group(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {
+  if (must(group_row(cycle.view, command.tenant, position.queue, position.group))) return true;
   const Uuid uuid = derived_uuid(command.request_id, "position group", ordinal);
-  cycle.emit(GroupUpsert{command.tenant, position.queue, position.group,
-                         new_group(cycle, position.group, uuid, position.subscription)});
+  return register_group(cycle, {command.tenant, position.queue, position.group,
+                                new_group(cycle, position.group, uuid, position.subscription)});
 }
 
 }  // namespace
@@ -52,7 +52,7 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
     cycle.emit(PartitionCreate{*pid, derived_uuid(command.request_id, "position partition", ordinal),
                                command.tenant, position.queue, position.partition, cycle.now});
   }
-  register_group(cycle, command, position, ordinal);
+  if (!ensure_group(cycle, command, position, ordinal)) return true;  // the command is rejected
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
   row.metadata = position.metadata;
   row.set_to_start = *position.offset == 0;

@@ -19,7 +19,7 @@
 </script>
 
 <Loaded from={account}>
-  {#snippet children({ status, role, plan, usage, storage, limits, push_block: block })}
+  {#snippet children({ status, role, plan, usage, storage, memory, limits, push_block: block })}
     {#if block}
       <Alert>
         Pushes are rejected: the cluster has used its {block === 'storage'
@@ -40,6 +40,7 @@
           value: bytes(storage.retained_bytes),
           note: outOf(storage.max_retained_bytes, bytes),
         },
+        { label: 'Memory', value: bytes(memory.used_bytes), note: outOf(memory.limit_bytes, bytes) },
         { label: 'Request limit', value: limit(limits.max_req_per_sec), note: 'per second' },
         { label: 'Message limit', value: limit(limits.max_msgs_per_sec), note: 'per second' },
         { label: 'Queue limit', value: limit(limits.max_queues) },

@@ -1,0 +1,111 @@
+#include "machine/plan/command_budget.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "machine/model/sink_keys.h"
+
+namespace queen::machine::detail {
+namespace {
+
+// A new row is also in the overlay, in the entry and in the checkpoint. Measured for pending rows: 280 B
+// each.
+constexpr std::int64_t kCopies = 4;
+// Less than this is left to the memory watermark, so that consumers go on under memory pressure.
+constexpr std::int64_t kSmallGrowthBytes = 256 << 10;
+
+template <class... Kinds>
+bool is_one_of(const auto& variant) {
+  return (std::holds_alternative<Kinds>(variant) || ...);
+}
+
+// A deletion may leave garbage rows and tombstones. Timers that cannot fire would hold up those of other
+// tenants, so timers.cc postpones them instead. The sink must commit before retention removes its messages.
+bool is_exempt(const Command& command) {
+  if (const auto* kv = std::get_if<KvCommand>(&command.body))
+    return std::ranges::all_of(kv->ops, [](const KvOp& op) { return op.ns == kSinkNamespace; });
+  return is_one_of<QueueDeleteCommand, GroupDeleteCommand, GarbageCommand, TenantPurgeCommand,
+                   RetentionCommand, EvictRowsCommand, TimerFireCommand, QuotaCommand>(command.body);
+}
+
+// A queue's options are among these, because they turn on retention.
+bool may_use_reserve(const Effect& effect) {
+  return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, QueueUpsert, KvDelete, TimerDelete,
+                   StreamsStateDelete>(effect);
+}
+
+// Only the metadata of a position can make a cursor grow by more than a lease.
+bool only_moves_cursors(const Command& command, std::span<const Effect> effects,
+                        const store::Overlay::Growth& growth) {
+  const auto* transaction = std::get_if<TransactionCommand>(&command.body);
+  return (transaction == nullptr || transaction->positions.empty()) &&
+         !growth.inserted.test(static_cast<std::size_t>(store::Keyspace::cursors)) &&
+         std::ranges::all_of(effects, [](const Effect& effect) { return is_one_of<CursorSet>(effect); });
+}
+
+}  // namespace
+
+CommandBudget::CommandBudget(const Command& command, const StepLimits& limits, std::int64_t used_bytes)
+    : command_(command),
+      limits_(limits),
+      used_bytes_(used_bytes),
+      bytes_max_(limits.tenant_bytes_max ? limits.tenant_bytes_max(command.tenant) : 0) {}
+
+// Only a transaction can register several groups on one queue, and only it can be split.
+std::optional<Rejection> CommandBudget::reserve_group(std::size_t partitions) {
+  const bool splittable = visited_partitions_ > 0 && is_one_of<TransactionCommand>(command_.body);
+  visited_partitions_ += partitions;
+  if (splittable && visited_partitions_ > kFanOutMax)
+    return Rejection{"too_large", fmt::format("the new consumer groups of the request read more than {} "
+                                              "partitions in total; split it into smaller requests",
+                                              kFanOutMax)};
+  return reserve(static_cast<std::int64_t>(partitions) * kPendingRowBytes);
+}
+
+std::optional<Rejection> CommandBudget::reserve_dead_letter(std::size_t row_bytes) {
+  dead_letters_ = true;
+  return reserve(store::charged_bytes(row_bytes));
+}
+
+std::optional<Rejection> CommandBudget::reserve(std::int64_t bytes) {
+  reserved_bytes_ += bytes;
+  if (auto rejection = check_account(reserved_bytes_, bytes_max_ + bytes_max_ / 2)) return rejection;
+  return check_node(reserved_bytes_);
+}
+
+std::optional<Rejection> CommandBudget::check(std::span<const Effect> effects,
+                                              const store::Overlay& overlay) {
+  if (bytes_max_ == 0 && !check_node(overlay.growth_bytes_max())) return std::nullopt;
+  const store::Overlay::Growth growth = overlay.growth();
+  growth_bytes_ = growth.bytes;
+  if (is_exempt(command_) || only_moves_cursors(command_, effects, growth)) return std::nullopt;
+  const bool consumes =
+      is_one_of<DeadLetterReplayCommand>(command_.body) || std::ranges::all_of(effects, may_use_reserve);
+  if (auto rejection = check_account(growth.bytes, bytes_max_ + (consumes ? bytes_max_ / 2 : 0)))
+    return rejection;
+  return check_node(growth.bytes);
+}
+
+std::optional<Rejection> CommandBudget::check_account(std::int64_t bytes, std::int64_t ceiling) const {
+  if (bytes_max_ == 0 || bytes <= 0 || used_bytes_ + bytes <= ceiling) return std::nullopt;
+  return Rejection{
+      "memory_quota_exceeded",
+      fmt::format("the request needs {} bytes of memory, and the tenant uses {} with a limit of {}; delete "
+                  "keys, timers, dead letters, groups or queues, or ask the operator to raise "
+                  "QUEEN_TENANT_MEMORY_MB",
+                  bytes, used_bytes_, bytes_max_)};
+}
+
+// Dead letters count at any size, because a failing consumer would turn its whole backlog into rows.
+std::optional<Rejection> CommandBudget::check_node(std::int64_t bytes) const {
+  if (bytes <= (dead_letters_ ? 0 : kSmallGrowthBytes) || bytes <= limits_.free_bytes / kCopies)
+    return std::nullopt;
+  return Rejection{
+      "memory_pressure",
+      fmt::format("the request needs {} bytes of memory, and the leader has {} to spare; retry later, delete "
+                  "unused data, or raise the limit (the cgroup's, or QUEEN_MEMORY_LIMIT_MB)",
+                  kCopies * bytes, std::max<std::int64_t>(limits_.free_bytes, 0))};
+}
+
+}  // namespace queen::machine::detail

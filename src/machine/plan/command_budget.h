@@ -1,0 +1,58 @@
+// The limits of one command. Chiefly, the rows that it adds must fit in its tenant's account and in the node's
+// memory. The check looks at the rows that planning wrote, so it covers every kind of command and row.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+
+#include "machine/plan/effect_check.h"
+#include "machine/plan/planner.h"
+#include "store/overlay.h"
+
+namespace queen::machine::detail {
+
+// About what a pending row is charged with.
+inline constexpr std::int64_t kPendingRowBytes = 100;
+
+// New data must fit below the tenant's limit. The rows of consumers (groups, cursors and dead letters) may
+// use a reserve of half as much again. Deletions and updates of existing cursors always fit.
+class CommandBudget {
+ public:
+  // The references outlive it. `used_bytes` is the tenant's account, including the entries in flight.
+  CommandBudget(const Command& command, const StepLimits& limits, std::int64_t used_bytes);
+
+  // These check rows before they are written, because one small command can add very many. The calls of a
+  // command add up. Codes: those of check(), and too_large.
+  std::optional<Rejection> reserve_group(std::size_t partitions);
+  std::optional<Rejection> reserve_dead_letter(std::size_t row_bytes);
+  // Checks the planned command, whose writes follow the savepoint of `overlay`. Codes: memory_quota_exceeded,
+  // memory_pressure.
+  std::optional<Rejection> check(std::span<const Effect> effects, const store::Overlay& overlay);
+
+  // What check() found. It is 0 for a command of a tenant without a limit that was sure to fit.
+  std::int64_t growth_bytes() const { return growth_bytes_; }
+  bool reserve_is_spent() const { return bytes_max_ > 0 && used_bytes_ >= bytes_max_ + bytes_max_ / 2; }
+  std::size_t groups_max() const { return limits_.groups_max; }
+  // Records the ids that the search for acknowledged messages has compared. They count as work, and a command
+  // begins no search after kSearchedIdsMax.
+  static constexpr std::uint64_t kSearchedIdsMax = 4 << 20;
+  void add_searched_ids(std::uint64_t count) { searched_ids_ += count; }
+  std::uint64_t searched_ids() const { return searched_ids_; }
+
+ private:
+  std::optional<Rejection> reserve(std::int64_t bytes);
+  std::optional<Rejection> check_account(std::int64_t bytes, std::int64_t ceiling) const;
+  std::optional<Rejection> check_node(std::int64_t bytes) const;
+
+  const Command& command_;
+  const StepLimits& limits_;
+  const std::int64_t used_bytes_;
+  const std::int64_t bytes_max_;  // 0 = no limit
+  std::int64_t reserved_bytes_ = 0, growth_bytes_ = 0;
+  std::size_t visited_partitions_ = 0;
+  std::uint64_t searched_ids_ = 0;
+  bool dead_letters_ = false;
+};
+
+}  // namespace queen::machine::detail
