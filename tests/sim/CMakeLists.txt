@@ -57,6 +57,7 @@ add_executable(sim
   workloads/sink_monitor.cc
   workloads/streams.cc
   workloads/tenants.cc
+  workloads/tenant_memory.cc
   workloads/timers.cc
   workloads/traffic.cc
   workloads/transactions.cc

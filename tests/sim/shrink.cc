@@ -41,6 +41,8 @@ constexpr Reduction kReductions[] = {
      [](HistoryPlan& p) { p.state.recreate.reset(); }},
     {"no-streams", [](const HistoryPlan& p) { return p.state.streams.has_value(); },
      [](HistoryPlan& p) { p.state.streams.reset(); }},
+    {"no-tenant-memory", [](const HistoryPlan& p) { return p.state.tenant_memory.has_value(); },
+     [](HistoryPlan& p) { p.state.tenant_memory.reset(); }},
     {"no-timers", [](const HistoryPlan& p) { return p.state.timers.has_value(); },
      [](HistoryPlan& p) { p.state.timers.reset(); }},
     {"no-transactions", [](const HistoryPlan& p) { return p.state.transactions.has_value(); },

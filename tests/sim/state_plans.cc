@@ -27,6 +27,7 @@ StatePlans draw_state_plans(std::uint64_t seed, bool small, bool encrypted) {
   draw("locks", out.locks, draw_locks);
   draw("reborn", out.recreate, draw_recreate);
   draw_rarely("streams", out.streams, draw_streams);
+  draw_rarely("tenant memory", out.tenant_memory, draw_tenant_memory);
   draw("timers", out.timers, draw_timers);
   draw("transactions", out.transactions, draw_transactions);
   return out;
@@ -41,6 +42,7 @@ void make_state_workloads(Harness& harness, const StatePlans& plans,
   if (plans.locks) workloads.push_back(make_locks(harness, *plans.locks));
   if (plans.recreate) workloads.push_back(make_recreate(harness, *plans.recreate));
   if (plans.streams) workloads.push_back(make_streams(harness, *plans.streams));
+  if (plans.tenant_memory) workloads.push_back(make_tenant_memory(harness, *plans.tenant_memory));
   if (plans.timers) workloads.push_back(make_timers(harness, *plans.timers));
   if (plans.transactions) workloads.push_back(make_transactions(harness, *plans.transactions));
 }

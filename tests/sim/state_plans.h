@@ -13,6 +13,7 @@
 #include "sim/workloads/locks.h"
 #include "sim/workloads/recreate.h"
 #include "sim/workloads/streams.h"
+#include "sim/workloads/tenant_memory.h"
 #include "sim/workloads/timers.h"
 #include "sim/workloads/transactions.h"
 
@@ -26,10 +27,11 @@ struct StatePlans {
   std::optional<LocksPlan> locks;
   std::optional<RecreatePlan> recreate;
   std::optional<StreamsPlan> streams;
+  std::optional<TenantMemoryPlan> tenant_memory;
   std::optional<TimersPlan> timers;
   std::optional<TransactionsPlan> transactions;
   bool any() const { return keys || dead_letters || locks || recreate || timers || transactions; }
-  bool any_rare() const { return cold_reads || admin || streams; }
+  bool any_rare() const { return cold_reads || admin || streams || tenant_memory; }
 };
 
 // Generates each plan from its own random stream.
