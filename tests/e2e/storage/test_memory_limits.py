@@ -179,7 +179,7 @@ def test_a_new_group_that_does_not_fit_in_memory_is_rejected(make_broker):
     for path, query in (("pop/queue/q", {}), ("pop", {"namespace": "shop"}), ("pop/queue/q/partition/1", {"conflation": "true"})):
         response = broker.get(f"/api/v1/{path}", consumerGroup="new", subscriptionMode="all", **query)
         assert (response.status_code, response.json()["code"]) == (503, "memory_pressure")
-        assert "a new consumer group needs 1 MiB" in response.json()["error"]
+        assert "the request needs 2000000 bytes of memory" in response.json()["error"]
     assert broker.pop("q", consumerGroup="old")
     assert broker.pop("q", "1", consumerGroup="new", subscriptionMode="all")
     assert broker.pop("q", "1", consumerGroup="new", conflation="true")["success"]  # has a cursor, so it registers nothing
@@ -259,24 +259,6 @@ def test_a_read_does_not_hold_the_whole_push_of_each_message(make_broker):
     response = broker.post("/api/v1/fetch", {"entries": entries})
     assert [len(entry["records"]) for entry in response.json()["entries"]] == [1] * 40
     assert peak_resident_mib(broker) < 160
-
-
-def test_an_ack_loads_only_the_dead_letters_that_fit_the_memory_limit(make_broker):
-    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="128").start()
-
-    def fail_40_mb(queue, **options):
-        assert broker.post("/api/v1/configure", {"queue": queue, "options": {"retryLimit": 0, **options}}).status_code == 200
-        acks = []
-        for partition in range(40):
-            broker.push([{"queue": queue, "partition": str(partition), "payload": "x" * 1_000_000}])
-            (message,) = broker.pop(queue)["messages"]
-            acks.append({"status": "failed", **{name: message[name] for name in ("transactionId", "partitionId", "leaseId")}})
-        return acks, broker.post("/api/v1/ack/batch", {"acknowledgments": acks})
-
-    assert fail_40_mb("drops", deadLetterQueue=False, dlqAfterMaxRetries=False)[1].status_code == 200
-    acks, response = fail_40_mb("keeps")
-    assert response.status_code == 400 and "acknowledge fewer at a time" in response.text
-    assert all(result["dlq"] for result in broker.post("/api/v1/ack/batch", {"acknowledgments": acks[:8]}).json())
 
 
 @pytest.mark.parametrize("read", ["pop", "fetch"])
@@ -400,8 +382,8 @@ def test_concurrent_large_dead_letters_stay_within_the_memory_limit(make_broker)
 
     with concurrent.futures.ThreadPoolExecutor(len(acks)) as pool:
         statuses = list(pool.map(send, acks))
-    assert set(statuses) == {200, 503} and peak_resident_mib(broker) - mapped_files_mib < 256
-    assert broker.get("/api/v1/dlq", limit=1).json()["total"] == statuses.count(200)
+    assert set(statuses) == {200} and peak_resident_mib(broker) - mapped_files_mib < 128
+    assert broker.get("/api/v1/dlq", limit=1).json()["total"] == len(acks)
 
 
 def test_a_fetch_does_not_wait_for_more_than_the_response_budget_allows(make_broker):

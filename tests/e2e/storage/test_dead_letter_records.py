@@ -1,0 +1,44 @@
+"""A dead letter keeps its message in the log, after retention has removed the others."""
+
+import pytest
+from backups import back_up, queenctl, restore
+from expired_messages import FAILED, SETTINGS, dead_letter_and_expire, dead_letters
+from waiting import wait_until
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("encrypted", [False, True])
+def test_a_dead_letter_survives_compaction_a_crash_and_a_backup(make_broker, tmp_path, encrypted):
+    broker = make_broker(**SETTINGS).start()
+    failed = dead_letter_and_expire(broker, encryptionEnabled=encrypted)
+    assert dead_letters(broker) == failed
+    assert not broker.files_with("store", "payload-3.") and bool(broker.files_with("qlog", "payload-3.")) != encrypted
+
+    restored = make_broker("restored", **SETTINGS)
+    restore(back_up(broker, tmp_path / "backup"), restored)
+    assert dead_letters(restored.start()) == failed
+
+    broker.kill9()
+    queenctl("data", "verify", broker.directory)
+    assert dead_letters(broker.start()) == failed
+    assert broker.post("/api/v1/configure", {"queue": "q", "options": {"retentionEnabled": False}}).ok
+    oldest = broker.get("/api/v1/dlq").json()["messages"][-1]
+    assert broker.post(f"/api/v1/dlq/{oldest['id']}/replay", "").json()["result"] == "moved"
+    assert broker.pop("q")["messages"][0]["data"] == failed[0][2]
+    wait_until(lambda: not broker.files_with("qlog", "id-3."), interval=0.5)
+    assert dead_letters(broker) == failed[1:]
+
+
+@pytest.mark.long
+def test_a_missing_record_of_a_dead_letter_is_reported(make_broker):
+    broker = make_broker(**SETTINGS).start()
+    dead_letter_and_expire(broker)
+    assert broker.terminate() == 0
+    for path in (broker.directory / "qlog").rglob("*.qlog"):
+        path.write_bytes(path.read_bytes().replace(b"payload-3.", b"payload-X."))
+    report, _ = queenctl("data", "verify", broker.directory, status=1)
+    assert b"offset 3 of partition 1 is missing from the logs, and a dead letter refers to it" in report
+
+    response = broker.start().get("/api/v1/dlq", queue="q")
+    assert response.status_code == 500 and "offset 3 of partition 1 is damaged" in response.text
+    assert broker.session.delete(broker.url("/api/v1/dlq?queue=q")).json()["deleted"] == len(FAILED)
