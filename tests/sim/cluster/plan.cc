@@ -330,6 +330,9 @@ HistoryPlan make_cluster_plan(std::uint64_t seed) {
     cluster.drift_ppm.push_back(same_clocks ? 0 : rng.between(-300, 300));
   for (int left = seed % 64 == 0 ? 4 : rng.pick({1, 1, 1, 2}); left > 0; --left)
     draw_workload(rng, out, same_clocks);
+  out.node.broker.memory.tenant_bytes_max = kTenantBytesMax;
+  if (Rng(seed, "step work").chance(30)) out.node.broker.batch_work_max = 10;
+  if (Rng(seed, "tenant memory").chance(8)) out.state.tenant_memory = {8, 40'000, pause_for(out, 8)};
   if (!out.state.timers && !out.state.transactions) out.node.broker.timers.tick_us = 2 * kSecondUs;
 
   const std::uint64_t scenario = rng.below(100);
