@@ -1,5 +1,5 @@
-// The limits of one command. Chiefly, the rows that it adds must fit in its tenant's account and in the node's
-// memory. The check looks at the rows that planning wrote, so it covers every kind of command and row.
+// The limits of one command. The rows that it adds must fit in its tenant's account and in the node's memory.
+// The check looks at the rows that planning wrote, so it covers every kind of command and row.
 #pragma once
 
 #include <cstdint>
