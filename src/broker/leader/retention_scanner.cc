@@ -207,7 +207,7 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(Pid pid,
   if (partition.log_start <= partition.last_offset && partition.oldest_live_at &&
       *partition.oldest_live_at < cutoffs.furthest()) {
     if (cutoffs.completed != Cutoffs::kNever)
-      out.completion = must(machine::completion_of(store_, pid, policy->groups));
+      out.completion = must(machine::completion_of(store_, pid, partition.log_start, policy->groups));
     out.log = machine::message_due(cutoffs, out.completion, partition.log_start, *partition.oldest_live_at);
   }
   std::optional<std::int64_t> row_timestamp;
@@ -242,7 +242,7 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(Pid pid,
   at.last_offset = partition.last_offset;
   at.cutoffs = policy->without_hold;
   if (at.cutoffs.completed != Cutoffs::kNever)
-    at.completion = must(machine::completion_of(store_, pid, policy->groups));
+    at.completion = must(machine::completion_of(store_, pid, partition.log_start, policy->groups));
   at.retained_bytes = retained_bytes(store_, pid);
   return out;
 }

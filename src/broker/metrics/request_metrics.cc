@@ -161,7 +161,7 @@ Op removal_cause(const store::Store& store, Pid pid, const store::PartitionRow& 
   if (timestamp < cutoffs.all) return Op::removed_by_age;
   if (timestamp >= cutoffs.wait) return Op::removed_completed;
   if (timestamp >= cutoffs.completed) return Op::removed_by_wait;
-  const auto completion = machine::completion_of(store, pid, {});
+  const auto completion = machine::completion_of(store, pid, partition.log_start, {});
   const bool completed = completion && machine::completed(*completion, partition.log_start, timestamp);
   return completed ? Op::removed_completed : Op::removed_by_wait;
 }

@@ -91,9 +91,11 @@ Result<std::vector<RegisteredGroup>> registered_groups(const View& view, std::st
   return out;
 }
 
-Result<Completion> completion_of(const View& view, Pid pid, const std::vector<RegisteredGroup>& groups) {
+Result<Completion> completion_of(const View& view, Pid pid, std::int64_t log_start,
+                                 const std::vector<RegisteredGroup>& groups) {
   Completion out;
   std::vector<std::string> with_cursor;
+  std::vector<std::pair<std::int64_t, std::int64_t>> acknowledged;  // (after, last] of each cursor
   bool corrupt = false;
   view.scan(Keyspace::cursors, store::cursors_prefix(pid), {}, [&](BytesView key, BytesView value) {
     auto name = store::parse_cursor_key(key);
@@ -102,9 +104,16 @@ Result<Completion> completion_of(const View& view, Pid pid, const std::vector<Re
     if (corrupt) return false;
     out.committed = std::min(out.committed.value_or(row->committed), row->committed);
     with_cursor.push_back(std::move(name->group));
+    if (row->total_consumed > 0)
+      acknowledged.emplace_back(row->committed - static_cast<std::int64_t>(row->total_consumed),
+                                row->committed);
     return true;
   });
   if (corrupt) return Error{Errc::corrupt, "a cursor row does not decode"};
+  std::ranges::sort(acknowledged);
+  out.acknowledged = log_start - 1;
+  for (const auto& [after, last] : acknowledged)
+    if (after <= out.acknowledged) out.acknowledged = std::max(out.acknowledged, last);
   for (const RegisteredGroup& group : groups)
     if (!std::ranges::binary_search(with_cursor, group.group))
       out.wanted_us = std::min(out.wanted_us.value_or(group.wanted_us), group.wanted_us);
@@ -112,7 +121,7 @@ Result<Completion> completion_of(const View& view, Pid pid, const std::vector<Re
 }
 
 bool completed(const Completion& completion, std::int64_t last_offset, std::int64_t timestamp) {
-  if (!completion.committed && !completion.wanted_us) return false;
+  if (last_offset > completion.acknowledged) return false;
   if (completion.committed && last_offset > *completion.committed) return false;
   return !completion.wanted_us || timestamp < *completion.wanted_us;
 }

@@ -44,12 +44,15 @@ inline constexpr std::string_view kEvictedBeforeFlag = "rows_evicted_before";
 // Returns that time, or 0 if no row was evicted early. It never decreases.
 std::int64_t evicted_before_us(const store::View& view);
 
-// The progress of a partition's slowest consumer groups.
+// The progress of a partition's consumer groups.
 struct Completion {
   // The lowest committed offset of any cursor, and the earliest subscription start of any registered group
   // without a cursor. Each is nullopt if there is no such group.
   std::optional<std::int64_t> committed;
   std::optional<std::int64_t> wanted_us;
+  // Some group has acknowledged each retained message up to this offset. A cursor acknowledged the
+  // `total_consumed` messages that end at its committed offset, and says nothing about earlier ones.
+  std::int64_t acknowledged = -1;
 };
 struct RegisteredGroup {
   std::string group;
@@ -58,9 +61,10 @@ struct RegisteredGroup {
 // Both functions fail with Errc::corrupt if a row cannot be decoded.
 Result<std::vector<RegisteredGroup>> registered_groups(const store::View& view, std::string_view tenant,
                                                        std::string_view queue);
-Result<Completion> completion_of(const store::View& view, Pid pid,
+Result<Completion> completion_of(const store::View& view, Pid pid, std::int64_t log_start,
                                  const std::vector<RegisteredGroup>& groups);
-// Returns whether every group has consumed the append that ends at `last_offset`. False if there is no group.
+// Returns whether the retained messages up to the append that ends at `last_offset` were acknowledged, and no
+// group still wants them.
 bool completed(const Completion& completion, std::int64_t last_offset, std::int64_t timestamp);
 
 // Returns whether retention may delete the messages of the append that ends at `last_offset`.

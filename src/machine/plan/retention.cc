@@ -102,7 +102,7 @@ class RetentionPlanner {
     const Cutoffs cutoffs = cutoffs_for(move, queue);
     Completion completion;
     if (move.log_timestamp < cutoffs.completed)
-      completion = must(completion_of(cycle_.view, move.pid, queue.groups));
+      completion = must(completion_of(cycle_.view, move.pid, partition.log_start, queue.groups));
     return message_due(cutoffs, completion, move.log_start - 1, move.log_timestamp);
   }
 

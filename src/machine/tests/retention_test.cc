@@ -200,10 +200,11 @@ TEST_F(Retention, DeletesMessagesCompletedByEveryGroup) {
   EXPECT_EQ(run(below(3)).dropped, 1U);
   EXPECT_EQ(run(below(2)).moved, 1U);
   EXPECT_EQ(partition().log_start, 6);
-  EXPECT_TRUE(completed({5, {}}, 5, 10));
-  EXPECT_FALSE(completed({4, {}}, 5, 10));
-  EXPECT_FALSE(completed({5, 10}, 5, 10));  // a group subscribed from timestamp 10
-  EXPECT_TRUE(completed({5, 11}, 5, 10));
+  EXPECT_TRUE(completed({5, {}, 5}, 5, 10));
+  EXPECT_FALSE(completed({4, {}, 5}, 5, 10));
+  EXPECT_FALSE(completed({5, {}, 4}, 5, 10));
+  EXPECT_FALSE(completed({5, 10, 5}, 5, 10));  // a group subscribed from timestamp 10
+  EXPECT_TRUE(completed({5, 11, 5}, 5, 10));
   EXPECT_FALSE(completed({}, 5, 10));
 }
 

@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from waiting import wait_until
 
 QUICK = {"RETENTION_INTERVAL": "50"}
@@ -91,3 +93,81 @@ def test_messages_with_evicted_rows_are_delivered_and_acked(make_broker):
     assert broker.pop("q", consumerGroup="g") is None
     again = broker.post("/api/v1/ack", {"transactionId": "7", "partitionId": got["partitionId"], "consumerGroup": "g"}).json()
     assert again[0]["success"] and again[0]["noop"]
+
+
+def take(broker, group, queue="q", **query):
+    broker.ack_all(broker.pop(queue, consumerGroup=group, **query), group=group)
+
+
+def seek(broker, group, **target):
+    assert broker.post(f"/api/v1/consumer-groups/{group}/queues/q/seek", target).json()["success"]
+
+
+def set_position(broker, offset):
+    position = {"queue": "q", "partition": "p", "consumerGroup": "g", "offset": offset}
+    assert broker.post("/api/v1/transaction", {"positions": [position]}).json()["success"]
+
+
+def empty_pop(broker):
+    assert broker.pop("q", consumerGroup="g") is None
+
+
+def empty_pinned_pop(broker):
+    assert broker.pop("q", "p", consumerGroup="g") is None
+
+
+def ack_of_a_later_message(broker):
+    empty_pop(broker)
+    push(broker, "later")
+    take(broker, "g")
+
+
+def replay_of_a_later_message(broker):
+    ack_of_a_later_message(broker)
+    seek(broker, "g", timestamp=bounds(broker)["records"][1]["ts"])
+    take(broker, "g")
+
+
+def seek_to_the_end(broker):
+    seek(broker, "g", toEnd=True)
+
+
+def position_beyond_the_end(broker):
+    set_position(broker, 2)
+
+
+def wait_for_retention(broker):
+    """Returns once retention has removed a message that is younger than all others, and has scanned again."""
+    configure(broker, "clock", retentionEnabled=True, completedRetentionSeconds=1)
+    for count in (1, 2):
+        push(broker, str(count), queue="clock")
+        take(broker, "g", "clock", subscriptionMode="all")
+        wait_until(lambda: bounds(broker, queue="clock")["logStartOffset"] == count)
+
+
+@pytest.mark.parametrize("pass_by", [empty_pop, empty_pinned_pop, ack_of_a_later_message, replay_of_a_later_message,
+                                     seek_to_the_end, position_beyond_the_end])
+def test_completed_retention_keeps_a_message_until_a_group_has_acknowledged_it(make_broker, pass_by):
+    broker = make_broker(**QUICK).start()
+    configure(broker, retentionEnabled=True, completedRetentionSeconds=1)
+    push(broker, "job")
+    time.sleep(0.002)  # a seek names a millisecond
+    pass_by(broker)
+    wait_for_retention(broker)
+    assert bounds(broker)["logStartOffset"] == 0
+    take(broker, "worker", subscriptionMode="all")
+    wait_until(lambda: bounds(broker)["logStartOffset"] == bounds(broker)["highWatermark"])
+
+
+def test_a_seek_does_not_acknowledge_what_it_skips_and_a_position_does(make_broker):
+    broker = make_broker(**QUICK).start()
+    configure(broker, retentionEnabled=True, completedRetentionSeconds=1)
+    push(broker, "read")
+    take(broker, "g", subscriptionMode="all")
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 1)
+    push(broker, "skipped")
+    seek_to_the_end(broker)
+    wait_for_retention(broker)
+    assert bounds(broker)["logStartOffset"] == 1
+    set_position(broker, 2)
+    wait_until(lambda: bounds(broker)["logStartOffset"] == 2)

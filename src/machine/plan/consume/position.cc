@@ -54,6 +54,10 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   }
   if (!ensure_group(cycle, command, position, ordinal)) return true;  // the command is rejected
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
+  // A position acknowledges every message before it, as a committed offset does in Kafka. One beyond the end
+  // skips messages that are yet to be pushed.
+  const bool beyond_end = row.committed > must(partition_row(cycle.view, *pid)).value().last_offset;
+  row.total_consumed = beyond_end ? 0 : static_cast<std::uint64_t>(*position.offset);
   row.metadata = position.metadata;
   row.set_to_start = *position.offset == 0;
   cycle.emit(CursorSet{*pid, position.group, std::move(row), 0, queue});

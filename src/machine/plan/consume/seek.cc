@@ -1,5 +1,7 @@
 // Plans seeks, which move a group's cursors, and subscription changes, which set where a group starts in
 // partitions that it has not read yet.
+#include <algorithm>
+
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
 
@@ -18,6 +20,15 @@ std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekC
   out.resume_from = pids[SeekCommand::kStep].value;
   pids.resize(SeekCommand::kStep);
   return pids;
+}
+
+// A seek acknowledges nothing. Completed retention takes the `total_consumed` messages before a cursor as
+// acknowledged, so the count loses the messages to be read again, and restarts after any that are skipped.
+std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t committed,
+                                  std::int64_t log_start) {
+  if (committed > cursor.committed) return committed >= log_start ? 0 : cursor.total_consumed;
+  return cursor.total_consumed -
+         std::min(cursor.total_consumed, static_cast<std::uint64_t>(cursor.committed - committed));
 }
 
 }  // namespace
@@ -47,6 +58,7 @@ SeekOutcome plan_seek(Cycle& cycle, const Command& command, const SeekCommand& s
     }
     const auto cursor = must(cursor_row(cycle.view, pid, seek.group));
     store::CursorRow row = moved_to(cursor, committed, cycle.now);
+    if (cursor) row.total_consumed = consumed_after_seek(*cursor, committed, partition->log_start);
     if (cursor != row) moves.push_back({pid, seek.group, std::move(row), 0, queue});
   }
   if (!out.cold_reads.empty()) return out;
