@@ -18,7 +18,7 @@ constexpr std::array kWriteErrors = {429, 507};
                "Milliseconds, clamped to between 1 and 60000; the deadline of the request."},               \
       QueryDoc{"consumerGroup", R"({"type":"string"})", "Absent or empty selects queue mode."},             \
       QueryDoc{"leaseSeconds", R"({"type":"integer","default":0})",                                         \
-               "Lease duration. 0 uses the queue's leaseTime."},                                            \
+               "Lease duration. 0 uses each queue's leaseTime."},                                           \
       QueryDoc{"commitOnDelivery", R"({"type":"boolean","default":false})",                                 \
                "Acknowledge messages on delivery, without a lease."},                                       \
       QueryDoc{"autoAck", R"({"type":"boolean","default":false})", "Legacy alias of commitOnDelivery."},    \

@@ -90,8 +90,7 @@ TEST_F(Discovery, NewGroupReceivesLaterPushesToAnyMatchingQueue) {
   EXPECT_EQ(out.claims[0].first, 1U);
 }
 
-// The queue's leaseTime is ignored.
-TEST_F(Discovery, LeasesForSixtySecondsByDefault) {
+TEST_F(Discovery, LeasesForTheQueuesLeaseTimeByDefault) {
   node.configure({{"leaseTime", 5}}, "q");
   ConfigureCommand label;
   label.queue = "q";
@@ -100,7 +99,7 @@ TEST_F(Discovery, LeasesForSixtySecondsByDefault) {
   node.one<ConfigureOutcome>(std::move(label));
   const Pid pid = node.push("p", {"a"}).pid;
   run(by("ns"));
-  EXPECT_EQ(*node.cursor(pid)->lease_expires - *node.cursor(pid)->lease_acquired, 60 * kSecond);
+  EXPECT_EQ(*node.cursor(pid)->lease_expires - *node.cursor(pid)->lease_acquired, 5 * kSecond);
   node.now += 61 * kSecond;
   PopCommand longer = by("ns");
   longer.lease_seconds = 7;

@@ -92,17 +92,6 @@ def test_discovery_registers_the_group(broker):
     assert sorted(ids(discover(broker, namespace="ns", consumerGroup="g", partitions=2))) == ["new-ns.a", "new-ns.b"]
 
 
-def test_discovery_leases_for_a_minute_whatever_the_queue_says(broker):
-    configure(broker, "q", leaseTime=1, namespace="ns")
-    push(broker, "q", "p", "a")
-    assert ids(discover(broker, namespace="ns")) == ["a"]
-    time.sleep(1.3)
-    assert discover(broker, namespace="ns") is None
-    push(broker, "q", "p2", "b")
-    assert ids(discover(broker, namespace="ns", leaseSeconds=1)) == ["b"]
-    assert ids(broker.pop("q", wait="true", timeout=5000)) == ["b"]
-
-
 @pytest.mark.parametrize("params,status", [({}, 400), ({"namespace": "", "task": ""}, 400), ({"task": "t", "batch": "x"}, 400),
                                            ({"task": "t", "wait": "maybe"}, 400), ({"task": "t", "conflation": "true"}, 400),
                                            ({"task": "t", "consumerGroup": "g" * 412}, 413)])

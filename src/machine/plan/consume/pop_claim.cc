@@ -9,11 +9,8 @@
 namespace queen::machine::detail {
 namespace {
 
-constexpr std::int64_t kDefaultLeaseSeconds = 60;
-
-std::int64_t lease_us(const PopCommand& pop, const std::optional<store::QueueRow>& queue) {
-  std::int64_t seconds = queue && !pop.labels ? queue->lease_time : kDefaultLeaseSeconds;
-  if (pop.lease_seconds > 0) seconds = pop.lease_seconds;
+std::int64_t lease_us(const PopCommand& pop, const store::QueueRow& queue) {
+  const std::int64_t seconds = pop.lease_seconds > 0 ? pop.lease_seconds : queue.lease_time;
   return std::max<std::int64_t>(seconds, 1) * kSecondUs;
 }
 
@@ -70,7 +67,7 @@ void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candid
   row.batch_start.reset();
   row.worker = command.lease_id.str();
   row.lease_acquired = pop.cycle.now;
-  row.lease_expires = pop.cycle.now + lease_us(command, pop.target.queue);
+  row.lease_expires = pop.cycle.now + lease_us(command, *pop.target.queue);
   row.lease_conflated = pop.target.conflation;
   row.delivered.clear();
   if (!pop.target.conflation) return;
