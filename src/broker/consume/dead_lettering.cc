@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "broker/query/dead_letter_payload.h"
+#include "machine/model/lease_group.h"
 
 namespace queen::broker {
 namespace {
@@ -70,6 +71,14 @@ Status fill_partition(Reads& reads, const Reads::ResolvedAcks& resolved, machine
   return {};
 }
 
+// Returns the group that the planner will use.
+std::string acking_group(const store::Store& store, const machine::AckCommand& ack, Pid pid,
+                         std::string_view lease_id) {
+  if (ack.group != machine::kQueueMode) return ack.group;
+  const auto store_lock = store.read_lock();
+  return machine::group_with_lease(store, pid, lease_id).value_or(ack.group);
+}
+
 Status fill_group(Reads& reads, const std::string& tenant, machine::AckCommand& ack, Budget& budget) {
   // Group all items as the planner does: the k-th occurrence of an id refers to the k-th message with it.
   std::map<std::pair<std::uint64_t, std::string_view>, std::vector<std::size_t>> by_target;
@@ -84,7 +93,9 @@ Status fill_group(Reads& reads, const std::string& tenant, machine::AckCommand& 
     std::vector<Hash128> hashes;
     hashes.reserve(items.size());
     for (const std::size_t item : items) hashes.push_back(ack.items[item].hash);
-    auto resolved = reads.resolve_acks(tenant, Pid{target.first}, ack.group, hashes);
+    const Pid pid{target.first};
+    auto resolved =
+        reads.resolve_acks(tenant, pid, acking_group(reads.store(), ack, pid, target.second), hashes);
     if (!resolved) return resolved.error().code == Errc::full ? ColdLog::limit_error() : unreadable_message();
     if (!*resolved) continue;
     if (Status status = fill_partition(reads, **resolved, ack, items, budget); !status) return status;

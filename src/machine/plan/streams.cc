@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "machine/model/lease_expiry.h"
+#include "machine/model/lease_group.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/tentative_cycle.h"
@@ -79,7 +80,10 @@ void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
 std::optional<CycleError> StreamsCyclePlanner::ack() {
   if (!body.ack) return std::nullopt;
   const StreamsCycleCommand::Ack& ack = *body.ack;
-  auto cursor = must(cursor_row(cycle.view, body.pid, body.group));
+  const std::string group = body.group == kQueueMode
+                                ? group_with_lease(cycle.view, body.pid, ack.lease_id).value_or(body.group)
+                                : body.group;
+  auto cursor = must(cursor_row(cycle.view, body.pid, group));
   if (!ack.lease_id.empty() && (!cursor || cursor->worker != ack.lease_id || !lease_live(*cursor, cycle.now)))
     return CycleError{"bad_lease", "invalid or expired lease"};
   if (!cursor) return std::nullopt;
@@ -103,8 +107,7 @@ std::optional<CycleError> StreamsCyclePlanner::ack() {
     if (ack.failed && cursor->batch_end >= first) delay_retry(*cursor);
     end_lease(*cursor, first);
   }
-  cycle.emit(
-      CursorSet{body.pid, body.group, std::move(*cursor), 0, queue_id(partition.tenant, partition.queue)});
+  cycle.emit(CursorSet{body.pid, group, std::move(*cursor), 0, queue_id(partition.tenant, partition.queue)});
   return std::nullopt;
 }
 

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "machine/model/lease_expiry.h"
+#include "machine/model/lease_group.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -22,6 +23,8 @@ constexpr std::string_view kNoError = "Retries exhausted";
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
 // Limits the cold messages searched ahead of the cursor for an ack without a lease.
 constexpr std::int64_t kColdAheadMessages = 65'536;
+// Limits the cursors that one command searches for the leases of retried acks that name no group.
+constexpr std::size_t kCursorsSearchedMax = 4'096;
 
 struct AckContext {
   Cycle& cycle;
@@ -30,6 +33,7 @@ struct AckContext {
   AckRetries retries;
   AckOutcome& out;
   std::string_view default_error = common_error(ack);
+  mutable std::size_t cursors_searched = 0;
 
   void fail(const std::vector<std::size_t>& items, std::string_view text) const {
     for (const std::size_t item : items) out.items[item].error = text;
@@ -111,7 +115,7 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
   effect.tenant = target.partition.tenant;
   effect.queue = target.partition.queue;
   effect.row.pid = target.pid;
-  effect.row.group = context.ack.group;
+  effect.row.group = target.group;
   effect.row.offset = message.offset;
   effect.row.transaction_id = message.item->transaction_id;
   effect.row.in_log = data_version(context.cycle.view) >= kDeadLetterInLogVersion;
@@ -134,14 +138,14 @@ void sample_drain(const AckContext& context, const AckTarget& target, const Sett
   const std::int64_t held = context.cycle.now - target.cursor.lease_acquired.value_or(context.cycle.now);
   const std::int64_t moved = settlement.cursor.committed - target.cursor.committed;
   if (!settlement.released || moved <= 0 || held <= 0 || held > kSampleLeaseUs) return;
-  context.cycle.hints.record_throughput(target.tenant, target.partition.queue, context.ack.group,
+  context.cycle.hints.record_throughput(target.tenant, target.partition.queue, target.group,
                                         static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
 }
 
 void write(const AckContext& context, const AckTarget& target, const Settlement& settlement) {
   for (const ResolvedAck* message : settlement.dead_lettered) add_dead_letter(context, target, *message);
   if (settlement.changed)
-    context.cycle.emit(CursorSet{target.pid, context.ack.group, settlement.cursor, settlement.failed,
+    context.cycle.emit(CursorSet{target.pid, target.group, settlement.cursor, settlement.failed,
                                  queue_id(target.tenant, target.partition.queue)});
 }
 
@@ -236,6 +240,24 @@ struct TargetKey {
   bool operator==(const TargetKey&) const = default;
 };
 
+bool knows_lease(const store::CursorRow& cursor, std::string_view lease_id) {
+  return cursor.worker == lease_id || (cursor.released && cursor.released->worker == lease_id);
+}
+
+// Returns the group that holds the lease or, for a retried ack, released it last.
+std::optional<std::string> group_of_lease(const AckContext& context, const TargetKey& key) {
+  auto group = group_with_lease(context.cycle.view, key.pid, key.lease_id);
+  if (group || context.retries == AckRetries::rejected) return group;
+  context.cycle.view.scan(Keyspace::cursors, store::cursors_prefix(key.pid), {},
+                          [&](BytesView name, BytesView row) {
+                            if (++context.cursors_searched > kCursorsSearchedMax) return false;
+                            if (knows_lease(must(store::CursorRow::decode(row)), key.lease_id))
+                              group = store::parse_cursor_key(name).value().group;
+                            return !group;
+                          });
+  return group;
+}
+
 // Loads the target's rows. If one is missing, fails the items and returns nullopt.
 std::optional<AckTarget> load_target(const AckContext& context, const TargetKey& key,
                                      const std::vector<std::size_t>& items) {
@@ -243,14 +265,23 @@ std::optional<AckTarget> load_target(const AckContext& context, const TargetKey&
   std::optional<store::QueueRow> queue;
   if (partition && partition->tenant == context.command.tenant)
     queue = must(context.cycle.view.queue(partition->tenant, partition->queue))->row;
-  auto cursor = queue ? must(cursor_row(context.cycle.view, key.pid, context.ack.group)) : std::nullopt;
-  if (!queue)
+  if (!queue) {
     context.fail(items, "no partition " + context.ack.items[items.front()].partition_id);
-  else if (!cursor)
+    return std::nullopt;
+  }
+  std::string group = context.ack.group;
+  auto cursor = must(cursor_row(context.cycle.view, key.pid, group));
+  if (group == kQueueMode && !key.lease_id.empty() && !(cursor && knows_lease(*cursor, key.lease_id))) {
+    group = group_of_lease(context, key).value_or(group);
+    cursor = must(cursor_row(context.cycle.view, key.pid, group));
+  }
+  if (!cursor) {
     context.fail(items, key.lease_id.empty() ? kUnresolvable : kBadLease);
-  if (!cursor) return std::nullopt;
-  return AckTarget{context.ack, context.command.tenant, key.pid,           key.lease_id,
-                   items,       std::move(*partition),  std::move(*queue), std::move(*cursor)};
+    return std::nullopt;
+  }
+  return AckTarget{context.ack,     context.command.tenant, key.pid,           key.lease_id,
+                   items,           std::move(*partition),  std::move(*queue), std::move(*cursor),
+                   std::move(group)};
 }
 
 // Groups the items by partition and lease, in order of first appearance. Fails items with an invalid id.
@@ -307,7 +338,7 @@ AckOutcome plan_ack(Cycle& cycle, const Command& command, const AckCommand& ack,
   for (AckTarget& target : targets) {
     // Reload the cursor if an earlier target in the same partition may have moved it.
     if (!moved.insert(target.pid.value).second)
-      target.cursor = must(cursor_row(cycle.view, target.pid, ack.group)).value();
+      target.cursor = must(cursor_row(cycle.view, target.pid, target.group)).value();
     ack_target(context, target);
   }
   return out;

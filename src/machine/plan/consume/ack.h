@@ -22,6 +22,7 @@ struct AckTarget {
   store::PartitionRow partition;
   store::QueueRow queue;
   store::CursorRow cursor;
+  std::string group;  // the command's or, if that names none, the lease's
 };
 
 // Returns a read for the cold part of [from, to], or nullopt if no part is cold.
