@@ -1,16 +1,20 @@
 #include "broker/encryption_keys.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "base/invariant.h"
 #include "broker/query/store_scan.h"
 #include "crypto/payload_cipher.h"
+#include "machine/model/key_flags.h"
 
 namespace queen::broker {
 namespace {
 
-constexpr std::string_view kKeyFlagPrefix = "encryption_key/";
-constexpr std::string_view kKeyInUse = "in_use", kKeyLost = "lost";
+using machine::kKeyFlagPrefix;
+using machine::kKeyInUse;
+using machine::kKeyLost;
+
 // The first data version whose builds read envelopes with a key id.
 constexpr std::uint64_t kEnvelopeDataVersion = 8;
 
@@ -77,9 +81,15 @@ void EncryptionKeys::activate(const Submit& submit, Uuid request_id, Callback<vo
     return done(tl::unexpected(RequestError{
         "retry", fmt::format("encryption needs data version {}; upgrade every node of the cluster",
                              kEnvelopeDataVersion)}));
-  submit({std::string(kDefaultTenant), request_id, set_state(cipher_->current_key_id(), KeyState::in_use)},
+  // A leader of an older build stores this value as it is, and every build reads it as in use.
+  machine::FlagCommand record{
+      flag_of_key(cipher_->current_key_id()),
+      fmt::format("{}{}", machine::kKeyInUseIfHeld, fmt::join(cipher_->key_ids(), " "))};
+  submit({std::string(kDefaultTenant), request_id, std::move(record)},
          [done = std::move(done)](const RequestResult<machine::Outcome>& outcome) mutable {
            if (!outcome) return done(tl::unexpected(outcome.error()));
+           if (outcome->code == machine::kKeyNotHeld)
+             return done(tl::unexpected(key_missing_error(outcome->error)));
            if (!outcome->code.empty())
              return done(tl::unexpected(RequestError{outcome->code, outcome->error}));
            done({});

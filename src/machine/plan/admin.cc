@@ -1,4 +1,5 @@
 // Plans changes to feature flags, quotas and ephemeral queue configuration. Unchanged values emit no effect.
+#include "machine/model/key_flags.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -10,12 +11,33 @@ std::optional<store::EphemeralRow> declared(const Cycle& cycle, const Command& c
                                             store::eph_config_key(command.tenant, queue)));
 }
 
+// Returns the id of a key that is in use and not among `held`.
+std::optional<std::string> key_not_held(const View& view, std::string_view held) {
+  std::optional<std::string> missing;
+  view.scan(Keyspace::flags, {}, {}, [&](BytesView key, BytesView row) {
+    const auto name = store::parse_flag_key(key);
+    if (!name || !name->starts_with(kKeyFlagPrefix) || must(store::decode_bytes_row(row)) == kKeyLost)
+      return true;
+    std::string id = name->substr(kKeyFlagPrefix.size());
+    if (held.find(id) == std::string_view::npos) missing = std::move(id);
+    return !missing;
+  });
+  return missing;
+}
+
 }  // namespace
 
-void plan_flag(Cycle& cycle, const FlagCommand& body) {
+Outcome plan_flag(Cycle& cycle, const FlagCommand& body) {
+  std::optional<Bytes> value = body.value;
+  // The node checked this too, but against a store that may lack another node's key.
+  if (body.name.starts_with(kKeyFlagPrefix) && value && value->starts_with(kKeyInUseIfHeld)) {
+    if (auto id = key_not_held(cycle.view, *value)) return {std::string(kKeyNotHeld), *std::move(id), {}};
+    value = Bytes(kKeyInUse);
+  }
   std::optional<Bytes> old = cycle.view.get(Keyspace::flags, store::flag_key(body.name));
   if (old) old = must(store::decode_bytes_row(*old));
-  if (old != body.value) cycle.emit(FlagSet{body.name, body.value});
+  if (old != value) cycle.emit(FlagSet{body.name, std::move(value)});
+  return {};
 }
 
 void plan_quota(Cycle& cycle, const QuotaCommand& body) {

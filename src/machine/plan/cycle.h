@@ -152,7 +152,7 @@ StreamsRegisterOutcome plan_streams_register(Cycle& cycle, const Command& comman
                                              const StreamsRegisterCommand& body);
 StreamsCycleOutcome plan_streams_cycle(Cycle& cycle, const Command& command, const StreamsCycleCommand& body);
 StreamsClaimOutcome plan_streams_claim(Cycle& cycle, const Command& command, const StreamsClaimCommand& body);
-void plan_flag(Cycle& cycle, const FlagCommand& body);
+Outcome plan_flag(Cycle& cycle, const FlagCommand& body);
 void plan_quota(Cycle& cycle, const QuotaCommand& body);
 EphemeralConfigureOutcome plan_ephemeral_configure(Cycle& cycle, const Command& command,
                                                    const EphemeralConfigureCommand& body);

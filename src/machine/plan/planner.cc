@@ -84,10 +84,7 @@ struct CommandDispatcher {
   Outcome operator()(const StreamsClaimCommand& body) const {
     return {{}, {}, plan_streams_claim(cycle, command, body)};
   }
-  Outcome operator()(const FlagCommand& body) const {
-    plan_flag(cycle, body);
-    return {};
-  }
+  Outcome operator()(const FlagCommand& body) const { return plan_flag(cycle, body); }
   Outcome operator()(const QuotaCommand& body) const {
     plan_quota(cycle, body);
     return {};

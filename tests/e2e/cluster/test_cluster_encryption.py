@@ -1,5 +1,8 @@
 """Encryption on three nodes: forwarded commands, key rotation, and a node with the wrong key."""
 
+import time
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from campaign.runner import wait_for_lake
@@ -77,3 +80,21 @@ def test_the_sink_of_a_node_with_the_wrong_key_leaves_the_queue_to_the_others(ma
     wait_for_lake(bucket, 2, cluster.log_tails)
     lines = [line for key in data_keys(bucket.keys()) for line in lines_of(bucket.get(key))]
     assert len(lines) == 2 and all(MARK in line for line in lines)
+
+
+def test_only_one_of_two_keys_is_recorded_in_a_race(make_cluster):
+    """The leader has no key. Both pushes wait behind a slow sync, so that the two followers learn at once that they need a key."""
+    cluster = make_cluster(QUEEN_TEST_FSYNC_DELAY_MS="200").start()
+    leader, *racers = cluster.roles()
+    for node, key in zip(racers, (KEY, OTHER)):
+        restart(cluster, node, key)
+    set_encryption(leader, "vault")
+    cluster.wait_applied()
+    with ThreadPoolExecutor() as pool:
+        pool.submit(push, leader, "open", 0)
+        time.sleep(0.05)
+        responses = list(pool.map(lambda node: node.post("/api/v1/push", PUSH), racers))
+    [recorded] = leader.get(KEYS).json()["keys"]
+    won, lost = responses if recorded["keyId"] == key_id(KEY) else responses[::-1]
+    assert won.status_code == 201, won.text
+    assert_key_missing(lost, recorded["keyId"])
