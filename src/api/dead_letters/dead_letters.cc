@@ -22,8 +22,10 @@ void write_dead_letter(JsonWriter& out, const broker::DeadLetter& dead_letter) {
   } else {
     out.null();
   }
-  out.name("transactionId").text(row.transaction_id).name("data").raw(row.payload);
-  out.name("payload").raw(row.payload).name("errorMessage").text(row.error);
+  const std::string_view payload = dead_letter.key_error ? std::string_view("null") : row.payload;
+  if (dead_letter.key_error) out.name("payloadAvailable").boolean(false);
+  out.name("transactionId").text(row.transaction_id).name("data").raw(payload);
+  out.name("payload").raw(payload).name("errorMessage").text(row.error);
   out.name("retryCount").number(row.retry_count).name("failedAt").instant(row.failed_at).close('}');
 }
 
@@ -105,7 +107,8 @@ void handle_dlq_list(const SharedContext& context, Inbound inbound) {
                             const auto page =
                                 context->broker.admin().dead_letters().page(tenant, filter, range);
                             for (const broker::DeadLetter& one : page.dead_letters)
-                              if (one.key_error) return request_error_response(*one.key_error);
+                              if (one.key_error && filter.queue)
+                                return request_error_response(*one.key_error);
                             return json_response(200, render_dlq_page(page, range));
                           });
 }

@@ -280,7 +280,16 @@ broker::RequestResult<std::vector<broker::FetchEntryResponse>> read_entries(brok
     if (!result.error.empty() || entry.offset == end) continue;
     entry.bytes_max = std::clamp<std::uint64_t>(std::min(left, response_left), 1, entry.bytes_max);
     auto read = broker.queries().fetch(tenant, std::span(&entry, 1));
-    if (!read) return read;
+    if (!read) {
+      // A fetch of one queue keeps the 503, which sends the client to a node that may have the key.
+      const auto same_queue = [&entry](const broker::FetchEntry& other) {
+        return other.queue == entry.queue;
+      };
+      if (read.error().code != broker::kKeyMissing || std::ranges::all_of(request.entries, same_queue))
+        return read;
+      result.error = "ENCRYPTION_KEY_MISSING";
+      continue;
+    }
     result = std::move(read->front());
     left -= std::min(left, payload_bytes(result));
     response_left -= std::min(response_left, rendered_bytes(result));

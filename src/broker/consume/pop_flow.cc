@@ -277,8 +277,11 @@ void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
   std::optional<RequestError> unreadable;
+  const std::size_t known = pop->unreadable_queues.size();
   for (const auto& [claim, read, over_budget] : response.parts) {
     if (!read.messages.empty() || over_budget) continue;
+    if (!claim.queue.empty() && std::ranges::count(pop->unreadable_queues, claim.queue_id) == 0)
+      pop->unreadable_queues.push_back(claim.queue_id);
     unreadable = read.key_error.value_or(RequestError{
         "internal",
         fmt::format("the claimed messages cannot be read from the log, first partition {} offset {}",
@@ -286,6 +289,9 @@ void PopFlow::on_trimmed(const PopPtr& pop, PopResponse response,
   }
   std::erase_if(response.parts, [](const PopPart& part) { return part.messages.messages.empty(); });
   if (!response.parts.empty() || !unreadable) return finish(pop, std::move(response));
+  // A pop by namespace or task starts after the queue of the last claim, so another attempt reaches the
+  // others.
+  if (pop->unreadable_queues.size() > known && clock_.mono_us() < pop->stop_claiming_at) return attempt(pop);
   finish(pop, tl::unexpected(*std::move(unreadable)));
 }
 

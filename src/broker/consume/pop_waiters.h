@@ -30,6 +30,8 @@ struct PopCall {
   std::int64_t stop_claiming_at = 0;  // monotonic µs
   Callback<PopResponse> done;
   int cold_rounds = 0;  // log lookups since it was last parked
+  std::vector<std::uint64_t>
+      unreadable_queues;  // in which a pop by namespace or task could not read its claim
 
   bool parked = false;
   bool cancelled = false;

@@ -65,7 +65,7 @@ def test_a_wrong_or_missing_key_delivers_nothing_and_consumes_nothing(make_broke
     for key in (OTHER, ""):
         restart(broker, key)
         for response in (broker.get("/api/v1/pop/queue/vault"), broker.get("/api/v1/pop/queue/vault", autoAck="true"),
-                         broker.post("/api/v1/fetch", FETCH), broker.get("/api/v1/dlq"),
+                         broker.post("/api/v1/fetch", FETCH), broker.get("/api/v1/dlq", queue="vault"),
                          broker.post(f"/api/v1/dlq/{dead_letter['id']}/replay", "")):
             assert_key_missing(response, key_id(KEY))
         browsed = broker.get("/api/v1/messages", queue="vault").json()["messages"]
@@ -75,6 +75,25 @@ def test_a_wrong_or_missing_key_delivers_nothing_and_consumes_nothing(make_broke
     restart(broker, KEY)
     assert "encryption_key" not in broker.get("/health").text
     assert [m["data"] for m in broker.pop("vault", "p", batch=9)["messages"]] == [payload(2), payload(3)]
+
+
+def test_a_missing_key_fails_no_read_of_other_queues(make_broker):
+    broker = keyed(make_broker).start()
+    set_encryption(broker, "vault")
+    for queue in ("vault", "open"):
+        broker.post("/api/v1/configure", {"queue": queue, "namespace": "both"})
+        push(broker, queue, 1, 2, 3, 4)
+        broker.ack_all(broker.pop(queue, "p", batch=1), status="dlq")
+    restart(broker, OTHER)
+    entries = broker.post("/api/v1/fetch", {"entries": [{"queue": queue, "partition": "p", "offset": 0} for queue in ("vault", "open")]})
+    assert entries.status_code == 200, entries.text
+    assert [(one.get("error"), len(one["records"])) for one in entries.json()["entries"]] == [("ENCRYPTION_KEY_MISSING", 0), (None, 4)]
+    listed = {one["queue"]: (one.get("payloadAvailable"), one["data"]) for one in broker.get("/api/v1/dlq").json()["messages"]}
+    assert listed == {"vault": (False, None), "open": (None, payload(1))}
+    for number in (2, 3, 4):
+        popped = broker.get("/api/v1/pop", namespace="both", batch=1, autoAck="true")
+        assert [message["data"] for message in popped.json()["messages"]] == [payload(number)]
+    assert_key_missing(broker.get("/api/v1/pop", namespace="both"), key_id(KEY))
 
 
 def test_a_retired_key_still_blocks_its_messages_until_it_is_recorded_as_lost(make_broker):
