@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "app/cluster_settings.h"
+#include "base/core_scrub.h"
 #include "base/text.h"
 #include "base/time_units.h"
 #include "config/secret_files.h"
@@ -360,6 +361,8 @@ Result<NodeSettings> read_settings(const config::Lookup& environment, const std:
   const auto with_files = config::with_secret_files(all_rows(), environment);
   if (!with_files) return with_files.error();
   const config::Lookup& lookup = *with_files;
+  for (const char* name : {"QUEEN_S3_SECRET_KEY", "QUEEN_S3_SESSION_TOKEN"})
+    register_secret(trim(lookup(name).value_or("")));
   auto values = Values::read(node_rows(), lookup);
   if (!values) return std::move(values).error();
   if (auto valid = validate_values(*values); !valid) return std::move(valid).error();

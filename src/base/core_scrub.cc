@@ -14,11 +14,12 @@
 #include <cstring>
 #include <ctime>
 #include <mutex>
+#include <span>
 
 namespace queen {
 namespace {
 
-constexpr std::size_t kSecretsMax = 64;
+constexpr std::size_t kSettingSlots = 128, kTransientSlots = 64;
 constexpr std::size_t kSecretBytesMin = 8;
 constexpr std::size_t kSecretBytesMax = 256;
 constexpr std::size_t kSplitThresholdBytes = 24;        // longer secrets are matched by halves
@@ -34,10 +35,15 @@ struct Secret {
   std::size_t size = 0;
   unsigned char masked[kSecretBytesMax] = {};
 };
-struct alignas(kPageBytes) SecretTable : std::array<Secret, kSecretsMax> {};  // aligned for madvise()
+struct alignas(kPageBytes) SecretTable : std::array<Secret, kSettingSlots + kTransientSlots> {
+};  // aligned for madvise()
 SecretTable g_secrets;
-std::size_t g_next = 0;
-std::mutex g_mutex;  // serializes writers of g_secrets and g_next; the signal handler reads without it
+// A part of g_secrets in which a new secret replaces the oldest.
+struct SecretRing {
+  std::size_t first = 0, size = 0, added = 0;
+};
+SecretRing g_settings{0, kSettingSlots}, g_transient{kSettingSlots, kTransientSlots};
+std::mutex g_mutex;  // serializes writers of g_secrets and the rings; the signal handler reads without it
 char g_window[64 << 10];
 std::atomic<int> g_parked{0};
 std::atomic<bool> g_dying{false};
@@ -215,19 +221,35 @@ void on_fatal_signal(int number) {
   std::raise(number);  // arrives when this handler returns
 }
 
+void add_piece(SecretRing& ring, std::string_view piece) {
+  for (const Secret& known : std::span(g_secrets).first(ring.first + ring.size))
+    if (known.size == piece.size() && matches(piece.data(), known, 0, known.size)) return;
+  Secret& slot = g_secrets[ring.first + ring.added++ % ring.size];
+  slot.size = 0;
+  for (std::size_t i = 0; i < piece.size(); ++i)
+    slot.masked[i] = static_cast<unsigned char>(static_cast<unsigned char>(piece[i]) ^ kMask);
+  slot.size = piece.size();
+}
+
+// The pieces have equal sizes, so that none is too short to match.
+void add_pieces(SecretRing& ring, std::string_view secret) {
+  if (secret.size() < kSecretBytesMin) return;
+  const std::lock_guard lock(g_mutex);
+  for (std::size_t left = (secret.size() + kSecretBytesMax - 1) / kSecretBytesMax; left > 0; --left) {
+    const std::size_t size = secret.size() / left;
+    add_piece(ring, secret.substr(0, size));
+    secret.remove_prefix(size);
+  }
+}
+
 }  // namespace
 
 void register_secret(std::string_view secret) {
-  secret = secret.substr(0, kSecretBytesMax);
-  if (secret.size() < kSecretBytesMin) return;
-  const std::lock_guard lock(g_mutex);
-  for (const Secret& known : g_secrets)
-    if (known.size == secret.size() && matches(secret.data(), known, 0, known.size)) return;
-  Secret& slot = g_secrets[g_next++ % kSecretsMax];
-  slot.size = 0;
-  for (std::size_t i = 0; i < secret.size(); ++i)
-    slot.masked[i] = static_cast<unsigned char>(static_cast<unsigned char>(secret[i]) ^ kMask);
-  slot.size = secret.size();
+  add_pieces(g_settings, secret);
+}
+
+void register_transient_secret(std::string_view secret) {
+  add_pieces(g_transient, secret);
 }
 
 std::size_t scrub_secrets() {
@@ -247,8 +269,12 @@ void scrub_secrets_on_fatal_signals() {
   struct sigaction action = {};
   action.sa_handler = on_fatal_signal;
   sigemptyset(&action.sa_mask);
-  for (const int number : {SIGABRT, SIGSEGV, SIGILL, SIGFPE, SIGTRAP, SIGSYS, SIGQUIT})
-    ::sigaction(number, &action, nullptr);
+  for (const int number : {SIGABRT, SIGSEGV, SIGILL, SIGFPE, SIGTRAP, SIGSYS, SIGQUIT, SIGXCPU, SIGXFSZ}) {
+    struct sigaction previous = {};
+    ::sigaction(number, &action, &previous);
+    // With SIGXFSZ ignored, a write beyond the file size limit returns an error.
+    if (number == SIGXFSZ && previous.sa_handler == SIG_IGN) ::sigaction(number, &previous, nullptr);
+  }
 }
 
 }  // namespace queen

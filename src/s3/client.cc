@@ -25,8 +25,8 @@ class Client final : public DeletingObjectStore {
                      ? context_.settings.node_limiter
                      : std::make_shared<RequestLimiter>(context_.settings.requests_in_flight_max)),
         queue_(*limiter_, context_.settings.requests_in_flight_max, [this] { run_next(); }) {
-    register_secret(context_.settings.secret_key);
-    register_secret(context_.settings.session_token);
+    register_transient_secret(context_.settings.secret_key);
+    register_transient_secret(context_.settings.session_token);
   }
 
   ~Client() override { Client::cancel(); }

@@ -45,6 +45,16 @@ TEST(CoreScrub, OverwritesPartialCopies) {
   EXPECT_EQ(head.substr(0, 20), std::string(20, 'x'));
 }
 
+TEST(CoreScrub, TransientSecretsDisplaceNoSetting) {
+  const std::string secret = make_secret('0');
+  register_secret(secret);
+  std::string latest;
+  for (int i = 0; i < 1'000; ++i) register_transient_secret(latest = "tenant-key-" + std::to_string(i));
+  scrub_secrets();
+  EXPECT_EQ(secret, std::string(secret.size(), 'x'));
+  EXPECT_EQ(latest, std::string(latest.size(), 'x'));
+}
+
 TEST(CoreScrub, IgnoresShortSecrets) {
   std::string text = "abcdefg";
   register_secret(text);

@@ -8,8 +8,10 @@
 
 #include <algorithm>
 #include <array>
+#include <ranges>
 
 #include "auth/bearer.h"
+#include "base/core_scrub.h"
 #include "base/time_units.h"
 #include "proxy/users/cookies.h"
 
@@ -49,6 +51,17 @@ std::string credentials_stamp(const User& user) {
   return unpadded_base64url(std::span(digest).first(16));
 }
 
+// The setting is registered as a whole. OpenSSL also keeps the decoded key, and copies single lines.
+void register_private_key(const EVP_PKEY* key, std::string_view pem) {
+  std::array<char, 32> seed{};
+  std::size_t size = seed.size();
+  if (EVP_PKEY_get_raw_private_key(key, reinterpret_cast<unsigned char*>(seed.data()), &size) == 1)
+    register_secret({seed.data(), size});
+  sodium_memzero(seed.data(), seed.size());
+  for (const auto line : std::views::split(pem, '\n'))
+    if (const std::string_view text(line.begin(), line.end()); !text.starts_with('-')) register_secret(text);
+}
+
 // Returns the public key of a private Ed25519 key as a JWK (RFC 8037).
 Result<boost::json::object> ed25519_jwk(const std::string& pem) {
   std::error_code error;
@@ -60,6 +73,7 @@ Result<boost::json::object> ed25519_jwk(const std::string& pem) {
     return Error{Errc::invalid,
                  "QUEEN_PROXY_JWT_ED25519_PEM is not an unencrypted Ed25519 private key; create one with "
                  "`openssl genpkey -algorithm ed25519`"};
+  register_private_key(key.get(), pem);
   boost::json::object jwk{{"crv", "Ed25519"}, {"kty", "OKP"}, {"x", unpadded_base64url(bytes)}};
   const std::string thumbprint =
       unpadded_base64url(auth::digest_of(boost::json::serialize(jwk)));  // RFC 7638

@@ -190,7 +190,7 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
   if (!secret)
     return Error{Errc::invalid,
                  "the secret key of the sink was not encrypted with the QUEEN_ENCRYPTION_KEY of this node"};
-  register_secret(*secret);  // needed here because an invalid document never reaches the S3 client
+  register_transient_secret(*secret);  // here too, because an invalid document never reaches the S3 client
   auto settings = read_tenant_document(
       {.tenant = sink.tenant, .config = sink.config, .secret_key = std::string(*secret)});
   crypto::wipe(*secret);
