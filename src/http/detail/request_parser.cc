@@ -1,6 +1,7 @@
 #include "http/detail/request_parser.h"
 
 #include <algorithm>
+#include <array>
 #include <boost/beast/http/error.hpp>
 #include <cstring>
 
@@ -9,6 +10,12 @@
 namespace queen::http::detail {
 
 namespace {
+
+// The headers that decide who a request is from, whom it acts for, or whether a browser may send it. A proxy
+// in front may check or add another occurrence than the one that is read here.
+constexpr auto kSingleHeaders = std::to_array<std::string_view>(
+    {"host", "authorization", "x-queen-tenant", "x-queen-act-cluster", "x-queen-cp-token", "origin",
+     "referer", "sec-fetch-site", "sec-fetch-mode", "sec-fetch-dest"});
 
 Method method_of(beast::http::verb verb) {
   switch (verb) {
@@ -75,9 +82,9 @@ void HeadParser::on_field_impl(field name, text name_text, text value, error_cod
 void HeadParser::store_field(field name, text name_text, text value) {
   if (name == field::cookie) return append_list_item(cookies_, "; ", value);
   if (beast::iequals(name_text, "x-forwarded-for")) return append_list_item(forwarded_for_, ", ", value);
-  if (name == field::host && request_.headers.find("host")) refusal_ = {400, "more than one Host header\n"};
-  if (name == field::authorization && request_.headers.find("authorization"))
-    refusal_ = {400, "more than one Authorization header\n"};
+  for (const std::string_view single : kSingleHeaders)
+    if (beast::iequals(name_text, single) && request_.headers.find(single))
+      refusal_ = {400, "more than one " + std::string(name_text) + " header\n"};
   request_.headers.add(name_text, value);
 }
 
