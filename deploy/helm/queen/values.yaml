@@ -22,7 +22,8 @@ tls:
   # each renewal, and before the old certificate expires, run kubectl rollout restart.
   peerSecretName: ""
 
-# Serves tenants on port 6711, through a Service of its own.
+# Serves tenants on port 6711, through a Service of its own. Port 6632 bypasses the proxy, so this also turns on JWT_ENABLED,
+# for which the Secret needs JWT_SECRET or another key, and QUEEN_PROXY_ENFORCE. Either can be overridden under settings.
 proxy:
   enabled: false
   serviceType: ClusterIP
@@ -48,7 +49,8 @@ serviceAccountAnnotations: {}
 
 networkPolicy:
   enabled: true
-  # Who may connect to port 6632, as NetworkPolicy peers. If empty, every source may. With podMonitor, include Prometheus.
+  # Who may connect to port 6632, as NetworkPolicy peers. If empty, every source may, or with proxy.enabled none.
+  # With podMonitor, include Prometheus.
   clients: []
 
 # Creates a PodMonitor for the Prometheus operator, with the labels that deploy/monitoring expects.

@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 
+import jwt
 import kubernetes_validate
 import pytest
 import yaml
@@ -85,10 +86,25 @@ def test_the_chart_passes_helm_lint():
     ({"existingSecret": "queen", "replica": 5}, "replica"),
     ({"existingSecret": "queen", "settings": {"QUEEN_S3_MEMORY_MB": 1000000}}, "QUEEN_S3_MEMORY_MB"),
     ({"existingSecret": "queen", "settings": {"PORT": "80"}}, "settings.PORT is set by the chart"),
+    ({"existingSecret": "queen", "networkPolicy": {"client": []}}, "client"),
+    ({"existingSecret": "queen", "proxy": {"enabled": True}, "podMonitor": {"enabled": True}}, "list Prometheus"),
 ])
 def test_the_chart_rejects_bad_values(values, error):
     done = run("helm", "template", "queen", CHART, "--values", "-", input=json.dumps(values))
     assert done.returncode != 0 and error in done.stderr
+
+
+@pytest.mark.parametrize("values, ports, switches", [
+    ({}, [6632], [None, None]),
+    ({"proxy": {"enabled": True}}, [6711], ["true", "true"]),
+    ({**ALL_FEATURES, "settings": {"QUEEN_PROXY_ENFORCE": "false"}}, [6632, 6711], ["true", "false"]),
+])
+def test_the_proxy_closes_the_broker_port_and_enforces_plans(values, ports, switches):
+    documents = rendered({"existingSecret": "queen", **values})
+    assert [port["port"] for rule in only(documents, "NetworkPolicy")["spec"]["ingress"] for port in rule.get("ports", [])] == ports
+    [container] = only(documents, "StatefulSet")["spec"]["template"]["spec"]["containers"]
+    settings = {variable["name"]: variable.get("value") for variable in container["env"]}
+    assert [settings.get(name) for name in ("JWT_ENABLED", "QUEEN_PROXY_ENFORCE")] == switches
 
 
 def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):
@@ -104,8 +120,11 @@ def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):
             settings[name] = str(files.get(os.path.basename(value), value))
     pods = [f"queen-{ordinal}" for ordinal in range(stateful_set["replicas"])]
     nodes = start_nodes({f"{pod}.{stateful_set['serviceName']}.default.svc": {
-        **settings, "HOSTNAME": pod, "QUEEN_RAFT_TOKEN": TOKEN, "QUEEN_PROXY_PORT": "0"} for pod in pods}, pair)
+        **settings, "HOSTNAME": pod, "QUEEN_RAFT_TOKEN": TOKEN, "JWT_SECRET": TOKEN, "QUEEN_PROXY_PORT": "0"} for pod in pods}, pair)
 
+    assert nodes[0].get("/api/v1/resources/queues").status_code == 401
+    for node in nodes:
+        node.session.headers["Authorization"] = "Bearer " + jwt.encode({"sub": "operator", "role": "admin"}, TOKEN)
     push_orders(nodes[0])
     assert len(nodes[2].fetch_all("orders", "p")) == 3
     assert nodes[1].get("/api/v1/system/raft/membership").json()["membership"]["voters"] == [1, 2, 3]

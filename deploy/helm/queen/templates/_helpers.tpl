@@ -46,3 +46,9 @@ QUEEN_PROXY_EMBEDDED: "true"
 QUEEN_PROXY_PORT: "6711"
 {{- end }}
 {{- end -}}
+
+{{/* The values under `settings`, with the defaults that they may override, as YAML. */}}
+{{- define "queen.userSettings" -}}
+{{- $defaults := .Values.proxy.enabled | ternary (dict "JWT_ENABLED" "true" "QUEEN_PROXY_ENFORCE" "true") dict -}}
+{{- mergeOverwrite $defaults .Values.settings | toYaml -}}
+{{- end -}}

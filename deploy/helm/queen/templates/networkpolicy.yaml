@@ -13,8 +13,12 @@ spec:
     - from:
         - podSelector:
             matchLabels: {{- include "queen.selector" . | nindent 14 }}
+    {{- if or .Values.networkPolicy.clients (not .Values.proxy.enabled) }}
     - ports: [{port: 6632}]
       from: {{- toYaml .Values.networkPolicy.clients | nindent 8 }}
+    {{- else if .Values.podMonitor.enabled }}
+    {{- fail "proxy.enabled closes port 6632, which podMonitor needs; list Prometheus in networkPolicy.clients" }}
+    {{- end }}
     {{- if .Values.proxy.enabled }}
     - ports: [{port: 6711}]
     {{- end }}

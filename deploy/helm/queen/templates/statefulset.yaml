@@ -68,7 +68,7 @@ spec:
                 secretKeyRef:
                   name: {{ $secret | quote }}
                   key: QUEEN_RAFT_TOKEN
-            {{- range $setting, $value := merge $settings .Values.settings }}
+            {{- range $setting, $value := merge $settings (include "queen.userSettings" . | fromYaml) }}
             - name: {{ $setting }}
               value: {{ $value | quote }}
             {{- end }}
