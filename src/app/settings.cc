@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <filesystem>
 
 #include "app/cluster_settings.h"
 #include "base/core_scrub.h"
@@ -128,6 +129,19 @@ decltype(broker::Settings::apply_fault) failing_partition_fault(const Values& va
         return Error{Errc::corrupt, "the entry creates the partition of QUEEN_TEST_FAILING_PARTITION"};
     return {};
   };
+}
+
+// Lanes have no effect on shared logs. A directory or a cluster that was created with both keeps that layout,
+// which a new member must match, so only a new single node can be refused.
+Status check_log_layout(NodeSettings& settings) {
+  const qlog::Layout& layout = settings.broker.logs.layout_if_new;
+  if (layout.shards == 0 || layout.lanes == 1) return {};
+  const std::string reason = fmt::format("has no effect with QUEEN_QLOG_SHARDS={}", layout.shards);
+  std::error_code ignored;  // the boot reports a directory that cannot be read
+  if (!settings.broker.raft && !std::filesystem::exists(settings.broker.directory + "/qlog", ignored))
+    return fatal(fmt::format("QUEEN_QLOG_LANES={} {}; unset one of them", layout.lanes, reason));
+  settings.warnings.push_back({"QUEEN_QLOG_LANES", std::to_string(layout.lanes), reason});
+  return {};
 }
 
 broker::Settings broker_settings(const Values& values) {
@@ -401,6 +415,7 @@ Result<NodeSettings> read_settings(const config::Lookup& environment, const std:
   out.broker.raft = std::move(cluster->raft);
   out.transport = std::move(cluster->transport);
   for (auto& warning : cluster->warnings) out.warnings.push_back(std::move(warning));
+  if (auto layout = check_log_layout(out); !layout) return std::move(layout).error();
   const auto enabled = sink_enabled(lookup);
   if (!enabled) return enabled.error();
   if (!*enabled && !trim(lookup("QUEEN_S3_QUEUES").value_or("")).empty()) {

@@ -190,8 +190,8 @@ constexpr std::array kRows = {
         "Number of logs shared by all queues; 0 = one log per queue. Fixed when the data directory is "
         "created."},
     Row{"QUEEN_QLOG_LANES", Kind::integer, "1", 1, 64, "logs", kLogs,
-        "Number of logs over which a queue's partitions are spread. Fixed when the data directory is "
-        "created."},
+        "Number of logs over which a queue's partitions are spread; not with QUEEN_QLOG_SHARDS. Fixed when "
+        "the data directory is created."},
     Row{"QUEEN_QLOG_ENTRY_LAYOUT", Kind::choice, "stub", 0, 0, "", kLogs,
         "How an entry that spans logs is stored. stub: in full in one log, with stubs in the others. "
         "copies: in full in every log.",

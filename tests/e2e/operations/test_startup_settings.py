@@ -122,3 +122,17 @@ def test_a_running_sink_logs_no_secrets(make_broker):
     assert SECRET not in broker.get("/status").text and KEY not in broker.get("/status").text
     broker.terminate()
     assert SECRET not in broker.log() and KEY not in broker.log()
+
+
+def test_lanes_with_shards_stop_a_new_node_and_warn_on_an_existing_directory(make_broker):
+    both = {"QUEEN_QLOG_SHARDS": "2", "QUEEN_QLOG_LANES": "4"}
+    broker = make_broker().spawn(**both)
+    assert broker.wait_exit(10) == 1 and "QUEEN_QLOG_LANES=4 has no effect with QUEEN_QLOG_SHARDS=2" in broker.log()
+    assert not broker.directory.exists()
+    (broker.directory / "qlog").mkdir(parents=True)  # as earlier builds created it
+    (broker.directory / "qlog/SHARDS").write_text("2\n")
+    (broker.directory / "qlog/LANES").write_text("4\n")
+    broker.start(**both).push([{"queue": "q", "partition": name, "payload": name} for name in "abcd"])
+    assert [line for line in broker.log().splitlines() if "WARN" in line and "has no effect with QUEEN_QLOG_SHARDS=2" in line]
+    assert broker.terminate() == 0
+    assert len(broker.start(**both).pop("q", partitions=4)["messages"]) == 4
