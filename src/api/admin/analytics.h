@@ -82,8 +82,6 @@ std::string error_signature(std::string_view error);
 std::string render_signatures(std::string_view queue, const broker::DeadLetterPage& page);
 
 void handle_status(const SharedContext& context, Inbound inbound);
-void handle_status_queues(const SharedContext& context, Inbound inbound);
-void handle_status_queue(const SharedContext& context, Inbound inbound);
 void handle_status_analytics(const SharedContext& context, Inbound inbound);
 void handle_status_buffers(const SharedContext& context, Inbound inbound);
 void handle_stats_refresh(const SharedContext& context, Inbound inbound);

@@ -4,7 +4,6 @@
 #include "api/admin/analytics.h"
 #include "api/common/names.h"
 #include "api/common/queue_json.h"
-#include "api/queues/queues.h"
 #include "api/queues/resources.h"
 #include "base/time_units.h"
 
@@ -201,23 +200,6 @@ void handle_status(const SharedContext& context, Inbound inbound) {
       context, std::move(inbound.reply),
       [context, now, range = *range, filter = std::move(filter), tenant = std::move(inbound.tenant)] {
         return json_response(200, render_status(collect_status(context, tenant, filter, range, now)));
-      });
-}
-
-void handle_status_queues(const SharedContext& context, Inbound inbound) {
-  respond_on_admin_thread(context, std::move(inbound.reply), [context, tenant = std::move(inbound.tenant)] {
-    return json_response(
-        200, render_queue_rows(context->broker.admin().queues(tenant, broker::QueueDetail::stats)));
-  });
-}
-
-void handle_status_queue(const SharedContext& context, Inbound inbound) {
-  respond_on_admin_thread(
-      context, std::move(inbound.reply),
-      [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
-        const auto queue =
-            context->broker.admin().resources().queue(tenant, name, context->settings.partitions_listed_max);
-        return queue ? json_response(200, render_queue_status(name, *queue)) : queue_not_found();
       });
 }
 

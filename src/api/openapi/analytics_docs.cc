@@ -113,8 +113,9 @@ constexpr RouteDoc reads(std::string_view pattern, std::string_view id, std::str
 
 constexpr std::array kDocs = {
     reads("/api/v1/status", "status", "Get throughput and queue status", kStatusQuery, kStatusResponses),
-    reads("/api/v1/status/queues", "queueStats", "Get queue statistics", {}, kStatusQueuesResponses),
-    reads("/api/v1/status/queues/:queue", "queueStatus", "One queue with its partitions", {},
+    reads("/api/v1/status/queues", "queueStats", "Get queue statistics",
+          std::span(kQueueListQuery).first(kQueueListQuery.size() - 1), kStatusQueuesResponses),
+    reads("/api/v1/status/queues/:queue", "queueStatus", "One queue with its partitions", kQueueViewQuery,
           kStatusQueueResponses),
     reads("/api/v1/status/analytics", "analytics", "Messages retained now", {}, kAnalyticsResponses),
     reads("/api/v1/status/buffers", "buffers", "Count log entries in flight", {}, kBuffersResponses),

@@ -11,8 +11,6 @@ using http::Method;
 constexpr std::array kConfigureResponses = {
     ResponseDoc{200, "The resulting configuration.", R"({"$ref":"#/components/schemas/ConfigureResponse"})"},
     ResponseDoc{400, "A field is invalid.", R"({"$ref":"#/components/schemas/RouteError"})"}};
-constexpr std::array kQueuesQuery = {
-    QueryDoc{"stats", R"({"type":"string"})", "lanes: the cheap form, without message counts."}};
 constexpr std::array kQueuesResponses = {
     ResponseDoc{200, "The newest queue first.", R"({"$ref":"#/components/schemas/QueuesResponse"})"}};
 constexpr ResponseDoc kNoQueue{404, "No such queue.", R"({"$ref":"#/components/schemas/RouteError"})"};
@@ -65,7 +63,7 @@ constexpr std::array kDocs = {
              "listQueues",
              "queues",
              "List queues",
-             kQueuesQuery,
+             kQueueListQuery,
              "",
              false,
              kQueuesResponses,
@@ -75,7 +73,7 @@ constexpr std::array kDocs = {
              "getQueue",
              "queues",
              "Get a queue",
-             {},
+             kQueueViewQuery,
              "",
              false,
              kQueueResponses,

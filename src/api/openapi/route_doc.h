@@ -1,6 +1,7 @@
 // The OpenAPI description of a route. The routes themselves are listed in api/routes.cc.
 #pragma once
 
+#include <array>
 #include <span>
 #include <string_view>
 
@@ -31,6 +32,17 @@ struct RouteDoc {
   std::span<const int> errors;
   std::string_view binary_type{};  // media type of a binary alternative to the request body
 };
+
+// The parameters of the two lists of queues, of which only the first has `stats`, and of the two views of
+// one.
+inline constexpr std::array kQueueListQuery = {
+    QueryDoc{"search", R"({"type":"string"})", "Only queues whose name contains this, in any case."},
+    QueryDoc{"limit", R"({"type":"integer","minimum":1})", "Maximum queues. Defaults to all."},
+    QueryDoc{"offset", R"({"type":"integer","minimum":0,"default":0})", "Queues to skip."},
+    QueryDoc{"includePartitions", R"({"type":"boolean","default":true})", "false omits `partitions`."},
+    QueryDoc{"stats", R"({"type":"string"})", "lanes: the cheap form, without message counts."}};
+inline constexpr std::array kQueueViewQuery = {QueryDoc{
+    "includePartitions", R"({"type":"boolean","default":true})", "false leaves `partitions` empty."}};
 
 // Descriptions by resource. Each route appears in exactly one list.
 std::span<const RouteDoc> message_docs();

@@ -34,6 +34,21 @@ void write_partition(JsonWriter& out, const broker::PartitionView& partition) {
   out.name("retainedBytes").number(partition.stats.retained_bytes).close('}');
 }
 
+void show_queue(const SharedContext& context, Inbound inbound,
+                std::string (*render)(std::string_view, const broker::QueueView&)) {
+  Query query([&](std::string_view name) { return inbound.request.query_value(name); });
+  const std::size_t partitions_max =
+      query.boolean("includePartitions").value_or(true) ? context->settings.partitions_listed_max : 0;
+  if (!query.error().empty()) return inbound.reply->send(query_error_response(query.error()));
+  respond_on_admin_thread(context, std::move(inbound.reply),
+                          [context, render, partitions_max, tenant = std::move(inbound.tenant),
+                           name = inbound.request.params.at(0)] {
+                            const auto queue =
+                                context->broker.admin().resources().queue(tenant, name, partitions_max);
+                            return queue ? json_response(200, render(name, *queue)) : queue_not_found();
+                          });
+}
+
 }  // namespace
 
 http::Response queue_not_found() {
@@ -120,12 +135,11 @@ std::string render_sizes(std::string_view queue, const broker::SizesView& sizes)
 }
 
 void handle_queue(const SharedContext& context, Inbound inbound) {
-  respond_on_admin_thread(context, std::move(inbound.reply),
-                          [context, tenant = std::move(inbound.tenant), name = inbound.request.params.at(0)] {
-                            const auto queue = context->broker.admin().resources().queue(
-                                tenant, name, context->settings.partitions_listed_max);
-                            return queue ? json_response(200, render_queue(name, *queue)) : queue_not_found();
-                          });
+  show_queue(context, std::move(inbound), render_queue);
+}
+
+void handle_status_queue(const SharedContext& context, Inbound inbound) {
+  show_queue(context, std::move(inbound), render_queue_status);
 }
 
 void handle_sizes(const SharedContext& context, Inbound inbound) {

@@ -24,6 +24,7 @@ std::string render_labels(Label label, const broker::QueuesResponse& queues);
 std::string render_overview(const broker::OverviewView& overview);
 
 void handle_queue(const SharedContext& context, Inbound inbound);
+void handle_status_queue(const SharedContext& context, Inbound inbound);
 void handle_depth(const SharedContext& context, Inbound inbound);
 void handle_sizes(const SharedContext& context, Inbound inbound);
 void handle_partitions(const SharedContext& context, Inbound inbound);

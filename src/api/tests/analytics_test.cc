@@ -3,6 +3,8 @@
 
 #include <gtest/gtest.h>
 
+#include "api/queues/queues.h"
+#include "api/queues/resources.h"
 #include "api/tests/fake_broker.h"
 
 namespace queen::api::analytics_test {

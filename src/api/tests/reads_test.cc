@@ -302,7 +302,7 @@ TEST(QueuesResponse, HasBothShapes) {
   response.queues.push_back(queue);
   response.kv_rows = 5;
   response.kv_bytes = 6;
-  const std::string full = render_queues(response);
+  const std::string full = render_queues(response, broker::QueueDetail::counts);
   EXPECT_TRUE(full.starts_with(
       R"({"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"meters","queue":"meters","namespace":"meters","task":null,"storage":"segments","partitions":2,"segments":{"segments":3,"messages":9},"messages":{"total":9,"pending":4,"processing":1,"completed":3,"deadLetter":1},"retainedBytes":77,"options":{"priority":0,)"))
       << full;
@@ -310,7 +310,7 @@ TEST(QueuesResponse, HasBothShapes) {
       R"("createdAt":"1970-01-01T00:00:00.000000Z"}],"kvRows":5,"kvBytes":6,"timerRows":0,"timerBytes":0})"))
       << full;
   EXPECT_EQ(
-      render_queue_lanes(response),
+      render_queues(response, broker::QueueDetail::partitions),
       R"({"queues":[{"id":"01b7c0de-0001-7aaa-8bbb-000000000001","name":"meters","queue":"meters","partitions":2,"createdAt":"1970-01-01T00:00:00.000000Z"}],"stats":"lanes"})");
 }
 
