@@ -287,6 +287,7 @@ struct Endpoint {
     if (auto error = known.check_limits(request)) return responder.send(request_error_response(*error));
     const SharedContext& context = contexts.front();
     IgnoredInput ignored = known.unknown_in(request);
+    if (ignored.error()) return responder.send(request_error_response(*ignored.error()));
     if (!context->settings.tenancy_header && !request.tenant_header.empty())
       ignored.add("header", "x-queen-tenant");
     // Responses to pushes are bounded otherwise: pushes are rejected under memory pressure.

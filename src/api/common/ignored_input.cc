@@ -39,13 +39,53 @@ class ReplyWithIgnored final : public Reply {
   std::string names_;
 };
 
-// Push and ack find unknown fields while they parse, to save a pass. Configure returns `warnings`.
+// Push and ack find unknown fields while they parse, to save a pass. Configure returns `warnings`,
+// and its ephemeral form rejects them.
 bool checks_own_body(const Route& route) {
   return route.handler == handle_push || route.handler == handle_ack || route.handler == handle_configure ||
+         route.pattern == "/api/v1/ephemeral/configure" ||
          (route.method == http::Method::post && route.pattern.starts_with("/iceberg/"));
 }
 
+// Any other field of a transaction or a cycle may be a part that the ack must not commit without, and any
+// other parameter of a deletion may be meant to narrow it. The KV routes reject every query themselves.
+UnknownName outer_treatment(const Route& route) {
+  if (route.method == http::Method::get || route.access == auth::Access::read_only)
+    return UnknownName::report;
+  const bool compound = route.pattern == "/api/v1/transaction" || route.pattern == "/streams/v1/cycle";
+  const bool deletes = route.method == http::Method::del && !route.pattern.starts_with("/api/v1/kv/");
+  return compound || deletes ? UnknownName::reject : UnknownName::reject_misspelled;
+}
+
+std::string folded_name(std::string_view name) {
+  std::string out = lower_ascii(name);
+  std::erase_if(out, [](char c) { return c == '_' || c == '-'; });
+  return out;
+}
+
+bool is_misspelling(std::string_view sent, std::string_view known) {
+  constexpr std::size_t kTypoBytesMin = 5;  // one letter makes another word of a shorter name
+  if (sent.size() > 2 * known.size() + 2) return false;
+  const std::string folded_sent = folded_name(sent), folded_known = folded_name(known);
+  std::string_view a = folded_sent, b = folded_known;
+  if (b.size() < kTypoBytesMin) return a == b;
+  for (; !a.empty() && !b.empty() && a.front() == b.front(); b.remove_prefix(1)) a.remove_prefix(1);
+  for (; !a.empty() && !b.empty() && a.back() == b.back(); b.remove_suffix(1)) a.remove_suffix(1);
+  const bool swapped = a.size() == 2 && b.size() == 2 && a[0] == b[1] && a[1] == b[0];
+  return swapped || (a.size() <= 1 && b.size() <= 1);
+}
+
 }  // namespace
+
+void IgnoredInput::add_unknown(std::string_view parent, std::string_view name,
+                               std::span<const std::string_view> known, UnknownName treatment) {
+  if (treatment == UnknownName::report || error_) return add(parent, name);
+  const auto meant =
+      std::ranges::find_if(known, [name](std::string_view one) { return is_misspelling(name, one); });
+  if (meant == known.end() && treatment != UnknownName::reject) return add(parent, name);
+  error_ = bad_request(fmt::format("{} in {} is unknown; {}", quoted_excerpt(name), parent,
+                                   meant == known.end() ? "remove it" : fmt::format("use {}", *meant)));
+}
 
 void IgnoredInput::add(std::string_view parent, std::string_view name) {
   constexpr std::size_t kNamesMax = 16, kReportedBytesMax = 64;
@@ -88,6 +128,8 @@ std::vector<KnownInput> KnownInput::of_all_routes() {
     KnownInput& known = out.emplace_back();
     for (const QueryDoc& parameter : doc->query) known.query_.push_back(parameter.name);
     known.reports_body_ = !checks_own_body(route);
+    known.outer_ = outer_treatment(route);
+    known.inner_ = std::min(known.outer_, UnknownName::reject_misspelled);
     if (route.handler == handle_push) continue;  // its single pass also counts the items
     known.fields_.try_emplace("body");
     if (!doc->body.empty()) known.add_schema(schemas, body_value(doc->body).value(), "body");
@@ -117,7 +159,7 @@ void KnownInput::add_schema(const JsonFields& schemas, const JsonValue& schema, 
   if (const JsonValue* value = keywords.find("properties")) {
     const JsonFields properties = JsonFields::of(*value).value();
     for (const std::string_view name : properties.names()) {
-      fields_[path].emplace(name);
+      fields_[path].push_back(name);  // a view of the schema, which is static
       add_schema(schemas, *properties.find(name), fmt::format("{}.{}", path, name));
     }
   }
@@ -132,7 +174,9 @@ void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
     if (item.empty()) continue;
     const std::string name = percent_decode(item.substr(0, item.find('=')), PlusIs::space);
     const auto index = static_cast<std::size_t>(std::ranges::find(query_, name) - query_.begin());
-    if (index == query_.size() || seen[index])
+    if (index == query_.size())
+      out.add_unknown("query", name, query_, outer_);
+    else if (seen[index])
       out.add("query", name);
     else
       seen[index] = true;
@@ -152,8 +196,9 @@ void KnownInput::check_object(JsonScanner& scanner, const std::string& path, Ign
   scanner.enter_object();
   for (JsonValue key; scanner.next_field(key);) {
     const std::string name = string_of(key, LoneSurrogate::replace).value_or("");
-    const bool is_known = known->second.contains(name);
-    if (!is_known) out.add(path, name);
+    const bool is_known = std::ranges::count(known->second, name) > 0;
+    const bool is_null = scanner.peek() == 'n';
+    if (!is_known) out.add_unknown(path, name, known->second, path == "body" && !is_null ? outer_ : inner_);
     if (is_known && (scanner.peek() == '{' || scanner.peek() == '['))
       check_body(scanner, path + '.' + name, out);
     else

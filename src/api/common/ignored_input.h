@@ -1,12 +1,15 @@
 // Reports the parts of a request that had no effect, in the `Queen-Ignored` response header and in the log.
-// They are not errors, because clients send optional fields to brokers that may not know them.
+// They are not errors, because clients send optional fields to brokers that may not know them. A write is
+// rejected instead where it would otherwise take effect without a part that its sender relies on.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -27,16 +30,29 @@ inline constexpr std::size_t kListElementsMax = 100'000;
 inline constexpr std::size_t kAcksMax = 10'000;
 broker::RequestError too_many_elements(std::string_view path, std::size_t elements_max = kListElementsMax);
 
+// How a route treats a name that it does not know.
+enum class UnknownName : std::uint8_t {
+  report,
+  reject_misspelled,  // one that differs from a known name in case, in `_` and `-`, or by one typing error
+  reject,
+};
+
 // Up to 16 distinct names, such as `query.bacth` or `body.items.partiton`.
 class IgnoredInput {
  public:
   // `name` may be any bytes: it is shortened and percent-encoded.
   void add(std::string_view parent, std::string_view name);
+  // Adds a name that is not among `known`, or makes it the error of the request.
+  void add_unknown(std::string_view parent, std::string_view name, std::span<const std::string_view> known,
+                   UnknownName treatment = UnknownName::reject_misspelled);
   bool empty() const { return names_.empty(); }
   std::string joined() const;
+  // Returns bad_request for the first name that was rejected.
+  const std::optional<broker::RequestError>& error() const { return error_; }
 
  private:
   std::vector<std::string> names_;
+  std::optional<broker::RequestError> error_;
 };
 
 // Admits each distinct warning once an hour, and at most 64 an hour. Thread-safe.
@@ -71,10 +87,12 @@ class KnownInput {
   void check_object(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;
 
   bool reports_body_ = false;  // false if the handler reports unknown fields itself
-  ElementCounts lists_;        // the path of each array, with a count of 0
+  // For the query and the body's top level, and for the objects below it.
+  UnknownName outer_ = UnknownName::report, inner_ = UnknownName::report;
+  ElementCounts lists_;  // the path of each array, with a count of 0
   std::vector<std::string_view> query_;
   // Field names by the path of their object. Objects that are not listed, such as payloads, are not checked.
-  std::map<std::string, std::set<std::string, std::less<>>> fields_;
+  std::map<std::string, std::vector<std::string_view>> fields_;
 };
 
 // Replaces `reply` with one that adds the header. Does nothing when `ignored` is empty.

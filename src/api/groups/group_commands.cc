@@ -105,6 +105,8 @@ broker::RequestResult<std::optional<std::int64_t>> parse_seek(std::string_view b
     return tl::unexpected(bad_request("position must be earliest or latest"));
   }
   const JsonValue* to_end = fields->find_set("toEnd");
+  if (to_end != nullptr && to_end->kind != JsonKind::boolean)
+    return tl::unexpected(bad_request(std::string(kSeekTargetRequired)));
   if (to_end != nullptr && to_end->is_true()) return std::optional<std::int64_t>();
   const JsonValue* timestamp = fields->find_set("timestamp");
   const auto text = timestamp != nullptr ? string_of(*timestamp) : std::nullopt;

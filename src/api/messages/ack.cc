@@ -1,6 +1,10 @@
 // Parses ack requests and renders their results.
 #include "api/messages/ack.h"
 
+#include <algorithm>
+#include <array>
+#include <span>
+
 #include "api/common/names.h"
 #include "api/common/request_policy.h"
 #include "api/common/submit.h"
@@ -20,9 +24,14 @@ bool optional_string(const JsonFields& fields, std::string_view name, std::strin
   return true;
 }
 
+// The fields of the single form. The first five are those of an item.
+constexpr auto kAckFields =
+    std::to_array<std::string_view>({"transactionId", "partitionId", "leaseId", "status", "error",
+                                     "acknowledgments", "consumerGroup", "answer"});
+constexpr auto kAckItemFields = std::span(kAckFields).first<5>();
+
 bool is_item_field(std::string_view name) {
-  return name == "transactionId" || name == "partitionId" || name == "leaseId" || name == "status" ||
-         name == "error";
+  return std::ranges::find(kAckItemFields, name) != kAckItemFields.end();
 }
 
 bool is_empty_array(const JsonValue& value) {
@@ -47,7 +56,7 @@ std::optional<broker::RequestError> add_items(const JsonValue& list, AckRequest&
     if (!fields.read(scanner)) return bad_body("an acknowledgment must be an object");
     if (auto error = add_item(fields, out)) return error;
     fields.each_name([&](std::string_view name) {
-      if (!is_item_field(name)) out.ignored.add("body.acknowledgments", name);
+      if (!is_item_field(name)) out.ignored.add_unknown("body.acknowledgments", name, kAckItemFields);
     });
   }
   return std::nullopt;
@@ -123,11 +132,18 @@ broker::RequestResult<AckRequest> parse_ack(std::string_view body) {
   const JsonValue* list = top->find_set("acknowledgments");
   const bool single = list == nullptr || is_empty_array(*list);
   top->each_name([&](std::string_view name) {
-    const bool of_request = name == "acknowledgments" || name == "consumerGroup" || name == "answer";
-    if (!of_request && !(single && is_item_field(name))) out.ignored.add("body", name);
+    if (std::ranges::count(kAckFields, name) == 0)
+      out.ignored.add_unknown("body", name, kAckFields);
+    else if (!single && is_item_field(name))
+      out.ignored.add("body", name);
   });
+  // Without these, the items would be completed, or acknowledged without their lease.
+  for (const std::string_view name : {"transactionId", "leaseId", "status"})
+    if (const JsonValue* value = top->find_set(name); !single && value != nullptr && value->text != R"("")")
+      return tl::unexpected(bad_body(fmt::format("{} belongs in each item of acknowledgments", name)));
   if (auto error = single ? add_item(*top, out) : add_items(*list, out))
     return tl::unexpected(*std::move(error));
+  if (out.ignored.error()) return tl::unexpected(*out.ignored.error());
   return out;
 }
 

@@ -21,7 +21,7 @@ struct AckRequest {
   bool counts_only = false;     // the response has totals instead of one result for each item
   IgnoredInput ignored{};
 };
-// Errors: bad_body.
+// Errors: bad_body, bad_request (a misspelled field).
 broker::RequestResult<AckRequest> parse_ack(std::string_view body);
 // `transaction_ids` has one id per item, in request order.
 std::string render_ack(const std::vector<std::string>& transaction_ids, const machine::AckOutcome& outcome);

@@ -6,6 +6,7 @@
 
 #include "api/common/names.h"
 #include "api/common/submit.h"
+#include "base/text.h"
 #include "json/writer.h"
 
 namespace queen::api {
@@ -16,13 +17,14 @@ constexpr std::int64_t kSecondsMax = std::numeric_limits<std::int32_t>::max();
 
 }  // namespace
 
-std::int64_t parse_renewal_seconds(std::string_view body, IgnoredInput& ignored) {
-  const auto value = body_value(body);
-  const auto fields = value ? JsonFields::of(*value) : std::nullopt;
-  const JsonValue* seconds = fields ? fields->find_set("seconds") : nullptr;
-  const auto number = seconds != nullptr ? integral_of(*seconds) : std::nullopt;
-  if (fields ? seconds != nullptr && !number : !body.empty()) ignored.add("body", "seconds");
-  return std::clamp<std::int64_t>(number.value_or(kSecondsDefault), 1, kSecondsMax);
+broker::RequestResult<std::int64_t> parse_renewal_seconds(std::string_view body) {
+  if (const std::string text = trim(body); text.empty() || text == "null") return kSecondsDefault;
+  const auto fields = body_fields(body);
+  if (!fields) return tl::unexpected(fields.error());
+  const JsonValue* seconds = fields->find_set("seconds");
+  const auto number = seconds != nullptr ? integral_of(*seconds) : kSecondsDefault;
+  if (!number) return tl::unexpected(bad_body("seconds must be an integer"));
+  return std::clamp<std::int64_t>(*number, 1, kSecondsMax);
 }
 
 // The expiry is written under three names because clients differ in which they read.
@@ -45,11 +47,10 @@ std::string render_renewal(std::string_view lease_id, const machine::RenewOutcom
 
 void handle_lease_extend(const SharedContext& context, Inbound inbound) {
   std::string lease_id = inbound.request.params.at(0);
-  IgnoredInput ignored;
-  const std::int64_t seconds = parse_renewal_seconds(inbound.request.body, ignored);
-  report_ignored(*context, inbound.request, inbound.reply, ignored);
+  const auto seconds = parse_renewal_seconds(inbound.request.body);
+  if (!seconds) return inbound.reply->send(request_error_response(seconds.error()));
   machine::Command command{std::move(inbound.tenant), make_uuid_v7(context->clock.wall_us(), context->random),
-                           machine::RenewCommand{lease_id, seconds}};
+                           machine::RenewCommand{lease_id, *seconds}};
   submit_command<machine::RenewOutcome>(
       context, std::move(inbound.reply), context->settings.stmt_timeout_ms, std::move(command),
       [&broker = context->broker](machine::Command renewal, auto done) {

@@ -9,8 +9,8 @@
 
 namespace queen::api {
 
-// Never fails. A missing or invalid `seconds` means 60, and an invalid one is added to `ignored`.
-std::int64_t parse_renewal_seconds(std::string_view body, IgnoredInput& ignored);
+// An empty body or a missing `seconds` means 60. Errors: bad_body.
+broker::RequestResult<std::int64_t> parse_renewal_seconds(std::string_view body);
 std::string render_renewal(std::string_view lease_id, const machine::RenewOutcome& outcome);
 
 void handle_lease_extend(const SharedContext& context, Inbound inbound);

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 
 #include "api/common/memory_pressure.h"
 #include "api/common/names.h"
@@ -15,6 +16,10 @@
 
 namespace queen::api {
 namespace {
+
+constexpr auto kPushFields = std::to_array<std::string_view>({"items"});
+constexpr auto kPushItemFields =
+    std::to_array<std::string_view>({"queue", "partition", "payload", "transactionId", "traceId"});
 
 class PushParser {
  public:
@@ -29,7 +34,7 @@ class PushParser {
     for (JsonValue key; scanner_.next_field(key);) {
       if (name_of(key) != "items") {
         scanner_.value(scratch_);
-        out_.ignored.add("body", key.unquoted());
+        out_.ignored.add_unknown("body", key.unquoted(), kPushFields);
         continue;
       }
       // If a field is repeated, the last value wins, as in all other routes.
@@ -42,6 +47,7 @@ class PushParser {
       return tl::unexpected(
           bad_body("the body is not a valid JSON push request, or is nested deeper than 1024 levels"));
     if (!items_seen) return tl::unexpected(bad_body("items is missing"));
+    if (out_.ignored.error()) return tl::unexpected(*out_.ignored.error());
     return std::move(out_);
   }
 
@@ -83,12 +89,11 @@ class PushParser {
       if (item.transaction_id && item.transaction_id->size() > kTransactionIdBytesMax)
         reject(bad_body("transactionId is longer than 65535 bytes"));
     } else if (name == "traceId") {
-      // A traceId that is not a UUID is ignored.
-      const auto text = view_of(scratch_, out_.arena);
-      item.trace_id = text ? Uuid::parse(*text) : std::nullopt;
-      if (!item.trace_id && !scratch_.is_null()) out_.ignored.add("body.items", "traceId");
+      const std::string_view text = optional_text("traceId").value_or("");
+      item.trace_id = Uuid::parse(text);
+      if (!item.trace_id && !text.empty()) reject(bad_body("traceId must be a UUID"));
     } else {
-      out_.ignored.add("body.items", key.unquoted());
+      out_.ignored.add_unknown("body.items", name, kPushItemFields);
     }
   }
 

@@ -24,7 +24,7 @@ struct PushBody {
   bool counts_only = false;       // the response has totals instead of one result for each item
   IgnoredInput ignored{};
 };
-// The result holds views into `body`. Errors: bad_body, bad_request (empty queue name).
+// The result holds views into `body`. Errors: bad_body, bad_request (empty queue, misspelled field).
 broker::RequestResult<PushBody> parse_push(std::string_view body);
 // Errors: name_too_long.
 std::optional<broker::RequestError> check_push_names(const PushBody& body, std::string_view tenant);

@@ -271,7 +271,6 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
   // Checked after parsing, because a transaction that only acks must be accepted.
   if (!parsed->push.items.empty())
     if (auto error = check_memory_for(*context, job->body.size())) return reject(*inbound.reply, id, *error);
-  report_ignored(*context, inbound.request, inbound.reply, parsed->push.ignored);
   if (!content_passes_policy(inbound, parsed->push.items, parsed->command)) return;
   auto charge = charge_timers(context->limiter, job->tenant, parsed->command.timers, Within::transaction);
   if (!charge) return inbound.reply->send(denied_transaction(id, charge.error()));

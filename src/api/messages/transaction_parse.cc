@@ -81,6 +81,9 @@ class TransactionParser {
   TransactionParseError read_push(const JsonFields& fields) {
     const JsonValue* items = fields.find_set("items");
     if (items == nullptr) return read_inline_item(fields);
+    for (const std::string_view name : {"queue", "partition", "payload", "transactionId"})
+      if (const JsonValue* value = fields.find_set(name); value != nullptr && value->text != R"("")")
+        return malformed(fmt::format("{} belongs in each of the items", name));
     const auto elements = elements_of(*items);
     if (!elements) return malformed("items must be an array");
     for (const JsonValue& element : *elements) {
@@ -116,12 +119,11 @@ class TransactionParser {
     const JsonValue* payload = fields.find("payload");
     item.null_payload = payload->is_null();
     if (!item.null_payload) item.payload = payload->text;
-    // A traceId that is not a UUID is ignored.
-    const JsonValue* trace = fields.find("traceId");
-    const auto trace_text = trace != nullptr ? view_of(*trace, out_.push.arena) : std::nullopt;
-    if (trace_text) item.trace_id = Uuid::parse(*trace_text);
-    if (trace != nullptr && !trace->is_null() && !item.trace_id)
-      out_.push.ignored.add("body.operations", "traceId");
+    std::optional<std::string_view> trace;
+    const bool is_text = optional_view(fields, "traceId", trace);
+    item.trace_id = Uuid::parse(trace.value_or(""));
+    if (!is_text || (!item.trace_id && !trace.value_or("").empty()))
+      return malformed("traceId must be a UUID");
     add_item(item);
     return std::nullopt;
   }

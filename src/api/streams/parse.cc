@@ -71,11 +71,6 @@ class BodyReader {
     if (!elements) reject(fmt::format("{} must be an array", name));
     return std::move(elements).value_or(std::vector<JsonValue>{});
   }
-  // Returns nullopt, without an error, if the field is absent or not a string.
-  std::optional<std::string> if_text(std::string_view name) const {
-    const JsonValue* value = fields_.find_set(name);
-    return value == nullptr ? std::nullopt : string_of(*value);
-  }
   const JsonValue* find(std::string_view name) const { return fields_.find(name); }
   void reject(std::string what) {
     if (!error_) error_ = bad_request(std::move(what));
@@ -119,8 +114,8 @@ class CycleParser {
   void state_op(BodyReader& op) {
     const std::string type = op.text("type").value_or("upsert");
     if (type != "upsert" && type != "delete") return op.reject("type must be upsert or delete");
-    auto key = op.if_text("key");
-    if (!key) return out_.push.ignored.add("body", "state_ops");
+    auto key = op.text("key");
+    if (!key) return op.reject("each of state_ops needs a key");
     if (store::streams_state_key(Uuid{}, Pid{}, *key).size() > store::kKeyBytesMax) {
       error_ = name_too_long();
       return;
@@ -133,8 +128,8 @@ class CycleParser {
   }
 
   void push_item(BodyReader& from) {
-    const auto queue = from.if_text("queue");
-    if (!queue || queue->empty()) return out_.push.ignored.add("body", "push_items");
+    const auto queue = from.text("queue");
+    if (!queue || queue->empty()) return from.reject("each of push_items needs a queue");
     broker::PushItem item;
     item.queue = keep(*queue);
     const std::string partition = from.text("partition").value_or(std::string());

@@ -302,7 +302,6 @@ void handle_streams_cycle(const SharedContext& context, Inbound inbound) {
   auto parsed = parse_streams_cycle(job->body, job->tenant);
   if (!parsed) return inbound.reply->send(request_error_response(parsed.error()));
   job->parsed = *std::move(parsed);
-  report_ignored(*context, inbound.request, inbound.reply, job->parsed.push.ignored);
   if (!content_passes_policy(inbound, job->parsed.push.items, job->parsed.command)) return;
   if (const auto pid = parse_pid(job->parsed.partition))
     return submit_cycle(context, std::move(inbound.reply), job, *pid);

@@ -49,9 +49,11 @@ TEST(AckParse, ReadsTheSingleForm) {
   EXPECT_EQ(item.hash, xxh3_128("read-7"));
 }
 
-TEST(AckParse, LetsANonEmptyBatchHideTheSingleFields) {
+TEST(AckParse, TakesTheBatchFormWhenTheListIsNotEmpty) {
+  EXPECT_FALSE(
+      parse_ack(R"({"transactionId":"a","acknowledgments":[{"transactionId":"b","partitionId":"1"}]})"));
   const auto parsed = parse_ack(
-      R"({"transactionId":9,"consumerGroup":"","acknowledgments":[{"transactionId":"a","partitionId":"x","leaseId":null,"status":null,"error":null},
+      R"({"transactionId":"","consumerGroup":"","acknowledgments":[{"transactionId":"a","partitionId":"x","leaseId":null,"status":null,"error":null},
           {"transactionId":"b","partitionId":"1","status":"Retry"},{"transactionId":"c","partitionId":"1","status":"dlq","consumerGroup":"no"},
           {"transactionId":"d","partitionId":"1","status":"ok"}]})");
   ASSERT_TRUE(parsed);

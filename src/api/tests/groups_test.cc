@@ -29,21 +29,17 @@ void complete(ApiHarness& harness, Out out) {
 TEST(LeaseExtend, ReadsSecondsAndNeverRejects) {
   const std::vector<std::pair<std::string, std::int64_t>> rows = {
       {"", 60},
-      {"{", 60},
-      {"\xFF", 60},
-      {"[]", 60},
       {"{}", 60},
       {R"({"seconds":null})", 60},
-      {R"({"seconds":"90"})", 60},
-      {R"({"seconds":1.5})", 60},
       {R"({"seconds":45})", 45},
       {R"({"seconds":45.0})", 45},
       {R"({"seconds":0})", 1},
       {R"({"seconds":-7})", 1},
       {R"({"seconds":9000000000000000000})", 2'147'483'647},
   };
-  IgnoredInput ignored;
-  for (const auto& [body, seconds] : rows) EXPECT_EQ(parse_renewal_seconds(body, ignored), seconds) << body;
+  for (const auto& [body, seconds] : rows) EXPECT_EQ(parse_renewal_seconds(body).value(), seconds) << body;
+  for (const char* body : {"{", "\xFF", "[]", R"({"seconds":"90"})", R"({"seconds":1.5})"})
+    EXPECT_FALSE(parse_renewal_seconds(body).has_value()) << body;
 }
 
 TEST(LeaseExtend, ReturnsTheEarliestExpiryUnderThreeNamesOrNulls) {

@@ -69,7 +69,7 @@ TEST(PushParse, CountsNestingPerPayload) {
 
 TEST(PushParse, FillsDefaultsAndIgnoresUnknownFields) {
   const std::string body = item(
-      R"("unknown":{"a":[1]},"queue":"a","partition":null,"payload":null,"transactionId":"","traceId":"not-a-uuid")");
+      R"("unknown":{"a":[1]},"queue":"a","partition":null,"payload":null,"transactionId":"","traceId":"")");
   const auto parsed = parse_push(body);
   ASSERT_TRUE(parsed);
   const broker::PushItem& only = parsed->items.at(0);

@@ -198,10 +198,9 @@ TEST(StreamsCycle, RejectsMalformedBodies) {
 TEST(StreamsCycle, BecomesOneCommand) {
   ApiHarness harness;
   harness.post(handle_streams_cycle, body(R"("consumer_group":"g","release_lease":false,
-    "state_ops":[{"key":"a","value":{ "n" : 1.50 }},{"type":"delete","key":"b","value":1},{"type":"upsert","key":"c"},
-                 {"type":"upsert"},{"key":7}],
-    "push_items":[{"queue":"s","payload":{"x":1},"data":2},{"queue":"s","partition":"p","data":[2]},{"payload":1},
-                  {"queue":""},{"queue":"s","messageId":"01b7c0df-1111-7222-8333-444455556667"},
+    "state_ops":[{"key":"a","value":{ "n" : 1.50 }},{"type":"delete","key":"b","value":1},{"type":"upsert","key":"c"}],
+    "push_items":[{"queue":"s","payload":{"x":1},"data":2},{"queue":"s","partition":"p","data":[2]},
+                  {"queue":"s","messageId":"01b7c0df-1111-7222-8333-444455556667"},
                   {"queue":"s","transactionId":"t","payload":null}],
     "ack":{"transactionId":"ignored","leaseId":"L","status":"acked","count":17})"));
   const auto& cycle = cycle_of(harness);

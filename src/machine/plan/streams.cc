@@ -86,9 +86,9 @@ std::optional<CycleError> StreamsCyclePlanner::ack() {
   auto cursor = must(cursor_row(cycle.view, body.pid, group));
   if (!ack.lease_id.empty() && (!cursor || cursor->worker != ack.lease_id || !lease_live(*cursor, cycle.now)))
     return CycleError{"bad_lease", "invalid or expired lease"};
-  if (!cursor) return std::nullopt;
-  if (ack.completed && !cursor->batch_end)
+  if (ack.completed && !(cursor && cursor->batch_end))
     return CycleError{"no_batch", "the group has no leased batch in this partition"};
+  if (!cursor) return std::nullopt;
   out.ack = StreamsCycleOutcome::Acked{};
   const std::int64_t first = cursor->committed + 1;
   if (ack.completed && body.release_lease) {

@@ -254,8 +254,12 @@ TEST(StreamsCycle, AckRequiresLeasedBatch) {
   const Pid pid = node.push("p", {"a"}).pid;
   StreamsCycleCommand cycle = cycle_of(query, pid);
   cycle.ack = StreamsCycleCommand::Ack{};
-  const auto skipped = node.one<StreamsCycleOutcome>(cycle);  // no cursor
+  EXPECT_EQ(node.one<StreamsCycleOutcome>(cycle).reason, "no_batch");  // no cursor
+  EXPECT_EQ(state_of(node, query, pid), "");
+  cycle.ack->completed = false;
+  const auto skipped = node.one<StreamsCycleOutcome>(cycle);  // there is nothing to release
   EXPECT_EQ(skipped.reason, "");
+  cycle.ack->completed = true;
   EXPECT_FALSE(skipped.ack.has_value());
   EXPECT_EQ(state_of(node, query, pid), "k={\"n\":1};");
   const Leased at = leased(node);

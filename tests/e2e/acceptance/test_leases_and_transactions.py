@@ -41,8 +41,8 @@ def test_an_extension_never_shortens(broker, queue):
     assert 190 < seconds_left(extend(broker, lease, {"seconds": 200})) < 201
 
 
-@pytest.mark.parametrize("body,least,most", [("", 55, 61), ("{}", 55, 61), ("{not json", 55, 61), ('{"seconds":0}', 0, 12),
-                                             ('{"seconds":-5}', 0, 12)], ids=["none", "no-seconds", "unreadable", "zero", "negative"])
+@pytest.mark.parametrize("body,least,most", [("", 55, 61), ("{}", 55, 61), ('{"seconds":0}', 0, 12),
+                                             ('{"seconds":-5}', 0, 12)], ids=["none", "no-seconds", "zero", "negative"])
 def test_an_extension_defaults_and_clamps_its_seconds(broker, queue, body, least, most):
     """The default is 60 seconds, and values below 1 are treated as 1."""
     wire.push(broker, queue, 1)

@@ -86,9 +86,10 @@ async def test_a_push_creates_its_queue_and_partition(client, queue):
     assert payloads(await client.queue(queue).partition("never-seen").timeout_millis(10_000).pop()) == ["first"]
 
 
-def test_a_non_uuid_trace_id_does_not_fail_the_push(broker, queue):
-    response = broker.push([{"queue": queue, "payload": {"n": 1}, "traceId": "not-a-uuid"}])
-    assert statuses(response) == ["queued"]
+@with_client()
+async def test_a_non_uuid_trace_id_does_not_fail_the_push(client, broker, queue):
+    """The client leaves it out."""
+    assert statuses(await push(client, queue, {"data": {"n": 1}, "traceId": "not-a-uuid"})) == ["queued"]
     message = broker.pop(queue)["messages"][0]
     assert message["data"] == {"n": 1} and message["traceId"] is None
 

@@ -121,13 +121,13 @@ def test_counts_replace_the_results(broker):
     assert broker.post(PUSH, encode_push_binary([batch], counts=True)).json() == {"count": 3, "queued": 2, "duplicate": 1, "error": 0}
     assert broker.post(PUSH, encode_push_binary([], counts=True)).json()["count"] == 0
     first, second = ({key: m[key] for key in ("transactionId", "partitionId", "leaseId")} for m in broker.pop("q")["messages"])
-    head = {"operations": [{"type": "ack", **first}], "kv": [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True}], "x": 1}
+    head = {"operations": [{"type": "ack", **first}], "kv": [{"op": "put", "ns": "n", "key": "k", "value": 1, "forever": True, "x": 1}]}
     batch.queue = "out"
     response = broker.post(TRANSACTION, encode_transaction_frames(json.dumps(head).encode(), [batch], counts=True))
     result = response.json()
     assert (result["pushed"], result["duplicate"], result["acked"]) == (2, 1, 1)
     assert [(r["type"], r["index"]) for r in result["results"]] == [("kv", 4)]
-    assert response.headers["Queen-Ignored"] == "body.x"
+    assert response.headers["Queen-Ignored"] == "body.kv.x"
     acks = {"acknowledgments": [second, {**second, "transactionId": "unknown"}]}
     assert_rejected(broker.post("/api/v1/ack/batch", {**acks, "answer": "count"}), 400, "answer")
     counts = broker.post("/api/v1/ack/batch", {**acks, "answer": "counts"}).json()

@@ -93,7 +93,8 @@ def test_a_renewal_never_shortens_and_defaults_to_a_minute(broker):
     again = broker.post(path, {"seconds": 1}).json()
     assert first["success"] and again["renewed"] == 1
     assert again["newExpiresAt"] == first["newExpiresAt"]
-    assert broker.post(path, "{not json").json()["newExpiresAt"] > first["newExpiresAt"]
+    assert broker.post(path, "{not json").status_code == 400
+    assert broker.post(path, {}).json()["newExpiresAt"] > first["newExpiresAt"]
     assert got["messages"][0]["deliveryAttempt"] == 1
 
 

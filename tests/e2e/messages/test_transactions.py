@@ -217,9 +217,9 @@ def test_payloads_and_trace_ids_are_kept(broker):
     """Covers pushes inside and outside a transaction."""
     trace = "01b7c0df-1111-7222-8333-444455556666"
     body = ('{"operations":[{"type":"push","queue":"o","payload":{"a" : 1.50},"traceId":"%s"},'
-            '{"type":"push","queue":"o","payload":[],"traceId":"nope"}]}' % trace)
+            '{"type":"push","queue":"o","payload":[],"traceId":""}]}' % trace)
     assert broker.post("/api/v1/transaction", body).json()["success"] is True
-    broker.push([{"queue": "o", "payload": 1, "traceId": trace}, {"queue": "o", "payload": 1, "traceId": 7}])
+    broker.push([{"queue": "o", "payload": 1, "traceId": trace}, {"queue": "o", "payload": 1, "traceId": None}])
     response = broker.get("/api/v1/pop/queue/o")
     assert '{"a" : 1.50}' in response.text
     assert [m["traceId"] for m in response.json()["messages"]] == [trace, None, trace, None]

@@ -19,8 +19,11 @@ def test_every_route_names_an_unknown_parameter_and_field(broker):
     for path, methods in broker.get("/openapi.json").json()["paths"].items():
         for method in methods:
             response = broker.session.request(method, broker.url(path + "?typo=1"), json={**bodies.get(path, {}), "typo": 1})
-            # configure has `warnings`. The catalog discards a scan report and rejects a write, whatever fields Iceberg gives them.
-            body_is_exempt = path == "/api/v1/configure" or (method == "post" and path.startswith("/iceberg/"))
+            if path in ("/api/v1/transaction", "/streams/v1/cycle") or (method == "delete" and not path.startswith(("/api/v1/kv/", "/iceberg/"))):
+                assert response.status_code == 400 and "typo" in response.json()["error"], (method, path)
+                continue
+            # configure has `warnings` or rejects. The catalog discards a scan report and rejects a write, whatever fields Iceberg gives them.
+            body_is_exempt = path.endswith("/configure") or (method == "post" and path.startswith("/iceberg/"))
             expected = {"query.typo"} if body_is_exempt else {"query.typo", "body.typo"}
             assert set((ignored(response) or "").split(", ")) == expected, (method, path)
 
@@ -29,13 +32,11 @@ def test_nested_fields_and_unusable_values_are_named_and_payloads_are_not(broker
     put = {"op": "put", "ns": "n", "key": "k", "value": {"any": 1}, "forever": True}
     for path, body, names in [
         ("push", {"items": [ITEM]}, None),
-        ("push", {"items": [{**ITEM, "partiton": "p", "traceId": "7"}] * 2}, "body.items.partiton, body.items.traceId"),
-        ("ack/batch", {"acknowledgments": [{**ACK, "consumerGroup": "g"}], "status": "failed"},
-         "body.status, body.acknowledgments.consumerGroup"),
+        ("push", {"items": [{**ITEM, "priority": 1, "delay": 7}] * 2}, "body.items.priority, body.items.delay"),
+        ("ack/batch", {"acknowledgments": [{**ACK, "consumerGroup": "g"}], "error": "late"},
+         "body.error, body.acknowledgments.consumerGroup"),
         ("transaction", {"operations": [{"type": "push", "items": [{**ITEM, "delay": 1}]}], "kv": [put]}, "body.operations.items.delay"),
-        ("transaction", {"operations": [{"type": "push", **ITEM, "traceId": 7}]}, "body.operations.traceId"),
         ("kv", [{**put, "expected": 3}], "body.expected"),
-        ("lease/x/extend", {"seconds": "90"}, "body.seconds"),
         ("lease/x/extend", {}, None),
     ]:
         response = broker.post("/api/v1/" + path, body)
@@ -84,8 +85,6 @@ def test_a_failed_cycle_waits_for_retry_delay_and_dlq_is_rejected(broker):
     _, lease, _ = streams.take(broker)
     streams.committed(broker, query, partition, ack=streams.ack(lease, 1, "failed"))
     assert streams.take(broker) is None
-    skipped = streams.cycle(broker, query, partition, state_ops=[{"value": 1}], push_items=[{"payload": 1}])
-    assert ignored(skipped) == "body.state_ops, body.push_items"
 
 
 @with_client()

@@ -146,13 +146,13 @@ def audit_fields(broker, marker: str) -> dict[str, str]:
 
 
 def test_a_client_cannot_forge_or_hide_the_fields_of_an_audit_line(node):
-    forged, query = "x actor=token:alice status=200 %20", f"pad={'p' * 2000}&queue=hidden"
+    forged, query = "x actor=token:alice status=200 %20", f"consumerGroup=&consumerGroup={'p' * 2000}&queue=hidden"
     call(node, None, "DELETE", "/api/v1/resources/queues/forged?" + "p" * 2000, headers={"x-queen-tenant": forged})
     fields = audit_fields(node, "queues/forged")
     assert (fields["tenant_header"], fields["actor"], fields["status"]) == (forged, "anonymous", "401")
     assert fields["path"].endswith("p[truncated]")
     assert call(node, token(**CLAIMS, sub=forged + "\u2028\x7f"), "DELETE", "/api/v1/dlq?" + query).ok
-    fields = audit_fields(node, "/api/v1/dlq?pad")
+    fields = audit_fields(node, "/api/v1/dlq?consumerGroup")
     assert (fields["actor"], fields["path"]) == (f"token:{forged}\u2028\x7f", "/api/v1/dlq?" + query)
 
 

@@ -140,7 +140,7 @@ def test_state_is_filtered_and_sorted_by_bytes(broker):
     push(broker, 1)
     partition, _, _ = take(broker)
     ops = [upsert("b", {"windowEnd": 20}), upsert("a", {"windowEnd": 10}), upsert("ab", {"windowEnd": "10"}), upsert("é", [1]),
-           {"key": "none"}, {"type": "upsert"}, upsert("gone", 1), {"type": "delete", "key": "gone"}, {"type": "delete", "key": "never"}]
+           {"key": "none"}, upsert("gone", 1), {"type": "delete", "key": "gone"}, {"type": "delete", "key": "never"}]
     assert committed(broker, query, partition, state_ops=ops)["state_ops_applied"] == 8
     rows = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition}).json()["rows"]
     assert [row["key"] for row in rows] == ["a", "ab", "b", "none", "é"]
@@ -222,7 +222,7 @@ def test_state_pushes_and_ack_commit_together(broker):
     partition, lease = popped["partitionId"], popped["leaseId"]
     item = str(uuid.uuid4())
     response = cycle(broker, query, partition, consumer_group="", state_ops=[upsert("a", 1), upsert("b", 2)],
-                   push_items=[{"queue": "out", "partition": "c", "payload": {"sum": 31}}, {"payload": "skipped"},
+                   push_items=[{"queue": "out", "partition": "c", "payload": {"sum": 31}},
                                {"queue": "out", "data": [1]}, {"queue": "out", "messageId": item}],
                    ack=ack(lease, 3))
     body = response.json()
@@ -295,10 +295,9 @@ def test_without_a_leased_batch_there_is_nothing_to_ack(broker):
     query = query_of(broker)
     push(broker, 1)
     partition = broker.pop("in", "p", consumerGroup="someone", subscriptionMode="all")["partitionId"]
-    body = committed(broker, query, partition, state_ops=[upsert("k", 1)], ack=ack(""))
-    assert body["ack_result"] is None and state(broker, query, partition) == {"k": 1}
+    assert_rejected(broker, query, partition, "no_batch", ack=ack(""), state_ops=[upsert("j", 1)])
     _, lease, _ = take(broker)
-    committed(broker, query, partition, ack=ack(lease))
+    committed(broker, query, partition, ack=ack(lease), state_ops=[upsert("k", 1)])
     assert_rejected(broker, query, partition, "no_batch", ack=ack(""), state_ops=[upsert("k", 2)])
     assert state(broker, query, partition) == {"k": 1}
     assert committed(broker, query, partition, state_ops=[upsert("k", 3)], ack=None)["ack_result"] is None
