@@ -54,7 +54,7 @@ Result<std::optional<sink::Manifest>> LakeBucket::manifest_at(const std::string&
   auto bytes = get(key, kWindowManifestBytesMax);
   if (!bytes) return std::move(bytes).error();
   if (!*bytes) return std::optional<sink::Manifest>();
-  auto manifest = sink::parse_manifest(**bytes);
+  auto manifest = sink::parse_manifest_at(key, **bytes);
   if (!manifest) return std::move(manifest).error();
   return std::optional(*std::move(manifest));
 }

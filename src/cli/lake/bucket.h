@@ -34,7 +34,7 @@ class LakeBucket {
   void set_prefixes(std::map<std::uint64_t, std::string> prefixes) { prefixes_ = std::move(prefixes); }
   // Returns nullopt if the key does not exist. Errors: corrupt (larger than `bytes_max`).
   Result<std::optional<Bytes>> get(const std::string& key, std::uint64_t bytes_max);
-  // Returns nullopt if the window does not exist. Errors: corrupt (malformed manifest).
+  // Returns nullopt if the window does not exist. Errors: corrupt (see sink::parse_manifest_at()).
   Result<std::optional<sink::Manifest>> manifest(std::uint64_t k);
   Result<std::optional<sink::Manifest>> manifest_at(const std::string& key);
   // Returns the lowest existing window number greater than `k`.

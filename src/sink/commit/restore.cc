@@ -402,7 +402,7 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
   auto text = co_await get_manifest_text(context, lease, key);
   if (!text) co_return tl::unexpected(std::move(text.error()));
   if (!*text) co_return std::optional<Manifest>();
-  auto manifest = parse_manifest(**text);
+  auto manifest = parse_manifest_at(key, **text);
   if (!manifest) context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
   if (manifest && manifest->bounds != intent.bounds)
     co_return tl::unexpected(bucket_ahead(context.redo_path, key));

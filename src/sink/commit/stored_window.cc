@@ -84,7 +84,7 @@ Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease
   auto text = co_await get_manifest_text(context, lease, key);
   if (!text) co_return tl::unexpected(std::move(text.error()));
   if (!*text) co_return tl::unexpected(cannot_read(key, "no such key"));
-  auto manifest = parse_manifest(**text);
+  auto manifest = parse_manifest_at(key, **text);
   if (!manifest) co_return tl::unexpected(cannot_read(key, manifest.error().what));
   co_return std::move(*manifest);
 }

@@ -139,6 +139,18 @@ std::vector<std::string> queue_prefixes(const LakePath& path) {
   return {root_of(path, "") + "/", root_of(path, "_queen/") + "/"};
 }
 
+bool is_relative_key(std::string_view key) {
+  std::string segments = fmt::format("/{}/", key);
+  std::ranges::replace(segments, '\\', '/');
+  return segments.find("/../") != std::string::npos;
+}
+
+bool is_table_file_key(const LakePath& path, std::string_view key) {
+  LakePath any_prefix = path;
+  any_prefix.prefix.clear();
+  return key.substr(0, key.rfind('/')).ends_with(table_key(any_prefix) + "/metadata") && !is_relative_key(key);
+}
+
 std::string checkpoint_prefix(const LakePath& path) {
   return root_of(path, "_queen/") + "/checkpoint/";
 }

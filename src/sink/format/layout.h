@@ -68,6 +68,11 @@ std::string checkpoint_prefix(const LakePath& path);
 std::string table_key(const LakePath& path);
 // Returns the prefix of the queue's data objects, then that of its manifests and checkpoints.
 std::vector<std::string> queue_prefixes(const LakePath& path);
+// Returns whether an object store could resolve `key` to another folder: it has the segment `..`, between
+// slashes or backslashes.
+bool is_relative_key(std::string_view key);
+// Returns whether `key` is a metadata file of the queue's table, under this prefix or an earlier one.
+bool is_table_file_key(const LakePath& path, std::string_view key);
 // Returns the window number, or nullopt if `key` is not a valid checkpoint key of this queue.
 std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::string_view key);
 

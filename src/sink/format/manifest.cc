@@ -169,6 +169,29 @@ Result<Manifest> parse_manifest(std::string_view json) {
   return manifest;
 }
 
+Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json) {
+  constexpr std::string_view kSidecar = "/_queen";
+  auto manifest = parse_manifest(json);
+  if (!manifest) return manifest;
+  // `key` is `<prefix>/_queen<queue>/windows/<k>.json`, where <queue> is `/tenant=…/queue=…`.
+  const std::string_view root = key.substr(0, key.rfind("/windows/"));
+  const std::size_t sidecar = root.rfind(kSidecar);
+  if (sidecar == std::string_view::npos) return Error{Errc::corrupt, "this is not the key of a manifest"};
+  const std::string_view queue = root.substr(sidecar + kSidecar.size());
+  const std::string folder = fmt::format("{}{}/", root.substr(0, sidecar), queue);
+  for (const ManifestObject& object : manifest->objects) {
+    if (!object.key.starts_with(folder) || is_relative_key(object.key))
+      return Error{Errc::corrupt, fmt::format("the manifest names the object {}, which is outside {}",
+                                              json_string(object.key), folder)};
+  }
+  const std::string& previous = manifest->previous;
+  const std::string ending = fmt::format("{}{}/windows/{:010}.json", kSidecar, queue, manifest->bounds.k - 1);
+  if (!previous.empty() && (!previous.ends_with(ending) || is_relative_key(previous)))
+    return Error{Errc::corrupt, fmt::format("the manifest names {} as previous, which is not <prefix>{}",
+                                            json_string(previous), ending)};
+  return manifest;
+}
+
 std::string previous_manifest_key(const Manifest& manifest, std::string_view key) {
   if (!manifest.previous.empty()) return manifest.previous;
   return fmt::format("{}/{:010}.json", key.substr(0, key.rfind('/')), manifest.bounds.k - 1);

@@ -48,6 +48,10 @@ struct Manifest {
 std::string encode(const Manifest& manifest);
 // Unknown fields are ignored; `tenant` and `lost` may be absent. Errors: corrupt, naming the field.
 Result<Manifest> parse_manifest(std::string_view json);
+// Parses the manifest that is stored under `key`, for a reader that follows the keys in it. The reader's
+// credentials may reach more of the bucket than those of the manifest's author, so it is also corrupt if an
+// object is outside the data folder beside `key`, or if `previous` is not this queue's preceding manifest.
+Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json);
 
 // The key of the manifest of the window before that of `manifest`, whose own key is `key`.
 std::string previous_manifest_key(const Manifest& manifest, std::string_view key);

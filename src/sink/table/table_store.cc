@@ -31,9 +31,7 @@ Task<TableResult<Bytes>> TableStore::download(std::string location) {
   const auto key = iceberg::key_of(location, context_.sink.unit.bucket);
   if (!key) co_return table_damaged(location, "it is in another bucket");
   // Locations come from the bucket, and must not lead to the table of another queue or tenant.
-  LakePath any_prefix = context_.path;
-  any_prefix.prefix.clear();
-  if (!key->substr(0, key->rfind('/')).ends_with(table_key(any_prefix) + "/metadata"))
+  if (!is_table_file_key(context_.path, *key))
     co_return table_damaged(location, "it is not a file of this queue's table");
   auto content = co_await get_object(context_, lease_, *key, iceberg::kFileBytesMax);
   if (!content) co_return table_stopped(std::move(content.error()));

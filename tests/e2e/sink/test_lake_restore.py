@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import posixpath
 import shutil
 import subprocess
 import threading
@@ -317,3 +318,31 @@ def test_a_second_run_takes_over_and_stops_the_first(broker, bucket, relay, wind
     assert "another queenctl is running" in refusal(bucket, relay.endpoint)
     assert second[0]["restored"] == 1500
     assert stored(broker) == numbered(0, 2500)
+
+
+FOREIGN = [LakeLocation(QUEUE, prefix="other").data, LakeLocation("secrets").data, LakeLocation(QUEUE, tenant="another").data, PLACE.side,
+           PLACE.data + "../queue=secrets/"]
+
+
+@pytest.mark.parametrize("folder", FOREIGN)
+def test_no_reader_follows_a_manifest_to_an_object_outside_its_folder(broker, bucket, folder):
+    body, key = bucket.get(put_records(bucket, 1, [("p", "t", '"confidential"')])), folder + "w-0000000001-x.jsonl"
+    bucket.client.put_object(Bucket=bucket.name, Key=posixpath.normpath(key), Body=body)
+    manifest = json.loads(bucket.get(PLACE.manifest_key(1)))
+    manifest["objects"][0]["key"] = key
+    bucket.client.put_object(Bucket=bucket.name, Key=PLACE.manifest_key(1), Body=json.dumps(manifest))
+    for command in (["cat", QUEUE], ["verify", QUEUE], arguments(broker)):
+        done = ctl(bucket, *command)
+        assert done.returncode == 1 and "which is outside" in done.stdout + done.stderr and "confidential" not in done.stdout, done
+    assert broker.get(f"/api/v1/resources/queues/{encoded(QUEUE)}").status_code == 404
+
+
+def test_previous_does_not_lead_to_the_lake_of_another_tenant(broker, bucket):
+    foreign = LakeLocation(QUEUE, tenant="another")
+    put_records(bucket, 1, numbered(0, 2))
+    for key, body in bucket.objects().items():
+        bucket.client.delete_object(Bucket=bucket.name, Key=key)
+        bucket.client.put_object(Bucket=bucket.name, Key=key.replace(PLACE.tenant, "another"), Body=body.replace(PLACE.tenant.encode(), b"another"))
+    put_records(bucket, 2, numbered(2, 2), previous=foreign.manifest_key(1))
+    assert "window 1 is missing" in refusal(bucket, broker)
+    assert "as previous" in ctl(bucket, "verify", QUEUE).stdout

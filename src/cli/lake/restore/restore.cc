@@ -216,6 +216,9 @@ Expected<LakeRestoreReport> restore_lake(LakeBucket& bucket, HttpClient& client,
   auto windows = LakeWindows::find(bucket);
   if (!windows) return lake_failure(windows.error());
   if (hinted && *hinted) windows->expect(iceberg::snapshot_of(**hinted).value_or(0));
+  for (const auto& [k, prefix] : windows->prefixes())
+    if (prefix != bucket.path().prefix)
+      out.note(fmt::format("From window {}, the lake was under the earlier prefix {}", k, json_string(prefix)));
   return LakeRestore(bucket, *windows, client, options, out).run();
 }
 

@@ -44,6 +44,8 @@ Result<std::optional<std::string>> TableFiles::hinted_metadata() const {
 Result<Bytes> TableFiles::read(const std::string& location) const {
   const auto key = iceberg::key_of(location, name_);
   if (!key) return corrupt_file(location, "is not in bucket " + name_);
+  if (!sink::is_table_file_key(bucket_.path(), *key))
+    return corrupt_file(location, "is not a file of this queue's table");
   auto content = named(location, bucket_.get(*key, iceberg::kFileBytesMax));
   if (!content) return content.error();
   if (!*content) return corrupt_file(location, "not found in the bucket");
