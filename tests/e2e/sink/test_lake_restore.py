@@ -127,7 +127,8 @@ def test_a_restore_into_the_mirrored_queue_does_not_read_its_own_copies(make_bro
     records = [("p", "a", json.dumps(secret)), ("p", "b", "2.0")]
     PushRecorder(QUEUE).push(broker, records)
     wait_committed(broker, QUEUE, 2)
-    assert restore(bucket, broker)["restored"] == 2
+    assert "--allow-duplicate-rows" in refusal(bucket, broker)
+    assert restore(bucket, broker, "--allow-duplicate-rows")["restored"] == 2
     wait_committed(broker, QUEUE, 4)
     again = restore(bucket, broker)
     assert (again["restored"], again["restoredEarlier"]) == (0, 2)
@@ -135,6 +136,28 @@ def test_a_restore_into_the_mirrored_queue_does_not_read_its_own_copies(make_bro
     assert broker.terminate() == 0
     logs = [file.read_bytes() for file in (work / "data").rglob("*.qlog")]
     assert logs and not any(secret.encode() in log for log in logs)
+
+
+def test_a_restore_into_a_deleted_queue_whose_lake_continues_is_refused(make_broker, bucket):
+    broker = make_broker(**bucket.settings("*", **ICEBERG)).start()
+    PushRecorder(QUEUE).push(broker, numbered(0, 3))
+    wait_committed(broker, QUEUE, 3)
+    assert broker.session.delete(broker.url(f"/api/v1/resources/queues/{encoded(QUEUE)}")).ok
+    for settings in ({}, {"QUEEN_S3_PREFIX": "moved"}):  # after a restart, the status no longer lists the queue
+        for more in ([], ["--dry-run"], ["--skip-duplicates"]):
+            assert "in its lake and its table twice" in refusal(bucket, broker, *more)
+        assert broker.get(f"/api/v1/resources/queues/{encoded(QUEUE)}").status_code == 404
+        assert broker.terminate() == 0
+        broker.start(**settings)
+    assert "in its lake and its table twice" in refusal(bucket, broker)
+    assert restore(bucket, broker, "--into", "replay")["restored"] == 3
+
+    # A new lake of the same queue has none of these records, although it has a window with the same number.
+    other = make_broker("other", **bucket.settings("*", prefix="new", **ICEBERG)).start()
+    PushRecorder(QUEUE).push(other, numbered(10, 1))
+    wait_committed(other, QUEUE, 1)
+    assert restore(bucket, other)["restored"] == 3
+    wait_committed(other, QUEUE, 4)
 
 
 def test_objects_of_every_writer_generation_are_restored(broker, bucket):

@@ -2,9 +2,12 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <set>
+#include <utility>
 
 #include "base/text.h"
+#include "cli/framework/json_view.h"
 #include "cli/framework/progress.h"
 #include "cli/lake/connection.h"
 #include "cli/lake/table/files.h"
@@ -36,6 +39,7 @@ class LakeRestore {
         windows_(windows),
         options_(options),
         out_(out),
+        client_(client),
         target_(client, options.into, options.on_duplicate),
         report_{.into = options.into, .dry_run = options.dry_run} {}
 
@@ -43,6 +47,7 @@ class LakeRestore {
     const auto exists = load_cursor();
     if (!exists) return exists.error();
     if (const Status planned = plan(); !planned) return lake_failure(planned.error());
+    if (const Outcome checked = check_not_mirrored(); !checked.ok()) return checked;
     if (!options_.dry_run)
       if (const Outcome claimed = claim(*exists); !claimed.ok()) return claimed;
     report_.earlier = start_.restored;
@@ -142,6 +147,35 @@ class LakeRestore {
     return {};
   }
 
+  // A queue's lake outlives the queue, and the sink appends restored records to it like any others. The
+  // broker continues this lake if it has committed the same window, under whatever prefix or bucket.
+  Outcome check_not_mirrored() const {
+    const std::uint64_t k = start_.next.window;
+    if (options_.allow_duplicate_rows || options_.into != bucket_.path().queue || k >= end_) return {};
+    const auto manifest = windows_.read(k);
+    if (!manifest) return lake_failure(manifest.error());
+    const auto response = client_.send({.path = fmt::format("/api/v1/lake/queues/{}/windows?limit=1&before={}",
+                                                            percent_encode_name(options_.into), k + 1)});
+    if (!response) return response.error();
+    if (response->status == 404) return {};  // the tenant has no sink
+    if (!response->ok()) return failure_of(*response);
+    const JsonView committed(response->body);
+    const auto is_same = [&](const JsonView& window) {
+      return window["start"].text() == iso_micros(manifest->bounds.t_start) &&
+             window["end"].text() == iso_micros(manifest->bounds.t_end);
+    };
+    // The broker does not show a window that is under an earlier prefix.
+    const auto may_be_same = [k](const JsonView& number) { return std::cmp_equal(number.integer(), k); };
+    if (std::ranges::none_of(committed["windows"].elements(), is_same) &&
+        std::ranges::none_of(committed["unreadable"].elements(), may_be_same))
+      return {};
+    return {Exit::user,
+            fmt::format("the broker's sink has already mirrored window {} of queue {}, so the restored records "
+                        "would be in its lake and its table twice. Restore --into another queue, or accept "
+                        "that with --allow-duplicate-rows",
+                        k, options_.into)};
+  }
+
   Outcome claim(bool queue_exists) {
     const bool resume = resumes();
     if (!queue_exists) {
@@ -199,6 +233,7 @@ class LakeRestore {
   const LakeWindows& windows_;
   const LakeRestoreOptions& options_;
   const Output& out_;
+  HttpClient& client_;
   TargetQueue target_;
   LakeRestoreReport report_;
   RestoreCursor start_;    // where this run began
