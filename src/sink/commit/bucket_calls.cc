@@ -9,6 +9,8 @@ namespace {
 // Minimum delay between requests for the same key, even while draining.
 constexpr std::int64_t kStoreWaitUs = kSecondUs;
 constexpr int kKeysPerPage = 1000;
+constexpr std::int64_t kListFailingUs = 15 * kSecondUs;
+constexpr int kListRetriesMax = 6;  // for a bucket so slow that every HEAD seems to have been retried
 
 template <class T, class Request>
 Task<tl::expected<T, RunStop>> read_with_retries(QueueContext& context, Lease& lease, std::string what,
@@ -44,30 +46,54 @@ Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, 
   co_return std::nullopt;
 }
 
-Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
-                                                                std::string prefix) {
-  std::vector<std::string> keys;
-  std::uint64_t key_bytes = 0;
-  std::string after;
+Task<tl::expected<std::optional<s3::Listing>, RunStop>> list_page(QueueContext& context, Lease& lease,
+                                                                  std::string prefix, std::string after) {
+  const std::string any_key = manifest_key(context.path, 1);
+  std::int64_t failing_since_us = context.now_us();
   Backoff backoff;
   while (!lease.lost()) {
     auto page = co_await context.sink.store.list(prefix, after, kKeysPerPage);
-    if (!page.ok()) {
-      auto stop = co_await wait_to_retry(context, lease, backoff, "list " + prefix, *page.error);
-      if (stop) co_return tl::unexpected(std::move(*stop));
-      continue;
+    if (page.ok()) co_return std::move(page.value);
+    if (lease.lost()) break;
+    const std::string message = format_error("list", *page.error);
+    context.record_error("list_failed", message);
+    if (context.interrupt.any()) co_return tl::unexpected(RunStop{QueueState::drained, ""});
+    // An outage of the whole bucket is no reason to do without the listing. A HEAD that was retried shows one.
+    const std::int64_t sent_us = context.now_us();
+    auto head = co_await head_object(context, lease, any_key);
+    if (!head) co_return tl::unexpected(std::move(head.error()));
+    if (context.now_us() - sent_us >= kStoreWaitUs) failing_since_us = context.now_us();
+    if (context.now_us() - failing_since_us >= kListFailingUs || backoff.attempts() == kListRetriesMax) {
+      context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", message}});
+      co_return std::optional<s3::Listing>();
     }
-    const s3::Listing& listing = *page.value;
+    const std::int64_t wait = backoff.next_us(context.sink.random, page.error->retry_after_us);
+    co_await context.interrupt.pause(std::max(kStoreWaitUs, wait));
+  }
+  co_return tl::unexpected(lost_lease());
+}
+
+Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
+                                                                               Lease& lease, std::string prefix) {
+  using Keys = std::optional<std::vector<std::string>>;
+  std::vector<std::string> keys;
+  std::uint64_t key_bytes = 0;
+  std::string after;
+  while (true) {
+    auto page = co_await list_page(context, lease, prefix, after);
+    if (!page) co_return tl::unexpected(std::move(page.error()));
+    if (!*page) co_return Keys();
+    const s3::Listing& listing = **page;
     for (const std::string& key : listing.keys) key_bytes += key.size();
     if (key_bytes > download_bytes_max(context.sink.unit, context.sink.node))
       co_return tl::unexpected(cannot_read(prefix, "the listing exceeds a quarter of QUEEN_S3_MEMORY_MB"));
     keys.insert(keys.end(), listing.keys.begin(), listing.keys.end());
-    if (!listing.truncated && !listing.stuck) co_return keys;
-    if (listing.stuck || listing.keys.empty() || keys.back() <= after)
-      co_return tl::unexpected(cannot_read(prefix, "the listing does not advance"));
+    if (!listing.truncated && !listing.stuck) co_return Keys(std::move(keys));
+    if (listing.stuck || listing.keys.empty() || keys.back() <= after) break;
     after = keys.back();
   }
-  co_return tl::unexpected(lost_lease());
+  context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", "the listing does not advance"}});
+  co_return Keys();
 }
 
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,

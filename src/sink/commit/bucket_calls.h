@@ -26,9 +26,16 @@ RunStop cannot_read(std::string_view key, std::string_view why);
 Task<std::optional<RunStop>> wait_to_retry(QueueContext& context, Lease& lease, Backoff& backoff,
                                            std::string what, s3::S3Error error);
 
-// All keys that start with `prefix`.
-Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
-                                                                std::string prefix);
+// Shipping must not depend on LIST. These two log a warning and return nullopt if it has failed for 15 s
+// while the bucket answers other requests.
+
+// One page of the keys that start with `prefix` and follow `after`.
+Task<tl::expected<std::optional<s3::Listing>, RunStop>> list_page(QueueContext& context, Lease& lease,
+                                                                  std::string prefix, std::string after);
+// All keys that start with `prefix`. Also nullopt if the listing does not advance.
+Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
+                                                                               Lease& lease, std::string prefix);
+
 // The object, or its size in bytes; nullopt if the key is absent.
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,
                                                              const std::string& key, std::uint64_t bytes_max);

@@ -3,8 +3,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <numeric>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "base/invariant.h"
@@ -52,6 +54,29 @@ const StoredObject* find_shorter_object(const WindowPlan& plan,
     if (object != stored.end()) return &object->second;
   }
   return nullptr;
+}
+
+// Adds the key of each partition's object under layout per-partition. `offsets` are in the order of a window.
+void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange> offsets,
+                        const std::function<std::string(const PartitionRun*)>& key_of) {
+  std::map<std::string_view, PartitionRun> runs;
+  for (const OffsetRange& range : offsets)
+    runs.try_emplace(range.partition, PartitionRun{range.partition, range.from, 0}).first->second.last_offset =
+        range.to;
+  for (const auto& [partition, run] : runs) keys.insert(key_of(&run));
+}
+
+// The keys that the first attempt at a window has, as far as its intent tells, and those of this attempt.
+std::set<std::string> possible_keys(const UploadAction& action, const ObjectSpec& spec, Align align) {
+  const auto key_of = [&](const PartitionRun* run) {
+    return data_key(spec.path, align, action.redo->bounds, lake::extension(spec.format.kind), run);
+  };
+  if (spec.format.layout == Layout::merged) return {key_of(nullptr)};
+  std::set<std::string> keys;
+  add_partition_keys(keys, offsets_of(*action.plan), key_of);
+  if (const auto& details = action.redo->details)
+    add_partition_keys(keys, std::span(details->offsets).subspan(details->lost_ranges), key_of);
+  return keys;
 }
 
 }  // namespace
@@ -236,9 +261,24 @@ Task<void> CommitSequence::delay_at_boundary(const UploadAction& action) {
   co_await context_.interrupt.pause(random_delay_us(context_.sink.random, kBoundaryJitterUs));
 }
 
-Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(WindowBounds bounds, Align align,
+Task<tl::expected<std::vector<std::string>, RunStop>> CommitSequence::find_stored_keys(
+    const UploadAction& action, const ObjectSpec& spec, Align align) {
+  auto listed = co_await list_keys(context_, lease_, window_prefix(spec.path, align, action.redo->bounds));
+  if (!listed) co_return tl::unexpected(std::move(listed.error()));
+  if (*listed) co_return std::move(**listed);
+  std::vector<std::string> found;
+  const std::set<std::string> possible = possible_keys(action, spec, align);
+  for (const std::string& key : possible) {
+    auto bytes = co_await head_object(context_, lease_, key);
+    if (!bytes) co_return tl::unexpected(std::move(bytes.error()));
+    if (*bytes) found.push_back(key);
+  }
+  co_return found;
+}
+
+Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAction& action, Align align,
                                                                  Upload& upload) {
-  auto keys = co_await list_keys(context_, lease_, window_prefix(upload.spec.path, align, bounds));
+  auto keys = co_await find_stored_keys(action, upload.spec, align);
   if (!keys) co_return std::move(keys.error());
   std::uint64_t kept_bytes = 0;
   for (const std::string& key : *keys) {
@@ -291,11 +331,11 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
     spec.align = *parse_align(intent.details->align);
     redo_records_ = intent.details->records;
   }
-  auto stop = co_await keep_stored_objects(intent.bounds, spec.align, upload);
+  auto stop = co_await keep_stored_objects(action, spec.align, upload);
   // An intent of an earlier version does not say whether its keys have `hour=`.
   const Align other = spec.align == Align::day ? Align::hour : Align::day;
   if (!stop && !intent.details && upload.kept.empty())
-    stop = co_await keep_stored_objects(intent.bounds, other, upload);
+    stop = co_await keep_stored_objects(action, other, upload);
   if (const StoredObject* object = intent.details ? find_shorter_object(*action.plan, upload.kept) : nullptr)
     co_return bucket_ahead(spec.path, object->entry.key);
   // A complete redo does not need the stored objects, and replaces any that are unreadable.

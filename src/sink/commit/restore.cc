@@ -17,6 +17,7 @@ namespace queen::sink {
 namespace {
 
 constexpr int kListPage = 1000;
+constexpr int kThrottledListRetriesMax = 3;
 
 using Rows = std::vector<machine::KvFound>;
 
@@ -150,7 +151,7 @@ Task<std::optional<RunStop>> resolve_paths(QueueContext& context, Lease& lease, 
     const auto keys = co_await list_keys(context, lease, data_prefix);
     // A store that rejects the prefix has nothing under it.
     if (!keys && keys.error().state != QueueState::failed) co_return keys.error();
-    if (keys && !keys->empty()) context.path = *full;
+    if (keys && *keys && !(*keys)->empty()) context.path = *full;
   }
   context.redo_path = context.path;
   if (intent != nullptr && intent->details && intent->details->bucket == context.sink.unit.bucket)
@@ -168,8 +169,9 @@ std::uint64_t window_number(std::string_view key) {
   return k;
 }
 
-// The key of a data object of window `k` or later, under any alignment; empty if there is none. Such a window
-// starts at or after `t_end`, and keys sort by day, hour and window, so one request usually suffices.
+// The key of a data object of window `k` or later, under any alignment; empty if there is none, or if the
+// bucket cannot be listed. Such a window starts at or after `t_end`, and keys sort by day, hour and window, so
+// one request usually suffices.
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
                                                            std::uint64_t k, std::int64_t t_end) {
   const auto first_beside = [k](const std::string& key) {
@@ -177,19 +179,15 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
   };
   const std::string prefix = queue_prefixes(context.path).front();
   std::string after = first_beside(window_prefix(context.path, Align::hour, {k, t_end, t_end}));
-  Backoff backoff;
   while (true) {
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(std::move(*stop));
-    const auto page = co_await context.sink.store.list(prefix, after, kListPage);
-    if (!page.ok()) {
-      auto stop = co_await wait_to_retry(context, lease, backoff, "list " + prefix, *page.error);
-      if (stop) co_return tl::unexpected(std::move(*stop));
-      continue;
-    }
-    const std::vector<std::string>& keys = page.value->keys;
+    const auto page = co_await list_page(context, lease, prefix, after);
+    if (!page) co_return tl::unexpected(page.error());
+    if (!*page) co_return std::string();
+    const std::vector<std::string>& keys = (*page)->keys;
     for (const std::string& key : keys)
       if (window_number(key) >= k) co_return key;
-    if (!page.value->truncated || keys.empty() || keys.back() <= after) co_return std::string();
+    if (!(*page)->truncated || keys.empty() || keys.back() <= after) co_return std::string();
     after = window_number(keys.back()) == 0 ? keys.back() : std::max(keys.back(), first_beside(keys.back()));
   }
 }
@@ -245,8 +243,10 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
     if (interrupted(context, lease)) co_return std::nullopt;
     auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after, kListPage);
     if (!page.ok()) {
-      const bool again = co_await retry_if_throttled(context, lease, backoff, *page.error);
-      if (again) continue;
+      if (backoff.attempts() < kThrottledListRetriesMax) {
+        const bool again = co_await retry_if_throttled(context, lease, backoff, *page.error);
+        if (again) continue;
+      }
       warn_checkpoint(context, format_error("list", *page.error));
       co_return std::nullopt;
     }

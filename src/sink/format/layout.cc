@@ -139,6 +139,10 @@ std::vector<std::string> queue_prefixes(const LakePath& path) {
   return {root_of(path, "") + "/", root_of(path, "_queen/") + "/"};
 }
 
+std::string probe_key(std::string_view prefix) {
+  return fmt::format("{}/_queen/probe", prefix);
+}
+
 bool is_relative_key(std::string_view key) {
   std::string segments = fmt::format("/{}/", key);
   std::ranges::replace(segments, '\\', '/');

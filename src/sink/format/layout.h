@@ -68,6 +68,8 @@ std::string checkpoint_prefix(const LakePath& path);
 std::string table_key(const LakePath& path);
 // Returns the prefix of the queue's data objects, then that of its manifests and checkpoints.
 std::vector<std::string> queue_prefixes(const LakePath& path);
+// A key that is never written. Reading it shows whether the bucket responds.
+std::string probe_key(std::string_view prefix);
 // Returns whether an object store could resolve `key` to another folder: it has the segment `..`, between
 // slashes or backslashes.
 bool is_relative_key(std::string_view key);

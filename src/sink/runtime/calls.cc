@@ -4,6 +4,8 @@
 
 #include <coroutine>
 
+#include "sink/format/layout.h"
+
 namespace queen::sink {
 namespace {
 
@@ -138,6 +140,12 @@ Task<s3::Outcome<s3::Listing>> StoreCalls::list(std::string prefix, std::string 
   };
   auto awaiter = callback_result<Value>(executor_, start);
   co_return co_await awaiter;
+}
+
+Task<std::optional<s3::S3Error>> StoreCalls::probe(std::string prefix) {
+  constexpr std::uint64_t kProbeBytesMax = 1024;
+  auto read = co_await get(probe_key(prefix), kProbeBytesMax);
+  co_return std::move(read.error);
 }
 
 std::string format_error(std::string_view what, const CallError& error) {

@@ -38,6 +38,8 @@ class StoreCalls {
   Task<s3::Outcome<std::optional<Bytes>>> get(std::string key, std::uint64_t bytes_max);
   Task<s3::Outcome<std::optional<std::uint64_t>>> head(std::string key);
   Task<s3::Outcome<s3::Listing>> list(std::string prefix, std::string start_after, int max_keys);
+  // Reads probe_key(), and returns the error if that fails. Unlike HEAD, GET fails if the bucket is missing.
+  Task<std::optional<s3::S3Error>> probe(std::string prefix);
   s3::ObjectStore& store() { return store_; }
 
  private:

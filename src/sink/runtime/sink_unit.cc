@@ -139,9 +139,18 @@ Task<bool> SinkUnit::probe_bucket() {
   while (!interrupt_.stopping()) {
     probing_ = true;
     auto page = co_await sink_.store.list(sink_.unit.prefix + "/", "", 1);
+    bool reachable = page.ok();
+    // A 4xx status means wrong settings or permissions. Shipping does not depend on LIST otherwise.
+    if (!reachable && page.error->status != 0 && page.error->status / 100 != 4) {
+      const auto error = co_await sink_.store.probe(sink_.unit.prefix);
+      reachable = !error;
+      if (reachable)
+        sink_.log.warn("listing_skipped",
+                       {{"prefix", sink_.unit.prefix}, {"error", format_error("list", *page.error)}});
+    }
     probing_ = false;
     const std::int64_t at = sink_.executor.clock().wall_us();
-    if (page.ok()) {
+    if (reachable) {
       sink_.board.set_bucket({.reachable = true, .error = "", .checked_at_us = at});
       if (failed) sink_.log.info("bucket_reachable", {{"bucket", sink_.unit.bucket}});
       co_return true;
