@@ -220,13 +220,8 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the requests from {{ $labels.cluster }} to the bucket fail.'
           runbook: docs/operations/runbook.md#queensinkbucketerrors
 
-      # The second term covers a node that takes over a queue and finds a loss before its next scrape.
       - alert: QueenSinkLostRecords
-        expr: |-
-          sum by (cluster, tenant, queue) (
-            increase(queen_s3_records_lost_total[1h]) > 0
-            or (queen_s3_records_lost_total > 0 unless queen_s3_records_lost_total offset 1h)
-          )
+        expr: max by (cluster, tenant, queue) (queen_s3_unacknowledged_lost_records) > 0
         labels: {severity: critical}
         annotations:
           summary: 'Records of {{ $labels.queue }} were removed before they reached the bucket.'

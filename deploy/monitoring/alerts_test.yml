@@ -363,10 +363,9 @@ tests:
   - name: QueenSinkLostRecords
     interval: 1m
     input_series:
-      - {series: 'queen_s3_records_lost_total{cluster="a", instance="n1", queue="old"}', values: 4x80}
-      - {series: 'queen_s3_records_lost_total{cluster="a", instance="n1", queue="orders"}', values: 0x70 5x9}
-      - {series: 'queen_s3_records_lost_total{cluster="a", instance="n2", queue="orders"}', values: 0x80}
-      - {series: 'queen_s3_records_lost_total{cluster="a", instance="n2", queue="moved"}', values: _x71 5x9}
+      - {series: 'queen_s3_unacknowledged_lost_records{cluster="a", instance="n1", queue="acknowledged"}', values: 4x10 stale}
+      - {series: 'queen_s3_unacknowledged_lost_records{cluster="a", instance="n1", queue="orders"}', values: _x71 5x9}
+      - {series: 'queen_s3_unacknowledged_lost_records{cluster="a", instance="n2", queue="orders"}', values: _x71 5x9}
     alert_rule_test:
       - {alertname: QueenSinkLostRecords, eval_time: 69m, exp_alerts: []}
     promql_expr_test:
@@ -374,4 +373,3 @@ tests:
         eval_time: 72m
         exp_samples:
           - {labels: '{cluster="a", queue="orders"}', value: 1}
-          - {labels: '{cluster="a", queue="moved"}', value: 1}

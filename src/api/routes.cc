@@ -187,6 +187,8 @@ constexpr std::array kRoutes = {
           handle_lake<LakeRoute::get_columns>},
     Route{Method::put, "/api/v1/lake/queues/:queue/columns", Access::read_write,
           handle_lake<LakeRoute::put_columns>},
+    Route{Method::del, "/api/v1/lake/queues/:queue/loss", Access::admin,
+          handle_lake<LakeRoute::acknowledge_loss>},
     Route{Method::get, "/iceberg/v1/config", Access::read_only, handle_lake<LakeRoute::config>},
     Route{Method::get, "/iceberg/v1/namespaces", Access::read_only, handle_lake<LakeRoute::list_namespaces>},
     Route{Method::get, "/iceberg/v1/namespaces/:namespace", Access::read_only,

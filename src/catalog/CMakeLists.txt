@@ -5,6 +5,7 @@ queen_add_module(catalog
   rest/namespaces.cc
   rest/tables.cc
   routes/columns.cc
+  routes/loss.cc
   routes/node_report.cc
   routes/status.cc
   routes/windows.cc)

@@ -30,6 +30,8 @@ Handler handler_of(LakeRoute route) {
       return {get_columns, Handler::caught_up};
     case LakeRoute::put_columns:
       return {put_columns, Handler::caught_up_on_admin_thread};
+    case LakeRoute::acknowledge_loss:
+      return {acknowledge_loss, Handler::caught_up};
     case LakeRoute::config:
       return {get_config, Handler::at_once};
     case LakeRoute::list_namespaces:
@@ -54,7 +56,8 @@ std::optional<http::Response> loading_response(LakeRoute route) {
   constexpr const char* kMessage = "this node has not loaded the settings of the S3 sink yet; retry";
   if (route == LakeRoute::status || route == LakeRoute::report_metrics || route == LakeRoute::unsupported)
     return std::nullopt;
-  if (route == LakeRoute::windows || route == LakeRoute::get_columns || route == LakeRoute::put_columns)
+  if (route == LakeRoute::windows || route == LakeRoute::get_columns || route == LakeRoute::put_columns ||
+      route == LakeRoute::acknowledge_loss)
     return api::error_response("lake_unavailable", kMessage);
   return iceberg_error(503, "ServiceUnavailableException", kMessage);
 }

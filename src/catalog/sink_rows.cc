@@ -59,4 +59,19 @@ std::vector<std::string> SinkRows::committed_queues() const {
   return names;
 }
 
+std::map<std::string, std::uint64_t> SinkRows::unacknowledged_losses() const {
+  broker::KvListQuery query{
+      .ns = std::string(machine::kSinkNamespace), .prefix = sink::loss_count_prefix(sink_), .after = ""};
+  sink::LossCounts counts;
+  for (bool more = true; more;) {
+    const auto page = broker::KvReads(broker_.queries().state()).list(tenant_, query, 0);
+    for (const broker::KvListed& row : page.rows) {
+      query.after = row.key;
+      counts.add(row.key, row.row.value);
+    }
+    more = page.truncated;
+  }
+  return counts.unacknowledged();
+}
+
 }  // namespace queen::catalog

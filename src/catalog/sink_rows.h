@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -28,13 +29,15 @@ class SinkRows {
   // Returns nullopt before the queue's first commit. Errors: corrupt.
   Result<std::optional<CommitPointer>> pointer(const std::string& queue) const;
 
-  // The next two scan the store, so call them on an admin thread.
+  // The following methods scan the store, so call them on an admin thread.
 
   // Returns the names of the tenant's queues.
   std::vector<std::string> live_queues() const;
   // Returns the queues that have a commit pointer, in byte order. That includes deleted queues, unless the
   // name is so long that the pointer's key holds only its hash.
   std::vector<std::string> committed_queues() const;
+  // See sink::LossCounts::unacknowledged().
+  std::map<std::string, std::uint64_t> unacknowledged_losses() const;
 
  private:
   broker::Broker& broker_;

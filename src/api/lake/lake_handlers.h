@@ -13,6 +13,7 @@ enum class LakeRoute : std::uint8_t {
   windows,
   get_columns,
   put_columns,
+  acknowledge_loss,
   // The Iceberg REST catalog. A HEAD request goes to the route that loads the resource.
   config,
   list_namespaces,

@@ -29,7 +29,12 @@ constexpr std::array kPutColumnsResponses = {
     ResponseDoc{200, "The columns are stored.", kColumns}, kNoSink,
     ResponseDoc{409, "A column would change, the version is stale, or the sink does not write Parquet.",
                 kError}};
-constexpr std::array kPutColumnsErrors = {429, 507};
+constexpr std::array kWriteErrors = {429, 507};
+constexpr std::array kLossResponses = {
+    ResponseDoc{200, "What this request has acknowledged.",
+                R"({"type":"object","properties":{"queue":{"type":"string"},"recordsLost":{"type":"integer"},)"
+                R"("lossUnknown":{"type":"boolean"}},"required":["queue","recordsLost","lossUnknown"]})"},
+    ResponseDoc{404, "The tenant has no sink.", kError}};
 
 constexpr std::string_view kObject = R"({"type":"object"})";
 constexpr ResponseDoc kResult{200, "The result that the Iceberg REST specification defines.", kObject};
@@ -77,7 +82,17 @@ constexpr std::array kDocs = {
              kColumns,
              true,
              kPutColumnsResponses,
-             kPutColumnsErrors},
+             kWriteErrors},
+    RouteDoc{Method::del,
+             "/api/v1/lake/queues/:queue/loss",
+             "acknowledgeLakeLoss",
+             "lake",
+             "Acknowledge the records that never reached the lake",
+             {},
+             "",
+             false,
+             kLossResponses,
+             kWriteErrors},
     lake_doc(Method::get, "/iceberg/v1/config", "icebergGetConfig", "Show the catalog's configuration",
              kResults, kConfigQuery),
     lake_doc(Method::get, "/iceberg/v1/namespaces", "icebergListNamespaces", "List namespaces", kResults,

@@ -11,6 +11,7 @@ void list_windows(LakeRequest request);
 void get_columns(LakeRequest request);
 // Call it on an admin thread.
 void put_columns(LakeRequest request);
+void acknowledge_loss(LakeRequest request);
 
 inline http::Response lake_not_configured() {
   return api::error_response("lake_not_configured",

@@ -51,6 +51,13 @@ std::map<std::string, QueueStatus> combine_queues(const Reports& reports,
   return queues;
 }
 
+// The counts are replicated, so they are known without an owner or a bucket, and an acknowledgement shows at
+// once.
+void set_losses(std::map<std::string, QueueStatus>& queues, const SinkRows& rows) {
+  for (auto& [name, status] : queues) status.report.records_lost = 0;
+  for (const auto& [name, records] : rows.unacknowledged_losses()) queues[name].report.records_lost = records;
+}
+
 // Returns the report of the node that used the bucket last.
 NodeReport latest_bucket_report(const Reports& reports) {
   NodeReport latest;
@@ -132,7 +139,9 @@ std::string status_json(const LakeRequest& request, const sink::SinkStatus& loca
   out.add("lagAlarmSeconds", seconds_of(local.board.health.limit_us));
   bool ok = bucket.reachable.value_or(true);
   std::vector<std::string> rows;
-  for (const auto& [name, status] : combine_queues(reports, settings)) {
+  std::map<std::string, QueueStatus> queues = combine_queues(reports, settings);
+  set_losses(queues, request.rows());
+  for (const auto& [name, status] : queues) {
     ok = ok && status.report.healthy.value_or(true) && !status.report.loss_unknown;
     rows.push_back(queue_status_json(request, name, status));
   }

@@ -33,6 +33,7 @@ constexpr auto make_route_rules() {
       RouteRule{del, "/api/v1/consumer-groups/:group", queue_admin, Operation::configure},
       RouteRule{del, "/api/v1/consumer-groups/:group/queues/:queue", queue_admin, Operation::configure},
       RouteRule{put, "/api/v1/lake/queues/:queue/columns", queue_admin, Operation::configure},
+      RouteRule{del, "/api/v1/lake/queues/:queue/loss", queue_admin, Operation::configure},
       RouteRule{del, "/api/v1/dlq", queue_admin, Operation::configure},
       RouteRule{del, "/api/v1/messages/:partitionId/:transactionId", queue_admin, Operation::configure},
       RouteRule{post, "/api/v1/dlq/:id/replay", queue_admin, Operation::push, {}, kGrows},

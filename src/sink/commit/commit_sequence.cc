@@ -85,6 +85,7 @@ void CommitSequence::restored(const Restored& restored) {
   committed_version_ = restored.committed_version;
   intent_version_ = restored.intent_version;
   restored_at_us_ = context_.now_us();
+  lost_ = restored.lost;
   if (restored.point.committed) pointer_ = *restored.point.committed;
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
 }
@@ -109,21 +110,23 @@ std::optional<RunStop> CommitSequence::check_redo_supported(const Intent& intent
   return std::nullopt;
 }
 
-// Writes one row under the lease, retrying transient errors. Returns the row's new version.
+// Writes one row, and atomically `also`, under the lease, retrying transient errors. Returns the row's new version.
 Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char* what, std::string key,
                                                                       std::string value,
-                                                                      std::optional<std::uint64_t> expect) {
+                                                                      std::optional<std::uint64_t> expect,
+ std::optional<machine::KvOp> also) {
   Backoff backoff;
   while (true) {
     if (lease_.lost()) co_return tl::unexpected(lost_lease());
     std::vector<machine::KvOp> ops{expect ? kv_put_required(key, value, std::nullopt, *expect)
                                           : kv_put(key, value, std::nullopt)};
+    if (also) ops.push_back(*also);
     const std::uint64_t rolled_back = lease_.batches_rolled_back();
     auto written = co_await lease_.write_fenced(std::move(ops));
     if (lease_.batches_rolled_back() > rolled_back)
       context_.sink.shared.metrics.count_precondition_lost(context_.sink.tenant);
     if (written) {
-      const bool readable = written->size() == 1 && (*written)[0].applied && (*written)[0].row;
+      const bool readable = !written->empty() && (*written)[0].applied && (*written)[0].row;
       if (readable) co_return (*written)[0].row->version;
       co_return tl::unexpected(RunStop{QueueState::fenced, fmt::format("{}: {} was not written", what, key)});
     }
@@ -156,6 +159,37 @@ Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ran
   context_.sink.board.add_unknown_loss(key, loss);
   ++context_.sink.unknown_losses_written;
   co_return std::nullopt;
+}
+
+LossCount CommitSequence::loss_count_with(std::uint64_t uncommitted) const {
+  const std::uint64_t added = uncommitted - std::min(uncommitted, lost_.uncommitted);
+  return {lost_.queue, lost_.records + added, lost_.uncommitted + added, pointer_.k};
+}
+
+void CommitSequence::loss_count_stored(LossCount count) {
+  SinkContext& sink = context_.sink;
+  const std::uint64_t records = count.records - lost_.records;
+  lost_ = std::move(count);
+  sink.board.add_loss_count(loss_total_key(sink.unit.sink, context_.queue), encode(lost_));
+  if (records == 0) return;
+  sink.shared.metrics.count_lost(sink.tenant, context_.queue, records);
+  if (const auto suppressed = sink.limit.allow("loss", context_.now_us(), kLogIntervalUs))
+    context_.log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
+}
+
+Task<std::optional<RunStop>> CommitSequence::count_lost(std::uint64_t uncommitted) {
+  if (uncommitted <= lost_.uncommitted) co_return std::nullopt;
+  LossCount count = loss_count_with(uncommitted);
+  const std::string key = loss_total_key(context_.sink.unit.sink, context_.queue);
+  auto version = co_await fenced_put("kv loss count", key, encode(count), std::nullopt);
+  if (!version) co_return std::move(version.error());
+  loss_count_stored(std::move(count));
+  co_return std::nullopt;
+}
+
+// An intent with many partitions does not list all offsets, so a redo may miss more records than it can name.
+std::uint64_t CommitSequence::lost_in(const Manifest& manifest) const {
+  return std::max(count_of(manifest.lost), redo_records_ - std::min(redo_records_, manifest.records));
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
@@ -403,14 +437,23 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   }
   if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
-  co_return co_await write_pointer(std::move(next));
+  std::optional<LossCount> lost;
+  if (const std::uint64_t records = lost_in(manifest); records > 0 || lost_.uncommitted > 0) {
+    lost = loss_count_with(records);
+    lost->uncommitted -= records;
+    lost->k = action.k;
+  }
+  co_return co_await write_pointer(std::move(next), std::move(lost));
 }
 
-Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next) {
+Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::optional<LossCount> lost) {
   const std::string key = committed_key(context_.sink.unit.sink, context_.queue);
   const std::string value = encode(next);
-  auto version = co_await fenced_put("kv commit", key, value, committed_version_);
+  std::optional<machine::KvOp> count;
+  if (lost) count = kv_put(loss_total_key(context_.sink.unit.sink, context_.queue), encode(*lost), std::nullopt);
+  auto version = co_await fenced_put("kv commit", key, value, committed_version_, std::move(count));
   if (!version) co_return std::move(version.error());
+  if (lost) loss_count_stored(std::move(*lost));
   committed_version_ = *version;
   pointer_ = std::move(next);
   co_return std::nullopt;
@@ -440,12 +483,8 @@ void CommitSequence::committed(const EngineStatus& status) {
   INVARIANT(finished_.has_value(), "window {} was committed without an upload", status.k);
   const Manifest done = std::move(finished_->manifest);
   finished_.reset();
-  // An intent with many partitions does not list all offsets, so a redo may miss more records than it can
-  // name.
-  const std::uint64_t expected = std::max(std::exchange(redo_records_, 0), done.records);
-  const std::uint64_t lost = std::max(count_of(done.lost), expected - done.records);
-  context_.count_lost(lost);
-  context_.lost_counted -= lost;
+  const std::uint64_t lost = lost_in(done);
+  redo_records_ = 0;
   QueueRow& row = context_.row;
   row.windows_committed += 1;
   row.records += done.records;

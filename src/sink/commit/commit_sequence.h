@@ -2,6 +2,7 @@
 // checkpoint, in that order. Each step retries transient errors and returns a RunStop if the run must end.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -30,6 +31,14 @@ class CommitSequence {
   Task<std::optional<RunStop>> write_baseline(Baseline baseline);
   // Logs and stores ranges that may be lost, replacing the queue's earlier report. `ranges` is not empty.
   Task<std::optional<RunStop>> write_unknown_loss(OffsetRanges ranges);
+  // `uncommitted` records are lost and not yet in a committed manifest. Adds those not counted before to the
+  // queue's stored total, so a run that detects the same loss again adds nothing.
+  Task<std::optional<RunStop>> count_lost(std::uint64_t uncommitted);
+  // Forgets what an earlier run counted beyond `uncommitted`, which would otherwise hide a later loss. Call it
+  // once this run has examined every partition.
+  void limit_uncommitted_lost(std::uint64_t uncommitted) {
+    lost_.uncommitted = std::min(lost_.uncommitted, uncommitted);
+  }
   Task<std::optional<RunStop>> write_intent(IntentAction action);
   // Builds and uploads the window. Sets `adopted` if it found and used an earlier finished upload instead.
   Task<std::optional<RunStop>> upload(UploadAction action, bool& adopted);
@@ -71,12 +80,16 @@ class CommitSequence {
                                                                          const ObjectSpec& spec, Align align);
   Task<std::optional<RunStop>> keep_stored_objects(const UploadAction& action, Align align, Upload& upload);
   Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
-                                                        std::optional<std::uint64_t> expect);
+                                                        std::optional<std::uint64_t> expect,
+ std::optional<machine::KvOp> also = std::nullopt);
   Task<void> delay_at_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);
   Task<std::optional<RunStop>> store_intent(const Intent& intent);
-  Task<std::optional<RunStop>> write_pointer(Committed next);
+  Task<std::optional<RunStop>> write_pointer(Committed next, std::optional<LossCount> lost = std::nullopt);
+  LossCount loss_count_with(std::uint64_t uncommitted) const;
+  void loss_count_stored(LossCount count);
+  std::uint64_t lost_in(const Manifest& manifest) const;
 
   QueueContext& context_;
   Lease& lease_;
@@ -84,6 +97,7 @@ class CommitSequence {
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
   Committed pointer_;    // as stored; `k` is 0 if there is none
+  LossCount lost_;
   WindowFormat format_;  // of the intent that this run wrote last
   TableWriter table_{context_, lease_};
   std::int64_t restored_at_us_ = 0;  // monotonic

@@ -37,6 +37,8 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
              start_key(context.sink.unit.sink, context.queue),
              first_start_key(context.sink.unit.sink),
              baseline_key(context.sink.unit.sink, context.queue),
+             loss_total_key(context.sink.unit.sink, context.queue),
+             loss_acknowledged_key(context.sink.unit.sink, context.queue),
              mirror_key(context.sink.unit.sink, context.queue),
              mirror_all_key(context.sink.unit.sink)};
   Backoff backoff;
@@ -102,6 +104,21 @@ void load_coverage(QueueContext& context, const Rows& rows, Restored& out) {
     out.baseline = baseline.value_or(Baseline());
   }
   if (start) out.mirrored_since = *start;
+}
+
+// Call it after load_pointers(). The total continues from the acknowledged count if its own row is unusable.
+void load_loss_count(const QueueContext& context, const Rows& rows, Restored& out) {
+  const std::string& sink = context.sink.unit.sink;
+  out.lost.queue = context.queue;
+  for (const machine::KvFound& row : rows) {
+    if (!row.key.starts_with(loss_count_prefix(sink))) continue;
+    context.sink.board.add_loss_count(row.key, row.value);
+    const LossCount count = parse_loss_count(row.value).value_or(LossCount());
+    out.lost.records = std::max(out.lost.records, count.records);
+    // An earlier version commits windows without updating the row.
+    const bool current = count.k == (out.point.committed ? out.point.committed->k : 0);
+    if (current && row.key == loss_total_key(sink, context.queue)) out.lost.uncommitted = count.uncommitted;
+  }
 }
 
 // The intent of the window after the committed one; null if there is none.
@@ -375,6 +392,7 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
   if (auto corrupt = load_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*corrupt));
   load_coverage(context, *rows, out);
+  load_loss_count(context, *rows, out);
   auto stop = co_await resolve_start(context, lease, *rows, out);
   if (!stop) stop = co_await resolve_paths(context, lease, out.point);
   if (!stop && out.baseline && out.baseline->size() >= kBaselinePageEntries)

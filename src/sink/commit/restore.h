@@ -19,6 +19,7 @@ struct Restored {
   // A partition created from this time on belongs in the lake from offset 0. Log time, µs.
   std::int64_t mirrored_since = INT64_MAX;
   std::optional<Baseline> baseline;
+  LossCount lost;
 };
 
 // A baseline is stored in KV rows of this many partitions. All rows but the first are under this prefix.

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "base/text.h"
 #include "json/field_reader.h"
 
@@ -214,6 +216,36 @@ Result<UnknownLoss> parse_unknown_loss(std::string_view json) {
                    fields.count("from"), fields.count("to")};
   if (auto status = fields.status(); !status) return std::move(status).error();
   return loss;
+}
+
+std::string encode(const LossCount& count) {
+  return fmt::format(R"({{"queue": {}, "records": {}, "uncommitted": {}, "k": {}}})", json_string(count.queue),
+                     count.records, count.uncommitted, count.k);
+}
+
+Result<LossCount> parse_loss_count(std::string_view json) {
+  simdjson::dom::parser parser;
+  auto document = parse_json(parser, json, "the loss count");
+  if (!document) return std::move(document).error();
+  FieldReader fields("the loss count", *document);
+  LossCount count{fields.text("queue"), fields.count("records"), fields.count("uncommitted"), fields.count("k")};
+  if (auto status = fields.status(); !status) return std::move(status).error();
+  return count;
+}
+
+void LossCounts::add(std::string_view key, std::string_view json) {
+  const auto count = parse_loss_count(json);
+  if (!count) return;
+  Counts& counts = queues_[count->queue];
+  std::uint64_t& known = key.ends_with(":acknowledged") ? counts.acknowledged : counts.total;
+  known = std::max(known, count->records);
+}
+
+std::map<std::string, std::uint64_t> LossCounts::unacknowledged() const {
+  std::map<std::string, std::uint64_t> out;
+  for (const auto& [queue, counts] : queues_)
+    if (counts.total > counts.acknowledged) out[queue] = counts.total - counts.acknowledged;
+  return out;
 }
 
 std::string encode_baseline(const Baseline& baseline) {

@@ -108,6 +108,35 @@ std::string encode(const UnknownLoss& loss);
 // Errors: corrupt.
 Result<UnknownLoss> parse_unknown_loss(std::string_view json);
 
+// How many records of a queue the sink has ever found lost. Only the queue's owner writes the total. An
+// acknowledgement is a copy of it under another key, so neither can overwrite the other.
+struct LossCount {
+  std::string queue;
+  std::uint64_t records = 0;
+  // Those of `records` that no manifest up to window `k` names, and that the next run therefore finds again.
+  std::uint64_t uncommitted = 0, k = 0;
+  bool operator==(const LossCount&) const = default;
+};
+std::string encode(const LossCount& count);
+// Errors: corrupt.
+Result<LossCount> parse_loss_count(std::string_view json);
+
+// Combines the rows under loss_count_prefix(). Both counts of a queue only grow, so the rows may be added in
+// any order and more than once.
+class LossCounts {
+ public:
+  // Ignores a corrupt row.
+  void add(std::string_view key, std::string_view json);
+  // The lost records that no operator has acknowledged, for each queue that has some.
+  std::map<std::string, std::uint64_t> unacknowledged() const;
+
+ private:
+  struct Counts {
+    std::uint64_t total = 0, acknowledged = 0;
+  };
+  std::map<std::string, Counts> queues_;
+};
+
 // For partitions that are older than the mirroring of their queue: the first offset that belongs in the lake.
 // Errors: corrupt.
 using Baseline = std::map<std::string, std::uint64_t>;

@@ -90,6 +90,10 @@ std::string first_start_key(std::string_view sink);
 std::string clock_key(std::string_view sink);
 std::string unknown_loss_prefix(std::string_view sink);
 std::string unknown_loss_key(std::string_view sink, std::string_view queue);
+// Both keys start with the prefix.
+std::string loss_count_prefix(std::string_view sink);
+std::string loss_total_key(std::string_view sink, std::string_view queue);
+std::string loss_acknowledged_key(std::string_view sink, std::string_view queue);
 std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`
 std::string presence_key(std::string_view sink, std::string_view instance);
 

@@ -138,6 +138,11 @@ void StatusBoard::set_unknown_losses(UnknownLosses losses) {
   unknown_losses_ = std::move(losses);
 }
 
+void StatusBoard::add_loss_count(std::string_view key, std::string_view json) {
+  const std::lock_guard lock(mutex_);
+  loss_counts_.add(key, json);
+}
+
 void StatusBoard::health_begin(const std::string& queue, std::int64_t now_us) {
   const std::lock_guard lock(mutex_);
   health_.begin(queue, now_us);
@@ -177,14 +182,16 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
     // No run measures the lag of a failed queue, or of one that is stuck before its first commit.
     if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
   }
+  // A deleted queue has no row after a restart, but its losses must stay visible.
+  QueueRow deleted;
+  deleted.state = QueueState::missing;
   for (const auto& [key, loss] : unknown_losses_) {
     if (out.health.ok) out.health.queue = loss.queue;
     out.health.ok = false;
-    // A deleted queue has no row after a restart, but its health gauge must stay.
-    QueueRow deleted;
-    deleted.state = QueueState::missing;
-    out.queues.try_emplace(loss.queue, std::move(deleted)).first->second.healthy = false;
+    out.queues.try_emplace(loss.queue, deleted).first->second.healthy = false;
   }
+  for (const auto& [queue, records] : loss_counts_.unacknowledged())
+    out.queues.try_emplace(queue, deleted).first->second.records_lost = records;
   return out;
 }
 

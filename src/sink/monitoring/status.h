@@ -53,8 +53,8 @@ struct QueueRow {
   std::optional<std::int64_t> t_end, complete_through, safe_time, lag_us;
   bool redo = false;
   std::uint64_t buffered_bytes = 0, partitions = 0;
-  std::uint64_t windows_committed = 0, records = 0, bytes = 0,
-                records_lost = 0;                       // since the sink started here
+  std::uint64_t windows_committed = 0, records = 0, bytes = 0;  // since the sink started here
+  std::uint64_t records_lost = 0;  // in snapshots: found by any node, and not acknowledged
   std::optional<std::uint64_t> swept_partitions;        // count from the last complete full sweep
   std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
   std::optional<LastError> last_error;
@@ -93,6 +93,8 @@ class StatusBoard {
   // The sink is unhealthy while it has an unknown loss.
   void add_unknown_loss(const std::string& key, const UnknownLoss& loss);
   void set_unknown_losses(UnknownLosses losses);
+  // See LossCounts::add().
+  void add_loss_count(std::string_view key, std::string_view json);
 
   void health_begin(const std::string& queue, std::int64_t now_us);
   void health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
@@ -116,6 +118,7 @@ class StatusBoard {
   PlacementState placement_;
   Health health_;
   UnknownLosses unknown_losses_;
+  LossCounts loss_counts_;
 };
 
 // The supervisor's view of one sink.

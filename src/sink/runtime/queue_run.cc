@@ -90,6 +90,7 @@ Task<RunStop> QueueRun::run() {
       stop = co_await record_start();
       if (stop) break;
       stop = co_await verify_lost();
+      if (!stop) stop = co_await sequence_.count_lost(engine_->uncommitted_lost());
       if (!stop) stop = co_await record_baseline();
       if (!stop) co_await delete_tombstones();
       // A redo may yet find that the bucket is ahead, and then nothing must have been written.
@@ -298,9 +299,10 @@ Task<std::optional<RunStop>> QueueRun::perform_upload(UploadAction action) {
 }
 
 Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
+  const bool redone = engine_->redo().has_value();
+  if (!redone) sequence_.limit_uncommitted_lost(engine_->uncommitted_lost());
   auto stop = co_await sequence_.commit(action);
   if (stop) co_return stop;
-  const bool redone = engine_->redo().has_value();
   engine_->on_committed();
   sequence_.committed(engine_->status());
   recovery_.reset();
@@ -473,7 +475,6 @@ void QueueRun::publish() {
   row.complete_through = status.complete_through;
   row.redo = status.redo;
   if (!status.redo && status.safe_time) row.failing = false;
-  context_.count_lost(engine_->uncommitted_lost());
   row.buffered_bytes = status.buffered_weight;
   row.partitions = status.partitions;
   row.swept_partitions = status.swept_partitions;

@@ -185,7 +185,6 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   QueueRow& row = context_.row;
   row.held_by = std::move(holder);
   row.failing = false;
-  context_.lost_counted = 0;  // the other node commits the loss
   row.complete_through = row.safe_time = row.lag_us = std::nullopt;
   row.buffered_bytes = row.partitions = 0;
   row.redo = false;

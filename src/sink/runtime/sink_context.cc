@@ -40,15 +40,6 @@ void QueueContext::set_absent(bool now) {
   if (row.owned_here) sink_ticket = sink.claims.take();
 }
 
-void QueueContext::count_lost(std::uint64_t uncommitted) {
-  if (uncommitted <= lost_counted) return;
-  const std::uint64_t records = uncommitted - std::exchange(lost_counted, uncommitted);
-  row.records_lost += records;
-  sink.shared.metrics.count_lost(sink.tenant, queue, records);
-  if (const auto suppressed = sink.limit.allow("loss", now_us(), kLogIntervalUs))
-    log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
-}
-
 void QueueContext::report_memory(std::uint64_t bytes) {
   sink.shared.memory.report(memory_key, bytes);
 }

@@ -119,7 +119,6 @@ struct QueueContext {
   bool absent = false;                  // the queue does not exist and counts towards no share
   std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
   std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
-  std::uint64_t lost_counted = 0;       // records counted as lost that no committed manifest names yet
   std::uint64_t checkpoint_bytes = 0;   // restored positions whose partitions have not been discovered
   std::string hinted_table;             // the metadata file that this task last wrote a version hint for
 
@@ -133,9 +132,6 @@ struct QueueContext {
   void set_absent(bool now);
   // Sets the queue's last error. Logs each `event` at most once per 5 s across the sink.
   void record_error(const char* event, const std::string& message);
-  // `uncommitted` records are lost and not yet in a committed manifest. Counts those not counted before, so a
-  // run that detects the same loss again adds nothing.
-  void count_lost(std::uint64_t uncommitted);
   // Sets this queue's usage of the node's memory budget.
   void report_memory(std::uint64_t bytes);
   void set_checkpoint_bytes(std::uint64_t bytes);

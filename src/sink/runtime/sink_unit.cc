@@ -43,7 +43,7 @@ Task<void> SinkUnit::run(Registration registration) {
   TaskGroup background(sink_.executor);
   for (const std::string& queue : sink_.unit.queues) add_queue(queue);
   background.start(stop_on_exception(presence_.run(interrupt_)));
-  background.start(stop_on_exception(watch_unknown_losses()));
+  background.start(stop_on_exception(watch_losses()));
   background.start(stop_on_exception(rebalance_loop()));
   background.start(stop_on_exception(publish_placement()));
   if (sink_.unit.all_queues) background.start(stop_on_exception(watch_queues()));
@@ -186,8 +186,23 @@ Task<void> SinkUnit::watch_queues() {
   }
 }
 
-// Finds the reports of earlier runs and other nodes, and notices when an operator has deleted one.
-Task<void> SinkUnit::watch_unknown_losses() {
+Task<void> SinkUnit::load_loss_counts() {
+  machine::KvOp list;
+  list.kind = machine::KvKind::get_prefix;
+  list.ns = kKvNamespace;
+  list.prefix = loss_count_prefix(sink_.unit.sink);
+  for (bool more = true; more && !interrupt_.stopping();) {
+    std::vector<machine::KvOp> ops{list};
+    const auto response = co_await sink_.calls.kv(std::move(ops));
+    if (!response || response->ops.empty() || response->ops[0].rows.empty()) co_return;
+    for (const machine::KvFound& row : response->ops[0].rows) sink_.board.add_loss_count(row.key, row.value);
+    list.after = response->ops[0].rows.back().key;
+    more = response->ops[0].truncated;
+  }
+}
+
+// Finds the losses that earlier runs and other nodes have reported, and notices their acknowledgement.
+Task<void> SinkUnit::watch_losses() {
   machine::KvOp list;
   list.kind = machine::KvKind::get_prefix;
   list.ns = kKvNamespace;
@@ -204,6 +219,7 @@ Task<void> SinkUnit::watch_unknown_losses() {
         losses[row.key] = parse_unknown_loss(row.value).value_or(UnknownLoss());
       sink_.board.set_unknown_losses(std::move(losses));
     }
+    co_await load_loss_counts();
     co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
   }
 }

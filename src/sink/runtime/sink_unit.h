@@ -45,7 +45,8 @@ class SinkUnit {
                                                            const Registration& registration);
   Task<bool> probe_bucket();
   Task<void> watch_queues();
-  Task<void> watch_unknown_losses();
+  Task<void> watch_losses();
+  Task<void> load_loss_counts();
   Task<void> rebalance_loop();
   void rebalance();
   Task<void> publish_placement();

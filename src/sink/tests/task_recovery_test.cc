@@ -229,6 +229,42 @@ TEST(Lost, ExcludesWindowsCommittedSinceTheCheckpointAndIsCountedOnceWhenDetecte
   }
 }
 
+std::uint64_t lost_total(const TestEnv& env) {
+  return parse_loss_count(env.broker.live(loss_total_key("default", kQueue)).value().value).value().records;
+}
+
+TEST(Lost, IsStoredOnceAcrossACrashAtAnyPointAndAddsUp) {
+  for (const CrashPoint point : {CrashPoint::after_intent, CrashPoint::mid_upload, CrashPoint::after_upload,
+                                 CrashPoint::before_commit, CrashPoint::after_commit}) {
+    TestEnv env;
+    push(env, "a", 1);
+    crash_at(env, CrashPoint::after_commit);
+    for (std::uint64_t round = 1; round <= 2; ++round) {
+      push(env, "a", 8);
+      env.broker.at(kQueue).trim("a", 8 * round);
+      crash_at(env, point);
+      EXPECT_EQ(lost_total(env), 7 * round) << name_of(point);
+      Node node(env);
+      ASSERT_TRUE(commits(env, 1 + round));
+      env.run_for(30 * kSecond);
+      EXPECT_EQ(node.row().records_lost, 7 * round) << name_of(point);
+    }
+  }
+}
+
+// The row says that the next run will find five records again, but it does not.
+TEST(Lost, AnUncommittedCountThatIsNeverConfirmedHidesNoLaterLoss) {
+  TestEnv env;
+  env.broker.force_put(loss_total_key("default", kQueue), encode(LossCount{kQueue, 5, 5, 0}));
+  push(env, "a", 1);
+  crash_at(env, CrashPoint::after_commit);
+  push(env, "a", 3);
+  env.broker.at(kQueue).trim("a", 3);
+  Node node(env);
+  ASSERT_TRUE(commits(env, 2));
+  EXPECT_EQ(lost_total(env), 7U);
+}
+
 TEST(Lost, IsDetectedBeforeTheFirstCheckpoint) {
   TestEnv env;
   push(env, "a", 2);

@@ -7,6 +7,7 @@ import signal
 
 import pytest
 
+from ctl_runner import Ctl
 from harness import data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid, encoded
 from s3_proxy import ErrorResponse, Proxy
@@ -442,8 +443,46 @@ def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operato
     assert broker.terminate() == 0
     wait_row(broker.start(), k=2, state="filling")
     assert_reported()
-    delete_sink_row(broker, report["key"])
+    assert Ctl(broker).json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "lossUnknown": True}
     wait_until(lambda: sink_status(broker)["ok"])
+
+
+def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink):
+    broker = make_sink("*", RETENTION_INTERVAL="50")
+    queenctl, pushed = Ctl(broker), push_without_sink(broker, 1)
+    wait_row(broker.start(), k=1)
+
+    def lose(count: int) -> None:
+        pushed.push_generated(restart_without_sink(broker), count, 1)
+        expire_all(broker, "p 0", len(pushed.records))
+        assert broker.terminate() == 0
+        broker.start()
+
+    def assert_reported(lost: int) -> None:
+        wait_until(lambda: (broker.sink_row("q") or {}).get("recordsLost", 0), lambda found: found == lost, seconds=20)
+        assert sum(row["recordsLost"] for row in queenctl.json("s3", "status")["queues"]) == lost
+        findings = json.dumps(queenctl.json("doctor", status=2 if lost else 0))
+        assert (f"{lost} records were removed" in findings) == (lost > 0)
+        assert (f'queen_s3_unacknowledged_lost_records{{queue="q"}} {lost}\n' in broker.get("/metrics/prometheus").text) == (lost > 0)
+
+    lose(7)
+    wait_row(broker, k=2)
+    broker.kill9()
+    wait_row(broker.start(), k=2)
+    assert_reported(7)
+    assert queenctl.json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 7, "lossUnknown": False}
+    assert_reported(0)
+    assert queenctl.json("s3", "ack-loss", "q")["recordsLost"] == 0
+
+    lose(2)
+    wait_row(broker, k=3)
+    delete_queue(broker)
+    wait_until(lambda: sink_rows(broker, "deleted:") == [])
+    broker.kill9()
+    broker.start()
+    assert_reported(2)
+    assert "2" in queenctl("s3", "ack-loss", "q").stdout.split()
+    assert_reported(0)
 
 
 def test_a_permanent_row_in_place_of_the_lease_is_replaced(make_sink):

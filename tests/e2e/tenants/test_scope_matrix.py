@@ -23,7 +23,7 @@ CLASSES = {
     "state read": r"GET /((kv|timers)/.*|ephemeral/queues.*|openapi.json)",
     "state write": r"\w+ /(kv|timers|ephemeral|locks|streams).*|POST /traces",
     "read": r"GET /(resources|status/|analytics|consumer-groups|messages|dlq|traces|lake).*|POST /resources/kv/list|\w+ /iceberg/.*",
-    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|messages).*|PUT /lake/.*",
+    "admin": r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|messages).*|(PUT|DELETE) /lake/.*",
 }
 SCOPE_MAY = {"read": {"read", "state read"}, "consume": {"consume", "state read", "state write"},
              "produce": {"produce", "state read", "state write"}, "admin": {"admin", "read", "state read"}}

@@ -102,7 +102,7 @@ function* lakeQueueProblems(queue: LakeQueue): Generator<Problem> {
   if (queue.recordsLost || queue.lossUnknown)
     yield bad(
       `The lake lacks ${queue.recordsLost ? plural(queue.recordsLost, 'record') : 'records'} of ${queue.name}`,
-      'They were removed before they were copied. Set retentionSinkHold on the queue.',
+      'They were removed before they were copied. Set retentionSinkHold on the queue, then run queenctl s3 ack-loss.',
       link,
     );
 }
