@@ -29,6 +29,7 @@ queen_add_module(sink
   ownership/placement.cc
   ownership/presence.cc
   runtime/backoff.cc
+  runtime/bucket_monitor.cc
   runtime/calls.cc
   runtime/sink_supervisor.cc
   runtime/memory_budget.cc

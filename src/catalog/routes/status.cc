@@ -58,14 +58,19 @@ void set_losses(std::map<std::string, QueueStatus>& queues, const SinkRows& rows
   for (const auto& [name, records] : rows.unacknowledged_losses()) queues[name].report.records_lost = records;
 }
 
-// Returns the report of the node that used the bucket last.
-NodeReport latest_bucket_report(const Reports& reports) {
-  NodeReport latest;
+// Returns the report of a node that cannot reach the bucket, or else of the node that used it last.
+NodeReport bucket_report(const Reports& reports) {
+  const auto rank = [](const NodeReport& report) {
+    return std::pair(report.reachable == false, report.checked_at_us);
+  };
+  NodeReport chosen;
   for (const auto& [node, report] : reports) {
-    if (report && report->checked_at_us > latest.checked_at_us)
-      latest = {report->reachable, report->bucket_error, report->checked_at_us, {}};
+    if (!report || rank(*report) <= rank(chosen)) continue;
+    chosen = {report->reachable, report->bucket_error, report->checked_at_us, {}};
+    if (reports.size() > 1 && !chosen.bucket_error.empty())
+      chosen.bucket_error += fmt::format(" (on node {})", node.value);
   }
-  return latest;
+  return chosen;
 }
 
 // Other errors can name the node's files or the other nodes, which the proxy hides from tenants.
@@ -133,7 +138,7 @@ std::string status_json(const LakeRequest& request, const sink::SinkStatus& loca
   if (!request.lake) return out.add("ok", false).raw("queues", "[]").str();
 
   const sink::UnitSettings& settings = request.lake->settings();
-  const NodeReport bucket = latest_bucket_report(reports);
+  const NodeReport bucket = bucket_report(reports);
   add_settings(out, settings);
   out.raw("bucket", bucket_status_json(settings, bucket));
   out.add("lagAlarmSeconds", seconds_of(local.board.health.limit_us));

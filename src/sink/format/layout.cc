@@ -199,6 +199,12 @@ std::string first_start_key(std::string_view sink) {
 std::string clock_key(std::string_view sink) {
   return fmt::format("s3:{}:clock", sink);
 }
+std::string unreachable_key(std::string_view sink) {
+  return fmt::format("s3:{}:unreachable", sink);
+}
+std::string reachable_key(std::string_view sink) {
+  return fmt::format("s3:{}:reachable", sink);
+}
 std::string unknown_loss_prefix(std::string_view sink) {
   return fmt::format("loss-unknown:{}:", sink);
 }

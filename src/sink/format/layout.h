@@ -94,6 +94,8 @@ std::string unknown_loss_key(std::string_view sink, std::string_view queue);
 std::string loss_count_prefix(std::string_view sink);
 std::string loss_total_key(std::string_view sink, std::string_view queue);
 std::string loss_acknowledged_key(std::string_view sink, std::string_view queue);
+std::string unreachable_key(std::string_view sink);
+std::string reachable_key(std::string_view sink);
 std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`
 std::string presence_key(std::string_view sink, std::string_view instance);
 

@@ -121,6 +121,33 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
   // Any response for an object shows that the bucket is reachable. The probe evaluates its listing itself.
   if (attempt.status == 0 || !segment.empty()) bucket_.reachable = attempt.status != 0;
   if (!error.empty() && !segment.empty()) attempt_errors_[std::string(segment)] = {wall_us, error};
+  if (attempt.op == "list") return;
+  const bool probe = segment.empty();
+  if (attempt.error != nullptr) {
+    ++failures_.count;
+    if (failures_.first == 0) failures_.first = failures_.count;
+    failures_.probe_decides = failures_.probe_decides || probe || !attempt.error->retriable;
+    failures_.error = error;
+    return;
+  }
+  // The requests before and after the parts of an upload succeed even if no part does.
+  const bool progress = attempt.op != "multipart_create" && attempt.op != "multipart_abort";
+  if (probe ? failures_.probe_decides : progress) failures_ = {.count = failures_.count};
+}
+
+BucketFailures StatusBoard::failures() const {
+  const std::lock_guard lock(mutex_);
+  return failures_;
+}
+
+void StatusBoard::forget_failures() {
+  const std::lock_guard lock(mutex_);
+  failures_ = {.count = failures_.count};
+}
+
+void StatusBoard::set_yielding(bool yielding) {
+  const std::lock_guard lock(mutex_);
+  yielding_ = yielding;
 }
 
 void StatusBoard::set_placement(PlacementState placement) {
@@ -165,6 +192,7 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
                .placement = placement_,
                .health = health_.status(now_us),
                .unknown_losses = unknown_losses_};
+  if (yielding_ && failures_.first != 0) out.bucket = {false, failures_.error, bucket_.checked_at_us};
   for (auto& [name, row] : out.queues) {
     const auto attempt = attempt_errors_.find(row.key_segment);
     if (attempt != attempt_errors_.end() &&

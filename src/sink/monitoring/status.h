@@ -72,6 +72,15 @@ struct BucketState {
   std::string error;
   std::optional<std::int64_t> checked_at_us;  // wall clock
 };
+// The failed attempts of a node since its last successful one. Listings do not count.
+struct BucketFailures {
+  std::uint64_t count = 0;  // of all failed attempts so far
+  std::uint64_t first = 0;  // `count` at the first of the current failures; 0 if the last attempt succeeded
+  // A probe has failed too, or the error is not retried, so a successful probe ends the failures. Otherwise it
+  // proves nothing, because only uploads may be failing.
+  bool probe_decides = false;
+  std::string error = {};  // of the last one
+};
 struct PlacementState {
   std::uint64_t nodes = 1, queues = 0, share = 0, held = 0;
   std::optional<std::string> handing_off;
@@ -89,6 +98,10 @@ class StatusBoard {
   void set_bucket(BucketState bucket);
   // Publishes the result of an attempt while the client may still be retrying. `error` is empty on success.
   void record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us);
+  BucketFailures failures() const;
+  void forget_failures();
+  // While it is set, snapshots show the bucket as unreachable, even if it responds with errors.
+  void set_yielding(bool yielding);
   void set_placement(PlacementState placement);
   // The sink is unhealthy while it has an unknown loss.
   void add_unknown_loss(const std::string& key, const UnknownLoss& loss);
@@ -115,6 +128,8 @@ class StatusBoard {
   std::map<std::string, QueueRow> queues_;
   std::map<std::string, LastError> attempt_errors_;  // the latest, by QueueRow::key_segment
   BucketState bucket_;
+  BucketFailures failures_;
+  bool yielding_ = false;
   PlacementState placement_;
   Health health_;
   UnknownLosses unknown_losses_;

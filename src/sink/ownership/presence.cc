@@ -1,6 +1,7 @@
 #include "sink/ownership/presence.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "sink/format/documents.h"
 #include "sink/format/layout.h"
@@ -83,6 +84,11 @@ Task<void> Presence::run(Interrupt& interrupt) {
   const std::int64_t cadence = refresh_interval_us(lease_ttl_us_);
   Backoff backoff;
   while (!interrupt.stopping()) {
+    if (withdrawn_) {
+      co_await leave();
+      co_await interrupt.pause(cadence);
+      continue;
+    }
     auto counted = co_await heartbeat();
     if (counted) {
       nodes_ = *counted;
@@ -101,7 +107,7 @@ Task<void> Presence::run(Interrupt& interrupt) {
 }
 
 Task<void> Presence::leave() {
-  if (!wrote_) co_return;
+  if (!std::exchange(wrote_, false)) co_return;
   co_await delete_own_row(calls_, presence_key(names_.sink, names_.instance), names_.incarnation, log_);
 }
 

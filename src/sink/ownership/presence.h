@@ -25,6 +25,8 @@ class Presence {
   Task<void> run(Interrupt& interrupt);
   // Sets a hook that receives nodes() after every successful heartbeat.
   void on_counted(std::function<void(std::size_t)> hook) { on_counted_ = std::move(hook); }
+  // A withdrawn node deletes its row at the next heartbeat, so that the others share its queues.
+  void set_withdrawn(bool withdrawn) { withdrawn_ = withdrawn; }
   // Deletes the row. Call it after run() has returned and every queue is released.
   Task<void> leave();
   // Returns the number of nodes that run this sink, including this one.
@@ -44,6 +46,7 @@ class Presence {
   std::size_t nodes_ = 1;
   std::function<void(std::size_t)> on_counted_;
   bool wrote_ = false;
+  bool withdrawn_ = false;
 };
 
 }  // namespace queen::sink

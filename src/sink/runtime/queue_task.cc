@@ -69,6 +69,7 @@ Task<void> QueueTask::ownership_loop() {
       context_.set_state(QueueState::crashed);
       co_return;
     }
+    if (sink.yielding && stop.state == QueueState::fenced) stop = {QueueState::drained, ""};
     co_await lease.release();
     reset_run_state();
     next = co_await on_run_ended(std::move(stop));
@@ -88,6 +89,8 @@ Task<bool> QueueTask::acquire(Lease& lease) {
     bool taken = false;
     if (found->row == LeasePollResult::Row::other) {
       co_await wait_while_held(std::move(found->holder));
+    } else if (context_.sink.yielding) {
+      co_await context_.interrupt.pause(lease.refresh_every_us());
     } else if (found->row == LeasePollResult::Row::mine) {
       take_tickets();
       taken = co_await claim(lease);
@@ -110,7 +113,7 @@ Task<bool> QueueTask::claim_after_delay(Lease& lease) {
                      .handed_off_at_us = handed_off_at_us_};
   const std::int64_t poll_interval = sink.node.lease_ttl_us / 3;
   std::int64_t poll_at = timing.found_free_us + poll_interval;
-  while (!context_.interrupt.stopping()) {
+  while (!context_.interrupt.stopping() && !sink.yielding) {
     timing.node_load = node_ticket_.ahead();
     timing.sink_load = context_.absent ? sink.claims.size() : context_.sink_ticket.ahead();
     timing.share = context_.absent ? sink.share_with_one_more() : sink.share();

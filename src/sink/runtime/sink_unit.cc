@@ -43,6 +43,8 @@ Task<void> SinkUnit::run(Registration registration) {
   TaskGroup background(sink_.executor);
   for (const std::string& queue : sink_.unit.queues) add_queue(queue);
   background.start(stop_on_exception(presence_.run(interrupt_)));
+  background.start(stop_on_exception(monitor_.watch()));
+  background.start(stop_on_exception(monitor_.probe()));
   background.start(stop_on_exception(watch_losses()));
   background.start(stop_on_exception(rebalance_loop()));
   background.start(stop_on_exception(publish_placement()));
@@ -67,6 +69,7 @@ void SinkUnit::stop() {
   interrupt_.stop();
   // Cancel the probe's retries. No other request is in flight yet.
   if (probing_) sink_.store.store().cancel();
+  monitor_.cancel_probe();
   for (auto& [name, task] : queues_) task->stop();
 }
 

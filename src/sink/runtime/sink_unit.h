@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "sink/ownership/presence.h"
+#include "sink/runtime/bucket_monitor.h"
 #include "sink/runtime/queue_task.h"
 #include "sink/runtime/sink_context.h"
 
@@ -57,6 +58,7 @@ class SinkUnit {
   std::string failure_;
   bool probing_ = false;  // a bucket probe is in flight
   Presence presence_;
+  BucketMonitor monitor_{sink_, presence_, interrupt_};
   TaskGroup tasks_;
   std::map<std::string, std::unique_ptr<QueueTask>> queues_;  // tasks of deleted queues keep polling
 };

@@ -119,6 +119,81 @@ TEST(Nodes, FailsOverWithinThreeTtlsAndRebalancesWithinTwo) {
   EXPECT_LE(env.clock.mono_us() - back_at, 2 * kTtl);
 }
 
+// Three nodes with two queues each.
+struct ThreeNodes {
+  ThreeNodes() {
+    push_to_all(env, kSix);
+    for (int node = 1; node <= 3; ++node)
+      nodes.push_back(std::make_unique<ManagerNode>(env, unit_of(kSix), instance_of(node)));
+    EXPECT_TRUE(env.run_until([&] { return even(); }));
+    env.run_for(4 * kTtl);
+  }
+  bool even() const { return spread(env, kSix, 3) == std::vector<int>{2, 2, 2}; }
+  std::size_t claims() const {
+    std::size_t count = 0;
+    for (const auto& node : nodes) count += node->log.count("queue_owned");
+    return count;
+  }
+  void set_bucket(Link::Bucket bucket) {
+    for (const auto& node : nodes) node->set_bucket(bucket);
+  }
+  void expect_lakes_correct() {
+    for (const std::string& queue : kSix) expect_lake_correct(env, queue);
+  }
+
+  TestEnv env;
+  std::vector<std::unique_ptr<ManagerNode>> nodes;
+};
+
+TEST(BucketOutage, OfOneNodeMovesItsQueuesUntilItEnds) {
+  for (const Link::Bucket fault : {Link::Bucket::down, Link::Bucket::rejects_puts}) {
+    ThreeNodes three;
+    ManagerNode& cut_off = *three.nodes[0];
+    cut_off.set_bucket(fault);
+    push_to_all(three.env, kSix);
+    const auto moved = [&] {
+      return spread(three.env, kSix, 3) == std::vector<int>{3, 3, 0} && cut_off.held() == 0;
+    };
+    ASSERT_TRUE(three.env.run_until(moved, 10 * kTtl));
+    const std::size_t claims = three.claims();
+    three.env.run_for(10 * kTtl);
+    three.expect_lakes_correct();
+    EXPECT_EQ(three.claims(), claims);
+    EXPECT_EQ(cut_off.log.count("queues_yielded"), 1U);
+    EXPECT_FALSE(cut_off.manager().healthy());
+
+    cut_off.set_bucket(Link::Bucket::up);
+    EXPECT_TRUE(three.env.run_until([&] { return three.even(); }, (fault == Link::Bucket::down ? 6 : 70) * kTtl));
+    EXPECT_TRUE(cut_off.manager().healthy());
+  }
+}
+
+// One queue has records, so two nodes send no request of their own accord.
+TEST(BucketOutage, OfAllNodesMovesNothing) {
+  ThreeNodes three;
+  const std::size_t claims = three.claims();
+  three.set_bucket(Link::Bucket::down);
+  three.env.broker.push("a", "p", "1");
+  three.env.run_for(60 * kTtl);
+  three.set_bucket(Link::Bucket::up);
+  three.env.run_for(20 * kTtl);
+  EXPECT_EQ(three.claims(), claims);
+  three.expect_lakes_correct();
+  for (const auto& node : three.nodes) EXPECT_TRUE(node->manager().healthy());
+}
+
+TEST(BucketOutage, OfAllUploadsMovesNothingOnceEveryNodeHasFailed) {
+  ThreeNodes three;
+  const std::size_t claims = three.claims();
+  three.set_bucket(Link::Bucket::rejects_puts);
+  push_to_all(three.env, kSix);
+  three.env.run_for(60 * kTtl);
+  three.set_bucket(Link::Bucket::up);
+  three.env.run_for(20 * kTtl);
+  EXPECT_EQ(three.claims(), claims);
+  three.expect_lakes_correct();
+}
+
 // Nodes come and go while records keep arriving.
 TEST(Nodes, QueuesMoveUnderTrafficAndEveryRecordArrivesOnce) {
   TestEnv env;

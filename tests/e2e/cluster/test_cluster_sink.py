@@ -8,7 +8,7 @@ import pytest
 
 from campaign.host import Host, build_library
 from campaign.runner import wait_for_lake
-from harness import data_keys
+from harness import data_keys, window_keys
 from lake_check import check_lake
 from ledger import Ledger, elect, wait_log
 from s3_proxy import DelayRequest, Proxy
@@ -127,6 +127,57 @@ def test_an_owner_that_is_paused_during_an_upload_is_fenced(make_cluster, bucket
         assert all(bucket.get(key) == before[key] for key in data_keys(before))
         sinks.push()
         sinks.check()
+    finally:
+        proxy.stop()
+
+
+@pytest.mark.long
+def test_the_lease_leaves_an_owner_that_cannot_reach_the_bucket_once_another_node_can(make_cluster, bucket):
+    cluster = make_cluster(**bucket.settings("q", **FAST))
+    with contextlib.ExitStack() as stack:
+        proxies = {node: Proxy(bucket.server_info["endpoint"]).start() for node in cluster}
+        for node, proxy in proxies.items():
+            stack.callback(proxy.stop)
+            node.settings["QUEEN_S3_ENDPOINT"] = proxy.endpoint
+        sinks = Sinks(lambda **_: cluster, bucket, ["q"])
+        sinks.check()
+        owner, lease = sinks.wait_owner("q"), sinks.leases()["q"]
+        for proxy in proxies.values():
+            proxy.stop()
+        sinks.push()
+        for node in cluster:
+            wait_log(node, "bucket_unreachable")
+        assert sinks.leases()["q"] == lease
+
+        for node in cluster.others(owner):
+            proxies[node].start()
+        successor = sinks.wait_owner("q", other_than=owner)
+        sinks.check()
+        assert "queues_yielded" in owner.log()
+        lake = successor.get("/api/v1/lake").json()
+        assert not lake["ok"] and lake["bucket"]["error"].endswith(f"(on node {owner.id})")
+        proxies[owner].start()
+        wait_until(lambda: successor.get("/api/v1/lake").json()["ok"], interval=0.2)
+
+
+def test_lost_records_are_reported_by_the_next_owner_and_acknowledged_through_any_node(make_cluster, bucket):
+    """The queue is deleted while no node can reach the bucket, so none has read it."""
+    proxy = Proxy(bucket.server_info["endpoint"])
+    try:
+        sinks = Sinks(make_cluster, bucket, ["q"], QUEEN_S3_ENDPOINT=proxy.endpoint)
+        cluster = sinks.cluster
+        assert cluster[1].session.delete(cluster[1].url("/api/v1/resources/queues/q")).ok
+        proxy.start()
+        wait_until(lambda: window_keys(bucket.keys()))
+        finder = wait_until(lambda: next((node for node in cluster if "loss_detected" in node.log()), None))
+        finder.kill9()
+        for node in cluster.running():
+            wait_until(lambda: node.get("/api/v1/lake").json()["queues"][0]["recordsLost"] == 3, seconds=20)
+        [follower] = cluster.followers()
+        response = wait_until(lambda: follower.session.delete(follower.url("/api/v1/lake/queues/q/loss")), lambda response: response.ok)
+        assert response.json()["recordsLost"] == 3
+        for node in cluster.running():
+            node.wait_sink("q", lambda row: row["recordsLost"] == 0)
     finally:
         proxy.stop()
 

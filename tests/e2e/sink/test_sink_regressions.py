@@ -443,13 +443,13 @@ def test_a_loss_that_cannot_be_checked_keeps_the_sink_unhealthy_until_an_operato
     assert broker.terminate() == 0
     wait_row(broker.start(), k=2, state="filling")
     assert_reported()
-    assert Ctl(broker).json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "lossUnknown": True}
+    assert Ctl(broker.url("")).json("s3", "ack-loss", "q") == {"queue": "q", "recordsLost": 0, "lossUnknown": True}
     wait_until(lambda: sink_status(broker)["ok"])
 
 
 def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink):
     broker = make_sink("*", RETENTION_INTERVAL="50")
-    queenctl, pushed = Ctl(broker), push_without_sink(broker, 1)
+    queenctl, pushed = Ctl(broker.url("")), push_without_sink(broker, 1)
     wait_row(broker.start(), k=1)
 
     def lose(count: int) -> None:
@@ -461,7 +461,7 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
     def assert_reported(lost: int) -> None:
         wait_until(lambda: (broker.sink_row("q") or {}).get("recordsLost", 0), lambda found: found == lost, seconds=20)
         assert sum(row["recordsLost"] for row in queenctl.json("s3", "status")["queues"]) == lost
-        findings = json.dumps(queenctl.json("doctor", status=2 if lost else 0))
+        findings = json.dumps(queenctl.json("doctor", status=1 if lost else 0))
         assert (f"{lost} records were removed" in findings) == (lost > 0)
         assert (f'queen_s3_unacknowledged_lost_records{{queue="q"}} {lost}\n' in broker.get("/metrics/prometheus").text) == (lost > 0)
 
@@ -481,7 +481,7 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
     broker.kill9()
     broker.start()
     assert_reported(2)
-    assert "2" in queenctl("s3", "ack-loss", "q").stdout.split()
+    assert queenctl.table("s3", "ack-loss", "q")[1][:2] == ["q", "2"]
     assert_reported(0)
 
 

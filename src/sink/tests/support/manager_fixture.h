@@ -5,6 +5,7 @@
 #include <simdjson.h>
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -28,26 +29,28 @@ struct Link {
   bool final = false;            // makes a dead node's errors non-retriable, so that its tasks exit
   bool lists_get_stuck = false;  // a listing of checkpoints does not advance
   int fail_first_reads = 0;
+  enum class Bucket : std::uint8_t { up, down, rejects_puts } bucket = Bucket::up;  // for this node only
 };
 
 // Records requests and forwards them to the shared bucket.
 class LinkedStore final : public s3::ObjectStore {
  public:
-  LinkedStore(TestEnv& env, const Link& link, std::vector<StoreRequest>& requests)
-      : env_(env), link_(link), requests_(requests) {}
+  LinkedStore(TestEnv& env, const Link& link, std::vector<StoreRequest>& requests,
+              std::function<void(const s3::Attempt&)> on_attempt = nullptr)
+      : env_(env), link_(link), requests_(requests), on_attempt_(std::move(on_attempt)) {}
   void put(std::string key, std::shared_ptr<const Bytes> body, s3::PutOptions options,
            Done<s3::PutDone> done) override {
     requests_.push_back({StoreRequest::Kind::put, key});
-    if (!inject_failure(done))
+    if (!inject_failure(done) && !fail_attempt("put", key, done))
       env_.store.put(std::move(key), std::move(body), std::move(options), std::move(done));
   }
   void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override {
     requests_.push_back({StoreRequest::Kind::get, key});
-    if (!inject_failure(done)) env_.store.get(std::move(key), bytes_max, std::move(done));
+    if (!inject_failure(done) && !fail_attempt("get", key, done)) env_.store.get(std::move(key), bytes_max, std::move(done));
   }
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
     requests_.push_back({StoreRequest::Kind::head, key});
-    if (!inject_failure(done)) env_.store.head(std::move(key), std::move(done));
+    if (!inject_failure(done) && !fail_attempt("head", key, done)) env_.store.head(std::move(key), std::move(done));
   }
   void list(std::string prefix, std::string start_after, int max_keys, Done<s3::Listing> done) override {
     requests_.push_back({StoreRequest::Kind::list, prefix, max_keys});
@@ -76,9 +79,22 @@ class LinkedStore final : public s3::ObjectStore {
     });
     return true;
   }
+  // Applies Link::bucket, and reports the attempt as the S3 client does.
+  template <class T>
+  bool fail_attempt(std::string_view op, const std::string& key, Done<T>& done) {
+    const bool down = link_.bucket == Link::Bucket::down;
+    const bool fails = down || (link_.bucket == Link::Bucket::rejects_puts && op == "put");
+    s3::S3Error error;
+    error.status = down ? 0 : 500;
+    if (on_attempt_) on_attempt_({op, fails ? error.status : 200, key, fails ? &error : nullptr});
+    if (fails)
+      env_.executor.post([done = std::move(done), error]() mutable { done(s3::Outcome<T>{std::nullopt, error}); });
+    return fails;
+  }
   TestEnv& env_;
   const Link& link_;
   std::vector<StoreRequest>& requests_;
+  std::function<void(const s3::Attempt&)> on_attempt_;
 };
 
 class LinkedPort final : public BrokerPort {
@@ -155,8 +171,8 @@ class ManagerNode {
     parts.broker = [&env, kept = parts_.get()](const std::string& /*tenant*/) {
       return std::make_unique<LinkedPort>(env, kept->link);
     };
-    parts.store = [&env, kept = parts_.get()](const s3::ClientSettings& /*client*/) {
-      return std::make_unique<LinkedStore>(env, kept->link, kept->requests);
+    parts.store = [&env, kept = parts_.get()](const s3::ClientSettings& client) {
+      return std::make_unique<LinkedStore>(env, kept->link, kept->requests, client.on_attempt);
     };
     parts_->manager =
         make_sink(settings, std::move(parts), env.executor, parts_->random, Logger(log, "x"), "0.1.0");
@@ -175,6 +191,7 @@ class ManagerNode {
   }
   // Simulates SIGKILL, as observed by other nodes.
   void die() { parts_->link.dead = true; }
+  void set_bucket(Link::Bucket bucket) { parts_->link.bucket = bucket; }
   SinkManager& manager() { return *parts_->manager; }
   std::string status() const { return parts_->manager->status_json(); }
   int held() const { return number("held"); }

@@ -1,0 +1,97 @@
+#include "sink/runtime/bucket_monitor.h"
+
+#include <utility>
+#include <vector>
+
+namespace queen::sink {
+namespace {
+
+// A node whose uploads failed although its probes succeed takes queues again this long after the last one.
+constexpr std::int64_t kUploadRetryUs = 600 * kSecondUs;
+
+}  // namespace
+
+std::int64_t BucketMonitor::failing_for_us() {
+  const BucketFailures failures = sink_.board.failures();
+  const std::int64_t now = sink_.executor.clock().mono_us();
+  if (failures.first != seen_.first || failures.first == 0) failing_since_us_ = now;
+  if (failures.count != seen_.count) failed_at_us_ = now;
+  seen_ = failures;
+  return now - failing_since_us_;
+}
+
+// A failure is not reported here: the presence heartbeat fails too, and the next round writes the row again.
+Task<void> BucketMonitor::announce(std::string key) {
+  const LeaseRow row{.instance = sink_.node.instance,
+                     .incarnation = make_incarnation(sink_.random),
+                     .since_ms = sink_.executor.clock().wall_us() / 1000};
+  std::vector<machine::KvOp> ops{kv_put(std::move(key), encode(row), ttl_seconds_of(sink_.node.lease_ttl_us))};
+  co_await sink_.calls.kv(std::move(ops));
+}
+
+void BucketMonitor::set_unreachable(bool unreachable) {
+  if (std::exchange(unreachable_, unreachable) == unreachable) return;
+  presence_.set_withdrawn(unreachable);
+  if (unreachable) {
+    sink_.log.warn("bucket_unreachable", {{"error", sink_.board.failures().error}});
+  } else {
+    sink_.log.info("bucket_reachable", {{"bucket", sink_.unit.bucket}});
+    set_reachable_from("");
+  }
+}
+
+// `instance` is the node that reaches the bucket; empty if there is none.
+void BucketMonitor::set_reachable_from(const std::string& instance) {
+  const BucketFailures failures = sink_.board.failures();
+  if (!unreachable_ || instance.empty() || instance == sink_.node.instance) {
+    failures_at_offer_.reset();
+  } else if (!failures_at_offer_) {
+    failures_at_offer_ = failures.count;
+  }
+  // When an outage of the bucket ends, another node may notice before this one does.
+  const bool yielding = failures_at_offer_ && failures.count > *failures_at_offer_;
+  if (yielding && !sink_.yielding)
+    sink_.log.warn("queues_yielded",
+                   {{"queues", sink_.claims.size()}, {"reachable_from", instance}, {"error", failures.error}});
+  sink_.yielding = yielding;
+  sink_.board.set_yielding(yielding);
+}
+
+Task<void> BucketMonitor::watch() {
+  const std::string unreachable = unreachable_key(sink_.unit.sink), reachable = reachable_key(sink_.unit.sink);
+  while (!interrupt_.stopping()) {
+    set_unreachable(failing_for_us() >= sink_.node.lease_ttl_us);
+    if (unreachable_) co_await announce(unreachable);
+    std::vector<machine::KvOp> ops{kv_get(unreachable), kv_get(reachable)};
+    const auto found = co_await sink_.calls.kv(std::move(ops));
+    if (found && found->ops.size() == 2) {
+      requested_ = found->ops[0].row.has_value();
+      const auto& offer = found->ops[1].row;
+      set_reachable_from(offer ? parse_lease_row(offer->value).value_or(LeaseRow()).instance : "");
+    }
+    co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
+  }
+}
+
+Task<void> BucketMonitor::probe() {
+  while (true) {
+    co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
+    if (interrupt_.stopping()) co_return;
+    if (!unreachable_ && !requested_) continue;
+    probing_ = true;
+    const auto error = co_await sink_.store.probe(sink_.unit.prefix);
+    probing_ = false;
+    if (error) continue;
+    if (failing_for_us() > 0 && sink_.executor.clock().mono_us() - failed_at_us_ >= kUploadRetryUs)
+      sink_.board.forget_failures();
+    if (sink_.board.failures().first != 0) continue;
+    sink_.board.set_bucket({.reachable = true, .error = "", .checked_at_us = sink_.executor.clock().wall_us()});
+    if (requested_) co_await announce(reachable_key(sink_.unit.sink));
+  }
+}
+
+void BucketMonitor::cancel_probe() {
+  if (probing_) sink_.store.store().cancel_keys({probe_key(sink_.unit.prefix)});
+}
+
+}  // namespace queen::sink
