@@ -31,9 +31,10 @@ constexpr std::array kPutColumnsResponses = {
                 kError}};
 constexpr std::array kWriteErrors = {429, 507};
 constexpr std::array kLossResponses = {
-    ResponseDoc{200, "What this request has acknowledged.",
-                R"({"type":"object","properties":{"queue":{"type":"string"},"recordsLost":{"type":"integer"},)"
-                R"("lossUnknown":{"type":"boolean"}},"required":["queue","recordsLost","lossUnknown"]})"},
+    ResponseDoc{
+        200, "What this request has acknowledged.",
+        R"({"type":"object","properties":{"queue":{"type":"string"},"recordsLost":{"type":"integer"},)"
+        R"("lossUnknown":{"type":"boolean"}},"required":["queue","recordsLost","lossUnknown"]})"},
     ResponseDoc{404, "The tenant has no sink.", kError}};
 
 constexpr std::string_view kObject = R"({"type":"object"})";

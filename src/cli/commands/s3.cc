@@ -91,7 +91,8 @@ Group s3_commands() {
                                   {{"QUEUE", "queue"},
                                    {"ACKNOWLEDGED", "recordsLost"},
                                    {"UNKNOWN-LOSS", "lossUnknown"}}}}),
-           .details = "`s3 status` and `doctor` report a loss until then. The manifests keep the lost ranges."},
+           .details =
+               "`s3 status` and `doctor` report a loss until then. The manifests keep the lost ranges."},
           {.name = "columns",
            .summary = "List the typed columns of a queue's Parquet files",
            .options = {kQueueArgument},

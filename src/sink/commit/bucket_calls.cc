@@ -58,7 +58,8 @@ Task<tl::expected<std::optional<s3::Listing>, RunStop>> list_page(QueueContext& 
     const std::string message = format_error("list", *page.error);
     context.record_error("list_failed", message);
     if (context.interrupt.any()) co_return tl::unexpected(RunStop{QueueState::drained, ""});
-    // An outage of the whole bucket is no reason to do without the listing. A HEAD that was retried shows one.
+    // An outage of the whole bucket is no reason to do without the listing. A HEAD that was retried shows
+    // one.
     const std::int64_t sent_us = context.now_us();
     auto head = co_await head_object(context, lease, any_key);
     if (!head) co_return tl::unexpected(std::move(head.error()));
@@ -74,7 +75,8 @@ Task<tl::expected<std::optional<s3::Listing>, RunStop>> list_page(QueueContext& 
 }
 
 Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
-                                                                               Lease& lease, std::string prefix) {
+                                                                               Lease& lease,
+                                                                               std::string prefix) {
   using Keys = std::optional<std::vector<std::string>>;
   std::vector<std::string> keys;
   std::uint64_t key_bytes = 0;

@@ -34,7 +34,8 @@ Task<tl::expected<std::optional<s3::Listing>, RunStop>> list_page(QueueContext& 
                                                                   std::string prefix, std::string after);
 // All keys that start with `prefix`. Also nullopt if the listing does not advance.
 Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
-                                                                               Lease& lease, std::string prefix);
+                                                                               Lease& lease,
+                                                                               std::string prefix);
 
 // The object, or its size in bytes; nullopt if the key is absent.
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,

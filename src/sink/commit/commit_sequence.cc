@@ -61,8 +61,8 @@ void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange
                         const std::function<std::string(const PartitionRun*)>& key_of) {
   std::map<std::string_view, PartitionRun> runs;
   for (const OffsetRange& range : offsets)
-    runs.try_emplace(range.partition, PartitionRun{range.partition, range.from, 0}).first->second.last_offset =
-        range.to;
+    runs.try_emplace(range.partition, PartitionRun{range.partition, range.from, 0})
+        .first->second.last_offset = range.to;
   for (const auto& [partition, run] : runs) keys.insert(key_of(&run));
 }
 
@@ -110,11 +110,12 @@ std::optional<RunStop> CommitSequence::check_redo_supported(const Intent& intent
   return std::nullopt;
 }
 
-// Writes one row, and atomically `also`, under the lease, retrying transient errors. Returns the row's new version.
+// Writes one row, and atomically `also`, under the lease, retrying transient errors. Returns the row's new
+// version.
 Task<tl::expected<std::uint64_t, RunStop>> CommitSequence::fenced_put(const char* what, std::string key,
                                                                       std::string value,
                                                                       std::optional<std::uint64_t> expect,
- std::optional<machine::KvOp> also) {
+                                                                      std::optional<machine::KvOp> also) {
   Backoff backoff;
   while (true) {
     if (lease_.lost()) co_return tl::unexpected(lost_lease());
@@ -450,7 +451,8 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
   const std::string key = committed_key(context_.sink.unit.sink, context_.queue);
   const std::string value = encode(next);
   std::optional<machine::KvOp> count;
-  if (lost) count = kv_put(loss_total_key(context_.sink.unit.sink, context_.queue), encode(*lost), std::nullopt);
+  if (lost)
+    count = kv_put(loss_total_key(context_.sink.unit.sink, context_.queue), encode(*lost), std::nullopt);
   auto version = co_await fenced_put("kv commit", key, value, committed_version_, std::move(count));
   if (!version) co_return std::move(version.error());
   if (lost) loss_count_stored(std::move(*lost));

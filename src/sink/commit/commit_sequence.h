@@ -34,8 +34,8 @@ class CommitSequence {
   // `uncommitted` records are lost and not yet in a committed manifest. Adds those not counted before to the
   // queue's stored total, so a run that detects the same loss again adds nothing.
   Task<std::optional<RunStop>> count_lost(std::uint64_t uncommitted);
-  // Forgets what an earlier run counted beyond `uncommitted`, which would otherwise hide a later loss. Call it
-  // once this run has examined every partition.
+  // Forgets what an earlier run counted beyond `uncommitted`, which would otherwise hide a later loss. Call
+  // it once this run has examined every partition.
   void limit_uncommitted_lost(std::uint64_t uncommitted) {
     lost_.uncommitted = std::min(lost_.uncommitted, uncommitted);
   }
@@ -81,7 +81,7 @@ class CommitSequence {
   Task<std::optional<RunStop>> keep_stored_objects(const UploadAction& action, Align align, Upload& upload);
   Task<tl::expected<std::uint64_t, RunStop>> fenced_put(const char* what, std::string key, std::string value,
                                                         std::optional<std::uint64_t> expect,
- std::optional<machine::KvOp> also = std::nullopt);
+                                                        std::optional<machine::KvOp> also = std::nullopt);
   Task<void> delay_at_boundary(const UploadAction& action);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);
@@ -96,7 +96,7 @@ class CommitSequence {
   std::uint64_t committed_version_ = 0;
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
-  Committed pointer_;    // as stored; `k` is 0 if there is none
+  Committed pointer_;  // as stored; `k` is 0 if there is none
   LossCount lost_;
   WindowFormat format_;  // of the intent that this run wrote last
   TableWriter table_{context_, lease_};

@@ -187,8 +187,8 @@ std::uint64_t window_number(std::string_view key) {
 }
 
 // The key of a data object of window `k` or later, under any alignment; empty if there is none, or if the
-// bucket cannot be listed. Such a window starts at or after `t_end`, and keys sort by day, hour and window, so
-// one request usually suffices.
+// bucket cannot be listed. Such a window starts at or after `t_end`, and keys sort by day, hour and window,
+// so one request usually suffices.
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
                                                            std::uint64_t k, std::int64_t t_end) {
   const auto first_beside = [k](const std::string& key) {

@@ -219,8 +219,8 @@ Result<UnknownLoss> parse_unknown_loss(std::string_view json) {
 }
 
 std::string encode(const LossCount& count) {
-  return fmt::format(R"({{"queue": {}, "records": {}, "uncommitted": {}, "k": {}}})", json_string(count.queue),
-                     count.records, count.uncommitted, count.k);
+  return fmt::format(R"({{"queue": {}, "records": {}, "uncommitted": {}, "k": {}}})",
+                     json_string(count.queue), count.records, count.uncommitted, count.k);
 }
 
 Result<LossCount> parse_loss_count(std::string_view json) {
@@ -228,7 +228,8 @@ Result<LossCount> parse_loss_count(std::string_view json) {
   auto document = parse_json(parser, json, "the loss count");
   if (!document) return std::move(document).error();
   FieldReader fields("the loss count", *document);
-  LossCount count{fields.text("queue"), fields.count("records"), fields.count("uncommitted"), fields.count("k")};
+  LossCount count{fields.text("queue"), fields.count("records"), fields.count("uncommitted"),
+                  fields.count("k")};
   if (auto status = fields.status(); !status) return std::move(status).error();
   return count;
 }

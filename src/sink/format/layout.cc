@@ -152,7 +152,8 @@ bool is_relative_key(std::string_view key) {
 bool is_table_file_key(const LakePath& path, std::string_view key) {
   LakePath any_prefix = path;
   any_prefix.prefix.clear();
-  return key.substr(0, key.rfind('/')).ends_with(table_key(any_prefix) + "/metadata") && !is_relative_key(key);
+  return key.substr(0, key.rfind('/')).ends_with(table_key(any_prefix) + "/metadata") &&
+         !is_relative_key(key);
 }
 
 std::string checkpoint_prefix(const LakePath& path) {

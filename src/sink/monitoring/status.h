@@ -54,8 +54,8 @@ struct QueueRow {
   bool redo = false;
   std::uint64_t buffered_bytes = 0, partitions = 0;
   std::uint64_t windows_committed = 0, records = 0, bytes = 0;  // since the sink started here
-  std::uint64_t records_lost = 0;  // in snapshots: found by any node, and not acknowledged
-  std::optional<std::uint64_t> swept_partitions;        // count from the last complete full sweep
+  std::uint64_t records_lost = 0;                 // in snapshots: found by any node, and not acknowledged
+  std::optional<std::uint64_t> swept_partitions;  // count from the last complete full sweep
   std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
   std::optional<LastError> last_error;
   std::uint64_t records_skipped = 0;  // older than the starting point of `latest`
@@ -76,8 +76,8 @@ struct BucketState {
 struct BucketFailures {
   std::uint64_t count = 0;  // of all failed attempts so far
   std::uint64_t first = 0;  // `count` at the first of the current failures; 0 if the last attempt succeeded
-  // A probe has failed too, or the error is not retried, so a successful probe ends the failures. Otherwise it
-  // proves nothing, because only uploads may be failing.
+  // A probe has failed too, or the error is not retried, so a successful probe ends the failures. Otherwise
+  // it proves nothing, because only uploads may be failing.
   bool probe_decides = false;
   std::string error = {};  // of the last one
 };

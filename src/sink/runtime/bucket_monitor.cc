@@ -25,7 +25,8 @@ Task<void> BucketMonitor::announce(std::string key) {
   const LeaseRow row{.instance = sink_.node.instance,
                      .incarnation = make_incarnation(sink_.random),
                      .since_ms = sink_.executor.clock().wall_us() / 1000};
-  std::vector<machine::KvOp> ops{kv_put(std::move(key), encode(row), ttl_seconds_of(sink_.node.lease_ttl_us))};
+  std::vector<machine::KvOp> ops{
+      kv_put(std::move(key), encode(row), ttl_seconds_of(sink_.node.lease_ttl_us))};
   co_await sink_.calls.kv(std::move(ops));
 }
 
@@ -51,14 +52,16 @@ void BucketMonitor::set_reachable_from(const std::string& instance) {
   // When an outage of the bucket ends, another node may notice before this one does.
   const bool yielding = failures_at_offer_ && failures.count > *failures_at_offer_;
   if (yielding && !sink_.yielding)
-    sink_.log.warn("queues_yielded",
-                   {{"queues", sink_.claims.size()}, {"reachable_from", instance}, {"error", failures.error}});
+    sink_.log.warn(
+        "queues_yielded",
+        {{"queues", sink_.claims.size()}, {"reachable_from", instance}, {"error", failures.error}});
   sink_.yielding = yielding;
   sink_.board.set_yielding(yielding);
 }
 
 Task<void> BucketMonitor::watch() {
-  const std::string unreachable = unreachable_key(sink_.unit.sink), reachable = reachable_key(sink_.unit.sink);
+  const std::string unreachable = unreachable_key(sink_.unit.sink),
+                    reachable = reachable_key(sink_.unit.sink);
   while (!interrupt_.stopping()) {
     set_unreachable(failing_for_us() >= sink_.node.lease_ttl_us);
     if (unreachable_) co_await announce(unreachable);
@@ -85,7 +88,8 @@ Task<void> BucketMonitor::probe() {
     if (failing_for_us() > 0 && sink_.executor.clock().mono_us() - failed_at_us_ >= kUploadRetryUs)
       sink_.board.forget_failures();
     if (sink_.board.failures().first != 0) continue;
-    sink_.board.set_bucket({.reachable = true, .error = "", .checked_at_us = sink_.executor.clock().wall_us()});
+    sink_.board.set_bucket(
+        {.reachable = true, .error = "", .checked_at_us = sink_.executor.clock().wall_us()});
     if (requested_) co_await announce(reachable_key(sink_.unit.sink));
   }
 }

@@ -40,8 +40,8 @@ class BucketMonitor {
   Interrupt& interrupt_;
   BucketFailures seen_;
   std::int64_t failing_since_us_ = 0, failed_at_us_ = 0;  // monotonic; when the first and the last were seen
-  bool unreachable_ = false;           // from this node
-  bool requested_ = false;             // the row `unreachable` exists
+  bool unreachable_ = false;                              // from this node
+  bool requested_ = false;                                // the row `unreachable` exists
   bool probing_ = false;
   std::optional<std::uint64_t> failures_at_offer_;  // BucketFailures::count when `reachable` was first seen
 };

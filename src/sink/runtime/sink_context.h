@@ -71,7 +71,7 @@ struct SinkContext {
   LogRateLimiter limit;
   std::size_t next_builder = 0;
   std::uint64_t unknown_losses_written = 0;
-  bool yielding = false;  // this node must hold no lease; see BucketMonitor
+  bool yielding = false;                               // this node must hold no lease; see BucketMonitor
   AsyncSemaphore windows{executor, kSinkWindowSlots};  // acquired before the node's slot
   // Used when the node has no free slot, so that a sink never waits for another tenant's bucket.
   AsyncSemaphore reserved_window{executor, 1};

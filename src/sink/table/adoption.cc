@@ -47,7 +47,8 @@ Task<tl::expected<bool, RunStop>> Adoption::has_objects(const Manifest& manifest
 Task<std::optional<RunStop>> Adoption::read_window() {
   auto text = co_await get_manifest_text(context_, lease_, next_.key);
   if (!text) co_return std::move(text.error());
-  Result<Manifest> manifest = *text ? parse_manifest_at(next_.key, **text) : Error{Errc::not_found, "no such key"};
+  Result<Manifest> manifest =
+      *text ? parse_manifest_at(next_.key, **text) : Error{Errc::not_found, "no such key"};
   if (manifest && (manifest->bounds.k != next_.k || manifest->bounds.t_end > next_.t_end_max))
     manifest = Error{Errc::corrupt, "it is not the manifest of the committed window"};
   if (!manifest) {

@@ -163,7 +163,8 @@ TEST(BucketOutage, OfOneNodeMovesItsQueuesUntilItEnds) {
     EXPECT_FALSE(cut_off.manager().healthy());
 
     cut_off.set_bucket(Link::Bucket::up);
-    EXPECT_TRUE(three.env.run_until([&] { return three.even(); }, (fault == Link::Bucket::down ? 6 : 70) * kTtl));
+    EXPECT_TRUE(
+        three.env.run_until([&] { return three.even(); }, (fault == Link::Bucket::down ? 6 : 70) * kTtl));
     EXPECT_TRUE(cut_off.manager().healthy());
   }
 }

@@ -179,7 +179,8 @@ TEST(FailingList, StillFindsAManifestThatIsAhead) {
   expect_bucket_ahead(env);
 }
 
-// Only a listing finds the object, and the bucket goes down between the check of the manifest and that listing.
+// Only a listing finds the object, and the bucket goes down between the check of the manifest and that
+// listing.
 TEST(FailingList, IsNotSkippedAfterAnOutageOfTheWholeBucket) {
   TestEnv env;
   push(env, "a", 1);

@@ -182,12 +182,14 @@ void check_sink(HttpClient& client, Report& report) {
                         queue["ownerNode"].text().empty()
                             ? "No node owns the queue. Check the bucket and the logs of all nodes."
                             : "Check the bucket and the log of node " + queue["ownerNode"].text() + "."});
-    const std::string remedy =
-        fmt::format("Hold retention for the sink with queenctl queue configure QUEUE --sink-hold {}, then run "
-                    "queenctl s3 ack-loss QUEUE.", sink["sink"].text());
+    const std::string remedy = fmt::format(
+        "Hold retention for the sink with queenctl queue configure QUEUE --sink-hold {}, then run "
+        "queenctl s3 ack-loss QUEUE.",
+        sink["sink"].text());
     if (queue["recordsLost"].integer() > 0)
       report.push_back({Level::failure, check,
-                        queue["recordsLost"].text() + " records were removed before they were copied", remedy});
+                        queue["recordsLost"].text() + " records were removed before they were copied",
+                        remedy});
     if (queue["lossUnknown"].is_true())
       report.push_back({Level::failure, check, "records were removed, and may not have been copied",
                         "Check the lake with queenctl lake verify. " + remedy});

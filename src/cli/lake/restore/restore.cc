@@ -154,8 +154,9 @@ class LakeRestore {
     if (options_.allow_duplicate_rows || options_.into != bucket_.path().queue || k >= end_) return {};
     const auto manifest = windows_.read(k);
     if (!manifest) return lake_failure(manifest.error());
-    const auto response = client_.send({.path = fmt::format("/api/v1/lake/queues/{}/windows?limit=1&before={}",
-                                                            percent_encode_name(options_.into), k + 1)});
+    const auto response =
+        client_.send({.path = fmt::format("/api/v1/lake/queues/{}/windows?limit=1&before={}",
+                                          percent_encode_name(options_.into), k + 1)});
     if (!response) return response.error();
     if (response->status == 404) return {};  // the tenant has no sink
     if (!response->ok()) return failure_of(*response);
@@ -169,11 +170,12 @@ class LakeRestore {
     if (std::ranges::none_of(committed["windows"].elements(), is_same) &&
         std::ranges::none_of(committed["unreadable"].elements(), may_be_same))
       return {};
-    return {Exit::user,
-            fmt::format("the broker's sink has already mirrored window {} of queue {}, so the restored records "
-                        "would be in its lake and its table twice. Restore --into another queue, or accept "
-                        "that with --allow-duplicate-rows",
-                        k, options_.into)};
+    return {
+        Exit::user,
+        fmt::format("the broker's sink has already mirrored window {} of queue {}, so the restored records "
+                    "would be in its lake and its table twice. Restore --into another queue, or accept "
+                    "that with --allow-duplicate-rows",
+                    k, options_.into)};
   }
 
   Outcome claim(bool queue_exists) {
@@ -253,7 +255,8 @@ Expected<LakeRestoreReport> restore_lake(LakeBucket& bucket, HttpClient& client,
   if (hinted && *hinted) windows->expect(iceberg::snapshot_of(**hinted).value_or(0));
   for (const auto& [k, prefix] : windows->prefixes())
     if (prefix != bucket.path().prefix)
-      out.note(fmt::format("From window {}, the lake was under the earlier prefix {}", k, json_string(prefix)));
+      out.note(
+          fmt::format("From window {}, the lake was under the earlier prefix {}", k, json_string(prefix)));
   return LakeRestore(bucket, *windows, client, options, out).run();
 }
 

@@ -18,8 +18,8 @@ struct LakeRestoreOptions {
   std::string into;  // the target queue
   LakeTimeRange range;
   OnDuplicate on_duplicate = OnDuplicate::stop;
-  bool restart = false;  // ignore the stored cursor
-  bool dry_run = false;  // read and check the objects, but write nothing
+  bool restart = false;               // ignore the stored cursor
+  bool dry_run = false;               // read and check the objects, but write nothing
   bool allow_duplicate_rows = false;  // restore even if the broker mirrors the target into the same lake
 };
 

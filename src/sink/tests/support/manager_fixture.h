@@ -46,11 +46,13 @@ class LinkedStore final : public s3::ObjectStore {
   }
   void get(std::string key, std::uint64_t bytes_max, Done<std::optional<Bytes>> done) override {
     requests_.push_back({StoreRequest::Kind::get, key});
-    if (!inject_failure(done) && !fail_attempt("get", key, done)) env_.store.get(std::move(key), bytes_max, std::move(done));
+    if (!inject_failure(done) && !fail_attempt("get", key, done))
+      env_.store.get(std::move(key), bytes_max, std::move(done));
   }
   void head(std::string key, Done<std::optional<std::uint64_t>> done) override {
     requests_.push_back({StoreRequest::Kind::head, key});
-    if (!inject_failure(done) && !fail_attempt("head", key, done)) env_.store.head(std::move(key), std::move(done));
+    if (!inject_failure(done) && !fail_attempt("head", key, done))
+      env_.store.head(std::move(key), std::move(done));
   }
   void list(std::string prefix, std::string start_after, int max_keys, Done<s3::Listing> done) override {
     requests_.push_back({StoreRequest::Kind::list, prefix, max_keys});
@@ -88,7 +90,8 @@ class LinkedStore final : public s3::ObjectStore {
     error.status = down ? 0 : 500;
     if (on_attempt_) on_attempt_({op, fails ? error.status : 200, key, fails ? &error : nullptr});
     if (fails)
-      env_.executor.post([done = std::move(done), error]() mutable { done(s3::Outcome<T>{std::nullopt, error}); });
+      env_.executor.post(
+          [done = std::move(done), error]() mutable { done(s3::Outcome<T>{std::nullopt, error}); });
     return fails;
   }
   TestEnv& env_;
