@@ -22,6 +22,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[3]
 BINARY = pathlib.Path(os.environ.get("QUEEN_BINARY", ROOT / "build/release/queen")).absolute()
 QUEENCTL = pathlib.Path(os.environ.get("QUEENCTL_BINARY", BINARY.parent / "queenctl")).absolute()
 LAKE_SAMPLE = BINARY.parent / "lake_sample"
+# The programs of the oldest version whose data this one must read; `scripts/build baseline` builds them.
+BASELINE = pathlib.Path(os.environ.get("QUEEN_BASELINE_DIR", ROOT / "build/baseline")).absolute()
 TENANT = "00000000-0000-0000-0000-000000000001"
 
 
@@ -37,6 +39,7 @@ class Broker:
     def __init__(self, directory: pathlib.Path, **settings: str):
         self.directory = pathlib.Path(directory)
         self.settings = settings
+        self.binary = BINARY
         self.port = free_port()
         self.log_path = self.directory.parent / f"{self.directory.name}.log"
         self.process: subprocess.Popen | None = None
@@ -64,7 +67,7 @@ class Broker:
 
     def spawn(self, **extra: str) -> "Broker":
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen([str(BINARY)], env=self.environment(extra), stdout=log, stderr=subprocess.STDOUT)
+            self.process = subprocess.Popen([str(self.binary)], env=self.environment(extra), stdout=log, stderr=subprocess.STDOUT)
         return self
 
     def start(self, timeout: float = 60, **extra: str) -> "Broker":
