@@ -1,0 +1,145 @@
+"""A cluster of the baseline version is upgraded node by node, under load and with the sink on."""
+
+import collections
+import concurrent.futures
+import itertools
+import json
+import threading
+
+import pytest
+import requests
+
+from ctl_runner import Ctl
+from harness import BASELINE, BINARY, new_session
+from iceberg_readers import ICEBERG, PyIceberg
+from test_lake_verify import ctl as lake_ctl
+from waiting import wait_until
+
+QUEUES = ["a", "b", "c"]
+
+
+class Load:
+    """For each queue, a producer and a consumer that send each request to the next node. The consumer acks in a transaction that also
+    counts its messages in KV and copies them to `<queue>-out`. Every tenth message becomes a dead letter instead."""
+
+    def __init__(self, cluster):
+        self.cluster, self.nodes = cluster, itertools.cycle(cluster.nodes)
+        self.pushed = collections.Counter()
+        self.consumed = collections.Counter()  # at least; a transaction may commit without a response
+        self.stop_producers, self.stop_consumers = threading.Event(), threading.Event()
+        self.pool = concurrent.futures.ThreadPoolExecutor(2 * len(QUEUES))
+        self.producers = [self.pool.submit(self.produce, queue) for queue in QUEUES]
+        self.consumers = [self.pool.submit(self.consume, queue) for queue in QUEUES]
+
+    def send(self, session, method: str, path: str, **options) -> requests.Response | None:
+        """None if the outcome is unknown."""
+        try:
+            response = session.request(method, next(self.nodes).url(path), timeout=60, **options)
+        except (requests.ConnectionError, requests.exceptions.ChunkedEncodingError):
+            return None
+        assert response.ok or response.status_code == 503, response.text
+        return response if response.ok else None
+
+    def produce(self, queue: str) -> None:
+        session = new_session()
+        while not self.stop_producers.wait(0.02):
+            n = self.pushed[queue]
+            body = {"items": [{"queue": queue, "partition": "p", "transactionId": str(n), "payload": n}]}
+            assert wait_until(lambda: self.send(session, "POST", "/api/v1/push", json=body)).json()[0]["offset"] == n
+            self.pushed[queue] += 1
+
+    def consume(self, queue: str) -> None:
+        session = new_session()
+        while not self.stop_consumers.wait(0.02):
+            popped = self.send(session, "GET", f"/api/v1/pop/queue/{queue}", params={"batch": 20, "leaseSeconds": 3})
+            if popped is None or popped.status_code == 204:
+                continue
+            messages = popped.json()["messages"]
+            acks = [{"type": "ack", "status": "dlq" if one["data"] % 10 == 9 else "completed",
+                     **{name: one[name] for name in ("transactionId", "partitionId", "leaseId")}} for one in messages]
+            # The copies have no transaction id, so deduplication cannot hide a second delivery.
+            copies = {"type": "push", "items": [{"queue": f"{queue}-out", "partition": "p", "payload": one["data"]} for one in messages]}
+            count = {"op": "incr", "ns": "counts", "key": queue, "delta": len(messages), "forever": True}
+            done = self.send(session, "POST", "/api/v1/transaction", json={"operations": [*acks, copies], "kv": [count]})
+            self.consumed[queue] += len(messages) if done and done.json()["success"] else 0
+
+    def check_threads(self) -> None:
+        for future in self.producers + self.consumers:
+            if future.done():
+                future.result()
+
+    def wait_progress(self) -> None:
+        """Waits until every queue has been consumed further and has new windows."""
+        def progress() -> list[int]:
+            self.check_threads()
+            lake = self.cluster.running()[0].get("/api/v1/lake").json()
+            windows = {row["name"]: (row["lastWindow"] or {"k": 0})["k"] for row in lake["queues"]}
+            return [count for queue in QUEUES for count in (self.consumed[queue] // 20, windows.get(queue, 0))]
+
+        before = progress()
+        wait_until(progress, lambda now: all(new >= old + 2 for new, old in zip(now, before)), interval=0.2, explain=self.cluster.log_tails)
+
+    def drain(self) -> None:
+        self.stop_producers.set()
+        concurrent.futures.wait(self.producers)
+        for queue in QUEUES:
+            wait_until(lambda: self.cluster[1].get(f"/api/v1/kv/counts/{queue}").json()["value"] >= self.pushed[queue], explain=self.check_threads)
+
+    def close(self) -> None:
+        self.stop_producers.set()
+        self.stop_consumers.set()
+        self.pool.shutdown()
+        self.check_threads()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("leader", ["first", "last"])
+def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(make_cluster, bucket, leader):
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    settings = bucket.settings(",".join(QUEUES), **{**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "500"})
+    cluster = make_cluster(**settings, QUEEN_RAFT_CLUSTER_VERSION_MS="100")
+    for node in cluster:
+        node.binary = BASELINE / "queen"
+    old_version = cluster.start().leader().raft()["kinds"]
+    load = Load(cluster)
+    try:
+        load.wait_progress()
+        for node in cluster.roles() if leader == "first" else reversed(cluster.roles()):
+            assert [each.raft()["clusterVersion"] for each in cluster] == [old_version] * 3
+            assert node.terminate() == 0
+            load.wait_progress()
+            assert [each.raft()["clusterVersion"] for each in cluster.running()] == [old_version] * 2, "the stopped node is still old"
+            node.binary = BINARY
+            node.start()
+            load.wait_progress()
+            if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
+                # Whoever led so far, a new leader now serves an old follower.
+                while cluster.leader() not in upgraded:
+                    former = cluster.leader()
+                    assert former.terminate() == 0
+                    former.start()
+                load.wait_progress()
+        new_version = cluster[1].raft()["kinds"]
+        wait_until(lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3, explain=cluster.log_tails)
+        load.wait_progress()
+        load.drain()
+    finally:
+        load.close()
+
+    cluster.wait_applied()
+    for queue, node in itertools.product(QUEUES, cluster):
+        numbers = list(range(load.pushed[queue]))
+        for name in (queue, f"{queue}-out"):
+            assert [record["payload"] for record in node.fetch_all(name, "p")] == numbers, (name, node)
+        assert node.get(f"/api/v1/kv/counts/{queue}").json()["value"] == len(numbers)
+        assert sorted(dead["data"] for dead in node.get("/api/v1/dlq", queue=queue, limit=1000).json()["messages"]) == numbers[9::10]
+    for queue in QUEUES:
+        rows = [(n, str(n)) for n in range(load.pushed[queue])]
+        table = PyIceberg(cluster[1].url(""), settings)
+        assert wait_until(lambda: table.rows(queue, ["offset", "transaction_id"]), lambda found: len(found) >= len(rows), interval=0.5) == rows
+        done = lake_ctl(bucket, "verify", queue, "--json", "--url", cluster[1].url(""))
+        assert done.returncode == 0, done.stdout + done.stderr
+        assert (json.loads(done.stdout)["records"], json.loads(done.stdout)["recordsLost"]) == (len(rows), 0)
+    for node in cluster:
+        assert node.terminate() == 0
+        Ctl()("data", "verify", node.directory)
