@@ -7,6 +7,7 @@ queen_add_module(sink
   commit/bucket_calls.cc
   commit/column_choice.cc
   commit/commit_sequence.cc
+  commit/earlier_attempt.cc
   commit/loss_check.cc
   commit/restore.cc
   commit/stored_window.cc

@@ -113,10 +113,6 @@ Task<void> QueueRun::watch(Signal& end) {
     if (context_.interrupt.stopping() && !give_up_at_us) give_up_at_us = now + node.shutdown_grace_us;
     // The intent remains for the next run, which may have corrected tenant settings.
     if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
-    if (context_.sink.yielding) {
-      lease_.mark_lost();
-      context_.interrupt.hand_off();  // ends a backoff
-    }
     if (!engine_ || now - safe_time_seen_us_ < node.discovery_interval_us + kWatchIntervalUs) continue;
     ChangedRequest one_row;
     one_row.limit = 1;

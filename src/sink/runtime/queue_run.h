@@ -22,7 +22,7 @@ class QueueRun {
   // Runs until the lease is lost, the queue is missing or drained, or a step fails permanently.
   Task<RunStop> run();
   // Runs concurrently with run() until `end` is set. Keeps the lag current during long steps, and aborts the
-  // run when the shutdown grace period expires or the node yields.
+  // run when the shutdown grace period expires.
   Task<void> watch(Signal& end);
 
  private:

@@ -16,11 +16,16 @@ RunStop stop_from_exception(const std::exception& thrown) {
   return {QueueState::failed, std::string("the queue task threw an exception: ") + thrown.what()};
 }
 
-// Refreshes the lease periodically until `end` is set.
+// Refreshes the lease periodically until `end` is set. Aborts the run if the node yields its queues.
 Task<void> refresh_lease_loop(QueueContext& context, Lease& lease, Signal& end) {
   while (!end.is_set() && !lease.lost()) {
     const bool over = co_await end.wait_for(lease.refresh_every_us());
     if (over || lease.lost()) co_return;
+    if (context.sink.yielding) {
+      lease.mark_lost();
+      context.interrupt.hand_off();  // ends a backoff
+      co_return;
+    }
     auto refreshed = co_await lease.refresh();
     if (refreshed) continue;
     const std::string message = format_error("lease refresh", refreshed.error());
