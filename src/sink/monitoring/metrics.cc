@@ -51,10 +51,11 @@ void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_u
     return row.healthy ? std::optional<std::uint64_t>(*row.healthy ? 1 : 0) : std::nullopt;
   });
   out.family("queen_s3_unacknowledged_lost_records", Type::Gauge,
-             "Lost records that no operator has acknowledged; every node reports the same number.");
+             "Lost records that no operator has acknowledged; every node reports a number above 0.");
   each_tenant(running, [&](const std::string& tenant, const auto& queues) {
     for (const auto& [queue, row] : queues)
-      if (row.records_lost > 0) out.sample(tenant_labels(tenant, {{"queue", queue}}), row.records_lost);
+      if (row.owned_here || row.records_lost > 0)
+        out.sample(tenant_labels(tenant, {{"queue", queue}}), row.records_lost);
   });
   out.family("queen_s3_safe_lag_seconds", Type::Gauge,
              "How far the applied log is behind the clock of this node.");

@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 import shutil
 import signal
 
@@ -463,7 +464,8 @@ def test_lost_records_are_reported_until_an_operator_acknowledges_them(make_sink
         assert sum(row["recordsLost"] for row in queenctl.json("s3", "status")["queues"]) == lost
         findings = json.dumps(queenctl.json("doctor", status=1 if lost else 0))
         assert (f"{lost} records were removed" in findings) == (lost > 0)
-        assert (f'queen_s3_unacknowledged_lost_records{{queue="q"}} {lost}\n' in broker.get("/metrics/prometheus").text) == (lost > 0)
+        gauges = re.findall(r'^queen_s3_unacknowledged_lost_records{queue="q"} (\d+)$', broker.get("/metrics/prometheus").text, re.M)
+        assert sum(map(int, gauges)) == lost
 
     lose(7)
     wait_row(broker, k=2)
