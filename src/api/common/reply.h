@@ -26,6 +26,9 @@ class Reply {
   // See http::Responder::reserve_body. Without a connection there is no budget.
   virtual bool reserve_body(std::uint64_t /*bytes*/) { return true; }
 };
+// The text of the error `overloaded`, for a request whose reserve_body() has failed.
+inline constexpr std::string_view kBodyBudgetFull =
+    "request bodies fill QUEEN_HTTP_BODY_BUDGET_MB; retry later";
 std::unique_ptr<Reply> reply_to(http::Responder responder);
 
 // Cancellable timers. Only the earliest deadline arms an executor timer, so requests with the same deadline

@@ -123,8 +123,7 @@ class BinaryBodyParser {
 
   bool reserve(std::uint64_t bytes) {
     reserved_bytes_ += bytes;
-    if (!error_ && !limits_.reserve(reserved_bytes_))
-      reject({"overloaded", "request bodies fill QUEEN_HTTP_BODY_BUDGET_MB; retry later"});
+    if (!error_ && !limits_.reserve(reserved_bytes_)) reject({"overloaded", std::string(kBodyBudgetFull)});
     return !error_;
   }
 

@@ -257,8 +257,7 @@ void handle_transaction(const SharedContext& context, Inbound inbound) {
   job->tenant = std::move(inbound.tenant);
   job->producer = producer_of(inbound.request);
   job->has_policy = policy_of(inbound.request) != nullptr;
-  TimerLimits timers = timer_limits(context, job->tenant);
-  timers.raw_bytes_max = decompressed_limit(inbound.request, timers.raw_bytes_max);
+  TimerLimits timers = timer_limits(context, job->tenant, inbound);
   timers.ops_max = SIZE_MAX;
   if (is_binary_transaction(job->body)) {
     auto attached = parse_binary_body(job->body, binary_limits(context->settings, inbound));

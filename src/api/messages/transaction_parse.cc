@@ -199,6 +199,8 @@ class TransactionParser {
     }
     const TimerError& failure = parsed.error();
     std::string error = failure.detail.empty() ? failure.reason : failure.detail;
+    if (failure.kind == TimerError::Kind::overloaded)
+      return broker::RequestError{failure.error, std::move(error)};
     if (failure.kind == TimerError::Kind::name) {
       roll_back(failure.error, std::move(error));
       return std::nullopt;

@@ -180,6 +180,8 @@ class TimerOpReader {
     }
     if (!plain) return bad_timer_op("payload is not zstd");
     raw_bytes_ += plain->size();
+    if (limits_.reserve && !limits_.reserve(raw_bytes_))
+      return TimerError{TimerErrorKind::overloaded, 429, "overloaded", {}, std::string(kBodyBudgetFull)};
     op_.payload = *std::move(plain);
     return std::nullopt;
   }

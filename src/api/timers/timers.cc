@@ -108,8 +108,16 @@ TimerLimits timer_limits(const SharedContext& context, const std::string& tenant
           }};
 }
 
+TimerLimits timer_limits(const SharedContext& context, const std::string& tenant, const Inbound& inbound) {
+  TimerLimits limits = timer_limits(context, tenant);
+  limits.raw_bytes_max = decompressed_limit(inbound.request, limits.raw_bytes_max);
+  limits.reserve = [&reply = *inbound.reply](std::uint64_t bytes) { return reply.reserve_body(bytes); };
+  return limits;
+}
+
 http::Response timer_error_response(const TimerError& error) {
-  if (error.kind == TimerError::Kind::name) return error_response(error.error, error.detail);
+  if (error.kind == TimerError::Kind::name || error.kind == TimerError::Kind::overloaded)
+    return error_response(error.error, error.detail);
   http::Response response;
   response.status = error.status;
   JsonWriter out(response.body);
@@ -189,9 +197,8 @@ tl::expected<TimerCharge, broker::Denied> charge_timers(broker::TenantLimiter& l
 }
 
 void handle_timers(const SharedContext& context, Inbound inbound) {
-  TimerLimits limits = timer_limits(context, inbound.tenant);
-  limits.raw_bytes_max = decompressed_limit(inbound.request, limits.raw_bytes_max);
-  auto parsed = parse_timers(inbound.request.body, inbound.tenant, limits);
+  auto parsed =
+      parse_timers(inbound.request.body, inbound.tenant, timer_limits(context, inbound.tenant, inbound));
   if (!parsed) return inbound.reply->send(timer_error_response(parsed.error()));
   if (parsed->ops.empty()) return inbound.reply->send(json_response(200, R"({"results":[]})"));
   if (!content_passes_policy(inbound, *parsed)) return;

@@ -19,8 +19,9 @@ namespace queen::api {
 
 // An error from the timer routes, rendered as `{"error":…,"reason":…,"detail":…}`.
 struct TimerError {
-  // In a transaction, a `shape` (malformed request) error is a 400, and the others are rollbacks.
-  enum class Kind : std::uint8_t { shape, value, name } kind = Kind::shape;
+  // In a transaction, a `shape` (malformed request) error is a 400, `value` and `name` are rollbacks, and
+  // `overloaded` is a 429.
+  enum class Kind : std::uint8_t { shape, value, name, overloaded } kind = Kind::shape;
   int status = 400;
   std::string error = "timers_bad_request";
   std::string reason, detail;
@@ -35,9 +36,13 @@ struct TimerLimits {
   std::uint64_t raw_bytes_max = 0;  // total decompressed bytes per request
   // Returns true if the queue encrypts payloads. If null, no queue does.
   std::function<bool(std::string_view queue)> encrypts;
+  // Called with the bytes decompressed so far; returns false if there is no memory for them. May be null.
+  std::function<bool(std::uint64_t)> reserve = nullptr;
 };
 // Returns the per-request limits. `encrypts` reads this node's queue configuration.
 TimerLimits timer_limits(const SharedContext& context, const std::string& tenant);
+// Adds the limits of the request's policy and of the body budget. Borrows the request's reply.
+TimerLimits timer_limits(const SharedContext& context, const std::string& tenant, const Inbound& inbound);
 // Returns the first validation error. Message ids are assigned later by prepare_timers().
 tl::expected<machine::TimersCommand, TimerError> parse_timer_ops(const std::vector<JsonValue>& elements,
                                                                  std::string_view tenant,

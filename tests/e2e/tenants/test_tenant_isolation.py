@@ -1,11 +1,13 @@
 """One tenant of the free plan, on a node with 256 MiB, cannot take the memory or the planner from another."""
 
+import base64
 import concurrent.futures
 import json
 import re
 import uuid
 
 import pytest
+import zstandard
 from login import PASSWORD, SESSION_SECRET, log_in, outcome
 from memory import anonymous_mib, peak_resident_mib
 from proxy import start_proxy
@@ -62,6 +64,19 @@ def test_keys_cannot_fill_the_node(proxy):
 
     assert hostile.ack_all(hostile.pop("q", batch=1))[0]["success"] and hostile.ack_all(hostile.pop("q"), status="dlq")[0]["dlq"]
     assert change_keys(hostile, 0, op="delete").ok and hostile.post("/api/v1/push", wide).status_code == 201
+
+
+@pytest.mark.parametrize("path", ["timers", "transaction"])
+def test_compressed_timers_cannot_fill_the_node(proxy, path):
+    hostile = proxy.provision("hostile", plan="pro")
+    payload = base64.b64encode(zstandard.compress(json.dumps("x" * 250_000).encode())).decode()
+    timers = [{"op": "schedule", "queue": "q", "timerKey": str(key), "delayMs": 10**6, "txn": "t", "payload": payload, "payloadZstd": True}
+              for key in range(30)]
+    body = json.dumps(timers if path == "timers" else {"timers": timers})
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:
+        responses = list(pool.map(lambda _: hostile.through(proxy).post(f"/api/v1/{path}", body), range(50)))
+    assert {response.status_code for response in responses} <= {200, 429} and any(response.ok for response in responses)
+    assert peak_resident_mib(proxy.broker) < 200
 
 
 def test_the_default_tenant_is_limited_only_by_the_node(make_broker):
