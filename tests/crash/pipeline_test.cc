@@ -1,5 +1,6 @@
 // Writes the same entries through the replicator serially and pipelined (one group is written while the
-// previous one is synced). Both must produce the same log bytes and the same store.
+// previous one is synced). Both must produce the same log bytes and the same store, except for the
+// field that says how far the log was synced.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -46,6 +47,16 @@ enum class Pace : std::uint8_t {
   pipelined,
   pipelined_forced,  // blocks the syncs of the second half until two writes have happened
 };
+
+Bytes without_synced_seqs(BytesView file) {
+  Bytes out(file.substr(0, qlog::kFileHeaderBytes));
+  for (auto found = qlog::scan_record(file.substr(out.size())); found.outcome == qlog::Scan::record;
+       found = qlog::scan_record(file.substr(out.size()))) {
+    if (found.record.is_part()) found.record.count = 0;
+    qlog::append_record(out, found.record, found.record.body);
+  }
+  return out.append(file.substr(out.size()));
+}
 
 // A node that runs only the writer, the syncer and apply.
 class WriterNode {
@@ -121,7 +132,8 @@ class WriterNode {
     EXPECT_TRUE(opened_->logs->close());
     opened_.reset();
     for (auto& [path, bytes] : ram_.files())
-      if (path.starts_with("/data/qlog/")) left.logs[path] = bytes;
+      if (path.starts_with("/data/qlog/"))
+        left.logs[path] = path.ends_with(".qlog") ? without_synced_seqs(bytes) : bytes;
     open();
     left.recovered = opened_->store->digest();
     return left;

@@ -117,7 +117,7 @@ def test_a_large_push_is_rejected_under_memory_pressure_before_it_is_parsed(brok
 
 def test_a_large_transaction_is_rejected_under_memory_pressure_only_if_it_pushes(make_broker):
     def transaction(*operations):
-        return broker.post("/api/v1/transaction", {"operations": operations, "padding": "x" * (1 << 20)})
+        return broker.post("/api/v1/transaction", json.dumps({"operations": operations}) + " " * (1 << 20))
 
     broker = make_broker().start()
     broker.push([item(0)])
