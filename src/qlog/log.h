@@ -184,6 +184,8 @@ class Log {
   // Scans the whole file once if its SeqPoints are not in memory. Errors: corrupt, busy, unavailable.
   Result<std::uint64_t> seek(const SealedFile& file, std::uint64_t seq);
   std::uint64_t bytes_on_disk() const;
+  // Returns the sealed files and the active one, with its current length.
+  std::vector<SealedFile> files() const;
   // Returns the file with this id, which can be the active file, and whether it is sealed.
   std::optional<std::pair<SealedFile, bool>> file(std::uint32_t file_id) const;
   // Returns false if `file` has been removed or replaced.

@@ -200,6 +200,7 @@ struct LogFiles {
 };
 
 struct Hole;
+struct RecordRange;
 class LogCompaction;
 class CompactionHost;
 struct CompactionSettings;
@@ -281,9 +282,12 @@ class QueueLogs {
   // Returns the existing files in which a read or the scrub found damage.
   virtual std::vector<DamagedFile> damaged_files() const = 0;
   // Reads a file and returns its first hole (see qlog/repair/hole.h). Adds the file to damaged_files() if it
-  // has one, and otherwise removes it from there. `committed` must be durable on this node. Thread-safe.
-  // Errors: as qlog::find_hole().
+  // has any damage, and otherwise removes it from there. `committed` must be durable on this node.
+  // Thread-safe. Errors: as qlog::find_hole().
   virtual Result<std::optional<Hole>> find_hole(LogId log, std::uint32_t file_id, EntryIndex committed) = 0;
+  // Calls qlog::read_record_range() with the files that the log has now. Thread-safe.
+  virtual Result<RecordRange> read_record_range(LogId log, std::uint64_t first_seq,
+                                                std::uint64_t last_seq) = 0;
 
   virtual std::uint64_t bytes_on_disk() const = 0;
   virtual LogStats stats() const = 0;

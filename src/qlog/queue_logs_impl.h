@@ -58,6 +58,7 @@ class QueueLogsImpl final : public QueueLogs {
   std::unique_ptr<LogScrub> make_scrub() override;
   std::vector<DamagedFile> damaged_files() const override;
   Result<std::optional<Hole>> find_hole(LogId log, std::uint32_t file_id, EntryIndex committed) override;
+  Result<RecordRange> read_record_range(LogId log, std::uint64_t first_seq, std::uint64_t last_seq) override;
   std::uint64_t bytes_on_disk() const override;
   LogStats stats() const override;
   void stop_waiting() override { shared_->stop_waiting(); }

@@ -26,6 +26,7 @@ queen_add_module(replica
   raft/peers/peer_tracker.cc
   raft/preferred_leader.cc
   raft/raft_node.cc
+  raft/raft_node_status.cc
   raft/raft_replicator.cc
   raft/recovery.cc
   raft/repair/boot_repair.cc

@@ -11,6 +11,7 @@ endfunction()
 
 queen_add_fuzzer(record_scan_fuzz queen_qlog)
 queen_add_fuzzer(log_index_fuzz queen_qlog)
+queen_add_fuzzer(log_repair_fuzz queen_qlog test_support)
 queen_add_fuzzer(id_run_fuzz queen_broker test_support)
 queen_add_fuzzer(entry_decode_fuzz queen_machine)
 queen_add_fuzzer(command_decode_fuzz queen_machine)

@@ -104,6 +104,13 @@ Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& fil
   return shared_.indexes.get(key, path, file.bytes, records);
 }
 
+std::vector<SealedFile> Log::files() const {
+  const std::lock_guard guard(mutex_);
+  std::vector<SealedFile> files = *sealed_;
+  if (active_.id != 0) files.push_back(active_extent());
+  return files;
+}
+
 std::optional<std::pair<SealedFile, bool>> Log::file(std::uint32_t file_id) const {
   const std::lock_guard guard(mutex_);
   if (file_id == active_.id) return std::pair(active_extent(), false);

@@ -149,8 +149,12 @@ Result<std::optional<Hole>> QueueLogsImpl::find_hole(LogId id, std::uint32_t fil
   const std::uint64_t swaps = log->swaps();
   auto hole = qlog::find_hole(shared_->disk, shared_->options.directory, extent);
   if (log->swaps() != swaps || !log->has(key)) return Error{Errc::busy, "the file changed while it was read"};
-  if (!hole) return hole;
   const bool reported = std::ranges::count(shared_->damage.files(), key, &DamageReports::Damaged::file) > 0;
+  if (!hole) {
+    const bool lost = hole.error().code == Errc::corrupt || hole.error().code == Errc::not_found;
+    if (lost && !reported) shared_->damage.scrubbed(key, 0, hole.error().what);
+    return hole;
+  }
   if (*hole && !reported) shared_->damage.scrubbed(key, (*hole)->begin, "damaged record");
   if (*hole || !reported) return hole;
   if (sealed) remove_index(shared_->disk, shared_->options.directory, extent);

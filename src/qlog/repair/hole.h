@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -66,10 +67,14 @@ struct RecordRange {
   bool intact = true;          // the node lacks only records that it has compacted or has not received
   std::uint64_t next_seq = 0;  // continue here; 0 = the range is finished
 };
+// The files that a log must have, with their lengths (0 = unknown). The directory alone cannot tell a file
+// that compaction has removed from one that was lost.
+using ExpectedFiles = std::map<std::uint32_t, std::uint64_t>;
 // Reads the records from `first_seq` to `last_seq`, and stops at the first seq after 4 MiB. It needs no open
 // logs, tolerates damage, and may run while the logs are in use. Blocks. Errors: unavailable.
 Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root, LogId log,
-                                      std::uint64_t first_seq, std::uint64_t last_seq);
+                                      const ExpectedFiles& expected, std::uint64_t first_seq,
+                                      std::uint64_t last_seq);
 
 // Fills `hole` from `range`, which covers its seqs. `committed` is what the range's node knew to be committed
 // before it read them. Later records are used only if `term_at`, which is this node's, shows that they are

@@ -3,6 +3,7 @@
 
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
+#include "qlog/queue_logs_impl.h"
 #include "qlog/repair/hole.h"
 
 namespace queen::qlog {
@@ -17,7 +18,8 @@ class RangeReader {
   RangeReader(std::uint64_t first_seq, std::uint64_t last_seq) : first_seq_(first_seq), last_seq_(last_seq) {}
 
   // `next_first_seq` is that of the following file, or nullopt for the active file.
-  Status read(disk::File& file, const FileHeader& header, std::optional<std::uint64_t> next_first_seq) {
+  Status read(disk::File& file, const FileHeader& header, std::optional<std::uint64_t> next_first_seq,
+              bool known_empty) {
     const auto size = file.size();
     if (!size) return size.error();
     seq_ = header.first_seq;
@@ -26,7 +28,7 @@ class RangeReader {
         [this](std::uint64_t, std::uint64_t) { lost_ = true; });
     if (!done || finished_) return done;
     // An active file has no recorded length, so its end proves nothing.
-    lost_ = lost_ || *size < header.sealed_bytes || (!next_first_seq && *size > kFileHeaderBytes);
+    lost_ = lost_ || *size < header.sealed_bytes || (!next_first_seq && !known_empty);
     end_loss(next_first_seq ? *next_first_seq - 1 : UINT64_MAX);
     return {};
   }
@@ -87,11 +89,31 @@ Result<std::vector<RangeFile>> list_range_files(disk::Disk& disk, const std::str
   return files;
 }
 
+bool has_all(disk::Disk& disk, const std::string& root, LogId log, const ExpectedFiles& expected) {
+  return std::ranges::all_of(expected, [&](const auto& length_of) {
+    const auto file = disk.open(record_file(root, log, length_of.first), disk::Open::read);
+    return file && (*file)->size().value_or(0) >= std::max<std::uint64_t>(length_of.second, kFileHeaderBytes);
+  });
+}
+
 }  // namespace
+
+Result<RecordRange> QueueLogsImpl::read_record_range(LogId id, std::uint64_t first_seq,
+                                                     std::uint64_t last_seq) {
+  ExpectedFiles expected;
+  if (const auto log = find(id))
+    for (const auto& file : log->files())
+      if (file.bytes == kFileHeaderBytes || (file.highest_seq >= first_seq && file.first_seq <= last_seq))
+        expected[file.id] = file.bytes;
+  return qlog::read_record_range(shared_->disk, shared_->options.directory, id, expected, first_seq,
+                                 last_seq);
+}
+
 }  // namespace detail
 
 Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root, LogId log,
-                                      std::uint64_t first_seq, std::uint64_t last_seq) {
+                                      const ExpectedFiles& expected, std::uint64_t first_seq,
+                                      std::uint64_t last_seq) {
   const auto files = detail::list_range_files(disk, root, log);
   if (!files) return files.error();
   detail::RangeReader reader(first_seq, last_seq);
@@ -104,9 +126,15 @@ Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root,
     if (!file) return file.error();
     const auto header = detail::read_file_header(**file);
     if (!header) return Error{Errc::unavailable, header.error().what};
-    if (auto done = reader.read(**file, *header, next_first_seq); !done) return std::move(done).error();
+    const auto length = expected.find((*files)[i].id);
+    const bool known_empty = length != expected.end() && length->second == kFileHeaderBytes;
+    if (auto done = reader.read(**file, *header, next_first_seq, known_empty); !done)
+      return std::move(done).error();
   }
-  return reader.take();
+  RecordRange range = reader.take();
+  // Checked last, so that a file that disappears during the read counts too.
+  range.intact = range.intact && detail::has_all(disk, root, log, expected);
+  return range;
 }
 
 }  // namespace queen::qlog

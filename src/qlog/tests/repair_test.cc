@@ -33,8 +33,7 @@ class Repair : public ::testing::Test {
     return paths;
   }
   bool fill(const Hole& hole) {
-    const auto range =
-        read_record_range(peer_.disk, peer_.options.directory, kLog, hole.first_seq, hole.last_seq);
+    const auto range = peer_.logs->read_record_range(kLog, hole.first_seq, hole.last_seq);
     return fill_hole(hole, range.value(), peer_committed_, [this](EntryIndex) { return own_term_; }).value();
   }
   // Returns whether all holes were filled.
@@ -147,12 +146,35 @@ TEST_F(Repair, NeverPadsARecordThatThePeerHasLostToo) {
   const auto before = own_.disk.files();
   damage_second_message(peer_);
   EXPECT_FALSE(repair_open_file(1));
-  for (std::size_t bytes = kFileHeaderBytes; bytes < good.find("text 1"); ++bytes) {
+  for (std::size_t bytes = 0; bytes < good.find("text 1"); ++bytes) {
     peer_.put(path, good.substr(0, bytes));
     ASSERT_FALSE(repair_open_file(1)) << bytes;
   }
+  for (const std::uint32_t id : peer_.listed(kLog.value)) {
+    peer_.disk.lose_file(peer_.file(kLog.value, id));
+    ASSERT_FALSE(repair_open_file(1)) << id;
+  }
   EXPECT_EQ(own_.disk.files(), before);
   EXPECT_EQ(own_.logs->damaged_files().size(), 1U);
+}
+
+TEST_F(Repair, ALostFileOfClosedLogsIsNotTakenAsCompacted) {
+  ExpectedFiles listed;
+  for (const std::uint32_t id : peer_.listed(kLog.value)) listed[id] = 0;
+  const auto intact = [&] {
+    return read_record_range(peer_.disk, peer_.options.directory, kLog, listed, 1, 2)->intact;
+  };
+  EXPECT_TRUE(intact());
+  peer_.disk.lose_file(peer_.file(kLog.value, 1));
+  EXPECT_FALSE(intact());
+}
+
+TEST_F(Repair, ReportsDamageThatItCannotRepair) {
+  own_.flip(own_.file(kLog.value, 1), 0);
+  own_.disk.lose_file(own_.file(kLog.value, 2));
+  EXPECT_EQ(own_.logs->find_hole(kLog, 1, {kEntries}).error().code, Errc::corrupt);
+  EXPECT_EQ(own_.logs->find_hole(kLog, 2, {kEntries}).error().code, Errc::not_found);
+  EXPECT_EQ(own_.logs->damaged_files().size(), 2U);
 }
 
 TEST_F(Repair, UsesRecordsThatThePeerHasNotAppliedOnlyIfTheirTermMatches) {

@@ -28,7 +28,7 @@ class RaftNode final : private ConsensusHost {
     Executor& loader;
     PeerLinks& links;
     Snapshots& snapshots;
-    // A member could not load a snapshot. The cause may be damage on this node that nothing has read yet.
+    // A snapshot could not be made or loaded. The cause may be damage on this node that nothing has read yet.
     std::function<void()> on_snapshot_failed;
   };
   explicit RaftNode(const Parts& parts);

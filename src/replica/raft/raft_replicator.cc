@@ -24,8 +24,7 @@ class RaftReplicator final : public Replicator, private Cluster {
             {parts_.disk, parts_.directory, parts_.snapshot_storage, *snapshot_thread_, parts_.random,
              [this](NodeId to, BytesView bytes) { return links_.send(to, SnapshotData{bytes}); },
              host_.log.with_target("raft"), parts_.crash_points})),
-        repair_({parts_.settings, parts_.disk, parts_.directory + "/qlog", *snapshot_thread_, links_,
-                 parts_.random, host_.log.with_target("raft")},
+        repair_({parts_.settings, *snapshot_thread_, links_, parts_.random, host_.log.with_target("raft")},
                 repaired_node()),
         node_({host_, parts_, *thread_, *loader_, links_, *snapshots_, [this] { examine_all_files(); }}) {}
   ~RaftReplicator() override { stop(); }
@@ -105,6 +104,9 @@ class RaftReplicator final : public Replicator, private Cluster {
   LogRepair::Node repaired_node() {
     return {[this](LogRepair::File file) {
               return host_.logs.find_hole(file.log, file.id, node_.log().applied());
+            },
+            [this](const RecordRequest& request) {
+              return host_.logs.read_record_range(request.log, request.first_seq, request.last_seq);
             },
             [this] { return node_.log().applied(); }, parts_.applied_term_at,
             [this] { return status().membership; }};

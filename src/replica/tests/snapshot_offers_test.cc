@@ -39,7 +39,8 @@ class SnapshotOffersTest : public RaftContextFixture {
 
   static constexpr EntryIndex kIndex{11};
   ScriptedSnapshots snapshots_;
-  SnapshotOffers offers_{context_, snapshots_, {}};
+  int failures_ = 0;
+  SnapshotOffers offers_{context_, snapshots_, {[this] { ++failures_; }, nullptr, nullptr}};
 };
 
 // Otherwise a member that restarts slowly would need another snapshot after each one.
@@ -73,7 +74,8 @@ TEST_F(SnapshotOffersTest, WaitsTwiceAsLongAfterEachFailedTransfer) {
   for (const std::int64_t pause_us : {2'000'000, 4'000'000, 8'000'000}) {
     complete_snapshot();
     snapshots_.prepared = nullptr;
-    ASSERT_TRUE(offers_.on_failed(kLearner, {1}));
+    offers_.on_failed(kLearner, {1});
+    ASSERT_EQ(std::exchange(failures_, 0), 1);
     clock_.advance(pause_us - 1);
     offers_.tick();
     EXPECT_FALSE(snapshots_.prepared);

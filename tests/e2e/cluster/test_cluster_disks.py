@@ -232,6 +232,20 @@ def test_a_member_rejoins_although_the_leader_has_damage_that_nothing_has_read(c
     ledger.check(cluster)
 
 
+@pytest.mark.parametrize("damage", [pathlib.Path.unlink, lambda path: path.write_bytes(bytes(path.stat().st_size))], ids=["missing", "zeroed"])
+def test_a_leader_that_has_lost_a_file_hands_over_so_that_a_member_can_rejoin(make_cluster, damage):
+    cluster = make_cluster(QUEEN_RAFT_SEGMENT_BYTES="4096").start()
+    damaged, _, wiped = cluster.roles()
+    ledger = Ledger()
+    ledger.push(damaged, 40)
+    wait_checkpoints(cluster)
+    damage(flip_message(damaged, "q-2"))
+    wiped.wipe()
+    wiped.start()
+    assert cluster.leader() is not damaged
+    assert [record["payload"]["id"] for record in wiped.fetch_all("q", "p")] == ledger.names
+
+
 # ---- a full volume ----
 
 def on_hosts(cluster: Cluster, work: pathlib.Path) -> dict[Node, Host]:

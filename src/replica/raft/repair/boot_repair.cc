@@ -32,8 +32,7 @@ BootRepair::BootRepair(Parts parts, Membership membership, Extents extents)
       membership_(std::move(membership)),
       extents_(std::move(extents)),
       links_(parts_.directory.settings, parts_.executor.clock()),
-      repair_({parts_.directory.settings, parts_.directory.disk, parts_.logs.directory, parts_.executor,
-               links_, parts_.random, parts_.directory.log},
+      repair_({parts_.directory.settings, parts_.executor, links_, parts_.random, parts_.directory.log},
               node()) {
   parts_.directory.log.warn(
       "log_repair", {{"files", extents_.size()},
@@ -55,6 +54,7 @@ BootRepair::~BootRepair() {
 
 LogRepair::Node BootRepair::node() {
   return {[this](LogRepair::File file) { return find_hole(file); },
+          [this](const RecordRequest& request) { return read_records(request); },
           [this] { return EntryIndex{parts_.durable.durable_index}; },
           [this](EntryIndex index) { return applied_term_at(parts_.store, index); },
           [this] { return membership_; }};
@@ -69,6 +69,14 @@ Result<std::optional<qlog::Hole>> BootRepair::find_hole(LogRepair::File file) {
     if (auto recorded = record_doubt(parts_.directory, parts_.state, {}); !recorded)
       return std::move(recorded).error();
   return hole;
+}
+
+Result<qlog::RecordRange> BootRepair::read_records(const RecordRequest& request) const {
+  qlog::ExpectedFiles expected;
+  if (const auto listed = parts_.durable.files.find(request.log); listed != parts_.durable.files.end())
+    for (const std::uint32_t id : listed->second) expected[id] = 0;
+  return qlog::read_record_range(parts_.directory.disk, parts_.logs.directory, request.log, expected,
+                                 request.first_seq, request.last_seq);
 }
 
 Status BootRepair::on_message(NodeId from, Bytes bytes) {

@@ -38,6 +38,7 @@ class BootRepair {
   BootRepair(Parts parts, Membership membership, Extents extents);
   LogRepair::Node node();
   Result<std::optional<qlog::Hole>> find_hole(LogRepair::File file);
+  Result<qlog::RecordRange> read_records(const RecordRequest& request) const;
   Status on_message(NodeId from, Bytes bytes);
   void watch(std::uint64_t holes_filled, std::int64_t deadline_us);
 

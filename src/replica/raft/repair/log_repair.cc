@@ -84,8 +84,7 @@ bool LogRepair::receive(NodeId from, PeerMessage& message) {
 
 void LogRepair::on_request(NodeId from, const RecordRequest& request) {
   const EntryIndex applied = node_.applied();
-  auto range = qlog::read_record_range(parts_.disk, parts_.directory, request.log, request.first_seq,
-                                       request.last_seq);
+  auto range = node_.read_records(request);
   if (!range) {
     parts_.log.warn("records_not_sent", {{"to", from.value}, {"reason", range.error().what}});
     range = qlog::RecordRange{.records = {}, .intact = false};

@@ -27,6 +27,7 @@ class LogRepair {
   // The node whose files are repaired. Called on the executor.
   struct Node {
     std::function<Result<std::optional<qlog::Hole>>(File)> find_hole;
+    std::function<Result<qlog::RecordRange>(const RecordRequest&)> read_records;
     std::function<EntryIndex()> applied;
     std::function<std::uint64_t(EntryIndex)> term_at;  // of an applied entry
     std::function<Membership()> membership;
@@ -34,9 +35,7 @@ class LogRepair {
   // The references outlive it.
   struct Parts {
     const RaftSettings& settings;
-    disk::Disk& disk;
-    std::string directory;  // of the queue logs
-    Executor& executor;     // may block on the disk; stopped before this object is destroyed
+    Executor& executor;  // may block on the disk; stopped before this object is destroyed
     PeerLinks& links;
     Random& random;
     Logger log;

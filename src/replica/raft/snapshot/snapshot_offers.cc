@@ -5,7 +5,7 @@
 namespace queen::replica {
 namespace {
 
-// The pause after a failure, since copying a whole node is expensive. It doubles with each failed transfer.
+// The pause after a failure, since copying a whole node is expensive. It doubles with each further one.
 constexpr std::int64_t kSnapshotRetryUs = 2'000'000;
 constexpr int kSnapshotRetryDoublingsMax = 4;
 // A snapshot holds on to compacted files, so it is released if its member stays silent this long.
@@ -31,15 +31,18 @@ void SnapshotOffers::on_progress(NodeId from) {
     target->second.progress_us = context_.now_us();
 }
 
-bool SnapshotOffers::on_failed(NodeId from, const SnapshotFailed& failed) {
+void SnapshotOffers::on_failed(NodeId from, const SnapshotFailed& failed) {
   const auto found = targets_.find(from);
-  if (found == targets_.end() || !found->second.offer || found->second.offer->id != failed.id) return false;
-  Target& target = found->second;
+  if (found == targets_.end() || !found->second.offer || found->second.offer->id != failed.id) return;
   snapshots_.release(from);
+  retry_later(found->second);
+}
+
+void SnapshotOffers::retry_later(Target& target) {
   target.offer.reset();
   target.retry_us = context_.now_us() + (kSnapshotRetryUs << target.failures);
   target.failures = std::min(target.failures + 1, kSnapshotRetryDoublingsMax);
-  return true;
+  events_.on_failed();
 }
 
 // A member whose disk hangs keeps asking for its snapshot without fetching it.
@@ -91,8 +94,7 @@ void SnapshotOffers::on_prepared(NodeId to, const Result<SnapshotOffer>& offer) 
   target.preparing = false;
   if (!offer) {
     context_.log.warn("snapshot_not_created", {{"to", to.value}, {"reason", offer.error().what}});
-    target.retry_us = context_.now_us() + kSnapshotRetryUs;
-    return;
+    return retry_later(target);
   }
   if (obsolete(to, target)) return;  // the next tick releases it
   target.offer = *offer;

@@ -11,8 +11,11 @@ namespace queen::replica {
 
 class SnapshotOffers {
  public:
-  // Called on the Raft thread, with a snapshot that this node still needs.
+  // Called on the Raft thread.
   struct Events {
+    // A snapshot for a member could not be made or loaded.
+    std::function<void()> on_failed;
+    // These two are called with a snapshot that this node still needs.
     std::function<void(const SnapshotOffer&)> on_staged;
     std::function<void(const SnapshotOffer&)> on_no_space;
   };
@@ -25,8 +28,7 @@ class SnapshotOffers {
   void offer(NodeId to);
   // `from` has requested a chunk.
   void on_progress(NodeId from);
-  // Returns false if the failure is that of an earlier snapshot.
-  bool on_failed(NodeId from, const SnapshotFailed& failed);
+  void on_failed(NodeId from, const SnapshotFailed& failed);
   // Prepares the snapshots that were asked for, and releases those that are no longer needed.
   void tick();
   // Returns the highest index that may be purged. A member is silent while it restarts to load its snapshot,
@@ -48,6 +50,7 @@ class SnapshotOffers {
     std::uint64_t directory_id = 0;  // of the member when its snapshot was begun; 0 = not begun
     std::optional<SnapshotOffer> offer;
   };
+  void retry_later(Target& target);
   bool obsolete(NodeId to, const Target& target) const;
   void prepare(NodeId to);
   void on_prepared(NodeId to, const Result<SnapshotOffer>& offer);
