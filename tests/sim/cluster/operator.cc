@@ -133,16 +133,23 @@ Task<void> Operator::roll_back(Machine& machine, std::int64_t age_us) {
   co_await sleep_for(harness_.clients.lane, age_us);
   machine.crash({});
   co_await take_down(machine);
-  co_await commit_everywhere(&machine);
-  machine.replace_disk(*copy);
+  const bool committed = co_await commit_without(machine);
+  if (committed) machine.replace_disk(*copy);
   machine.release();
   const std::uint64_t index = world_.observer.applied();
   auto back = wait_for("a rolled-back node", [&machine, index] { return has_applied(machine, index); });
   co_await std::move(back);
 }
 
-// Commits a new entry, and waits until the nodes have applied it.
-Task<void> Operator::commit_everywhere(const Machine* except) {
+// Commits a new entry, and waits until the other nodes have applied it. Returns false if they ask for the
+// stopped node instead, because a power cut has left one of them in doubt.
+Task<bool> Operator::commit_without(const Machine& stopped) {
+  const auto in_doubt = [this] {
+    return std::ranges::any_of(machines_, [](const auto& machine) {
+      const auto health = machine->health();
+      return health && health->cluster->problem == replica::Problem::log_in_doubt;
+    });
+  };
   machine::KvCommand write;
   machine::KvOp& op = write.ops.emplace_back();
   op.kind = machine::KvKind::put;
@@ -152,14 +159,17 @@ Task<void> Operator::commit_everywhere(const Machine* except) {
   while (!harness_.trace.failed()) {
     const auto result = co_await sim::submit<machine::KvOutcome>(*client_, write, kSecondUs);
     if (result && result->code.empty()) break;
+    if (in_doubt()) co_return false;
     co_await sleep_for(harness_.clients.lane, kOperatorPollUs);
   }
-  auto applied = wait_for("the other nodes", [this, except, index = world_.observer.applied()] {
+  const auto applied = [this, &stopped, index = world_.observer.applied()] {
     return std::ranges::all_of(machines_, [&](const auto& machine) {
-      return machine.get() == except || has_applied(*machine, index);
+      return machine.get() == &stopped || has_applied(*machine, index);
     });
-  });
-  co_await std::move(applied);
+  };
+  auto settled = wait_for("the other nodes", [&] { return applied() || in_doubt(); });
+  co_await std::move(settled);
+  co_return applied();
 }
 
 Task<void> Operator::change_members(MemberChange change) {

@@ -40,7 +40,7 @@ class Operator {
   Task<void> roll_back(Machine& machine, std::int64_t age_us);
   Task<void> take_down(Machine& machine);
   Task<void> change_members(replica::MemberChange change);
-  Task<void> commit_everywhere(const Machine* except);
+  Task<bool> commit_without(const Machine& stopped);
   Task<void> wait_for(std::string what, std::function<bool()> done);
 
   Harness& harness_;
