@@ -90,6 +90,9 @@ def test_sigterm_releases_the_lease_on_the_leader_and_on_a_follower(make_cluster
         assert owner.terminate() == 0
         assert sinks.owners() == {}
         owner.start()
+    # A window ages by the log's clock, which in an idle cluster only the renewals of the lease advance.
+    assert owner.terminate() == 0
+    owner.start(QUEEN_S3_LEASE_TTL_MS=FAST["QUEEN_S3_LEASE_TTL_MS"])
     sinks.check()
 
 
