@@ -37,8 +37,9 @@ Bytes make_file(FuzzedDataProvider& input) {
 }
 
 void write_file(disk::Disk& disk, const std::string& root, const Bytes& bytes) {
-  disk.make_dirs(qlog::detail::log_directory(root, kLog)).value();
-  disk.open(qlog::detail::record_file(root, kLog, 1), disk::Open::create).value()->pwrite(0, bytes).value();
+  ignore(disk.make_dirs(qlog::detail::log_directory(root, kLog)), "open() would fail");
+  const auto file = disk.open(qlog::detail::record_file(root, kLog, 1), disk::Open::create).value();
+  INVARIANT(file->pwrite(0, bytes) && file->sync(), "cannot write a file of {}", root);
 }
 
 Bytes contents(disk::RamDisk& disk, const std::string& path) {
@@ -56,13 +57,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const Bytes own = make_file(input);
   write_file(disk, "own", own);
   write_file(disk, "peer", make_file(input));
-  const FileExtent extent{.log = kLog,
-                          .file_id = 1,
-                          .sealed = input.ConsumeBool(),
-                          .bytes = input.ConsumeBool() ? own.size() + seq() * 8 : 0,
-                          .last_seq = seq(),
-                          .committed = {seq()},
-                          .tail = seq()};
+  FileExtent extent{
+      .log = kLog, .file_id = 1, .sealed = input.ConsumeBool(), .last_seq = seq(), .committed = {seq()}};
+  // Open logs know the length of a file, and the checkpoint of closed ones knows their last entry.
+  if (input.ConsumeBool()) {
+    extent.bytes = std::max(own.size(), kFileHeaderBytes) + seq() * 8;
+  } else {
+    extent.tail = seq();
+    if (!extent.sealed) extent.last_seq = UINT64_MAX;
+  }
   const EntryIndex peer_committed{seq()};
   for (std::uint64_t filled_from = 0;;) {
     const auto found = find_hole(disk, "own", extent);
