@@ -38,6 +38,7 @@ class MessagesWorkload final : public Workload {
   Task<void> drain_group(Client& client, Group group);
   Task<std::optional<std::vector<ObservedClaim>>> pop(Client& client, const Group& group, bool all);
   Task<void> handle_claim(Client& client, const Group& group, ObservedClaim claim, bool all);
+  Task<void> ack_with_other_lease(Client& client, ObservedClaim claim);
   Task<void> ack(Client& client, ObservedClaim claim, std::int64_t completed,
                  std::optional<machine::AckStatus> signal);
   machine::PopCommand pop_command(Client& client, const Group& group, bool all);
@@ -195,6 +196,7 @@ Task<void> MessagesWorkload::handle_claim(Client& client, const Group& /*group*/
                                   machine::AckStatus::retry, machine::AckStatus::dlq});
     co_return co_await ack(client, claim, completed, signal);
   }
+  if (choice == 10) co_await ack_with_other_lease(client, claim);
   if (choice == 13 || choice == 11) co_await ack(client, claim, rng.between(1, count), std::nullopt);
   if (choice == 11) {  // ack a shorter prefix, then abandon the lease
     co_await ack(client, claim, 1, std::nullopt);
@@ -202,6 +204,18 @@ Task<void> MessagesWorkload::handle_claim(Client& client, const Group& /*group*/
   }
   co_await ack(client, claim, count, std::nullopt);
   if (choice == 12) co_await ack(client, claim, count, std::nullopt);  // duplicate ack
+}
+
+// A late ack only rarely meets the lease of another consumer, so this one names a lease that nobody has.
+Task<void> MessagesWorkload::ack_with_other_lease(Client& client, ObservedClaim claim) {
+  machine::AckCommand body;
+  body.group = claim.group;
+  claim.lease_id = "00000000-0000-7000-8000-000000000000";
+  body.items.push_back(ack_item(harness_, client, claim, claim.first, machine::AckStatus::completed));
+  const auto result = co_await submit<machine::AckOutcome>(client, std::move(body), kCallTimeoutUs);
+  if (result && result->code.empty() && result->outcome.items.at(0).success)
+    harness_.trace.violate("acks need a live lease", "{}/{} group {}: accepted with another lease",
+                           claim.where.queue, claim.where.partition, claim.group);
 }
 
 // Acks the first `completed` messages as completed, and the next one with status `signal`.
